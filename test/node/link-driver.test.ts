@@ -13,6 +13,8 @@ import { World } from './world.ts'
 import { configuredKeys } from '../../src/keys/configured-keys.ts'
 import { formatKey } from '../../src/keys/key-text.ts'
 import { generateKeyPair } from '../../src/keys/x25519.ts'
+import type { Incarnation } from '../../src/model/envelope.ts'
+import type { SessionReport } from '../../src/protocol/wire/frames.ts'
 import { encodeFrame } from '../../src/protocol/wire/encode-frame.ts'
 
 /** A transport that keeps each connection with the frames sent on it. */
@@ -169,6 +171,68 @@ describe('a link driver', () => {
     connections[0]?.handler.closed('refused')
     world.run(10_000)
     expect(calls).toEqual(['1 counted 1', '3 counted 1', '1 settled 1', '3 settled 1'])
+    driver.close()
+  })
+})
+
+describe('a link whose listener repeats an answer', () => {
+  type Answer = (session: OutboundSession) => Uint8Array
+  const REPEATS = 5_000
+  const report = ({ epoch }: OutboundSession, more: Partial<SessionReport>): SessionReport => {
+    const position = { toEpoch: 1, settled: 0, received: 0, credit: 100, replyCredit: 100 }
+    return { pid: 1, epoch, ...position, gap: false, rejections: [], ...more }
+  }
+  const ack = (session: OutboundSession, more: Partial<SessionReport>): Uint8Array =>
+    encodeFrame({ type: 'ack', sessions: [report(session, more)] })
+  const welcome = (session: OutboundSession, received: number): Uint8Array => {
+    const listener = { pid: 2, incarnation: '00000000000000bb' as Incarnation, features: 0 }
+    const limits = { maxMessageBytes: 100, maxMessageValues: 100 }
+    const sessions = [report(session, { received })]
+    return encodeFrame({ type: 'welcome', nonce: session.nonce, ...listener, ...limits, sessions })
+  }
+  const helloRequired = (...pids: number[]): Uint8Array =>
+    encodeFrame({ type: 'refused', nonce: 0, pids, reason: 'hello-required', detail: '' })
+  const rejections = Array.from({ length: 2_000 }, (_, index) => {
+    return { sequence: index + 1, reason: 'malformed', detail: '' } as const
+  })
+
+  function repeat(answer: Answer) {
+    const world = new World()
+    const { transport, connections } = handMadeTransport()
+    const driver = driverOf(world, transport)
+    const session = sessionFor(ignoring)
+    driver.add(session)
+    const first = connections[0]!
+    first.handler.opened()
+    let count = 0
+    for (; count < REPEATS && !first.closed; count++) first.handler.frame([answer(session)])
+    return { world, driver, session, connections, count }
+  }
+
+  it.each<[string, Answer]>([
+    ['WELCOME of a former session', (session) => welcome(session, 1)],
+    ['hello-required for its session', () => helloRequired(1)],
+    ['hello-required for all', () => helloRequired()],
+    ['ACK with many rejections', (session) => ack(session, { rejections })],
+    ['a malformed frame', () => Uint8Array.of(99)],
+  ])('disconnects for two seconds, and then works again: %s', (_, answer) => {
+    const { world, driver, session, connections, count } = repeat(answer)
+    expect(count).toBeGreaterThan(100)
+    expect(count).toBeLessThan(300)
+    expect(session.reportedReason).toContain('too many malformed, large or repeated answers')
+    driver.peerStarted()
+    world.run(1_990)
+    expect(connections).toHaveLength(1)
+    world.run(20)
+    connections[1]?.handler.opened()
+    connections[1]?.handler.frame([welcome(session, 0)])
+    expect(session.reportedState).toBe('up')
+    driver.close()
+  })
+
+  it('stays connected for changes of credit, which an application may cause at any rate', () => {
+    const { driver, count } = repeat((session) => ack(session, { credit: 0 }))
+    expect(count).toBe(REPEATS)
     driver.close()
   })
 })

@@ -2,6 +2,7 @@
  * Test harness for many sessions: several senders of one process, two links to one receiver, and a wire that can lose, double,
  * delay and reorder frames, and break. Checks the invariants after every step.
  */
+import { EndedEpochs } from '../../src/protocol/session/ended-epochs.ts'
 import { NO_CHALLENGES, PLAIN_LINK, PLAIN_RECEIVER } from './plain.ts'
 import type { Incarnation } from '../../src/model/envelope.ts'
 import { type Entry, type Settlement } from '../../src/protocol/session/entries.ts'
@@ -129,7 +130,7 @@ export class ManySessions {
         pid: index + 1,
         incarnation: `00000000000000${10 + index}` as Incarnation,
         limits,
-        endedEpochs: new Map(),
+        endedEpochs: new EndedEpochs(),
       }
       const session = createOutboundSession(localNode, RECEIVER, 0)
       return { localNode, session, testLink: undefined, sent: 0, delivered: 0, dead: 0 }

@@ -2,6 +2,7 @@
  * Test harness for one session: a link and a receiver on a virtual clock, with a wire that can lose, double and delay frames,
  * and break. Records deliveries and the end of every entry.
  */
+import { EndedEpochs } from '../../src/protocol/session/ended-epochs.ts'
 import { NO_CHALLENGES, PLAIN_LINK, PLAIN_RECEIVER } from './plain.ts'
 import { type Entry, type Settlement } from '../../src/protocol/session/entries.ts'
 import {
@@ -53,7 +54,7 @@ export const LIMITS: OutboundLimits = {
 /** Creates node 1, the sender. */
 export function localNodeOf(limits: Partial<OutboundLimits> = {}): LocalNode {
   const incarnation = '00000000000000aa' as Incarnation
-  return { pid: 1, incarnation, limits: { ...LIMITS, ...limits }, endedEpochs: new Map() }
+  return { pid: 1, incarnation, limits: { ...LIMITS, ...limits }, endedEpochs: new EndedEpochs() }
 }
 
 interface Timer {

@@ -11,7 +11,7 @@ import type {
   Transport,
   TransportOptions,
 } from '../../ports/transport.ts'
-import type { Acknowledgement } from '../../protocol/wire/frames.ts'
+import type { Acknowledgement, WireFrame } from '../../protocol/wire/frames.ts'
 import type { Incarnation } from '../../model/envelope.ts'
 import { ClusterError } from '../../model/cluster-error.ts'
 import type { Environment } from '../../ports/environment.ts'
@@ -20,6 +20,7 @@ import type { LinkState } from '../../model/peer.ts'
 import type { RefusalReason } from '../../model/node-event.ts'
 import type { Settlement } from '../../protocol/session/entries.ts'
 import type { Pid } from '../../model/pid.ts'
+import { AnswerBudget, answerCost } from './answer-budget.ts'
 import { DeadlineTimer } from './deadline-timer.ts'
 import { FlushScheduler } from './flush-scheduler.ts'
 import { EMPTY_LIST, append } from '../../base/list.ts'
@@ -75,6 +76,8 @@ export class LinkDriver implements ConnectionHandler {
   readonly #flusher: FlushScheduler<LinkDriver>
   readonly #keys = new LinkKeys()
   #link: Link
+  /** Undefined until a frame has cost anything. */
+  #budget: AnswerBudget | undefined
   #connection: LinkConnection | undefined
   /** Sessions whose `add` waits in the queue. */
   #attaching: OutboundSession[] = EMPTY_LIST
@@ -207,12 +210,15 @@ export class LinkDriver implements ConnectionHandler {
     this.#queue.run({ type: 'opened', connectionKey: this.#connectionKey })
   }
 
-  frame(frame: Frame): void {
-    try {
-      this.#queue.run({ type: 'frame', frame: decodeFrame(frame, 'listener') })
-    } catch (error) {
-      if (!(error instanceof MalformedFrame)) throw error
-      this.#notifyAll((observer) => observer.badFrame(error.message))
+  frame(parts: Frame): void {
+    const frame = this.#decode(parts)
+    const cost = answerCost(frame, parts[0]?.length ?? 0, this.#link)
+    // Also beyond the budget: a correct listener with many rejections still settles its entries.
+    if (frame !== undefined) this.#queue.run({ type: 'frame', frame })
+    if (cost === 0) return
+    this.#budget ??= new AnswerBudget()
+    if (!this.#budget.spend(cost, this.#environment.monotonicMs())) {
+      this.#queue.run({ type: 'flooded' })
     }
   }
 
@@ -235,6 +241,17 @@ export class LinkDriver implements ConnectionHandler {
     this.#timer.cancel()
     LinkDriver.#flush(this)
     this.#queue.run('close')
+  }
+
+  /** @returns undefined for a malformed frame, which it reports */
+  #decode(parts: Frame): WireFrame | undefined {
+    try {
+      return decodeFrame(parts, 'listener')
+    } catch (error) {
+      if (!(error instanceof MalformedFrame)) throw error
+      this.#notifyAll((observer) => observer.badFrame(error.message))
+      return undefined
+    }
   }
 
   /** @returns whether the session was waiting */

@@ -2,6 +2,7 @@
  * The sending side of a node: encodes envelopes, queues them by peer, reports which are delivered
  * or dead.
  */
+import { EndedEpochs } from '../../protocol/session/ended-epochs.ts'
 import {
   EMPTY,
   type Observable,
@@ -428,5 +429,5 @@ function localNodeOf(
   const { pid, keys, bufSize, bufBytes, overflow, windowBytes, peerTimeoutMs, onRestart } = config
   const resendOnRestart = onRestart === 'resend'
   const limits = { bufSize, bufBytes, overflow, windowBytes, peerTimeoutMs, resendOnRestart }
-  return { pid, incarnation, keys, limits, inbound, endedEpochs: new Map() }
+  return { pid, incarnation, keys, limits, inbound, endedEpochs: new EndedEpochs() }
 }

@@ -228,6 +228,14 @@ export function disconnectUnknown(
   return true
 }
 
+/** Closes the connection for the longest back-off, which the peer cannot shorten. */
+export function disconnectFlooder(link: Link, context: StepContext, effects: LinkEffect[]): void {
+  const failure = 'the peer sends too many malformed, large or repeated answers'
+  disconnect(link, failure, context, effects)
+  link.redialAtMs = context.nowMs + link.tuning.backOffMaxMs
+  link.dialedEarly = true
+}
+
 /** Closes the connection, and schedules the next dial. */
 export function disconnect(
   link: Link,

@@ -119,6 +119,8 @@ export type LinkEvent =
   /** The peer has opened a session in the other direction: it runs, and listens. */
   | { readonly type: 'peer-started' }
   | { readonly type: 'frame'; readonly frame: WireFrame }
+  /** The listener causes more work than a correct one would. */
+  | { readonly type: 'flooded' }
   /** DATA of the other direction, from this incarnation of the receiver, acknowledges a session. */
   | {
       readonly type: 'acknowledged'

@@ -16,6 +16,7 @@ import { EMPTY_LIST, append } from '../../base/list.ts'
 import {
   dial,
   dialEarly,
+  disconnectFlooder,
   joinPending,
   onDisconnected,
   onKeysChanged,
@@ -97,6 +98,9 @@ function applyEvent(
       onAnswer(link, event.frame, context, effects)
       flush(link, context, effects)
       checkUnread(link, context, effects)
+      return
+    case 'flooded':
+      if (helloSent(link)) disconnectFlooder(link, context, effects)
       return
     case 'acknowledged':
       onAcknowledged(link, event, context, effects)

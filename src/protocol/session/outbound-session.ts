@@ -15,6 +15,7 @@ import type { LinkState } from '../../model/peer.ts'
 import type { NodeKeys } from '../../ports/keys.ts'
 import type { RefusalReason } from '../../model/node-event.ts'
 import type { DeadEntry, InDoubt, Entry } from './entries.ts'
+import type { EndedEpochs } from './ended-epochs.ts'
 import { type InboundSessions, replyWindowBytes } from './inbound-session.ts'
 import { SendBuffer } from './send-buffer.ts'
 import type { SequenceSet } from './sequence-set.ts'
@@ -47,8 +48,7 @@ export interface LocalNode {
   readonly limits: OutboundLimits
   /** The sessions from its peers: batches to a peer acknowledge that of the same peer. */
   readonly inbound?: InboundSessions | undefined
-  /** The last epoch of ended sessions, by peer: a later session with the peer has a larger one. */
-  readonly endedEpochs: Map<Pid, number>
+  readonly endedEpochs: EndedEpochs
 }
 
 /**
@@ -162,7 +162,7 @@ export function createOutboundSession(
     localNode,
     to,
     observer,
-    epoch: (localNode.endedEpochs.get(to) ?? 0) + 1,
+    epoch: localNode.endedEpochs.next(to),
     status: 'new',
     nonce: 0,
     retryAtMs: 0,

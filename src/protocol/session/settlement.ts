@@ -190,7 +190,7 @@ export function failRejected(session: OutboundSession, detail: string): DeadEntr
 
 /** Removes all entries as dead: the unacked ones with outcome `unknown`. */
 export function failAll(session: OutboundSession, reason: DeadReason): DeadEntry[] {
-  session.localNode.endedEpochs.set(session.to, session.epoch)
+  session.localNode.endedEpochs.add(session.to, session.epoch)
   const unacked = failUnacked(session, reason)
   session.queuedBytes = 0
   session.queuedReplies = 0
