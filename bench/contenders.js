@@ -72,13 +72,13 @@ function runs(program) {
  * @param keys pairs by side, where the benchmark runs with keys
  * @param observed whether its metrics are read every second
  */
-export async function openRxCluster(pid, { keys, observed = false } = {}) {
+export async function openRxCluster(pid, { keys, hardened, observed = false } = {}) {
   const { library, observe, rxjs } = await import('./adapters.js')
   const { firstValueFrom } = rxjs
   const [own, other] = pid === 1 ? [keys?.near, keys?.far] : [keys?.far, keys?.near]
   const publicKey = own?.publicKey
   const self = { pid, endpoint: 'tcp://127.0.0.1:1', bind: 'tcp://127.0.0.1:0', publicKey }
-  const options = { secretKey: own?.secretKey }
+  const options = { secretKey: own?.secretKey, ...(hardened ? { hardened } : {}) }
   const node = await library.createNode({ cluster: 'bench', peers: [self] }, pid, options)
   if (observed) await observe(node)
   return {
@@ -140,10 +140,10 @@ export async function openMoleculer(nodeID, { known, services = [] }) {
 }
 
 /** Creates the pairs of both sides, where a benchmark runs with keys. */
-export async function worldOf(withKeys) {
-  if (!withKeys) return {}
+export async function worldOf(withKeys, hardened) {
+  if (!withKeys) return { hardened }
   const { curveKeyPair } = await import('zeromq')
-  return { keys: { near: curveKeyPair(), far: curveKeyPair() } }
+  return { hardened, keys: { near: curveKeyPair(), far: curveKeyPair() } }
 }
 
 /** The contenders that run with keys: CURVE on bare sockets is what the keys of rx-cluster use. */

@@ -11,14 +11,15 @@ export const options = {
   bytes: { default: 1024 * 1024, about: 'bytes of a message', min: 8 },
   runs: { default: 5, about: 'runs of each; the figure is their median' },
   keys: { default: false, about: 'with keys, beside a bare socket with CURVE' },
+  hardened: { default: false, about: 'both nodes have that option' },
 }
 
 /**
  * @returns millions of bytes per second, and two ratios: with copies at both ends (`vsRaw`), and
  *   without a copy at either, where ours hands its memory over (`vsUncopied`)
  */
-export async function run({ messages, bytes, runs, keys }, log) {
-  const world = { ...(await worldOf(keys)), bytes }
+export async function run({ messages, bytes, runs, keys, hardened }, log) {
+  const world = { ...(await worldOf(keys, hardened)), bytes }
   const measure = (name) => perSecond(name, messages, world)
   const { reached, absent } = await alternate(keys ? KEYED : Object.keys(ends), {
     runs,

@@ -14,12 +14,13 @@ export const options = {
   exchanges: { default: 20_000, about: 'exchanges per run, after a warm-up of half as many' },
   runs: { default: 5, about: 'runs of each; the figure is their median' },
   keys: { default: false, about: 'with keys, beside a bare socket with CURVE' },
+  hardened: { default: false, about: 'both nodes have that option' },
 }
 
 /** @returns both percentiles of every contender, and ratios to zeromq.js */
-export async function run({ exchanges, runs, keys }, log) {
+export async function run({ exchanges, runs, keys, hardened }, log) {
   const names = keys ? KEYED : Object.keys(ends)
-  const keyed = await worldOf(keys)
+  const keyed = await worldOf(keys, hardened)
   const { reached, absent } = await withNatsServer((world) =>
     withPairs(names, { ...world, ...keyed }, async (ends) => {
       for (const near of Object.values(ends)) await near.call('pingPong', Math.ceil(exchanges / 2))

@@ -13,6 +13,7 @@ export const options = {
   messages: { default: 1_000_000, about: 'messages per run, of which a fifth warms up' },
   runs: { default: 5, about: 'runs of each; the figure is their median' },
   keys: { default: false, about: 'with keys, beside a bare socket with CURVE' },
+  hardened: { default: false, about: 'both nodes have that option' },
   observed: { default: false, about: 'rx-cluster with metrics that are read every second' },
 }
 
@@ -23,9 +24,9 @@ const WARM_UP = 50_000
 const SHARES = { moleculer: 0.1 }
 
 /** @returns messages per second of every contender, and ratios to zeromq.js and the bare socket */
-export async function run({ messages, runs, keys, observed }, log) {
+export async function run({ messages, runs, keys, hardened, observed }, log) {
   const names = keys ? KEYED : Object.keys(ends)
-  const keyed = await worldOf(keys)
+  const keyed = await worldOf(keys, hardened)
   const { reached, absent } = await withNatsServer((world) => {
     const measure = async (name) => {
       const count = Math.ceil(messages * (SHARES[name] ?? 1))

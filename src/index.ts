@@ -44,6 +44,7 @@ export type {
   MemberConfig,
   SelfConfig,
 } from './config/config-input.ts'
+export type { Hardening } from './model/hardening.ts'
 export {
   DEFAULT_LIMITS,
   type LimitOptions,

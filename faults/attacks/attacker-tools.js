@@ -1,7 +1,7 @@
 /** What attacks are made of: connections, greetings, proofs, sessions, and a listener. */
 import { Context, Dealer, Router } from 'zeromq'
 import { createHmac, randomBytes } from 'node:crypto'
-import { ZmtpClient, nullMechanism } from './zmtp.js'
+import { OTHER_ADDRESS, ZmtpClient, nullMechanism } from './zmtp.js'
 import { encodeDataFrame } from '../../dist/protocol/wire/data-frame.js'
 import { encodeFrame } from '../../dist/protocol/wire/encode-frame.js'
 import { decodeFrame } from '../../dist/protocol/wire/decode-frame.js'
@@ -111,7 +111,8 @@ export class Attacker {
   /** Opens a connection that speaks ZMTP by hand. Throws `Refused`. */
   async raw({ claims, pong = true } = {}) {
     const { port } = this.settings
-    const client = this.holds(new ZmtpClient(port, { mechanism: this.mechanism(claims), pong }))
+    const options = { localAddress: OTHER_ADDRESS, mechanism: this.mechanism(claims), pong }
+    const client = this.holds(new ZmtpClient(port, options))
     const opened = await Promise.race([client.open(), sleep(OPEN_MS, false)])
     if (opened) return client
     client.close()
@@ -399,6 +400,8 @@ class AttackListener {
   incarnation = randomBytes(8).toString('hex')
   /** The callers: routing id, and the report of the session. */
   callers = new Map()
+  /** The caller that was welcomed last: a victim that has disconnected comes back as another. */
+  latest
   #attacker
   #router
   #publicKey
@@ -492,7 +495,10 @@ class AttackListener {
 
   #welcome(caller, { nonce: name, offers }) {
     const [offer] = offers
-    if (offer !== undefined) caller.report = reportOf(offer.pid, offer.epoch)
+    if (offer !== undefined) {
+      caller.report = reportOf(offer.pid, offer.epoch)
+      this.latest = caller
+    }
     this.#attacker.count('accepted')
     const { id, report } = caller
     void this.send(id, welcomeFrame(name, this, report, {}, this.#attacker.pids))

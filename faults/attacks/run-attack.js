@@ -51,6 +51,7 @@ class AttackRun {
   #seconds
   #tries
   #hasControl
+  #hardened
   #keys
   #token = randomBytes(8).toString('hex')
   #children = []
@@ -61,7 +62,8 @@ class AttackRun {
   #crash
   #honestPort = 0
 
-  constructor(attack, as, { seconds, tries, hasControl }) {
+  constructor(attack, as, { seconds, tries, hasControl, hardened }) {
+    this.#hardened = hardened
     // Of a victim that closes, only its end is judged.
     this.#hasControl = hasControl && attack.ends === undefined
     this.#tries = tries
@@ -77,7 +79,8 @@ class AttackRun {
   async result() {
     const { descriptors, heapMb, ends, restarts } = this.#attack
     const [listenPort, controlPort] = [await freePort(), await freePort()]
-    const victim = await this.#start('victim', this.#nodeSettings('victim', listenPort), [
+    const settings = { ...this.#nodeSettings('victim', listenPort), hardened: this.#hardened }
+    const victim = await this.#start('victim', settings, [
       ...withHeap(heapMb),
       ...withLimit(descriptors),
     ])
@@ -141,7 +144,7 @@ class AttackRun {
 
   #head(done) {
     const { name, letter, finding, abortsLibzmq } = this.#attack
-    const hasDecision = abortsLibzmq !== undefined && this.#as !== 'outsider'
+    const hasDecision = abortsLibzmq !== undefined && this.#as !== 'outsider' && !this.#hardened
     return {
       attack: name,
       letter,

@@ -12,7 +12,7 @@ const TALK_BYTES = 20_000
 const TALK_QUEUED_MAX = 50
 
 const { cluster, pids, publicKeys, secretKey, token, attackerPort, talks, admits } = settings
-const { periodMs } = settings
+const { periodMs, hardened } = settings
 const prototypes = snapshotOfPrototypes()
 const delays = monitorEventLoopDelay({ resolution: 5 })
 const self = {
@@ -23,7 +23,8 @@ const self = {
 }
 // Others may ask it for the members, and none of them gets an answer.
 const admission = admits ? { admit: () => 'refuse', insecure: true } : {}
-const node = await createNode({ cluster, peers: [self] }, pids.victim, { secretKey, ...admission })
+const options = { secretKey, hardened, ...admission }
+const node = await createNode({ cluster, peers: [self] }, pids.victim, options)
 const port = Number(new URL(await firstValueFrom(node.bound())).port)
 
 /** The sequence numbers that it has from the honest node. */

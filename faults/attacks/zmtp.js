@@ -10,6 +10,9 @@ const MORE = 1
 const LONG = 2
 const COMMAND = 4
 
+/** Another address than that of honest peers, where loopback has several. */
+export const OTHER_ADDRESS = process.platform === 'linux' ? '127.0.0.2' : '127.0.0.1'
+
 /** The greeting: signature, version, mechanism, as-server flag, padding. */
 export function greeting(mechanism = 'NULL') {
   const bytes = Buffer.alloc(GREETING_BYTES)
@@ -95,10 +98,10 @@ export class ZmtpClient {
   #mechanism
 
   /** @param mechanism from `nullMechanism` or `curveMechanism` */
-  constructor(port, { host = '127.0.0.1', mechanism, pong = true } = {}) {
+  constructor(port, { host = '127.0.0.1', localAddress, mechanism, pong = true } = {}) {
     this.#mechanism = mechanism
     this.#pong = pong
-    this.socket = connect(port, host)
+    this.socket = connect({ port, host, localAddress })
     this.socket.on('error', () => undefined)
     this.socket.setNoDelay(true)
     this.closed = new Promise((resolve) => this.socket.once('close', () => resolve()))

@@ -29,7 +29,8 @@ const delays = monitorEventLoopDelay({ resolution: 5 })
 const journal = openJournal(path)
 const random = seededRandom(seed + 1_000 * pid + incarnation)
 const self = { pid, endpoint: 'tcp://127.0.0.1:1', bind: 'tcp://127.0.0.1:0' }
-const options = { clusterSecret, ttlMs: PATIENCE_MS, peerTimeoutMs: PATIENCE_MS }
+const { hardened } = settings
+const options = { clusterSecret, hardened, ttlMs: PATIENCE_MS, peerTimeoutMs: PATIENCE_MS }
 const node = await createNode({ cluster, peers: [self] }, pid, options)
 const port = Number(new URL(await firstValueFrom(node.bound())).port)
 

@@ -57,10 +57,10 @@ class Soak {
   }
 
   async run(harness, directory) {
-    const { processes, seed, rate, minutes } = this.#settings
+    const { processes, seed, rate, minutes, hardened } = this.#settings
     const pids = Array.from({ length: processes }, (_, index) => index + 1)
     const clusterSecret = generateClusterSecret()
-    const common = { cluster: 'soak', clusterSecret, seed, startMs: this.#startMs }
+    const common = { cluster: 'soak', clusterSecret, hardened, seed, startMs: this.#startMs }
     const cluster = new Cluster(harness, this.#audit, directory, pids, common)
     this.#cluster = cluster
     await cluster.start(READY_MS)

@@ -18,8 +18,8 @@ Example:
   rx-cluster check cluster.json
 
 With --json, stdout is one JSON object with the fields config, cluster, nodes (pid, endpoint, bind,
-fingerprints), exposed (the pids that other machines reach without keys), insecure and limits; or
-with config and error (code, message, issues).
+fingerprints), exposed (the pids that other machines reach without keys), insecure, hardened and
+limits; or with config and error (code, message, issues).
 ${EXIT_HELP}`
 
 interface CheckOptions {
@@ -66,12 +66,12 @@ async function check(path: string, { key, secret, json }: CheckOptions): Promise
 
 /** Returns what `--json` prints of a valid config. */
 function resultOf(path: string, config: Config, keysOf?: KeysOf): object {
-  const { cluster, insecure } = config
+  const { cluster, insecure, hardened = false } = config
   const nodes = namedNodes(config).map(({ pid, endpoint, bind }) => {
     const fingerprints = keysOf?.(pid).map(fingerprint) ?? []
     return { pid, endpoint, bind, fingerprints }
   })
   const exposed = keysOf === undefined ? exposedNodes(config).map(({ pid }) => pid) : []
   const limits = Object.fromEntries(LIMIT_KEYS.map((name) => [name, config[name]]))
-  return { config: path, cluster, nodes, exposed, insecure, limits }
+  return { config: path, cluster, nodes, exposed, insecure, hardened, limits }
 }

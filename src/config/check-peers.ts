@@ -24,7 +24,10 @@ export const WITHOUT_KEYS =
   'if every machine on that network is trusted'
 
 /** What a node knows about itself, by which its peers are checked. */
-export type PeerRules = Pick<NodeConfig, 'pid' | 'bind' | 'members' | 'insecure' | 'keys'>
+export type PeerRules = Pick<
+  NodeConfig,
+  'pid' | 'bind' | 'members' | 'insecure' | 'hardened' | 'keys'
+>
 
 /** A member of a config has `bind`, too: where the peer itself listens. */
 const PEER_KEYS = ['pid', 'endpoint', 'publicKey', 'bind']

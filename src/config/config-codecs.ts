@@ -1,6 +1,8 @@
 /** The io-ts codecs of the fields of a config. Messages name them after "expected". */
 import * as t from 'io-ts'
 import { EXPECTED_ENDPOINT, type EndpointUse, endpointError } from '../model/endpoint.ts'
+import type { Hardening } from '../model/hardening.ts'
+import { strictObject } from './strict-object.ts'
 import type { OnRestart, Overflow } from '../model/limits.ts'
 import { publicKeyProblems } from '../keys/peer-keys.ts'
 import { PID_MAX, type Pid, isPid } from '../model/pid.ts'
@@ -73,6 +75,21 @@ export const INSECURE_FIELD = refinement<boolean>(
   (value) => typeof value === 'boolean',
 )
 
+const HardeningCodec = strictObject(
+  'true, false or { maxConnectionsPerAddress }, an integer from 1 on',
+  { maxConnectionsPerAddress: integerCodec(1, COUNT_MAX) },
+  {},
+)
+
+/** Whether nodes check connections before libzmq reads them, or the limits with which they do. */
+export const HARDENED_FIELD = new t.Type<boolean | Hardening, unknown>(
+  HardeningCodec.name,
+  (value): value is boolean | Hardening => typeof value === 'boolean' || HardeningCodec.is(value),
+  (input, context) =>
+    typeof input === 'boolean' ? t.success(input) : HardeningCodec.validate(input, context),
+  t.identity,
+)
+
 /** The codec of the `publicKey` of a peer: one key, or a list. */
 export const PUBLIC_KEY_FIELD: t.Type<string | readonly string[], unknown> = new t.Type(
   'a public key, or a list of them',
@@ -101,6 +118,7 @@ export const COMMON_FIELDS = {
       typeof value === 'string' && /^\P{C}+$/u.test(value) && value.length <= CLUSTER_LENGTH_MAX,
   ),
   insecure: INSECURE_FIELD,
+  hardened: HARDENED_FIELD,
 }
 
 function oneOf<A extends string>(...words: readonly A[]): t.Type<A, unknown> {

@@ -1,4 +1,5 @@
 /** The types of the content of a config file, in any form. */
+import type { Hardening } from '../model/hardening.ts'
 import type { LimitOptions } from '../model/limits.ts'
 import type { Pid } from '../model/pid.ts'
 
@@ -10,6 +11,11 @@ export interface CommonConfig extends LimitOptions {
   readonly cluster?: string | undefined
   /** Allows nodes to bind and connect beyond this machine without keys. Default: false. */
   readonly insecure?: boolean | undefined
+  /**
+   * Bounds what libzmq cannot: the connections of an address, the parts of a frame, unread frames.
+   * All bytes then pass the event loop, which costs latency and descriptors. Default: false.
+   */
+  readonly hardened?: boolean | Hardening | undefined
 }
 
 /** A process of the cluster, in a list of all. */

@@ -1,5 +1,6 @@
 /** The types of a decoded config: of the whole cluster, and of the part for one node. */
 import type { KeyRing } from '../keys/key-ring.ts'
+import type { Hardening } from '../model/hardening.ts'
 import type { Limits } from '../model/limits.ts'
 import type { Peer, Peers } from '../model/peer.ts'
 import type { Pid } from '../model/pid.ts'
@@ -21,6 +22,7 @@ export interface Config extends Limits {
   readonly addressing?: ComputedAddresses | undefined
   /** Allows nodes to bind and connect beyond this machine without keys. */
   readonly insecure: boolean
+  readonly hardened?: boolean | Hardening | undefined
 }
 
 /** Computes the address of any pid: a handle, followed by `startAddress + pid`. */
@@ -41,6 +43,7 @@ export interface NodeConfig extends Limits {
   /** All members, so that `addPeer` can add a removed peer by its pid alone. */
   readonly members: ReadonlyMap<Pid, Member>
   readonly insecure: boolean
+  readonly hardened?: boolean | Hardening | undefined
   /** The keys of the node and of its peers; undefined where the cluster has none. */
   readonly keys?: KeyRing | undefined
 }

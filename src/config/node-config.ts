@@ -4,6 +4,7 @@ import { type Peer, type Peers, frozenPeer } from '../model/peer.ts'
 import { defined } from '../base/defined.ts'
 import { describeValue } from '../base/describe-value.ts'
 import { ClusterError } from '../model/cluster-error.ts'
+import type { Hardening } from '../model/hardening.ts'
 import type { LimitOptions } from '../model/limits.ts'
 import { PID_RANGE, WITHOUT_KEYS, isSamePeer } from './check-peers.ts'
 import { type Pid, isPid, textPidAdvice } from '../model/pid.ts'
@@ -18,6 +19,7 @@ const ENDPOINTS_LISTED_MAX = 3
 /** Settings of one node: those that replace settings of the config, and its secret. */
 export interface ConfigOverrides extends LimitOptions, Secrets {
   readonly insecure?: boolean | undefined
+  readonly hardened?: boolean | Hardening | undefined
 }
 
 /**

@@ -11,7 +11,7 @@ import {
 } from '../model/check-arguments.ts'
 import type { Admit } from '../model/admission.ts'
 import { ClusterError } from '../model/cluster-error.ts'
-import { INSECURE_FIELD, LIMIT_FIELDS } from '../config/config-codecs.ts'
+import { HARDENED_FIELD, INSECURE_FIELD, LIMIT_FIELDS } from '../config/config-codecs.ts'
 import type { Environment } from '../ports/environment.ts'
 import type { NodeConfig } from '../config/config.ts'
 
@@ -35,6 +35,7 @@ function ruleOf(codec: { readonly name: string; readonly is: (value: unknown) =>
 const COMMON_RULES: Readonly<Record<string, Rule>> = {
   ...Object.fromEntries(Object.entries(LIMIT_FIELDS).map(([name, codec]) => [name, ruleOf(codec)])),
   insecure: ruleOf(INSECURE_FIELD),
+  hardened: ruleOf(HARDENED_FIELD),
   secretKey: TEXT,
   clusterSecret: TEXT,
   environment: withMethods('an environment', 'random', 'monotonicMs', 'microtask'),

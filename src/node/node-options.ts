@@ -1,6 +1,7 @@
 /** The options of `createNode` and `openNode`. */
 import type { Admit } from '../model/admission.ts'
 import type { Environment } from '../ports/environment.ts'
+import type { Hardening } from '../model/hardening.ts'
 import type { LimitOptions } from '../model/limits.ts'
 import type { Probe } from '../ports/probe.ts'
 import type { Transport } from '../ports/transport.ts'
@@ -15,6 +16,11 @@ export interface NodeOptions extends LimitOptions {
    * port can join the cluster. Default: false.
    */
   readonly insecure?: boolean | undefined
+  /**
+   * Bounds what libzmq cannot: the connections of an address, the parts of a frame, unread frames.
+   * All bytes then pass the event loop, which costs latency and descriptors. Default: false.
+   */
+  readonly hardened?: boolean | Hardening | undefined
   /**
    * The secret key of the node, as `rx-cluster keygen` writes it; the config has its `publicKey`.
    * A node takes one of the secrets only.

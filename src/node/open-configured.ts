@@ -43,7 +43,7 @@ import { Shutdown } from './shutdown.ts'
 import type { Stats } from '../model/stats.ts'
 import type { Transport } from '../ports/transport.ts'
 import { createReceiver } from '../protocol/receiver/receiver-state.ts'
-import { maxPartBytes } from './max-part-bytes.ts'
+import { bindOptionsOf } from './transport-options.ts'
 import { messagePack } from '../codec/message-pack.ts'
 import { randomIncarnation } from './incarnation.ts'
 import { resolvePeer } from '../config/check-peers.ts'
@@ -95,7 +95,7 @@ class OpenNode implements ClusterNode {
     admit: Admit | undefined,
   ) {
     const pool = LinkPool.of(transport)
-    const shortage = pool.descriptorShortage(endpointsOf(config.peers))
+    const shortage = pool.descriptorShortage(endpointsOf(config.peers), config)
     // Check first: if the constructor throws, the caller has no node to close.
     if (shortage !== undefined) throw shortage
     const codec = messagePack(config)
@@ -140,7 +140,7 @@ class OpenNode implements ClusterNode {
       environment,
       transport,
       endpoint: config.bind,
-      options: { maxPartBytes: maxPartBytes(config) },
+      options: bindOptionsOf(config),
       receiver: receiverState,
       senders: dispatcher,
       events,

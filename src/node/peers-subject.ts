@@ -148,7 +148,7 @@ export class PeersSubject extends LazySubject<Peers> {
     const candidate = readPeer(peer)
     const problems = checkPeer(candidate, rules, this.#indexed())
     if (problems.length > 0) throw invalidPeers(problems)
-    const shortage = pool.descriptorShortage([candidate.endpoint])
+    const shortage = pool.descriptorShortage([candidate.endpoint], rules)
     if (shortage !== undefined) throw shortage
   }
 
@@ -246,7 +246,7 @@ export class PeersSubject extends LazySubject<Peers> {
     const choice = new PeerChoice(rules).add(candidates.values())
     const { problems } = choice
     const peers = choice.toPeers()
-    const shortage = pool.descriptorShortage(endpointsOf(peers))
+    const shortage = pool.descriptorShortage(endpointsOf(peers), rules)
     if (shortage !== undefined) return { peers: this.current, error: shortage }
     if (problems.length === 0) return { peers }
     const message = `some discovered peers are left out: ${problems.join('; ')}`
@@ -274,7 +274,7 @@ export class PeersSubject extends LazySubject<Peers> {
       const others = new Map([...(peers as Peers)].filter(([key]) => key !== rules.pid))
       const problems = shutdown.isStarted ? [CLOSING] : checkPeers(others, rules)
       if (problems.length > 0) throw invalidPeers(problems)
-      const shortage = pool.descriptorShortage(endpointsOf(others))
+      const shortage = pool.descriptorShortage(endpointsOf(others), rules)
       if (shortage !== undefined) throw shortage
       return frozenCopy(others)
     } catch (error) {

@@ -8,6 +8,7 @@
  * Every callback is called from a task of its own, never from inside a call of this port.
  */
 import type { BindingSecurity, ConnectionSecurity } from './connection-security.ts'
+import type { Hardening } from '../model/hardening.ts'
 
 /**
  * The parts of one frame. A part of 32 KiB or more belongs to the receiver and shares no memory. A
@@ -33,6 +34,8 @@ export interface BindingHandler {
    * `connection` is closed. Some transports notice only at the next `send` to it, or never.
    */
   disconnected(connection: ConnectionId): void
+  /** A limit of `hardening` has refused or closed a connection; `detail` is for people. */
+  limited?(detail: string): void
   /** Everything is released. The last callback, once, after `close` or `failed`. */
   closed(): void
 }
@@ -41,6 +44,8 @@ export interface BindingHandler {
 export interface Binding {
   /** Sends a frame. If `connection` is closed, drops the frame and calls `disconnected`. */
   send(connection: ConnectionId, frame: Frame): void
+  /** Counts a received frame that was of no use. A connection with many may be read slowly. */
+  throttle?(connection: ConnectionId, frame: Frame): void
   /**
    * Stops listening. Frames already sent have `lingerMs` to leave. A second call has no effect.
    */
@@ -86,6 +91,11 @@ export interface Connection {
 export interface TransportOptions {
   /** The largest part that a peer may send: a larger one closes the connection. */
   readonly maxPartBytes: number
+  /**
+   * Bounds connections, whole frames and unread frames, too, where the transport has sockets. The
+   * first frame to such a binding must come at once, and have at most 60 KiB.
+   */
+  readonly hardening?: Hardening | undefined
 }
 
 /** Options of a binding. Without `security` it accepts connections without keys, and no others. */
@@ -112,5 +122,5 @@ export interface Transport {
   bind(endpoint: string, options: BindOptions, handler: BindingHandler): Binding
   connect(endpoint: string, options: ConnectOptions, handler: ConnectionHandler): Connection
   /** Returns what further connections need; undefined where no limit is known. */
-  descriptorBudget?(connections: number): DescriptorBudget | undefined
+  descriptorBudget?(connections: number, isHardened?: boolean): DescriptorBudget | undefined
 }

@@ -4,6 +4,7 @@ import { setImmediate as nextIteration } from 'node:timers/promises'
 import {
   TestConnection,
   TestBinding,
+  dialMany,
   dialTo,
   sendHello,
   numberedBytes,
@@ -135,10 +136,8 @@ export function closingContract({
   it('closes while frames are in flight', async () => {
     const transport = makeTransport()
     const binding = tracked(await bindTo(transport, makeEndpoint()))
+    const connections = await dialMany(transport, binding, 20)
     binding.onFrame = ({ from, parts }) => binding.send(from, ...parts)
-    const connections = await Promise.all(
-      Array.from({ length: 20 }, () => dialTo(transport, binding.endpoint)),
-    )
     connections.forEach(tracked)
     for (let n = 0; n < 20_000; n++) connections[n % 20]!.send(numberedBytes(n, n % 2000))
     await binding.waitUntil(() => binding.frames.length > 1000)
@@ -158,10 +157,7 @@ export function closingContract({
     const transport = makeTransport()
     const round = async (count: number): Promise<void> => {
       const binding = await bindTo(transport, makeEndpoint())
-      const connections = await Promise.all(
-        Array.from({ length: count }, () => dialTo(transport, binding.endpoint)),
-      )
-      await Promise.all(connections.map((connection) => sendHello(binding, connection)))
+      const connections = await dialMany(transport, binding, count)
       const ends = [binding, ...connections]
       await Promise.all(ends.map((end) => end.close()))
       const closed = ends.map((end) => end.callbacks.filter((word) => word === 'closed').length)

@@ -3,6 +3,7 @@ import { afterEach, describe, expect, it } from 'vitest'
 import {
   TestConnection,
   TestBinding,
+  dialMany,
   dialTo,
   sendHello,
   numberedBytes,
@@ -80,10 +81,8 @@ export function transportContract(
     it('sends each reply to its connection', async () => {
       const transport = makeTransport()
       const binding = tracked(await bindTo(transport, makeEndpoint()))
+      const connections = await dialMany(transport, binding, 20)
       binding.onFrame = ({ from, parts }) => binding.send(from, ...parts)
-      const connections = await Promise.all(
-        Array.from({ length: 20 }, () => dialTo(transport, binding.endpoint)),
-      )
       connections.forEach(tracked)
       for (let n = 0; n < 100; n++) {
         for (const [index, connection] of connections.entries())
@@ -107,10 +106,11 @@ export function transportContract(
       const binding = tracked(await bindTo(transport, makeEndpoint(), limits))
       const connection = tracked(await dialTo(transport, binding.endpoint, limits))
       const large = new Uint8Array(16 * 2 ** 20).map((_, at) => at % 251)
+      const from = await sendHello(binding, connection)
       connection.send(large)
-      await binding.waitUntil(() => binding.frames.length === 1)
-      expect(binding.frames[0]!.parts[0]!.equals(large)).toBe(true)
-      binding.send(binding.frames[0]!.from, large)
+      await binding.waitUntil(() => binding.frames.length === 2)
+      expect(binding.frames[1]!.parts[0]!.equals(large)).toBe(true)
+      binding.send(from, large)
       await connection.waitUntil(() => connection.frames.length === 1)
       expect(connection.frames[0]![0]!.equals(large)).toBe(true)
     })

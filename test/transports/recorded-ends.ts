@@ -200,6 +200,23 @@ export async function sendHello(
   return binding.frames[before]!.from
 }
 
+/** Opens many connections at once. Each sends a frame as soon as it is open, as a link does. */
+export async function dialMany(
+  transport: Transport,
+  binding: TestBinding,
+  count: number,
+): Promise<TestConnection[]> {
+  const before = binding.frames.length
+  const dial = async (): Promise<TestConnection> => {
+    const connection = await dialTo(transport, binding.endpoint)
+    connection.send(textBytes('hello'))
+    return connection
+  }
+  const connections = await Promise.all(Array.from({ length: count }, dial))
+  await binding.waitUntil(() => binding.frames.length === before + count)
+  return connections
+}
+
 /** Text as bytes. */
 export function textBytes(text: string): Buffer {
   return Buffer.from(text)

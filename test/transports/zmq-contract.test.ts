@@ -6,10 +6,20 @@ import { tmpdir } from 'node:os'
 import { keyedTransport } from './keyed-transport.ts'
 import { keysContract } from './keys-contract.ts'
 import { transportContract } from './contract.ts'
+import type { Transport } from '../../src/ports/transport.ts'
 import { zmqTransport } from '../../src/transports/zmq/zmq-transport.ts'
 
 const directory = mkdtempSync(join(tmpdir(), 'rx-cluster-'))
 let names = 0
+
+function hardened(inner: Transport): Transport {
+  const hardening = { maxConnectionsPerAddress: 1_000 }
+  return {
+    ...inner,
+    bind: (at, options, handler) => inner.bind(at, { ...options, hardening }, handler),
+    connect: (to, options, handler) => inner.connect(to, { ...options, hardening }, handler),
+  }
+}
 
 transportContract(
   'zmq over tcp',
@@ -27,6 +37,16 @@ keysContract(
   () => 'tcp://127.0.0.1:0',
 )
 transportContract(
+  'zmq over tcp, hardened, with keys',
+  () => keyedTransport(hardened(zmqTransport())),
+  () => 'tcp://127.0.0.1:0',
+)
+keysContract(
+  'zmq over tcp, hardened',
+  () => hardened(zmqTransport()),
+  () => 'tcp://127.0.0.1:0',
+)
+transportContract(
   'zmq over inproc',
   () => zmqTransport(),
   () => `inproc://node-${names++}`,
@@ -41,6 +61,11 @@ if (process.platform !== 'win32') {
   transportContract(
     'zmq over ipc',
     () => zmqTransport(),
+    () => `ipc://${path()}`,
+  )
+  transportContract(
+    'zmq over ipc, hardened',
+    () => hardened(zmqTransport()),
     () => `ipc://${path()}`,
   )
   keysContract(

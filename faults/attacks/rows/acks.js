@@ -21,7 +21,7 @@ function repeat(act, { perTurn = 1 } = {}) {
     for (let round = 0; !attacker.over; round++) {
       for (let sent = 0; sent < perTurn; sent++) {
         attacker.count('frames')
-        const present = listener.callers.values().next().value ?? caller
+        const present = listener.latest ?? caller
         await act(listener, present, attacker, round)
       }
       await attacker.wait(1)
@@ -150,7 +150,7 @@ export const ACKS = [
     const ack = rejectingAck(report)
     while (!attacker.over) {
       attacker.count('frames')
-      const caller = listener.callers.values().next().value
+      const caller = listener.latest
       await listener.send(caller?.id ?? id, ack)
       await attacker.wait(100)
     }

@@ -1,10 +1,12 @@
 /** Connections that are opened and say nothing, or not enough. */
 import { connect } from 'node:net'
-import { greeting } from '../zmtp.js'
+import { command, greeting } from '../zmtp.js'
 
 /** Connections that are held at the same time. */
 const HELD = 2_000
 const READY_HELD = 500
+const LARGE_HELD = 32
+const LARGE_MIB = 16
 const OPENED_AT_ONCE = 50
 
 /** Keeps `count` connections open, and replaces those that are closed. */
@@ -77,6 +79,17 @@ export const CONNECTIONS = [
     about: `${HELD} connections that send half of a greeting`,
     run: (attacker) =>
       hold(attacker, HELD, (socket) => socket.write(greeting('NULL').subarray(0, 30))),
+  },
+  {
+    name: 'large-handshake',
+    letter: 'a',
+    roles,
+    about: `${LARGE_HELD} connections that begin with a command of ${LARGE_MIB} MiB, but for its last byte`,
+    run: (attacker) => {
+      const hello = command('HELLO', Buffer.alloc(LARGE_MIB * 2 ** 20)).subarray(0, -1)
+      const bytes = Buffer.concat([greeting(attacker.settings.isKeyed ? 'CURVE' : 'NULL'), hello])
+      return hold(attacker, LARGE_HELD, (socket) => socket.write(bytes))
+    },
   },
   {
     name: 'come-and-go',

@@ -27,7 +27,7 @@ async function listenerFrames(attacker) {
   const listener = await attacker.listen()
   for (let sent = 0; !attacker.over; sent++) {
     if (sent % PER_TURN === 0) await attacker.wait(1)
-    const caller = listener.callers.values().next().value
+    const caller = listener.latest ?? listener.callers.values().next().value
     if (caller === undefined) {
       await attacker.wait(10)
       continue

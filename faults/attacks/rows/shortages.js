@@ -1,5 +1,6 @@
 /** Attacks while the victim has few descriptors, or is closing. */
 import { connect } from 'node:net'
+import { OTHER_ADDRESS } from '../zmtp.js'
 import { encodeFrame } from '../../../dist/protocol/wire/encode-frame.js'
 
 const CONNECTIONS = 400
@@ -10,7 +11,8 @@ async function connections(attacker, count) {
   const open = new Set()
   while (!attacker.over) {
     while (open.size < count) {
-      const socket = connect(attacker.settings.port, '127.0.0.1')
+      const { port } = attacker.settings
+      const socket = connect({ port, host: '127.0.0.1', localAddress: OTHER_ADDRESS })
       open.add(socket)
       attacker.count('opened')
       socket.on('error', () => undefined)

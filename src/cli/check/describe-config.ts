@@ -5,6 +5,7 @@ import { DEFAULT_LIMITS, type Limits, UNLIMITED_PER_SECOND } from '../../model/l
 import { type NamedNode, exposedNodes, namedNodes } from './named-nodes.ts'
 import { fingerprint } from '../../keys/key-text.ts'
 import { formatInteger } from '../numbers.ts'
+import { hardeningOf } from '../../model/hardening.ts'
 
 /** The limits of a config, in the order in which they are printed. */
 export const LIMIT_KEYS = Object.keys(DEFAULT_LIMITS) as readonly (keyof Limits)[]
@@ -21,6 +22,7 @@ export function describeConfig(path: string, config: Config, keysOf?: KeysOf): s
     '',
     ...(keysOf === undefined ? [] : keyLines(nodes, keysOf)),
     ...limitLines(config),
+    ...hardeningLines(config),
     ...(exposed.length === 0 ? [] : ['', ...exposureWarning(exposed, config.insecure)]),
   ]
 }
@@ -59,6 +61,11 @@ function limitLines(config: Config): string[] {
     const note = isDefault ? '' : `(default ${limitText(key, DEFAULT_LIMITS[key])})`
     return `${key.padEnd(KEY_WIDTH)}  ${value}  ${note}`.trimEnd()
   })
+}
+
+function hardeningLines({ hardened }: Config): string[] {
+  const max = hardeningOf(hardened)?.maxConnectionsPerAddress
+  return max === undefined ? [] : ['', `Hardened: at most ${max} connections per address.`]
 }
 
 /** Formats a limit with its unit: `64 MiB`, `5,000 ms`. */

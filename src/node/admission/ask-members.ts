@@ -16,7 +16,7 @@ import { decodeFrame } from '../../protocol/wire/decode-frame.ts'
 import { frozenMap } from '../../base/frozen-map.ts'
 import { formatKey } from '../../keys/key-text.ts'
 import { invalidArgument } from '../../model/check-arguments.ts'
-import { maxPartBytes } from '../max-part-bytes.ts'
+import { connectOptionsOf } from '../transport-options.ts'
 import type { Pid } from '../../model/pid.ts'
 import { publicKeysOf } from '../../keys/peer-keys.ts'
 
@@ -126,7 +126,7 @@ function askOnce(
         fail('NO_ANSWER', `it sent an invalid frame: ${error.message}`)
       }
     }
-    const options = { maxPartBytes: maxPartBytes(config) }
+    const options = connectOptionsOf(config)
     const connection = transport.connect(
       endpoint,
       security === undefined ? options : { ...options, security },

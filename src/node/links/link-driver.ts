@@ -140,7 +140,7 @@ export class LinkDriver implements ConnectionHandler {
     const link = this.#link
     if (link.to !== to || this.#endpoint !== endpoint || link.cluster !== cluster) return false
     if (link.keyed !== keyed) return false
-    return this.#options.maxPartBytes === options.maxPartBytes
+    return (this.#options.hardening === undefined) === (options.hardening === undefined)
   }
 
   /** Whether it carries no session. */

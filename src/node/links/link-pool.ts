@@ -3,6 +3,7 @@ import { LinkDriver, type LinkTarget } from './link-driver.ts'
 import type { Environment } from '../../ports/environment.ts'
 import { ClusterError } from '../../model/cluster-error.ts'
 import { EMPTY_LIST, append } from '../../base/list.ts'
+import type { NodeConfig } from '../../config/config.ts'
 import type { OutboundSession } from '../../protocol/session/outbound-session.ts'
 import type { Transport } from '../../ports/transport.ts'
 
@@ -47,11 +48,16 @@ export class LinkPool {
    *
    * @param endpoints the addresses of the links; those with a link already need no descriptor
    */
-  descriptorShortage(endpoints: Iterable<string>): ClusterError | undefined {
+  descriptorShortage(
+    endpoints: Iterable<string>,
+    { hardened = false }: Pick<NodeConfig, 'hardened'>,
+  ): ClusterError | undefined {
     let links = 0
     for (const endpoint of endpoints) if (!this.#drivers.has(endpoint)) links++
     const budget =
-      links > LINKS_UNCHECKED_MAX ? this.#transport.descriptorBudget?.(links) : undefined
+      links > LINKS_UNCHECKED_MAX
+        ? this.#transport.descriptorBudget?.(links, hardened !== false)
+        : undefined
     if (budget === undefined || budget.needed <= budget.available) return undefined
     const { needed, available, limit } = budget
     const message =

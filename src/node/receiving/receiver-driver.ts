@@ -220,6 +220,7 @@ export class ReceiverDriver {
         this.#budgets.forget(connection)
         this.#queue.run({ type: 'disconnected', connection })
       },
+      limited: (detail) => this.#events.next({ type: 'bad-frame', detail }),
       closed: () => {
         // A binding that failed closes too, during or after the next attempt.
         if (this.#binding !== binding) return
@@ -274,7 +275,7 @@ export class ReceiverDriver {
   #onFrame(connection: ConnectionId, parts: Frame): void {
     const detail = this.#reasonToDrop(connection, parts)
     if (detail !== undefined) {
-      this.#events.next({ type: 'bad-frame', detail })
+      this.#drop(connection, parts, detail)
       return
     }
     try {
@@ -282,8 +283,13 @@ export class ReceiverDriver {
     } catch (error) {
       if (!(error instanceof MalformedFrame)) throw error
       this.#budgets.malformed.spend(connection, 1, this.#environment.monotonicMs())
-      this.#events.next({ type: 'bad-frame', detail: error.message })
+      this.#drop(connection, parts, error.message)
     }
+  }
+
+  #drop(connection: ConnectionId, parts: Frame, detail: string): void {
+    this.#binding?.throttle?.(connection, parts)
+    this.#events.next({ type: 'bad-frame', detail })
   }
 
   /**
@@ -333,6 +339,9 @@ export class ReceiverDriver {
     if (hasBatches) {
       this.#takePending()
       this.#inbox?.copyBorrowed()
+    } else if (event.type === 'frame' && event.frame.type === 'data') {
+      // Duplicates, or beyond a gap or the credit.
+      this.#binding?.throttle?.(event.connection, event.frame.batches[0]?.parts ?? [])
     }
     this.#scheduleAcks()
   }

@@ -48,7 +48,7 @@ import type { ReplyConsumers } from '../receiving/reply-consumers.ts'
 import type { SenderObserver } from '../receiving/receiver-driver.ts'
 import { SharedBuffers } from './shared-buffers.ts'
 import { isErrorReply, readEntryHeader, wholeBody } from '../../protocol/wire/entry.ts'
-import { maxPartBytes } from '../max-part-bytes.ts'
+import { connectOptionsOf } from '../transport-options.ts'
 import { reconcile } from '../reconcile.ts'
 
 /** Envelopes with a smaller `ttlMs` expire by the exact time instead of the coarse clock. */
@@ -110,7 +110,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
       ownEndpoint: config.members.get(config.pid)?.endpoint ?? '',
       localNode: localNodeOf(config, parts),
       pool,
-      options: { maxPartBytes: maxPartBytes(config) },
+      options: connectOptionsOf(config),
       counters,
       linkStates,
       events,

@@ -51,6 +51,7 @@ export function isIpv6(endpoint: Endpoint): boolean {
   return endpoint.scheme === 'tcp' && endpoint.host.startsWith('[')
 }
 
-function withoutBrackets(host: string): string {
+/** Returns a host as `node:net` writes it. */
+export function withoutBrackets(host: string): string {
   return host.startsWith('[') ? host.slice(1, -1) : host
 }

@@ -24,13 +24,14 @@ async function problemOf(code: string, address: Endpoint): Promise<string | unde
     const examples = `"tcp://127.0.0.1:${port}" or "tcp://*:${port}"`
     return `${host} is not an address of this machine: set bind of this node, such as ${examples}`
   }
-  if (address.scheme !== 'ipc' || code !== 'ENOENT') return undefined
+  // `node:net` reports a missing directory as EACCES.
+  if (address.scheme !== 'ipc' || (code !== 'ENOENT' && code !== 'EACCES')) return undefined
   const directory = dirname(address.name)
   const exists = await access(directory).then(
     () => true,
     () => false,
   )
   return exists
-    ? `no socket can be created in ${directory}`
+    ? `no socket can be created in ${directory}${code === 'EACCES' ? ': permission denied' : ''}`
     : `the directory ${directory} does not exist: create it first (mkdir -p ${directory})`
 }

@@ -12,6 +12,8 @@ export const RESERVED_DESCRIPTORS = 16
 
 /** The dialing socket, its monitor (2), its connection, and the accepted connection. */
 const DESCRIPTORS_PER_CONNECTION = 5
+/** Also both ends of two relays, and the socket of the accepted connection. */
+const DESCRIPTORS_PER_HARDENED_CONNECTION = 10
 
 /**
  * Returns the descriptors that further connections need, and how many are left; undefined where the
@@ -22,7 +24,9 @@ const DESCRIPTORS_PER_CONNECTION = 5
 export function descriptorBudget(
   connections: number,
   pendingConnections: number,
+  isHardened = false,
 ): DescriptorBudget | undefined {
+  const each = isHardened ? DESCRIPTORS_PER_HARDENED_CONNECTION : DESCRIPTORS_PER_CONNECTION
   try {
     const limit = Number(
       /^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1],
@@ -30,8 +34,8 @@ export function descriptorBudget(
     if (!Number.isInteger(limit)) return undefined
     const open = readdirSync('/proc/self/fd').length
     return {
-      needed: connections * DESCRIPTORS_PER_CONNECTION + RESERVED_DESCRIPTORS,
-      available: Math.max(0, limit - open - pendingConnections * DESCRIPTORS_PER_CONNECTION),
+      needed: connections * each + RESERVED_DESCRIPTORS,
+      available: Math.max(0, limit - open - pendingConnections * each),
       limit,
     }
   } catch {

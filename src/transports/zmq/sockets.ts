@@ -41,7 +41,7 @@ export const DEFAULT_TUNING: ZmqTuning = {
 }
 
 /** ZMQ_BACKLOG: a whole cluster may connect at once. */
-const BACKLOG = 1024
+export const BACKLOG = 1024
 
 /**
  * ZMQ_RCVHWM: none, because 3 KB could end the process. At a mark libzmq stops reading. If the peer
@@ -121,26 +121,31 @@ export class Sockets {
    */
   createRouter(options: BindOptions, ipv6: boolean, zapDomain?: string): Router {
     requireDescriptors(RESERVED_DESCRIPTORS)
-    const { handshakeMs, heartbeatMs, heartbeatTimeoutMs } = this.tuning
     const router = new Router({
-      context: this.#sharedContext(),
+      ...this.#listenerOptions(options, zapDomain),
       ipv6,
-      linger: 0,
       mandatory: true,
       handover: false,
-      sendTimeout: 0,
-      sendHighWaterMark: ROUTER_SEND_HWM,
-      receiveHighWaterMark: NO_HWM,
       backlog: BACKLOG,
-      handshakeInterval: handshakeMs,
-      heartbeatInterval: heartbeatMs,
-      heartbeatTimeout: heartbeatTimeoutMs,
-      maxMessageSize: maxMessageSize(options),
       tcpKeepalive: 1,
-      ...(options.security === undefined ? {} : serverOptions(options.security, zapDomain)),
     })
     this.#openInThread?.add(router)
     return router
+  }
+
+  /**
+   * Creates a DEALER that takes the part of the ROUTER for one connection of an acceptor.
+   *
+   * @throws Error as `createRouter`
+   */
+  createAcceptedDealer(options: BindOptions, zapDomain: string | undefined): Dealer {
+    requireDescriptors(RESERVED_DESCRIPTORS)
+    const dealer = new Dealer({
+      ...this.#listenerOptions(options, zapDomain),
+      reconnectInterval: RECONNECT_DISABLED_MS,
+    })
+    this.#openInThread?.add(dealer)
+    return dealer
   }
 
   /**
@@ -190,6 +195,22 @@ export class Sockets {
     this.#openInThread?.delete(socket)
   }
 
+  #listenerOptions(options: BindOptions, zapDomain: string | undefined): SocketOptions<Dealer> {
+    const { handshakeMs, heartbeatMs, heartbeatTimeoutMs } = this.tuning
+    return {
+      context: this.#sharedContext(),
+      linger: 0,
+      sendTimeout: 0,
+      sendHighWaterMark: ROUTER_SEND_HWM,
+      receiveHighWaterMark: NO_HWM,
+      handshakeInterval: handshakeMs,
+      heartbeatInterval: heartbeatMs,
+      heartbeatTimeout: heartbeatTimeoutMs,
+      maxMessageSize: maxMessageSize(options),
+      ...(options.security === undefined ? {} : serverOptions(options.security, zapDomain)),
+    }
+  }
+
   #sharedContext(): Context {
     const { maxSockets, ioThreads } = this.tuning
     if (this.#context === undefined) {
@@ -209,8 +230,13 @@ export class Sockets {
   }
 }
 
-function maxMessageSize({ maxPartBytes, security }: BindOptions | ConnectOptions): number {
-  return security === undefined ? maxPartBytes : maxPartBytes + CURVE_PART_BYTES
+/** Returns how much longer a part is on the wire than where it is received. */
+export function partOverheadBytes({ security }: BindOptions | ConnectOptions): number {
+  return security === undefined ? 0 : CURVE_PART_BYTES
+}
+
+function maxMessageSize(options: BindOptions | ConnectOptions): number {
+  return options.maxPartBytes + partOverheadBytes(options)
 }
 
 /**
@@ -220,7 +246,7 @@ function maxMessageSize({ maxPartBytes, security }: BindOptions | ConnectOptions
 function serverOptions(
   { keys }: BindingSecurity,
   zapDomain: string | undefined,
-): SocketOptions<Router> {
+): SocketOptions<Dealer> {
   if (zapDomain === undefined) throw new Error('a binding with keys needs a ZAP domain')
   const curveSecretKey = curveKey('secretKey', keys.secretKey)
   return { curveServer: true, curveSecretKey, zapDomain, zapEnforceDomain: true }

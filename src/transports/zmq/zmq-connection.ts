@@ -4,6 +4,8 @@ import type { ConnectOptions, ConnectionHandler, Connection, Frame } from '../..
 import type { Dealer, Event } from 'zeromq'
 import type { Endpoint } from '../../model/endpoint.ts'
 import { formatAddress, hasHostName, isIpv6, parseAddress, resolveHost } from './address.ts'
+import type { Relay } from './hardened/relay.ts'
+import { dialRelay } from './hardened/dial-relay.ts'
 import type { Slots } from './slots.ts'
 import type { Sockets } from './sockets.ts'
 import { callHandler } from './call-handler.ts'
@@ -21,6 +23,8 @@ export class ZmqConnection implements Connection {
   readonly #endpoint: string
   readonly #handler: ConnectionHandler
   #dealer: Dealer | undefined
+  /** Between the DEALER and the listener, where the node is hardened. */
+  #relay: Relay | undefined
   #opened = false
   /** The other end is gone; frames that have arrived are still read. */
   #disconnected = false
@@ -81,6 +85,8 @@ export class ZmqConnection implements Connection {
       this.#closeError = failure
     }
     this.#releaseSlot()
+    const violation = this.#relay?.violation
+    if (violation !== undefined) this.#closeReason = `${this.#endpoint} ${violation}`
     const reason = this.#closeReason ?? `the connection to ${this.#endpoint} was lost`
     callHandler(() => this.#handler.closed(reason, this.#closeError))
   }
@@ -144,11 +150,28 @@ export class ZmqConnection implements Connection {
   }
 
   async #dial(address: Endpoint, options: ConnectOptions): Promise<void> {
-    const dealer = this.#sockets.createDealer(options, isIpv6(address))
+    if (options.hardening === undefined) {
+      const dealer = this.#sockets.createDealer(options, isIpv6(address))
+      return this.#runDealer(dealer, formatAddress(address))
+    }
+    const { relay, connected } = dialRelay(address, options, this.#sockets.tuning)
+    this.#relay = relay
+    try {
+      const inner = (await connected) ? await relay.listen() : undefined
+      if (inner === undefined || this.#closeReason !== undefined) this.#onEndedHandshake()
+      else await this.#runDealer(this.#sockets.createDealer(options, false), inner)
+    } finally {
+      // Otherwise it is closing, and may linger.
+      if (this.#closeReason === undefined) relay.abort()
+      await relay.closed
+    }
+  }
+
+  async #runDealer(dealer: Dealer, address: string): Promise<void> {
     this.#dealer = dealer
     try {
       const released = monitorEvents(dealer.events, (event) => this.#onMonitorEvent(event))
-      this.#connectDealer(dealer, formatAddress(address))
+      this.#connectDealer(dealer, address)
       await released
     } finally {
       runtime.clearTimeout(this.#handshakeTimer)
@@ -212,6 +235,7 @@ export class ZmqConnection implements Connection {
 
   #onFrame(parts: Buffer[]): void {
     if (this.#closeReason !== undefined) return
+    this.#relay?.received(parts)
     callHandler(() => this.#handler.frame(parts))
     if (this.#disconnected) this.#onDisconnect()
   }
@@ -245,6 +269,7 @@ export class ZmqConnection implements Connection {
     if (this.#closeReason !== undefined) return
     this.#closeReason = reason
     this.#cancelWait?.()
+    this.#relay?.close(this.#opened ? lingerMs : 0)
     const dealer = this.#dealer
     if (dealer === undefined) return
     dealer.linger = lingerMs

@@ -33,7 +33,8 @@ export function zmqTransport(options: ZmqTransportOptions = {}): Transport {
       isInproc(endpoint)
         ? inproc.connect(endpoint, limits, handler)
         : new ZmqConnection(sockets, endpoint, limits, handler),
-    descriptorBudget: (connections) => descriptorBudget(connections, sockets.pendingConnections),
+    descriptorBudget: (connections, isHardened) =>
+      descriptorBudget(connections, sockets.pendingConnections, isHardened),
   }
 }
 

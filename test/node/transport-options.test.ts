@@ -1,7 +1,7 @@
 /** The largest part of a frame: peers read the number in `docs/wire.md`. */
 import { CONTROL_FRAME_BYTES_MAX } from '../../src/protocol/wire/frames.ts'
 import { expect, it } from 'vitest'
-import { maxPartBytes } from '../../src/node/max-part-bytes.ts'
+import { bindOptionsOf } from '../../src/node/transport-options.ts'
 import { readFileSync } from 'node:fs'
 
 it('is what the wire document allows, and holds every control frame', () => {
@@ -9,7 +9,11 @@ it('is what the wire document allows, and holds every control frame', () => {
   const allowed = [...document.matchAll(/`maxMessageBytes`[^.`]* plus (\d+)\sMiB/g)]
   expect(allowed).toHaveLength(2)
   for (const [, mebibytes] of allowed) {
-    expect(maxPartBytes({ maxMessageBytes: 1_000 })).toBe(1_000 + Number(mebibytes) * 2 ** 20)
+    expect(bindOptionsOf({ maxMessageBytes: 1_000 }).maxPartBytes).toBe(
+      1_000 + Number(mebibytes) * 2 ** 20,
+    )
   }
-  expect(maxPartBytes({ maxMessageBytes: 0 })).toBeGreaterThanOrEqual(CONTROL_FRAME_BYTES_MAX)
+  expect(bindOptionsOf({ maxMessageBytes: 0 }).maxPartBytes).toBeGreaterThanOrEqual(
+    CONTROL_FRAME_BYTES_MAX,
+  )
 })

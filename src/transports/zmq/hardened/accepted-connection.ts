@@ -1,0 +1,149 @@
+/**
+ * One connection of an acceptor, with a DEALER of its own behind a relay. A DEALER has no routing
+ * ids that a peer could claim, and closing it ends this connection alone.
+ */
+import type { Dealer } from 'zeromq'
+import type { Socket } from 'node:net'
+import type { BindOptions, Frame } from '../../../ports/transport.ts'
+import type { LimitedConnection } from './address-limits.ts'
+import { Relay } from './relay.ts'
+import { type Sockets, partOverheadBytes } from '../sockets.ts'
+import { TokenBucket } from '../../../base/token-bucket.ts'
+import { nextIteration, readFrames } from '../read-frames.ts'
+import { runtime } from '../../../ports/runtime.ts'
+import { toSystemError } from '../system-error.ts'
+
+/** For the handshake and the first frame: a HELLO of 1,024 nodes has 25 KB. */
+const INITIAL_WINDOW_BYTES = 64 * 1024
+/** Useless frames are read at this rate, after one window of the default size: a rewind. */
+const WASTED_BYTES_PER_SECOND = 2 * 2 ** 20
+const WASTED_BURST_MS = 4_000
+/** To receive a part takes as long as to decrypt this many bytes. */
+const PART_COST_BYTES = 4 * 1024
+
+/** What all connections of an acceptor share. */
+export interface AcceptedParts {
+  readonly sockets: Sockets
+  readonly options: BindOptions
+  readonly zapDomain: string | undefined
+}
+
+/** An accepted connection. */
+export class AcceptedConnection implements LimitedConnection {
+  readonly address: string
+  /** Resolves after the last frame, with the limit that has ended the connection, if one has. */
+  readonly closed: Promise<string | undefined>
+  readonly #parts: AcceptedParts
+  readonly #relay: Relay
+  readonly #onFrame: (frame: Frame) => void
+  readonly #wasted = new TokenBucket(WASTED_BYTES_PER_SECOND, WASTED_BURST_MS)
+  #dealer: Dealer | undefined
+  #firstFrameTimer: NodeJS.Timeout | undefined
+  #failure: string | undefined
+  #isClosing = false
+
+  /** @param onFrame must not throw */
+  constructor(
+    socket: Socket,
+    address: string,
+    parts: AcceptedParts,
+    onFrame: (frame: Frame) => void,
+  ) {
+    const { sockets, options } = parts
+    const { handshakeMs } = sockets.tuning
+    const limits = {
+      maxPartBytes: options.maxPartBytes,
+      overheadBytes: partOverheadBytes(options),
+      initialBytes: INITIAL_WINDOW_BYTES,
+    }
+    this.address = address
+    this.#parts = parts
+    this.#onFrame = onFrame
+    this.#relay = new Relay(socket, limits, sockets.tuning)
+    this.#firstFrameTimer = runtime.setTimeout(
+      () => this.#fail(`sent no frame within ${handshakeMs / 1_000} s`),
+      handshakeMs,
+    )
+    // Without a frame there is nothing to read to its end, and a reset leaves no port in use.
+    socket.once('end', () => {
+      if (this.#firstFrameTimer !== undefined) this.close(0)
+    })
+    socket.once('error', () => {
+      if (this.#firstFrameTimer !== undefined) this.close(0)
+    })
+    this.closed = this.#waitUntilClosed()
+  }
+
+  readonly start = (): void => {
+    if (this.#isClosing) return
+    this.#serve().catch((error: unknown) => {
+      this.#fail(`cannot be served: ${toSystemError(error).message}`)
+    })
+  }
+
+  evict(): void {
+    this.#fail('has the most unfinished handshakes')
+  }
+
+  /** Never waits. A frame that cannot be sent closes the connection: frames must have no gap. */
+  send(frame: Frame): void {
+    if (this.#isClosing) return
+    try {
+      this.#dealer?.send(frame as Uint8Array[]).catch(this.#onSendFailed)
+    } catch {
+      this.#onSendFailed()
+    }
+  }
+
+  /** Counts a frame that was of no use, and stops reading while there were too many. */
+  throttle(frame: Frame): void {
+    const nowMs = runtime.nowMs()
+    for (const part of frame) this.#wasted.spend(PART_COST_BYTES + part.length, nowMs)
+    if (this.#wasted.readyMs > nowMs) this.#relay.pause(this.#wasted.readyMs - nowMs)
+  }
+
+  /** Frames already sent have `lingerMs` to leave. */
+  close(lingerMs: number): void {
+    if (this.#isClosing) return
+    this.#isClosing = true
+    this.#relay.close(this.#firstFrameTimer === undefined ? lingerMs : 0)
+    if (this.#dealer === undefined) return
+    this.#dealer.linger = lingerMs
+    this.#dealer.close()
+    this.#parts.sockets.released(this.#dealer)
+  }
+
+  async #serve(): Promise<void> {
+    const { sockets, options, zapDomain } = this.#parts
+    const endpoint = await this.#relay.listen()
+    if (endpoint === undefined || this.#isClosing) return
+    this.#dealer = sockets.createAcceptedDealer(options, zapDomain)
+    this.#dealer.connect(endpoint)
+    await readFrames(this.#dealer, (frame) => {
+      runtime.clearTimeout(this.#firstFrameTimer)
+      this.#firstFrameTimer = undefined
+      if (this.#isClosing) return
+      this.#relay.received(frame)
+      this.#onFrame(frame)
+    })
+    this.close(0)
+  }
+
+  readonly #onSendFailed = (): void => this.#fail('does not read its answers')
+
+  #fail(failure: string): void {
+    if (this.#isClosing) return
+    this.#failure = failure
+    this.close(0)
+  }
+
+  async #waitUntilClosed(): Promise<string | undefined> {
+    await this.#relay.closed
+    runtime.clearTimeout(this.#firstFrameTimer)
+    // The last frames, such as LEAVE, may still be in the DEALER.
+    do await nextIteration()
+    while (!this.#isClosing && this.#dealer?.readable === true)
+    this.close(0)
+    return this.#relay.violation ?? this.#failure
+  }
+}

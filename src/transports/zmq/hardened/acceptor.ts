@@ -1,0 +1,94 @@
+/** The socket of a hardened binding: `node:net` accepts, so that each connection can be ended. */
+import { type Server, type Socket, createServer } from 'node:net'
+import { once } from 'node:events'
+import { rm } from 'node:fs/promises'
+import { AcceptedConnection, type AcceptedParts } from './accepted-connection.ts'
+import { AddressLimits } from './address-limits.ts'
+import { BACKLOG } from '../sockets.ts'
+import type { BoundSocket, BoundSocketHandler } from '../bound-socket.ts'
+import type { ConnectionId, Frame } from '../../../ports/transport.ts'
+import { type Endpoint, formatEndpoint } from '../../../model/endpoint.ts'
+import type { Hardening } from '../../../model/hardening.ts'
+import { RELAYED_SOCKET } from './relay.ts'
+import { netAddressOf } from './net-address.ts'
+import { runtime } from '../../../ports/runtime.ts'
+
+/** Connections over ipc have no address: they share the limits of one. */
+const LOCAL_ADDRESS = 'this machine'
+
+/** A listening socket of `node:net`, and its connections. */
+export class Acceptor implements BoundSocket {
+  readonly #server: Server = createServer({ ...RELAYED_SOCKET, pauseOnConnect: true })
+  readonly #parts: AcceptedParts
+  readonly #limits: AddressLimits
+  readonly #handler: BoundSocketHandler
+  readonly #connections = new Map<ConnectionId, AcceptedConnection>()
+  #lastId = 0
+
+  constructor(parts: AcceptedParts, hardening: Hardening, handler: BoundSocketHandler) {
+    this.#parts = parts
+    this.#limits = new AddressLimits(hardening.maxConnectionsPerAddress)
+    this.#handler = handler
+  }
+
+  async bind(endpoint: Endpoint): Promise<string> {
+    const server = this.#server
+    const address = netAddressOf(endpoint)
+    // The binding has checked that no process listens there.
+    if ('path' in address) await rm(address.path, { force: true })
+    server.on('connection', (socket) =>
+      this.#accept(socket, 'path' in address ? LOCAL_ADDRESS : socket.remoteAddress),
+    )
+    await once(server.listen({ ...address, backlog: BACKLOG, exclusive: true }), 'listening')
+    server.on('error', ({ message }) => this.#handler.limited(`cannot accept: ${message}`))
+    const bound = server.address()
+    if (bound === null || typeof bound === 'string') return formatEndpoint(endpoint)
+    const host = bound.family === 'IPv6' ? `[${bound.address}]` : bound.address
+    return formatEndpoint({ scheme: 'tcp', host, port: bound.port })
+  }
+
+  send(id: ConnectionId, frame: Frame): void {
+    const connection = this.#connections.get(id)
+    if (connection === undefined) runtime.queueMicrotask(() => this.#handler.disconnected(id))
+    else connection.send(frame)
+  }
+
+  throttle(id: ConnectionId, frame: Frame): void {
+    this.#connections.get(id)?.throttle(frame)
+  }
+
+  async close(lingerMs: number): Promise<void> {
+    this.#server.close()
+    const connections = [...this.#connections.values()]
+    for (const connection of connections) connection.close(lingerMs)
+    await Promise.all(connections.map(({ closed }) => closed))
+  }
+
+  /** @param address undefined where the connection was reset before it was accepted */
+  #accept(socket: Socket, address: string | undefined): void {
+    if (address === undefined) return void socket.destroy()
+    const refusal = this.#limits.refusal(address, runtime.nowMs())
+    if (refusal === undefined) return void this.#serve(socket, address)
+    socket.destroy()
+    this.#handler.limited(`a connection was refused, because ${address} ${refusal}`)
+  }
+
+  async #serve(socket: Socket, address: string): Promise<void> {
+    const id = String(++this.#lastId)
+    let hasFrames = false
+    const connection = new AcceptedConnection(socket, address, this.#parts, (frame) => {
+      if (!hasFrames) this.#limits.endHandshake(connection)
+      hasFrames = true
+      this.#handler.frame(id, frame)
+    })
+    this.#connections.set(id, connection)
+    this.#limits.add(connection)
+    const failure = await connection.closed
+    this.#connections.delete(id)
+    this.#limits.remove(connection)
+    if (failure !== undefined) {
+      this.#handler.limited(`a connection was closed, because ${address} ${failure}`)
+    }
+    if (hasFrames) this.#handler.disconnected(id)
+  }
+}

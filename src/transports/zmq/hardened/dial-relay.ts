@@ -1,0 +1,33 @@
+/** Connects a hardened node to a listener. */
+import { connect } from 'node:net'
+import type { ConnectOptions } from '../../../ports/transport.ts'
+import type { Endpoint } from '../../../model/endpoint.ts'
+import { RELAYED_SOCKET, Relay } from './relay.ts'
+import { RESERVED_DESCRIPTORS } from '../descriptors.ts'
+import { type ZmqTuning, partOverheadBytes } from '../sockets.ts'
+import { netAddressOf } from './net-address.ts'
+import { requireDescriptors } from '../../../ports/free-descriptors.ts'
+import { runtime } from '../../../ports/runtime.ts'
+
+/**
+ * Begins to connect.
+ *
+ * @returns the relay, and whether the listener has answered before the relay closed
+ * @throws Error with the code `EMFILE`, or those of `netAddressOf`
+ */
+export function dialRelay(
+  address: Endpoint,
+  options: ConnectOptions,
+  tuning: ZmqTuning,
+): { readonly relay: Relay; readonly connected: Promise<boolean> } {
+  requireDescriptors(RESERVED_DESCRIPTORS)
+  const socket = connect({ ...netAddressOf(address), ...RELAYED_SOCKET })
+  const limits = { maxPartBytes: options.maxPartBytes, overheadBytes: partOverheadBytes(options) }
+  const relay = new Relay(socket, limits, tuning)
+  const timer = runtime.setTimeout(() => relay.abort(), tuning.connectMs)
+  const connected = new Promise<boolean>((resolve) => {
+    socket.once('connect', () => resolve(true))
+    socket.once('close', () => resolve(false))
+  })
+  return { relay, connected: connected.finally(() => runtime.clearTimeout(timer)) }
+}
