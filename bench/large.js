@@ -11,7 +11,7 @@ export const options = {
   bytes: { default: 1024 * 1024, about: 'bytes of a message', min: 8 },
   runs: { default: 5, about: 'runs of each; the figure is their median' },
   keys: { default: false, about: 'with keys, beside a bare socket with CURVE' },
-  hardened: { default: false, about: 'both nodes have that option' },
+  hardened: { default: false, about: 'as nodes with keys that other machines can reach' },
 }
 
 /**

@@ -14,7 +14,7 @@ export const options = {
   exchanges: { default: 20_000, about: 'exchanges per run, after a warm-up of half as many' },
   runs: { default: 5, about: 'runs of each; the figure is their median' },
   keys: { default: false, about: 'with keys, beside a bare socket with CURVE' },
-  hardened: { default: false, about: 'both nodes have that option' },
+  hardened: { default: false, about: 'as nodes with keys that other machines can reach' },
 }
 
 /** @returns both percentiles of every contender, and ratios to zeromq.js */

@@ -13,7 +13,7 @@ export const options = {
   messages: { default: 1_000_000, about: 'messages per run, of which a fifth warms up' },
   runs: { default: 5, about: 'runs of each; the figure is their median' },
   keys: { default: false, about: 'with keys, beside a bare socket with CURVE' },
-  hardened: { default: false, about: 'both nodes have that option' },
+  hardened: { default: false, about: 'as nodes with keys that other machines can reach' },
   observed: { default: false, about: 'rx-cluster with metrics that are read every second' },
 }
 

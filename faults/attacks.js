@@ -27,7 +27,7 @@ again afterwards, one by one.
   --tries <count>         the spoofs that count their tries: as many of each, however long it takes
   --keys, --no-keys       with keys (default), or without
   --as outsider|member    with keys: one without a key of a peer, or a peer (default: what differs)
-  --hardened              the node has that option; the honest peer has not
+  --no-hardened           with keys: the node is not hardened, as one that binds to loopback
   --no-control            without the run against a bare ROUTER
   --into <file>           replaces the rows of these attacks in the table of a Markdown file
   --since <date>          skips the attacks that have a row there of this day or later: resumes
@@ -99,7 +99,7 @@ function read(args) {
       'no-keys': { type: 'boolean', default: false },
       as: { type: 'string' },
       'no-control': { type: 'boolean', default: false },
-      hardened: { type: 'boolean', default: false },
+      'no-hardened': { type: 'boolean', default: false },
       into: { type: 'string' },
       since: { type: 'string' },
       json: { type: 'boolean', default: false },
@@ -132,7 +132,7 @@ function read(args) {
     seconds: tries === undefined ? positiveOf('seconds', values.seconds) : TRIES_SECONDS_MAX,
     atOnce: integerOf('at-once', values['at-once'] ?? (isAll ? ALL_AT_ONCE : 1)),
     repeats: isAll && tries === undefined,
-    hardened: values.hardened,
+    hardened: !values['no-hardened'] && !values['no-keys'],
     hasControl: !values['no-control'],
   }
 }

@@ -22,7 +22,7 @@ ${Object.entries(INTEGERS)
   .map(([name, { default: usual, about }]) => row(name, about, usual))
   .join('\n')}
   --every <seconds>       time between two faults (default 3)
-  --hardened              all nodes have that option
+  --no-hardened           the nodes are not hardened, as those that bind to loopback
   --svg <file>            writes the memory, the event loops and the faults as a picture
   --json                  nothing on the output but one JSON object
   --help                  this text`
@@ -70,12 +70,12 @@ function read(args) {
       minutes: { ...text, default: '1' },
       every: { ...text, default: '3' },
       svg: text,
-      hardened: { type: 'boolean', default: false },
+      'no-hardened': { type: 'boolean', default: false },
       json: { type: 'boolean', default: false },
       help: { type: 'boolean', short: 'h', default: false },
     },
   })
-  const { minutes, every, svg, hardened, json, help } = values
+  const { minutes, every, svg, json, help } = values
   const integers = Object.entries(INTEGERS).map(([name, { default: usual, min }]) => {
     return [name, integerOf(name, values[name] ?? usual, min)]
   })
@@ -83,7 +83,8 @@ function read(args) {
     ...Object.fromEntries(integers),
     minutes: positiveOf('minutes', minutes),
     everyMs: 1_000 * positiveOf('every', every),
-    ...{ svg, hardened, json, help },
+    hardened: !values['no-hardened'],
+    ...{ svg, json, help },
   }
 }
 

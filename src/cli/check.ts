@@ -18,8 +18,8 @@ Example:
   rx-cluster check cluster.json
 
 With --json, stdout is one JSON object with the fields config, cluster, nodes (pid, endpoint, bind,
-fingerprints), exposed (the pids that other machines reach without keys), insecure, hardened and
-limits; or with config and error (code, message, issues).
+fingerprints), exposed (the pids that other machines reach without keys), insecure, hardened (if
+set) and limits; or with config and error (code, message, issues).
 ${EXIT_HELP}`
 
 interface CheckOptions {
@@ -66,7 +66,7 @@ async function check(path: string, { key, secret, json }: CheckOptions): Promise
 
 /** Returns what `--json` prints of a valid config. */
 function resultOf(path: string, config: Config, keysOf?: KeysOf): object {
-  const { cluster, insecure, hardened = false } = config
+  const { cluster, insecure, hardened } = config
   const nodes = namedNodes(config).map(({ pid, endpoint, bind }) => {
     const fingerprints = keysOf?.(pid).map(fingerprint) ?? []
     return { pid, endpoint, bind, fingerprints }

@@ -1,4 +1,5 @@
 /** The setting `hardened`: a node checks connections before libzmq reads them. */
+import { isLoopback } from './endpoint.ts'
 
 /** The limits of a hardened node. */
 export interface Hardening {
@@ -11,8 +12,20 @@ export interface Hardening {
 
 const DEFAULT_HARDENING: Hardening = { maxConnectionsPerAddress: 64 }
 
-/** Returns the limits that a value of `hardened` means; undefined where it is off. */
-export function hardeningOf(hardened: boolean | Hardening = false): Hardening | undefined {
-  if (hardened === false) return undefined
-  return hardened === true ? DEFAULT_HARDENING : hardened
+/** What decides whether a node is hardened. */
+export interface HardeningSettings {
+  readonly hardened?: boolean | Hardening | undefined
+  readonly bind: string
+  /** Undefined in a cluster without keys. */
+  readonly keys?: unknown
+}
+
+/**
+ * Returns the limits of a node; undefined where it is not hardened. By default it is where it has
+ * keys and other machines can reach it: without keys they could join, whatever the limits.
+ */
+export function hardeningOf({ hardened, bind, keys }: HardeningSettings): Hardening | undefined {
+  const setting = hardened ?? (keys !== undefined && !isLoopback(bind))
+  if (setting === false) return undefined
+  return setting === true ? DEFAULT_HARDENING : setting
 }

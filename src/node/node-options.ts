@@ -18,7 +18,8 @@ export interface NodeOptions extends LimitOptions {
   readonly insecure?: boolean | undefined
   /**
    * Bounds what libzmq cannot: the connections of an address, the parts of a frame, unread frames.
-   * All bytes then pass the event loop, which costs latency and descriptors. Default: false.
+   * All bytes then pass the event loop, which costs latency and descriptors. Default: true for a
+   * node with keys that other machines can reach.
    */
   readonly hardened?: boolean | Hardening | undefined
   /**

@@ -1,8 +1,8 @@
 /** The limits that a node sets to its binding and its connections. */
 import { CONTROL_FRAME_BYTES_MAX } from '../protocol/wire/frames.ts'
-import type { NodeConfig } from '../config/config.ts'
+import type { Limits } from '../model/limits.ts'
 import type { TransportOptions } from '../ports/transport.ts'
-import { hardeningOf } from '../model/hardening.ts'
+import { type HardeningSettings, hardeningOf } from '../model/hardening.ts'
 
 /**
  * A part exceeds the message in it by headers, or by a batch of small messages beside it. Peers
@@ -11,14 +11,14 @@ import { hardeningOf } from '../model/hardening.ts'
 const FRAME_OVERHEAD_BYTES = 2 ** 20
 
 /** Returns the limits of what callers send to a node. */
-export function bindOptionsOf({
-  maxMessageBytes,
-  hardened,
-}: Pick<NodeConfig, 'maxMessageBytes' | 'hardened'>): TransportOptions {
-  return { maxPartBytes: maxMessageBytes + FRAME_OVERHEAD_BYTES, hardening: hardeningOf(hardened) }
+export function bindOptionsOf(
+  config: HardeningSettings & Pick<Limits, 'maxMessageBytes'>,
+): TransportOptions {
+  const maxPartBytes = config.maxMessageBytes + FRAME_OVERHEAD_BYTES
+  return { maxPartBytes, hardening: hardeningOf(config) }
 }
 
 /** Returns the limits of what listeners answer: control frames, and never a message. */
-export function connectOptionsOf({ hardened }: Pick<NodeConfig, 'hardened'>): TransportOptions {
-  return { maxPartBytes: CONTROL_FRAME_BYTES_MAX, hardening: hardeningOf(hardened) }
+export function connectOptionsOf(config: HardeningSettings): TransportOptions {
+  return { maxPartBytes: CONTROL_FRAME_BYTES_MAX, hardening: hardeningOf(config) }
 }

@@ -30,7 +30,11 @@ export interface ZmtpClient {
 
 export const ZmtpClient = Client as new (
   port: number,
-  options: { readonly mechanism: Mechanism; readonly pong?: boolean },
+  options: {
+    readonly mechanism: Mechanism
+    readonly pong?: boolean
+    readonly localAddress?: string
+  },
 ) => ZmtpClient
 
 export const nullMechanism = withoutKeys as (claims?: Claims) => Mechanism

@@ -20,7 +20,7 @@ const pairAt = (index: number): KeyPair => pairs[index] ?? generateKeyPair()
 const publicKey = (index: number): string => formatKey(pairAt(index).publicKey)
 const secretKey = (index: number): string => formatKey(pairAt(index).secretKey)
 
-describe('nodes with keys over TCP', () => {
+describe.each([false, true])('nodes with keys over TCP, hardened: %s', (hardened) => {
   const nodes: ClusterNode[] = []
   afterEach(async () => {
     await Promise.all(nodes.splice(0).map((node) => node.close()))
@@ -30,7 +30,9 @@ describe('nodes with keys over TCP', () => {
   async function open(pid: Pid, key = pid) {
     const listen = { endpoint: 'tcp://127.0.0.1:9', bind: 'tcp://127.0.0.1:0' }
     const peers = [{ pid, ...listen, publicKey: publicKey(key) }]
-    const node = await createNode({ cluster: 'keys', peers }, pid, { secretKey: secretKey(key) })
+    const node = await createNode({ cluster: 'keys', peers, hardened }, pid, {
+      secretKey: secretKey(key),
+    })
     nodes.push(node)
     const endpoint = await firstValueFrom(node.bound())
     return { node, peer: { pid, endpoint, publicKey: publicKey(key) } }

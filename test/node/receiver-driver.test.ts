@@ -23,6 +23,7 @@ const CONNECTION = 'connection'
 
 /** Node 9 with an inbox, and one connection on which pids 1 and 2 have sessions. */
 class ReceiverHarness {
+  readonly throttled: Frame[] = []
   readonly sent: WireFrame[] = []
   readonly received: unknown[] = []
   onEvent: (event: NodeEvent) => void = () => undefined
@@ -49,7 +50,9 @@ class ReceiverHarness {
         const send = (_connection: string, frame: Frame): void => {
           this.sent.push(decodeFrame(frame))
         }
-        return { send, close: () => handler.closed() }
+        const throttle = (_connection: string, frame: Frame): void =>
+          void this.throttled.push(frame)
+        return { send, throttle, close: () => handler.closed() }
       },
     }
     const incarnation = '00000000000000ff' as Incarnation
@@ -275,4 +278,14 @@ describe('a receiver driver', () => {
     harness.data([1, [1, 2]])
     expect(harness.received).toEqual([1, 2])
   })
+})
+
+it('throttles a connection for repeated and malformed frames, and not for new entries', () => {
+  const harness = new ReceiverHarness()
+  harness.data([1, [7]])
+  expect(harness.throttled).toEqual([])
+  const repeated = harness.data([1, [7]])
+  const malformed = [Uint8Array.of(99)]
+  harness.frame(malformed)
+  expect(harness.throttled).toEqual([repeated, malformed])
 })

@@ -1,19 +1,38 @@
-/** The largest part of a frame: peers read the number in `docs/wire.md`. */
+/** The limits that a node sets to its transport; peers read the sizes in `docs/wire.md`. */
 import { CONTROL_FRAME_BYTES_MAX } from '../../src/protocol/wire/frames.ts'
 import { expect, it } from 'vitest'
-import { bindOptionsOf } from '../../src/node/transport-options.ts'
+import { bindOptionsOf, connectOptionsOf } from '../../src/node/transport-options.ts'
 import { readFileSync } from 'node:fs'
 
-it('is what the wire document allows, and holds every control frame', () => {
+const bind = 'tcp://127.0.0.1:1'
+
+it('the largest part is what the wire document allows, and holds every control frame', () => {
   const document = readFileSync(new URL('../../docs/wire.md', import.meta.url), 'utf8')
   const allowed = [...document.matchAll(/`maxMessageBytes`[^.`]* plus (\d+)\sMiB/g)]
   expect(allowed).toHaveLength(2)
   for (const [, mebibytes] of allowed) {
-    expect(bindOptionsOf({ maxMessageBytes: 1_000 }).maxPartBytes).toBe(
+    expect(bindOptionsOf({ bind, maxMessageBytes: 1_000 }).maxPartBytes).toBe(
       1_000 + Number(mebibytes) * 2 ** 20,
     )
   }
-  expect(bindOptionsOf({ maxMessageBytes: 0 }).maxPartBytes).toBeGreaterThanOrEqual(
+  expect(bindOptionsOf({ bind, maxMessageBytes: 0 }).maxPartBytes).toBeGreaterThanOrEqual(
     CONTROL_FRAME_BYTES_MAX,
   )
+})
+
+it('the largest answer is a control frame', () => {
+  expect(connectOptionsOf({ bind }).maxPartBytes).toBe(CONTROL_FRAME_BYTES_MAX)
+})
+
+it.each([
+  [{ bind: 'tcp://*:1', keys: {} }, 64],
+  [{ bind: 'tcp://10.0.0.1:1', keys: {} }, 64],
+  [{ bind: 'tcp://*:1', keys: {}, hardened: false }, undefined],
+  [{ bind: 'tcp://*:1' }, undefined],
+  [{ bind, keys: {} }, undefined],
+  [{ bind, hardened: true }, 64],
+  [{ bind, hardened: { maxConnectionsPerAddress: 3 } }, 3],
+])('a node of %j has this limit of connections per address: %s', (node, max) => {
+  const both = [bindOptionsOf({ ...node, maxMessageBytes: 1 }), connectOptionsOf(node)]
+  expect(both.map(({ hardening }) => hardening?.maxConnectionsPerAddress)).toEqual([max, max])
 })

@@ -59,6 +59,7 @@ export interface ReceivedFrame {
 export class TestBinding extends CallbackLog {
   readonly frames: ReceivedFrame[] = []
   readonly disconnected: ConnectionId[] = []
+  readonly limited: string[] = []
   readonly requestedEndpoint: string
   endpoint = ''
   error: (Error & { readonly code?: string | undefined }) | undefined
@@ -90,6 +91,10 @@ export class TestBinding extends CallbackLog {
           this.disconnected.push(connection)
           this.record('disconnected')
         },
+        limited: (detail) => {
+          this.limited.push(detail)
+          this.record('limited')
+        },
         closed: () => {
           this.closed += 1
           this.record('closed')
@@ -100,6 +105,10 @@ export class TestBinding extends CallbackLog {
 
   send(to: ConnectionId, ...parts: Uint8Array[]): void {
     insidePortCall(() => this.#binding.send(to, parts))
+  }
+
+  throttle(from: ConnectionId, frame: Frame): void {
+    this.#binding.throttle?.(from, frame)
   }
 
   /** Closes, and waits for `closed`. */

@@ -16,6 +16,8 @@ const HEAP_MB = 64
 /** Sends parts of a message that does not end. */
 async function endless(attacker, body, count) {
   const client = await attacker.raw()
+  // A hardened node takes little before the first frame.
+  client.send([attacker.hello([])])
   for (let sent = 0; sent < count && !attacker.over; sent++) {
     attacker.count('parts')
     if (client.sendPart(body, true) && sent % 1_000 !== 0) continue
@@ -32,6 +34,7 @@ function endedParts() {
 
 async function sendEnded(attacker) {
   const link = await attacker.connect()
+  await attacker.greet(link)
   attacker.count('messages')
   await link.send(endedParts())
   await attacker.untilOver()
@@ -89,7 +92,8 @@ export const PARTS = [
     run: async (attacker) => {
       for (let id = 0; id < CLAIMS; id++) {
         for (const first of FIRST_IDS) {
-          await attacker.raw({ claims: { identity: identity(first + id) } })
+          const client = await attacker.raw({ claims: { identity: identity(first + id) } })
+          client.send([attacker.hello([])])
           attacker.count('claims')
         }
       }

@@ -22,7 +22,7 @@ export function describeConfig(path: string, config: Config, keysOf?: KeysOf): s
     '',
     ...(keysOf === undefined ? [] : keyLines(nodes, keysOf)),
     ...limitLines(config),
-    ...hardeningLines(config),
+    ...hardeningLines(config, keysOf),
     ...(exposed.length === 0 ? [] : ['', ...exposureWarning(exposed, config.insecure)]),
   ]
 }
@@ -63,9 +63,14 @@ function limitLines(config: Config): string[] {
   })
 }
 
-function hardeningLines({ hardened }: Config): string[] {
-  const max = hardeningOf(hardened)?.maxConnectionsPerAddress
-  return max === undefined ? [] : ['', `Hardened: at most ${max} connections per address.`]
+function hardeningLines(config: Config, keys: KeysOf | undefined): string[] {
+  const { hardened } = config
+  const nodes = namedNodes(config)
+  const all = nodes.flatMap(({ bind }) => hardeningOf({ hardened, bind, keys }) ?? [])
+  const max = all[0]?.maxConnectionsPerAddress
+  if (max === undefined) return []
+  const which = all.length === nodes.length ? 'Each node' : 'A node that other machines can reach'
+  return ['', `${which} is hardened: it takes up to ${max} connections per address.`]
 }
 
 /** Formats a limit with its unit: `64 MiB`, `5,000 ms`. */

@@ -3,7 +3,7 @@ import { LinkDriver, type LinkTarget } from './link-driver.ts'
 import type { Environment } from '../../ports/environment.ts'
 import { ClusterError } from '../../model/cluster-error.ts'
 import { EMPTY_LIST, append } from '../../base/list.ts'
-import type { NodeConfig } from '../../config/config.ts'
+import { type HardeningSettings, hardeningOf } from '../../model/hardening.ts'
 import type { OutboundSession } from '../../protocol/session/outbound-session.ts'
 import type { Transport } from '../../ports/transport.ts'
 
@@ -50,14 +50,12 @@ export class LinkPool {
    */
   descriptorShortage(
     endpoints: Iterable<string>,
-    { hardened = false }: Pick<NodeConfig, 'hardened'>,
+    node: HardeningSettings,
   ): ClusterError | undefined {
     let links = 0
     for (const endpoint of endpoints) if (!this.#drivers.has(endpoint)) links++
-    const budget =
-      links > LINKS_UNCHECKED_MAX
-        ? this.#transport.descriptorBudget?.(links, hardened !== false)
-        : undefined
+    if (links <= LINKS_UNCHECKED_MAX) return undefined
+    const budget = this.#transport.descriptorBudget?.(links, hardeningOf(node) !== undefined)
     if (budget === undefined || budget.needed <= budget.available) return undefined
     const { needed, available, limit } = budget
     const message =
