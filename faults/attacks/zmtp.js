@@ -5,7 +5,7 @@
  */
 import { connect } from 'node:net'
 
-const GREETING_BYTES = 64
+const PREAMBLE_BYTES = 64
 const MORE = 1
 const LONG = 2
 const COMMAND = 4
@@ -13,9 +13,9 @@ const COMMAND = 4
 /** Another address than that of honest peers, where loopback has several. */
 export const OTHER_ADDRESS = process.platform === 'linux' ? '127.0.0.2' : '127.0.0.1'
 
-/** The greeting: signature, version, mechanism, as-server flag, padding. */
-export function greeting(mechanism = 'NULL') {
-  const bytes = Buffer.alloc(GREETING_BYTES)
+/** The preamble: signature, version, mechanism, as-server flag, padding. */
+export function preamble(mechanism = 'NULL') {
+  const bytes = Buffer.alloc(PREAMBLE_BYTES)
   bytes.write('ff00000000000000017f0301', 'hex')
   bytes.write(mechanism, 12, 'latin1')
   return bytes
@@ -61,7 +61,7 @@ export function ready({ socketType = 'DEALER', identity = '' } = {}) {
   return command('READY', properties({ 'Socket-Type': socketType, Identity: identity }))
 }
 
-/** Divides what arrives after the greeting into frames. */
+/** Divides what arrives after the preamble into frames. */
 export class FrameReader {
   #bytes = Buffer.alloc(0)
 
@@ -110,7 +110,7 @@ export class ZmtpClient {
   /** Does the handshake. Returns false if the other end refused it. */
   async open() {
     const opened = new Promise((resolve) => this.#read(resolve))
-    this.socket.write(greeting(this.#mechanism.name))
+    this.socket.write(preamble(this.#mechanism.name))
     return Promise.race([opened, this.closed.then(() => false)])
   }
 
@@ -142,11 +142,11 @@ export class ZmtpClient {
 
   #read(onOpened) {
     const reader = new FrameReader()
-    let greetingBytes = 0
+    let preambleBytes = 0
     this.socket.on('data', (bytes) => {
-      const head = Math.min(GREETING_BYTES - greetingBytes, bytes.length)
-      greetingBytes += head
-      if (head > 0 && greetingBytes === GREETING_BYTES) this.socket.write(this.#mechanism.hello())
+      const head = Math.min(PREAMBLE_BYTES - preambleBytes, bytes.length)
+      preambleBytes += head
+      if (head > 0 && preambleBytes === PREAMBLE_BYTES) this.socket.write(this.#mechanism.hello())
       for (const sealed of reader.push(bytes.subarray(head))) {
         // CURVE seals everything after the handshake, and the kind of each frame with it.
         const { isCommand, body } = sealed.isCommand ? sealed : this.#mechanism.open(sealed.body)

@@ -5,7 +5,7 @@ import { ReceiveWindow } from '../../src/transports/zmq/hardened/receive-window.
 // @ts-expect-error plain JavaScript, as all of `faults/`
 import * as zmtp from '../../faults/attacks/zmtp.js'
 
-const { greeting, part } = zmtp as { greeting: () => Buffer; part: (body: Buffer) => Buffer }
+const { preamble, part } = zmtp as { preamble: () => Buffer; part: (body: Buffer) => Buffer }
 const MIB = 2 ** 20
 const LIMITS = { maxPartBytes: MIB, overheadBytes: 0 }
 const LONG_HEADER_BYTES = 9
@@ -15,7 +15,7 @@ const frameOf = (...lengths: number[]): Buffer[] => lengths.map((length) => Buff
 
 function openWindow(limits = {}): ReceiveWindow {
   const window = new ReceiveWindow({ ...LIMITS, ...limits })
-  window.admit(greeting())
+  window.admit(preamble())
   return window
 }
 
@@ -25,7 +25,7 @@ describe('a receive window', () => {
     fc.assert(
       fc.property(...cases, (lengths, size) => {
         const window = new ReceiveWindow(LIMITS)
-        const stream = Buffer.concat([greeting(), ...lengths.map(partOf)])
+        const stream = Buffer.concat([preamble(), ...lengths.map(partOf)])
         let admitted = 0
         for (let at = 0; at < stream.length; at += size) {
           admitted += window.admit(stream.subarray(at, at + size))
@@ -70,7 +70,7 @@ describe('a receive window', () => {
 
   it.each([0, 9, 10])('refuses an older version of ZMTP, by byte %i', (offset) => {
     const window = new ReceiveWindow(LIMITS)
-    expect(window.admit(greeting().fill(0, offset, offset + 1))).toBe(offset)
+    expect(window.admit(preamble().fill(0, offset, offset + 1))).toBe(offset)
     expect(window.violation).toContain('ZMTP 3')
   })
 

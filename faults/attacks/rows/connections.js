@@ -1,6 +1,6 @@
 /** Connections that are opened and say nothing, or not enough. */
 import { connect } from 'node:net'
-import { command, greeting } from '../zmtp.js'
+import { command, preamble } from '../zmtp.js'
 
 /** Connections that are held at the same time. */
 const HELD = 2_000
@@ -76,9 +76,9 @@ export const CONNECTIONS = [
     name: 'half-handshake',
     letter: 'a',
     roles,
-    about: `${HELD} connections that send half of a greeting`,
+    about: `${HELD} connections that send half of a preamble`,
     run: (attacker) =>
-      hold(attacker, HELD, (socket) => socket.write(greeting('NULL').subarray(0, 30))),
+      hold(attacker, HELD, (socket) => socket.write(preamble('NULL').subarray(0, 30))),
   },
   {
     name: 'large-handshake',
@@ -87,7 +87,7 @@ export const CONNECTIONS = [
     about: `${LARGE_HELD} connections that begin with a command of ${LARGE_MIB} MiB, but for its last byte`,
     run: (attacker) => {
       const hello = command('HELLO', Buffer.alloc(LARGE_MIB * 2 ** 20)).subarray(0, -1)
-      const bytes = Buffer.concat([greeting(attacker.settings.isKeyed ? 'CURVE' : 'NULL'), hello])
+      const bytes = Buffer.concat([preamble(attacker.settings.isKeyed ? 'CURVE' : 'NULL'), hello])
       return hold(attacker, LARGE_HELD, (socket) => socket.write(bytes))
     },
   },

@@ -7,7 +7,8 @@
 import type { Frame } from '../../../ports/transport.ts'
 import { RingQueue } from '../../../base/ring-queue.ts'
 
-const GREETING_BYTES = 64
+/** Signature, version and mechanism, in front of the first part. */
+const PREAMBLE_BYTES = 64
 const LONG_FLAG = 2
 /** A frame ends with the first entry beyond 1 MiB, and a part holds any entry. */
 const FRAME_SLACK_BYTES = 2 ** 20
@@ -34,7 +35,7 @@ export class ReceiveWindow {
   /** The lengths of the held parts, oldest first. Commands, such as PING, are among them. */
   readonly #held = new RingQueue<number>()
   #heldBytes = 0
-  #greetingAt = 0
+  #preambleAt = 0
   /** What is left of the present part: bytes of its length, then of its body. */
   #lengthLeft = 0
   #bodyLeft = 0
@@ -89,9 +90,9 @@ export class ReceiveWindow {
   }
 
   #admitByte(byte: number): boolean {
-    if (this.#greetingAt < GREETING_BYTES) {
-      if (isOfVersion3(this.#greetingAt++, byte)) return true
-      this.violation = 'sent no greeting of ZMTP 3'
+    if (this.#preambleAt < PREAMBLE_BYTES) {
+      if (isOfVersion3(this.#preambleAt++, byte)) return true
+      this.violation = 'failed the handshake: it does not speak ZMTP 3'
       return false
     }
     if (this.#lengthLeft === 0) {
