@@ -5,17 +5,19 @@ import { isLoopback } from './endpoint.ts'
 export interface Hardening {
   /**
    * How many connections one IP address may have open, and may open per second. Each process there
-   * needs one, and two while it restarts.
+   * needs one, and two while it restarts. Default: 64, or twice the members of the config if that
+   * is more.
    */
   readonly maxConnectionsPerAddress: number
 }
 
-const DEFAULT_HARDENING: Hardening = { maxConnectionsPerAddress: 64 }
+const DEFAULT_CONNECTIONS_MIN = 64
 
 /** What decides whether a node is hardened. */
 export interface HardeningSettings {
   readonly hardened?: boolean | Hardening | undefined
   readonly bind: string
+  readonly members?: { readonly size: number }
   /** Undefined in a cluster without keys. */
   readonly keys?: unknown
 }
@@ -24,8 +26,15 @@ export interface HardeningSettings {
  * Returns the limits of a node; undefined where it is not hardened. By default it is where it has
  * keys and other machines can reach it: without keys they could join, whatever the limits.
  */
-export function hardeningOf({ hardened, bind, keys }: HardeningSettings): Hardening | undefined {
+export function hardeningOf({
+  hardened,
+  bind,
+  members,
+  keys,
+}: HardeningSettings): Hardening | undefined {
   const setting = hardened ?? (keys !== undefined && !isLoopback(bind))
   if (setting === false) return undefined
-  return setting === true ? DEFAULT_HARDENING : setting
+  if (setting !== true) return setting
+  // All members may be behind one proxy.
+  return { maxConnectionsPerAddress: Math.max(DEFAULT_CONNECTIONS_MIN, 2 * (members?.size ?? 0)) }
 }

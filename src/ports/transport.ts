@@ -56,7 +56,7 @@ export interface Binding {
 export interface ConnectionHandler {
   /**
    * It has to wait until others are open, with `true`, and begins to connect, with `false`: its
-   * time limit begins then. Transports without such a queue never call it.
+   * time limit begins then. A slow handshake that makes progress may repeat `false`.
    */
   queued?(isQueued: boolean): void
   /** Frames can be sent. At most once. */

@@ -31,6 +31,7 @@ it.each([
   [{ bind: 'tcp://*:1' }, undefined],
   [{ bind, keys: {} }, undefined],
   [{ bind, hardened: true }, 64],
+  [{ bind, hardened: true, members: { size: 100 } }, 200],
   [{ bind, hardened: { maxConnectionsPerAddress: 3 } }, 3],
 ])('a node of %j has this limit of connections per address: %s', (node, max) => {
   const both = [bindOptionsOf({ ...node, maxMessageBytes: 1 }), connectOptionsOf(node)]

@@ -44,6 +44,13 @@ describe('the limits of addresses', () => {
     expect(states).toEqual(['started', 'waiting', 'started', 'waiting'])
   })
 
+  it('take the addresses of one /64 together when they evict', () => {
+    const limits = new AddressLimits(64)
+    for (let host = 1; host <= 512; host++) connect(limits, `2001:db8::${host}:0:0:1`, 1)
+    expect(connect(limits, '2001:db8::7', 1)).toHaveLength(0)
+    expect(connect(limits, '2001:db8:0:1::7', 1)).toHaveLength(1)
+  })
+
   it('evict the oldest handshake of the address with the most, and no finished one', () => {
     const limits = new AddressLimits(1_000)
     const [finished] = connect(limits, 'a', 1)

@@ -35,6 +35,10 @@ function byHand({ endpoint }: TestBinding, claims: Claims = {}, localAddress = '
   return tracked(new ZmtpClient(Number(new URL(endpoint).port), { mechanism, localAddress }))
 }
 
+function block(durationMs: number): void {
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, durationMs)
+}
+
 async function firstLimit(binding: TestBinding): Promise<string | undefined> {
   await binding.waitUntil(() => binding.limited.length > 0)
   return binding.limited[0]
@@ -62,7 +66,7 @@ describe('a hardened binding', () => {
     await sendHello(binding, connection)
     binding.onFrame = () => {
       binding.onFrame = undefined
-      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_200)
+      block(1_200)
     }
     for (let count = 0; count < 12; count++) connection.send(Buffer.alloc(MIB), Buffer.alloc(MIB))
     await binding.waitUntil(() => binding.frames.length === 13 || binding.limited.length > 0)
@@ -81,7 +85,39 @@ describe('a hardened binding', () => {
     const client = byHand(binding)
     await client.open()
     await client.closed
-    expect(await firstLimit(binding)).toContain('sent no frame within 0.3 s')
+    expect(await firstLimit(binding)).toContain('sent no frame within 0.6 s')
+  })
+
+  it('closes a connection that has fallen silent', async () => {
+    const binding = await bind({ heartbeatMs: 200, heartbeatTimeoutMs: 400 })
+    const client = byHand(binding)
+    await client.open()
+    client.send([Buffer.from('hello')])
+    client.socket.pause()
+    expect(await firstLimit(binding)).toContain('was silent for 0.6 s')
+  })
+
+  it('finishes a handshake although its iterations take longer than the time limit', async () => {
+    const binding = await bind({ handshakeMs: 500 })
+    const busy = setInterval(() => block(100), 1)
+    tracked({ close: () => clearInterval(busy) })
+    await sendHello(binding, await dial(binding))
+    expect(binding.limited).toEqual([])
+  })
+
+  it('sends its last frame although the event loop is blocked for all of the linger', async () => {
+    const binding = await bind()
+    const connection = await dial(binding)
+    binding.send(await sendHello(binding, connection), Buffer.from('bye'))
+    void binding.close(200)
+    block(300)
+    await connection.waitUntil(() => connection.closed > 0)
+    expect(connection.frames.map(String)).toEqual(['bye'])
+  })
+
+  it('listens at localhost', async () => {
+    const binding = await bindTo(zmqTransport(), 'tcp://localhost:0', { ...LIMITS, hardening })
+    expect(tracked(binding).endpoint).toContain('tcp://127.0.0.1:')
   })
 
   it('ignores the routing id that a caller claims', async () => {
@@ -146,4 +182,19 @@ it('a hardened connection closes where its listener sends a frame of too many pa
   binding.send(await sendHello(binding, connection), ...parts)
   await connection.waitUntil(() => connection.closed + connection.frames.length > 0)
   expect(connection.reason).toBe(`${binding.endpoint} sent a frame of too many parts or bytes`)
+})
+
+it('a hardened connection reads the last frame of a listener that it writes to in vain', async () => {
+  const transport = zmqTransport()
+  const binding = tracked(await bindTo(transport, ANY_PORT))
+  const connection = tracked(await dialTo(transport, binding.endpoint, { ...LIMITS, hardening }))
+  const id = await sendHello(binding, connection)
+  // The relay finds these bytes first, and writes them after the listener has closed.
+  connection.send(Buffer.alloc(MIB))
+  block(50)
+  binding.send(id, Buffer.from('bye'))
+  void binding.close(1_000)
+  block(200)
+  await connection.waitUntil(() => connection.closed > 0)
+  expect(connection.frames.map(String)).toEqual(['bye'])
 })

@@ -64,9 +64,9 @@ function limitLines(config: Config): string[] {
 }
 
 function hardeningLines(config: Config, keys: KeysOf | undefined): string[] {
-  const { hardened } = config
+  const { hardened, members } = config
   const nodes = namedNodes(config)
-  const all = nodes.flatMap(({ bind }) => hardeningOf({ hardened, bind, keys }) ?? [])
+  const all = nodes.flatMap(({ bind }) => hardeningOf({ hardened, bind, members, keys }) ?? [])
   const max = all[0]?.maxConnectionsPerAddress
   if (max === undefined) return []
   const which = all.length === nodes.length ? 'Each node' : 'A node that other machines can reach'

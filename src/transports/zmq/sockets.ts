@@ -84,6 +84,9 @@ const ROUTING_ID_BYTES = 16
  */
 const CURVE_PART_BYTES = 8 + 8 + 1 + 16
 
+/** A relayed handshake has its time limit once for each of its steps. */
+const RELAYED_HANDSHAKE_FACTOR = 6
+
 /** Opens sockets in one context, which is created with the first socket. */
 export class Sockets {
   readonly tuning: ZmqTuning
@@ -142,6 +145,7 @@ export class Sockets {
     requireDescriptors(RESERVED_DESCRIPTORS)
     const dealer = new Dealer({
       ...this.#listenerOptions(options, zapDomain),
+      ...relayedTimes(this.tuning),
       reconnectInterval: RECONNECT_DISABLED_MS,
     })
     this.#openInThread?.add(dealer)
@@ -172,6 +176,7 @@ export class Sockets {
       heartbeatTimeout: heartbeatTimeoutMs,
       heartbeatTimeToLive: heartbeatMs + heartbeatTimeoutMs,
       maxMessageSize: maxMessageSize(options),
+      ...(options.hardening === undefined ? {} : relayedTimes(this.tuning)),
       ...(options.security === undefined ? {} : clientOptions(options.security)),
     })
     this.#openInThread?.add(dealer)
@@ -228,6 +233,12 @@ export class Sockets {
     }
     this.#openInThread?.clear()
   }
+}
+
+/** Behind a relay libzmq only sends heartbeats: the relay knows whether the peer is silent. */
+function relayedTimes({ handshakeMs }: ZmqTuning): SocketOptions<Dealer> {
+  const handshakeInterval = RELAYED_HANDSHAKE_FACTOR * handshakeMs
+  return { handshakeInterval, heartbeatTimeout: 0, heartbeatTimeToLive: 0 }
 }
 
 /** Returns how much longer a part is on the wire than where it is received. */

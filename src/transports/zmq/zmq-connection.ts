@@ -85,8 +85,6 @@ export class ZmqConnection implements Connection {
       this.#closeError = failure
     }
     this.#releaseSlot()
-    const violation = this.#relay?.violation
-    if (violation !== undefined) this.#closeReason = `${this.#endpoint} ${violation}`
     const reason = this.#closeReason ?? `the connection to ${this.#endpoint} was lost`
     callHandler(() => this.#handler.closed(reason, this.#closeError))
   }
@@ -154,15 +152,18 @@ export class ZmqConnection implements Connection {
       const dealer = this.#sockets.createDealer(options, isIpv6(address))
       return this.#runDealer(dealer, formatAddress(address))
     }
-    const { relay, connected } = dialRelay(address, options, this.#sockets.tuning)
+    const { relay, connected } = dialRelay(address, options, this.#sockets.tuning, {
+      progressed: () => this.#extendHandshake(),
+      failed: (failure) => this.#closeWith(`${this.#endpoint} ${failure}`, 0),
+    })
     this.#relay = relay
     try {
       const inner = (await connected) ? await relay.listen() : undefined
       if (inner === undefined || this.#closeReason !== undefined) this.#onEndedHandshake()
       else await this.#runDealer(this.#sockets.createDealer(options, false), inner)
     } finally {
-      // Otherwise it is closing, and may linger.
-      if (this.#closeReason === undefined) relay.abort()
+      // No effect where it lingers.
+      relay.close(0)
       await relay.closed
     }
   }
@@ -220,6 +221,13 @@ export class ZmqConnection implements Connection {
         this.#closeWith(`${this.#endpoint} did not complete the handshake in time`, 0)
     }
     this.#handshakeTimer = runtime.setTimeout(() => runtime.setImmediate(onTimeout), timeoutMs)
+  }
+
+  /** Each step of a relayed handshake waits for the event loops. libzmq bounds the whole. */
+  #extendHandshake(): void {
+    if (this.#opened) return
+    this.#handshakeTimer?.refresh()
+    callHandler(() => this.#handler.queued?.(false))
   }
 
   #onHandshake(): void {

@@ -8,6 +8,7 @@ import type { BindOptions, Frame } from '../../../ports/transport.ts'
 import type { LimitedConnection } from './address-limits.ts'
 import { Relay } from './relay.ts'
 import { type Sockets, partOverheadBytes } from '../sockets.ts'
+import { TickTimer } from './tick-timer.ts'
 import { TokenBucket } from '../../../base/token-bucket.ts'
 import { nextIteration, readFrames } from '../read-frames.ts'
 import { runtime } from '../../../ports/runtime.ts'
@@ -15,6 +16,8 @@ import { toSystemError } from '../system-error.ts'
 
 /** For the handshake and the first frame: a HELLO of 1,024 nodes has 25 KB. */
 const INITIAL_WINDOW_BYTES = 64 * 1024
+/** A handshake with keys takes about 15 iterations of the event loop. */
+const HANDSHAKE_TICKS = 30
 /** Useless frames are read at this rate, after one window of the default size: a rewind. */
 const WASTED_BYTES_PER_SECOND = 2 * 2 ** 20
 const WASTED_BURST_MS = 4_000
@@ -38,7 +41,7 @@ export class AcceptedConnection implements LimitedConnection {
   readonly #onFrame: (frame: Frame) => void
   readonly #wasted = new TokenBucket(WASTED_BYTES_PER_SECOND, WASTED_BURST_MS)
   #dealer: Dealer | undefined
-  #firstFrameTimer: NodeJS.Timeout | undefined
+  #firstFrameTimer: TickTimer | undefined
   #failure: string | undefined
   #isClosing = false
 
@@ -50,7 +53,8 @@ export class AcceptedConnection implements LimitedConnection {
     onFrame: (frame: Frame) => void,
   ) {
     const { sockets, options } = parts
-    const { handshakeMs } = sockets.tuning
+    // The bytes of a busy caller wait for its event loop, too.
+    const firstFrameMs = 2 * sockets.tuning.handshakeMs
     const limits = {
       maxPartBytes: options.maxPartBytes,
       overheadBytes: partOverheadBytes(options),
@@ -59,18 +63,17 @@ export class AcceptedConnection implements LimitedConnection {
     this.address = address
     this.#parts = parts
     this.#onFrame = onFrame
-    this.#relay = new Relay(socket, limits, sockets.tuning)
-    this.#firstFrameTimer = runtime.setTimeout(
-      () => this.#fail(`sent no frame within ${handshakeMs / 1_000} s`),
-      handshakeMs,
+    this.#relay = new Relay(socket, limits, sockets.tuning, {
+      failed: (failure) => this.#fail(failure),
+    })
+    this.#firstFrameTimer = new TickTimer(firstFrameMs, HANDSHAKE_TICKS, () =>
+      this.#fail(`sent no frame within ${firstFrameMs / 1_000} s`),
     )
-    // Without a frame there is nothing to read to its end, and a reset leaves no port in use.
-    socket.once('end', () => {
+    // Without a frame there is nothing to read to its end, and closing leaves no port in use.
+    const closeUnused = (): void => {
       if (this.#firstFrameTimer !== undefined) this.close(0)
-    })
-    socket.once('error', () => {
-      if (this.#firstFrameTimer !== undefined) this.close(0)
-    })
+    }
+    socket.once('end', closeUnused).once('error', closeUnused)
     this.closed = this.#waitUntilClosed()
   }
 
@@ -120,7 +123,7 @@ export class AcceptedConnection implements LimitedConnection {
     this.#dealer = sockets.createAcceptedDealer(options, zapDomain)
     this.#dealer.connect(endpoint)
     await readFrames(this.#dealer, (frame) => {
-      runtime.clearTimeout(this.#firstFrameTimer)
+      this.#firstFrameTimer?.cancel()
       this.#firstFrameTimer = undefined
       if (this.#isClosing) return
       this.#relay.received(frame)
@@ -139,11 +142,11 @@ export class AcceptedConnection implements LimitedConnection {
 
   async #waitUntilClosed(): Promise<string | undefined> {
     await this.#relay.closed
-    runtime.clearTimeout(this.#firstFrameTimer)
+    this.#firstFrameTimer?.cancel()
     // The last frames, such as LEAVE, may still be in the DEALER.
     do await nextIteration()
     while (!this.#isClosing && this.#dealer?.readable === true)
     this.close(0)
-    return this.#relay.violation ?? this.#failure
+    return this.#failure
   }
 }

@@ -22,8 +22,6 @@ export interface LimitedConnection {
 
 interface AddressUse {
   readonly open: Set<LimitedConnection>
-  /** Those that have not sent a frame yet, oldest first. */
-  readonly pending: Set<LimitedConnection>
   readonly handshakes: Slots
 }
 
@@ -32,7 +30,8 @@ export class AddressLimits {
   readonly #connectionsMax: number
   readonly #uses = new Map<string, AddressUse>()
   readonly #rates = new Map<string, TokenBucket>()
-  #pending = 0
+  /** The connections that have not sent a frame yet, oldest first, each with its network. */
+  readonly #pending = new Map<LimitedConnection, string>()
 
   /** @param connectionsMax of one address: open at once, and opened per second */
   constructor(connectionsMax: number) {
@@ -49,7 +48,7 @@ export class AddressLimits {
     if (rate.readyMs > nowMs) return `opens more than ${max} connections per second: ${advice}`
     rate.spend(1, nowMs)
     remember(this.#rates, address, rate, RATES_MAX)
-    if (this.#pending < PENDING_MAX || this.#evict(use?.pending.size ?? 0)) return undefined
+    if (this.#pending.size < PENDING_MAX || this.#evict(networkOf(address))) return undefined
     return `connects while ${PENDING_MAX} handshakes are unfinished`
   }
 
@@ -57,21 +56,18 @@ export class AddressLimits {
   add(connection: LimitedConnection): void {
     const use = this.#uses.get(connection.address) ?? {
       open: new Set(),
-      pending: new Set(),
       handshakes: new Slots(HANDSHAKES_PER_ADDRESS_MAX),
     }
     this.#uses.set(connection.address, use)
     use.open.add(connection)
-    use.pending.add(connection)
-    this.#pending++
+    this.#pending.set(connection, networkOf(connection.address))
     use.handshakes.request(connection.start)
   }
 
   /** Notes that a connection has sent a frame: it is never evicted. */
   endHandshake(connection: LimitedConnection): void {
     const use = this.#uses.get(connection.address)
-    if (use?.pending.delete(connection) !== true) return
-    this.#pending--
+    if (use === undefined || !this.#pending.delete(connection)) return
     if (!use.handshakes.cancel(connection.start)) use.handshakes.release()
   }
 
@@ -84,16 +80,28 @@ export class AddressLimits {
   }
 
   /**
-   * Evicts the oldest handshake of the address with the most. Not for an address that would then
+   * Evicts the oldest handshake of the network with the most. Not for a network that would then
    * have more: in a large cluster that starts at once, no handshake would end.
    */
-  #evict(ownPending: number): boolean {
-    let most: ReadonlySet<LimitedConnection> = new Set()
-    for (const { pending } of this.#uses.values()) if (pending.size > most.size) most = pending
-    const [oldest] = most
-    if (oldest === undefined || most.size <= ownPending + 1) return false
-    this.remove(oldest)
-    oldest.evict()
+  #evict(ownNetwork: string): boolean {
+    const counts = new Map<string, number>()
+    for (const network of this.#pending.values())
+      counts.set(network, (counts.get(network) ?? 0) + 1)
+    const most = Math.max(...counts.values())
+    if (most <= (counts.get(ownNetwork) ?? 0) + 1) return false
+    for (const [connection, network] of this.#pending) {
+      if (counts.get(network) !== most) continue
+      this.remove(connection)
+      connection.evict()
+      break
+    }
     return true
   }
+}
+
+/** Returns an address of IPv4 as it is, and the /64 of one of IPv6, which one host may have. */
+function networkOf(address: string): string {
+  if (address.includes('.') || !address.includes(':')) return address
+  const zeros = ':0'.repeat(8 - address.split(':').filter(Boolean).length)
+  return address.replace('::', `${zeros}:`).split(':').filter(Boolean).slice(0, 4).join(':')
 }

@@ -2,7 +2,7 @@
 import { connect } from 'node:net'
 import type { ConnectOptions } from '../../../ports/transport.ts'
 import type { Endpoint } from '../../../model/endpoint.ts'
-import { RELAYED_SOCKET, Relay } from './relay.ts'
+import { RELAYED_SOCKET, Relay, type RelayHandler } from './relay.ts'
 import { RESERVED_DESCRIPTORS } from '../descriptors.ts'
 import { type ZmqTuning, partOverheadBytes } from '../sockets.ts'
 import { netAddressOf } from './net-address.ts'
@@ -19,12 +19,13 @@ export function dialRelay(
   address: Endpoint,
   options: ConnectOptions,
   tuning: ZmqTuning,
+  handler: RelayHandler,
 ): { readonly relay: Relay; readonly connected: Promise<boolean> } {
   requireDescriptors(RESERVED_DESCRIPTORS)
   const socket = connect({ ...netAddressOf(address), ...RELAYED_SOCKET })
   const limits = { maxPartBytes: options.maxPartBytes, overheadBytes: partOverheadBytes(options) }
-  const relay = new Relay(socket, limits, tuning)
-  const timer = runtime.setTimeout(() => relay.abort(), tuning.connectMs)
+  const relay = new Relay(socket, limits, tuning, handler)
+  const timer = runtime.setTimeout(() => relay.close(0), tuning.connectMs)
   const connected = new Promise<boolean>((resolve) => {
     socket.once('connect', () => resolve(true))
     socket.once('close', () => resolve(false))

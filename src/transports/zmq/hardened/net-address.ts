@@ -22,11 +22,12 @@ export function netAddressOf(endpoint: Endpoint): NetAddress {
     throw systemError('EINVAL', `ipc://${name}: a hardened node needs the path of a file`)
   }
   // `node:net` refuses a path that could be a port.
-  return { path: name.includes('/') ? name : `./${name}` }
+  return { path: Number.isNaN(Number(name)) ? name : `./${name}` }
 }
 
 function ipOf(host: string): string {
   if (host === '*') return '0.0.0.0'
+  if (host.toLowerCase() === 'localhost') return '127.0.0.1'
   if (isIP(withoutBrackets(host)) !== 0) return withoutBrackets(host)
   const ip = networkInterfaces()[host]?.find(({ family }) => family === 'IPv4')?.address
   if (ip === undefined) throw systemError('ENODEV', `${host} is no network interface`)

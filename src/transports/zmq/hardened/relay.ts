@@ -9,41 +9,56 @@
 import { type AddressInfo, type Socket, createServer } from 'node:net'
 import type { Frame } from '../../../ports/transport.ts'
 import { ReceiveWindow, type WindowLimits } from './receive-window.ts'
+import { TickTimer } from './tick-timer.ts'
 import type { ZmqTuning } from '../sockets.ts'
 import { runtime } from '../../../ports/runtime.ts'
 
-/** A full window is given ticks and not one time limit, which a blocked event loop would use up. */
-const TICK_MS = 100
-const FULL_TICKS_MIN = 10
-/** Further ticks for large frames: libzmq decrypts ten times as fast. */
-const BYTES_PER_TICK = 4 * 2 ** 20
-/** How long the peer has to read the last bytes, where libzmq has ended the connection. */
+/** Iterations of the event loop that each time limit lasts at least. */
+const TICKS = 9
+/** How long a window may be full, and longer for large frames: libzmq is ten times as fast. */
+const FULL_MS_MIN = 1_000
+const DECRYPTED_BYTES_PER_MS = 40_000
+/** How long one end has to read the last bytes, once the other has closed. */
 const END_MS_MAX = 200
+/** How long libzmq may take to close its end. */
+const RELEASE_MS_MAX = 1_000
 
 /** Options of both sockets of a relay, which ends each direction by itself. */
 export const RELAYED_SOCKET = { allowHalfOpen: true, noDelay: true } as const
 
+/** The callbacks of a relay. */
+export interface RelayHandler {
+  /** Bytes of the peer have arrived. */
+  progressed?(): void
+  /** The peer has broken a limit, as in "sent a part of …". Must close the DEALER and the relay. */
+  failed(failure: string): void
+}
+
 /** The relay of one connection. */
 export class Relay {
-  /** Resolves when both sockets are closed. Unless it was aborted, libzmq has read all by then. */
+  /** Resolves when both sockets are closed. Where the peer has closed, libzmq has read all. */
   readonly closed: Promise<void>
-  /** What the peer has sent that ended the connection, if anything. */
-  violation: string | undefined
   readonly #outer: Socket
+  readonly #handler: RelayHandler
   readonly #window: ReceiveWindow
   readonly #server = createServer(RELAYED_SOCKET)
+  /** Any byte counts: libzmq counts whole parts, which a busy event loop passes slowly. */
+  readonly #silenceTimer: TickTimer
   #inner: Socket | undefined
   #isClosing = false
-  #fullTimer: NodeJS.Timeout | undefined
+  #fullTimer: TickTimer | undefined
+  #closeTimer: TickTimer | undefined
   #pauseTimer: NodeJS.Timeout | undefined
-  #closeTimer: NodeJS.Timeout | undefined
 
-  /** @param outer connected, with the options `RELAYED_SOCKET`; the relay closes it */
-  constructor(outer: Socket, limits: WindowLimits, tuning: ZmqTuning) {
-    this.#outer = outer
+  /** @param outer with the options `RELAYED_SOCKET`; the relay closes it */
+  constructor(outer: Socket, limits: WindowLimits, tuning: ZmqTuning, handler: RelayHandler) {
+    this.#outer = ignoreErrors(outer)
+    this.#handler = handler
     this.#window = new ReceiveWindow(limits)
-    // libzmq ends a silent connection, but its end waits behind bytes that the peer does not read.
-    outer.setTimeout(2 * (tuning.heartbeatMs + tuning.heartbeatTimeoutMs), () => this.abort())
+    const silenceMs = tuning.heartbeatMs + tuning.heartbeatTimeoutMs
+    this.#silenceTimer = new TickTimer(silenceMs, TICKS, () =>
+      this.#fail(`was silent for ${silenceMs / 1_000} s`),
+    )
     this.closed = this.#waitUntilClosed()
   }
 
@@ -69,7 +84,7 @@ export class Relay {
   received(frame: Frame): void {
     this.#window.release(frame)
     if (this.#fullTimer === undefined) return
-    runtime.clearTimeout(this.#fullTimer)
+    this.#fullTimer.cancel()
     this.#fullTimer = undefined
     this.#resume()
   }
@@ -85,56 +100,56 @@ export class Relay {
     }, durationMs)
   }
 
-  /** Closes once the DEALER has, and the peer has read its bytes, or after `lingerMs`. */
+  /**
+   * Closes once the peer has read the last bytes of the DEALER, or after `lingerMs`. The caller
+   * closes the DEALER.
+   */
   close(lingerMs: number): void {
-    if (lingerMs === 0) this.abort()
     if (this.#isClosing) return
     this.#isClosing = true
+    if (lingerMs === 0) return void this.#outer.destroy()
     // Unread bytes would turn the end into a reset, which may overtake BYE.
     this.#outer.resume()
-    this.#closeTimer = runtime.setTimeout(() => this.abort(), lingerMs)
-  }
-
-  /** Closes at once. */
-  abort(): void {
-    this.#isClosing = true
-    this.#outer.destroy()
-    this.#closeInner()
+    this.#closeTimer = new TickTimer(lingerMs, TICKS, () => this.#outer.destroy())
   }
 
   #join(inner: Socket): void {
     const outer = this.#outer
     this.#server.close()
-    this.#inner = inner
-    inner.on('error', ignore)
+    this.#inner = ignoreErrors(inner)
     inner.on('drain', () => this.#resume())
-    inner.once('end', () => this.#closeInner())
+    // With a reset where possible: TIME_WAIT would keep a port of the machine for a minute.
+    inner.once('end', () => (inner.writableEnded ? inner.destroy() : inner.resetAndDestroy()))
     inner.once('close', () => {
       outer.end()
       this.close(END_MS_MAX)
     })
     inner.pipe(outer, { end: false })
     outer.on('data', (bytes: Buffer) => this.#forward(bytes, inner))
-    if (outer.readableEnded) inner.end()
-    else outer.once('end', () => inner.end())
+    if (outer.readableEnded) this.#endInner()
+    else outer.once('end', () => this.#endInner())
     outer.resume()
   }
 
   #forward(bytes: Buffer, inner: Socket): void {
     if (this.#isClosing) return
-    const count = this.#window.admit(bytes)
-    if (this.#window.violation !== undefined) return this.#fail(this.#window.violation)
+    const window = this.#window
+    const count = window.admit(bytes)
+    if (window.violation !== undefined) return this.#fail(window.violation)
     if (count > 0 && !inner.write(bytes.subarray(0, count))) this.#outer.pause()
-    if (count === bytes.length) return
-    this.#outer.pause()
-    this.#outer.unshift(bytes.subarray(count))
-    this.#awaitFrame(FULL_TICKS_MIN + this.#window.heldBytes / BYTES_PER_TICK)
+    if (count < bytes.length) this.#awaitFrame(bytes.subarray(count))
+    this.#silenceTimer.restart()
+    this.#handler.progressed?.()
   }
 
   /** A full window holds whole frames, which are received soon, or one that is too large. */
-  #awaitFrame(ticks: number): void {
-    if (ticks <= 0) this.#fail('sent a frame of too many parts or bytes')
-    else this.#fullTimer = runtime.setTimeout(() => this.#awaitFrame(ticks - 1), TICK_MS)
+  #awaitFrame(rest: Buffer): void {
+    this.#outer.pause()
+    this.#outer.unshift(rest)
+    const durationMs = FULL_MS_MIN + this.#window.heldBytes / DECRYPTED_BYTES_PER_MS
+    this.#fullTimer = new TickTimer(durationMs, TICKS, () =>
+      this.#fail('sent a frame of too many parts or bytes'),
+    )
   }
 
   #resume(): void {
@@ -142,32 +157,28 @@ export class Relay {
     if (this.#inner?.writableNeedDrain === false) this.#outer.resume()
   }
 
-  #fail(violation: string): void {
-    if (this.#isClosing) return
-    this.violation = violation
-    this.abort()
+  #fail(failure: string): void {
+    if (!this.#isClosing) this.#handler.failed(failure)
   }
 
-  /** With a reset where possible: TIME_WAIT would keep a port of the machine for a minute. */
-  #closeInner(): void {
-    const inner = this.#inner
-    if (inner === undefined || inner.destroyed) return
-    if (inner.writableEnded) inner.destroy()
-    else inner.resetAndDestroy()
+  /** Passes on that the peer has closed. */
+  #endInner(): void {
+    if (!this.#isClosing) this.#inner?.end()
   }
 
   async #waitUntilClosed(): Promise<void> {
-    await closeOf(this.#outer.on('error', ignore))
+    await closeOf(this.#outer)
     this.#server.close()
-    const inner = this.#inner
-    if (inner !== undefined && !inner.destroyed) {
-      this.close(END_MS_MAX)
-      await closeOf(inner.unpipe().resume().end())
-    }
+    this.#endInner()
     this.#isClosing = true
-    for (const timer of [this.#fullTimer, this.#pauseTimer, this.#closeTimer]) {
-      runtime.clearTimeout(timer)
-    }
+    for (const timer of [this.#silenceTimer, this.#fullTimer, this.#closeTimer]) timer?.cancel()
+    runtime.clearTimeout(this.#pauseTimer)
+    const inner = this.#inner
+    if (inner === undefined || inner.destroyed) return
+    // libzmq closes first: a reset of a closing socket fails its assertion `!_io_error`.
+    const timer = new TickTimer(RELEASE_MS_MAX, TICKS, () => inner.destroy())
+    await closeOf(inner.unpipe().resume())
+    timer.cancel()
   }
 }
 
@@ -175,5 +186,15 @@ function closeOf(socket: Socket): Promise<void> {
   return new Promise((resolve) => socket.once('close', () => resolve()))
 }
 
-/** `close` follows every error of a socket. */
-function ignore(): void {}
+/**
+ * Lets a socket end by reading alone. Node.js would destroy it at a failed write, with the bytes
+ * that have arrived and are unread: BYE is among them.
+ */
+function ignoreErrors(socket: Socket): Socket {
+  const { _write: write, _writev: writev } = socket
+  const methods: Pick<Socket, '_write' | '_writev'> = {
+    _write: (chunk, encoding, done) => write.call(socket, chunk, encoding, () => done()),
+    _writev: (chunks, done) => writev?.call(socket, chunks, () => done()),
+  }
+  return Object.assign(socket, methods).on('error', () => undefined)
+}
