@@ -21,7 +21,7 @@ const HANDSHAKE_TICKS = 30
 /** Useless frames are read at this rate, after one window of the default size: a rewind. */
 const WASTED_BYTES_PER_SECOND = 2 * 2 ** 20
 const WASTED_BURST_MS = 4_000
-/** To receive a part takes as long as to decrypt this many bytes. */
+/** Counted for each part, so that a flood of empty ones is throttled, too. */
 const PART_COST_BYTES = 4 * 1024
 
 /** What all connections of an acceptor share. */

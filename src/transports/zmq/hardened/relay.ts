@@ -15,7 +15,7 @@ import { runtime } from '../../../ports/runtime.ts'
 
 /** Iterations of the event loop that each time limit lasts at least. */
 const TICKS = 9
-/** How long a window may be full, and longer for large frames: libzmq is ten times as fast. */
+/** How long a window may be full: this, and the time that a slow machine takes to decrypt it. */
 const FULL_MS_MIN = 1_000
 const DECRYPTED_BYTES_PER_MS = 40_000
 /** How long one end has to read the last bytes, once the other has closed. */
