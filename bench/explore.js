@@ -4,11 +4,11 @@ import { cpus } from 'node:os'
 
 const SCENARIOS = {
   election: 'test/explore/planted/five-nodes.ts',
-  replicas: 'test/replication/store-scenario.ts#storeScenario',
-  members: 'test/replication/store-scenario.ts#membersScenario',
-  store: 'test/replication/whole-store-scenario.ts#wholeStoreScenario',
-  copies: 'test/replication/store-scenario.ts#copiesScenario',
-  leases: 'test/replication/store-scenario.ts#leasesScenario',
+  replicas: 'test/scenarios/store-scenario.ts#storeScenario',
+  members: 'test/scenarios/store-scenario.ts#membersScenario',
+  store: 'test/scenarios/whole-store-scenario.ts#wholeStoreScenario',
+  copies: 'test/scenarios/store-scenario.ts#copiesScenario',
+  leases: 'test/scenarios/store-scenario.ts#leasesScenario',
   delivery: 'test/delivery/delivery-scenario.ts#deliveryScenario',
 }
 const NAMES = Object.keys(SCENARIOS).join(', ')

@@ -26,10 +26,10 @@ const REPLICA_BUGS = 'test/replication/planted-bugs.ts'
 
 /** The scenarios in which bugs of the library are looked for. */
 const SCENARIOS = [
-  ['replica', 'test/replication/store-scenario.ts#storeScenario', `${REPLICA_BUGS}#PLANTED_BUGS`],
+  ['replica', 'test/scenarios/store-scenario.ts#storeScenario', `${REPLICA_BUGS}#PLANTED_BUGS`],
   [
     'store',
-    'test/replication/whole-store-scenario.ts#wholeStoreScenario',
+    'test/scenarios/whole-store-scenario.ts#wholeStoreScenario',
     `${REPLICA_BUGS}#STORE_BUGS`,
   ],
   [
@@ -143,9 +143,9 @@ async function bugsOfLogs() {
   const correct = await coreFrom(compiled)
   const ofRaft = await bugsOf('test/consensus/raft/planted-bugs.ts')
   const ofStorage = await bugsOf('test/storage/planted-bugs.ts')
-  const { leaseRun } = await import(compiled('test/consensus/store/lease-run.ts'))
-  const { StoreState } = await import(compiled('src/consensus/store/store-state.ts'))
-  const ofLeases = await bugsOf('test/consensus/store/planted-bugs.ts')
+  const { leaseRun } = await import(compiled('test/store/state/lease-run.ts'))
+  const { StoreState } = await import(compiled('src/store/state/store-state.ts'))
+  const ofLeases = await bugsOf('test/store/state/planted-bugs.ts')
   return [
     ...ofRaft.map(([bug, edits]) => ({
       protocol: 'raft',
@@ -185,8 +185,8 @@ async function bugsOfLogs() {
       protocol: 'leases',
       bug,
       find: (seeds) =>
-        withCopy(edits, 'src/consensus/store/store-state.ts', async (url) => {
-          const copy = await import(url('src/consensus/store/store-state.ts'))
+        withCopy(edits, 'src/store/state/store-state.ts', async (url) => {
+          const copy = await import(url('src/store/state/store-state.ts'))
           const found = firstFailure(seeds, (seed) => leaseRun(new copy.StoreState(), seed))
           if (found === undefined) return undefined
           const { seed, error } = found

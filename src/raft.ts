@@ -16,12 +16,12 @@ export type { IgnoreReason, ReplicaStatus, Role } from './consensus/raft/raft-st
 export type { MessageProblem } from './replication/replica-driver.ts'
 export type { Applied, CommandPosition, StateMachine } from './replication/state-machine.ts'
 export { type LeadershipTerm, whileLeader } from './replication/while-leader.ts'
-export { openStore } from './replication/store/open-store.ts'
+export { openStore } from './store/server/open-store.ts'
 export {
   type ConnectOptions,
   type StoreMailbox,
   connectStore,
-} from './replication/store/connect-store.ts'
+} from './store/client/connect-store.ts'
 export type {
   ClientOptions,
   Condition,
@@ -37,5 +37,5 @@ export type {
   TransactionResult,
   TransactionWrite,
   Written,
-} from './replication/store/store.ts'
-export type { LeaseId, Revision, StoreChange, StoreEntry } from './consensus/store/store-command.ts'
+} from './store/client/store.ts'
+export type { LeaseId, Revision, StoreChange, StoreEntry } from './store/state/store-command.ts'

@@ -6,10 +6,10 @@ import { fromJson, toJson } from '../codec/json-message.ts'
 import { Command } from 'commander'
 import { EXIT, EXIT_HELP } from './exit-codes.ts'
 import { PID_MAX, type Pid } from '../model/pid.ts'
-import type { StoreChange, StoreEntry } from '../consensus/store/store-command.ts'
+import type { StoreChange, StoreEntry } from '../store/state/store-command.ts'
 import { formatInteger, integerParser } from './numbers.ts'
 import { request } from '../operators/request.ts'
-import { type MemberStatus, storeRequests } from '../replication/store/store-requests.ts'
+import { type MemberStatus, storeRequests } from '../store/client/store-requests.ts'
 
 const HELP = `
 Examples:

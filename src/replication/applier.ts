@@ -8,7 +8,7 @@ import {
 } from '../consensus/log/command.ts'
 import { ENTRY_KIND, visitEntries } from '../consensus/log/entries.ts'
 import type { EntryBlock, Index } from '../consensus/raft/raft-log.ts'
-import { type SavedSession, Sessions } from '../consensus/store/sessions.ts'
+import { type SavedSession, Sessions } from './sessions.ts'
 import { decodeState, encodeState } from './state-bytes.ts'
 import type { Codec } from '../ports/codec.ts'
 

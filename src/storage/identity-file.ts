@@ -10,7 +10,7 @@
 import type { Files, OpenFile } from '../ports/files.ts'
 import { type Steps, call } from './steps.ts'
 import type { Checksum } from '../consensus/log/checksum.ts'
-import type { LogCheckpoint } from '../consensus/log/recovery.ts'
+import type { LogCheckpoint } from './format/recovery.ts'
 import type { Pid } from '../model/pid.ts'
 
 /** The version of the folder: of this file and of the records. */

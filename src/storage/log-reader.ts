@@ -1,7 +1,7 @@
 /** Performs the reads of a log on its files, and keeps the last one open. */
 import type { Files, OpenFile } from '../ports/files.ts'
 import { type Steps, call } from './steps.ts'
-import type { Reading } from '../consensus/log/segment-reader.ts'
+import type { Reading } from './format/segment-reader.ts'
 import { segmentName } from './segments.ts'
 
 /** Reads segments on files of its own: it does not wait behind the syncs of the writer. */

@@ -14,7 +14,7 @@ import type { OpenLog } from './log-writer.ts'
 import { SnapshotFile } from './snapshot-file.ts'
 import { type SavedIdentity, writeIdentity } from './identity-file.ts'
 import { StepsQueue } from './steps-queue.ts'
-import { readBlocks } from '../consensus/log/read-blocks.ts'
+import { readBlocks } from './format/read-blocks.ts'
 import { runTask } from '../ports/environment.ts'
 
 const SEGMENT_BYTES = 67_108_864

@@ -7,15 +7,15 @@
  * The batches grow with the load, and a lone write waits for nothing.
  */
 import type { Files, FilesError } from '../ports/files.ts'
-import { type LogFormat, encodeRecord } from '../consensus/log/record.ts'
+import { type LogFormat, encodeRecord } from './format/record.ts'
 import { RETRY_MS, isShortage } from './shortage.ts'
 import { type SegmentFile, SegmentSupply, type Segments } from './segments.ts'
 import type { SchedulerLike, Subscription } from 'rxjs'
-import type { EncodedRecord } from '../consensus/log/record.ts'
-import type { LogIndex } from '../consensus/log/log-index.ts'
+import type { EncodedRecord } from './format/record.ts'
+import type { LogIndex } from './format/log-index.ts'
 import type { LogWrite } from '../consensus/raft/raft-state.ts'
 import type { Steps } from './steps.ts'
-import { mergeWrites } from '../consensus/log/merge-writes.ts'
+import { mergeWrites } from './format/merge-writes.ts'
 
 /** After this time without a write, an empty record proves that the last one is durable. */
 const SEAL_MS = 50

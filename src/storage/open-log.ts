@@ -1,14 +1,9 @@
 /** Opens the folder of a replica: checks whose it is, recovers the log, begins an incarnation. */
 import type { Checksum } from '../consensus/log/checksum.ts'
-import { HEAD_BYTES } from '../consensus/log/record.ts'
+import { HEAD_BYTES } from './format/record.ts'
 import { type Environment, randomBytes } from '../ports/environment.ts'
 import { IDENTITY_FILE, STORAGE_FORMAT, readIdentity, writeIdentity } from './identity-file.ts'
-import {
-  type LastRecord,
-  NO_CHECKPOINT,
-  type RecoveredLog,
-  recoverLog,
-} from '../consensus/log/recovery.ts'
+import { type LastRecord, NO_CHECKPOINT, type RecoveredLog, recoverLog } from './format/recovery.ts'
 import { createSegment, openSegment, segmentName, segmentsOf } from './segments.ts'
 import { NEW_SNAPSHOT_FILE, SNAPSHOT_FILE, checkSnapshot } from './snapshot-file.ts'
 import { type Steps, call } from './steps.ts'
@@ -16,7 +11,7 @@ import { ClusterError } from '../model/cluster-error.ts'
 import type { Files, OpenFile } from '../ports/files.ts'
 import type { LogReader } from './log-reader.ts'
 import type { OpenLog } from './log-writer.ts'
-import type { Reading } from '../consensus/log/segment-reader.ts'
+import type { Reading } from './format/segment-reader.ts'
 import type { ReplicaName } from '../consensus/log/storage.ts'
 import type { SavedIdentity } from './identity-file.ts'
 import type { SavedState } from '../consensus/raft/raft-state.ts'

@@ -42,6 +42,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   replication: { rank: 5, packages: ['rxjs'] },
   recording: { rank: 5, packages: ['rxjs', 'io-ts', 'fp-ts'] },
   storage: { rank: 5, packages: ['rxjs', 'node:*'] },
+  store: { rank: 6, packages: ['rxjs'] },
   node: { rank: 6, packages: ['rxjs'] },
   observability: { rank: 7, packages: ['rxjs'] },
   otel: { rank: 8, packages: ['rxjs', 'node:diagnostics_channel', '@opentelemetry/api'] },

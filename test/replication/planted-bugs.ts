@@ -21,8 +21,8 @@ export const PLANTED_BUGS: PlantedBugs = {
   ],
 }
 
-const SESSIONS = 'consensus/store/sessions'
-const STATE = 'consensus/store/store-state'
+const SESSIONS = 'replication/sessions'
+const STATE = 'store/state/store-state'
 
 /** For `wholeStoreScenario`. */
 export const STORE_BUGS: PlantedBugs = {
@@ -47,7 +47,7 @@ export const STORE_BUGS: PlantedBugs = {
   ],
   'a condition judged before the write is in the log': [
     [
-      'replication/store/local-access',
+      'store/server/local-access',
       'propose: (command) => replica.propose(command)',
       "propose: (command) => command.type !== 'transact' || command.if.length === 0" +
         ' ? replica.propose(command) : replica.read((state) => command.if.every((one) =>' +
@@ -64,7 +64,7 @@ export const STORE_BUGS: PlantedBugs = {
   ],
   'a token that each process counts itself': [
     [
-      'replication/store/store-client',
+      'store/client/store-client',
       'map(({ revision: token }) => ({ lease, token }))',
       'map(() => ({ lease, token: (this.tokens = (this.tokens ?? 0) + 1) }))',
     ],
@@ -78,19 +78,19 @@ export const STORE_BUGS: PlantedBugs = {
   ],
   'a watch that goes on one change too far': [
     [
-      'replication/store/remote-access',
+      'store/client/remote-access',
       'expand(({ next }) => ask(next))',
       'expand(({ next }) => ask(next + 1))',
     ],
   ],
   'a holder that relies on its lease for too long': [
-    ['replication/store/hold-lease', 'const SAFE_SHARE = 0.9', 'const SAFE_SHARE = 2'],
+    ['store/client/hold-lease', 'const SAFE_SHARE = 0.9', 'const SAFE_SHARE = 2'],
   ],
   'a lock that goes to the latest request': [
-    ['consensus/store/leases', 'this.#locks.get(name)?.[0]', 'this.#locks.get(name)?.at(-1)'],
+    ['store/state/leases', 'this.#locks.get(name)?.[0]', 'this.#locks.get(name)?.at(-1)'],
   ],
   'a lease that does not end its keys at all replicas': [
-    ['consensus/store/leases', "if (found !== undefined) found.expiresAtMs = 'new'", ''],
+    ['store/state/leases', "if (found !== undefined) found.expiresAtMs = 'new'", ''],
   ],
   'a command of another node that is relayed without its number': [
     [

@@ -4,7 +4,7 @@
  */
 import { describe, expect, it } from 'vitest'
 import { explore } from '../../src/testing.ts'
-import { copiesScenario, leasesScenario, membersScenario, storeScenario } from './store-scenario.ts'
+import { copiesScenario, leasesScenario, membersScenario, storeScenario } from '../scenarios/store-scenario.ts'
 
 const SEEDS = Number(process.env['SEEDS'] ?? 16)
 

@@ -3,13 +3,13 @@
  * byte, and with every combination of lost sectors; then a changed bit in every byte. Recovery has
  * all that was acknowledged, or knows that it has not.
  */
-import { NO_CHECKPOINT, recoverLog } from '../../src/consensus/log/recovery.ts'
+import { NO_CHECKPOINT, recoverLog } from '../../src/storage/format/recovery.ts'
 import { RaftLog, isAsNew } from '../../src/consensus/raft/raft-log.ts'
 import { TestLog, blockOf } from './test-log.ts'
 import { describe, expect, it } from 'vitest'
 import type { EntryBlock } from '../../src/consensus/raft/raft-log.ts'
 import { MemoryFolder } from './memory-folder.ts'
-import type { RecoveredLog } from '../../src/consensus/log/recovery.ts'
+import type { RecoveredLog } from '../../src/storage/format/recovery.ts'
 import { VirtualTimeScheduler } from 'rxjs'
 import { crc32 } from 'node:zlib'
 import { membershipOf } from '../../src/consensus/raft/membership.ts'

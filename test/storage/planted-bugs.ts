@@ -5,45 +5,45 @@ import type { Edit } from '../consensus/edited-copy.ts'
 export const PLANTED_BUGS: Readonly<Record<string, readonly Edit[]>> = {
   'a checksum that is not compared': [
     [
-      'consensus/log/record',
+      'storage/format/record',
       'if (checksum(body, logId) !== bodyChecksum)',
       'if (bodyChecksum < 0)',
     ],
   ],
   // A wrong length alone does no harm: the checksum of the body does not fit then.
   'a checksum that does not cover the whole head': [
-    ['consensus/log/record', 'head.subarray(0, HEAD_BYTES - 4)', 'head.subarray(0, 16)'],
-    ['consensus/log/record', 'offset + HEAD_BYTES - 4), logId)', 'offset + 16), logId)'],
+    ['storage/format/record', 'head.subarray(0, HEAD_BYTES - 4)', 'head.subarray(0, 16)'],
+    ['storage/format/record', 'offset + HEAD_BYTES - 4), logId)', 'offset + 16), logId)'],
   ],
   'a recovery that goes on behind damage': [
-    ['consensus/log/recovery', 'if (!isFirst && !follows(record.head, latest)) break', ''],
+    ['storage/format/recovery', 'if (!isFirst && !follows(record.head, latest)) break', ''],
   ],
   'damage taken for a torn end': [
-    ['consensus/log/recovery', 'if (!follows(head, last)) lost.isProven = true', ''],
+    ['storage/format/recovery', 'if (!follows(head, last)) lost.isProven = true', ''],
   ],
   'damage forgotten once its proof is overwritten': [
-    ['consensus/log/recovery', '&& number >= saved.number', ''],
+    ['storage/format/recovery', '&& number >= saved.number', ''],
   ],
   'a truncation that is not written': [
-    ['consensus/log/record', 'setUint64(view, 28, truncateFrom ?? 0)', ''],
+    ['storage/format/record', 'setUint64(view, 28, truncateFrom ?? 0)', ''],
   ],
   'a vote of another write than its term': [
     [
-      'consensus/log/merge-writes',
+      'storage/format/merge-writes',
       '{ ...latest, isRestart',
       '{ ...latest, votedFor: writes[0]?.votedFor, isRestart',
     ],
   ],
   'a truncation lost where writes are merged': [
     [
-      'consensus/log/merge-writes',
+      'storage/format/merge-writes',
       'isRestart, truncateFrom, previousTerm',
       'isRestart, previousTerm',
     ],
   ],
   'old records of a segment taken for new ones': [
     [
-      'consensus/log/recovery',
+      'storage/format/recovery',
       'head !== undefined && head.number > (last?.number ?? 0)',
       'head !== undefined',
     ],
@@ -83,7 +83,7 @@ export const PLANTED_BUGS: Readonly<Record<string, readonly Edit[]>> = {
     ],
   ],
   'entries in front of a snapshot kept with those behind it': [
-    ['consensus/log/recovery', '    log.restart(before, membership)\n', ''],
+    ['storage/format/recovery', '    log.restart(before, membership)\n', ''],
   ],
   'a segment whose name is not durable': [
     ['storage/segments', '    yield* call((done) => files.syncFolder(done))\n', ''],

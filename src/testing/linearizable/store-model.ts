@@ -1,7 +1,7 @@
 /** The model of a whole store, for `linearizable`. */
-import type { Transaction, TransactionResult } from '../../replication/store/store.ts'
+import type { Transaction, TransactionResult } from '../../store/client/store.ts'
 import type { Model } from './history.ts'
-import type { StoreEntry } from '../../consensus/store/store-command.ts'
+import type { StoreEntry } from '../../store/state/store-command.ts'
 
 /** An operation on a store. `put`, `cas` and `delete` are transactions with one write. */
 export type StoreInput =

@@ -1,0 +1,51 @@
+/** Reads entries of a log that are no longer in memory. */
+import type { EntryBlock, Index } from '../../consensus/raft/raft-log.ts'
+import type { LogFormat, RecordHead } from './record.ts'
+import { type Reading, SegmentReader, follows } from './segment-reader.ts'
+import type { LogIndex } from './log-index.ts'
+import { lastIndexOf } from '../../consensus/raft/raft-log.ts'
+
+/** The entry may stand as far as this behind the begin of its region. */
+const SEARCH_BYTES = 65_536
+
+/**
+ * Returns the blocks from the one that has the entry `from`: at least one, and no more than
+ * `bytesMax` bytes; none where the entry cannot be read.
+ */
+export function* readBlocks(
+  index: LogIndex,
+  from: Index,
+  bytesMax: number,
+  format: LogFormat,
+): Reading<readonly EntryBlock[]> {
+  const blocks: EntryBlock[] = []
+  let [bytes, expected] = [0, from]
+  let number = index.find(from)
+  let reader: SegmentReader | undefined
+  let before: RecordHead | undefined
+  for (let region = index.at(number); region !== undefined; region = index.at(++number)) {
+    const { segment, offset } = region.place
+    if (reader?.segment !== segment) {
+      reader = new SegmentReader(segment, offset, format, bytesMax + SEARCH_BYTES)
+      before = undefined
+    }
+    const next = index.at(number + 1)
+    const end = next?.place.segment === segment ? next.place.offset : Infinity
+    while (reader.offset < end) {
+      const record = yield* reader.next()
+      // Behind the last record of a segment there may be older ones.
+      if (record === undefined || (before !== undefined && !follows(record.head, before))) break
+      before = record.head
+      for (const block of record.blocks) {
+        // A later region has what replaced a truncated block.
+        if (block.first >= (next?.first ?? Infinity) || lastIndexOf(block) < expected) continue
+        const isNext = blocks.length === 0 ? block.first <= expected : block.first === expected
+        bytes += block.bytes.length
+        if (!isNext || (bytes > bytesMax && blocks.length > 0)) return blocks
+        blocks.push(block)
+        expected = lastIndexOf(block) + 1
+      }
+    }
+  }
+  return blocks
+}

@@ -1,0 +1,84 @@
+/** Reads the records of a log one after the other, with a bounded part of it in memory. */
+import type { EntryBlock } from '../../consensus/raft/raft-log.ts'
+import { HEAD_BYTES, decodeBody, decodeHead, endOfRecord } from './record.ts'
+import type { LogFormat, RecordHead } from './record.ts'
+
+/** Asks for bytes of a segment. The answer has fewer at the end of the segment. */
+export interface SegmentRead {
+  /** The number of the segment, from 0 on. */
+  readonly segment: number
+  readonly offset: number
+  readonly bytes: number
+}
+
+/** Code that reads segments: its caller performs each read, and continues it with the bytes. */
+export type Reading<Result> = Generator<SegmentRead, Result, Uint8Array>
+
+/** A record that is whole. */
+export interface WholeRecord {
+  readonly head: RecordHead
+  readonly blocks: readonly EntryBlock[]
+  readonly offset: number
+  /** Where the next one begins. */
+  readonly end: number
+}
+
+const READ_BYTES = 1_048_576
+
+/** A position in one segment. */
+export class SegmentReader {
+  readonly segment: number
+  readonly #format: LogFormat
+  readonly #readBytes: number
+  #offset: number
+  /** The part of the segment that is in memory, and where it begins. */
+  #part: Uint8Array = new Uint8Array(0)
+  #partOffset = 0
+  #isLastPart = false
+
+  /** @param readBytes how many bytes one read asks for */
+  constructor(segment: number, offset: number, format: LogFormat, readBytes = READ_BYTES) {
+    this.segment = segment
+    this.#offset = offset
+    this.#format = format
+    this.#readBytes = readBytes
+  }
+
+  /** Where the next record begins. */
+  get offset(): number {
+    return this.#offset
+  }
+
+  /** Returns the next record; undefined where none is whole. */
+  *next(): Reading<WholeRecord | undefined> {
+    const offset = this.#offset
+    if (!this.#has(HEAD_BYTES)) yield* this.#read(HEAD_BYTES)
+    const head = decodeHead(this.#part, offset - this.#partOffset, this.#format)
+    if (head === undefined) return undefined
+    const bytes = HEAD_BYTES + head.bodyBytes
+    if (!this.#has(bytes)) yield* this.#read(bytes)
+    const blocks = decodeBody(this.#part, offset - this.#partOffset, head, this.#format)
+    if (blocks === undefined) return undefined
+    const end = endOfRecord(offset, head)
+    this.#offset = end
+    return { head, blocks, offset, end }
+  }
+
+  #has(bytes: number): boolean {
+    return this.#isLastPart || this.#offset + bytes <= this.#partOffset + this.#part.length
+  }
+
+  *#read(atLeast: number): Reading<void> {
+    const bytes = Math.max(this.#readBytes, atLeast)
+    this.#part = yield { segment: this.segment, offset: this.#offset, bytes }
+    this.#partOffset = this.#offset
+    this.#isLastPart = this.#part.length < bytes
+  }
+}
+
+/** Returns whether a record was written directly behind another one; undefined: as the first. */
+export function follows({ number, previous }: RecordHead, before: RecordHead | undefined): boolean {
+  return before === undefined
+    ? previous === 0
+    : number > before.number && previous === before.checksum
+}

@@ -1,0 +1,29 @@
+/** Random runs of leases, which find the planted bugs. */
+import { afterAll, describe, expect, it } from 'vitest'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { PLANTED_BUGS } from './planted-bugs.ts'
+import { StoreState } from '../../../src/store/state/store-state.ts'
+import { editedCopy } from '../../consensus/edited-copy.ts'
+import { join } from 'node:path'
+import { leaseRun } from './lease-run.ts'
+import { tmpdir } from 'node:os'
+
+const SEEDS = 200
+const folder = mkdtempSync(join(tmpdir(), 'planted-leases-'))
+afterAll(() => rmSync(folder, { recursive: true }))
+
+function runAll(createState: () => StoreState): void {
+  for (let seed = 1; seed <= SEEDS; seed++) leaseRun(createState(), seed)
+}
+
+describe('no lease ends while its holder relies on it', () => {
+  it('in random runs', () => {
+    expect(() => runAll(() => new StoreState())).not.toThrow()
+  })
+
+  it.each(Object.entries(PLANTED_BUGS))('but for %s', async (bug, edits) => {
+    const load = editedCopy(bug, edits, ['store'], folder)
+    const copy = (await load('store/state/store-state')) as { StoreState: typeof StoreState }
+    expect(() => runAll(() => new copy.StoreState())).toThrow('its holder relies on it')
+  })
+})
