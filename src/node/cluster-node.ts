@@ -140,6 +140,13 @@ export interface ClusterNode extends Mailbox, AsyncDisposable {
    * at the deadline. Then inbox, links, peers and events complete, and last `deadLetters`.
    */
   close(): Promise<void>
+  /**
+   * Emits once and completes when `close` is called, before any stream of the node or its stores
+   * ends; at once for a later subscriber.
+   *
+   *     store.watch('jobs/').pipe(takeUntil(node.closing)).subscribe(show)
+   */
+  readonly closing: Observable<void>
   /** Whether `close` was called. */
   readonly isClosing: boolean
 }

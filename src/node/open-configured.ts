@@ -47,6 +47,7 @@ import { bindOptionsOf } from './transport-options.ts'
 import { messagePack } from '../codec/message-pack.ts'
 import { randomIncarnation } from './incarnation.ts'
 import { resolvePeer } from '../config/check-peers.ts'
+import { provideServices } from '../ports/node-services.ts'
 
 const A_MSG_ID: Rule = { expected: 'a msgId', accepts: isMsgId }
 
@@ -74,6 +75,7 @@ class OpenNode implements ClusterNode {
   readonly links: LinkStates['published']
   readonly deadLetters: Observable<DeadLetter>
   readonly events: Observable<NodeEvent>
+  readonly closing: Observable<void>
   readonly closed: Observable<void>
   readonly #config: NodeConfig
   readonly #asker: AskerParts
@@ -174,6 +176,8 @@ class OpenNode implements ClusterNode {
     this.links = linkStates.published
     this.deadLetters = this.#deadLetters.asObservable()
     this.events = events.published
+    this.closing = shutdown.started.asObservable()
+    provideServices(this, { limits: config, holdClose: (work) => shutdown.hold(work) })
     this.closed = this.#closed.asObservable()
     this.peers = new PeersSubject(config.peers, {
       rules: config,

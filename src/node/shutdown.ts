@@ -2,7 +2,7 @@
  * Closes a node: waits up to `closeTimeoutMs` until nothing is in flight, disconnects, completes
  * the streams.
  */
-import { AsyncSubject } from 'rxjs'
+import { AsyncSubject, type Observable, Subscription, finalize } from 'rxjs'
 import type { Dispatcher } from './sending/dispatcher.ts'
 import type { Environment } from '../ports/environment.ts'
 import type { ReceiverDriver } from './receiving/receiver-driver.ts'
@@ -19,6 +19,7 @@ export class Shutdown {
   readonly #dispatcher: Dispatcher
   readonly #receiver: ReceiverDriver
   readonly #complete: () => void
+  readonly #holds = new Set<Subscription>()
   #phase: 'open' | 'draining' | 'tearing-down' | 'closed' = 'open'
   #promise: Promise<void> | undefined
   #resolve: () => void = () => undefined
@@ -48,18 +49,38 @@ export class Shutdown {
     this.#promise ??= new Promise((resolve) => {
       this.#resolve = resolve
       this.#phase = 'draining'
+      this.#timer = this.#environment.scheduler.schedule(() => this.#tearDown(), this.#timeoutMs)
+      const starting = this.#addHold()
       this.started.next()
       this.started.complete()
-      this.#timer = this.#environment.scheduler.schedule(() => this.#tearDown(), this.#timeoutMs)
-      this.#dispatcher.drain(() => this.#tearDown())
+      starting.unsubscribe()
     })
     return this.#promise
+  }
+
+  /** See `NodeServices.holdClose`. */
+  hold(work: Observable<unknown>): Subscription {
+    const hold = this.#addHold()
+    const held = work.pipe(finalize(() => hold.unsubscribe()))
+    hold.add(this.started.subscribe(() => hold.add(held.subscribe())))
+    return hold
+  }
+
+  #addHold(): Subscription {
+    const hold: Subscription = new Subscription(() => {
+      this.#holds.delete(hold)
+      if (this.#holds.size > 0 || this.#phase !== 'draining') return
+      this.#dispatcher.drain(() => this.#tearDown())
+    })
+    this.#holds.add(hold)
+    return hold
   }
 
   #tearDown(): void {
     if (this.#phase !== 'draining') return
     this.#phase = 'tearing-down'
     this.#timer?.unsubscribe()
+    for (const hold of this.#holds) hold.unsubscribe()
     this.#dispatcher.close()
     this.#receiver.close(LINGER_MS, () => this.#onReceiverClosed())
   }

@@ -59,6 +59,7 @@ import { RelayedCommands } from './relayed-commands.ts'
 import { ReadOnlySubject } from '../operators/internal/read-only-subject.ts'
 import { messagePack } from '../codec/message-pack.ts'
 import { observation } from './replica-observer.ts'
+import { groupChannel } from '../ports/node-services.ts'
 
 const SNAPSHOT_BYTES = 64 * 1024 * 1024
 /** Heartbeats per election timeout. Each takes an idle process some milliseconds. */
@@ -233,7 +234,8 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
       },
     })
     const { snapshotBytes = SNAPSHOT_BYTES } = options
-    const environment = { mailbox, storage, scheduler, random }
+    const channel = groupChannel(mailbox, 'raft', options.group)
+    const environment = { mailbox: channel, storage, scheduler, random }
     this.#changes = new ChangeRequests(
       (id, change) => this.#driver.change(id, change),
       scheduler,

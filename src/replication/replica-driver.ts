@@ -171,6 +171,8 @@ export class ReplicaDriver {
     this.#subscriptions.add(
       mailbox.inbox.subscribe({
         next: (envelope) => {
+          // A reply is this replica's own packet, which a handler of the peer has echoed.
+          if (envelope.re !== undefined) return
           if (isPacketOf(group, envelope.msg)) this.#onEnvelope(envelope)
         },
         // The node sends nothing any more. `close` follows.

@@ -32,7 +32,9 @@ export function editedCopy(
   mkdirSync(copy, { recursive: true })
   for (const folder of readdirSync(SOURCE)) {
     const [from, to] = [join(SOURCE, folder), join(copy, folder)]
-    if (folders.includes(folder)) cpSync(from, to, { recursive: true })
+    // An edit through a link would change the real source.
+    const isEdited = edits.some(([name]) => name.startsWith(`${folder}/`))
+    if (isEdited || folders.includes(folder)) cpSync(from, to, { recursive: true })
     else if (!existsSync(to)) symlinkSync(from, to)
   }
   for (const [name, find, replacement] of edits) {

@@ -20,6 +20,7 @@ import type { RequestMailbox } from '../../operators/request.ts'
 import type { ClientOptions, Store } from './store.ts'
 import { StoreClient } from './store-client.ts'
 import { systemRandom } from '../../ports/system.ts'
+import { groupChannel } from '../../ports/node-services.ts'
 
 /** Configures a store without a replica. */
 export interface ConnectOptions extends ClientOptions {
@@ -81,7 +82,8 @@ export function connectStore(mailbox: StoreMailbox, options: ConnectOptions): St
   checkOptions('connectStore', options, OPTIONS)
   const { random = systemRandom } = options
   const setup = clientSetupOf('connectStore', options)
-  const access = new RemoteAccess(mailbox, { ...options, ...setup, random })
+  const channel = groupChannel(mailbox, 'store', options.group)
+  const access = new RemoteAccess(channel, { ...options, ...setup, random })
   closedForOthers(mailbox).subscribe(() => access.close())
   return new ConnectedStore(access, { ...setup, access })
 }

@@ -18,6 +18,7 @@ import { leadStore } from './lead-store.ts'
 import { localAccess } from './local-access.ts'
 import { serveStore } from './serve-store.ts'
 import { storeMachine } from './store-machine.ts'
+import { groupChannel } from '../../ports/node-services.ts'
 
 const STORE_BYTES = 256 * 1024 * 1024
 const LEASE_MS = 600_000
@@ -63,7 +64,7 @@ export function openStore(mailbox: GroupMailbox, options: StoreOptions): Replica
   const access = localAccess(replica, machine)
   const limits = { maxBytes: maxStoreBytes ?? STORE_BYTES, maxLeaseMs: maxLeaseMs ?? LEASE_MS }
   leadStore(replica, limits, setup.scheduler).subscribe({ error: () => undefined })
-  serveStore(mailbox, replica, access, setup.scheduler)
+  serveStore(groupChannel(mailbox, 'store', replica.group), replica, access, setup.scheduler)
   return new OpenStore(replica, { ...setup, access })
 }
 
