@@ -4,7 +4,7 @@
  * Each project is one way to use the package. Its program opens two nodes over TCP, delivers an
  * envelope, and simulates a cluster; it prints `delivered` when both work.
  */
-import { StepFailure, parseOrExit, runCheck } from './steps.js'
+import { StepFailure, StepSkipped, parseOrExit, runCheck } from './steps.js'
 import { checkPackage, createPackageFromTarballData } from '@arethetypeswrong/core'
 import { mkdirSync, readFileSync, readdirSync, writeFileSync } from 'node:fs'
 import { PROJECTS } from './projects.js'
@@ -79,7 +79,7 @@ async function audit(execute) {
     await execute('npm', ['audit', '--no-fund'], { cwd: ROOT })
   } catch (failure) {
     if (!failure.message.includes('audit endpoint returned an error')) throw failure
-    console.error('        not known: the registry answers no audits')
+    throw new StepSkipped('the registry offers no audits')
   }
 }
 

@@ -12,6 +12,9 @@ const SIGNALS = { SIGINT: 130, SIGTERM: 143, SIGHUP: 129 }
 /** Thrown by a step that fails; the message is shown without a stack. */
 export class StepFailure extends Error {}
 
+/** Thrown by a step that cannot run here; it counts as neither passed nor failed. */
+export class StepSkipped extends Error {}
+
 /**
  * Runs the steps of a check, prints `NAME: N passed, N failed`, or with `json` an object with all
  * steps, and sets the exit code.
@@ -42,6 +45,11 @@ export async function runCheck(name, { keep = false, json = false }, work) {
       process.stderr.write(`  ok    ${title} (${steps.at(-1).seconds} s)\n`)
       return result
     } catch (error) {
+      if (error instanceof StepSkipped) {
+        steps.push({ title, passed: false, seconds: secondsSince(startMs), skipped: error.message })
+        process.stderr.write(`  skip  ${title}: ${error.message}\n`)
+        return undefined
+      }
       const text = error instanceof StepFailure ? error.message : error.stack
       steps.push({ title, passed: false, seconds: secondsSince(startMs), problem: text })
       process.stderr.write(`  FAIL  ${title} (${steps.at(-1).seconds} s)\n${indent(text)}\n`)
@@ -54,9 +62,12 @@ export async function runCheck(name, { keep = false, json = false }, work) {
   await work({ step, execute, start, directory })
   if (keep) console.error(`  kept ${directory}`)
   const passed = steps.filter((one) => one.passed).length
-  const result = { passed, failed: steps.length - passed, seconds: secondsSince(startMs) }
+  const skipped = steps.filter((one) => one.skipped !== undefined).length
+  const failed = steps.length - passed - skipped
+  const result = { passed, failed, skipped, seconds: secondsSince(startMs) }
+  const counts = `${passed} passed, ${failed} failed${skipped > 0 ? `, ${skipped} skipped` : ''}`
   if (json) console.log(JSON.stringify({ check: name, ...result, steps }))
-  else console.log(`${name}: ${passed} passed, ${result.failed} failed (${result.seconds} s)`)
+  else console.log(`${name}: ${counts} (${result.seconds} s)`)
   process.exit(result.failed === 0 ? 0 : 1)
 }
 

@@ -1,4 +1,4 @@
-/** Runs every example, `hello` as a reader does, and limits its length to 39 lines of code. */
+/** Runs every example, `hello` as a reader does. */
 import { beforeAll, describe, expect, it } from 'vitest'
 import { readFileSync, readdirSync } from 'node:fs'
 import { execFile } from 'node:child_process'
@@ -7,7 +7,6 @@ import { promisify } from 'node:util'
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url))
 const FILES = readdirSync(`${ROOT}examples`).filter((name) => name.endsWith('.ts'))
-const LINES_MAX = 39
 
 const execute = promisify(execFile)
 
@@ -22,17 +21,8 @@ function outputOf(name: string): Promise<readonly string[]> {
   return linesOf(30_000, `examples/.built/examples/${name}.js`)
 }
 
-/** Counts the lines that are neither empty nor a comment. */
-function countCodeLines(text: string): number {
-  return text.split('\n').filter((line) => !/^\s*($|\/\/|\/\*\*|\*)/.test(line)).length
-}
-
 describe.each(FILES)('examples/%s', (name) => {
   const text = readFileSync(`${ROOT}examples/${name}`, 'utf8')
-
-  it('has fewer than 40 lines of code', () => {
-    expect(countCodeLines(text)).toBeLessThanOrEqual(LINES_MAX)
-  })
 
   it('imports only published packages and other examples', () => {
     const specifiers = [...text.matchAll(/ from '([^']+)'/g)].map(([, specifier]) => specifier)

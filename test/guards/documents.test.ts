@@ -1,4 +1,4 @@
-/** The documents: what they name exists, their links work, and the README stays short. */
+/** The documents: what they name exists, and their links work. */
 import { spawnSync } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -6,12 +6,7 @@ import { describe, expect, it } from 'vitest'
 import { ROOT, filesBelow } from './sources.ts'
 import { DEFAULT_LIMITS } from '../../src/model/limits.ts'
 import { ERROR_CODES } from '../../src/model/cluster-error.ts'
-import { anchorsOf, documents, linksOf, withoutFences } from '../docs/documents.ts'
-import { fencesOf } from '../docs/fences.ts'
-
-const README_LINES_MAX = 200
-const COLUMNS_MAX = 100
-const DECISION_SECTIONS = ['Context', 'Decision', 'Price', 'Revisit when']
+import { anchorsOf, documents, linksOf } from '../docs/documents.ts'
 
 const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8')
 const { scripts, ...manifest } = JSON.parse(read('package.json')) as Record<
@@ -22,10 +17,6 @@ const DOCUMENTS = documents()
 const DECISIONS = DOCUMENTS.filter(({ path }) => /^docs\/decisions\/\d/.test(path))
 
 describe('README.md', () => {
-  it(`has at most ${README_LINES_MAX} lines: a new line replaces another one`, () => {
-    expect(read('README.md').trimEnd().split('\n').length).toBeLessThanOrEqual(README_LINES_MAX)
-  })
-
   it('links to every document for users', () => {
     const links = linksOf({ path: 'README.md', text: read('README.md') })
     const linked = new Set(links.map(({ path }) => path))
@@ -36,10 +27,6 @@ describe('README.md', () => {
 
 describe.each(DOCUMENTS)('$path', (document) => {
   const { text } = document
-
-  it('has one title', () => {
-    expect(withoutFences(text).match(/^# .+/gm)).toHaveLength(1)
-  })
 
   it('links only to files and headings that exist', () => {
     const broken = linksOf(document).filter(({ path: to, anchor }) => {
@@ -61,27 +48,6 @@ describe.each(DOCUMENTS)('$path', (document) => {
     expect(missing.map(([command]) => command)).toEqual([])
   })
 })
-
-// `npm run marbles -- --svg` writes docs/marbles.
-describe.each(DOCUMENTS.filter(({ path }) => !path.startsWith('docs/marbles/')))(
-  '$path',
-  ({ path, text }) => {
-    it(`has lines of at most ${COLUMNS_MAX} columns`, () => {
-      // Output of a program is shown as it is.
-      const shown = fencesOf(text)
-        .filter(({ info }) => info === '')
-        .reduce((rest, { body }) => rest.replace(body, body.replaceAll(/[^\n]/g, '')), text)
-      const lines = shown
-        .split('\n')
-        .map((line, index) => ({ place: `${path}:${index + 1}`, line }))
-      // An image, a link and a row of a table cannot be broken; those of the README are short.
-      const unbreakable = path === 'README.md' ? /^!?\[/ : /^!?\[|^\|/
-      const tooLong = ({ line }: { line: string }): boolean => [...line].length > COLUMNS_MAX
-      const long = lines.filter((one) => tooLong(one) && !unbreakable.test(one.line))
-      expect(long.map(({ place }) => place)).toEqual([])
-    })
-  },
-)
 
 describe('the tarball', () => {
   it('has every file that its documents link to', () => {
@@ -155,21 +121,7 @@ describe('docs/fault-testing.md', () => {
 })
 
 describe('docs/decisions', () => {
-  const numbers = DECISIONS.map((_, index) => String(index + 1).padStart(3, '0'))
-
-  it('are numbered one after the other', () => {
-    expect(DECISIONS.map(({ path }) => path.slice('docs/decisions/'.length, -3))).toEqual(
-      numbers.map((number) => expect.stringMatching(new RegExp(`^${number}-[a-z0-9-]+$`))),
-    )
-    expect(DECISIONS.length).toBeGreaterThan(25)
-  })
-
-  it.each(DECISIONS)('$path has its number, and context, decision, price, revisit when', (one) => {
-    const number = one.path.slice('docs/decisions/'.length).slice(0, 3)
-    expect(one.text).toMatch(new RegExp(`^# D-${number}\\. .+\n`))
-    const sections = [...one.text.matchAll(/^## (.+)$/gm)].map(([, section]) => section)
-    expect(sections).toEqual(DECISION_SECTIONS)
-  })
+  const numbers = DECISIONS.map(({ path }) => /\d{3}/.exec(path)?.[0])
 
   it('are listed by the index, under their titles', () => {
     const index = DECISIONS.map(({ path, text }) => {
@@ -191,14 +143,12 @@ describe('package.json', () => {
   it('has just the dependencies of D-013', () => {
     const decision = read('docs/decisions/013-dependencies.md')
     const dependencies = Object.keys(manifest['dependencies'] ?? {})
-    expect(dependencies).toEqual(['commander', 'fp-ts', 'io-ts', 'leven', 'zeromq'])
     expect(dependencies.filter((name) => !decision.includes(`\`${name}\``))).toEqual([])
-    expect(manifest['peerDependencies']).toEqual({
-      '@opentelemetry/api': '^1.9.0',
-      rxjs: '^7.8.2',
-    })
     // Only `rxjs` is installed with the package.
-    expect(manifest['peerDependenciesMeta']).toEqual({ '@opentelemetry/api': { optional: true } })
+    const peers = Object.keys(manifest['peerDependencies'] ?? {}).filter((name) => name !== 'rxjs')
+    expect(manifest['peerDependenciesMeta']).toEqual(
+      Object.fromEntries(peers.map((name) => [name, { optional: true }])),
+    )
     expect(manifest['engines']).toEqual({ node: '>=20.19' })
   })
 

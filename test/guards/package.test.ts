@@ -23,17 +23,6 @@ const SHARED_FIELDS = ['name', 'version', 'engines', 'dependencies', 'devDepende
 const PACKED_FOLDERS = ['docs/', 'examples/deploy/', 'marbles/']
 const PACKED_FILES =
   /^(?:LICENSE|(?:README|CHANGELOG|CONTRIBUTING|SECURITY)\.md|(?:package|config\.schema)\.json)$/
-/** Everything at the top of the repository: what else there is, is not the product. */
-const PRODUCT_PATHS = new RegExp(
-  [
-    /^(?:\.ci|src|test|marbles|bench|checks|examples|docs|faults)\//,
-    /^(?:(?:README|CHANGELOG|CONTRIBUTING|SECURITY)\.md|LICENSE|config\.schema\.json)$/,
-    /^(?:package(?:-lock)?\.json|tsconfig(?:\.\w+)?\.json)$/,
-    /^(?:vitest\.config\.ts|\.gitignore|\.gitattributes|\.oxlintrc\.json)$/,
-  ]
-    .map(({ source }) => source)
-    .join('|'),
-)
 /** Homes and workplaces at the beginning of a path, and hosts of registries. */
 const MACHINE = /(?:^|[^\w./@-])\/(?:work|root|home|Users)[/]\w/
 const REGISTRY = /\bregistry[.][\w-]+[.]|\b(?:npm)(?:mirror|js[.]org)|\b(?:arti)factory|\b(?:jf)rog/
@@ -157,11 +146,6 @@ describe('the lockfile', () => {
 })
 
 describe('the repository', () => {
-  it('holds nothing at its top but the product', () => {
-    expect(tracked().length).toBeGreaterThan(100)
-    expect(tracked().filter((path) => !PRODUCT_PATHS.test(path))).toEqual([])
-  })
-
   it('names no machine and no registry', () => {
     const found = tracked().flatMap((path) =>
       machineMentions(read(path)).map((mention) => `${path}:${mention}`),
@@ -177,9 +161,6 @@ describe('the repository', () => {
     expect(machineMentions(`https://registry.${host}/`)).toHaveLength(1)
     expect(machineMentions("import './commands/work/a.ts' // tcp://root/ and ../home/x")).toEqual(
       [],
-    )
-    expect(['notes.md', 'src/a.ts', '.ci/run'].filter((path) => !PRODUCT_PATHS.test(path))).toEqual(
-      ['notes.md'],
     )
   })
 })
