@@ -11,7 +11,7 @@ import { encodeHeaders } from '../protocol/wire/headers.ts'
 /** The `format` of the first line. */
 export const RECORDING_FORMAT = 'rx-cluster recording'
 /**
- * The version that is written, and the only one that is read. It goes up when a former reader would
+ * The version that is written; earlier ones are migrated. It goes up when a former reader would
  * read a file wrongly; one that finds a field it does not know refuses that line.
  */
 export const RECORDING_VERSION = 2
@@ -48,7 +48,8 @@ export const RecordingHeader = strictObject(
     cluster: TEXT,
     bind: TEXT,
     startedAt: DATE,
-    limits: strictObject('the limits of a node', LIMIT_FIELDS, {}),
+    // Each is optional: a recording may be older than a limit.
+    limits: strictObject('the limits of a node', {}, LIMIT_FIELDS),
     dropped: COUNT,
     /** The number of lines that follow, to detect a truncated file. */
     events: COUNT,
@@ -64,7 +65,8 @@ export const RecordingHeader = strictObject(
 )
 
 const EVENT_FIELDS = { atMs: TIME, type: TEXT }
-const OPTIONAL_FIELDS = { re: MSG_ID, headers: HEADERS }
+const ENVELOPE_FIELDS = { headers: HEADERS, channel: TEXT }
+const OPTIONAL_FIELDS = { re: MSG_ID, ...ENVELOPE_FIELDS }
 const MESSAGE_FIELDS = { ...EVENT_FIELDS, msgId: MSG_ID, msg: MESSAGE }
 const ERROR_FIELDS = {
   ...EVENT_FIELDS,
@@ -82,12 +84,12 @@ export const RECORDED_EVENTS = {
   dead: strictObject(
     'an event',
     { ...EVENT_FIELDS, to: PidCodec, reason: deadReasonCodec(), outcome: outcomeCodec() },
-    { msgId: MSG_ID },
+    { msgId: MSG_ID, channel: TEXT },
   ),
   link: strictObject(
     'an event',
     { ...EVENT_FIELDS, peer: PidCodec, state: LINK_STATE },
-    { reason: TEXT },
+    { reason: TEXT, channel: TEXT },
   ),
   peers: strictObject('an event', { ...EVENT_FIELDS, peers: t.readonlyArray(PEER) }, {}),
   closed: strictObject('an event', EVENT_FIELDS, {}),
@@ -95,8 +97,8 @@ export const RECORDED_EVENTS = {
 
 /** The codecs of events with `error`, which have no message. */
 export const RECORDED_ERROR_REPLIES = {
-  sent: strictObject('an event', { ...ERROR_FIELDS, to: PidCodec }, { headers: HEADERS }),
-  received: strictObject('an event', { ...ERROR_FIELDS, ...RECEIVED_FIELDS }, { headers: HEADERS }),
+  sent: strictObject('an event', { ...ERROR_FIELDS, to: PidCodec }, ENVELOPE_FIELDS),
+  received: strictObject('an event', { ...ERROR_FIELDS, ...RECEIVED_FIELDS }, ENVELOPE_FIELDS),
 } as const
 
 /** Accepts reasons of other releases: they are only shown. */

@@ -8,6 +8,8 @@ import {
 import { contentFromJson, contentToJson } from '../codec/json-envelope.ts'
 import { type Rule, checkArgument } from '../model/check-arguments.ts'
 import { ClusterError } from '../model/cluster-error.ts'
+import { DEFAULT_LIMITS } from '../model/limits.ts'
+import { migrateEvent, migrateHeader } from './version-1.ts'
 import { checkRecording } from './check-recording.ts'
 import type { NodeTraceEvent } from './trace-event.ts'
 import type { Pid } from '../model/pid.ts'
@@ -48,7 +50,7 @@ export function renderRecording(recording: Recording): string {
 }
 
 /**
- * Parses a recording.
+ * Parses a recording of this or any earlier release. Limits that it lacks take their defaults.
  *
  * @param text the output of `renderRecording`
  * @throws ClusterError `RECORDING_INVALID`, with up to 20 problems and their lines: the text is not
@@ -60,11 +62,11 @@ export function parseRecording(text: string): Recording {
   const lines = text.split(/\r?\n/)
   const isTruncated = lines.at(-1) !== ''
   if (!isTruncated) lines.pop()
-  const { events: count, ...rest } = parseHeader(lines[0] ?? '')
+  const { events: count, version, ...rest } = parseHeader(lines[0] ?? '')
   const problems: string[] = []
   const events: NodeTraceEvent[] = []
   for (let index = 1; index < lines.length && problems.length < PROBLEMS_MAX; index++) {
-    const event = parseEvent(lines[index] as string, rest.pid)
+    const event = parseEvent(lines[index] as string, rest.pid, version)
     const truncated =
       isTruncated && index === lines.length - 1 ? ' (the file ends inside this line)' : ''
     if (isProblemList(event))
@@ -77,40 +79,42 @@ export function parseRecording(text: string): Recording {
     problems.push(`expected ${count} events after the first line, got ${found}: ${where}`)
   }
   if (problems.length > 0) throw invalidRecording(problems)
-  return { ...rest, startedAt: new Date(rest.startedAt), events }
+  const limits = { ...DEFAULT_LIMITS, ...rest.limits }
+  return { ...rest, limits, startedAt: new Date(rest.startedAt), events }
 }
 
-function parseHeader(line: string): typeof RecordingHeader._A {
+function parseHeader(line: string): typeof RecordingHeader._A & { readonly version: number } {
   const json = parseJson(line)
   if (!isRecord(json) || json['format'] !== RECORDING_FORMAT) {
     throw invalidRecording([
       `line 1: expected {"format":"${RECORDING_FORMAT}",…}, got ${preview(line)}`,
     ])
   }
-  const { format: _format, version, ...rest } = json
-  if (version !== RECORDING_VERSION) {
-    const found = `line 1: version: expected ${RECORDING_VERSION}, got ${describeValue(version)}`
+  const { format: _format, version, ...fields } = json
+  if (version !== 1 && version !== RECORDING_VERSION) {
+    const found = `line 1: version: expected 1 or ${RECORDING_VERSION}, got ${describeValue(version)}`
     throw invalidRecording([`${found}${versionHint(version)}`])
   }
+  const rest = version === 1 ? migrateHeader(fields) : fields
   const decoded = RecordingHeader.decode(rest)
   if (isLeft(decoded))
     throw invalidRecording(
       formatIssues(decoded.left, { whole: 'it' }).map((one) => `line 1: ${one}`),
     )
   // Not the decoded object: this one keeps the order of the keys.
-  return rest as typeof decoded.right
+  return { ...(rest as typeof decoded.right), version }
 }
 
 function versionHint(version: unknown): string {
-  if (typeof version !== 'number') return ''
-  const age = version < RECORDING_VERSION ? 'an older' : 'a newer'
-  return `: ${age} rx-cluster wrote it; read it with that release, or record again with this one`
+  const isNewer = typeof version === 'number' && version > RECORDING_VERSION
+  return isNewer ? ': a newer rx-cluster wrote it; read it with that release' : ''
 }
 
 /** @returns the event, or its problems */
-function parseEvent(line: string, pid: Pid): NodeTraceEvent | readonly string[] {
-  const json = parseJson(line)
-  if (!isRecord(json)) return [`expected an event as JSON, got ${preview(line)}`]
+function parseEvent(line: string, pid: Pid, version: number): NodeTraceEvent | readonly string[] {
+  const parsed = parseJson(line)
+  if (!isRecord(parsed)) return [`expected an event as JSON, got ${preview(line)}`]
+  const json = version === 1 ? migrateEvent(parsed) : parsed
   const { type } = json
   const isKnown = typeof type === 'string' && Object.hasOwn(RECORDED_EVENTS, type)
   if (!isKnown) {

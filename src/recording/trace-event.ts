@@ -11,6 +11,8 @@ export type NodeTraceEvent = { readonly atMs: number; readonly pid: Pid } & (
   /** An envelope entered the queue of its receiver; a broadcast does so once for each. */
   | {
       readonly type: 'sent'
+      /** Absent for the main inbox and outbox. */
+      readonly channel?: string | undefined
       readonly to: Pid
       readonly msgId: MsgId
       readonly re?: MsgId | undefined
@@ -22,6 +24,8 @@ export type NodeTraceEvent = { readonly atMs: number; readonly pid: Pid } & (
   /** The inbox decoded an envelope: it emits it, or buffers it for its first subscriber. */
   | {
       readonly type: 'received'
+      /** Absent for the main inbox and outbox. */
+      readonly channel?: string | undefined
       readonly from: Pid
       readonly incarnation: Incarnation
       readonly msgId: MsgId
@@ -33,6 +37,8 @@ export type NodeTraceEvent = { readonly atMs: number; readonly pid: Pid } & (
     }
   | {
       readonly type: 'dead'
+      /** Absent for the main inbox and outbox. */
+      readonly channel?: string | undefined
       readonly to: Pid
       readonly msgId?: MsgId | undefined
       readonly reason: DeadReason
@@ -41,6 +47,8 @@ export type NodeTraceEvent = { readonly atMs: number; readonly pid: Pid } & (
   /** The state of a link has changed, or the reason why it is down or unresponsive. */
   | {
       readonly type: 'link'
+      /** Absent for the main inbox and outbox. */
+      readonly channel?: string | undefined
       readonly peer: Pid
       readonly state: LinkState
       readonly reason?: string | undefined

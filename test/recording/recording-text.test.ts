@@ -61,6 +61,12 @@ describe('a recording as text', () => {
     expect(parseRecording(renderRecording(recordingOf()))).toStrictEqual(recordingOf())
   })
 
+  it('keeps the channel of an event', () => {
+    const events = EVERY_EVENT.filter(({ type }) => /sent|received|dead|link/.test(type))
+    const recording = recordingOf(...events.map((event) => ({ ...event, channel: 'bulk' })))
+    expect(parseRecording(renderRecording(recording))).toStrictEqual(recording)
+  })
+
   it('is lossless for any message', () => {
     fc.assert(
       fc.property(messages, (msg) => {
@@ -115,14 +121,10 @@ describe('an invalid file', () => {
     [
       'a newer version',
       text.replace('"version":2', '"version":3'),
-      'version: expected 2, got 3: a newer rx-cluster wrote it; read it with that release',
+      'version: expected 1 or 2, got 3: a newer rx-cluster wrote it; read it with that release',
     ],
-    [
-      'version 1',
-      text.replace('"version":2', '"version":1'),
-      'version: expected 2, got 1: an older rx-cluster wrote it; read it with that release, or record again',
-    ],
-    ['no version', text.replace('"version":2,', ''), 'version: expected 2, got undefined'],
+    ['version 0', text.replace('"version":2', '"version":0'), 'version: expected 1 or 2, got 0'],
+    ['no version', text.replace('"version":2,', ''), 'version: expected 1 or 2, got undefined'],
     ['a header without a pid', text.replace('"pid":1,', ''), 'line 1: pid: expected an integer'],
     [
       'lines that are missing',

@@ -1,0 +1,35 @@
+/** Migrates the lines of a version 1 recording, which differs from version 2 only in names. */
+import { isRecord } from '../config/strict-object.ts'
+
+type Line = Readonly<Record<string, unknown>>
+
+const LIMIT_NAMES = new Map([
+  ['peerGoneMs', 'peerTimeoutMs'],
+  ['record', 'recordEvents'],
+])
+const DEAD_REASONS = new Map<unknown, string>([
+  ['peer-gone', 'peer-timeout'],
+  ['withdrawn', 'cancelled'],
+])
+
+/** Migrates the first line. Malformed fields pass through, for the codec to report. */
+export function migrateHeader(header: Line): Line {
+  const { limits, peers } = header
+  if (!isRecord(limits) || !Array.isArray(peers)) return header
+  return {
+    ...header,
+    limits: Object.fromEntries(
+      Object.entries(limits).map(([name, value]) => [LIMIT_NAMES.get(name) ?? name, value]),
+    ),
+    peers: peers.map((peer: unknown) =>
+      isRecord(peer) && peer['link'] === 'busy' ? { ...peer, link: 'unresponsive' } : peer,
+    ),
+  }
+}
+
+/** Migrates any later line. */
+export function migrateEvent(event: Line): Line {
+  if (event['state'] === 'busy') return { ...event, state: 'unresponsive' }
+  const reason = DEAD_REASONS.get(event['reason'])
+  return reason === undefined ? event : { ...event, reason }
+}
