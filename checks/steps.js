@@ -9,6 +9,14 @@ const OUTPUT_LINES_MAX = 40
 
 const SIGNALS = { SIGINT: 130, SIGTERM: 143, SIGHUP: 129 }
 
+/**
+ * @typedef {object} Check what `runCheck` passes to its work
+ * @property {<T>(title: string, run: () => T | Promise<T>) => Promise<T | undefined>} step
+ * @property {(command: string, args: string[], options?: object) => Promise<string>} execute
+ * @property {(command: string, args: string[]) => import('node:child_process').ChildProcess} start
+ * @property {string} directory
+ */
+
 /** Thrown by a step that fails; the message is shown without a stack. */
 export class StepFailure extends Error {}
 

@@ -1,0 +1,76 @@
+/** `npm run check:upgrade`: clusters and programs of earlier releases work with this build. */
+import { join } from 'node:path'
+import { parseArgs } from 'node:util'
+import { parseOrExit, runCheck } from './steps.js'
+import { checkPrograms } from './upgrade/programs.js'
+import { RELEASES, STORE_RELEASE, THIS_BUILD, buildRelease } from './upgrade/releases.js'
+import { CLIENT, REPLICAS, StoreCluster } from './upgrade/store-cluster.js'
+
+/**
+ * Each scenario gets a fresh cluster that runs the release, under writes, and is verified after.
+ *
+ * @type {Record<string, (cluster: StoreCluster, release: string) => Promise<void>>}
+ */
+const SCENARIOS = {
+  'replicas-first': async (cluster) => {
+    for (const pid of REPLICAS) {
+      await cluster.restart(pid, THIS_BUILD)
+      // Both builds lead the mixed group.
+      await cluster.lead(pid)
+      await cluster.lead(3)
+    }
+    await cluster.restart(CLIENT, THIS_BUILD)
+  },
+  'client-first': async (cluster) => {
+    for (const pid of [CLIENT, ...REPLICAS]) await cluster.restart(pid, THIS_BUILD, 'SIGKILL')
+  },
+}
+const PARTS = [...Object.keys(SCENARIOS), 'programs']
+
+const HELP = `Usage: npm run -s check:upgrade -- [options]
+
+Builds ${STORE_RELEASE} from the git history. Moves three store processes and a client from that build
+to this one, one at a time, under writes and with keys. No acknowledged write may be lost, and no
+watch may have a gap. Then compiles and runs the examples of each release against this build.
+
+  --only <name>   one of: ${PARTS.join(', ')}
+  --keep          keep the temporary folder
+  --json          end with one JSON object on the last line
+  --help          this text
+
+Exit code 1 when a step fails.`
+
+const { only, keep, json } = parseOrExit(() => {
+  const parsed = parseArgs({
+    options: {
+      only: { type: 'string' },
+      keep: { type: 'boolean', default: false },
+      json: { type: 'boolean', default: false },
+      help: { type: 'boolean', short: 'h', default: false },
+    },
+  })
+  const name = parsed.values.only
+  if (name !== undefined && !PARTS.includes(name)) throw new Error(`unknown part "${name}"`)
+  return parsed
+}, HELP)
+const parts = only === undefined ? PARTS : [only]
+
+await runCheck('check:upgrade', { keep, json }, async (check) => {
+  const release = await check.step(`build ${STORE_RELEASE}`, () =>
+    buildRelease(check, STORE_RELEASE),
+  )
+  if (release === undefined) return
+  for (const name of parts.filter((part) => part in SCENARIOS)) {
+    await check.step(name, async () => {
+      const cluster = new StoreCluster(check, join(check.directory, name))
+      try {
+        await cluster.open(release)
+        await SCENARIOS[name](cluster, release)
+        console.error(`        ${await cluster.verify()}`)
+      } finally {
+        cluster.close()
+      }
+    })
+  }
+  if (parts.includes('programs')) for (const commit of RELEASES) await checkPrograms(check, commit)
+})

@@ -1,0 +1,67 @@
+/** Compiles and runs the examples of a release, unchanged, against this build. */
+import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { StepFailure } from '../steps.js'
+import { THIS_BUILD, TSC, extract } from './releases.js'
+
+/**
+ * What each example must print, by release.
+ *
+ * @type {Record<string, Record<string, RegExp>>}
+ */
+const EXAMPLES = {
+  '9a43740': {
+    'changing-members': /members: 2, 3, 4\nnode 4 has counted to 101/,
+    'fenced-lock': /refused: second page/,
+    hello: /(node \d received from \d: hello.*\n){6}/,
+    'leader-election': /is killed[^]*in term \d+ node \d leads/,
+    membership: /received at its new address: queued while down/,
+    'one-job': /step 0[^]*step 0/,
+    'own-state-machine': /has it: true\nboth offices know who: true/,
+    quorum: /stored by this node and 2 others[^]*too few answers/,
+    'replicated-counter': /second start: counted to 600/,
+    'request-and-reply': /apple: node 2 replied: 3/,
+    'service-registry': /services\/api is gone/,
+    'shared-settings': /(node \d has 3 workers\n){3}/,
+  },
+}
+
+/**
+ * @param {import('../steps.js').Check} check
+ * @param {string} commit
+ */
+export async function checkPrograms(check, commit) {
+  const cwd = await check.step(`${commit}: compile the examples`, () => compile(check, commit))
+  if (cwd === undefined) return
+  for (const [name, expected] of Object.entries(EXAMPLES[commit])) {
+    await check.step(`${commit}: ${name}`, async () => {
+      const options = { cwd, env: { TMPDIR: cwd }, timeoutMs: 120_000 }
+      const out = await check.execute(process.execPath, [`out/${name}.js`], options)
+      if (!expected.test(out)) throw new StepFailure(`expected ${expected} in:\n${out}`)
+    })
+  }
+}
+
+/**
+ * @param {import('../steps.js').Check} check
+ * @param {string} commit
+ * @returns {Promise<string>} the folder of a project that depends on this build
+ */
+async function compile(check, commit) {
+  const cwd = join(check.directory, `programs-${commit}`)
+  await extract(check, commit, cwd, ['examples', 'tsconfig.json', 'README.md'])
+  mkdirSync(join(cwd, 'node_modules'))
+  symlinkSync(THIS_BUILD, join(cwd, 'node_modules/rx-cluster'))
+  for (const name of ['rxjs', 'io-ts', 'vitest', '@types']) {
+    symlinkSync(join(THIS_BUILD, 'node_modules', name), join(cwd, 'node_modules', name))
+  }
+  const project = {
+    extends: './tsconfig.json',
+    compilerOptions: { noEmit: false, paths: {}, rootDir: 'examples', outDir: 'out' },
+    include: ['examples/*.ts'],
+  }
+  writeFileSync(join(cwd, 'package.json'), '{ "type": "module" }')
+  writeFileSync(join(cwd, 'project.json'), JSON.stringify(project))
+  await check.execute(process.execPath, [TSC, '-p', 'project.json'], { cwd })
+  return cwd
+}

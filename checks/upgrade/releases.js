@@ -1,0 +1,49 @@
+/** Earlier releases, taken from the git history. */
+import { mkdirSync, symlinkSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { StepSkipped } from '../steps.js'
+
+/** The first release with a store. */
+export const STORE_RELEASE = '9a43740'
+export const RELEASES = [STORE_RELEASE]
+
+/** A build is named by the folder that holds its `dist`. */
+export const THIS_BUILD = fileURLToPath(new URL('../..', import.meta.url))
+export const TSC = join(THIS_BUILD, 'node_modules/typescript/bin/tsc')
+
+/**
+ * Writes files of a commit into a new folder.
+ *
+ * @param {import('../steps.js').Check} check
+ * @param {string} commit
+ * @param {string} folder
+ * @param {string[]} paths
+ */
+export async function extract({ execute }, commit, folder, paths) {
+  const git = (/** @type {string[]} */ ...args) => execute('git', args, { cwd: THIS_BUILD })
+  mkdirSync(folder)
+  try {
+    await git('archive', '--output', `${folder}.tar`, commit, ...paths)
+  } catch (failure) {
+    if ((await git('rev-parse', '--is-shallow-repository')).trim() !== 'true') throw failure
+    throw new StepSkipped(`this shallow clone lacks ${commit}: run git fetch --unshallow`)
+  }
+  await execute('tar', ['-xf', `${folder}.tar`, '-C', folder])
+}
+
+/**
+ * Builds a commit with the dependencies of this tree.
+ *
+ * @param {import('../steps.js').Check} check
+ * @param {string} commit
+ * @returns {Promise<string>} the build
+ */
+export async function buildRelease(check, commit) {
+  const cwd = join(check.directory, commit)
+  await extract(check, commit, cwd, ['src', 'package.json', 'tsconfig.json', 'tsconfig.build.json'])
+  symlinkSync(join(THIS_BUILD, 'node_modules'), join(cwd, 'node_modules'))
+  const flags = ['--noCheck', '--declaration', 'false']
+  await check.execute(process.execPath, [TSC, '-p', 'tsconfig.build.json', ...flags], { cwd })
+  return cwd
+}

@@ -1,0 +1,191 @@
+/** Three store processes and a client, each of any build, and what they have written and seen. */
+import { deepStrictEqual } from 'node:assert'
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { createInterface } from 'node:readline'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { fileURLToPath } from 'node:url'
+import { freePorts } from '../../bench/free-ports.js'
+import { StepFailure } from '../steps.js'
+
+export const REPLICAS = [1, 2, 3]
+export const CLIENT = 4
+
+const PIDS = [...REPLICAS, CLIENT]
+const PROGRAM = fileURLToPath(new URL('store-process.js', import.meta.url))
+const WRITES_PER_STEP = 10
+const TIMEOUT_MS = 60_000
+
+/**
+ * @typedef {{ key: string, value: unknown, revision: number }} Entry
+ * @typedef {object} StoreProcess
+ * @property {import('node:child_process').ChildProcess} child
+ * @property {number} writes acknowledged so far
+ * @property {unknown[]} answers
+ * @property {number | string} [exit] the exit code or signal, once all output is read
+ */
+
+export class StoreCluster {
+  #check
+  #starts = 0
+  /** @type {Map<number, StoreProcess>} */
+  #running = new Map()
+  /** @type {Entry[]} */
+  #acknowledged = []
+  /** @type {Map<number, Entry[]>} A restarted process resumes its watch after the last change. */
+  #watched = new Map(PIDS.map((pid) => [pid, []]))
+
+  /**
+   * @param {import('../steps.js').Check} check
+   * @param {string} folder receives `cluster.json`, `keys/` and `data/<pid>`
+   */
+  constructor(check, folder) {
+    this.#check = check
+    this.folder = folder
+  }
+
+  /**
+   * Lets a build write the config and the keys, and runs it until replica 1 has a snapshot.
+   *
+   * @param {string} build
+   */
+  async open(build) {
+    mkdirSync(this.folder)
+    const ports = await freePorts(PIDS.length)
+    const peers = PIDS.map((pid, index) => ({ pid, endpoint: `tcp://127.0.0.1:${ports[index]}` }))
+    // Hardened, as nodes with keys are between machines.
+    writeFileSync(join(this.folder, 'cluster.json'), JSON.stringify({ hardened: true, peers }))
+    const keygen = ['keygen', '--cluster', 'cluster.json', '--dir', 'keys', '--write']
+    const main = join(build, 'dist/cli/main.js')
+    await this.#check.execute(process.execPath, [main, ...keygen], { cwd: this.folder })
+    for (const pid of PIDS) this.start(pid, build)
+    await this.progress()
+    await this.ask(1, 'snapshot')
+    await this.progress()
+  }
+
+  /**
+   * @param {number} pid
+   * @param {string} build
+   */
+  start(pid, build) {
+    const watched = this.#watched.get(pid)
+    const from = (watched.at(-1)?.revision ?? 0) + 1
+    const prefix = `process-${++this.#starts}`
+    const settings = { build, folder: this.folder, pid, members: REPLICAS, prefix, from }
+    const child = this.#check.start(process.execPath, [PROGRAM, JSON.stringify(settings)])
+    /** @type {StoreProcess} */
+    const state = { child, writes: 0, answers: [] }
+    this.#running.set(pid, state)
+    child.once('close', (code, signal) => (state.exit = signal ?? code))
+    createInterface({ input: child.stdout }).on('line', (line) => {
+      const { change, written, answer } = JSON.parse(line)
+      if (change !== undefined) watched.push(change)
+      if (answer !== undefined) state.answers.push(answer)
+      if (written === undefined) return
+      this.#acknowledged.push(written)
+      state.writes++
+    })
+  }
+
+  /**
+   * @param {number} pid
+   * @param {NodeJS.Signals} [signal] without one, the process closes its store and its node
+   */
+  async stop(pid, signal) {
+    const state = this.#running.get(pid)
+    this.#running.delete(pid)
+    if (signal === undefined) state.child.stdin.end()
+    else state.child.kill(signal)
+    await this.#until(`process ${pid} to exit`, () => state.exit !== undefined)
+    if (state.exit !== (signal ?? 0))
+      throw new StepFailure(`process ${pid} exited with ${state.exit}`)
+  }
+
+  /**
+   * Replaces a process. The others must go on writing while it is down.
+   *
+   * @param {number} pid
+   * @param {string} build
+   * @param {NodeJS.Signals} [signal]
+   */
+  async restart(pid, build, signal) {
+    await this.stop(pid, signal)
+    await this.progress()
+    this.start(pid, build)
+    await this.progress()
+  }
+
+  /** @param {number} pid the replica that takes the leadership */
+  async lead(pid) {
+    await this.ask(pid, 'lead')
+    await this.progress()
+  }
+
+  /**
+   * @param {number} pid
+   * @param {string} command one of `COMMANDS` in store-process.js
+   * @returns {Promise<unknown>} its result
+   */
+  async ask(pid, command) {
+    const { child, answers } = this.#running.get(pid)
+    child.stdin.write(`${command}\n`)
+    await this.#until(`process ${pid} to answer "${command}"`, () => answers.length > 0)
+    return answers.shift()
+  }
+
+  /** Waits until every running process has had more writes acknowledged, and has seen them. */
+  async progress() {
+    const goals = [...this.#running].map(([pid, state]) => ({ pid, state, before: state.writes }))
+    for (const { pid, state, before } of goals) {
+      await this.#until(`writes of process ${pid}`, () => state.writes >= before + WRITES_PER_STEP)
+    }
+    await this.#watchesReach(this.#acknowledged.at(-1).revision)
+  }
+
+  /**
+   * Ends the writes. Each key is written once, so the entries are the whole history of the store.
+   *
+   * @returns {Promise<string>} a summary
+   */
+  async verify() {
+    for (const pid of this.#running.keys()) await this.ask(pid, 'stopWriting')
+    for (const pid of this.#running.keys()) {
+      const entries = (await this.ask(pid, 'list')).toSorted((a, b) => a.revision - b.revision)
+      for (const write of this.#acknowledged) {
+        const problem = `process ${pid} lacks the acknowledged write ${JSON.stringify(write)}`
+        deepStrictEqual(entries[write.revision - 1], write, problem)
+      }
+      await this.#watchesReach(entries.length)
+      deepStrictEqual(this.#watched.get(pid), entries, `the watch of ${pid} differs from the store`)
+    }
+    return `${this.#acknowledged.length} acknowledged writes, none lost; no gap in any watch`
+  }
+
+  close() {
+    for (const { child } of this.#running.values()) child.kill('SIGKILL')
+  }
+
+  /** @param {number} revision */
+  async #watchesReach(revision) {
+    for (const pid of this.#running.keys()) {
+      const hasReached = () => this.#watched.get(pid).at(-1)?.revision >= revision
+      await this.#until(`the watch of process ${pid} to reach revision ${revision}`, hasReached)
+    }
+  }
+
+  /**
+   * @param {string} what
+   * @param {() => boolean} holds
+   */
+  async #until(what, holds) {
+    const deadline = performance.now() + TIMEOUT_MS
+    while (!holds()) {
+      for (const [pid, { exit }] of this.#running) {
+        if (exit !== undefined) throw new StepFailure(`process ${pid} exited with ${exit}`)
+      }
+      if (performance.now() > deadline) throw new StepFailure(`timed out waiting for ${what}`)
+      await sleep(20)
+    }
+  }
+}

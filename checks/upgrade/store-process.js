@@ -1,0 +1,59 @@
+/**
+ * A replica or a client of any build, which writes and watches without pause. It reads commands
+ * from stdin and reports on stdout, as JSON lines. An error of the store ends the process.
+ */
+import { join } from 'node:path'
+import { createInterface } from 'node:readline'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { pathToFileURL } from 'node:url'
+import { defer, firstValueFrom, retry } from 'rxjs'
+
+const { build, folder, pid, members, prefix, from } = JSON.parse(process.argv[2])
+const { createNode } = await import(pathToFileURL(join(build, 'dist/index.js')).href)
+const raft = await import(pathToFileURL(join(build, 'dist/raft.js')).href)
+
+const report = (/** @type {object} */ line) => console.log(JSON.stringify(line))
+
+const secretKeyFile = join(folder, `keys/node-${pid}.key`)
+const node = await createNode(join(folder, 'cluster.json'), pid, { secretKeyFile })
+const options = { group: 'upgrade', members }
+const store = members.includes(pid)
+  ? raft.openStore(node, { ...options, storage: raft.fileStorage(join(folder, `data/${pid}`)) })
+  : raft.connectStore(node, options)
+
+const watch = store.watch('', { from }).subscribe(({ key, value, revision }) => {
+  report({ change: { key, value, revision } })
+})
+
+const stopping = new AbortController()
+const writing = (async () => {
+  for (let count = 0; !stopping.signal.aborted; count++) {
+    const [key, value] = [`${prefix}/${count}`, { pid, count, tags: ['é', null, 0.5] }]
+    const { revision } = await firstValueFrom(store.put(key, value))
+    report({ written: { key, value, revision } })
+    await sleep(20)
+  }
+})()
+
+/** @type {Record<string, () => Promise<unknown>>} */
+const COMMANDS = {
+  // A transfer is abandoned after an election timeout, which a loaded machine can exceed.
+  lead: () => firstValueFrom(defer(() => store.replica.transfer(pid)).pipe(retry(3))),
+  snapshot: () => firstValueFrom(store.replica.snapshot()),
+  stopWriting: () => {
+    stopping.abort()
+    return writing
+  },
+  list: async () => {
+    const entries = await firstValueFrom(store.list(''))
+    return entries.map(({ key, value, revision }) => ({ key, value, revision }))
+  },
+}
+
+for await (const name of createInterface({ input: process.stdin })) {
+  report({ answer: (await COMMANDS[name]()) ?? null })
+}
+await COMMANDS.stopWriting()
+watch.unsubscribe()
+await store.close()
+await node.close()

@@ -1,0 +1,108 @@
+/** The replica folders and the backup of 9a43740 open with every value. */
+import { execFileSync } from 'node:child_process'
+import { join } from 'node:path'
+import { firstValueFrom as first, take, toArray } from 'rxjs'
+import { expect, it, onTestFinished } from 'vitest'
+import { localConfig } from '../../examples/local-config.ts'
+import { type ClusterNode, createNode } from '../../src/index.ts'
+import { fileStorage, openReplica, openStore } from '../../src/raft.ts'
+import { command, directory } from '../cli/command.ts'
+import { VALUES, fixture } from './fixtures.ts'
+
+const entriesOf = (part: string, from: number) =>
+  Object.entries({ ...VALUES, leased: part }).map(([name, value], index) => ({
+    key: `${part}/${name}`,
+    value,
+    created: from + index,
+    revision: from + index,
+    ...(name === 'leased' ? { lease: expect.any(Number) } : {}),
+  }))
+
+const ENTRIES = [
+  { key: 'changed', value: 2, created: 8, revision: 17 },
+  ...entriesOf('snapshot', 1),
+  ...entriesOf('tail', 10),
+].toSorted((a, b) => (a.key < b.key ? -1 : 1))
+const PERMANENT = ENTRIES.filter((entry) => !('lease' in entry))
+
+async function unpack() {
+  const config = await localConfig('fixture', 5)
+  const folder = await directory({ 'cluster.json': config })
+  execFileSync('tar', ['-xzf', fixture('9a43740/replicas.tar.gz'), '-C', folder.path])
+  const nodes: ClusterNode[] = []
+  const close = () => Promise.all(nodes.splice(0).map((node) => node.close()))
+  onTestFinished(async () => {
+    await close()
+    await folder[Symbol.asyncDispose]()
+  })
+  const open = async (group: string, pid: number, members: number[]) => {
+    const node = await createNode(config, pid)
+    nodes.push(node)
+    return [
+      node,
+      { group, members, storage: fileStorage(join(folder.path, `${group}-${pid}`)) },
+    ] as const
+  }
+  return { open, close, config: join(folder.path, 'cluster.json') }
+}
+
+it('opens a store with its snapshot, log tail, member change and leases, and reopens it', async () => {
+  const { open, close } = await unpack()
+  const openAll = () =>
+    Promise.all(
+      [2, 3, 4].map(async (pid) =>
+        openStore(...(await open('store', pid, pid === 4 ? [1, 2, 3, 4] : [1, 2, 3]))),
+      ),
+    )
+  const stores = await openAll()
+  const lists = await Promise.all(stores.map((store) => first(store.list(''))))
+  expect(lists).toMatchObject([ENTRIES, ENTRIES, ENTRIES])
+  for (const store of stores) {
+    expect(store.replica.status.value.voters).toEqual([2, 3, 4])
+    // The holder of the leases is gone, so they expire.
+    expect(await first(store.watch('', { from: 10 }).pipe(take(11), toArray()))).toMatchObject([
+      ...entriesOf('tail', 10),
+      { type: 'put', key: 'changed', value: 2, revision: 17 },
+      { type: 'delete', key: 'deleted', revision: 18 },
+      { type: 'delete', key: 'snapshot/leased', revision: 19 },
+      { type: 'delete', key: 'tail/leased', revision: 20 },
+    ])
+  }
+  await first(stores[0]!.put('upgraded', true))
+  await first(stores[0]!.replica.snapshot())
+  await Promise.all(stores.map((store) => store.close()))
+  await close()
+  for (const store of await openAll()) {
+    const added = { key: 'upgraded', value: true, revision: 21 }
+    expect(await first(store.list(''))).toMatchObject([...PERMANENT, added])
+  }
+})
+
+it("opens the folder of an application's state machine", async () => {
+  const [node, options] = await (await unpack()).open('list', 1, [1])
+  const machine = {
+    initial: () => ({ items: [] as unknown[] }),
+    apply: ({ items }: { items: unknown[] }, item: unknown) => items.push(item),
+  }
+  const replica = openReplica(node, { ...options, machine })
+  await first(replica.propose('new'))
+  expect(await first(replica.read(({ items }) => items))).toEqual([VALUES, 'tail', 'new'])
+})
+
+it('restores a backup that has no version', async () => {
+  const { open, config } = await unpack()
+  const store = openStore(...(await open('store', 1, [1])))
+  await first(store.list(''))
+  const restored = await command(
+    'store',
+    'restore',
+    config,
+    fixture('9a43740/backup.jsonl'),
+    '--as',
+    '5',
+  )
+  expect(restored).toMatchObject({ code: 0 })
+  expect(await first(store.list(''))).toMatchObject(
+    PERMANENT.map(({ key, value }) => ({ key, value })),
+  )
+})
