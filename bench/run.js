@@ -1,7 +1,7 @@
 /**
  * `npm run bench`: every benchmark, or the named one.
  *
- * A benchmark is a file of this folder that exports
+ * A benchmark is a file in the folder of its subject that exports
  * - `about`: one line;
  * - `options`: `{ name: { default, about, min? } }`: integers, flags whose default is
  *   `false`, or texts whose default is `''`;
@@ -10,40 +10,37 @@
  * - `figures` and `measure(settings, log)`, where builds can be compared: see `against.js`;
  * - `onlyByName`: true where it does not belong to a run of all of them.
  */
-import { compareBuilds, comparisonLines } from './against.js'
+import { compareBuilds, comparisonLines } from './runner/against.js'
 import { cpus } from 'node:os'
-import { existsSync } from 'node:fs'
+import { basename } from 'node:path'
 import { parseArgs } from 'node:util'
 
 /** In the order of the table. */
 const NAMES = [
-  'throughput',
-  'latency',
-  'pipelined',
-  'large',
-  'broadcast',
-  'flap',
-  'scale',
-  'memory',
-  'paused',
-  'idle',
-  'churn',
-  'peers',
-  'codec',
-  'decode',
-  'raft',
-  'store',
-  'simulate',
-  'explore',
-  'planted',
-  'plot',
+  'messaging/throughput',
+  'messaging/latency',
+  'messaging/pipelined',
+  'messaging/large',
+  'messaging/broadcast',
+  'messaging/flap',
+  'resources/scale',
+  'resources/memory',
+  'resources/paused',
+  'resources/idle',
+  'resources/churn',
+  'resources/peers',
+  'codec/codec',
+  'codec/decode',
+  'raft/raft',
+  'store/store',
+  'simulation/simulate',
+  'simulation/explore',
+  'simulation/planted',
+  'resources/plot',
 ]
 
 const benchmarks = new Map()
-for (const name of NAMES) {
-  const file = new URL(`${name}.js`, import.meta.url)
-  if (existsSync(file)) benchmarks.set(name, await import(file))
-}
+for (const path of NAMES) benchmarks.set(basename(path), await import(`./${path}.js`))
 
 const first = process.argv[2]
 const named = benchmarks.get(first)

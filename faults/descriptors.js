@@ -1,6 +1,6 @@
 /** Too few file descriptors, when a node starts and later: libzmq would abort the process. */
 import { Child, withDescriptors } from './child.js'
-import { seededRandom } from './seeded-random.js'
+import { seededRandom } from '../dist/base/seeded-random.js'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { startKeyedPeer } from './keyed-peer.js'
 import { withDirectory } from './temp-dir.js'

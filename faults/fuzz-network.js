@@ -1,6 +1,6 @@
 /** Two nodes in memory, and a third party that speaks on their connections and on its own. */
 import { VirtualAction, VirtualTimeScheduler } from 'rxjs'
-import { oneOf } from './seeded-random.js'
+import { oneOf } from './one-of.js'
 import { openNode } from '../dist/index.js'
 
 const MEMBERS = [1, 2, 3]

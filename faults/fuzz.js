@@ -2,7 +2,7 @@
 import { FrameGenerator } from './fuzz-frames.js'
 import { FuzzNetwork } from './fuzz-network.js'
 import { runInNewContext } from 'node:vm'
-import { seededRandom } from './seeded-random.js'
+import { seededRandom } from '../dist/base/seeded-random.js'
 import { snapshotOfPrototypes } from './prototypes.js'
 import { setFlagsFromString } from 'node:v8'
 import { EntryCursor } from '../dist/protocol/wire/entry.js'

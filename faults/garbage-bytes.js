@@ -1,7 +1,7 @@
 /** Byte sequences that violate ZMTP or the link protocol, in many ways. */
 import { preamble, part, ready as readyOf } from './attacks/zmtp.js'
 import { randomFillSync } from 'node:crypto'
-import { oneOf } from './seeded-random.js'
+import { oneOf } from './one-of.js'
 
 const ready = (socketType) => readyOf({ socketType })
 

@@ -1,6 +1,7 @@
 /** Connections are answered with garbage bytes, and listeners receive them, during a stream. */
 import { GARBAGE, sendGarbage } from './garbage-bytes.js'
-import { oneOf, seededRandom } from './seeded-random.js'
+import { oneOf } from './one-of.js'
+import { seededRandom } from '../dist/base/seeded-random.js'
 import { connect } from 'node:net'
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'

@@ -1,5 +1,5 @@
 /** A busy peer with keys, for scenarios that end or starve the node beside it. */
-import { freePort } from './ports.js'
+import { freePort } from '../harness/ports.js'
 import { generateClusterSecret } from '../dist/keys/cluster-secret.js'
 import { join } from 'node:path'
 

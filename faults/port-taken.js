@@ -1,7 +1,7 @@
 /** Another listener has the peer's port for a while; then the peer starts there. */
 import { createServer as createHttpServer } from 'node:http'
 import { createServer } from 'node:net'
-import { freePort } from './ports.js'
+import { freePort } from '../harness/ports.js'
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { withHarness } from './run-harness.js'

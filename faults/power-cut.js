@@ -3,10 +3,10 @@
  * and one after another is restarted, while commands go on.
  */
 import { cp, lstat, mkdir, rename, rm } from 'node:fs/promises'
-import { freePort } from './ports.js'
+import { freePort } from '../harness/ports.js'
 import { join } from 'node:path'
 import { generateClusterSecret } from '../dist/keys/cluster-secret.js'
-import { seededRandom } from './seeded-random.js'
+import { seededRandom } from '../dist/base/seeded-random.js'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { withDirectory } from './temp-dir.js'
 import { withHarness } from './run-harness.js'

@@ -11,7 +11,7 @@
  */
 import { connect, createServer } from 'node:net'
 import { once } from 'node:events'
-import { freePort } from './ports.js'
+import { freePort } from '../harness/ports.js'
 import { setTimeout as sleep } from 'node:timers/promises'
 
 /** Attempts to listen again at a port that an outage released. */

@@ -2,12 +2,13 @@
  * A store of five replicas on real disks, with a TCP proxy between each two. Processes are killed and
  * stopped, the network is cut, disks fail, members change; four clients judge what they see.
  */
-import { freePort } from './ports.js'
+import { freePort } from '../harness/ports.js'
 import { generateClusterSecret } from '../dist/keys/cluster-secret.js'
 import { join } from 'node:path'
 import { judge } from './raft/judge.js'
 import { open, readdir, rm, truncate } from 'node:fs/promises'
-import { oneOf, seededRandom } from './seeded-random.js'
+import { oneOf } from './one-of.js'
+import { seededRandom } from '../dist/base/seeded-random.js'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { withDirectory } from './temp-dir.js'
 import { withHarness } from './run-harness.js'

@@ -1,5 +1,5 @@
 /** Resets connections while bytes are moving, at moments of different kinds. */
-import { oneOf } from './seeded-random.js'
+import { oneOf } from './one-of.js'
 
 /**
  * The moment of a reset, once enough bytes have passed:

@@ -1,6 +1,6 @@
 /** The connections between two processes are reset repeatedly during a stream. */
 import { injectResets } from './reset-injector.js'
-import { seededRandom } from './seeded-random.js'
+import { seededRandom } from '../dist/base/seeded-random.js'
 import { stream } from './stream.js'
 
 /** Approximate bytes of a message on the wire, without padding. */

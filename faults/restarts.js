@@ -1,9 +1,9 @@
 /** The receiver is killed repeatedly during a stream, and restarts at the same port. */
 import { judge, readLog } from './incarnation-logs.js'
-import { freePort } from './ports.js'
+import { freePort } from '../harness/ports.js'
 import { join } from 'node:path'
 import { messagesMax } from './message.js'
-import { seededRandom } from './seeded-random.js'
+import { seededRandom } from '../dist/base/seeded-random.js'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { withDirectory } from './temp-dir.js'
 import { withHarness } from './run-harness.js'

@@ -1,7 +1,7 @@
 /** The sender is killed repeatedly during a stream, and restarts as another incarnation. */
 import { join } from 'node:path'
 import { readLog } from './incarnation-logs.js'
-import { seededRandom } from './seeded-random.js'
+import { seededRandom } from '../dist/base/seeded-random.js'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { withDirectory } from './temp-dir.js'
 import { withHarness } from './run-harness.js'

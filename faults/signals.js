@@ -1,5 +1,6 @@
 /** SIGINT and SIGTERM at any moment in the life of a process with a node. */
-import { oneOf, seededRandom } from './seeded-random.js'
+import { oneOf } from './one-of.js'
+import { seededRandom } from '../dist/base/seeded-random.js'
 import { Child } from './child.js'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { startKeyedPeer } from './keyed-peer.js'

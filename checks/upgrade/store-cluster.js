@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
-import { freePorts } from '../../bench/free-ports.js'
+import { freePorts } from '../../harness/ports.js'
 import { StepFailure } from '../steps.js'
 
 export const REPLICAS = [1, 2, 3]

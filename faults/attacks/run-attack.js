@@ -5,7 +5,7 @@
  */
 import { Child, withDescriptors } from '../child.js'
 import { formatKey } from '../../dist/keys/key-text.js'
-import { freePort } from '../ports.js'
+import { freePort } from '../../harness/ports.js'
 import { generateKeyPair } from '../../dist/keys/x25519.js'
 import { openProxy } from '../proxy.js'
 import { randomBytes } from 'node:crypto'

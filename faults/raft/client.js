@@ -3,7 +3,7 @@ import { disconnect, serveCommands, settings } from '../child-commands.js'
 import { defer, firstValueFrom, retry, takeUntil, tap, timeout, timer } from 'rxjs'
 import { connectStore } from '../../dist/raft.js'
 import { createNode } from '../../dist/index.js'
-import { seededRandom } from '../seeded-random.js'
+import { seededRandom } from '../../dist/base/seeded-random.js'
 import { setTimeout as sleep } from 'node:timers/promises'
 
 const { config, pid, clusterSecret, members, seed, control } = settings

@@ -1,5 +1,5 @@
 /** Draws the memory and the event loops of a soak over time, above its faults. */
-import { BLUE, FAINT, FONT, INK, RED, drawCharts } from '../../bench/chart.js'
+import { BLUE, FAINT, FONT, INK, RED, drawCharts } from '../../harness/chart.js'
 import { FAULT_KINDS } from './fault-kinds.js'
 
 const TITLE = 'Memory, event loops and faults of a soak'

@@ -2,7 +2,7 @@
  * The faults of a soak. Each is `{ ms, run }`: the range of how long it takes, and what it does to
  * a member of the cluster; it resolves when it is over.
  */
-import { seededRandom } from '../seeded-random.js'
+import { seededRandom } from '../../dist/base/seeded-random.js'
 import { setTimeout as sleep } from 'node:timers/promises'
 
 /** A slow line carries less than what is sent on it. */

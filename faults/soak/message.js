@@ -1,5 +1,5 @@
 /** The messages of a soak: of 64 B to 64 KiB, and damage is noticed. */
-import { seededRandom } from '../seeded-random.js'
+import { seededRandom } from '../../dist/base/seeded-random.js'
 
 export const SIZE_MIN = 64
 export const SIZE_MAX = 65_536

@@ -1,7 +1,8 @@
 // One of the nodes of a soak: sends to all peers at a steady rate, and writes a journal.
 import { disconnect, serveCommands, settings } from '../child-commands.js'
 import { isIntact, messageOf } from './message.js'
-import { oneOf, seededRandom } from '../seeded-random.js'
+import { oneOf } from '../one-of.js'
+import { seededRandom } from '../../dist/base/seeded-random.js'
 import { DELIVER_EVERY } from './audit.js'
 import { closeSync, openSync } from 'node:fs'
 import { createNode } from '../../dist/index.js'

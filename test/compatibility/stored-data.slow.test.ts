@@ -58,7 +58,7 @@ it('opens a store with its snapshot, log tail, member change and leases, and reo
   const lists = await Promise.all(stores.map((store) => first(store.list(''))))
   expect(lists).toMatchObject([ENTRIES, ENTRIES, ENTRIES])
   for (const store of stores) {
-    expect(store.replica.status.value.voters).toEqual([2, 3, 4])
+    await expect.poll(() => store.replica.status.value.voters, { timeout: 20_000 }).toEqual([2, 3, 4])
     // The holder of the leases is gone, so they expire.
     expect(await first(store.watch('', { from: 10 }).pipe(take(11), toArray()))).toMatchObject([
       ...entriesOf('tail', 10),

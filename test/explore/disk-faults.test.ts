@@ -4,7 +4,7 @@ import { Observable, type Subscriber } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import type { OpenFile } from '../../src/ports/files.ts'
 import { generatePlan } from '../../src/testing/explore/generate-plan.ts'
-import { outputs } from './planted/outputs.ts'
+import { outputs } from '../scenarios/planted/outputs.ts'
 import { runPlan } from '../../src/testing/explore/run-plan.ts'
 import { seededRandom } from '../../src/base/seeded-random.ts'
 

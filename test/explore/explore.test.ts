@@ -26,10 +26,10 @@ import { ddmin } from '../../src/testing/explore/ddmin.ts'
 import { execFile } from 'node:child_process'
 import { filter, map } from 'rxjs'
 import { join } from 'node:path'
-import { outputs } from './planted/outputs.ts'
+import { outputs } from '../scenarios/planted/outputs.ts'
 import { replay } from '../../src/testing/explore/failure.ts'
 import { runPlan } from '../../src/testing/explore/run-plan.ts'
-import { plantedScenario } from './planted/planted.ts'
+import { plantedScenario } from '../scenarios/planted/planted.ts'
 import { seededRandom } from '../../src/base/seeded-random.ts'
 import { shrink } from '../../src/testing/explore/shrink.ts'
 
@@ -490,7 +490,7 @@ describe('explore', () => {
   })
 
   it('runs in this thread, and reports it, if worker threads cannot import the module', async () => {
-    const scenario = new URL('planted/five-nodes.ts', import.meta.url)
+    const scenario = new URL('../scenarios/planted/five-nodes.ts', import.meta.url)
     const lines: string[] = []
     const progress = (line: string): void => void lines.push(line)
     const { seeds, cores } = await explore({ scenario, seeds: 16, cores: 2, progress })

@@ -1,8 +1,8 @@
 /** Planted bugs of the election: `explore` finds, shrinks and replays each one. */
-import { BUGS, plantedScenario } from './planted/planted.ts'
+import { BUGS, plantedScenario } from '../scenarios/planted/planted.ts'
 import { describe, expect, it } from 'vitest'
 import { explore } from '../../src/testing/explore/explore.ts'
-import { expectFound } from './planted/expect-found.ts'
+import { expectFound } from './expect-found.ts'
 
 /** Every other one, without one that takes half a minute: `npm run -s bench -- planted` has all. */
 const FOUND_SOON = BUGS.election.filter(

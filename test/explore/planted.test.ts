@@ -2,9 +2,9 @@
  * Planted bugs of the small protocols: `explore` finds, shrinks and replays them. Here is every other
  * one; `npm run -s bench -- planted` has all.
  */
-import { BUGS, PROTOCOL_NAMES, plantedScenario } from './planted/planted.ts'
+import { BUGS, PROTOCOL_NAMES, plantedScenario } from '../scenarios/planted/planted.ts'
 import { describe, expect, it } from 'vitest'
-import { expectFound } from './planted/expect-found.ts'
+import { expectFound } from './expect-found.ts'
 import { explore } from '../../src/testing/explore/explore.ts'
 
 const SMALL_PROTOCOLS = PROTOCOL_NAMES.filter((protocolName) => protocolName !== 'election')

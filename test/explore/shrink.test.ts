@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { filter, map, timer } from 'rxjs'
 import type { Scenario } from '../../src/testing/explore/scenario.ts'
-import { outputs } from './planted/outputs.ts'
+import { outputs } from '../scenarios/planted/outputs.ts'
 import { parsePlan } from '../../src/testing/explore/plan.ts'
 import { runPlan } from '../../src/testing/explore/run-plan.ts'
 import { shrink } from '../../src/testing/explore/shrink.ts'

@@ -6,7 +6,7 @@ import type { ChaosOptions } from '../../src/testing/explore/chaos-options.ts'
 import { type ExploreOptions, explore } from '../../src/testing/explore/explore.ts'
 import type { Scenario } from '../../src/testing/explore/scenario.ts'
 import { chaos } from '../../src/testing/explore/chaos.ts'
-import { outputs } from './planted/outputs.ts'
+import { outputs } from '../scenarios/planted/outputs.ts'
 import { replay } from '../../src/testing/explore/failure.ts'
 import { seededRandom } from '../../src/base/seeded-random.ts'
 

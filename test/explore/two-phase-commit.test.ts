@@ -2,7 +2,7 @@
 import { EMPTY, type Observable, filter, map, mergeMap, of, takeUntil, timer } from 'rxjs'
 import { type Scenario, explore, replay } from '../../src/testing.ts'
 import { describe, expect, it } from 'vitest'
-import { outputs } from './planted/outputs.ts'
+import { outputs } from '../scenarios/planted/outputs.ts'
 
 interface Message {
   readonly type: 'prepare' | 'vote'

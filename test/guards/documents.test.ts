@@ -40,10 +40,9 @@ describe.each(DOCUMENTS)('$path', (document) => {
     const named = [...text.matchAll(/npm run (?:-s )?([a-z:-]+)(?: -- ([a-z][a-z-]*))?/g)]
     const missing = named.filter(([, script = '', argument]) => {
       if (scripts?.[script] === undefined) return true
-      const hasFolder = script === 'bench' || script === 'faults'
-      return (
-        hasFolder && argument !== undefined && !existsSync(join(ROOT, script, `${argument}.js`))
-      )
+      if (argument === undefined) return false
+      if (script === 'bench') return !read('bench/run.js').includes(`/${argument}'`)
+      return script === 'faults' && !existsSync(join(ROOT, script, `${argument}.js`))
     })
     expect(missing.map(([command]) => command)).toEqual([])
   })

@@ -1,0 +1,71 @@
+/** Explores a scenario of the tests under many seeds, on all cores. */
+import { compile, compiled } from './compiled.js'
+import { cpus } from 'node:os'
+
+const SCENARIOS = {
+  election: 'test/scenarios/planted/five-nodes.ts',
+  replicas: 'test/scenarios/store-scenario.ts#storeScenario',
+  members: 'test/scenarios/store-scenario.ts#membersScenario',
+  store: 'test/scenarios/whole-store-scenario.ts#wholeStoreScenario',
+  copies: 'test/scenarios/store-scenario.ts#copiesScenario',
+  leases: 'test/scenarios/store-scenario.ts#leasesScenario',
+  delivery: 'test/scenarios/delivery/delivery-scenario.ts#deliveryScenario',
+}
+const NAMES = Object.keys(SCENARIOS).join(', ')
+
+export const about =
+  'an election of five nodes, a replicated log, or the delivery of envelopes, under faults'
+
+/** Compiles the sources once more, and takes a minute. */
+export const onlyByName = true
+
+export const options = {
+  scenario: { default: '', about: `one of ${NAMES} (default election)` },
+  seeds: { default: 1_000, about: 'how many seeds' },
+  first: { default: 1, about: 'the first seed' },
+  cores: { default: cpus().length, about: 'on how many cores' },
+}
+
+export async function run({ scenario, seeds, first, cores }, log) {
+  const name = scenario || 'election'
+  const [file, exported = 'default'] = (SCENARIOS[name] ?? '').split('#')
+  if (file === '') throw new Error(`--scenario ${name}: not one of ${NAMES}`)
+  compile()
+  // Of the same copy of the library as the scenario.
+  const { explore } = await import(compiled('src/testing.ts'))
+  const url = new URL(`#${exported}`, compiled(file))
+  const options = { scenario: url, seeds, firstSeed: first, cores, progress: log }
+  const { failure, ...found } = await explore(options)
+  if (failure !== undefined) {
+    log(`${failure}`)
+    process.exitCode = 1
+  }
+  return {
+    name: 'explore',
+    scenario: name,
+    seeds: found.seeds,
+    cores,
+    seconds: Math.round(found.seconds * 10) / 10,
+    eventsPerSeed: Math.round(found.events / found.seeds),
+    minEvents: found.minEvents,
+    faultsPerSeed: Math.round((found.faults / found.seeds) * 10) / 10,
+    minFaults: found.minFaults,
+    eventsPerSecond: Math.round(found.events / found.seconds),
+    failed: failure?.seed ?? null,
+  }
+}
+
+export function lines(result) {
+  const { scenario, seeds, cores, seconds, failed } = result
+  const goal = (text) => (scenario === 'election' ? ` (goal: ${text})` : '')
+  const rate = result.eventsPerSecond.toLocaleString('en-US')
+  const { eventsPerSeed, minEvents, faultsPerSeed, minFaults } = result
+  // The faults of `delivery` are commands of its schedule.
+  const faults =
+    scenario === 'delivery' ? '' : `, and ${faultsPerSeed} faults, at least ${minFaults}`
+  return [
+    `  ${scenario}: ${seeds} seeds on ${cores} cores in ${seconds} s${goal('1,000 in 90')}, ${rate} trace events/s`,
+    `  a seed has ${eventsPerSeed} trace events, at least ${minEvents}${goal('5,000')}${faults}${goal('5')}`,
+    `  ${failed === null ? 'every check held under every seed' : `seed ${failed} fails`}`,
+  ]
+}

@@ -1,0 +1,255 @@
+/** Planted bugs: whether `explore` finds them, and how far it shrinks the failures. */
+import { compile, compiled } from './compiled.js'
+import { loadTesting } from '../runner/adapters.js'
+import { median } from '../runner/contest.js'
+import { plantedCopy } from './planted-copy.js'
+
+export const about =
+  'bugs planted in protocols, replicated logs and their storage: the seed that finds each, and the events left after shrinking'
+
+/** Compiles the sources once for each bug, and takes many minutes. */
+export const onlyByName = true
+
+export const options = {
+  seeds: { default: 2_000, about: 'seeds within which each must be found' },
+  runs: {
+    default: 2_000,
+    about: 'runs that shrinking a failure may take; a tenth for replicas',
+  },
+  only: {
+    default: '',
+    about: 'runs only the bugs whose line below contains this text, such as "raft: "',
+  },
+}
+
+const REPLICA_BUGS = 'test/replication/planted-bugs.ts'
+
+/** The scenarios in which bugs of the library are looked for. */
+const SCENARIOS = [
+  ['replica', 'test/scenarios/store-scenario.ts#storeScenario', `${REPLICA_BUGS}#PLANTED_BUGS`],
+  [
+    'store',
+    'test/scenarios/whole-store-scenario.ts#wholeStoreScenario',
+    `${REPLICA_BUGS}#STORE_BUGS`,
+  ],
+  [
+    'delivery',
+    'test/scenarios/delivery/delivery-scenario.ts#deliveryScenario',
+    'test/scenarios/delivery/planted-bugs.ts#DELIVERY_BUGS',
+  ],
+]
+
+export async function run({ seeds, runs, only }, log) {
+  compile()
+  const bugs = []
+  const all = [...(await bugsOfProtocols()), ...(await bugsOfLibrary()), ...(await bugsOfLogs())]
+  for (const { protocol, bug, find } of all) {
+    if (!`${protocol}: ${bug}`.includes(only)) continue
+    const startMs = performance.now()
+    const found = await find(seeds, runs)
+    const seconds = Math.round((performance.now() - startMs) / 10) / 100
+    const { text = `not found in ${seeds} seeds`, ...figures } = found ?? {}
+    bugs.push({ protocol, bug, seed: null, seconds, ...figures })
+    log(`${protocol}, ${bug}: ${text}`)
+  }
+  const caught = bugs.filter(({ seed }) => seed !== null)
+  const medianOf = (size) =>
+    median(caught.flatMap((bug) => (bug[size] === undefined ? [] : [bug[size].events])))
+  return {
+    name: 'planted',
+    seeds,
+    bugs,
+    planted: bugs.length,
+    found: caught.length,
+    bugOnly: caught.filter((bug) => bug.bugOnly).length,
+    medianEvents: medianOf('after'),
+    medianWhole: medianOf('whole'),
+  }
+}
+
+/** Small protocols of the tests, which have a switch for each of their bugs. */
+async function bugsOfProtocols() {
+  const { explore } = await loadTesting()
+  const { BUGS, PROTOCOL_NAMES, plantedScenario } = await import(
+    compiled('test/scenarios/planted/planted.ts')
+  )
+  return PROTOCOL_NAMES.flatMap((protocol) =>
+    BUGS[protocol].map((bug) => ({
+      protocol,
+      bug,
+      find: (seeds, runs) =>
+        exploreFor(plantedScenario(protocol), {
+          explore,
+          scenario: plantedScenario(protocol, bug),
+          seeds,
+          shrink: { runs },
+        }),
+    })),
+  )
+}
+
+/** Replicas and the session layer, whose bugs are edits of the sources. */
+async function bugsOfLibrary() {
+  const bugs = []
+  for (const [protocol, scenarioPath, bugsPath] of SCENARIOS) {
+    const [file, name] = scenarioPath.split('#')
+    const [bugsFile, group] = bugsPath.split('#')
+    const planted = await import(compiled(bugsFile))
+    const { [name]: correct } = await import(compiled(file))
+    const find = (edits) => async (seeds, runs) => {
+      const { url, remove } = plantedCopy(edits, file)
+      const { explore } = await import(url('src/testing.ts'))
+      const scenario = new URL(`#${name}`, url(file))
+      // A run takes 100 times as long as one of a small protocol.
+      const shrink = { runs: Math.ceil(runs / 10), small: 20, seeds: 10 }
+      return exploreFor(correct, { explore, scenario, seeds, shrink }).finally(remove)
+    }
+    for (const [bug, edits] of Object.entries(planted[group])) {
+      bugs.push({ protocol, bug, find: find(edits) })
+    }
+  }
+  return bugs
+}
+
+/** @param correct the scenario without the bug */
+async function exploreFor(correct, { explore, scenario, seeds, shrink }) {
+  const { runPlan } = await import(compiled('src/testing/explore/run-plan.ts'))
+  const { failure } = await explore({ scenario, seeds, shrink, progress: false })
+  if (failure === undefined) return undefined
+  return {
+    seed: failure.seed,
+    check: failure.violation.check,
+    before: failure.found,
+    after: failure.shrunk,
+    whole: failure.whole,
+    // The same plan must pass without the bug: then the bug was found, not a fault of the plan.
+    bugOnly: runPlan(correct, failure.plan).violation === undefined,
+    replay: failure.replay,
+    text: `${failure}\n`,
+  }
+}
+
+/**
+ * The algorithm, the log on the disk and the leases of a store. They run without nodes: thousands of
+ * seeds take seconds, and many of these bugs need that.
+ */
+async function bugsOfLogs() {
+  const { randomRun, replayRun, shrinkRun } = await import(
+    compiled('test/consensus/raft/random-run.ts')
+  )
+  const { powerRun } = await import(compiled('test/storage/power-run.ts'))
+  const { logStorage } = await import(compiled('src/storage/log-storage.ts'))
+  const bugsOf = async (file) => Object.entries((await import(compiled(file))).PLANTED_BUGS)
+  const correct = await coreFrom(compiled)
+  const ofRaft = await bugsOf('test/consensus/raft/planted-bugs.ts')
+  const ofStorage = await bugsOf('test/storage/planted-bugs.ts')
+  const { leaseRun } = await import(compiled('test/store/state/lease-run.ts'))
+  const { StoreState } = await import(compiled('src/store/state/store-state.ts'))
+  const ofLeases = await bugsOf('test/store/state/planted-bugs.ts')
+  return [
+    ...ofRaft.map(([bug, edits]) => ({
+      protocol: 'raft',
+      bug,
+      find: (seeds, runs) =>
+        withCopy(edits.map(inRaft), 'src/consensus/raft/raft.ts', async (url) => {
+          const core = await coreFrom(url)
+          const found = firstFailure(seeds, (seed) => randomRun(core, seed))
+          if (found === undefined) return undefined
+          const { seed } = found
+          const { all, left } = shrinkRun(core, seed, runs)
+          const bugOnly = errorOf(() => replayRun(correct, seed, left)) === undefined
+          const sizes = { before: { events: all.length }, after: { events: left.length } }
+          return { seed, ...sizes, bugOnly, text: found.error.message }
+        }),
+    })),
+    ...ofStorage.map(([bug, edits]) => ({
+      protocol: 'storage',
+      bug,
+      find: (seeds) =>
+        withCopy(edits, 'src/storage/log-storage.ts', async (url) => {
+          const copy = await import(url('src/storage/log-storage.ts'))
+          const found = firstFailure(seeds, (seed) => powerRun(copy.logStorage, seed))
+          if (found === undefined) return undefined
+          const { seed, error } = found
+          const bugOnly = errorOf(() => powerRun(logStorage, seed)) === undefined
+          // A run ends where it fails. The shortest one of some seeds is what there is to look at.
+          const others = Array.from({ length: SHORT_SEEDS }, (_, index) => seed + index)
+          const events = others.map(
+            (one) => errorOf(() => powerRun(copy.logStorage, one))?.events ?? Infinity,
+          )
+          const after = { events: Math.min(...events) }
+          return { seed, before: { events: error.events }, after, bugOnly, text: error.message }
+        }),
+    })),
+    ...ofLeases.map(([bug, edits]) => ({
+      protocol: 'leases',
+      bug,
+      find: (seeds) =>
+        withCopy(edits, 'src/store/state/store-state.ts', async (url) => {
+          const copy = await import(url('src/store/state/store-state.ts'))
+          const found = firstFailure(seeds, (seed) => leaseRun(new copy.StoreState(), seed))
+          if (found === undefined) return undefined
+          const { seed, error } = found
+          const bugOnly = errorOf(() => leaseRun(new StoreState(), seed)) === undefined
+          return { seed, bugOnly, text: error.message }
+        }),
+    })),
+  ]
+}
+
+const SHORT_SEEDS = 300
+const inRaft = ([name, ...texts]) => [`consensus/raft/${name}`, ...texts]
+
+/** The functions that a random run of a group needs. */
+async function coreFrom(url) {
+  const load = (name) => import(url(`src/consensus/raft/${name}.ts`))
+  const { stepRaft, nextTimerMs } = await load('raft')
+  const { createRaft } = await load('raft-state')
+  const { RaftLog } = await load('raft-log')
+  return { stepRaft, nextTimerMs, createRaft, RaftLog }
+}
+
+async function withCopy(edits, module, work) {
+  const { url, remove } = plantedCopy(edits, module)
+  return work(url).finally(remove)
+}
+
+function firstFailure(seeds, run) {
+  for (let seed = 1; seed <= seeds; seed++) {
+    const error = errorOf(() => run(seed))
+    if (error !== undefined) return { seed, error }
+  }
+  return undefined
+}
+
+function errorOf(work) {
+  try {
+    work()
+    return undefined
+  } catch (error) {
+    return error
+  }
+}
+
+export function lines({ bugs, planted, found, bugOnly, medianEvents, medianWhole, seeds }) {
+  const cells = (cell) => {
+    if (cell?.faults === undefined) return `${cell?.events ?? ''}`
+    return `${cell.events} = ${cell.faults}+${cell.commands}+${cell.sends}+${cell.timers}`
+  }
+  const row = (what, ...rest) =>
+    `  ${what.padEnd(55)}${rest.map((cell) => `${cell}`.padStart(22)).join('')}`
+  return [
+    row('events = faults+commands+sends+timers', 'found at seed', 'before', 'after', 'whole run'),
+    ...bugs.map(({ protocol, bug, seed, before, after, whole }) =>
+      row(
+        `${protocol}: ${bug}`,
+        seed ?? 'not found',
+        cells(before),
+        cells(after),
+        whole?.events ?? '',
+      ),
+    ),
+    `  found ${found} of ${planted} within ${seeds} seeds (goal: all); the median failure has ${medianEvents} events (goal: at most 12), ${medianWhole} in the whole run`,
+    `  ${bugOnly} of ${found} plans pass without the bug`,
+  ]
+}

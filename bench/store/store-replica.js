@@ -1,0 +1,59 @@
+// A replica of a store in a process of its own.
+import { library, loadRaft, openSlowStorage, rxjs } from '../runner/adapters.js'
+import { nowMs, serve } from '../runner/worker-pool.js'
+
+const { createNode } = library
+const { filter, firstValueFrom, lastValueFrom, mergeMap, range } = rxjs
+const { fileStorage, openStore } = await loadRaft()
+
+let store
+let disk
+/** When each watcher of `watch` has got the latest change. */
+let watched = []
+
+serve({
+  open: async ({ pid, peers, members, folder, syncMs }) => {
+    const node = await createNode({ cluster: 'bench-store', peers }, pid)
+    disk = syncMs === undefined ? undefined : await openSlowStorage(folder, syncMs)
+    const storage = disk?.storage ?? fileStorage(folder)
+    store = openStore(node, { group: 'bench', members, storage })
+  },
+
+  /** Waits until the group has a leader. @returns its pid */
+  leader: async () => {
+    const led = store.replica.status.pipe(filter((status) => status.leader !== undefined))
+    return (await firstValueFrom(led)).leader
+  },
+
+  /** No sync ends any more. */
+  stall: () => disk.stall(),
+
+  fill: ({ keys, bytes }) => {
+    const value = 'x'.repeat(bytes)
+    return lastValueFrom(
+      range(0, keys).pipe(mergeMap((key) => store.put(`f/${key}`, value), 1_000)),
+    )
+  },
+
+  memory: () => {
+    globalThis.gc?.()
+    return process.memoryUsage().rss / 2 ** 20
+  },
+
+  /** Adds watchers of one key. */
+  watch: async ({ watchers }) => {
+    for (let count = 0; count < watchers; count++) {
+      store.watch('watched').subscribe(() => watched.push(nowMs()))
+    }
+    // Reads are answered in their order: all watchers know where they begin.
+    await firstValueFrom(store.get('watched'))
+  },
+
+  /** @returns the milliseconds from the first watcher that gets a change to the last one */
+  change: async ({ watchers }) => {
+    watched = []
+    await firstValueFrom(store.put('watched', nowMs()))
+    while (watched.length < watchers) await new Promise((resolve) => setTimeout(resolve, 5))
+    return watched.at(-1) - watched[0]
+  },
+})

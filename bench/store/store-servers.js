@@ -1,0 +1,90 @@
+/** The three members of each store that the benchmark compares, with their disks. */
+import { fileURLToPath } from 'node:url'
+import { freePorts } from '../../harness/ports.js'
+import { join } from 'node:path'
+import { leaderOf } from './etcd-client.js'
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { spawn } from 'node:child_process'
+
+const REPLICA = fileURLToPath(new URL('store-replica.js', import.meta.url))
+const PIDS = [1, 2, 3]
+/** The node of the clients. */
+const CLIENT = 4
+
+/** By contender: starts the members. Returns what a client connects to, and how to stop them. */
+export const SERVERS = {
+  'rx-cluster': (folder, pool, { isFaulty }) =>
+    startReplicas(folder, pool, isFaulty ? 0 : undefined),
+  'rx-cluster, slow disk': (folder, pool, { syncMs }) => startReplicas(folder, pool, syncMs),
+
+  etcd: async (folder) => {
+    const ports = await freePorts(2 * PIDS.length)
+    const urlOf = (port) => `http://127.0.0.1:${port}`
+    const cluster = PIDS.map((pid) => `${pid}=${urlOf(ports[pid + 2])}`).join(',')
+    const servers = PIDS.map((pid) =>
+      startServer('etcd', [
+        ...[`--name=${pid}`, `--data-dir=${join(folder, `etcd-${pid}`)}`, '--log-level=error'],
+        ...[`--listen-client-urls=${urlOf(ports[pid - 1])}`],
+        ...[`--advertise-client-urls=${urlOf(ports[pid - 1])}`],
+        ...[`--listen-peer-urls=${urlOf(ports[pid + 2])}`],
+        ...[`--initial-advertise-peer-urls=${urlOf(ports[pid + 2])}`],
+        `--initial-cluster=${cluster}`,
+      ]),
+    )
+    const urls = ports.slice(0, PIDS.length).map(urlOf)
+    await leaderOf(urls)
+    return { kind: 'etcd', urls, stop: () => servers.forEach((server) => server.kill('SIGKILL')) }
+  },
+
+  'nats.js': async (folder) => {
+    const ports = await freePorts(2 * PIDS.length)
+    const routes = PIDS.map((pid) => `nats://127.0.0.1:${ports[pid + 2]}`)
+    const servers = PIDS.map((pid) => {
+      const store = join(folder, `nats-${pid}`)
+      mkdirSync(store, { recursive: true })
+      const config = [
+        `server_name: n${pid}`,
+        `listen: "127.0.0.1:${ports[pid - 1]}"`,
+        `jetstream { store_dir: "${store}" }`,
+        `cluster { name: bench, listen: "127.0.0.1:${ports[pid + 2]}", routes: [${routes.map((one) => `"${one}"`)}] }`,
+      ]
+      const file = join(folder, `nats-${pid}.conf`)
+      writeFileSync(file, config.join('\n'))
+      return startServer('nats-server', ['-c', file])
+    })
+    const urls = ports.slice(0, PIDS.length).map((port) => `127.0.0.1:${port}`)
+    return { kind: 'nats', urls, stop: () => servers.forEach((server) => server.kill('SIGKILL')) }
+  },
+}
+
+async function startReplicas(folder, pool, syncMs) {
+  const ports = await freePorts(CLIENT)
+  const peers = ports.map((port, at) => ({ pid: at + 1, endpoint: `tcp://127.0.0.1:${port}` }))
+  const replicas = new Map()
+  const start = async (pid) => {
+    const worker = pool.start(REPLICA, { execArgv: ['--expose-gc'] })
+    replicas.set(pid, worker)
+    const own = join(folder, `rx-cluster-${syncMs}-${pid}`)
+    await worker.call('open', { pid, peers, members: PIDS, folder: own, syncMs })
+  }
+  await Promise.all(PIDS.map(start))
+  const leader = () => replicas.get(PIDS.find((pid) => isRunning(replicas.get(pid)))).call('leader')
+  await leader()
+  return {
+    kind: 'rx-cluster',
+    ...{ peers, members: PIDS, pid: CLIENT, replicas, start, leader },
+    stop: () => replicas.forEach(({ child }) => child.kill('SIGKILL')),
+  }
+}
+
+function isRunning({ child }) {
+  return child.exitCode === null && child.signalCode === null
+}
+
+function startServer(program, args) {
+  const server = spawn(program, args, { stdio: 'ignore' })
+  const kill = () => server.kill('SIGKILL')
+  process.once('exit', kill)
+  server.once('exit', () => process.off('exit', kill))
+  return server
+}

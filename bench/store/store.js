@@ -1,0 +1,207 @@
+/** A store of three members beside etcd and NATS: writes, reads, failover, memory and watchers. */
+import { SERVERS } from './store-servers.js'
+import { alternate, goalLine, median, ratio, table } from '../runner/contest.js'
+import { WorkerPool } from '../runner/worker-pool.js'
+import { fileURLToPath } from 'node:url'
+import { join } from 'node:path'
+import { mkdtemp, rm } from 'node:fs/promises'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { tmpdir } from 'node:os'
+
+const CLIENT = fileURLToPath(new URL('store-client.js', import.meta.url))
+const CLIENTS = [1, 64, 1_000]
+const OPERATIONS = ['put', 'get']
+const OWN = 'rx-cluster'
+const SETTLE_MS = 1_500
+const FILLED_KEYS = 100_000
+const WATCHERS = 1_000
+
+export const about =
+  'a store of three members, sync on, beside etcd (the same) and NATS KV (which answers before it syncs)'
+
+/** It needs both cores for itself. */
+export const onlyByName = true
+
+export const options = {
+  runs: { default: 5, about: 'how often each store is measured, in turns' },
+  seconds: { default: 3, about: 'how long each number of clients is measured' },
+  kills: { default: 20, min: 0, about: 'how often the leader is killed; 0: only rates' },
+  'sync-ms': { default: 2, about: 'what the slow disk adds to each sync' },
+  only: { default: '', about: 'measures only the stores with this text in their name' },
+}
+
+export async function run({ runs, seconds, kills, only, 'sync-ms': syncMs }, log) {
+  const names = Object.keys(SERVERS).filter((name) => name.includes(only))
+  const measure = (name) => measureStore(name, { seconds, syncMs })
+  const { reached, absent } = await alternate(names, { runs, measure, draw, log })
+  const figuresOf = (name, key) => reached[name]?.map((figures) => figures[key]) ?? []
+  const byClients = (name, operation, key) =>
+    Object.fromEntries(
+      CLIENTS.map((clients) => {
+        const figure = median(figuresOf(name, `${operation} ${clients} ${key}`))
+        return [
+          clients,
+          figure === null ? null : Number(figure.toFixed(key === 'perSecond' ? 0 : 2)),
+        ]
+      }),
+    )
+  const beside = (other, operation) =>
+    Object.fromEntries(
+      CLIENTS.map((clients) => {
+        const key = `${operation} ${clients} perSecond`
+        return [clients, ratio(figuresOf(OWN, key), figuresOf(other, key))]
+      }),
+    )
+  const stores = Object.fromEntries(
+    names.map((name) => [
+      name,
+      {
+        writesPerSecond: byClients(name, 'put', 'perSecond'),
+        readsPerSecond: byClients(name, 'get', 'perSecond'),
+        p50Ms: byClients(name, 'put', 'p50'),
+        p99Ms: byClients(name, 'put', 'p99'),
+      },
+    ]),
+  )
+  const own = OWN.includes(only) && kills > 0 ? await measureFaults({ kills }, log) : {}
+  return {
+    name: 'store',
+    ...stores[OWN],
+    vsEtcd: beside('etcd', 'put'),
+    vsEtcdReads: beside('etcd', 'get'),
+    vsNats: beside('nats.js', 'put'),
+    ...own,
+    stores,
+    absent,
+  }
+}
+
+/** @returns what one store reaches, by operation and number of clients */
+async function measureStore(name, settings) {
+  return withServers(name, settings, async ({ server, pool }) => {
+    const client = pool.start(CLIENT)
+    await client.call('connect', clientView(server))
+    const figures = {}
+    for (const operation of OPERATIONS) {
+      for (const clients of CLIENTS) {
+        const { seconds } = settings
+        const measured = await client.call('measure', { operation, clients, seconds })
+        for (const [key, value] of Object.entries(measured)) {
+          figures[`${operation} ${clients} ${key}`] = value
+        }
+      }
+    }
+    return figures
+  })
+}
+
+/** Leaders that are killed and stopped, a large store, and many watchers. */
+async function measureFaults({ kills }, log) {
+  return withServers(OWN, { isFaulty: true }, async ({ server, pool }) => {
+    const client = pool.start(CLIENT)
+    await client.call('connect', clientView(server))
+    await client.call('load', { clients: 16 })
+    const failoverMs = []
+    const gapAfter = async (waitMs, what) => {
+      await sleep(waitMs)
+      const gapMs = Math.round(await client.call('gap'))
+      log(`  ${what}: ${gapMs} ms without a write`)
+      return gapMs
+    }
+    for (let kill = 1; kill <= kills; kill++) {
+      await sleep(SETTLE_MS)
+      const leader = await server.leader()
+      await client.call('gap')
+      server.replicas.get(leader).child.kill('SIGKILL')
+      failoverMs.push(await gapAfter(SETTLE_MS + 1_000, `leader ${leader} killed`))
+      await server.start(leader)
+    }
+    await sleep(SETTLE_MS)
+    const leader = await server.leader()
+    const { child } = server.replicas.get(leader)
+    await client.call('gap')
+    child.kill('SIGSTOP')
+    const stoppedMs = await gapAfter(5_000, `leader ${leader} stopped`)
+    child.kill('SIGCONT')
+    await sleep(SETTLE_MS)
+    const next = await server.leader()
+    await client.call('gap')
+    await server.replicas.get(next).call('stall')
+    const stalledMs = await gapAfter(5_000, `disk of leader ${next} stalled`)
+    server.replicas.get(next).child.kill('SIGKILL')
+    await server.start(next)
+    client.child.kill('SIGKILL')
+    await sleep(SETTLE_MS)
+    const replica = server.replicas.get(await server.leader())
+    await replica.call('fill', { keys: FILLED_KEYS, bytes: 256 })
+    const memoryMb = Math.round(await replica.call('memory'))
+    await replica.call('watch', { watchers: WATCHERS })
+    const changes = []
+    for (let count = 0; count < 20; count++) {
+      changes.push(await replica.call('change', { watchers: WATCHERS }))
+    }
+    const watchersMs = Number(median(changes).toFixed(2))
+    return {
+      failoverMs: { median: median(failoverMs) ?? null, worst: Math.max(0, ...failoverMs) },
+      ...{ stoppedMs, stalledMs, memoryMb, watchersMs },
+    }
+  })
+}
+
+/** Runs `use` with the members of a store, in a folder of their own. */
+async function withServers(name, settings, use) {
+  const folder = await mkdtemp(join(tmpdir(), 'rx-cluster-bench-'))
+  const pool = new WorkerPool()
+  let server
+  try {
+    server = await SERVERS[name](folder, pool, settings)
+    return await use({ server, pool })
+  } finally {
+    server?.stop()
+    pool.terminate()
+    await rm(folder, { recursive: true, force: true, maxRetries: 5 })
+  }
+}
+
+/** What a client process needs: no process can be sent to another one. */
+function clientView({ kind, urls, peers, members, pid }) {
+  return { kind, urls, peers, members, pid }
+}
+
+function draw(figures) {
+  return OPERATIONS.map((operation) => {
+    const rates = CLIENTS.map((clients) => Math.round(figures[`${operation} ${clients} perSecond`]))
+    return `${operation}/s ${rates.join(', ')}`
+  }).join('; ')
+}
+
+export function lines({ stores, absent, vsEtcd, vsEtcdReads, vsNats, ...own }) {
+  const cells = (figures) => CLIENTS.map((clients) => figures[clients] ?? '-')
+  const part = (title, key) => [
+    `  ${title}, by the number of clients`,
+    ...table(
+      CLIENTS.map(String),
+      Object.fromEntries(Object.entries(stores).map(([name, store]) => [name, cells(store[key])])),
+      absent,
+    ),
+  ]
+  return [
+    ...part('writes/s (goals 800, 15,000, 40,000)', 'writesPerSecond'),
+    ...part('write p50, ms (goals 1.5, 5, 30)', 'p50Ms'),
+    ...part('write p99, ms (goals 6, 25, 80)', 'p99Ms'),
+    ...part('reads/s (goals 2,000, 40,000, 120,000)', 'readsPerSecond'),
+    `  writes, × etcd: ${cells(vsEtcd).join(', ')} (goals 0.8, 2, 3); × NATS: ${cells(vsNats).join(', ')}`,
+    `  reads, × etcd: ${cells(vsEtcdReads).join(', ')} (goal 4 with 64)`,
+    ...(own.failoverMs === undefined ? [] : ownLines(own)),
+  ]
+}
+
+function ownLines({ failoverMs, stoppedMs, stalledMs, memoryMb, watchersMs }) {
+  return [
+    `  leader killed: ${failoverMs.median} ms without a write, at worst ${failoverMs.worst} (goal 500 and 2000)`,
+    goalLine('leader stopped, ms', stoppedMs, '<= 3000'),
+    goalLine('its disk stalled, ms', stalledMs, '<= 3000'),
+    goalLine('100,000 keys, MB', memoryMb, '<= 200'),
+    goalLine('1,000 watchers, ms', watchersMs, '<= 3'),
+  ]
+}
