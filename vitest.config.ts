@@ -8,13 +8,25 @@ const source = (path: string): string => fileURLToPath(new URL(path, import.meta
 /** They load libzmq, which ends its process where it fails, or send a signal to their own process. */
 const ALONE = [
   'test/discovery/config-file.test.ts',
-  'test/docs/code-blocks.test.ts',
-  'test/examples/python*.test.ts',
-  'test/faults/zmtp.test.ts',
   'test/node/{contract,create-node,fake-timers,lifecycle,link-reasons,transfer}.test.ts',
-  'test/node/*sockets.test.ts',
+  'test/**/*sockets.test.ts',
   'test/transports/zmq*.test.ts',
 ]
+
+/** Multi-process, fault and seed suites. A new one is named `*.slow.test.ts`. */
+const SLOW = [
+  'test/**/*.slow.test.ts',
+  'test/{bench,deploy,examples,explore,faults}/**/*.test.ts',
+  'test/**/{planted-bugs,random-runs,power-failures,every-byte,fuzz}.test.ts',
+  'test/**/*process*.test.ts',
+  'test/cli/{check,completion,demo,init,keygen,show,store,up}.test.ts',
+  'test/docs/{code-blocks,quick-start,secured-cluster}.test.ts',
+  'test/linearizable/porcupine.test.ts',
+  'test/replication/{store,whole-store,replaced-disks}.test.ts',
+]
+
+const RESULTS = process.env['TEST_RESULTS']
+const ALL = ['test/**/*.test.ts']
 
 export default defineConfig({
   resolve: {
@@ -31,10 +43,13 @@ export default defineConfig({
       {
         extends: true,
         // To load the library once per file took a fifth of the time. Tests restore what they replace.
-        test: { name: 'shared', include: ['test/**/*.test.ts'], exclude: ALONE, isolate: false },
+        test: { name: 'fast', include: ALL, exclude: [...ALONE, ...SLOW], isolate: false },
       },
-      { extends: true, test: { name: 'alone', include: ALONE } },
+      { extends: true, test: { name: 'sockets', include: ALONE, exclude: SLOW } },
+      { extends: true, test: { name: 'slow', include: SLOW } },
     ],
+    // `.ci/run` adds up the results of both suites.
+    ...(RESULTS === undefined ? {} : { reporters: ['default', 'json'], outputFile: RESULTS }),
     pool: 'forks',
     // Tests with sockets and processes wait half of the time: with one worker per core, the cores do.
     maxWorkers: availableParallelism() + 1,

@@ -69,7 +69,7 @@ await runCheck('check:package', { keep, json }, async ({ step, execute, director
 async function pack(execute, directory) {
   const args = ['pack', '--json', '--silent', '--pack-destination', directory]
   const out = await execute('npm', args, { cwd: ROOT })
-  // The build of `prepack` may print lines before the JSON.
+  // The build of `prepare` may print lines before the JSON.
   const [{ filename, files }] = JSON.parse(out.slice(out.indexOf('[')))
   return { tarball: join(directory, filename), files: files.map(({ path }) => path) }
 }

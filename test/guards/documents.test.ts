@@ -120,7 +120,7 @@ describe('docs/fault-testing.md', () => {
 })
 
 describe('docs/decisions', () => {
-  const numbers = DECISIONS.map(({ path }) => /\d{3}/.exec(path)?.[0])
+  const numbers = new Set(DECISIONS.map(({ path }) => /\d{3}/.exec(path)?.[0]))
 
   it('are listed by the index, under their titles', () => {
     const index = DECISIONS.map(({ path, text }) => {
@@ -134,7 +134,7 @@ describe('docs/decisions', () => {
   it('sources and documents cite only those', () => {
     const files = [...filesBelow('src', '.ts'), ...DOCUMENTS]
     const cited = files.flatMap(({ text }) => text.match(/D-\d{3}/g) ?? [])
-    expect(cited.filter((name) => !numbers.includes(name.slice(2)))).toEqual([])
+    expect(cited.filter((name) => !numbers.has(name.slice(2)))).toEqual([])
   })
 })
 
@@ -149,11 +149,6 @@ describe('package.json', () => {
       Object.fromEntries(peers.map((name) => [name, { optional: true }])),
     )
     expect(manifest['engines']).toEqual({ node: '>=20.19' })
-  })
-
-  it('runs nothing of its own when it is installed', () => {
-    const hooks = ['preinstall', 'install', 'postinstall', 'prepare']
-    expect(hooks.filter((name) => scripts?.[name] !== undefined)).toEqual([])
   })
 
   it('and its lockfile names no host', () => {

@@ -124,7 +124,8 @@ describe('the tarball', () => {
 describe('an installation', () => {
   it('runs no script of this package, and only that of zeromq among its dependencies', () => {
     const scripts = Object.keys(MANIFEST['scripts'] as object)
-    const hooks = /^(?:(?:pre|post)?install|(?:pre|post)?prepare|prepublish|dependencies)$/
+    // `prepare` builds a clone or a git dependency, and never runs for a tarball.
+    const hooks = /^(?:(?:pre|post)?install|prepublish|dependencies)$/
     expect(scripts.filter((name) => hooks.test(name))).toEqual([])
     const installed = Object.entries(LOCK.packages).filter(([, { dev }]) => dev !== true)
     const withScript = installed.filter(([, entry]) => entry['hasInstallScript'] === true)

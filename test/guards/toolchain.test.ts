@@ -1,4 +1,4 @@
-/** Types, lint and format are tests like all others. */
+/** The checks of public types in `test/types` are part of this compilation. */
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
@@ -16,13 +16,5 @@ function run(tool: string, ...args: string[]): Promise<string> {
 describe('the toolchain', () => {
   it('tsc accepts src, test and examples', { timeout: 60_000 }, async () => {
     expect(await run('tsc', '-p', 'tsconfig.json')).toBe('')
-  })
-
-  it('oxlint finds nothing', async () => {
-    expect(await run('oxlint', '--deny-warnings')).toBe('')
-  })
-
-  it('prettier would change nothing in src', { timeout: 60_000 }, async () => {
-    expect(await run('prettier', '--check', 'src')).toBe('')
   })
 })

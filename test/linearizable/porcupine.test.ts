@@ -31,6 +31,10 @@ function readHistory<Input>(
     const call = open.get(client)
     if (call === undefined || type === 'info') continue
     open.delete(client)
+    if (type === 'fail' && value.trim() === ':timed-out') {
+      history.push({ client, ...call, end: Infinity })
+      continue
+    }
     history.push({ client, ...call, end: at, output: outputOf(name, value, type) })
   }
   return [...history, ...[...open].map(([client, call]) => ({ client, ...call, end: Infinity }))]
@@ -38,8 +42,8 @@ function readHistory<Input>(
 
 const valueOf = (text: string): unknown => (text === 'nil' ? undefined : Number(text))
 
-function jepsen(name: string): readonly Operation<RegisterInput>[] {
-  const lines = readFileSync(join(FOLDER, 'jepsen', `${name}.log`), 'utf8').split('\n')
+function jepsen(text: string): readonly Operation<RegisterInput>[] {
+  const lines = text.split('\n')
   return readHistory(
     lines,
     (line) => {
@@ -99,6 +103,12 @@ function keyValue(name: string): readonly Operation<TextInput>[] {
   )
 }
 
+it('takes a read that timed out as a read without a result', () => {
+  const history = jepsen('log - 1 :invoke :read nil\nlog - 1 :fail :read :timed-out')
+  expect(history).toEqual([{ client: '1', input: { type: 'read' }, start: 0, end: Infinity }])
+  expect(linearizable(history, registerModel).verdict).toBe('yes')
+})
+
 describe.skipIf(MISSING_FIXTURES !== '')(`recorded histories${MISSING_FIXTURES}`, () => {
   it('of etcd have the verdicts that are known', { timeout: 120_000 }, () => {
     const verdicts = readFileSync(join(FOLDER, 'verdicts.txt'), 'utf8').split('\n')
@@ -108,7 +118,8 @@ describe.skipIf(MISSING_FIXTURES !== '')(`recorded histories${MISSING_FIXTURES}`
         ? [[name, verdict === 'linearizable' ? 'yes' : 'no'] as const]
         : []
     })
-    const found = known.map(([name]) => [name, linearizable(jepsen(name), registerModel).verdict])
+    const read = (name: string) => jepsen(readFileSync(join(FOLDER, 'jepsen', `${name}.log`), 'utf8'))
+    const found = known.map(([name]) => [name, linearizable(read(name), registerModel).verdict])
     expect(known.length).toBeGreaterThan(50)
     expect(found).toEqual(known)
   })
