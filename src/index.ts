@@ -2,7 +2,7 @@
 export { createNode } from './node/create-node.ts'
 export { openNode } from './node/open-node.ts'
 export type { NodeOptions, OpenNodeOptions } from './node/node-options.ts'
-export type { ClusterNode, ReadyOptions } from './node/cluster-node.ts'
+export type { ClusterNode } from './node/cluster-node.ts'
 export type { Seed } from './node/admission/ask-members.ts'
 export type { Admission, Admit } from './model/admission.ts'
 
@@ -61,7 +61,8 @@ export {
   isClusterError,
 } from './model/cluster-error.ts'
 
-export type { Mailbox, Receipts, ReplyConsumer } from './ports/mailbox.ts'
+export type { ChannelLimits } from './model/channel.ts'
+export type { Channel, Mailbox, ReadyOptions, Receipts, ReplyConsumer } from './ports/mailbox.ts'
 export type {
   AnySchema,
   DecodeResult,

@@ -27,7 +27,7 @@ export type DeadReason =
   | 'peer-restarted'
   /** The receiver was unreachable for `peerTimeoutMs`. */
   | 'peer-timeout'
-  /** It has headers or is an error reply, and the receiver's implementation lacks them. */
+  /** It needs headers, error replies or channels, and the receiver's implementation lacks them. */
   | 'unsupported'
   /** The receiver rejected it; `detail` says why. */
   | 'rejected'
@@ -48,4 +48,6 @@ export interface DeadLetter {
   readonly outcome: Outcome
   /** Details for people: the path of the value, the limit, the size. */
   readonly detail?: string | undefined
+  /** The channel that it was sent on; absent for the node's own outbox. */
+  readonly channel?: string | undefined
 }

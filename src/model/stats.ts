@@ -53,4 +53,9 @@ export interface Stats extends Counters {
   /** The dead letters by reason and outcome, without those that did not occur. */
   readonly deadLetters: readonly DeadLetterCount[]
   readonly peers: ReadonlyMap<number, PeerStats>
+  /**
+   * The counters of each open channel, the library's included. They are not part of the node's
+   * own counters. Absent if there is no channel.
+   */
+  readonly channels?: ReadonlyMap<string, Stats> | undefined
 }

@@ -9,15 +9,8 @@ import type { Pid } from '../model/pid.ts'
 import type { Recording } from '../recording/recording.ts'
 import type { Seed } from './admission/ask-members.ts'
 import type { Stats } from '../model/stats.ts'
-import type { Mailbox, Receipts, ReplyConsumer } from '../ports/mailbox.ts'
-
-/** Options of `ready`. */
-export interface ReadyOptions {
-  /** How many peers must be up: an integer of at least 0. Default: all of them. */
-  readonly count?: number | undefined
-  /** How long to wait, in milliseconds. Default: Infinity. */
-  readonly timeoutMs?: number | undefined
-}
+import type { Channel, Mailbox, ReadyOptions, Receipts, ReplyConsumer } from '../ports/mailbox.ts'
+import type { ChannelLimits } from '../model/channel.ts'
 
 /** A node of a cluster: an inbox, an outbox and peers, all of them streams. */
 export interface ClusterNode extends Mailbox, AsyncDisposable {
@@ -117,6 +110,23 @@ export interface ClusterNode extends Mailbox, AsyncDisposable {
    * @throws ClusterError `INVALID_ARGUMENT` for an option that is not valid
    */
   ready(options?: number | ReadyOptions): Observable<Links>
+  /**
+   * Returns a channel: a mailbox with its own order, queues, credit and pause. Peers open it under
+   * the same name. It lives as long as the node, and the same name returns the same object.
+   *
+   *     const jobs = node.channel('jobs', { bufSize: 100 })
+   *     handle(jobs, Resize, resize).subscribe()
+   *     using paused = jobs.pause() // node.inbox goes on
+   *
+   * A channel opens a connection to each peer that it sends to, so use it for a class of traffic
+   * and not per user or key. Envelopes for a peer that has not opened it wait for their `ttlMs`.
+   *
+   * @param name 1 to 64 of the characters a-z, 0-9, `.`, `_` and `-`
+   * @param limits default: those of the node
+   * @throws ClusterError `INVALID_ARGUMENT` for an invalid name, a seventeenth channel, or limits
+   *   that differ from those of the open channel; `DESCRIPTORS_EXHAUSTED`
+   */
+  channel(name: string, limits?: ChannelLimits): Channel
   /** Emits the endpoint where the node listens and completes, or errors with a `ClusterError`. */
   bound(): Observable<string>
   stats(): Stats
@@ -127,7 +137,7 @@ export interface ClusterNode extends Mailbox, AsyncDisposable {
   recording(): Recording | undefined
   /**
    * Stops the inbox. Nothing is lost: senders wait, and the node still answers their links. Several
-   * pauses add up.
+   * pauses add up. Channels, replicas and stores go on.
    *
    * @returns resumes when it is unsubscribed, or at the end of `using paused = node.pause()`
    */

@@ -10,6 +10,12 @@ const EXPECTED_REASONS = new Set<DeadReason>(['closed', 'cancelled'])
 /** What dead letters have in common before they are decoded. */
 type Fate = Pick<DeadLetter, 'reason' | 'outcome'>
 
+/** The dead letters of a channel are also those of its node. */
+interface ChannelOfNode {
+  readonly channel: string
+  readonly all: DeadLetters
+}
+
 /** Count each dead letter first: `count` returns whether it has to be decoded and emitted. */
 export class DeadLetters extends OrderedSubject<DeadLetter> {
   readonly #node: object
@@ -18,14 +24,16 @@ export class DeadLetters extends OrderedSubject<DeadLetter> {
     'not-delivered': new Map(),
     unknown: new Map(),
   }
+  readonly #parent: ChannelOfNode | undefined
   #warned = false
 
   /**
    * @param node stands in the messages of `rx-cluster:dead-letter`
    * @param onUnseen called for the first dead letter that nothing receives
    */
-  constructor(node: object, onUnseen: (reason: DeadReason) => void) {
+  constructor(node: object, onUnseen: (reason: DeadReason) => void, parent?: ChannelOfNode) {
     super()
+    this.#parent = parent
     this.#node = node
     this.#onUnseen = onUnseen
   }
@@ -39,6 +47,7 @@ export class DeadLetters extends OrderedSubject<DeadLetter> {
   count({ reason, outcome }: Fate, isKnown: boolean): boolean {
     const counts = this.#counts[outcome]
     counts.set(reason, (counts.get(reason) ?? 0) + 1)
+    if (this.#parent?.all.observed === true) return true
     if (this.observed || CHANNELS.deadLetter.hasSubscribers) return true
     if (!this.#warned && !isKnown && !EXPECTED_REASONS.has(reason)) {
       this.#warned = true
@@ -55,6 +64,12 @@ export class DeadLetters extends OrderedSubject<DeadLetter> {
   }
 
   override next(deadLetter: DeadLetter): void {
+    if (this.#parent !== undefined) {
+      const named = { ...deadLetter, channel: this.#parent.channel }
+      super.next(named)
+      this.#parent.all.next(named)
+      return
+    }
     const { deadLetter: published } = CHANNELS
     if (published.hasSubscribers) published.publish({ mailbox: this.#node, deadLetter })
     super.next(deadLetter)

@@ -2,7 +2,7 @@
 import { Observable } from 'rxjs'
 import type { Link, LinkState, Links } from '../model/peer.ts'
 import { ClusterError } from '../model/cluster-error.ts'
-import type { ReadyOptions } from './cluster-node.ts'
+import type { ReadyOptions } from '../ports/mailbox.ts'
 import { checkOptions, integerFrom, numberFrom } from '../model/check-arguments.ts'
 import type { Environment } from '../ports/environment.ts'
 import { LazySubject } from './subjects/lazy-subject.ts'

@@ -1,12 +1,4 @@
-/**
- * Creates the parts of a node and connects them.
- *
- *     outbox ──► dispatcher ──► peer outbox ──► link driver ──► connection
- *                    ▲               (one per peer)
- *     peers ─────────┼──► link states
- *                    ▼
- *     inbox ◄── receiver driver ◄── binding
- */
+/** Creates the parts of a node and connects them. */
 import { AsyncSubject, type Observable, ReplaySubject, takeUntil, throwIfEmpty } from 'rxjs'
 import type { Admit } from '../model/admission.ts'
 import { Admissions } from './admission/admissions.ts'
@@ -19,35 +11,37 @@ import { type Recorder, createRecorder } from '../recording/recorder.ts'
 import { A_PID, type Rule, checkArgument } from '../model/check-arguments.ts'
 import { ClusterError } from '../model/cluster-error.ts'
 import { type AskerParts, type Seed, askMembers } from './admission/ask-members.ts'
-import type { ClusterNode, ReadyOptions } from './cluster-node.ts'
-import type { DeadLetter, DeadReason } from '../model/dead-letter.ts'
-import { DeadLetters } from './dead-letters.ts'
-import { Dispatcher } from './sending/dispatcher.ts'
+import type { ClusterNode } from './cluster-node.ts'
+import type { DeadLetter } from '../model/dead-letter.ts'
 import { OPERATIONS, traceDelivery } from '../ports/diagnostics.ts'
 import type { Environment } from '../ports/environment.ts'
-import { Inbox } from './receiving/inbox.ts'
 import { LinkPool } from './links/link-pool.ts'
-import { LinkStates } from './link-states.ts'
-import { NodeCounters } from './counters.ts'
 import type { NodeEvent } from '../model/node-event.ts'
 import { NodeEvents } from './node-events.ts'
 import { Outbox } from './sending/outbox.ts'
 import { type Pause, createPause } from './subjects/pause.ts'
 import type { Pid } from '../model/pid.ts'
 import type { Probe } from '../ports/probe.ts'
-import type { Receipts, ReplyConsumer } from '../ports/mailbox.ts'
-import { ReceiverDriver } from './receiving/receiver-driver.ts'
+import type { Channel, ReadyOptions, Receipts, ReplyConsumer } from '../ports/mailbox.ts'
 import { ReplyConsumers } from './receiving/reply-consumers.ts'
 import type { Recording } from '../recording/recording.ts'
 import { Shutdown } from './shutdown.ts'
 import type { Stats } from '../model/stats.ts'
 import type { Transport } from '../ports/transport.ts'
-import { createReceiver } from '../protocol/receiver/receiver-state.ts'
 import { bindOptionsOf } from './transport-options.ts'
 import { messagePack } from '../codec/message-pack.ts'
 import { randomIncarnation } from './incarnation.ts'
 import { resolvePeer } from '../config/check-peers.ts'
-import { provideServices } from '../ports/node-services.ts'
+import { type NodeServices, provideServices } from '../ports/node-services.ts'
+import { Channels } from './channels/channels.ts'
+import { GroupRouter } from './channels/group-router.ts'
+import { OpenChannel } from './channels/open-channel.ts'
+import type { Pipeline } from './channels/pipeline.ts'
+import { checkChannel } from './channels/check-channel.ts'
+import { type ChannelLimits, channelField } from '../model/channel.ts'
+import { LastServed } from './receiving/fair-queue.ts'
+import { Listener } from './receiving/listener.ts'
+import { SenderRates } from './receiving/sender-rates.ts'
 
 const A_MSG_ID: Rule = { expected: 'a msgId', accepts: isMsgId }
 
@@ -72,7 +66,7 @@ class OpenNode implements ClusterNode {
   readonly inbox: Observable<Envelope>
   readonly outbox: Outbox
   readonly peers: PeersSubject
-  readonly links: LinkStates['published']
+  readonly links: ClusterNode['links']
   readonly deadLetters: Observable<DeadLetter>
   readonly events: Observable<NodeEvent>
   readonly closing: Observable<void>
@@ -80,13 +74,17 @@ class OpenNode implements ClusterNode {
   readonly #config: NodeConfig
   readonly #asker: AskerParts
   readonly #events: NodeEvents
-  readonly #deadLetters: DeadLetters
   readonly #bound = new ReplaySubject<string>(1)
   readonly #closed = new AsyncSubject<void>()
   readonly #recorder: Recorder | undefined
-  readonly #linkStates: LinkStates
-  readonly #dispatcher: Dispatcher
-  readonly #inbox: Inbox
+  readonly #environment: Environment
+  readonly #channels: Channels
+  readonly #main: Pipeline
+  readonly #mailboxes = new Map<string, OpenChannel>()
+  readonly #services: NodeServices
+  readonly #stopObservingLag: () => void
+  /** By how much this process stalled, in all. */
+  #lagMs = 0
   readonly #shutdown: Shutdown
 
   constructor(
@@ -101,101 +99,88 @@ class OpenNode implements ClusterNode {
     // Check first: if the constructor throws, the caller has no node to close.
     if (shortage !== undefined) throw shortage
     const codec = messagePack(config)
-    const counters = new NodeCounters()
     const incarnation = randomIncarnation(environment)
     const recorder = createRecorder(environment, config, incarnation, codec, userProbe)
     const probe = recorder ?? userProbe
     const events = new NodeEvents(this, () => environment.monotonicMs())
     this.#events = events
-    this.#deadLetters = new DeadLetters(this, (reason) =>
-      environment.warn?.(unseenDeadLetter(config.pid, reason)),
-    )
-    const linkStates = new LinkStates(environment, config.peers.keys())
-    const replyConsumers = new ReplyConsumers(this)
-    const { pid, cluster, windowBytes, maxMessageBytes, maxMessageValues, keys } = config
-    const receiverState = createReceiver({
-      pid,
-      cluster,
-      incarnation,
-      windowBytes,
-      maxMessageBytes,
-      maxMessageValues,
-      keys,
-      admitsOthers: admit !== undefined,
-    })
-
-    const dispatcher = new Dispatcher({
-      environment,
-      config,
-      incarnation,
-      pool,
-      codec,
-      counters,
-      linkStates,
-      events,
-      deadLetters: this.#deadLetters,
-      replyConsumers,
-      probe,
-      inbound: receiverState,
-    })
-    const receiver = new ReceiverDriver({
+    const { pid, cluster } = config
+    const listener = new Listener({
       environment,
       transport,
       endpoint: config.bind,
       options: bindOptionsOf(config),
-      receiver: receiverState,
-      senders: dispatcher,
       events,
       bound: this.#bound,
+      receiverOf: (name) => channels.receiverOf(name),
     })
-    const inbox = new Inbox({
+    const shared = {
+      node: this,
       environment,
-      receiver,
+      config,
+      incarnation,
+      admitsOthers: admit !== undefined,
+      pool,
+      listener,
       codec,
-      limits: config,
-      counters,
       events,
-      replyConsumers,
+      replyConsumers: new ReplyConsumers(this),
+      rates: new SenderRates(config),
+      lastServed: new LastServed(),
       probe,
-    })
-    const shutdown = new Shutdown(environment, config.closeTimeoutMs, dispatcher, receiver, () =>
+    }
+    const channels: Channels = new Channels(shared, (envelope, name) =>
+      groups.divert(envelope, name),
+    )
+    const { main } = channels
+    const shutdown = new Shutdown(environment, config.closeTimeoutMs, channels, () =>
       this.#complete(),
     )
+    this.#services = {
+      limits: config,
+      channel: (name) => this.#openChannel(name),
+      groupChannel: (traffic, group) => groups.mailbox(traffic, group),
+      handMadeGroups: new Set(),
+      holdClose: (work) => shutdown.hold(work),
+    }
+    const groups: GroupRouter = new GroupRouter(pid, this.#services, main)
+    this.#stopObservingLag = pool.observeLag((lagMs) => {
+      this.#lagMs += lagMs
+      events.next({ type: 'event-loop-lag', lagMs })
+    })
 
     this.#config = config
+    this.#environment = environment
     this.#recorder = recorder
-    this.#linkStates = linkStates
-    this.#dispatcher = dispatcher
-    this.#inbox = inbox
+    this.#channels = channels
+    this.#main = main
     this.#shutdown = shutdown
     this.cluster = cluster
     this.pid = pid
     this.incarnation = incarnation
-    this.inbox = inbox.envelopes
-    this.outbox = new Outbox(this, dispatcher, events, () => environment.warn?.(lateEnvelope(pid)))
-    this.links = linkStates.published
-    this.deadLetters = this.#deadLetters.asObservable()
+    this.inbox = main.inbox.envelopes
+    this.outbox = this.#createOutbox(this, main)
+    this.links = main.linkStates.published
+    this.deadLetters = main.deadLetters.asObservable()
     this.events = events.published
     this.closing = shutdown.started.asObservable()
-    provideServices(this, { limits: config, holdClose: (work) => shutdown.hold(work) })
     this.closed = this.#closed.asObservable()
     this.peers = new PeersSubject(config.peers, {
       rules: config,
-      pool,
-      receiver,
-      linkStates,
-      dispatcher,
+      channels,
       shutdown,
       events,
       warn: (message) => environment.warn?.(message),
     })
+    provideServices(this, this.#services)
     const { peers } = this
     const { monotonicMs } = environment
     this.#asker = { config, environment, transport, incarnation, peers: () => peers.current }
-    receiver.start(
-      inbox,
+    main.receiver.start(
+      main.inbox,
       new Admissions({ config, admit, peers, links: this.links, events, monotonicMs }),
     )
+    listener.bind()
     recorder?.attach({ events, peers: this.peers })
     if (userProbe?.event !== undefined) events.subscribe((event) => userProbe.event?.(event))
     this.peers.start()
@@ -222,12 +207,12 @@ class OpenNode implements ClusterNode {
 
   consumeReplies(pid: Pid, consumer: ReplyConsumer): () => void {
     checkArgument('consumeReplies', 'pid', pid, A_PID)
-    return this.#inbox.consumeReplies(pid, consumer)
+    return this.#main.inbox.consumeReplies(pid, consumer)
   }
 
   ignoreReplies(re: MsgId): void {
     checkArgument('ignoreReplies', 're', re, A_MSG_ID)
-    this.#inbox.ignoreReplies(re)
+    this.#main.inbox.ignoreReplies(re)
   }
 
   askMembers(seed: Seed): Observable<Peers> {
@@ -237,7 +222,7 @@ class OpenNode implements ClusterNode {
   }
 
   ready(options?: number | ReadyOptions): Observable<Links> {
-    return this.#linkStates.ready(options)
+    return this.#main.linkStates.ready(options)
   }
 
   bound(): Observable<string> {
@@ -245,13 +230,16 @@ class OpenNode implements ClusterNode {
   }
 
   stats(): Stats {
-    const { received, unobserved, lateReplies, pauses } = this.#inbox
-    const peers = this.#dispatcher.stats()
-    const { copied, lagMs } = this.#dispatcher
-    const deadLetters = this.#deadLetters.counts()
-    const totals = this.#dispatcher.counters()
-    const taken = { received, unobserved, lateReplies }
-    return { ...totals, ...taken, copied, pauses, lagMs, deadLetters, peers }
+    const { inbox, dispatcher } = this.#main
+    const ofNode = { lateReplies: inbox.lateReplies, copied: dispatcher.copied, lagMs: this.#lagMs }
+    const stats = { ...this.#main.stats(), ...ofNode }
+    const open = [...this.#channels.open]
+    if (open.length === 0) return stats
+    return { ...stats, channels: new Map(open.map(([name, channel]) => [name, channel.stats()])) }
+  }
+
+  channel(name: string, limits: ChannelLimits = {}): Channel {
+    return this.#openChannel(name, checkChannel(this.#channels, name, limits))
   }
 
   recording(): Recording | undefined {
@@ -259,7 +247,7 @@ class OpenNode implements ClusterNode {
   }
 
   pause(): Pause {
-    return createPause(this.#inbox.pause())
+    return createPause(this.#main.inbox.pause())
   }
 
   close(): Promise<void> {
@@ -271,27 +259,45 @@ class OpenNode implements ClusterNode {
   }
 
   #deliver(envelope: OutgoingEnvelope): Receipts {
-    return this.#dispatcher.deliver(envelope, this.peers.current.keys())
+    return this.#main.dispatcher.deliver(envelope, this.peers.current.keys())
+  }
+
+  #openChannel(name: string, limits: Partial<NodeConfig> = {}): OpenChannel {
+    const known = this.#mailboxes.get(name)
+    if (known !== undefined) return known
+    const pipeline = this.#channels.get(name, { ...this.#config, ...limits })
+    const channel = new OpenChannel(this, pipeline, (owner) =>
+      this.#createOutbox(owner, pipeline, name),
+    )
+    this.#mailboxes.set(name, channel)
+    provideServices(channel, this.#services)
+    if (this.outbox.isStopped) channel.outbox.end()
+    return channel
+  }
+
+  #createOutbox(owner: object, { dispatcher }: Pipeline, channel?: string): Outbox {
+    return new Outbox(
+      owner,
+      dispatcher,
+      { report: (event) => this.#events.report({ ...event, ...channelField(channel) }) },
+      () => this.#environment.warn?.(lateEnvelope(this.pid)),
+    )
   }
 
   #complete(): void {
+    this.#stopObservingLag()
     this.outbox.end()
-    this.#inbox.complete()
-    this.#linkStates.end()
-    this.peers.end()
-    this.#events.next({ type: 'closed' })
-    this.#events.complete()
-    // Has no effect on a node that was bound: `bound()` has completed.
-    this.#bound.error(new ClusterError('CLOSED', `node ${this.pid} was closed`))
-    this.#deadLetters.complete()
+    for (const { outbox } of this.#mailboxes.values()) outbox.end()
+    this.#channels.complete(() => {
+      this.peers.end()
+      this.#events.next({ type: 'closed' })
+      this.#events.complete()
+      // Has no effect on a node that was bound: `bound()` has completed.
+      this.#bound.error(new ClusterError('CLOSED', `node ${this.pid} was closed`))
+    })
     this.#closed.next()
     this.#closed.complete()
   }
-}
-
-function unseenDeadLetter(pid: Pid, reason: DeadReason): string {
-  const advice = 'subscribe to its deadLetters, or write logTo(node, console)'
-  return `node ${pid} has a dead letter (${reason}) that nothing receives: ${advice}`
 }
 
 /** `deadLetters` and `events` have completed by then. */

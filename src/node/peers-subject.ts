@@ -9,14 +9,10 @@ import {
   type UsablePeers,
   describeDiscovery,
 } from '../ports/discovering-node.ts'
-import type { Dispatcher } from './sending/dispatcher.ts'
 import { LazySubject } from './subjects/lazy-subject.ts'
-import type { LinkPool } from './links/link-pool.ts'
-import type { LinkStates } from './link-states.ts'
 import type { NodeEvents } from './node-events.ts'
 import { PeerIndex } from './peer-index.ts'
 import type { Pid } from '../model/pid.ts'
-import type { ReceiverDriver } from './receiving/receiver-driver.ts'
 import { SerialQueue } from '../base/serial-queue.ts'
 import { toText } from '../base/thrown-text.ts'
 import type { Shutdown } from './shutdown.ts'
@@ -31,14 +27,12 @@ import {
 import { describeValue } from '../base/describe-value.ts'
 import { isMap } from '../base/is-map.ts'
 import { isPid, textPidAdvice } from '../model/pid.ts'
+import type { Channels } from './channels/channels.ts'
 
 /** The parts of a node that follow its peers, and those that limit them. */
 export interface PeersParts {
   readonly rules: PeerRules
-  readonly pool: LinkPool
-  readonly receiver: ReceiverDriver
-  readonly linkStates: LinkStates
-  readonly dispatcher: Dispatcher
+  readonly channels: Channels
   readonly shutdown: Shutdown
   readonly events: Pick<NodeEvents, 'next' | 'report' | 'isObserved'>
   /** Warns of a failure that no subscriber of the events would see. */
@@ -87,7 +81,7 @@ export class PeersSubject extends LazySubject<Peers> {
   /** What sources of peers look for in their subscriber. */
   get [DISCOVERING_NODE](): DiscoveringNode {
     return {
-      links: this.#parts.linkStates.published,
+      links: this.#parts.channels.main.linkStates.published,
       closing: this.#parts.shutdown.started,
       report: (event) => this.#reportDiscovery(event),
       usable: (peers) => this.#usable(peers),
@@ -143,12 +137,12 @@ export class PeersSubject extends LazySubject<Peers> {
    * @throws ClusterError `PEER_INVALID`, `DESCRIPTORS_EXHAUSTED`
    */
   checkPeer(peer: Peer): void {
-    const { shutdown, pool, rules } = this.#parts
+    const { shutdown, channels, rules } = this.#parts
     if (shutdown.isStarted) throw invalidPeers([CLOSING])
     const candidate = readPeer(peer)
     const problems = checkPeer(candidate, rules, this.#indexed())
     if (problems.length > 0) throw invalidPeers(problems)
-    const shortage = pool.descriptorShortage([candidate.endpoint], rules)
+    const shortage = channels.descriptorShortage([candidate.endpoint])
     if (shortage !== undefined) throw shortage
   }
 
@@ -196,15 +190,13 @@ export class PeersSubject extends LazySubject<Peers> {
 
   /** Opens and closes links, before any subscriber sees the new peers. */
   #reconcile(peers: Peers): void {
-    const { rules, receiver, linkStates, dispatcher } = this.#parts
+    const { rules, channels } = this.#parts
     rules.keys?.setPeers(peers)
-    receiver.setMembers(new Set(peers.keys()))
-    linkStates.syncPeers(peers)
-    dispatcher.reconcile(peers)
+    channels.setPeers(peers)
   }
 
   #apply(change: PeersChange): void {
-    const { rules, receiver, linkStates, dispatcher, shutdown } = this.#parts
+    const { rules, channels, shutdown } = this.#parts
     if (change.type === 'replace') {
       if (shutdown.isStarted) throw invalidPeers([CLOSING])
       this.#reconcile(change.peers)
@@ -221,19 +213,14 @@ export class PeersSubject extends LazySubject<Peers> {
       const former = index.peers.get(peer.pid)
       if (former !== undefined && isSamePeer(former, peer)) return
       rules.keys?.setPeer(peer)
-      receiver.addMember(peer.pid)
-      linkStates.add(peer.pid)
-      dispatcher.addPeer(peer)
-      receiver.keysChanged()
+      channels.addPeer(peer)
       this.#removed.delete(peer.pid)
       index.set(peer)
     } else {
       const { pid } = change
       if (!index.peers.has(pid)) return
       rules.keys?.removePeer(pid)
-      receiver.removeMember(pid)
-      linkStates.remove(pid)
-      dispatcher.removePeer(pid)
+      channels.removePeer(pid)
       this.#removed.add(pid)
       index.delete(pid)
     }
@@ -242,11 +229,11 @@ export class PeersSubject extends LazySubject<Peers> {
   }
 
   #usable(candidates: Peers): UsablePeers {
-    const { pool, rules } = this.#parts
+    const { channels, rules } = this.#parts
     const choice = new PeerChoice(rules).add(candidates.values())
     const { problems } = choice
     const peers = choice.toPeers()
-    const shortage = pool.descriptorShortage(endpointsOf(peers), rules)
+    const shortage = channels.descriptorShortage(endpointsOf(peers))
     if (shortage !== undefined) return { peers: this.current, error: shortage }
     if (problems.length === 0) return { peers }
     const message = `some discovered peers are left out: ${problems.join('; ')}`
@@ -270,11 +257,11 @@ export class PeersSubject extends LazySubject<Peers> {
       throw invalidPeers(['peers: expected a Map from pid to { pid, endpoint }'])
     }
     try {
-      const { shutdown, pool, rules } = this.#parts
+      const { shutdown, channels, rules } = this.#parts
       const others = new Map([...(peers as Peers)].filter(([key]) => key !== rules.pid))
       const problems = shutdown.isStarted ? [CLOSING] : checkPeers(others, rules)
       if (problems.length > 0) throw invalidPeers(problems)
-      const shortage = pool.descriptorShortage(endpointsOf(others), rules)
+      const shortage = channels.descriptorShortage(endpointsOf(others))
       if (shortage !== undefined) throw shortage
       return frozenCopy(others)
     } catch (error) {

@@ -3,12 +3,8 @@
  * the streams.
  */
 import { AsyncSubject, type Observable, Subscription, finalize } from 'rxjs'
-import type { Dispatcher } from './sending/dispatcher.ts'
+import type { Channels } from './channels/channels.ts'
 import type { Environment } from '../ports/environment.ts'
-import type { ReceiverDriver } from './receiving/receiver-driver.ts'
-
-/** How long BYE and LEAVE may take to leave. */
-const LINGER_MS = 200
 
 /** Takes the parts of a node through the phases of closing. */
 export class Shutdown {
@@ -16,8 +12,7 @@ export class Shutdown {
   readonly started = new AsyncSubject<void>()
   readonly #environment: Environment
   readonly #timeoutMs: number
-  readonly #dispatcher: Dispatcher
-  readonly #receiver: ReceiverDriver
+  readonly #channels: Channels
   readonly #complete: () => void
   readonly #holds = new Set<Subscription>()
   #phase: 'open' | 'draining' | 'tearing-down' | 'closed' = 'open'
@@ -29,14 +24,12 @@ export class Shutdown {
   constructor(
     environment: Environment,
     timeoutMs: number,
-    dispatcher: Dispatcher,
-    receiver: ReceiverDriver,
+    channels: Channels,
     complete: () => void,
   ) {
     this.#environment = environment
     this.#timeoutMs = timeoutMs
-    this.#dispatcher = dispatcher
-    this.#receiver = receiver
+    this.#channels = channels
     this.#complete = complete
   }
 
@@ -46,15 +39,16 @@ export class Shutdown {
 
   /** Starts to close. Every call returns the same promise. */
   start(): Promise<void> {
-    this.#promise ??= new Promise((resolve) => {
-      this.#resolve = resolve
-      this.#phase = 'draining'
-      this.#timer = this.#environment.scheduler.schedule(() => this.#tearDown(), this.#timeoutMs)
-      const starting = this.#addHold()
-      this.started.next()
-      this.started.complete()
-      starting.unsubscribe()
-    })
+    if (this.#promise !== undefined) return this.#promise
+    // Set first: a subscriber of `started` may call `close` again.
+    this.#promise = new Promise((resolve) => (this.#resolve = resolve))
+    this.#phase = 'draining'
+    this.#timer = this.#environment.scheduler.schedule(() => this.#tearDown(), this.#timeoutMs)
+    const starting = this.#addHold()
+    this.started.next()
+    this.started.complete()
+    this.#channels.stop()
+    starting.unsubscribe()
     return this.#promise
   }
 
@@ -70,7 +64,7 @@ export class Shutdown {
     const hold: Subscription = new Subscription(() => {
       this.#holds.delete(hold)
       if (this.#holds.size > 0 || this.#phase !== 'draining') return
-      this.#dispatcher.drain(() => this.#tearDown())
+      this.#channels.drain(() => this.#tearDown())
     })
     this.#holds.add(hold)
     return hold
@@ -81,8 +75,7 @@ export class Shutdown {
     this.#phase = 'tearing-down'
     this.#timer?.unsubscribe()
     for (const hold of this.#holds) hold.unsubscribe()
-    this.#dispatcher.close()
-    this.#receiver.close(LINGER_MS, () => this.#onReceiverClosed())
+    this.#channels.close(() => this.#onReceiverClosed())
   }
 
   #onReceiverClosed(): void {

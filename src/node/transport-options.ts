@@ -1,8 +1,10 @@
 /** The limits that a node sets to its binding and its connections. */
 import { CONTROL_FRAME_BYTES_MAX } from '../protocol/wire/frames.ts'
 import type { Limits } from '../model/limits.ts'
-import type { TransportOptions } from '../ports/transport.ts'
+import type { BindOptions, TransportOptions } from '../ports/transport.ts'
 import { type HardeningSettings, hardeningOf } from '../model/hardening.ts'
+import { CHANNELS_MAX, LIBRARY_CHANNELS } from '../model/channel.ts'
+import { channelOfHello } from '../protocol/wire/decode-frame.ts'
 
 /**
  * A part exceeds the message in it by headers, or by a batch of small messages beside it. Peers
@@ -13,9 +15,26 @@ const FRAME_OVERHEAD_BYTES = 2 ** 20
 /** Returns the limits of what callers send to a node. */
 export function bindOptionsOf(
   config: HardeningSettings & Pick<Limits, 'maxMessageBytes'>,
-): TransportOptions {
+): BindOptions {
   const maxPartBytes = config.maxMessageBytes + FRAME_OVERHEAD_BYTES
-  return { maxPartBytes, hardening: hardeningOf(config) }
+  const hardening = hardeningOf(config)
+  if (hardening === undefined) return { maxPartBytes, hardening }
+  return {
+    maxPartBytes,
+    hardening,
+    exempt: exemptChannels(config, hardening.maxConnectionsPerAddress),
+  }
+}
+
+/** A limit that the config sets covers the application's channels; the default makes room. */
+function exemptChannels({ hardened }: HardeningSettings, limit: number): BindOptions['exempt'] {
+  const max = limit * LIBRARY_CHANNELS.length
+  if (typeof hardened === 'object') {
+    return { max, matches: (frame) => LIBRARY_CHANNELS.includes(channelOfHello(frame) ?? '') }
+  }
+  // The default has two connections per process.
+  const ofApplication = (limit / 2) * CHANNELS_MAX
+  return { max: max + ofApplication, matches: (frame) => channelOfHello(frame) !== undefined }
 }
 
 /** Returns the limits of what listeners answer: control frames, and never a message. */

@@ -1,6 +1,7 @@
 /** What a log says about the events and dead letters of a node. */
 import type { DeadLetter } from '../model/dead-letter.ts'
 import type { NodeEvent } from '../model/node-event.ts'
+import { channelField } from '../model/channel.ts'
 
 /** The levels that `logTo` uses. */
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error'
@@ -40,7 +41,11 @@ export function recordOfDeadLetter(deadLetter: DeadLetter): LogRecord {
   // An invalid envelope may be anything.
   const { pid: peer, msgId } = (envelope ?? {}) as Partial<DeadLetter['envelope']>
   const fields = { peer, msgId, reason, outcome, ...(detail === undefined ? {} : { detail }) }
-  return { level: 'warn', text: 'dead letter', fields }
+  return {
+    level: 'warn',
+    text: 'dead letter',
+    fields: { ...fields, ...channelField(deadLetter.channel) },
+  }
 }
 
 function levelAndText(event: NodeEvent): readonly [LogLevel, string] {

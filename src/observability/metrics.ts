@@ -28,6 +28,8 @@ export interface Metric {
   readonly read: (snapshot: Snapshot) => readonly Sample[]
 }
 
+/** The metrics that every channel has, too. */
+const BY_CHANNEL = /^rx_cluster\.(envelopes|dead_letters|pauses|peer)\b/
 const LINK_STATES: readonly LinkState[] = ['connecting', 'up', 'unresponsive', 'down']
 
 /** The metrics of a node as a whole: their number does not depend on that of its peers. */
@@ -99,7 +101,21 @@ export const PEER_METRICS: readonly Metric[] = [
 
 /** Returns the metrics that `peers` asks for. */
 export function metricsFor(peers: boolean): readonly Metric[] {
-  return peers ? [...NODE_METRICS, ...PEER_METRICS] : NODE_METRICS
+  const metrics = peers ? [...NODE_METRICS, ...PEER_METRICS] : NODE_METRICS
+  return metrics.map((metric) => (BY_CHANNEL.test(metric.name) ? withChannels(metric) : metric))
+}
+
+/** Adds the values of each channel, with its name as the label `channel`. */
+function withChannels(metric: Metric): Metric {
+  const read = (snapshot: Snapshot): readonly Sample[] => [
+    ...metric.read(snapshot),
+    ...[...(snapshot.stats.channels ?? [])].flatMap(([channel, stats]) =>
+      metric
+        .read({ ...snapshot, stats })
+        .map(({ labels, value }) => ({ labels: { ...labels, channel }, value })),
+    ),
+  ]
+  return { ...metric, read }
 }
 
 /** Reads everything at one moment, so that the values fit each other. */

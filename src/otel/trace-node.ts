@@ -19,6 +19,7 @@ import { CHANNELS, OPERATIONS } from '../ports/diagnostics.ts'
 import { systemEnvironment } from '../ports/system.ts'
 import { ATTRIBUTE, OPERATION, SYSTEM } from './names.ts'
 import { extractContext, hasContext, injectContext } from './trace-context.ts'
+import { servicesOf } from '../ports/node-services.ts'
 
 type TracedNode = Pick<ClusterNode, 'cluster' | 'pid' | 'peers'>
 
@@ -39,15 +40,20 @@ let hasWarned = false
 /** Makes spans of what a node sends and replies to. @returns stops it */
 export function traceNode(node: TracedNode, tracer: Tracer): () => void {
   if (nodeTracers.size === 0) subscribe()
-  nodeTracers.set(node, { node, tracer })
+  nodeTracers.set(keyOf(node), { node, tracer })
   return () => {
-    if (nodeTracers.delete(node) && nodeTracers.size === 0) unsubscribe()
+    if (nodeTracers.delete(keyOf(node)) && nodeTracers.size === 0) unsubscribe()
   }
+}
+
+/** A node and its channels have one tracer. */
+function keyOf(mailbox: object): object {
+  return servicesOf(mailbox) ?? mailbox
 }
 
 /** A request begins a trace where there is none. Its deliveries find its context by the headers. */
 const startRequest = guarded((message: OperationMessage): void => {
-  const found = nodeTracers.get(message.mailbox)
+  const found = nodeTracers.get(keyOf(message.mailbox))
   if (found === undefined) return
   const { envelope } = message
   const parent = contexts.active()
@@ -71,7 +77,7 @@ const send = guarded((message: SendMessage): void => startSend(message)?.end())
 
 /** What is sent outside of a trace, such as a heartbeat, has no span and no headers. */
 function startSend(message: SendMessage | OperationMessage): Span | undefined {
-  const found = nodeTracers.get(message.mailbox)
+  const found = nodeTracers.get(keyOf(message.mailbox))
   if (found === undefined) return undefined
   // An application may pass anything to an outbox.
   const { pid, headers, re } = Object(message.envelope) as Partial<OutgoingEnvelope>
@@ -88,7 +94,7 @@ function startSend(message: SendMessage | OperationMessage): Span | undefined {
 
 /** A handler continues the trace of its request, and begins none. */
 const startReply = guarded((message: OperationMessage<Envelope>): void => {
-  const found = nodeTracers.get(message.mailbox)
+  const found = nodeTracers.get(keyOf(message.mailbox))
   const { pid, msgId, headers } = message.envelope
   if (found === undefined || headers === undefined) return
   const received = extractContext(headers)

@@ -1,8 +1,12 @@
 /** The mailbox port: what operators and protocols need of a node. */
-import type { BehaviorSubject, Observable, Observer } from 'rxjs'
+/// <reference lib="esnext.disposable" preserve="true" />
+import type { BehaviorSubject, Observable, Observer, Subject, Subscription } from 'rxjs'
 import type { Envelope, MsgId, OutgoingEnvelope, Receipt } from '../model/envelope.ts'
 import type { Links, Peers } from '../model/peer.ts'
 import type { Pid } from '../model/pid.ts'
+import type { ChannelLimits } from '../model/channel.ts'
+import type { DeadLetter } from '../model/dead-letter.ts'
+import type { Stats } from '../model/stats.ts'
 
 /** Waits for the replies to requests. */
 export interface ReplyConsumer {
@@ -59,6 +63,35 @@ export interface Mailbox<In = unknown, Out = unknown> {
    * now on, and counted, until that `msgId` is sent again. `request` uses it when it ends.
    */
   ignoreReplies?(re: MsgId): void
+  /** Returns a channel of the node. Without it, a group uses this inbox and outbox. */
+  channel?(name: string, limits?: ChannelLimits): Channel
+}
+
+/** Options of `ready`. */
+export interface ReadyOptions {
+  /** How many peers must be up: an integer of at least 0. Default: all of them. */
+  readonly count?: number | undefined
+  /** How long to wait, in milliseconds. Default: Infinity. */
+  readonly timeoutMs?: number | undefined
+}
+
+/** A mailbox of a node with its own order, queues, credit and pause: see `node.channel`. */
+export interface Channel extends Omit<Mailbox, 'channel'> {
+  readonly name: string
+  readonly outbox: Subject<OutgoingEnvelope>
+  /** Hot: the dead letters of this channel. The node's `deadLetters` emits them too. */
+  readonly deadLetters: Observable<DeadLetter>
+  consumeReplies(pid: Pid, consumer: ReplyConsumer): () => void
+  ignoreReplies(re: MsgId): void
+  /**
+   * Connects the channel to all peers. Emits once and completes when `count` of them have opened
+   * it. Errors as `node.ready` does.
+   */
+  ready(options?: number | ReadyOptions): Observable<Links>
+  /** Returns the counters of this channel. `lateReplies`, `copied` and `lagMs` are always 0. */
+  stats(): Stats
+  /** Stops this channel's inbox until the result is unsubscribed or disposed. Nothing is lost. */
+  pause(): Subscription & Disposable
 }
 
 /** The receipts of one envelope, whose id is known before the first subscription. */

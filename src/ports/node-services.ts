@@ -1,7 +1,8 @@
 /** What a node offers the library's own protocols, beyond a mailbox. Not part of the API. */
 import type { Observable, Unsubscribable } from 'rxjs'
 import type { Limits } from '../model/limits.ts'
-import type { Mailbox } from './mailbox.ts'
+import type { Pid } from '../model/pid.ts'
+import type { Channel, Mailbox } from './mailbox.ts'
 
 /** The traffic of a group: packets between its replicas, or requests of its clients. */
 export type GroupTraffic = 'raft' | 'store'
@@ -9,8 +10,12 @@ export type GroupTraffic = 'raft' | 'store'
 /** The services of one node. The same object stands for the node and all of its channels. */
 export interface NodeServices {
   readonly limits: Limits
+  /** Returns a channel of any name, reserved ones included. */
+  channel(name: string): Channel
   /** Returns the mailbox for one kind of a group's traffic. Its inbox has nothing else. */
-  groupChannel?(traffic: GroupTraffic, group: string): Mailbox
+  groupChannel(traffic: GroupTraffic, group: string): Mailbox
+  /** The groups that run on a hand-made mailbox around this node, and so need its main inbox. */
+  readonly handMadeGroups: Set<string>
   /**
    * Subscribes to `work` when the node begins to close. The library's channels stay usable until
    * it has ended; after `closeTimeoutMs` it is unsubscribed.
@@ -21,15 +26,21 @@ export interface NodeServices {
 }
 
 const SERVICES = new WeakMap<object, NodeServices>()
+/** A hand-made mailbox usually passes on some of these from the node that it wraps. */
+const PARTS = ['peers', 'closed', 'links', 'outbox', 'inbox'] as const
+/** Groups on hand-made mailboxes whose node is unknown, as `pid group`. */
+const untracedGroups = new Set<string>()
 
 /** Makes `servicesOf(mailbox)` return the services. */
-export function provideServices(mailbox: object, services: NodeServices): void {
+export function provideServices(mailbox: Mailbox, services: NodeServices): void {
   SERVICES.set(mailbox, services)
+  for (const part of PARTS) SERVICES.set(mailbox[part], services)
 }
 
-/** Returns the services behind a mailbox; undefined for a hand-made one. */
+/** Returns the services behind a mailbox; undefined for a hand-made one without `channel`. */
 export function servicesOf(mailbox: object): NodeServices | undefined {
-  return SERVICES.get(mailbox)
+  const hasChannels = (mailbox as Partial<Mailbox>).channel !== undefined
+  return SERVICES.get(mailbox) ?? (hasChannels ? servicesOfParts(mailbox) : undefined)
 }
 
 /** Returns the mailbox that carries a group's traffic. A hand-made mailbox carries it itself. */
@@ -38,5 +49,19 @@ export function groupChannel<M extends object>(
   traffic: GroupTraffic,
   group: string,
 ): M | Mailbox {
-  return servicesOf(mailbox)?.groupChannel?.(traffic, group) ?? mailbox
+  const services = servicesOf(mailbox)
+  if (services !== undefined) return services.groupChannel(traffic, group)
+  const wrapped = servicesOfParts(mailbox)
+  if (wrapped !== undefined) wrapped.handMadeGroups.add(group)
+  else untracedGroups.add(`${(mailbox as Partial<Mailbox>).pid} ${group}`)
+  return mailbox
+}
+
+/** Returns whether a group may be reading its messages from the main inbox of a node. */
+export function isHandMadeGroup(services: NodeServices, pid: Pid, group: string): boolean {
+  return services.handMadeGroups.has(group) || untracedGroups.has(`${pid} ${group}`)
+}
+
+function servicesOfParts(mailbox: Partial<Mailbox>): NodeServices | undefined {
+  return PARTS.map((part) => SERVICES.get(mailbox[part] ?? mailbox)).find(Boolean)
 }

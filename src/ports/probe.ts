@@ -15,7 +15,8 @@ export interface SentHeader {
 
 /**
  * Observes every envelope that a node sends, dead-letters or delivers, for a recorder or the checks
- * of a simulation. Called synchronously: must neither throw nor call the node.
+ * of a simulation. Called synchronously: must neither throw nor call the node. `channel` is
+ * undefined for the node's own inbox and outbox.
  */
 export interface Probe {
   /**
@@ -31,16 +32,17 @@ export interface Probe {
     header: SentHeader,
     decode: () => Pick<Envelope, 'msg' | 'error'>,
     bytes: () => Uint8Array,
+    channel?: string,
   ): void
   /** A sent envelope is a dead letter. */
-  dead(to: Pid, msgId: MsgId, reason: DeadReason, outcome: Outcome): void
+  dead(to: Pid, msgId: MsgId, reason: DeadReason, outcome: Outcome, channel?: string): void
   /**
    * The inbox takes an envelope: emits it next, or buffers it before its first subscription.
    *
    * @param envelope the application's: it may change after this call
    * @param bytes returns the encoded message or error, which may change after this call
    */
-  received(envelope: Envelope, bytes: () => Uint8Array): void
+  received(envelope: Envelope, bytes: () => Uint8Array, channel?: string): void
   /**
    * The node emits an event. Unlike a subscription of `node.events`, it does not count as the
    * application's: an error that nothing else would see is still thrown.

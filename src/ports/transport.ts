@@ -101,6 +101,14 @@ export interface TransportOptions {
 /** Options of a binding. Without `security` it accepts connections without keys, and no others. */
 export interface BindOptions extends TransportOptions {
   readonly security?: BindingSecurity | undefined
+  /** Connections that `hardening.maxConnectionsPerAddress` does not count: those of channels. */
+  readonly exempt?:
+    | {
+        /** How many one address may have, once it has a connection that counts. */
+        readonly max: number
+        matches(firstFrame: Frame): boolean
+      }
+    | undefined
 }
 
 /** Options of a connection. Without `security` it reaches bindings without keys, and no others. */

@@ -21,6 +21,7 @@ import type { Probe, SentHeader } from '../ports/probe.ts'
 import { RingQueue } from '../base/ring-queue.ts'
 import { limitsOf } from '../model/limits.ts'
 import { systemDate } from '../ports/system.ts'
+import { channelField } from '../model/channel.ts'
 
 /** The streams of a node that are recorded beside its envelopes. */
 export interface RecordedStreams {
@@ -83,7 +84,7 @@ export class Recorder implements Probe {
   attach({ events, peers }: RecordedStreams): void {
     events.subscribe((event) => {
       if (event.type === 'closed') this.#record({ type: 'closed' })
-      else if (event.type === 'link') {
+      else if (event.type === 'link' && event.channel === undefined) {
         const { pid: peer, state, reason } = event
         const data = { type: 'link', peer, state } as const
         this.#record(reason === undefined ? data : { ...data, reason })
@@ -100,26 +101,27 @@ export class Recorder implements Probe {
     header: SentHeader,
     decode: () => Pick<Envelope, 'msg' | 'error'>,
     bytes: () => Uint8Array,
+    channel?: string,
   ): void {
     const { msgId, re, headers, isError } = header
     const data = { type: 'sent', to, msgId, ...optionalFields({ re, headers }) } as const
-    this.#record(data, { borrowed: bytes(), isError })
-    this.#next?.sent(to, header, decode, bytes)
+    this.#record({ ...data, ...channelField(channel) }, { borrowed: bytes(), isError })
+    this.#next?.sent(to, header, decode, bytes, channel)
   }
 
-  dead(to: Pid, msgId: MsgId, reason: DeadReason, outcome: Outcome): void {
-    this.#record({ type: 'dead', to, msgId, reason, outcome })
-    this.#next?.dead(to, msgId, reason, outcome)
+  dead(to: Pid, msgId: MsgId, reason: DeadReason, outcome: Outcome, channel?: string): void {
+    this.#record({ type: 'dead', to, msgId, reason, outcome, ...channelField(channel) })
+    this.#next?.dead(to, msgId, reason, outcome, channel)
   }
 
-  received(envelope: Envelope, bytes: () => Uint8Array): void {
+  received(envelope: Envelope, bytes: () => Uint8Array, channel?: string): void {
     const { pid: from, incarnation, msgId, re, error } = envelope
     // A copy: the application may change its own.
     const headers = envelope.headers === undefined ? undefined : { ...envelope.headers }
-    const optional = optionalFields({ re, headers })
+    const optional = { ...optionalFields({ re, headers }), ...channelField(channel) }
     const data = { type: 'received', from, incarnation, msgId, ...optional } as const
     this.#record(data, { borrowed: bytes(), isError: error !== undefined })
-    this.#next?.received(envelope, bytes)
+    this.#next?.received(envelope, bytes, channel)
   }
 
   /** Decodes every message in the ring: costs time in proportion to their bytes. */

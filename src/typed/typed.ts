@@ -95,6 +95,7 @@ export function typed<S extends AnySchema>(
     ...(mailbox.ignoreReplies === undefined
       ? {}
       : { ignoreReplies: mailbox.ignoreReplies.bind(mailbox) }),
+    ...(mailbox.channel === undefined ? {} : { channel: mailbox.channel.bind(mailbox) }),
   }
   setRawMailbox(result, mailbox)
   return result

@@ -18,6 +18,7 @@ import { encodeDataFrame } from '../../src/protocol/wire/data-frame.ts'
 import { encodeFrame } from '../../src/protocol/wire/encode-frame.ts'
 import { messagePack } from '../../src/codec/message-pack.ts'
 import { ReplyConsumers } from '../../src/node/receiving/reply-consumers.ts'
+import { Listener } from '../../src/node/receiving/listener.ts'
 
 const CONNECTION = 'connection'
 
@@ -63,11 +64,18 @@ class ReceiverHarness {
       bufSize: 100,
     }
     const events = { next: (event: NodeEvent) => this.onEvent(event) }
-    this.driver = new ReceiverDriver({
+    const listener = new Listener({
       environment,
       transport,
       endpoint: 'x',
       options: { maxPartBytes: 1_000_000 },
+      events,
+      bound: { next: () => undefined, complete: () => undefined, error: () => undefined },
+      receiverOf: () => this.driver,
+    })
+    this.driver = new ReceiverDriver({
+      environment,
+      binding: listener,
       receiver: createReceiver({
         pid: 9,
         cluster: 'test',
@@ -77,7 +85,6 @@ class ReceiverHarness {
       }),
       senders: { senderAccepted: () => undefined, acknowledged: () => undefined },
       events,
-      bound: { next: () => undefined, complete: () => undefined, error: () => undefined },
     })
     this.inbox = new Inbox({
       environment,
@@ -90,6 +97,7 @@ class ReceiverHarness {
       probe: undefined,
     })
     this.driver.start(this.inbox, { answer: () => undefined })
+    listener.bind()
     this.driver.setMembers(new Set([1, 2]))
     this.hello([1, 2])
   }
@@ -184,7 +192,7 @@ describe('a receiver driver', () => {
     let closed = false
     harness.subscribe(({ msg }) => {
       harness.received.push(msg)
-      if (msg === 2) harness.driver.close(0, () => (closed = true))
+      if (msg === 2) harness.driver.close(() => (closed = true))
       // Not in the middle of a step.
       expect(closed).toBe(false)
     })

@@ -55,6 +55,8 @@ export interface SessionObserver {
 /** The node that a link connects to, and the options of its connections. */
 export interface LinkTarget {
   readonly cluster: string
+  /** Undefined for a main link. */
+  readonly channel?: string | undefined
   readonly to: Pid
   readonly endpoint: string
   /** Where the local node listens. */
@@ -97,12 +99,12 @@ export class LinkDriver implements ConnectionHandler {
     target: LinkTarget,
     onLag: (lagMs: number, environment: Environment) => void,
   ) {
-    const { cluster, to, ownEndpoint, keyed } = target
+    const { cluster, channel, to, ownEndpoint, keyed } = target
     this.#environment = environment
     this.#transport = transport
     this.#endpoint = target.endpoint
     this.#options = target.options
-    const link = { cluster, to, ownEndpoint, keyed, tuning: LINK_TUNING }
+    const link = { cluster, channel, to, ownEndpoint, keyed, tuning: LINK_TUNING }
     this.#link = createLink(link, environment.monotonicMs())
     this.#onLag = onLag
     // No closures: a process with 700 nodes has half a million links.
@@ -135,11 +137,15 @@ export class LinkDriver implements ConnectionHandler {
     return this.#endpoint
   }
 
+  get channel(): string | undefined {
+    return this.#link.channel
+  }
+
   /** Returns whether it connects to the same node of the same cluster with the same options. */
-  matches({ cluster, to, endpoint, keyed, options }: LinkTarget): boolean {
+  matches({ cluster, channel, to, endpoint, keyed, options }: LinkTarget): boolean {
     const link = this.#link
     if (link.to !== to || this.#endpoint !== endpoint || link.cluster !== cluster) return false
-    if (link.keyed !== keyed) return false
+    if (link.keyed !== keyed || link.channel !== channel) return false
     return (this.#options.hardening === undefined) === (options.hardening === undefined)
   }
 
@@ -174,6 +180,12 @@ export class LinkDriver implements ConnectionHandler {
     if (this.#link.phase !== 'disconnected' || this.#link.dialedEarly) return
     this.#keys.tryAll()
     this.#queue.run({ type: 'peer-started' })
+  }
+
+  /** The `mainReceiver` of a channel's session has changed. */
+  mainLinkChanged(session: OutboundSession): void {
+    this.#keys.tryAll()
+    this.#queue.run({ type: 'main-link', session })
   }
 
   /** The local node of a session has other keys for the peer now. */

@@ -47,13 +47,21 @@ export class LinkPool {
    * Returns the error for links that need more descriptors than are free; undefined where they fit.
    *
    * @param endpoints the addresses of the links; those with a link already need no descriptor
+   * @param channels those that may connect to each address, beside the main link
    */
   descriptorShortage(
     endpoints: Iterable<string>,
     node: HardeningSettings,
+    channels: readonly string[] = EMPTY_LIST,
   ): ClusterError | undefined {
     let links = 0
-    for (const endpoint of endpoints) if (!this.#drivers.has(endpoint)) links++
+    for (const endpoint of endpoints) {
+      const drivers = this.#drivers.get(endpoint)
+      if (drivers === undefined) links++
+      for (const name of channels) {
+        if (drivers?.some(({ channel }) => channel === name) !== true) links++
+      }
+    }
     if (links <= LINKS_UNCHECKED_MAX) return undefined
     const budget = this.#transport.descriptorBudget?.(links, hardeningOf(node) !== undefined)
     if (budget === undefined || budget.needed <= budget.available) return undefined

@@ -10,6 +10,13 @@ import { type WaitingSender, WaitingSenders } from './waiting-senders.ts'
 /** Waiting senders are served at once after this long without any other. */
 const ALONE_MS = 1_000
 
+/** Shared by the inboxes of a node: a sender is not alone while another channel has traffic. */
+export class LastServed {
+  session: InboundSession | undefined
+  /** When another session than this one was served last. */
+  othersSeenMs = -Infinity
+}
+
 /**
  * Gives the batches in the order of their arrival, for up to `TASK_MS_MAX` per task. A sender that
  * has used this time waits for a turn, so that the frames of all others are still read and taken
@@ -37,15 +44,15 @@ export class FairQueue {
   #servedFromMs = 0
   /** What senders that do not wait have used since the last turn of those that do. */
   #othersMs = 0
-  #lastSession: InboundSession | undefined
-  /** When another session than `lastSession` was served last. */
-  #othersSeenMs = -Infinity
+  readonly #last: LastServed
 
   /** @param onTurn called in a later task: it must take what may be taken then */
   constructor(
     environment: Pick<Environment, 'monotonicMs' | 'scheduler' | 'task'>,
     onTurn: () => void,
+    last = new LastServed(),
   ) {
+    this.#last = last
     this.#environment = environment
     this.#onTurn = onTurn
     this.slice = new TimeSlice(environment)
@@ -69,7 +76,7 @@ export class FairQueue {
     const isTurnDue = this.#isTurnDue
     this.#isTurnDue = false
     if (this.#waiting.isEmpty) this.#othersMs = 0
-    this.#isTurn = slice.startMs - this.#othersSeenMs >= ALONE_MS
+    this.#isTurn = slice.startMs - this.#last.othersSeenMs >= ALONE_MS
     if (isTurnDue && this.#waiting.beginTurn(slice.startMs, this.#othersMs)) this.#isTurn = true
     if (isTurnDue) this.#othersMs = 0
   }
@@ -77,9 +84,9 @@ export class FairQueue {
   /** Returns the batch to take from; undefined if the present task must take no more. */
   next(): PendingBatch | undefined {
     const batch = this.slice.isOver ? undefined : (this.#arrived.at(0) ?? this.#nextWaiting())
-    if (batch !== undefined && batch.session !== this.#lastSession) {
-      this.#lastSession = batch.session
-      this.#othersSeenMs = this.slice.startMs
+    if (batch !== undefined && batch.session !== this.#last.session) {
+      this.#last.session = batch.session
+      this.#last.othersSeenMs = this.slice.startMs
     }
     return batch
   }
@@ -133,7 +140,7 @@ export class FairQueue {
 
   clear(): void {
     this.#timer?.unsubscribe()
-    this.#lastSession = undefined
+    this.#last.session = undefined
     this.#arrived.drain()
     this.#waiting.clear()
   }

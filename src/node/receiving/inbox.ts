@@ -8,22 +8,22 @@ import { EMPTY_LIST, append } from '../../base/list.ts'
 import type { EntryCursor } from '../../protocol/wire/entry.ts'
 import { EarlyEnvelopes, type EarlyLimits } from './early-envelopes.ts'
 import type { Envelope, EnvelopeHeaders, MsgId, ReplyError } from '../../model/envelope.ts'
-import { FairQueue } from './fair-queue.ts'
+import { FairQueue, type LastServed } from './fair-queue.ts'
 import { isReplyError, optionalFields, toReplyError } from '../../model/envelope.ts'
 import { MalformedFrame } from '../../protocol/wire/frame-bytes.ts'
 import type { NodeCounters } from '../counters.ts'
 import type { NodeEvent } from '../../model/node-event.ts'
 import { OrderedSubject } from '../subjects/ordered-subject.ts'
 import { LARGE_BYTES } from './time-slice.ts'
-import { PendingBatch, type PendingRange } from './pending-batch.ts'
+import { PendingBatch } from './pending-batch.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { Probe } from '../../ports/probe.ts'
 import type { ReplyConsumer } from '../../ports/mailbox.ts'
 import { type SenderRate, type SenderRateLimits, SenderRates } from './sender-rates.ts'
 import { ReplyConsumers } from './reply-consumers.ts'
-import { RingQueue } from '../../base/ring-queue.ts'
 import { ignoresRejections, wasTaken } from '../../protocol/session/inbound-session.ts'
-import type { SequenceRange } from '../../protocol/wire/frames.ts'
+import type { Rejection } from '../../protocol/wire/frames.ts'
+import { takeReplies } from './overtaking-replies.ts'
 
 /** The limits of an inbox. */
 export interface InboxLimits extends SenderRateLimits, EarlyLimits {
@@ -42,6 +42,11 @@ export interface InboxParts {
   readonly events: Pick<Subject<NodeEvent>, 'next'>
   readonly replyConsumers: ReplyConsumers
   readonly probe: Probe | undefined
+  /** Default: rates of its own, from `limits`. */
+  readonly rates?: SenderRates | undefined
+  readonly lastServed?: LastServed
+  /** Takes the envelopes that belong to the library, and returns true for them. */
+  readonly divert?: ((envelope: Envelope) => boolean) | undefined
 }
 
 /**
@@ -72,6 +77,7 @@ export class Inbox implements BatchConsumer {
   readonly #events: Pick<Subject<NodeEvent>, 'next'>
   readonly #probe: Probe | undefined
   readonly #pending: FairQueue
+  readonly #divert: InboxParts['divert']
   readonly #rates: SenderRates
   /** The batches whose bytes are in memory of the transport. */
   #borrowed: PendingBatch[] = EMPTY_LIST
@@ -95,6 +101,9 @@ export class Inbox implements BatchConsumer {
     events,
     replyConsumers,
     probe,
+    rates = new SenderRates(limits),
+    lastServed,
+    divert,
   }: InboxParts) {
     this.#environment = environment
     this.#receiver = receiver
@@ -104,9 +113,10 @@ export class Inbox implements BatchConsumer {
     this.#events = events
     this.#replyConsumers = replyConsumers
     this.#probe = probe
-    this.#rates = new SenderRates(limits)
+    this.#rates = rates
+    this.#divert = divert
     this.#buffered = new EarlyEnvelopes(limits)
-    this.#pending = new FairQueue(environment, () => receiver.takePending())
+    this.#pending = new FairQueue(environment, () => receiver.takePending(), lastServed)
     this.envelopes = new Observable((subscriber) => this.#subscribe(subscriber))
   }
 
@@ -161,6 +171,11 @@ export class Inbox implements BatchConsumer {
     const taking = this.#taking
     if (taking === undefined || members.has(taking.session.pid)) return undefined
     return this.#reportOf(taking)
+  }
+
+  /** Emits an envelope that arrived on another channel; drops it while nothing is emitted. */
+  offer(envelope: Envelope): void {
+    if (!this.#isBuffering && !this.#isPaused()) this.#emit(envelope)
   }
 
   /** Stops taking. @returns resumes; works once */
@@ -241,66 +256,17 @@ export class Inbox implements BatchConsumer {
   #takeReplies(): InboxReport | undefined {
     if (this.#pending.isEmpty || this.#replyConsumers.isEmpty) return undefined
     for (const queue of this.#pending.queues()) {
-      const report = this.#takeRepliesOf(queue)
-      if (report !== undefined) return report
-    }
-    return undefined
-  }
-
-  #takeRepliesOf(queue: RingQueue<PendingBatch>): InboxReport | undefined {
-    let index = queue.length
-    while (index > 0 && queue.at(index - 1)?.searched === false) index--
-    for (; index < queue.length; index++) {
-      const pending = queue.at(index) as PendingBatch
-      pending.searched = true
-      const report = this.#takeRepliesFrom(pending)
+      const report = takeReplies(queue, (session, cursor) => this.#takeReply(session, cursor))
       if (report === undefined) continue
-      // Otherwise a long pause would leave one empty batch for each reply.
-      while (queue.at(queue.length - 1)?.remaining === 0) queue.pop()
+      this.#counters.of(report.session.pid).received += report.ranges.length
       return report
     }
     return undefined
   }
 
-  /** @returns a report of those that were taken, if any */
-  #takeRepliesFrom(pending: PendingBatch): InboxReport | undefined {
-    const { session, nextSequence, remaining } = pending
-    const cursor = pending.cursor.clone()
-    const ranges: SequenceRange[] = []
-    const left: PendingRange[] = []
-    const end = nextSequence + remaining
-    let first = nextSequence
-    let from = cursor.position
-    try {
-      for (let toSkip = pending.skip; toSkip > 0; toSkip--) cursor.skip()
-      from = cursor.position
-      for (let sequence = nextSequence; sequence < end; sequence++) {
-        const { position } = cursor
-        cursor.skip()
-        if (pending.mayRepeatTaken && wasTaken(session, sequence)) continue
-        if (cursor.re === undefined || !this.#takeReply(session, cursor)) continue
-        ranges.push({ first: sequence, last: sequence })
-        if (sequence > first) {
-          const entries = cursor.copyRange(from, position)
-          left.push({ first, count: sequence - first, entries })
-        }
-        first = sequence + 1
-        from = cursor.position
-      }
-    } catch (error) {
-      // What is malformed is rejected in its turn.
-      if (!(error instanceof MalformedFrame)) throw error
-    }
-    if (ranges.length === 0) return undefined
-    if (first < end) left.push({ first, count: end - first, entries: cursor.copyRange(from) })
-    const bytes = pending.keepOnly(left)
-    this.#counters.of(session.pid).received += ranges.length
-    return { type: 'taken-early', session, ranges, bytes, isFinished: pending.remaining === 0 }
-  }
-
   /** @returns whether the entry is the reply to a request, and can be decoded */
   #takeReply(session: InboundSession, cursor: EntryCursor): boolean {
-    const { re, body, start, end, owned, binaries } = cursor
+    const { re } = cursor
     if (re === undefined || cursor.messageBytes > this.#limits.maxMessageBytes) return false
     const consumers = this.#replyConsumers.find(session.pid, re)
     if (consumers.length === 0) return false
@@ -311,14 +277,8 @@ export class Inbox implements BatchConsumer {
       return true
     }
     cursor.readHeaders()
-    let msg: unknown
-    try {
-      msg = this.#codec.decode(body, start, end, owned, binaries)
-    } catch {
-      return false
-    }
-    if (cursor.isError && !isReplyError(msg)) return false
-    const envelope = this.#envelopeOf(session, cursor, msg)
+    const envelope = this.#decode(session, cursor)
+    if ('reason' in envelope) return false
     for (const consumer of consumers) consumer.reply(envelope)
     return true
   }
@@ -404,30 +364,35 @@ export class Inbox implements BatchConsumer {
 
   #takeEntry(pending: PendingBatch, sequence: number): void {
     const { session, cursor } = pending
+    const envelope = this.#decode(session, cursor)
+    if ('reason' in envelope) {
+      pending.addRejection({ sequence, ...envelope })
+      return
+    }
+    if (cursor.re !== undefined && this.#giveReply(envelope)) return
+    if (this.#divert?.(envelope) === true) return
+    if (this.#isBuffering) this.#buffered.push(envelope, cursor.envelopeBytes)
+    else this.#emit(envelope)
+  }
+
+  /** Returns the envelope at a cursor, or why it is rejected. */
+  #decode(session: InboundSession, cursor: EntryCursor): Envelope | Omit<Rejection, 'sequence'> {
     const { re, body, start, end, owned, binaries } = cursor
     if (cursor.messageBytes > this.#limits.maxMessageBytes) {
       const limit = `the limit is ${this.#limits.maxMessageBytes}`
-      const detail = `${cursor.messageBytes} bytes, and ${limit}`
-      pending.addRejection({ sequence, reason: 'too-large', detail })
-      return
+      return { reason: 'too-large', detail: `${cursor.messageBytes} bytes, and ${limit}` }
     }
     let msg: unknown
     try {
       msg = this.#codec.decode(body, start, end, owned, binaries)
     } catch (error) {
       const { reason, message: detail } = error as NotDecodableError
-      pending.addRejection({ sequence, reason, detail })
-      return
+      return { reason, detail }
     }
     if (cursor.isError && (re === undefined || !isReplyError(msg))) {
-      const detail = 'an error reply needs re, code and message'
-      pending.addRejection({ sequence, reason: 'malformed', detail })
-      return
+      return { reason: 'malformed', detail: 'an error reply needs re, code and message' }
     }
-    const envelope = this.#envelopeOf(session, cursor, msg)
-    if (re !== undefined && this.#giveReply(envelope)) return
-    if (this.#isBuffering) this.#buffered.push(envelope, cursor.envelopeBytes)
-    else this.#emit(envelope)
+    return this.#envelopeOf(session, cursor, msg)
   }
 
   /** @returns whether it was the reply to a request */

@@ -1,19 +1,11 @@
-/** Drives the receiver of a node: binds it, passes it frames, and performs its effects. */
-import type {
-  BindOptions,
-  Binding,
-  ConnectionId,
-  Frame,
-  Transport,
-  TransportOptions,
-} from '../../ports/transport.ts'
+/** Drives the receiver of one channel: passes it frames, and performs its effects. */
+import type { BindOptions, Binding, ConnectionId, Frame } from '../../ports/transport.ts'
 import type {
   Receiver,
   ReceiverContext,
   ReceiverEffect,
   ReceiverEvent,
 } from '../../protocol/receiver/receiver-state.ts'
-import { ClusterError } from '../../model/cluster-error.ts'
 import type { Environment } from '../../ports/environment.ts'
 import type { Incarnation } from '../../model/envelope.ts'
 import type { InboundBatch } from '../../protocol/session/inbound-session.ts'
@@ -34,10 +26,6 @@ import { decodeFrame } from '../../protocol/wire/decode-frame.ts'
 import { admitsKey } from '../../protocol/receiver/receiver-keys.ts'
 import { isExpected } from '../../protocol/receiver/caller-frames.ts'
 import { stepReceiver } from '../../protocol/receiver/receiver.ts'
-
-/** Binding is retried for this long: the system frees the port of a closed socket late. */
-const BIND_RETRY_MAX_MS = 1_000
-const BIND_RETRY_MS = 20
 
 /** How long an acknowledgement may wait for others, unless it is urgent. */
 const ACK_DELAY_MS = 5
@@ -91,18 +79,14 @@ export interface SenderObserver {
 /** What a receiver driver uses. */
 export interface ReceiverParts {
   readonly environment: Environment
-  readonly transport: Transport
-  readonly endpoint: string
-  readonly options: TransportOptions
+  readonly binding: Pick<Binding, 'send' | 'throttle'>
   readonly receiver: Receiver
   readonly senders: SenderObserver
   readonly events: Pick<Subject<NodeEvent>, 'next'>
-  /** Emits the endpoint and completes, or errors where binding fails. */
-  readonly bound: Pick<Subject<string>, 'next' | 'complete' | 'error'>
 }
 
 /** A receiver event, or what the driver does between two of them. */
-type Work = ReceiverEvent | 'take' | 'unbind'
+type Work = ReceiverEvent | 'take' | 'closed'
 
 /**
  * Runs one step of the receiver at a time. The batches of a step are taken after its effects, and
@@ -110,35 +94,25 @@ type Work = ReceiverEvent | 'take' | 'unbind'
  */
 export class ReceiverDriver {
   readonly #environment: Environment
-  readonly #transport: Transport
-  readonly #endpoint: string
-  readonly #options: TransportOptions
+  readonly #binding: ReceiverParts['binding']
   readonly #senders: SenderObserver
   readonly #events: Pick<Subject<NodeEvent>, 'next'>
-  readonly #bound: ReceiverParts['bound']
   readonly #queue = new SerialQueue<Work, ReceiverDriver>(ReceiverDriver.#run, this)
-  readonly #startedMs: number
   readonly #context: ReceiverContext
   readonly #budgets = new ReceiverBudgets()
   #receiver: Receiver
   #inbox: BatchConsumer | undefined
   #askers: AskerConsumer | undefined
-  #binding: Binding | undefined
   #flushScheduled = false
   #flushDelayed = false
-  #lingerMs = 0
   #onClosed: (() => void) | undefined
 
   constructor(parts: ReceiverParts) {
     this.#environment = parts.environment
-    this.#transport = parts.transport
-    this.#endpoint = parts.endpoint
-    this.#options = parts.options
+    this.#binding = parts.binding
     this.#senders = parts.senders
     this.#events = parts.events
-    this.#bound = parts.bound
     this.#receiver = parts.receiver
-    this.#startedMs = parts.environment.monotonicMs()
     const { monotonicMs } = parts.environment
     this.#context = {
       challenge: () => randomBytes(parts.environment, CHALLENGE_BYTES),
@@ -148,16 +122,54 @@ export class ReceiverDriver {
 
   static #run(this: void, work: Work, driver: ReceiverDriver): void {
     if (work === 'take') driver.#takePending()
-    else if (work === 'unbind') driver.#unbind()
+    else if (work === 'closed') driver.#onClosed?.()
     else if (isInboxReport(work)) driver.#applyReport(work)
     else driver.#step(work)
   }
 
-  /** Binds, and passes the batches of all senders to the inbox. */
-  start(inbox: BatchConsumer, askers: AskerConsumer): void {
+  /** Passes the batches of all senders to the inbox. */
+  start(inbox: BatchConsumer, askers?: AskerConsumer): void {
     this.#inbox = inbox
     this.#askers = askers
-    this.#bind()
+  }
+
+  /** Adds the keys of the node, and the check of its callers' keys, to the options of a binding. */
+  withSecurity(options: BindOptions): BindOptions {
+    const { keys, cluster, pid } = this.#receiver
+    if (keys === undefined) return options
+    const admits = (publicKey: Uint8Array): boolean => admitsKey(this.#receiver, publicKey)
+    const security = { keys: keys.listenerPair, domain: `${cluster} ${pid}`, admits }
+    return { ...options, security }
+  }
+
+  /** Returns whether a connection has sent this receiver a valid HELLO. */
+  knows(connection: ConnectionId): boolean {
+    return this.#receiver.handshakes.has(connection) || this.#receiver.askers.has(connection)
+  }
+
+  /** Asks a connection that it does not know for a HELLO. */
+  requireHello(connection: ConnectionId): void {
+    this.#queue.run({ type: 'unexpected', connection })
+  }
+
+  frame(connection: ConnectionId, parts: Frame): void {
+    const detail = this.#reasonToDrop(connection, parts)
+    if (detail !== undefined) {
+      this.#drop(connection, parts, detail)
+      return
+    }
+    try {
+      this.#queue.run({ type: 'frame', connection, frame: decodeFrame(parts, 'caller') })
+    } catch (error) {
+      if (!(error instanceof MalformedFrame)) throw error
+      this.#budgets.malformed.spend(connection, 1, this.#environment.monotonicMs())
+      this.#drop(connection, parts, error.message)
+    }
+  }
+
+  disconnected(connection: ConnectionId): void {
+    this.#budgets.forget(connection)
+    this.#queue.run({ type: 'disconnected', connection })
   }
 
   /** Accepts these senders from now on, and takes no more entries of others. */
@@ -191,18 +203,12 @@ export class ReceiverDriver {
     this.#queue.run({ type: 'pause', paused })
   }
 
-  /**
-   * Sends BYE to all senders, with what was taken of each, and unbinds after `lingerMs` at most.
-   *
-   * @param onClosed called once everything is released
-   */
-  close(lingerMs: number, onClosed: () => void): void {
-    if (this.#onClosed !== undefined) return
-    this.#lingerMs = lingerMs
+  /** Sends BYE to all senders, with what was taken of each, and then calls `onClosed`. */
+  close(onClosed: () => void): void {
     this.#onClosed = onClosed
     this.#discardNonMembers(NO_MEMBERS)
     this.#queue.run({ type: 'bye' })
-    this.#queue.run('unbind')
+    this.#queue.run('closed')
   }
 
   /** BYE and the last ACK of a former member contain this report: it goes first. */
@@ -211,84 +217,8 @@ export class ReceiverDriver {
     if (report !== undefined) this.#queue.run(report)
   }
 
-  #bind(): void {
-    const binding = this.#transport.bind(this.#endpoint, this.#bindOptions(), {
-      bound: (endpoint) => this.#onBound(endpoint),
-      failed: (error) => this.#onBindFailed(error),
-      frame: (connection, frame) => this.#onFrame(connection, frame),
-      disconnected: (connection) => {
-        this.#budgets.forget(connection)
-        this.#queue.run({ type: 'disconnected', connection })
-      },
-      limited: (detail) => this.#events.next({ type: 'bad-frame', detail }),
-      closed: () => {
-        // A binding that failed closes too, during or after the next attempt.
-        if (this.#binding !== binding) return
-        this.#binding = undefined
-        this.#onClosed?.()
-      },
-    })
-    this.#binding = binding
-  }
-
-  #bindOptions(): BindOptions {
-    const { keys, cluster, pid } = this.#receiver
-    if (keys === undefined) return this.#options
-    const admits = (publicKey: Uint8Array): boolean => admitsKey(this.#receiver, publicKey)
-    const security = { keys: keys.listenerPair, domain: `${cluster} ${pid}`, admits }
-    return { ...this.#options, security }
-  }
-
-  #unbind(): void {
-    if (this.#binding === undefined) this.#onClosed?.()
-    else this.#binding.close(this.#lingerMs)
-  }
-
-  #onBound(endpoint: string): void {
-    this.#events.next({ type: 'bound', endpoint })
-    this.#bound.next(endpoint)
-    this.#bound.complete()
-  }
-
-  #onBindFailed(cause: Error & { readonly code?: string | undefined }): void {
-    this.#binding = undefined
-    const inUse = cause.code === 'EADDRINUSE'
-    const { scheduler, monotonicMs } = this.#environment
-    if (this.#onClosed !== undefined) {
-      this.#onClosed()
-    } else if (inUse && monotonicMs() - this.#startedMs < BIND_RETRY_MAX_MS) {
-      scheduler.schedule(() => {
-        if (this.#onClosed === undefined) this.#bind()
-      }, BIND_RETRY_MS)
-    } else {
-      const message = inUse
-        ? `${this.#endpoint} is in use: stop its process, or give this pid another address`
-        : `cannot listen at ${this.#endpoint}: ${cause.message}`
-      const failed = cause.code === 'EMFILE' ? 'DESCRIPTORS_EXHAUSTED' : 'BIND_FAILED'
-      const code = inUse ? 'ADDRESS_IN_USE' : failed
-      const error = new ClusterError(code, message, { cause })
-      this.#events.next({ type: 'bind-failed', error })
-      this.#bound.error(error)
-    }
-  }
-
-  #onFrame(connection: ConnectionId, parts: Frame): void {
-    const detail = this.#reasonToDrop(connection, parts)
-    if (detail !== undefined) {
-      this.#drop(connection, parts, detail)
-      return
-    }
-    try {
-      this.#queue.run({ type: 'frame', connection, frame: decodeFrame(parts, 'caller') })
-    } catch (error) {
-      if (!(error instanceof MalformedFrame)) throw error
-      this.#budgets.malformed.spend(connection, 1, this.#environment.monotonicMs())
-      this.#drop(connection, parts, error.message)
-    }
-  }
-
   #drop(connection: ConnectionId, parts: Frame, detail: string): void {
-    this.#binding?.throttle?.(connection, parts)
+    this.#binding.throttle?.(connection, parts)
     this.#events.next({ type: 'bad-frame', detail })
   }
 
@@ -341,7 +271,7 @@ export class ReceiverDriver {
       this.#inbox?.copyBorrowed()
     } else if (event.type === 'frame' && event.frame.type === 'data') {
       // Duplicates, or beyond a gap or the credit.
-      this.#binding?.throttle?.(event.connection, event.frame.batches[0]?.parts ?? [])
+      this.#binding.throttle?.(event.connection, event.frame.batches[0]?.parts ?? [])
     }
     this.#scheduleAcks()
   }
@@ -384,7 +314,7 @@ export class ReceiverDriver {
   }
 
   #perform(effect: Exclude<ReceiverEffect, { readonly type: 'deliver' | 'acknowledged' }>): void {
-    if (effect.type === 'send') this.#binding?.send(effect.connection, effect.frame)
+    if (effect.type === 'send') this.#binding.send(effect.connection, effect.frame)
     else if (effect.type === 'accepted-sender') {
       this.#senders.senderAccepted(effect.pid, effect.incarnation)
     } else if (effect.type === 'asked') {

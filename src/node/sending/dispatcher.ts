@@ -1,5 +1,5 @@
 /**
- * The sending side of a node: encodes envelopes, queues them by peer, reports which are delivered
+ * The sending side of a channel: encodes envelopes, queues them by peer, reports which are delivered
  * or dead.
  */
 import { EndedEpochs } from '../../protocol/session/ended-epochs.ts'
@@ -50,6 +50,7 @@ import { SharedBuffers } from './shared-buffers.ts'
 import { isErrorReply, readEntryHeader, wholeBody } from '../../protocol/wire/entry.ts'
 import { connectOptionsOf } from '../transport-options.ts'
 import { reconcile } from '../reconcile.ts'
+import { isLibraryChannel } from '../../model/channel.ts'
 
 /** Envelopes with a smaller `ttlMs` expire by the exact time instead of the coarse clock. */
 const EXACT_CLOCK_BELOW_MS = 10_000
@@ -62,13 +63,16 @@ export interface DispatcherParts {
   readonly pool: LinkPool
   readonly codec: Codec
   readonly counters: NodeCounters
-  readonly linkStates: LinkStates
+  readonly linkStates: Pick<LinkStates, 'set'>
   readonly events: Pick<Subject<NodeEvent>, 'next'>
   readonly deadLetters: Pick<DeadLetters, 'count' | 'next'>
   readonly replyConsumers: ReplyConsumers
   readonly probe: Probe | undefined
   /** The sessions from the peers. */
   readonly inbound: InboundSessions
+  /** The name of the channel, and the dispatcher of the main outbox; undefined for that one. */
+  readonly channel: string | undefined
+  readonly main: Dispatcher | undefined
 }
 
 /** Passes each outgoing envelope to the outbox of its peer. */
@@ -84,9 +88,8 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
   readonly #replyConsumers: ReplyConsumers
   readonly #shared: PeerOutboxParts
   readonly #peers = new Map<Pid, PeerOutbox>()
-  readonly #stopObservingLag: () => void
-  /** By how much this process stalled, in all. */
-  lagMs = 0
+  readonly #main: Dispatcher | undefined
+  readonly #isOfLibrary: boolean
   /** Whether an envelope had a shorter time than usual: such a sender expects that some expire. */
   #expectsExpiry = false
   #stopped = false
@@ -94,11 +97,14 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
   #onDrained: (() => void) | undefined
 
   constructor(parts: DispatcherParts) {
-    const { environment, config, pool, codec, counters, linkStates, events } = parts
+    const { environment, config, pool, codec, counters, linkStates, events, channel, main } = parts
+    this.#main = main
+    this.#isOfLibrary = isLibraryChannel(channel)
     this.#config = config
     this.#environment = environment
-    this.#encoder = new EnvelopeEncoder(codec, config)
-    this.#buffers = new SharedBuffers(codec)
+    // One series of `msgId`s per node: a reply finds its request on any channel.
+    this.#encoder = main === undefined ? new EnvelopeEncoder(codec, config) : main.#encoder
+    this.#buffers = main === undefined ? new SharedBuffers(codec) : main.#buffers
     this.#clock = new CoarseClock(environment)
     this.#counters = counters
     this.#deadLetters = parts.deadLetters
@@ -107,6 +113,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     this.#shared = {
       environment,
       cluster: config.cluster,
+      channel,
       ownEndpoint: config.members.get(config.pid)?.endpoint ?? '',
       localNode: localNodeOf(config, parts),
       pool,
@@ -115,12 +122,8 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
       linkStates,
       events,
       settlements: this,
-      replyConsumers: parts.replyConsumers,
+      replyConsumers: main === undefined ? parts.replyConsumers : undefined,
     }
-    this.#stopObservingLag = pool.observeLag((lagMs) => {
-      this.lagMs += lagMs
-      events.next({ type: 'event-loop-lag', lagMs })
-    })
   }
 
   /** Opens, closes and moves links until they are those of `wanted`, whose keys may be others. */
@@ -146,9 +149,27 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     this.#remove(pid, 'peer-removed')
   }
 
+  /** The outbox of each peer. */
+  get outboxes(): ReadonlyMap<Pid, PeerOutbox> {
+    return this.#peers
+  }
+
+  /** Applies a change of the main link of a peer to this channel. */
+  mainLinkChanged(pid: Pid): void {
+    const outbox = this.#peers.get(pid)
+    const main = this.#main?.outboxes.get(pid)
+    outbox?.follow(main)
+    if (outbox !== undefined && main?.lacksChannels === true) {
+      const waiting = outbox.close('unsupported')
+      this.#open(outbox.peer)
+      for (const dead of waiting) this.#withoutChannel(pid, dead)
+    }
+    this.#checkDrained()
+  }
+
   /** Sends a value that was put into the outbox. Never throws. */
   dispatch(value: unknown): void {
-    const encoded = this.#encoder.encode(value)
+    const encoded = this.#encoder.encode(value, this.#config.ttlMs)
     if ('reason' in encoded) {
       this.#rejectInvalid(value, encoded, false)
       this.#replyWithError(value, encoded)
@@ -166,7 +187,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
    * @param receivers the receivers of a broadcast
    */
   deliver(envelope: OutgoingEnvelope, receivers: Iterable<Pid>): Receipts {
-    const encoded = this.#encoder.encode(envelope)
+    const encoded = this.#encoder.encode(envelope, this.#config.ttlMs)
     if ('reason' in encoded) {
       return defer(() => {
         this.#rejectInvalid(envelope, encoded, true)
@@ -194,7 +215,9 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
   cancelDelivery(delivery: Delivery, entry: Entry): boolean {
     const { pid } = delivery
     const dead = this.#peers.get(pid)?.cancel(entry)
-    if (dead === undefined) return false
+    if (dead === undefined) {
+      return this.#isOfLibrary && this.#main?.cancelDelivery(delivery, entry) === true
+    }
     this.#buffers.abandon(entry)
     // An earlier incarnation of the receiver may have taken it: the delivery must not resend it.
     if (dead.outcome === 'unknown') delivery.failed(dead)
@@ -219,6 +242,11 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     return new Map([...this.#peers].map(([pid, outbox]) => [pid, outbox.stats()]))
   }
 
+  /** Refuses all envelopes from now on. */
+  stop(): void {
+    this.#stopped = true
+  }
+
   /**
    * Refuses all envelopes from now on, and calls `onDrained` once none is in flight. Never calls it
    * before `drain` returns.
@@ -233,7 +261,6 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
   /** Closes all links, and fails the entries that are left. */
   close(): void {
     this.#onDrained = undefined
-    this.#stopObservingLag()
     for (const pid of [...this.#peers.keys()]) this.#remove(pid, 'closed')
   }
 
@@ -256,10 +283,17 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     const onDrained = this.#onDrained
     if (onDrained === undefined) return
     // No entry is added any more: an outbox that is empty stays empty.
-    while (this.#undrained.at(-1)?.inFlight === 0) this.#undrained.pop()
+    while (this.#isDrained(this.#undrained.at(-1))) this.#undrained.pop()
     if (this.#undrained.length > 0) return
     this.#onDrained = undefined
     onDrained()
+  }
+
+  /** The library's protocols repeat what is lost: a dead peer need not delay `close` for them. */
+  #isDrained(outbox: PeerOutbox | undefined): boolean {
+    if (outbox === undefined) return false
+    if (outbox.inFlight === 0) return true
+    return this.#isOfLibrary && this.#main?.outboxes.get(outbox.pid)?.link.state !== 'up'
   }
 
   #createEntry(
@@ -295,10 +329,40 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
       this.#reportDead(pid, { entry, reason, outcome: 'not-delivered' })
       return false
     }
+    if (this.#main === undefined) return this.#enqueue(outbox, entry)
+    if (this.#main.#peers.get(pid)?.lacksChannels === true) {
+      this.#countDead(outbox)
+      return this.#withoutChannel(pid, { entry, reason: 'unsupported', outcome: 'not-delivered' })
+    }
+    outbox.attach()
+    return this.#enqueue(outbox, entry)
+  }
+
+  #enqueue(outbox: PeerOutbox, entry: Entry): boolean {
     const dead = outbox.enqueue(entry)
     if (dead.length === 0) return true
-    for (const one of dead) this.#reportDead(pid, one)
+    for (const one of dead) this.#reportDead(outbox.pid, one)
     return !dead.some((one) => one.entry === entry)
+  }
+
+  /**
+   * Handles an entry, counted as dead, whose receiver has no channels. The library's entries take
+   * the main link instead. @returns whether the entry is queued there
+   */
+  #withoutChannel(pid: Pid, dead: DeadEntry): boolean {
+    const main = this.#main as Dispatcher
+    const outbox = main.#peers.get(pid)
+    if (!this.#isOfLibrary || outbox === undefined || dead.outcome === 'unknown') {
+      this.#reportDead(pid, { ...dead, detail: describeLackOfChannels(pid) })
+      return false
+    }
+    const counters = this.#counters.of(pid)
+    counters.sent--
+    counters.dead--
+    main.#expectsExpiry ||= this.#expectsExpiry
+    // The peer's application sees the entry, and what it answers must not reach this inbox.
+    this.#replyConsumers.ended.add(readEntryHeader(dead.entry).msgId)
+    return main.#enqueue(outbox, dead.entry)
   }
 
   #notifyProbe(probe: Probe, pid: Pid, entry: Entry): void {
@@ -374,7 +438,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     const { entry, reason, outcome, detail } = dead
     this.#probe?.dead(pid, readEntryHeader(entry).msgId, reason, outcome)
     // Decoding is costly.
-    const isExpected = reason === 'expired' && this.#expectsExpiry
+    const isExpected = this.#isOfLibrary || (reason === 'expired' && this.#expectsExpiry)
     if (!this.#deadLetters.count(dead, isExpected || entry.waiter !== undefined)) return
     const envelope = this.#encoder.decode(pid, entry)
     const deadLetter = { envelope, reason, outcome }
@@ -385,17 +449,24 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     const outbox = new PeerOutbox(this.#shared, peer)
     // Register first: an event of its link may call the node.
     this.#peers.set(peer.pid, outbox)
-    outbox.attach()
+    if (this.#main === undefined) outbox.attach()
+    else outbox.follow(this.#main.#peers.get(peer.pid))
   }
 
   #remove(pid: Pid, reason: 'closed' | 'peer-removed'): void {
-    const outbox = this.#peers.get(pid) as PeerOutbox
+    const outbox = this.#peers.get(pid)
+    if (outbox === undefined) return
     const dead = outbox.close(reason)
     this.#peers.delete(pid)
     this.#counters.remove(pid)
     for (const one of dead) this.#reportDead(pid, one)
     this.#checkDrained()
   }
+}
+
+/** Says why a peer gets nothing on a channel. */
+export function describeLackOfChannels(pid: Pid): string {
+  return `peer ${pid} runs an implementation without channels`
 }
 
 /** Emits all receipts, then the first error: a receiver that fails must not cancel the others. */

@@ -76,9 +76,9 @@ export class EnvelopeEncoder {
    * Encodes an envelope, and detaches what it hands over if it is valid. Never throws, and keeps no
    * reference to it.
    */
-  encode(value: unknown): EncodedEnvelope | InvalidEnvelope {
+  encode(value: unknown, defaultTtlMs = this.#limits.ttlMs): EncodedEnvelope | InvalidEnvelope {
     try {
-      return this.#encodeEnvelope(value)
+      return this.#encodeEnvelope(value, defaultTtlMs)
     } catch (error) {
       // A getter or a proxy of the application threw.
       return {
@@ -111,7 +111,7 @@ export class EnvelopeEncoder {
     return this.#codec.decode(copy, 0, copy.length, true)
   }
 
-  #encodeEnvelope(value: unknown): EncodedEnvelope | InvalidEnvelope {
+  #encodeEnvelope(value: unknown, defaultTtlMs: number): EncodedEnvelope | InvalidEnvelope {
     if (typeof value !== 'object' || value === null) {
       return {
         pid: undefined,
@@ -119,7 +119,7 @@ export class EnvelopeEncoder {
         detail: `expected an envelope { pid, msg }, got ${describeValue(value)}${ADVICE}`,
       }
     }
-    const { pid, msg, re, ttlMs = this.#limits.ttlMs, msgId } = value as Partial<OutgoingEnvelope>
+    const { pid, msg, re, ttlMs = defaultTtlMs, msgId } = value as Partial<OutgoingEnvelope>
     const { toIncarnation, headers, error, transfer: list } = value as Partial<OutgoingEnvelope>
     const keyProblem = envelopeKeyProblem(value)
     if (pid !== BROADCAST && !isPid(pid)) {

@@ -10,7 +10,7 @@ import {
   noteIncarnation,
 } from '../../protocol/session/outbound-session.ts'
 import type { LinkDriver, SessionObserver } from '../links/link-driver.ts'
-import type { LinkState, Peer } from '../../model/peer.ts'
+import type { Link, LinkState, Peer } from '../../model/peer.ts'
 import type { NodeEvent, RefusalReason } from '../../model/node-event.ts'
 import type { NodeCounters, PeerCounters } from '../counters.ts'
 import type { Acknowledgement } from '../../protocol/wire/frames.ts'
@@ -27,6 +27,7 @@ import type { TransportOptions } from '../../ports/transport.ts'
 import { EMPTY_LIST, append } from '../../base/list.ts'
 import { failAll } from '../../protocol/session/settlement.ts'
 import { isReply } from '../../protocol/wire/entry.ts'
+import { FEATURE } from '../../protocol/wire/features.ts'
 
 /** More incarnations than can answer late, or run at the same time. */
 const FORMER_INCARNATIONS_MAX = 8
@@ -40,16 +41,19 @@ export interface SettlementHandler {
 export interface PeerOutboxParts {
   readonly environment: Environment
   readonly cluster: string
+  /** Undefined for the main outbox. */
+  readonly channel: string | undefined
   /** Where the node listens, as its peers know it. */
   readonly ownEndpoint: string
   readonly localNode: LocalNode
   readonly pool: LinkPool
   readonly options: TransportOptions
   readonly counters: NodeCounters
-  readonly linkStates: LinkStates
+  readonly linkStates: Pick<LinkStates, 'set'>
   readonly events: Pick<Subject<NodeEvent>, 'next'>
   readonly settlements: SettlementHandler
-  readonly replyConsumers: Pick<ReplyConsumers, 'formerReceiver' | 'peerRemoved' | 'peerRestarted'>
+  /** Undefined for a channel: the main link tells requests that a peer is gone. */
+  readonly replyConsumers: ReplyConsumers | undefined
 }
 
 /**
@@ -73,17 +77,47 @@ export class PeerOutbox implements SessionObserver {
     this.#parts = parts
     this.#peer = peer
     this.#counters = parts.counters.of(peer.pid)
-    this.#receiver = parts.replyConsumers.formerReceiver(peer.pid)
+    this.#receiver = parts.replyConsumers?.formerReceiver(peer.pid)
     this.#session = createOutboundSession(localNode, peer.pid, environment.monotonicMs(), this)
   }
 
-  /** Puts the session on a link to the peer. */
+  /** Puts the session on a link to the peer, unless it is on one. */
   attach(): void {
-    const { environment, cluster, ownEndpoint, localNode, pool, options } = this.#parts
+    if (this.#link !== undefined) return
+    const { environment, cluster, channel, ownEndpoint, localNode, pool, options } = this.#parts
     const { pid, endpoint } = this.#peer
     const keyed = localNode.keys !== undefined
-    const target = { cluster, to: pid, endpoint, ownEndpoint, keyed, options }
+    const target = { cluster, channel, to: pid, endpoint, ownEndpoint, keyed, options }
     this.#link = pool.attach(environment, target, this.#session)
+  }
+
+  get peer(): Peer {
+    return this.#peer
+  }
+
+  /** The incarnation that has the session now. */
+  get connectedTo(): Incarnation | undefined {
+    const { status, receiver } = this.#session
+    return status === 'established' ? receiver?.incarnation : undefined
+  }
+
+  /** Whether the peer is connected, and runs an implementation without channels. */
+  get lacksChannels(): boolean {
+    const { status, accepts } = this.#session
+    return status === 'established' && (accepts.features & FEATURE.channels) === 0
+  }
+
+  /** The state of its own link. */
+  get link(): Pick<Link, 'state' | 'reason'> {
+    return { state: this.#session.reportedState, reason: this.#session.reportedReason }
+  }
+
+  /** Lets the link of a channel connect to the process that the main link has reached. */
+  follow(main: PeerOutbox | undefined): void {
+    const incarnation = main?.lacksChannels === false ? main.connectedTo : undefined
+    if (incarnation === this.#session.mainReceiver) return
+    this.#session.mainReceiver = incarnation
+    this.#link?.mainLinkChanged(this.#session)
   }
 
   get endpoint(): string {
@@ -117,7 +151,7 @@ export class PeerOutbox implements SessionObserver {
   senderAccepted(incarnation: Incarnation): void {
     this.#detectRestart(incarnation)
     noteIncarnation(this.#session, incarnation, this.#parts.environment.monotonicMs())
-    this.#link?.peerStarted()
+    if (this.#parts.channel === undefined) this.#link?.peerStarted()
   }
 
   /** Applies the present keys of the peer to its link. */
@@ -153,15 +187,17 @@ export class PeerOutbox implements SessionObserver {
 
   /** Moves the session to a link to another address, with all its entries. */
   migrate(peer: Peer): void {
+    const connects = this.#link !== undefined || this.#parts.channel === undefined
     this.#detach(true)
     this.#peer = peer
-    this.attach()
+    this.#session.mainReceiver = undefined
+    if (connects) this.attach()
   }
 
   /** Leaves the link and fails all entries. @returns them: counted, not yet reported */
-  close(reason: 'closed' | 'peer-removed'): DeadEntry[] {
+  close(reason: 'closed' | 'peer-removed' | 'unsupported'): DeadEntry[] {
     this.#detach(false)
-    this.#parts.replyConsumers.peerRemoved(this.pid, this.#receiver)
+    this.#parts.replyConsumers?.peerRemoved(this.pid, this.#receiver)
     const dead = failAll(this.#session, reason)
     if (dead.length > 0) this.#counters.dead += dead.length
     return dead
@@ -193,7 +229,7 @@ export class PeerOutbox implements SessionObserver {
     // Of two processes with this pid, the older one may be back: it still has what it took.
     const isNew =
       former !== undefined && former !== incarnation && incarnation === this.#incarnation
-    if (isNew) this.#parts.replyConsumers.peerRestarted(this.pid)
+    if (isNew) this.#parts.replyConsumers?.peerRestarted(this.pid)
   }
 
   refused(reason: RefusalReason, detail: string, truePid: Pid | undefined): void {

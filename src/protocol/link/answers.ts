@@ -25,6 +25,7 @@ import { EMPTY_LIST, append } from '../../base/list.ts'
 import { markReady } from './send.ts'
 import { sendPing } from './timers.ts'
 import { backOffDelayMs } from '../../base/back-off.ts'
+import { awaitsMainLink } from './handshake.ts'
 
 /** A REFUSED frame that ends a session, unlike `hello-required`. */
 type Refusal = RefusedFrame & { readonly reason: RefusalReason }
@@ -124,6 +125,10 @@ function onWelcome(
   effects: LinkEffect[],
 ): void {
   if (awaitsChallenge(link)) return
+  if (link.channel !== undefined && isOfOtherProcess(link, frame)) {
+    disconnect(link, 'the main link is connected to another process', context, effects)
+    return
+  }
   if (frame.nonce === link.nonce) markOpen(link)
   const features = frame.features & FEATURES
   const { maxMessageBytes, maxMessageValues } = frame
@@ -136,6 +141,12 @@ function onWelcome(
     if (session.epoch !== report.epoch) continue
     markOpen(link)
     const { receiver } = session
+    if (awaitsMainLink(link, session) && receiver?.incarnation !== frame.incarnation) {
+      // Requests learn of a restart from the main link, and must do so before they are delivered.
+      session.status = 'refused'
+      session.retryAtMs = Infinity
+      continue
+    }
     const { toEpoch } = report
     const sameRecord =
       receiver?.incarnation === frame.incarnation &&
@@ -167,6 +178,13 @@ function onWelcome(
     effects.push({ type: 'established', session })
   }
   sendJoin(link, joining, context, effects)
+}
+
+function isOfOtherProcess({ sessions }: Link, frame: WelcomeFrame): boolean {
+  return frame.sessions.some(({ pid }) => {
+    const expected = sessions.get(pid)?.mainReceiver
+    return expected !== undefined && expected !== frame.incarnation
+  })
 }
 
 /** The receiver answered the handshake: the connection works, even if a session was refused. */

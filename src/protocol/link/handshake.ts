@@ -14,6 +14,7 @@ import { prove } from '../proof.ts'
 import { encodeFrame } from '../wire/encode-frame.ts'
 import { backOffDelayMs } from '../../base/back-off.ts'
 import { rewind } from '../session/settlement.ts'
+import { clusterText } from '../wire/channel-text.ts'
 
 /** Nonces start at 1: in REFUSED, 0 means that the frame answers no HELLO or JOIN. */
 const NONCE_RANGE = 2 ** 30
@@ -23,9 +24,33 @@ export function mayJoin(session: OutboundSession, nowMs: number): boolean {
   return session.status !== 'refused' || session.retryAtMs <= nowMs
 }
 
+/** Returns whether the session of a channel must not dial, because its main link is not up. */
+export function awaitsMainLink(link: Link, session: OutboundSession): boolean {
+  return link.channel !== undefined && session.mainReceiver === undefined
+}
+
+/** Connects a channel to the process that the main link has reached, without a back-off. */
+export function followMainLink(
+  link: Link,
+  session: OutboundSession,
+  context: StepContext,
+  effects: LinkEffect[],
+): void {
+  const { mainReceiver, receiver, status } = session
+  link.allDirty = true
+  if (mainReceiver === undefined || link.sessions.get(session.localNode.pid) !== session) return
+  if (status === 'refused') session.retryAtMs = context.nowMs
+  if (status === 'established' && receiver?.incarnation !== mainReceiver) {
+    disconnect(link, 'the peer has restarted', context, effects)
+  }
+  if (link.phase === 'disconnected') dial(link, context, effects)
+}
+
 /** Returns whether the link has a session that may be offered now. */
 export function anyMayJoin(link: Link, nowMs: number): boolean {
-  for (const session of link.sessions.values()) if (mayJoin(session, nowMs)) return true
+  for (const session of link.sessions.values()) {
+    if (mayJoin(session, nowMs) && !awaitsMainLink(link, session)) return true
+  }
   return false
 }
 
@@ -53,7 +78,7 @@ export function sendHello(link: Link, context: StepContext, effects: LinkEffect[
     type: 'hello',
     version: PROTOCOL_VERSION,
     nonce: link.nonce,
-    cluster: link.cluster,
+    cluster: clusterText(link.cluster, link.channel),
     to: link.to,
     features: FEATURES,
     endpoint: link.ownEndpoint,
@@ -85,8 +110,9 @@ export function sendProofs(link: Link, context: StepContext, effects: LinkEffect
 function joinable(link: Link, nowMs: number): OutboundSession[] {
   let joining: OutboundSession[] = EMPTY_LIST
   for (const session of link.sessions.values()) {
-    const wasNoMember = session.lastRefusal?.reason === 'not-a-member'
-    if (!wasNoMember && !mayJoin(session, nowMs)) continue
+    const reason = session.lastRefusal?.reason
+    const isInvitedLater = reason === 'not-a-member' || reason === 'no-channel'
+    if (!isInvitedLater && !mayJoin(session, nowMs)) continue
     if (knowsListener(link, session)) joining = append(joining, session)
   }
   return joining

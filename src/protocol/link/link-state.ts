@@ -28,6 +28,8 @@ import { SmallMap } from '../../base/small-map.ts'
  */
 export interface Link {
   readonly cluster: string
+  /** Undefined for a main link. */
+  readonly channel?: string | undefined
   /** The pid that is expected to listen at the address. */
   readonly to: Pid
   /** Where the local node that opened the link listens, as HELLO states it. */
@@ -118,6 +120,8 @@ export type LinkEvent =
   | { readonly type: 'closed'; readonly reason: string }
   /** The peer has opened a session in the other direction: it runs, and listens. */
   | { readonly type: 'peer-started' }
+  /** The `mainReceiver` of a channel's session has changed. */
+  | { readonly type: 'main-link'; readonly session: OutboundSession }
   | { readonly type: 'frame'; readonly frame: WireFrame }
   /** The listener causes more work than a correct one would. */
   | { readonly type: 'flooded' }
@@ -162,16 +166,18 @@ export type LinkEffect =
 export function createLink(
   {
     cluster,
+    channel,
     to,
     ownEndpoint,
     keyed,
     tuning,
-  }: Pick<Link, 'cluster' | 'to' | 'ownEndpoint' | 'keyed' | 'tuning'>,
+  }: Pick<Link, 'cluster' | 'channel' | 'to' | 'ownEndpoint' | 'keyed' | 'tuning'>,
   nowMs: number,
 ): Link {
   // Property by property: with a spread it would take ten times as long, and more memory.
   return {
     cluster,
+    channel,
     to,
     ownEndpoint,
     keyed,

@@ -16,6 +16,8 @@ import { EMPTY_LIST, append } from '../../base/list.ts'
 import {
   dial,
   dialEarly,
+  awaitsMainLink,
+  followMainLink,
   disconnectFlooder,
   joinPending,
   onDisconnected,
@@ -90,6 +92,9 @@ function applyEvent(
     case 'peer-started':
       dialEarly(link, context, effects)
       return
+    case 'main-link':
+      followMainLink(link, event.session, context, effects)
+      return
     case 'frame':
       if (link.phase === 'disconnected' || link.phase === 'dialing') return
       link.lastReceivedMs = context.nowMs
@@ -131,8 +136,8 @@ function addSession(
   // Before HELLO nothing is pending, because HELLO offers every session.
   if (helloSent(link)) link.pendingJoins = append(link.pendingJoins, session)
   link.dirty = append(link.dirty, session)
-  if (link.phase === 'disconnected' && link.redialAtMs <= context.nowMs)
-    dial(link, context, effects)
+  const isDue = link.phase === 'disconnected' && link.redialAtMs <= context.nowMs
+  if (isDue && !awaitsMainLink(link, session)) dial(link, context, effects)
   link.nextTickMs = Math.min(link.nextTickMs, phaseDeadlineMs(link, session))
 }
 
@@ -159,12 +164,17 @@ function linkStateOf(link: Link, session: OutboundSession): LinkState {
   if (session.status === 'established' && link.phase === 'open')
     return link.unresponsive ? 'unresponsive' : 'up'
   if (!knowsListener(link, session)) return 'down'
+  // Not a failure: requests keep waiting for a peer that opens the channel a little later.
+  if (!link.failedSinceOpen && session.lastRefusal?.reason === 'no-channel') return 'connecting'
   return link.failedSinceOpen || session.refusalCount > 0 ? 'down' : 'connecting'
 }
 
 /** Returns why a link is in this state: the same text for the same cause, at every attempt. */
 function reasonOf(link: Link, session: OutboundSession, state: LinkState): string | undefined {
   if (state === 'unresponsive') return `no PONG within ${link.tuning.pongTimeoutMs / 1_000} s`
+  if (state === 'connecting' && session.lastRefusal?.reason === 'no-channel') {
+    return `no-channel: peer ${link.to} has not opened channel ${link.channel}`
+  }
   if (state !== 'down') return undefined
   if (link.failure !== undefined) return link.failure
   if (!knowsListener(link, session)) return describeUnknownKey(link)

@@ -2,7 +2,15 @@
 import type { Link, LinkEffect } from './link-state.ts'
 import type { StepContext } from '../step.ts'
 import { type OutboundSession, expire, nextSequence } from '../session/outbound-session.ts'
-import { anyMayJoin, sendJoin, joinPending, suspend, disconnect, dial } from './handshake.ts'
+import {
+  anyMayJoin,
+  awaitsMainLink,
+  sendJoin,
+  joinPending,
+  suspend,
+  disconnect,
+  dial,
+} from './handshake.ts'
 import { randomNonce } from './handshake.ts'
 import { knowsListener } from './listener-key.ts'
 import { countFramesOnWire, flush, markReady } from './send.ts'
@@ -98,6 +106,7 @@ function sessionDeadlineMs(session: OutboundSession): number {
 export function phaseDeadlineMs(link: Link, session: OutboundSession): number {
   switch (link.phase) {
     case 'disconnected':
+      if (awaitsMainLink(link, session)) return Infinity
       return Math.max(link.redialAtMs, session.status === 'refused' ? session.retryAtMs : 0)
     case 'dialing':
     case 'handshake':

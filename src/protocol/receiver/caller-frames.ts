@@ -37,9 +37,11 @@ import { remember } from '../../base/remember.ts'
 import { describePidTaken } from '../../model/node-event.ts'
 import { onAskerFrame, onQuestion, possibleEndpoint } from './askers.ts'
 import { refuse, refuseSessions, reportRefusal } from './refuse.ts'
+import { UNOPENED } from './receiver-state.ts'
+import { splitClusterText } from '../wire/channel-text.ts'
 
 /** The oldest connection beyond this is forgotten, and has to send HELLO again. */
-const HANDSHAKES_MAX = 65_536
+export const HANDSHAKES_MAX = 65_536
 /**
  * A process counts one epoch for each session that it opens. A larger step was not counted: it
  * would keep out the honest process of the pid for ever.
@@ -165,7 +167,8 @@ function onHello(
   context: ReceiverContext,
   effects: ReceiverEffect[],
 ): void {
-  const { nonce, version, cluster, to, offers, keyed } = frame
+  const { nonce, version, to, offers, keyed } = frame
+  const [cluster, channel] = splitClusterText(frame.cluster)
   const linkRefusal = { nonce, pids: [] }
   // With keys, HELLO proves no pid: a member could have refusals of others reported.
   const claimed = receiver.keys === undefined ? offers : EMPTY_LIST
@@ -190,6 +193,9 @@ function onHello(
     const detail = `node ${receiver.pid} has ${found}`
     refuse(connection, { ...linkRefusal, reason: 'key-required', detail }, effects)
     for (const { pid } of claimed) reportRefusal(receiver, pid, 'key-required', detail, effects)
+  } else if (channel !== receiver.channel && receiver.channel !== UNOPENED) {
+    const detail = 'this connection belongs to another channel'
+    refuse(connection, { ...linkRefusal, reason: 'wrong-cluster', detail }, effects)
   } else if (frame.asks) {
     onQuestion(receiver, connection, frame, context, effects)
   } else {
@@ -262,6 +268,12 @@ function onOffers(
   offers: readonly (SessionOffer | ProvenOffer)[],
   effects: ReceiverEffect[],
 ): void {
+  if (receiver.channel === UNOPENED && offers.length > 0) {
+    const detail = `node ${receiver.pid} has not opened this channel`
+    const pids = firstOfEachPid(offers).map(({ pid }) => pid)
+    refuse(connection, { nonce, pids, reason: 'no-channel', detail }, effects)
+    return
+  }
   let reports: SessionReport[] = EMPTY_LIST
   let nonMembers: Pid[] = EMPTY_LIST
   const handshake = receiver.handshakes.get(connection)

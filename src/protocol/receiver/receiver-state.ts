@@ -14,6 +14,9 @@ import type {
 } from '../wire/frames.ts'
 import { EMPTY_LIST } from '../../base/list.ts'
 
+/** Stands for every channel that a node has not opened. */
+export const UNOPENED = Symbol('unopened')
+
 /**
  * The receiving end of a node: the connections of all its senders, and an inbound session per
  * member that has joined.
@@ -28,6 +31,8 @@ export interface Receiver {
   readonly pid: Pid
   readonly incarnation: Incarnation
   readonly cluster: string
+  /** Undefined for the main inbox; `UNOPENED` for the receiver that refuses all other channels. */
+  readonly channel?: string | typeof UNOPENED | undefined
   readonly windowBytes: number
   readonly maxMessageBytes: number
   readonly maxMessageValues: number
@@ -189,6 +194,7 @@ export function createReceiver(
     | 'pid'
     | 'incarnation'
     | 'cluster'
+    | 'channel'
     | 'windowBytes'
     | 'maxMessageBytes'
     | 'maxMessageValues'

@@ -91,6 +91,11 @@ export interface OutboundSession {
    * replaces `receiver`, whose connection will end, unless `receiver` answers a later PING.
    */
   successor: { readonly incarnation: Incarnation; readonly sinceMs: number } | undefined
+  /**
+   * For a channel: the incarnation that the main link is connected to, if it supports channels. The
+   * channel dials only while there is one.
+   */
+  mainReceiver: Incarnation | undefined
   /** Every entry up to this sequence number is delivered or rejected. */
   settled: number
   /** Every entry up to this sequence number has arrived, by the last report. */
@@ -172,6 +177,7 @@ export function createOutboundSession(
     reportedReason: undefined,
     receiver: undefined,
     successor: undefined,
+    mainReceiver: undefined,
     settled: 0,
     received: 0,
     buffer: new SendBuffer(),
@@ -277,7 +283,9 @@ export function expire(session: OutboundSession, nowMs: number): DeadEntry[] {
     return true
   })
   for (const entry of expired) uncountQueued(session, entry)
-  return expired.map((entry) => deadEntry(entry, 'expired', outcomeOf(session.inDoubt, entry)))
+  const { lastRefusal, inDoubt } = session
+  const detail = lastRefusal?.reason === 'no-channel' ? session.reportedReason : undefined
+  return expired.map((entry) => deadEntry(entry, 'expired', outcomeOf(inDoubt, entry), detail))
 }
 
 /**

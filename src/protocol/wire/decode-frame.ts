@@ -40,10 +40,16 @@ import {
 import { EMPTY_LIST, append } from '../../base/list.ts'
 import { PID_MAX } from '../../model/pid.ts'
 import { FrameReader, MalformedFrame } from './frame-bytes.ts'
+import { splitClusterText } from './channel-text.ts'
 
 /** What a peer may send, not what this library sends; see `LinkTuning`. */
 const BATCH_ENTRIES_MAX = 4_096
 const FRAME_BATCHES_MAX = 4_096
+
+/** Where the cluster text begins: after type, version, nonce and its own length. */
+const HELLO_TEXT_AT = 13
+/** More than the longest names of a cluster and a channel. */
+const HELLO_TEXT_BYTES_MAX = 1_024
 
 const HELLO_OF_ANOTHER_VERSION = {
   type: 'hello',
@@ -81,6 +87,17 @@ export function decodeFrame(parts: readonly Uint8Array[], sender?: FrameSender):
   // A later feature adds its fields behind those of HELLO and WELCOME.
   if (frame.type !== 'hello' && frame.type !== 'welcome') reader.expectEnd()
   return frame
+}
+
+/** Returns the channel that a HELLO names, without reading its offers; else undefined. */
+export function channelOfHello(parts: readonly Uint8Array[]): string | undefined {
+  const first = parts[0]
+  if (first?.[0] !== FRAME_TYPE.hello || first.length < HELLO_TEXT_AT) return undefined
+  // No exception for a malformed one: this runs before the budget of its connection is checked.
+  const length = new FrameReader(first.subarray(HELLO_TEXT_AT - 2)).u16()
+  if (length > HELLO_TEXT_BYTES_MAX) return undefined
+  const text = first.subarray(HELLO_TEXT_AT, HELLO_TEXT_AT + length)
+  return splitClusterText(String.fromCharCode(...text))[1]
 }
 
 function decodeControl(type: number, reader: FrameReader): WireFrame {

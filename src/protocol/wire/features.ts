@@ -14,6 +14,8 @@ export const FEATURE = {
   members: 16,
   /** TAKEN reports entries that were delivered before those in front of them. */
   taken: 32,
+  /** HELLO may name a channel. */
+  channels: 64,
 } as const
 
 /** The features of this implementation. */

@@ -90,6 +90,7 @@ export const WIRE_REFUSALS: readonly WireRefusal[] = [
   'hello-required',
   'not-proven',
   'key-required',
+  'no-channel',
 ]
 
 /** Why a receiver rejects an entry. */

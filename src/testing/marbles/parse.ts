@@ -21,7 +21,7 @@ import type {
 const SEPARATOR = '----'
 const FAILURE = /^#(?: in ([A-Za-z]\w*))? = (.+)$/s
 const DEFINITION = /^(\S+) = (.+)$/s
-const LANE = /^([A-Za-z]\w*)(?:\s+(.*))?$/
+const LANE = /^([A-Za-z]\w*(?:\.[\w.-]+)?)(?:\s+(.*))?$/
 const LETTER = /^[A-Za-z]$/
 
 interface Line {

@@ -7,6 +7,7 @@ import type { NodeTraceEvent } from '../../recording/trace-event.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { Probe, SentHeader } from '../../ports/probe.ts'
 import { messagePack } from '../../codec/message-pack.ts'
+import { channelField } from '../../model/channel.ts'
 
 /** Emits a trace event for each envelope that is sent, dead-lettered or delivered. */
 export class ReplayProbe implements Probe {
@@ -32,17 +33,32 @@ export class ReplayProbe implements Probe {
     to: Pid,
     { msgId, re, headers }: SentHeader,
     decode: () => Pick<Envelope, 'msg' | 'error'>,
+    _bytes: unknown,
+    channel?: string,
   ): void {
     const { msg, error } = decode()
     const event = { ...this.#eventFields(), type: 'sent', to, msgId } as const
-    this.#emit({ ...event, ...optionalFields({ re, headers, error }), msg })
+    this.#emit({
+      ...event,
+      ...optionalFields({ re, headers, error }),
+      ...channelField(channel),
+      msg,
+    })
   }
 
-  dead(to: Pid, msgId: MsgId, reason: DeadReason, outcome: Outcome): void {
-    this.#emit({ ...this.#eventFields(), type: 'dead', to, msgId, reason, outcome })
+  dead(to: Pid, msgId: MsgId, reason: DeadReason, outcome: Outcome, channel?: string): void {
+    this.#emit({
+      ...this.#eventFields(),
+      type: 'dead',
+      to,
+      msgId,
+      reason,
+      outcome,
+      ...channelField(channel),
+    })
   }
 
-  received(envelope: Envelope, bytes: () => Uint8Array): void {
+  received(envelope: Envelope, bytes: () => Uint8Array, channel?: string): void {
     const { pid: from, incarnation, msgId, re } = envelope
     const borrowed = bytes()
     // Decoded again, because the protocol may change the content of the envelope.
@@ -52,6 +68,6 @@ export class ReplayProbe implements Probe {
     const headers = envelope.headers === undefined ? undefined : { ...envelope.headers }
     const event = { ...this.#eventFields(), type: 'received', from, incarnation, msgId } as const
     const optional = optionalFields({ re, headers, error })
-    this.#emit({ ...event, ...optional, msg: isError ? undefined : body })
+    this.#emit({ ...event, ...optional, ...channelField(channel), msg: isError ? undefined : body })
   }
 }

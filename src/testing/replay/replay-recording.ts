@@ -14,6 +14,7 @@ import { differencesOf } from './differences.ts'
 import { inVirtualTime } from '../simulation/time/in-virtual-time.ts'
 import { allPeersIn, peerIncarnationsOf } from './peer-incarnations.ts'
 import { contentText } from '../../codec/json-envelope.ts'
+import { isLibraryChannel } from '../../model/channel.ts'
 
 /** The result of a replay. */
 export interface Replay {
@@ -59,13 +60,13 @@ export interface ReplayOptions {
  * ```
  *
  * @param recording the result of `node.recording()` or `parseRecording`
- * @param protocol the protocol of the node. Default: subscribes to the inbox
+ * @param protocol the protocol of the node. Default: subscribes to the recorded inboxes
  * @throws ClusterError `NONDETERMINISTIC` if the protocol uses a Promise or a timer of Node.js;
  *   `INVALID_ARGUMENT` for anything but a recording, a protocol and these options
  */
 export function replayRecording(
   recording: Recording,
-  protocol: Protocol = (node) => void node.inbox.subscribe(),
+  protocol: Protocol = readInboxes(recording),
   options: ReplayOptions = {},
 ): Replay {
   checkRecording('replayRecording', recording)
@@ -151,7 +152,21 @@ function compare<T extends NodeTraceEvent>(
 }
 
 function messageKey(event: ReceivedEvent | SentEvent): string {
-  return `${event.re ?? ''} ${contentText(event)}`
+  return `${userChannelOf(event) ?? ''} ${event.re ?? ''} ${contentText(event)}`
+}
+
+/** The library's traffic takes a channel or the main link, depending on the peer's release. */
+function userChannelOf({ channel }: ReceivedEvent | SentEvent): string | undefined {
+  return isLibraryChannel(channel) ? undefined : channel
+}
+
+function readInboxes(recording: Recording): Protocol {
+  return (node) => {
+    node.inbox.subscribe()
+    for (const name of new Set(recording.events.filter(isReceived).map(userChannelOf))) {
+      if (name !== undefined) node.channel(name).inbox.subscribe()
+    }
+  }
 }
 
 function isReceived(event: NodeTraceEvent): event is ReceivedEvent {

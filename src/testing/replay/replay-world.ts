@@ -97,6 +97,7 @@ export class ReplayWorld {
     this.trace.push({ ...this.#eventFields(), type: 'started', incarnation: node.incarnation })
     // Not a subscription of `node.events`: it would hide errors that nothing else sees.
     this.#probe.onEvent = (event) => {
+      if (event.channel !== undefined) return
       // The reasons are those of this transport, not of the recorded one.
       if (event.type !== 'link' || this.#linkStates.get(event.pid) === event.state) return
       this.#linkStates.set(event.pid, event.state)
@@ -154,7 +155,9 @@ export class ReplayWorld {
     else if (event.type === 'received') {
       const { msgId, msg } = event
       const pid = this.#recording.pid
-      this.#peers.get(event.from)?.send({ pid, msgId, ...optionalFields(event), msg })
+      this.#peers
+        .get(event.from)
+        ?.send({ pid, msgId, ...optionalFields(event), msg }, event.channel)
     }
     this.finishEvent()
   }

@@ -11,6 +11,8 @@ import { environmentOf } from '../simulation/cluster/run-protocol.ts'
 import { memoryTransport } from '../../transports/memory/memory-transport.ts'
 import { killableTransport } from './killable-transport.ts'
 import { openConfigured } from '../../node/open-configured.ts'
+import { servicesOf } from '../../ports/node-services.ts'
+import type { Mailbox } from '../../ports/mailbox.ts'
 
 /** No timeout: everything that was received must be received again. */
 const NEVER_MS = 2 ** 31 - 1
@@ -28,13 +30,14 @@ export function scriptedPeerEndpoint(pid: Pid): string {
 export class ScriptedPeer {
   readonly #process: SimProcess
   readonly #node: ClusterNode
+  readonly #channels = new Map<string | undefined, Mailbox | undefined>()
   readonly #kill: () => void
 
   /** @param endpoint that of the replayed node */
   constructor(
     process: SimProcess,
     network: MemoryNetwork,
-    { pid, cluster, limits }: Recording,
+    { pid, cluster, limits, events }: Recording,
     endpoint: string,
     incarnation: Incarnation,
   ) {
@@ -64,10 +67,18 @@ export class ScriptedPeer {
     this.#kill = kill
     this.#node = process.runAs(() => openConfigured(config, environment, transport))
     this.#node.inbox.subscribe()
+    for (const event of events) {
+      const name = 'channel' in event ? event.channel : undefined
+      if (name === undefined || this.#channels.has(name)) continue
+      const channel = process.runAs(() => servicesOf(this.#node)?.channel(name))
+      channel?.inbox.subscribe()
+      this.#channels.set(name, channel)
+    }
   }
 
-  send(envelope: OutgoingEnvelope): void {
-    this.#process.runAs(() => this.#node.outbox.next(envelope))
+  send(envelope: OutgoingEnvelope, channel: string | undefined): void {
+    const { outbox } = this.#channels.get(channel) ?? this.#node
+    this.#process.runAs(() => outbox.next(envelope))
   }
 
   /** Ends its process at once. */

@@ -41,7 +41,7 @@ export function messagesOf(
   marbles: readonly PlacedMarble[],
   nameOfDead: (letter: string) => string | undefined,
 ): readonly Message[] {
-  const sent = marbles.filter(({ lane }) => /^outbox\d+$/.test(lane))
+  const sent = marbles.filter(({ lane }) => /^outbox\d+(\.|$)/.test(lane))
   const sendOf = (
     letter: string | undefined,
     to: PlacedMarble,
@@ -51,14 +51,14 @@ export function messagesOf(
       return (
         one.letter === letter &&
         one.frame <= to.frame &&
-        (pid === undefined || one.lane === `outbox${pid}`)
+        (pid === undefined || one.lane.split('.')[0] === `outbox${pid}`)
       )
     })
     const from = candidates.toSorted((a, b) => a.frame - b.frame).at(-1)
     return from === undefined ? [] : [{ from, to, isDead: pid !== undefined }]
   }
   return marbles.flatMap((marble) => {
-    const [, kind, pid] = /^(inbox|dead)(\d+)$/.exec(marble.lane) ?? []
+    const [, kind, pid] = /^(inbox|dead)(\d+)(\.|$)/.exec(marble.lane) ?? []
     if (kind === 'inbox') return sendOf(marble.letter, marble)
     return kind === 'dead' ? sendOf(nameOfDead(marble.letter), marble, pid) : []
   })

@@ -117,10 +117,20 @@ class Pair {
 export class DeliveryCheck {
   readonly #isResent: boolean
   readonly #pairs = new Map<Incarnation, Map<number, Pair>>()
+  readonly #channels = new Map<string, DeliveryCheck>()
 
   /** @param isResent whether a restarted receiver gets unacknowledged envelopes again */
   constructor(isResent: boolean) {
     this.#isResent = isResent
+  }
+
+  /** Returns the check of a channel: there is no order between channels. */
+  on(channel: string | undefined): DeliveryCheck {
+    if (channel === undefined) return this
+    let check = this.#channels.get(channel)
+    if (check === undefined)
+      this.#channels.set(channel, (check = new DeliveryCheck(this.#isResent)))
+    return check
   }
 
   sent(from: Incarnation, to: number, msgId: MsgId): void {
@@ -143,7 +153,9 @@ export class DeliveryCheck {
 
   /** Returns the receivers of envelopes that are neither delivered nor dead, with their counts. */
   unaccounted(from: Incarnation): readonly (readonly [to: number, count: number])[] {
-    const pairs = [...(this.#pairs.get(from) ?? [])]
+    const pairs = [this, ...this.#channels.values()].flatMap((one) => [
+      ...(one.#pairs.get(from) ?? []),
+    ])
     return pairs.flatMap(([to, { unaccounted }]) => (unaccounted > 0 ? [[to, unaccounted]] : []))
   }
 

@@ -28,8 +28,9 @@ export interface Expectations {
    * Expects messages in the inbox of a node.
    *
    * @param from only those of this sender; default: of all senders
+   * @param channel the inbox of this channel; default: the node's own
    */
-  expectInbox(pid: Pid, from?: Pid): Expectation
+  expectInbox(pid: Pid, from?: Pid, channel?: string): Expectation
   /** Expects values that its protocol emits. */
   expectOutput(pid: Pid): Expectation
   /** Expects changes of its links: `{ 2: 'up' }`; the changes of one frame are one value. */

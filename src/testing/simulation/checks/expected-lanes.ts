@@ -46,6 +46,7 @@ interface LaneQuery {
   readonly kind: LaneKind
   readonly pid: Pid
   readonly from?: Pid | undefined
+  readonly channel?: string | undefined
 }
 
 /** The value of each event on a lane. */
@@ -78,8 +79,8 @@ export class ExpectedLanes implements Expectations {
     return Math.max(0, ...this.#expected.map(({ untilMs }) => untilMs))
   }
 
-  expectInbox(pid: Pid, from?: Pid): Expectation {
-    return this.#expect({ kind: 'inbox', pid, from })
+  expectInbox(pid: Pid, from?: Pid, channel?: string): Expectation {
+    return this.#expect({ kind: 'inbox', pid, from, channel })
   }
 
   expectOutput(pid: Pid): Expectation {
@@ -137,6 +138,7 @@ export class ExpectedLanes implements Expectations {
     const fromMs = this.#host.nowMs
     const events: TraceEvent[] = []
     const subscription = this.#host.trace.subscribe((event) => {
+      if (event.type === 'received' && event.channel !== query.channel) return
       if (matches(event, query)) events.push(event)
     })
     const expectation: Expectation = {

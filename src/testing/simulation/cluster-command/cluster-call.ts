@@ -5,6 +5,7 @@ import { DEFAULT_LIMITS, type Limits } from '../../../model/limits.ts'
 import type { Pid } from '../../../model/pid.ts'
 import type { LaneKind } from '../../marbles/trace-lanes.ts'
 import { tickMsOf } from '../../marbles/marble-test.ts'
+import { channelField } from '../../../model/channel.ts'
 
 /** The kinds of lanes below the line; `frames` shows the protocol frames that a node sends. */
 type OutputLaneKind = LaneKind | 'frames'
@@ -15,6 +16,8 @@ const OUTPUT_LANE_KINDS: readonly OutputLaneKind[] = ['inbox', 'output', 'links'
 export interface LaneSelection {
   readonly kind: OutputLaneKind
   readonly pid?: Pid
+  /** For the inbox of a channel. */
+  readonly channel?: string
 }
 
 /** A parsed command line. */
@@ -81,12 +84,18 @@ function pidsOf(pidsText = ''): readonly Pid[] {
   )
 }
 
+/** Splits the name of a lane, such as `inbox`, `inbox2` or `outbox1.jobs`. */
+export function parseLaneName(name: string): Omit<LaneSelection, 'kind'> & { kind: string } {
+  const [, kind = '', pid, channel] = /^([a-z]+)(\d+)?(?:\.(.+))?$/.exec(name) ?? []
+  return { kind, ...(pid === undefined ? {} : { pid: Number(pid) }), ...channelField(channel) }
+}
+
 function selectionsOf(show: string): readonly LaneSelection[] {
   const kinds = OUTPUT_LANE_KINDS.join(', ')
   return show.split(',').map((word) => {
-    const [, name, pid = ''] = /^([a-z]+)(\d*)$/.exec(word) ?? []
+    const { kind: name, ...rest } = parseLaneName(word)
     const kind = OUTPUT_LANE_KINDS.find((one) => one === name)
-    if (kind !== undefined) return pid === '' ? { kind } : { kind, pid: Number(pid) }
+    if (kind === 'inbox' || (kind !== undefined && !('channel' in rest))) return { kind, ...rest }
     throw marbleProblem(
       `there is no lane kind "${word}"; write one of ${kinds}, or inbox2 for one node`,
     )

@@ -3,7 +3,7 @@ import { marbleProblem } from '../../marbles/marble-test.ts'
 import { NEVER, Subject } from 'rxjs'
 import type { MarbleLane, MarblePart, MarbleTest } from '../../marbles/marble-test.ts'
 import type { Protocol } from '../world.ts'
-import { USAGE, parseClusterCall } from './cluster-call.ts'
+import { USAGE, parseClusterCall, parseLaneName } from './cluster-call.ts'
 import { renderNotation, type MarbleNotation } from '../../marbles/notation.ts'
 import { BROADCAST, type Pid } from '../../../model/pid.ts'
 import { LaneRecorder } from './lane-recorder.ts'
@@ -33,7 +33,8 @@ import { valueOf } from '../../marbles/values.ts'
  *
  * Above the line, a letter is a fault on the lane `network`, and an envelope on `outboxN`; an
  * undefined letter there is a broadcast of itself. On `commandN` a letter is a JSON value for the
- * protocol, or a node action: `add 3`, `remove 3`, `pause inbox`, `resume inbox`, `close`.
+ * protocol, or a node action: `add 3`, `remove 3`, `pause inbox`, `resume inbox`, `close`. The
+ * lanes of a channel are `outbox1.jobs` and `inbox2.jobs`, and its action is `pause inbox.jobs`.
  *
  * Below the line are the lanes that `show=` selects, for each node. A message keeps its letter from
  * outbox to inbox.
@@ -56,6 +57,9 @@ function runClusterTest(
   const commands = new Map(pids.map((pid) => [pid, new Subject<unknown>()]))
   const protocol = protocols[call.protocol ?? '']
   const nodeProtocol: Protocol = (node, local) => {
+    for (const { pid = node.pid, channel } of protocol === undefined ? call.lanes : []) {
+      if (pid === node.pid && channel !== undefined) node.channel(channel).inbox.subscribe()
+    }
     // Subscribe anyway: without a subscriber, envelopes would wait in the inbox.
     if (protocol === undefined) return node.inbox.subscribe()
     return protocol(node, local, commands.get(local.pid) ?? NEVER)
@@ -109,7 +113,7 @@ function actionsOf(
   testRun: TestRun,
 ): readonly TimedAction[] {
   const of = (name: string): readonly MarbleLane[] =>
-    test.given.lanes.filter((lane) => lane.name.replace(/\d+$/, '') === name)
+    test.given.lanes.filter((lane) => parseLaneName(lane.name).kind === name)
   const unknownLanes = test.given.lanes.filter(
     ({ name }) => name !== 'network' && !pids.some((pid) => isLaneOfNode(name, pid)),
   )
@@ -121,13 +125,12 @@ function actionsOf(
   const definitions = new Map(test.given.definitions.map(({ letter, value }) => [letter, value]))
   const lanes = [...of('network'), ...of('command'), ...of('outbox')]
   return lanes.flatMap(({ name, drawing }) => {
-    const pid = Number(/\d+$/.exec(name)?.[0] ?? 0)
-    const kind = name.replace(/\d+$/, '')
+    const { kind, pid = 0, channel } = parseLaneName(name)
     return drawing.marks.map((mark): TimedAction => {
       if (mark.kind !== 'next') throw marbleProblem(`the lane "${name}" may contain letters only`)
       const { letter, frame } = mark
       const notation = definitions.get(letter)
-      return { frame, work: parseAction({ kind, pid, letter, notation }, testRun) }
+      return { frame, work: parseAction({ kind, pid, channel, letter, notation }, testRun) }
     })
   })
 }
@@ -136,19 +139,25 @@ function actionsOf(
 interface InputMark {
   readonly kind: string
   readonly pid: Pid
+  readonly channel: string | undefined
   readonly letter: string
   readonly notation: MarbleNotation | undefined
 }
 
 /** Parses the action of a mark, so that errors are thrown before the cluster runs. */
-function parseAction({ kind, pid, letter, notation }: InputMark, testRun: TestRun): () => void {
+function parseAction(
+  { kind, pid, channel, letter, notation }: InputMark,
+  testRun: TestRun,
+): () => void {
   const { world, recorder, commands } = testRun
   if (kind === 'outbox') {
     const value = notation === undefined ? undefined : valueOf(letter, notation)
     const envelope = (value ?? { pid: BROADCAST, msg: letter }) as OutgoingEnvelope
     return () => {
       recorder.envelopes.sendingLetter = letter
-      world.as(pid, (node) => node.outbox.next(envelope))
+      world.as(pid, (node) =>
+        (channel === undefined ? node : node.channel(channel)).outbox.next(envelope),
+      )
       recorder.envelopes.sendingLetter = undefined
     }
   }
@@ -169,5 +178,5 @@ function parseAction({ kind, pid, letter, notation }: InputMark, testRun: TestRu
 }
 
 function isLaneOfNode(name: string, pid: Pid): boolean {
-  return name === `outbox${pid}` || name === `command${pid}`
+  return name.split('.')[0] === `outbox${pid}` || name === `command${pid}`
 }

@@ -64,10 +64,10 @@ export class LaneRecorder {
     const at = (atMs: number): number => frameAt(atMs, fromMs, tickMs)
     const lanes = pids.flatMap((pid) => {
       const nodeSelections = selections.filter((selection) => (selection.pid ?? pid) === pid)
-      return nodeSelections.map(({ kind }) => {
-        const marks = this.#marks(kind, pid, at)
+      return nodeSelections.map(({ kind, channel }) => {
+        const marks = this.#marks(kind, pid, channel, at)
         return {
-          name: `${kind}${pid}`,
+          name: `${kind}${pid}${channel === undefined ? '' : `.${channel}`}`,
           marks: marks.filter(({ frame }) => isWithin(frame, frames)),
         }
       })
@@ -86,10 +86,12 @@ export class LaneRecorder {
   #marks(
     kind: LaneSelection['kind'],
     pid: Pid,
+    channel: string | undefined,
     at: (atMs: number) => number,
   ): readonly LaneMark<LabelRequest>[] {
     if (kind === 'frames') return this.#frameMarks(pid, at)
-    return laneMarks(kind, pid, this.#events, ({ atMs }) => at(atMs), {
+    const events = this.#events.filter((one) => one.type !== 'received' || one.channel === channel)
+    return laneMarks(kind, pid, events, ({ atMs }) => at(atMs), {
       inbox: (event) => this.#labelOf(event),
       dead: (event) => this.#labelOf(event),
       output: ({ value }) => ({ value }),

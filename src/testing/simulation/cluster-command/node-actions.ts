@@ -8,7 +8,7 @@ export type NodeAction = (node: ClusterNode) => void
 
 const FORMS = 'add 3, add 3 at tcp://node-4:7000, remove 3, pause inbox, resume inbox, or close'
 /** The pause of each paused inbox. */
-const pauses = new WeakMap<ClusterNode, Unsubscribable>()
+const pauses = new WeakMap<object, Unsubscribable>()
 
 /** Parses a node action. @throws ClusterError `INVALID_ARGUMENT` that lists the known ones */
 export function parseNodeAction(text: string): NodeAction {
@@ -18,16 +18,14 @@ export function parseNodeAction(text: string): NodeAction {
     if (endpoint === undefined) return (node) => node.addPeer(Number(pid))
     return (node) => node.addPeer({ pid: Number(pid), endpoint })
   }
-  switch (text) {
-    case 'pause inbox':
-      return (node) => void pauses.set(node, node.pause())
-    case 'resume inbox':
-      return (node) => pauses.get(node)?.unsubscribe()
-    case 'close':
-      return (node) => void node.close()
-    default:
-      throw marbleProblem(
-        `"${text}" is not a node action: write ${FORMS}, or JSON for the protocol`,
-      )
+  if (text === 'close') return (node) => void node.close()
+  const [, verb, channel] = /^(pause|resume) inbox(?:\.(\S+))?$/.exec(text) ?? []
+  if (verb === undefined) {
+    throw marbleProblem(`"${text}" is not a node action: write ${FORMS}, or JSON for the protocol`)
+  }
+  return (node) => {
+    const mailbox = channel === undefined ? node : node.channel(channel)
+    if (verb === 'pause') pauses.set(mailbox, mailbox.pause())
+    else pauses.get(mailbox)?.unsubscribe()
   }
 }

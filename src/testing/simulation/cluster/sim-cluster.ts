@@ -149,7 +149,11 @@ export class SimCluster {
       if (!probe.changedSinceAudit) continue
       probe.changedSinceAudit = false
       const stats = node.stats()
-      for (const [peer, counters] of [['all', stats] as const, ...stats.peers]) {
+      for (const [peer, counters] of [
+        ['all', stats] as const,
+        ...stats.peers,
+        ...(stats.channels ?? []),
+      ]) {
         const { sent, delivered, dead, inFlight } = counters
         if (sent === delivered + dead + inFlight) continue
         const sum = `${sent} sent, ${delivered} delivered, ${dead} dead, ${inFlight} in flight`
@@ -208,7 +212,7 @@ export class SimCluster {
     this.#emit({ atMs: this.#clock.nowMs, pid, type: 'started', incarnation })
     // Not a subscription of `node.events`: it would hide errors that nothing else sees.
     probe.onEvent = (event) => {
-      if (event.type === 'link') {
+      if (event.type === 'link' && event.channel === undefined) {
         const { pid: peer, state, reason } = event
         const link = { atMs: this.#clock.nowMs, pid, type: 'link', peer, state } as const
         this.#emit(reason === undefined ? link : { ...link, reason })

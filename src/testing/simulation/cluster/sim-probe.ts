@@ -8,6 +8,7 @@ import type { Pid } from '../../../model/pid.ts'
 import type { Probe, SentHeader } from '../../../ports/probe.ts'
 import type { TraceEvent } from '../../../recording/trace-event.ts'
 import type { VirtualClock } from '../time/virtual-clock.ts'
+import { channelField } from '../../../model/channel.ts'
 
 /** Where trace events and violations of a simulated cluster go. */
 export interface TraceSink {
@@ -41,33 +42,49 @@ export class SimProbe implements Probe {
     to: Pid,
     { msgId, re, headers }: SentHeader,
     decode: () => Pick<Envelope, 'msg' | 'error'>,
+    _bytes: unknown,
+    channel?: string,
   ): void {
     this.changedSinceAudit = true
-    this.#deliveryCheck.sent(this.incarnation, to, msgId)
+    this.#deliveryCheck.on(channel).sent(this.incarnation, to, msgId)
     if (!this.#sink.traced) return
     const event = { atMs: this.#clock.nowMs, pid: this.#pid, type: 'sent', to, msgId } as const
     const { msg, error } = decode()
-    this.#sink.trace({ ...event, ...optionalFields({ re, headers, error }), msg })
+    this.#sink.trace({
+      ...event,
+      ...optionalFields({ re, headers, error }),
+      ...channelField(channel),
+      msg,
+    })
   }
 
-  dead(to: Pid, msgId: MsgId, reason: DeadReason, outcome: Outcome): void {
+  dead(to: Pid, msgId: MsgId, reason: DeadReason, outcome: Outcome, channel?: string): void {
     this.changedSinceAudit = true
     this.#reportAnomaly(
-      this.#deliveryCheck.deadLettered(this.incarnation, to, msgId, outcome),
+      this.#deliveryCheck.on(channel).deadLettered(this.incarnation, to, msgId, outcome),
       msgId,
       this.#pid,
       to,
     )
     if (!this.#sink.traced) return
     const { nowMs: atMs } = this.#clock
-    this.#sink.trace({ atMs, pid: this.#pid, type: 'dead', to, msgId, reason, outcome })
+    this.#sink.trace({
+      atMs,
+      pid: this.#pid,
+      type: 'dead',
+      to,
+      msgId,
+      reason,
+      outcome,
+      ...channelField(channel),
+    })
   }
 
-  received(envelope: Envelope): void {
+  received(envelope: Envelope, _bytes: unknown, channel?: string): void {
     const { pid: from, incarnation, msgId, msg } = envelope
     const pid = this.#pid
     this.#reportAnomaly(
-      this.#deliveryCheck.delivered(incarnation, pid, msgId, this.incarnation),
+      this.#deliveryCheck.on(channel).delivered(incarnation, pid, msgId, this.incarnation),
       msgId,
       from,
       pid,
@@ -75,7 +92,7 @@ export class SimProbe implements Probe {
     if (!this.#sink.traced) return
     const { nowMs: atMs } = this.#clock
     const event = { atMs, pid, type: 'received', from, incarnation, msgId } as const
-    this.#sink.trace({ ...event, ...optionalFields(envelope), msg })
+    this.#sink.trace({ ...event, ...optionalFields(envelope), ...channelField(channel), msg })
   }
 
   event(event: NodeEvent): void {

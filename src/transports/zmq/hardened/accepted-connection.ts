@@ -64,10 +64,10 @@ export class AcceptedConnection implements LimitedConnection {
     this.#parts = parts
     this.#onFrame = onFrame
     this.#relay = new Relay(socket, limits, sockets.tuning, {
-      failed: (failure) => this.#fail(failure),
+      failed: (failure) => this.fail(failure),
     })
     this.#firstFrameTimer = new TickTimer(firstFrameMs, HANDSHAKE_TICKS, () =>
-      this.#fail(`sent no frame within ${firstFrameMs / 1_000} s`),
+      this.fail(`sent no frame within ${firstFrameMs / 1_000} s`),
     )
     // Without a frame there is nothing to read to its end, and closing leaves no port in use.
     const closeUnused = (): void => {
@@ -80,12 +80,12 @@ export class AcceptedConnection implements LimitedConnection {
   readonly start = (): void => {
     if (this.#isClosing) return
     this.#serve().catch((error: unknown) => {
-      this.#fail(`cannot be served: ${toSystemError(error).message}`)
+      this.fail(`cannot be served: ${toSystemError(error).message}`)
     })
   }
 
   evict(): void {
-    this.#fail('has the most unfinished handshakes')
+    this.fail('has the most unfinished handshakes')
   }
 
   /** Never waits. A frame that cannot be sent closes the connection: frames must have no gap. */
@@ -132,9 +132,10 @@ export class AcceptedConnection implements LimitedConnection {
     this.close(0)
   }
 
-  readonly #onSendFailed = (): void => this.#fail('does not read its answers')
+  readonly #onSendFailed = (): void => this.fail('does not read its answers')
 
-  #fail(failure: string): void {
+  /** Closes it because of a limit. */
+  fail(failure: string): void {
     if (this.#isClosing) return
     this.#failure = failure
     this.close(0)

@@ -27,7 +27,7 @@ export class Acceptor implements BoundSocket {
 
   constructor(parts: AcceptedParts, hardening: Hardening, handler: BoundSocketHandler) {
     this.#parts = parts
-    this.#limits = new AddressLimits(hardening.maxConnectionsPerAddress)
+    this.#limits = new AddressLimits(hardening.maxConnectionsPerAddress, parts.options.exempt?.max)
     this.#handler = handler
   }
 
@@ -76,11 +76,20 @@ export class Acceptor implements BoundSocket {
   async #serve(socket: Socket, address: string): Promise<void> {
     const id = String(++this.#lastId)
     let hasFrames = false
-    const connection = new AcceptedConnection(socket, address, this.#parts, (frame) => {
-      if (!hasFrames) this.#limits.endHandshake(connection)
-      hasFrames = true
-      this.#handler.frame(id, frame)
-    })
+    const connection: AcceptedConnection = new AcceptedConnection(
+      socket,
+      address,
+      this.#parts,
+      (frame) => {
+        if (!hasFrames) {
+          const isExempt = this.#parts.options.exempt?.matches(frame) === true
+          const excess = this.#limits.classify(connection, isExempt)
+          if (excess !== undefined) return connection.fail(excess)
+        }
+        hasFrames = true
+        this.#handler.frame(id, frame)
+      },
+    )
     this.#connections.set(id, connection)
     this.#limits.add(connection)
     const failure = await connection.closed

@@ -10,6 +10,7 @@ const PENDING_MAX = 512
 /** The rate of the oldest address beyond this begins again. */
 const RATES_MAX = 4_096
 const BURST_MS = 1_000
+const ADVICE = 'raise hardened.maxConnectionsPerAddress if they are of peers'
 
 /** A connection, as its limits see it. */
 export interface LimitedConnection {
@@ -22,32 +23,41 @@ export interface LimitedConnection {
 
 interface AddressUse {
   readonly open: Set<LimitedConnection>
+  /** The open ones that have sent a frame, by the limit that applies to them. */
+  readonly counted: Set<LimitedConnection>
+  readonly exempt: Set<LimitedConnection>
   readonly handshakes: Slots
 }
 
 /** The connections of one acceptor, by address. */
 export class AddressLimits {
   readonly #connectionsMax: number
+  readonly #exemptMax: number
   readonly #uses = new Map<string, AddressUse>()
   readonly #rates = new Map<string, TokenBucket>()
   /** The connections that have not sent a frame yet, oldest first, each with its network. */
   readonly #pending = new Map<LimitedConnection, string>()
 
-  /** @param connectionsMax of one address: open at once, and opened per second */
-  constructor(connectionsMax: number) {
+  /**
+   * @param connectionsMax of one address: open at once, and opened per second
+   * @param exemptMax the same for the connections that `connectionsMax` does not count
+   */
+  constructor(connectionsMax: number, exemptMax = 0) {
     this.#connectionsMax = connectionsMax
+    this.#exemptMax = exemptMax
   }
 
   /** Counts a new connection of an address. @returns why it is refused; else `add` must follow */
   refusal(address: string, nowMs: number): string | undefined {
     const max = this.#connectionsMax
     const use = this.#uses.get(address)
-    const advice = 'raise hardened.maxConnectionsPerAddress if they are of peers'
-    if (use !== undefined && use.open.size >= max) return `has ${max} connections: ${advice}`
-    const rate = this.#rates.get(address) ?? new TokenBucket(max, BURST_MS)
-    if (rate.readyMs > nowMs) return `opens more than ${max} connections per second: ${advice}`
-    rate.spend(1, nowMs)
-    remember(this.#rates, address, rate, RATES_MAX)
+    // Only its first frame shows that a connection is exempt, and only peers get that far.
+    const extra = use !== undefined && use.counted.size > 0 ? this.#exemptMax : 0
+    const allowed = max + Math.max(extra, use?.exempt.size ?? 0)
+    if (use !== undefined && use.open.size >= allowed) return `has ${max} connections: ${ADVICE}`
+    const isInRate =
+      this.#spend(address, max, nowMs) || (extra > 0 && this.#spend(`${address}+`, extra, nowMs))
+    if (!isInRate) return `opens more than ${max} connections per second: ${ADVICE}`
     if (this.#pending.size < PENDING_MAX || this.#evict(networkOf(address))) return undefined
     return `connects while ${PENDING_MAX} handshakes are unfinished`
   }
@@ -56,12 +66,27 @@ export class AddressLimits {
   add(connection: LimitedConnection): void {
     const use = this.#uses.get(connection.address) ?? {
       open: new Set(),
+      counted: new Set(),
+      exempt: new Set(),
       handshakes: new Slots(HANDSHAKES_PER_ADDRESS_MAX),
     }
     this.#uses.set(connection.address, use)
     use.open.add(connection)
     this.#pending.set(connection, networkOf(connection.address))
     use.handshakes.request(connection.start)
+  }
+
+  /** Counts a connection at its first frame. @returns why it must be closed, if so */
+  classify(connection: LimitedConnection, isExempt: boolean): string | undefined {
+    this.endHandshake(connection)
+    const use = this.#uses.get(connection.address)
+    const present = isExempt ? use?.exempt : use?.counted
+    const max = isExempt ? this.#exemptMax : this.#connectionsMax
+    if (present !== undefined && present.size >= max) {
+      return `has ${max} connections${isExempt ? ' of channels' : ''}: ${ADVICE}`
+    }
+    present?.add(connection)
+    return undefined
   }
 
   /** Notes that a connection has sent a frame: it is never evicted. */
@@ -76,7 +101,17 @@ export class AddressLimits {
     this.endHandshake(connection)
     const use = this.#uses.get(connection.address)
     use?.open.delete(connection)
+    use?.counted.delete(connection)
+    use?.exempt.delete(connection)
     if (use?.open.size === 0) this.#uses.delete(connection.address)
+  }
+
+  #spend(key: string, perSecond: number, nowMs: number): boolean {
+    const rate = this.#rates.get(key) ?? new TokenBucket(perSecond, BURST_MS)
+    if (rate.readyMs > nowMs) return false
+    rate.spend(1, nowMs)
+    remember(this.#rates, key, rate, RATES_MAX)
+    return true
   }
 
   /**

@@ -1,0 +1,35 @@
+/** The names and limits of channels. */
+import type { LimitOptions } from './limits.ts'
+
+/** The channels that an application may open on one node. */
+export const CHANNELS_MAX = 16
+
+/** The library's own channels. Every node accepts them, whether or not it uses them. */
+export const LIBRARY_CHANNELS: readonly string[] = ['rx/raft', 'rx/store']
+
+/** The limits that a channel can set for itself. */
+export const CHANNEL_LIMIT_KEYS = [
+  'bufSize',
+  'bufBytes',
+  'overflow',
+  'windowBytes',
+  'ttlMs',
+] as const
+
+/** The limits of a channel, with the meanings that they have in a config. Default: the node's. */
+export type ChannelLimits = Pick<LimitOptions, (typeof CHANNEL_LIMIT_KEYS)[number]>
+
+/** Returns whether an application may give a channel this name. */
+export function isChannelName(name: unknown): name is string {
+  return typeof name === 'string' && /^[a-z0-9._-]{1,64}$/.test(name)
+}
+
+/** Returns whether a name is reserved for the library. */
+export function isLibraryChannel(name: string | undefined): boolean {
+  return name?.startsWith('rx/') === true
+}
+
+/** Returns the optional field `channel`, to spread into an event. */
+export function channelField(channel: string | undefined): { readonly channel?: string } {
+  return channel === undefined ? {} : { channel }
+}

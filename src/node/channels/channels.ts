@@ -1,0 +1,171 @@
+/** The pipelines of a node: the main one, and one for each open channel. */
+import type { NodeConfig } from '../../config/config.ts'
+import { LIBRARY_CHANNELS, isLibraryChannel } from '../../model/channel.ts'
+import type { ClusterError } from '../../model/cluster-error.ts'
+import type { Envelope } from '../../model/envelope.ts'
+import { DEFAULT_LIMITS } from '../../model/limits.ts'
+import type { Peer, Peers } from '../../model/peer.ts'
+import type { Pid } from '../../model/pid.ts'
+import { UNOPENED } from '../../protocol/receiver/receiver-state.ts'
+import { ReceiverDriver } from '../receiving/receiver-driver.ts'
+import { ChannelPipeline } from './channel-pipeline.ts'
+import { Pipeline, type SharedParts, receiverStateOf } from './pipeline.ts'
+
+/** How long BYE and LEAVE may take to leave. */
+const LINGER_MS = 200
+
+/** Takes the library's envelopes out of an inbox, and returns true for them. */
+export type Divert = (envelope: Envelope, channel?: string) => boolean
+
+/** Opens channels, and applies changes of the peers and the phases of closing to all of them. */
+export class Channels {
+  readonly main: Pipeline
+  readonly #shared: SharedParts
+  readonly #divert: Divert
+  readonly #open = new Map<string, ChannelPipeline>()
+  #unopened: ReceiverDriver | undefined
+  #phase: 'open' | 'stopped' | 'draining' | 'closed' | 'complete' = 'open'
+
+  constructor(shared: SharedParts, divert: Divert) {
+    this.#shared = shared
+    this.#divert = divert
+    this.main = new Pipeline(shared, {
+      config: shared.config,
+      divert,
+      onLink: (pid, state, reason) => {
+        this.main.linkStates.set(pid, state, reason)
+        for (const channel of this.#open.values()) channel.follow(pid)
+      },
+    })
+  }
+
+  get open(): ReadonlyMap<string, ChannelPipeline> {
+    return this.#open
+  }
+
+  /** The names of the application's channels. */
+  get names(): readonly string[] {
+    return [...this.#open.keys()].filter((name) => !isLibraryChannel(name))
+  }
+
+  /** Returns the pipeline of a channel. @param config applies if the channel is new */
+  get(name: string, config: NodeConfig = this.#shared.config): ChannelPipeline {
+    const known = this.#open.get(name)
+    if (known !== undefined) return known
+    const isOfLibrary = isLibraryChannel(name)
+    const channel = new ChannelPipeline(
+      this.#shared,
+      { name, main: this.main },
+      isOfLibrary ? withLibraryLimits(config) : config,
+      isOfLibrary ? (envelope) => this.#divert(envelope, name) : undefined,
+    )
+    this.#open.set(name, channel)
+    const phase = this.#phase
+    if (phase !== 'open' && (phase !== 'stopped' || !isOfLibrary)) channel.dispatcher.stop()
+    if (phase === 'complete') {
+      channel.inbox.complete()
+      channel.linkStates.end()
+      channel.deadLetters.complete()
+    } else if (phase !== 'closed') {
+      const outboxes = [...this.main.dispatcher.outboxes]
+      channel.setPeers(new Map(outboxes.map(([pid, { peer }]) => [pid, peer])))
+      channel.followAll()
+      this.#shared.listener.channelOpened(name, channel.receiver)
+    }
+    return channel
+  }
+
+  /** Returns the receiver for a connection whose HELLO names this channel. */
+  receiverOf(name: string | undefined): ReceiverDriver {
+    if (name === undefined) return this.main.receiver
+    if (this.#open.has(name) || LIBRARY_CHANNELS.includes(name)) return this.get(name).receiver
+    return (this.#unopened ??= new ReceiverDriver({
+      ...this.#shared,
+      binding: this.#shared.listener,
+      receiver: receiverStateOf(this.#shared, UNOPENED),
+      senders: this.main.dispatcher,
+    }))
+  }
+
+  /** Returns the error for links to these endpoints, on every channel, if they do not fit. */
+  descriptorShortage(endpoints: Iterable<string>, names = this.names): ClusterError | undefined {
+    return this.#shared.pool.descriptorShortage(endpoints, this.#shared.config, names)
+  }
+
+  setPeers(peers: Peers): void {
+    this.main.setPeers(peers)
+    for (const channel of this.#open.values()) {
+      channel.setPeers(peers)
+      channel.followAll()
+    }
+  }
+
+  addPeer(peer: Peer): void {
+    this.main.addPeer(peer)
+    for (const channel of this.#open.values()) {
+      channel.addPeer(peer)
+      channel.follow(peer.pid)
+    }
+  }
+
+  removePeer(pid: Pid): void {
+    this.main.removePeer(pid)
+    for (const channel of this.#open.values()) channel.removePeer(pid)
+  }
+
+  /** Refuses the application's envelopes from now on. */
+  stop(): void {
+    this.#phase = 'stopped'
+    this.main.dispatcher.stop()
+    for (const name of this.names) this.get(name).dispatcher.stop()
+  }
+
+  /** Refuses all envelopes from now on, and calls `onDrained` once none is in flight. */
+  drain(onDrained: () => void): void {
+    this.#phase = 'draining'
+    this.#withAll(({ dispatcher }, done) => dispatcher.drain(done), onDrained)
+  }
+
+  /** Closes all links and the binding. */
+  close(onClosed: () => void): void {
+    this.#phase = 'closed'
+    for (const { dispatcher } of this.#all()) dispatcher.stop()
+    for (const { dispatcher } of this.#all()) dispatcher.close()
+    const unbind = (): void => this.#shared.listener.close(LINGER_MS, onClosed)
+    this.#withAll(({ receiver }, done) => receiver.close(done), unbind)
+  }
+
+  /** Completes inboxes and links, then calls `between`, and completes the dead letters last. */
+  complete(between: () => void): void {
+    this.#phase = 'complete'
+    for (const { inbox } of this.#all()) inbox.complete()
+    for (const { linkStates } of this.#all()) linkStates.end()
+    between()
+    for (const { deadLetters } of this.#all()) deadLetters.complete()
+  }
+
+  #all(): readonly Pipeline[] {
+    return [...this.#open.values(), this.main]
+  }
+
+  #withAll(work: (pipeline: Pipeline, done: () => void) => void, onDone: () => void): void {
+    const all = this.#all()
+    let left = all.length
+    for (const pipeline of all) {
+      work(pipeline, () => {
+        if (--left === 0) onDone()
+      })
+    }
+  }
+}
+
+/** Small queues that suit an application must not starve the library's protocols. */
+function withLibraryLimits(config: NodeConfig): NodeConfig {
+  return {
+    ...config,
+    bufSize: Math.max(config.bufSize, DEFAULT_LIMITS.bufSize),
+    bufBytes: Math.max(config.bufBytes, DEFAULT_LIMITS.bufBytes),
+    ttlMs: Math.max(config.ttlMs, DEFAULT_LIMITS.ttlMs),
+    overflow: DEFAULT_LIMITS.overflow,
+  }
+}

@@ -1,0 +1,70 @@
+/** A channel, as the application sees it. */
+import type { Observable } from 'rxjs'
+import type { DeadLetter } from '../../model/dead-letter.ts'
+import type { Envelope, MsgId, OutgoingEnvelope } from '../../model/envelope.ts'
+import type { Links } from '../../model/peer.ts'
+import type { Pid } from '../../model/pid.ts'
+import type { Stats } from '../../model/stats.ts'
+import { OPERATIONS, traceDelivery } from '../../ports/diagnostics.ts'
+import type { Channel, ReadyOptions, Receipts, ReplyConsumer } from '../../ports/mailbox.ts'
+import type { ClusterNode } from '../cluster-node.ts'
+import type { Outbox } from '../sending/outbox.ts'
+import { type Pause, createPause } from '../subjects/pause.ts'
+import type { ChannelPipeline } from './channel-pipeline.ts'
+
+/** Has the streams of its pipeline, and shares the rest with its node. */
+export class OpenChannel implements Channel {
+  readonly name: string
+  readonly pid: Pid
+  readonly inbox: Observable<Envelope>
+  readonly outbox: Outbox
+  readonly peers: Channel['peers']
+  readonly links: Channel['links']
+  readonly deadLetters: Observable<DeadLetter>
+  readonly closed: Observable<void>
+  readonly #node: ClusterNode
+  readonly #pipeline: ChannelPipeline
+
+  constructor(node: ClusterNode, pipeline: ChannelPipeline, outboxOf: (owner: object) => Outbox) {
+    this.#node = node
+    this.#pipeline = pipeline
+    this.name = pipeline.name
+    this.pid = node.pid
+    this.inbox = pipeline.inbox.envelopes
+    this.outbox = outboxOf(this)
+    this.peers = node.peers
+    this.links = pipeline.linkStates.published
+    this.deadLetters = pipeline.deadLetters.asObservable()
+    this.closed = node.closed
+  }
+
+  deliver(envelope: OutgoingEnvelope): Receipts {
+    const { dispatcher } = this.#pipeline
+    const deliver = (one: OutgoingEnvelope): Receipts =>
+      dispatcher.deliver(one, dispatcher.outboxes.keys())
+    if (!OPERATIONS.deliver.hasSubscribers) return deliver(envelope)
+    return traceDelivery(this, envelope, deliver)
+  }
+
+  consumeReplies(pid: Pid, consumer: ReplyConsumer): () => void {
+    return this.#node.consumeReplies(pid, consumer)
+  }
+
+  ignoreReplies(re: MsgId): void {
+    this.#node.ignoreReplies(re)
+  }
+
+  ready(options?: number | ReadyOptions): Observable<Links> {
+    const ready = this.#pipeline.linkStates.ready(options)
+    this.#pipeline.connectAll()
+    return ready
+  }
+
+  stats(): Stats {
+    return this.#pipeline.stats()
+  }
+
+  pause(): Pause {
+    return createPause(this.#pipeline.inbox.pause())
+  }
+}

@@ -1,0 +1,178 @@
+/**
+ * The parts that carry the envelopes of one channel, or of the node's own inbox and outbox.
+ *
+ *     dispatcher ──► peer outbox ──► link driver ──► connection
+ *     inbox ◄── receiver driver ◄── listener
+ */
+import type { NodeConfig } from '../../config/config.ts'
+import { isLibraryChannel } from '../../model/channel.ts'
+import type { DeadReason } from '../../model/dead-letter.ts'
+import type { Envelope, Incarnation } from '../../model/envelope.ts'
+import type { NodeEvent } from '../../model/node-event.ts'
+import type { LinkState, Peer, Peers } from '../../model/peer.ts'
+import type { Pid } from '../../model/pid.ts'
+import type { Stats } from '../../model/stats.ts'
+import type { Codec } from '../../ports/codec.ts'
+import type { Environment } from '../../ports/environment.ts'
+import type { Probe } from '../../ports/probe.ts'
+import { type Receiver, createReceiver } from '../../protocol/receiver/receiver-state.ts'
+import { NodeCounters } from '../counters.ts'
+import { DeadLetters } from '../dead-letters.ts'
+import { LinkStates } from '../link-states.ts'
+import type { LinkPool } from '../links/link-pool.ts'
+import type { NodeEvents } from '../node-events.ts'
+import type { LastServed } from '../receiving/fair-queue.ts'
+import { Inbox } from '../receiving/inbox.ts'
+import type { Listener } from '../receiving/listener.ts'
+import { ReceiverDriver } from '../receiving/receiver-driver.ts'
+import type { ReplyConsumers } from '../receiving/reply-consumers.ts'
+import type { SenderRates } from '../receiving/sender-rates.ts'
+import { Dispatcher } from '../sending/dispatcher.ts'
+
+/** What all pipelines of a node share. */
+export interface SharedParts {
+  /** Stands in the messages of the diagnostics channels. */
+  readonly node: object
+  readonly environment: Environment
+  readonly config: NodeConfig
+  readonly incarnation: Incarnation
+  readonly admitsOthers: boolean
+  readonly pool: LinkPool
+  readonly listener: Listener
+  readonly codec: Codec
+  readonly events: NodeEvents
+  readonly replyConsumers: ReplyConsumers
+  readonly rates: SenderRates
+  readonly lastServed: LastServed
+  readonly probe: Probe | undefined
+}
+
+/** What distinguishes one pipeline. */
+export interface PipelineSetup {
+  /** The node's config, with the limits of the channel. */
+  readonly config: NodeConfig
+  readonly channel?: { readonly name: string; readonly main: Pipeline }
+  readonly divert?: ((envelope: Envelope) => boolean) | undefined
+  readonly onLink: (pid: Pid, state: LinkState, reason?: string) => void
+}
+
+/** Events about a peer's process, which the main link reports already. */
+const MAIN_EVENTS = new Set<NodeEvent['type']>(['peer-restarted', 'pid-taken', 'refused-peer'])
+/** An application that follows the `link` events of its peers must not get each three times. */
+const LIBRARY_EVENTS = new Set<NodeEvent['type']>(['bad-frame', 'link-failed'])
+
+/** One inbox, and one queue and link per peer. */
+export class Pipeline {
+  readonly linkStates: LinkStates
+  readonly deadLetters: DeadLetters
+  readonly dispatcher: Dispatcher
+  readonly receiver: ReceiverDriver
+  readonly inbox: Inbox
+
+  constructor(shared: SharedParts, { config, channel, divert, onLink }: PipelineSetup) {
+    const { node, environment } = shared
+    const name = channel?.name
+    const inbound = receiverStateOf({ ...shared, config }, name)
+    const parts = {
+      ...shared,
+      counters: new NodeCounters(),
+      events: name === undefined ? shared.events : eventsOf(name, shared.events),
+      probe: name === undefined ? shared.probe : shared.probe && probeOf(name, shared.probe),
+    }
+    this.linkStates = new LinkStates(environment, [])
+    this.deadLetters = new DeadLetters(
+      node,
+      (reason) => environment.warn?.(unseenDeadLetter(config.pid, reason)),
+      channel && { channel: channel.name, all: channel.main.deadLetters },
+    )
+    this.dispatcher = new Dispatcher({
+      ...parts,
+      config,
+      inbound,
+      linkStates: { set: onLink },
+      deadLetters: this.deadLetters,
+      channel: name,
+      main: channel?.main.dispatcher,
+    })
+    this.receiver = new ReceiverDriver({
+      ...parts,
+      binding: shared.listener,
+      receiver: inbound,
+      senders: this.dispatcher,
+    })
+    this.inbox = new Inbox({
+      ...parts,
+      receiver: this.receiver,
+      limits: config,
+      // A flood of the application must not use up the rate that heartbeats need.
+      rates: isLibraryChannel(name) ? undefined : shared.rates,
+      divert,
+    })
+  }
+
+  setPeers(peers: Peers): void {
+    this.receiver.setMembers(new Set(peers.keys()))
+    this.linkStates.syncPeers(peers)
+    this.dispatcher.reconcile(peers)
+  }
+
+  addPeer(peer: Peer): void {
+    this.receiver.addMember(peer.pid)
+    this.linkStates.add(peer.pid)
+    this.dispatcher.addPeer(peer)
+    this.receiver.keysChanged()
+  }
+
+  removePeer(pid: Pid): void {
+    this.receiver.removeMember(pid)
+    this.linkStates.remove(pid)
+    this.dispatcher.removePeer(pid)
+  }
+
+  /** Returns its counters; those that only the node as a whole has are 0. */
+  stats(): Stats {
+    const { received, unobserved, pauses } = this.inbox
+    return {
+      ...this.dispatcher.counters(),
+      received,
+      unobserved,
+      lateReplies: 0,
+      copied: 0,
+      pauses,
+      lagMs: 0,
+      deadLetters: this.deadLetters.counts(),
+      peers: this.dispatcher.stats(),
+    }
+  }
+}
+
+/** Creates the state of the receiver of a channel. */
+export function receiverStateOf(shared: SharedParts, channel: Receiver['channel']): Receiver {
+  const { pid, cluster, windowBytes, maxMessageBytes, maxMessageValues, keys } = shared.config
+  const { incarnation, admitsOthers } = shared
+  const limits = { windowBytes, maxMessageBytes, maxMessageValues }
+  return createReceiver({ pid, cluster, channel, incarnation, ...limits, keys, admitsOthers })
+}
+
+function eventsOf(channel: string, events: NodeEvents): Pick<NodeEvents, 'next'> {
+  return {
+    next: (event) => {
+      const { type } = event
+      const isShown = isLibraryChannel(channel) ? LIBRARY_EVENTS.has(type) : !MAIN_EVENTS.has(type)
+      if (isShown) events.next({ ...event, channel })
+    },
+  }
+}
+
+function probeOf(channel: string, probe: Probe): Probe {
+  return {
+    sent: (to, header, decode, bytes) => probe.sent(to, header, decode, bytes, channel),
+    dead: (to, msgId, reason, outcome) => probe.dead(to, msgId, reason, outcome, channel),
+    received: (envelope, bytes) => probe.received(envelope, bytes, channel),
+  }
+}
+
+function unseenDeadLetter(pid: Pid, reason: DeadReason): string {
+  const advice = 'subscribe to its deadLetters, or write logTo(node, console)'
+  return `node ${pid} has a dead letter (${reason}) that nothing receives: ${advice}`
+}

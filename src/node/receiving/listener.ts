@@ -1,0 +1,135 @@
+/** The binding of a node: listens, and assigns each connection to the receiver of one channel. */
+import type { Subject } from 'rxjs'
+import { remember } from '../../base/remember.ts'
+import { ClusterError } from '../../model/cluster-error.ts'
+import type { NodeEvent } from '../../model/node-event.ts'
+import type { Environment } from '../../ports/environment.ts'
+import type { BindOptions, Binding, ConnectionId, Frame, Transport } from '../../ports/transport.ts'
+import { HANDSHAKES_MAX } from '../../protocol/receiver/caller-frames.ts'
+import { channelOfHello } from '../../protocol/wire/decode-frame.ts'
+import type { ReceiverDriver } from './receiver-driver.ts'
+
+/** Binding is retried for this long: the system frees the port of a closed socket late. */
+const BIND_RETRY_MAX_MS = 1_000
+const BIND_RETRY_MS = 20
+
+/** What a listener uses. */
+export interface ListenerParts {
+  readonly environment: Environment
+  readonly transport: Transport
+  readonly endpoint: string
+  readonly options: BindOptions
+  readonly events: Pick<Subject<NodeEvent>, 'next'>
+  /** Emits the endpoint and completes, or errors if binding fails. */
+  readonly bound: Pick<Subject<string>, 'next' | 'complete' | 'error'>
+  /** Returns the receiver of a channel, or of the main inbox. */
+  readonly receiverOf: (channel?: string) => ReceiverDriver
+}
+
+interface Route {
+  readonly channel: string
+  receiver: ReceiverDriver
+}
+
+/** The first HELLO of a connection decides its channel. */
+export class Listener {
+  readonly #parts: ListenerParts
+  readonly #startedMs: number
+  /** The connections of channels. All others belong to the main inbox. */
+  readonly #routes = new Map<ConnectionId, Route>()
+  #binding: Binding | undefined
+  #onClosed: (() => void) | undefined
+
+  constructor(parts: ListenerParts) {
+    this.#parts = parts
+    this.#startedMs = parts.environment.monotonicMs()
+  }
+
+  bind(): void {
+    const { transport, endpoint, options, events, receiverOf } = this.#parts
+    const binding = transport.bind(endpoint, receiverOf().withSecurity(options), {
+      bound: (at) => this.#onBound(at),
+      failed: (error) => this.#onBindFailed(error),
+      frame: (connection, frame) => this.#route(connection, frame).frame(connection, frame),
+      disconnected: (connection) => {
+        const receiver = this.#routes.get(connection)?.receiver ?? receiverOf()
+        this.#routes.delete(connection)
+        receiver.disconnected(connection)
+      },
+      limited: (detail) => events.next({ type: 'bad-frame', detail }),
+      closed: () => {
+        // A binding that failed closes too, during or after the next attempt.
+        if (this.#binding !== binding) return
+        this.#binding = undefined
+        this.#onClosed?.()
+      },
+    })
+    this.#binding = binding
+  }
+
+  send(connection: ConnectionId, frame: Frame): void {
+    this.#binding?.send(connection, frame)
+  }
+
+  throttle(connection: ConnectionId, frame: Frame): void {
+    this.#binding?.throttle?.(connection, frame)
+  }
+
+  /** Hands a new channel the connections that were waiting for it. */
+  channelOpened(channel: string, receiver: ReceiverDriver): void {
+    for (const [connection, route] of this.#routes) {
+      if (route.channel !== channel) continue
+      route.receiver.disconnected(connection)
+      route.receiver = receiver
+      receiver.requireHello(connection)
+    }
+  }
+
+  /** Unbinds after `lingerMs` at most. @param onClosed called once everything is released */
+  close(lingerMs: number, onClosed: () => void): void {
+    this.#onClosed = onClosed
+    if (this.#binding === undefined) onClosed()
+    else this.#binding.close(lingerMs)
+  }
+
+  #route(connection: ConnectionId, frame: Frame): ReceiverDriver {
+    const known = this.#routes.size === 0 ? undefined : this.#routes.get(connection)
+    if (known !== undefined) return known.receiver
+    const main = this.#parts.receiverOf()
+    const channel = channelOfHello(frame)
+    if (channel === undefined || main.knows(connection)) return main
+    const receiver = this.#parts.receiverOf(channel)
+    remember(this.#routes, connection, { channel, receiver }, HANDSHAKES_MAX)
+    return receiver
+  }
+
+  #onBound(endpoint: string): void {
+    const { events, bound } = this.#parts
+    events.next({ type: 'bound', endpoint })
+    bound.next(endpoint)
+    bound.complete()
+  }
+
+  #onBindFailed(cause: Error & { readonly code?: string | undefined }): void {
+    this.#binding = undefined
+    const inUse = cause.code === 'EADDRINUSE'
+    const { environment, endpoint, events, bound } = this.#parts
+    const { scheduler, monotonicMs } = environment
+    if (this.#onClosed !== undefined) {
+      this.#onClosed()
+    } else if (inUse && monotonicMs() - this.#startedMs < BIND_RETRY_MAX_MS) {
+      scheduler.schedule(() => {
+        if (this.#onClosed === undefined) this.bind()
+      }, BIND_RETRY_MS)
+    } else {
+      const message = inUse
+        ? `${endpoint} is in use: stop its process, or give this pid another address`
+        : `cannot listen at ${endpoint}: ${cause.message}`
+      const failed = cause.code === 'EMFILE' ? 'DESCRIPTORS_EXHAUSTED' : 'BIND_FAILED'
+      const code = inUse ? 'ADDRESS_IN_USE' : failed
+      const error = new ClusterError(code, message, { cause })
+      events.next({ type: 'bind-failed', error })
+      bound.error(error)
+    }
+  }
+}
