@@ -43,6 +43,8 @@ class Proxy {
   #bytesPerMs
   /** Ends that are not read until the bytes before have had their time. */
   #slowed = new Set()
+  #isShared = false
+  #busyUntilMs = 0
   #closed = false
 
   constructor(port, targetPort) {
@@ -102,8 +104,13 @@ class Proxy {
     }
   }
 
-  /** Forwards up to `bytesPerSecond` of each connection and direction for `ms`. */
-  async slow(ms, bytesPerSecond) {
+  /**
+   * Forwards up to `bytesPerSecond` of each connection and direction for `ms`.
+   *
+   * @param {boolean} [isShared] all connections share the rate, as on one physical link
+   */
+  async slow(ms, bytesPerSecond, isShared = false) {
+    this.#isShared = isShared
     this.#bytesPerMs = bytesPerSecond / 1_000
     await sleep(ms)
     this.#bytesPerMs = undefined
@@ -158,10 +165,13 @@ class Proxy {
   #slowDown(end, bytes) {
     end.pause()
     this.#slowed.add(end)
+    const nowMs = performance.now()
+    const startMs = this.#isShared ? Math.max(nowMs, this.#busyUntilMs) : nowMs
+    this.#busyUntilMs = startMs + bytes / this.#bytesPerMs
     setTimeout(() => {
       this.#slowed.delete(end)
       this.#resume(end)
-    }, bytes / this.#bytesPerMs)
+    }, this.#busyUntilMs - nowMs)
   }
 
   #connectTarget(pair) {

@@ -31,6 +31,7 @@ const NAMES = [
   'descriptors',
   'power-cut',
   'raft',
+  'neighbours',
   'baseline',
 ]
 

@@ -109,7 +109,7 @@ function isSameMessage(a: SentEvent, b: SentEvent): boolean {
 
 function sentText(pids: readonly Pid[], event: SentEvent): string {
   const verb = event.re === undefined ? 'to' : 'reply to'
-  return `${verb} ${pids.join(', ')}: ${messageText(event)}`
+  return `${verb} ${pids.join(', ')}${channelText(event)}: ${messageText(event)}`
 }
 
 function toTimelineMark(event: NodeTraceEvent, nodeLane: string): TimelineMark | undefined {
@@ -121,12 +121,16 @@ function toTimelineMark(event: NodeTraceEvent, nodeLane: string): TimelineMark |
       return { atMs, lane: nodeLane, meaning: 'closed', sign: '|' }
     case 'received': {
       const { from, re } = event
-      const meaning = `${re === undefined ? 'from' : 'reply from'} ${from}: ${messageText(event)}`
+      const meaning = `${re === undefined ? 'from' : 'reply from'} ${from}${channelText(event)}: ${messageText(event)}`
       return { atMs, lane: peerLaneName(from), meaning }
     }
     case 'dead': {
       const { to, reason, outcome } = event
-      return { atMs, lane: nodeLane, meaning: `dead letter to ${to}: ${reason}, ${outcome}` }
+      return {
+        atMs,
+        lane: nodeLane,
+        meaning: `dead letter to ${to}${channelText(event)}: ${reason}, ${outcome}`,
+      }
     }
     case 'link': {
       const { peer, state } = event
@@ -142,6 +146,10 @@ function toTimelineMark(event: NodeTraceEvent, nodeLane: string): TimelineMark |
     default:
       return undefined
   }
+}
+
+function channelText({ channel }: { readonly channel?: string | undefined }): string {
+  return channel === undefined ? '' : ` on ${channel}`
 }
 
 function messageText(event: SentEvent | ReceivedEvent): string {

@@ -101,7 +101,7 @@ export class Inbox implements BatchConsumer {
     events,
     replyConsumers,
     probe,
-    rates = new SenderRates(limits),
+    rates,
     lastServed,
     divert,
   }: InboxParts) {
@@ -113,7 +113,7 @@ export class Inbox implements BatchConsumer {
     this.#events = events
     this.#replyConsumers = replyConsumers
     this.#probe = probe
-    this.#rates = rates
+    this.#rates = new SenderRates(limits, rates)
     this.#divert = divert
     this.#buffered = new EarlyEnvelopes(limits)
     this.#pending = new FairQueue(environment, () => receiver.takePending(), lastServed)

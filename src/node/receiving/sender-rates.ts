@@ -6,24 +6,26 @@ import { TokenBucket } from '../../base/token-bucket.ts'
 /** What a second allows may be taken at once, but no message more. */
 const BURST_MS = 1_000
 
-/** What one sender has used of its rates. */
+/** What one sender has used of its rates, as one inbox sees it. */
 export class SenderRate {
+  /**
+   * From when on the next message may be taken. Only this inbox's own messages move it, so that
+   * inboxes with a shared rate take turns.
+   */
+  readyMs = -Infinity
   readonly #messages: TokenBucket
   readonly #bytes: TokenBucket
 
-  constructor({ maxMessagesPerSecond, maxBytesPerSecond }: SenderRateLimits) {
-    this.#messages = new TokenBucket(maxMessagesPerSecond, BURST_MS - 1_000 / maxMessagesPerSecond)
-    this.#bytes = new TokenBucket(maxBytesPerSecond, BURST_MS)
-  }
-
-  /** From when on the next message may be taken. */
-  get readyMs(): number {
-    return Math.max(this.#messages.readyMs, this.#bytes.readyMs)
+  constructor({ maxMessagesPerSecond, maxBytesPerSecond }: SenderRateLimits, shared?: SenderRate) {
+    const burstMs = BURST_MS - 1_000 / maxMessagesPerSecond
+    this.#messages = shared ? shared.#messages : new TokenBucket(maxMessagesPerSecond, burstMs)
+    this.#bytes = shared ? shared.#bytes : new TokenBucket(maxBytesPerSecond, BURST_MS)
   }
 
   spend(bytes: number, nowMs: number): void {
     this.#messages.spend(1, nowMs)
     this.#bytes.spend(bytes, nowMs)
+    this.readyMs = Math.max(this.#messages.readyMs, this.#bytes.readyMs)
   }
 }
 
@@ -35,8 +37,11 @@ export class SenderRates {
   readonly #limits: SenderRateLimits
   readonly #isLimited: boolean
   readonly #rates = new Map<Pid, SenderRate>()
+  readonly #shared: SenderRates | undefined
 
-  constructor(limits: SenderRateLimits) {
+  /** @param shared the rates that this inbox uses together with others */
+  constructor(limits: SenderRateLimits, shared?: SenderRates) {
+    this.#shared = shared
     const { maxMessagesPerSecond, maxBytesPerSecond } = limits
     this.#limits = limits
     this.#isLimited = Math.min(maxMessagesPerSecond, maxBytesPerSecond) < UNLIMITED_PER_SECOND
@@ -46,7 +51,8 @@ export class SenderRates {
   of(pid: Pid): SenderRate | undefined {
     if (!this.#isLimited) return undefined
     let rate = this.#rates.get(pid)
-    if (rate === undefined) this.#rates.set(pid, (rate = new SenderRate(this.#limits)))
+    if (rate === undefined)
+      this.#rates.set(pid, (rate = new SenderRate(this.#limits, this.#shared?.of(pid))))
     return rate
   }
 }

@@ -146,5 +146,5 @@ function isLane(line: string, name: string): boolean {
 }
 
 function withoutFirstWord(line: string): string {
-  return line.replace(/^\w+\s*/, '')
+  return line.replace(/^\S+\s*/, '')
 }
