@@ -1,8 +1,10 @@
 /** `rx-cluster/raft`: a state machine that is replicated to the disks of several nodes. */
-export { openReplica, type GroupMailbox } from './replication/open-replica.ts'
-export type { MemberChange } from './replication/change-requests.ts'
+export { openReplica } from './replication/open-replica.ts'
 export type {
+  GroupMailbox,
   GroupMembers,
+  MemberChange,
+  MessageProblem,
   ReadOptions,
   Replica,
   ReplicaEvent,
@@ -12,8 +14,7 @@ export type {
 export type { Index, Term } from './consensus/raft/raft-log.ts'
 export { fileStorage } from './storage/file-storage.ts'
 export type { ReplicaStorage } from './consensus/log/storage.ts'
-export type { IgnoreReason, ReplicaStatus, Role } from './consensus/raft/raft-state.ts'
-export type { MessageProblem } from './replication/replica-driver.ts'
+export type { IgnoreReason, ReplicaStatus, Role } from './consensus/raft/status.ts'
 export type { Applied, CommandPosition, StateMachine } from './replication/state-machine.ts'
 export { type LeadershipTerm, whileLeader } from './replication/while-leader.ts'
 export { openStore } from './store/server/open-store.ts'

@@ -1,5 +1,12 @@
 /** Applies committed entries to the state machine, each command once. */
-import type { Applied, CommandPosition, StateMachine } from './state-machine.ts'
+import { type Membership, membershipOf, versionOf } from '../consensus/raft/membership.ts'
+import { copyData } from './copy-data.ts'
+import {
+  type Applied,
+  type CommandPosition,
+  type StateMachine,
+  declaredVersion,
+} from './state-machine.ts'
 import {
   COMMAND_OFFSET,
   type CommandHeader,
@@ -24,7 +31,7 @@ export type CommandOutcome<Command, Result> =
 
 /** Learns what the entries did. */
 export interface ApplyHandler<Command, Result> {
-  onSession(nonce: number, index: Index): void
+  onSession(nonce: number, name: number): void
   /** A command was given to the state machine. */
   onNewCommand(header: CommandHeader, index: Index, outcome: CommandOutcome<Command, Result>): void
   /** An entry has an outcome, which may be that of an earlier copy of its command. */
@@ -52,10 +59,13 @@ export class Applier<State, Command, Result> {
   readonly #machine: StateMachine<State, Command, Result>
   readonly #codec: Codec
   readonly #handler: ApplyHandler<Command, Result>
+  readonly #isVersioned: boolean
+  #membership = membershipOf([])
   #state: State
   #sessions = new Sessions()
   /** What a snapshot has brought so far. */
-  #loading: { state: State; readonly sessions: Sessions } | undefined
+  #loading:
+    { state: State; readonly sessions: Sessions; readonly membership: Membership } | undefined
 
   constructor(
     machine: StateMachine<State, Command, Result>,
@@ -64,6 +74,7 @@ export class Applier<State, Command, Result> {
   ) {
     this.#state = machine.initial()
     this.#machine = machine
+    this.#isVersioned = declaredVersion(machine) !== undefined
     this.#codec = codec
     this.#handler = handler
   }
@@ -72,10 +83,21 @@ export class Applier<State, Command, Result> {
     return this.#state
   }
 
+  /** The membership at the last applied entry, with the version and the founding. */
+  get membership(): Membership {
+    return this.#membership
+  }
+
+  hash(): number | undefined {
+    return this.#machine.hash?.(this.#state, ...this.#versionArgument(this.#membership))
+  }
+
   /** Applies the next block. */
   apply(block: EntryBlock): void {
     const { bytes, term, first } = block
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
+    this.#membership = block.membership ?? this.#membership
+    const [version] = this.#versionArgument(this.#membership)
     let index = first
     visitEntries(bytes, (kind, start, end) => {
       const at = index++
@@ -83,7 +105,8 @@ export class Applier<State, Command, Result> {
       if (kind !== ENTRY_KIND.command) return
       const header = decodeCommand(view, start, end)
       if (header === undefined) return
-      const outcome = this.#outcomeOf(header, { index: at, term }, { bytes, start, end })
+      const position = version === undefined ? { index: at, term } : { index: at, term, version }
+      const outcome = this.#outcomeOf(header, position, { bytes, start, end })
       this.#handler.onCommand(header, outcome)
     })
   }
@@ -99,12 +122,12 @@ export class Applier<State, Command, Result> {
     const { save } = this.#machine
     return save === undefined
       ? encodeParts(sessions, [], encodeState(PART.state, this.#state))
-      : encodeParts(sessions, save(this.#state))
+      : encodeParts(sessions, save(this.#state, ...this.#versionArgument(this.#membership)))
   }
 
   /** Begins a state that replaces the present one at `finishLoading`. */
-  startLoading(): void {
-    this.#loading = { state: this.#machine.initial(), sessions: new Sessions() }
+  startLoading(membership: Membership): void {
+    this.#loading = { state: this.#machine.initial(), sessions: new Sessions(), membership }
   }
 
   load(part: Uint8Array): void {
@@ -117,21 +140,29 @@ export class Applier<State, Command, Result> {
     }
     const { load } = this.#machine
     if (load === undefined) loading.state = value as State
-    else load(loading.state, value)
+    else load(loading.state, value, ...this.#versionArgument(loading.membership))
   }
 
   finishLoading(): void {
     if (this.#loading === undefined) return
     this.#state = this.#loading.state
     this.#sessions = this.#loading.sessions
+    this.#membership = this.#loading.membership
     this.#loading = undefined
+  }
+
+  /** The functions of a machine without a version may use a further parameter for something else. */
+  #versionArgument(membership: Membership): readonly [version?: number] {
+    return this.#isVersioned ? [versionOf(membership)] : []
   }
 
   #beginSession(view: DataView, start: number, end: number, index: Index): void {
     const nonce = decodeSession(view, start, end)
     if (nonce === undefined) return
-    this.#sessions.begin(index)
-    this.#handler.onSession(nonce, index)
+    // A client that has outlived its group must not find its session in the next one.
+    const name = index + (this.#membership.founding ?? 0)
+    this.#sessions.begin(index, name)
+    this.#handler.onSession(nonce, name)
   }
 
   #outcomeOf(
@@ -152,7 +183,8 @@ export class Applier<State, Command, Result> {
   #run(position: CommandPosition, where: CommandBytes): CommandOutcome<Command, Result> {
     try {
       const command = this.#commandAt(where)
-      const result = this.#machine.apply(this.#state, command, position)
+      // The session remembers the result, which may be a part of the state.
+      const result = copyData(this.#machine.apply(this.#state, command, position))
       const { index, term } = position
       // A spread with new properties after it takes 2 µs, more than the rest of a command.
       return { type: 'applied', applied: { index, term, command, result } }
@@ -199,4 +231,12 @@ function plainError(result: unknown): unknown {
   const { error } = result as { readonly error?: unknown }
   if (!(error instanceof Error)) return result
   return { error: { name: error.name, message: error.message } }
+}
+
+/** Returns a command and its result for a caller, who may change both. */
+export function detached<Command, Result>(
+  applied: Applied<Command, Result>,
+): Applied<Command, Result> {
+  const { index, term, command, result } = applied
+  return { index, term, command: copyData(command), result: copyData(result) }
 }

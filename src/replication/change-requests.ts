@@ -1,4 +1,5 @@
 /** The changes of the members that this node has asked for, until they are done or refused. */
+import type { MemberChange } from './replica.ts'
 import type { ChangeOutcome, MembershipChange } from '../consensus/raft/raft-message.ts'
 import { type SchedulerLike, Subscription, timer } from 'rxjs'
 import type { Peer, Peers } from '../model/peer.ts'
@@ -8,19 +9,11 @@ import type { Pid } from '../model/pid.ts'
 import { endpointError } from '../model/endpoint.ts'
 import { replicasOf } from '../consensus/raft/membership.ts'
 
-/** Changes the members of a group. A pid may be in one of the lists. */
-export interface MemberChange {
-  /** New replicas, with the addresses of their nodes. */
-  readonly add?: readonly Peer[] | undefined
-  readonly remove?: readonly Pid[] | undefined
-  /** Members that have lost their folder and run with a new one. */
-  readonly replace?: readonly Pid[] | undefined
-}
-
 /** Gets the voters of the group once it has the change, or an error. */
 export type ChangeDone = (outcome: readonly Pid[] | ClusterError) => void
 
 interface PendingChange {
+  readonly change: MembershipChange
   readonly done: ChangeDone
   readonly repetition: Subscription
 }
@@ -62,7 +55,7 @@ export class ChangeRequests {
   start(change: MembershipChange, done: ChangeDone): () => void {
     const id = ++this.#lastId
     const repetition = new Subscription()
-    this.#pending.set(id, { done, repetition })
+    this.#pending.set(id, { change, done, repetition })
     const ask = (): void => {
       if (!this.#pending.has(id)) return
       this.#ask(id, change)
@@ -82,6 +75,19 @@ export class ChangeRequests {
     }
     const [code, message] = REASONS[outcome]
     pending.done(new ClusterError(code, message))
+  }
+
+  /** This replica was removed and will get no answer. The change that removed it is done. */
+  onRemoved(voters: readonly Pid[], error: ClusterError): void {
+    for (const [id, { change }] of this.#pending) {
+      const { add, remove } = change
+      const isDone =
+        remove.length > 0 &&
+        remove.every((pid) => !voters.includes(pid)) &&
+        add.every(({ pid }) => voters.includes(pid))
+      if (isDone) this.onAnswer(id, 'done', voters)
+    }
+    this.close(error)
   }
 
   close(error: ClusterError): void {

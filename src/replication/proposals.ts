@@ -3,11 +3,14 @@
  *
  *     queued ── a leader is known ──► sent ── its entry is applied here ──► settled
  *                 ▲                    │
- *                 └── another leader, or nothing was applied for a while
+ *                 └── another leader, or the oldest one has waited for a while
  *
  * A command that is sent again may be in the log twice. It has the number that it had, so it is
- * applied once.
+ * applied once. Only a window of commands is sent at a time, so that upkeep, which ignores the
+ * window, never waits behind many of them.
  */
+import { type BlockBudget, blockBudget } from './message-budget.ts'
+import { DEFAULT_LIMITS } from '../model/limits.ts'
 import { type CommandHeader, encodeCommandHeader, encodeSession } from '../consensus/log/command.ts'
 import { ENTRY_KIND, type LogEntry, encodeEntries } from '../consensus/log/entries.ts'
 import { ClusterError } from '../model/cluster-error.ts'
@@ -19,6 +22,7 @@ import type { Proposal } from '../consensus/raft/raft-state.ts'
 export interface PendingCommand {
   /** Has room for its header. */
   readonly payload: Uint8Array
+  readonly isUpkeep?: boolean
   /** Called once. */
   settle(outcome: PendingOutcome): void
 }
@@ -27,17 +31,23 @@ export interface PendingCommand {
 export type PendingOutcome =
   | Exclude<CommandOutcome<unknown, unknown>, { readonly type: 'expired' | 'outdated' }>
   | { readonly type: 'ended'; readonly wasSent: boolean; readonly cause: ClusterError }
+  | { readonly type: 'refused'; readonly error: unknown }
 
 /** Sends entries to the leader, which may be this replica. */
 export type Propose = (proposals: readonly Proposal[]) => void
 
-/** An entry is part of a block, and a block is one message. */
-const BLOCK_BYTES_MAX = 256 * 1024
+/** What may be sent and without a result: in bytes, and in full blocks. */
+const WINDOW_BYTES = 4 * 1024 * 1024
+const WINDOW_BLOCKS = 256
+const ENTRY_HEADER_BYTES = 5
 
 /** The commands of one process, in one session at a time. */
 export class Proposals {
-  /** Σ bytes of the commands without a result. */
+  /** The users' commands without a result, and their bytes. Upkeep does not count. */
+  size = 0
   bytes = 0
+  readonly #budget: () => BlockBudget
+  #sentBytes = 0
   readonly #propose: Propose
   readonly #newNonce: () => number
   #session: Index | undefined
@@ -48,33 +58,45 @@ export class Proposals {
   #lastNumber = 0
   /** Commands without a number, oldest first. */
   #queued = new Set<PendingCommand>()
+  /** Those of them that are upkeep. */
+  #upkeep = new Set<PendingCommand>()
   /** Whether a leader takes proposals. */
   #isOpen = false
   /** The results of commands up to this number may have been missed. */
   #missed = 0
-  /** Counts what was settled. */
-  #progress = 0
-  #progressSeen = 0
+  /** What had waited longest at the last `checkProgress`: a nonce, or a command. */
+  #oldestSeen: number | PendingCommand | undefined
 
-  constructor(propose: Propose, newNonce: () => number) {
+  constructor(
+    propose: Propose,
+    newNonce: () => number,
+    budget = (): BlockBudget => blockBudget(DEFAULT_LIMITS, ''),
+  ) {
     this.#propose = propose
     this.#newNonce = newNonce
+    this.#budget = budget
   }
 
-  get size(): number {
-    return this.#queued.size + this.#numbered.size
+  get hasQueued(): boolean {
+    return this.#queued.size > 0
+  }
+
+  get isIdle(): boolean {
+    return this.#queued.size + this.#numbered.size === 0
   }
 
   /** Adds a command; `flush` sends it. */
   add(command: PendingCommand): void {
     this.#queued.add(command)
-    this.bytes += command.payload.length
+    if (command.isUpkeep === true) this.#upkeep.add(command)
+    this.#count(command, 1)
   }
 
   /** Removes a command that was never sent. @returns whether it was so */
   cancel(command: PendingCommand): boolean {
     if (!this.#queued.delete(command)) return false
-    this.bytes -= command.payload.length
+    this.#upkeep.delete(command)
+    this.#count(command, -1)
     return true
   }
 
@@ -85,12 +107,16 @@ export class Proposals {
       if (this.#nonce === undefined) this.#beginSession()
       return
     }
+    const { blockBytes, blockCommands } = this.#budget()
+    const windowBytes = Math.min(WINDOW_BYTES, WINDOW_BLOCKS * blockBytes)
+    const windowCommands = WINDOW_BLOCKS * blockCommands
     const numbers: number[] = []
     for (const command of this.#queued) {
-      this.#numbered.set(++this.#lastNumber, command)
-      numbers.push(this.#lastNumber)
+      if (this.#sentBytes >= windowBytes || this.#numbered.size >= windowCommands) break
+      numbers.push(this.#number(command))
     }
-    this.#queued.clear()
+    const upkeep = [...this.#upkeep].map((command) => this.#number(command))
+    this.#send(upkeep)
     this.#send(numbers)
   }
 
@@ -106,11 +132,28 @@ export class Proposals {
     this.flush()
   }
 
-  /** Sends everything again where nothing was settled since the last call. */
+  /** Sends everything again if the oldest command is that of the last call: later ones may pass. */
   checkProgress(): void {
-    const isStuck = this.#progress === this.#progressSeen && this.#isOpen
-    this.#progressSeen = this.#progress
+    const [oldest = this.#nonce] = this.#numbered.values()
+    const isStuck = oldest === this.#oldestSeen && this.#isOpen
+    this.#oldestSeen = oldest
     if (isStuck) this.#resend()
+  }
+
+  /** Sends those of these commands again that have no result. */
+  repeat(commands: readonly CommandHeader[]): void {
+    this.#send(
+      commands.filter(({ session }) => session === this.#session).map(({ number }) => number),
+    )
+  }
+
+  /** Ends the commands that wait for a session which the group has refused. */
+  refuseSession(nonce: number, error: unknown): void {
+    if (nonce !== this.#nonce) return
+    this.#nonce = undefined
+    for (const command of [...this.#queued]) {
+      if (this.cancel(command)) command.settle({ type: 'refused', error })
+    }
   }
 
   /** Results were not reported: those in a snapshot, or those of a replica that is gone. */
@@ -122,34 +165,58 @@ export class Proposals {
     if (nonce !== this.#nonce) return
     this.#nonce = undefined
     this.#session = index
-    this.#progress++
     this.flush()
   }
 
-  onCommand({ session, number }: CommandHeader, outcome: CommandOutcome<unknown, unknown>): void {
+  onCommand(
+    { session, number }: CommandHeader,
+    outcome: CommandOutcome<unknown, unknown> | PendingOutcome,
+  ): void {
     if (session !== this.#session) return
     const command = this.#numbered.get(number)
     if (command === undefined || outcome.type === 'outdated') return
-    this.#progress++
     if (outcome.type === 'expired') {
       this.#onExpired()
       return
     }
     this.#numbered.delete(number)
-    this.bytes -= command.payload.length
+    this.#sentBytes -= command.payload.length
+    this.#count(command, -1)
     command.settle(outcome)
   }
 
   /** Ends all commands, because the replica has ended. */
   close(cause: ClusterError): void {
     this.#isOpen = false
+    this.abandon(cause, { type: 'ended', wasSent: false, cause })
+  }
+
+  /** Ends the present commands; those that were not sent get the outcome `unsent`. */
+  abandon(cause: ClusterError, unsent: PendingOutcome): void {
     const sent = [...this.#numbered.values()]
     const queued = [...this.#queued]
     this.#numbered.clear()
     this.#queued.clear()
+    this.#upkeep.clear()
+    this.size = 0
     this.bytes = 0
+    this.#sentBytes = 0
     for (const command of sent) command.settle({ type: 'ended', wasSent: true, cause })
-    for (const command of queued) command.settle({ type: 'ended', wasSent: false, cause })
+    for (const command of queued) command.settle(unsent)
+  }
+
+  #count({ payload, isUpkeep }: PendingCommand, sign: 1 | -1): void {
+    if (isUpkeep === true) return
+    this.size += sign
+    this.bytes += sign * payload.length
+  }
+
+  #number(command: PendingCommand): number {
+    this.#queued.delete(command)
+    this.#upkeep.delete(command)
+    this.#sentBytes += command.payload.length
+    this.#numbered.set(++this.#lastNumber, command)
+    return this.#lastNumber
   }
 
   #beginSession(): void {
@@ -176,9 +243,11 @@ export class Proposals {
     this.#missed = 0
     this.#queued = new Set([...others.map(([, command]) => command), ...this.#queued])
     this.#numbered.clear()
+    this.#upkeep = new Set([...this.#queued].filter(({ isUpkeep }) => isUpkeep))
+    this.#sentBytes = 0
     const cause = new ClusterError('CLOSED', 'the group has ended the session for newer ones')
     for (const [, command] of unknown) {
-      this.bytes -= command.payload.length
+      this.#count(command, -1)
       command.settle({ type: 'ended', wasSent: true, cause })
     }
     this.flush()
@@ -186,7 +255,8 @@ export class Proposals {
 
   #send(numbers: readonly number[]): void {
     const session = this.#session
-    if (session === undefined) return
+    if (session === undefined || numbers.length === 0) return
+    const { blockBytes, blockCommands } = this.#budget()
     const [settled = 1] = this.#numbered.keys()
     const proposals: Proposal[] = []
     let entries: LogEntry[] = []
@@ -199,10 +269,11 @@ export class Proposals {
     for (const number of numbers) {
       const payload = this.#numbered.get(number)?.payload
       if (payload === undefined) continue
-      if (entries.length > 0 && bytes + payload.length > BLOCK_BYTES_MAX) finish()
+      const isFull = bytes + payload.length > blockBytes || entries.length >= blockCommands
+      if (entries.length > 0 && isFull) finish()
       encodeCommandHeader(payload, { session, number, settled })
       entries.push({ kind: ENTRY_KIND.command, payload })
-      bytes += payload.length
+      bytes += ENTRY_HEADER_BYTES + payload.length
     }
     if (entries.length > 0) finish()
     this.#propose(proposals)

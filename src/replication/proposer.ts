@@ -1,4 +1,6 @@
 /** Proposes the commands of a process, and emits their results to their subscribers. */
+import { type BlockBudget, COMMAND_BYTES_MAX } from './message-budget.ts'
+import { detached } from './applier.ts'
 import {
   Observable,
   type SchedulerLike,
@@ -17,8 +19,6 @@ import { invalidArgument } from '../model/check-arguments.ts'
 import { messagePack } from '../codec/message-pack.ts'
 import { messageOf } from '../base/thrown-text.ts'
 
-/** A larger command would delay the heartbeats behind it. It has room for 1 MiB and a key. */
-const COMMAND_BYTES_MAX = 1024 * 1024 + 8 * 1024
 const PENDING_MAX = 10_000
 /** The bytes of the commands without a result, whatever their number. */
 const PENDING_BYTES_MAX = 64 * 1024 * 1024
@@ -30,8 +30,12 @@ export interface ProposerSetup {
   readonly group: string
   /** Default: 10,000. */
   readonly maxPending?: number | undefined
-  /** Commands are sent again where none got a result for this time. */
-  readonly retryMs: number
+  /** Commands are sent again if the oldest has no result after this time. Default: never. */
+  readonly retryMs?: number
+  /** Default: that of the default limits. */
+  readonly budget?: () => BlockBudget
+  /** Returns why no command is taken at present. */
+  readonly refusal?: () => ClusterError | undefined
   readonly scheduler: SchedulerLike
   readonly random: Random
   readonly propose: Propose
@@ -50,15 +54,33 @@ export class Proposer<Command, Result> {
 
   constructor(setup: ProposerSetup) {
     this.#setup = setup
-    this.proposals = new Proposals(setup.propose, () => Math.floor(setup.random() * NONCES))
+    this.proposals = new Proposals(
+      setup.propose,
+      () => Math.floor(setup.random() * NONCES),
+      setup.budget,
+    )
+  }
+
+  /** The size of the largest encoded command. */
+  get commandBytesMax(): number {
+    return (this.#setup.budget?.().commandBytes ?? COMMAND_BYTES_MAX) - COMMAND_OFFSET
   }
 
   /** See `Replica.propose`. */
   propose(command: Command): Observable<Applied<Command, Result>> {
+    return this.#propose(command, false)
+  }
+
+  /** Proposes a command of the library itself. It is never `OVERLOADED`, and waits for no window. */
+  upkeep(command: Command): Observable<Applied<Command, Result>> {
+    return this.#propose(command, true)
+  }
+
+  #propose(command: Command, isUpkeep: boolean): Observable<Applied<Command, Result>> {
     let proposed: ProposedCommand<Command, Result> | undefined
     return new Observable((subscriber) => {
       try {
-        proposed ??= this.#begin(command)
+        proposed ??= this.#begin(command, isUpkeep)
       } catch (error) {
         subscriber.error(error)
         return undefined
@@ -79,16 +101,22 @@ export class Proposer<Command, Result> {
     this.proposals.close(cause)
   }
 
-  #begin(command: Command): ProposedCommand<Command, Result> {
-    if (this.#end !== undefined) throw this.#end
+  #begin(command: Command, isUpkeep: boolean): ProposedCommand<Command, Result> {
+    const refusal = this.#end ?? this.#setup.refusal?.()
+    if (refusal !== undefined) throw refusal
     const { group, maxPending = PENDING_MAX } = this.#setup
     const { size, bytes } = this.proposals
-    if (size >= maxPending || bytes >= PENDING_BYTES_MAX) {
+    if (!isUpkeep && (size >= maxPending || bytes >= PENDING_BYTES_MAX)) {
       const advice = 'propose fewer at a time, as with mergeMap'
       throw new ClusterError('OVERLOADED', `${size} commands have no result yet: ${advice}`)
     }
     const { memory, start, end } = this.#encode(command)
-    const proposed = new ProposedCommand<Command, Result>(memory.subarray(start, end), group)
+    const proposed = new ProposedCommand<Command, Result>(
+      memory.subarray(start, end),
+      isUpkeep,
+      group,
+      this.#onSettled,
+    )
     this.proposals.add(proposed)
     this.#scheduleFlush()
     return proposed
@@ -103,10 +131,17 @@ export class Proposer<Command, Result> {
       throw invalidArgument('propose', [reason.replace(/^msg/, 'command')])
     }
     const bytes = encoded.end - encoded.start
-    if (bytes <= COMMAND_BYTES_MAX) return encoded
+    const max = this.commandBytesMax + COMMAND_OFFSET
+    if (bytes <= max) return encoded
+    const advice = max < COMMAND_BYTES_MAX ? ': raise maxMessageBytes' : ''
     throw invalidArgument('propose', [
-      `command: expected up to ${COMMAND_BYTES_MAX} bytes, got ${bytes}`,
+      `command: expected up to ${max} bytes, got ${bytes}${advice}`,
     ])
+  }
+
+  /** A result makes room in the window. */
+  readonly #onSettled = (): void => {
+    if (this.proposals.hasQueued) this.#scheduleFlush()
   }
 
   /** What is proposed in one task goes to the leader in one message. */
@@ -120,9 +155,10 @@ export class Proposer<Command, Result> {
 
   #watchProgress(): void {
     const { scheduler, retryMs } = this.#setup
+    if (retryMs === undefined) return
     this.#progressTimer ??= scheduler.schedule(() => {
       this.#progressTimer = undefined
-      if (this.proposals.size === 0 || this.#end !== undefined) return
+      if (this.proposals.isIdle || this.#end !== undefined) return
       this.proposals.checkProgress()
       this.#watchProgress()
     }, retryMs)
@@ -132,11 +168,15 @@ export class Proposer<Command, Result> {
 /** A command with its subscribers, and its result for later ones. */
 class ProposedCommand<Command, Result> implements PendingCommand {
   readonly payload: Uint8Array
+  readonly isUpkeep: boolean
+  readonly #onSettled: () => void
   readonly #group: string
   readonly #subscribers = new Set<Subscriber<Applied<Command, Result>>>()
   #outcome: PendingOutcome | undefined
 
-  constructor(payload: Uint8Array, group: string) {
+  constructor(payload: Uint8Array, isUpkeep: boolean, group: string, onSettled: () => void) {
+    this.isUpkeep = isUpkeep
+    this.#onSettled = onSettled
     this.payload = payload
     this.#group = group
   }
@@ -151,7 +191,10 @@ class ProposedCommand<Command, Result> implements PendingCommand {
     }
   }
 
-  settle(outcome: PendingOutcome): void {
+  settle(shared: PendingOutcome): void {
+    const outcome =
+      shared.type === 'applied' ? { type: shared.type, applied: detached(shared.applied) } : shared
+    this.#onSettled()
     this.#outcome = outcome
     const subscribers = [...this.#subscribers]
     this.#subscribers.clear()
@@ -165,7 +208,8 @@ class ProposedCommand<Command, Result> implements PendingCommand {
     } else subscriber.error(this.#errorOf(outcome))
   }
 
-  #errorOf(outcome: Exclude<PendingOutcome, { readonly type: 'applied' }>): ClusterError {
+  #errorOf(outcome: Exclude<PendingOutcome, { readonly type: 'applied' }>): unknown {
+    if (outcome.type === 'refused') return outcome.error
     if (outcome.type === 'threw') {
       const { error } = outcome
       const message = `the state machine of ${this.#group} threw: ${messageOf(error)}`

@@ -7,9 +7,10 @@
  * A block is proposed again to each new leader. Its commands have the numbers of their client, so
  * that each is applied once.
  */
+import { type MessageLimits, fits, lowerLimits, roomOf } from './message-budget.ts'
 import { type CommandHeader, decodeCommand, decodeSession } from '../consensus/log/command.ts'
 import { ENTRY_KIND, visitEntries } from '../consensus/log/entries.ts'
-import { Observable, type Subscriber } from 'rxjs'
+import { Observable, type Subscriber, map } from 'rxjs'
 import type { ClusterError } from '../model/cluster-error.ts'
 import type { CommandOutcome } from './applier.ts'
 import type { Index } from '../consensus/raft/raft-log.ts'
@@ -27,12 +28,50 @@ export interface BlockOutcome {
   readonly failed: readonly (readonly [number: number, message: string])[]
   /** Their session had ended. */
   readonly expired: readonly number[]
+  /** Whether some results did not fit. The client sends those commands again, and gets them then. */
+  readonly isPartial?: boolean
+}
+
+/** The sessions that a block begins, and its commands. */
+export interface BlockContents {
+  readonly nonces: number[]
+  readonly commands: CommandHeader[]
+}
+
+/** Returns what a block asks for. */
+export function contentsOf({ bytes }: Proposal): BlockContents {
+  const contents: BlockContents = { nonces: [], commands: [] }
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
+  visitEntries(bytes, (kind, start, end) => {
+    const nonce = kind === ENTRY_KIND.session ? decodeSession(view, start, end) : undefined
+    const header = kind === ENTRY_KIND.command ? decodeCommand(view, start, end) : undefined
+    if (nonce !== undefined) contents.nonces.push(nonce)
+    if (header !== undefined) contents.commands.push(header)
+  })
+  return contents
+}
+
+/** Returns as much of an outcome as fits, and at least what became of one command. */
+function fitted(outcome: BlockOutcome, room: MessageLimits): BlockOutcome {
+  if (fits(outcome, room)) return outcome
+  const { session, applied, failed, expired } = outcome
+  const none = { session, applied: [], failed: [], expired: [], isPartial: true }
+  const half = <T>(list: readonly T[]): readonly T[] => list.slice(0, Math.ceil(list.length / 2))
+  if (applied.length + failed.length + expired.length > 1) {
+    if (applied.length > 0) return fitted({ ...none, applied: half(applied) }, room)
+    if (failed.length > 0) return fitted({ ...none, failed: half(failed) }, room)
+    return fitted({ ...none, expired: half(expired) }, room)
+  }
+  const [number] = applied[0] ?? failed[0] ?? []
+  if (number === undefined) return outcome
+  const what = applied.length > 0 ? 'the command took effect, but its result' : 'its error'
+  return { ...none, failed: [[number, `${what} exceeds maxMessageBytes or maxMessageValues`]] }
 }
 
 class RelayedBlock {
   readonly proposal: Proposal
-  readonly nonces: number[] = []
-  readonly commands: CommandHeader[] = []
+  readonly nonces: readonly number[]
+  readonly commands: readonly CommandHeader[]
   readonly #subscriber: Subscriber<BlockOutcome>
   readonly #applied: [number: number, index: Index, result: unknown][] = []
   readonly #failed: [number: number, message: string][] = []
@@ -44,14 +83,9 @@ class RelayedBlock {
   constructor(proposal: Proposal, subscriber: Subscriber<BlockOutcome>) {
     this.proposal = proposal
     this.#subscriber = subscriber
-    const { bytes } = proposal
-    const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
-    visitEntries(bytes, (kind, start, end) => {
-      const nonce = kind === ENTRY_KIND.session ? decodeSession(view, start, end) : undefined
-      const header = kind === ENTRY_KIND.command ? decodeCommand(view, start, end) : undefined
-      if (nonce !== undefined) this.nonces.push(nonce)
-      if (header !== undefined) this.commands.push(header)
-    })
+    const { nonces, commands } = contentsOf(proposal)
+    this.nonces = nonces
+    this.commands = commands
     this.#open = this.nonces.length + this.commands.length
   }
 
@@ -87,6 +121,8 @@ class RelayedBlock {
 /** The commands that one replica relays. */
 export class RelayedCommands {
   readonly #propose: Propose
+  readonly #group: string
+  readonly #limits: MessageLimits
   readonly #blocks = new Set<RelayedBlock>()
   /** What waits for a session, by its nonce. */
   readonly #sessions = new Map<number, RelayedBlock>()
@@ -96,13 +132,16 @@ export class RelayedCommands {
   /** Why the replica has ended. */
   #end: ClusterError | undefined
 
-  constructor(propose: Propose) {
+  constructor(propose: Propose, group: string, limits: MessageLimits) {
+    this.#group = group
+    this.#limits = limits
     this.#propose = propose
   }
 
   /** Proposes a block while it is subscribed to, and emits its outcome once it is applied here. */
-  relay(proposal: Proposal): Observable<BlockOutcome> {
-    return new Observable((subscriber) => {
+  relay(proposal: Proposal, clientLimits?: MessageLimits): Observable<BlockOutcome> {
+    const room = roomOf(lowerLimits(this.#limits, clientLimits), this.#group)
+    return new Observable<BlockOutcome>((subscriber) => {
       if (this.#end !== undefined) {
         subscriber.error(this.#end)
         return undefined
@@ -111,7 +150,7 @@ export class RelayedCommands {
       this.#add(block)
       if (this.#hasLeader) this.#propose([proposal])
       return () => this.#remove(block)
-    })
+    }).pipe(map((outcome) => fitted(outcome, room)))
   }
 
   /** @param hasLeader whether there is a leader, which is another one than before */
@@ -140,6 +179,11 @@ export class RelayedCommands {
   close(error: ClusterError): void {
     this.#end ??= error
     for (const block of [...this.#blocks]) block.fail(error)
+  }
+
+  /** Takes blocks again: a removed replica was added anew. */
+  reopen(): void {
+    this.#end = undefined
   }
 
   #add(block: RelayedBlock): void {

@@ -6,25 +6,27 @@
  *     proposals     ─► ├─► events ─► stepRaft ─► effects ─► ─┼─► storage ─► written ─► events
  *     timer         ─► ┘                                     └─► committed blocks ─► state
  */
-import type {
-  IgnoreReason,
-  Proposal,
-  Raft,
-  RaftEffect,
-  RaftEvent,
-  ReplicaStatus,
-  SavedState,
-} from '../consensus/raft/raft-state.ts'
+import type { ReplicaStatus } from '../consensus/raft/status.ts'
+import type { SavedState } from '../consensus/log/saved-state.ts'
+import type { Proposal, Raft, RaftEffect, RaftEvent } from '../consensus/raft/raft-state.ts'
 import { type SnapshotDone, SnapshotWriter } from './snapshot-writer.ts'
 import { type DrivenState, StateUpdater } from './state-updater.ts'
 import { Subscription, asapScheduler, timer } from 'rxjs'
-import { decodePacket, encodePacket, isPacketOf } from '../consensus/raft/packet.ts'
+import { GroupLink } from './group-link.ts'
+import { InvariantViolation } from '../consensus/raft/invariant.ts'
+import type { MessageLimits } from './message-budget.ts'
+import type { MessageProblem } from './replica.ts'
+import type { Note } from './notes.ts'
 import { nextTimerMs, stepRaft } from '../consensus/raft/raft.ts'
 import { ClusterError } from '../model/cluster-error.ts'
 import type { Envelope } from '../model/envelope.ts'
 import type { Index } from '../consensus/raft/raft-log.ts'
-import type { ChangeOutcome, MembershipChange } from '../consensus/raft/raft-message.ts'
-import type { Membership } from '../consensus/raft/membership.ts'
+import type {
+  ChangeOutcome,
+  MembershipChange,
+  RaftMessage,
+} from '../consensus/raft/raft-message.ts'
+import { type Membership, versionOf } from '../consensus/raft/membership.ts'
 import type { Links } from '../model/peer.ts'
 import type { Mailbox } from '../ports/mailbox.ts'
 import type { Pid } from '../model/pid.ts'
@@ -41,6 +43,7 @@ export interface ReplicaSetup {
   readonly group: string
   readonly members: readonly Pid[]
   readonly mailbox: ReplicaMailbox
+  readonly limits: MessageLimits
   readonly storage: Storage
   readonly state: DrivenState
   readonly tuning: RaftTuning
@@ -53,16 +56,32 @@ export interface ReplicaSetup {
 /** The part of a node that a replica uses. */
 export type ReplicaMailbox = Pick<Mailbox, 'pid' | 'inbox' | 'outbox' | 'links' | 'closed'>
 
-/** Why a message had no effect. `invalid`: it cannot be read. */
-export type MessageProblem = IgnoreReason | 'invalid'
+/** The parts of a replica whose storage is open. */
+export interface RunningReplica {
+  readonly raft: Raft
+  readonly link: GroupLink
+  readonly storage: Storage
+  readonly updater: StateUpdater
+  readonly snapshots: SnapshotWriter
+  readonly scheduler: SchedulerLike
+  run(event: RaftEvent): void
+}
 
 /** Learns what the replica does. */
 export interface ReplicaHandler {
+  onOpened(running: RunningReplica): void
+  /** Called before the step that takes the message. */
+  onMessage(from: Pid, message: RaftMessage): void
+  onNote(from: Pid, note: Note): void
+  /** The state has moved on: by one block, or to a snapshot. */
+  onAdvanced(): void
+  /** The leader's snapshot takes the place of any other that is being written. */
+  onReceiving(): void
   onStatus(status: ReplicaStatus): void
   /** The read may run now. */
   onReadable(ticket: unknown): void
   onIgnored(from: Pid, reason: MessageProblem): void
-  /** Another membership is committed. */
+  /** Another membership is appended or committed. */
   onMembership(): void
   onChangeAnswered(id: number, outcome: ChangeOutcome, voters: readonly Pid[]): void
   /** The state is that of a snapshot: the results of the commands in it were not reported. */
@@ -82,6 +101,7 @@ export class ReplicaDriver {
   /** Events that arrived before the storage was open. */
   #early: RaftEvent[] = []
   #raft: Raft | undefined
+  #link: GroupLink | undefined
   #updater: StateUpdater | undefined
   #snapshots: SnapshotWriter | undefined
   #links: Links
@@ -152,18 +172,23 @@ export class ReplicaDriver {
 
   /** Stops; calls `done` once the storage is closed. */
   close(done: () => void): void {
+    this.#stop()
+    this.#setup.storage.close(done)
+  }
+
+  #stop(): void {
     this.#isClosed = true
     this.#updater?.close()
     this.#snapshots?.cancel('the replica is closed')
     this.#subscriptions.unsubscribe()
     this.#timer?.unsubscribe()
-    this.#setup.storage.close(done)
   }
 
   #onOpened(saved: SavedState): void {
     if (this.#isClosed) return
     const { mailbox, members, tuning, group } = this.#setup
     const raft = createRaft(mailbox.pid, saved, tuning, this.#context, members)
+    if (!this.#checkVersion(raft)) return
     this.#raft = raft
     observation.observer?.started(raft, group)
     this.#openState(raft)
@@ -173,7 +198,7 @@ export class ReplicaDriver {
         next: (envelope) => {
           // A reply is this replica's own packet, which a handler of the peer has echoed.
           if (envelope.re !== undefined) return
-          if (isPacketOf(group, envelope.msg)) this.#onEnvelope(envelope)
+          this.#onEnvelope(raft, envelope)
         },
         // The node sends nothing any more. `close` follows.
         complete: () => void (this.#isClosed = true),
@@ -186,9 +211,12 @@ export class ReplicaDriver {
   }
 
   #openState(raft: Raft): void {
-    const { storage, scheduler, state } = this.#setup
+    const { storage, scheduler, state, mailbox, group, limits } = this.#setup
+    const link = new GroupLink(mailbox, group, raft, limits)
+    this.#link = link
     const updater = new StateUpdater(raft, storage, scheduler, state, {
       onApplied: (bytes) => this.#snapshots?.onApplied(bytes),
+      onAdvanced: () => this.#handler.onAdvanced(),
       onReadable: (ticket) => this.#handler.onReadable(ticket),
       onRestored: () => this.#handler.onRestored(),
       onFailed: (error) => this.#onFailed(error),
@@ -199,16 +227,32 @@ export class ReplicaDriver {
       if (outcome instanceof ClusterError) this.#handler.onSnapshotFailed(outcome)
       else this.#run({ type: 'snapshot-taken', snapshot: outcome })
     })
+    const parts = { raft, link, storage, updater, snapshots: this.#snapshots, scheduler }
+    this.#handler.onOpened({ ...parts, run: (event) => this.#run(event) })
   }
 
-  #onEnvelope({ pid: from, msg }: Envelope): void {
-    const packet = decodePacket(msg)
-    if (packet === undefined) {
-      this.#handler.onIgnored(from, 'invalid')
-      return
+  #onEnvelope(raft: Raft, { pid: from, msg }: Envelope): void {
+    const arrival = this.#link?.receive(from, msg)
+    if (arrival === undefined || this.#isClosed) return
+    if (arrival.type === 'invalid') this.#handler.onIgnored(from, 'invalid')
+    else if (arrival.type === 'note') this.#handler.onNote(from, arrival.note)
+    else if (arrival.version === undefined && versionOf(raft.membership) > 1) {
+      this.#handler.onIgnored(from, 'conflict')
+    } else {
+      const { identity, message } = arrival.packet
+      this.#handler.onMessage(from, message)
+      this.#run({ type: 'message', from, identity, message, version: arrival.version })
     }
-    const { identity, message } = packet
-    this.#run({ type: 'message', from, identity, message })
+  }
+
+  /** Fails the replica if its log needs a later state machine. @returns whether it goes on */
+  #checkVersion({ log, tuning }: Raft): boolean {
+    const needed = versionOf(log.membership)
+    if (needed <= tuning.version) return true
+    const problem = `${this.#setup.group} runs version ${needed} of its state machine`
+    const advice = `this replica supports version ${tuning.version}: upgrade it`
+    this.#halt(new ClusterError('STORAGE_VERSION', `${problem}, and ${advice}`))
+    return false
   }
 
   /** A peer whose address refuses connections is missed at once. */
@@ -218,7 +262,9 @@ export class ReplicaDriver {
     for (const [pid, { state }] of links) {
       const before = previous.get(pid)?.state
       const wasUp = before === 'up' || before === 'unresponsive'
-      if (state === 'down' && wasUp) this.#run({ type: 'peer-lost', pid })
+      if (state !== 'down' || !wasUp) continue
+      this.#link?.forget(pid)
+      this.#run({ type: 'peer-lost', pid })
     }
   }
 
@@ -241,23 +287,31 @@ export class ReplicaDriver {
     const raft = this.#raft
     if (raft === undefined || this.#isClosed) return
     const context = this.#context
-    const effects = stepRaft(raft, event, context)
+    const { membership } = raft.log
+    let effects: readonly RaftEffect[]
+    try {
+      effects = stepRaft(raft, event, context)
+    } catch (error) {
+      if (!(error instanceof InvariantViolation)) throw error
+      observation.observer?.violated(raft.pid, this.#setup.group, error.message)
+      const problem = `a rule of Raft is broken (${error.message}) in term ${raft.term}`
+      const advice = 'keep the folders of all members, and see whether one was copied or restored'
+      this.#halt(new ClusterError('INVARIANT_VIOLATED', `${problem}: ${advice}`, { cause: error }))
+      return
+    }
+    if (!this.#checkVersion(raft)) return
     observation.observer?.stepped(raft, this.#setup.group, event, effects, context.nowMs)
-    for (const effect of effects) this.#perform(raft, effect)
-    this.#armTimer(raft, context.nowMs)
+    if (raft.log.membership !== membership) this.#handler.onMembership()
+    for (const effect of effects) this.#perform(effect)
+    if (!this.#isClosed) this.#armTimer(raft, context.nowMs)
   }
 
-  #perform(raft: Raft, effect: RaftEffect): void {
-    const { storage, mailbox, tuning, group } = this.#setup
+  #perform(effect: RaftEffect): void {
+    const { storage } = this.#setup
     switch (effect.type) {
-      case 'send': {
-        const { to: pid, message } = effect
-        // The queue of a peer that is down would fill with what is outdated once it is back.
-        if (this.#links.get(pid)?.state === 'down') return
-        const msg = encodePacket({ raft: group, identity: raft.identity, message })
-        mailbox.outbox.next({ pid, msg, ttlMs: tuning.electionTimeoutMs })
+      case 'send':
+        this.#link?.send(effect.to, effect.message)
         return
-      }
       case 'write':
         storage.write(effect.write)
         return
@@ -309,7 +363,10 @@ export class ReplicaDriver {
   #writeSnapshot(part: Extract<RaftEffect, { readonly type: 'write-snapshot' }>): void {
     const { storage } = this.#setup
     const { id, offset, bytes, isLast } = part
-    if (offset === 0) this.#snapshots?.cancel('the replica is receiving one')
+    if (offset === 0) {
+      this.#snapshots?.cancel('the replica is receiving one')
+      this.#handler.onReceiving()
+    }
     storage.writeSnapshot(offset, [bytes], (isWritten) => {
       this.#run({ type: 'snapshot-written', id, end: offset + bytes.length, isWritten })
       if (!isLast || !isWritten) return
@@ -335,6 +392,12 @@ export class ReplicaDriver {
   #onFailed(error: ClusterError): void {
     if (this.#isClosed) return
     if (this.#raft !== undefined) this.#run({ type: 'disk', state: 'failed' })
+    this.#halt(error)
+  }
+
+  /** Ends without another step. */
+  #halt(error: ClusterError): void {
     this.#handler.onFailed(error)
+    this.#stop()
   }
 }

@@ -8,6 +8,8 @@ import type { Pid } from '../model/pid.ts'
 export interface ReplicaObserver {
   /** A replica has read its disk. */
   started(raft: Raft, group: string): void
+  /** A step has broken a rule of the algorithm, and the replica has failed. */
+  violated(pid: Pid, group: string, rule: string): void
   /** Called before the effects are performed. */
   stepped(
     raft: Raft,

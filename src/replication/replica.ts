@@ -3,14 +3,16 @@
 import type { Observable, SchedulerLike } from 'rxjs'
 import type { Applied, StateMachine } from './state-machine.ts'
 import type { ClusterError } from '../model/cluster-error.ts'
-import type { MemberChange } from './change-requests.ts'
 import type { Index } from '../consensus/raft/raft-log.ts'
-import type { MessageProblem } from './replica-driver.ts'
-import type { Peers } from '../model/peer.ts'
+import type { Mailbox } from '../ports/mailbox.ts'
+import type { Peer, Peers } from '../model/peer.ts'
 import type { Pid } from '../model/pid.ts'
-import type { ReplicaStatus } from '../consensus/raft/raft-state.ts'
+import type { IgnoreReason, ReplicaStatus } from '../consensus/raft/status.ts'
 import type { ReplicaStorage } from '../consensus/log/storage.ts'
 import type { Random } from '../base/seeded-random.ts'
+
+/** The part of a node that `openReplica` uses. */
+export type GroupMailbox = Pick<Mailbox, 'pid' | 'inbox' | 'outbox' | 'links' | 'peers' | 'closed'>
 
 /** Configures a replica; times in milliseconds. */
 export interface ReplicaOptions<State, Command, Result> {
@@ -58,18 +60,35 @@ export interface ReadOptions {
    * - `linearizable`: sees every command that was applied anywhere before the read. One round of
    *   messages serves all reads that wait.
    * - `lease`: the same without a round, as long as the clocks keep to `maxClockDrift`.
-   * - `local`: sees what this replica has applied.
+   * - `local`: sees what this replica has applied. After a start it waits until the replica has a
+   *   committed state, from its own disk or from the leader.
    *
    * Default: `linearizable`.
    */
   readonly mode?: 'linearizable' | 'lease' | 'local' | undefined
 }
 
+/** Changes the members of a group. A pid may be in one of the lists. */
+export interface MemberChange {
+  /** New replicas, with the addresses of their nodes. */
+  readonly add?: readonly Peer[] | undefined
+  readonly remove?: readonly Pid[] | undefined
+  /** Members that have lost their folder and run with a new one. */
+  readonly replace?: readonly Pid[] | undefined
+}
+
+/** Why a message had no effect. `invalid`: it cannot be read. */
+export type MessageProblem = IgnoreReason | 'invalid'
+
 /** What happens to a replica besides its commands. */
 export type ReplicaEvent =
   | { readonly type: 'message-ignored'; readonly pid: Pid; readonly reason: MessageProblem }
   /** There is no snapshot, for example of a state that cannot be encoded: the log grows on. */
   | { readonly type: 'snapshot-failed'; readonly error: ClusterError }
+  /** The `hash` of replica `pid` differs from this replica's at the entry `index`. */
+  | { readonly type: 'state-mismatch'; readonly pid: Pid; readonly index: Index }
+  /** This replica differed from the majority, and has taken the snapshot of replica `pid`. */
+  | { readonly type: 'state-repaired'; readonly pid: Pid; readonly index: Index }
 
 /** The members of a group that count. */
 export interface GroupMembers {
@@ -98,11 +117,12 @@ export interface Replica<State, Command, Result> extends AsyncDisposable {
    * comes with a snapshot is missing: after a restart, and where the replica was away for long.
    */
   readonly applied: Observable<Applied<Command, Result>>
-  /** Hot: messages that had no effect, one event per sender and reason, and failed snapshots. */
+  /** Hot: ignored messages (once per sender and reason), failed snapshots, differing states. */
   readonly events: Observable<ReplicaEvent>
   /**
    * The peers of the node, together with the members that were added by `change`:
-   * `replica.peers.subscribe(node.peers)` connects to new members, and removes no peer.
+   * `replica.peers.subscribe(node.peers)` connects to new members, and removes no peer. An address
+   * from the config or from discovery takes precedence over that in the log.
    */
   readonly peers: Observable<Peers> & { readonly value: Peers }
   /**
@@ -119,12 +139,13 @@ export interface Replica<State, Command, Result> extends AsyncDisposable {
    * - `COMMAND_FAILED` where the state machine threw; the error is its `cause`,
    * - `CLOSED` if the replica closes before it was sent,
    * - `PROPOSAL_UNKNOWN` if the replica closes, or its disk fails, afterwards: it may take effect,
-   * - `INVALID_ARGUMENT` for a command that cannot be encoded.
+   * - `REPLICA_REMOVED` if this replica is no longer a member,
+   * - `INVALID_ARGUMENT` for a command that cannot be encoded, or does not fit into a message.
    */
   propose(command: Command): Observable<Applied<Command, Result>>
   /**
    * Emits what `look` returns for the state, at each subscription, and completes. Waits for a
-   * leader where the mode needs one. Errors with `CLOSED`, and with what `look` throws.
+   * leader where the mode needs one. Errors with `CLOSED`, `REPLICA_REMOVED`, or what `look` throws.
    *
    * The state belongs to the state machine: do not change it, and copy what you keep. `index` is
    * the position of the last entry that it contains.

@@ -53,9 +53,9 @@ export class Sessions {
   }
 
   /** Begins the session that the entry at `index` asks for. */
-  begin(index: Index): void {
+  begin(index: Index, name = index): void {
     if (this.#sessions.size >= this.#max) this.#endOldest()
-    this.#sessions.set(index, { settled: 1, results: new Map(), lastUsed: index })
+    this.#sessions.set(name, { settled: 1, results: new Map(), lastUsed: index })
   }
 
   /** Returns whether a command is new, and forgets the results that its client has. */

@@ -1,6 +1,7 @@
 /** Writes the state of a replica to its disk: when it is asked, and when the log has grown. */
 import type { DrivenState, StateUpdater } from './state-updater.ts'
-import type { Raft, SavedSnapshot } from '../consensus/raft/raft-state.ts'
+import type { SavedSnapshot } from '../consensus/log/saved-state.ts'
+import type { Raft } from '../consensus/raft/raft-state.ts'
 import { ClusterError } from '../model/cluster-error.ts'
 import type { Random } from '../base/seeded-random.ts'
 import type { SchedulerLike } from 'rxjs'
@@ -82,7 +83,8 @@ export class SnapshotWriter {
 
   #problem(): string | undefined {
     const { raft, updater } = this.#source
-    if (raft.receiving !== undefined) return 'the replica is receiving a snapshot'
+    if (raft.receiving !== undefined || updater.isPaused)
+      return 'the replica is receiving a snapshot'
     if (updater.isLoading) return 'the replica is loading a snapshot'
     return updater.appliedIndex === 0 ? 'the replica has no state yet' : undefined
   }

@@ -13,6 +13,15 @@ import type { Index, Term } from '../consensus/raft/raft-log.ts'
  * ```
  */
 export interface StateMachine<State, Command = unknown, Result = unknown> {
+  /**
+   * The highest version of `apply` that this code implements: an integer from 1. Raise it when a
+   * command gets another effect, and keep the former behaviour for former versions.
+   *
+   * The group's version rises at one entry of the log, once every member supports it. `apply`,
+   * `save`, `load` and `hash` are given the version in force. From then on a replica with a lower
+   * `version` fails with `STORAGE_VERSION`. Declaring it also allows repairs: see `hash`.
+   */
+  readonly version?: number | undefined
   /** Returns a new object: the state before the first command. */
   readonly initial: () => State
   /**
@@ -30,14 +39,15 @@ export interface StateMachine<State, Command = unknown, Result = unknown> {
    * `Set`. Without `save` and `load`, the whole state is such a value, and encoding it stops the
    * process: some 10 ms per MB.
    */
-  save?(state: State): readonly unknown[]
+  save?(state: State, version?: number): readonly unknown[]
   /**
-   * Returns a number that is the same for equal states. `raftSafety` compares that of all replicas
-   * after every command. Nothing else uses it.
+   * Returns a number that is the same for equal states. Replicas compare it every 2 s, and emit
+   * `state-mismatch` if it differs. If the machine declares a `version`, a replica that differs from
+   * an agreeing majority loads a snapshot of that majority. `raftSafety` compares every command.
    */
-  hash?(state: State): number
+  hash?(state: State, version?: number): number
   /** Adds a part to a state that was `initial()`: `(map, [key, value]) => map.set(key, value)`. */
-  load?(state: State, part: unknown): void
+  load?(state: State, part: unknown, version?: number): void
 }
 
 /** Where a command is in the log. */
@@ -45,10 +55,17 @@ export interface CommandPosition {
   /** Grows from command to command, with gaps. */
   readonly index: Index
   readonly term: Term
+  /** The group's version at this entry. Only `apply` gets it, if the machine declares one. */
+  readonly version?: number | undefined
 }
 
 /** A command that was applied, and its result. */
 export interface Applied<Command = unknown, Result = unknown> extends CommandPosition {
   readonly command: Command
   readonly result: Result
+}
+
+/** Returns the version that a machine declares; undefined if it has no valid one. */
+export function declaredVersion({ version }: { readonly version?: unknown }): number | undefined {
+  return Number.isSafeInteger(version) && (version as number) >= 1 ? (version as number) : undefined
 }

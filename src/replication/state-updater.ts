@@ -2,8 +2,10 @@
  * Keeps the state of a replica at the commit index: applies entries, and loads snapshots, in slices
  * that let timers and sockets run.
  */
+import type { Membership } from '../consensus/raft/membership.ts'
 import type { EntryBlock, Index } from '../consensus/raft/raft-log.ts'
-import type { Raft, SavedSnapshot } from '../consensus/raft/raft-state.ts'
+import type { SavedSnapshot } from '../consensus/log/saved-state.ts'
+import type { Raft } from '../consensus/raft/raft-state.ts'
 import { type SchedulerLike, Subscription, timer } from 'rxjs'
 import { ClusterError } from '../model/cluster-error.ts'
 import { SnapshotDecoder } from '../consensus/log/snapshot-bytes.ts'
@@ -23,7 +25,7 @@ const REPLACED_MS = 10
 export interface DrivenState {
   apply(block: EntryBlock): void
   save(): Iterator<Uint8Array>
-  startLoading(): void
+  startLoading(membership: Membership): void
   load(part: Uint8Array): void
   finishLoading(): void
 }
@@ -32,6 +34,8 @@ export interface DrivenState {
 export interface StateHandler {
   /** Entries of this size were applied. */
   onApplied(bytes: number): void
+  /** `appliedIndex` has moved: by one block, or to a snapshot. */
+  onAdvanced(): void
   /** The read may run now. */
   onReadable(ticket: unknown): void
   /** The state is that of a snapshot: the results of the commands in it were not reported. */
@@ -60,6 +64,8 @@ export class StateUpdater {
   #isBusy = false
   /** Counts the loaded snapshots: what was begun before one has no effect. */
   #loads = 0
+  #isPaused = false
+  #isRestoring = false
 
   constructor(
     raft: Raft,
@@ -78,7 +84,23 @@ export class StateUpdater {
 
   /** Whether a snapshot is being loaded: there is no state to save. */
   get isLoading(): boolean {
-    return this.appliedIndex < (this.#raft.snapshot?.last.index ?? 0)
+    return this.#isRestoring || this.appliedIndex < (this.#raft.snapshot?.last.index ?? 0)
+  }
+
+  /** Whether the state is known to be wrong, and waits for a snapshot. */
+  get isPaused(): boolean {
+    return this.#isPaused
+  }
+
+  /** Applies no entry and serves no linearizable read until `resume`. */
+  pause(): void {
+    this.#isPaused = true
+  }
+
+  resume(): void {
+    this.#isPaused = false
+    this.#serveReads()
+    this.applyCommitted()
   }
 
   close(): void {
@@ -89,7 +111,8 @@ export class StateUpdater {
 
   /** Calls `onReadable` as soon as the entry at `index` is applied. */
   addRead(read: WaitingRead): void {
-    if (read.index <= this.appliedIndex) this.#handler.onReadable(read.ticket)
+    if (this.#isPaused || this.#isRestoring) this.#reads.push(read)
+    else if (read.index <= this.appliedIndex) this.#handler.onReadable(read.ticket)
     else this.#reads.push(read)
   }
 
@@ -99,7 +122,7 @@ export class StateUpdater {
     const { log } = this.#raft
     const untilMs = this.#scheduler.now() + SLICE_MS
     this.#isBusy = true
-    while (this.appliedIndex < this.#raft.commitIndex) {
+    while (this.appliedIndex < this.#raft.commitIndex && !this.#isPaused) {
       const blocks = log.blocksFrom(this.appliedIndex + 1, APPLY_BYTES_MAX)
       if (blocks === undefined) {
         this.#fetchCommitted()
@@ -119,6 +142,7 @@ export class StateUpdater {
     const { id, last } = snapshot
     const decoder = new SnapshotDecoder(this.#storage.checksum)
     this.#isBusy = true
+    this.#isRestoring = true
     const loadFrom = (offset: number): void => {
       this.#storage.readSnapshot(id, offset, LOAD_BYTES_MAX, (bytes) => {
         if (load !== this.#loads) return
@@ -133,12 +157,14 @@ export class StateUpdater {
         }
         this.#state.finishLoading()
         this.appliedIndex = last.index
+        this.#isRestoring = false
+        this.#handler.onAdvanced()
         this.#handler.onRestored()
         this.#serveReads()
         this.#continue()
       })
     }
-    this.#state.startLoading()
+    this.#state.startLoading(snapshot.membership)
     loadFrom(0)
   }
 
@@ -176,23 +202,28 @@ export class StateUpdater {
   #applyBlocks(blocks: readonly EntryBlock[]): void {
     let bytes = 0
     for (const block of blocks) {
-      if (lastIndexOf(block) > this.#raft.commitIndex) break
+      if (lastIndexOf(block) > this.#raft.commitIndex || this.#isPaused) break
       this.#state.apply(block)
       this.appliedIndex = lastIndexOf(block)
       bytes += block.bytes.length
+      this.#handler.onAdvanced()
     }
     this.#serveReads()
     this.#handler.onApplied(bytes)
   }
 
   #serveReads(): void {
-    if (this.#reads.length === 0) return
+    if (this.#reads.length === 0 || this.#isPaused || this.#isRestoring) return
     const ready = this.#reads.filter(({ index }) => index <= this.appliedIndex)
     this.#reads = this.#reads.filter(({ index }) => index > this.appliedIndex)
     for (const { ticket } of ready) this.#handler.onReadable(ticket)
   }
 
   #later(work: () => void, delayMs: number): void {
-    this.#subscriptions.add(timer(delayMs, this.#scheduler).subscribe(work))
+    const load = this.#loads
+    const run = (): void => {
+      if (load === this.#loads) work()
+    }
+    this.#subscriptions.add(timer(delayMs, this.#scheduler).subscribe(run))
   }
 }

@@ -1,5 +1,5 @@
 /** The creation function `whileLeader`. */
-import { EMPTY, distinctUntilChanged, from, map, switchMap } from 'rxjs'
+import { EMPTY, distinctUntilChanged, endWith, finalize, map, switchMap } from 'rxjs'
 import type { Observable, ObservableInput } from 'rxjs'
 import type { Index, Term } from '../consensus/raft/raft-log.ts'
 import type { Replica } from './replica.ts'
@@ -30,22 +30,35 @@ export interface LeadershipTerm {
  * It begins when this replica has applied every command of former leaders, and unsubscribes when it
  * stops leading. Errors and completes as the `status` of the replica does.
  *
- * @param project returns an Observable, a promise or an iterable
+ * @param replica that of `openReplica`, or `store.replica`
+ * @param project returns an Observable, a promise or an iterable. A promise cannot be unsubscribed:
+ *   its `signal` is aborted instead, when the leadership, the subscription or the job ends
  * @returns the values of all of them, one after another; a subscription costs one read per term
  */
 export function whileLeader<T>(
-  replica: Pick<Replica<unknown, never, unknown>, 'status' | 'read'>,
-  project: (leadership: LeadershipTerm) => ObservableInput<T>,
+  replica: Pick<Replica<unknown, never, unknown>, 'status'> &
+    Partial<Pick<Replica<unknown, never, unknown>, 'read'>>,
+  project: (leadership: LeadershipTerm & { readonly signal: AbortSignal }) => ObservableInput<T>,
 ): Observable<T> {
   checkArgument('whileLeader', 'replica', replica, A_REPLICA)
   checkArgument('whileLeader', 'project', project, A_FUNCTION)
   return replica.status.pipe(
     map(({ role, term }) => (role === 'leader' ? term : undefined)),
+    // A closed replica leads no more.
+    endWith(undefined),
     distinctUntilChanged(),
     switchMap((term) => {
       if (term === undefined) return EMPTY
-      const token = replica.read((_, index) => index)
-      return token.pipe(switchMap((index) => from(project({ term, token: index }))))
+      const token = (replica as Replica<unknown, never, unknown>).read((_, index) => index)
+      const job = new AbortController()
+      return token.pipe(
+        switchMap((index) => {
+          const leadership = { term, token: index, signal: job.signal }
+          // The term and the token can still be sent or stored as one value.
+          return project(Object.defineProperty(leadership, 'signal', { enumerable: false }))
+        }),
+        finalize(() => job.abort()),
+      )
     }),
   )
 }

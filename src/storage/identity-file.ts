@@ -15,6 +15,11 @@ import type { Pid } from '../model/pid.ts'
 
 /** The version of the folder: of this file and of the records. */
 export const STORAGE_FORMAT = 1
+/**
+ * The format of a folder whose memberships may have a version. A release that knows none would take
+ * such a record for damage and cut the log off; this number makes it refuse the folder.
+ */
+export const VERSIONED_FORMAT = 2
 /** The name of the file. */
 export const IDENTITY_FILE = 'identity'
 const NEW_FILE = 'identity.new'

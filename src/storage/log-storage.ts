@@ -8,11 +8,11 @@ import { ClusterError } from '../model/cluster-error.ts'
 import type { Files, FilesError } from '../ports/files.ts'
 import { LogReader } from './log-reader.ts'
 import { RETRY_MS, isShortage, lacksDescriptor } from './shortage.ts'
-import type { LogWrite, SavedSnapshot } from '../consensus/raft/raft-state.ts'
+import type { LogWrite, SavedSnapshot } from '../consensus/log/saved-state.ts'
 import { LogWriter } from './log-writer.ts'
 import type { OpenLog } from './log-writer.ts'
 import { SnapshotFile } from './snapshot-file.ts'
-import { type SavedIdentity, writeIdentity } from './identity-file.ts'
+import { type SavedIdentity, VERSIONED_FORMAT, writeIdentity } from './identity-file.ts'
 import { StepsQueue } from './steps-queue.ts'
 import { readBlocks } from './format/read-blocks.ts'
 import { runTask } from '../ports/environment.ts'
@@ -55,6 +55,8 @@ class LogStorage implements Storage {
   #log: OpenLog | undefined
   #writer: LogWriter | undefined
   #snapshot: SnapshotFile | undefined
+  /** Writes that wait until the folder has the format that they need. */
+  #held: LogWrite[] = []
   #closed: (() => void) | undefined
 
   constructor(folder: LogFolder) {
@@ -93,7 +95,19 @@ class LogStorage implements Storage {
   }
 
   write(write: LogWrite): void {
-    this.#writer?.write(write)
+    const needsFormat =
+      this.#identity?.format !== VERSIONED_FORMAT &&
+      write.blocks.some(({ membership }) => membership?.version !== undefined)
+    if (!needsFormat && this.#held.length === 0) {
+      this.#writer?.write(write)
+      return
+    }
+    if (this.#held.push(write) > 1) return
+    const release = (): void => {
+      for (const held of this.#held.splice(0)) this.#writer?.write(held)
+    }
+    // Only the steps of this queue write the identity.
+    this.#queue(this.#snapshotQueue, () => this.#raiseFormat(), release)
   }
 
   read(from: Index, bytesMax: number, done: (blocks: readonly EntryBlock[]) => void): void {
@@ -151,14 +165,22 @@ class LogStorage implements Storage {
     })
   }
 
-  /** Runs steps that only read, and again as long as no descriptor is free for them. */
-  *#whenPossible<Result>(steps: () => Steps<Result>): Steps<Result> {
+  *#raiseFormat(): Steps<void> {
+    if (this.#identity === undefined || this.#identity.format === VERSIONED_FORMAT) return
+    const { files, checksum } = this.#folder
+    const next = { ...this.#identity, format: VERSIONED_FORMAT }
+    yield* this.#whenPossible(() => writeIdentity(files, next, checksum), isShortage)
+    this.#identity = next
+  }
+
+  /** Runs steps that can be repeated, and again as long as their error is one that passes. */
+  *#whenPossible<Result>(steps: () => Steps<Result>, passes = lacksDescriptor): Steps<Result> {
     const { scheduler } = this.#folder.environment
     for (;;) {
       try {
         return yield* steps()
       } catch (error) {
-        if (!lacksDescriptor(error as FilesError) || this.#isClosing) throw error
+        if (!passes(error as FilesError) || this.#isClosing) throw error
       }
       yield* call((done) => void scheduler.schedule(() => done(undefined), RETRY_MS))
     }
@@ -186,6 +208,7 @@ class LogStorage implements Storage {
 
   /** The next start reads the log from the entries behind the snapshot on. */
   *#finishSnapshot(): Steps<SavedSnapshot | undefined> {
+    if (this.#snapshotFile.isVersioned) yield* this.#raiseFormat()
     const snapshot = yield* this.#snapshotFile.finish()
     const { files, checksum } = this.#folder
     const [identity, index] = [this.#identity, this.#log?.index]

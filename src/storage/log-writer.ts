@@ -13,7 +13,7 @@ import { type SegmentFile, SegmentSupply, type Segments } from './segments.ts'
 import type { SchedulerLike, Subscription } from 'rxjs'
 import type { EncodedRecord } from './format/record.ts'
 import type { LogIndex } from './format/log-index.ts'
-import type { LogWrite } from '../consensus/raft/raft-state.ts'
+import type { LogWrite } from '../consensus/log/saved-state.ts'
 import type { Steps } from './steps.ts'
 import { mergeWrites } from './format/merge-writes.ts'
 

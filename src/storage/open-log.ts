@@ -2,7 +2,13 @@
 import type { Checksum } from '../consensus/log/checksum.ts'
 import { HEAD_BYTES } from './format/record.ts'
 import { type Environment, randomBytes } from '../ports/environment.ts'
-import { IDENTITY_FILE, STORAGE_FORMAT, readIdentity, writeIdentity } from './identity-file.ts'
+import {
+  IDENTITY_FILE,
+  STORAGE_FORMAT,
+  VERSIONED_FORMAT,
+  readIdentity,
+  writeIdentity,
+} from './identity-file.ts'
 import { type LastRecord, NO_CHECKPOINT, type RecoveredLog, recoverLog } from './format/recovery.ts'
 import { createSegment, openSegment, segmentName, segmentsOf } from './segments.ts'
 import { NEW_SNAPSHOT_FILE, SNAPSHOT_FILE, checkSnapshot } from './snapshot-file.ts'
@@ -14,7 +20,7 @@ import type { OpenLog } from './log-writer.ts'
 import type { Reading } from './format/segment-reader.ts'
 import type { ReplicaName } from '../consensus/log/storage.ts'
 import type { SavedIdentity } from './identity-file.ts'
-import type { SavedState } from '../consensus/raft/raft-state.ts'
+import type { SavedState } from '../consensus/log/saved-state.ts'
 
 /** Where a log is, and how. */
 export interface LogFolder {
@@ -126,10 +132,10 @@ function checkIdentity(
   hasLog: boolean,
 ): SavedIdentity {
   if (found === undefined) throw corrupt('has an identity that cannot be read')
-  if (!('group' in found) || found.format !== STORAGE_FORMAT) {
+  if (!('group' in found) || ![STORAGE_FORMAT, VERSIONED_FORMAT].includes(found.format)) {
     throw new ClusterError(
       'STORAGE_VERSION',
-      `the log has format ${found.format}, and this version reads ${STORAGE_FORMAT}: ` +
+      `the log has format ${found.format}, and this version reads up to ${VERSIONED_FORMAT}: ` +
         'use the version that has written it, or a later one',
     )
   }

@@ -2,7 +2,7 @@
 import type { Files, OpenFile } from '../ports/files.ts'
 import { type Steps, call } from './steps.ts'
 import type { Checksum } from '../consensus/log/checksum.ts'
-import type { SavedSnapshot } from '../consensus/raft/raft-state.ts'
+import type { SavedSnapshot } from '../consensus/log/saved-state.ts'
 import { SnapshotDecoder } from '../consensus/log/snapshot-bytes.ts'
 
 /** The name of the file. */
@@ -71,6 +71,11 @@ export class SnapshotFile {
       this.#bytesSynced = this.#bytes
     }
     return true
+  }
+
+  /** Whether the membership of the new snapshot has a version. */
+  get isVersioned(): boolean {
+    return this.#decoder.head?.membership.version !== undefined
   }
 
   /** Makes the new snapshot the present one; returns undefined where its bytes are damaged. */

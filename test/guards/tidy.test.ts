@@ -25,6 +25,7 @@ const AMBIENT_ALLOWED = [
   'src/config/read-config.ts',
   // The promise of `close` is made here.
   'src/node/shutdown.ts',
+  'src/base/promise-of.ts',
   // These replace ambient time by virtual time.
   'src/testing/simulation/time/in-virtual-time.ts',
   'src/testing/simulation/time/rx-time.ts',

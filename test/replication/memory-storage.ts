@@ -1,6 +1,6 @@
 /** A storage in memory, which a test can give to a next process. */
 import type { EntryBlock } from '../../src/consensus/raft/raft-log.ts'
-import type { LogWrite, SavedSnapshot } from '../../src/consensus/raft/raft-state.ts'
+import type { LogWrite, SavedSnapshot } from '../../src/consensus/log/saved-state.ts'
 import type { Storage, StorageHandler } from '../../src/consensus/log/storage.ts'
 import { ClusterError } from '../../src/index.ts'
 import { RaftLog, lastIndexOf } from '../../src/consensus/raft/raft-log.ts'

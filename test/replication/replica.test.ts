@@ -14,7 +14,7 @@ import { afterEach, describe, expect, it } from 'vitest'
 import { type MemoryDisk, memoryStorage, newDisk } from './memory-storage.ts'
 import { type Replica, openReplica, whileLeader } from '../../src/raft.ts'
 import { type ClusterNode, createNode } from '../../src/index.ts'
-import type { ReplicaStatus } from '../../src/consensus/raft/raft-state.ts'
+import type { ReplicaStatus } from '../../src/consensus/raft/status.ts'
 
 interface Count {
   value: number

@@ -34,7 +34,7 @@ import {
   renderHistory,
   simStorage,
 } from '../../src/testing.ts'
-import type { ClusterNode } from '../../src/index.ts'
+import { type ClusterNode, isClusterError } from '../../src/index.ts'
 import type { Local } from '../../src/testing.ts'
 import type { Pid } from '../../src/model/pid.ts'
 import type { Replica } from '../../src/raft.ts'
@@ -86,6 +86,8 @@ type Output =
       readonly leader: Pid | undefined
       readonly voters: readonly Pid[]
     }
+  /** Its replica was removed, before or after the operation was sent. */
+  | { readonly type: 'refused'; readonly id: string; readonly wasSent: boolean }
   /** Its disk has failed. */
   | { readonly type: 'ended' }
 
@@ -233,6 +235,8 @@ function replicate(
     storage: simStorage(local),
     machine: {
       initial: (): Store => new Map(),
+      // The first restart of node 1 completes an upgrade.
+      version: local.restarts > 0 || local.pid > 1 ? 2 : 1,
       apply,
       save: (store: Store) => [...store],
       load: (store: Store, entry) => void store.set(...(entry as [string, unknown])),
@@ -250,14 +254,20 @@ function replicate(
       const mayTrustLease = timing.maxClockDrift !== undefined && count % 2 === 0
       const answer = defer(() => run(replica, input, mayTrustLease)).pipe(
         map((output): Output => ({ type: 'answered', id, output })),
-        // It may take effect later.
-        catchError(() => EMPTY),
+        catchError((error: Error) => {
+          const wasSent = isClusterError(error.cause, 'REPLICA_REMOVED')
+          const isRefused = wasSent || isClusterError(error, 'REPLICA_REMOVED')
+          // After any other error it may take effect later.
+          return isRefused ? of<Output>({ type: 'refused', id, wasSent }) : EMPTY
+        }),
       )
       return merge(of<Output>({ type: 'called', id, input }), answer)
     }),
   )
   const states = interval(STATE_MS).pipe(
-    mergeMap(() => replica.read((_, index) => index, { mode: 'local' })),
+    mergeMap(() =>
+      replica.read((_, index) => index, { mode: 'local' }).pipe(catchError(() => EMPTY)),
+    ),
     map((index): Output => {
       const { leader, voters } = replica.status.value
       return { type: 'state', index, leader, voters }
@@ -306,7 +316,7 @@ function checkHistory(world: World, untilMs: number): void {
         const called = operations.get(output.id)
         if (called === undefined) return
         operations.set(output.id, { ...called, output: output.output, end: event.atMs })
-      }
+      } else if (output.type === 'refused' && !output.wasSent) operations.delete(output.id)
     })
     return violations
   })
@@ -369,6 +379,9 @@ function checkRecovery(
       if (output.type === 'called') pending.set(output.id, event.pid)
       else if (output.type === 'answered') pending.delete(output.id)
       else if (output.type === 'state') states.set(event.pid, output)
+      // By the end of the recovery, every node is a member again.
+      else if (output.type === 'refused' && event.atMs < healedMs + RECOVERED_MS)
+        pending.delete(output.id)
     })
     return violations
   })

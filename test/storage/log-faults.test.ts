@@ -246,11 +246,11 @@ describe('a folder', () => {
   it('of a later format is refused, and not changed', () => {
     append(start(), 1, 3)
     const [line = ''] = identity().split('\n')
-    const later = line.replace('"format":1', '"format":2')
+    const later = line.replace('"format":1', '"format":3')
     const checksum = crc32(later).toString(16).padStart(8, '0')
     folder.contents.set('identity', { bytes: new TextEncoder().encode(`${later}\n${checksum}\n`) })
     expect(start().error).toMatchObject({ code: 'STORAGE_VERSION' })
-    expect(identity()).toContain('"format":2')
+    expect(identity()).toContain('"format":3')
   })
 
   it.each([

@@ -9,7 +9,7 @@ import { VirtualClock, runWork } from '../../src/testing/simulation/time/virtual
 import { DiskCalls } from '../../src/testing/simulation/disk/disk-calls.ts'
 import type { LogState } from '../../src/storage/log-writer.ts'
 import { ProcessFiles } from '../../src/testing/simulation/disk/process-files.ts'
-import type { LogWrite, SavedState } from '../../src/consensus/raft/raft-state.ts'
+import type { LogWrite, SavedState } from '../../src/consensus/log/saved-state.ts'
 import type { SimDisk } from '../../src/testing/simulation/disk/sim-disk.ts'
 import { SimDisks } from '../../src/testing/simulation/disk/sim-disk.ts'
 import { SnapshotEncoder } from '../../src/consensus/log/snapshot-bytes.ts'

@@ -2,7 +2,7 @@
 import { TestLog, blockOf } from './test-log.ts'
 import { beforeEach, describe, expect, it } from 'vitest'
 import { MemoryFolder } from './memory-folder.ts'
-import type { SavedSnapshot } from '../../src/consensus/raft/raft-state.ts'
+import type { SavedSnapshot } from '../../src/consensus/log/saved-state.ts'
 import { SnapshotEncoder } from '../../src/consensus/log/snapshot-bytes.ts'
 import { VirtualTimeScheduler } from 'rxjs'
 import { crc32 } from 'node:zlib'

@@ -1,7 +1,7 @@
 /** A storage in a folder in memory, on virtual time, and what its handler has learnt. */
 import { ENTRY_KIND, encodeEntries } from '../../src/consensus/log/entries.ts'
 import type { EntryBlock, Index } from '../../src/consensus/raft/raft-log.ts'
-import type { LogWrite, SavedState } from '../../src/consensus/raft/raft-state.ts'
+import type { LogWrite, SavedState } from '../../src/consensus/log/saved-state.ts'
 import type { ClusterError } from '../../src/model/cluster-error.ts'
 import type { MemoryFolder } from './memory-folder.ts'
 import type { Storage } from '../../src/consensus/log/storage.ts'

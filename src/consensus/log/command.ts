@@ -4,8 +4,9 @@
  *     session   u64 nonce
  *     command   u64 session | u64 number | u64 settled | the command
  *
- * A session begins with an entry of its own, and is named by the index of that entry: no two have
- * the same name, whatever a client sends. Its client numbers its commands, and has the results of
+ * A session begins with an entry of its own, and is named by the index of that entry plus the
+ * number of the founding, if the group has one: no two have the same name,
+ * whatever a client sends. Its client numbers its commands, and has the results of
  * all below `settled`. Numbers are big-endian.
  */
 import { getUint64, setUint64 } from './uint64.ts'
@@ -18,7 +19,7 @@ const NONCE_BYTES = 8
 
 /** Identifies a command of a client. */
 export interface CommandHeader {
-  /** The index of the entry that began the session. */
+  /** The name of the session. */
   readonly session: Index
   /** Counts the commands of the session, from 1. */
   readonly number: number

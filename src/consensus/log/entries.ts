@@ -45,19 +45,6 @@ export function encodeEntries(entries: readonly LogEntry[]): Uint8Array {
 }
 
 /**
- * Returns the entries in `bytes`. A payload is a view of `bytes`: copy what you keep.
- *
- * @returns undefined where the lengths do not add up, or a kind is unknown
- */
-export function decodeEntries(bytes: Uint8Array): readonly LogEntry[] | undefined {
-  const entries: LogEntry[] = []
-  const count = visitEntries(bytes, (kind, start, end) => {
-    entries.push({ kind, payload: bytes.subarray(start, end) })
-  })
-  return count === undefined ? undefined : entries
-}
-
-/**
  * Returns the number of entries in `bytes`; undefined where the lengths do not add up, or a kind is
  * unknown.
  *

@@ -6,6 +6,10 @@
  * Roles add up: 1 voter, 2 outgoing voter, 4 learner, 8 learner after a joint change, 16 voter when
  * a change is done. Where a disk is not known, both numbers of it are 0. An address is an endpoint
  * and public keys, in lines of UTF-8; it is empty where the configs of the nodes have it.
+ *
+ * From version 2 of the state machine on, a last row follows:
+ *
+ *     0xFFFFFFFF | u8 0 | u64 founding | u64 version | u16 0
  */
 import type { Membership, RecordedIdentity } from '../raft/membership.ts'
 import type { Peer } from '../../model/peer.ts'
@@ -14,6 +18,7 @@ import { getUint64, setUint64 } from './uint64.ts'
 import { replicasOf } from '../raft/membership.ts'
 
 const FIXED_BYTES = 23
+const VERSION_ROW = 0xff_ff_ff_ff
 const ROLES = ['voters', 'outgoing', 'learners', 'learnersNext', 'target'] as const
 const ROLES_MAX = 2 ** ROLES.length - 1
 
@@ -24,7 +29,8 @@ export function encodeMembership(membership: Membership): Uint8Array {
     return { pid, address: encoder.encode(addressText(membership.addresses.get(pid))) }
   })
   const size = replicas.reduce((sum, { address }) => sum + FIXED_BYTES + address.length, 0)
-  const bytes = new Uint8Array(size)
+  const { version, founding = 0 } = membership
+  const bytes = new Uint8Array(version === undefined ? size : size + FIXED_BYTES)
   const view = new DataView(bytes.buffer)
   let offset = 0
   for (const { pid, address } of replicas) {
@@ -40,6 +46,11 @@ export function encodeMembership(membership: Membership): Uint8Array {
     bytes.set(address, offset + FIXED_BYTES)
     offset += FIXED_BYTES + address.length
   }
+  if (version !== undefined) {
+    view.setUint32(offset, VERSION_ROW)
+    setUint64(view, offset + 5, founding)
+    setUint64(view, offset + 13, version)
+  }
   return bytes
 }
 
@@ -54,12 +65,19 @@ export function decodeMembership(payload: Uint8Array): Membership | undefined {
   >
   const identities = new Map<Pid, RecordedIdentity>()
   const addresses = new Map<Pid, Peer>()
-  let previous = 0
+  let previous = -1
+  let versioned: Pick<Membership, 'version' | 'founding'> = {}
   for (let offset = 0; offset < payload.length;) {
     if (offset + FIXED_BYTES > payload.length) return undefined
     const pid = view.getUint32(offset)
     const roles = view.getUint8(offset + 4)
     const end = offset + FIXED_BYTES + view.getUint16(offset + 21)
+    if (pid === VERSION_ROW) {
+      const [founding, version = 0] = [getUint64(view, offset + 5), getUint64(view, offset + 13)]
+      if (!founding || version < 2 || roles !== 0 || end !== payload.length) return undefined
+      versioned = { version, founding }
+      break
+    }
     if (pid <= previous || roles === 0 || roles > ROLES_MAX || end > payload.length)
       return undefined
     previous = pid
@@ -71,7 +89,7 @@ export function decodeMembership(payload: Uint8Array): Membership | undefined {
     if (text !== '') addresses.set(pid, peerOf(pid, text))
     offset = end
   }
-  return pids.voters.length === 0 ? undefined : { ...pids, identities, addresses }
+  return pids.voters.length === 0 ? undefined : { ...pids, identities, addresses, ...versioned }
 }
 
 function addressText(peer: Peer | undefined): string {

@@ -1,7 +1,7 @@
 /** The storage port: what a replica keeps on its disk. */
 import type { ClusterError } from '../../model/cluster-error.ts'
 import type { EntryBlock, Index } from '../raft/raft-log.ts'
-import type { LogWrite, SavedSnapshot, SavedState } from '../raft/raft-state.ts'
+import type { LogWrite, SavedSnapshot, SavedState } from './saved-state.ts'
 import type { Checksum } from './checksum.ts'
 import type { Pid } from '../../model/pid.ts'
 

@@ -8,6 +8,7 @@
  * Only the member with the lowest pid founds it, and only with disks that have met its own disk.
  * So a member that was wiped cannot found a second group with late messages of the first one.
  */
+import { withCommonVersion } from './versions.ts'
 import type { Bootstrap, Raft, RaftEffect } from './raft-state.ts'
 import type { Introduction } from './raft-message.ts'
 import type { Pid } from '../../model/pid.ts'
@@ -86,7 +87,8 @@ function found(raft: Raft, context: StepContext): void {
   )
   identities.set(pid, recordOf(raft.identity))
   if (raft.term < FIRST_TERM) becomeFollower(raft, FIRST_TERM, undefined, context)
-  appendBlock(raft, membershipBlock(FIRST_TERM, 1, foundingMembership(identities)))
+  const membership = withCommonVersion(raft, foundingMembership(identities))
+  appendBlock(raft, membershipBlock(FIRST_TERM, 1, membership))
   raft.electionAtMs = context.nowMs
 }
 

@@ -61,7 +61,7 @@ export function leaveJoint(membership: Membership): Membership | MembershipProbl
 
 function applyOperation(membership: Membership, { to, pid }: MemberOperation): Membership {
   const { voters, outgoing, learners, learnersNext } = membership
-  if (pid === 0 || (to === 'learner' && learners.includes(pid))) return membership
+  if (to === 'learner' && learners.includes(pid)) return membership
   const others = {
     ...membership,
     voters: without(voters, pid),

@@ -1,4 +1,5 @@
 /** What a follower does: takes over the log of its leader, and says what is on its disk. */
+import { invariant } from './invariant.ts'
 import type { AppendAnswer, AppendRequest } from './raft-message.ts'
 import type { EntryBlock, LogPosition, Term } from './raft-log.ts'
 import type { Pid } from '../../model/pid.ts'
@@ -16,6 +17,7 @@ import { isAsNew, lastIndexOf } from './raft-log.ts'
  */
 export function acceptLeader(raft: Raft, from: Pid, term: Term, context: StepContext): boolean {
   if (term < raft.term) return false
+  invariant(term > raft.term || (raft.leader ?? from) === from, 'a term has one leader')
   if (term > raft.term || raft.role !== 'follower') becomeFollower(raft, term, from, context)
   setLeader(raft, from)
   raft.leaderSeenMs = context.nowMs
@@ -51,10 +53,6 @@ export function onAppendRequest(
     return
   }
   const blocks = raft.disk === 'ready' ? request.blocks : EMPTY_LIST
-  if (removesCommitted(raft, blocks)) {
-    effects.push({ type: 'ignored', from, reason: 'conflict' })
-    return
-  }
   const isNew = takeOver(raft, blocks)
   const last = blocks.at(-1)
   // What is behind the entries of this request may differ from the log of the leader.
@@ -69,14 +67,6 @@ export function onAppendRequest(
 /** Entries before the base are committed: they are the same in every log. */
 function isInLog({ log }: Raft, { index, term }: LogPosition): boolean {
   return index < log.base.index || log.termAt(index) === term
-}
-
-/** No correct leader does: its log has every committed entry (thesis, section 3.6.3). */
-function removesCommitted({ log, commitIndex }: Raft, blocks: readonly EntryBlock[]): boolean {
-  return blocks.some((block) => {
-    const last = lastIndexOf(block)
-    return last > log.base.index && block.first <= commitIndex && log.termAt(last) !== block.term
-  })
 }
 
 /**

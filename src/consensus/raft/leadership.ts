@@ -1,4 +1,5 @@
 /** What a leader does: sends its log, and commits what a quorum has on its disks. */
+import { invariant } from './invariant.ts'
 import type { AppendAnswer, Conflict } from './raft-message.ts'
 import type { EntryBlock } from './raft-log.ts'
 import type { Membership } from './membership.ts'
@@ -18,6 +19,8 @@ import { checkTransfer, lacksEntries, sendSnapshot } from './snapshots.ts'
 import { replicasOf } from './membership.ts'
 import { withIncarnation } from './identity.ts'
 
+/** Upkeep, such as the renewal of a lease, is recognised by its size. */
+const UPKEEP_BLOCK_BYTES = 1024
 const EMPTY_ENTRY = encodeEntries([{ kind: ENTRY_KIND.empty, payload: new Uint8Array() }])
 
 /** Begins to lead the term, with an empty entry: committing it commits all entries before it. */
@@ -94,8 +97,14 @@ export function propose(raft: Raft, proposals: readonly Proposal[], effects: Raf
     }
     return
   }
-  if (raft.uncommittedBytes > raft.tuning.uncommittedBytesMax) return refuse('overloaded')
-  for (const proposal of proposals) appendProposal(raft, proposal)
+  const { uncommittedBytesMax, upkeepBytesMax } = raft.tuning
+  const excess = raft.uncommittedBytes - uncommittedBytesMax
+  const isTaken = ({ bytes }: Proposal): boolean =>
+    excess <= 0 || (bytes.length <= UPKEEP_BLOCK_BYTES && excess <= upkeepBytesMax)
+  for (const proposal of proposals) {
+    if (isTaken(proposal)) appendProposal(raft, proposal)
+    else effects.push({ type: 'refused', proposals: [proposal], reason: 'overloaded' })
+  }
 }
 
 /** Steps down when no quorum answers, or when its own disk does not (thesis, section 6.2). */
@@ -193,9 +202,10 @@ function sendBlocks(
   raft: Raft,
   to: Pid,
   progress: Progress,
-  blocks: readonly EntryBlock[],
+  available: readonly EntryBlock[],
   effects: RaftEffect[],
 ): void {
+  const blocks = available.slice(0, raft.tuning.appendBlocksMax)
   sendRequest(raft, to, progress, blocks, effects)
   const last = blocks.at(-1)
   if (last === undefined) return
@@ -268,6 +278,7 @@ export function onAppendAnswer(
   }
   const progress = raft.followers.get(from)
   if (progress === undefined || answer.term < raft.term) return
+  invariant(answer.match <= raft.log.last.index, 'a follower confirms only entries of its leader')
   progress.answeredMs = context.nowMs
   progress.round = Math.max(progress.round, answer.round)
   if (progress.state === 'snapshot') checkTransfer(raft, progress, answer.match)

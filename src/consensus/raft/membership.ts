@@ -24,6 +24,15 @@ export interface Membership extends Voters {
   readonly identities: ReadonlyMap<Pid, RecordedIdentity>
   /** The addresses of the replicas that were added; the others are in the configs of the nodes. */
   readonly addresses: ReadonlyMap<Pid, Peer>
+  /** The version of the state machine, from 2 on: see `versions.ts`. */
+  readonly version?: number
+  /** Tells this group from others of the same name. It is set with the first `version`. */
+  readonly founding?: number
+}
+
+/** Returns the version of the state machine that is in force with a membership. */
+export function versionOf({ version = 1 }: Membership): number {
+  return version
 }
 
 /** The disk of a replica as the log has recorded it: see `identity.ts`. */

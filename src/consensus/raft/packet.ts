@@ -37,7 +37,7 @@ const TEXT_MAX = 1_000
 const OUTCOMES: readonly ChangeOutcome[] = ['done', 'in-progress', 'no-voters', 'not-caught-up']
 
 /** Returns a packet as a value of null, numbers, strings, bytes, arrays and plain objects. */
-export function encodePacket({ raft, identity, message }: Packet): unknown {
+export function encodePacket({ raft, identity, message }: Packet): Fields {
   if (message.type !== 'append-request' || message.blocks.length === 0) {
     return { raft, identity, message }
   }
@@ -103,7 +103,8 @@ function decodeMessage(fields: Fields): RaftMessage | undefined {
       return isCount(term) ? { type, term } : undefined
     case 'transfer-request': {
       const { to } = fields
-      return isCount(to) ? { type, to } : undefined
+      if (!isCount(to)) return undefined
+      return fields['isNamed'] === true ? { type, to, isNamed: true } : { type, to }
     }
     case 'change-request': {
       const change = decodeChange(fields['change'])

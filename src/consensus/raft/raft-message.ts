@@ -112,8 +112,9 @@ export interface TimeoutNow {
 /** Asks the leader to hand over. */
 export interface TransferRequest {
   readonly type: 'transfer-request'
-  /** 0: to any replica. */
+  /** 0: to any replica, unless `isNamed` says that pid 0 is meant. */
   readonly to: Pid
+  readonly isNamed?: true
 }
 
 /** What shall become of the members: see `reconfiguration.ts`. */

@@ -6,14 +6,14 @@ import type { Membership } from './membership.ts'
 import type { Progress, SentEntries } from './progress.ts'
 import type { RaftTuning } from './tuning.ts'
 import type { ReplicaIdentity } from './identity.ts'
-import type { SnapshotHead } from '../log/snapshot-bytes.ts'
+import type { IgnoreReason, ReplicaStatus, Role } from './status.ts'
+import type { LogWrite, SavedSnapshot, SavedState } from '../log/saved-state.ts'
 import type { StepContext } from '../../protocol/step.ts'
 import { EMPTY_LIST } from '../../base/list.ts'
 import { RingQueue } from '../../base/ring-queue.ts'
 import { membershipOf } from './membership.ts'
 
-/** What a replica does in its term. */
-export type Role = 'follower' | 'pre-candidate' | 'candidate' | 'leader'
+export type { ReplicaStatus, Role }
 
 /** Whether the disk of a replica takes writes. */
 export type DiskState = 'ready' | 'full' | 'failed'
@@ -53,6 +53,8 @@ export interface Raft {
    */
   recovering: LogPosition | undefined
   disk: DiskState
+  /** The highest version of the state machine that each replica supports. */
+  readonly versions: Map<Pid, number>
   /** Whether the group has said that it does not count this disk. */
   isExcluded: boolean
   /** What is known of the others while there is no group; undefined afterwards. */
@@ -196,23 +198,6 @@ export type ReadTicket = { readonly lease: boolean } & (
   { readonly ticket: unknown } | { readonly from: Pid; readonly id: number }
 )
 
-/** The role of a replica, for its application. */
-export interface ReplicaStatus {
-  readonly role: Role
-  readonly term: Term
-  readonly leader: Pid | undefined
-  /** Whether its disk has lost entries that it may have acknowledged. */
-  readonly isRecovering: boolean
-  /** Whether the group does not count it, because its disk was wiped or replaced. */
-  readonly isExcluded: boolean
-  /** The members that have to start before the group exists. */
-  readonly awaited: readonly Pid[]
-  /** The replicas that count, as far as this one knows. */
-  readonly voters: readonly Pid[]
-  /** Replicas that are being added: they get the log. */
-  readonly learners: readonly Pid[]
-}
-
 /** Entries that are to be appended: see `encodeEntries`. */
 export interface Proposal {
   readonly count: number
@@ -222,18 +207,6 @@ export interface Proposal {
 /** Why proposals were neither appended nor forwarded. A leader whose disk is full steps down. */
 export type ProposalRefusal = 'no-leader' | 'overloaded'
 
-/**
- * Why a message was ignored:
- *
- * - `other-disk`: the sender's disk is not the one that the group knows;
- * - `other-members`: the sender would found another group;
- * - `conflict`: the leader would remove a committed entry. One of the two logs is wrong;
- * - `snapshot-order`: a part of a snapshot that does not continue what has arrived;
- * - `snapshot-damaged`: a snapshot has arrived whose checksums are wrong.
- */
-export type IgnoreReason =
-  'other-disk' | 'other-members' | 'conflict' | 'snapshot-order' | 'snapshot-damaged'
-
 /** The input of `stepRaft`. */
 export type RaftEvent =
   | {
@@ -242,6 +215,8 @@ export type RaftEvent =
       /** The disk of the sender. */
       readonly identity: ReplicaIdentity
       readonly message: RaftMessage
+      /** The highest version of the state machine that the sender supports. Default: 1. */
+      readonly version?: number | undefined
     }
   /** `nextTimerMs` was reached. */
   | { readonly type: 'timer' }
@@ -343,41 +318,6 @@ export type RaftEffect =
   /** A message was ignored. */
   | { readonly type: 'ignored'; readonly from: Pid; readonly reason: IgnoreReason }
 
-/** What the disk gets in one piece: the present term and vote, and changes of the log. */
-export interface LogWrite {
-  readonly number: number
-  readonly term: Term
-  readonly votedFor: Pid | undefined
-  /** Whether the log begins anew behind a snapshot, without anything that was written before. */
-  readonly isRestart: boolean
-  /** Removes this entry and all behind it, before `blocks` are appended. */
-  readonly truncateFrom: Index | undefined
-  /** The term of the entry before the first block; 0 without blocks. */
-  readonly previousTerm: Term
-  /** See `Raft.recovering`. */
-  readonly recovering: LogPosition | undefined
-  readonly blocks: readonly EntryBlock[]
-  /** The last entry of the log afterwards. */
-  readonly last: LogPosition
-}
-
-/** A snapshot on the disk of a replica. */
-export interface SavedSnapshot extends SnapshotHead {
-  /** The size of its file. */
-  readonly bytes: number
-}
-
-/** What a replica has on its disk when it starts. */
-export interface SavedState {
-  readonly identity: ReplicaIdentity
-  readonly term: Term
-  readonly votedFor: Pid | undefined
-  /** The replica goes on with this object. It begins at the snapshot, or before it. */
-  readonly log: RaftLog
-  readonly snapshot?: SavedSnapshot | undefined
-  readonly recovering: LogPosition | undefined
-}
-
 const NO_MEMBERS = membershipOf(EMPTY_LIST)
 /** A replica that restarts must ignore the answers to requests of its former process. */
 const REQUEST_IDS = 2 ** 48
@@ -413,6 +353,7 @@ export function createRaft(
     membership,
     recovering,
     disk: 'ready',
+    versions: new Map([[pid, tuning.version]]),
     isExcluded: false,
     bootstrap: log.membership.voters.length > 0 ? undefined : createBootstrap(pid, members, nowMs),
     leaderSeenMs: -Infinity,

@@ -9,6 +9,7 @@
  *        ├── a leader, a later term, a lost vote ───────────────┘                    │
  *        └── a later term, no quorum, a disk that takes no writes ───────────────────┘
  */
+import { advanceVersion } from './versions.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { Raft, RaftEffect, RaftEvent } from './raft-state.ts'
 import type { RaftMessage } from './raft-message.ts'
@@ -56,6 +57,8 @@ import { probeAt } from './progress.ts'
  * - step a `timer` event at `nextTimerMs`.
  *
  * Messages may be lost, repeated and reordered.
+ *
+ * @throws InvariantViolation if the step would break a rule of the algorithm
  */
 export function stepRaft(
   raft: Raft,
@@ -70,6 +73,7 @@ export function stepRaft(
   if (raft.role === 'leader') {
     advanceCommit(raft, effects)
     advanceChange(raft, context.nowMs, effects)
+    advanceVersion(raft, context.nowMs)
     sendEntries(raft, context.nowMs, effects)
     advanceTransfer(raft, context, effects)
   } else {
@@ -85,6 +89,7 @@ export function stepRaft(
 function apply(raft: Raft, event: RaftEvent, context: StepContext, effects: RaftEffect[]): void {
   switch (event.type) {
     case 'message':
+      raft.versions.set(event.from, event.version ?? 1)
       onMessage(raft, event.from, event.identity, event.message, context, effects)
       return
     case 'timer':
@@ -167,7 +172,13 @@ function onMessage(
       onTimeoutNow(raft, from, message.term, context)
       return
     case 'transfer-request':
-      startTransfer(raft, from, message.to || undefined, context.nowMs, effects)
+      startTransfer(
+        raft,
+        from,
+        message.isNamed === true ? message.to : message.to || undefined,
+        context.nowMs,
+        effects,
+      )
       return
     case 'change-request':
       onChangeRequest(raft, from, message.id, message.change, effects)
@@ -251,8 +262,11 @@ export function nextTimerMs(raft: Raft, nowMs: number): number {
 
 function emitMembership(raft: Raft, effects: RaftEffect[]): void {
   const { log, commitIndex } = raft
-  const { membership } = log
-  if (membership === raft.membership || log.membershipIndex > commitIndex) return
+  if (log.membership === raft.membership) return
+  // What was committed in former terms may be long outdated.
+  if (log.membershipIndex > commitIndex && log.termAt(commitIndex) !== raft.term) return
+  const membership = log.membershipAt(commitIndex)
+  if (membership === raft.membership || commitIndex === 0) return
   raft.membership = membership
   effects.push({ type: 'membership', membership })
 }

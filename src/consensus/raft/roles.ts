@@ -1,4 +1,5 @@
 /** How a replica enters a term and follows a leader. */
+import { invariant } from './invariant.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { Raft, RaftEffect } from './raft-state.ts'
 import type { StepContext } from '../../protocol/step.ts'
@@ -33,6 +34,7 @@ export function becomeFollower(
 
 /** Begins a term, with a vote or without. */
 export function enterTerm(raft: Raft, term: Term, votedFor: Pid | undefined): void {
+  invariant(term > raft.term, 'the term only grows')
   raft.term = term
   raft.votedFor = votedFor
   raft.comparedIndex = 0
@@ -61,6 +63,8 @@ export function postponeElection(raft: Raft, { nowMs, random }: StepContext): vo
 /** Raises the commit index. */
 export function setCommit(raft: Raft, index: Index, effects: RaftEffect[]): void {
   const { log, tuning } = raft
+  invariant(index >= raft.commitIndex, 'the commit index never falls')
+  invariant(index <= log.last.index, 'only entries of the log are committed')
   raft.commitIndex = index
   // Its entries have come in the meantime.
   if ((raft.receiving?.last.index ?? Infinity) <= index) raft.receiving = undefined

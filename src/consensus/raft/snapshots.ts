@@ -9,7 +9,8 @@
  * The leader sends what `inFlightBytesMax` allows, and goes on where the follower says that it is.
  */
 import type { Pid } from '../../model/pid.ts'
-import type { Raft, RaftEffect, RaftEvent, SavedSnapshot } from './raft-state.ts'
+import type { SavedSnapshot } from '../log/saved-state.ts'
+import type { Raft, RaftEffect, RaftEvent } from './raft-state.ts'
 import type { SnapshotAnswer, SnapshotPart } from './raft-message.ts'
 import type { Index } from './raft-log.ts'
 import type { Progress } from './progress.ts'

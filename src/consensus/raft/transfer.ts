@@ -27,7 +27,11 @@ export function startTransfer(
     // The leader must not forward it once more.
     if (from === pid && leader !== undefined && leader !== to) {
       const message = { type: 'transfer-request', to: to ?? 0 } as const
-      effects.push({ type: 'send', to: leader, message })
+      effects.push({
+        type: 'send',
+        to: leader,
+        message: to === 0 ? { ...message, isNamed: true } : message,
+      })
     }
     return
   }

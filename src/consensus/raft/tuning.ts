@@ -18,10 +18,16 @@ export interface RaftTuning {
   readonly diskStallMs: number
   /** An append request has at most this many bytes of entries, or one block. */
   readonly appendBytesMax: number
+  /** An append request has at most this many blocks. */
+  readonly appendBlocksMax: number
   /** The bytes of entries that a follower may have unanswered. */
   readonly inFlightBytesMax: number
   /** A leader refuses proposals while it has more bytes of uncommitted entries than this. */
   readonly uncommittedBytesMax: number
+  /** Beyond that, it still takes this many bytes of small blocks. */
+  readonly upkeepBytesMax: number
+  /** The highest version of the state machine that this replica supports. */
+  readonly version: number
   /** The bytes of committed entries that are kept in memory for followers. */
   readonly memoryBytesMax: number
   /** Whether a replica asks for votes without a new term first (thesis, section 9.6). */
@@ -45,8 +51,11 @@ export const RAFT_TUNING: RaftTuning = {
   commitDelayMs: 5,
   diskStallMs: 2_000,
   appendBytesMax: 256 * 1024,
+  appendBlocksMax: 4096,
   inFlightBytesMax: 1024 * 1024,
   uncommittedBytesMax: 64 * 1024 * 1024,
+  upkeepBytesMax: 16 * 1024 * 1024,
+  version: 1,
   memoryBytesMax: 16 * 1024 * 1024,
   preVote: true,
   checkQuorum: true,

@@ -4,6 +4,7 @@
  * A vote that is forgotten elects two leaders, and an acknowledged entry that is lost was perhaps
  * committed. Both are promises, and no promise leaves before the disk has it (thesis, section 3.8).
  */
+import { invariant } from './invariant.ts'
 import type { EntryBlock, Index, LogPosition } from './raft-log.ts'
 import type { Membership } from './membership.ts'
 import type { Pid } from '../../model/pid.ts'
@@ -18,12 +19,16 @@ export function saveTerm(raft: Raft): void {
 
 /** Appends a block to the log. */
 export function appendBlock(raft: Raft, block: EntryBlock): void {
+  const { index, term } = raft.log.last
+  invariant(block.first === index + 1, 'the log has no gaps')
+  invariant(block.term >= term, 'the terms of the log never fall')
   raft.log.append(block)
   unsavedOf(raft).blocks.push(block)
 }
 
 /** Removes the entry at `index` and all entries behind it from the log. */
 export function truncateLog(raft: Raft, index: Index): void {
+  invariant(index > raft.commitIndex, 'committed entries are never removed')
   raft.log.truncateFrom(index)
   const unsaved = unsavedOf(raft)
   unsaved.truncateFrom = Math.min(unsaved.truncateFrom ?? Infinity, index)

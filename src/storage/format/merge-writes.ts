@@ -1,6 +1,6 @@
 /** Writes that wait for the disk together become one record. */
 import type { EntryBlock } from '../../consensus/raft/raft-log.ts'
-import type { LogWrite } from '../../consensus/raft/raft-state.ts'
+import type { LogWrite } from '../../consensus/log/saved-state.ts'
 
 /**
  * Returns one write that has the effect of all of them, in order.

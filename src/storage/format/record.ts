@@ -23,7 +23,7 @@
  */
 import type { EntryBlock, LogPosition } from '../../consensus/raft/raft-log.ts'
 import type { Checksum } from '../../consensus/log/checksum.ts'
-import type { LogWrite } from '../../consensus/raft/raft-state.ts'
+import type { LogWrite } from '../../consensus/log/saved-state.ts'
 import { decodeBlock } from '../../consensus/log/block.ts'
 import { getUint64, setUint64 } from '../../consensus/log/uint64.ts'
 

@@ -27,6 +27,7 @@ export function storeMachine(): StoreMachine {
   }
   return {
     changed,
+    version: undefined,
     initial: () => new StoreState(),
     apply: (state, command, { index }) => {
       notify()

@@ -6,13 +6,8 @@
  * writes, and is compared with what the replica reads after a restart.
  */
 import type { Index, Term } from '../../consensus/raft/raft-log.ts'
-import type {
-  LogWrite,
-  Raft,
-  RaftEffect,
-  RaftEvent,
-  SavedSnapshot,
-} from '../../consensus/raft/raft-state.ts'
+import type { LogWrite, SavedSnapshot } from '../../consensus/log/saved-state.ts'
+import type { Raft, RaftEffect, RaftEvent } from '../../consensus/raft/raft-state.ts'
 import type { Membership, Voters } from '../../consensus/raft/membership.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { RaftMessage } from '../../consensus/raft/raft-message.ts'

@@ -41,6 +41,7 @@ export function raftSafety(world: World): void {
   }
   observation.observer = {
     started: (raft, group) => checksOf(group).started(raft),
+    violated: (pid, group, rule) => violations.next(`${group}: ${pid} breaks the rule: ${rule}`),
     stepped: (raft, group, event, effects, nowMs) =>
       checksOf(group).stepped(raft, event, effects, nowMs),
     applied: (pid, group, header, index, outcome) =>

@@ -30,9 +30,9 @@ const PROBLEMS: Readonly<Record<string, Partial<Record<MembershipProblem, string
   'leave-joint': { 'not-joint': "can't leave a non-joint config" },
 }
 
-/** An operation on a pid that is no replica: `u1` and `r0` change nothing. */
+/** An operation on a pid that is no replica: `u1` changes nothing, and 0 is no pid in etcd. */
 function operationsOf(text: string): readonly MemberOperation[] {
-  return [...text.matchAll(/([vlr])(\d+)/g)].map(([, kind, pid]) => {
+  return [...text.matchAll(/([vlr])([1-9]\d*)/g)].map(([, kind, pid]) => {
     return { to: TO[kind as keyof typeof TO], pid: Number(pid) }
   })
 }

@@ -5,16 +5,13 @@
 import { type Index, type LogPosition, RaftLog } from '../../../src/consensus/raft/raft-log.ts'
 import type { Pid } from '../../../src/model/pid.ts'
 import type { Progress } from '../../../src/consensus/raft/progress.ts'
-import type {
-  Raft,
-  RaftEvent,
-  ReplicaStatus,
-  SavedSnapshot,
-} from '../../../src/consensus/raft/raft-state.ts'
+import type { ReplicaStatus } from '../../../src/consensus/raft/status.ts'
+import type { SavedSnapshot } from '../../../src/consensus/log/saved-state.ts'
+import type { Raft, RaftEvent } from '../../../src/consensus/raft/raft-state.ts'
 import type { Membership } from '../../../src/consensus/raft/membership.ts'
 import type { RaftMessage } from '../../../src/consensus/raft/raft-message.ts'
 import type { RaftTuning } from '../../../src/consensus/raft/tuning.ts'
-import { ENTRY_KIND, decodeEntries, encodeEntries } from '../../../src/consensus/log/entries.ts'
+import { ENTRY_KIND, encodeEntries, visitEntries } from '../../../src/consensus/log/entries.ts'
 import { ANY_DISK } from './test-group.ts'
 import { RAFT_TUNING } from '../../../src/consensus/raft/tuning.ts'
 import { createRaft } from '../../../src/consensus/raft/raft-state.ts'
@@ -235,7 +232,11 @@ function describeBlock(term: number, first: Index, bytes: Uint8Array): string {
 
 /** Returns the commands of a block as text. */
 export function entriesOf(bytes: Uint8Array): readonly string[] {
-  return (decodeEntries(bytes) ?? []).map(({ payload }) => new TextDecoder().decode(payload))
+  const texts: string[] = []
+  visitEntries(bytes, (_, start, end) =>
+    texts.push(new TextDecoder().decode(bytes.subarray(start, end))),
+  )
+  return texts
 }
 
 /** Returns the lines `term/index "command"` of a log after its base. */

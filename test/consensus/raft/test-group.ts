@@ -5,14 +5,8 @@
  */
 import type * as core from '../../../src/consensus/raft/raft.ts'
 import type { EntryBlock, Index, LogPosition } from '../../../src/consensus/raft/raft-log.ts'
-import type {
-  LogWrite,
-  Raft,
-  RaftEffect,
-  RaftEvent,
-  SavedSnapshot,
-  SavedState,
-} from '../../../src/consensus/raft/raft-state.ts'
+import type { LogWrite, SavedSnapshot, SavedState } from '../../../src/consensus/log/saved-state.ts'
+import type { Raft, RaftEffect, RaftEvent } from '../../../src/consensus/raft/raft-state.ts'
 import type { Membership } from '../../../src/consensus/raft/membership.ts'
 import type { Pid } from '../../../src/model/pid.ts'
 import type { MembershipChange, RaftMessage } from '../../../src/consensus/raft/raft-message.ts'

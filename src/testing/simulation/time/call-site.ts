@@ -5,13 +5,13 @@ import { fileURLToPath } from 'node:url'
 const FRAMES_MAX = 40
 
 /** Creates the promise of `close()`, the only call of this library that would be refused. */
-const CLOSE = 'at Shutdown.start ('
+const CLOSE = ['at Shutdown.start (', 'at promiseOf (']
 
 /**
  * The folder of this library, whose own calls are allowed, as stacks show it. A bundle has no such
  * folder: its files are those of the user.
  */
-const OWN = LIBRARY_FOLDER === undefined ? [CLOSE] : [LIBRARY_FOLDER, fileURLToPath(LIBRARY_FOLDER)]
+const OWN = LIBRARY_FOLDER === undefined ? CLOSE : [LIBRARY_FOLDER, fileURLToPath(LIBRARY_FOLDER)]
 
 /** A function whose frame, and those that it called, are left out of a stack. */
 export type Below = (...args: never[]) => unknown

@@ -1,0 +1,50 @@
+/** Separates what callers get from what the state machine keeps. */
+import { defineOwn } from '../base/define-own.ts'
+
+/**
+ * Returns a deep copy of arrays, plain objects, maps, sets, dates and bytes. Instances of other
+ * classes and functions are kept: `structuredClone` would strip the former and refuse the latter.
+ *
+ * @param copies what was copied so far, by its original
+ */
+export function copyData<T>(value: T, copies?: Map<unknown, unknown>): T {
+  if (typeof value !== 'object' || value === null) return value
+  return (copies?.get(value) ?? copyObject(value, copies ?? new Map())) as T
+}
+
+function copyObject(value: object, copies: Map<unknown, unknown>): object {
+  const prototype = Object.getPrototypeOf(value) as object | null
+  if (prototype === Object.prototype || prototype === null) {
+    const copy = (prototype === null ? Object.create(null) : {}) as Record<string, unknown>
+    copies.set(value, copy)
+    for (const key of Object.keys(value)) {
+      const field = copyData((value as Record<string, unknown>)[key], copies)
+      if (key === '__proto__') defineOwn(copy, key, field)
+      else copy[key] = field
+    }
+    return copy
+  }
+  if (prototype === Array.prototype) {
+    const copy: unknown[] = []
+    copies.set(value, copy)
+    for (const item of value as unknown[]) copy.push(copyData(item, copies))
+    return copy
+  }
+  if (prototype === Map.prototype) {
+    const copy = new Map<unknown, unknown>()
+    copies.set(value, copy)
+    for (const [key, item] of value as typeof copy) {
+      copy.set(copyData(key, copies), copyData(item, copies))
+    }
+    return copy
+  }
+  if (prototype === Set.prototype) {
+    const copy = new Set<unknown>()
+    copies.set(value, copy)
+    for (const item of value as typeof copy) copy.add(copyData(item, copies))
+    return copy
+  }
+  if (prototype === Date.prototype) return new Date((value as Date).getTime())
+  // The `slice` of a Buffer returns a view.
+  return value instanceof Uint8Array ? Uint8Array.prototype.slice.call(value) : value
+}

@@ -1,0 +1,46 @@
+/** Moves the leadership, and waits for the new leader. */
+import {
+  type Observable,
+  type SchedulerLike,
+  filter,
+  first,
+  map,
+  switchMap,
+  throwError,
+  timeout,
+} from 'rxjs'
+import { ClusterError } from '../model/cluster-error.ts'
+import type { Pid } from '../model/pid.ts'
+import type { ReplicaStatus } from '../consensus/raft/status.ts'
+
+/** The replica that asks for a transfer. */
+export interface HandOverSetup {
+  /** Errors when the replica ends. */
+  readonly status: Observable<ReplicaStatus>
+  readonly ask: () => void
+  readonly waitMs: number
+  readonly scheduler: SchedulerLike
+}
+
+/** See `Replica.transfer`. */
+export function handOver(
+  to: Pid | undefined,
+  { status, ask, waitMs, scheduler }: HandOverSetup,
+): Observable<Pid> {
+  const fail = (problem: string): Observable<never> =>
+    throwError(() => new ClusterError('TRANSFER_FAILED', `${problem}: the leader stays`))
+  const giveUp = (): Observable<never> => fail(`${to ?? 'no other replica'} has not taken over`)
+  return status.pipe(
+    first(({ leader, voters }) => leader !== undefined && voters.length > 0),
+    switchMap(({ leader: former, voters }) => {
+      if (to !== undefined && !voters.includes(to)) return fail(`${to} does not vote`)
+      if (former !== to) ask()
+      return status.pipe(
+        map(({ leader }) => leader),
+        filter((leader) => leader !== undefined),
+        first((leader) => (to === undefined ? leader !== former : leader === to)),
+      )
+    }),
+    timeout({ first: waitMs, scheduler, with: giveUp }),
+  )
+}

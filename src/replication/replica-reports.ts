@@ -1,0 +1,58 @@
+/** The events and warnings of a replica. */
+import type { GroupMailbox, MessageProblem, ReplicaEvent } from './replica.ts'
+import type { Pid } from '../model/pid.ts'
+import { Subject } from 'rxjs'
+import { servicesOf } from '../ports/node-services.ts'
+import { systemEnvironment } from '../ports/system.ts'
+
+/** Emits events, and turns those that need action into warnings if they have no subscriber. */
+export class ReplicaReports {
+  readonly events = new Subject<ReplicaEvent>()
+  readonly #mailbox: GroupMailbox
+  readonly #group: string
+  readonly #ignored = new Set<string>()
+
+  constructor(mailbox: GroupMailbox, group: string) {
+    this.#mailbox = mailbox
+    this.#group = group
+  }
+
+  /** @param text the rest of a sentence about the replica */
+  warn(text: string): void {
+    const node = servicesOf(this.#mailbox) as { warn?: (text: string) => void } | undefined
+    const warn = node?.warn ?? systemEnvironment.warn
+    warn?.(`node ${this.#mailbox.pid}: the replica of ${this.#group} ${text}`)
+  }
+
+  emit(event: ReplicaEvent): void {
+    const text = this.events.observed ? undefined : warningOf(event)
+    if (text !== undefined) this.warn(text)
+    this.events.next(event)
+  }
+
+  /** Reports an ignored message, once per sender and reason. */
+  onIgnored(pid: Pid, reason: MessageProblem): void {
+    const key = `${pid} ${reason}`
+    if (this.#ignored.has(key)) return
+    this.#ignored.add(key)
+    this.emit({ type: 'message-ignored', pid, reason })
+  }
+}
+
+const ADVICE: Partial<Record<MessageProblem, string>> = {
+  conflict: "whose release cannot read the group's log: upgrade it",
+  'other-members': 'which names other members: give all founders the same list',
+}
+
+function warningOf(event: ReplicaEvent): string | undefined {
+  switch (event.type) {
+    case 'state-mismatch':
+      return `has another state than replica ${event.pid} at entry ${event.index}`
+    case 'state-repaired':
+      return `has replaced its state by a snapshot of replica ${event.pid}`
+    case 'snapshot-failed':
+      return `keeps its log for now (${event.error.message})`
+    case 'message-ignored':
+      return ADVICE[event.reason] && `ignores replica ${event.pid}, ${ADVICE[event.reason]}`
+  }
+}

@@ -1,0 +1,151 @@
+/** Whether a replica keeps up with its group, and why not. */
+import type { Index } from '../consensus/raft/raft-log.ts'
+import type { Peers } from '../model/peer.ts'
+import type { Pid } from '../model/pid.ts'
+import type { RaftMessage } from '../consensus/raft/raft-message.ts'
+import type { RunningReplica } from './replica-driver.ts'
+import { replicasOf } from '../consensus/raft/membership.ts'
+
+/**
+ * - `starting`: it has not caught up with a leader since it was opened;
+ * - `cut-off`: it has not heard from a leader for a while;
+ * - `behind`: it lacks entries that were committed a while ago, or is being repaired;
+ * - `excluded`: the group does not count its disk.
+ */
+export type Standing = 'current' | 'starting' | 'cut-off' | 'behind' | 'removed' | 'excluded'
+
+/** How often `tick` must be called. */
+export const TICK_MS = 500
+/** Longer than an election after a crash takes. */
+const PATIENCE_MS = 2_000
+
+/** Judges one replica. */
+export class StandingJudge {
+  readonly #replica: RunningReplica
+  readonly #openedMs: number
+  /** What the disk knew to be committed. */
+  readonly #savedIndex: Index
+  /** The highest commit index that a leader has named. */
+  #leaderCommit: Index = 0
+  /** The commit index at each of the last ticks, oldest first. */
+  readonly #commits: Index[] = []
+  /** The commit index of the first leader that it has heard from. */
+  #startIndex: Index = Infinity
+  #ledMs = -Infinity
+  #greetedMs = -Infinity
+  /** When a leader said that this replica is no member. */
+  #dismissedMs = -Infinity
+  #wasMember = false
+
+  constructor(replica: RunningReplica) {
+    this.#replica = replica
+    this.#openedMs = replica.scheduler.now()
+    this.#savedIndex = replica.raft.commitIndex
+  }
+
+  /** Whether the state has all that the replica knew to be committed when it first knew anything. */
+  get hasState(): boolean {
+    const { raft, updater, scheduler } = this.#replica
+    if (updater.appliedIndex >= (this.#savedIndex || this.#startIndex)) return true
+    // No member has said that the group exists: its state is the initial one.
+    const isUnfounded = raft.status.awaited.length > 0 && raft.term === 0 && !raft.isExcluded
+    return isUnfounded && scheduler.now() >= this.#openedMs + raft.tuning.electionTimeoutMs
+  }
+
+  judge(): Standing {
+    const { raft, updater, scheduler } = this.#replica
+    const { log, commitIndex } = raft
+    if (raft.role === 'leader') this.#ledMs = scheduler.now()
+    // A leader's commit index is current once it has committed an entry of its term.
+    const isInformed = raft.leader !== undefined && log.termAt(commitIndex) === raft.term
+    if (isInformed && this.#startIndex === Infinity) {
+      this.#startIndex = Math.max(commitIndex, this.#leaderCommit)
+    }
+    if (this.#isRemoved()) return 'removed'
+    if (raft.isExcluded) return 'excluded'
+    if (updater.appliedIndex < this.#startIndex) return 'starting'
+    if (this.#isCutOff()) return 'cut-off'
+    return updater.isPaused || updater.appliedIndex < (this.#commits[0] ?? 0) ? 'behind' : 'current'
+  }
+
+  tick(): void {
+    const { raft, link, scheduler } = this.#replica
+    if (this.#commits.length === 0) this.#commits.push(0)
+    this.#commits.push(Math.max(raft.commitIndex, this.#leaderCommit))
+    if (this.#commits.length > 1 + PATIENCE_MS / TICK_MS) this.#commits.shift()
+    if (!this.#isCutOff() || scheduler.now() < this.#greetedMs + PATIENCE_MS) return
+    // It may have been removed while it was away. The leader says so to whoever addresses it.
+    this.#greetedMs = scheduler.now()
+    if (raft.log.last.index > 1) for (const pid of raft.log.membership.voters) link.greet(pid)
+  }
+
+  onMessage(from: Pid, message: RaftMessage): void {
+    const { raft, link } = this.#replica
+    if (message.type === 'append-request' && message.term >= raft.term) {
+      // The leader of another group of the same name is ignored, and does not count.
+      const known = from === raft.leader ? this.#leaderCommit : 0
+      this.#leaderCommit = Math.max(known, message.commitIndex)
+    }
+    if (raft.role !== 'leader' || raft.followers.has(from)) return
+    const hasLog = message.type !== 'introduction' || message.hasLog
+    if (hasLog && raft.log.membershipIndex <= raft.commitIndex) {
+      link.note(from, { type: 'removed', index: raft.commitIndex })
+    }
+  }
+
+  onRemoved(index: Index): void {
+    const { raft, scheduler } = this.#replica
+    if (index >= raft.commitIndex) this.#dismissedMs = scheduler.now()
+  }
+
+  /** Returns what the replica waits for, as the rest of a sentence; undefined if for nothing. */
+  obstacle(peers: Peers): string | undefined {
+    const { pid, bootstrap, log, status, isExcluded } = this.#replica.raft
+    if (this.#isRemoved()) return undefined
+    const members = bootstrap?.members ?? replicasOf(log.membership)
+    const strangers = members.filter((one) => one !== pid && !peers.has(one)).join(', ')
+    if (strangers !== '') {
+      const advice = 'add them to the config, or subscribe node.peers to replica.peers'
+      return `waits for members that are no peers of its node (${strangers}): ${advice}`
+    }
+    if (isExcluded) {
+      return `has a folder that the group does not know: call change({ replace: [${pid}] })`
+    }
+    if (status.awaited.length > 0) {
+      const advice = 'start each with the same group and members'
+      return `waits for founders (${status.awaited.join(', ')}): ${advice}`
+    }
+    if (!this.#isCutOff()) return undefined
+    if (bootstrap?.isFounded === true) {
+      return 'waits to be added to the group: call change({ add }) at a member'
+    }
+    const calls = this.hasState ? 'writes and linearizable reads' : 'writes and all reads'
+    return `has no leader: ${calls} wait until a majority of ${members.join(', ')} is connected`
+  }
+
+  get #contactMs(): number {
+    return Math.max(this.#ledMs, this.#replica.raft.leaderSeenMs)
+  }
+
+  #isCutOff(): boolean {
+    const { raft, scheduler } = this.#replica
+    const patienceMs = Math.max(PATIENCE_MS, 2 * raft.tuning.heartbeatMs)
+    const sinceMs = Math.max(this.#contactMs, this.#openedMs)
+    return raft.role !== 'leader' && scheduler.now() >= sinceMs + patienceMs
+  }
+
+  #isRemoved(): boolean {
+    const { raft, updater } = this.#replica
+    const { log, pid } = raft
+    if (this.#dismissedMs > this.#contactMs && this.#isCutOff()) return true
+    if (raft.bootstrap !== undefined || raft.role === 'leader') return false
+    if (replicasOf(log.membership).includes(pid)) {
+      // An earlier member may have had the same pid.
+      this.#wasMember ||= log.membership.identities.get(pid)?.replicaId === raft.identity.replicaId
+      return false
+    }
+    // A replica that joins passes through memberships that lack it.
+    if (!this.#wasMember) return this.#contactMs === -Infinity && this.#isCutOff()
+    return updater.appliedIndex >= log.membershipIndex || this.#isCutOff()
+  }
+}
