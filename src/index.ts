@@ -45,13 +45,7 @@ export type {
   SelfConfig,
 } from './config/config-input.ts'
 export type { Hardening } from './model/hardening.ts'
-export {
-  DEFAULT_LIMITS,
-  type LimitOptions,
-  type Limits,
-  type OnRestart,
-  type Overflow,
-} from './model/limits.ts'
+export type { LimitOptions, Limits, OnRestart, Overflow } from './model/limits.ts'
 export {
   ClusterError,
   type ClusterErrorWith,
@@ -123,3 +117,8 @@ export {
 } from './transports/memory/memory-transport.ts'
 export { MemoryNetwork } from './transports/memory/memory-network.ts'
 export type { ScheduleTask } from './transports/memory/task-queue.ts'
+
+export * from './deprecated/exports/default-limits.ts'
+export * from './deprecated/exports/operators.ts'
+export type * from './deprecated/exports/types.ts'
+export type { NodeConfig } from './deprecated/hooks/node.ts'

@@ -100,3 +100,6 @@ export {
 export { replayRecording } from './testing/replay/replay-recording.ts'
 export type { Replay, ReplayOptions } from './testing/replay/replay-recording.ts'
 export type { Differences } from './testing/replay/differences.ts'
+
+export * from './deprecated/exports/stanzas.ts'
+export type * from './deprecated/exports/testing-types.ts'

@@ -1,5 +1,5 @@
-/** Compiles and runs the examples of a release, unchanged, against this build. */
-import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
+/** Compiles and runs the examples and README samples of a release, unchanged, against this build. */
+import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { StepFailure } from '../steps.js'
 import { THIS_BUILD, TSC, extract } from './releases.js'
@@ -10,6 +10,16 @@ import { THIS_BUILD, TSC, extract } from './releases.js'
  * @type {Record<string, Record<string, RegExp>>}
  */
 const EXAMPLES = {
+  // Its `membership` reads links as strings, which 9a43740 contradicts.
+  e7af05f: {
+    hello: /(node \d hears from node \d: .*\n){6}/,
+    'leader-election': /is killed[^]*in term \d+ node \d leads/,
+    quorum: /four of five: .*\ntwo of five: /,
+    'request-and-reply': /an apple\?.*3/,
+    'readme-1': /2 1000 hello back[^]*unknown-pid not-delivered[^]*\[ 2 \]\ntrue/,
+    'readme-2': /^$/,
+    'readme-3.test': /1 passed/,
+  },
   '9a43740': {
     'changing-members': /members: 2, 3, 4\nnode 4 has counted to 101/,
     'fenced-lock': /refused: second page/,
@@ -19,6 +29,7 @@ const EXAMPLES = {
     'one-job': /step 0[^]*step 0/,
     'own-state-machine': /has it: true\nboth offices know who: true/,
     quorum: /stored by this node and 2 others[^]*too few answers/,
+    'readme-2.test': /1 passed/,
     'replicated-counter': /second start: counted to 600/,
     'request-and-reply': /apple: node 2 replied: 3/,
     'service-registry': /services\/api is gone/,
@@ -35,8 +46,9 @@ export async function checkPrograms(check, commit) {
   if (cwd === undefined) return
   for (const [name, expected] of Object.entries(EXAMPLES[commit])) {
     await check.step(`${commit}: ${name}`, async () => {
-      const options = { cwd, env: { TMPDIR: cwd }, timeoutMs: 120_000 }
-      const out = await check.execute(process.execPath, [`out/${name}.js`], options)
+      const options = { cwd, env: { TMPDIR: cwd, NO_COLOR: '1' }, timeoutMs: 120_000 }
+      const runner = name.endsWith('.test') ? ['node_modules/vitest/vitest.mjs', 'run'] : []
+      const out = await check.execute(process.execPath, [...runner, `out/${name}.js`], options)
       if (!expected.test(out)) throw new StepFailure(`expected ${expected} in:\n${out}`)
     })
   }
@@ -55,10 +67,16 @@ async function compile(check, commit) {
   for (const name of ['rxjs', 'io-ts', 'vitest', '@types']) {
     symlinkSync(join(THIS_BUILD, 'node_modules', name), join(cwd, 'node_modules', name))
   }
+  const samples = readFileSync(join(cwd, 'README.md'), 'utf8').matchAll(/^```ts(.*)\n([^]*?)^```/gm)
+  for (const [index, [, kind, code]] of [...samples].entries()) {
+    const name = `readme-${index + 1}${kind === ' test' ? '.test' : ''}`
+    writeFileSync(join(cwd, `examples/${name}.ts`), code)
+  }
   const project = {
     extends: './tsconfig.json',
     compilerOptions: { noEmit: false, paths: {}, rootDir: 'examples', outDir: 'out' },
     include: ['examples/*.ts'],
+    exclude: 'membership' in EXAMPLES[commit] ? [] : ['examples/membership.ts'],
   }
   writeFileSync(join(cwd, 'package.json'), '{ "type": "module" }')
   writeFileSync(join(cwd, 'project.json'), JSON.stringify(project))

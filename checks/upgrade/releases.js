@@ -6,7 +6,7 @@ import { StepSkipped } from '../steps.js'
 
 /** The first release with a store. */
 export const STORE_RELEASE = '9a43740'
-export const RELEASES = [STORE_RELEASE]
+export const RELEASES = ['e7af05f', STORE_RELEASE]
 
 /** A build is named by the folder that holds its `dist`. */
 export const THIS_BUILD = fileURLToPath(new URL('../..', import.meta.url))

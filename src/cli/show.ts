@@ -46,12 +46,10 @@ export function showCommand(): Command {
   return createCommand('show').action(show)
 }
 
-/** Creates the former name of `show`, for one release. */
+/** Creates the former name of `show`. */
 export function formerReplayCommand(): Command {
   return createCommand('replay').action((path: string, options: ShowOptions) => {
-    console.error(
-      'rx-cluster replay is now called rx-cluster show; the next release removes replay',
-    )
+    console.error('rx-cluster replay is now called rx-cluster show')
     return show(path, options)
   })
 }

@@ -2,9 +2,10 @@
 import type { Hardening } from '../model/hardening.ts'
 import type { LimitOptions } from '../model/limits.ts'
 import type { Pid } from '../model/pid.ts'
+import type { FormerLimits } from '../deprecated/hooks/names.ts'
 
 /** What every form of a config may have besides their members. */
-export interface CommonConfig extends LimitOptions {
+export interface CommonConfig extends LimitOptions, FormerLimits {
   /** The location of the JSON schema, for editors; it has no effect. */
   readonly $schema?: string | undefined
   /** Nodes of different clusters refuse each other. Default: `"default"`. */

@@ -11,6 +11,7 @@ import { ClusterError } from '../model/cluster-error.ts'
 import { DEFAULT_LIMITS } from '../model/limits.ts'
 import { frozenMap } from '../base/frozen-map.ts'
 import { isLeft } from 'fp-ts/lib/Either.js'
+import { currentLimits } from '../deprecated/hooks/names.ts'
 
 /** Names the whole file in messages. */
 const ROOT_PATH = 'config'
@@ -55,6 +56,7 @@ type CommonFields = Partial<Omit<Config, 'members' | 'addressing' | 'self'>> & {
  *   `path: expected …, got …`
  */
 export function decodeConfig(json: unknown): Config {
+  json = currentLimits(json)
   if (!isRecord(json))
     throw invalidConfig([`${ROOT_PATH}: expected an object, got ${describeValue(json)}`])
   const forms = FORMS.filter(({ keys }) => keys.some((key) => hasKey(json, key)))

@@ -110,7 +110,7 @@ export function isMsgId(value: unknown): value is MsgId {
  * of the request are its sender's. To pass them on, write `{ ...reply(envelope, msg), headers }`.
  */
 export function reply<T>(
-  envelope: Pick<Envelope, 'pid' | 'incarnation' | 'msgId'>,
+  envelope: Pick<Envelope, 'pid' | 'msgId'> & Partial<Pick<Envelope, 'incarnation'>>,
   msg: T,
 ): OutgoingEnvelope<T> {
   checkArgument('reply', 'envelope', envelope, AN_OBJECT)

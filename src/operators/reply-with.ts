@@ -10,11 +10,12 @@ import type { FailedReply } from './internal/send-replies.ts'
 import { toReplies } from './internal/to-replies.ts'
 import type { ReplyOf } from './internal/to-replies.ts'
 import type { Sink } from './internal/sink.ts'
+import { type FormerFailures, currentReplyOptions } from '../deprecated/hooks/operators.ts'
 
 const OPTIONS = { optional: { failed: A_SINK, transfer: A_FUNCTION } }
 
 /** Options of `replyWith`. */
-export interface ReplyWithOptions<T, Reply = unknown> {
+export interface ReplyWithOptions<T, Reply = unknown> extends FormerFailures<FailedReply<T>> {
   /** Receives each request whose `project` failed. Default: only its sender learns of it. */
   readonly failed?: Sink<FailedReply<T>> | undefined
   /** Returns the buffers that a reply hands over: the `transfer` of its envelope. */
@@ -94,6 +95,7 @@ export function replyWith<T, Result>(
 ): OperatorFunction<Envelope<T>, OutgoingEnvelope<ReplyOf<Result>>> {
   checkArgument('replyWith', 'mailbox', mailbox, A_REPLYING_MAILBOX)
   checkArgument('replyWith', 'project', project, A_FUNCTION)
+  options = currentReplyOptions(options)
   checkOptions('replyWith', options, OPTIONS)
   const replies = (envelope: Envelope<T>, index: number): Observable<ReplyOf<Result>> =>
     toReplies(project(envelope, index)).pipe(filter((msg) => msg !== undefined))

@@ -29,6 +29,7 @@ import { rawMailboxOf } from './internal/raw-mailbox.ts'
 import { RequestAttempts } from './internal/request-attempts.ts'
 import { retryBackoff } from './retry-backoff.ts'
 import type { RetryBackoffOptions } from './retry-backoff.ts'
+import { type FormerTiming, withTiming } from '../deprecated/hooks/operators.ts'
 
 const OPTIONS = {
   optional: {
@@ -155,6 +156,7 @@ export function request<Out>(
   mailbox: RequestMailbox<Out>,
   outgoing: OutgoingEnvelope<Out>,
   options?: RequestOptions,
+  ...former: FormerTiming
 ): Observable<Envelope>
 /** Sends a request of a definition to one peer, and emits its decoded reply. */
 export function request<Request extends AnySchema, Reply extends AnySchema>(
@@ -175,7 +177,7 @@ export function request(
   if (typeof target === 'object' && target !== null) {
     checkArgument('request', 'outgoing.pid', target.pid, A_RECEIVER)
     if (A_DEFINITION.accepts(rest[0])) checkArgument('request', 'outgoing', target, A_PEER)
-    return send(raw, target, rest[0] as RequestOptions | undefined)
+    return send(raw, target, withTiming(rest[0] as RequestOptions | undefined, rest[1], rest[2]))
   }
   checkArgument('request', 'outgoing', target, A_TARGET)
   const [definition, value, options] = rest as [RequestDefinition, unknown, RequestOptions?]

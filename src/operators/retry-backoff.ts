@@ -12,6 +12,7 @@ import {
 } from '../model/check-arguments.ts'
 import { delayOf } from '../ports/long-timer.ts'
 import { defaultScheduler, systemRandom } from '../ports/system.ts'
+import { type FormerTiming, withTiming } from '../deprecated/hooks/operators.ts'
 
 const OPTIONS = {
   required: { count: countFrom({ min: 0 }), baseMs: numberFrom({ min: 0 }) },
@@ -84,7 +85,11 @@ export interface RetryBackoffOptions {
  * ```
  * @see {@link request} has such retries as its option `retry`.
  */
-export function retryBackoff<T>(options: RetryBackoffOptions): MonoTypeOperatorFunction<T> {
+export function retryBackoff<T>(
+  options: RetryBackoffOptions,
+  ...former: FormerTiming
+): MonoTypeOperatorFunction<T> {
+  options = withTiming(options, former[0], former[1])
   checkOptions('retryBackoff', options, OPTIONS)
   const { count, baseMs, maxMs = 30_000, jitter = 1 } = options
   const { random = systemRandom, scheduler = defaultScheduler } = options

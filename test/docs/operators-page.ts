@@ -73,7 +73,9 @@ function section(name: string, text: string): string {
   ).exec(text)
   if (found === null) throw new Error(`${name} has no docstring`)
   const { description, tags } = parseDocstring(found[1] ?? '')
-  const code = text.slice(text.indexOf(`export function ${name}`))
+  const code = text
+    .slice(text.indexOf(`export function ${name}`))
+    .replace(/^ +\.\.\.former: .*\n/gm, '')
   const params = tags.filter(({ tag }) => tag === 'param')
   const returns = tags.find(({ tag }) => tag === 'returns')
   const bodiesOf = (name: string): readonly string[] =>

@@ -28,6 +28,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   },
   protocol: { rank: 3, packages: [] },
   keys: { rank: 3, packages: ['node:crypto', 'node:fs', 'node:fs/promises'] },
+  'deprecated/hooks': { rank: 3, packages: ['rxjs'] },
   consensus: { rank: 4, packages: [] },
   codec: { rank: 4, packages: ['node:buffer'] },
   'transports/memory': { rank: 4, packages: ['rxjs'] },
@@ -63,6 +64,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     rank: 7,
     packages: ['rxjs', 'node:dns', 'node:fs', 'node:net', 'node:os', 'node:path', 'node:url'],
   },
+  'deprecated/exports': { rank: 8, packages: ['rxjs'] },
   cli: { rank: 8, packages: ['rxjs', 'commander', 'node:*'] },
 }
 

@@ -9,6 +9,7 @@ import {
 import type { Conditions } from '../simulation/faults/fault.ts'
 import type { OptionalFields } from '../../base/defined.ts'
 import { checkLimitsAndConditions } from '../simulation/check-options.ts'
+import type { FormerChaosOptions } from '../../deprecated/hooks/simulation.ts'
 
 /** The kinds of faults that `chaos` generates by default: those that every protocol meets. */
 export const DEFAULT_KINDS = [
@@ -48,7 +49,7 @@ export const CHAOS_KINDS = [...DEFAULT_KINDS, 'skew', ...DISK_KINDS] as const
 export type ChaosKind = (typeof CHAOS_KINDS)[number]
 
 /** How many faults are generated, of which kinds, and when. */
-export interface ChaosOptions {
+export interface ChaosOptions extends FormerChaosOptions {
   /** Number of nodes: their pids are 1, 2, … */
   readonly peers: number
   /** Every fault has ended by then, in milliseconds from the start. */

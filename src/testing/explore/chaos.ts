@@ -18,6 +18,7 @@ import type {
 import { DamagedDisks } from './damaged-disks.ts'
 import { defined } from '../../base/defined.ts'
 import type { Pid } from '../../model/pid.ts'
+import { currentChaosOptions } from '../../deprecated/hooks/simulation.ts'
 
 const QUICK_RESTART_MS = 30
 const CRASHES: ReadonlySet<ChaosKind> = new Set(['crash', 'blackout', 'power-off'])
@@ -32,6 +33,7 @@ const CRASHES: ReadonlySet<ChaosKind> = new Set(['crash', 'blackout', 'power-off
  * @throws ClusterError `INVALID_ARGUMENT` for an option that is unknown or out of range
  */
 export function chaos(random: Random, options: ChaosOptions): readonly TimedFault[] {
+  options = currentChaosOptions(options)
   checkChaosOptions(options)
   const { untilMs } = options
   const { kinds, everyMs, durationMs } = swarmProfile(random, options)

@@ -18,6 +18,8 @@ import { WorkerPool, type ChunkedSeedRange, ScenarioLoadError } from './worker-p
 import { loadScenario } from './load-scenario.ts'
 import type { Scenario } from './scenario.ts'
 import type { ShrinkOptions } from './shrink.ts'
+import { EXPLORATION_NAMES, type FormerExploration } from '../../deprecated/hooks/simulation.ts'
+import { aliased } from '../../deprecated/hooks/names.ts'
 
 /** What `explore` runs. */
 export interface ExploreOptions {
@@ -42,7 +44,7 @@ export interface ExploreOptions {
 }
 
 /** The result of `explore`. */
-export interface Exploration {
+export interface Exploration extends FormerExploration {
   /** Number of seeds that were run, including the failing one. */
   readonly seeds: number
   /** Trace events of all seeds. */
@@ -125,9 +127,10 @@ export async function explore(options: ExploreOptions): Promise<Exploration> {
   const seconds = (performance.now() - startMs) / 1_000
   const { failedSeed, ...counts } = results
   const summary = { ...counts, cores: workerResults === undefined ? 1 : workers, seconds }
-  if (failedSeed === undefined) return summary
+  if (failedSeed === undefined) return aliased(summary, EXPLORATION_NAMES)
   reporter.log(`explore: seed ${failedSeed} fails; shrinking it`)
-  return { ...summary, failure: failureAt(scenario, failedSeed, options.shrink) }
+  const failure = failureAt(scenario, failedSeed, options.shrink)
+  return aliased({ ...summary, failure }, EXPLORATION_NAMES)
 }
 
 /** Returns undefined if workers cannot import the module, although this thread could. */

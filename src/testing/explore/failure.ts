@@ -14,6 +14,7 @@ import { type PlanRun, runPlan } from './run-plan.ts'
 import { type ShrinkOptions, type ShrinkResult, shrink } from './shrink.ts'
 import { type CausalHistory, annotate, causalHistoryOf } from './causal-history.ts'
 import { truncateAtViolation } from './smaller-plans.ts'
+import { currentScenario } from '../../deprecated/hooks/simulation.ts'
 
 /** Number of events of a failure, by kind. */
 export interface FailureSize {
@@ -128,6 +129,7 @@ function unshrunk(run: PlanRun, violation: Violation): ShrinkResult {
  *   `PLAN_INVALID` for a line that is not a plan
  */
 export function replay(line: string, scenario: Scenario): PlanRun {
+  scenario = currentScenario(scenario)
   checkScenario('replay', scenario)
   const plan = parsePlan(line)
   checkPlan(plan)

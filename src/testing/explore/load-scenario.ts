@@ -1,6 +1,7 @@
 /** Returns the scenario that is passed to `explore`, or imports it from a module. */
 import type { Scenario } from './scenario.ts'
 import { invalidScenario } from './check-scenario.ts'
+import { currentScenario } from '../../deprecated/hooks/simulation.ts'
 
 /**
  * Returns the scenario itself, or imports the export of a module that a URL names.
@@ -10,7 +11,7 @@ import { invalidScenario } from './check-scenario.ts'
  */
 export async function loadScenario(scenario: Scenario | URL): Promise<Scenario> {
   if (!(scenario instanceof URL)) {
-    return scenario
+    return currentScenario(scenario)
   }
   const url = new URL(scenario)
   const name = decodeURIComponent(url.hash.slice(1)) || 'default'
@@ -22,7 +23,7 @@ export async function loadScenario(scenario: Scenario | URL): Promise<Scenario> 
     throw invalidScenario(loadErrorMessage(url, error), error)
   }
   const candidate = exported[name]
-  if (isScenario(candidate)) return candidate
+  if (isScenario(candidate)) return currentScenario(candidate)
   const names = Object.keys(exported).join(', ') || 'nothing'
   const exportName = name === 'default' ? 'a default export' : `an export ${name}`
   throw invalidScenario(`${url.href} has no scenario as ${exportName}; it exports ${names}`)

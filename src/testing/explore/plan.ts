@@ -76,7 +76,8 @@ function renderCommand({ atMs, pid, name, args }: PlanCommand): string {
     : `${commandText} ${JSON.stringify(args).replaceAll(';', '\\u003b')}`
 }
 
-const COMMAND = /^command (\d+) (\S+)(?: (.+))?$/
+/** `tell` is the deprecated word. */
+const COMMAND = /^(?:command|tell) (\d+) (\S+)(?: (.+))?$/
 const TIMED = /^(\d+(?:\.\d+)?) (.+)$/
 const SETTING = /^(seed|peers|until|healed) (-?\d+(?:\.\d+)?)$/
 

@@ -6,15 +6,17 @@ import type { Limits } from '../../model/limits.ts'
 import type { OptionalFields } from '../../base/defined.ts'
 import type { Protocol, SimulationOptions, World } from '../simulation/world.ts'
 import type { Random } from '../../base/seeded-random.ts'
+import type { FormerScenario } from '../../deprecated/hooks/simulation.ts'
+import type { FormerLimits } from '../../deprecated/hooks/names.ts'
 
 /** What `explore` runs under many plans. */
-export interface Scenario {
+export interface Scenario extends FormerScenario {
   /** Number of nodes (1, 2, …), or a range of which each seed takes one. */
   readonly peers: number | readonly [min: number, max: number]
   /** Minimum number of nodes when a failure is shrunk. Default: 2. */
   readonly minPeers?: number | undefined
   readonly protocol: Protocol<PlanCommand>
-  readonly limits?: OptionalFields<Limits> | undefined
+  readonly limits?: OptionalFields<Limits & FormerLimits> | undefined
   /**
    * Network conditions at the start and after a heal. Default: no loss, and a delay that each seed
    * draws: 1 ms (half of the seeds), none, or different for each frame, up to 80 ms and more.

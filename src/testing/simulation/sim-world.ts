@@ -36,6 +36,7 @@ import { parseFault, renderFault } from './faults/fault-syntax.ts'
 import { parseNetwork } from './faults/parse-network.ts'
 import { worldTime } from './time/world-time.ts'
 import { seededRandom } from '../../base/seeded-random.ts'
+import { currentFault, currentSimulationOptions } from '../../deprecated/hooks/simulation.ts'
 
 /** The interval of the accounting check, in virtual milliseconds. */
 const AUDIT_INTERVAL_MS = 5_000
@@ -66,6 +67,7 @@ export class SimWorld implements World {
   readonly #checks: Checks
 
   constructor(options: SimulationOptions) {
+    options = currentSimulationOptions(options)
     checkSimulationOptions('simulate', options)
     const { seed = 1, peers, frameMs = 1 } = options
     this.#options = options
@@ -175,6 +177,10 @@ export class SimWorld implements World {
   readonly flippable = (pid: Pid): readonly DiskRange[] | undefined =>
     this.#options.flippable?.(this, pid)
 
+  join(withinMs?: number): void {
+    this.awaitLinks(withinMs)
+  }
+
   awaitLinks(withinMs?: number): void {
     if (withinMs !== undefined) checkArgument('awaitLinks', 'withinMs', withinMs, MILLISECONDS)
     awaitLinks(this, this.cluster.instances, () => this.conditions.lossy, withinMs)
@@ -189,7 +195,10 @@ export class SimWorld implements World {
   }
 
   inject(fault: Fault | string): void {
-    const faults = typeof fault === 'string' ? fault.split(';').flatMap(parseFault) : [fault]
+    const faults =
+      typeof fault === 'string'
+        ? fault.split(';').flatMap(parseFault)
+        : [currentFault<Fault>(fault)]
     for (const one of faults) checkFault(one, this.pids)
     for (const one of faults) {
       const event = { atMs: this.nowMs, type: 'fault', fault: renderFault(one) } as const
@@ -334,7 +343,10 @@ function faultsOf(
   { network = [], frameMs }: SimulationOptions,
   pids: readonly Pid[],
 ): readonly TimedFault[] {
-  const faults = typeof network === 'string' ? parseNetwork(network, frameMs) : network
+  const faults =
+    typeof network === 'string'
+      ? parseNetwork(network, frameMs)
+      : network.map(({ atMs, fault }) => ({ atMs, fault: currentFault<Fault>(fault) }))
   for (const { atMs, fault } of faults) {
     if (!(atMs >= 0)) {
       const found = describeValue(atMs)

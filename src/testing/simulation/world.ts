@@ -10,9 +10,16 @@ import type { Limits } from '../../model/limits.ts'
 import type { OptionalFields } from '../../base/defined.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { TraceEvent } from '../../recording/trace-event.ts'
+import type {
+  FormerFault,
+  FormerLocal,
+  FormerSimulationOptions,
+  FormerWorld,
+} from '../../deprecated/hooks/simulation.ts'
+import type { FormerLimits } from '../../deprecated/hooks/names.ts'
 
 /** The environment of a simulated process, besides its node. */
-export interface Local {
+export interface Local extends FormerLocal {
   readonly pid: Pid
   /** How often the process was restarted: 0 for the first process with this pid. */
   readonly restarts: number
@@ -42,7 +49,7 @@ export type Protocol<Command = never> = (
 ) => Observable<unknown> | Subscription | undefined | void
 
 /** Configures a simulated cluster. */
-export interface SimulationOptions {
+export interface SimulationOptions extends FormerSimulationOptions {
   /** The seed of all random decisions. Default: 1. */
   readonly seed?: number | undefined
   /** The number of nodes, with pids 1, 2, …; or their pids. */
@@ -50,7 +57,7 @@ export interface SimulationOptions {
   /** The initial peers of each node. Default: all other nodes. */
   readonly peersOf?: ((pid: Pid) => readonly Pid[]) | undefined
   readonly protocol?: Protocol | undefined
-  readonly limits?: OptionalFields<Limits> | undefined
+  readonly limits?: OptionalFields<Limits & FormerLimits> | undefined
   /** The option `admit` of every node. Default: none. */
   readonly admit?: Admit | undefined
   /** The initial conditions of every path. Default: a delay of 1 ms, and no faults. */
@@ -61,7 +68,8 @@ export interface SimulationOptions {
    */
   readonly flippable?: ((world: World, pid: Pid) => readonly DiskRange[]) | undefined
   /** Faults in time: marbles of a network lane, or a list. */
-  readonly network?: string | readonly TimedFault[] | undefined
+  readonly network?:
+    string | readonly (TimedFault | { atMs: number; fault: FormerFault<Conditions> })[] | undefined
   /** The duration of one character of `network` and of all marbles, in milliseconds. Default: 1. */
   readonly frameMs?: number | undefined
   /**
@@ -81,7 +89,7 @@ export interface Violation {
 }
 
 /** A simulated cluster, controlled by a test. */
-export interface World extends Expectations {
+export interface World extends Expectations, FormerWorld {
   readonly seed: number
   readonly pids: readonly Pid[]
   /** Milliseconds since the start. */
@@ -129,7 +137,7 @@ export interface World extends Expectations {
    * @throws ClusterError `FAULT_INVALID` for one that cannot be parsed, names a node that does not
    *   exist, or cannot happen: a restart of a running process, a pause of a dead one
    */
-  inject(fault: Fault | string): void
+  inject(fault: Fault | FormerFault<Conditions> | string): void
   partition(...groups: readonly (readonly Pid[])[]): void
   heal(): void
   crash(pid: Pid): void

@@ -47,6 +47,8 @@ export function localOf(process: SimProcess, scheduler: VirtualScheduler): Local
   return {
     pid,
     restarts,
+    life: restarts,
+    chance: random,
     scheduler,
     random,
     storage,

@@ -5,6 +5,7 @@ import { A_FAULT, isDiskAction } from './a-fault.ts'
 import { A_STRING, checkArgument } from '../../../model/check-arguments.ts'
 import { ClusterError } from '../../../model/cluster-error.ts'
 import type { Pid } from '../../../model/pid.ts'
+import { type FormerFault, currentFault } from '../../../deprecated/hooks/simulation.ts'
 
 const WORDS = `
   partition 1,2|3    heal    reset 1-2
@@ -48,6 +49,8 @@ function parseWords(type: string, rest: readonly string[]): readonly Fault[] | u
       return rest.length === 0 ? [{ type }] : undefined
     case 'partition':
       return rest.length === 1 ? parsePartition(first) : undefined
+    case 'mend': // deprecated
+      return parseWords('restore', rest)
     case 'cut':
     case 'restore':
     case 'reset':
@@ -170,7 +173,8 @@ function pidOf(text: string): Pid | undefined {
  *
  * @throws ClusterError `INVALID_ARGUMENT`
  */
-export function renderFault(fault: Fault): string {
+export function renderFault(fault: Fault | FormerFault<Conditions>): string {
+  fault = currentFault<Fault>(fault)
   checkArgument('renderFault', 'fault', fault, A_FAULT)
   switch (fault.type) {
     case 'heal':

@@ -1,0 +1,81 @@
+/** Operators under their former names and signatures. */
+import type {
+  GroupedObservable,
+  Observable,
+  ObservableInput,
+  Observer,
+  OperatorFunction,
+  SchedulerLike,
+} from 'rxjs'
+import type { Envelope } from '../../model/envelope.ts'
+import type { Peers } from '../../model/peer.ts'
+import type { Pid } from '../../model/pid.ts'
+import { type Pausable, boundedMergeMap } from '../../operators/bounded-merge-map.ts'
+import { type RejectedMessage, decodeMessage } from '../../operators/decode-message.ts'
+import {
+  type FailureDetectorOptions,
+  type Suspicion,
+  detectFailures,
+} from '../../operators/detect-failures.ts'
+import { groupByPeer } from '../../operators/group-by-peer.ts'
+import type { Decoder } from '../../ports/schema.ts'
+
+/** @deprecated Use `overflow: { pause: node }`. */
+export interface PushBack {
+  readonly pausable: Pausable | { pause(): () => void }
+}
+
+/** @deprecated Use `BoundedMergeMapOptions`. */
+export interface BoundedOptions<T> {
+  readonly concurrency?: number | undefined
+  readonly overflow?: 'drop-oldest' | 'drop-newest' | 'error' | PushBack | undefined
+  readonly dropped?: Pick<Observer<T>, 'next'> | undefined
+}
+
+/** @deprecated Use `overflow: { pause: node }` with `boundedMergeMap`. */
+export function pause(pausable: PushBack['pausable']): PushBack {
+  return { pausable }
+}
+
+/** @deprecated Use `boundedMergeMap(project, { bufSize })`. */
+export function bounded<T, R>(
+  bufSize: number,
+  project: (value: T, index: number) => ObservableInput<R>,
+  options: BoundedOptions<T> = {},
+): OperatorFunction<T, R> {
+  const { concurrency, dropped, overflow: given } = options
+  const overflow = typeof given === 'object' ? { pause: pausableOf(given) } : given
+  return boundedMergeMap(project, { bufSize, concurrency, dropped, overflow })
+}
+
+function pausableOf({ pausable }: PushBack): Pausable {
+  return {
+    pause: () => {
+      const paused = pausable.pause()
+      return typeof paused === 'function' ? { unsubscribe: paused } : paused
+    },
+  }
+}
+
+/** @deprecated Use `groupByPeer`. */
+export function byPeer<T>(
+  peers: Observable<Peers>,
+): OperatorFunction<Envelope<T>, GroupedObservable<Pid, Envelope<T>>> {
+  return groupByPeer(peers)
+}
+
+/** @deprecated Use `decodeMessage(schema, { rejected })`. */
+export function ofType<A>(
+  decoder: Decoder<A>,
+  rejects?: Pick<Observer<RejectedMessage>, 'next'>,
+): OperatorFunction<Envelope, Envelope<A>> {
+  return decodeMessage(decoder, { rejected: rejects })
+}
+
+/** @deprecated Use `detectFailures({ scheduler })`. */
+export function suspect(
+  options?: FailureDetectorOptions,
+  scheduler?: SchedulerLike,
+): OperatorFunction<Pick<Envelope, 'pid'>, Suspicion> {
+  return detectFailures({ scheduler, ...options })
+}

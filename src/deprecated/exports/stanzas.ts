@@ -1,0 +1,72 @@
+/** The former functions for marble tests. */
+import { MarbleTestError } from '../../testing/marbles/marble-test.ts'
+import { parseMarbleTests } from '../../testing/marbles/parse.ts'
+import { compareMarbleTest, rewriteMarbleTests } from '../../testing/marbles/rewrite.ts'
+import { renderSvg } from '../../testing/marbles/svg/document.ts'
+import { clusterCommand } from '../../testing/simulation/cluster-command/cluster-command.ts'
+import {
+  commandOf,
+  currentClusterWords,
+  formerPart,
+  locatedOf,
+  placedOf,
+  testOf,
+} from './convert-stanzas.ts'
+import type {
+  Comparison,
+  PlacedStanza,
+  Stanza,
+  StanzaProtocol,
+  StanzaRunner,
+  Verb,
+} from './testing-types.ts'
+
+/** @deprecated Use `MarbleTestError`. */
+export const StanzaError: typeof MarbleTestError = MarbleTestError
+/** @deprecated Use `MarbleTestError`. */
+export type StanzaError = MarbleTestError
+
+/** @deprecated Use `parseMarbleTests`. */
+export function parseStanzas(text: string, path: string): readonly PlacedStanza[] {
+  return parseMarbleTests(text, path).map(placedOf)
+}
+
+/** @deprecated Use `compareMarbleTest`. */
+export function compare(
+  text: string,
+  placed: PlacedStanza,
+  verbs: readonly (Verb | StanzaRunner)[],
+): Comparison {
+  const comparison = compareMarbleTest(text, locatedOf(placed), verbs.map(commandOf))
+  const { located: _located, expected, actual, ...rest } = comparison
+  return { placed, written: expected, drawn: actual, ...rest }
+}
+
+/** @deprecated Use `runMarbleTests`. */
+export function runStanzas(
+  text: string,
+  path: string,
+  verbs: readonly (Verb | StanzaRunner)[],
+): readonly Comparison[] {
+  return parseStanzas(text, path).map((placed) => compare(text, placed, verbs))
+}
+
+/** @deprecated Use `rewriteMarbleTests`. */
+export function rewriteFile(
+  text: string,
+  path: string,
+  verbs: readonly (Verb | StanzaRunner)[],
+): string {
+  return rewriteMarbleTests(text, path, verbs.map(commandOf))
+}
+
+/** @deprecated Use `renderSvg`. */
+export function stanzaSvg(stanza: Stanza, description?: string): string {
+  return renderSvg(testOf(stanza), description)
+}
+
+/** @deprecated Use `clusterCommand`. */
+export function clusterStanzas(protocols?: Readonly<Record<string, StanzaProtocol>>): StanzaRunner {
+  const runner = clusterCommand(protocols)
+  return { ...runner, run: (stanza) => formerPart(runner.run(testOf(currentClusterWords(stanza)))) }
+}
