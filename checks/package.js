@@ -8,10 +8,11 @@ import { StepFailure, StepSkipped, parseOrExit, runCheck } from './steps.js'
 import { checkPackage, createPackageFromTarballData } from '@arethetypeswrong/core'
 import { mkdirSync, readFileSync, readdirSync, writeFileSync } from 'node:fs'
 import { PROJECTS } from './projects.js'
-import { fileURLToPath } from 'node:url'
+import { fileURLToPath, pathToFileURL } from 'node:url'
 import { formatMessage } from 'publint/utils'
 import { join, normalize } from 'node:path'
 import { parseArgs } from 'node:util'
+import { runStoreProject } from './store-project/run.js'
 import { publint } from 'publint'
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url))
@@ -24,7 +25,8 @@ const HELP = `Usage: npm run -s check:package -- [options]
 
 Packs the package and checks the tarball: publint, the types of the ESM profile, links of the
 documents, known vulnerabilities, and that two fresh clones give the same bytes. Installs it into
-empty projects and runs a node in each. Needs the package registry.
+empty projects and runs a node in each. The project "git" installs the latest commit instead; it
+and "tarball" also run a store in four processes. Needs the package registry.
 
   --only <name>   install into one project: ${Object.keys(PROJECTS).join(', ')}
   --keep          keep the temporary folder
@@ -47,7 +49,8 @@ const { only, keep, json } = parseOrExit(() => {
   return parsed
 }, HELP)
 
-await runCheck('check:package', { keep, json }, async ({ step, execute, directory }) => {
+await runCheck('check:package', { keep, json }, async (check) => {
+  const { step, execute, directory } = check
   const packed = await step('pack', () => pack(execute, directory))
   if (packed === undefined) return
   const { tarball, files } = packed
@@ -61,7 +64,12 @@ await runCheck('check:package', { keep, json }, async ({ step, execute, director
   }
   for (const [name, project] of Object.entries(PROJECTS)) {
     if (only !== undefined && name !== only) continue
-    await step(name, () => runProject(project, { execute, tarball, cwd: join(directory, name) }))
+    await step(name, async () => {
+      const cwd = join(directory, name)
+      const source = project.fromGit ? await gitSource(execute) : tarball
+      await runProject(project, { execute, source, cwd })
+      if (project.hasStore) await runStoreProject(check, cwd)
+    })
   }
 })
 
@@ -72,6 +80,15 @@ async function pack(execute, directory) {
   // The build of `prepare` may print lines before the JSON.
   const [{ filename, files }] = JSON.parse(out.slice(out.indexOf('[')))
   return { tarball: join(directory, filename), files: files.map(({ path }) => path) }
+}
+
+/**
+ * @param {import('./steps.js').Check['execute']} execute
+ * @returns {Promise<string>} the latest commit, as `npm install` names it
+ */
+async function gitSource(execute) {
+  const commit = await execute('git', ['rev-parse', 'HEAD'], { cwd: ROOT })
+  return `git+${pathToFileURL(ROOT).href.replace(/\/$/, '')}#${commit.trim()}`
 }
 
 async function audit(execute) {
@@ -128,7 +145,7 @@ function checkLinks(files) {
   fail(broken)
 }
 
-async function runProject({ type, packages, files, commands }, { execute, tarball, cwd }) {
+async function runProject({ type, packages, files, commands }, { execute, source, cwd }) {
   mkdirSync(cwd)
   // Without the optional ones, as most users install it.
   const peers = Object.entries(MANIFEST.peerDependencies)
@@ -136,7 +153,7 @@ async function runProject({ type, packages, files, commands }, { execute, tarbal
     .map(([name, range]) => `${name}@${range}`)
   write(cwd, { 'package.json': JSON.stringify({ private: true, type }), ...files })
   const install = ['install', '--no-audit', '--no-fund', '--prefer-offline', '--silent']
-  await execute('npm', [...install, tarball, ...peers, ...packages], { cwd })
+  await execute('npm', [...install, source, ...peers, ...packages], { cwd })
   for (const [command, ...args] of commands) {
     const program = command === 'node' ? process.execPath : join('node_modules', '.bin', command)
     const out = await execute(program, args, { cwd, timeoutMs: 120_000 })

@@ -110,8 +110,18 @@ const tsconfig = (options) =>
 
 const NODE_TYPES = '@types/node@^20'
 
+const WITH_STORE = {
+  type: 'module',
+  packages: [],
+  files: { 'main.js': JAVASCRIPT },
+  commands: [['node', 'main.js']],
+  hasStore: true,
+}
+
 /** By name: the package type, further packages, files, and the commands that must succeed. */
 export const PROJECTS = {
+  tarball: WITH_STORE,
+  git: { ...WITH_STORE, fromGit: true },
   'typescript-node16': {
     type: 'module',
     packages: ['typescript@^5.9', NODE_TYPES],

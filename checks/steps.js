@@ -13,7 +13,7 @@ const SIGNALS = { SIGINT: 130, SIGTERM: 143, SIGHUP: 129 }
  * @typedef {object} Check what `runCheck` passes to its work
  * @property {<T>(title: string, run: () => T | Promise<T>) => Promise<T | undefined>} step
  * @property {(command: string, args: string[], options?: object) => Promise<string>} execute
- * @property {(command: string, args: string[]) => import('node:child_process').ChildProcess} start
+ * @property {(command: string, args: string[], options?: object) => import('node:child_process').ChildProcess} start
  * @property {string} directory
  */
 
@@ -80,8 +80,8 @@ export async function runCheck(name, { keep = false, json = false }, work) {
 }
 
 /** Starts a program, which ends with the check. @returns the process, with pipes but for stderr */
-function startIn(children, command, args) {
-  const child = spawn(command, args, { stdio: ['pipe', 'pipe', 'inherit'] })
+function startIn(children, command, args, { cwd } = {}) {
+  const child = spawn(command, args, { cwd, stdio: ['pipe', 'pipe', 'inherit'] })
   children.add(child)
   child.once('close', () => children.delete(child))
   // Writing to a program that has ended.
