@@ -8,6 +8,7 @@ import {
   Subscription,
   VirtualTimeScheduler,
   asyncScheduler,
+  concat,
   firstValueFrom,
   map,
   of,
@@ -49,7 +50,7 @@ describe('operators', () => {
   it('pause takes a source that returns a function', () => {
     let pauses = 0
     const overflow = rx.pause({ pause: () => (pauses++, () => void pauses--) })
-    const running = of(1, 2)
+    const running = concat(of(1, 2), NEVER)
       .pipe(rx.bounded(1, () => NEVER, { concurrency: 1, overflow }))
       .subscribe()
     expect(pauses).toBe(1)
@@ -119,7 +120,7 @@ describe('nodes', () => {
 
   it('refuse two values for one limit', async () => {
     const opening = rx.createNode(config, 1, { record: 1, recordEvents: 2 })
-    await expect(opening).rejects.toThrow('record: unknown')
+    await expect(opening).rejects.toThrow('record: expected no such')
   })
 
   it('take the former options, environment, transport, probe and arguments of openNode', async () => {
