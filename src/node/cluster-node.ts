@@ -11,9 +11,10 @@ import type { Seed } from './admission/ask-members.ts'
 import type { Stats } from '../model/stats.ts'
 import type { Channel, Mailbox, ReadyOptions, Receipts, ReplyConsumer } from '../ports/mailbox.ts'
 import type { ChannelLimits } from '../model/channel.ts'
+import type { FormerNode, FormerResume, FormerStats } from '../deprecated/hooks/node.ts'
 
 /** A node of a cluster: an inbox, an outbox and peers, all of them streams. */
-export interface ClusterNode extends Mailbox, AsyncDisposable {
+export interface ClusterNode extends Mailbox, AsyncDisposable, FormerNode {
   /** The name of the cluster, from the config. */
   readonly cluster: string
   readonly pid: Pid
@@ -129,7 +130,7 @@ export interface ClusterNode extends Mailbox, AsyncDisposable {
   channel(name: string, limits?: ChannelLimits): Channel
   /** Emits the endpoint where the node listens and completes, or errors with a `ClusterError`. */
   bound(): Observable<string>
-  stats(): Stats
+  stats(): Stats & FormerStats
   /**
    * Returns the recorded events, also after `close`; undefined where `recordEvents` is 0. Decodes
    * every recorded message: do not call it often.
@@ -141,7 +142,7 @@ export interface ClusterNode extends Mailbox, AsyncDisposable {
    *
    * @returns resumes when it is unsubscribed, or at the end of `using paused = node.pause()`
    */
-  pause(): Subscription & Disposable
+  pause(): Subscription & Disposable & FormerResume
   /**
    * Sends what is queued, for up to `closeTimeoutMs`, and closes the node. Every call returns the
    * same promise.

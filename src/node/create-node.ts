@@ -15,6 +15,7 @@ import { requireDescriptors } from '../ports/free-descriptors.ts'
 import { systemEnvironment } from '../ports/system.ts'
 import { readConfig } from '../config/read-config.ts'
 import { readSecrets } from '../keys/read-secrets.ts'
+import { type FormerOptions, currentNodeOptions } from '../deprecated/hooks/node.ts'
 
 /** Node opens all files of the transport at once, and never again one that it could not open. */
 const DESCRIPTORS_TO_LOAD = 32
@@ -35,11 +36,29 @@ let sharedTransport: Promise<Transport> | undefined
  *   option that is not valid, `TRANSPORT_UNAVAILABLE` where ZeroMQ cannot be loaded,
  *   `DESCRIPTORS_EXHAUSTED` where this process may not open as many sockets as its peers need
  */
-export async function createNode(
+export function createNode(
   config: string | URL | ConfigInput,
   pid: Pid,
-  options: NodeOptions = {},
+  options?: NodeOptions,
+): Promise<ClusterNode>
+/** @deprecated Type the config as `ConfigInput`, and give an environment `random` and `microtask`. */
+export function createNode<C>(
+  config: unknown extends C ? C : string | URL | ConfigInput,
+  pid: Pid,
+  options?: NodeOptions | FormerOptions<NodeOptions>,
+): Promise<ClusterNode>
+// Repeated, because `Parameters` and compiler errors use the last overload.
+export function createNode(
+  config: string | URL | ConfigInput,
+  pid: Pid,
+  options?: NodeOptions,
+): Promise<ClusterNode>
+export async function createNode(
+  config: unknown,
+  pid: Pid,
+  given: NodeOptions | FormerOptions<NodeOptions> = {},
 ): Promise<ClusterNode> {
+  const options = currentNodeOptions<NodeOptions>(given)
   checkNodeOptions('createNode', options)
   const { transport, environment = systemEnvironment, admit, ...overrides } = options
   const { secretKey, secretKeyFile, clusterSecret, clusterSecretFile, ...settings } = overrides
@@ -82,7 +101,9 @@ async function importZeromq(): Promise<Transport> {
   } catch (cause) {
     const { platform, arch } = process
     const bundled = 'mark zeromq as external where this program is bundled, since its native addon'
-    const advice = `${bundled} cannot be; otherwise install zeromq again on this platform`
+    const advice =
+      `${bundled} cannot be, and with pnpm add zeromq as a direct dependency; ` +
+      `otherwise install zeromq again on this platform`
     const message = `ZeroMQ cannot be loaded on ${platform} ${arch}: ${advice}`
     throw new ClusterError('TRANSPORT_UNAVAILABLE', message, { cause })
   }

@@ -5,12 +5,13 @@ import type { Hardening } from '../model/hardening.ts'
 import type { LimitOptions } from '../model/limits.ts'
 import type { Probe } from '../ports/probe.ts'
 import type { Transport } from '../ports/transport.ts'
+import type { FormerLimits } from '../deprecated/hooks/names.ts'
 
 /**
  * Options of `createNode`: limits that override those of the config, the secret of the node, and
  * its ports.
  */
-export interface NodeOptions extends LimitOptions {
+export interface NodeOptions extends LimitOptions, FormerLimits {
   /**
    * Lets the node bind and connect beyond this machine without keys: any process that reaches the
    * port can join the cluster. Default: false.

@@ -42,6 +42,7 @@ import { type ChannelLimits, channelField } from '../model/channel.ts'
 import { LastServed } from './receiving/fair-queue.ts'
 import { Listener } from './receiving/listener.ts'
 import { SenderRates } from './receiving/sender-rates.ts'
+import { aliased } from '../deprecated/hooks/names.ts'
 
 const A_MSG_ID: Rule = { expected: 'a msgId', accepts: isMsgId }
 
@@ -196,6 +197,10 @@ class OpenNode implements ClusterNode {
     if (!this.#shutdown.isStarted) this.peers.removePeer(pid)
   }
 
+  delPeer(pid: Pid): void {
+    this.removePeer(pid)
+  }
+
   get isClosing(): boolean {
     return this.#shutdown.isStarted
   }
@@ -232,10 +237,11 @@ class OpenNode implements ClusterNode {
   stats(): Stats {
     const { inbox, dispatcher } = this.#main
     const ofNode = { lateReplies: inbox.lateReplies, copied: dispatcher.copied, lagMs: this.#lagMs }
-    const stats = { ...this.#main.stats(), ...ofNode }
+    const stats = aliased({ ...this.#main.stats(), ...ofNode }, { unheard: 'unobserved' })
     const open = [...this.#channels.open]
     if (open.length === 0) return stats
-    return { ...stats, channels: new Map(open.map(([name, channel]) => [name, channel.stats()])) }
+    const channels = new Map(open.map(([name, channel]) => [name, channel.stats()]))
+    return Object.assign(stats, { channels })
   }
 
   channel(name: string, limits: ChannelLimits = {}): Channel {

@@ -9,6 +9,14 @@ import { checkAdmit, checkNodeOptions } from './check-node-options.ts'
 import { nodeConfig } from '../config/node-config.ts'
 import { openConfigured } from './open-configured.ts'
 import { systemEnvironment } from '../ports/system.ts'
+import {
+  type FormerOpenArguments,
+  currentEnvironment,
+  currentNodeConfig,
+  currentNodeOptions,
+  currentProbe,
+  isFormerOpen,
+} from '../deprecated/hooks/node.ts'
 
 /**
  * Opens node `pid` of a cluster synchronously, over any transport. It binds and dials from now on;
@@ -25,7 +33,25 @@ export function openNode(
   config: ConfigInput | Config,
   pid: Pid,
   options: OpenNodeOptions,
+): ClusterNode
+/** @deprecated Use `openNode(config, pid, { environment, transport, probe })`. */
+export function openNode(...args: FormerOpenArguments): ClusterNode
+// Repeated, because `Parameters` and compiler errors use the last overload.
+export function openNode(
+  config: ConfigInput | Config,
+  pid: Pid,
+  options: OpenNodeOptions,
+): ClusterNode
+export function openNode(
+  ...args: [ConfigInput | Config, Pid, OpenNodeOptions] | FormerOpenArguments
 ): ClusterNode {
+  if (isFormerOpen(args)) {
+    const [environment, own, transport, probe] = args
+    const hooks = { probe: probe && currentProbe(probe) }
+    return openConfigured(currentNodeConfig(own), currentEnvironment(environment), transport, hooks)
+  }
+  const [config, pid] = args
+  const options = currentNodeOptions<OpenNodeOptions>(args[2])
   checkNodeOptions('openNode', options)
   const { transport, environment = systemEnvironment, probe, admit, ...overrides } = options
   if (typeof config === 'string' || (config as unknown) instanceof URL) {

@@ -131,4 +131,6 @@ export interface Transport {
   connect(endpoint: string, options: ConnectOptions, handler: ConnectionHandler): Connection
   /** Returns what further connections need; undefined where no limit is known. */
   descriptorBudget?(connections: number, isHardened?: boolean): DescriptorBudget | undefined
+  /** @deprecated Use `descriptorBudget`. */
+  room?(connections: number): Readonly<Record<'need' | 'have' | 'limit', number>> | undefined
 }

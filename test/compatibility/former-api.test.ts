@@ -164,9 +164,10 @@ describe('nodes', () => {
   })
 
   it('ask a transport for its room', async () => {
-    const room = () => ({ needed: 9, available: 1, limit: 10 })
+    const room = () => ({ need: 9, have: 1, limit: 10 })
     const transport: rx.Transport = { ...rx.memoryTransport({ soon: environment.soon }), room }
-    await expect(rx.createNode(config, 1, { transport })).rejects.toMatchObject({
+    const peers = Array.from({ length: 50 }, (_, pid) => ({ pid, endpoint: `inproc://${pid}` }))
+    await expect(rx.createNode({ peers }, 1, { transport })).rejects.toMatchObject({
       code: 'DESCRIPTORS_EXHAUSTED',
     })
   })

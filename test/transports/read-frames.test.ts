@@ -1,6 +1,7 @@
 /** How long frames are read before other tasks have their turn. */
 import type { Router } from 'zeromq'
-import { describe, expect, it } from 'vitest'
+import { beforeEach, describe, expect, it, vi } from 'vitest'
+import { runtime } from '../../src/ports/runtime.ts'
 import { readFrames } from '../../src/transports/zmq/read-frames.ts'
 
 const SLOW_MS = 20
@@ -18,9 +19,15 @@ function socketOf(count: number): { socket: Router; arrive: () => void } {
   return { socket: { receive } as unknown as Router, arrive }
 }
 
+// On the real clock, a preempted process looks like a slow task.
+let nowMs = 0
+beforeEach(() => {
+  const clock = vi.spyOn(runtime, 'nowMs').mockImplementation(() => nowMs)
+  return () => clock.mockRestore()
+})
+
 function beBusy(): void {
-  const endMs = performance.now() + SLOW_MS
-  while (performance.now() < endMs);
+  nowMs += SLOW_MS
 }
 
 describe('readFrames', () => {

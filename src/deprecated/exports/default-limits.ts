@@ -3,4 +3,7 @@ import { DEFAULT_LIMITS as CURRENT, type Limits } from '../../model/limits.ts'
 import { type FormerLimits, type FormerValue, LIMIT_NAMES, aliased } from '../hooks/names.ts'
 
 /** The limits of a config that sets none. */
-export const DEFAULT_LIMITS: Limits & { [Name in keyof FormerLimits]: FormerValue } = aliased(CURRENT, LIMIT_NAMES)
+export const DEFAULT_LIMITS: Limits & { [Name in keyof FormerLimits]: FormerValue } = aliased(
+  CURRENT,
+  LIMIT_NAMES,
+)

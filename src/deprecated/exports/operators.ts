@@ -7,6 +7,7 @@ import type {
   OperatorFunction,
   SchedulerLike,
 } from 'rxjs'
+import { AN_OBJECT, checkArgument, withMethods } from '../../model/check-arguments.ts'
 import type { Envelope } from '../../model/envelope.ts'
 import type { Peers } from '../../model/peer.ts'
 import type { Pid } from '../../model/pid.ts'
@@ -43,12 +44,15 @@ export function bounded<T, R>(
   project: (value: T, index: number) => ObservableInput<R>,
   options: BoundedOptions<T> = {},
 ): OperatorFunction<T, R> {
+  checkArgument('bounded', 'options', options, AN_OBJECT)
   const { concurrency, dropped, overflow: given } = options
   const overflow = typeof given === 'object' ? { pause: pausableOf(given) } : given
   return boundedMergeMap(project, { bufSize, concurrency, dropped, overflow })
 }
 
-function pausableOf({ pausable }: PushBack): Pausable {
+function pausableOf(overflow: PushBack): Pausable {
+  const pausable = overflow?.pausable
+  checkArgument('bounded', 'overflow', pausable, withMethods('pause(node)', 'pause'))
   return {
     pause: () => {
       const paused = pausable.pause()

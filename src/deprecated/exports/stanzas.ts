@@ -1,4 +1,6 @@
 /** The former functions for marble tests. */
+import { isRecord } from '../../config/strict-object.ts'
+import { type Rule, checkArgument } from '../../model/check-arguments.ts'
 import { MarbleTestError } from '../../testing/marbles/marble-test.ts'
 import { parseMarbleTests } from '../../testing/marbles/parse.ts'
 import { compareMarbleTest, rewriteMarbleTests } from '../../testing/marbles/rewrite.ts'
@@ -21,6 +23,21 @@ import type {
   Verb,
 } from './testing-types.ts'
 
+const VERBS: Rule = {
+  expected: 'an array of verbs',
+  accepts: (value) => Array.isArray(value) && value.every(isRecord),
+}
+const A_STANZA: Rule = {
+  expected: 'a stanza',
+  accepts: (value) =>
+    isRecord(value) && ['command', 'given', 'expected'].every((key) => isRecord(value[key])),
+}
+const A_PLACED_STANZA: Rule = {
+  expected: 'an element of what parseStanzas returns',
+  accepts: (value) =>
+    isRecord(value) && A_STANZA.accepts(value['stanza']) && isRecord(value['place']),
+}
+
 /** @deprecated Use `MarbleTestError`. */
 export const StanzaError: typeof MarbleTestError = MarbleTestError
 /** @deprecated Use `MarbleTestError`. */
@@ -37,6 +54,8 @@ export function compare(
   placed: PlacedStanza,
   verbs: readonly (Verb | StanzaRunner)[],
 ): Comparison {
+  checkArgument('compare', 'placed', placed, A_PLACED_STANZA)
+  checkArgument('compare', 'verbs', verbs, VERBS)
   const comparison = compareMarbleTest(text, locatedOf(placed), verbs.map(commandOf))
   const { located: _located, expected, actual, ...rest } = comparison
   return { placed, written: expected, drawn: actual, ...rest }
@@ -57,11 +76,13 @@ export function rewriteFile(
   path: string,
   verbs: readonly (Verb | StanzaRunner)[],
 ): string {
+  checkArgument('rewriteFile', 'verbs', verbs, VERBS)
   return rewriteMarbleTests(text, path, verbs.map(commandOf))
 }
 
 /** @deprecated Use `renderSvg`. */
 export function stanzaSvg(stanza: Stanza, description?: string): string {
+  checkArgument('stanzaSvg', 'stanza', stanza, A_STANZA)
   return renderSvg(testOf(stanza), description)
 }
 

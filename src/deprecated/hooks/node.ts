@@ -6,9 +6,9 @@ import type { Peer, Peers } from '../../model/peer.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { Environment } from '../../ports/environment.ts'
 import type { Probe } from '../../ports/probe.ts'
-import type { BindingHandler } from '../../ports/transport.ts'
+import type { BindingHandler, DescriptorBudget, Transport } from '../../ports/transport.ts'
 import { defined } from '../../base/defined.ts'
-import { type FormerLimits, currentLimits, has } from './names.ts'
+import { type FormerLimits, type FormerValue, currentLimits, has } from './names.ts'
 
 export interface FormerEnvironment extends Pick<Environment, 'scheduler' | 'monotonicMs'> {
   chance(): number
@@ -40,6 +40,17 @@ export interface NodeConfig extends LimitOptions, FormerLimits {
     | undefined
   readonly members: ReadonlyMap<Pid, Peer & { readonly bind: string }>
   readonly insecure: boolean
+}
+
+export type FormerOpenArguments = [
+  environment: Environment | FormerEnvironment,
+  config: NodeConfig,
+  transport: Transport,
+  probe?: FormerProbe | undefined,
+]
+
+export function isFormerOpen(args: readonly unknown[]): args is FormerOpenArguments {
+  return has(args[0], 'scheduler') && has(args[1], 'pid')
 }
 
 export function currentNodeConfig(config: NodeConfig): NodeConfig & typeof DEFAULT_LIMITS {
@@ -74,6 +85,16 @@ export function currentProbe(probe: FormerProbe): Probe {
   }
 }
 
+export function formerBudget(transport: Transport, links: number): DescriptorBudget | undefined {
+  const room = transport.room?.(links)
+  return room && { needed: room.need, available: room.have, limit: room.limit }
+}
+
+/** Lets a transport call `gone` in place of `disconnected`. */
+export function withGone(handler: BindingHandler): BindingHandler {
+  return Object.assign(handler, { gone: handler.disconnected })
+}
+
 /** Accepts a handler that has `gone` in place of `disconnected`. */
 export function currentHandler(handler: BindingHandler): BindingHandler {
   if (!has(handler, 'gone') || handler.disconnected !== undefined) return handler
@@ -89,6 +110,16 @@ export function currentHandler(handler: BindingHandler): BindingHandler {
 export type FormerMemoryOptions<Options> = Omit<Options, 'microtask'> & {
   /** @deprecated Use `microtask`. */
   readonly soon: (task: () => void) => void
+}
+
+export interface FormerNode {
+  /** @deprecated Use `removePeer`. */
+  delPeer(pid: Pid): void
+}
+
+export interface FormerStats {
+  /** @deprecated Use `unobserved`. */
+  readonly unheard?: FormerValue
 }
 
 export interface FormerResume {

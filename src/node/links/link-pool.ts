@@ -6,6 +6,7 @@ import { EMPTY_LIST, append } from '../../base/list.ts'
 import { type HardeningSettings, hardeningOf } from '../../model/hardening.ts'
 import type { OutboundSession } from '../../protocol/session/outbound-session.ts'
 import type { Transport } from '../../ports/transport.ts'
+import { formerBudget } from '../../deprecated/hooks/node.ts'
 
 /** Up to this many new links are opened without a check of the budget. */
 const LINKS_UNCHECKED_MAX = 3
@@ -63,7 +64,9 @@ export class LinkPool {
       }
     }
     if (links <= LINKS_UNCHECKED_MAX) return undefined
-    const budget = this.#transport.descriptorBudget?.(links, hardeningOf(node) !== undefined)
+    const budget =
+      this.#transport.descriptorBudget?.(links, hardeningOf(node) !== undefined) ??
+      formerBudget(this.#transport, links)
     if (budget === undefined || budget.needed <= budget.available) return undefined
     const { needed, available, limit } = budget
     const message =

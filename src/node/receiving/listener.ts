@@ -8,6 +8,7 @@ import type { BindOptions, Binding, ConnectionId, Frame, Transport } from '../..
 import { HANDSHAKES_MAX } from '../../protocol/receiver/caller-frames.ts'
 import { channelOfHello } from '../../protocol/wire/decode-frame.ts'
 import type { ReceiverDriver } from './receiver-driver.ts'
+import { withGone } from '../../deprecated/hooks/node.ts'
 
 /** Binding is retried for this long: the system frees the port of a closed socket late. */
 const BIND_RETRY_MAX_MS = 1_000
@@ -47,7 +48,7 @@ export class Listener {
 
   bind(): void {
     const { transport, endpoint, options, events, receiverOf } = this.#parts
-    const binding = transport.bind(endpoint, receiverOf().withSecurity(options), {
+    const handler = withGone({
       bound: (at) => this.#onBound(at),
       failed: (error) => this.#onBindFailed(error),
       frame: (connection, frame) => this.#route(connection, frame).frame(connection, frame),
@@ -64,6 +65,7 @@ export class Listener {
         this.#onClosed?.()
       },
     })
+    const binding: Binding = transport.bind(endpoint, receiverOf().withSecurity(options), handler)
     this.#binding = binding
   }
 

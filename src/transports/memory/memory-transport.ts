@@ -5,6 +5,8 @@ import { MemoryBinding } from './memory-binding.ts'
 import { MemoryConnection } from './memory-connection.ts'
 import { MemoryNetwork } from './memory-network.ts'
 import { type ScheduleTask, TaskQueue } from './task-queue.ts'
+import { type FormerMemoryOptions, currentHandler } from '../../deprecated/hooks/node.ts'
+import { has } from '../../deprecated/hooks/names.ts'
 
 const MICROTASK = withMethods('an object with microtask', 'microtask')
 
@@ -23,14 +25,17 @@ export interface MemoryTransportOptions {
  * lost. A binding is notified of every connection that ends. Keys are compared, not proven: all
  * callers run in this process.
  */
-export function memoryTransport(options: MemoryTransportOptions): Transport {
+export function memoryTransport(
+  given: MemoryTransportOptions | FormerMemoryOptions<MemoryTransportOptions>,
+): Transport {
+  const options = has(given, 'soon') ? { microtask: given.soon, ...given } : given
   checkArgument('memoryTransport', 'options', options, MICROTASK)
   const queue = new TaskQueue(options.microtask)
   const network = options.network ?? new MemoryNetwork()
   return {
     name: 'memory',
     bind: (endpoint, bindOptions, handler) =>
-      new MemoryBinding(network, queue, { ...bindOptions, endpoint }, handler),
+      new MemoryBinding(network, queue, { ...bindOptions, endpoint }, currentHandler(handler)),
     connect: (endpoint, connectOptions, handler) =>
       new MemoryConnection(network, queue, { ...connectOptions, endpoint }, handler),
   }
