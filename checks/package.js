@@ -93,7 +93,8 @@ async function gitSource(execute) {
 
 async function audit(execute) {
   try {
-    await execute('npm', ['audit', '--no-fund'], { cwd: ROOT })
+    // Under `npm run -s`, npm would inherit the silence and not say why it failed.
+    await execute('npm', ['audit', '--no-fund', '--loglevel=warn'], { cwd: ROOT })
   } catch (failure) {
     if (!failure.message.includes('audit endpoint returned an error')) throw failure
     throw new StepSkipped('the registry offers no audits')
