@@ -360,7 +360,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     this.#isClosing = true
     this.#finish(this.#closedError())
     this.#status.complete()
-    this.#driver.close(() => {
+    this.#driver.close(this.hasState, () => {
       this.#closed.next()
       this.#closed.complete()
     })
@@ -442,6 +442,9 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     this.#finish(error)
     this.#status.error(error)
     if (!isObserved) this.#reports.warn(`ended: ${error.message}`)
+    // Releases the folder. What a failed replica takes for committed is not saved.
+    this.#monitor = undefined
+    this.#shutDown()
   }
 
   #finish(error: ClusterError): void {

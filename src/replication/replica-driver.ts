@@ -170,10 +170,16 @@ export class ReplicaDriver {
     else done(new ClusterError('SNAPSHOT_FAILED', 'the replica is opening its storage: try later'))
   }
 
-  /** Stops; calls `done` once the storage is closed. */
-  close(done: () => void): void {
+  /**
+   * Stops; calls `done` once the storage is closed.
+   *
+   * @param hasState whether the next start may serve local reads from what is committed now
+   */
+  close(hasState: boolean, done: () => void): void {
     this.#stop()
-    this.#setup.storage.close(done)
+    const index = this.#raft?.commitIndex ?? 0
+    const term = this.#raft?.log.termAt(index)
+    this.#setup.storage.close(done, hasState && term ? { index, term } : undefined)
   }
 
   #stop(): void {
@@ -208,6 +214,7 @@ export class ReplicaDriver {
     this.#handler.onStatus(raft.status)
     for (const event of this.#early.splice(0)) this.#run(event)
     this.#run({ type: 'timer' })
+    this.#updater?.applyCommitted()
   }
 
   #openState(raft: Raft): void {
@@ -390,7 +397,6 @@ export class ReplicaDriver {
   }
 
   #onFailed(error: ClusterError): void {
-    if (this.#isClosed) return
     if (this.#raft !== undefined) this.#run({ type: 'disk', state: 'failed' })
     this.#halt(error)
   }

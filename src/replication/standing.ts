@@ -82,7 +82,7 @@ export class StandingJudge {
   onMessage(from: Pid, message: RaftMessage): void {
     const { raft, link } = this.#replica
     if (message.type === 'append-request' && message.term >= raft.term) {
-      // The leader of another group of the same name is ignored, and does not count.
+      // A sender that is not accepted as the leader must leave no lasting mark.
       const known = from === raft.leader ? this.#leaderCommit : 0
       this.#leaderCommit = Math.max(known, message.commitIndex)
     }

@@ -38,6 +38,8 @@ export class StateCheck {
   readonly #handler: CheckHandler
   readonly #rounds = new Map<number, Round>()
   readonly #differing = new Set<Pid>()
+  /** The replicas that have sent a digest since the last round began. */
+  readonly #heard = new Set<Pid>()
   #dueMs = -Infinity
 
   constructor(replica: RunningReplica, handler: CheckHandler) {
@@ -66,11 +68,13 @@ export class StateCheck {
     const [oldest = id] = this.#rounds.keys()
     if (this.#rounds.size > ROUNDS_MAX) this.#rounds.delete(oldest)
     if (note.type === 'digest') {
+      this.#heard.add(from)
       round.digests.set(from, note.digest)
       this.#compare(round)
-    } else {
+    } else if (from !== raft.pid) {
       // Followers exchange no packets otherwise, and notes go to known peers only.
-      for (const pid of members) if (pid !== from && from !== raft.pid) link.greet(pid)
+      for (const pid of members) if (pid !== from && !this.#heard.has(pid)) link.greet(pid)
+      this.#heard.clear()
     }
     this.onAdvanced()
   }

@@ -5,8 +5,9 @@
  *     8c03a5f1
  *
  * The second line is the checksum of the first one. The file is replaced as a whole at each start,
- * and with each snapshot.
+ * at `close`, and with each snapshot.
  */
+import type { LogPosition } from '../consensus/raft/raft-log.ts'
 import type { Files, OpenFile } from '../ports/files.ts'
 import { type Steps, call } from './steps.ts'
 import type { Checksum } from '../consensus/log/checksum.ts'
@@ -40,6 +41,8 @@ export interface SavedIdentity {
    * before it.
    */
   readonly segment: number
+  /** The last committed entry when this incarnation closed. After a later one it is outdated. */
+  readonly committed?: LogPosition & { readonly incarnation: number | undefined }
 }
 
 /** Returns the identity; only its format where that is a newer one; undefined if it is damaged. */

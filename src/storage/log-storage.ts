@@ -1,5 +1,5 @@
 /** The storage port on a folder of files: one log for entries, truncations, terms and votes. */
-import type { EntryBlock, Index } from '../consensus/raft/raft-log.ts'
+import type { EntryBlock, Index, LogPosition } from '../consensus/raft/raft-log.ts'
 import { type LogFolder, type OpenedLog, openLog } from './open-log.ts'
 import type { ReplicaName, Storage, StorageHandler } from '../consensus/log/storage.ts'
 import { type Steps, call, runSteps } from './steps.ts'
@@ -57,6 +57,7 @@ class LogStorage implements Storage {
   #snapshot: SnapshotFile | undefined
   /** Writes that wait until the folder has the format that they need. */
   #held: LogWrite[] = []
+  #committed: LogPosition | undefined
   #closed: (() => void) | undefined
 
   constructor(folder: LogFolder) {
@@ -136,7 +137,8 @@ class LogStorage implements Storage {
     this.#queue(this.#snapshotQueue, () => this.#whenPossible(read), done)
   }
 
-  close(done: () => void): void {
+  close(done: () => void, committed?: LogPosition): void {
+    this.#committed = committed
     this.#isClosing = true
     this.#closed = done
     this.#later(() => this.#close())
@@ -259,12 +261,20 @@ class LogStorage implements Storage {
       this.#isLocked = false
       this.#folder.files.close(() => done())
     }
-    runSteps(this.#closeFiles(), unlock, unlock)
+    runSteps(this.#closeFiles(), unlock, (error) => {
+      // Without room for the commit index, the next start is like one after a crash.
+      if (!this.#isOpening && !isShortage(error)) this.#fail(error)
+      unlock()
+    })
   }
 
   *#closeFiles(): Steps<void> {
     yield* this.#reader.close()
     if (this.#snapshot !== undefined) yield* this.#snapshot.close()
+    if (this.#committed === undefined || this.#identity === undefined || this.#hasFailed) return
+    const { files, checksum } = this.#folder
+    const committed = { ...this.#committed, incarnation: this.#identity.incarnations.at(-1) }
+    yield* writeIdentity(files, { ...this.#identity, committed }, checksum)
   }
 
   #fail(error: FilesError): void {

@@ -113,9 +113,19 @@ export function* openLog(
       votedFor,
       log,
       snapshot,
+      commitIndex: savedCommit(identity, recovered),
       recovering,
     },
   }
+}
+
+/** Returns the commit index of the last run, if that has closed and the log has the entry. */
+function savedCommit(
+  { committed, incarnations }: SavedIdentity,
+  { log }: RecoveredLog,
+): number | undefined {
+  if (committed === undefined || committed.incarnation !== incarnations.at(-1)) return undefined
+  return log.termAt(committed.index) === committed.term ? committed.index : undefined
 }
 
 /** Removes what a former process has left: old segments, and a snapshot that is not complete. */

@@ -104,6 +104,15 @@ describe('the commands of a node', () => {
     expect(client.sent).toEqual([header(10, 2, 2)])
   })
 
+  it('are sent again where the oldest is lost, although later ones get results', () => {
+    const client = openClient()
+    client.proposals.checkProgress()
+    client.add()
+    client.proposals.onCommand(header(10, 2), APPLIED)
+    client.proposals.checkProgress()
+    expect(client.sent).toEqual([header(10, 2), header(10, 1)])
+  })
+
   it('have one outcome each, whatever is in the log', () => {
     const client = openClient()
     client.proposals.onCommand(header(10, 1), APPLIED)

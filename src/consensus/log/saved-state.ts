@@ -35,6 +35,8 @@ export interface SavedState {
   readonly votedFor: Pid | undefined
   /** The replica goes on with this object. It begins at the snapshot, or before it. */
   readonly log: RaftLog
+  /** What was committed when the replica last closed; unknown after a crash. */
+  readonly commitIndex?: Index | undefined
   readonly snapshot?: SavedSnapshot | undefined
   readonly recovering: LogPosition | undefined
 }

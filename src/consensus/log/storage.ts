@@ -1,6 +1,6 @@
 /** The storage port: what a replica keeps on its disk. */
 import type { ClusterError } from '../../model/cluster-error.ts'
-import type { EntryBlock, Index } from '../raft/raft-log.ts'
+import type { EntryBlock, Index, LogPosition } from '../raft/raft-log.ts'
 import type { LogWrite, SavedSnapshot, SavedState } from './saved-state.ts'
 import type { Checksum } from './checksum.ts'
 import type { Pid } from '../../model/pid.ts'
@@ -60,8 +60,12 @@ export interface Storage extends ReplicaStorage {
   finishSnapshot(done: (snapshot: SavedSnapshot | undefined) => void): void
   /** Gives bytes of the snapshot with this id: none where there is another one by now. */
   readSnapshot(id: number, offset: number, bytes: number, done: (bytes: Uint8Array) => void): void
-  /** Finishes the writes, and releases the folder. `done` is called once, also after a failure. */
-  close(done: () => void): void
+  /**
+   * Finishes the writes, and releases the folder. `done` is called once, also after a failure.
+   *
+   * @param committed is kept for the next start only
+   */
+  close(done: () => void, committed?: LogPosition): void
 }
 
 /** Learns what becomes of the calls. */

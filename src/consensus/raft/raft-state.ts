@@ -329,13 +329,13 @@ const REQUEST_IDS = 2 ** 48
  */
 export function createRaft(
   pid: Pid,
-  { identity, term, votedFor, log, snapshot, recovering }: SavedState,
+  { identity, term, votedFor, log, snapshot, recovering, commitIndex: saved = 0 }: SavedState,
   tuning: RaftTuning,
   { nowMs, random }: StepContext,
   members: readonly Pid[] = [],
 ): Raft {
   log.durableIndex = log.last.index
-  const commitIndex = Math.max(log.base.index, snapshot?.last.index ?? 0)
+  const commitIndex = Math.max(log.base.index, snapshot?.last.index ?? 0, saved)
   const membership = log.membershipIndex <= commitIndex ? log.membership : NO_MEMBERS
   const { electionTimeoutMs, leaseClockDrift } = tuning
   return {
