@@ -1,6 +1,7 @@
 /** The protocol `counter`: a counter that is replicated to the disks of all nodes. */
 import { debounceTime, distinctUntilChanged, ignoreElements, map, merge, mergeMap } from 'rxjs'
 import type { Observable } from 'rxjs'
+import type { OpenReplica } from '../../../src/replication/live-replica.ts'
 import type { Pid } from '../../../src/model/pid.ts'
 import type { Protocol } from '../../../src/testing/simulation/world.ts'
 import { openReplica } from '../../../src/raft.ts'
@@ -29,8 +30,9 @@ export const counter: Protocol<unknown> = (node, local, commands) => {
   const values = merge(replica.status, replica.applied).pipe(
     // A restarted node applies its whole log at once.
     debounceTime(50),
-    mergeMap(() => replica.read(({ count }) => count, { mode: 'local' })),
-    map((count) => {
+    map(() => {
+      // A local read would wait while the replica has no committed state, and hide its status.
+      const { count } = (replica as OpenReplica<{ count: number }, number, number>).state
       const { leader, isRecovering, isExcluded, voters } = replica.status.value
       const isWhole = voters.length === node.peers.value.size + 1 || voters.length === 0
       const members = isWhole ? '' : `, voters ${voters.join(' ')}`
