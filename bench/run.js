@@ -33,6 +33,7 @@ const NAMES = [
   'codec/decode',
   'raft/raft',
   'store/store',
+  'store/growth',
   'simulation/simulate',
   'simulation/explore',
   'simulation/planted',

@@ -28,10 +28,8 @@ const printer = new Printer()
 const late = await firstValueFrom(store.lock('printer', { ttlMs: 1_000 }))
 console.log(printer.print('first page', late))
 
-const lock = store.lock('printer', { ttlMs: 1_000 })
-const other = lock.subscribe((held) => {
+await store.withLock('printer', async (held) => {
   console.log(printer.print('another document', held))
   console.log(printer.print('second page', late))
-  other.unsubscribe()
-  void node.close()
 })
+await node.close()

@@ -1,4 +1,4 @@
-/** One job: three nodes are ready to run it, one does, and the next one takes over when it dies. */
+/** One job: three nodes are ready to run it, one does, and the next one takes over when it ends. */
 import { type ClusterNode, createNode } from 'rx-cluster'
 import { concatMap, from, interval, lastValueFrom, map, merge, take, takeUntil, tap } from 'rxjs'
 import { fileStorage, openStore } from 'rx-cluster/raft'
@@ -16,7 +16,7 @@ const run = (node: ClusterNode) => {
   const storage = fileStorage(join(folder, `${node.pid}`))
   const store = openStore(node, { group: 'jobs', members: [1, 2, 3], storage })
   const job = () => interval(100).pipe(map((step) => ({ pid: node.pid, step })))
-  return store.singleton('report', job, { ttlMs: 3_000 }).pipe(takeUntil(node.closed))
+  return store.singleton('report', job, { ttlMs: 3_000 }).pipe(takeUntil(store.closing))
 }
 
 // The first one that has it is closed after three steps, and another one begins anew.

@@ -40,7 +40,7 @@ const changes = firstValueFrom(
 await firstValueFrom(registry.get('services/'))
 const apiService = register(api, 'api', 'tcp://10.0.0.4:80').subscribe()
 const fileService = register(files, 'files', 'tcp://10.0.0.5:21').subscribe()
-await firstValueFrom(registry.watchAll('services/').pipe(filter(({ revision }) => revision >= 2)))
+await firstValueFrom(registry.watchMap('services/').pipe(filter(({ size }) => size === 2)))
 apiService.unsubscribe()
 await changes
 fileService.unsubscribe()

@@ -2,7 +2,7 @@
  * Shared settings: every process follows them, and two changes at once do not overwrite each other.
  */
 import * as t from 'io-ts'
-import { concatMap, filter, firstValueFrom, lastValueFrom, map, repeat, takeWhile, tap } from 'rxjs'
+import { filter, firstValueFrom, map, tap } from 'rxjs'
 import { fileStorage, openStore } from 'rx-cluster/raft'
 import { createNode } from 'rx-cluster'
 import { join } from 'node:path'
@@ -20,26 +20,19 @@ const stores = nodes.map((node) => {
 })
 type SettingsStore = (typeof stores)[number]
 
-/** Reads, changes and writes; begins again where another one was faster. */
+/** `update` tries again if another process wrote first. */
 const addWorker = (store: SettingsStore) =>
-  store.get('settings').pipe(
-    concatMap((entry) => {
-      const workers = (entry?.value.workers ?? 0) + 1
-      return store.cas('settings', { ifRevision: entry?.revision ?? 0 }, { workers })
-    }),
-    repeat(),
-    takeWhile(({ isDone }) => !isDone, true),
-  )
+  store.update('settings', (settings) => ({ workers: (settings?.workers ?? 0) + 1 }))
 
 const followers = stores.map((store, at) =>
   firstValueFrom(
-    store.watch('settings', { from: 1 }).pipe(
-      map((change) => (change.type === 'put' ? change.value.workers : 0)),
+    store.watchMap().pipe(
+      map((values) => values.get('settings')?.workers),
       filter((workers) => workers === stores.length),
       tap((workers) => console.log(`node ${at + 1} has ${workers} workers`)),
     ),
   ),
 )
-await Promise.all(stores.map((store) => lastValueFrom(addWorker(store))))
+await Promise.all(stores.map(addWorker))
 await Promise.all(followers)
 await Promise.all(nodes.map((node) => node.close()))

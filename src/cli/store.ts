@@ -8,6 +8,7 @@ import { EXIT, EXIT_HELP } from './exit-codes.ts'
 import { PID_MAX, type Pid } from '../model/pid.ts'
 import type { StoreChange, StoreEntry } from '../store/state/store-command.ts'
 import { formatInteger, integerParser } from './numbers.ts'
+import { groupChannel } from '../ports/node-services.ts'
 import { request } from '../operators/request.ts'
 import { type MemberStatus, storeRequests } from '../store/client/store-requests.ts'
 
@@ -104,12 +105,13 @@ function watch(config: string, prefix: string | undefined, options: StoreOptions
 
 function members(config: string, options: StoreOptions): Promise<void> {
   return useStore(config, options, async ({ node, members: pids, first }) => {
+    const channel = groupChannel(node, 'store', options.group)
     const definition = storeRequests(options.group)
     const timeoutMs = options.timeout / 2
     const rows = await Promise.all(
       pids.map((pid) =>
         first(
-          request(node, pid, definition, { type: 'status' }, { timeoutMs }).pipe(
+          request(channel, pid, definition, { type: 'status' }, { timeoutMs }).pipe(
             map(({ msg }): MemberRow => ({ pid, ...msg.status })),
             catchError((error: Error) => of<MemberRow>({ pid, problem: error.message })),
           ),
@@ -145,10 +147,11 @@ function transfer(config: string, to: Pid | undefined, options: StoreOptions): P
   return useStore(config, options, async ({ node, members: pids, store, first }) => {
     // It waits for a leader, and finds a member that answers.
     await first(store.list('', { limit: 1 }))
+    const channel = groupChannel(node, 'store', options.group)
     const definition = storeRequests(options.group)
     const up = pids.filter((pid) => node.links.value.get(pid)?.state === 'up')
     for (const pid of up) {
-      const answer = request(node, pid, definition, { type: 'transfer', to })
+      const answer = request(channel, pid, definition, { type: 'transfer', to })
       const leader = await first(
         answer.pipe(
           map(({ msg }) => msg.transfer),

@@ -48,40 +48,33 @@ export const STORE_BUGS: PlantedBugs = {
   'a condition judged before the write is in the log': [
     [
       'store/server/local-access',
-      'propose: (command) => replica.propose(command)',
-      "propose: (command) => command.type !== 'transact' || command.if.length === 0" +
-        ' ? replica.propose(command) : replica.read((state) => command.if.every((one) =>' +
-        " (state.get(one.key)?.revision ?? 0) === one.revision), { mode: 'linearizable' }).pipe(" +
-        'concatMap((holds) => replica.propose({ ...command, if: holds ? [] : command.if })))',
+      'return this.#replica.propose(command)',
+      "return command.type !== 'transact' || command.if.length === 0" +
+        ' ? this.#replica.propose(command) : this.#replica.read((state) => command.if.every((one) =>' +
+        ' (state.find(one.key)[0]?.revision ?? 0) === one.revision)).pipe(' +
+        'concatMap((holds) => this.#replica.propose({ ...command, if: holds ? [] : command.if })))',
     ],
+    ['store/server/local-access', 'concat,', 'concat, concatMap,'],
   ],
   'leases that each replica ends by its own clock': [
     [
       STATE,
-      'this.#leases.advance(command)',
-      'this.#leases.advance({ ...command, atMs: performance.now() })',
+      'this.leases.advance(command)',
+      'this.leases.advance({ ...command, atMs: performance.now() })',
     ],
   ],
   'a token that each process counts itself': [
     [
-      'store/client/store-client',
-      'map(({ revision: token }) => ({ lease, token }))',
-      'map(() => ({ lease, token: (this.tokens = (this.tokens ?? 0) + 1) }))',
+      'store/client/holdings',
+      'use({ lease, token }',
+      'use({ lease, token: (this.tokens = (this.tokens ?? 0) + 1) }',
     ],
   ],
   'a deletion without a revision of its own': [
-    [
-      STATE,
-      "type: 'delete', key, revision: ++this.revision",
-      "type: 'delete', key, revision: this.revision",
-    ],
+    [STATE, 'StoreRecord(key, ++this.revision', 'StoreRecord(key, this.revision'],
   ],
   'a watch that goes on one change too far': [
-    [
-      'store/client/remote-access',
-      'expand(({ next }) => ask(next))',
-      'expand(({ next }) => ask(next + 1))',
-    ],
+    ['store/client/remote-access', 'next: (parts.at(-1)', 'next: 1 + (parts.at(-1)'],
   ],
   'a holder that relies on its lease for too long': [
     ['store/client/hold-lease', 'const SAFE_SHARE = 0.9', 'const SAFE_SHARE = 2'],
@@ -90,7 +83,11 @@ export const STORE_BUGS: PlantedBugs = {
     ['store/state/leases', 'this.#locks.get(name)?.[0]', 'this.#locks.get(name)?.at(-1)'],
   ],
   'a lease that does not end its keys at all replicas': [
-    ['store/state/leases', "if (found !== undefined) found.expiresAtMs = 'new'", ''],
+    [
+      'store/state/leases',
+      "if (found !== undefined) this.#change(lease, found, { expiresAtMs: 'new' })",
+      '',
+    ],
   ],
   'a command of another node that is relayed without its number': [
     [

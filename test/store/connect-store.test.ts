@@ -111,7 +111,7 @@ describe('connectStore', () => {
       world.run(5_000)
       const listed = record(store.list('k'))
       const some = record(store.list('k', { first: key(20), limit: 25 }))
-      // The first pages are older than the last ones.
+      // These writes come between the first page and the last.
       world.run(2)
       world.as(2, () => {
         replicaOf(2).delete(key(1)).subscribe()
@@ -124,14 +124,14 @@ describe('connectStore', () => {
       const [entries = []] = listed.values
       const keys = entries.map((entry) => entry.key)
       expect(keys).toEqual([...keys].sort())
-      // In the order of the changes: none is there without the one before it.
+      // All pages have the revision of the first.
       const changes = [
         !keys.includes(key(1)),
         keys.includes(`${key(2)}-new`),
         entries.at(-1)?.value === 'last',
       ]
-      expect(changes).toEqual([...changes].toSorted().toReversed())
-      expect(changes[0]).toBe(true)
+      expect(changes).toEqual([false, false, false])
+      expect(keys).toHaveLength(60)
       expect(some.error).toBeUndefined()
       expect(some.values[0]?.map((entry) => entry.key)).toEqual(
         Array.from({ length: 25 }, (_, at) => key(20 + at)),

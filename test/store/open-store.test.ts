@@ -57,6 +57,7 @@ describe('a store', () => {
       // One of the others has the lock. The write of the first one has no result yet when it closes.
       record(world, 2, () => storeOf(2).lock('a', { ttlMs: 60_000 }))
       world.run(100)
+      world.inject('disk 2 stall; disk 3 stall')
       const lock = record(world, 1, () =>
         storeOf(1).lock('a', { ttlMs: 60_000 }).pipe(takeUntil(closed)),
       )

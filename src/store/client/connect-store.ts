@@ -10,7 +10,6 @@ import {
   checkOptions,
   countFrom,
 } from '../../model/check-arguments.ts'
-import { closedForOthers } from '../../replication/closed-for-others.ts'
 import { A_MAILBOX } from '../../operators/internal/mailbox-rules.ts'
 import type { Mailbox } from '../../ports/mailbox.ts'
 import type { Pid } from '../../model/pid.ts'
@@ -26,7 +25,7 @@ import { groupChannel } from '../../ports/node-services.ts'
 export interface ConnectOptions extends ClientOptions {
   /** The name of the group. */
   readonly group: string
-  /** The pids of some or all replicas, which are peers of this node. */
+  /** The pids of some or all replicas, which are peers of this node. It learns the others. */
   readonly members: readonly Pid[]
   /** Writes without a result; more are `OVERLOADED`. Default: 10,000. */
   readonly maxPending?: number | undefined
@@ -64,7 +63,7 @@ export type StoreMailbox = RequestMailbox<never> & Pick<Mailbox, 'closed'>
  * ```
  *
  * Writes and reads go to the leader, watches and `read: 'local'` to any member. Nothing is sent
- * before a subscription, and what is asked waits as long as no member answers.
+ * before a subscription, and calls wait as long as no member answers, with a warning after 5 s.
  *
  * @param mailbox a node whose peers the members are; it stays open when the store closes
  * @throws ClusterError `INVALID_ARGUMENT` for an option that is not valid
@@ -84,24 +83,5 @@ export function connectStore(mailbox: StoreMailbox, options: ConnectOptions): St
   const setup = clientSetupOf('connectStore', options)
   const channel = groupChannel(mailbox, 'store', options.group)
   const access = new RemoteAccess(channel, { ...options, ...setup, random })
-  closedForOthers(mailbox).subscribe(() => access.close())
-  return new ConnectedStore(access, { ...setup, access })
-}
-
-class ConnectedStore extends StoreClient<unknown, unknown> implements Store {
-  readonly #access: RemoteAccess
-
-  constructor(access: RemoteAccess, setup: ConstructorParameters<typeof StoreClient>[0]) {
-    super(setup)
-    this.#access = access
-  }
-
-  close(): Promise<void> {
-    this.#access.close()
-    return Promise.resolve()
-  }
-
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.close()
-  }
+  return new StoreClient(mailbox, access, setup)
 }

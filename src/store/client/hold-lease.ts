@@ -1,5 +1,5 @@
 /**
- * Holds a lease while it is subscribed to.
+ * Keeps a lease alive until it is released.
  *
  *     ask ── answer ──────────── renew ── answer ─────────── …
  *     └─ ttlMs, less a tenth: clocks differ ─┘ lost, unless a later ask was answered
@@ -8,8 +8,9 @@
  * So it gives up before another subscriber can have the lease.
  */
 import type { LeaseId, StoreCommand, StoreResult } from '../state/store-command.ts'
-import { Observable, type SchedulerLike, type Subscriber, Subscription, timer } from 'rxjs'
-import type { ClusterError } from '../../model/cluster-error.ts'
+import { type Observable, type SchedulerLike, Subscription, defer, timer } from 'rxjs'
+import { ClusterError } from '../../model/cluster-error.ts'
+import { retryAfter } from './store-access.ts'
 import { invalidArgument } from '../../model/check-arguments.ts'
 
 /** Asks for renewal three times before the lease ends. */
@@ -17,24 +18,26 @@ const ASKS = 3
 /** The share of its time that a holder relies on: its clock may be slower than that of a leader. */
 const SAFE_SHARE = 0.9
 
-/** Proposes commands. */
-export type ProposeCommand = (command: StoreCommand) => Observable<{ readonly result: StoreResult }>
+/** A command that grants a lease. */
+export type Grant = Extract<StoreCommand, { readonly ttlMs: number }>
 
-/** What a lease is held by. */
-export interface LeaseHolding {
-  readonly propose: ProposeCommand
+/** What a lease is held with. */
+export interface LeaseSetup {
+  readonly propose: (command: StoreCommand) => Observable<{ readonly result: StoreResult }>
   readonly scheduler: SchedulerLike
-  /** Grants the lease. */
-  readonly begin: Extract<StoreCommand, { readonly ttlMs: number }>
-  readonly lostError: () => ClusterError
+  readonly begin: Grant
+  readonly onGranted: (lease: LeaseId) => void
+  /** The lease was refused, or is about to expire. */
+  readonly onError: (error: unknown) => void
+  /** The group has confirmed the release, or with an error, the lease is left to expire. */
+  readonly onReleased: (error?: unknown) => void
 }
 
-/** Emits a lease once it is granted, and errors before it could have expired. */
-export function holdLease(holding: LeaseHolding): Observable<LeaseId> {
-  return new Observable((subscriber) => {
-    const holder = new LeaseHolder(holding, subscriber)
-    return () => holder.release()
-  })
+/** Creates the error of a holder whose lease has ended. */
+export function lostError(what: 'lease' | 'lock'): ClusterError {
+  const code = what === 'lock' ? 'LOCK_LOST' : 'LEASE_LOST'
+  const reason = 'it was not renewed in time, or has ended'
+  return new ClusterError(code, `the ${what} is lost: ${reason}. Subscribe again for another one`)
 }
 
 /** A command that grants or renews the lease. */
@@ -43,72 +46,100 @@ interface Ask {
   isLate: boolean
 }
 
-class LeaseHolder {
-  readonly #holding: LeaseHolding
-  readonly #subscriber: Subscriber<LeaseId>
-  readonly #timers = new Subscription()
-  #lease: LeaseId | undefined
+/** One lease, from its grant to its release. */
+export class LeaseHolder {
+  readonly #setup: LeaseSetup
+  readonly #what: 'lease' | 'lock'
+  /** Timers and unanswered renewals. */
+  readonly #upkeep = new Subscription()
+  #lease: LeaseId | 'asked' | 'refused' = 'asked'
   /** The latest ask that was answered in time: the lease is held as long as it says. */
   #latest: Ask | undefined
-  #isReleased = false
 
-  constructor(holding: LeaseHolding, subscriber: Subscriber<LeaseId>) {
-    this.#holding = holding
-    this.#subscriber = subscriber
-    this.#ask(holding.begin)
+  constructor(setup: LeaseSetup) {
+    this.#setup = setup
+    this.#what = setup.begin.type === 'lock' ? 'lock' : 'lease'
   }
 
-  release(): void {
-    this.#isReleased = true
-    this.#timers.unsubscribe()
-    if (this.#lease !== undefined) this.#revoke(this.#lease)
-  }
-
-  #ask(command: StoreCommand): void {
-    const { propose, scheduler, begin } = this.#holding
-    const ask: Ask = { isLate: false }
-    const end = (): void => {
-      ask.isLate = true
-      if (this.#latest === ask) this.#subscriber.error(this.#holding.lostError())
+  start(): void {
+    const { propose, begin, onError, onReleased } = this.#setup
+    const ask = this.#newAsk()
+    const refuse = (error: unknown): void => {
+      this.#lease = 'refused'
+      if (this.#upkeep.closed) onReleased()
+      else onError(error)
     }
-    this.#timers.add(timer(begin.ttlMs * SAFE_SHARE, scheduler).subscribe(end))
-    // It goes on after the release: what it grants is revoked then.
-    propose(command).subscribe({
-      next: ({ result }) => this.#onAnswer(ask, result),
-      error: (error) => this.#subscriber.error(error),
+    // It outlives a release, so that what it grants is revoked. It ends with the access.
+    propose(begin).subscribe({
+      next: ({ result }) => {
+        if (typeof result !== 'number') {
+          const { maxLeaseMs } = result as { readonly maxLeaseMs: number }
+          const issue = `ttlMs: the store allows up to ${maxLeaseMs}, got ${begin.ttlMs}`
+          return refuse(invalidArgument(this.#what, [issue]))
+        }
+        this.#lease = result
+        if (this.#upkeep.closed) this.#end({ type: 'revoke', lease: result })
+        else this.#onAnswer(ask, result)
+      },
+      error: refuse,
     })
   }
 
-  #onAnswer(ask: Ask, result: StoreResult): void {
-    const { scheduler, begin, lostError } = this.#holding
-    if (typeof result === 'number') this.#lease = result
-    const lease = this.#lease as LeaseId
-    if (this.#isReleased) {
-      if (typeof result === 'number') this.#revoke(lease)
-      return
+  /** @param when `soon` lets the members revoke it after `LAST_RENEWAL_MS` */
+  release(when: 'now' | 'soon' = 'now'): void {
+    if (this.#upkeep.closed) return
+    this.#upkeep.unsubscribe()
+    const lease = this.#lease
+    if (lease === 'refused') this.#setup.onReleased()
+    if (typeof lease !== 'number') return
+    this.#end(when === 'now' ? { type: 'revoke', lease } : { type: 'renew', lease, isLast: true })
+  }
+
+  /** Leaves a granted lease to expire. */
+  abandon(): void {
+    this.#upkeep.unsubscribe()
+  }
+
+  #newAsk(): Ask {
+    const { scheduler, begin, onError } = this.#setup
+    const ask: Ask = { isLate: false }
+    const end = (): void => {
+      ask.isLate = true
+      if (this.#latest === ask) onError(lostError(this.#what))
     }
-    if (typeof result === 'object' && result !== null && 'maxLeaseMs' in result) {
-      const issue = `ttlMs: the store allows up to ${result.maxLeaseMs}, got ${begin.ttlMs}`
-      this.#subscriber.error(invalidArgument(begin.type === 'lock' ? 'lock' : 'lease', [issue]))
-      return
-    }
-    if (result === false) {
-      this.#subscriber.error(lostError())
-      return
-    }
+    this.#upkeep.add(timer(begin.ttlMs * SAFE_SHARE, scheduler).subscribe(end))
+    return ask
+  }
+
+  #renew(lease: LeaseId): void {
+    const { onError } = this.#setup
+    const ask = this.#newAsk()
+    const renewal = this.#repeatable({ type: 'renew', lease }).subscribe({
+      next: ({ result }) => (result ? this.#onAnswer(ask, lease) : onError(lostError(this.#what))),
+      error: onError,
+    })
+    this.#upkeep.add(renewal)
+  }
+
+  #onAnswer(ask: Ask, lease: LeaseId): void {
+    const { scheduler, begin, onGranted } = this.#setup
     const isFirst = this.#latest === undefined
     if (ask.isLate) {
-      if (isFirst) this.#ask({ type: 'renew', lease })
+      if (isFirst) this.#renew(lease)
       return
     }
     this.#latest = ask
-    const renew = (): void => this.#ask({ type: 'renew', lease })
-    this.#timers.add(timer(begin.ttlMs / ASKS, scheduler).subscribe(renew))
-    if (isFirst) this.#subscriber.next(lease)
+    this.#upkeep.add(timer(begin.ttlMs / ASKS, scheduler).subscribe(() => this.#renew(lease)))
+    if (isFirst) onGranted(lease)
   }
 
-  #revoke(lease: LeaseId): void {
-    // Where it fails, the lease ends by itself.
-    this.#holding.propose({ type: 'revoke', lease }).subscribe({ error: () => undefined })
+  #end(command: StoreCommand): void {
+    const { onReleased } = this.#setup
+    this.#repeatable(command).subscribe({ complete: onReleased, error: onReleased })
+  }
+
+  /** Proposes a command that may safely take effect twice. */
+  #repeatable(command: StoreCommand): Observable<{ readonly result: StoreResult }> {
+    return defer(() => this.#setup.propose(command)).pipe(retryAfter('PROPOSAL_UNKNOWN'))
   }
 }

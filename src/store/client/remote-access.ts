@@ -1,162 +1,187 @@
 /** Reads and writes a store through the replicas of other processes. */
-import { ANSWER_MS, CHANGES_MS } from '../server/serve-store.ts'
-import type { ChangeBatch, StoreAnswer, StoreQuery } from '../state/store-query.ts'
+import { type Answered, QueryBatches } from './query-batches.ts'
+import type { ChangeBatch, ListQuery, StoreQuery } from '../state/store-query.ts'
 import {
-  Observable,
+  EMPTY,
+  type Observable,
   type SchedulerLike,
-  type Subscriber,
-  Subscription,
-  asapScheduler,
+  defer,
   expand,
+  first,
   map,
+  of,
+  repeat,
+  switchMap,
   timer,
+  toArray,
 } from 'rxjs'
-import type { ReadMode, StoreAccess } from './store-access.ts'
+import { type GroupOptions, GroupRequests, type MemberReply, PAUSE_MS } from './group-requests.ts'
+import {
+  type Page,
+  type ReadMode,
+  type StoreAccess,
+  closedError,
+  compactedError,
+} from './store-access.ts'
+import type { PlainAnswer, StoreReply } from './store-requests.ts'
 import type { Revision, StoreCommand, StoreResult } from '../state/store-command.ts'
+import { recordOf, unpackRecords } from '../state/store-record.ts'
 import type { BlockOutcome } from '../../replication/relayed-commands.ts'
-import { ClusterError } from '../../model/cluster-error.ts'
-import { MemberList } from './member-list.ts'
+import type { ClusterError } from '../../model/cluster-error.ts'
 import type { Pid } from '../../model/pid.ts'
-import type { Proposal } from '../../consensus/raft/raft-state.ts'
-import { Proposer } from '../../replication/proposer.ts'
-import type { Random } from '../../base/seeded-random.ts'
+import { RemoteProposer } from '../../replication/remote-proposer.ts'
 import type { RequestMailbox } from '../../operators/request.ts'
-import { listPages } from './list-pages.ts'
+import type { Target } from './member-list.ts'
+import { coverOf } from './prefix-cover.ts'
+import { unpinnedList } from './unpinned-list.ts'
 
-/** What a client of a group needs. */
-export interface RemoteOptions {
-  readonly group: string
-  readonly members: readonly Pid[]
-  readonly maxPending?: number | undefined
-  readonly scheduler: SchedulerLike
-  readonly random: Random
-}
-
-/** A query that waits for its answer. */
-interface PendingQuery {
-  readonly query: StoreQuery
-  readonly subscriber: Subscriber<StoreAnswer>
-}
+/** An older member cuts a batch of changes at this size, even inside a command. */
+const PLAIN_BATCH_BYTES = 1024 * 1024
+/** The keys and values of a request for changes, without its prefixes. */
+const CHANGES_VALUES = 24
 
 /** The access of a process without a replica. */
 export class RemoteAccess implements StoreAccess {
-  readonly #members: MemberList
-  readonly #proposer: Proposer<StoreCommand, StoreResult>
-  readonly #requests = new Subscription()
-  /** The queries of this task, by their mode: they become one request. */
-  readonly #queries = new Map<ReadMode, PendingQuery[]>()
-  /** Those that wait for an answer. */
-  readonly #subscribers = new Set<Subscriber<never>>()
-  /** Why it has ended. */
-  #end: ClusterError | undefined
+  readonly warn: StoreAccess['warn']
+  readonly ended: Observable<never>
+  hasContact = false
+  readonly #scheduler: SchedulerLike
+  readonly #requests: GroupRequests
+  readonly #proposer: RemoteProposer<StoreCommand, StoreResult>
+  readonly #batches = new Map<string, QueryBatches>()
+  #hasEnded = false
 
-  constructor(mailbox: RequestMailbox<never>, options: RemoteOptions) {
-    const onMissed = (): void => this.#proposer.proposals.onMissed()
-    this.#members = new MemberList(mailbox, { ...options, onMissed })
-    this.#proposer = new Proposer({
+  constructor(
+    mailbox: RequestMailbox<never>,
+    options: GroupOptions & { readonly maxPending?: number | undefined },
+  ) {
+    this.#scheduler = options.scheduler
+    this.#requests = new GroupRequests(mailbox, options, () => this.#proposer.onMissed())
+    const outcomeOf = ({ packed, plain }: MemberReply): BlockOutcome => {
+      this.hasContact = true
+      return (packed ?? plain).propose as BlockOutcome
+    }
+    this.#proposer = new RemoteProposer({
       ...options,
-      retryMs: 2 * ANSWER_MS,
-      propose: (proposals) => {
-        for (const proposal of proposals) this.#propose(proposal)
+      limits: () => this.#requests.limits,
+      ask: (proposal) =>
+        this.#requests.ask({ type: 'propose', ...proposal }, 'leader').pipe(map(outcomeOf)),
+    })
+    this.warn = this.#requests.warn
+    this.ended = this.#requests.ended
+    this.ended.subscribe({
+      error: (error: ClusterError) => {
+        this.#hasEnded = true
+        // After any other end, writes get the error of their request, which keeps its code.
+        if (error.code === 'CLOSED') this.#proposer.close(error)
       },
     })
-    // Where there is no leader, a member waits for one.
-    this.#proposer.proposals.onLeader(true)
+  }
+
+  get version(): number {
+    return this.#requests.version
   }
 
   propose(command: StoreCommand): Observable<{ readonly result: StoreResult }> {
     return this.#proposer.propose(command)
   }
 
-  read(query: StoreQuery, mode: ReadMode): Observable<StoreAnswer> {
-    const ask = (one: StoreQuery): Observable<StoreAnswer> =>
-      this.#whileOpen((subscriber) => this.#addQuery(mode, { query: one, subscriber }))
-    return query.type === 'get' ? ask(query) : listPages(query, ask, this)
+  upkeep(command: StoreCommand): Observable<{ readonly result: StoreResult }> {
+    return this.#proposer.upkeep(command)
   }
 
-  changes(prefix: string, first: Revision, last?: Revision): Observable<ChangeBatch> {
-    const ask = (from: Revision): Observable<ChangeBatch> =>
-      this.#members
-        .ask({ type: 'changes', prefix, first: from, last }, 2 * CHANGES_MS, false)
-        .pipe(map(({ changes }) => changes as ChangeBatch))
-    const batches = ask(first).pipe(expand(({ next }) => ask(next)))
-    return this.#whileOpen((subscriber) => subscriber.add(batches.subscribe(subscriber)))
+  read(query: StoreQuery, mode: ReadMode): Observable<Page> {
+    const target = mode === 'local' || (query.type === 'list' && query.follow) ? 'home' : 'leader'
+    if (query.type === 'get') return this.#ask(query, mode, target).pipe(map(pageOf))
+    const ask = (one: ListQuery): Observable<Page> => this.#list(one, mode, target)
+    return ask(query).pipe(
+      switchMap((page) => {
+        const isUnpinned = page.rest !== undefined && page.more === undefined
+        return isUnpinned ? unpinnedList(query, page, ask, this) : of(page)
+      }),
+    )
   }
 
-  /** Ends all requests. */
-  close(): void {
-    if (this.#end !== undefined) return
-    const error = new ClusterError('CLOSED', 'the store is closed')
-    this.#end = error
-    this.#requests.unsubscribe()
-    this.#proposer.close(error)
-    for (const subscriber of [...this.#subscribers]) subscriber.error(error)
+  changes(all: readonly string[], from: Revision, wait: boolean): Observable<ChangeBatch> {
+    const { maxMessageBytes, maxMessageValues } = this.#requests.limits
+    const bytesEach = 3 * (1 + Math.max(...all.map(({ length }) => length)))
+    const countMax = Math.min(maxMessageBytes / 4 / bytesEach, maxMessageValues - CHANGES_VALUES)
+    const prefixes = coverOf(all, countMax)
+    const [prefix = ''] = coverOf(prefixes, 1)
+    const ask = (first: Revision, wait: boolean): Observable<ChangeBatch> =>
+      this.#requests
+        .ask({ type: 'changes', prefix, prefixes, first, last: 0, wait }, 'home')
+        .pipe(map((reply) => batchOf(reply, first)))
+    let isInside = false
+    return ask(from, wait).pipe(
+      expand(({ isPartial, next }) => {
+        isInside = isPartial ?? isInside
+        return isInside ? ask(next, false) : EMPTY
+      }),
+      toArray(),
+      map((parts) => ({
+        records: parts.flatMap(({ records }) => records),
+        next: (parts.at(-1) as ChangeBatch).next,
+      })),
+    )
   }
 
-  #whileOpen<T>(start: (subscriber: Subscriber<T>) => void): Observable<T> {
-    return new Observable((subscriber) => {
-      if (this.#end !== undefined) {
-        subscriber.error(this.#end)
-        return undefined
-      }
-      this.#subscribers.add(subscriber)
-      start(subscriber)
-      return () => this.#subscribers.delete(subscriber)
+  handOver(): Observable<never> {
+    return EMPTY
+  }
+
+  close(): Observable<never> {
+    return defer(() => {
+      this.#requests.close(closedError())
+      return EMPTY
     })
   }
 
-  #propose(proposal: Proposal): void {
-    const reply = this.#members.ask({ type: 'propose', ...proposal }, ANSWER_MS, true)
-    this.#requests.add(
-      reply.subscribe({
-        next: ({ propose }) => this.#report(propose as BlockOutcome),
-        // `Proposals` sends it again.
-        error: () => undefined,
+  #list(query: ListQuery, mode: ReadMode, target: Target | Pid): Observable<Page> {
+    return this.#ask(query, mode, target).pipe(
+      // Until the member has a free pin.
+      repeat({ delay: () => timer(PAUSE_MS, this.#scheduler) }),
+      first(([{ packed }, at]) => packed?.read?.[at] !== null),
+      map((answered) => {
+        const [{ pid, packed }] = answered
+        const page = pageOf(answered)
+        const { records, revision, rest } = page
+        if (query.pin !== undefined && packed === undefined) throw compactedError(query.pin)
+        if (rest === undefined || packed === undefined) return page
+        const next = { ...query, first: rest, limit: query.limit - records.length, pin: revision }
+        return { ...page, more: this.#list(next, 'local', pid) }
       }),
     )
   }
 
-  #report({ session, nonce, applied, failed, expired }: BlockOutcome): void {
-    const { proposals } = this.#proposer
-    if (nonce !== undefined) proposals.onSession(nonce, session)
-    const headerOf = (number: number) => ({ session, number, settled: 1 })
-    for (const [number, index, result] of applied) {
-      const outcome = { index, term: 0, command: undefined, result }
-      proposals.onCommand(headerOf(number), { type: 'applied', applied: outcome })
-    }
-    for (const [number, message] of failed) {
-      proposals.onCommand(headerOf(number), { type: 'threw', error: new Error(message) })
-    }
-    for (const number of expired) proposals.onCommand(headerOf(number), { type: 'expired' })
+  #ask(query: StoreQuery, mode: ReadMode, target: Target | Pid): Observable<Answered> {
+    if (this.#hasEnded) return this.ended
+    const name = `${mode} ${target}`
+    const batches = this.#batches.get(name) ?? new QueryBatches(this.#requests, mode, target)
+    this.#batches.set(name, batches)
+    return batches.ask(query)
   }
+}
 
-  #addQuery(mode: ReadMode, pending: PendingQuery): void {
-    const queries = this.#queries.get(mode)
-    if (queries !== undefined) {
-      queries.push(pending)
-      return
-    }
-    this.#queries.set(mode, [pending])
-    this.#requests.add(timer(0, asapScheduler).subscribe(() => this.#flush(mode)))
+function pageOf([{ plain, packed }, at]: Answered): Page {
+  const answer = packed?.read?.[at]
+  if (!answer) {
+    const { entries, revision, rest } = (plain.read ?? [])[at] as PlainAnswer
+    return { records: entries.map((entry) => recordOf(entry)), revision, rest }
   }
+  const [found, revision, isPinned] = answer
+  const records = unpackRecords(found)
+  return { records, revision, rest: isPinned ? `${records.at(-1)?.key}\0` : undefined }
+}
 
-  #flush(mode: ReadMode): void {
-    const pending = this.#queries.get(mode) ?? []
-    this.#queries.delete(mode)
-    const queries = pending.map(({ query }) => query)
-    const reply = this.#members.ask({ type: 'read', mode, queries }, ANSWER_MS, mode !== 'local')
-    this.#requests.add(
-      reply.subscribe({
-        next: ({ read = [] }) => {
-          for (const [at, { subscriber }] of pending.entries()) {
-            subscriber.next(read[at] as StoreAnswer)
-            subscriber.complete()
-          }
-        },
-        error: (error) => {
-          for (const { subscriber } of pending) subscriber.error(error)
-        },
-      }),
-    )
+/** `isPartial` is undefined if the member has not got as far as `first`, and so cannot tell. */
+function batchOf({ plain, packed }: MemberReply, first: Revision): ChangeBatch {
+  if (packed?.changes !== undefined) {
+    const [found, next, isPartial] = packed.changes
+    return { records: unpackRecords(found), next, isPartial: next > first ? isPartial : undefined }
   }
+  const { changes, next } = plain.changes as NonNullable<StoreReply['changes']>
+  const records = changes.map((change) => recordOf(change))
+  const bytes = records.reduce((sum, record) => sum + record.bytes, 0)
+  return { records, next, isPartial: bytes >= PLAIN_BATCH_BYTES }
 }

@@ -2,20 +2,35 @@
  * The requests of a store to the replicas of its group, from nodes that have none. Their form:
  *
  *     { request: 'rx-cluster/store orders', value: { type: 'read', mode: 'local', queries: […] } }
+ *
+ * A request with `client` gets its reply packed into one binary, which `maxMessageValues` does not
+ * limit. Older members ignore that field, and older clients lack it: both use the plain reply.
  */
 import { type Fields, isCount, isObject } from '../../base/fields.ts'
-import type { ChangeBatch, StoreAnswer, StoreQuery } from '../state/store-query.ts'
+import type { StoreQuery } from '../state/store-query.ts'
 import type { BlockOutcome } from '../../replication/relayed-commands.ts'
 import type { Decode } from '../../operators/internal/decode-with.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { Proposal } from '../../consensus/raft/raft-state.ts'
 import type { ReadMode } from './store-access.ts'
 import type { RequestDefinition } from '../../operators/internal/request-definition.ts'
-import type { Revision } from '../state/store-command.ts'
-import type { Role } from '../../consensus/raft/raft-state.ts'
+import type { Revision, StoreChange, StoreEntry } from '../state/store-command.ts'
+import type { Role } from '../../consensus/raft/status.ts'
 import type { TypeGuard } from '../../ports/schema.ts'
+import { ClusterError } from '../../model/cluster-error.ts'
 import { isPid } from '../../model/pid.ts'
 import { isProposal } from '../../consensus/raft/packet.ts'
+import type { PackedRecords } from '../state/store-record.ts'
+import { messagePack } from '../../codec/message-pack.ts'
+
+/** A client asks again after this time, maybe another member. */
+export const ANSWER_MS = 2_000
+/** A request for changes waits this long for one. */
+export const CHANGES_MS = 1_000
+/** The members revoke a lease this long after its last renewal. */
+export const LAST_RENEWAL_MS = 700
+/** The most prefixes in one request for changes. */
+export const PREFIXES_MAX = 32
 
 /** The state of one replica of a store. */
 export interface MemberStatus {
@@ -32,12 +47,17 @@ export interface MemberStatus {
 }
 
 /** What a node asks a replica. */
-export type StoreRequest =
+export type StoreRequest = {
+  readonly client?: readonly [maxMessageBytes: number, founding: number | undefined] | undefined
+} & (
   | ({ readonly type: 'propose' } & Proposal)
   | { readonly type: 'read'; readonly mode: ReadMode; readonly queries: readonly StoreQuery[] }
   | {
       readonly type: 'changes'
       readonly prefix: string
+      /** Replace `prefix` and `last` at members that know them. */
+      readonly prefixes?: readonly string[] | undefined
+      readonly wait?: boolean | undefined
       readonly first: Revision
       /** The answer comes at once when there are no changes up to here. */
       readonly last?: Revision | undefined
@@ -45,17 +65,66 @@ export type StoreRequest =
   | { readonly type: 'status' }
   /** Hands over to this replica, or to any. */
   | { readonly type: 'transfer'; readonly to?: Pid | undefined }
+)
 
 /** What a replica answers: of a request, the part with its type. */
 export interface StoreReply {
   /** The leader that the replica follows. */
   readonly leader: Pid | null
   readonly propose?: BlockOutcome | undefined
-  readonly read?: readonly StoreAnswer[] | undefined
-  readonly changes?: ChangeBatch | undefined
+  readonly read?: readonly PlainAnswer[] | undefined
+  readonly changes?:
+    { readonly changes: readonly StoreChange[]; readonly next: Revision } | undefined
+  /** A `PackedReply`. */
+  readonly packed?: Uint8Array | undefined
   readonly status?: MemberStatus | undefined
   /** The pid of the new leader. */
   readonly transfer?: Pid | undefined
+}
+
+/** An answer with decoded values. */
+export interface PlainAnswer {
+  readonly entries: readonly StoreEntry[]
+  readonly revision: Revision
+  /** The first key that did not fit. */
+  readonly rest?: string | undefined
+}
+
+/** An answer with encoded values; null if the member has no free pin, so the client asks again. */
+export type PackedAnswer = readonly [PackedRecords, revision: Revision, isPinned: boolean] | null
+
+/** What a member tells a client. A member that cannot serve the request sends only `member`. */
+export interface PackedReply {
+  readonly member: readonly [
+    standing: string,
+    founding: number | undefined,
+    version: number,
+    voters: readonly Pid[],
+    maxMessageBytes: number,
+    maxMessageValues: number,
+  ]
+  readonly propose?: BlockOutcome | undefined
+  /** Answers the first queries: as many as fit. */
+  readonly read?: readonly PackedAnswer[] | undefined
+  readonly changes?: readonly [PackedRecords, next: Revision, isPartial: boolean] | undefined
+}
+
+const codec = messagePack({ maxMessageValues: 2 ** 19 })
+
+/** Returns the `packed` field of a reply. */
+export function packReply(reply: PackedReply): Uint8Array {
+  const { memory, start, end } = codec.encode(reply, 0)
+  return memory.subarray(start, end)
+}
+
+/** @throws Error for bytes that are no reply */
+export function unpackReply(bytes: Uint8Array): PackedReply {
+  const reply = codec.decode(bytes, 0, bytes.length)
+  const { member, propose, read = [] } = isObject(reply) ? reply : ({} as Fields)
+  const hasMember = Array.isArray(member) && Array.isArray(member[3]) && member[3].every(isPid)
+  const isValid = hasMember && Array.isArray(read) && (propose === undefined || isOutcome(propose))
+  if (!isValid) throw new ClusterError('REPLY_INVALID', 'not the reply of a store')
+  return reply as PackedReply
 }
 
 /** Queries of one request at most. */
@@ -81,7 +150,8 @@ function decoderOf<T>(isValid: TypeGuard<T>): Decode<T> {
 
 function isRequest(value: unknown): value is StoreRequest {
   if (!isObject(value)) return false
-  const { type, count, bytes, mode, queries, prefix, first, last } = value
+  const { type, count, bytes, mode, queries, prefix, first, last, client, prefixes = [] } = value
+  if (client !== undefined && !(Array.isArray(client) && isCount(client[0]))) return false
   switch (type) {
     case 'propose':
       return isCount(count) && bytes instanceof Uint8Array && isProposal(count, bytes)
@@ -90,6 +160,8 @@ function isRequest(value: unknown): value is StoreRequest {
       return MODES.includes(mode) && isList && queries.every(isQuery)
     }
     case 'changes':
+      if (!Array.isArray(prefixes) || prefixes.length > PREFIXES_MAX) return false
+      if (prefixes.some((one) => typeof one !== 'string')) return false
       return typeof prefix === 'string' && isCount(first) && (last === undefined || isCount(last))
     case 'status':
       return true
@@ -113,14 +185,17 @@ function isReply(value: unknown): value is StoreReply {
   if (leader !== null && !isPid(leader)) return false
   if (status !== undefined) return isObject(status) && areLists(status, ['voters', 'learners'])
   if (transfer !== undefined) return isPid(transfer)
-  if (propose !== undefined) {
-    return isObject(propose) && isCount(propose['session']) && areLists(propose, OUTCOME_LISTS)
-  }
+  if (value['packed'] instanceof Uint8Array) return true
+  if (propose !== undefined) return isOutcome(propose)
   if (read !== undefined) return Array.isArray(read) && read.every(isAnswer)
   return isObject(changes) && isCount(changes['next']) && areLists(changes, ['changes'])
 }
 
 const OUTCOME_LISTS = ['applied', 'failed', 'expired']
+
+function isOutcome(value: unknown): boolean {
+  return isObject(value) && isCount(value['session']) && areLists(value, OUTCOME_LISTS)
+}
 
 function isAnswer(value: unknown): boolean {
   return isObject(value) && isCount(value['revision']) && areLists(value, ['entries'])

@@ -1,7 +1,8 @@
 /** The types of a store, and the options of `openStore`. */
 /// <reference lib="esnext.disposable" preserve="true" />
 import type { Observable, ObservableInput, SchedulerLike } from 'rxjs'
-import type { AnySchema } from '../../ports/schema.ts'
+import type { AnySchema, InputOf, OutputOf } from '../../ports/schema.ts'
+import type { Sink } from '../../operators/internal/sink.ts'
 import type { Revision, StoreChange, StoreEntry } from '../state/store-command.ts'
 import type { ReadOptions, Replica, ReplicaOptions } from '../../replication/replica.ts'
 
@@ -80,6 +81,18 @@ export interface HeldLock extends Lease {
   readonly token: Revision
 }
 
+/** The lock under which a job runs. */
+export interface JobLock extends HeldLock {
+  /** Aborts when the subscriber leaves, the lock is lost, or the store closes. Not enumerable. */
+  readonly signal: AbortSignal
+}
+
+/** An entry whose value does not match the schema of a view. */
+export interface RejectedEntry {
+  readonly entry: StoreEntry
+  readonly issues: readonly string[]
+}
+
 /** What `watchAll` emits: the whole state, or changes that follow the last emission. */
 export type StoreUpdate<Value = unknown> =
   | {
@@ -120,7 +133,7 @@ export interface StoreCalls<Value = unknown, Input = Value> {
   ): Observable<TransactionResult>
   /** Removes a key. One that does not exist is no error. */
   delete(key: string): Observable<Written>
-  /** Emits the entries whose keys begin with `prefix`, in order; `first` begins behind others. */
+  /** Emits the entries whose keys begin with `prefix`, in order; from the key `first` on. */
   list(
     prefix: string,
     options?: StoreReadOptions & {
@@ -132,9 +145,9 @@ export interface StoreCalls<Value = unknown, Input = Value> {
   transact(transaction: Transaction<Input>): Observable<TransactionResult>
   /**
    * Emits each change of the keys that begin with `prefix`, once and in order: those from the
-   * revision `from` on, or later ones. It is served by this replica, and costs the leader nothing.
-   * It errors with `REVISION_COMPACTED` where changes are missing: the store keeps the latest
-   * 10,000.
+   * revision `from` on, or else later ones, including every write that this store makes after the
+   * subscription. It errors with `REVISION_COMPACTED` if it has missed changes that the store no
+   * longer has.
    */
   watch(
     prefix: string,
@@ -160,19 +173,103 @@ export interface StoreCalls<Value = unknown, Input = Value> {
   lock(name: string, options: { readonly ttlMs: number }): Observable<HeldLock>
   /**
    * Subscribes to what `project` returns at one subscriber of the whole cluster at a time: when
-   * that ends, at the next one. It is a lock, with the same limits.
+   * that ends, at the next one. It is a lock, with the same limits. The job's `signal` aborts when
+   * it has to stop. If the job is a promise, the lock is released only once that has settled.
+   *
+   * @param options.ttlMs default: 5,000
    */
   singleton<T>(
     name: string,
-    project: (lock: HeldLock) => ObservableInput<T>,
+    project: (lock: JobLock) => ObservableInput<T>,
     options?: { readonly ttlMs?: number | undefined },
   ): Observable<T>
 }
 
+/** The calls on keys, of a whole store or of one prefix. */
+export interface StoreView<Value = unknown, Input = Value> extends Omit<
+  StoreCalls<Value, Input>,
+  'lease' | 'lock' | 'singleton'
+> {
+  /**
+   * Reads a key, and writes what `change` returns unless the key has changed meanwhile; then it
+   * tries again. The key keeps its lease. Subscribe to the result, or await it.
+   *
+   * ```ts no-run
+   * const { value } = await counters.update('visits', (count = 0) => count + 1)
+   * ```
+   *
+   * Like `put`, it writes once however often it is subscribed to. It errors as `get` and `put` do,
+   * with what `change` throws, and with `INVALID_ARGUMENT` if `change` returns undefined.
+   *
+   * @param change gets undefined for a missing key, and may run several times
+   */
+  update(
+    key: string,
+    change: (value: Value | undefined) => Input | PromiseLike<Input>,
+  ): Observable<Written & { readonly value: Input }> &
+    PromiseLike<Written & { readonly value: Input }>
+  /**
+   * Emits the values under a prefix as a map in key order, and a new map after changes. Each map is
+   * a state that the store has had. It errors as `watchAll` does.
+   *
+   * ```ts no-run
+   * store.watchMap('workers/').subscribe((workers) => console.log([...workers.keys()]))
+   * ```
+   */
+  watchMap(prefix?: string): Observable<ReadonlyMap<string, Value>>
+}
+
 /** A linearizable key-value store, on the disks of several nodes. */
 export interface Store<Value = unknown, Input = Value>
-  extends StoreCalls<Value, Input>, AsyncDisposable {
-  /** Ends everything that is subscribed to. The node stays open. */
+  extends StoreCalls<Value, Input>, StoreView<Value, Input>, AsyncDisposable {
+  /**
+   * Emits when the store or its node begins to close. A stream with `takeUntil(store.closing)`
+   * completes instead of erroring with `CLOSED`.
+   */
+  readonly closing: Observable<void>
+  /**
+   * Takes a lock, runs a job once, and releases the lock when the job has ended. Subscribe to the
+   * result for the job's values, or await it for the last one.
+   *
+   * ```ts no-run
+   * await store.withLock('migrate', async ({ token, signal }) => migrate(token, signal))
+   * ```
+   *
+   * It errors with the job's error, `LOCK_LOST` or `CLOSED`. Locks are not reentrant.
+   *
+   * @param options.ttlMs how long the lock outlives a dead process. Default: 5,000
+   */
+  withLock<T>(
+    name: string,
+    job: (lock: JobLock) => ObservableInput<T>,
+    options?: { readonly ttlMs?: number | undefined },
+  ): Observable<T> & PromiseLike<T>
+  /**
+   * Returns the keys under a prefix, with a schema in place of the store's. The view's keys are
+   * relative to the prefix.
+   *
+   * ```ts no-run
+   * const workers = store.view('workers/', { schema: Worker, rejected: console.warn })
+   * workers.put('7', { slots: 4 }).subscribe()
+   * ```
+   *
+   * @param options.rejected receives entries that do not match, which then count as absent.
+   *   Without it, reading one errors with `VALUE_INVALID`
+   * @throws ClusterError `INVALID_ARGUMENT`
+   */
+  view<S extends AnySchema>(
+    prefix: string,
+    options: { readonly schema: S; readonly rejected?: Sink<RejectedEntry> | undefined },
+  ): StoreView<OutputOf<S>, InputOf<S>>
+  /** Without a schema of its own, a view has the store's. */
+  view(
+    prefix: string,
+    options?: { readonly rejected?: Sink<RejectedEntry> | undefined },
+  ): StoreView<Value, Input>
+  /**
+   * Aborts jobs, releases leases and locks, and ends every subscription with `CLOSED`. It waits for
+   * async jobs up to the node's `closeTimeoutMs`. The node stays open.
+   */
   close(): Promise<void>
 }
 

@@ -1,58 +1,124 @@
 /** Reads and writes a store through the replica of this process. */
 import {
+  type ChangeBatch,
+  type ListQuery,
+  type StoreQuery,
+  readPage,
+} from '../state/store-query.ts'
+import {
+  EMPTY,
   type Observable,
+  type SchedulerLike,
   concat,
-  concatMap,
   defer,
+  filter,
   ignoreElements,
   map,
   merge,
-  share,
+  of,
+  onErrorResumeNext,
+  take,
   throwError,
+  timer,
 } from 'rxjs'
-import { type StoreAccess, compactedError } from '../client/store-access.ts'
-import type { StoreCommand, StoreResult } from '../state/store-command.ts'
-import type { ChangeBatch } from '../state/store-query.ts'
+import {
+  type Page,
+  type ReadMode,
+  type StoreAccess,
+  type Warn,
+  closedError,
+} from '../client/store-access.ts'
+import type { Revision, StoreCommand, StoreResult } from '../state/store-command.ts'
+import type { ChangeSource } from './change-source.ts'
 import { ClusterError } from '../../model/cluster-error.ts'
-import type { OpenReplica } from '../../replication/open-replica.ts'
-import type { Revision } from '../state/store-command.ts'
-import type { StoreMachine } from './store-machine.ts'
+import { ReplyRoom } from './reply-room.ts'
+import type { SortedEntries } from '../state/entry-list.ts'
+import type { StoreRecord } from '../state/store-record.ts'
+import type { StoreReplica } from './store-machine.ts'
 import type { StoreState } from '../state/store-state.ts'
 
-/** The replica of a store. */
-export type StoreReplica = OpenReplica<StoreState, StoreCommand, StoreResult>
+/** A listing lets timers and sockets run after this much: decoding it takes tens of milliseconds. */
+const PAGE_BYTES = 4 * 1024 * 1024
 
-/** Creates the access of a process that has a replica. */
-export function localAccess(replica: StoreReplica, machine: StoreMachine): LocalAccess {
-  const state = replica.read((present) => present, { mode: 'local' })
-  const closed = throwError(() => new ClusterError('CLOSED', 'the store is closed'))
-  const end = concat(replica.status.pipe(ignoreElements()), closed)
-  // One read for all watchers: a change is as cheap for a thousand of them as it can be.
-  const states = merge(end, merge(machine.changed, replica.restored).pipe(concatMap(() => state)))
-  const later = states.pipe(share())
-  return {
-    propose: (command) => replica.propose(command),
-    read: (query, mode) => replica.read((present) => present.read(query), { mode }),
-    changes: (prefix, first, _, bytesMax) =>
-      defer(() => {
-        let next = first
-        const pull = (present: StoreState): ChangeBatch => {
-          const batch = present.changes(prefix, next, bytesMax)
-          if (batch === undefined) throw compactedError(next)
-          next = batch.next
-          return batch
-        }
-        return merge(state, later).pipe(map(pull))
+/** The access of a process that has a replica. */
+export class LocalAccess implements StoreAccess {
+  readonly warn: Warn
+  readonly ended: Observable<never>
+  readonly #replica: StoreReplica
+  readonly #source: ChangeSource
+  readonly #scheduler: SchedulerLike
+  /** Errors when no more changes will come. */
+  readonly #stopped: Observable<never>
+
+  constructor(replica: StoreReplica, source: ChangeSource, scheduler: SchedulerLike, warn: Warn) {
+    this.warn = warn
+    this.#replica = replica
+    this.#source = source
+    this.#scheduler = scheduler
+    this.ended = concat(replica.status.pipe(ignoreElements()), throwError(closedError))
+    const removed = replica.standing.pipe(
+      filter((standing) => standing === 'removed'),
+      map(() => {
+        const what = `this replica was removed from ${replica.group}, and gets no more changes`
+        throw new ClusterError('REPLICA_REMOVED', `${what}: use connectStore`)
       }),
+    )
+    this.#stopped = merge(this.ended, removed)
   }
-}
 
-/** Its batches of changes can be limited in size, for messages. */
-export interface LocalAccess extends StoreAccess {
-  changes(
-    prefix: string,
-    first: Revision,
-    last?: Revision,
-    bytesMax?: number,
-  ): Observable<ChangeBatch>
+  get version(): number {
+    return this.#replica.version
+  }
+
+  get hasContact(): boolean {
+    return this.#replica.standing.value !== 'starting'
+  }
+
+  propose(command: StoreCommand): Observable<{ readonly result: StoreResult }> {
+    return this.#replica.propose(command)
+  }
+
+  upkeep(command: StoreCommand): Observable<{ readonly result: StoreResult }> {
+    return this.#replica.upkeep(command)
+  }
+
+  read(query: StoreQuery, mode: ReadMode): Observable<Page> {
+    const look = (state: StoreState): Page => {
+      const { revision, sorted } = state
+      if (query.type === 'list') return this.#page(sorted, revision, query)
+      return { records: state.find(query.key), revision }
+    }
+    return this.#replica.read(look, { mode })
+  }
+
+  changes(prefixes: readonly string[], first: Revision, wait: boolean): Observable<ChangeBatch> {
+    const ready = wait ? this.#source.whenChanged(prefixes, first) : of(undefined)
+    return merge(ready, this.#stopped).pipe(
+      take(1),
+      map(() => this.#source.read(prefixes, first, () => true)),
+    )
+  }
+
+  handOver(): Observable<unknown> {
+    const transfer = defer(() => {
+      const { role, voters } = this.#replica.status.value
+      return role === 'leader' && voters.length > 1 ? this.#replica.transfer() : EMPTY
+    })
+    // If it fails, the others elect a leader by themselves.
+    return onErrorResumeNext(transfer)
+  }
+
+  close(): Observable<unknown> {
+    return this.#replica.closing()
+  }
+
+  #page(entries: SortedEntries<StoreRecord>, revision: Revision, query: ListQuery): Page {
+    if (query.follow) this.#source.retain(revision + 1)
+    const page = readPage(entries, revision, query, new ReplyRoom(PAGE_BYTES).fits)
+    if (page.rest === undefined) return page
+    const pinned = entries.pin()
+    const next = { ...query, first: page.rest, limit: query.limit - page.records.length }
+    const more = timer(0, this.#scheduler).pipe(map(() => this.#page(pinned, revision, next)))
+    return { ...page, more }
+  }
 }

@@ -1,8 +1,9 @@
 /** The creation function `openStore`. */
 import type { AnySchema, InputOf, OutputOf } from '../../ports/schema.ts'
-import { type GroupMailbox, openReplica } from '../../replication/open-replica.ts'
+import type { GroupMailbox } from '../../replication/replica.ts'
+import { openReplica } from '../../replication/open-replica.ts'
 import type { ReplicatedStore, StoreOptions } from '../client/store.ts'
-import type { StoreCommand, StoreResult } from '../state/store-command.ts'
+import type { StoreCommand } from '../state/store-command.ts'
 import { CLIENT_RULES, clientSetupOf } from '../client/client-options.ts'
 import {
   AN_OBJECT,
@@ -12,16 +13,22 @@ import {
   numberFrom,
 } from '../../model/check-arguments.ts'
 import { StoreClient } from '../client/store-client.ts'
-import type { StoreReplica } from './local-access.ts'
-import type { StoreState } from '../state/store-state.ts'
-import { leadStore } from './lead-store.ts'
-import { localAccess } from './local-access.ts'
+import { type StoreReplica, storeMachine } from './store-machine.ts'
+import { DEFAULT_STORE_LIMITS } from '../state/store-state.ts'
+import { Subject, interval, merge, tap } from 'rxjs'
+import { ChangeSource } from './change-source.ts'
+import { DEFAULT_LIMITS } from '../../model/limits.ts'
+import { LocalAccess } from './local-access.ts'
+import { StoreServer } from './store-server.ts'
+import { isClusterError } from '../../model/cluster-error.ts'
+import { messageOf } from '../../base/thrown-text.ts'
 import { serveStore } from './serve-store.ts'
-import { storeMachine } from './store-machine.ts'
-import { groupChannel } from '../../ports/node-services.ts'
+import { servicesOf } from '../../ports/node-services.ts'
+import { storeUpkeep } from './store-upkeep.ts'
+import { warnerOf } from '../client/store-access.ts'
 
-const STORE_BYTES = 256 * 1024 * 1024
-const LEASE_MS = 600_000
+/** How often unused pins and retained changes are dropped. */
+const SWEEP_MS = 5_000
 
 const LIMITS = { maxStoreBytes: countFrom({ min: 1 }), maxLeaseMs: numberFrom({ min: 1 }) }
 
@@ -56,31 +63,40 @@ export function openStore(mailbox: GroupMailbox, options: StoreOptions): Replica
   const own = { maxValueBytes, schema, maxStoreBytes, maxLeaseMs }
   checkOptions('openStore', own, { optional: { ...CLIENT_RULES, ...LIMITS } })
   const setup = clientSetupOf('openStore', options)
-  const machine = storeMachine()
-  const replica = openReplica<StoreState, StoreCommand, StoreResult>(mailbox, {
-    ...replicaOptions,
-    machine,
-  }) as StoreReplica
-  const access = localAccess(replica, machine)
-  const limits = { maxBytes: maxStoreBytes ?? STORE_BYTES, maxLeaseMs: maxLeaseMs ?? LEASE_MS }
-  leadStore(replica, limits, setup.scheduler).subscribe({ error: () => undefined })
-  serveStore(groupChannel(mailbox, 'store', replica.group), replica, access, setup.scheduler)
-  return new OpenStore(replica, { ...setup, access })
-}
-
-class OpenStore extends StoreClient<unknown, unknown> implements ReplicatedStore {
-  readonly replica: StoreReplica
-
-  constructor(replica: StoreReplica, setup: ConstructorParameters<typeof StoreClient>[0]) {
-    super(setup)
-    this.replica = replica
+  const { scheduler } = setup
+  const commands = new Subject<StoreCommand>()
+  const machine = storeMachine(commands)
+  const replica = openReplica(mailbox, { ...replicaOptions, machine }) as StoreReplica
+  const warn = warnerOf(mailbox, replica.group)
+  const source = new ChangeSource(replica)
+  const access = new LocalAccess(replica, source, scheduler, warn)
+  const nodeLimits = servicesOf(mailbox)?.limits ?? DEFAULT_LIMITS
+  const server = new StoreServer(replica, source, nodeLimits, scheduler)
+  const limits = {
+    maxBytes: maxStoreBytes ?? DEFAULT_STORE_LIMITS.maxBytes,
+    maxLeaseMs: maxLeaseMs ?? DEFAULT_STORE_LIMITS.maxLeaseMs,
   }
-
-  close(): Promise<void> {
-    return this.replica.close()
+  const onRestored = (): void => {
+    source.onRestored()
+    // After a repair, the same revision may have other entries.
+    server.pins.sweep(scheduler.now(), 0)
   }
-
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.close()
+  const sweep = (): void => {
+    source.sweep()
+    server.pins.sweep(scheduler.now())
   }
+  // All background work is one subscription, which ends with the replica.
+  merge(
+    access.ended,
+    commands.pipe(tap(() => source.onCommand())),
+    replica.restored.pipe(tap(onRestored)),
+    interval(SWEEP_MS, scheduler).pipe(tap(sweep)),
+    storeUpkeep(replica, commands, limits, scheduler, warn),
+    serveStore(mailbox, replica.group, server),
+  ).subscribe({
+    error: (error: unknown) => {
+      if (!isClusterError(error, 'CLOSED')) warn(`stopped: ${messageOf(error)}`)
+    },
+  })
+  return Object.assign(new StoreClient(mailbox, access, setup), { replica })
 }

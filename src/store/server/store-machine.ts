@@ -1,42 +1,31 @@
-/** The state machine of a store, and a signal for its watchers. */
-import { Subject, asapScheduler } from 'rxjs'
+/** The state machine of a store. */
+import { STORE_VERSION, StoreState } from '../state/store-state.ts'
+import { type SavedPart, loadStore, saveStore } from '../state/store-snapshot.ts'
 import { type StoreCommand, type StoreResult, isStoreCommand } from '../state/store-command.ts'
-import { invalidArgument } from '../../model/check-arguments.ts'
+import type { Observer } from 'rxjs'
+import type { OpenReplica } from '../../replication/live-replica.ts'
 import type { StateMachine } from '../../replication/state-machine.ts'
-import { StoreState } from '../state/store-state.ts'
+import { invalidArgument } from '../../model/check-arguments.ts'
 
-/** A state machine whose changes are observed. */
-export interface StoreMachine extends Required<
-  StateMachine<StoreState, StoreCommand, StoreResult>
-> {
-  /** Emits after changes: once for all of a task. */
-  readonly changed: Subject<void>
-}
+/** The replica of a store. */
+export type StoreReplica = OpenReplica<StoreState, StoreCommand, StoreResult>
 
-/** Creates the state machine of one replica. */
-export function storeMachine(): StoreMachine {
-  const changed = new Subject<void>()
-  let isScheduled = false
-  const notify = (): void => {
-    if (isScheduled) return
-    isScheduled = true
-    asapScheduler.schedule(() => {
-      isScheduled = false
-      changed.next()
-    })
-  }
+/** @param commands gets each valid command, just before it is applied */
+export function storeMachine(
+  commands: Pick<Observer<StoreCommand>, 'next'>,
+): StateMachine<StoreState, StoreCommand, StoreResult> {
   return {
-    changed,
-    version: undefined,
+    version: STORE_VERSION,
     initial: () => new StoreState(),
-    apply: (state, command, { index }) => {
-      notify()
-      if (!isStoreCommand(command))
+    apply: (state, command, { index, version = 1 }) => {
+      if (!isStoreCommand(command)) {
         throw invalidArgument('propose', ['command: expected one of a store'])
-      return state.apply(command, index)
+      }
+      commands.next(command)
+      return state.apply(command, index, version)
     },
     hash: (state) => state.hash,
-    save: (state) => state.save(),
-    load: (state, part) => state.load(part as Parameters<StoreState['load']>[0]),
+    save: (state, version = 1) => saveStore(state, version),
+    load: (state, part) => loadStore(state, part as SavedPart),
   }
 }

@@ -11,19 +11,30 @@ interface Chunk<Entry> {
   /** Not empty; their keys ascend. */
   readonly entries: Entry[]
   bytes: number
+  /** The number of pins before it was made. A later pin shares it. */
+  readonly pins: number
+}
+
+/** Entries in key order, for reading. */
+export interface SortedEntries<Entry> {
+  /** Iterates over the entries from the key `first` on. */
+  from(first: string): Generator<Entry, void>
+  /** Returns all entries, in parts of a few hundred kilobytes. */
+  parts(): readonly (readonly Entry[])[]
+  /** Returns the present entries, without copying them. Later changes do not affect the result. */
+  pin(): SortedEntries<Entry>
 }
 
 /** A sorted list of entries with different keys: by UTF-16 code units, as `<` compares them. */
 export class EntryList<Entry extends { readonly key: string; readonly bytes: number }> {
-  readonly #chunks: Chunk<Entry>[] = []
-  /** The chunks that a snapshot has. */
-  #saved = new WeakSet<Chunk<Entry>>()
+  #chunks: Chunk<Entry>[] = []
+  #pins = 0
 
   /** Adds an entry, or replaces the one with this key. */
   set(entry: Entry): void {
     const at = Math.max(0, this.#indexOf(entry.key))
     if (at === this.#chunks.length) {
-      this.#chunks.push({ entries: [entry], bytes: entry.bytes })
+      this.#chunks.push({ entries: [entry], bytes: entry.bytes, pins: this.#pins })
       return
     }
     const chunk = this.#writable(at)
@@ -44,7 +55,6 @@ export class EntryList<Entry extends { readonly key: string; readonly bytes: num
     if (chunk.entries.length === 0) this.#chunks.splice(at, 1)
   }
 
-  /** Iterates over the entries from the key `first` on. */
   *from(first: string): Generator<Entry, void> {
     let at = Math.max(0, this.#indexOf(first))
     let position = positionIn(this.#chunks[at]?.entries ?? [], first)
@@ -54,9 +64,14 @@ export class EntryList<Entry extends { readonly key: string; readonly bytes: num
     }
   }
 
-  /** Returns all entries, in parts of some hundred kilobytes. Later changes do not change them. */
-  save(): readonly (readonly Entry[])[] {
-    this.#saved = new WeakSet(this.#chunks)
+  pin(): SortedEntries<Entry> {
+    const pinned = new EntryList<Entry>()
+    pinned.#chunks = [...this.#chunks]
+    this.#pins++
+    return pinned
+  }
+
+  parts(): readonly (readonly Entry[])[] {
     return this.#chunks.flatMap(({ entries, bytes }) =>
       bytes <= PART_BYTES ? [entries] : inParts(entries),
     )
@@ -75,8 +90,8 @@ export class EntryList<Entry extends { readonly key: string; readonly bytes: num
 
   #writable(at: number): Chunk<Entry> {
     const chunk = this.#chunks[at] as Chunk<Entry>
-    if (!this.#saved.has(chunk)) return chunk
-    const copy = { entries: [...chunk.entries], bytes: chunk.bytes }
+    if (chunk.pins === this.#pins) return chunk
+    const copy = { entries: [...chunk.entries], bytes: chunk.bytes, pins: this.#pins }
     this.#chunks[at] = copy
     return copy
   }
@@ -86,7 +101,7 @@ export class EntryList<Entry extends { readonly key: string; readonly bytes: num
     const entries = chunk.entries.splice(CHUNK_MAX / 2)
     const bytes = entries.reduce((sum, entry) => sum + entry.bytes, 0)
     chunk.bytes -= bytes
-    this.#chunks.splice(at + 1, 0, { entries, bytes })
+    this.#chunks.splice(at + 1, 0, { entries, bytes, pins: this.#pins })
   }
 }
 
@@ -101,13 +116,14 @@ function positionIn(entries: readonly { readonly key: string }[], key: string): 
   return low
 }
 
-function inParts<Entry extends { readonly bytes: number }>(
+/** Splits entries into the parts of a snapshot. */
+export function inParts<Entry extends { readonly bytes: number }>(
   entries: readonly Entry[],
 ): readonly (readonly Entry[])[] {
   const parts: Entry[][] = []
   let bytes = Infinity
   for (const entry of entries) {
-    if (bytes + entry.bytes > PART_BYTES) {
+    if (bytes + entry.bytes > PART_BYTES || parts.at(-1)?.length === CHUNK_MAX) {
       parts.push([])
       bytes = 0
     }

@@ -1,50 +1,83 @@
-/** The latest changes of a store. A watcher is a position in them, and costs no memory. */
-import type { Revision, StoreChange } from './store-command.ts'
+/**
+ * The latest changes of a store. A watcher is a position in them.
+ *
+ *     dropped │ retained for this replica's readers │ replicated: in snapshots and the digest
+ */
+import { CompactedKeys } from './compacted-keys.ts'
+import type { Revision } from './store-command.ts'
+import type { StoreRecord } from './store-record.ts'
 
-/** How many changes are there at least, once as many have happened, unless they are large. */
+/** The replicated part has at least this many changes, unless they are large. */
 const CHANGES_MAX = 10_000
-/** The values of the changes: some of them are in no entry any more. */
+/** Above this, the replicated part is cut to half of it. */
 const BYTES_MAX = 64 * 1024 * 1024
-/** They are forgotten together, because each removal moves the others. */
-const FORGET = 1_000
+/** Changes are compacted in batches of this size. */
+const COMPACT = 1_000
+const RETAINED_BYTES_MAX = 128 * 1024 * 1024
+/** Roughly the memory of a record, beyond its key and value. */
+const RECORD_BYTES = 100
 
 /** Changes with consecutive revisions. */
 export class History {
-  #changes: StoreChange[] = []
+  /** Σ hashes of the replicated part. */
+  hash = 0
+  compacted: CompactedKeys | undefined
+  /** Returns the oldest revision that a reader of this replica needs. */
+  neededFrom: () => Revision = () => Infinity
+  readonly #changes: StoreRecord[] = []
+  /** The position where the replicated part starts. */
+  #start = 0
   #bytes = 0
+  #retainedBytes = 0
 
-  add(change: StoreChange): void {
-    this.#changes.push(change)
-    this.#bytes += bytesOf(change)
-    if (this.#changes.length >= CHANGES_MAX + FORGET || this.#bytes > BYTES_MAX) this.#forget()
+  add(change: StoreRecord): void {
+    const count = this.#changes.push(change) - this.#start
+    this.#bytes += change.bytes
+    this.hash = (this.hash + change.hash) | 0
+    if (count >= CHANGES_MAX + COMPACT || this.#bytes > BYTES_MAX) this.#compact()
   }
 
-  /** Returns all changes. Later ones do not change the result. */
-  save(): readonly StoreChange[] {
-    return [...this.#changes]
+  /** Returns the replicated part. Later changes do not affect the result. */
+  save(): readonly StoreRecord[] {
+    return this.#changes.slice(this.#start)
   }
 
-  /** Returns the changes from a revision on; undefined where some of them are forgotten. */
-  from(revision: Revision): readonly StoreChange[] | undefined {
-    const first = this.#changes[0]?.revision
-    return first === undefined || revision < first
-      ? undefined
-      : this.#changes.slice(revision - first)
+  at(revision: Revision): StoreRecord | undefined {
+    return this.#changes[revision - (this.#changes[0]?.revision ?? 0)]
   }
 
-  #forget(): void {
-    let count = Math.max(0, this.#changes.length - CHANGES_MAX)
-    let bytes = this.#changes.slice(0, count).reduce((sum, change) => sum + bytesOf(change), 0)
-    // The latest change stays: it says where the history begins.
-    while (this.#bytes - bytes > BYTES_MAX / 2 && count < this.#changes.length - 1) {
-      bytes += bytesOf(this.#changes[count++] as StoreChange)
+  /** Returns where a watcher of some prefixes continues; undefined if it may have missed changes. */
+  resume(prefixes: readonly string[], first: Revision): Revision | undefined {
+    if (this.at(first) !== undefined) return first
+    const isQuiet = prefixes.every((prefix) => this.compacted?.isQuiet(prefix, first))
+    return isQuiet ? this.#changes[this.#start]?.revision : undefined
+  }
+
+  /** Drops the retained changes that no reader needs, and those beyond the limit. */
+  release(): void {
+    if (this.#start === 0) return
+    const needed = this.neededFrom()
+    let count = 0
+    for (; count < this.#start; count++) {
+      const { revision, bytes } = this.#changes[count] as StoreRecord
+      if (revision >= needed && this.#retainedBytes <= RETAINED_BYTES_MAX) break
+      this.#retainedBytes -= bytes + RECORD_BYTES
     }
-    this.#changes.splice(0, count)
-    this.#bytes -= bytes
+    if (count > 0) this.#changes.splice(0, count)
+    this.#start -= count
   }
-}
 
-/** Returns how much memory a change keeps. */
-export function bytesOf(change: StoreChange): number {
-  return change.type === 'put' ? change.bytes : change.key.length
+  #compact(): void {
+    // The latest change stays: it says where the history begins.
+    for (let count = this.#changes.length - this.#start; count > 1; count--) {
+      if (count <= CHANGES_MAX && this.#bytes <= BYTES_MAX / 2) break
+      const { key, revision, bytes, hash } = this.#changes[this.#start++] as StoreRecord
+      this.compacted ??= new CompactedKeys({ since: revision, slots: [] })
+      this.compacted.add(key, revision)
+      this.#bytes -= bytes
+      this.#retainedBytes += bytes + RECORD_BYTES
+      this.hash = (this.hash - hash) | 0
+    }
+    this.release()
+  }
 }

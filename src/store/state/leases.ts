@@ -14,6 +14,7 @@
  * for. It lasts up to 1.5 s longer than asked, and never shorter.
  */
 import type { LeaderClock, LeaseId } from './store-command.ts'
+import { hashNumber, hashSequence } from './digest.ts'
 
 interface Lease {
   readonly ttlMs: number
@@ -26,7 +27,7 @@ interface Lease {
 }
 
 /** What a snapshot has. */
-interface SavedLeases {
+export interface SavedLeases {
   readonly nowMs: number
   readonly clock: LeaderClock
   readonly leases: readonly (readonly [LeaseId, ttlMs: number, Lease['expiresAtMs']])[]
@@ -40,23 +41,32 @@ export class Leases {
   #clock: LeaderClock = { leader: 0, atMs: 0 }
   readonly #leases = new Map<LeaseId, Lease>()
   readonly #locks = new Map<string, LeaseId[]>()
+  /** Σ hashes of the leases. */
+  #sum = 0
 
   get size(): number {
     return this.#leases.size
+  }
+
+  /** Equal for equal clocks, leases and locks. A lock's queue is in the order of its leases. */
+  get hash(): number {
+    return hashNumber(hashNumber(this.#sum, this.nowMs), this.#clock.leader)
   }
 
   has(lease: LeaseId): boolean {
     return this.#leases.has(lease)
   }
 
-  grant(lease: LeaseId, ttlMs: number): void {
-    this.#leases.set(lease, { ttlMs, expiresAtMs: 'new', keys: new Set(), lock: undefined })
+  grant(id: LeaseId, ttlMs: number, expiresAtMs: Lease['expiresAtMs'] = 'new'): void {
+    const lease: Lease = { ttlMs, expiresAtMs, keys: new Set(), lock: undefined }
+    this.#leases.set(id, lease)
+    this.#count(id, lease, 1)
   }
 
   /** @returns whether it is there */
   renew(lease: LeaseId): boolean {
     const found = this.#leases.get(lease)
-    if (found !== undefined) found.expiresAtMs = 'new'
+    if (found !== undefined) this.#change(lease, found, { expiresAtMs: 'new' })
     return found !== undefined
   }
 
@@ -68,9 +78,10 @@ export class Leases {
     this.#clock = { leader, atMs }
     const expired: LeaseId[] = []
     for (const [id, lease] of this.#leases) {
-      if (lease.expiresAtMs === 'new') lease.expiresAtMs = 'seen'
-      else if (lease.expiresAtMs === 'seen') lease.expiresAtMs = this.nowMs + lease.ttlMs
-      else if (lease.expiresAtMs <= this.nowMs) expired.push(id)
+      if (lease.expiresAtMs === 'new') this.#change(id, lease, { expiresAtMs: 'seen' })
+      else if (lease.expiresAtMs === 'seen') {
+        this.#change(id, lease, { expiresAtMs: this.nowMs + lease.ttlMs })
+      } else if (lease.expiresAtMs <= this.nowMs) expired.push(id)
     }
     return expired
   }
@@ -87,7 +98,7 @@ export class Leases {
   queue(name: string, lease: LeaseId): boolean {
     const waiting = this.#locks.get(name)
     const found = this.#leases.get(lease)
-    if (found !== undefined) found.lock = name
+    if (found !== undefined) this.#change(lease, found, { lock: name })
     if (waiting === undefined) this.#locks.set(name, [lease])
     else waiting.push(lease)
     return waiting === undefined
@@ -99,7 +110,9 @@ export class Leases {
 
   /** Forgets a lease. Returns its keys, and the lock that it has held. */
   end(lease: LeaseId): { readonly keys: readonly string[]; readonly lock: string | undefined } {
-    const { keys = [], lock = '' } = this.#leases.get(lease) ?? {}
+    const found = this.#leases.get(lease)
+    const { keys = [], lock = '' } = found ?? {}
+    if (found !== undefined) this.#count(lease, found, -1)
     this.#leases.delete(lease)
     const waiting = this.#locks.get(lock) ?? []
     const position = waiting.indexOf(lease)
@@ -124,10 +137,18 @@ export class Leases {
   restore({ nowMs, clock, leases, locks }: SavedLeases): void {
     this.nowMs = nowMs
     this.#clock = clock
-    for (const [id, ttlMs, expiresAtMs] of leases) {
-      const keys = new Set<string>()
-      this.#leases.set(id, { ttlMs, expiresAtMs, keys, lock: undefined })
-    }
+    for (const [id, ttlMs, expiresAtMs] of leases) this.grant(id, ttlMs, expiresAtMs)
     for (const [name, waiting] of locks) for (const lease of waiting) this.queue(name, lease)
+  }
+
+  #change(id: LeaseId, lease: Lease, change: Partial<Lease>): void {
+    this.#count(id, lease, -1)
+    this.#count(id, Object.assign(lease, change), 1)
+  }
+
+  #count(id: LeaseId, { ttlMs, expiresAtMs: end, lock = '' }: Lease, sign: 1 | -1): void {
+    const fixed = hashSequence(hashNumber(hashNumber(1, id), ttlMs), lock)
+    const hash = typeof end === 'number' ? hashNumber(fixed, end) : hashSequence(fixed, end)
+    this.#sum = (this.#sum + sign * hash) | 0
   }
 }

@@ -19,9 +19,13 @@ export interface StoreEntry<Value = unknown> {
 }
 
 /** A change of one key. */
-export type StoreChange<Value = unknown> =
+export type StoreChange<Value = unknown> = (
   | ({ readonly type: 'put' } & StoreEntry<Value>)
   | { readonly type: 'delete'; readonly key: string; readonly revision: Revision }
+) & {
+  /** Set if the watch's next change belongs to the same transaction; absent on the last one. */
+  readonly hasMore?: true | undefined
+}
 
 /** The index of the entry that has granted a lease. */
 export type LeaseId = number
@@ -31,7 +35,9 @@ export type StoreWrite =
   | {
       readonly type: 'put'
       readonly key: string
-      readonly value: unknown
+      readonly value?: unknown
+      /** From version 2 on: the encoded value, instead of `value`. */
+      readonly data?: Uint8Array
       /** The size of the encoded value. */
       readonly bytes: number
       readonly lease?: LeaseId | undefined
@@ -68,7 +74,9 @@ export type StoreCommand =
       readonly else: readonly StoreWrite[]
     }
   | { readonly type: 'grant'; readonly ttlMs: number }
-  | { readonly type: 'renew' | 'revoke'; readonly lease: LeaseId }
+  /** With `isLast`, the holder's node is closing, and the members revoke the lease shortly after. */
+  | { readonly type: 'renew'; readonly lease: LeaseId; readonly isLast?: boolean }
+  | { readonly type: 'revoke'; readonly lease: LeaseId }
   /** Queues for a lock, with a lease of its own. */
   | { readonly type: 'lock'; readonly name: string; readonly ttlMs: number }
   /** The clock of the store goes on: see `leases.ts`. */

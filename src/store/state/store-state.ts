@@ -2,39 +2,43 @@
 import type {
   LeaseId,
   Revision,
-  StoreChange,
   StoreCommand,
   StoreCondition,
-  StoreEntry,
   StoreLimits,
   StoreResult,
   StoreWrite,
   TransactResult,
 } from './store-command.ts'
-import type { ChangeBatch, StoreAnswer, StoreQuery } from './store-query.ts'
-import { EntryList } from './entry-list.ts'
-import { History, bytesOf } from './history.ts'
+import { EntryList, type SortedEntries } from './entry-list.ts'
+import { Leases, type SavedLeases } from './leases.ts'
+import { StoreRecord, lockKey } from './store-record.ts'
+import { encodeValue, storedBytes } from './stored-value.ts'
+import { History } from './history.ts'
 import type { Index } from '../../consensus/raft/raft-log.ts'
-import { Leases } from './leases.ts'
+import type { SavedCompactedKeys } from './compacted-keys.ts'
+import { hashNumber } from './digest.ts'
 
-/** Keys of the store itself begin so. Those of its users do not. */
-export const INTERNAL = '\0'
+/**
+ * The latest version of `apply`. Version 2 takes encoded values, deletes a lease's keys in key
+ * order, and counts a key that a transaction writes twice only once towards the size limit.
+ */
+export const STORE_VERSION = 2
 
-/** Returns the key that says which lease holds a lock. Its revision is the token. */
-export function lockKey(name: string): string {
-  return `${INTERNAL}lock/${name}`
+/** The whole replicated state at one moment. */
+export interface StoreImage {
+  readonly revision: Revision
+  readonly limits: StoreLimits
+  readonly leases: SavedLeases
+  readonly entries: SortedEntries<StoreRecord>
+  readonly changes: readonly StoreRecord[]
+  readonly compacted: SavedCompactedKeys | undefined
 }
 
-/** What a snapshot has. */
-type SavedPart =
-  | { readonly type: 'entries'; readonly entries: readonly StoreEntry[] }
-  | { readonly type: 'changes'; readonly changes: readonly StoreChange[] }
-  | { readonly type: 'leases'; readonly leases: ReturnType<Leases['save']> }
-  | { readonly type: 'head'; readonly revision: Revision; readonly limits: StoreLimits }
-
-const PART_CHANGES = 100
 /** Until the first leader has written its own. */
-const DEFAULT_LIMITS: StoreLimits = { maxBytes: 256 * 1024 * 1024, maxLeaseMs: 600_000 }
+export const DEFAULT_STORE_LIMITS: StoreLimits = {
+  maxBytes: 256 * 1024 * 1024,
+  maxLeaseMs: 600_000,
+}
 
 /** A store. */
 export class StoreState {
@@ -42,90 +46,63 @@ export class StoreState {
   revision: Revision = 0
   /** Σ bytes of the values and keys. */
   bytes = 0
-  limits = DEFAULT_LIMITS
-  /** Equal for stores with the same keys, revisions and leases of keys. */
-  hash = 0
-  readonly #history = new History()
-  readonly #entries = new Map<string, StoreEntry>()
-  readonly #sorted = new EntryList<StoreEntry>()
-  readonly #leases = new Leases()
+  limits = DEFAULT_STORE_LIMITS
+  readonly history = new History()
+  readonly sorted = new EntryList<StoreRecord>()
+  readonly leases = new Leases()
+  readonly #entries = new Map<string, StoreRecord>()
+  /** Σ hashes of the entries. */
+  #sum = 0
+  /** The version and the first revision of the command being applied. */
+  #version = 1
+  #begin: Revision = 0
+
+  /** Covers keys, values, history, leases, locks and limits, in constant time. */
+  get hash(): number {
+    const { revision, history, leases, limits } = this
+    const parts = [
+      this.#sum,
+      revision,
+      history.hash,
+      leases.hash,
+      limits.maxBytes,
+      limits.maxLeaseMs,
+    ]
+    return parts.reduce(hashNumber, 1)
+  }
 
   /** Whether the clock has to go on. */
   get hasLeases(): boolean {
-    return this.#leases.size > 0
+    return this.leases.size > 0
   }
 
-  /** The time of the store, in milliseconds since its beginning. */
-  get nowMs(): number {
-    return this.#leases.nowMs
+  /** Returns the entry of a key, or none. */
+  find(key: string): readonly StoreRecord[] {
+    const entry = this.#entries.get(key)
+    return entry === undefined ? [] : [entry]
   }
 
-  get(key: string): StoreEntry | undefined {
-    return this.#entries.get(key)
-  }
-
-  /** @param bytesMax how much the answer may have, but for its last entry */
-  read(query: StoreQuery, bytesMax = Infinity): StoreAnswer {
-    const { revision } = this
-    if (query.type === 'get') {
-      const entry = this.#entries.get(query.key)
-      return { entries: entry === undefined ? [] : [entry], revision }
-    }
-    const { prefix, limit } = query
-    const entries: StoreEntry[] = []
-    let bytes = 0
-    for (const entry of this.#sorted.from(firstKeyOf(query))) {
-      if (entries.length >= limit || !entry.key.startsWith(prefix)) break
-      if (bytes >= bytesMax) return { entries, revision, rest: entry.key }
-      entries.push(entry)
-      bytes += entry.bytes
-    }
-    return { entries, revision }
-  }
-
-  /**
-   * Returns the changes of the keys with a prefix, from a revision on; undefined where some of them
-   * are forgotten.
-   *
-   * @param bytesMax how much they may have, but for the last one
-   */
-  changes(prefix: string, first: Revision, bytesMax = Infinity): ChangeBatch | undefined {
-    if (first > this.revision) return { changes: [], next: first }
-    const all = this.#history.from(first)
-    if (all === undefined) return undefined
-    const changes: StoreChange[] = []
-    let next = first
-    let bytes = 0
-    for (const change of all) {
-      if (bytes >= bytesMax) break
-      next++
-      const { key } = change
-      if (!key.startsWith(prefix) || (prefix === '' && key.startsWith(INTERNAL))) continue
-      changes.push(change)
-      bytes += bytesOf(change)
-    }
-    return { changes, next }
-  }
-
-  apply(command: StoreCommand, index: Index): StoreResult {
+  apply(command: StoreCommand, index: Index, version: number = STORE_VERSION): StoreResult {
+    this.#version = version
+    this.#begin = this.revision + 1
     switch (command.type) {
       case 'transact':
         return this.#transact(command)
       case 'grant':
         return this.#grant(index, command.ttlMs) ?? index
       case 'renew':
-        return this.#leases.renew(command.lease)
+        return this.leases.renew(command.lease)
       case 'revoke':
         this.#end([command.lease])
         return null
       case 'lock': {
         const refusal = this.#grant(index, command.ttlMs)
         if (refusal !== undefined) return refusal
-        if (this.#leases.queue(command.name, index)) this.#giveLock(command.name)
+        if (this.leases.queue(command.name, index)) this.#giveLock(command.name)
         return index
       }
       case 'time':
-        this.#end(this.#leases.advance(command))
+        this.#end(this.leases.advance(command))
         return null
       case 'limits': {
         const { maxBytes, maxLeaseMs } = command
@@ -135,34 +112,23 @@ export class StoreState {
     }
   }
 
-  /** Returns what a snapshot has. Later commands change none of it. */
-  save(): readonly SavedPart[] {
-    const parts: SavedPart[] = [
-      { type: 'head', revision: this.revision, limits: this.limits },
-      { type: 'leases', leases: this.#leases.save() },
-      ...this.#sorted.save().map((entries) => ({ type: 'entries', entries }) as const),
-    ]
-    const changes = this.#history.save()
-    for (let at = 0; at < changes.length; at += PART_CHANGES) {
-      parts.push({ type: 'changes', changes: changes.slice(at, at + PART_CHANGES) })
+  /** Later commands do not affect the result. */
+  image(): StoreImage {
+    return {
+      revision: this.revision,
+      limits: this.limits,
+      leases: this.leases.save(),
+      entries: this.sorted.pin(),
+      changes: this.history.save(),
+      compacted: this.history.compacted?.save(),
     }
-    return parts
-  }
-
-  load(part: SavedPart): void {
-    if (part.type === 'head') {
-      this.revision = part.revision
-      this.limits = part.limits
-    } else if (part.type === 'leases') this.#leases.restore(part.leases)
-    else if (part.type === 'changes') for (const change of part.changes) this.#history.add(change)
-    else for (const entry of part.entries) this.#set(entry)
   }
 
   /** @returns the longest lease, where this one is longer */
   #grant(lease: LeaseId, ttlMs: number): { readonly maxLeaseMs: number } | undefined {
     const { maxLeaseMs } = this.limits
     if (ttlMs > maxLeaseMs) return { maxLeaseMs }
-    this.#leases.grant(lease, ttlMs)
+    this.leases.grant(lease, ttlMs)
     return undefined
   }
 
@@ -185,44 +151,48 @@ export class StoreState {
   /** A transaction is done as a whole, or not at all. */
   #problemOf(writes: readonly StoreWrite[]): 'full' | 'no-lease' | undefined {
     let added = 0
+    const sizes = this.#version >= 2 && writes.length > 1 ? new Map<string, number>() : undefined
     for (const write of writes) {
-      const before = this.#entries.get(write.key)?.bytes ?? 0
+      const before = sizes?.get(write.key) ?? this.#entries.get(write.key)?.bytes ?? 0
+      sizes?.set(write.key, write.type === 'put' ? sizeOf(write) : 0)
       if (write.type === 'delete') {
         added -= before
         continue
       }
       added += sizeOf(write) - before
-      if (write.lease !== undefined && !this.#leases.has(write.lease)) return 'no-lease'
+      if (write.lease !== undefined && !this.leases.has(write.lease)) return 'no-lease'
     }
     return added > 0 && this.bytes + added > this.limits.maxBytes ? 'full' : undefined
   }
 
   #put(write: Extract<StoreWrite, { readonly type: 'put' }>): void {
-    const { key, value, lease } = write
+    const { key, data, lease } = write
+    const isEncoded = this.#version >= 2 && data instanceof Uint8Array && data.length > 0
+    const value = isEncoded ? storedBytes(data) : encodeValue(write.value)
     const revision = ++this.revision
     const created = this.#entries.get(key)?.created ?? revision
-    const place = { key, value, created, revision, bytes: sizeOf(write) }
-    const entry = lease === undefined ? place : { ...place, lease }
-    this.#set(entry)
-    this.#history.add({ type: 'put', ...entry })
+    const entry = new StoreRecord(key, revision, this.#begin, value, created, sizeOf(write), lease)
+    this.set(entry)
+    this.history.add(entry)
   }
 
-  #set(entry: StoreEntry): void {
+  /** Adds or replaces an entry, without a new revision. */
+  set(entry: StoreRecord): void {
     const { key, lease } = entry
     this.#forget(this.#entries.get(key))
-    if (lease !== undefined) this.#leases.attach(lease, key)
+    if (lease !== undefined) this.leases.attach(lease, key)
     this.bytes += entry.bytes
-    this.hash ^= hashOf(entry)
+    this.#sum = (this.#sum + entry.hash) | 0
     this.#entries.set(key, entry)
-    this.#sorted.set(entry)
+    this.sorted.set(entry)
   }
 
   /** Takes back what an entry has added to the sums. */
-  #forget(entry: StoreEntry | undefined): void {
+  #forget(entry: StoreRecord | undefined): void {
     if (entry === undefined) return
-    if (entry.lease !== undefined) this.#leases.detach(entry.lease, entry.key)
+    if (entry.lease !== undefined) this.leases.detach(entry.lease, entry.key)
     this.bytes -= entry.bytes
-    this.hash ^= hashOf(entry)
+    this.#sum = (this.#sum - entry.hash) | 0
   }
 
   #delete(key: string): void {
@@ -230,22 +200,23 @@ export class StoreState {
     if (before === undefined) return
     this.#forget(before)
     this.#entries.delete(key)
-    this.#sorted.remove(key)
-    this.#history.add({ type: 'delete', key, revision: ++this.revision })
+    this.sorted.remove(key)
+    this.history.add(new StoreRecord(key, ++this.revision, this.#begin))
   }
 
   /** Ends leases, with their keys and locks. */
   #end(leases: readonly LeaseId[]): void {
     for (const lease of leases) {
-      const { keys, lock } = this.#leases.end(lease)
-      for (const key of keys) this.#delete(key)
+      const { keys, lock } = this.leases.end(lease)
+      // A snapshot does not keep the order in which the keys were attached.
+      for (const key of this.#version >= 2 ? keys.toSorted() : keys) this.#delete(key)
       if (lock !== undefined) this.#giveLock(lock)
     }
   }
 
   /** Gives a lock to the lease that waits for the longest time. */
   #giveLock(name: string): void {
-    const lease = this.#leases.holderOf(name)
+    const lease = this.leases.holderOf(name)
     const key = lockKey(name)
     if (lease === undefined) this.#delete(key)
     else this.#put({ type: 'put', key, value: lease, bytes: 0 })
@@ -254,21 +225,4 @@ export class StoreState {
 
 function sizeOf({ key, bytes }: Extract<StoreWrite, { readonly type: 'put' }>): number {
   return key.length + bytes
-}
-
-/** The keys of the store itself are before all others. */
-function firstKeyOf({ prefix, first }: Extract<StoreQuery, { readonly type: 'list' }>): string {
-  const start = first > prefix ? first : prefix
-  return start === '' ? String.fromCharCode(INTERNAL.charCodeAt(0) + 1) : start
-}
-
-/** The value is that of the command with this revision, so that it need not be hashed (FNV-1a). */
-function hashOf({ key, revision, created, lease = 0 }: StoreEntry): number {
-  let hash = 2_166_136_261
-  const add = (number: number): void => void (hash = Math.imul(hash ^ number, 16_777_619))
-  for (let at = 0; at < key.length; at++) add(key.charCodeAt(at))
-  add(revision)
-  add(created)
-  add(lease)
-  return hash
 }

@@ -94,7 +94,7 @@ class GroupChecks {
     if (index <= applied)
       this.#fail(`${pid} applies command ${index}, and its state has ${applied}`)
     this.#appliedIndex.set(pid, index)
-    const text = JSON.stringify(outcome)
+    const text = JSON.stringify(outcome, printable)
     const known = this.#outcomes.get(index)
     if (known !== undefined && known !== text) {
       this.#fail(`${pid} has the result ${text} of command ${index}, others have ${known}`)
@@ -107,4 +107,10 @@ class GroupChecks {
     }
     this.#commands.set(command, index)
   }
+}
+
+/** JSON has no bigint, and would write a key for every byte. */
+function printable(_key: string, value: unknown): unknown {
+  if (value instanceof Uint8Array) return `0x${Buffer.from(value).toString('hex')}`
+  return typeof value === 'bigint' ? `${value}n` : value
 }

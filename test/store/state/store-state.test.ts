@@ -4,7 +4,11 @@ import {
   type StoreWrite,
   isStoreCommand,
 } from '../../../src/store/state/store-command.ts'
-import { StoreState, lockKey } from '../../../src/store/state/store-state.ts'
+import { loadStore, saveStore } from '../../../src/store/state/store-snapshot.ts'
+import { lockKey, plainChange, plainEntry } from '../../../src/store/state/store-record.ts'
+import { readChanges, readPage } from '../../../src/store/state/store-query.ts'
+import { decodeState, encodeState } from '../../../src/replication/state-bytes.ts'
+import { StoreState } from '../../../src/store/state/store-state.ts'
 import { beforeEach, describe, expect, it } from 'vitest'
 import { EntryList } from '../../../src/store/state/entry-list.ts'
 import { seededRandom } from '../../../src/base/seeded-random.ts'
@@ -24,17 +28,29 @@ const put = (key: string, value: unknown = 1, lease?: number): StoreWrite => {
   return { type: 'put', key, value, bytes: 10, ...(lease === undefined ? {} : { lease }) }
 }
 const keysOf = (prefix: string, limit = Infinity): readonly string[] =>
-  state.read({ type: 'list', prefix, first: '', limit }).entries.map(({ key }) => key)
+  readPage(state.sorted, 0, { type: 'list', prefix, first: '', limit }, () => true).records.map(
+    ({ key }) => key,
+  )
+const get = (key: string) => state.find(key).map(plainEntry)[0]
+function changes(prefix: string, first: number, count = Infinity) {
+  const batch = readChanges(state, [prefix], first, () => count-- > 0)
+  return batch && { ...batch, changes: batch.records.map(plainChange) }
+}
+function reloaded(parts: ReturnType<typeof saveStore>): StoreState {
+  const copy = new StoreState()
+  for (const part of parts) loadStore(copy, decodeState(encodeState(0, part)) as typeof part)
+  return copy
+}
 
 describe('keys', () => {
   it('have the revisions that made them, and end with a revision of their own', () => {
     expect(write(put('a'), put('b'))).toEqual({ outcome: 'then', revision: 2 })
     write(put('a', 2))
-    expect(state.get('a')).toMatchObject({ value: 2, created: 1, revision: 3 })
+    expect(get('a')).toMatchObject({ value: 2, created: 1, revision: 3 })
     expect(write({ type: 'delete', key: 'a' })).toEqual({ outcome: 'then', revision: 4 })
     expect(write({ type: 'delete', key: 'a' })).toEqual({ outcome: 'then', revision: 4 })
-    expect(state.get('a')).toBeUndefined()
-    expect(state.changes('', 1)?.changes.map(({ type, key }) => `${type} ${key}`)).toEqual([
+    expect(get('a')).toBeUndefined()
+    expect(changes('', 1)?.changes.map(({ type, key }) => `${type} ${key}`)).toEqual([
       'put a',
       'put b',
       'put a',
@@ -87,7 +103,7 @@ describe('keys', () => {
         list.set(entry)
       }
       if (count !== 5_000) continue
-      saved = list.save()
+      saved = list.pin().parts()
       expected = JSON.stringify(saved.flat())
     }
     const sorted = [...entries.values()].sort((a, b) => (a.key < b.key ? -1 : 1))
@@ -96,7 +112,10 @@ describe('keys', () => {
       expect([...list.from(first)]).toEqual(sorted.filter(({ key }) => key >= first))
     }
     expect(JSON.stringify(saved.flat())).toBe(expected)
-    const sizes = list.save().map((part) => part.reduce((sum, { bytes }) => sum + bytes, 0))
+    const sizes = list
+      .pin()
+      .parts()
+      .map((part) => part.reduce((sum, { bytes }) => sum + bytes, 0))
     expect(Math.max(...sizes)).toBeLessThan(300_000)
   })
 })
@@ -163,13 +182,13 @@ describe('limits', () => {
 
   it('forget changes, the oldest first, by their number and by their size', () => {
     for (let count = 0; count < 11_500; count++) write({ type: 'delete', key: 'none' }, put('a'))
-    expect(state.changes('', 1)).toBeUndefined()
-    expect(state.changes('', 1_500)?.changes.length).toBe(10_001)
-    expect(state.changes('', 1_500, 50)).toMatchObject({ next: 1_505 })
+    expect(changes('', 1)).toBeUndefined()
+    expect(changes('', 1_500)?.changes.length).toBe(10_001)
+    expect(changes('', 1_500, 5)).toMatchObject({ next: 1_505 })
     run({ type: 'limits', maxBytes: Infinity, maxLeaseMs: 0 })
     for (let count = 0; count < 70; count++) write({ ...put('a'), bytes: 2 ** 20 } as StoreWrite)
-    expect(state.changes('', 11_500)).toBeUndefined()
-    expect(state.changes('', state.revision)?.changes).toHaveLength(1)
+    expect(changes('', 11_500)).toBeUndefined()
+    expect(changes('', state.revision)?.changes).toHaveLength(1)
   })
 })
 
@@ -201,14 +220,14 @@ describe('a command', () => {
 
 describe('a lock', () => {
   const lock = (ttlMs = 1_000): number => run({ type: 'lock', name: 'x', ttlMs }) as number
-  const holder = (): unknown => state.get(lockKey('x'))?.value
+  const holder = (): unknown => get(lockKey('x'))?.value
 
   it('goes from one lease to the next, with larger tokens', () => {
     const [first, second, third] = [lock(), lock(), lock()]
     const tokens: unknown[] = []
     for (const lease of [first, second, third]) {
       expect(holder()).toBe(lease)
-      tokens.push(state.get(lockKey('x'))?.revision)
+      tokens.push(get(lockKey('x'))?.revision)
       run({ type: 'revoke', lease })
     }
     expect(tokens).toEqual([1, 2, 3])
@@ -226,7 +245,7 @@ describe('a lock', () => {
 })
 
 describe('a snapshot', () => {
-  it('gives the same state, whose later commands have the same results', () => {
+  it.each([1, 2])('of version %i gives the same state and the same later results', (version) => {
     const random = seededRandom(9)
     const next = (): StoreCommand => {
       const key = `${Math.floor(random() * 20)}`
@@ -243,22 +262,87 @@ describe('a snapshot', () => {
       return { type: kind < 0.9 ? 'renew' : 'revoke', lease }
     }
     for (let count = 0; count < 500; count++) run(next())
-    const copy = new StoreState()
-    const saved = state.save()
+    const { hash } = state
+    const saved = saveStore(state, version)
     const text = JSON.stringify(saved)
     for (let count = 0; count < 50; count++) run(next())
     expect(JSON.stringify(saved)).toBe(text)
-    state = new StoreState()
-    for (const part of JSON.parse(text) as typeof saved) {
-      state.load(part)
-      copy.load(part)
-    }
+    expect(reloaded(saved).hash).toBe(hash)
+    const copy = reloaded(saveStore(state, version))
     for (let count = 0; count < 500; count++) {
       const command = next()
       expect(copy.apply(command, index + 1)).toEqual(run(command))
     }
-    expect(JSON.stringify(copy.save())).toBe(JSON.stringify(state.save()))
+    expect(JSON.stringify(saveStore(copy, 1))).toBe(JSON.stringify(saveStore(state, 1)))
     expect(copy.hash).toBe(state.hash)
     expect(copy.hash).not.toBe(0)
+  })
+})
+
+describe('versions', () => {
+  it.each([
+    [1, ['b', 'a']],
+    [2, ['a', 'b']],
+  ])("%i deletes a lease's keys as %j", (version, keys) => {
+    const lease = run({ type: 'grant', ttlMs: 1 }) as number
+    write(put('b', 1, lease), put('a', 1, lease))
+    state.apply({ type: 'revoke', lease }, ++index, version)
+    expect(changes('', 3)?.changes.map(({ key }) => key)).toEqual(keys)
+  })
+
+  it('2 gains no room from deleting one key twice', () => {
+    write({ ...put('a'), bytes: 900 } as StoreWrite)
+    const remove = { type: 'delete', key: 'a' } as const
+    const large = { ...put('b'), bytes: 1_500 } as StoreWrite
+    expect(write(remove, remove, large)).toMatchObject({ outcome: 'full' })
+  })
+
+  it('1 loads a value into which a reader has put a Set', () => {
+    const entry = { key: 'a', value: { seen: new Set([1]) }, created: 1, revision: 1, bytes: 2 }
+    state = reloaded([{ type: 'entries', entries: [entry] }])
+    expect(get('a')?.value).toEqual({ seen: [1] })
+  })
+})
+
+describe('the digest', () => {
+  const large = (at: number) => new Uint8Array(5_001).fill(1, at, at + 1)
+  it.each<[string, (n: number) => unknown]>([
+    ['a value', (n) => write(put('a', { n }))],
+    ['one byte of a large value', (n) => write(put('a', large(4_999 + n)))],
+    ['a value in the history', (n) => write(put('a', n), put('a', 7))],
+    ['a lease', (n) => state.apply({ type: 'grant', ttlMs: 1 + n }, 1)],
+    ['a limit', (n) => run({ type: 'limits', maxBytes: n, maxLeaseMs: 1 })],
+  ])('differs with %s', (_, change) => {
+    const [one, same, other] = [0, 0, 1].map((n) => {
+      state = new StoreState()
+      change(n)
+      return state.hash
+    })
+    expect([one === same, one === other]).toEqual([true, false])
+  })
+})
+
+describe('compacted changes', () => {
+  const churn = () => {
+    for (let at = 0; at < 12_000; at++) write(put(`busy/${at % 9}`))
+  }
+
+  it('end only the watches of their prefixes, also after a snapshot', () => {
+    write(put('config/a'), { type: 'delete', key: 'config/a' })
+    churn()
+    write(put('config/b'))
+    state = reloaded(saveStore(state, 2))
+    expect(changes('config/', 3)?.changes).toMatchObject([{ key: 'config/b' }])
+    expect([changes('config/', 2), changes('busy/', 3)]).toEqual([undefined, undefined])
+  })
+
+  it('stay while a reader needs them, outside the digest', () => {
+    state.history.neededFrom = () => 1
+    churn()
+    expect(changes('', 1)?.changes).toHaveLength(12_000)
+    expect(reloaded(saveStore(state, 2)).hash).toBe(state.hash)
+    state.history.neededFrom = () => Infinity
+    state.history.release()
+    expect(changes('', 1)).toBeUndefined()
   })
 })

@@ -1,0 +1,279 @@
+/** Sends requests to the members of a group until one of them answers, and learns from replies. */
+import {
+  ANSWER_MS,
+  CHANGES_MS,
+  type PackedReply,
+  type StoreReply,
+  type StoreRequest,
+  storeRequests,
+  unpackReply,
+} from './store-requests.ts'
+import {
+  ClusterError,
+  ERROR_CODES,
+  type ErrorCode,
+  isClusterError,
+} from '../../model/cluster-error.ts'
+import { MemberList, type Target } from './member-list.ts'
+import { type MessageLimits, messageLimitsOf } from '../../replication/message-budget.ts'
+import {
+  Observable,
+  type SchedulerLike,
+  Subject,
+  type Subscriber,
+  Subscription,
+  map,
+  timer,
+} from 'rxjs'
+import { type RequestMailbox, request } from '../../operators/request.ts'
+import type { Pid } from '../../model/pid.ts'
+import type { Random } from '../../base/seeded-random.ts'
+import { messageOf } from '../../base/thrown-text.ts'
+import { type Warn, warnerOf } from './store-access.ts'
+
+/** After a round of all members without an answer. */
+export const PAUSE_MS = 200
+const WARN_MS = 5_000
+/** An older member holds a request for changes this long. */
+const PLAIN_CHANGES_MS = 5_000
+/** Codes of a member that cannot answer, where another one may. */
+const GONE = new Set<unknown>(['CLOSED', 'STORAGE_FAILED', 'STORAGE_CORRUPT', 'SNAPSHOT_FAILED'])
+/** Sending the same request again would not help. */
+const UNSENDABLE = new Set<unknown>(['too-large', 'too-complex', 'not-encodable'])
+const STANDINGS: Readonly<Record<string, string>> = {
+  starting: 'is starting, or waits for the other founders',
+  'cut-off': 'has no leader',
+  current: 'has not caught up',
+}
+
+/** What a client of a group needs. */
+export interface GroupOptions {
+  readonly group: string
+  readonly members: readonly Pid[]
+  readonly scheduler: SchedulerLike
+  readonly random: Random
+}
+
+/** A member's reply. That of an older member has no `packed`. */
+export interface MemberReply {
+  readonly pid: Pid
+  readonly plain: StoreReply
+  readonly packed: PackedReply | undefined
+}
+
+/** The requests of one client. */
+export class GroupRequests {
+  /** The lowest limits of this node and the members that have answered. */
+  limits: MessageLimits
+  version = 1
+  readonly warn: Warn
+  /** Errors with the reason of the end. */
+  readonly ended = new Subject<never>()
+  readonly #mailbox: RequestMailbox<never>
+  readonly #options: GroupOptions
+  readonly #onMissed: () => void
+  readonly #definition: ReturnType<typeof storeRequests>
+  readonly #members: MemberList
+  /** Members whose latest reply was not packed. */
+  readonly #older = new Set<Pid>()
+  readonly #subscribers = new Set<Subscriber<MemberReply>>()
+  readonly #attempts = new Set<Subscription>()
+  #founding: number | undefined
+  /** The pending warning, and the other peers asked, since a member last served a request. */
+  #outage: { readonly warning: Subscription; readonly probed: Set<Pid> } | undefined
+  #end: ClusterError | undefined
+
+  /** @param onMissed called when the outcome of a write may have been lost */
+  constructor(mailbox: RequestMailbox<never>, options: GroupOptions, onMissed: () => void) {
+    this.#mailbox = mailbox
+    this.#options = options
+    this.warn = warnerOf(mailbox, options.group)
+    this.#onMissed = onMissed
+    this.#definition = storeRequests(options.group)
+    this.#members = new MemberList(mailbox, options.members, options.random)
+    this.limits = messageLimitsOf(mailbox)
+  }
+
+  /**
+   * Asks one member after another until one serves the request.
+   *
+   * @param target a pid is asked once, for a pinned page: `REVISION_COMPACTED` if it does not serve
+   */
+  ask(value: StoreRequest, target: Target | Pid): Observable<MemberReply> {
+    const { scheduler } = this.#options
+    return new Observable((subscriber) => {
+      if (this.#end !== undefined) throw this.#end
+      const sinceMs = scheduler.now()
+      let misses = 0
+      const onMiss = (): void => {
+        if (subscriber.closed) return
+        if (typeof target === 'number') {
+          subscriber.error(new ClusterError('REVISION_COMPACTED', `member ${target} has gone`))
+          return
+        }
+        if (value.type === 'propose') this.#onMissed()
+        this.#onOutage(sinceMs)
+        const pauseMs = ++misses % this.#members.all.length === 0 ? PAUSE_MS : 0
+        subscriber.add(timer(pauseMs, scheduler).subscribe(attempt))
+      }
+      const attempt = (): void => {
+        const pid = typeof target === 'number' ? target : this.#members.choose(target)
+        if (pid === undefined) return onMiss()
+        const onReply = (reply: MemberReply): void => {
+          if (!this.#accept(value, reply, typeof target === 'number')) return onMiss()
+          this.#endOutage()
+          subscriber.next(reply)
+          subscriber.complete()
+        }
+        this.#send(pid, value, onReply, (error) => {
+          const final = finalError(error)
+          if (final !== undefined) return subscriber.error(final)
+          this.#members.onFailure(pid, reasonOf(error), scheduler.now())
+          onMiss()
+        })
+      }
+      this.#subscribers.add(subscriber)
+      attempt()
+      return () => this.#subscribers.delete(subscriber)
+    })
+  }
+
+  /** Ends all present and future requests with an error. */
+  close(error: ClusterError): void {
+    if (this.#end !== undefined) return
+    this.#end = error
+    this.#endOutage()
+    for (const attempt of this.#attempts) attempt.unsubscribe()
+    this.ended.error(error)
+    for (const subscriber of this.#subscribers) subscriber.error(error)
+  }
+
+  /** An attempt runs to its end even if its caller leaves: cancelling would make a dead letter. */
+  #send(
+    pid: Pid,
+    value: StoreRequest,
+    next: (reply: MemberReply) => void,
+    error: (error: unknown) => void,
+  ): void {
+    const waits = value.type === 'changes' && value.wait === true
+    const isOlder = this.#older.has(pid)
+    const client = [this.limits.maxMessageBytes, this.#founding] as const
+    // `last` makes an older member answer at once, until it is known to need a longer timeout.
+    const sent = waits && isOlder ? { ...value, client, last: undefined } : { ...value, client }
+    const timeoutMs = ANSWER_MS + (!waits ? 0 : isOlder ? PLAIN_CHANGES_MS : CHANGES_MS)
+    const options = { timeoutMs, scheduler: this.#options.scheduler }
+    const attempt = request(this.#mailbox, pid, this.#definition, sent, options)
+      .pipe(map(({ msg }) => replyOf(pid, msg)))
+      .subscribe({ next, error })
+    this.#attempts.add(attempt)
+    attempt.add(() => this.#attempts.delete(attempt))
+  }
+
+  /** Learns from a reply, and returns whether it serves the request. */
+  #accept(value: StoreRequest, { pid, plain, packed }: MemberReply, isPinned: boolean): boolean {
+    const nowMs = this.#options.scheduler.now()
+    if (packed === undefined) {
+      this.#older.add(pid)
+      if (plain.leader === null) this.#members.onFailure(pid, 'has no leader', nowMs)
+      else this.#members.onAnswer(pid, plain.leader)
+      return true
+    }
+    this.#older.delete(pid)
+    const [standing, founding, version, voters, bytes, values] = packed.member
+    const isCurrent = standing === 'current'
+    const isServed = value.type in packed
+    if (isServed) this.#founding ??= founding
+    if (isCurrent && founding !== undefined && founding !== (this.#founding ?? founding)) {
+      this.close(replacedError(this.#options.group))
+      return false
+    }
+    if (isServed) this.version = Math.max(this.version, version)
+    this.limits = {
+      maxMessageBytes: Math.min(bytes, this.limits.maxMessageBytes),
+      maxMessageValues: Math.min(values, this.limits.maxMessageValues),
+    }
+    this.#members.onVoters(voters, isCurrent)
+    if (isServed && isCurrent) {
+      this.#members.onAnswer(pid, plain.leader)
+      return true
+    }
+    this.#members.onFailure(pid, STANDINGS[standing] ?? `is ${standing}`, nowMs)
+    // A stale member's local read is the last resort.
+    const mayBeStale = value.type === 'read' && value.mode === 'local' && !isPinned
+    return isServed && !(mayBeStale && this.#members.hasAlternative(nowMs))
+  }
+
+  #onOutage(sinceMs: number): void {
+    const { scheduler } = this.#options
+    const waitedMs = scheduler.now() - sinceMs
+    const report = (): void => {
+      if (this.#subscribers.size === 0) return this.#endOutage()
+      const what = `no member has served this client for ${WARN_MS / 1_000} s`
+      this.warn(`${what}, and its calls and watches keep waiting: ${this.#members.describe()}`)
+    }
+    this.#outage ??= {
+      warning: timer(Math.max(PAUSE_MS, WARN_MS - waitedMs), scheduler).subscribe(report),
+      probed: new Set(this.#members.all),
+    }
+    if (waitedMs >= ANSWER_MS / 2) this.#probe(this.#outage.probed)
+  }
+
+  #endOutage(): void {
+    this.#outage?.warning.unsubscribe()
+    this.#outage = undefined
+  }
+
+  /** Looks for the group at the node's other peers: it may have moved while the client was idle. */
+  #probe(probed: Set<Pid>): void {
+    if (this.#founding === undefined || this.#members.hasAlternative(this.#options.scheduler.now()))
+      return
+    const learn = ({ packed }: MemberReply): void => {
+      const [, founding, , voters = []] = packed?.member ?? []
+      if (founding === this.#founding) this.#members.onVoters(voters, false)
+    }
+    for (const pid of this.#mailbox.peers.value.keys()) {
+      if (probed.has(pid) || !this.#members.isUp(pid)) continue
+      probed.add(pid)
+      // Most peers have no replica, so a failure is the usual answer.
+      this.#send(pid, { type: 'read', mode: 'local', queries: [] }, learn, () => undefined)
+    }
+  }
+}
+
+function replyOf(pid: Pid, plain: StoreReply): MemberReply {
+  try {
+    return { pid, plain, packed: plain.packed && unpackReply(plain.packed) }
+  } catch (cause) {
+    const message = `the reply of member ${pid} is not valid: ${messageOf(cause)}`
+    throw new ClusterError('REPLY_INVALID', message, { cause })
+  }
+}
+
+function replacedError(group: string): ClusterError {
+  const what = `the group ${JSON.stringify(group)} was founded anew`
+  const advice = "this client's revisions, leases and tokens no longer apply: connect again"
+  return new ClusterError('GROUP_REPLACED', `${what}, so ${advice}`)
+}
+
+function reasonOf(error: unknown): string {
+  return isClusterError(error, 'REQUEST_TIMEOUT')
+    ? 'does not answer (does it run a group with this name?)'
+    : `has failed (${messageOf(error)})`
+}
+
+/** Returns the error of a request that no other member would answer either. */
+function finalError(error: unknown): unknown {
+  if (isClusterError(error, 'REMOTE_ERROR')) {
+    const { code, message } = error.cause as { readonly code: unknown; readonly message: string }
+    if (GONE.has(code)) return undefined
+    const isKnown = (ERROR_CODES as readonly unknown[]).includes(code)
+    return isKnown ? new ClusterError(code as ErrorCode, message) : error
+  }
+  if (isClusterError(error, 'NOT_DELIVERED')) {
+    const { reason } = (error.cause ?? {}) as { readonly reason?: unknown }
+    return UNSENDABLE.has(reason) ? error : undefined
+  }
+  // `CLOSED` is this node's: the store follows once `takeUntil(node.closed)` has had its turn.
+  const isLost = isClusterError(error, 'PEER_DOWN', 'REQUEST_TIMEOUT', 'DELIVERY_UNKNOWN', 'CLOSED')
+  return isLost ? undefined : error
+}

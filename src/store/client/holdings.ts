@@ -1,0 +1,234 @@
+/** The leases, locks and jobs of one store handle, and their release when it closes. */
+import { type Grant, LeaseHolder } from './hold-lease.ts'
+import type { HeldLock, JobLock, Lease } from './store.ts'
+import type { LeaseId, StoreCommand } from '../state/store-command.ts'
+import {
+  EMPTY,
+  Observable,
+  type ObservableInput,
+  type Observer,
+  type SchedulerLike,
+  Subject,
+  Subscription,
+  concat,
+  defer,
+  finalize,
+  from,
+  isObservable,
+  startWith,
+  takeUntil,
+  takeWhile,
+  timer,
+} from 'rxjs'
+import { type StoreAccess, closedError } from './store-access.ts'
+import { LAST_RENEWAL_MS } from './store-requests.ts'
+import { LockWaiters } from './lock-waiters.ts'
+import type { WriteGate } from './write-gate.ts'
+import { isClusterError } from '../../model/cluster-error.ts'
+import { isPromiseLike } from './awaitable.ts'
+import { messageOf } from '../../base/thrown-text.ts'
+
+/** How long closing waits for the group to confirm releases: enough for one election. */
+const RELEASE_MS = 2_500
+/** A holder learns of the end this long after its last renewal, before the members revoke it. */
+const NOTICE_MS = LAST_RENEWAL_MS - 200
+
+/** One lease with what depends on it. */
+interface Holding {
+  readonly holder: LeaseHolder
+  /** The wait for a lock, and the job. */
+  readonly work: Subscription
+  readonly fail: (error: unknown) => void
+  /** The subscriber holds a lock and runs its own work, which only an error can stop. */
+  isBare: boolean
+}
+
+/** Everything that one store handle holds. */
+export class Holdings {
+  readonly #access: StoreAccess
+  readonly #gate: WriteGate
+  readonly #scheduler: SchedulerLike
+  readonly #waiters: LockWaiters
+  readonly #subscribed = new Set<Holding>()
+  readonly #unreleased = new Set<Holding>()
+  /** The names of jobs whose promise has not settled. */
+  readonly #running = new Map<Holding, string>()
+  /** Emits when `#unreleased` or `#running` shrinks. */
+  readonly #progress = new Subject<void>()
+  #isClosing = false
+  #error: unknown
+
+  constructor(access: StoreAccess, gate: WriteGate, scheduler: SchedulerLike) {
+    this.#access = access
+    this.#gate = gate
+    this.#scheduler = scheduler
+    this.#waiters = new LockWaiters(access)
+  }
+
+  lease(ttlMs: number): Observable<Lease> {
+    return this.#hold({ type: 'grant', ttlMs }, (lease, _, observer) => observer.next({ lease }))
+  }
+
+  lock(name: string, ttlMs: number): Observable<HeldLock> {
+    return this.#lock(name, ttlMs, (lock, holding, observer) => {
+      holding.isBare = true
+      observer.next(lock)
+    })
+  }
+
+  /** Runs a job under a lock, and ends with it. */
+  job<T>(name: string, ttlMs: number, job: (lock: JobLock) => ObservableInput<T>): Observable<T> {
+    return this.#lock(name, ttlMs, (lock, holding, observer) => {
+      const controller = new AbortController()
+      const { signal } = controller
+      const values = defer(() => {
+        // The job may unsubscribe, or close the store, before it returns its promise.
+        this.#running.set(holding, name)
+        let promise: Promise<T> | undefined
+        try {
+          // Not enumerable, so that the lock can be sent or stored.
+          const result = job(Object.defineProperty(lock, 'signal', { value: signal }) as JobLock)
+          if (!isObservable(result) && isPromiseLike(result)) promise = Promise.resolve(result)
+          return from(promise ?? result)
+        } finally {
+          if (promise === undefined) this.#onSettled(holding)
+          else void this.#await(promise, name, signal).then(() => this.#onSettled(holding))
+        }
+      })
+      holding.work.add(() => controller.abort())
+      // An observer of its own: stopping the job must not unsubscribe the subscriber.
+      const stopped = new Observable<void>((stop) => holding.work.add(() => stop.next()))
+      values.pipe(takeUntil(stopped)).subscribe({
+        next: (value) => observer.next(value),
+        error: (error) => signal.aborted || observer.error(error),
+        complete: () => signal.aborted || observer.complete(),
+      })
+    })
+  }
+
+  /** Ends all present and future subscriptions with an error. */
+  fail(error: unknown): void {
+    this.#error ??= error
+    for (const holding of [...this.#subscribed]) holding.fail(error)
+  }
+
+  /**
+   * Stops jobs and releases everything; unsubscribing gives up. Subscribers are not told, because
+   * those with `takeUntil(node.closed)` expect no error before it. So the lock of one that runs its
+   * own work is released with a delay, which the node has to close in.
+   */
+  release(): Observable<unknown> {
+    return defer(() => {
+      this.#isClosing = true
+      const hasLeases = this.#unreleased.size > 0 && this.#access.hasContact
+      for (const holding of [...this.#unreleased]) if (!holding.isBare) this.#stop(holding)
+      const confirmed = defer(() => {
+        for (const { holder } of [...this.#unreleased]) holder.release('soon')
+        return concat(this.#untilEmpty(this.#unreleased), this.#access.handOver())
+      }).pipe(takeUntil(timer(RELEASE_MS, this.#scheduler)))
+      return concat(this.#untilEmpty(this.#running), hasLeases ? confirmed : EMPTY)
+    }).pipe(finalize(() => this.#abandon()))
+  }
+
+  #untilEmpty(items: { readonly size: number }): Observable<unknown> {
+    return this.#progress.pipe(
+      startWith(undefined),
+      takeWhile(() => items.size > 0),
+    )
+  }
+
+  #abandon(): void {
+    const { warn, hasContact } = this.#access
+    for (const [holding, name] of this.#running) {
+      const advice = 'its lock is left to expire. Stop the job when its signal aborts'
+      warn(`the job ${JSON.stringify(name)} still runs at the closing deadline: ${advice}`)
+      holding.holder.abandon()
+      this.#unreleased.delete(holding)
+    }
+    const { size } = this.#unreleased
+    if (size === 0 || !hasContact) return
+    warn(`closed before the group confirmed every release (${size} left to expire)`)
+  }
+
+  #lock<T>(
+    name: string,
+    ttlMs: number,
+    use: (lock: HeldLock, holding: Holding, observer: Observer<T>) => void,
+  ): Observable<T> {
+    return this.#hold({ type: 'lock', name, ttlMs }, (lease, holding, observer) => {
+      const next = (token: number): void => use({ lease, token }, holding, observer)
+      holding.work.add(this.#waiters.tokenOf(name, lease).subscribe({ next, error: holding.fail }))
+    })
+  }
+
+  #hold<T>(
+    begin: Grant,
+    use: (lease: LeaseId, holding: Holding, observer: Observer<T>) => void,
+  ): Observable<T> {
+    return new Observable((subscriber) => {
+      if (this.#error !== undefined) throw this.#error
+      const fail = (error: unknown): void => {
+        // The job stops first: the subscriber may start another one.
+        this.#stop(holding)
+        subscriber.error(error)
+      }
+      const holder = new LeaseHolder({
+        begin,
+        scheduler: this.#scheduler,
+        propose: (command) => this.#propose(command),
+        onGranted: (lease) => use(lease, holding, subscriber),
+        onError: fail,
+        onReleased: (error) => {
+          this.#onReleased(holding, error)
+          if (!holding.isBare || holding.work.closed) return
+          holding.work.add(timer(NOTICE_MS, this.#scheduler).subscribe(() => fail(closedError())))
+        },
+      })
+      const holding: Holding = { holder, fail, work: new Subscription(), isBare: false }
+      this.#subscribed.add(holding)
+      if (!this.#isClosing) {
+        this.#unreleased.add(holding)
+        holder.start()
+      }
+      return () => {
+        this.#subscribed.delete(holding)
+        this.#stop(holding)
+      }
+    })
+  }
+
+  #propose(command: StoreCommand): ReturnType<StoreAccess['upkeep']> {
+    const proposed = this.#access.upkeep(command)
+    // A revocation deletes keys, which earlier watches must see.
+    return command.type === 'revoke' ? this.#gate.pass(proposed) : proposed
+  }
+
+  #stop(holding: Holding): void {
+    holding.work.unsubscribe()
+    if (!this.#running.has(holding)) holding.holder.release()
+  }
+
+  /** Waits for a job, and reports an error that comes too late for its subscriber. */
+  #await(job: Promise<unknown>, name: string, signal: AbortSignal): Promise<unknown> {
+    return job.catch((error: unknown) => {
+      if (!signal.aborted || (error as Error | undefined)?.name === 'AbortError') return
+      const what = `the job ${JSON.stringify(name)} failed after it was aborted`
+      this.#access.warn(`${what}: ${messageOf(error)}`)
+    })
+  }
+
+  #onSettled(holding: Holding): void {
+    this.#running.delete(holding)
+    if (holding.work.closed) holding.holder.release()
+    this.#progress.next()
+  }
+
+  #onReleased(holding: Holding, error: unknown): void {
+    // The end of the store is reported elsewhere.
+    if (error !== undefined && this.#error === undefined && !isClusterError(error, 'CLOSED')) {
+      this.#access.warn(`a lease is left to expire: ${messageOf(error)}`)
+    }
+    this.#unreleased.delete(holding)
+    this.#progress.next()
+  }
+}

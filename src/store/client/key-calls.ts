@@ -1,0 +1,289 @@
+/** The calls on keys, of a whole store or a view, as commands and queries of its group. */
+import {
+  A_FUNCTION,
+  A_STRING,
+  checkArgument,
+  checkOptions,
+  countFrom,
+  integerFrom,
+  invalidArgument,
+  oneOf,
+} from '../../model/check-arguments.ts'
+import {
+  EMPTY,
+  Observable,
+  defer,
+  expand,
+  filter,
+  map,
+  of,
+  reduce,
+  repeat,
+  startWith,
+  switchMap,
+  take,
+} from 'rxjs'
+import type {
+  Lease,
+  RejectedEntry,
+  StoreReadOptions,
+  StoreUpdate,
+  StoreView,
+  Transaction,
+  TransactionResult,
+  Written,
+} from './store.ts'
+import { type ReadMode, type StoreAccess, retryAfter } from './store-access.ts'
+import type { Revision, StoreChange, StoreEntry, TransactResult } from '../state/store-command.ts'
+import { type Sink, emitTo } from '../../operators/internal/sink.ts'
+import { type StoreRecord, entryOf } from '../state/store-record.ts'
+import { awaitable, isPromiseLike } from './awaitable.ts'
+import { checkWriteOptions, fullKey, fullPrefix, ofValue, writeCommand } from './write-command.ts'
+import type { ChangeFeed } from './change-feed.ts'
+import type { ClientSetup } from './client-options.ts'
+import { ClusterError } from '../../model/cluster-error.ts'
+import type { KeyTurns } from './key-turns.ts'
+import type { ListQuery } from '../state/store-query.ts'
+import type { WriteGate } from './write-gate.ts'
+import { decodeValue } from '../state/stored-value.ts'
+import { isObject } from '../../base/fields.ts'
+import { liveMap } from './live-map.ts'
+import { lostError } from './hold-lease.ts'
+
+const READ_OPTIONS = { read: oneOf('linearizable', 'lease', 'local') }
+const LIST_OPTIONS = { ...READ_OPTIONS, limit: countFrom({ min: 1 }), first: A_STRING }
+const WATCH_OPTIONS = { from: integerFrom({ min: 1 }) }
+
+/** What a store shares with its views, and what is a view's own. */
+export interface KeySetup extends ClientSetup {
+  readonly access: StoreAccess
+  readonly feed: ChangeFeed
+  readonly gate: WriteGate
+  readonly turns: KeyTurns
+  readonly prefix: string
+  readonly rejected?: Sink<RejectedEntry> | undefined
+}
+
+type PutOptions = { readonly lease?: Lease | undefined }
+type Listing = Extract<StoreUpdate, { readonly type: 'state' }>
+
+/** See `StoreView`. */
+export class KeyCalls implements StoreView {
+  readonly #setup: KeySetup
+
+  constructor(setup: KeySetup) {
+    this.#setup = setup
+  }
+
+  put(key: string, value: unknown, options: PutOptions = {}): Observable<Written> {
+    checkWriteOptions('put', 'options', options, ['lease'])
+    return this.#write('put', { then: [{ put: key, value, lease: options.lease }] })
+  }
+
+  /** @param options there are none, but a JavaScript caller may expect a condition to work */
+  delete(key: string, options?: unknown): Observable<Written> {
+    if (isObject(options)) checkWriteOptions('delete', 'options', options, [])
+    return this.#write('delete', { then: [{ delete: key }] })
+  }
+
+  /** A JavaScript caller's `lease` is honoured in either object. */
+  cas(
+    key: string,
+    condition: { readonly ifRevision: Revision } & PutOptions,
+    value: unknown,
+    options: PutOptions = {},
+  ): Observable<TransactionResult> {
+    checkWriteOptions('cas', 'condition', condition, ['ifRevision', 'lease'])
+    checkWriteOptions('cas', 'options', options, ['lease'])
+    const { ifRevision, lease = options.lease } = condition
+    return this.#write('cas', { if: [{ key, ifRevision }], then: [{ put: key, value, lease }] })
+  }
+
+  transact(transaction: Transaction, options?: unknown): Observable<TransactionResult> {
+    if (isObject(options)) checkWriteOptions('transact', 'options', options, [])
+    return this.#write('transact', transaction)
+  }
+
+  update(key: string, change: (value: unknown) => unknown): ReturnType<StoreView['update']> {
+    const { access, prefix, turns } = this.#setup
+    const full = fullKey('update', prefix, key)
+    checkArgument('update', 'change', change, A_FUNCTION)
+    /** A later subscription joins this write, unless its condition has failed. */
+    let written: Observable<TransactionResult & { readonly value: unknown }> | undefined
+    const write = ({ revision = 0, lease }: Partial<StoreRecord>, value: unknown) => {
+      if (value === undefined) throw invalidArgument('update', ['change: returned no value'])
+      const then = [{ put: key, value, lease: lease === undefined ? undefined : { lease } }]
+      const result = this.#write('update', { if: [{ key, ifRevision: revision }], then })
+      return (written = result.pipe(map((outcome) => ({ ...outcome, value }))))
+    }
+    const attempt = access.read({ type: 'get', key: full }, 'linearizable').pipe(
+      switchMap(({ records: [record] }) => {
+        // Without the sink: an invalid value must not be overwritten as if it were absent.
+        const changed = change(this.#entry(record, undefined)?.value)
+        const value = isPromiseLike(changed) ? defer(() => changed) : of(changed)
+        return value.pipe(switchMap((next) => write(record ?? {}, next)))
+      }),
+    )
+    const loop = defer(() => written ?? attempt).pipe(
+      filter(({ isDone }) => {
+        if (!isDone) written = undefined
+        return isDone
+      }),
+      repeat(),
+      take(1),
+      map(({ value, revision }) => ({ value, revision })),
+    )
+    return awaitable(turns.take(full, loop))
+  }
+
+  get(key: string, options: StoreReadOptions = {}): Observable<StoreEntry | undefined> {
+    const { access, prefix, rejected } = this.#setup
+    const query = { type: 'get', key: fullKey('get', prefix, key) } as const
+    checkOptions('get', options, { optional: READ_OPTIONS })
+    const { read = 'linearizable' } = options
+    return access.read(query, read).pipe(map(({ records }) => this.#entry(records[0], rejected)))
+  }
+
+  list(
+    prefix: string,
+    options: Parameters<StoreView['list']>[1] = {},
+  ): Observable<readonly StoreEntry[]> {
+    const all = this.#query('list', prefix)
+    checkOptions('list', options, { optional: LIST_OPTIONS })
+    const { limit = Infinity, first = '', read = 'linearizable' } = options
+    // Rejected entries do not count towards the limit: a short list means that there are no more.
+    const isFiltered = this.#setup.rejected !== undefined
+    const query = {
+      ...all,
+      first: this.#setup.prefix + first,
+      limit: isFiltered ? Infinity : limit,
+    }
+    return this.#list(query, read, limit).pipe(map(({ entries }) => entries))
+  }
+
+  watch(prefix: string, options: Parameters<StoreView['watch']>[1] = {}): Observable<StoreChange> {
+    // Without entries, the answer still has the revision.
+    const query = { ...this.#query('watch', prefix), limit: 0, follow: true }
+    checkOptions('watch', options, { optional: WATCH_OPTIONS })
+    const { access, feed, gate } = this.#setup
+    const { from } = options
+    const start = access.read(query, 'linearizable')
+    const batches = (from === undefined ? gate.before(start) : start).pipe(
+      switchMap(({ revision }) => {
+        const first = from ?? revision + 1
+        if (first <= revision + 1) return feed.watch(query.prefix, first)
+        const issue = `from: revision ${first} has not happened, the latest one is ${revision}`
+        throw invalidArgument('watch', [issue])
+      }),
+    )
+    // `mergeMap` would take twice as long, and there are many watchers.
+    return new Observable((subscriber) =>
+      batches.subscribe({
+        next: ({ records }) => {
+          try {
+            for (let at = 0; at < records.length && !subscriber.closed; at++) {
+              subscriber.next(this.#markedChange(records[at] as StoreRecord, records[at + 1]))
+            }
+          } catch (error) {
+            subscriber.error(error)
+          }
+        },
+        error: (error) => subscriber.error(error),
+      }),
+    )
+  }
+
+  watchAll(prefix: string): Observable<StoreUpdate> {
+    return this.#follow(this.#query('watchAll', prefix))
+  }
+
+  watchMap(prefix: string = ''): Observable<ReadonlyMap<string, unknown>> {
+    return liveMap(this.#follow(this.#query('watchMap', prefix)))
+  }
+
+  #query(call: string, prefix: string): ListQuery {
+    const full = fullPrefix(call, this.#setup.prefix, prefix)
+    return { type: 'list', prefix: full, first: '', limit: Infinity }
+  }
+
+  #follow(query: ListQuery): Observable<StoreUpdate> {
+    return this.#list({ ...query, follow: true }, 'linearizable').pipe(
+      switchMap((state) =>
+        this.#setup.feed.watch(query.prefix, state.revision + 1).pipe(
+          map(({ records, next }): StoreUpdate => {
+            const changes = records.map((record) => this.#change(record))
+            return { type: 'changes', changes, revision: next - 1 }
+          }),
+          startWith(state),
+        ),
+      ),
+      retryAfter('REVISION_COMPACTED'),
+    )
+  }
+
+  /** Decodes page by page, so that a long listing does not block the event loop. */
+  #list(query: ListQuery, mode: ReadMode, limit: number = Infinity): Observable<Listing> {
+    const { access, rejected } = this.#setup
+    const firstPage = access.read(query, mode)
+    return defer(() => {
+      const entries: StoreEntry[] = []
+      return firstPage.pipe(
+        expand(({ records, more = EMPTY }) => {
+          for (const record of records) {
+            const entry = this.#entry(record, rejected)
+            if (entry !== undefined && entries.push(entry) >= limit) return EMPTY
+          }
+          return more
+        }),
+        reduce((_, { revision }) => revision, 0),
+        map((revision): Listing => ({ type: 'state', entries, revision })),
+      )
+    }).pipe(retryAfter('REVISION_COMPACTED'))
+  }
+
+  #write(call: string, transaction: Transaction): Observable<TransactionResult> {
+    const { access, gate, maxPending } = this.#setup
+    const command = writeCommand(call, transaction, this.#setup, access.version)
+    return gate.pass(access.propose(command), maxPending).pipe(
+      map(({ result }) => {
+        const { outcome, revision } = result as TransactResult
+        if (outcome === 'full') {
+          const advice = 'delete keys, or raise maxStoreBytes at every replica'
+          throw new ClusterError('STORE_FULL', `the store is full: ${advice}`)
+        }
+        if (outcome === 'no-lease') throw lostError('lease')
+        return { isDone: outcome === 'then', revision }
+      }),
+    )
+  }
+
+  /** Returns undefined for no record, a deletion, and a value that goes to `rejected`. */
+  #entry(record: StoreRecord | undefined, rejected: KeySetup['rejected']): StoreEntry | undefined {
+    if (record?.value === undefined) return undefined
+    const { prefix, decode } = this.#setup
+    const key = record.key.slice(prefix.length)
+    const value = decodeValue(record.value)
+    const decoded = decode?.(value) ?? { value }
+    if ('value' in decoded) return entryOf(record, decoded.value, key)
+    const issues = decoded.issues.map(ofValue)
+    if (rejected === undefined) {
+      const what = `${record.key}, revision ${record.revision} does not match the schema`
+      throw new ClusterError('VALUE_INVALID', `${what}: ${issues[0]}`, { issues })
+    }
+    emitTo(rejected, { entry: entryOf(record, value, key), issues })
+    return undefined
+  }
+
+  #change(record: StoreRecord): StoreChange {
+    const { prefix, rejected } = this.#setup
+    const entry = this.#entry(record, rejected)
+    if (entry !== undefined) return { type: 'put', ...entry }
+    return { type: 'delete', key: record.key.slice(prefix.length), revision: record.revision }
+  }
+
+  #markedChange(record: StoreRecord, following: StoreRecord | undefined): StoreChange {
+    const change = this.#change(record)
+    const hasMore = record.begin > 0 && following?.begin === record.begin
+    return hasMore ? Object.assign(change, { hasMore }) : change
+  }
+}

@@ -1,0 +1,178 @@
+/** Checks the arguments of a write, and turns them into a command. */
+import {
+  AN_OBJECT,
+  A_STRING,
+  type Rule,
+  checkArgument,
+  integerFrom,
+  invalidArgument,
+} from '../../model/check-arguments.ts'
+import type { Condition, Lease, Transaction, TransactionWrite } from './store.ts'
+import type { LeaseId, StoreCommand, StoreCondition, StoreWrite } from '../state/store-command.ts'
+import type { ClientSetup } from './client-options.ts'
+import { INTERNAL } from '../state/store-record.ts'
+import { closestName } from '../../base/closest-name.ts'
+import { decodeValue } from '../state/stored-value.ts'
+import { messageOf } from '../../base/thrown-text.ts'
+import { messagePack } from '../../codec/message-pack.ts'
+
+const KEY_BYTES_MAX = 1_024
+const WRITES_MAX = 100
+/** With more keys and values than this, a command may be too complex in its decoded form. */
+const SURELY_SIMPLE = 64_000
+const A_REVISION = integerFrom({ min: 0 })
+const AN_ARRAY: Rule = { expected: 'an array', accepts: Array.isArray }
+const A_LEASE: Rule = { ...integerFrom({ min: 0 }), expected: 'what lease() or lock() emits' }
+
+/** Names that ask for a different write, with what to use instead. */
+const MISTAKES: readonly (readonly [RegExp, string])[] = [
+  [/^(ttl|expir|lease|maxAge|ephemeral|[ep]x$)/i, 'a key expires with the lease of its put'],
+  [
+    /^(if|when|where|unless|only|cond|compare|check|expect|prev|rev(ision)?$|exists|overwrite|[nx]x$)/i,
+    'for a condition, use cas, or transact({ if: [{ key, ifRevision }], then })',
+  ],
+  [/^(otherwise|or$|orElse|failure)/i, 'the other branch of transact is else'],
+  [/^(prefix|recurs|range)/i, 'a write affects one key'],
+]
+
+const codec = messagePack()
+
+/** What a command is built with. */
+export interface WriteSetup extends Pick<ClientSetup, 'maxValueBytes' | 'decode'> {
+  /** Goes in front of every key. */
+  readonly prefix: string
+}
+
+/**
+ * Returns the command of a transaction, with a copy of its values.
+ *
+ * @param version the group's store version, as far as it is known
+ * @throws ClusterError `INVALID_ARGUMENT`
+ */
+export function writeCommand(
+  call: string,
+  transaction: Transaction,
+  setup: WriteSetup,
+  version: number,
+): StoreCommand {
+  checkWriteOptions(call, 'transaction', transaction, ['if', 'then', 'else'])
+  const { if: conditions = [], then, else: otherwise = [] } = transaction
+  checkArgument(call, 'if', conditions, AN_ARRAY)
+  checkArgument(call, 'then', then, AN_ARRAY)
+  checkArgument(call, 'else', otherwise, AN_ARRAY)
+  if (then.length + otherwise.length + conditions.length > WRITES_MAX) {
+    throw invalidArgument(call, [`expected up to ${WRITES_MAX} conditions and writes`])
+  }
+  let values = 0
+  const conditionOf = (condition: Condition): StoreCondition => {
+    checkWriteOptions(call, 'condition', condition, ['key', 'ifRevision', 'lease'])
+    checkArgument(call, 'ifRevision', condition.ifRevision, A_REVISION)
+    return { key: fullKey(call, setup.prefix, condition.key), revision: condition.ifRevision }
+  }
+  const writeOf = (write: TransactionWrite): StoreWrite => {
+    checkWriteOptions(call, 'write', write, ['put', 'value', 'lease', 'delete'])
+    if ('delete' in write) {
+      if ('put' in write && write.put !== undefined) {
+        throw invalidArgument(call, ['write: expected put or delete, got both'])
+      }
+      return { type: 'delete', key: fullKey(call, setup.prefix, write.delete) }
+    }
+    const key = fullKey(call, setup.prefix, write.put)
+    const lease = leaseOf(call, write.lease)
+    const { data, count } = encode(call, write.value, setup)
+    values += count
+    const put = { type: 'put', key, data, bytes: data.length } as const
+    return lease === undefined ? put : { ...put, lease }
+  }
+  const command = {
+    type: 'transact',
+    if: conditions.map(conditionOf),
+    then: then.map(writeOf),
+    else: otherwise.map(writeOf),
+  } as const
+  // The limits of the decoded form apply at every version, so that older clients can read it all.
+  if (version >= 2 && values <= SURELY_SIMPLE) return command
+  return { ...command, then: command.then.map(decoded), else: command.else.map(decoded) }
+}
+
+/**
+ * Refuses unknown options that look as if they should change the write. Others pass, because
+ * programs hand in objects with more fields, such as a lock.
+ */
+export function checkWriteOptions(
+  call: string,
+  what: string,
+  options: unknown,
+  known: readonly string[],
+): void {
+  checkArgument(call, what, options, AN_OBJECT)
+  const fields = options as Readonly<Record<string, unknown>>
+  for (const name in fields) {
+    if (known.includes(name) || fields[name] === undefined) continue
+    // A condition may be spread from an entry.
+    if (name === 'revision' && known.includes('ifRevision')) continue
+    const missing = known.filter((one) => !(one in fields))
+    const closest = closestName(name, missing)
+    const advice =
+      closest === undefined
+        ? MISTAKES.find(([pattern]) => pattern.test(name))?.[1]
+        : `did you mean ${closest}?`
+    if (advice === undefined) continue
+    throw invalidArgument(call, [`${name}: expected no such option (${advice})`])
+  }
+}
+
+/** Returns a key with the prefix of its view. @throws ClusterError `INVALID_ARGUMENT` */
+export function fullKey(call: string, prefix: string, key: string): string {
+  const full = fullPrefix(call, prefix, key)
+  const bytes = Buffer.byteLength(full)
+  if (bytes >= 1 && bytes <= KEY_BYTES_MAX) return full
+  throw invalidArgument(call, [`key: expected 1 to ${KEY_BYTES_MAX} bytes, got ${bytes}`])
+}
+
+/** Like `fullKey`, for a text of any length. */
+export function fullPrefix(call: string, prefix: string, key: string): string {
+  checkArgument(call, 'key', key, A_STRING)
+  const full = prefix + key
+  if (!full.startsWith(INTERNAL)) return full
+  throw invalidArgument(call, ['key: expected a first character other than \\0'])
+}
+
+/** The encoder and the schemas call the value a message. */
+export function ofValue(issue: string): string {
+  return issue.replace(/^msg/, 'value')
+}
+
+function leaseOf(call: string, lease: Lease | LeaseId | undefined): LeaseId | undefined {
+  if (lease === undefined) return undefined
+  const id = (lease as Lease | null)?.lease ?? lease
+  checkArgument(call, 'lease', id, A_LEASE)
+  return id as LeaseId
+}
+
+function encode(
+  call: string,
+  value: unknown,
+  { maxValueBytes, decode }: WriteSetup,
+): { readonly data: Uint8Array; readonly count: number } {
+  const checked = decode?.(value)
+  if (checked !== undefined && 'issues' in checked) {
+    throw invalidArgument(call, checked.issues.map(ofValue))
+  }
+  let encoded: ReturnType<typeof codec.encode>
+  try {
+    // As deeply nested as in a decoded command. Each array takes one byte.
+    encoded = codec.encode([[[value]]], 0)
+  } catch (error) {
+    throw invalidArgument(call, [ofValue(messageOf(error).replace('[0][0][0]', ''))])
+  }
+  const data = encoded.memory.subarray(encoded.start + 3, encoded.end)
+  if (data.length <= maxValueBytes) return { data, count: encoded.values }
+  throw invalidArgument(call, [`value: expected up to ${maxValueBytes} bytes, got ${data.length}`])
+}
+
+function decoded(write: StoreWrite): StoreWrite {
+  if (write.type === 'delete') return write
+  const { data, ...put } = write
+  return { ...put, value: decodeValue(data as Uint8Array) }
+}

@@ -1,0 +1,115 @@
+/**
+ * The parts of a store's snapshot. A group at version 1 saves decoded values, which every release
+ * can load. From version 2 on, values stay encoded.
+ */
+import { CompactedKeys, type SavedCompactedKeys } from './compacted-keys.ts'
+import {
+  type PackedRecords,
+  type StoreRecord,
+  packRecords,
+  plainChange,
+  plainEntry,
+  recordOf,
+  unpackRecords,
+} from './store-record.ts'
+import type { Revision, StoreChange, StoreEntry, StoreLimits } from './store-command.ts'
+import { NotEncodableError } from '../../ports/codec.ts'
+import type { SavedLeases } from './leases.ts'
+import type { StoreState } from './store-state.ts'
+import { inParts } from './entry-list.ts'
+
+/** One part of a snapshot. */
+export type SavedPart =
+  | {
+      readonly type: 'head'
+      readonly revision: Revision
+      readonly limits: StoreLimits
+      readonly compacted?: SavedCompactedKeys | undefined
+    }
+  | { readonly type: 'leases'; readonly leases: SavedLeases }
+  | { readonly type: 'entries'; readonly entries: readonly StoreEntry[] }
+  | {
+      readonly type: 'changes'
+      readonly changes: readonly StoreChange[]
+      readonly begins?: readonly Revision[]
+    }
+  | { readonly type: 'packed-entries' | 'packed-changes'; readonly records: PackedRecords }
+
+/** Returns the parts. Their getters defer the conversion until each part is written. */
+export function saveStore(state: StoreState, version: number): readonly SavedPart[] {
+  const { entries, changes, leases, ...head } = state.image()
+  return [
+    { type: 'head', ...head },
+    { type: 'leases', leases },
+    ...entries.parts().map(version < 2 ? plainEntries : packed('packed-entries')),
+    ...inParts(changes).map(version < 2 ? plainChanges : packed('packed-changes')),
+  ]
+}
+
+/** Adds a part of either version to a new state. */
+export function loadStore(state: StoreState, part: SavedPart): void {
+  switch (part.type) {
+    case 'head':
+      state.revision = part.revision
+      state.limits = part.limits
+      state.history.compacted = part.compacted && new CompactedKeys(part.compacted)
+      return
+    case 'leases':
+      return state.leases.restore(part.leases)
+    case 'entries':
+      return part.entries.forEach((entry) => state.set(loadRecord(entry)))
+    case 'changes':
+      return part.changes.forEach((one, at) =>
+        state.history.add(loadRecord(one, part.begins?.[at])),
+      )
+    case 'packed-entries':
+      return unpackRecords(part.records).forEach((record) => state.set(record))
+    case 'packed-changes':
+      return unpackRecords(part.records).forEach((record) => state.history.add(record))
+  }
+}
+
+function packed(type: 'packed-entries' | 'packed-changes') {
+  return (records: readonly StoreRecord[]): SavedPart => ({
+    type,
+    get records() {
+      return packRecords(records)
+    },
+  })
+}
+
+function plainEntries(records: readonly StoreRecord[]): SavedPart {
+  return {
+    type: 'entries',
+    get entries() {
+      return records.map(plainEntry)
+    },
+  }
+}
+
+function plainChanges(records: readonly StoreRecord[]): SavedPart {
+  return {
+    type: 'changes',
+    begins: records.map(({ begin }) => begin),
+    get changes() {
+      return records.map(plainChange)
+    },
+  }
+}
+
+/** A release that shared values with readers may have saved a Map or Set that a reader put in. */
+function loadRecord(plain: StoreEntry | StoreChange, begin?: Revision): StoreRecord {
+  try {
+    return recordOf(plain, begin)
+  } catch (error) {
+    if (!(error instanceof NotEncodableError)) throw error
+    return recordOf(withArrays(plain) as typeof plain, begin)
+  }
+}
+
+function withArrays(value: unknown): unknown {
+  if (typeof value !== 'object' || value === null) return value
+  if (value instanceof Uint8Array || value instanceof Date) return value
+  if (Symbol.iterator in value) return Array.from(value as Iterable<unknown>, withArrays)
+  return Object.fromEntries(Object.entries(value).map(([key, one]) => [key, withArrays(one)]))
+}

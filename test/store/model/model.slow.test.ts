@@ -1,0 +1,13 @@
+/** More seeds: `STORE_SEEDS=2000 npx vitest run test/store/model`; `STORE_SEED` is the first one. */
+import fc from 'fast-check'
+import { it } from 'vitest'
+import { plans } from './plan.ts'
+import { runPlan } from './model-run.ts'
+
+const { STORE_SEEDS = '15', STORE_SEED = '1' } = process.env
+const seeds = Array.from({ length: Number(STORE_SEEDS) }, (_, at) => Number(STORE_SEED) + at)
+
+it.each(seeds)('a store behaves like a map, with seed %i', (seed) => {
+  const options = { seed, numRuns: 1, unbiased: true, interruptAfterTimeLimit: 40_000 }
+  fc.assert(fc.property(plans, runPlan), options)
+})

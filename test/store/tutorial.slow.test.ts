@@ -1,0 +1,73 @@
+/** Runs the store's tutorial and the README's sample as written: three processes, over TCP. */
+import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
+import { afterEach, expect, it, vi } from 'vitest'
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { absolute, documentsWith } from '../docs/documents.ts'
+import { fencesOf } from '../docs/fences.ts'
+// @ts-ignore The harness is JavaScript without declarations.
+import { freePorts } from '../../harness/ports.js'
+import { join } from 'node:path'
+import { once } from 'node:events'
+import { tmpdir } from 'node:os'
+
+let project: string
+const children: ChildProcess[] = []
+afterEach(() => {
+  for (const child of children.splice(0)) child.kill('SIGKILL')
+  rmSync(project, { recursive: true, maxRetries: 5 })
+})
+
+async function startAll(program: string) {
+  project = mkdtempSync(join(tmpdir(), 'first-store-'))
+  mkdirSync(join(project, 'node_modules'))
+  symlinkSync(absolute('.'), join(project, 'node_modules/rx-cluster'))
+  symlinkSync(absolute('node_modules/rxjs'), join(project, 'node_modules/rxjs'))
+  execFileSync(process.execPath, [absolute('dist/cli/main.js'), 'init'], { cwd: project })
+  const [config, ports] = [join(project, 'cluster.json'), await freePorts(3)]
+  writeFileSync(
+    config,
+    readFileSync(config, 'utf8').replaceAll(/:\d+"/g, () => `:${ports.pop()}"`),
+  )
+  writeFileSync(join(project, 'app.mjs'), program)
+  return [1, 2, 3].map(start)
+}
+
+function start(pid: number) {
+  const child = spawn(process.execPath, ['app.mjs', `${pid}`], { cwd: project })
+  const exit = once(child, 'exit')
+  const app = { pid, output: '', stop: async () => (child.kill('SIGTERM'), (await exit)[0]) }
+  for (const stream of [child.stdout, child.stderr])
+    stream.on('data', (text) => (app.output += text))
+  children.push(child)
+  return app
+}
+
+const printing = (apps: ReturnType<typeof start>[], text: string) =>
+  vi.waitUntil(() => apps.find(({ output }) => output.includes(text)), { timeout: 40_000 })
+
+it(
+  'the tutorial hands its job over, keeps its data, and exits with 0',
+  { timeout: 120_000 },
+  async () => {
+    const { text } = documentsWith(/^js$/).find(({ path }) => path.endsWith('first-store.md'))!
+    const blocks = fencesOf(text).filter(({ info }) => info === 'js')
+    const apps = await startAll(blocks.map(({ body }) => body).join('\n'))
+    await Promise.all([printing(apps, 'online: [1,2,3]'), printing(apps, 'start number 3')])
+    const holder = await printing(apps, 'wrote report')
+    const others = apps.filter((app) => app !== holder)
+    for (const app of others) app.output = ''
+    expect(await holder.stop()).toBe(0)
+    await printing(others, `online: [${others.map(({ pid }) => pid)}]`)
+    await printing(others, 'wrote report')
+    others.push(start(holder.pid))
+    await printing(others, 'start number 4')
+    expect(await Promise.all(others.map((app) => app.stop()))).toEqual([0, 0, 0])
+  },
+)
+
+it("the README's sample sees its write, and exits with 0", async () => {
+  const fences = fencesOf(readFileSync(absolute('README.md'), 'utf8'))
+  const apps = await startAll(fences.find(({ body }) => body.includes('openStore('))!.body)
+  await Promise.all(apps.map((app) => printing([app], 'lamps')))
+  expect(await Promise.all(apps.map((app) => app.stop()))).toEqual([0, 0, 0])
+})
