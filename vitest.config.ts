@@ -24,8 +24,10 @@ const SLOW = [
   'test/contract/arguments.test.ts',
   'test/discovery/seeds.test.ts',
   'test/node/amplification.test.ts',
-  'test/protocol/{many-sessions,send-buffer}.test.ts',
-  'test/simulation/{determinism,one-leader-per-term}.test.ts',
+  'test/replay/replay-recording.test.ts',
+  'test/transports/zmq-hardened.test.ts',
+  'test/protocol/{acknowledged-by-data,many-sessions,send-buffer}.test.ts',
+  'test/simulation/{determinism,disk,one-leader-per-term}.test.ts',
   'test/linearizable/porcupine.test.ts',
   'test/replication/{store,whole-store,replaced-disks}.test.ts',
 ]
