@@ -4,7 +4,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { type ClusterNode, createNode } from '../../src/index.ts'
 import {
   type RejectedEntry,
-  type Store,
+  type StoreHandle,
   connectStore,
   fileStorage,
   openStore,
@@ -21,8 +21,8 @@ const GROUP = { group: 's', members: [0] }
 const peers = [0, 1, 2].map((pid) => ({ pid, endpoint: `inproc://async-store-${pid}` }))
 let folder: string
 let nodes: ClusterNode[]
-let member: Store
-let client: Store
+let member: StoreHandle
+let client: StoreHandle
 
 beforeEach(async () => {
   folder = mkdtempSync(join(tmpdir(), 'async-store-'))
@@ -98,7 +98,7 @@ describe('an async job', () => {
 
 describe('update', () => {
   it('loses no concurrent change, and writes once per call', async () => {
-    const add = (store: Store) =>
+    const add = (store: StoreHandle) =>
       store.view('n/', { schema: t.number }).update('a', async (n = 0) => n + 1)
     const updates = Array.from({ length: 40 }, (_, at) => add(at % 2 === 0 ? member : client))
     await Promise.all([...updates, ...updates.map((update) => first(update))])
@@ -162,6 +162,9 @@ it('options that would change a write are honoured or refused', async () => {
   for (const [call, ...args] of calls) {
     expect(() => loose[call]!(...args), JSON.stringify(args)).toThrow(`${call}: `)
   }
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  for (const id of [1, 2]) await first(client.transact({ id, then: [] } as never))
+  expect(warn.mock.calls.filter(([text]) => `${text}`.includes('no option "id"'))).toHaveLength(1)
   // A lock has the number of its lease, and a token that does no harm.
   await client.withLock('a', (lock) => client.put('a', 1, lock as never), LONG)
   await first(client.watchMap().pipe(filter(({ size }) => size === 0)))

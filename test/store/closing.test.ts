@@ -72,3 +72,20 @@ describe.each<[string, (group: SimulatedGroup) => number]>([
     })
   })
 })
+
+it('a plain lock stays held, without an error, while its node is slow to close', () => {
+  withGroup({}, (group) => {
+    const { closed } = group.world.node(5)
+    const own = group.record(5, (store) => store.lock('job', LONG).pipe(rx.takeUntil(closed)))
+    group.first(own)
+    const next = group.record(6, (store) => store.lock('job', LONG))
+    group.world.inject('pause 4')
+    group.world.as(5, (node) => {
+      node.outbox.next({ pid: 4, msg: 'never acknowledged' })
+      void node.close()
+    })
+    group.until('the end of the node', () => own.hasEnded)
+    expect([own.error, next.values]).toEqual([undefined, []])
+    group.first(next, 'the next holder', 1_000)
+  })
+})

@@ -1,9 +1,10 @@
 /** Whatever a store has accepted can be listed and watched, at any size and under faults. */
 import * as rx from 'rxjs'
-import { describe, expect, it, vi } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { type SimulatedGroup, withGroup } from './simulated-group.ts'
 import { type Lease, connectStore } from '../../src/raft.ts'
 import { Pins } from '../../src/store/server/pins.ts'
+import { StoreServer } from '../../src/store/server/store-server.ts'
 import { StoreState } from '../../src/store/state/store-state.ts'
 import { groupChannel, servicesOf } from '../../src/ports/node-services.ts'
 import { request } from '../../src/index.ts'
@@ -79,6 +80,53 @@ describe('a client', () => {
         expect([entries.length, entries[0]?.value]).toEqual([1_000, entries.at(-1)?.value])
       }
     })
+  })
+
+  it('lists over a slow link', () => {
+    withGroup({}, (group) => {
+      fill(group, 1_000, 'x'.repeat(1_000))
+      group.world.inject('bandwidth 100000 *>5')
+      expect(group.call(5, (store) => store.list(''))).toHaveLength(1_000)
+    })
+  })
+
+  it('lists one revision and watches through members of an older release', () => {
+    const { answer } = StoreServer.prototype
+    onTestFinished(() => void (StoreServer.prototype.answer = answer))
+    StoreServer.prototype.answer = function (value) {
+      const unknown = { client: undefined, prefixes: undefined, wait: undefined }
+      return answer.call(this, { ...value, ...unknown })
+    }
+    withGroup({ limits: { maxMessageBytes: 16_384 } }, (group) => {
+      fill(group, 1_000)
+      const both = (value: number) => ['k/0', 'k/999'].map((put) => ({ put, value }))
+      const watches = ['k/0', 'x'].map((prefix) => group.record(5, (store) => store.watch(prefix)))
+      group.record(1, (store) =>
+        rx.interval(5).pipe(rx.exhaustMap((n) => store.transact({ then: both(n + 2) }))),
+      )
+      const entries = group.call(5, (store) => store.list('k/'))
+      expect([entries.length, entries[0]?.value]).toEqual([1_000, entries.at(-1)?.value])
+      expect(entries[0]?.value).toBeGreaterThan(1)
+      group.call(5, (store) => store.put('x', 1))
+      expect(watches.map((seen) => group.first(seen).key)).toEqual(['k/0', 'x'])
+    })
+  })
+
+  it.each(['cut', 'pause', 'remove'])('leaves a leader or follower within 5 s of a %s', (fault) => {
+    for (let seed = 1; seed <= 8; seed++) {
+      withGroup({ seed }, (group) => {
+        const pid = seed % 2 === 0 ? group.leader : (group.leader % 3) + 1
+        const [a, b] = group.members.filter((one) => one !== pid) as [number, number]
+        group.open(5, [pid])
+        const watch = group.record(5, (store) => store.watch(''))
+        group.world.run(137 * seed)
+        if (fault === 'remove') group.call(a, (store) => store.replica.change({ remove: [pid] }))
+        else
+          group.world.inject(fault === 'cut' ? `cut ${pid}-${a}; cut ${pid}-${b}` : `pause ${pid}`)
+        group.record(a, (store) => store.put('a', 1))
+        expect(group.first(watch, 'the change', 5_000).key).toBe('a')
+      })
+    }
   })
 
   it('of an older release gets decoded pages that fit a message', () => {

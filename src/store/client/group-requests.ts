@@ -2,6 +2,7 @@
 import {
   ANSWER_MS,
   CHANGES_MS,
+  PAGE_BYTES_MAX,
   type PackedReply,
   type StoreReply,
   type StoreRequest,
@@ -23,6 +24,7 @@ import {
   type Subscriber,
   Subscription,
   map,
+  tap,
   timer,
 } from 'rxjs'
 import { type RequestMailbox, request } from '../../operators/request.ts'
@@ -33,6 +35,7 @@ import { type Warn, warnerOf } from './store-access.ts'
 
 /** After a round of all members without an answer. */
 export const PAUSE_MS = 200
+const PAGE_BYTES_MIN = 16 * 1024
 const WARN_MS = 5_000
 /** An older member holds a request for changes this long. */
 const PLAIN_CHANGES_MS = 5_000
@@ -79,6 +82,8 @@ export class GroupRequests {
   readonly #subscribers = new Set<Subscriber<MemberReply>>()
   readonly #attempts = new Set<Subscription>()
   #founding: number | undefined
+  /** Follows the speed of the link, so that a page arrives well within the timeout. */
+  #pageBytes = PAGE_BYTES_MAX / 4
   /** The pending warning, and the other peers asked, since a member last served a request. */
   #outage: { readonly warning: Subscription; readonly probed: Set<Pid> } | undefined
   #end: ClusterError | undefined
@@ -97,7 +102,7 @@ export class GroupRequests {
   /**
    * Asks one member after another until one serves the request.
    *
-   * @param target a pid is asked once, for a pinned page: `REVISION_COMPACTED` if it does not serve
+   * @param target a pid has a pinned page, and gets two tries before `REVISION_COMPACTED`
    */
   ask(value: StoreRequest, target: Target | Pid): Observable<MemberReply> {
     const { scheduler } = this.#options
@@ -107,7 +112,7 @@ export class GroupRequests {
       let misses = 0
       const onMiss = (): void => {
         if (subscriber.closed) return
-        if (typeof target === 'number') {
+        if (typeof target === 'number' && (misses > 0 || !this.#members.isUp(target))) {
           subscriber.error(new ClusterError('REVISION_COMPACTED', `member ${target} has gone`))
           return
         }
@@ -157,16 +162,32 @@ export class GroupRequests {
   ): void {
     const waits = value.type === 'changes' && value.wait === true
     const isOlder = this.#older.has(pid)
-    const client = [this.limits.maxMessageBytes, this.#founding] as const
+    const client = [this.limits.maxMessageBytes, this.#founding, this.#pageBytes] as const
     // `last` makes an older member answer at once, until it is known to need a longer timeout.
     const sent = waits && isOlder ? { ...value, client, last: undefined } : { ...value, client }
     const timeoutMs = ANSWER_MS + (!waits ? 0 : isOlder ? PLAIN_CHANGES_MS : CHANGES_MS)
-    const options = { timeoutMs, scheduler: this.#options.scheduler }
+    const { scheduler } = this.#options
+    const options = { timeoutMs, scheduler }
+    const sentMs = scheduler.now()
     const attempt = request(this.#mailbox, pid, this.#definition, sent, options)
-      .pipe(map(({ msg }) => replyOf(pid, msg)))
+      .pipe(
+        tap({
+          next: ({ msg }) => {
+            const isFull = (msg.packed?.length ?? 0) >= this.#pageBytes / 8
+            if (isFull && !waits) this.#fitPages(scheduler.now() - sentMs)
+          },
+          error: () => this.#fitPages(Infinity),
+        }),
+        map(({ msg }) => replyOf(pid, msg)),
+      )
       .subscribe({ next, error })
     this.#attempts.add(attempt)
     attempt.add(() => this.#attempts.delete(attempt))
+  }
+
+  #fitPages(tookMs: number): void {
+    if (tookMs < ANSWER_MS / 4) this.#pageBytes = Math.min(PAGE_BYTES_MAX, 2 * this.#pageBytes)
+    if (tookMs > ANSWER_MS / 2) this.#pageBytes = Math.max(PAGE_BYTES_MIN, this.#pageBytes / 2)
   }
 
   /** Learns from a reply, and returns whether it serves the request. */

@@ -10,6 +10,7 @@
 import type { LeaseId, StoreCommand, StoreResult } from '../state/store-command.ts'
 import { type Observable, type SchedulerLike, Subscription, defer, timer } from 'rxjs'
 import { ClusterError } from '../../model/cluster-error.ts'
+import type { Pid } from '../../model/pid.ts'
 import { retryAfter } from './store-access.ts'
 import { invalidArgument } from '../../model/check-arguments.ts'
 
@@ -85,14 +86,19 @@ export class LeaseHolder {
     })
   }
 
-  /** @param when `soon` lets the members revoke it after `LAST_RENEWAL_MS` */
-  release(when: 'now' | 'soon' = 'now'): void {
+  release(): void {
     if (this.#upkeep.closed) return
     this.#upkeep.unsubscribe()
     const lease = this.#lease
     if (lease === 'refused') this.#setup.onReleased()
-    if (typeof lease !== 'number') return
-    this.#end(when === 'now' ? { type: 'revoke', lease } : { type: 'renew', lease, isLast: true })
+    if (typeof lease === 'number') this.#end({ type: 'revoke', lease })
+  }
+
+  /** Asks the members to revoke a granted lease once this node has closed. It is held until then. */
+  releaseWithNode(leaving: Pid | undefined): void {
+    const lease = this.#lease
+    if (this.#upkeep.closed || typeof lease !== 'number') return
+    this.#end({ type: 'renew', lease, leaving })
   }
 
   /** Leaves a granted lease to expire. */

@@ -20,8 +20,8 @@ import {
   takeWhile,
   timer,
 } from 'rxjs'
-import { type StoreAccess, closedError } from './store-access.ts'
-import { LAST_RENEWAL_MS } from './store-requests.ts'
+import type { StoreAccess } from './store-access.ts'
+import type { Pid } from '../../model/pid.ts'
 import { LockWaiters } from './lock-waiters.ts'
 import type { WriteGate } from './write-gate.ts'
 import { isClusterError } from '../../model/cluster-error.ts'
@@ -30,8 +30,6 @@ import { messageOf } from '../../base/thrown-text.ts'
 
 /** How long closing waits for the group to confirm releases: enough for one election. */
 const RELEASE_MS = 2_500
-/** A holder learns of the end this long after its last renewal, before the members revoke it. */
-const NOTICE_MS = LAST_RENEWAL_MS - 200
 
 /** One lease with what depends on it. */
 interface Holding {
@@ -115,15 +113,17 @@ export class Holdings {
   /**
    * Stops jobs and releases everything; unsubscribing gives up. Subscribers are not told, because
    * those with `takeUntil(node.closed)` expect no error before it. So the lock of one that runs its
-   * own work is released with a delay, which the node has to close in.
+   * own work is released by the members, after the node has closed.
+   *
+   * @param pid that of this node
    */
-  release(): Observable<unknown> {
+  release(pid: Pid | undefined): Observable<unknown> {
     return defer(() => {
       this.#isClosing = true
       const hasLeases = this.#unreleased.size > 0 && this.#access.hasContact
       for (const holding of [...this.#unreleased]) if (!holding.isBare) this.#stop(holding)
       const confirmed = defer(() => {
-        for (const { holder } of [...this.#unreleased]) holder.release('soon')
+        for (const { holder } of [...this.#unreleased]) holder.releaseWithNode(pid)
         return concat(this.#untilEmpty(this.#unreleased), this.#access.handOver())
       }).pipe(takeUntil(timer(RELEASE_MS, this.#scheduler)))
       return concat(this.#untilEmpty(this.#running), hasLeases ? confirmed : EMPTY)
@@ -178,11 +178,7 @@ export class Holdings {
         propose: (command) => this.#propose(command),
         onGranted: (lease) => use(lease, holding, subscriber),
         onError: fail,
-        onReleased: (error) => {
-          this.#onReleased(holding, error)
-          if (!holding.isBare || holding.work.closed) return
-          holding.work.add(timer(NOTICE_MS, this.#scheduler).subscribe(() => fail(closedError())))
-        },
+        onReleased: (error) => this.#onReleased(holding, error),
       })
       const holding: Holding = { holder, fail, work: new Subscription(), isBare: false }
       this.#subscribed.add(holding)

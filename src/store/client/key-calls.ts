@@ -38,7 +38,14 @@ import type { Revision, StoreChange, StoreEntry, TransactResult } from '../state
 import { type Sink, emitTo } from '../../operators/internal/sink.ts'
 import { type StoreRecord, entryOf } from '../state/store-record.ts'
 import { awaitable, isPromiseLike } from './awaitable.ts'
-import { checkWriteOptions, fullKey, fullPrefix, ofValue, writeCommand } from './write-command.ts'
+import {
+  type WriteSetup,
+  checkWriteOptions,
+  fullKey,
+  fullPrefix,
+  ofValue,
+  writeCommand,
+} from './write-command.ts'
 import type { ChangeFeed } from './change-feed.ts'
 import type { ClientSetup } from './client-options.ts'
 import { ClusterError } from '../../model/cluster-error.ts'
@@ -55,12 +62,11 @@ const LIST_OPTIONS = { ...READ_OPTIONS, limit: countFrom({ min: 1 }), first: A_S
 const WATCH_OPTIONS = { from: integerFrom({ min: 1 }) }
 
 /** What a store shares with its views, and what is a view's own. */
-export interface KeySetup extends ClientSetup {
+export interface KeySetup extends ClientSetup, WriteSetup {
   readonly access: StoreAccess
   readonly feed: ChangeFeed
   readonly gate: WriteGate
   readonly turns: KeyTurns
-  readonly prefix: string
   readonly rejected?: Sink<RejectedEntry> | undefined
 }
 
@@ -76,13 +82,13 @@ export class KeyCalls implements StoreView {
   }
 
   put(key: string, value: unknown, options: PutOptions = {}): Observable<Written> {
-    checkWriteOptions('put', 'options', options, ['lease'])
+    checkWriteOptions(this.#setup, 'put', 'options', options, ['lease'])
     return this.#write('put', { then: [{ put: key, value, lease: options.lease }] })
   }
 
   /** @param options there are none, but a JavaScript caller may expect a condition to work */
   delete(key: string, options?: unknown): Observable<Written> {
-    if (isObject(options)) checkWriteOptions('delete', 'options', options, [])
+    if (isObject(options)) checkWriteOptions(this.#setup, 'delete', 'options', options, [])
     return this.#write('delete', { then: [{ delete: key }] })
   }
 
@@ -93,14 +99,14 @@ export class KeyCalls implements StoreView {
     value: unknown,
     options: PutOptions = {},
   ): Observable<TransactionResult> {
-    checkWriteOptions('cas', 'condition', condition, ['ifRevision', 'lease'])
-    checkWriteOptions('cas', 'options', options, ['lease'])
+    checkWriteOptions(this.#setup, 'cas', 'condition', condition, ['ifRevision', 'lease'])
+    checkWriteOptions(this.#setup, 'cas', 'options', options, ['lease'])
     const { ifRevision, lease = options.lease } = condition
     return this.#write('cas', { if: [{ key, ifRevision }], then: [{ put: key, value, lease }] })
   }
 
   transact(transaction: Transaction, options?: unknown): Observable<TransactionResult> {
-    if (isObject(options)) checkWriteOptions('transact', 'options', options, [])
+    if (isObject(options)) checkWriteOptions(this.#setup, 'transact', 'options', options, [])
     return this.#write('transact', transaction)
   }
 

@@ -43,6 +43,7 @@ export class MemberList {
   /** @param isCurrent whether the source is up to date; otherwise its voters are only added */
   onVoters(voters: readonly Pid[], isCurrent: boolean): void {
     this.#voters = isCurrent ? voters : [...new Set([...this.#voters, ...voters])]
+    if (isCurrent && !voters.includes(this.#home)) this.#moveHome()
   }
 
   onAnswer(pid: Pid, leader: Pid | null): void {

@@ -17,10 +17,10 @@ import {
   takeUntil,
   timer,
 } from 'rxjs'
-import type { HeldLock, JobLock, Lease, Store, StoreView } from './store.ts'
+import type { HeldLock, JobLock, Lease, StoreHandle, StoreView } from './store.ts'
 import { KeyCalls, type KeySetup } from './key-calls.ts'
 import { type StoreAccess, closedError, retryAfter } from './store-access.ts'
-import { fullKey, fullPrefix } from './write-command.ts'
+import { fullKey, fullPrefix, warnOncePerOption } from './write-command.ts'
 import type { AnySchema } from '../../ports/schema.ts'
 import { ChangeFeed } from './change-feed.ts'
 import type { ClientSetup } from './client-options.ts'
@@ -42,10 +42,11 @@ type Job<T> = (lock: JobLock) => ObservableInput<T>
 type JobOptions = { readonly ttlMs?: number | undefined }
 
 /** A store through any access. */
-export class StoreClient extends KeyCalls implements Store {
+export class StoreClient extends KeyCalls implements StoreHandle {
   readonly closing: Observable<void>
   readonly #setup: KeySetup
   readonly #holdings: Holdings
+  readonly #pid: Mailbox['pid'] | undefined
   readonly #closeTimeoutMs: number
   readonly #closing = new AsyncSubject<void>()
   /** What ties the handle to its node. */
@@ -53,12 +54,23 @@ export class StoreClient extends KeyCalls implements Store {
   #released: AsyncSubject<unknown> | undefined
   #closed: Promise<void> | undefined
 
-  constructor(mailbox: Pick<Mailbox, 'closed'>, access: StoreAccess, options: ClientSetup) {
+  constructor(
+    mailbox: Pick<Mailbox, 'closed'> & Partial<Pick<Mailbox, 'pid'>>,
+    access: StoreAccess,
+    options: ClientSetup,
+  ) {
     const shared = { feed: new ChangeFeed(access), gate: new WriteGate(), turns: new KeyTurns() }
-    const setup = { ...options, ...shared, access, prefix: '' }
+    const setup = {
+      ...options,
+      ...shared,
+      access,
+      prefix: '',
+      onIgnored: warnOncePerOption(access.warn),
+    }
     super(setup)
     const services = servicesOf(mailbox)
     this.#setup = setup
+    this.#pid = mailbox.pid
     this.#holdings = new Holdings(access, setup.gate, setup.scheduler)
     this.#closeTimeoutMs = (services?.limits ?? DEFAULT_LIMITS).closeTimeoutMs
     this.closing = this.#closing.asObservable()
@@ -135,7 +147,7 @@ export class StoreClient extends KeyCalls implements Store {
     this.#released = new AsyncSubject()
     this.#announceClosing()
     const deadline = timer(this.#closeTimeoutMs, this.#setup.scheduler)
-    this.#holdings.release().pipe(takeUntil(deadline)).subscribe(this.#released)
+    this.#holdings.release(this.#pid).pipe(takeUntil(deadline)).subscribe(this.#released)
     return this.#released
   }
 

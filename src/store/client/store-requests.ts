@@ -27,8 +27,8 @@ import { messagePack } from '../../codec/message-pack.ts'
 export const ANSWER_MS = 2_000
 /** A request for changes waits this long for one. */
 export const CHANGES_MS = 1_000
-/** The members revoke a lease this long after its last renewal. */
-export const LAST_RENEWAL_MS = 700
+/** The size of a page at most: a larger one would delay the heartbeats behind it. */
+export const PAGE_BYTES_MAX = 1024 * 1024
 /** The most prefixes in one request for changes. */
 export const PREFIXES_MAX = 32
 
@@ -48,7 +48,8 @@ export interface MemberStatus {
 
 /** What a node asks a replica. */
 export type StoreRequest = {
-  readonly client?: readonly [maxMessageBytes: number, founding: number | undefined] | undefined
+  readonly client?:
+    readonly [maxMessageBytes: number, founding: number | undefined, pageBytes: number] | undefined
 } & (
   | ({ readonly type: 'propose' } & Proposal)
   | { readonly type: 'read'; readonly mode: ReadMode; readonly queries: readonly StoreQuery[] }
@@ -151,7 +152,8 @@ function decoderOf<T>(isValid: TypeGuard<T>): Decode<T> {
 function isRequest(value: unknown): value is StoreRequest {
   if (!isObject(value)) return false
   const { type, count, bytes, mode, queries, prefix, first, last, client, prefixes = [] } = value
-  if (client !== undefined && !(Array.isArray(client) && isCount(client[0]))) return false
+  if (client !== undefined && !(Array.isArray(client) && isCount(client[0]) && isCount(client[2])))
+    return false
   switch (type) {
     case 'propose':
       return isCount(count) && bytes instanceof Uint8Array && isProposal(count, bytes)

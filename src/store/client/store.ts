@@ -173,14 +173,11 @@ export interface StoreCalls<Value = unknown, Input = Value> {
   lock(name: string, options: { readonly ttlMs: number }): Observable<HeldLock>
   /**
    * Subscribes to what `project` returns at one subscriber of the whole cluster at a time: when
-   * that ends, at the next one. It is a lock, with the same limits. The job's `signal` aborts when
-   * it has to stop. If the job is a promise, the lock is released only once that has settled.
-   *
-   * @param options.ttlMs default: 5,000
+   * that ends, at the next one. It is a lock, with the same limits.
    */
   singleton<T>(
     name: string,
-    project: (lock: JobLock) => ObservableInput<T>,
+    project: (lock: HeldLock) => ObservableInput<T>,
     options?: { readonly ttlMs?: number | undefined },
   ): Observable<T>
 }
@@ -221,7 +218,31 @@ export interface StoreView<Value = unknown, Input = Value> extends Omit<
 
 /** A linearizable key-value store, on the disks of several nodes. */
 export interface Store<Value = unknown, Input = Value>
-  extends StoreCalls<Value, Input>, StoreView<Value, Input>, AsyncDisposable {
+  extends StoreCalls<Value, Input>, AsyncDisposable {
+  /**
+   * Aborts jobs, releases leases and locks, and ends every subscription with `CLOSED`. It waits for
+   * async jobs up to the node's `closeTimeoutMs`. The node stays open.
+   */
+  close(): Promise<void>
+}
+
+/**
+ * What `openStore` and `connectStore` return. It may gain members, while `Store` stays as it is for
+ * fakes and wrappers to implement.
+ */
+export interface StoreHandle<Value = unknown, Input = Value>
+  extends Store<Value, Input>, StoreView<Value, Input> {
+  /**
+   * Runs a job at one subscriber of the cluster at a time, and queues again if the lock is lost. The
+   * job's `signal` aborts when it has to stop. A promise keeps the lock until it has settled.
+   *
+   * @param options.ttlMs how long the lock outlives a dead process. Default: 5,000
+   */
+  singleton<T>(
+    name: string,
+    project: (lock: JobLock) => ObservableInput<T>,
+    options?: { readonly ttlMs?: number | undefined },
+  ): Observable<T>
   /**
    * Emits when the store or its node begins to close. A stream with `takeUntil(store.closing)`
    * completes instead of erroring with `CLOSED`.
@@ -266,11 +287,6 @@ export interface Store<Value = unknown, Input = Value>
     prefix: string,
     options?: { readonly rejected?: Sink<RejectedEntry> | undefined },
   ): StoreView<Value, Input>
-  /**
-   * Aborts jobs, releases leases and locks, and ends every subscription with `CLOSED`. It waits for
-   * async jobs up to the node's `closeTimeoutMs`. The node stays open.
-   */
-  close(): Promise<void>
 }
 
 /** A store with a replica on this node. */
@@ -281,3 +297,7 @@ export interface ReplicatedStore<Value = unknown, Input = Value> extends Store<V
     'pid' | 'group' | 'status' | 'peers' | 'events' | 'change' | 'transfer' | 'snapshot'
   >
 }
+
+/** What `openStore` returns. */
+export interface ReplicatedStoreHandle<Value = unknown, Input = Value>
+  extends StoreHandle<Value, Input>, Pick<ReplicatedStore, 'replica'> {}

@@ -17,6 +17,7 @@ import { messageOf } from '../../base/thrown-text.ts'
 import { messagePack } from '../../codec/message-pack.ts'
 
 const KEY_BYTES_MAX = 1_024
+const IGNORED_MAX = 50
 const WRITES_MAX = 100
 /** With more keys and values than this, a command may be too complex in its decoded form. */
 const SURELY_SIMPLE = 64_000
@@ -41,6 +42,7 @@ const codec = messagePack()
 export interface WriteSetup extends Pick<ClientSetup, 'maxValueBytes' | 'decode'> {
   /** Goes in front of every key. */
   readonly prefix: string
+  readonly onIgnored: (call: string, option: string) => void
 }
 
 /**
@@ -55,7 +57,7 @@ export function writeCommand(
   setup: WriteSetup,
   version: number,
 ): StoreCommand {
-  checkWriteOptions(call, 'transaction', transaction, ['if', 'then', 'else'])
+  checkWriteOptions(setup, call, 'transaction', transaction, ['if', 'then', 'else'])
   const { if: conditions = [], then, else: otherwise = [] } = transaction
   checkArgument(call, 'if', conditions, AN_ARRAY)
   checkArgument(call, 'then', then, AN_ARRAY)
@@ -65,12 +67,12 @@ export function writeCommand(
   }
   let values = 0
   const conditionOf = (condition: Condition): StoreCondition => {
-    checkWriteOptions(call, 'condition', condition, ['key', 'ifRevision', 'lease'])
+    checkWriteOptions(setup, call, 'condition', condition, ['key', 'ifRevision', 'lease'])
     checkArgument(call, 'ifRevision', condition.ifRevision, A_REVISION)
     return { key: fullKey(call, setup.prefix, condition.key), revision: condition.ifRevision }
   }
   const writeOf = (write: TransactionWrite): StoreWrite => {
-    checkWriteOptions(call, 'write', write, ['put', 'value', 'lease', 'delete'])
+    checkWriteOptions(setup, call, 'write', write, ['put', 'value', 'lease', 'delete'])
     if ('delete' in write) {
       if ('put' in write && write.put !== undefined) {
         throw invalidArgument(call, ['write: expected put or delete, got both'])
@@ -96,10 +98,11 @@ export function writeCommand(
 }
 
 /**
- * Refuses unknown options that look as if they should change the write. Others pass, because
- * programs hand in objects with more fields, such as a lock.
+ * Refuses unknown options that look as if they should change the write. Others only draw a
+ * warning, because working programs hand in objects with more fields.
  */
 export function checkWriteOptions(
+  { onIgnored }: WriteSetup,
   call: string,
   what: string,
   options: unknown,
@@ -112,13 +115,24 @@ export function checkWriteOptions(
     // A condition may be spread from an entry.
     if (name === 'revision' && known.includes('ifRevision')) continue
     const missing = known.filter((one) => !(one in fields))
-    const closest = closestName(name, missing)
+    const closest = name === 'id' ? undefined : closestName(name, missing)
     const advice =
       closest === undefined
         ? MISTAKES.find(([pattern]) => pattern.test(name))?.[1]
         : `did you mean ${closest}?`
-    if (advice === undefined) continue
-    throw invalidArgument(call, [`${name}: expected no such option (${advice})`])
+    if (advice === undefined) onIgnored(call, name)
+    else throw invalidArgument(call, [`${name}: expected no such option (${advice})`])
+  }
+}
+
+/** Returns the `onIgnored` of one store handle. */
+export function warnOncePerOption(warn: (problem: string) => void): WriteSetup['onIgnored'] {
+  // The fields of locks, entries and changes are no mistake.
+  const seen = new Set(['type', 'token', 'key', 'value', 'created', 'bytes'])
+  return (call, option) => {
+    if (seen.has(option) || seen.size >= IGNORED_MAX) return
+    seen.add(option)
+    warn(`${call} has no option ${JSON.stringify(option)}, and ignores it`)
   }
 }
 

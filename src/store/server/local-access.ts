@@ -18,6 +18,7 @@ import {
   of,
   onErrorResumeNext,
   take,
+  takeUntil,
   throwError,
   timer,
 } from 'rxjs'
@@ -39,6 +40,8 @@ import type { StoreState } from '../state/store-state.ts'
 
 /** A listing lets timers and sockets run after this much: decoding it takes tens of milliseconds. */
 const PAGE_BYTES = 4 * 1024 * 1024
+/** The other members may be closing too. */
+const HAND_OVER_MS = 500
 
 /** The access of a process that has a replica. */
 export class LocalAccess implements StoreAccess {
@@ -105,7 +108,7 @@ export class LocalAccess implements StoreAccess {
       return role === 'leader' && voters.length > 1 ? this.#replica.transfer() : EMPTY
     })
     // If it fails, the others elect a leader by themselves.
-    return onErrorResumeNext(transfer)
+    return onErrorResumeNext(transfer).pipe(takeUntil(timer(HAND_OVER_MS, this.#scheduler)))
   }
 
   close(): Observable<unknown> {

@@ -2,7 +2,7 @@
 import type { AnySchema, InputOf, OutputOf } from '../../ports/schema.ts'
 import type { GroupMailbox } from '../../replication/replica.ts'
 import { openReplica } from '../../replication/open-replica.ts'
-import type { ReplicatedStore, StoreOptions } from '../client/store.ts'
+import type { ReplicatedStoreHandle, StoreOptions } from '../client/store.ts'
 import type { StoreCommand } from '../state/store-command.ts'
 import { CLIENT_RULES, clientSetupOf } from '../client/client-options.ts'
 import {
@@ -15,7 +15,7 @@ import {
 import { StoreClient } from '../client/store-client.ts'
 import { type StoreReplica, storeMachine } from './store-machine.ts'
 import { DEFAULT_STORE_LIMITS } from '../state/store-state.ts'
-import { Subject, interval, merge, tap } from 'rxjs'
+import { EMPTY, Subject, interval, merge, switchMap, tap, timer } from 'rxjs'
 import { ChangeSource } from './change-source.ts'
 import { DEFAULT_LIMITS } from '../../model/limits.ts'
 import { LocalAccess } from './local-access.ts'
@@ -29,6 +29,8 @@ import { warnerOf } from '../client/store-access.ts'
 
 /** How often unused pins and retained changes are dropped. */
 const SWEEP_MS = 5_000
+/** A replica counts as behind after 2 s, and warns after this much more. */
+const BEHIND_MS = 3_000
 
 const LIMITS = { maxStoreBytes: countFrom({ min: 1 }), maxLeaseMs: numberFrom({ min: 1 }) }
 
@@ -53,11 +55,11 @@ const LIMITS = { maxStoreBytes: countFrom({ min: 1 }), maxLeaseMs: numberFrom({ 
 export function openStore<S extends AnySchema>(
   mailbox: GroupMailbox,
   options: StoreOptions & { readonly schema: S },
-): ReplicatedStore<OutputOf<S>, InputOf<S>>
+): ReplicatedStoreHandle<OutputOf<S>, InputOf<S>>
 /** Without a schema, any value may be in the store. */
-export function openStore(mailbox: GroupMailbox, options: StoreOptions): ReplicatedStore
+export function openStore(mailbox: GroupMailbox, options: StoreOptions): ReplicatedStoreHandle
 /** Opens a store of either form. */
-export function openStore(mailbox: GroupMailbox, options: StoreOptions): ReplicatedStore {
+export function openStore(mailbox: GroupMailbox, options: StoreOptions): ReplicatedStoreHandle {
   checkArgument('openStore', 'options', options, AN_OBJECT)
   const { maxValueBytes, schema, maxStoreBytes, maxLeaseMs, ...replicaOptions } = options
   const own = { maxValueBytes, schema, maxStoreBytes, maxLeaseMs }
@@ -91,7 +93,11 @@ export function openStore(mailbox: GroupMailbox, options: StoreOptions): Replica
     commands.pipe(tap(() => source.onCommand())),
     replica.restored.pipe(tap(onRestored)),
     interval(SWEEP_MS, scheduler).pipe(tap(sweep)),
-    storeUpkeep(replica, commands, limits, scheduler, warn),
+    storeUpkeep(replica, { commands, links: mailbox.links, limits, scheduler, warn }),
+    replica.standing.pipe(
+      switchMap((standing) => (standing === 'behind' ? timer(BEHIND_MS, scheduler) : EMPTY)),
+      tap(() => warn('this replica lags behind its group, and so do its watches and local reads')),
+    ),
     serveStore(mailbox, replica.group, server),
   ).subscribe({
     error: (error: unknown) => {

@@ -2,6 +2,7 @@
 import {
   ANSWER_MS,
   CHANGES_MS,
+  PAGE_BYTES_MAX,
   type PackedAnswer,
   type PackedReply,
   type PlainAnswer,
@@ -34,8 +35,6 @@ import { ReplyRoom } from './reply-room.ts'
 import type { StoreReplica } from './store-machine.ts'
 import type { StoreState } from '../state/store-state.ts'
 
-/** A larger reply would delay the heartbeats behind it. */
-const REPLY_BYTES = 1024 * 1024
 /** What a message needs around a packed reply. */
 const WRAPPER_BYTES = 32
 const PACKED_VALUES = 2 ** 18
@@ -88,10 +87,10 @@ export class StoreServer {
       return of({ status: { role, voters, learners, isRecovering, isExcluded, revision, bytes } })
     }
     if (request.client === undefined) return this.#plain(request)
-    const [clientBytes, founding = replica.founding] = request.client
+    const [clientBytes, founding = replica.founding, pageBytes] = request.client
     const bytesMax = Math.min(clientBytes, this.#limits.maxMessageBytes)
     const isServed = founding === replica.founding && this.#canServe(request)
-    const content = isServed ? this.#packed(request, bytesMax) : of({})
+    const content = isServed ? this.#packed(request, bytesMax, pageBytes) : of({})
     return content.pipe(map((one) => this.#pack(one, bytesMax)))
   }
 
@@ -122,14 +121,18 @@ export class StoreServer {
     throw new ClusterError('INVALID_ARGUMENT', `${what}: raise maxMessageBytes from ${bytesMax}`)
   }
 
-  #packed(request: DataRequest, maxMessageBytes: number): Observable<Omit<PackedReply, 'member'>> {
+  #packed(
+    request: DataRequest,
+    maxMessageBytes: number,
+    pageBytes: number,
+  ): Observable<Omit<PackedReply, 'member'>> {
     const replica = this.#replica
     const limits = { maxMessageBytes, maxMessageValues: PACKED_VALUES }
     if (request.type === 'propose') {
       const { count, bytes } = request
       return replica.relayed.relay({ count, bytes }, limits).pipe(map((propose) => ({ propose })))
     }
-    const room = new ReplyRoom(this.#replyBytes(limits))
+    const room = new ReplyRoom(Math.min(pageBytes, this.#replyBytes(limits)))
     if (request.type === 'changes') {
       return this.#changes(request, room).pipe(
         map(({ records, next, isPartial = false }) => {
@@ -199,7 +202,7 @@ export class StoreServer {
   /** A client has several requests in flight, whose replies share its queue. */
   #replyBytes(limits: MessageLimits): number {
     const { maxMessageBytes } = roomOf(limits, this.#replica.group)
-    return Math.min(REPLY_BYTES, maxMessageBytes, this.#queueBytes / 16)
+    return Math.min(PAGE_BYTES_MAX, maxMessageBytes, this.#queueBytes / 16)
   }
 
   /** Emits the next changes, or after a while without one, only the position. */

@@ -13,10 +13,12 @@ import {
   retry,
   startWith,
   switchMap,
+  take,
+  takeUntil,
   timer,
 } from 'rxjs'
-import type { StoreCommand, StoreLimits } from '../state/store-command.ts'
-import { LAST_RENEWAL_MS } from '../client/store-requests.ts'
+import type { LeaseId, StoreCommand, StoreLimits } from '../state/store-command.ts'
+import type { Mailbox } from '../../ports/mailbox.ts'
 import type { StoreReplica } from './store-machine.ts'
 import { isClusterError } from '../../model/cluster-error.ts'
 import { messageOf } from '../../base/thrown-text.ts'
@@ -25,18 +27,24 @@ import { whileLeader } from '../../replication/while-leader.ts'
 
 /** How often the leader writes the time while there are leases. */
 const CLOCK_MS = 500
+/** A node tells its subscribers that it has closed up to 200 ms after it has disconnected. */
+const CLOSED_MS = 300
+/** The lease of a node that takes longer than this to close is left to expire. */
+const LEAVING_MS_MAX = 60_000
 
-/**
- * Runs the upkeep. A write that fails is reported, and ends nothing.
- *
- * @param commands those that this replica applies
- */
+/** What the upkeep of a replica works with. */
+export interface UpkeepSetup extends Pick<Mailbox, 'links'> {
+  /** Those that the replica applies. */
+  readonly commands: Observable<StoreCommand>
+  readonly limits: StoreLimits
+  readonly scheduler: SchedulerLike
+  readonly warn: Warn
+}
+
+/** Runs the upkeep. A write that fails is reported, and ends nothing. */
 export function storeUpkeep(
   replica: StoreReplica,
-  commands: Observable<StoreCommand>,
-  limits: StoreLimits,
-  scheduler: SchedulerLike,
-  warn: Warn,
+  { commands, links, limits, scheduler, warn }: UpkeepSetup,
 ): Observable<unknown> {
   let reported = ''
   const report = (error: unknown): Observable<never> => {
@@ -68,15 +76,22 @@ export function storeUpkeep(
     return ticks.pipe(exhaustMap(() => merge(writeLimits, writeTime)))
   }
   // Every replica does this, because the closing holder may have been the leader.
+  const revokeAfter = (pid: Mailbox['pid'], lease: LeaseId): Observable<unknown> => {
+    const isGone = (): boolean => links.value.get(pid)?.state !== 'up'
+    // Without a link, this replica cannot tell when the node has closed.
+    if (isGone()) return EMPTY
+    return links.pipe(
+      filter(isGone),
+      take(1),
+      takeUntil(timer(LEAVING_MS_MAX, scheduler)),
+      switchMap(() => timer(CLOSED_MS, scheduler)),
+      filter(() => replica.state.leases.has(lease)),
+      switchMap(() => write({ type: 'revoke', lease })),
+    )
+  }
   const revocations = commands.pipe(
     filter((command) => command.type === 'renew'),
-    filter(({ isLast }) => isLast === true),
-    mergeMap(({ lease }) =>
-      timer(LAST_RENEWAL_MS, scheduler).pipe(
-        filter(() => replica.state.leases.has(lease)),
-        switchMap(() => write({ type: 'revoke', lease })),
-      ),
-    ),
+    mergeMap(({ lease, leaving }) => (leaving === undefined ? EMPTY : revokeAfter(leaving, lease))),
   )
   // Its read fails at a leader that is removed, which may be added again later.
   const leading = whileLeader(replica, lead).pipe(

@@ -1,5 +1,6 @@
 /** The commands of a store, and what they result in. */
 import { isCount, isObject } from '../../base/fields.ts'
+import type { Pid } from '../../model/pid.ts'
 
 /** Counts the changes of a store: each change has the next one. */
 export type Revision = number
@@ -74,8 +75,8 @@ export type StoreCommand =
       readonly else: readonly StoreWrite[]
     }
   | { readonly type: 'grant'; readonly ttlMs: number }
-  /** With `isLast`, the holder's node is closing, and the members revoke the lease shortly after. */
-  | { readonly type: 'renew'; readonly lease: LeaseId; readonly isLast?: boolean }
+  /** `leaving` is the holder's pid: the members revoke the lease once that node has closed. */
+  | { readonly type: 'renew'; readonly lease: LeaseId; readonly leaving?: Pid | undefined }
   | { readonly type: 'revoke'; readonly lease: LeaseId }
   /** Queues for a lock, with a lease of its own. */
   | { readonly type: 'lock'; readonly name: string; readonly ttlMs: number }
