@@ -26,7 +26,12 @@ let client: StoreHandle
 
 beforeEach(async () => {
   folder = mkdtempSync(join(tmpdir(), 'async-store-'))
-  const start = (pid: number) => createNode({ peers }, pid, pid === 2 ? { closeTimeoutMs: 50 } : {})
+  const start = (pid: number) =>
+    createNode(
+      { peers },
+      pid,
+      pid === 2 ? { closeTimeoutMs: 50, maxMessageBytes: 2_048, maxMessageValues: 32 } : {},
+    )
   nodes = await Promise.all([0, 1, 2].map(start))
   member = openStore(nodes[0]!, { ...GROUP, storage: fileStorage(folder) })
   await first(member.get('none'))
@@ -175,3 +180,28 @@ it('a store leaves early envelopes to the application', async () => {
   await first(client.put('a', 1))
   expect((await first(nodes[0]!.inbox)).msg).toBe('hi')
 }, 20_000)
+
+it('a client with lower limits than its member fails only the calls that cannot travel', async () => {
+  const value = Array.from({ length: 200 }, (_, at) => at)
+  const small = connectStore(nodes[2]!, GROUP)
+  await first(member.put('large', 'x'.repeat(5_000)))
+  await Promise.all(value.map((at) => first(small.put(`k/${at}`, value))))
+  const results = await Promise.allSettled(
+    ['large', 'k/7'].flatMap((key) => [
+      first(small.get(key)),
+      first(small.watch(key, { from: 1 })),
+    ]),
+  )
+  const refused = { reason: { message: expect.stringMatching(/^large needs .* maxMessageBytes/) } }
+  expect(results).toMatchObject([refused, refused, { value: { value } }, { value: { value } }])
+  expect((await first(small.watchMap('k/'))).size).toBe(200)
+})
+
+it("a member's node closes without a warning while a client watches", async () => {
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  client.watch('quiet').pipe(takeUntil(client.closing)).subscribe()
+  await first(client.put('a', 1))
+  await nodes[0]!.close()
+  await member.close()
+  expect(warn.mock.calls.join()).not.toContain('sends no envelope')
+})

@@ -1,5 +1,5 @@
 /** Routes a group's requests to the store that is open on a node. */
-import { Observable, throwError } from 'rxjs'
+import { Observable, takeUntil, throwError } from 'rxjs'
 import { groupChannel, servicesOf } from '../../ports/node-services.ts'
 import type { GroupMailbox } from '../../replication/replica.ts'
 import type { StoreServer } from './store-server.ts'
@@ -36,5 +36,7 @@ function handleRequests(mailbox: GroupMailbox, group: string, servers: Servers):
     groupChannel(mailbox, 'store', group),
     storeRequests(group),
     ({ msg }) => servers.get(group)?.answer(msg) ?? throwError(closedError),
-  ).subscribe()
+  )
+    .pipe(takeUntil(mailbox.closed))
+    .subscribe()
 }
