@@ -24,6 +24,23 @@ const SCENARIOS = {
   'client-first': async (cluster) => {
     for (const pid of [CLIENT, ...REPLICAS]) await cluster.restart(pid, THIS_BUILD, 'SIGKILL')
   },
+  rollback: async (cluster, release) => {
+    // While one member runs the release, the others can return to it, snapshots included.
+    for (const pid of [1, 2]) await cluster.restart(pid, THIS_BUILD)
+    await cluster.lead(1)
+    await cluster.ask(1, 'snapshot')
+    await cluster.restart(1, release)
+    await cluster.lead(1)
+    for (const pid of [1, 3]) await cluster.restart(pid, THIS_BUILD)
+    await cluster.awaitFormat(2)
+    // From the version entry on, the release neither opens a folder nor joins with an empty one.
+    await cluster.stop(3)
+    await cluster.expectRefusal(3, release)
+    await cluster.expectNoJoin(3, release)
+    cluster.start(3, THIS_BUILD)
+    await cluster.expectAnswer(1, 'addThird', 'done')
+    await cluster.progress()
+  },
 }
 const PARTS = [...Object.keys(SCENARIOS), 'programs']
 
@@ -31,7 +48,8 @@ const HELP = `Usage: npm run -s check:upgrade -- [options]
 
 Builds ${STORE_RELEASE} from the git history. Moves three store processes and a client from that build
 to this one, one at a time, under writes and with keys. No acknowledged write may be lost, and no
-watch may have a gap. Then compiles and runs the examples of each release against this build.
+watch may have a gap. A rollback must work until all replicas are upgraded, and be refused after.
+Then compiles and runs the examples of each release against this build.
 
   --only <name>   one of: ${PARTS.join(', ')}
   --keep          keep the temporary folder

@@ -100,6 +100,13 @@ async function inject(cluster, { seconds, seed, control }) {
     Promise.all([...replicas].map(async ([pid, child]) => ({ pid, ...(await child.ask('usage')) })))
   await replicas.get(1).ask('ready')
   await Promise.all(clients.map((client) => client.ask('run')))
+  // A channel connects at its first envelope. A leader exchanges some with every other process.
+  for (const pid of REPLICAS) {
+    await replicas.get(pid).ask('transfer', { to: pid })
+    // The first answer names the leader, and the second write goes there.
+    for (let write = 0; write < 2; write++)
+      await Promise.all(clients.map((one) => one.ask('recover')))
+  }
   const before = await usageOf()
   const times = Object.fromEntries(Object.keys(faults).map((kind) => [kind, 0]))
   const untilMs = performance.now() + seconds * 1_000

@@ -1,6 +1,6 @@
 /** Three store processes and a client, each of any build, and what they have written and seen. */
 import { deepStrictEqual } from 'node:assert'
-import { mkdirSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -132,6 +132,61 @@ export class StoreCluster {
     child.stdin.write(`${command}\n`)
     await this.#until(`process ${pid} to answer "${command}"`, () => answers.length > 0)
     return answers.shift()
+  }
+
+  /**
+   * @param {number} pid
+   * @param {string} command
+   * @param {unknown} expected
+   */
+  async expectAnswer(pid, command, expected) {
+    deepStrictEqual(await this.ask(pid, command), expected)
+  }
+
+  /** @param {number} format that the folders of all replicas must reach */
+  async awaitFormat(format) {
+    for (const pid of REPLICAS) {
+      const file = join(this.folder, `data/${pid}/identity`)
+      const hasIt = () => readFileSync(file, 'utf8').includes(`"format":${format},`)
+      await this.#until(`folder ${pid} to have format ${format}`, hasIt)
+    }
+  }
+
+  /**
+   * The build must fail on the folder of a stopped replica, and leave it as it is.
+   *
+   * @param {number} pid
+   * @param {string} build
+   */
+  async expectRefusal(pid, build) {
+    const folder = join(this.folder, `data/${pid}`)
+    const contents = () =>
+      readdirSync(folder)
+        .filter((name) => !name.startsWith('.'))
+        .map((name) => readFileSync(join(folder, name)))
+    const before = contents()
+    this.start(pid, build)
+    const state = this.#running.get(pid)
+    this.#running.delete(pid)
+    await this.#until(`process ${pid} to fail`, () => state.exit !== undefined)
+    deepStrictEqual(state.answers, ['STORAGE_VERSION'])
+    deepStrictEqual(contents(), before, `process ${pid} has changed its folder`)
+  }
+
+  /**
+   * The build must not take the place of a stopped replica, which is no member afterwards.
+   *
+   * @param {3} pid
+   * @param {string} build
+   */
+  async expectNoJoin(pid, build) {
+    const wipe = () => rmSync(join(this.folder, `data/${pid}`), { recursive: true })
+    wipe()
+    this.start(pid, build)
+    await this.expectAnswer(1, 'replaceThird', 'CHANGE_FAILED')
+    deepStrictEqual(this.#running.get(pid).writes, 0)
+    await this.stop(pid, 'SIGKILL')
+    wipe()
   }
 
   /** Waits until every running process has had more writes acknowledged, and has seen them. */

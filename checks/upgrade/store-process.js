@@ -21,6 +21,21 @@ const store = members.includes(pid)
   ? raft.openStore(node, { ...options, storage: raft.fileStorage(join(folder, `data/${pid}`)) })
   : raft.connectStore(node, options)
 
+store.replica?.status.subscribe({
+  error: (error) => {
+    report({ answer: error.code })
+    console.error(`        process ${pid}: ${error}`)
+    process.exit(1)
+  },
+})
+
+/** @param {object} change @returns {Promise<string>} `done`, or the code of the error */
+const changeMembers = (change) =>
+  firstValueFrom(store.replica.change(change)).then(
+    () => 'done',
+    ({ code }) => code,
+  )
+
 const watch = store.watch('', { from }).subscribe(({ key, value, revision }) => {
   report({ change: { key, value, revision } })
 })
@@ -40,6 +55,8 @@ const COMMANDS = {
   // A transfer is abandoned after an election timeout, which a loaded machine can exceed.
   lead: () => firstValueFrom(defer(() => store.replica.transfer(pid)).pipe(retry(3))),
   snapshot: () => firstValueFrom(store.replica.snapshot()),
+  replaceThird: () => changeMembers({ replace: [3] }),
+  addThird: () => changeMembers({ add: [node.peers.value.get(3)] }),
   stopWriting: () => {
     stopping.abort()
     return writing

@@ -6,8 +6,6 @@ import { OpenReplica } from './live-replica.ts'
 import { checkReplicaOptions } from './replica-options.ts'
 import { servicesOf } from '../ports/node-services.ts'
 
-export type { GroupMailbox, OpenReplica }
-
 /** The groups that have a live replica, by node. Two would answer as one member. */
 const LIVE_GROUPS = new WeakMap<object, Set<string>>()
 

@@ -1,4 +1,5 @@
 /** Replicas stay identical: versions of the state machine, comparisons and repairs. */
+import { seededRandom } from '../../src/base/seeded-random.ts'
 import { type List, type ListOptions, list, simGroup } from './sim-group.ts'
 import { type World, raftSafety } from '../../src/testing.ts'
 import { describe, expect, it } from 'vitest'
@@ -114,6 +115,31 @@ describe('a replica whose state differs', () => {
       expect(group.items(odd)).toEqual(group.items(2))
       group.restart(odd)
       expect(group.items(odd)).toEqual(group.items(2))
+    })
+  })
+
+  it.each([1, 2, 3])('is repaired through power failures and snapshots: seed %i', (seed) => {
+    const random = seededRandom(seed)
+    const small = () => ({ ...options(2)(), snapshotBytes: 500 })
+    simGroup({ seed, options: small, limits: { maxMessageBytes: 1_000 } }, (group, world) => {
+      const written: unknown[] = Array(10).fill('x'.repeat(300))
+      group.add(3, ...written)
+      for (let round = 0; round < 4; round++) {
+        group.at(3).state.items.push('wrong')
+        group.call(3, (replica) => replica.snapshot())
+        expect(world.runUntil(() => group.at(3).standing.value === 'behind', 30_000)).toBe(true)
+        const items = Array(12).fill(`${round}`.repeat(300))
+        if (random() < 0.5) {
+          group.add(1, ...items)
+          written.push(...items)
+        }
+        world.run(Math.floor(random() * 80))
+        const pid = 1 + Math.floor(random() * 3)
+        world.inject(`power-off ${pid}; restart ${pid}`)
+        world.run(25_000)
+        for (const one of world.pids) expect(group.items(one)).toEqual(written)
+      }
+      expect(group.errors.size).toBe(0)
     })
   })
 

@@ -238,6 +238,8 @@ function replicate(
       // The first restart of node 1 completes an upgrade.
       version: local.restarts > 0 || local.pid > 1 ? 2 : 1,
       apply,
+      hash: (store: Store) =>
+        [...store.values()].reduce((sum: number, one) => sum + Number(one), 0),
       save: (store: Store) => [...store],
       load: (store: Store, entry) => void store.set(...(entry as [string, unknown])),
     },
@@ -278,7 +280,13 @@ function replicate(
     ignoreElements(),
     catchError(() => of<Output>({ type: 'ended' })),
   )
-  return merge(operations, states.pipe(catchError(() => EMPTY)), end)
+  const mismatches = replica.events.pipe(
+    filter(({ type }) => type === 'state-mismatch'),
+    map((event): never => {
+      throw new Error(`equal states are reported to differ: ${JSON.stringify(event)}`)
+    }),
+  )
+  return merge(mismatches, operations, states.pipe(catchError(() => EMPTY)), end)
 }
 
 /** What holds at any time, with or without faults. */

@@ -13,8 +13,6 @@ import { EMPTY_LIST } from '../../base/list.ts'
 import { RingQueue } from '../../base/ring-queue.ts'
 import { membershipOf } from './membership.ts'
 
-export type { ReplicaStatus, Role }
-
 /** Whether the disk of a replica takes writes. */
 export type DiskState = 'ready' | 'full' | 'failed'
 

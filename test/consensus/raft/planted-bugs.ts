@@ -207,7 +207,7 @@ export const FIRST_SEEDS: Readonly<Record<string, number>> = {
   'an acknowledgement of entries that were not compared': 16,
   'the term of the previous entry not compared': 50,
   'a snapshot that removes the entries behind it': 284,
-  'a snapshot that is older than the state': 410,
+  'a snapshot that is older than the state': 1138,
   'parts of two snapshots in one': 69,
   'a late order to stand for election': 34,
   'a removed replica that never stands, although it alone has the entries': 1310,
