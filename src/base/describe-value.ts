@@ -1,5 +1,6 @@
 /** Describes values and paths for error messages; the text is short however large the value is. */
 import { describeHidden, looksSecret, startLooksSecret } from './secret-text.ts'
+import { jsonLine } from './escape-text.ts'
 
 const TEXT_LENGTH_MAX = 60
 const NAME = /^[\p{L}_$][\p{L}\p{N}_$]{0,59}$/u
@@ -28,7 +29,7 @@ export function describeValue(value: unknown): string {
 export function describeText(text: string, lengthMax = TEXT_LENGTH_MAX): string {
   return startLooksSecret(text, lengthMax)
     ? describeHidden(text)
-    : JSON.stringify(truncate(text, lengthMax))
+    : jsonLine(truncate(text, lengthMax))
 }
 
 /**

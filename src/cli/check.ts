@@ -12,6 +12,7 @@ import { hideSecrets } from '../base/secret-text.ts'
 import { paintLines } from './colors.ts'
 import { readConfig } from '../config/read-config.ts'
 import { readSecrets } from '../keys/read-secrets.ts'
+import { escapeLines, jsonLine } from '../base/escape-text.ts'
 
 const HELP = `
 Example:
@@ -48,7 +49,7 @@ export function checkCommand(): Command {
         const { code, message, issues } = error
         // A secret in the place of the path is not repeated.
         const config = hideSecrets(path)
-        console.log(JSON.stringify({ config, error: { code, message, issues } }))
+        console.log(jsonLine({ config, error: { code, message, issues } }))
         process.exitCode = exitCodeOf(error)
       }
     })
@@ -58,8 +59,8 @@ async function check(path: string, { key, secret, json }: CheckOptions): Promise
   const config = await readConfig(path)
   const secrets = await readSecrets({ secretKeyFile: key, clusterSecretFile: secret }, process.env)
   const keys = memberKeys(config, secrets)
-  if (json === true) console.log(JSON.stringify(resultOf(path, config, keys)))
-  else console.log(paintLines(describeConfig(path, config, keys).join('\n')))
+  if (json === true) console.log(jsonLine(resultOf(path, config, keys)))
+  else console.log(paintLines(describeConfig(path, config, keys).map(escapeLines).join('\n')))
   const isExposed = keys === undefined && exposedNodes(config).length > 0
   if (isExposed && !config.insecure) process.exitCode = EXIT.address
 }

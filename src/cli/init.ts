@@ -9,10 +9,11 @@ import { programName, quoted } from './invocation.ts'
 import { EXIT_HELP } from './exit-codes.ts'
 import type { ConfigInput, ListConfig, MemberConfig } from '../config/config-input.ts'
 import type { Pid } from '../model/pid.ts'
-import { access, readFile } from 'node:fs/promises'
+import { access } from 'node:fs/promises'
 import { basename, dirname } from 'node:path'
 import { decodeConfig } from '../config/decode-config.ts'
-import { readConfig } from '../config/read-config.ts'
+import { readConfig, readConfigJson } from '../config/read-config.ts'
+import { escapeText, jsonLine } from '../base/escape-text.ts'
 
 const LOCAL_HOST = '127.0.0.1'
 const NODES_MAX = 500
@@ -27,7 +28,8 @@ Examples:
   rx-cluster init cluster.json --hosts 10.0.0.4 --add
 
 Without --hosts, all nodes are on this machine, each with a port of its own. With --hosts, each host
-has one node. A host that is named twice has two, at consecutive ports.
+has one node. A host that is named twice has two, at consecutive ports. A node with a host name
+binds tcp://*, which is IPv4 only: for IPv6, change its "bind" to tcp://[::]:<port>.
 
 Where other machines take part, every node gets a key: its links are encrypted. The config has the
 public keys, and --dir the secret ones. No file of a secret is overwritten, not even with --force.
@@ -42,7 +44,7 @@ ${EXIT_HELP}`
 interface InitOptions {
   readonly nodes?: number
   readonly hosts?: readonly string[]
-  readonly port: number
+  readonly port?: number
   readonly cluster?: string
   readonly keys?: boolean
   readonly dir: string
@@ -58,7 +60,11 @@ export function initCommand(): Command {
     .argument('[config]', 'path of the new file', 'cluster.json')
     .option('--nodes <count>', `number of nodes (${NODES_DEFAULT})`, integerParser(1, NODES_MAX))
     .option('--hosts <hosts...>', 'the machines of the nodes: names or addresses')
-    .option('--port <port>', 'port of the first node', integerParser(1, PORT_MAX), PORT_DEFAULT)
+    .option(
+      '--port <port>',
+      `port of the first node (${PORT_DEFAULT}; with --add, as in the config)`,
+      integerParser(1, PORT_MAX),
+    )
     .option('--cluster <name>', 'name of the cluster: nodes of another one are refused')
     .option('--keys', 'create keys also where all nodes are on this machine')
     .option('--dir <dir>', 'directory of the secret keys', 'keys')
@@ -118,8 +124,8 @@ async function init(path: string, options: InitOptions): Promise<void> {
   })
   const start = nodes.flatMap((node) => (isLocal ? [upCommand(path, node)] : remote(path, node)))
   const next = [...copies(path, former.peers, hosts), ...start]
-  if (json) console.log(JSON.stringify({ config: path, cluster, nodes, next }))
-  else for (const line of summary(path, nodes, next, isLocal)) console.log(line)
+  if (json) console.log(jsonLine({ config: path, cluster, nodes, next }))
+  else for (const line of summary(path, nodes, next, isLocal)) console.log(escapeText(line))
 }
 
 /** Returns the config that the new nodes join; one without peers where it is new. */
@@ -129,7 +135,7 @@ async function formerConfig(
 ): Promise<ListConfig> {
   if (add) {
     await readConfig(path)
-    const config = JSON.parse(await readFile(path, 'utf8')) as ConfigInput
+    const config = (await readConfigJson(path)) as ConfigInput
     if ('peers' in config) return config
     throw new CommandError(`${path} has no list of peers: its members need no entry`)
   }
@@ -148,13 +154,13 @@ function withoutKey(peer: MemberConfig): MemberConfig {
 /** The peers of a config: one per host, at `port` or the next port that is free on that host. */
 function peersOn(
   hosts: readonly string[],
-  port: number,
+  port: number | undefined,
   former: readonly MemberConfig[],
 ): readonly MemberConfig[] {
   const taken = new Set(former.map(({ endpoint }) => endpoint))
   const firstPid = Math.max(0, ...former.map(({ pid }) => pid)) + 1
   return hosts.map((host, index) => {
-    let own = port
+    let own = port ?? firstPort(host, former)
     const endpointAt = (): string => `tcp://${isIPv6(host) ? `[${host}]` : host}:${own}`
     while (taken.has(endpointAt())) own++
     const endpoint = endpointAt()
@@ -163,6 +169,17 @@ function peersOn(
     const bind = isIP(host) === 0 && !isLoopback(endpoint) ? { bind: `tcp://*:${own}` } : {}
     return { pid: firstPid + index, endpoint, ...bind }
   })
+}
+
+/** The lowest port that the config uses on this host, or else on any host. */
+function firstPort(host: string, former: readonly MemberConfig[]): number {
+  const all = former.flatMap(({ endpoint }) => {
+    const parsed = parseEndpoint(endpoint)
+    return parsed?.scheme === 'tcp' ? [parsed] : []
+  })
+  const here = all.filter((one) => one.host === host || one.host === `[${host}]`)
+  const ports = (here.length > 0 ? here : all).map(({ port }) => Number(port))
+  return ports.length > 0 ? Math.min(...ports) : PORT_DEFAULT
 }
 
 async function exists(path: string): Promise<boolean> {

@@ -8,8 +8,7 @@ import { formatKey } from '../keys/key-text.ts'
 import { generateClusterSecret } from '../keys/cluster-secret.ts'
 import { generateKeyPair } from '../keys/x25519.ts'
 import { listsKeys } from '../config/node-keys.ts'
-import { readFile } from 'node:fs/promises'
-import { readConfig } from '../config/read-config.ts'
+import { readConfig, readConfigJson } from '../config/read-config.ts'
 
 const HELP = `
 Examples:
@@ -105,7 +104,7 @@ async function createAll(
   let text = ''
   let nodes: readonly object[] = []
   await createKeyFiles(config.members.keys(), dir, async (publicKeys) => {
-    text = withPublicKeys(await readFile(configPath, 'utf8'), publicKeys)
+    text = withPublicKeys(await readConfigJson(configPath), publicKeys)
     nodes = [...publicKeys].map(([pid, publicKey]) => {
       return { pid, keyFile: keyFileOf(dir, pid), publicKey }
     })
@@ -128,8 +127,8 @@ function requireList(path: string, config: Config): void {
   throw new CommandError(`${path} has public keys already: ${advice}`)
 }
 
-function withPublicKeys(text: string, publicKeys: ReadonlyMap<number, string>): string {
-  const json = JSON.parse(text) as { peers: readonly { readonly pid: number }[] }
+function withPublicKeys(config: unknown, publicKeys: ReadonlyMap<number, string>): string {
+  const json = config as { peers: readonly { readonly pid: number }[] }
   const peers = json.peers.map((peer) => ({ ...peer, publicKey: publicKeys.get(peer.pid) }))
   return `${JSON.stringify({ ...json, peers }, undefined, 2)}\n`
 }

@@ -14,3 +14,8 @@ export function integerParser(min: number, max: number): (text: string) => numbe
 export function formatInteger(value: number): string {
   return Math.round(value).toLocaleString('en-US')
 }
+
+/** Formats a count with a regular noun: `1 key`, `1,200 keys`. */
+export function formatCount(count: number, noun: string): string {
+  return `${formatInteger(count)} ${noun}${count === 1 ? '' : 's'}`
+}

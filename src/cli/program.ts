@@ -5,6 +5,8 @@ import { EXIT } from './exit-codes.ts'
 import { hideSecrets } from '../base/secret-text.ts'
 import { paintLines } from './colors.ts'
 import { readFileSync } from 'node:fs'
+import { checkEncoding } from './check-encoding.ts'
+import { escapeLines } from '../base/escape-text.ts'
 
 /** In the order of the help. Each loads its own modules: all of them take half a second. */
 const COMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
@@ -27,12 +29,13 @@ const OUTPUT = {
   writeOut: (text: string) => void process.stdout.write(paintLines(text, process.stdout)),
   // Commander repeats what it cannot use, which may be a secret in the wrong place.
   writeErr: (text: string) =>
-    void process.stderr.write(paintLines(hideSecrets(text), process.stderr)),
+    void process.stderr.write(paintLines(escapeLines(hideSecrets(text)), process.stderr)),
 }
 
 /** Runs a command line. @returns the exit code of a failure; a command may set another one */
 export async function runProgram(args: readonly string[]): Promise<number | undefined> {
   try {
+    await checkEncoding(args)
     const program = await createProgram(args[0])
     if (args.length > 0) await program.parseAsync(args, { from: 'user' })
     else program.outputHelp({ error: true })

@@ -10,6 +10,8 @@ import { renderRecordingSvg } from './show/recording-svg.ts'
 import { contentToJson } from '../codec/json-envelope.ts'
 import { integerParser } from './numbers.ts'
 import { writeOutput } from './errors.ts'
+import { decodeUtf8 } from '../base/decode-utf8.ts'
+import { jsonLine } from '../base/escape-text.ts'
 
 const COLUMNS_DEFAULT = 100
 const COLUMNS_MIN = 40
@@ -85,11 +87,15 @@ async function show(path: string, { json, svg, last, width }: ShowOptions): Prom
 
 /** @throws ClusterError `RECORDING_INVALID` */
 async function readRecording(path: string): Promise<Recording> {
-  const text = await readFile(path, 'utf8').catch((cause: unknown) => {
+  const bytes = await readFile(path).catch((cause: unknown) => {
     const reason = cause instanceof Error ? cause.message : String(cause)
     const message = `cannot read ${path}: ${reason}: check its path and its permissions`
     throw new ClusterError('RECORDING_INVALID', message, { cause })
   })
+  const { text, problem } = decodeUtf8(bytes)
+  if (text === undefined) {
+    throw new ClusterError('RECORDING_INVALID', `${path} is no recording`, { issues: [problem] })
+  }
   try {
     return parseRecording(text)
   } catch (error) {
@@ -100,5 +106,5 @@ async function readRecording(path: string): Promise<Recording> {
 }
 
 function eventLines({ events }: Recording): readonly string[] {
-  return events.map((event) => JSON.stringify('msg' in event ? contentToJson(event) : event))
+  return events.map((event) => jsonLine('msg' in event ? contentToJson(event) : event))
 }

@@ -11,6 +11,11 @@ import { formatInteger, integerParser } from './numbers.ts'
 import { groupChannel } from '../ports/node-services.ts'
 import { request } from '../operators/request.ts'
 import { type MemberStatus, storeRequests } from '../store/client/store-requests.ts'
+import { describeJsonError } from '../config/json-error.ts'
+import { escapeLines, escapeText, jsonLine } from '../base/escape-text.ts'
+import { hideSecrets } from '../base/secret-text.ts'
+import { paintLines } from './colors.ts'
+import { parseExactJson } from './parse-json.ts'
 
 const HELP = `
 Examples:
@@ -53,16 +58,21 @@ function get(config: string, key: string, options: StoreOptions): Promise<void> 
   return useStore(config, options, async ({ store, first }) => {
     const entry = await first(store.get(key))
     if (entry === undefined) {
-      console.error(`there is no key ${JSON.stringify(key)}`)
+      console.error(`there is no key ${jsonLine(key)}`)
       process.exitCode = EXIT.failed
     } else if (options.json === true) console.log(jsonOf(entry))
-    else console.log(textOf(entry.value))
+    else {
+      // A pipe or a file gets the exact string.
+      const text = textOf(entry.value)
+      console.log(process.stdout.isTTY ? escapeLines(text) : text)
+    }
   })
 }
 
 function put(config: string, key: string, text: string, options: StoreOptions): Promise<void> {
+  const value = valueOf(text)
   return useStore(config, options, async ({ store, first }) => {
-    printRevision(await first(store.put(key, valueOf(text))), options)
+    printRevision(await first(store.put(key, value)), options)
   })
 }
 
@@ -78,7 +88,7 @@ function list(config: string, prefix: string | undefined, options: StoreOptions)
     for (const entry of entries) {
       const { key, revision, value } = entry
       const line = `${`${revision}`.padStart(8)}  ${key}  ${textOf(value)}`
-      console.log(options.json === true ? jsonOf(entry) : line)
+      console.log(options.json === true ? jsonOf(entry) : escapeText(line))
     }
   })
 }
@@ -89,7 +99,7 @@ function watch(config: string, prefix: string | undefined, options: StoreOptions
       const { type, key, revision } = change
       const value = change.type === 'put' ? `  ${textOf(change.value)}` : ''
       const line = `${`${revision}`.padStart(8)}  ${type.padEnd(6)}  ${key}${value}`
-      console.log(options.json === true ? jsonOf(change) : line)
+      console.log(options.json === true ? jsonOf(change) : escapeText(line))
     }
     return new Promise((resolve, reject) => {
       const watching = store.watch(prefix ?? '').subscribe({ next: print, error: reject })
@@ -119,10 +129,10 @@ function members(config: string, options: StoreOptions): Promise<void> {
       ),
     )
     if (rows.every(({ role }) => role === undefined)) process.exitCode = EXIT.failed
-    if (options.json === true) for (const row of rows) console.log(JSON.stringify(row))
+    if (options.json === true) for (const row of rows) console.log(jsonLine(row))
     else {
       console.log('     pid  role           revision       bytes')
-      for (const row of rows) console.log(rowText(row))
+      for (const row of rows) console.log(escapeText(rowText(row)))
     }
   })
 }
@@ -160,29 +170,36 @@ function transfer(config: string, to: Pid | undefined, options: StoreOptions): P
       )
       if (leader instanceof Error && pid !== up.at(-1)) continue
       if (leader instanceof Error) throw leader
-      console.log(options.json === true ? JSON.stringify({ leader }) : `node ${leader} leads`)
+      console.log(options.json === true ? jsonLine({ leader }) : `node ${leader} leads`)
       return
     }
   })
 }
 
 function printRevision({ revision }: { readonly revision: number }, { json }: StoreOptions): void {
-  console.log(json === true ? JSON.stringify({ revision }) : `revision ${revision}`)
+  console.log(json === true ? jsonLine({ revision }) : `revision ${revision}`)
 }
 
 /** A value on the command line: what is no JSON is a text. */
 function valueOf(text: string): unknown {
   try {
-    return fromJson(JSON.parse(text))
-  } catch {
+    return fromJson(parseExactJson(text))
+  } catch (error) {
+    if (!(error instanceof SyntaxError)) throw error
+    // cmd.exe passes single quotes on.
+    if (/^\s*(?:'?[{[]|")/.test(text)) {
+      const warning = 'Warning: the value looks like broken JSON, and is stored as a string'
+      const reason = hideSecrets(describeJsonError(text, error))
+      console.error(paintLines(`${warning}: ${reason}`, process.stderr))
+    }
     return text
   }
 }
 
 function textOf(value: unknown): string {
-  return typeof value === 'string' ? value : JSON.stringify(toJson(value))
+  return typeof value === 'string' ? value : jsonLine(toJson(value))
 }
 
 function jsonOf(entry: StoreEntry | StoreChange): string {
-  return JSON.stringify('value' in entry ? { ...entry, value: toJson(entry.value) } : entry)
+  return jsonLine('value' in entry ? { ...entry, value: toJson(entry.value) } : entry)
 }

@@ -1,5 +1,5 @@
 /** `rx-cluster up`: runs one node, for a user at a terminal or a program behind a pipe. */
-import { COLORED, JSON_LINES, type LineFormat } from './up/line-format.ts'
+import { COLORED, JSON_LINES, type LineFormat, type ParsedLine } from './up/line-format.ts'
 import { type MetricsAddress, parseMetricsAddress, serveMetrics } from './up/metrics-server.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
 import { Command } from 'commander'
@@ -8,7 +8,6 @@ import { EXIT, EXIT_HELP } from './exit-codes.ts'
 import type { NodeEvent } from '../model/node-event.ts'
 import { PID_MAX } from '../model/pid.ts'
 import { access } from 'node:fs/promises'
-import { createInterface } from 'node:readline'
 import { createNode } from '../node/create-node.ts'
 import { dirname } from 'node:path'
 import {
@@ -26,6 +25,7 @@ import { firstValueFrom, type Subscription } from 'rxjs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { formatInteger, integerParser } from './numbers.ts'
 import { renderRecording } from '../recording/recording-text.ts'
+import { readLines } from './read-lines.ts'
 
 /** Reading pauses while this many envelopes are queued for one peer. */
 const QUEUED_MAX = 1_000
@@ -50,6 +50,9 @@ ${DISCOVERY_HELP}
 At the end of the input, on ^C and on SIGTERM, the node delivers what is queued, then closes. It
 prints what it waits for; meanwhile ^C ends it at once. With --stay, it runs on after the end of the
 input, until a signal: for systemd, nohup, and containers without a terminal.
+
+At the end of the input, the exit code is 1 if any line was refused or became a dead letter. After a
+signal, it is 1 only if queued messages could not be delivered.
 ${EXIT_HELP}`
 
 interface UpOptions extends DiscoveryOptions {
@@ -116,7 +119,7 @@ async function up(
   }
   console.log(format.ready(pid, await firstValueFrom(node.bound()), stay))
   if (server !== undefined) console.log(format.metrics(server.url))
-  await readLines(node, format, stay)
+  const { isSignalled, refused } = await sendLines(node, format, stay)
   following?.unsubscribe()
   printWaiting(node, format)
   const deadBefore = deadLetters.count
@@ -126,8 +129,9 @@ async function up(
   if (record !== undefined && recording !== undefined) {
     await writeOutput(record, renderRecording(recording))
   }
-  // Envelopes that `close` could not deliver are a failure; earlier dead letters were reported.
-  if (deadLetters.count > deadBefore) process.exitCode = EXIT.failed
+  // A service that is stopped has not failed because of a loss that it reported long ago.
+  const lost = isSignalled ? deadLetters.count - deadBefore : deadLetters.count + refused
+  if (lost > 0) process.exitCode = EXIT.failed
 }
 
 /** Fails at the start, because a recording that cannot be written at the end is lost. */
@@ -166,33 +170,47 @@ function printWaiting(node: ClusterNode, format: LineFormat): void {
 }
 
 /** Sends the lines of stdin until a signal arrives, or it ends and `stay` is not set. */
-async function readLines(node: ClusterNode, format: LineFormat, stay: boolean): Promise<void> {
-  const lines = createInterface({ input: process.stdin, terminal: false })
+async function sendLines(
+  node: ClusterNode,
+  format: LineFormat,
+  stay: boolean,
+): Promise<{ readonly isSignalled: boolean; readonly refused: number }> {
   const stopRequest = new AbortController()
   for (const signal of ['SIGINT', 'SIGTERM'] as const) {
     process.on(signal, () => {
       // A signal while the node closes does not wait until the queues are empty.
       if (stopRequest.signal.aborted) process.exit(signal === 'SIGINT' ? 130 : 143)
       stopRequest.abort()
-      lines.close()
       process.stdin.destroy()
     })
   }
-  for await (const line of lines) {
-    const parsed = format.parse(line)
-    if (parsed.type === 'envelope') node.outbox.next(parsed.envelope)
-    else if (parsed.type === 'invalid') console.log(format.invalid(parsed.problem))
-    // A file can be read faster than a peer accepts its lines.
-    while (!stopRequest.signal.aborted && isBackedUp(node)) await sleep(BACKED_UP_POLL_MS)
+  let refused = 0
+  try {
+    for await (const { number, text, problem } of readLines(process.stdin)) {
+      const parsed: ParsedLine =
+        text === undefined ? { type: 'invalid', problem } : format.parse(text)
+      if (parsed.type === 'envelope') node.outbox.next(parsed.envelope)
+      else if (parsed.type === 'invalid') {
+        refused++
+        console.log(format.invalid(parsed.problem, number))
+      }
+      // A file can be read faster than a peer accepts its lines.
+      while (!stopRequest.signal.aborted && isBackedUp(node)) await sleep(BACKED_UP_POLL_MS)
+    }
+  } catch (error) {
+    // A signal destroys stdin, which ends the loop with an error.
+    if (!stopRequest.signal.aborted) {
+      refused++
+      console.log(format.invalid(`cannot read the input: ${(error as Error).message}`))
+    }
   }
-  if (stopRequest.signal.aborted) return
-  if (stay) await once(stopRequest.signal, 'abort')
-  else {
-    // What waits is printed next, and a signal ends it.
-    stopRequest.abort()
-    const reason = format.inputEnded()
-    if (reason !== undefined) console.log(reason)
-  }
+  if (stay && !stopRequest.signal.aborted) await once(stopRequest.signal, 'abort')
+  if (stopRequest.signal.aborted) return { isSignalled: true, refused }
+  // What waits is printed next, and a signal ends it.
+  stopRequest.abort()
+  const reason = format.inputEnded()
+  if (reason !== undefined) console.log(reason)
+  return { isSignalled: false, refused }
 }
 
 function isBackedUp(node: ClusterNode): boolean {

@@ -8,17 +8,18 @@ import { describeValue, formatPath } from '../base/describe-value.ts'
 import { strictObject } from './strict-object.ts'
 import { isRight } from 'fp-ts/lib/Either.js'
 
-/** `"1, 2"`: at least one pid, each once. */
+/** `"1, 2"`, `"1,2,"` or `[1, 2]`: at least one pid, each once. */
 const PidList: t.Type<readonly Pid[], unknown> = new t.Type(
   'pids between commas, such as "1,2"',
   (value): value is readonly Pid[] => Array.isArray(value) && value.every(isPid),
   (input, context) => {
-    if (typeof input !== 'string' || input.trim() === '') return t.failure(input, context)
+    const items = pidItems(input)
+    if (items.length === 0) return t.failure(input, context)
     const errors: t.Errors = []
     const indexOfPid = new Map<Pid, number>()
-    for (const [index, item] of input.split(',').entries()) {
-      const text = item.trim()
-      const pid = /^\d+$/.test(text) ? Number(text) : undefined
+    for (const [index, item] of items.entries()) {
+      const text = typeof item === 'string' ? item.trim() : item
+      const pid = typeof text === 'string' && /^\d+$/.test(text) ? Number(text) : text
       const pidContext = t.appendContext(context, String(index), PidCodec, text)
       if (!isPid(pid)) {
         errors.push({ value: text, context: pidContext })
@@ -34,6 +35,12 @@ const PidList: t.Type<readonly Pid[], unknown> = new t.Type(
   },
   t.identity,
 )
+
+function pidItems(input: unknown): readonly unknown[] {
+  if (Array.isArray(input)) return input
+  if (typeof input !== 'string' || input.trim() === '') return []
+  return input.trim().replace(/,$/, '').split(',')
+}
 
 /** The codec of an address without its number. */
 function addressPrefix(use: EndpointUse): t.Type<string, unknown> {

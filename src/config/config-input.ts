@@ -44,7 +44,7 @@ export interface ListConfig extends CommonConfig {
 export interface ComputedConfig extends CommonConfig {
   /** Where a node binds, up to the number: `tcp://*:`. */
   readonly selfHandle: string
-  /** The pids of the cluster, between commas: `1,2,3`. */
+  /** The pids of the cluster, between commas: `1,2,3`. A file may also have an array. */
   readonly peersPid: string
   /** Where its peers connect, up to the number: `tcp://127.0.0.1:`. */
   readonly peersHandle: string

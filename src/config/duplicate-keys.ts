@@ -1,6 +1,6 @@
 /** Finds keys that occur twice in one object of a JSON text. */
 import { describeValue } from '../base/describe-value.ts'
-import { positionText } from './text-position.ts'
+import { positionText } from '../base/text-position.ts'
 
 /** A string, with the colon behind it if it is a key; or the start or the end of an object. */
 const TOKEN = /("[^"\\]*(?:\\.[^"\\]*)*")(\s*:)?|[{}]/g

@@ -1,5 +1,6 @@
 /** Describes an error of `JSON.parse` with its line and column. */
-import { positionText } from './text-position.ts'
+import { positionText } from '../base/text-position.ts'
+import { escapeText } from '../base/escape-text.ts'
 
 /**
  * Describes an error of `JSON.parse` as `line 3, column 5: Unexpected token ']'`.
@@ -10,14 +11,15 @@ import { positionText } from './text-position.ts'
  * @param text the text that was parsed
  */
 export function describeJsonError(text: string, error: unknown): string {
-  const message = messageOf(error).replaceAll(/\p{Cc}/gu, (control) =>
-    JSON.stringify(control).slice(1, -1),
-  )
+  const message = escapeText(messageOf(error))
   const position = errorPosition(text, error)
   if (position === undefined) return message
   // The line and column replace V8's position, and its excerpt of the text.
   const reason = message.replace(/ in JSON at position .*|, (?:\.{3})?".* is not valid JSON$/, '')
-  return `${positionText(text, position)}: ${reason}`
+  const hint = /\p{Zs}/u.test(text.charAt(position).replace(' ', ''))
+    ? ' (a no-break or other special space)'
+    : ''
+  return `${positionText(text, position)}: ${reason}${hint}`
 }
 
 /**

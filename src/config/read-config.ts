@@ -7,6 +7,7 @@ import { describeValue } from '../base/describe-value.ts'
 import { describeJsonError } from './json-error.ts'
 import { looksSecret } from '../base/secret-text.ts'
 import { open } from 'node:fs/promises'
+import { decodeUtf8 } from '../base/decode-utf8.ts'
 
 /** A larger file is no config, and is not read. */
 const FILE_BYTES_MAX = 2 ** 20
@@ -29,6 +30,11 @@ export async function readConfig(path: string | URL): Promise<Config> {
     const { code, message, issues } = error
     throw new ClusterError(code, `${name}: ${message}`, { issues, cause: error })
   }
+}
+
+/** Reads a config as it is written, for commands that edit it. */
+export async function readConfigJson(path: string): Promise<unknown> {
+  return parse(path, await readText(path, path))
 }
 
 function looksLikeJson(text: string): ClusterError {
@@ -58,12 +64,9 @@ async function readText(path: string | URL, name: string): Promise<string> {
     const message = `cannot read the config ${name}: it is larger than 1 MiB`
     throw new ClusterError('CONFIG_UNREADABLE', message)
   }
-  try {
-    return new TextDecoder('utf-8', { fatal: true }).decode(bytes)
-  } catch (cause) {
-    const message = `${name} is not JSON: it is not UTF-8 text`
-    throw new ClusterError('CONFIG_NOT_JSON', message, { cause })
-  }
+  const { text, problem } = decodeUtf8(bytes)
+  if (text !== undefined) return text
+  throw new ClusterError('CONFIG_NOT_JSON', `${name} is not JSON: ${problem}`)
 }
 
 /** Reads the file, or one byte more than the limit. */

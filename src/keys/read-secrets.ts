@@ -1,11 +1,12 @@
 /** Reads the secret of a node or of its cluster from a file that no other user may read. */
-import { ClusterError } from '../model/cluster-error.ts'
+import { ClusterError, type ErrorCode } from '../model/cluster-error.ts'
 import { type FileHandle, open } from 'node:fs/promises'
 import { constants } from 'node:fs'
 import { describeHidden, looksSecret } from '../base/secret-text.ts'
 import { parseClusterSecret } from './cluster-secret.ts'
 import { clusterSecretProblem, secretKeyProblem } from './secret-problems.ts'
 import { parseKey } from './key-text.ts'
+import { decodeUtf8 } from '../base/decode-utf8.ts'
 
 /** Where the secrets of a node are: of each kind a text or a file. */
 export interface SecretSources {
@@ -51,7 +52,7 @@ export async function readSecrets(
     const { secretKey, secretKeyFile, clusterSecret, clusterSecretFile } = sources
     if (secretKeyFile !== undefined) return readSecretKey(secretKeyFile)
     if (clusterSecretFile !== undefined) return readClusterSecret(clusterSecretFile)
-    return { secretKey, clusterSecret }
+    return { secretKey: secretKey?.trim(), clusterSecret: clusterSecret?.trim() }
   }
   const keyFile = variables[SECRET_VARIABLES.secretKeyFile] ?? ''
   const secretFile = variables[SECRET_VARIABLES.clusterSecretFile] ?? ''
@@ -73,21 +74,21 @@ export function requireOne(names: readonly string[]): void {
 }
 
 async function readSecretKey(path: string | URL): Promise<Secrets> {
-  const secretKey = await readSecretFile(path)
+  const secretKey = await readSecretFile(path, 'KEY_INVALID')
   if (parseKey(secretKey) !== undefined) return { secretKey }
   const problem = secretKeyProblem(`the file ${nameOf(path)}`, secretKey)
   throw new ClusterError('KEY_INVALID', problem)
 }
 
 async function readClusterSecret(path: string | URL): Promise<Secrets> {
-  const clusterSecret = await readSecretFile(path)
+  const clusterSecret = await readSecretFile(path, 'CLUSTER_SECRET_INVALID')
   if (parseClusterSecret(clusterSecret) !== undefined) return { clusterSecret }
   const problem = clusterSecretProblem(`the file ${nameOf(path)}`, clusterSecret)
   throw new ClusterError('CLUSTER_SECRET_INVALID', problem)
 }
 
-/** Returns the text of a file, without the end of its line. */
-async function readSecretFile(path: string | URL): Promise<string> {
+/** Returns the text of a file, without the white space around it. */
+async function readSecretFile(path: string | URL, invalid: ErrorCode): Promise<string> {
   let file: FileHandle | undefined
   try {
     // A pipe without a writer must not block the start. Symbolic links are followed.
@@ -98,9 +99,11 @@ async function readSecretFile(path: string | URL): Promise<string> {
     if (process.platform !== 'win32') checkMode(path, stats.mode)
     const buffer = new Uint8Array(FILE_BYTES_MAX)
     const { bytesRead } = await file.read(buffer, 0, FILE_BYTES_MAX, 0)
-    return Buffer.from(buffer.subarray(0, bytesRead))
-      .toString('latin1')
-      .replace(/\r?\n$/, '')
+    const { text, problem } = decodeUtf8(buffer.subarray(0, bytesRead))
+    if (text !== undefined) return text.trim()
+    // The byte may be part of a binary secret.
+    const reason = problem.replace(/byte 0x\w+/, 'this')
+    throw new ClusterError(invalid, `the file ${nameOf(path)} has no secret: ${reason}`)
   } catch (error) {
     if (error instanceof ClusterError) throw error
     throw unreadable(path, error)
@@ -116,7 +119,7 @@ function checkMode(path: string | URL, mode: number): void {
   const name = nameOf(path)
   const message =
     `the file ${name} has the mode ${permissions}, so that other users may ${readers} it: ` +
-    `chmod 600 ${name}, or defaultMode: 0400 of a Kubernetes Secret`
+    `chmod 600 ${name}, or in Kubernetes set the Secret's defaultMode: 0440 and the pod's fsGroup`
   throw new ClusterError('KEY_FILE_EXPOSED', message)
 }
 
@@ -126,7 +129,7 @@ function unreadable(path: string | URL, problem: unknown): ClusterError {
   const reason = isHidden ? hiddenReasonOf(problem) : reasonOf(problem)
   const advice = isHidden
     ? 'pass the path of a file, not the secret itself'
-    : 'check its path, and that the user of this process may read it'
+    : 'check its path, and that the user of this process may read it (in Kubernetes, set fsGroup)'
   const message = `cannot read the key file ${nameOf(path)}: ${reason}: ${advice}`
   const details = problem instanceof Error && !isHidden ? { cause: problem } : {}
   return new ClusterError('KEY_FILE_UNREADABLE', message, details)

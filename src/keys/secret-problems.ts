@@ -2,9 +2,7 @@
 import { EXPECTED_CLUSTER_SECRET, parseClusterSecret } from './cluster-secret.ts'
 import { KEY_CHARACTERS, parseKey } from './key-text.ts'
 
-const EXPECTED_SECRET_KEY =
-  `what rx-cluster keygen writes: ${KEY_CHARACTERS} characters of Z85, ` +
-  'with nothing behind them but the end of a line'
+const EXPECTED_SECRET_KEY = `what rx-cluster keygen writes: ${KEY_CHARACTERS} characters of Z85`
 
 /** Describes a text that is no secret key. */
 export function secretKeyProblem(source: string, text: string): string {

@@ -48,7 +48,7 @@ export function metricsText(node: MeasuredNode, options: MetricsOptions = {}): s
   return families.join('')
 }
 
-/** As the exporters of OpenTelemetry translate it: dots, then the unit, then `_total`. */
+/** By the naming conventions of Prometheus: dots, then the unit, then `_total`. */
 function prometheusName({ name, type, unit }: Metric): string {
   const unitSuffix = unit === 's' ? '_seconds' : ''
   return `${name.replaceAll('.', '_')}${unitSuffix}${type === 'counter' ? '_total' : ''}`

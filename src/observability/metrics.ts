@@ -2,6 +2,7 @@
 import type { ClusterNode } from '../node/cluster-node.ts'
 import type { LinkState } from '../model/peer.ts'
 import type { PeerStats, Stats } from '../model/stats.ts'
+import { deadLetterSamples } from './dead-letter-samples.ts'
 
 /** The part of a node that its metrics are read from. */
 export type MeasuredNode = Pick<ClusterNode, 'cluster' | 'pid' | 'links' | 'stats'>
@@ -54,11 +55,7 @@ export const NODE_METRICS: readonly Metric[] = [
     name: 'rx_cluster.dead_letters',
     type: 'counter',
     help: 'Dead letters by reason and outcome',
-    read: ({ stats }) =>
-      stats.deadLetters.map(({ reason, outcome, count }) => ({
-        labels: { reason, outcome },
-        value: count,
-      })),
+    read: ({ stats }) => deadLetterSamples(stats),
   },
   {
     name: 'rx_cluster.links',

@@ -30,6 +30,10 @@ describe('--metrics', () => {
     await Promise.all([one.line(isUp), two.line(isUp)])
     expect((await get('/readyz')).status).toBe(200)
 
+    for (const query of ['peers', 'peers=', 'a=1&peers=true', 'peers=false']) {
+      const text = await (await get(`/metrics?${query}`)).text()
+      expect(text.includes('peer="2"'), query).toBe(query !== 'peers=false')
+    }
     let textsWithinFlow = 0
     while (textsWithinFlow < 5) {
       for (let line = 0; line < 200; line++) {

@@ -79,7 +79,7 @@ describe('show', () => {
       'd = dead letter to 3: expired, not-delivered',
       'e = peers: 2',
       'f = node 2 restarted',
-      'g = reply from 2: "\\u{9b}2J\\u{202e}"',
+      'g = reply from 2: "\\u009b2J\\u202e"',
       '',
       '^ node started, link up   ! link down   | node closed   (ab) within one ms',
     ])

@@ -1,13 +1,14 @@
 /** `rx-cluster store`, against three replicas of this process. */
 import { type ClusterNode, createNode } from '../../src/index.ts'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { RunningCommand, command, directory } from './command.ts'
+import { MAIN, RunningCommand, command, directory } from './command.ts'
 import { fileStorage, openStore } from '../../src/raft.ts'
 import { filter, firstValueFrom } from 'rxjs'
 import type { ReplicatedStore } from '../../src/raft.ts'
 import { join } from 'node:path'
 import { localConfig } from '../../examples/local-config.ts'
 import { readFile } from 'node:fs/promises'
+import { spawnSync } from 'node:child_process'
 
 const MEMBERS = [1, 2, 3]
 const AS = ['--as', '4']
@@ -86,6 +87,33 @@ describe('rx-cluster store', { timeout: 60_000 }, () => {
     const [first] = stores as [ReplicatedStore]
     const entry = await firstValueFrom(first.get('date'))
     expect(entry?.value).toEqual(new Date('2026-01-01'))
+  })
+
+  it('escapes a listing, and gives a pipe the exact value', async () => {
+    await store('put', 'esc\u009B', 'a\n\u001B[2Jb')
+    expect((await store('list', 'esc')).out).toMatch(/^ +\d+ {2}esc\\u009b {2}a\\n\\u001b\[2Jb$/)
+    expect((await store('get', 'esc\u009B')).out).toBe('a\n\u001B[2Jb')
+  })
+
+  it('warns of broken JSON, and refuses an integer that it would round', async () => {
+    expect(await store('put', 'typo', '{everyMs:5000}')).toMatchObject({
+      code: 0,
+      err: expect.stringMatching(/^Warning: .*broken JSON.*column 2/),
+    })
+    expect(await store('put', 'typo', '1234567890123456789')).toMatchObject({
+      code: 1,
+      err: expect.stringContaining('$bigint'),
+    })
+    expect((await firstValueFrom(stores[0]!.get('typo')))?.value).toBe('{everyMs:5000}')
+  })
+
+  it.runIf(process.platform === 'linux')('refuses a value that is not UTF-8', () => {
+    const script = `"$0" "$1" store put "$2" key "$(printf 'caf\\351')" --as 4`
+    const { status, stderr } = spawnSync('sh', ['-c', script, process.execPath, MAIN, config])
+    expect([status, `${stderr}`]).toEqual([
+      2,
+      expect.stringContaining('argument 5, line 1, column 4'),
+    ])
   })
 
   it('says what is missing where nothing answers', async () => {

@@ -199,6 +199,25 @@ describe('the JSON format', () => {
     for (const line of one.lines) expect(JSON.parse(line)).toHaveProperty('type')
   })
 
+  it('sends a line unchanged or refuses it, and then exits with 1', async () => {
+    const [one, two] = [up('1', '--json'), up('2', '--json')]
+    await one.line(containing('"state":"up"'))
+    one.child.stdin.write('{"pid":2,"msg":"café"}\r{"pid":2,"msg":1234567890123456789}\r', 'latin1')
+    one.child.stdin.end('{"pid":2,"msg":"a\u2028b"}')
+    expect(await two.line(containing('"envelope"'))).toContain('"msg":"a\\u2028b"')
+    expect((await one.ended).code).toBe(1)
+    expect(one.lines.filter(containing('"error"')).map((line) => JSON.parse(line))).toMatchObject([
+      { line: 1, problem: expect.stringContaining('column 20: byte 0xE9') },
+      { line: 2, problem: expect.stringContaining('$bigint') },
+    ])
+  })
+
+  it('exits with 1 at the end of an input whose line became a dead letter', async () => {
+    const one = up('1', '--json')
+    one.child.stdin.end('{"pid":"2","msg":"a"}\n')
+    expect(await one.ended).toMatchObject({ code: 1, out: expect.stringContaining('dead-letter') })
+  })
+
   it('reports an invalid line as an error or a dead letter, and goes on', async () => {
     const one = up('1', '--json')
     await one.line(containing('"type":"ready"'))

@@ -57,7 +57,7 @@ describe('computed addresses', () => {
       'peersPid: expected pids between commas, such as "1,2", got 12',
     ],
     [
-      { ...COMPUTED_CONFIG, peersPid: '1,2,' },
+      { ...COMPUTED_CONFIG, peersPid: '1,2,,' },
       'peersPid[2]: expected an integer from 0 to 2147483647, got ""',
     ],
     [
@@ -235,4 +235,17 @@ it('a decoded config is frozen', () => {
   expect(() => Object.assign(config, { cluster: 'x' })).toThrow(TypeError)
   expect(() => (config.members as Map<unknown, unknown>).clear()).toThrow(TypeError)
   expect(() => Object.assign(config.members.get(1) ?? {}, { pid: 5 })).toThrow(TypeError)
+})
+
+describe('peersPid as people write it', () => {
+  it.each([[[1, 2]], [['1', '2']], ['1,2,'], [' 1, 2, ']])('accepts %j', (peersPid) => {
+    expect(decodeConfig({ ...COMPUTED_CONFIG, peersPid })).toEqual(decodeConfig(COMPUTED_CONFIG))
+  })
+
+  it.each([[[1, 1]], [[1, 2.5]], [[1, null]], [[1, [2]]]])(
+    'names the wrong item of %j',
+    (peersPid) => {
+      expect(() => decodeConfig({ ...COMPUTED_CONFIG, peersPid })).toThrow('peersPid[1]: expected')
+    },
+  )
 })

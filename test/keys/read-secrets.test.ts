@@ -90,8 +90,8 @@ describe('a file with a secret', () => {
 
   it.each([
     ['nothing', '', /got 0 characters$/],
-    ['two lines', `${KEY}\n\n`, /got 41 characters$/],
-    ['a space in front', ` ${KEY}`, /got 41 characters$/],
+    ['two keys', `${KEY}\n${KEY}`, /got 81 characters$/],
+    ['a space inside', `${KEY.slice(0, 20)} ${KEY.slice(20)}`, /got 41 characters$/],
     ['half a key', KEY.slice(20), /got 20 characters$/],
     ['no Z85', `${KEY.slice(1)}~`, /got 40 characters that are not Z85$/],
     ['a key in hexadecimal', 'ab'.repeat(32), /got 64 characters$/],
@@ -103,6 +103,29 @@ describe('a file with a secret', () => {
     expect(code).toBe('KEY_INVALID')
     expect(message).toContain(path)
     expect(message).toMatch(pattern)
+  })
+
+  it.each([
+    ['', '\n\n'],
+    [' ', ' \t\n'],
+    ['\uFEFF', '\r'],
+    ['\r\n', '\u00A0'],
+  ])('may have %j before it and %j after it', async (before, after) => {
+    const [key, shared] = [before + KEY + after, before + SHARED + after]
+    expect(await readSecrets({ secretKeyFile: await fileWith(key) }, {})).toEqual({
+      secretKey: KEY,
+    })
+    expect(await readSecrets({ secretKey: key }, {})).toEqual({ secretKey: KEY })
+    expect(await readSecrets({ clusterSecretFile: await fileWith(shared) }, {})).toEqual({
+      clusterSecret: SHARED,
+    })
+  })
+
+  it('in UTF-16 is refused for that reason', async () => {
+    const path = await fileWith('')
+    await writeFile(path, `\uFEFF${KEY}`, 'utf16le')
+    const { code, message } = await errorOf({ secretKeyFile: path })
+    expect([code, message]).toEqual(['KEY_INVALID', expect.stringContaining('UTF-16')])
   })
 
   it('with a key of one node has no cluster secret', async () => {

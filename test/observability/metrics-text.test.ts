@@ -29,6 +29,8 @@ describe('metricsText', () => {
     const unknown = { reason: 'unknown-pid', outcome: 'not-delivered' }
     expect(read('dead_letters_total', unknown)).toBe(2)
     expect(read('dead_letters_total', { ...unknown, reason: 'not-encodable' })).toBe(1)
+    expect(read('dead_letters_total', { ...unknown, reason: 'queue-full' })).toBe(0)
+    expect(read('dead_letters_total', { reason: 'peer-timeout', outcome: 'unknown' })).toBe(0)
     expect(read('links', { state: 'up' })).toBe(1)
     expect(read('links', { state: 'down' })).toBe(0)
     expect(read('peer_sent_total', { peer: '2' })).toBeUndefined()

@@ -230,7 +230,8 @@ describe('the metrics', () => {
       [{ ...own, pid: '2' }, 0],
     ])
     const dead = { ...own, reason: 'unknown-pid', outcome: 'not-delivered' }
-    expect(pointsOf('dead_letters')).toEqual([[dead, 1]])
+    expect(pointsOf('dead_letters')).toContainEqual([dead, 1])
+    expect(pointsOf('dead_letters')).toContainEqual([{ ...dead, reason: 'queue-full' }, 0])
     expect(pointsOf('peer.delivered')).toEqual([[{ ...own, peer: '2' }, 1]])
     instrumentation.unsubscribe()
     await reader.forceFlush()

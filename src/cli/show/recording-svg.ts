@@ -1,5 +1,5 @@
 /** Renders a recording as an SVG picture: a lane for the node, and one for each peer. */
-import { renderRecordingTimeline, headerLines, escapeUnprintable } from './render-recording.ts'
+import { renderRecordingTimeline, headerLines } from './render-recording.ts'
 import type { MarbleDefinition, MarbleLane, MarbleTest } from '../../testing/marbles/marble-test.ts'
 import { CommandError } from '../errors.ts'
 import type { MarbleMark } from '../../testing/marbles/drawing.ts'
@@ -7,6 +7,7 @@ import type { Recording } from '../../recording/recording.ts'
 import type { TimelineMark } from '../../testing/marbles/timeline.ts'
 import { recordingTimeline } from './recording-marks.ts'
 import { renderSvg } from '../../testing/marbles/svg/document.ts'
+import { escapeText } from '../../base/escape-text.ts'
 
 const LETTERS = [...'abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ']
 /** A longer meaning is truncated. */
@@ -46,14 +47,14 @@ export function renderRecordingSvg(recording: Recording, last: number): string {
     }
   })
   const definitions = [...letters].map(([meaning, letter]): MarbleDefinition => {
-    const text = escapeUnprintable(meaning)
+    const text = escapeText(meaning)
     const truncated = text.length > TEXT_LENGTH_MAX ? `${text.slice(0, TEXT_LENGTH_MAX)}…` : text
     return { letter, value: { kind: 'literal', text: truncated } }
   })
   const [title = '', ...remarks] = headerLines(recording)
   const marbleTest: MarbleTest = {
-    title: escapeUnprintable(title),
-    comments: [escapeUnprintable(remarks.join(', '))],
+    title: escapeText(title),
+    comments: [escapeText(remarks.join(', '))],
     call: { name: 'show', args: [], options: {} },
     given: { lanes: renderedLanes.slice(1), definitions, failures: [] },
     expected: { lanes: renderedLanes.slice(0, 1), definitions: [], failures: [] },

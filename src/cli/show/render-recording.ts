@@ -3,6 +3,7 @@ import type { Recording } from '../../recording/recording.ts'
 import { renderTimeline } from '../../testing/marbles/timeline.ts'
 import { formatInteger } from '../numbers.ts'
 import { recordingTimeline } from './recording-marks.ts'
+import { escapeText } from '../../base/escape-text.ts'
 
 /** How much of a recording is rendered, and how wide. */
 export interface RecordingLayout {
@@ -31,7 +32,7 @@ export function renderRecordingTimeline(
     ...renderTimeline(marks, { lanes, fromMs, columns }),
     '',
     '^ node started, link up   ! link down   | node closed   (ab) within one ms',
-  ].map((line) => truncate(escapeUnprintable(line), columns))
+  ].map((line) => truncate(escapeText(line), columns))
 }
 
 /** Describes the node and the extent of its recording. */
@@ -47,13 +48,6 @@ export function headerLines(recording: Recording): readonly string[] {
     `${formatInteger(events.length)} events${droppedText}`,
     ...(dropped === 0 ? [] : [linksText]),
   ]
-}
-
-/** Escapes characters of messages that could control the terminal. */
-export function escapeUnprintable(line: string): string {
-  return line.replaceAll(/[\p{C}\p{Zl}\p{Zp}]/gu, (character) => {
-    return `\\u{${(character.codePointAt(0) ?? 0).toString(16)}}`
-  })
 }
 
 function truncate(line: string, columns: number): string {

@@ -2,7 +2,7 @@
 import { type StoreConnection, type StoreOptions, useStore } from './connection.ts'
 import { fromJson, toJson } from '../../codec/json-message.ts'
 import { CommandError, writeOutput } from '../errors.ts'
-import { formatInteger } from '../numbers.ts'
+import { formatCount } from '../numbers.ts'
 import { readFile } from 'node:fs/promises'
 
 /** What one transaction writes: it has room in a command. */
@@ -24,7 +24,7 @@ export function backup(config: string, file: string, options: StoreOptions): Pro
     const lines = kept.map(({ key, value }) => JSON.stringify({ key, value: toJson(value) }))
     const head = JSON.stringify({ group: options.group, revision, keys: kept.length })
     await writeOutput(file, `${[head, ...lines].join('\n')}\n`)
-    console.log(`${formatInteger(kept.length)} keys saved, of revision ${revision}`)
+    console.log(`${formatCount(kept.length, 'key')} saved, of revision ${revision}`)
   })
 }
 
@@ -42,7 +42,7 @@ export async function restore(
       throw new CommandError(`the store has keys: ${advice}`)
     }
     await writeKeys({ store, first }, keys)
-    console.log(`${formatInteger(keys.length)} keys restored`)
+    console.log(`${formatCount(keys.length, 'key')} restored`)
   })
 }
 

@@ -8,9 +8,8 @@ import type { DeadLetter } from '../../model/dead-letter.ts'
 import { isReplyError } from '../../model/envelope.ts'
 import type { Envelope, OutgoingEnvelope, ReplyError } from '../../model/envelope.ts'
 import type { NodeEvent } from '../../model/node-event.ts'
-
-// oxlint-disable-next-line no-control-regex -- control characters are what it has to match
-const CONTROL_CHARACTERS = /[\u0000-\u001F\u007F-\u009F\u2028\u2029]/g
+import { escapeText, jsonLine } from '../../base/escape-text.ts'
+import { parseExactJson } from '../parse-json.ts'
 
 /** What one line of input means. */
 export type ParsedLine =
@@ -28,7 +27,7 @@ export interface LineFormat {
   /** Returns undefined for an event that is not printed. */
   event(event: NodeEvent): string | undefined
   dead(deadLetter: DeadLetter): string
-  invalid(problem: string): string
+  invalid(problem: string, line?: number): string
   /** Returns why the node closes at the end of its input; undefined where it is not printed. */
   inputEnded(): string | undefined
   /** Formats what the node waits for before it closes. */
@@ -46,7 +45,7 @@ export const PLAIN: LineFormat = {
   parse: (line) => {
     if (line.trim() === '') return { type: 'empty' }
     if (!line.startsWith('@')) return { type: 'envelope', envelope: { pid: BROADCAST, msg: line } }
-    const [, pid, msg] = /^@(\d+)\s+(.*)$/.exec(line) ?? []
+    const [, pid, msg] = /^@(\d+)\s+(.*)$/s.exec(line) ?? []
     if (msg === undefined) {
       return { type: 'invalid', problem: 'not sent: to send to one peer, write "@2 hello"' }
     }
@@ -57,7 +56,7 @@ export const PLAIN: LineFormat = {
     `* a line is sent to all peers, "@2 hello" to node 2; ${stay ? '^C or SIGTERM' : '^D'} ends`,
   metrics: (url) => `* metrics are served at ${url}`,
   envelope: ({ pid, msg, error, headers }) => {
-    const texts = escapeControls(headersText(headers))
+    const texts = escapeText(headersText(headers))
     if (error === undefined) return `${pid}: ${messageText(msg)}${texts}`
     return `! node ${pid} replies with an error: ${errorText(error)}${texts}`
   },
@@ -69,17 +68,17 @@ export const PLAIN: LineFormat = {
       case 'peer-restarted':
         return `* node ${event.pid} has restarted${reasonText(event.detail)}`
       case 'refused-by-peer':
-        return `! node ${event.pid} refuses this node: ${escapeControls(event.detail)}`
+        return `! node ${event.pid} refuses this node: ${escapeText(event.detail)}`
       case 'refused-peer':
-        return `! this node refuses node ${event.pid}: ${escapeControls(event.detail)}`
+        return `! this node refuses node ${event.pid}: ${escapeText(event.detail)}`
       case 'link-failed':
-        return `! cannot connect to node ${event.pid}: ${event.error.message}`
+        return `! cannot connect to node ${event.pid}: ${escapeText(event.error.message)}`
       case 'discovery-failed':
       case 'pid-taken':
-        return `! ${escapeControls(onOneLine(describeDiscovery(event)))}`
+        return `! ${escapeText(onOneLine(describeDiscovery(event)))}`
       case 'bad-frame': {
         const sender = event.pid === undefined ? 'an unknown sender' : `node ${event.pid}`
-        const detail = escapeControls(event.detail)
+        const detail = escapeText(event.detail)
         return `! dropped a frame of ${sender} that cannot be decoded: ${detail}`
       }
       default:
@@ -88,13 +87,13 @@ export const PLAIN: LineFormat = {
   },
   dead: ({ envelope, reason, outcome, detail }) => {
     const outcomeText = outcome === 'unknown' ? 'may not be delivered' : 'not delivered'
-    const why = escapeControls(detail ?? reason)
+    const why = escapeText(detail ?? reason)
     // An invalid envelope may have anything as its error.
     const { msg, error } = envelope
     const text = isReplyError(error) ? `error ${errorText(error)}` : messageText(msg)
     return `! to ${envelope.pid}: ${text}: ${outcomeText}: ${why}`
   },
-  invalid: (problem) => `! ${problem}`,
+  invalid: (problem) => `! ${escapeText(problem)}`,
   inputEnded: () => '* the input has ended, so this node closes; with --stay it runs on',
   closing: (waiting) => {
     const counts = waiting.map(
@@ -132,18 +131,19 @@ export const JSON_LINES: LineFormat = {
     if (line.trim() === '') return { type: 'empty' }
     let value: unknown
     try {
-      value = JSON.parse(line)
+      value = parseExactJson(line)
     } catch (error) {
-      return { type: 'invalid', problem: `not JSON: ${(error as Error).message}` }
+      const kind = error instanceof SyntaxError ? 'not JSON' : 'not sent'
+      return { type: 'invalid', problem: `${kind}: ${(error as Error).message}` }
     }
     if (typeof value !== 'object' || value === null || !('pid' in value)) return INVALID_LINE
     if (!('msg' in value) && !('error' in value)) return INVALID_LINE
     // The node validates the other fields: an invalid envelope becomes a dead letter.
     return { type: 'envelope', envelope: contentFromJson(value) as unknown as OutgoingEnvelope }
   },
-  ready: (pid, endpoint) => JSON.stringify({ type: 'ready', pid, endpoint }),
-  metrics: (url) => JSON.stringify({ type: 'metrics', url }),
-  envelope: (envelope) => JSON.stringify({ type: 'envelope', ...contentToJson(envelope) }),
+  ready: (pid, endpoint) => jsonLine({ type: 'ready', pid, endpoint }),
+  metrics: (url) => jsonLine({ type: 'metrics', url }),
+  envelope: (envelope) => jsonLine({ type: 'envelope', ...contentToJson(envelope) }),
   event: (event) => {
     switch (event.type) {
       case 'bound':
@@ -154,24 +154,24 @@ export const JSON_LINES: LineFormat = {
       case 'discovery-failed':
       case 'peers-refused':
       case 'link-failed':
-        return JSON.stringify({ ...event, error: { ...event.error, message: event.error.message } })
+        return jsonLine({ ...event, error: { ...event.error, message: event.error.message } })
       default:
-        return JSON.stringify(event)
+        return jsonLine(event)
     }
   },
   dead: ({ envelope, ...details }) =>
-    JSON.stringify({ type: 'dead-letter', ...details, envelope: toJson(envelope) }),
-  invalid: (problem) => JSON.stringify({ type: 'error', problem }),
+    jsonLine({ type: 'dead-letter', ...details, envelope: toJson(envelope) }),
+  invalid: (problem, line) => jsonLine({ type: 'error', problem, line }),
   inputEnded: () => undefined,
-  closing: (waiting) => JSON.stringify({ type: 'closing', waiting }),
+  closing: (waiting) => jsonLine({ type: 'closing', waiting }),
 }
 
 function reasonText(reason: string | undefined): string {
-  return reason === undefined ? '' : `: ${escapeControls(reason)}`
+  return reason === undefined ? '' : `: ${escapeText(reason)}`
 }
 
 function errorText({ code, message }: ReplyError): string {
-  return escapeControls(`${code}: ${message}`)
+  return escapeText(`${code}: ${message}`)
 }
 
 /** Joins the lines of an error that lists several problems. */
@@ -181,10 +181,5 @@ function onOneLine(text: string): string {
 
 /** Formats a message on one line. */
 function messageText(msg: unknown): string {
-  return escapeControls(typeof msg === 'string' ? msg : JSON.stringify(toJson(msg)))
-}
-
-/** The text of a peer must not move the cursor or imitate other output. */
-function escapeControls(text: string): string {
-  return text.replace(CONTROL_CHARACTERS, (character) => JSON.stringify(character).slice(1, -1))
+  return escapeText(typeof msg === 'string' ? msg : jsonLine(toJson(msg)))
 }

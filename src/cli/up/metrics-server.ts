@@ -77,7 +77,7 @@ function answer(node: ClusterNode, request: IncomingMessage, response: ServerRes
   }
   switch (path) {
     case '/metrics':
-      return reply(200, TEXT_FORMAT, metricsText(node, { peers: query === 'peers' }))
+      return reply(200, TEXT_FORMAT, metricsText(node, { peers: asksForPeers(query) }))
     case '/livez':
       return replyHealth(health(node).live)
     case '/readyz':
@@ -85,6 +85,12 @@ function answer(node: ClusterNode, request: IncomingMessage, response: ServerRes
     default:
       return reply(404, 'text/plain', `there is nothing here but ${PATHS}\n`)
   }
+}
+
+/** Prometheus sends its `params` with a value: `?peers=` or `?peers=true`. */
+function asksForPeers(query: string | undefined): boolean {
+  const value = new URLSearchParams(query).get('peers')
+  return value !== null && value !== 'false' && value !== '0'
 }
 
 function listenError(address: string, cause: NodeJS.ErrnoException): ClusterError {

@@ -1,4 +1,5 @@
 /** Text in pictures: width, line breaks, and XML. */
+import { escapeLines, escapeText } from '../../../base/escape-text.ts'
 
 /** The font of a text; `code` is monospaced. */
 export type FontFace = 'title' | 'prose' | 'code'
@@ -32,7 +33,7 @@ const WIDTHS = new Map(
 
 /** Returns an upper bound of the width of a text, in pixels. */
 export function textWidth(text: string, size: number, font: FontFace): number {
-  const ems = [...text].map((character) => {
+  const ems = [...escapeText(text)].map((character) => {
     if (font === 'code') return character < '\u2000' ? CODE_EM : WIDE_EM
     return (WIDTHS.get(character) ?? (character < '\u2000' ? 0.7 : WIDE_EM)) * SAFETY_FACTORS[font]
   })
@@ -65,7 +66,7 @@ export function wrap(text: string, max: number, size: number, font: FontFace): r
 
 /** Escapes a text for XML. */
 export function escapeXml(text: string): string {
-  return text
+  return escapeLines(text)
     .replaceAll('&', '&amp;')
     .replaceAll('<', '&lt;')
     .replaceAll('>', '&gt;')

@@ -1,0 +1,41 @@
+/** Decodes UTF-8 strictly: invalid bytes are reported, never replaced. */
+import { positionText } from './text-position.ts'
+
+/** A text, or why its bytes were refused. */
+export type DecodedText =
+  | { readonly text: string; readonly problem?: undefined }
+  | { readonly text?: undefined; readonly problem: string }
+
+const REPLACEMENT = '\uFFFD'
+const REPLACEMENT_BYTES = [0xef, 0xbf, 0xbd]
+const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
+const encoder = new TextEncoder()
+
+/**
+ * Decodes a file, or a part of one, and drops a byte order mark at the start of line 1. A problem
+ * begins with its position: `line 2, column 7: byte 0xE9 is not UTF-8 text…`.
+ */
+export function decodeUtf8(bytes: Uint8Array, firstLine = 1): DecodedText {
+  if (firstLine === 1 && isUtf16(bytes)) {
+    return { problem: 'line 1, column 1: this is UTF-16, not UTF-8 text; convert it to UTF-8' }
+  }
+  const decoded = decoder.decode(bytes)
+  const hasMark = firstLine === 1 && decoded.startsWith('\uFEFF')
+  const text = hasMark ? decoded.slice(1) : decoded
+  let offset = hasMark ? 3 : 0
+  let previous = 0
+  for (let at = text.indexOf(REPLACEMENT); at >= 0; at = text.indexOf(REPLACEMENT, at + 1)) {
+    offset += encoder.encode(text.slice(previous, at)).length
+    previous = at
+    // The input may contain U+FFFD itself.
+    if (REPLACEMENT_BYTES.every((byte, index) => bytes[offset + index] === byte)) continue
+    const found = `byte 0x${bytes[offset]?.toString(16).toUpperCase()} is not UTF-8 text`
+    return { problem: `${positionText(text, at, firstLine)}: ${found}; convert it to UTF-8` }
+  }
+  return { text }
+}
+
+/** Recognizes the byte order mark that Windows PowerShell writes with `>`. */
+export function isUtf16([first, second]: Uint8Array): boolean {
+  return (first === 0xff && second === 0xfe) || (first === 0xfe && second === 0xff)
+}

@@ -1,0 +1,31 @@
+/** Makes users' text safe to show in a terminal or an SVG picture. */
+
+/**
+ * Controls, line separators, invisible formatting, and what XML forbids. Joiners and tags are
+ * exempt, because emoji and several scripts are spelled with them.
+ */
+const UNPRINTABLE =
+  /(?!\p{Join_Control}|\p{Emoji_Component})[\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}\uFFFE\uFFFF]/gu
+
+/**
+ * Escapes the characters that could move the cursor, start a line or reorder text. The escapes are
+ * JSON's, so a line of JSON keeps its value, and escaping twice changes nothing.
+ */
+export function escapeText(text: string): string {
+  return text.replace(UNPRINTABLE, (character) => character.split('').map(escapeUnit).join(''))
+}
+
+/** Escapes a text of several lines, keeping its line feeds. */
+export function escapeLines(text: string): string {
+  return text.split('\n').map(escapeText).join('\n')
+}
+
+/** Formats JSON that is one line for every reader: some also split at U+0085 and U+2028. */
+export function jsonLine(value: unknown): string {
+  return escapeText(JSON.stringify(value))
+}
+
+function escapeUnit(unit: string): string {
+  if (unit < ' ') return JSON.stringify(unit).slice(1, -1)
+  return `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`
+}
