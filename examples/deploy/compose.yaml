@@ -1,6 +1,7 @@
 # Instances that find each other by the addresses of their service name.
 #
 #   rx-cluster keygen --shared --out cluster.secret
+#   sudo chown 1000 cluster.secret
 #   docker compose up --scale orders=3
 #
 # The image has express.js, open-node.js, package.json and node_modules in its working directory.
@@ -8,12 +9,14 @@ services:
   orders:
     image: registry.example/orders:1
     command: [node, express.js]
+    # Compose mounts the secret with its owner and mode on the host, so this user must own it.
+    user: '1000:1000'
     environment:
       CLUSTER_DNS: orders
       RX_CLUSTER_SECRET_FILE: /run/secrets/cluster
     secrets: [cluster]
     scale: 3
-    # Longer than closeTimeoutMs (5 s), in which the node delivers what is queued.
+    # Covers 3 s for HTTP requests, then closeTimeoutMs (5 s) for queued messages.
     stop_grace_period: 15s
     healthcheck:
       test:

@@ -1,11 +1,13 @@
 /** The same service as `fastify.js`, behind Express. */
-import { BROADCAST, health, metricsText } from 'rx-cluster'
+import { BROADCAST, metricsText } from 'rx-cluster'
 import { Subject, takeUntil } from 'rxjs'
 import express from 'express'
-import { openNode } from './open-node.js'
+import { httpHost, knowsPeers, openNode, readiness } from './open-node.js'
 
 /** A client that reads slower is disconnected, and can connect again. */
 const UNREAD_BYTES_MAX = 1_000_000
+/** How long requests may take to finish after SIGTERM. */
+const HTTP_DRAIN_MS = 3_000
 
 const node = await openNode()
 const app = express()
@@ -19,6 +21,7 @@ app.use((request, response, next) => {
 })
 
 app.post('/events', express.json(), (request, response) => {
+  if (!knowsPeers(node)) return void response.sendStatus(503)
   node.outbox.next({ pid: BROADCAST, msg: request.body })
   response.sendStatus(202)
 })
@@ -39,13 +42,15 @@ app.get('/metrics', (request, response) => {
   response.type('text/plain; version=0.0.4').send(metricsText(node, { peers: true }))
 })
 app.get('/livez', (request, response) => response.sendStatus(200))
-app.get('/readyz', (request, response) => response.sendStatus(health(node).ready ? 200 : 503))
+app.get('/readyz', (request, response) => response.sendStatus(readiness(node).ready ? 200 : 503))
 
-const server = app.listen(8080, process.env.HOST ?? '0.0.0.0')
+const server = app.listen(8080, httpHost())
 
 process.once('SIGTERM', () => {
   isDraining = true
   draining.next()
+  // A connection that has sent no request is not idle, and would keep the server open.
+  setTimeout(() => server.closeAllConnections(), HTTP_DRAIN_MS).unref()
   server.close(async () => {
     await node.close()
     const { sent, delivered, dead } = node.stats()

@@ -11,13 +11,15 @@
  *     curl -N 127.3.3.2:8080/events
  *     curl 127.3.3.1:8080/events -H 'content-type: application/json' -d '{"lamps":9}'
  */
-import { BROADCAST, health, logTo, metricsText } from 'rx-cluster'
+import { BROADCAST, logTo, metricsText } from 'rx-cluster'
 import Fastify from 'fastify'
 import { Subject, takeUntil } from 'rxjs'
-import { openNode } from './open-node.js'
+import { httpHost, knowsPeers, openNode, readiness } from './open-node.js'
 
 /** A client that reads slower is disconnected, and can connect again. */
 const UNREAD_BYTES_MAX = 1_000_000
+/** How long requests may take to finish after SIGTERM. */
+const HTTP_DRAIN_MS = 3_000
 
 const node = await openNode()
 // Where its output fails, as on a full disk, `stream` ends the process; pino alone would block it.
@@ -26,6 +28,7 @@ const draining = new Subject()
 logTo(node, app.log)
 
 app.post('/events', (request, reply) => {
+  if (!knowsPeers(node)) return reply.code(503).send()
   node.outbox.next({ pid: BROADCAST, msg: request.body })
   return reply.code(202).send()
 })
@@ -49,15 +52,17 @@ app.get('/metrics', (request, reply) =>
 )
 app.get('/livez', () => 'ok')
 app.get('/readyz', (request, reply) =>
-  reply.code(health(node).ready ? 200 : 503).send(health(node)),
+  reply.code(readiness(node).ready ? 200 : 503).send(readiness(node)),
 )
 
 process.once('SIGTERM', async () => {
   draining.next()
+  // A connection that has sent no request is not idle, and would keep the server open.
+  setTimeout(() => app.server.closeAllConnections(), HTTP_DRAIN_MS).unref()
   await app.close()
   await node.close()
   const { sent, delivered, dead } = node.stats()
   console.log(JSON.stringify({ type: 'closed', pid: node.pid, sent, delivered, dead }))
 })
 
-await app.listen({ host: process.env.HOST ?? '0.0.0.0', port: 8080 })
+await app.listen({ host: httpHost(), port: 8080 })

@@ -1,6 +1,6 @@
 /** Look-ups of DNS records, which a test or a simulation can replace. */
 import { promises as system } from 'node:dns'
-import type { ObservableInput } from 'rxjs'
+import { Observable, type ObservableInput, catchError, from, throwError } from 'rxjs'
 
 /** Where a name of an SRV record listens. */
 export interface SrvRecord {
@@ -21,10 +21,24 @@ export interface DnsResolver {
  * `node:dns`. It does not read /etc/hosts.
  */
 export const systemResolver: DnsResolver = {
-  srv: (name) => system.resolveSrv(name),
+  srv: (name) => query((resolver) => resolver.resolveSrv(name)),
   addresses: (name) =>
-    system.resolve4(name).catch((error: unknown) =>
-      // The first error says more where the name has no IPv6 address either.
-      system.resolve6(name).catch(() => Promise.reject(error as Error)),
+    query((resolver) => resolver.resolve4(name)).pipe(
+      catchError((error: NodeJS.ErrnoException) =>
+        // Only NODATA says that the name exists and has no IPv4 address.
+        error.code === 'ENODATA'
+          ? query((resolver) => resolver.resolve6(name))
+          : throwError(() => error),
+      ),
     ),
+}
+
+/** The shared resolver cannot be cancelled, and some versions of Node.js cache its answers. */
+function query<T>(ask: (resolver: system.Resolver) => Promise<T>): Observable<T> {
+  return new Observable((subscriber) => {
+    const resolver = new system.Resolver()
+    resolver.setServers(system.getServers())
+    from(ask(resolver)).subscribe(subscriber)
+    return () => resolver.cancel()
+  })
 }

@@ -53,6 +53,11 @@ export interface DnsOptions extends SteadyOptions {
    * that is no member. Default: `ordinal` with `srv`, otherwise `ipv4`.
    */
   readonly pid?: 'ordinal' | 'ipv4' | ((record: DnsRecord) => Pid | undefined) | undefined
+  /**
+   * How long a peer is kept after the last answer with it, in milliseconds. It should exceed the
+   * time of DNS caches plus a restart. Default: 90,000, or 15,000 where pids are IPv4 addresses.
+   */
+  readonly graceMs?: number | undefined
   /** When to ask again, in milliseconds, give or take a fifth. Default: 5,000. */
   readonly everyMs?: number | undefined
   /** Looks the name up. Default: by the DNS servers of the system, without /etc/hosts. */
@@ -62,6 +67,9 @@ export interface DnsOptions extends SteadyOptions {
   /** Schedules the look-ups. Default: `asyncScheduler`. */
   readonly scheduler?: SchedulerLike | undefined
 }
+
+/** CoreDNS caches for 30 s, so a short absence can last that long, or twice behind a second cache. */
+const GRACE_MS = 90_000
 
 const A_NAME: Rule = {
   expected: 'a host name',
@@ -109,12 +117,13 @@ const OPTIONS = {
 export function dns(name: string, options: DnsOptions): Observable<Peers> {
   checkArgument('dns', 'name', name, A_NAME)
   checkOptions('dns', options, OPTIONS)
-  const { srv, port, missing, graceMs, resolver = systemResolver } = options
+  const { srv, port, missing, resolver = systemResolver } = options
   const { everyMs = 5_000, random = systemRandom, scheduler = defaultScheduler } = options
   if (srv === undefined && port === undefined) {
     throw invalidArgument('dns', ['port: expected a number, since there is no srv, got nothing'])
   }
   const rule = pidRule(options)
+  const { graceMs = rule.graceMs } = options
   const query = srv === undefined || srv === '' ? name : `${srv}.${name}`
   const records = (): Observable<readonly DnsRecord[]> =>
     srv === undefined
@@ -122,6 +131,8 @@ export function dns(name: string, options: DnsOptions): Observable<Peers> {
           map((hosts) => hosts.map((host) => ({ host, port: port as number }))),
         )
       : from(resolver.srv(query)).pipe(
+          // The target "." means that there is no such service. Node.js reports it as "".
+          map((found) => found.filter((one) => one.name !== '' && one.name !== '.')),
           map((found) => found.map((one) => ({ host: one.name, port: port ?? one.port }))),
         )
   const answers = new PeerSource((node) => {
@@ -144,12 +155,14 @@ interface PidRule {
   readonly of: (record: DnsRecord) => Pid | undefined
   /** What a record without a pid lacks; undefined where it may have none. */
   readonly lack: string | undefined
+  /** Absent where a replaced member gets a new pid: waiting would only inflate the majority. */
+  readonly graceMs?: number
 }
 
 function pidRule({ srv, pid = srv === undefined ? 'ipv4' : 'ordinal' }: DnsOptions): PidRule {
-  if (typeof pid === 'function') return { of: pid, lack: undefined }
+  if (typeof pid === 'function') return { of: pid, lack: undefined, graceMs: GRACE_MS }
   return pid === 'ordinal'
-    ? { of: ({ host }) => pidOfHost(host), lack: 'no ordinal' }
+    ? { of: ({ host }) => pidOfHost(host), lack: 'no ordinal', graceMs: GRACE_MS }
     : { of: ({ host }) => pidOfAddress(host), lack: 'no IPv4 address' }
 }
 

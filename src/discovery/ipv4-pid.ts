@@ -38,7 +38,8 @@ export function ipv4Pid(address: string = ipv4Address()): Pid {
 
 /**
  * Returns the IPv4 address at which other machines reach this one: that of `POD_IP`, or the only
- * one besides loopback. A node without a config needs it for its `endpoint`.
+ * one besides loopback. A node without a config needs it for its `endpoint`. `POD_IP` is returned as
+ * it is: in an IPv6 cluster, put it in brackets.
  *
  * @throws ClusterError `DISCOVERY_FAILED` where there is none, or several
  */

@@ -3,6 +3,7 @@ import { hostname } from 'node:os'
 import { ClusterError } from '../model/cluster-error.ts'
 import { PID_MAX, type Pid, isPid } from '../model/pid.ts'
 import { describeValue } from '../base/describe-value.ts'
+import { isIPv6 } from 'node:net'
 
 /**
  * Returns the pid of a name that ends with an ordinal, such as `orders-0`: the ordinal plus 1. A
@@ -12,7 +13,7 @@ import { describeValue } from '../base/describe-value.ts'
  */
 export function pidOfHost(host: string): Pid | undefined {
   const [label = ''] = host.split('.')
-  if (/^\d+(-\d+){3}$/.test(label)) return undefined
+  if (/^\d+(-\d+){3}$/.test(label) || isIPv6(label.replaceAll('-', ':'))) return undefined
   const ordinal = /-(\d+)$/.exec(label)?.[1]
   const pid = Number(ordinal) + 1
   return ordinal !== undefined && isPid(pid) && pid > 0 ? pid : undefined

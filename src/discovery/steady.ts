@@ -1,5 +1,5 @@
 /** The operator `steady`: peers come at once, and leave reluctantly. */
-import { Observable, distinctUntilChanged } from 'rxjs'
+import { type Observable, defer, distinctUntilChanged, filter, map } from 'rxjs'
 import type { MonoTypeOperatorFunction, SchedulerLike } from 'rxjs'
 import { A_SCHEDULER, checkOptions, countFrom, numberFrom } from '../model/check-arguments.ts'
 import type { Links, Peer, Peers } from '../model/peer.ts'
@@ -85,7 +85,7 @@ function keepSteady(
   links: { readonly value: Links } | undefined,
   { missing = 3, graceMs = 15_000, scheduler = defaultScheduler }: SteadyOptions,
 ): Observable<Peers> {
-  const steadied = new Observable<Peers>((subscriber) => {
+  const steadied = defer(() => {
     let kept: ReadonlyMap<Pid, Kept> = new Map()
     const hasLeft = (pid: Pid, { missed, lastSeenMs }: Kept): boolean =>
       missed >= missing &&
@@ -106,15 +106,13 @@ function keepSteady(
       }
       return next
     }
-    return answers.subscribe({
-      next: (answer) => {
-        if (answer.size === 0) return
+    return answers.pipe(
+      filter((answer) => answer.size > 0),
+      map((answer) => {
         kept = take(answer)
-        subscriber.next(frozenMap([...kept].map(([pid, { peer }]) => [pid, peer] as const)))
-      },
-      error: (error) => subscriber.error(error),
-      complete: () => subscriber.complete(),
-    })
+        return frozenMap([...kept].map(([pid, { peer }]) => [pid, peer] as const))
+      }),
+    )
   })
   return steadied.pipe(distinctUntilChanged(samePeers))
 }

@@ -19,6 +19,7 @@ import { describeValue } from '../base/describe-value.ts'
 import { formatIssues } from '../base/decode-issues.ts'
 import { isLeft } from 'fp-ts/lib/Either.js'
 import { isRecord } from '../config/strict-object.ts'
+import { LINE_END } from '../base/text-position.ts'
 
 const A_TEXT: Rule = {
   expected: "the text of a recording (readFileSync(path, 'utf8'))",
@@ -59,7 +60,7 @@ export function renderRecording(recording: Recording): string {
  */
 export function parseRecording(text: string): Recording {
   checkArgument('parseRecording', 'text', text, A_TEXT)
-  const lines = text.split(/\r?\n/)
+  const lines = text.replace(/^\uFEFF/, '').split(LINE_END)
   const isTruncated = lines.at(-1) !== ''
   if (!isTruncated) lines.pop()
   const { events: count, version, ...rest } = parseHeader(lines[0] ?? '')

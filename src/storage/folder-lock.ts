@@ -13,17 +13,20 @@
  * both may be refused, and never both get the folder.
  */
 import { connect, createServer } from 'node:net'
-import { mkdtemp, readdir, rename, rm, symlink } from 'node:fs/promises'
+import { mkdtemp, open, readdir, rename, rm, symlink } from 'node:fs/promises'
 import { join } from 'node:path'
 import { once } from 'node:events'
 import { randomUUID } from 'node:crypto'
 import { tmpdir } from 'node:os'
+import { existsSync } from 'node:fs'
 
 /** Names that begin with a dot belong to the lock; the files of the log have none. */
 const LOCK_PREFIX = '.lock-'
 /** The path of a local socket has at most 103 bytes on macOS, and 107 on Linux. */
 const SOCKET_PATH_BYTES_MAX = 103
 const NAME_BYTES = 16
+/** Gives short paths without a writable temporary folder, which containers may lack. */
+const DESCRIPTORS = '/proc/self/fd'
 /** What `connect` reports where no process listens. */
 const DEAD_CODES = new Set(['ECONNREFUSED', 'ENOENT', 'ENOTSOCK'])
 
@@ -40,7 +43,14 @@ export async function lockFolder(folder: string): Promise<Unlock | undefined> {
     return claim(folder, folder)
   }
   // A short path that leads there: the sockets themselves are in the folder.
-  const place = await mkdtemp(join(tmpdir(), 'rx-'))
+  if (process.platform === 'linux' && existsSync(DESCRIPTORS)) {
+    const handle = await open(folder, 'r')
+    return claim(folder, `${DESCRIPTORS}/${handle.fd}`).finally(() => handle.close())
+  }
+  const place = await mkdtemp(join(tmpdir(), 'rx-')).catch((error: Error) => {
+    error.message += '; to lock a folder with a long path, set TMPDIR to a writable folder'
+    throw error
+  })
   try {
     const link = join(place, 'f')
     await symlink(folder, link)
@@ -56,7 +66,8 @@ async function claim(folder: string, path: string): Promise<Unlock | undefined> 
   const own = `${LOCK_PREFIX}${id}`
   const server = createServer((socket) => socket.destroy())
   // A worker of `node:cluster` would share the socket of its siblings otherwise.
-  server.listen({ path: join(path, `.new-${id}`), exclusive: true })
+  // Connecting needs write permission, and the next process may run as another user.
+  server.listen({ path: join(path, `.new-${id}`), exclusive: true, writableAll: true })
   await once(server, 'listening')
   // The reservation alone keeps no process alive.
   server.unref()
@@ -68,7 +79,7 @@ async function claim(folder: string, path: string): Promise<Unlock | undefined> 
     await rename(join(folder, `.new-${id}`), join(folder, own))
     for (const name of await readdir(folder)) {
       if (!name.startsWith(LOCK_PREFIX) || name === own) continue
-      if (await accepts(join(path, name))) {
+      if (await accepts(join(path, name), join(folder, name))) {
         await unlock()
         return undefined
       }
@@ -82,13 +93,16 @@ async function claim(folder: string, path: string): Promise<Unlock | undefined> 
 }
 
 /** Whether a process listens on a socket. One that cannot be asked counts as alive. */
-async function accepts(path: string): Promise<boolean> {
+async function accepts(path: string, shownPath: string): Promise<boolean> {
   const socket = connect(path)
   try {
     await once(socket, 'connect')
     return true
   } catch (error) {
-    return !DEAD_CODES.has(String((error as NodeJS.ErrnoException).code))
+    const { code } = error as NodeJS.ErrnoException
+    if (code !== 'EACCES') return !DEAD_CODES.has(String(code))
+    const message = `${shownPath} is locked by another user's process (remove that file if the process has ended)`
+    throw Object.assign(error as Error, { code: 'LOCKED', message })
   } finally {
     socket.destroy()
   }

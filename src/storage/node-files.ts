@@ -3,6 +3,7 @@ import type { Files, FilesCallback, FilesError, OpenFile } from '../ports/files.
 import { type Unlock, lockFolder } from './folder-lock.ts'
 import { dirname, join, resolve } from 'node:path'
 import fs from 'node:fs'
+import { constants } from 'node:os'
 
 /** No process has this descriptor: calls with it end with `EBADF`. */
 const NOT_OPEN = 2 ** 31 - 1
@@ -219,6 +220,9 @@ function doneOf(done: FilesCallback): Done {
 }
 
 function errorOf(error: unknown): FilesError {
-  const { code = 'UNKNOWN', message } = error as NodeJS.ErrnoException
+  const { code = 'UNKNOWN', errno, message } = error as NodeJS.ErrnoException
+  // Node.js 20 has no name for this error.
+  if (errno === -constants.errno.EDQUOT)
+    return { code: 'EDQUOT', message: 'EDQUOT: disk quota exceeded' }
   return { code, message }
 }

@@ -11,5 +11,5 @@ export function lacksDescriptor({ code }: FilesError): boolean {
 
 /** Returns whether a call may succeed later, and has changed nothing until then. */
 export function isShortage(error: FilesError): boolean {
-  return error.code === 'ENOSPC' || lacksDescriptor(error)
+  return error.code === 'ENOSPC' || error.code === 'EDQUOT' || lacksDescriptor(error)
 }

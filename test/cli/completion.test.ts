@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { Argument, Command } from 'commander'
 import { bashCompletion } from '../../src/cli/completion/bash.ts'
-import { command } from './command.ts'
+import { command, directory } from './command.ts'
 import { commandTree } from '../../src/cli/completion/command-tree.ts'
 import { fishCompletion } from '../../src/cli/completion/fish.ts'
 import { spawnSync } from 'node:child_process'
@@ -56,6 +56,31 @@ describe('completion', () => {
     expect(offeredByBash(script, [...lines, '']).slice(0, -1)).toEqual([
       ...['draw help', 'large small', '', '-o --out --count -h --help'],
     ])
+  })
+
+  it('offers commands after help', () => {
+    const script = bashCompletion(commandTree(program()))
+    expect(offeredByBash(script, ['rx-cluster help dr', ''])[0]).toBe('draw')
+  })
+
+  it('completes --option=path and help in an interactive zsh', async ({ skip }) => {
+    await using files = await directory({
+      script: zshCompletion(commandTree(program())),
+      'my.key': '',
+    })
+    const session = String.raw`zmodload zsh/zpty; zpty z zsh -f
+      zpty -w z 'autoload compinit; compinit -uD; . ./script; rx-cluster() { echo $@ >>out }'
+      zpty -w z $'rx-cluster draw --out=my\t'
+      zpty -w z $'rx-cluster help dr\t'
+      zpty -w z exit; zpty -r z >/dev/null; cat out`
+    const env = { ...process.env, TERM: 'xterm' }
+    const { error, stdout } = spawnSync('zsh', ['-fc', session], {
+      cwd: files.path,
+      env,
+      timeout: 30_000,
+    })
+    skip((error as NodeJS.ErrnoException | undefined)?.code === 'ENOENT', 'zsh is not installed')
+    expect(`${stdout}`).toBe('draw --out=my.key\nhelp draw\n')
   })
 
   it.each([

@@ -1,7 +1,7 @@
 /** The deployment files of `examples/deploy/`: their commands run as they stand, on loopback. */
-import { type Ended, Instance } from './instance.ts'
+import { type Ended, Instance, USER } from './instance.ts'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
+import { chmod, chown, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { Agent, type IncomingMessage, get, request } from 'node:http'
 import { DEFAULT_LIMITS } from '../../src/model/limits.ts'
 import { NameServer } from './name-server.ts'
@@ -10,10 +10,13 @@ import { join } from 'node:path'
 import { once } from 'node:events'
 import { parse, parseAllDocuments } from 'yaml'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { tmpdir } from 'node:os'
+import { networkInterfaces, tmpdir } from 'node:os'
+import { connect } from 'node:net'
 
 const FILES = new URL('../../examples/deploy/', import.meta.url)
 const POST_EVERY_MS = 10
+/** Set it to 30000 to run with the cache time of CoreDNS. */
+const DNS_CACHE_MS = Number(process.env['DNS_CACHE_MS'] ?? 1_000)
 
 let folder: string
 let nameServer: NameServer
@@ -24,7 +27,9 @@ const network = `127.${Math.ceil(Math.random() * 250)}.${Math.ceil(Math.random()
 
 beforeEach(async () => {
   folder = await mkdtemp(join(tmpdir(), 'rx-cluster-deploy-'))
+  await chmod(folder, 0o755)
   nameServer = new NameServer()
+  nameServer.cacheMs = DNS_CACHE_MS
   nameServerAddress = await nameServer.start()
 })
 afterEach(async () => {
@@ -85,7 +90,7 @@ interface Container {
 describe('kubernetes.yaml', () => {
   it(
     'restarts all, and scales from 3 to 5 to 3, without a loss',
-    { timeout: 120_000 },
+    { timeout: 120_000 + 10 * DNS_CACHE_MS },
     async () => {
       const documents = parseAllDocuments(await read('kubernetes.yaml'), { version: '1.1' }).map(
         (one) => one.toJSON(),
@@ -100,13 +105,23 @@ describe('kubernetes.yaml', () => {
       expect(graceMs).toBeGreaterThan(DEFAULT_LIMITS.closeTimeoutMs)
       expect(service.spec).toMatchObject({ clusterIP: 'None', publishNotReadyAddresses: true })
       expect([serviceName, service.metadata.name]).toEqual(['orders', 'orders'])
-      expect(volumes[0].secret.defaultMode).toBe(0o400)
+      const { runAsUser, fsGroup } = template.spec.securityContext
+      expect(runAsUser).toBe(1_000)
+      expect(set.spec.minReadySeconds).toBeGreaterThan(30)
+      expect(documents.find((one) => one.metadata.name === 'orders-http').spec).toEqual({
+        selector: template.metadata.labels,
+        ports: [{ name: 'http', port: 8080 }],
+      })
 
       const secret = join(folder, 'cluster.secret')
       expect((await command('keygen', '--shared', '--out', secret)).code).toBe(0)
+      await chmod(secret, volumes[0].secret.defaultMode)
+      if (USER) await chown(secret, 0, fsGroup)
       const mount = container.volumeMounts[0]?.mountPath ?? ''
-      const domain = 'orders.default.svc.cluster.local'
-      const hostOf = (ordinal: number): string => `${network}.${ordinal + 1}`
+      const domain = 'orders.shop.svc.cluster.local'
+      const moved = new Set<number>()
+      const hostOf = (ordinal: number): string =>
+        `${network}.${ordinal + (moved.has(ordinal) ? 11 : 1)}`
       const setReplicas = (count: number): void => {
         const names = Array.from({ length: count }, (_, ordinal) => `orders-${ordinal}.${domain}`)
         nameServer.services.set(`_cluster._tcp.${domain}`, names)
@@ -117,7 +132,7 @@ describe('kubernetes.yaml', () => {
       const pod = (ordinal: number): Instance => {
         const variables = container.env.map(({ name, value }) => {
           const filled = name === 'POD_NAME' ? `orders-${ordinal}` : (value ?? hostOf(ordinal))
-          return [name, filled.replace(mount, folder)]
+          return [name, filled.replace(mount, folder).replace('$(POD_NAMESPACE)', 'shop')]
         })
         const env = { ...Object.fromEntries(variables), NAME_SERVER: nameServerAddress }
         return start(container.command, hostOf(ordinal), env)
@@ -142,9 +157,13 @@ describe('kubernetes.yaml', () => {
         const others = pods.filter((one) => one !== former)
         const traffic = new Traffic(others)
         await terminate(former)
+        moved.add(ordinal)
+        setReplicas(replicas)
         const restarted = pod(ordinal)
         pods[ordinal] = restarted
         await restarted.ready(path)
+        // What minReadySeconds waits for.
+        await Promise.all(pods.map((one) => one.connected(2)))
         await traffic.stop()
       }
 
@@ -187,6 +206,7 @@ it('compose.yaml: instances find each other by the name of the service', async (
   expect(Number.parseInt(grace, 10) * 1_000).toBeGreaterThan(DEFAULT_LIMITS.closeTimeoutMs)
   const secret = join(folder, secrets.cluster.file)
   await command('keygen', '--shared', '--out', secret)
+  if (USER) await chown(secret, Number.parseInt(services.orders.user, 10), 0)
   const hosts = [1, 2].map((number) => `${network}.${100 + number}`)
   nameServer.addresses.set('orders', hosts)
   const variables = {
@@ -204,6 +224,40 @@ it('compose.yaml: instances find each other by the name of the service', async (
   const ended = one.terminate()
   expect(await finish()).toBe('close')
   expect(await ended).toMatchObject({ code: 0, sent: 2, delivered: 2, dead: 0 })
+})
+
+it('is not ready before discovery answers, and closes despite an unused connection', async () => {
+  const variables = { CLUSTER_DNS: 'nowhere.test', NAME_SERVER: nameServerAddress }
+  await Promise.all(
+    ['express.js', 'fastify.js'].map(async (file, index) => {
+      const host = `${network}.${150 + index}`
+      const one = start(['node', file], host, variables)
+      await one.ready('/livez')
+      const unused = connect(8080, host).on('error', () => undefined)
+      await once(unused, 'connect')
+      expect((await fetch(one.url('/readyz'))).status).toBe(503)
+      expect(await one.post({ index })).toBe(false)
+      expect(await one.terminate()).toMatchObject({ code: 0, sent: 0 })
+      unused.destroy()
+    }),
+  )
+})
+
+it('starts in a pod with an IPv6 address', async ({ skip }) => {
+  skip(
+    !Object.values(networkInterfaces())
+      .flat()
+      .some((one) => one?.address === '::1'),
+  )
+  const variables = {
+    CLUSTER_DNS: '_a._tcp.test',
+    POD_NAME: 'orders-0',
+    POD_IP: '::1',
+    NAME_SERVER: nameServerAddress,
+  }
+  const one = start(['node', 'express.js'], `${network}.160`, variables)
+  await one.ready('/livez')
+  expect(await one.terminate()).toMatchObject({ code: 0, pid: 1 })
 })
 
 /**
@@ -246,6 +300,8 @@ it('orders@.service: one instance per machine, with its own key, and a config th
   }
   await write(1, 2)
   await command('keygen', '--cluster', config, '--dir', folder, '--write')
+  if (USER) for (const pid of [1, 2]) await chown(join(folder, `node-${pid}.key`), USER.uid, 0)
+  expect(valuesOf('RestartForceExitStatus')).toEqual(['SIGHUP'])
   const [program = ''] = valuesOf('ExecStart')
   const line = program.replace('/opt/orders/', '').split(' ')
   const instance = (pid: number): Instance => {

@@ -1,5 +1,5 @@
 /** One instance of a service that a deployment file describes, on a loopback address. */
-import { type ChildProcess, spawn } from 'node:child_process'
+import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { Readable } from 'node:stream'
 import type { ReadableStream } from 'node:stream/web'
 import { createInterface } from 'node:readline'
@@ -10,6 +10,17 @@ import { setTimeout as sleep } from 'node:timers/promises'
 const FOLDER = fileURLToPath(new URL('../../examples/deploy/', import.meta.url))
 const PRELOAD = new URL('use-name-server.mjs', import.meta.url).href
 const POLL_MS = 50
+
+/** The user of the recipes. Undefined if the tests are unprivileged themselves. */
+export const USER = process.getuid?.() === 0 ? serviceUser() : undefined
+
+function serviceUser() {
+  const user = { uid: 1_000, gid: 1_000 }
+  const check = ['--check', `${FOLDER}open-node.js`]
+  if (spawnSync(process.execPath, check, user).status === 0) return user
+  console.warn('The recipes run as root: no other user can read Node.js or this checkout.')
+  return undefined
+}
 
 /** How the process ended. */
 export interface Ended {
@@ -39,7 +50,7 @@ export class Instance {
     const env = { ...process.env, HOST: host, POD_IP: host, ...variables }
     const [, ...args] = command
     const imports = variables['NAME_SERVER'] === undefined ? [] : ['--import', PRELOAD]
-    this.child = spawn(process.execPath, [...imports, ...args], { cwd: FOLDER, env })
+    this.child = spawn(process.execPath, [...imports, ...args], { cwd: FOLDER, env, ...USER })
     this.child.stdout?.on('data', (text: Buffer) => (this.#output += text.toString()))
     this.child.stderr?.on('data', (text: Buffer) => (this.#output += text.toString()))
   }

@@ -3,21 +3,31 @@ import { type Answer, decode, encode } from 'dns-packet'
 import { type Socket, createSocket } from 'node:dgram'
 import { once } from 'node:events'
 
-/** Answers queries for A and SRV records. */
+const SERVFAIL = 2
+const NXDOMAIN = 3
+
+/** Answers queries for A, AAAA and SRV records. Like CoreDNS, it caches empty answers too. */
 export class NameServer implements AsyncDisposable {
   /** Addresses by host name. */
   readonly addresses = new Map<string, readonly string[]>()
   /** Host names by the name of a service; all listen at port 7000. */
   readonly services = new Map<string, readonly string[]>()
+  /** Record types that get SERVFAIL. */
+  readonly failing = new Set<string>()
+  cacheMs = 1_000
+  readonly #cache = new Map<string, { atMs: number; answers: readonly Answer[] }>()
   readonly #socket: Socket = createSocket('udp4')
 
   /** Listens. @returns its address, as `dns.setServers` takes it */
   async start(): Promise<string> {
     this.#socket.on('message', (message, { port, address }) => {
       const { id, questions = [] } = decode(message)
-      const answers = questions.flatMap(({ name, type }) => this.#answers(name, type))
-      const found = answers.length > 0 ? 0 : 3 // NXDOMAIN
-      const reply = encode({ type: 'response', id, flags: found, questions, answers })
+      const answers = questions.flatMap(({ name, type }) => this.#cached(name, type))
+      const exists = answers.length > 0 || questions.some(({ name }) => this.addresses.has(name))
+      const result = questions.some(({ type }) => this.failing.has(type))
+        ? { flags: SERVFAIL }
+        : { flags: exists ? 0 : NXDOMAIN, answers }
+      const reply = encode({ type: 'response', id, questions, ...result })
       this.#socket.send(reply, port, address)
     })
     this.#socket.bind(0, '127.0.0.1')
@@ -25,14 +35,25 @@ export class NameServer implements AsyncDisposable {
     return `127.0.0.1:${this.#socket.address().port}`
   }
 
+  #cached(name: string, type: string): readonly Answer[] {
+    const atMs = performance.now()
+    const cached = this.#cache.get(`${type} ${name}`)
+    if (cached !== undefined && atMs - cached.atMs < this.cacheMs) return cached.answers
+    const answers = this.#answers(name, type)
+    this.#cache.set(`${type} ${name}`, { atMs, answers })
+    return answers
+  }
+
   #answers(name: string, type: string): readonly Answer[] {
-    if (type === 'A') {
+    if (type === 'A' || type === 'AAAA') {
       const addresses = this.addresses.get(name) ?? []
-      return addresses.map((data) => ({ type, name, ttl: 5, data }))
+      return addresses
+        .filter((data) => data.includes(':') === (type === 'AAAA'))
+        .map((data) => ({ type, name, ttl: 600, data }))
     }
     if (type !== 'SRV') return []
     const targets = this.services.get(name) ?? []
-    return targets.map((target) => ({ type, name, ttl: 5, data: { port: 7000, target } }))
+    return targets.map((target) => ({ type, name, ttl: 600, data: { port: 7000, target } }))
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -29,10 +29,15 @@ const PATHS = new Set(['config', 'recording', 'file', 'dir'])
 export function commandTree(command: Command, parent = ''): CommandEntry {
   const words = `${parent} ${command.name()}`.trim()
   const help = command.createHelp()
+  const visible = help.visibleCommands(command)
+  const topics = visible.map((one) => one.name()).filter((name) => name !== 'help')
   return {
     words,
     about: command.description(),
-    commands: help.visibleCommands(command).map((one) => commandTree(one, words)),
+    commands: visible.map((one) => {
+      const entry = commandTree(one, words)
+      return one.name() === 'help' ? { ...entry, arguments: [topics] } : entry
+    }),
     options: help.visibleOptions(command).map(optionEntry),
     arguments: command.registeredArguments.map((one) => kindOf(one, one.name())),
   }

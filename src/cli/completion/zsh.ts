@@ -39,7 +39,12 @@ _rx_cluster() {
       (${below.join('|')}) at="$at $word" ;;
     esac
   done
-  case "$at \${words[CURRENT-1]}" in
+  local option=\${words[CURRENT-1]}
+  if [[ \${words[CURRENT]} == --*=* ]]; then
+    option=\${words[CURRENT]%%=*}
+    compset -P 1 '*='
+  fi
+  case "$at $option" in
     (${valuesOf(true)}) _files; return ;;
     (${valuesOf(false)}) _message value; return ;;
   esac

@@ -17,6 +17,9 @@ import type {
   MarblePart,
   LocatedMarbleTest,
 } from './marble-test.ts'
+import { escapeText } from '../../base/escape-text.ts'
+import { inexactNumber } from '../../base/exact-json.ts'
+import { marbleLines } from './lines.ts'
 
 const SEPARATOR = '----'
 const FAILURE = /^#(?: in ([A-Za-z]\w*))? = (.+)$/s
@@ -39,6 +42,9 @@ interface Line {
 export function parseMarbleTests(text: string, path: string): readonly LocatedMarbleTest[] {
   checkArgument('parseMarbleTests', 'text', text, A_STRING)
   checkArgument('parseMarbleTests', 'path', path, A_STRING)
+  if (text.startsWith('\uFFFD\uFFFD') && text.includes('\0')) {
+    throw new MarbleTestError(path, 1, 'this is UTF-16, not UTF-8 text; convert it to UTF-8')
+  }
   return blocksOf(text).flatMap((block) => {
     const content = block.filter((line) => !line.text.startsWith('//'))
     return content.length === 0 ? [] : [parseMarbleTest(block, path)]
@@ -55,8 +61,8 @@ export function fileComments(text: string): readonly string[] {
 function blocksOf(text: string): readonly (readonly Line[])[] {
   const blocks: Line[][] = []
   let block: Line[] = []
-  for (const [index, raw] of text.split('\n').entries()) {
-    const line = { text: raw.trimEnd(), number: index + 1 }
+  for (const [index, raw] of marbleLines(text).entries()) {
+    const line = { text: raw, number: index + 1 }
     const starts = line.text === '' || (isTitle(line.text) && block.some((l) => isTitle(l.text)))
     if (starts) {
       if (block.length > 0) blocks.push(block)
@@ -132,7 +138,7 @@ function parseCall(line: Line, path: string): MarbleCall {
     throw new MarbleTestError(
       path,
       line.number,
-      `"${line.text}" is not a command: begin with its name`,
+      `"${escapeText(line.text)}" is not a command: begin with its name`,
     )
   }
   const pairs = rest.filter((word) => word.includes('='))
@@ -196,7 +202,11 @@ function parseDefinition(
   if (previous.some((other) => other.letter === letter)) {
     throw new MarbleTestError(path, line.number, `"${letter}" is defined twice: remove one`)
   }
-  return { letter, value: parseNotation(text) }
+  const value = parseNotation(text)
+  const json = value.kind === 'json' ? text : text.slice(text.indexOf(':'))
+  const problem = value.kind === 'literal' ? undefined : inexactNumber(json)
+  if (problem === undefined) return { letter, value }
+  throw new MarbleTestError(path, line.number, `${problem}: write it in double quotes`)
 }
 
 function parseLane(
@@ -208,7 +218,11 @@ function parseLane(
   const [, name, text = ''] = LANE.exec(line.text) ?? []
   if (name === undefined) {
     const forms = 'a lane ("name --a--|"), a value ("a = 2: JSON"), or an error ("# = CODE")'
-    throw new MarbleTestError(path, line.number, `cannot parse "${line.text}": write ${forms}`)
+    throw new MarbleTestError(
+      path,
+      line.number,
+      `cannot parse "${escapeText(line.text)}": write ${forms}`,
+    )
   }
   if (previous.some((lane) => lane.name === name)) {
     throw new MarbleTestError(path, line.number, `there are two lanes "${name}": rename one`)

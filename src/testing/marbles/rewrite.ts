@@ -9,6 +9,9 @@ import { A_STRING, type Rule, checkArgument } from '../../model/check-arguments.
 import { isRecord } from '../../config/strict-object.ts'
 import type { LocatedMarbleTest } from './marble-test.ts'
 import type { MarbleRunner, MarbleCommand } from './command.ts'
+import { LINE_END } from '../../base/text-position.ts'
+import { escapeText } from '../../base/escape-text.ts'
+import { marbleLines, withPlainSpaces } from './lines.ts'
 
 const COMMANDS: Rule = {
   expected: 'an array of marble commands',
@@ -50,7 +53,7 @@ export function compareMarbleTest(
   checkArgument('compareMarbleTest', 'text', text, A_STRING)
   checkArgument('compareMarbleTest', 'located', located, A_LOCATED_TEST)
   checkArgument('compareMarbleTest', 'commands', commands, COMMANDS)
-  const lines = text.split('\n').map((line) => line.trimEnd())
+  const lines = marbleLines(text)
   const { firstLine, callLine, separatorLine, lastLine, path } = located.range
   const output = runMarbleTest(located, commands)
   const lanes = located.test.given.lanes.map((lane) => lane.name)
@@ -83,8 +86,10 @@ export function compareMarbleTest(
         expectedLanes.find((name) => isLane(line, name)),
       ),
     )
-    const same = comparable.join('\n') === actual.join('\n')
-    const difference = same ? {} : { difference: sideBySide(comparable, actual) }
+    const same = comparable.join('\n') === actual.map(withPlainSpaces).join('\n')
+    const difference = same
+      ? {}
+      : { difference: sideBySide(comparable.map(escapeText), actual.map(escapeText)) }
     return { located, expected, actual, aligned, ...difference }
   } catch (error) {
     const problem = error instanceof Error ? error.message : String(error)
@@ -125,14 +130,14 @@ export function rewriteMarbleTests(
   commands: readonly (MarbleCommand | MarbleRunner)[],
 ): string {
   checkFile('rewriteMarbleTests', text, path, commands)
-  const lines = text.split('\n')
+  const lines = text.split(LINE_END)
   for (const located of parseMarbleTests(text, path).toReversed()) {
     const { actual, aligned } = compareMarbleTest(text, located, commands)
     const { callLine, separatorLine, lastLine } = located.range
     lines.splice(separatorLine, lastLine - separatorLine, ...actual)
     lines.splice(callLine, separatorLine - 1 - callLine, ...aligned)
   }
-  return lines.join('\n')
+  return lines.join(LINE_END.exec(text)?.[0] ?? '\n')
 }
 
 function checkFile(call: string, text: string, path: string, commands: readonly unknown[]): void {

@@ -3,7 +3,6 @@
  * error.
  */
 import { isIP } from 'node:net'
-import { lookup } from 'node:dns/promises'
 import { type Endpoint, type EndpointUse, endpointError } from '../../model/endpoint.ts'
 import { formatEndpoint, parseEndpoint } from '../../model/endpoint.ts'
 import { systemError } from './system-error.ts'
@@ -20,24 +19,12 @@ export function parseAddress(text: string, use: EndpointUse): Endpoint {
   throw systemError('EINVAL', `${text}: expected ${error?.expected}, got ${error?.got}`)
 }
 
-type HostEndpoint = Extract<Endpoint, { readonly scheme: 'tcp' }>
+/** A TCP endpoint. */
+export type HostEndpoint = Extract<Endpoint, { readonly scheme: 'tcp' }>
 
 /** Returns whether an endpoint has a host name, which must be looked up. */
 export function hasHostName(endpoint: Endpoint): endpoint is HostEndpoint {
   return endpoint.scheme === 'tcp' && isIP(withoutBrackets(endpoint.host)) === 0
-}
-
-/**
- * Replaces a host name by its address, IPv4 where it has one.
- *
- * libzmq would resolve the name on its I/O thread, which delays the frames of every socket, and
- * reports no failure.
- */
-export async function resolveHost(endpoint: HostEndpoint): Promise<Endpoint> {
-  const candidates = await lookup(endpoint.host, { all: true })
-  const { address, family } =
-    candidates.find((candidate) => candidate.family === 4) ?? candidates[0]!
-  return { ...endpoint, host: family === 6 ? `[${address}]` : address }
 }
 
 /** Formats an endpoint for libzmq, where a port chosen by the system is `*`. */

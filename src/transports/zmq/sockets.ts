@@ -8,7 +8,7 @@ import { curveKey } from './curve-keys.ts'
 import { RESERVED_DESCRIPTORS } from './descriptors.ts'
 import { requireDescriptors } from '../../ports/free-descriptors.ts'
 import { HandshakeSlots } from './handshake-slots.ts'
-import { Slots } from './slots.ts'
+import { HostNames } from './host-names.ts'
 import { ZapHandler } from './zap-handler.ts'
 
 /** Limits and times of a transport. */
@@ -63,12 +63,6 @@ const ROUTER_SEND_HWM = 4_096
  */
 const RECONNECT_DISABLED_MS = 2 ** 30
 
-/**
- * Node.js looks up two names at a time. Those that wait there cannot be cancelled: they would keep
- * the process alive, and hold up all others.
- */
-const LOOKUPS_MAX = 2
-
 /** Enough to keep an I/O thread busy on both ends, few enough to end within their time limit. */
 const KEYED_HANDSHAKES_MAX = 16
 
@@ -95,7 +89,7 @@ export class Sockets {
   /** Connections whose sockets are not opened yet. */
   pendingConnections = 0
   /** For looking up the names of hosts. */
-  readonly lookupSlots = new Slots(LOOKUPS_MAX)
+  readonly hostNames = new HostNames()
   /** For the handshakes of connections with keys. */
   readonly handshakeSlots = new HandshakeSlots(KEYED_HANDSHAKES_MAX)
   /** Checks the keys of connections to bindings with keys. */

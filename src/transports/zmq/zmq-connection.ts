@@ -3,7 +3,7 @@ import { runtime } from '../../ports/runtime.ts'
 import type { ConnectOptions, ConnectionHandler, Connection, Frame } from '../../ports/transport.ts'
 import type { Dealer, Event } from 'zeromq'
 import type { Endpoint } from '../../model/endpoint.ts'
-import { formatAddress, hasHostName, isIpv6, parseAddress, resolveHost } from './address.ts'
+import { formatAddress, hasHostName, isIpv6, parseAddress, type HostEndpoint } from './address.ts'
 import type { Relay } from './hardened/relay.ts'
 import { dialRelay } from './hardened/dial-relay.ts'
 import type { Slots } from './slots.ts'
@@ -35,6 +35,7 @@ export class ZmqConnection implements Connection {
   #tcpConnected = false
   /** Ends the wait for a slot; undefined before and after it. */
   #cancelWait: (() => void) | undefined
+  #markUnreachable: (() => void) | undefined
   #holdsSlot = false
   #slotTimer: NodeJS.Timeout | undefined
   #slotGivenMs = 0
@@ -85,6 +86,7 @@ export class ZmqConnection implements Connection {
       this.#closeError = failure
     }
     this.#releaseSlot()
+    if (!this.#opened) this.#markUnreachable?.()
     const reason = this.#closeReason ?? `the connection to ${this.#endpoint} was lost`
     callHandler(() => this.#handler.closed(reason, this.#closeError))
   }
@@ -103,13 +105,19 @@ export class ZmqConnection implements Connection {
   }
 
   /** Returns the endpoint as it is where the connection is closed first. */
-  async #lookUp(endpoint: Parameters<typeof resolveHost>[0]): Promise<Endpoint> {
-    const { lookupSlots } = this.#sockets
-    if (!(await this.#waitForSlot(lookupSlots))) return endpoint
+  async #lookUp(endpoint: HostEndpoint): Promise<Endpoint> {
+    const { hostNames } = this.#sockets
+    const held: Slots[] = []
     try {
-      return await resolveHost(endpoint)
+      for (const slots of hostNames.slotsFor(endpoint)) {
+        if (this.#closeReason !== undefined || !(await this.#waitForSlot(slots))) return endpoint
+        held.push(slots)
+      }
+      const address = await hostNames.resolve(endpoint)
+      this.#markUnreachable = () => hostNames.markUnreachable(endpoint, address)
+      return address
     } finally {
-      lookupSlots.release()
+      for (const slots of held) slots.release()
     }
   }
 

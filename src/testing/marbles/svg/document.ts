@@ -15,6 +15,7 @@ import type { FontFace } from './text.ts'
 import { element, escapeXml, px, textAt, textWidth, wrap } from './text.ts'
 import { STYLE, nodeClass } from './theme.ts'
 import { AXIS_HEIGHT, type LaneGeometry, renderAxis, renderGrid, timeScale } from './time.ts'
+import { LINE_END } from '../../../base/text-position.ts'
 
 const MARGIN = 24
 const WIDTH_MIN = 720
@@ -285,7 +286,7 @@ function svgDocument(
     `<svg xmlns="http://www.w3.org/2000/svg" width="${w}" height="${h}" ` +
       `viewBox="0 0 ${w} ${h}" role="img">`,
     `<title>${escapeXml(title)}</title>`,
-    `<desc>${escapeXml(description)}</desc>`,
+    `<desc>${escapeXml(description.split(LINE_END).join('\n'))}</desc>`,
     `<style>${STYLE}</style>`,
     element('rect', { ...panel, rx: 10, class: 'p' }),
     ...parts.filter((part) => part !== ''),

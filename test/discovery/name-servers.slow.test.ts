@@ -1,0 +1,87 @@
+/** `dns` against name servers that cache, fail or stay silent. */
+import { VirtualTimeScheduler, firstValueFrom, from, map, of, range, take } from 'rxjs'
+import { dns, steady } from '../../src/discovery.ts'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { NameServer } from '../deploy/name-server.ts'
+import { createSocket } from 'node:dgram'
+import { once } from 'node:events'
+import { pidOfHost } from '../../src/discovery/ordinal-pid.ts'
+import system from 'node:dns'
+import { systemResolver } from '../../src/discovery/dns-resolver.ts'
+
+function useServer(address: string) {
+  const former = system.getServers()
+  system.setServers([address])
+  onTestFinished(() => {
+    system.setServers(former)
+    vi.restoreAllMocks()
+  })
+}
+
+const addresses = () => firstValueFrom(from(systemResolver.addresses('orders.test')))
+
+it('asks again within the TTL, and takes IPv6 only for a name without IPv4', async () => {
+  await using server = new NameServer()
+  server.cacheMs = 0
+  useServer(await server.start())
+  server.addresses.set('orders.test', ['127.0.0.2', '::1'])
+  expect(await addresses()).toEqual(['127.0.0.2'])
+  server.addresses.set('orders.test', ['::1'])
+  expect(await addresses()).toEqual(['::1'])
+  server.failing.add('A')
+  await expect(addresses()).rejects.toMatchObject({ code: 'ESERVFAIL' })
+})
+
+it('cancels a query to a silent server when unsubscribed', async () => {
+  await using silent = createSocket('udp4').bind(0, '127.0.0.1')
+  await once(silent, 'listening')
+  useServer(`127.0.0.1:${silent.address().port}`)
+  const query = vi.spyOn(system.promises.Resolver.prototype, 'resolve4')
+  const subscription = dns('orders.test', { port: 7000 }).subscribe()
+  await once(silent, 'message')
+  subscription.unsubscribe()
+  await expect(query.mock.results[0]?.value).rejects.toMatchObject({ code: 'ECANCELLED' })
+})
+
+it.each([
+  [6_000, [2]],
+  [45_000, [2]],
+  [Infinity, [2, 1]],
+])('behind a 30 s cache, an absence of %d ms gives the peer counts %j', (awayMs, expected) => {
+  const scheduler = new VirtualTimeScheduler(undefined, 200_000)
+  const srv = () => {
+    const cachedMs = scheduler.now() - (scheduler.now() % 30_000)
+    const isAway = cachedMs >= 29_000 && cachedMs < 29_000 + awayMs
+    return of((isAway ? ['a-0'] : ['a-0', 'a-1']).map((name) => ({ name, port: 7000 })))
+  }
+  const counts: number[] = []
+  const resolver = { srv, addresses: () => of([]) }
+  dns('a', { srv: '', resolver, scheduler, random: () => 0.5 }).subscribe(({ size }) =>
+    counts.push(size),
+  )
+  scheduler.flush()
+  expect(counts).toEqual(expected)
+})
+
+it('does not take the SRV target "." for a host', async () => {
+  await using server = new NameServer()
+  useServer(await server.start())
+  server.services.set('orders.test', ['.', 'a.test'])
+  const pid = vi.fn(() => 1)
+  await firstValueFrom(dns('orders.test', { srv: '', pid }))
+  expect(pid.mock.calls).toEqual([[{ host: 'a.test', port: 7000 }]])
+})
+
+it('finds no ordinal in a dashed IPv6 address', () => {
+  expect(['fd00-10-244-1--5.a', 'fd00-1-2-3-4-5-6-7', 'db-5.a'].map(pidOfHost)).toEqual([
+    undefined,
+    undefined,
+    6,
+  ])
+})
+
+it('steady stops a synchronous source', () => {
+  const answer = vi.fn((pid: number) => new Map([[pid, { pid, endpoint: `inproc://${pid}` }]]))
+  range(1, 100).pipe(map(answer), steady(), take(1)).subscribe()
+  expect(answer).toHaveBeenCalledTimes(1)
+})
