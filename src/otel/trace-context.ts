@@ -18,6 +18,8 @@ export function injectContext(
   context: Context,
   headers: EnvelopeHeaders | undefined,
 ): EnvelopeHeaders | undefined {
+  if (validSpanOf(context) === undefined && propagation.getBaggage(context) === undefined)
+    return headers
   // Invalid headers stay as they are, for the node to report.
   if (typeof encodeHeaders(headers) === 'string') return undefined
   const carrier: Record<string, string> = { ...headers }
@@ -27,15 +29,17 @@ export function injectContext(
 
 /** Returns whether headers have the context of a trace, which the application has set. */
 export function hasContext(headers: EnvelopeHeaders | undefined): boolean {
-  return headers !== undefined && extractContext(headers) !== undefined
+  return headers !== undefined && validSpanOf(extractContext(headers)) !== undefined
 }
 
-/** Returns the context that headers carry, with the span that has sent them. */
-export function extractContext(
-  headers: EnvelopeHeaders,
-): { readonly context: Context; readonly sender: SpanContext } | undefined {
+/** Returns the context that headers carry: a span, baggage, both or neither. */
+export function extractContext(headers: EnvelopeHeaders | undefined): Context {
   // Not the active context: it is that of whatever has read the socket.
-  const context = propagation.extract(ROOT_CONTEXT, headers)
-  const sender = trace.getSpanContext(context)
-  return sender === undefined || !isSpanContextValid(sender) ? undefined : { context, sender }
+  return headers === undefined ? ROOT_CONTEXT : propagation.extract(ROOT_CONTEXT, headers)
+}
+
+/** Returns the span of a context, even if it is unsampled, remote or ended. */
+export function validSpanOf(context: Context): SpanContext | undefined {
+  const span = trace.getSpanContext(context)
+  return span !== undefined && isSpanContextValid(span) ? span : undefined
 }

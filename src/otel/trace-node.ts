@@ -7,6 +7,7 @@ import {
   SpanStatusCode,
   type Tracer,
   context as contexts,
+  propagation,
   trace,
 } from '@opentelemetry/api'
 import type { Channel, ChannelListener } from 'node:diagnostics_channel'
@@ -18,8 +19,9 @@ import type { ClusterNode } from '../node/cluster-node.ts'
 import { CHANNELS, OPERATIONS } from '../ports/diagnostics.ts'
 import { systemEnvironment } from '../ports/system.ts'
 import { ATTRIBUTE, OPERATION, SYSTEM } from './names.ts'
-import { extractContext, hasContext, injectContext } from './trace-context.ts'
+import { extractContext, hasContext, injectContext, validSpanOf } from './trace-context.ts'
 import { servicesOf } from '../ports/node-services.ts'
+import { isLibraryTraffic, isUpkeep } from './library-traffic.ts'
 
 type TracedNode = Pick<ClusterNode, 'cluster' | 'pid' | 'peers'>
 
@@ -57,12 +59,13 @@ const startRequest = guarded((message: OperationMessage): void => {
   if (found === undefined) return
   const { envelope } = message
   const parent = contexts.active()
+  if (isUpkeep(envelope.msg, parent)) return
   const span = startSpan(found, 'request', SpanKind.CLIENT, envelope.pid, parent)
   openSpans.set(message, span)
-  if (!span.isRecording() || hasContext(envelope.headers)) return
+  if (hasContext(envelope.headers)) return
   const context = trace.setSpan(parent, span)
   const headers = injectContext(context, message.headers ?? envelope.headers)
-  if (headers === undefined) return
+  if (headers === undefined || headers === envelope.headers) return
   message.headers = headers
   requestContexts.set(headers, context)
 })
@@ -75,18 +78,28 @@ const startDelivery = guarded((message: OperationMessage): void => {
 /** The outbox does not report when an envelope is delivered: its span is a moment. */
 const send = guarded((message: SendMessage): void => startSend(message)?.end())
 
-/** What is sent outside of a trace, such as a heartbeat, has no span and no headers. */
+/** What is sent outside of a trace, such as a heartbeat, has no span, and carries only baggage. */
 function startSend(message: SendMessage | OperationMessage): Span | undefined {
   const found = nodeTracers.get(keyOf(message.mailbox))
   if (found === undefined) return undefined
   // An application may pass anything to an outbox.
-  const { pid, headers, re } = Object(message.envelope) as Partial<OutgoingEnvelope>
+  const { pid, headers, re, msg } = Object(message.envelope) as Partial<OutgoingEnvelope>
   if (pid === undefined) return undefined
   const requestContext = headers === undefined ? undefined : requestContexts.get(headers)
   const parent = requestContext ?? contexts.active()
   // A reply belongs to the span of its request, which waits for it.
-  if (re !== undefined || trace.getSpan(parent)?.isRecording() !== true) return undefined
-  if (requestContext === undefined && hasContext(headers)) return undefined
+  if (re !== undefined) return undefined
+  const isTraced = validSpanOf(parent) !== undefined
+  if (!isTraced && propagation.getBaggage(parent) === undefined) return undefined
+  if (
+    requestContext === undefined &&
+    (isLibraryTraffic(message.mailbox, msg) || hasContext(headers))
+  )
+    return undefined
+  if (!isTraced) {
+    message.headers = injectContext(parent, message.headers ?? headers)
+    return undefined
+  }
   const span = startSpan(found, 'send', SpanKind.PRODUCER, pid, parent)
   message.headers = injectContext(trace.setSpan(parent, span), message.headers ?? headers)
   return span
@@ -96,15 +109,15 @@ function startSend(message: SendMessage | OperationMessage): Span | undefined {
 const startReply = guarded((message: OperationMessage<Envelope>): void => {
   const found = nodeTracers.get(keyOf(message.mailbox))
   const { pid, msgId, headers } = message.envelope
-  if (found === undefined || headers === undefined) return
-  const received = extractContext(headers)
-  if (received === undefined) return
-  const { context: parent, sender } = received
-  const links = [{ context: sender }]
-  const span = startSpan(found, 'process', SpanKind.CONSUMER, pid, parent, links)
-  span.setAttribute(ATTRIBUTE.messageId, `${msgId}`)
-  openSpans.set(message, span)
-  const context = trace.setSpan(parent, span)
+  if (found === undefined) return
+  let context = extractContext(headers)
+  const sender = validSpanOf(context)
+  if (sender !== undefined) {
+    const span = startSpan(found, 'process', SpanKind.CONSUMER, pid, context, [{ context: sender }])
+    span.setAttribute(ATTRIBUTE.messageId, `${msgId}`)
+    openSpans.set(message, span)
+    context = trace.setSpan(context, span)
+  }
   const { run } = message
   message.run = (handler) =>
     contexts.with(context, run === undefined ? handler : () => run(handler))

@@ -16,6 +16,7 @@ import type {
 import type { Envelope, EnvelopeHeaders, OutgoingEnvelope } from '../model/envelope.ts'
 import type { NodeEvent } from '../model/node-event.ts'
 import type { Receipts } from './mailbox.ts'
+import { inSubscriberContext } from './subscriber-context.ts'
 
 /** The plain channels. */
 export const CHANNELS = {
@@ -59,7 +60,7 @@ export function traceSubscriptions<E extends object, T>(
   { mailbox, envelope }: Pick<OperationMessage<E>, 'mailbox' | 'envelope'>,
   source: (envelope: E) => Observable<T>,
 ): Observable<T> {
-  return new Observable((subscriber) => {
+  const traced = new Observable<T>((subscriber) => {
     const message: OperationMessage<E> = { mailbox, envelope }
     const subscribe = (): void => {
       source(withHeaders(message)).pipe(publishEnd(channels, message)).subscribe(subscriber)
@@ -70,6 +71,8 @@ export function traceSubscriptions<E extends object, T>(
     })
     channels.end.publish(message)
   })
+  // The values of a handler stay in the context of its own span.
+  return Object.is(channels, OPERATIONS.reply) ? traced : inSubscriberContext(traced)
 }
 
 /**
@@ -87,7 +90,7 @@ export function traceDelivery(
   const { msgId } = receipts
   message.msgId = msgId
   channels.end.publish(message)
-  return Object.assign(receipts.pipe(publishEnd(channels, message)), { msgId })
+  return Object.assign(receipts.pipe(publishEnd(channels, message), inSubscriberContext), { msgId })
 }
 
 function publishEnd<E extends object, T>(

@@ -19,6 +19,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     rank: 2,
     packages: [
       'rxjs',
+      'node:async_hooks',
       'node:diagnostics_channel',
       'node:fs',
       'node:os',

@@ -1,7 +1,7 @@
 /** Schemas: io-ts codecs and Standard Schemas give the same stream, and the same path of a problem. */
 import * as v from 'valibot'
 import { from } from 'rxjs'
-import { describe, expect, expectTypeOf, it } from 'vitest'
+import { describe, expect, expectTypeOf, it, vi } from 'vitest'
 import { z } from 'zod'
 import { VOTES, type Vote } from './schemas.ts'
 import type { Envelope } from '../../src/model/envelope.ts'
@@ -63,13 +63,45 @@ describe('an asynchronous schema', () => {
     )
   })
 
-  it('that is asynchronous only for some messages is an error of the result', () => {
+  it('of zod rejects its messages, and the process warns once', async () => {
+    using warn = vi.spyOn(process, 'emitWarning').mockReturnValue()
     const schema = z.string().refine(async () => true)
     const seen = recordNotifications(
-      from([envelopeFrom(2, 1, 7), envelopeFrom(2, 2, 'a')]).pipe(decodeMessage(schema)),
+      from([envelopeFrom(2, 1, 'a'), envelopeFrom(2, 2, 'b')]).pipe(decodeMessage(schema)),
     )
-    expect(seen.error).toMatchObject({ code: 'INVALID_ARGUMENT' })
+    expect([seen.values, seen.ended]).toEqual([[], 'completed'])
+    await new Promise((resolve) => setImmediate(resolve))
+    expect(
+      warn.mock.calls.filter(([text]) => `${text}`.includes('asynchronous one of zod')),
+    ).toHaveLength(1)
   })
+})
+
+it.each([
+  ['refinement', z.string().refine((text) => JSON.parse(text) > 0)],
+  ['transform', z.string().transform((text) => JSON.parse(text))],
+  ['preprocess', z.preprocess((text) => JSON.parse(text as string), z.number())],
+  ['custom check', z.custom((text) => JSON.parse(text as string) > 0)],
+])('a zod %s that throws rejects only that message', (_, schema) => {
+  const rejected = vi.fn()
+  const envelopes = ['1', 'nope', '3'].map((msg, index) => envelopeFrom(2, index, msg))
+  const seen = recordNotifications(from(envelopes).pipe(decodeMessage(schema, { rejected })))
+  expect([seen.values.map(({ msgId }) => msgId), seen.ended]).toEqual([[0, 2], 'completed'])
+  expect(rejected.mock.calls).toMatchObject([[{ issues: [expect.stringContaining('threw')] }]])
+})
+
+it('calls validate as a method, and takes falsy issues for success', () => {
+  const standard = {
+    version: 1,
+    vendor: 'own',
+    validate() {
+      return { value: this.vendor, issues: null }
+    },
+  }
+  const seen = recordNotifications(
+    from([envelopeFrom(2, 1, 1)]).pipe(decodeMessage({ '~standard': standard } as never)),
+  )
+  expect(seen.values).toMatchObject([{ msg: 'own' }])
 })
 
 it.each([undefined, null, 7, {}, { '~standard': {} }])('%s is no schema', (schema) => {

@@ -94,7 +94,7 @@ describe('a request', () => {
 })
 
 describe('an envelope', () => {
-  it('has headers and a span only where a span is recording around it', () => {
+  it('has headers and a span only within a span, even an ended one', () => {
     const [world, one, two] = nodesWith(2, tracer)
     const headers = headersOf(two)
     const send = (): void => one?.outbox.next({ pid: 2, msg: 'beat' })
@@ -106,12 +106,12 @@ describe('an envelope', () => {
     world.run(100)
     const { traceId } = span.spanContext()
     const traceparent = expect.stringContaining(traceId) as unknown
-    expect(headers).toEqual([undefined, { traceparent }, undefined])
-    expect(spans().map(({ name }) => name)).toEqual(['send test', 'job'])
+    expect(headers).toEqual([undefined, { traceparent }, { traceparent }])
+    expect(spans().map(({ name }) => name)).toEqual(['send test', 'job', 'send test'])
     expect(spans()[0]?.parentSpanContext?.spanId).toBe(span.spanContext().spanId)
   })
 
-  it('has none where the trace is not sampled', () => {
+  it('passes on that its trace is not sampled', () => {
     const unsampled = new NodeTracerProvider({ sampler: new AlwaysOffSampler() }).getTracer('off')
     const [world, one, two] = nodesWith(2, unsampled)
     const headers = headersOf(two)
@@ -120,7 +120,7 @@ describe('an envelope', () => {
       error: () => undefined,
     })
     world.run(100)
-    expect(headers).toEqual([undefined])
+    expect(headers).toEqual([{ traceparent: expect.stringMatching(/-00$/) }])
   })
 
   it('keeps a context of its own, and all its headers where there is no room for another', () => {

@@ -6,6 +6,7 @@ import { ClusterError } from '../../model/cluster-error.ts'
 import { A_FUNCTION, anyOf, checkArgument, withMethods } from '../../model/check-arguments.ts'
 import type { Rule } from '../../model/check-arguments.ts'
 import type { AnySchema, DecodeResult, OutputOf, StandardSchema } from '../../ports/schema.ts'
+import { systemEnvironment } from '../../ports/system.ts'
 
 /** More issues than this are counted, not listed. */
 const ISSUES_MAX = 20
@@ -35,7 +36,7 @@ export const A_SCHEMA: Rule = anyOf(
  *
  * @param where the function that the schema was passed to, and the argument, for messages
  * @throws ClusterError `INVALID_ARGUMENT` for anything but a schema, and for an asynchronous one.
- *   A schema that is asynchronous only for some values makes `Decode` throw it
+ *   A schema that is asynchronous only for some values rejects those
  */
 export function decodeWith<S extends AnySchema>(
   [name, argument]: readonly [string, string],
@@ -43,13 +44,22 @@ export function decodeWith<S extends AnySchema>(
 ): Decode<OutputOf<S>> {
   checkArgument(name, argument, schema, A_SCHEMA)
   const standard = standardOf(schema)
+  const asynchronous = `${name}: ${argument}: expected a synchronous schema, got an asynchronous one of ${standard?.vendor}: check what needs time behind it, with mergeMap`
+  // zod also returns a promise when a synchronous check throws, as many do for undefined.
+  if (standard !== undefined && standard.vendor !== 'zod') {
+    if (decodeStandard(standard, undefined) === PROMISED)
+      throw new ClusterError('INVALID_ARGUMENT', asynchronous)
+  }
+  let hasWarned = false
+  const warn = (): void => {
+    if (!hasWarned) systemEnvironment.warn?.(`a message was rejected: ${asynchronous}`)
+    hasWarned = true
+  }
   const decode = (value: unknown): Raw => {
     // First: zod has a method `decode` as well, which is another one; arktype is a function.
-    if (standard !== undefined) return decodeStandard(`${name}: ${argument}`, standard, value)
+    if (standard !== undefined) return decodeStandard(standard, value, warn)
     return 'decode' in schema ? decodeEither(schema, value) : checkWith(schema as TypeGuard, value)
   }
-  // Finds a schema that is always asynchronous, before the first message.
-  if (standard !== undefined) decode(undefined)
   return (value) => {
     const decoded = decode(value)
     if ('value' in decoded) return decoded as { readonly value: OutputOf<S> }
@@ -85,14 +95,17 @@ function checkWith(guard: TypeGuard, value: unknown): Raw {
   }
 }
 
+const PROMISED: Raw = { left: 'msg: the schema threw, or is asynchronous' }
+
+/** @param onAsynchronous called later, if the schema proves to be asynchronous */
 function decodeStandard(
-  where: string,
-  { validate, vendor }: StandardSchema['~standard'],
+  standard: StandardSchema['~standard'],
   value: unknown,
+  onAsynchronous?: () => void,
 ): Raw {
-  let result: ReturnType<typeof validate> | undefined
+  let result: ReturnType<typeof standard.validate> | undefined
   try {
-    result = validate(value)
+    result = standard.validate(value)
   } catch (error) {
     return thrown('schema', error)
   }
@@ -100,14 +113,10 @@ function decodeStandard(
     return { left: 'msg: the schema returned no result' }
   }
   if ('then' in result) {
-    result.then(undefined, () => undefined)
-    const advice = 'check what needs time behind it, with mergeMap'
-    throw new ClusterError(
-      'INVALID_ARGUMENT',
-      `${where}: expected a synchronous schema, got an asynchronous one of ${vendor}: ${advice}`,
-    )
+    result.then(onAsynchronous, () => undefined)
+    return PROMISED
   }
-  return result.issues === undefined ? { value: result.value } : { left: result.issues }
+  return result.issues ? { left: result.issues } : { value: result.value }
 }
 
 function thrown(what: string, error: unknown): Raw {

@@ -1,0 +1,94 @@
+/** Traces stay whole behind replies and under sampling, and leave out the library's upkeep. */
+import {
+  InMemorySpanExporter,
+  NodeTracerProvider,
+  SimpleSpanProcessor,
+} from '@opentelemetry/sdk-trace-node'
+import { ROOT_CONTEXT, context, propagation, trace } from '@opentelemetry/api'
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
+import { concatMap, firstValueFrom, lastValueFrom, of, type Observable } from 'rxjs'
+import * as rx from '../../src/index.ts'
+import { SimulatedGroup } from '../store/simulated-group.ts'
+import { instrument } from '../../src/otel.ts'
+import { simulate } from '../../src/testing.ts'
+import { z } from 'zod'
+
+const exporter = new InMemorySpanExporter()
+const provider = new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] })
+const tracer = provider.getTracer('test')
+const TRACE = 'a'.repeat(32)
+const Ask = rx.defineRequest({ name: 'ask', request: z.number(), reply: z.number() })
+
+let one: rx.ClusterNode
+let two: rx.ClusterNode
+let seen: unknown[]
+const running: { unsubscribe(): void }[] = []
+
+function note() {
+  const user = propagation.getActiveBaggage()?.getEntry('user')?.value
+  seen.push([trace.getSpanContext(context.active())?.traceId, user])
+  return of(1)
+}
+
+beforeAll(() => provider.register())
+afterAll(() => [trace, context, propagation].forEach((api) => api.disable()))
+beforeEach(async () => {
+  const peers = [1, 2].map((pid) => ({ pid, endpoint: `inproc://propagation-${pid}` }))
+  one = await rx.createNode({ peers }, 1)
+  two = await rx.createNode({ peers }, 2)
+  running.push(
+    instrument(one, { tracer }),
+    instrument(two, { tracer }),
+    rx.handle(two, Ask, note).subscribe(),
+  )
+  await Promise.all([one, two].map((node) => firstValueFrom(node.ready())))
+  seen = []
+  exporter.reset()
+})
+afterEach(async () => {
+  for (const subscription of running.splice(0)) subscription.unsubscribe()
+  await Promise.all([one.close(), two.close()])
+})
+
+const CALLS: Record<string, () => Observable<unknown>> = {
+  request: () => rx.request(one, 2, Ask, 1),
+  deliver: () => one.deliver({ pid: 2, msg: { request: 'ask', value: 1 } }),
+}
+
+describe.each(['01', '00'])('with the trace flags %s', (flags) => {
+  it.each(Object.entries(CALLS))('%s twice in a pipe keeps trace and baggage', async (_, call) => {
+    const headers = { traceparent: `00-${TRACE}-${'b'.repeat(16)}-${flags}`, baggage: 'user=7' }
+    await context.with(propagation.extract(ROOT_CONTEXT, headers), () =>
+      lastValueFrom(call().pipe(concatMap(call))),
+    )
+    await expect.poll(() => seen, { timeout: 20_000 }).toHaveLength(2)
+    for (const found of seen) expect(found).toEqual([TRACE, '7'])
+    const traces = new Set(exporter.getFinishedSpans().map((span) => span.spanContext().traceId))
+    expect([...traces]).toEqual(flags === '01' ? [TRACE] : [])
+  })
+})
+
+it('carries baggage without a trace', async () => {
+  await context.with(propagation.extract(ROOT_CONTEXT, { baggage: 'user=7' }), () =>
+    lastValueFrom(CALLS['deliver']!()),
+  )
+  await expect.poll(() => seen, { timeout: 20_000 }).toEqual([[undefined, '7']])
+})
+
+it('makes no spans for an idle lock and watch, even under the span that began them', () => {
+  const ended = tracer.startSpan('start')
+  ended.end()
+  exporter.reset()
+  simulate({ peers: 6, connected: true }, (world) =>
+    context.with(trace.setSpan(ROOT_CONTEXT, ended), () => {
+      const group = new SimulatedGroup(world, {})
+      for (const pid of [1, 2, 3, 5])
+        running.push(world.as(pid, (node) => instrument(node, { tracer })))
+      const lock = group.record(5, (store) => store.lock('a', { ttlMs: 3_000 }))
+      group.record(5, (store) => store.watch(''))
+      world.run(10_000)
+      expect([lock.values.length, lock.hasEnded]).toEqual([1, false])
+    }),
+  )
+  expect(exporter.getFinishedSpans().map(({ name }) => name)).toEqual([])
+})
