@@ -44,4 +44,6 @@ await firstValueFrom(registry.watchMap('services/').pipe(filter(({ size }) => si
 apiService.unsubscribe()
 await changes
 fileService.unsubscribe()
+// Closing waits until the registry has confirmed the release.
+await files.close()
 await Promise.all(nodes.map((node) => node.close()))
