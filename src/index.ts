@@ -20,7 +20,7 @@ export {
 export type { Link, Links, LinkState, Peer, Peers } from './model/peer.ts'
 export type { DeadLetter, DeadReason, Outcome } from './model/dead-letter.ts'
 export type { NodeEvent, RefusalReason } from './model/node-event.ts'
-export type { Counters, DeadLetterCount, PeerStats, Stats } from './model/stats.ts'
+export type { Counters, DeadLetterCount, FlowStats, PeerStats, Stats } from './model/stats.ts'
 export { type Health, type HealthOptions, health } from './observability/health.ts'
 export { type Logger, type LogOptions, logTo } from './observability/log-to.ts'
 export { type MetricsOptions, metricsText } from './observability/metrics-text.ts'
@@ -110,6 +110,24 @@ export type { FailedReply } from './operators/internal/send-replies.ts'
 export type { ReplyOf } from './operators/internal/to-replies.ts'
 export type { Random } from './base/seeded-random.ts'
 export type { Sink } from './operators/internal/sink.ts'
+
+export {
+  type PresenceDefinition,
+  type StreamDefinition,
+  type TopicDefinition,
+  definePresence,
+  defineStream,
+  defineTopic,
+} from './flow/definitions.ts'
+export * from './flow/observe.ts'
+export * from './flow/one-of.ts'
+export * from './flow/publish.ts'
+export * from './flow/serve.ts'
+export * from './flow/track.ts'
+export type { PublishOptions } from './flow/outgoing-headers.ts'
+export { type Valve, createValve } from './flow/streams/valve.ts'
+export type { Missed, TopicMessage } from './flow/topics/topics.ts'
+export type { HandlerContext, OneOf } from './ports/flow-port.ts'
 
 export {
   memoryTransport,

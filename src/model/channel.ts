@@ -4,8 +4,14 @@ import type { LimitOptions } from './limits.ts'
 /** The channels that an application may open on one node. */
 export const CHANNELS_MAX = 16
 
-/** The library's own channels. Every node accepts them, whether or not it uses them. */
-export const LIBRARY_CHANNELS: readonly string[] = ['rx/raft', 'rx/store']
+/** The channels of Raft and the store. Every node accepts them, whether or not it uses them. */
+export const GROUP_CHANNELS: readonly string[] = ['rx/raft', 'rx/store']
+
+/** The channel of streams, topics and presence. A node opens it at their first use. */
+export const FLOW_CHANNEL = 'rx/flow'
+
+/** The library's own channels. */
+export const LIBRARY_CHANNELS: readonly string[] = [...GROUP_CHANNELS, FLOW_CHANNEL]
 
 /** The limits that a channel can set for itself. */
 export const CHANNEL_LIMIT_KEYS = [

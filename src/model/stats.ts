@@ -58,4 +58,32 @@ export interface Stats extends Counters {
    * own counters. Absent if there is no channel.
    */
   readonly channels?: ReadonlyMap<string, Stats> | undefined
+  /** Absent until the node uses streams, services, topics or presence. */
+  readonly flow?: FlowStats | undefined
+}
+
+/** The counters of streams, topics and presence. A request to `oneOf` counts as a stream. */
+export interface FlowStats {
+  /** The streams that this node is serving now. */
+  readonly streamsServed: number
+  /** The streams that it is subscribed to now, including those that wait for a provider. */
+  readonly streamsObserved: number
+  /** Streams that it has refused to serve. */
+  readonly streamsRefused: number
+  /** Streams of its own subscribers that were refused, timed out, or failed at their provider. */
+  readonly streamsFailed: number
+  readonly valuesSent: number
+  readonly valuesReceived: number
+  /** Values that an `overflow` policy of `serve` has dropped. */
+  readonly valuesDropped: number
+  /** Messages of `publish`. */
+  readonly published: number
+  /** Of those, the ones that no node was listening to. */
+  readonly unheard: number
+  /** Messages of topics that have arrived. */
+  readonly heard: number
+  /** Messages of topics that publishers have dropped for this node. */
+  readonly missed: number
+  /** The presence entries that it holds now, of all nodes. */
+  readonly presences: number
 }

@@ -43,6 +43,8 @@ import { LastServed } from './receiving/fair-queue.ts'
 import { Listener } from './receiving/listener.ts'
 import { SenderRates } from './receiving/sender-rates.ts'
 import { aliased } from '../deprecated/hooks/names.ts'
+import { Flow } from '../flow/flow.ts'
+import { openFlowChannel } from './channels/flow-channel.ts'
 
 const A_MSG_ID: Rule = { expected: 'a msgId', accepts: isMsgId }
 
@@ -86,6 +88,7 @@ class OpenNode implements ClusterNode {
   readonly #stopObservingLag: () => void
   /** By how much this process stalled, in all. */
   #lagMs = 0
+  #flow: Flow | undefined
   readonly #shutdown: Shutdown
 
   constructor(
@@ -139,6 +142,8 @@ class OpenNode implements ClusterNode {
     )
     this.#services = {
       limits: config,
+      warn: (message) => environment.warn?.(message),
+      flow: () => this.#flow ?? this.#openFlow(),
       channel: (name) => this.#openChannel(name),
       groupChannel: (traffic, group) => groups.mailbox(traffic, group),
       handMadeGroups: new Set(),
@@ -241,7 +246,8 @@ class OpenNode implements ClusterNode {
     const open = [...this.#channels.open]
     if (open.length === 0) return stats
     const channels = new Map(open.map(([name, channel]) => [name, channel.stats()]))
-    return Object.assign(stats, { channels })
+    const flow = this.#flow?.stats()
+    return Object.assign(stats, { channels }, flow && { flow })
   }
 
   channel(name: string, limits: ChannelLimits = {}): Channel {
@@ -266,6 +272,19 @@ class OpenNode implements ClusterNode {
 
   #deliver(envelope: OutgoingEnvelope): Receipts {
     return this.#main.dispatcher.deliver(envelope, this.peers.current.keys())
+  }
+
+  #openFlow(): Flow {
+    const flow = (this.#flow = new Flow({
+      pid: this.pid,
+      incarnation: this.incarnation,
+      environment: this.#environment,
+      limits: this.#config,
+      openChannel: (handler) => openFlowChannel(this.#channels, this.#events, handler),
+    }))
+    if (this.isClosing) flow.closing().subscribe().unsubscribe()
+    else this.#shutdown.hold(flow.closing())
+    return flow
   }
 
   #openChannel(name: string, limits: Partial<NodeConfig> = {}): OpenChannel {

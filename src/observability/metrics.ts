@@ -1,8 +1,8 @@
 /** The metrics of a node: one table for the text of Prometheus and for OpenTelemetry. */
 import type { ClusterNode } from '../node/cluster-node.ts'
 import type { LinkState } from '../model/peer.ts'
-import type { PeerStats, Stats } from '../model/stats.ts'
 import { deadLetterSamples } from './dead-letter-samples.ts'
+import type { FlowStats, PeerStats, Stats } from '../model/stats.ts'
 
 /** The part of a node that its metrics are read from. */
 export type MeasuredNode = Pick<ClusterNode, 'cluster' | 'pid' | 'links' | 'stats'>
@@ -75,6 +75,22 @@ export const NODE_METRICS: readonly Metric[] = [
   },
 ]
 
+/** The metrics of streams, topics and presence. They have no values until the first use. */
+export const FLOW_METRICS: readonly Metric[] = [
+  ofFlow('gauge', 'streams.served', 'Streams that this node is serving', 'streamsServed'),
+  ofFlow('gauge', 'streams.observed', 'Streams that it is subscribed to', 'streamsObserved'),
+  ofFlow('counter', 'streams.refused', 'Streams that it has refused', 'streamsRefused'),
+  ofFlow('counter', 'streams.failed', 'Observed streams that have failed', 'streamsFailed'),
+  ofFlow('counter', 'stream_values.sent', 'Values sent on streams', 'valuesSent'),
+  ofFlow('counter', 'stream_values.received', 'Values received on streams', 'valuesReceived'),
+  ofFlow('counter', 'stream_values.dropped', 'Values dropped by overflow', 'valuesDropped'),
+  ofFlow('counter', 'topic_messages.published', 'Messages published', 'published'),
+  ofFlow('counter', 'topic_messages.unheard', 'Messages without a listener', 'unheard'),
+  ofFlow('counter', 'topic_messages.received', 'Messages received', 'heard'),
+  ofFlow('counter', 'topic_messages.missed', 'Messages dropped for this node', 'missed'),
+  ofFlow('gauge', 'presence.entries', 'Presence entries of all nodes', 'presences'),
+]
+
 /** The metrics of each peer, with its pid as the label `peer`. */
 export const PEER_METRICS: readonly Metric[] = [
   ofPeers('counter', 'peer.sent', 'Envelopes for this peer', ({ sent }) => sent),
@@ -98,7 +114,9 @@ export const PEER_METRICS: readonly Metric[] = [
 
 /** Returns the metrics that `peers` asks for. */
 export function metricsFor(peers: boolean): readonly Metric[] {
-  const metrics = peers ? [...NODE_METRICS, ...PEER_METRICS] : NODE_METRICS
+  const metrics = peers
+    ? [...NODE_METRICS, ...FLOW_METRICS, ...PEER_METRICS]
+    : [...NODE_METRICS, ...FLOW_METRICS]
   return metrics.map((metric) => (BY_CHANNEL.test(metric.name) ? withChannels(metric) : metric))
 }
 
@@ -146,6 +164,12 @@ function ofNode(
     help,
     read: ({ stats }) => [{ value: read(stats) }],
   }
+}
+
+function ofFlow(type: Metric['type'], name: string, help: string, key: keyof FlowStats): Metric {
+  const read = ({ stats }: Snapshot): readonly Sample[] =>
+    stats.flow === undefined ? [] : [{ value: stats.flow[key] }]
+  return { name: `rx_cluster.${name}`, type, help, read }
 }
 
 function ofPeers(

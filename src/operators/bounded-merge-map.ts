@@ -5,31 +5,21 @@ import { RingQueue } from '../base/ring-queue.ts'
 import {
   A_FUNCTION,
   A_SINK,
-  anyOf,
   checkArgument,
   checkOptions,
   countFrom,
   integerFrom,
-  oneOf,
-  withMethods,
 } from '../model/check-arguments.ts'
 import { ClusterError } from '../model/cluster-error.ts'
 import { emitTo } from './internal/sink.ts'
 import type { Sink } from './internal/sink.ts'
+import { AN_OVERFLOW } from './internal/service-rules.ts'
 
-const PAUSABLE = withMethods('a node', 'pause')
 const OPTIONS = {
   required: { bufSize: integerFrom({ min: 0 }) },
   optional: {
     concurrency: countFrom({ min: 1 }),
-    overflow: anyOf(oneOf('drop-oldest', 'drop-newest', 'error'), {
-      expected: '{ pause: node }',
-      accepts: (value) =>
-        typeof value === 'object' &&
-        value !== null &&
-        'pause' in value &&
-        PAUSABLE.accepts(value.pause),
-    }),
+    overflow: AN_OVERFLOW,
     dropped: A_SINK,
   },
 }

@@ -1,24 +1,28 @@
 /** The creation function `handle`. */
-import { filter, map } from 'rxjs'
-import type { Observable } from 'rxjs'
-import type { RejectedMessage } from './decode-message.ts'
-import type { Decode, Decoded } from './internal/decode-with.ts'
-import { A_HANDLING_MAILBOX } from './internal/mailbox-rules.ts'
-import { A_DEFINITION } from './internal/request-definition.ts'
-import type { RequestDefinition } from './internal/request-definition.ts'
-import { rawMailboxOf } from './internal/raw-mailbox.ts'
-import { isRequestMessage } from './internal/request-message.ts'
-import { errorReply } from './internal/reply-error.ts'
-import { emitTo } from './internal/sink.ts'
-import type { Sink } from './internal/sink.ts'
-import { sendReplies } from './internal/send-replies.ts'
-import type { FailedReply } from './internal/send-replies.ts'
-import { toReplies } from './internal/to-replies.ts'
-import { A_FUNCTION, A_SINK, checkArgument, checkOptions } from '../model/check-arguments.ts'
+import { Observable, type ObservableInput } from 'rxjs'
+import {
+  AN_OBSERVABLE,
+  A_BOOLEAN,
+  A_FUNCTION,
+  A_SINK,
+  checkArgument,
+  checkOptions,
+  countFrom,
+  invalidArgument,
+} from '../model/check-arguments.ts'
 import type { Envelope, OutgoingEnvelope } from '../model/envelope.ts'
+import type { HandlerContext } from '../ports/flow-port.ts'
 import type { Mailbox } from '../ports/mailbox.ts'
+import { servicesOf } from '../ports/node-services.ts'
 import type { AnySchema, InputOf, OutputOf } from '../ports/schema.ts'
-import type { ObservableInput } from 'rxjs'
+import type { RejectedMessage } from './decode-message.ts'
+import { HandlerRun, type HandlerSetup } from './internal/handler-run.ts'
+import { A_HANDLING_MAILBOX } from './internal/mailbox-rules.ts'
+import { rawMailboxOf } from './internal/raw-mailbox.ts'
+import { A_DEFINITION, type RequestDefinition } from './internal/request-definition.ts'
+import type { FailedReply } from './internal/send-replies.ts'
+import { A_TEXT } from './internal/service-rules.ts'
+import type { Sink } from './internal/sink.ts'
 
 /**
  * What a handler returns: a reply, or an Observable, a promise, an array or another iterable of
@@ -44,9 +48,24 @@ export interface HandleOptions<Value, Reply = unknown> {
   readonly failed?: Sink<FailedReply<Value>> | undefined
   /** Returns the buffers that a reply hands over, as that of `replyWith`. */
   readonly transfer?: ((reply: Reply) => readonly ArrayBufferLike[]) | undefined
+  /** Lets `oneOf` choose this node. `close()` waits for such requests. Default: false. */
+  readonly offer?: boolean | undefined
+  /** How many requests may run at once; further ones are `OVERLOADED`. Default: Infinity. */
+  readonly concurrency?: number | undefined
+  /** At its first value, `handle` refuses requests, and completes after the running ones. */
+  readonly until?: Observable<unknown> | undefined
 }
 
-const OPTIONS = { optional: { rejected: A_SINK, failed: A_SINK, transfer: A_FUNCTION } }
+const OPTIONS = {
+  optional: {
+    rejected: A_SINK,
+    failed: A_SINK,
+    transfer: A_FUNCTION,
+    offer: A_BOOLEAN,
+    concurrency: countFrom({ min: 1 }),
+    until: AN_OBSERVABLE,
+  },
+}
 
 /**
  * Replies to the requests of one definition, and emits the replies.
@@ -76,7 +95,8 @@ const OPTIONS = { optional: { rejected: A_SINK, failed: A_SINK, transfer: A_FUNC
  * Nothing is replied before a subscription, and each subscription replies: subscribe once. The
  * sender of a request that does not match gets an error reply with the code `REQUEST_INVALID`, and
  * that of a request whose handler fails the code and message of its error: `request` errors with
- * `REMOTE_ERROR` at once.
+ * `REMOTE_ERROR` at once. When the node has closed, running handlers are unsubscribed, and the
+ * `signal` in their third argument is aborted.
  *
  * @param mailbox a node, or a mailbox of `typed`: its schema does not apply to requests
  * @param definition the kind of request
@@ -84,7 +104,7 @@ const OPTIONS = { optional: { rejected: A_SINK, failed: A_SINK, transfer: A_FUNC
  *   `replyWith`; wrap a reply that is an array itself: `[[1, 2]]`. Undefined is a reply, too, where
  *   the schema accepts it; `EMPTY` sends none. The argument has the decoded value as `msg`.
  *   `request` takes the first reply
- * @param options the sinks, and the memory that replies hand over
+ * @param options the sinks, the memory that replies hand over, and the offer to `oneOf`
  * @returns an Observable of the replies; a subscription costs one subscription of the inbox and one
  *   decoding per request
  * @throws ClusterError `INVALID_ARGUMENT` for an argument that is not valid
@@ -108,42 +128,25 @@ const OPTIONS = { optional: { rejected: A_SINK, failed: A_SINK, transfer: A_FUNC
 export function handle<Request extends AnySchema, Reply extends AnySchema>(
   mailbox: Pick<Mailbox<unknown, never>, 'inbox' | 'outbox'>,
   definition: RequestDefinition<Request, Reply>,
-  project: (request: Envelope<OutputOf<Request>>, index: number) => HandlerResult<InputOf<Reply>>,
+  project: (
+    request: Envelope<OutputOf<Request>>,
+    index: number,
+    context: HandlerContext,
+  ) => HandlerResult<InputOf<Reply>>,
   options: HandleOptions<OutputOf<Request>, InputOf<Reply>> = {},
 ): Observable<OutgoingEnvelope<InputOf<Reply>>> {
   checkArgument('handle', 'mailbox', mailbox, A_HANDLING_MAILBOX)
   checkArgument('handle', 'definition', definition, A_DEFINITION)
   checkArgument('handle', 'project', project, A_FUNCTION)
   checkOptions('handle', options, OPTIONS)
-  const { rejected } = options
-  const { name, decodeRequest } = definition
-  const raw = rawMailboxOf(mailbox) as unknown as Pick<Mailbox, 'inbox' | 'outbox'>
-  const decode = (envelope: Envelope): Envelope<OutputOf<Request>> | undefined => {
-    // A reply is no request, whatever it contains.
-    if (envelope.re !== undefined || !isRequestMessage(envelope.msg, name)) return undefined
-    const decoded = decodeOrRefuse(decodeRequest, envelope.msg.value)
-    if ('value' in decoded) return { ...envelope, msg: decoded.value }
-    const { issues } = decoded
-    raw.outbox.next(errorReply(envelope, { code: 'REQUEST_INVALID', message: issues.join('; ') }))
-    emitTo(rejected, { envelope, issues })
-    return undefined
+  const raw = rawMailboxOf(mailbox)
+  if (options.offer === true) {
+    checkArgument('handle', 'definition.name', definition.name, A_TEXT)
+    if (servicesOf(raw) === undefined) throw invalidArgument('handle', ['offer: needs a node'])
   }
   // The types cannot follow that what `project` returns contains its replies.
-  const replies = (request: Envelope<OutputOf<Request>>, index: number) =>
-    toReplies(project(request, index)) as Observable<InputOf<Reply>>
-  return raw.inbox.pipe(
-    map(decode),
-    filter((envelope) => envelope !== undefined),
-    // Every envelope here is a request: unlike in `replyWith`, undefined is a reply as any other.
-    sendReplies(raw, replies, options),
+  const setup = { ...options, mailbox: raw, definition, project } as unknown as HandlerSetup
+  return new Observable<OutgoingEnvelope>((subscriber) =>
+    new HandlerRun(setup, subscriber).start(),
   ) as Observable<OutgoingEnvelope<InputOf<Reply>>>
-}
-
-/** A schema that turns out to be asynchronous refuses this request, and no other one. */
-function decodeOrRefuse<A>(decode: Decode<A>, value: unknown): Decoded<A> {
-  try {
-    return decode(value)
-  } catch (error) {
-    return { issues: [(error as Error).message] }
-  }
 }

@@ -1,9 +1,11 @@
 /** The creation function `request`. */
-import { map, Observable, throwError } from 'rxjs'
-import type { SchedulerLike, Subscriber } from 'rxjs'
+import { defer, map, Observable, throwError } from 'rxjs'
+import type { MonoTypeOperatorFunction, SchedulerLike, Subscriber } from 'rxjs'
 import type { Random } from '../base/seeded-random.ts'
 import {
+  A_BOOLEAN,
   A_FUNCTION,
+  invalidArgument,
   A_PID,
   A_RECEIVER,
   A_SCHEDULER,
@@ -15,7 +17,7 @@ import {
   numberFrom,
 } from '../model/check-arguments.ts'
 import { ClusterError } from '../model/cluster-error.ts'
-import type { Envelope, OutgoingEnvelope } from '../model/envelope.ts'
+import type { Envelope, EnvelopeHeaders, OutgoingEnvelope } from '../model/envelope.ts'
 import { BROADCAST } from '../model/pid.ts'
 import type { Pid } from '../model/pid.ts'
 import { OPERATIONS, traceSubscriptions } from '../ports/diagnostics.ts'
@@ -30,6 +32,10 @@ import { RequestAttempts } from './internal/request-attempts.ts'
 import { retryBackoff } from './retry-backoff.ts'
 import type { RetryBackoffOptions } from './retry-backoff.ts'
 import { type FormerTiming, withTiming } from '../deprecated/hooks/operators.ts'
+import type { OneOf } from '../ports/flow-port.ts'
+import { servicesOf } from '../ports/node-services.ts'
+import { serviceRequest } from './internal/service-request.ts'
+import { A_TEXT, SOME_HEADERS, isOneOf } from './internal/service-rules.ts'
 
 const OPTIONS = {
   optional: {
@@ -42,6 +48,11 @@ const OPTIONS = {
     scheduler: A_SCHEDULER,
   },
 }
+
+const DEFINED_OPTIONS = {
+  optional: { ...OPTIONS.optional, headers: SOME_HEADERS, idempotent: A_BOOLEAN },
+}
+const TIMEOUT_MS = 5_000
 
 const A_TARGET: Rule = {
   ...A_RECEIVER,
@@ -76,6 +87,16 @@ export interface RequestOptions {
   readonly random?: Random | undefined
   /** Schedules the timeout and the retries. Default: `asyncScheduler`. */
   readonly scheduler?: SchedulerLike | undefined
+}
+
+/** Options of a `request` with a definition. */
+export interface DefinedRequestOptions extends RequestOptions {
+  readonly headers?: EnvelopeHeaders | undefined
+  /**
+   * With `oneOf`: a request that may have run can run again, at another provider if its own is
+   * lost, or by `retry`. Default: false.
+   */
+  readonly idempotent?: boolean | undefined
 }
 
 /**
@@ -125,7 +146,8 @@ export interface RequestOptions {
  * `stats()` counts it, and the channel `rx-cluster:late-reply` has it.
  *
  * With a definition, the message is `{ request: name, value }`, and the reply is decoded: one that
- * does not match is a `REPLY_INVALID` error.
+ * does not match is a `REPLY_INVALID` error. Its target may also be this node, or `oneOf()`; if no
+ * provider takes it within `timeoutMs`, it errors with `NOT_SERVED` or `OVERLOADED`.
  *
  * @param mailbox a node, or any object with its `inbox`, `peers`, `links` and `deliver`
  * @param outgoing the request, to one peer; with `BROADCAST` it errors with `NOT_DELIVERED`
@@ -158,35 +180,78 @@ export function request<Out>(
   options?: RequestOptions,
   ...former: FormerTiming
 ): Observable<Envelope>
-/** Sends a request of a definition to one peer, and emits its decoded reply. */
+/** Sends a request of a definition to a pid or to `oneOf()`, and emits its decoded reply. */
 export function request<Request extends AnySchema, Reply extends AnySchema>(
   mailbox: RequestMailbox<never>,
-  pid: Pid,
+  target: Pid | OneOf,
   definition: RequestDefinition<Request, Reply>,
   value: InputOf<Request>,
-  options?: RequestOptions,
+  options?: DefinedRequestOptions,
 ): Observable<Envelope<OutputOf<Reply>>>
 /** Sends a request of either form. */
 export function request(
   mailbox: RequestMailbox<never>,
-  target: OutgoingEnvelope | Pid,
+  target: OutgoingEnvelope | Pid | OneOf,
   ...rest: readonly unknown[]
 ): Observable<Envelope> {
   checkArgument('request', 'mailbox', mailbox, A_REQUESTING_MAILBOX)
   const raw = rawMailboxOf(mailbox) as unknown as RequestMailbox
-  if (typeof target === 'object' && target !== null) {
+  if (typeof target === 'object' && target !== null && !isOneOf(target)) {
     checkArgument('request', 'outgoing.pid', target.pid, A_RECEIVER)
     if (A_DEFINITION.accepts(rest[0])) checkArgument('request', 'outgoing', target, A_PEER)
-    return send(raw, target, withTiming(rest[0] as RequestOptions | undefined, rest[1], rest[2]))
+    const options = withTiming(rest[0] as RequestOptions | undefined, rest[1], rest[2])
+    if (options !== undefined) checkOptions('request', options, OPTIONS)
+    return send(raw, target, options)
   }
-  checkArgument('request', 'outgoing', target, A_TARGET)
-  const [definition, value, options] = rest as [RequestDefinition, unknown, RequestOptions?]
+  if (!isOneOf(target)) checkArgument('request', 'outgoing', target, A_TARGET)
+  const [definition, value, options = {}] = rest as [
+    RequestDefinition,
+    unknown,
+    DefinedRequestOptions?,
+  ]
   checkArgument('request', 'definition', definition, A_REQUEST)
-  const outgoing = { pid: target, msg: { request: definition.name, value } }
-  const handler = `handle() of ${JSON.stringify(definition.name)}`
-  return send(raw, outgoing, options, handler).pipe(
+  checkOptions('request', options, DEFINED_OPTIONS)
+  return sendDefined(raw, target, definition.name, value, options).pipe(
     map((envelope) => decodeReply(definition, envelope)),
   )
+}
+
+function sendDefined(
+  mailbox: RequestMailbox & Partial<Pick<Mailbox, 'pid'>>,
+  target: Pid | OneOf,
+  name: string,
+  value: unknown,
+  options: DefinedRequestOptions,
+): Observable<Envelope> {
+  const { headers, timeoutMs = TIMEOUT_MS, idempotent = false } = options
+  const toInbox = (pid: Pid): Observable<Envelope> => {
+    const outgoing = { pid, msg: { request: name, value } }
+    const handler = `handle() of ${JSON.stringify(name)}`
+    return send(
+      mailbox,
+      headers === undefined ? outgoing : { ...outgoing, headers },
+      options,
+      handler,
+    )
+  }
+  const isPid = typeof target === 'number'
+  const flow = isPid && target !== mailbox.pid ? undefined : servicesOf(mailbox)?.flow()
+  if (flow === undefined) {
+    if (isPid) return toInbox(target)
+    throw invalidArgument('request', ['mailbox: oneOf needs a node'])
+  }
+  const call = { target, name, value, headers, timeoutMs, idempotent }
+  const toService = serviceRequest(mailbox, flow, call, retryOf(options))
+  if (isPid) return defer(() => (flow.handles(name) ? toService : toInbox(target)))
+  checkArgument('request', 'definition.name', name, A_TEXT)
+  return toService
+}
+
+function retryOf<T>(options: RequestOptions): MonoTypeOperatorFunction<T> | undefined {
+  const { retry = 0, random = systemRandom, scheduler = defaultScheduler } = options
+  if (retry === 0) return undefined
+  const backoff = typeof retry === 'number' ? { count: retry, baseMs: 100 } : retry
+  return retryBackoff({ random, scheduler, ...backoff })
 }
 
 function decodeReply({ name, decodeReply: decode }: RequestDefinition, reply: Envelope): Envelope {
@@ -205,12 +270,8 @@ function send(
   options: RequestOptions = {},
   handler = 'handler',
 ): Observable<Envelope> {
-  checkOptions('request', options, OPTIONS)
-  const { timeoutMs = 5_000, retry = 0 } = options
-  const { random = systemRandom, scheduler = defaultScheduler } = options
-  const backoffOptions = typeof retry === 'number' ? { count: retry, baseMs: 100 } : retry
-  const retryOperator =
-    retry === 0 ? undefined : retryBackoff<never>({ random, scheduler, ...backoffOptions })
+  const { timeoutMs = TIMEOUT_MS, scheduler = defaultScheduler } = options
+  const retryOperator = retryOf<never>(options)
   const { pid } = outgoing
   if (pid === BROADCAST) {
     return throwError(

@@ -3,6 +3,7 @@ import type { Observable, Unsubscribable } from 'rxjs'
 import type { Limits } from '../model/limits.ts'
 import type { Pid } from '../model/pid.ts'
 import type { Channel, Mailbox } from './mailbox.ts'
+import type { FlowRequests } from './flow-port.ts'
 
 /** The traffic of a group: packets between its replicas, or requests of its clients. */
 export type GroupTraffic = 'raft' | 'store'
@@ -10,6 +11,10 @@ export type GroupTraffic = 'raft' | 'store'
 /** The services of one node. The same object stands for the node and all of its channels. */
 export interface NodeServices {
   readonly limits: Limits
+  /** Warns of a mistake that no stream can report. Silent in a simulation. */
+  warn(message: string): void
+  /** Returns the streams and services of the node, which exist from the first call on. */
+  flow(): FlowRequests
   /** Returns a channel of any name, reserved ones included. */
   channel(name: string): Channel
   /** Returns the mailbox for one kind of a group's traffic. Its inbox has nothing else. */

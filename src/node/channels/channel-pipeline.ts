@@ -1,7 +1,7 @@
 /** The pipeline of a channel: connects at first use, and follows the main link of each peer. */
 import type { NodeConfig } from '../../config/config.ts'
-import { isLibraryChannel } from '../../model/channel.ts'
-import type { Link } from '../../model/peer.ts'
+import { GROUP_CHANNELS } from '../../model/channel.ts'
+import type { Link, Peers } from '../../model/peer.ts'
 import type { Pid } from '../../model/pid.ts'
 import { describeLackOfChannels } from '../sending/dispatcher.ts'
 import type { PeerOutbox } from '../sending/peer-outbox.ts'
@@ -11,6 +11,8 @@ import { Pipeline, type PipelineSetup, type SharedParts } from './pipeline.ts'
 export class ChannelPipeline extends Pipeline {
   readonly name: string
   readonly config: NodeConfig
+  /** Called when a link may have changed, or a peer was added or removed. */
+  onChanged: ((pid: Pid) => void) | undefined
   readonly #main: Pipeline
   /** Whether it connects to every peer, without waiting for an envelope. */
   #isEager = false
@@ -46,7 +48,19 @@ export class ChannelPipeline extends Pipeline {
     this.#showLink(pid)
   }
 
+  override setPeers(peers: Peers): void {
+    const former = [...this.dispatcher.outboxes.keys()]
+    super.setPeers(peers)
+    for (const pid of former) if (!peers.has(pid)) this.onChanged?.(pid)
+  }
+
+  override removePeer(pid: Pid): void {
+    super.removePeer(pid)
+    this.onChanged?.(pid)
+  }
+
   #showLink(pid: Pid): void {
+    this.onChanged?.(pid)
     const own = this.dispatcher.outboxes.get(pid)
     const main = this.#main.dispatcher.outboxes.get(pid)
     if (own === undefined || main === undefined) return
@@ -56,7 +70,7 @@ export class ChannelPipeline extends Pipeline {
 
   #linkOf({ link, connectedTo }: PeerOutbox, main: PeerOutbox): Omit<Link, 'sinceMs'> {
     if (main.lacksChannels) {
-      if (isLibraryChannel(this.name)) return main.link
+      if (GROUP_CHANNELS.includes(this.name)) return main.link
       return { state: 'down', reason: describeLackOfChannels(main.pid) }
     }
     if (connectedTo !== undefined) return link

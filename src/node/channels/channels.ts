@@ -1,6 +1,6 @@
 /** The pipelines of a node: the main one, and one for each open channel. */
 import type { NodeConfig } from '../../config/config.ts'
-import { LIBRARY_CHANNELS, isLibraryChannel } from '../../model/channel.ts'
+import { GROUP_CHANNELS, isLibraryChannel } from '../../model/channel.ts'
 import type { ClusterError } from '../../model/cluster-error.ts'
 import type { Envelope } from '../../model/envelope.ts'
 import { DEFAULT_LIMITS } from '../../model/limits.ts'
@@ -57,7 +57,7 @@ export class Channels {
       this.#shared,
       { name, main: this.main },
       isOfLibrary ? withLibraryLimits(config) : config,
-      isOfLibrary ? (envelope) => this.#divert(envelope, name) : undefined,
+      GROUP_CHANNELS.includes(name) ? (envelope) => this.#divert(envelope, name) : undefined,
     )
     this.#open.set(name, channel)
     const phase = this.#phase
@@ -78,7 +78,7 @@ export class Channels {
   /** Returns the receiver for a connection whose HELLO names this channel. */
   receiverOf(name: string | undefined): ReceiverDriver {
     if (name === undefined) return this.main.receiver
-    if (this.#open.has(name) || LIBRARY_CHANNELS.includes(name)) return this.get(name).receiver
+    if (this.#open.has(name) || GROUP_CHANNELS.includes(name)) return this.get(name).receiver
     return (this.#unopened ??= new ReceiverDriver({
       ...this.#shared,
       binding: this.#shared.listener,

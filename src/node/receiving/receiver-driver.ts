@@ -103,6 +103,7 @@ export class ReceiverDriver {
   #receiver: Receiver
   #inbox: BatchConsumer | undefined
   #askers: AskerConsumer | undefined
+  #heard: Set<ConnectionId | undefined> | undefined
   #flushScheduled = false
   #flushDelayed = false
   #onClosed: (() => void) | undefined
@@ -152,7 +153,16 @@ export class ReceiverDriver {
     this.#queue.run({ type: 'unexpected', connection })
   }
 
+  /** Returns the senders whose connection has brought a frame since the last call. */
+  takeHeard(): ReadonlySet<Pid> {
+    const sessions = [...this.#receiver.sessions.values()]
+    const heard = sessions.filter(({ connection }) => this.#heard?.has(connection))
+    this.#heard = new Set()
+    return new Set(heard.map(({ pid }) => pid))
+  }
+
   frame(connection: ConnectionId, parts: Frame): void {
+    this.#heard?.add(connection)
     const detail = this.#reasonToDrop(connection, parts)
     if (detail !== undefined) {
       this.#drop(connection, parts, detail)

@@ -50,7 +50,7 @@ import { SharedBuffers } from './shared-buffers.ts'
 import { isErrorReply, readEntryHeader, wholeBody } from '../../protocol/wire/entry.ts'
 import { connectOptionsOf } from '../transport-options.ts'
 import { reconcile } from '../reconcile.ts'
-import { isLibraryChannel } from '../../model/channel.ts'
+import { GROUP_CHANNELS, isLibraryChannel } from '../../model/channel.ts'
 
 /** Envelopes with a smaller `ttlMs` expire by the exact time instead of the coarse clock. */
 const EXACT_CLOCK_BELOW_MS = 10_000
@@ -77,6 +77,8 @@ export interface DispatcherParts {
 
 /** Passes each outgoing envelope to the outbox of its peer. */
 export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObserver {
+  /** Set by a protocol that reports its own dead letters. It must not call back. */
+  onSettled: ((pid: Pid, isLost: boolean) => void) | undefined
   readonly #config: NodeConfig
   readonly #environment: Environment
   readonly #encoder: EnvelopeEncoder
@@ -159,12 +161,22 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     const outbox = this.#peers.get(pid)
     const main = this.#main?.outboxes.get(pid)
     outbox?.follow(main)
-    if (outbox !== undefined && main?.lacksChannels === true) {
-      const waiting = outbox.close('unsupported')
-      this.#open(outbox.peer)
-      for (const dead of waiting) this.#withoutChannel(pid, dead)
+    if (main?.lacksChannels === true) {
+      for (const dead of this.hangUp(pid))
+        this.#withoutChannel(pid, { ...dead, reason: 'unsupported' })
     }
     this.#checkDrained()
+  }
+
+  /** Closes a channel's link until its next use. @returns its entries: counted, not reported */
+  hangUp(pid: Pid): readonly DeadEntry[] {
+    const outbox = this.#peers.get(pid)
+    if (outbox === undefined) return []
+    const waiting = outbox.close('closed')
+    this.#open(outbox.peer)
+    if (this.onSettled === undefined) return waiting
+    for (const dead of waiting) this.#reportDead(pid, dead)
+    return []
   }
 
   /** Sends a value that was put into the outbox. Never throws. */
@@ -268,6 +280,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     for (const entry of large) this.#buffers.release(entry)
     for (const { waiter } of receipts) (waiter as Delivery).delivered()
     for (const one of dead) this.#reportDead(pid, one)
+    this.onSettled?.(pid, false)
     this.#checkDrained()
   }
 
@@ -352,7 +365,8 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
   #withoutChannel(pid: Pid, dead: DeadEntry): boolean {
     const main = this.#main as Dispatcher
     const outbox = main.#peers.get(pid)
-    if (!this.#isOfLibrary || outbox === undefined || dead.outcome === 'unknown') {
+    const mayTakeMain = GROUP_CHANNELS.includes(this.#shared.channel ?? '')
+    if (!mayTakeMain || outbox === undefined || dead.outcome === 'unknown') {
       this.#reportDead(pid, { ...dead, detail: describeLackOfChannels(pid) })
       return false
     }
@@ -437,6 +451,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
   #emitDeadLetter(pid: Pid, dead: DeadEntry): void {
     const { entry, reason, outcome, detail } = dead
     this.#probe?.dead(pid, readEntryHeader(entry).msgId, reason, outcome)
+    if (this.onSettled !== undefined) return this.onSettled(pid, true)
     // Decoding is costly.
     const isExpected = this.#isOfLibrary || (reason === 'expired' && this.#expectsExpiry)
     if (!this.#deadLetters.count(dead, isExpected || entry.waiter !== undefined)) return

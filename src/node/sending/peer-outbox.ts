@@ -107,6 +107,15 @@ export class PeerOutbox implements SessionObserver {
     return status === 'established' && (accepts.features & FEATURE.channels) === 0
   }
 
+  /** Whether the peer has refused the session, because it has not opened the channel. */
+  get isUnopened(): boolean {
+    return this.#session.status === 'refused' && this.#session.lastRefusal?.reason === 'no-channel'
+  }
+
+  get accepts(): OutboundSession['accepts'] {
+    return this.#session.accepts
+  }
+
   /** The state of its own link. */
   get link(): Pick<Link, 'state' | 'reason'> {
     return { state: this.#session.reportedState, reason: this.#session.reportedReason }
@@ -195,7 +204,7 @@ export class PeerOutbox implements SessionObserver {
   }
 
   /** Leaves the link and fails all entries. @returns them: counted, not yet reported */
-  close(reason: 'closed' | 'peer-removed' | 'unsupported'): DeadEntry[] {
+  close(reason: 'closed' | 'peer-removed'): DeadEntry[] {
     this.#detach(false)
     this.#parts.replyConsumers?.peerRemoved(this.pid, this.#receiver)
     const dead = failAll(this.#session, reason)

@@ -2,6 +2,8 @@
 import type { Envelope, OutgoingEnvelope, ReplyError } from '../../model/envelope.ts'
 import { reply } from '../../model/envelope.ts'
 import { messageOf, textProperty } from '../../base/thrown-text.ts'
+import { ClusterError } from '../../model/cluster-error.ts'
+import type { Pid } from '../../model/pid.ts'
 
 /** A longer text is cut: it is for people, and travels with each failure. */
 const TEXT_LENGTH_MAX = 1_000
@@ -15,11 +17,23 @@ export function errorReply(
 }
 
 /** Returns the code and the text of what was thrown: no stack, and no further property. */
-function replyErrorOf(error: unknown): ReplyError {
+export function replyErrorOf(error: unknown): ReplyError {
   const code = textProperty(error, 'code') ?? 'HANDLER_FAILED'
   return { code: carried(code), message: carried(messageOf(error)) }
 }
 
 function carried(text: string): string {
   return text.slice(0, TEXT_LENGTH_MAX).toWellFormed()
+}
+
+/** Returns the error of a handler, as its caller gets it. */
+export function remoteError(pid: Pid, cause: ReplyError): ClusterError {
+  const { code, message } = cause
+  const text = `peer ${pid} replied with the error ${code}: ${message}`
+  return new ClusterError('REMOTE_ERROR', text, { cause })
+}
+
+/** Returns the error for a request that does not match its schema. */
+export function invalidRequest(issues: readonly string[]): Error {
+  return Object.assign(new Error(issues.join('; ')), { code: 'REQUEST_INVALID' })
 }

@@ -3,14 +3,14 @@ import { Observable } from 'rxjs'
 import type { SchedulerLike, Subscriber, Subscription } from 'rxjs'
 import { ClusterError, isClusterError } from '../../model/cluster-error.ts'
 import type { DeadLetter } from '../../model/dead-letter.ts'
-import type { Envelope, OutgoingEnvelope, ReplyError } from '../../model/envelope.ts'
+import type { Envelope, OutgoingEnvelope } from '../../model/envelope.ts'
 import type { Link } from '../../model/peer.ts'
-import type { Pid } from '../../model/pid.ts'
 import { scheduleAfter } from '../../ports/long-timer.ts'
 import type { Mailbox, Receipts } from '../../ports/mailbox.ts'
 import { PeerLossMonitor } from './peer-loss.ts'
 import { PendingRequests } from './pending-requests.ts'
 import type { RequestHandle, Requester } from './pending-requests.ts'
+import { remoteError } from './reply-error.ts'
 
 /** The part of a mailbox that requests use. */
 type RequestMailbox = Pick<
@@ -182,10 +182,4 @@ function reasonOf(link: Link | undefined): string {
 function isLostByRestart(error: unknown): error is ClusterError {
   if (!isClusterError(error, 'DELIVERY_UNKNOWN')) return false
   return (error.cause as Partial<DeadLetter> | undefined)?.reason === 'peer-restarted'
-}
-
-function remoteError(pid: Pid, cause: ReplyError): ClusterError {
-  const { code, message } = cause
-  const text = `peer ${pid} replied with the error ${code}: ${message}`
-  return new ClusterError('REMOTE_ERROR', text, { cause })
 }

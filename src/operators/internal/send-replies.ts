@@ -34,16 +34,10 @@ export function sendReplies<T, Reply>(
   project: (request: Envelope<T>, index: number) => Observable<Reply>,
   { failed, transfer }: SendRepliesOptions<T, Reply>,
 ): OperatorFunction<Envelope<T>, OutgoingEnvelope<Reply>> {
-  const repliesTo = (request: Envelope<T>, index: number): Observable<Reply> => {
-    const replies = defer(() => project(request, index))
-    if (!OPERATIONS.reply.hasSubscribers) return replies
-    const operation = { mailbox: rawMailboxOf(mailbox), envelope: request }
-    return traceSubscriptions(OPERATIONS.reply, operation, () => replies)
-  }
   return pipe(
     filter(({ re }: Envelope<T>) => re === undefined),
     mergeMap((envelope, index) =>
-      repliesTo(envelope, index).pipe(
+      traceHandler(mailbox, envelope, () => project(envelope, index)).pipe(
         map((msg) => {
           const outgoing = reply(envelope, msg)
           return transfer === undefined ? outgoing : { ...outgoing, transfer: transfer(msg) }
@@ -57,4 +51,16 @@ export function sendReplies<T, Reply>(
       ),
     ),
   )
+}
+
+/** Runs a handler at subscription, within the trace of its envelope. */
+export function traceHandler<T>(
+  mailbox: object,
+  envelope: Envelope,
+  handler: () => Observable<T>,
+): Observable<T> {
+  const values = defer(handler)
+  if (!OPERATIONS.reply.hasSubscribers) return values
+  const operation = { mailbox: rawMailboxOf(mailbox), envelope }
+  return traceSubscriptions(OPERATIONS.reply, operation, () => values)
 }

@@ -12,3 +12,16 @@ export function emitTo<T>(sink: Sink<T> | undefined, value: T): void {
   if (typeof sink === 'function') sink(value)
   else sink?.next(value)
 }
+
+/** Passes a value to a sink outside an operator. If the sink throws, the subscriber errors. */
+export function emitOrFail<T>(
+  subscriber: Pick<Observer<never>, 'error'>,
+  sink: Sink<T> | undefined,
+  value: T,
+): void {
+  try {
+    emitTo(sink, value)
+  } catch (error) {
+    subscriber.error(error)
+  }
+}

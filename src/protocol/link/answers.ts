@@ -27,6 +27,9 @@ import { sendPing } from './timers.ts'
 import { backOffDelayMs } from '../../base/back-off.ts'
 import { awaitsMainLink } from './handshake.ts'
 
+/** The reason of a link that is down after BYE. */
+export const PEER_HAS_CLOSED = 'the peer has closed'
+
 /** A REFUSED frame that ends a session, unlike `hello-required`. */
 type Refusal = RefusedFrame & { readonly reason: RefusalReason }
 
@@ -422,5 +425,5 @@ function onBye(link: Link, frame: ByeFrame, context: StepContext, effects: LinkE
     requeue(session)
     resetSequence(session, undefined)
   }
-  disconnect(link, 'the peer has closed', context, effects)
+  disconnect(link, PEER_HAS_CLOSED, context, effects)
 }

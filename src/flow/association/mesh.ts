@@ -1,0 +1,203 @@
+/** The associations of a node: one with each peer that uses flow, and one with itself. */
+import type { Unsubscribable } from 'rxjs'
+import { isCount } from '../../base/fields.ts'
+import type { Envelope, Incarnation } from '../../model/envelope.ts'
+import type { Limits } from '../../model/limits.ts'
+import type { Pid } from '../../model/pid.ts'
+import { type Environment, runTask } from '../../ports/environment.ts'
+import type { FlowChannel, FlowHandler } from '../../ports/flow-port.ts'
+import { Association, type Carrier, type Feature, type Loss } from './association.ts'
+import { CellCodec } from './cells.ts'
+import { FlowPeer, type PeerHost } from './flow-peer.ts'
+import { MESSAGE, PacketWriter, readPacket } from './packet.ts'
+
+const TICK_MS = 1_000
+
+/** What a mesh needs of its node. */
+export interface MeshParts {
+  readonly pid: Pid
+  readonly incarnation: Incarnation
+  readonly environment: Environment
+  readonly limits: Limits
+  readonly openChannel: (handler: FlowHandler) => FlowChannel
+}
+
+/** Tells the features what happens to associations. Allocates and connects only when it is used. */
+export class Mesh implements PeerHost, FlowHandler {
+  readonly pid: Pid
+  readonly environment: Environment
+  readonly limits: Limits
+  readonly features: Feature[] = []
+  readonly peers = new Map<Pid, FlowPeer>()
+  readonly associations = new Set<Association>()
+  readonly #parts: MeshParts
+  readonly #changed = new Set<Pid>()
+  #codec: CellCodec | undefined
+  #packet: PacketWriter | undefined
+  #self: Association | undefined
+  #channel: FlowChannel | undefined
+  #timer: Unsubscribable | undefined
+  #lastEpoch = 0
+  #isClosed = false
+  #onFlushed: (() => void) | undefined
+
+  constructor(parts: MeshParts) {
+    this.#parts = parts
+    this.pid = parts.pid
+    this.environment = parts.environment
+    this.limits = parts.limits
+  }
+
+  get codec(): CellCodec {
+    return (this.#codec ??= new CellCodec(this.limits))
+  }
+
+  get self(): Association {
+    return (this.#self ??= this.open(this.#loopback(), this.#parts.incarnation))
+  }
+
+  get isConnected(): boolean {
+    return this.#channel !== undefined
+  }
+
+  /** Whether changes of links wait to be applied. */
+  get isChanging(): boolean {
+    return this.#changed.size > 0
+  }
+
+  /** Opens the channel and connects to all peers, unless that has happened. */
+  connect(): FlowChannel {
+    if (this.#channel !== undefined) return this.#channel
+    const channel = (this.#channel = this.#parts.openChannel(this))
+    for (const pid of channel.pids()) this.changed(pid)
+    this.#tick(channel)
+    return channel
+  }
+
+  changed(pid: Pid): void {
+    const channel = this.#channel
+    if (this.#isClosed || channel === undefined) return
+    const peer = this.peers.get(pid)
+    // Noted now, since it may be added again before the update.
+    if (channel.link(pid) === undefined) peer?.settled(true)
+    else if (peer === undefined) this.peers.set(pid, new FlowPeer(pid, this, channel))
+    if (this.#changed.size === 0) this.environment.microtask(() => this.#update(channel))
+    this.#changed.add(pid)
+  }
+
+  received(envelope: Envelope): void {
+    this.peers.get(envelope.pid)?.receive(envelope)
+  }
+
+  settled(pid: Pid, isLost: boolean): void {
+    this.peers.get(pid)?.settled(isLost)
+  }
+
+  nextEpoch(): number {
+    return ++this.#lastEpoch
+  }
+
+  open(carrier: Carrier, incarnation: Incarnation): Association {
+    this.#packet ??= new PacketWriter(this.codec)
+    const association = new Association(carrier, incarnation, this.#packet, this.environment)
+    association.onIdle = () => this.#checkFlushed()
+    this.associations.add(association)
+    for (const feature of this.features) feature.opened(association)
+    return association
+  }
+
+  deliver(association: Association, packet: Uint8Array): void {
+    const { pid } = association
+    const messages = readPacket(packet, this.codec)
+    if (messages === undefined) return association.carrier.fail('a packet is malformed')
+    for (const message of messages) {
+      if (association.isEnded) return
+      const [type, lastOpened] = message.fields
+      if (type === MESSAGE.bye && isCount(lastOpened)) this.peers.get(pid)?.closed(lastOpened)
+      else if (!this.features.some((feature) => feature.received(association, message))) {
+        this.#channel?.badMessage(
+          pid,
+          `a message of type ${isCount(type) ? type : '?'} is malformed`,
+        )
+      }
+    }
+  }
+
+  away(association: Association, awayMs: number): number {
+    return Math.min(...this.features.map((one) => one.away?.(association, awayMs) ?? Infinity))
+  }
+
+  lose(association: Association, loss: Loss): void {
+    association.end()
+    this.associations.delete(association)
+    for (const feature of this.features) feature.lost(association, loss)
+  }
+
+  /** Calls back once everything is written for the peers that can take it. */
+  whenFlushed(onFlushed: () => void): void {
+    this.#onFlushed = onFlushed
+    this.#checkFlushed()
+  }
+
+  /** Says goodbye, and ends all associations. */
+  close(lastOpened: (association: Association) => number): void {
+    if (this.#isClosed) return
+    this.#isClosed = true
+    this.#timer?.unsubscribe()
+    const loss = { reason: 'closed', message: `node ${this.pid} was closed` } as const
+    for (const peer of this.peers.values()) {
+      peer.association?.end([MESSAGE.bye, lastOpened(peer.association)])
+      peer.lose(loss)
+    }
+    this.peers.clear()
+    if (this.#self !== undefined) this.lose(this.#self, loss)
+  }
+
+  #checkFlushed(): void {
+    const onFlushed = this.#onFlushed
+    if (onFlushed === undefined) return
+    for (const { isIdle, carrier } of this.associations) if (!isIdle && !carrier.isAway) return
+    this.#onFlushed = undefined
+    onFlushed()
+  }
+
+  #update(channel: FlowChannel): void {
+    for (const pid of this.#changed) {
+      this.#changed.delete(pid)
+      const [peer, link] = [this.peers.get(pid), channel.link(pid)]
+      if (link !== undefined) peer?.update(link)
+      else {
+        this.peers.delete(pid)
+        peer?.lose({ reason: 'peer-removed', message: `peer ${pid} was removed` })
+      }
+      for (const feature of this.features) feature.changed?.(pid)
+    }
+    this.#checkFlushed()
+  }
+
+  #tick(channel: FlowChannel): void {
+    if (this.#isClosed) return
+    const heard = channel.takeHeard()
+    for (const [pid, peer] of this.peers) peer.tick(heard.has(pid), channel.link(pid))
+    this.#timer = this.environment.scheduler.schedule(() => this.#tick(channel), TICK_MS)
+  }
+
+  /** Delivers in a later task: an endless local stream must not starve timers and sockets. */
+  #loopback(): Carrier {
+    const packets: Uint8Array[] = []
+    const deliverAll = (): void => {
+      for (const packet of packets.splice(0)) this.deliver(this.self, packet)
+      this.self.settled(packets.length)
+    }
+    return {
+      pid: this.pid,
+      limits: this.limits,
+      isAway: false,
+      send: (packet) => {
+        if (packets.push(Buffer.from(packet)) === 1) runTask(this.environment, deliverAll)
+        return 1
+      },
+      fail: (detail) => this.environment.warn?.(`node ${this.pid} overloads itself: ${detail}`),
+    }
+  }
+}

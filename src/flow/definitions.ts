@@ -1,0 +1,109 @@
+/** The definitions of streams, topics and presences, which both ends share. */
+import { type Rule, checkOptions, invalidArgument } from '../model/check-arguments.ts'
+import { describeValue } from '../base/describe-value.ts'
+import { A_SCHEMA, type Decode, decodeWith } from '../operators/internal/decode-with.ts'
+import type { AnySchema } from '../ports/schema.ts'
+import { A_TEXT } from '../operators/internal/service-rules.ts'
+
+/** A kind of stream: see `defineStream`. */
+export interface StreamDefinition<
+  Request extends AnySchema = AnySchema,
+  Value extends AnySchema = AnySchema,
+> {
+  readonly kind: 'stream'
+  readonly name: string
+  readonly request: Request
+  readonly value: Value
+}
+
+/** A topic: see `defineTopic`. */
+export interface TopicDefinition<Value extends AnySchema = AnySchema> {
+  readonly kind: 'topic'
+  readonly name: string
+  readonly value: Value
+}
+
+/** A kind of presence: see `definePresence`. */
+export interface PresenceDefinition<Value extends AnySchema = AnySchema> {
+  readonly kind: 'presence'
+  readonly name: string
+  readonly value: Value
+}
+
+type Definition = StreamDefinition | TopicDefinition | PresenceDefinition
+
+const CREATORS = { stream: 'defineStream', topic: 'defineTopic', presence: 'definePresence' }
+const PARTS: Readonly<Record<string, Rule>> = { name: A_TEXT, value: A_SCHEMA }
+const decoders = new WeakMap<AnySchema, Decode<unknown>>()
+
+/**
+ * Defines a stream, for `serve` on one node and `observe` or `iterate` on another.
+ *
+ *     const Ticks = defineStream({ name: 'ticks', request: t.string, value: t.number })
+ *
+ * @param definition a name of up to 255 bytes that is unique among streams, and two schemas: io-ts
+ *   codecs, synchronous Standard Schemas or type guards
+ * @throws ClusterError `INVALID_ARGUMENT`
+ */
+export function defineStream<Request extends AnySchema, Value extends AnySchema>(
+  definition: Omit<StreamDefinition<Request, Value>, 'kind'>,
+): StreamDefinition<Request, Value> {
+  const defined = define('stream', definition, { ...PARTS, request: A_SCHEMA })
+  decoderOf(definition.request, [CREATORS.stream, 'request'])
+  return defined
+}
+
+/**
+ * Defines a topic, for `publish` and `listen`.
+ *
+ *     const Orders = defineTopic({ name: 'orders', value: t.type({ id: t.number }) })
+ *
+ * @param definition a name of up to 255 bytes that is unique among topics, and a schema
+ * @throws ClusterError `INVALID_ARGUMENT`
+ */
+export function defineTopic<Value extends AnySchema>(
+  definition: Omit<TopicDefinition<Value>, 'kind'>,
+): TopicDefinition<Value> {
+  return define('topic', definition, PARTS)
+}
+
+/**
+ * Defines a kind of presence, for `track` and `presence`.
+ *
+ *     const Online = definePresence({ name: 'online', value: t.string })
+ *
+ * @param definition a name of up to 255 bytes that is unique among presences, and a schema
+ * @throws ClusterError `INVALID_ARGUMENT`
+ */
+export function definePresence<Value extends AnySchema>(
+  definition: Omit<PresenceDefinition<Value>, 'kind'>,
+): PresenceDefinition<Value> {
+  return define('presence', definition, PARTS)
+}
+
+/** @throws ClusterError `INVALID_ARGUMENT` for anything but a definition of this kind */
+export function checkDefinition(call: string, definition: unknown, kind: Definition['kind']): void {
+  if ((definition as Partial<Definition> | undefined)?.kind === kind) return
+  const got = describeValue(definition)
+  throw invalidArgument(call, [`definition: expected what ${CREATORS[kind]} returns, got ${got}`])
+}
+
+/** Returns the decoder of a schema of a definition. */
+export function decoderOf(
+  schema: AnySchema,
+  where: readonly [string, string] = ['definition', 'schema'],
+): Decode<unknown> {
+  const decode = decoders.get(schema) ?? decodeWith(where, schema)
+  decoders.set(schema, decode)
+  return decode
+}
+
+function define<Kind extends Definition['kind'], Parts extends Pick<Definition, 'value'>>(
+  kind: Kind,
+  parts: Parts,
+  required: typeof PARTS,
+): Parts & { readonly kind: Kind } {
+  checkOptions(CREATORS[kind], parts, { required })
+  decoderOf(parts.value, [CREATORS[kind], 'value'])
+  return { ...parts, kind }
+}

@@ -1,0 +1,233 @@
+/**
+ * The directory: every node's listeners, publishers, offers and presences. Only the owner of a
+ * record sends it, so none outlives the association with its owner.
+ */
+import { Observable } from 'rxjs'
+import { isCount } from '../../base/fields.ts'
+import { ClusterError } from '../../model/cluster-error.ts'
+import type { Pid } from '../../model/pid.ts'
+import { type Association, type Feature, GRACE_MS } from '../association/association.ts'
+import { LENGTH_BYTES, copyOf } from '../association/cells.ts'
+import type { Mesh } from '../association/mesh.ts'
+import { MESSAGE, type Message, isHeaders } from '../association/packet.ts'
+import { type OwnRecords, RecordSender } from './record-sender.ts'
+import {
+  type Content,
+  type DirectoryRecord,
+  KINDS,
+  type Kind,
+  RECORDS_MAX,
+  RECORD_BYTES_MAX,
+  type RecordIndex,
+} from './record.ts'
+import { TEXT_BYTES_MAX } from '../../operators/internal/service-rules.ts'
+
+/** What a node knows of one peer, and has told it. */
+interface View {
+  readonly sender: RecordSender
+  readonly records: Map<number, DirectoryRecord>
+  /** `hidden`: the peer is lost, but a stream with a longer `graceMs` keeps the association. */
+  state: 'loading' | 'shown' | 'hidden'
+  /** The version of the own records that the peer has confirmed. */
+  confirmed: number
+}
+
+/** The own records, and a view of those of each peer. */
+export class Directory implements Feature, OwnRecords {
+  readonly own = new Map<number, DirectoryRecord>()
+  readonly indexes: Partial<Record<Kind, RecordIndex>> = {}
+  version = 0
+  readonly #mesh: Mesh
+  readonly #views = new Map<Association | undefined, View>()
+  readonly #counts: Record<Kind, number> = { listener: 0, publisher: 0, offer: 0, presence: 0 }
+  /** The callbacks that wait, each with the version that peers must confirm, ascending. */
+  readonly #confirmWaiters = new Map<() => void, number>()
+  readonly #syncWaiters = new Map<() => void, number>()
+  #lastRef = 0
+  #isCheckScheduled = false
+
+  constructor(mesh: Mesh) {
+    this.#mesh = mesh
+  }
+
+  get awaitsConfirmation(): boolean {
+    return this.#confirmWaiters.size > 0
+  }
+
+  /** Adds a record. @returns its ref @throws ClusterError `OVERLOADED` */
+  add(content: Content): number {
+    const { kind } = content
+    if (this.#counts[kind] >= RECORDS_MAX) {
+      const limit = `${RECORDS_MAX} records of the kind ${kind}, which is the limit`
+      throw new ClusterError('OVERLOADED', `node ${this.#mesh.pid} has ${limit}`)
+    }
+    this.#mesh.connect()
+    this.#counts[kind]++
+    this.set(++this.#lastRef, content)
+    return this.#lastRef
+  }
+
+  set(ref: number, content: Content): void {
+    const former = this.own.get(ref)
+    const record = { ...content, owner: this.#mesh.self, ref }
+    this.own.set(ref, record)
+    this.#announce(ref)
+    this.indexes[record.kind]?.added(record, former)
+  }
+
+  remove(ref: number): void {
+    const record = this.own.get(ref)
+    if (record === undefined) return
+    this.own.delete(ref)
+    this.#counts[record.kind]--
+    this.#announce(ref)
+    this.indexes[record.kind]?.removed(record)
+  }
+
+  /** Emits once every reachable peer has sent its records. */
+  synced(): Observable<void> {
+    return this.#wait(this.#syncWaiters, 0)
+  }
+
+  /** Emits once every reachable peer has the record that was added in this task. */
+  confirmed(): Observable<void> {
+    return this.#wait(this.#confirmWaiters, this.version)
+  }
+
+  opened(association: Association): void {
+    if (association.pid === this.#mesh.pid) return
+    const sender = new RecordSender(association, this)
+    this.#views.set(association, { sender, records: new Map(), state: 'loading', confirmed: 0 })
+  }
+
+  received(association: Association, message: Message): boolean {
+    const [type, number, mustConfirm] = message.fields
+    const view = this.#views.get(association)
+    if (view === undefined || !isCount(number)) return false
+    if (type === MESSAGE.record) return this.#onRecord(association, view, number, message)
+    if (type === MESSAGE.confirm) view.confirmed = number
+    else if (type === MESSAGE.mark) {
+      if (mustConfirm === true) association.send([MESSAGE.confirm, number])
+      if (view.state === 'loading') {
+        this.#setState(view, 'shown')
+        for (const index of Object.values(this.indexes)) index.loaded?.(association)
+      }
+    } else return false
+    this.#scheduleCheck()
+    return true
+  }
+
+  away(association: Association, awayMs: number): number {
+    if (awayMs < GRACE_MS) return GRACE_MS
+    const view = this.#views.get(association)
+    if (view?.state === 'shown') this.#setState(view, 'hidden')
+    return Infinity
+  }
+
+  changed(pid: Pid): void {
+    const peer = this.#mesh.peers.get(pid)
+    const view = this.#views.get(peer?.association)
+    if (view?.state === 'hidden' && peer?.isAway === false) this.#setState(view, 'shown')
+    this.#scheduleCheck()
+  }
+
+  lost(association: Association): void {
+    const view = this.#views.get(association)
+    this.#views.delete(association)
+    if (view !== undefined) this.#setState(view, 'loading')
+  }
+
+  #announce(ref: number): void {
+    this.version++
+    for (const { sender } of this.#views.values()) sender.changed(ref)
+  }
+
+  #onRecord(owner: Association, view: View, ref: number, message: Message): boolean {
+    const former = view.records.get(ref)
+    if (message.fields.length === 2) {
+      view.records.delete(ref)
+      if (former !== undefined) this.#indexOf(view.state, former)?.removed(former)
+      return true
+    }
+    const content = contentOf(message)
+    if (content === undefined || (former !== undefined && !isSameKey(former, content))) return false
+    // Twice the limit: a coalesced addition may pass the removal that made room for it.
+    if (view.records.size >= 2 * KINDS.length * RECORDS_MAX) return false
+    const record = { ...content, owner, ref }
+    view.records.set(ref, record)
+    this.#indexOf(view.state, record)?.added(record, former)
+    return true
+  }
+
+  #setState(view: View, state: View['state']): void {
+    const former = view.state
+    view.state = state
+    for (const record of view.records.values()) {
+      const [before, after] = [this.#indexOf(former, record), this.#indexOf(state, record)]
+      if (before === after) continue
+      before?.removed(record)
+      after?.added(record)
+    }
+  }
+
+  /** Topics keep queuing for a hidden peer, which would not learn what it has missed. */
+  #indexOf(state: View['state'], { kind }: Content): RecordIndex | undefined {
+    const isHidden = state === 'hidden' && (kind === 'offer' || kind === 'presence')
+    return state === 'loading' || isHidden ? undefined : this.indexes[kind]
+  }
+
+  #wait(waiters: Map<() => void, number>, version: number): Observable<void> {
+    return new Observable((subscriber) => {
+      const done = (): void => {
+        subscriber.next()
+        subscriber.complete()
+      }
+      this.#mesh.connect()
+      waiters.set(done, version)
+      this.#scheduleCheck()
+      return () => void waiters.delete(done)
+    })
+  }
+
+  #scheduleCheck(): void {
+    if (this.#isCheckScheduled || this.#syncWaiters.size + this.#confirmWaiters.size === 0) return
+    this.#isCheckScheduled = true
+    this.#mesh.environment.microtask(() => {
+      this.#isCheckScheduled = false
+      if (!this.#mesh.isChanging) this.#check()
+    })
+  }
+
+  #check(): void {
+    let confirmed = this.version
+    for (const { isReachable, association } of this.#mesh.peers.values()) {
+      if (!isReachable) continue
+      const view = this.#views.get(association)
+      if (view === undefined || view.state === 'loading') return
+      confirmed = Math.min(confirmed, view.confirmed)
+    }
+    for (const done of [...this.#syncWaiters.keys()]) done()
+    for (const [done, version] of this.#confirmWaiters) {
+      if (version > confirmed) break
+      done()
+    }
+  }
+}
+
+function contentOf({ fields, values: [value] }: Message): Content | undefined {
+  const [, , index, name, key, headers] = fields
+  const kind = isCount(index) ? KINDS[index] : undefined
+  if (kind === undefined || !isText(name) || !isText(key) || !isHeaders(headers)) return undefined
+  if (value !== undefined && value.end - value.start > LENGTH_BYTES + RECORD_BYTES_MAX)
+    return undefined
+  return { kind, name, key, headers, value: value && copyOf(value) }
+}
+
+/** The name of a service has a prefix. */
+function isText(value: unknown): value is string {
+  return typeof value === 'string' && value.length <= 2 * TEXT_BYTES_MAX
+}
+
+function isSameKey(one: Content, other: Content): boolean {
+  return one.kind === other.kind && one.name === other.name && one.key === other.key
+}

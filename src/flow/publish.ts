@@ -1,0 +1,103 @@
+/** The operator `publish` and the creation function `listen`. */
+import { type MonoTypeOperatorFunction, type Observable, of, tap } from 'rxjs'
+import { A_FUNCTION, A_SINK, anyOf, checkArgument, checkOptions } from '../model/check-arguments.ts'
+import type { RejectedMessage } from '../operators/decode-message.ts'
+import { decodeOrRefuse } from '../operators/internal/decode-with.ts'
+import { traceHandler } from '../operators/internal/send-replies.ts'
+import { type Sink, emitOrFail } from '../operators/internal/sink.ts'
+import type { Mailbox } from '../ports/mailbox.ts'
+import type { AnySchema, InputOf, OutputOf } from '../ports/schema.ts'
+import { type TopicDefinition, checkDefinition, decoderOf } from './definitions.ts'
+import { flowOf } from './flow.ts'
+import { PUBLISH_RULES, type PublishOptions, headersOf } from './outgoing-headers.ts'
+import { A_PATTERN, A_SUBJECT } from './topics/subjects.ts'
+import type { Missed, TopicMessage } from './topics/topics.ts'
+
+/** Options of `listen`. */
+export interface ListenOptions {
+  /** Called once, when every reachable peer knows of this listener. */
+  readonly ready?: Sink<void> | undefined
+  /** Receives each gap: dropped messages, or a publisher that was lost. */
+  readonly missed?: Sink<Missed> | undefined
+  /** Receives each message that does not match the schema. Default: a warning for the first. */
+  readonly rejected?: Sink<RejectedMessage> | undefined
+}
+
+const LISTEN = { optional: { ready: A_SINK, missed: A_SINK, rejected: A_SINK } }
+const SUBJECTS = anyOf(A_SUBJECT, A_FUNCTION)
+
+/**
+ * Publishes each value to the nodes that listen to its subject, this one included, and emits it.
+ *
+ *     orders.pipe(publish(node, Orders, (order) => `eu.${order.state}`)).subscribe()
+ *
+ * Delivery is at most once and in the publisher's order. A slow listener never slows a publisher:
+ * what does not fit its queue, or cannot be encoded, is a dead letter. A node that has just started
+ * knows no listeners yet: see `synced`.
+ *
+ * @param subject up to 16 tokens between dots, or a function that returns them
+ * @returns an operator that completes when the node closes, and errors with `INVALID_ARGUMENT` if
+ *   the function returns an invalid subject
+ * @throws ClusterError `INVALID_ARGUMENT` for an argument that is not valid
+ */
+export function publish<Value extends AnySchema, T extends InputOf<Value> = InputOf<Value>>(
+  node: Mailbox<unknown, never>,
+  definition: TopicDefinition<Value>,
+  subject: string | ((value: T) => string),
+  options: PublishOptions<T> = {},
+): MonoTypeOperatorFunction<T> {
+  const flow = flowOf('publish', node)
+  checkDefinition('publish', definition, 'topic')
+  checkArgument('publish', 'subject', subject, SUBJECTS)
+  checkOptions('publish', options, { optional: PUBLISH_RULES })
+  const send = (value: T): void => {
+    const to = typeof subject === 'string' ? subject : subject(value)
+    if (to !== subject) checkArgument('publish', 'subject', to, A_SUBJECT)
+    flow.topics.publish(definition.name, to, value, headersOf('publish', node, options, value))
+  }
+  return (source) =>
+    flow.whileOpen((subscriber) => {
+      flow.topics.announce(definition.name)
+      return source.pipe(tap(send)).subscribe(subscriber)
+    })
+}
+
+/**
+ * Emits the messages of a topic whose subject matches a pattern. Nothing is replayed.
+ *
+ *     listen(node, Orders, 'eu.*', { ready, missed }).subscribe(({ pid, subject, msg }) => {})
+ *
+ * @param pattern a subject in which `*` stands for one token, and a final `>` for one or more.
+ *   Default: `>`
+ * @returns completes when the node closes. Errors with `OVERLOADED` beyond 10,000 listeners
+ * @throws ClusterError `INVALID_ARGUMENT` for an argument that is not valid
+ */
+export function listen<Value extends AnySchema>(
+  node: Mailbox<unknown, never>,
+  definition: TopicDefinition<Value>,
+  pattern = '>',
+  options: ListenOptions = {},
+): Observable<TopicMessage<OutputOf<Value>>> {
+  const flow = flowOf('listen', node)
+  checkDefinition('listen', definition, 'topic')
+  checkArgument('listen', 'pattern', pattern, A_PATTERN)
+  checkOptions('listen', options, LISTEN)
+  const { ready, missed, rejected = flow.warnOfRejected(definition) } = options
+  const decode = decoderOf(definition.value)
+  return flow.whileOpen<TopicMessage>((subscriber) => {
+    const next = (envelope: TopicMessage): void => {
+      const decoded = decodeOrRefuse(decode, envelope.msg)
+      if (!('value' in decoded)) return emitOrFail(subscriber, rejected, { envelope, ...decoded })
+      const message =
+        decoded.value === envelope.msg ? envelope : { ...envelope, msg: decoded.value }
+      if (message.headers === undefined) subscriber.next(message)
+      else traceHandler(node, message, () => of(message)).subscribe((one) => subscriber.next(one))
+    }
+    const listener = { next, missed: (gap: Missed) => emitOrFail(subscriber, missed, gap) }
+    subscriber.add(flow.topics.listen(definition.name, pattern, listener))
+    if (ready === undefined) return
+    subscriber.add(
+      flow.directory.confirmed().subscribe(() => emitOrFail(subscriber, ready, undefined)),
+    )
+  }) as Observable<TopicMessage<OutputOf<Value>>>
+}

@@ -1,0 +1,120 @@
+/** The creation function `serve`. */
+import { type Observable, type ObservableInput, defer } from 'rxjs'
+import { messageOf } from '../base/thrown-text.ts'
+import {
+  AN_OBSERVABLE,
+  A_FUNCTION,
+  A_SINK,
+  checkArgument,
+  checkOptions,
+  countFrom,
+  integerFrom,
+} from '../model/check-arguments.ts'
+import type { Envelope } from '../model/envelope.ts'
+import type { Pausable } from '../operators/bounded-merge-map.ts'
+import type { RejectedMessage } from '../operators/decode-message.ts'
+import { decodeOrRefuse } from '../operators/internal/decode-with.ts'
+import { invalidRequest } from '../operators/internal/reply-error.ts'
+import { type FailedReply, traceHandler } from '../operators/internal/send-replies.ts'
+import { AN_OVERFLOW } from '../operators/internal/service-rules.ts'
+import { type Sink, emitTo } from '../operators/internal/sink.ts'
+import type { HandlerContext } from '../ports/flow-port.ts'
+import type { Mailbox } from '../ports/mailbox.ts'
+import type { AnySchema, InputOf, OutputOf } from '../ports/schema.ts'
+import { type StreamDefinition, checkDefinition, decoderOf } from './definitions.ts'
+import { flowOf } from './flow.ts'
+import type { Service } from './streams/providers.ts'
+import { DEFAULT_BUFFERING } from './streams/served-stream.ts'
+import { sourceOf } from './streams/source.ts'
+
+/** Options of `serve`. */
+export interface ServeOptions<Request = unknown> {
+  /** How many streams may run at once; further ones are refused. Default: Infinity. */
+  readonly concurrency?: number | undefined
+  /**
+   * At its first value, `serve` withdraws its offer, refuses new streams, and completes after the
+   * running ones. With `node.closing`, `close()` waits for them, up to `closeTimeoutMs`.
+   */
+  readonly until?: Observable<unknown> | undefined
+  /** The values of an Observable that one stream buffers beyond its demand. Default: 5,000. */
+  readonly bufSize?: number | undefined
+  /** The encoded bytes that one stream buffers. Default: 8 MiB. */
+  readonly bufBytes?: number | undefined
+  /**
+   * What a full buffer does. Dropping leaves gaps in the stream. `{ pause }` pauses the source, and
+   * fails if the buffer doubles all the same. Default: `error`, with the code `BUFFER_FULL`.
+   */
+  readonly overflow?:
+    'error' | 'drop-oldest' | 'drop-newest' | { readonly pause: Pausable } | undefined
+  /** Receives each request that does not match its schema. Its sender gets an error anyway. */
+  readonly rejected?: Sink<RejectedMessage> | undefined
+  /** Receives each stream that failed here, with the original error. */
+  readonly failed?: Sink<FailedReply<Request>> | undefined
+}
+
+const OPTIONS = {
+  optional: {
+    concurrency: countFrom({ min: 1 }),
+    until: AN_OBSERVABLE,
+    bufSize: integerFrom({ min: 1 }),
+    bufBytes: integerFrom({ min: 1 }),
+    overflow: AN_OVERFLOW,
+    rejected: A_SINK,
+    failed: A_SINK,
+  },
+}
+
+/**
+ * Serves a stream while it is subscribed to, and offers it to `oneOf`. Each subscription of
+ * `observe` on any node runs the handler once.
+ *
+ *     serve(node, Ticks, ({ msg }) => ticksOf(msg)).subscribe()
+ *     serve(node, Rows, async function* ({ msg }, { signal }) {
+ *       yield* query(msg, { signal })
+ *     }).subscribe()
+ *
+ * Iterables and async iterables are pulled on demand. An Observable cannot be slowed, so its values
+ * are buffered. A promise is one value. An error of a handler ends only its own stream.
+ *
+ * @returns emits nothing, and completes when the node closes or `until` has drained it. Errors with
+ *   `INVALID_ARGUMENT` if the node already serves this name. Unsubscribing ends the running streams
+ * @throws ClusterError `INVALID_ARGUMENT` for an argument that is not valid
+ */
+export function serve<Request extends AnySchema, Value extends AnySchema>(
+  node: Mailbox<unknown, never>,
+  definition: StreamDefinition<Request, Value>,
+  handler: (
+    request: Envelope<OutputOf<Request>>,
+    context: HandlerContext,
+  ) => ObservableInput<InputOf<Value>>,
+  options: ServeOptions<OutputOf<Request>> = {},
+): Observable<never> {
+  const flow = flowOf('serve', node)
+  checkDefinition('serve', definition, 'stream')
+  checkArgument('serve', 'handler', handler, A_FUNCTION)
+  checkOptions('serve', options, OPTIONS)
+  const { concurrency = Infinity, until, rejected, failed, overflow = 'error' } = options
+  const { bufSize = DEFAULT_BUFFERING.bufSize, bufBytes = DEFAULT_BUFFERING.bufBytes } = options
+  const name = `stream ${definition.name}`
+  const decode = decoderOf(definition.request)
+  const run: Service['run'] = (raw, stream, guarded) => {
+    const decoded = decodeOrRefuse(decode, raw.msg)
+    if (!('value' in decoded)) {
+      guarded(() => emitTo(rejected, { envelope: raw, issues: decoded.issues }))
+      throw invalidRequest(decoded.issues)
+    }
+    const envelope = { ...raw, msg: decoded.value as OutputOf<Request> }
+    stream.onFailed = (error, isLate) => {
+      if (failed !== undefined) guarded(() => emitTo(failed, { envelope, error }))
+      else if (isLate)
+        flow.mesh.environment.warn?.(`the clean-up of ${name} failed: ${messageOf(error)}`)
+    }
+    const onLateError = (error: unknown): void => stream.onFailed?.(error, true)
+    return traceHandler(node, envelope, () =>
+      sourceOf(handler(envelope, stream.context), stream, onLateError),
+    )
+  }
+  const buffering = { bufSize, bufBytes, overflow }
+  const service = { name, isRequest: false, offer: true, buffering, until, run }
+  return defer(() => flow.providers.provide({ ...service, slots: { concurrency, running: 0 } }))
+}

@@ -1,0 +1,252 @@
+/** The provider's end of one stream: buffers encoded values, and sends them as demand allows. */
+import { type Observable, Subject, type Unsubscribable, takeUntil } from 'rxjs'
+import type { ReplyError } from '../../model/envelope.ts'
+import type { Pausable } from '../../operators/bounded-merge-map.ts'
+import { CallContext } from '../../operators/internal/handler-context.ts'
+import { replyErrorOf } from '../../operators/internal/reply-error.ts'
+import { type Association, PEER_BYTES_MAX, type Writer } from '../association/association.ts'
+import { type Bytes, type CellCodec, CellQueue } from '../association/cells.ts'
+import {
+  type Fields,
+  MESSAGE,
+  PACKET_BYTES,
+  PACKET_VALUES,
+  type PacketWriter,
+} from '../association/packet.ts'
+import type { FlowCounters } from '../counters.ts'
+import type { Demand } from './source.ts'
+
+/** What a stream does with values of an Observable that exceed the demand. */
+export interface Buffering {
+  readonly bufSize: number
+  readonly bufBytes: number
+  readonly overflow: 'error' | 'drop-oldest' | 'drop-newest' | { readonly pause: Pausable }
+}
+
+/** The buffering of a stream that sets none. */
+export const DEFAULT_BUFFERING: Buffering = {
+  bufSize: 5_000,
+  bufBytes: 8 * 2 ** 20,
+  overflow: 'error',
+}
+
+/** What the streams to one peer share. */
+export interface ServedPeer {
+  readonly association: Association
+  readonly codec: CellCodec
+  readonly counters: FlowCounters
+  readonly streams: Map<number, ServedStream>
+  /** What all of them have buffered. */
+  bytes: number
+  lastOpened: number
+}
+
+/** What distinguishes one stream. */
+export interface ServedSetup {
+  readonly id: number
+  readonly graceMs: number
+  readonly isRequest: boolean
+  readonly buffering: Buffering
+  readonly onReleased: () => void
+}
+
+/** Its end follows its last value, also if that is an error. */
+export class ServedStream implements Writer, Demand {
+  isQueued = false
+  pull: (() => void) | undefined
+  /** `isLate`: the stream has ended, so its subscriber does not learn of the error. */
+  onFailed: ((error: unknown, isLate: boolean) => void) | undefined
+  readonly context = new CallContext()
+  readonly setup: ServedSetup
+  readonly #peer: ServedPeer
+  readonly #queue = new CellQueue()
+  readonly #stop = new Subject<void>()
+  #phase: 'running' | 'stopped' | 'ending' | 'ended' | 'released' = 'running'
+  #error: ReplyError | undefined
+  #mustAccept = false
+  #limit = 0
+  #byteLimit = 0
+  #sent = 0
+  #sentBytes = 0
+  #paused: Unsubscribable | undefined
+
+  constructor(peer: ServedPeer, setup: ServedSetup) {
+    this.#peer = peer
+    this.setup = setup
+  }
+
+  /** An iterator is read one packet ahead, and never beyond the demand. */
+  get wantsMore(): boolean {
+    const { length, bytes } = this.#queue
+    if (this.#isBeyondDemand || length >= PACKET_VALUES || bytes >= PACKET_BYTES) return false
+    return length === 0 || this.#peer.bytes < PEER_BYTES_MAX / 2
+  }
+
+  /** Tells the subscriber that the handler runs, even if no value follows soon. */
+  accept(): void {
+    this.#mustAccept = true
+    this.#peer.association.schedule(this)
+  }
+
+  start(source: Observable<unknown>): void {
+    // `takeUntil` also stops a source that emits before `subscribe` returns.
+    source.pipe(takeUntil(this.#stop)).subscribe({
+      next: (value) => this.#next(value),
+      error: (error: unknown) => this.#fail(error),
+      complete: () => this.#end(),
+    })
+  }
+
+  demand(limit: number, byteLimit: number): void {
+    this.#limit = Math.max(this.#limit, limit)
+    this.#byteLimit = Math.max(this.#byteLimit, byteLimit)
+    this.written()
+  }
+
+  /** Tears down the source. What it has emitted is still sent. */
+  stopSource(): void {
+    if (this.#phase !== 'running') return
+    this.#phase = 'stopped'
+    this.#tearDown()
+  }
+
+  /** Ends the stream now, with an error, unless its own end is about to leave. */
+  abort({ code, message }: ReplyError): void {
+    if (this.#phase === 'ending' && this.#sent + this.#queue.length <= this.#limit) return
+    this.release([MESSAGE.end, this.setup.id, this.#sent, code, message])
+  }
+
+  /** Ends the stream now. @param last the message that tells the subscriber */
+  release(last?: Fields): void {
+    const phase = this.#phase
+    if (phase === 'released') return
+    this.#phase = 'released'
+    this.#peer.streams.delete(this.setup.id)
+    this.#peer.bytes -= this.#queue.bytes
+    this.#queue.clear()
+    if (last !== undefined && phase !== 'ended') this.#peer.association.send(last)
+    if (phase === 'running') this.#tearDown()
+    this.#resume()
+    this.setup.onReleased()
+  }
+
+  write(packet: PacketWriter): void {
+    if (this.#phase === 'released') return
+    const { id } = this.setup
+    if (this.#mustAccept || this.#canSend) packet.message([MESSAGE.values, id, this.#sent])
+    this.#mustAccept = false
+    while (this.#canSend) {
+      const cell = this.#shift()
+      packet.value(cell)
+      this.#peer.codec.recycle(cell)
+      this.#sent++
+      this.#sentBytes += cell.end - cell.start
+      this.#peer.counters.valuesSent++
+      if (packet.isFull) break
+    }
+    if (this.#phase !== 'ending' || this.#queue.length > 0) return
+    const error = this.#error === undefined ? [] : [this.#error.code, this.#error.message]
+    packet.message([MESSAGE.end, id, this.#sent, ...error])
+    this.#phase = 'ended'
+  }
+
+  written(): void {
+    if (this.#phase === 'ended') return this.release()
+    if (this.#canSend) this.#peer.association.schedule(this)
+    if (this.#paused !== undefined && !this.#isFull(0.5)) this.#resume()
+    this.pull?.()
+  }
+
+  get #canSend(): boolean {
+    return this.#queue.length > 0 && this.#sent < this.#limit && this.#sentBytes < this.#byteLimit
+  }
+
+  get #isBeyondDemand(): boolean {
+    const { length, bytes } = this.#queue
+    return this.#sent + length >= this.#limit || this.#sentBytes + bytes >= this.#byteLimit
+  }
+
+  #isFull(share: number): boolean {
+    const { bufSize, bufBytes } = this.setup.buffering
+    const { length, bytes } = this.#queue
+    if (length === 0) return false
+    if (this.#sent + length - this.#limit >= share * bufSize) return true
+    // Stalled streams get three quarters, so that they cannot fail one that keeps up.
+    const peerBytes = this.#isBeyondDemand ? 0.75 * PEER_BYTES_MAX : PEER_BYTES_MAX
+    return bytes >= share * bufBytes || this.#peer.bytes >= share * peerBytes
+  }
+
+  #next(value: unknown): void {
+    if (this.pull === undefined && this.#isFull(1) && !this.#makeRoom()) return
+    const { association, codec } = this.#peer
+    const cell = codec.tryEncode(value, association.carrier.limits)
+    if (this.#phase !== 'running') return
+    if ('reason' in cell) {
+      const code = this.setup.isRequest ? 'REPLY_NOT_SENT' : 'NOT_DELIVERED'
+      this.#giveUp(code, `a value was not sent: ${cell.reason} (${cell.detail})`)
+      return
+    }
+    this.#queue.push(cell)
+    this.#peer.bytes += cell.end - cell.start
+    if (this.#canSend) association.schedule(this)
+  }
+
+  /** @returns whether the new value is kept */
+  #makeRoom(): boolean {
+    const { overflow } = this.setup.buffering
+    if (typeof overflow === 'object' && !this.#isFull(2)) {
+      this.#paused ??= overflow.pause.pause()
+      return true
+    }
+    if (overflow === 'drop-oldest') {
+      for (; this.#isFull(1); this.#peer.counters.valuesDropped++) this.#shift()
+      return true
+    }
+    if (overflow === 'drop-newest') this.#peer.counters.valuesDropped++
+    else {
+      const { length, bytes } = this.#queue
+      const advice = 'return a generator, which is pulled on demand, or set bufSize or overflow'
+      this.#giveUp(
+        'BUFFER_FULL',
+        `${length} values of ${bytes} bytes wait for the subscriber: ${advice}`,
+      )
+    }
+    return false
+  }
+
+  #shift(): Bytes {
+    const cell = this.#queue.shift()
+    this.#peer.bytes -= cell.end - cell.start
+    return cell
+  }
+
+  #giveUp(code: string, message: string): void {
+    this.#fail(Object.assign(new Error(message), { code }))
+    this.#tearDown()
+  }
+
+  #fail(error: unknown): void {
+    if (this.#phase !== 'running') return
+    this.#error = replyErrorOf(error)
+    this.#end()
+    this.onFailed?.(error, false)
+  }
+
+  #end(): void {
+    if (this.#phase !== 'running') return
+    this.#phase = 'ending'
+    this.#peer.association.schedule(this)
+  }
+
+  #tearDown(): void {
+    // First, so that a generator's `finally` sees it.
+    this.context.abort()
+    this.#stop.next()
+  }
+
+  #resume(): void {
+    const paused = this.#paused
+    this.#paused = undefined
+    paused?.unsubscribe()
+  }
+}

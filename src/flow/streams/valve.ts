@@ -1,0 +1,54 @@
+/** The function `createValve`. */
+/// <reference lib="esnext.disposable" preserve="true" />
+import { Subscription } from 'rxjs'
+
+/** Holds back the streams that were given it as their `valve`. */
+export interface Valve {
+  readonly isPaused: boolean
+  /** Pauses until the result is unsubscribed or disposed. Several pauses add up. */
+  pause(): Subscription & Disposable
+}
+
+/** A valve, with the streams that wait for it. */
+export class OpenValve implements Valve {
+  /** Each is called once, when the valve opens. */
+  readonly waiting = new Set<() => void>()
+  #pauses = 0
+
+  get isPaused(): boolean {
+    return this.#pauses > 0
+  }
+
+  pause(): Subscription & Disposable {
+    this.hold()
+    const paused = new Subscription(() => this.release())
+    return Object.assign(paused, { [Symbol.dispose]: () => paused.unsubscribe() })
+  }
+
+  hold(): void {
+    this.#pauses++
+  }
+
+  release(): void {
+    this.#pauses--
+    // A stream that has to wait again goes to the end, so that all take turns.
+    for (const resume of this.waiting) {
+      if (this.isPaused) return
+      this.waiting.delete(resume)
+      resume()
+    }
+  }
+}
+
+/**
+ * Creates a valve, which carries backpressure from slow work to a remote stream. Without one, a
+ * value counts as consumed once it is emitted, and `concatMap` would buffer without bound.
+ *
+ *     const valve = createValve()
+ *     observe(node, 2, Rows, 'users', { valve })
+ *       .pipe(boundedMergeMap(save, { bufSize: 100, overflow: { pause: valve } }))
+ *       .subscribe()
+ */
+export function createValve(): Valve {
+  return new OpenValve()
+}

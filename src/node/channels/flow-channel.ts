@@ -1,0 +1,51 @@
+/** The channel `rx/flow`, as streams, topics and presence use it. */
+import { FLOW_CHANNEL } from '../../model/channel.ts'
+import type { FlowChannel, FlowHandler, FlowLink } from '../../ports/flow-port.ts'
+import { PEER_HAS_CLOSED } from '../../protocol/link/answers.ts'
+import type { NodeEvents } from '../node-events.ts'
+import type { PeerOutbox } from '../sending/peer-outbox.ts'
+import type { Channels } from './channels.ts'
+
+/** Opens the channel. Until then, peers are refused with `no-channel`. */
+export function openFlowChannel(
+  channels: Channels,
+  events: NodeEvents,
+  handler: FlowHandler,
+): FlowChannel {
+  const pipeline = channels.get(FLOW_CHANNEL)
+  const { dispatcher, deadLetters, receiver } = pipeline
+  const { outboxes } = dispatcher
+  pipeline.onChanged = (pid) => handler.changed(pid)
+  dispatcher.onSettled = (pid, isLost) => handler.settled(pid, isLost)
+  // The inbox completes with the node.
+  pipeline.inbox.envelopes.subscribe((envelope) => handler.received(envelope))
+  return {
+    pids: () => outboxes.keys(),
+    link: (pid) => {
+      const [own, main] = [outboxes.get(pid), channels.main.dispatcher.outboxes.get(pid)]
+      if (own === undefined || main === undefined) return undefined
+      const reason = main.link.reason ?? own.link.reason
+      const { connectedTo: incarnation, accepts } = main
+      return { state: stateOf(own, main), reason, incarnation, accepts }
+    },
+    connect: (pid) => outboxes.get(pid)?.attach(),
+    hangUp: (pid) => void dispatcher.hangUp(pid),
+    send: (envelope) => dispatcher.dispatch(envelope),
+    inFlight: (pid) => outboxes.get(pid)?.inFlight ?? 0,
+    takeHeard: () => receiver.takeHeard(),
+    deadLetter: (fate, envelope) => {
+      if (deadLetters.count(fate, false)) deadLetters.next({ ...fate, envelope: envelope() })
+    },
+    badMessage: (pid, detail) =>
+      events.next({ type: 'bad-frame', pid, detail, channel: FLOW_CHANNEL }),
+  }
+}
+
+function stateOf(own: PeerOutbox, main: PeerOutbox): FlowLink['state'] {
+  if (main.lacksChannels) return 'unsupported'
+  if (own.link.state === 'up') return 'up'
+  if (own.link.reason === PEER_HAS_CLOSED && main.link.state !== 'up') return 'closed'
+  if (main.link.state === 'connecting') return 'connecting'
+  if (main.link.state !== 'up' || own.link.state === 'unresponsive') return 'away'
+  return own.isUnopened ? 'unopened' : 'connecting'
+}

@@ -1,0 +1,96 @@
+/** The two sides of `flow/`: what it needs of a node, and what it offers `request` and `handle`. */
+import type { Observable } from 'rxjs'
+import type { DeadLetter } from '../model/dead-letter.ts'
+import type { Envelope, EnvelopeHeaders, Incarnation, OutgoingEnvelope } from '../model/envelope.ts'
+import type { Limits } from '../model/limits.ts'
+import type { Pid } from '../model/pid.ts'
+
+/** The largest message that a node accepts. */
+export type MessageLimits = Pick<Limits, 'maxMessageBytes' | 'maxMessageValues'>
+
+/** The link to a peer on the channel `rx/flow`. */
+export interface FlowLink {
+  /**
+   * `away`: down or unresponsive. `closed`: the peer has said BYE. `unopened`: it uses nothing of
+   * `flow/`. `unsupported`: it has no channels.
+   */
+  readonly state: 'connecting' | 'up' | 'away' | 'closed' | 'unopened' | 'unsupported'
+  readonly reason: string | undefined
+  /** The process that the main link is connected to. */
+  readonly incarnation: Incarnation | undefined
+  readonly accepts: MessageLimits
+}
+
+/** The callbacks of the channel `rx/flow`. */
+export interface FlowHandler {
+  received(envelope: Envelope): void
+  /** The link of a peer has changed, or the peer was added or removed. */
+  changed(pid: Pid): void
+  /** Envelopes to a peer were delivered, or else some were lost. */
+  settled(pid: Pid, isLost: boolean): void
+}
+
+/** The channel `rx/flow`. */
+export interface FlowChannel {
+  pids(): Iterable<Pid>
+  /** Undefined for a pid that is not a peer. */
+  link(pid: Pid): FlowLink | undefined
+  connect(pid: Pid): void
+  /** Closes the connection to a peer. What is in flight is lost. */
+  hangUp(pid: Pid): void
+  send(envelope: OutgoingEnvelope): void
+  inFlight(pid: Pid): number
+  /** Returns the peers that have sent any frame since the last call. */
+  takeHeard(): ReadonlySet<Pid>
+  /** @param envelope called only if something receives dead letters */
+  deadLetter(fate: Omit<DeadLetter, 'envelope'>, envelope: () => OutgoingEnvelope): void
+  badMessage(pid: Pid, detail: string): void
+}
+
+/** Any node that offers a service: see `oneOf`. */
+export interface OneOf {
+  readonly type: 'one-of'
+  readonly key: string | undefined
+}
+
+/** What a handler gets beside its request. */
+export interface HandlerContext {
+  /** Aborted if the call ends before the handler has: it was cancelled, or a node is gone. */
+  readonly signal: AbortSignal
+}
+
+/** A request that travels as a stream of one value. */
+export interface FlowRequest {
+  readonly target: Pid | OneOf
+  readonly name: string
+  readonly value: unknown
+  readonly headers: EnvelopeHeaders | undefined
+  readonly timeoutMs: number
+  readonly idempotent: boolean
+}
+
+/** The calls that a provider is running. `handle` shares them with requests from its inbox. */
+export interface CallSlots {
+  readonly concurrency: number
+  running: number
+}
+
+/** A `handle`, as a provider of a service. */
+export interface RequestProvider {
+  readonly name: string
+  /** Whether `oneOf` may choose it. Otherwise it serves only requests of its own node. */
+  readonly offer: boolean
+  readonly slots: CallSlots
+  readonly until: Observable<unknown>
+  /** Returns the one reply. May throw. */
+  readonly run: (request: Envelope, context: HandlerContext) => Observable<unknown>
+}
+
+/** The requests that do not go to the inbox of a peer. */
+export interface FlowRequests {
+  /** Returns whether a `handle` of this name is subscribed on this node. */
+  handles(name: string): boolean
+  request(request: FlowRequest): Observable<Envelope>
+  /** Serves while subscribed, and completes once drained. */
+  provide(provider: RequestProvider): Observable<never>
+}
