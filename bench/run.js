@@ -23,6 +23,7 @@ const NAMES = [
   'messaging/large',
   'messaging/broadcast',
   'messaging/flap',
+  'streams/streams',
   'resources/scale',
   'resources/memory',
   'resources/paused',

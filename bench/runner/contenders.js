@@ -13,6 +13,8 @@ import { createRequire } from 'node:module'
 const NEEDS = {
   'nats.js': { packages: ['@nats-io/transport-node', '@nats-io/kv'], programs: ['nats-server'] },
   'nats.js request': { packages: ['@nats-io/transport-node'], programs: ['nats-server'] },
+  grpc: { packages: ['@grpc/grpc-js', '@grpc/proto-loader'], programs: [] },
+  nest: { packages: ['@nestjs/microservices'], programs: [] },
   etcd: { packages: [], programs: ['etcd'] },
   moleculer: { packages: ['moleculer'], programs: [] },
   'node net': { packages: ['msgpackr'], programs: [] },

@@ -9,6 +9,7 @@ const SCENARIOS = {
   store: 'test/scenarios/whole-store-scenario.ts#wholeStoreScenario',
   copies: 'test/scenarios/store-scenario.ts#copiesScenario',
   leases: 'test/scenarios/store-scenario.ts#leasesScenario',
+  flow: 'test/scenarios/flow/flow-scenario.ts#flowScenario',
   delivery: 'test/scenarios/delivery/delivery-scenario.ts#deliveryScenario',
 }
 const NAMES = Object.keys(SCENARIOS).join(', ')

@@ -37,6 +37,11 @@ const SCENARIOS = [
     'test/scenarios/delivery/delivery-scenario.ts#deliveryScenario',
     'test/scenarios/delivery/planted-bugs.ts#DELIVERY_BUGS',
   ],
+  [
+    'flow',
+    'test/scenarios/flow/flow-scenario.ts#flowScenario',
+    'test/scenarios/flow/planted-bugs.ts#FLOW_BUGS',
+  ],
 ]
 
 export async function run({ seeds, runs, only }, log) {

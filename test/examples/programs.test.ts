@@ -43,6 +43,7 @@ describe('npm run example', () => {
     const names = [...stdout.matchAll(/^ {2}([\w-]+) {2}/gm)].map(([, name]) => name)
     expect(names).toEqual([
       'changing-members',
+      'chat',
       'fenced-lock',
       'hello',
       'leader-election',
@@ -54,6 +55,7 @@ describe('npm run example', () => {
       'request-and-reply',
       'service-registry',
       'shared-settings',
+      'worker-pool',
     ])
   })
 
@@ -85,6 +87,21 @@ describe('npm run example', () => {
       'moon: node 2 replied: not for sale',
       expect.stringMatching(/^unknown peer: .*unknown-pid/),
     ])
+  })
+
+  it('chat: users greet the others in their own room', async () => {
+    expect(await outputOf('chat')).toEqual([
+      '[ann in lobby] bob: hello, ann',
+      '[bob in lobby] ann: hello, bob',
+      '[cat in games] dan: hello, cat',
+      '[dan in games] cat: hello, dan',
+    ])
+  })
+
+  it('worker-pool: progress, a cancellation, and a rolling restart that fails no job', async () => {
+    const lines = await outputOf('worker-pool')
+    expect(lines.filter((line) => line.endsWith('%'))).toEqual(['1 %', '2 %', '3 %'])
+    expect(lines).toContainEqual(expect.stringMatching(/^[1-9]\d* jobs during 2 restarts/))
   })
 
   it('quorum: three of five nodes are enough, two are not', async () => {

@@ -30,6 +30,9 @@ import { World } from '../node/world.ts'
 import { instrument } from '../../src/otel/instrument.ts'
 import { replyWith } from '../../src/operators/reply-with.ts'
 import { request } from '../../src/operators/request.ts'
+import { of } from 'rxjs'
+import { listen, observe, presence, publish, serve, track } from '../../src/index.ts'
+import { News, Numbers, Online, see } from '../flow/cluster.ts'
 
 const exporter = new InMemorySpanExporter()
 const provider = new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] })
@@ -238,4 +241,22 @@ describe('the metrics', () => {
     expect(stats).toHaveBeenCalledTimes(1)
     await meterProvider.shutdown()
   })
+})
+
+it('a trace goes through a stream and a topic, and into a presence entry', () => {
+  const [world, one, two] = nodesWith(2, tracer) as [World, ClusterNode, ClusterNode]
+  serve(two, Numbers, () => of(1).pipe(publish(two, News, 'a'))).subscribe()
+  listen(one, News).subscribe(() =>
+    of(1)
+      .pipe(track(one, Online, 'ann'))
+      .subscribe(),
+  )
+  world.run(100)
+  observe(one, 2, Numbers, 0).subscribe()
+  world.run(100)
+  const { values } = see(presence(two, Online))
+  world.run(100)
+  const ids = spans().map((span) => span.spanContext().traceId)
+  expect([ids.length, new Set(ids).size]).toEqual([5, 1])
+  expect(JSON.stringify(values)).toContain(ids[0])
 })

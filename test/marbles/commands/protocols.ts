@@ -24,6 +24,7 @@ import { elect } from '../../../examples/elect.ts'
 import { counter } from './counter.ts'
 import { notes } from './notes.ts'
 import * as t from 'io-ts'
+import { FLOW_PROTOCOLS } from './flow.ts'
 
 /** Elects a leader, and emits the leader that the node knows. */
 const election: Protocol<unknown> = (node, { random, scheduler }) =>
@@ -91,4 +92,5 @@ export const PROTOCOLS: Readonly<Record<string, Protocol<unknown>>> = {
   election,
   suspicion,
   notes,
+  ...FLOW_PROTOCOLS,
 }

@@ -1,0 +1,135 @@
+/** Streams and topics between processes, beside gRPC, NestJS and NATS; and how their cost grows. */
+import { absence } from '../runner/contenders.js'
+import { medians, ratio } from '../runner/contest.js'
+import { withNatsServer } from '../runner/nats-server.js'
+import { WorkerPool, nowMs } from '../runner/worker-pool.js'
+import { freePorts } from '../../harness/ports.js'
+
+const ENDS = new URL('./ends-worker.js', import.meta.url)
+const GROWTH = new URL('./growth-worker.js', import.meta.url)
+/** A publisher is never slowed, so the benchmark waits for the listeners after this many. */
+const UNHEARD_MAX = 50_000
+const OURS = 'rx-cluster'
+/** `share` is the part of `--values` that a case sends. */
+const CASES = {
+  stream: { others: ['grpc', 'nest'], share: 1 },
+  large: { others: ['grpc'], share: 1 / 50, bytes: 64 * 1024 },
+  topic: { others: ['nats.js'], share: 1, listeners: 1 },
+  fanOut: { others: ['nats.js'], share: 1 / 4, listeners: 8 },
+}
+
+export const about = 'streams and topics, beside gRPC, NestJS and NATS'
+
+export const options = {
+  values: { default: 200_000, min: 1_000, about: 'values of one run' },
+  runs: { default: 3, about: 'runs of each contender, after a warm-up' },
+  stall: { default: 60, about: 'seconds for which a subscriber stalls' },
+}
+
+/**
+ * @param {{ values: number, runs: number, stall: number }} settings
+ * @param {(line: string) => void} log
+ * @returns {Promise<Record<string, any>>}
+ */
+export async function run({ values, runs, stall }, log) {
+  const rates = {}
+  await withNatsServer(async ({ natsUrl }) => {
+    for (const [name, { others, share, ...rest }] of Object.entries(CASES)) {
+      for (const reason of others.map(absence).filter(Boolean)) log(reason)
+      const names = [OURS, ...others.filter((other) => absence(other) === undefined)]
+      const setup = { natsUrl, count: Math.round(values * share), ...rest }
+      rates[name] = await withPool((pool) => contest(pool, names, setup, runs))
+      log(`${name}: ${JSON.stringify(rates[name])}`)
+    }
+  })
+  const versus = (name, other) => ratio(rates[name][OURS], rates[name][other])
+  return {
+    name: 'streams',
+    rates: Object.fromEntries(Object.entries(rates).map(([name, all]) => [name, medians(all)])),
+    vsGrpc: versus('stream', 'grpc'),
+    vsNest: versus('stream', 'nest'),
+    largeVsGrpc: versus('large', 'grpc'),
+    topicVsNats: versus('topic', 'nats.js'),
+    fanOutVsNats: versus('fanOut', 'nats.js'),
+    growth: await withPool((pool) => pool.start(GROWTH).call('measure', { values, runs })),
+    stall: await withPool((pool) => measureStall(pool, stall, values)),
+  }
+}
+
+/** @type {(result: Record<string, any>) => string[]} */
+export function lines({ rates, growth, stall }) {
+  const rate = ([name, value]) => `${name} ${value.toLocaleString('en-US')}/s`
+  return [
+    ...Object.entries(rates).map(
+      ([name, all]) => `  ${name.padEnd(9)} ${Object.entries(all).map(rate).join(', ')}`,
+    ),
+    ...Object.entries(growth).map(
+      ([name, { sizes, micros }]) =>
+        `  ${name.padEnd(9)} ${micros.join(' and ')} µs of CPU among ${sizes.join(' and ')}`,
+    ),
+    `  stall     ${stall.seconds} s: the processes grow by ${stall.grownMiB.join(' and ')} MiB; another stream has ${stall.otherStream} of its rate`,
+  ]
+}
+
+/** @type {<T>(work: (pool: WorkerPool) => Promise<T>) => Promise<T>} */
+function withPool(work) {
+  const pool = new WorkerPool()
+  return work(pool).finally(() => pool.terminate())
+}
+
+/**
+ * Starts the sender and the receivers of one contender.
+ *
+ * @param {WorkerPool} pool
+ * @param {string} name
+ * @param {{ count: number, listeners?: number }} setup
+ */
+async function start(pool, name, setup) {
+  const length = 1 + (setup.listeners ?? 1)
+  const all = Array.from({ length }, () => pool.start(ENDS, { execArgv: ['--expose-gc'] }))
+  const ports = await freePorts(length)
+  await Promise.all(
+    all.map((one, pid) => one.call('open', { name, pid, port: ports[pid], ...setup })),
+  )
+  await Promise.all(all.map((one) => one.call('connect', ports)))
+  const [sender, ...receivers] = all
+  const measure = async () => {
+    const startMs = nowMs()
+    if (setup.listeners === undefined) await receivers[0].call('stream')
+    else {
+      for (let left = setup.count; left > 0; left -= UNHEARD_MAX) {
+        const count = Math.min(left, UNHEARD_MAX)
+        await Promise.all([
+          sender.call('publish', count),
+          ...receivers.map((one) => one.call('hear', count)),
+        ])
+      }
+    }
+    return (1_000 * setup.count) / (nowMs() - startMs)
+  }
+  await measure()
+  return { all, measure }
+}
+
+/** @type {(pool: WorkerPool, names: string[], setup: any, runs: number) => Promise<object>} */
+async function contest(pool, names, setup, runs) {
+  const contenders = []
+  for (const name of names)
+    contenders.push({ name, rates: [], ...(await start(pool, name, setup)) })
+  for (let round = 0; round < runs; round++) {
+    for (const { rates, measure } of contenders) rates.push(await measure())
+  }
+  return Object.fromEntries(contenders.map(({ name, rates }) => [name, rates.map(Math.round)]))
+}
+
+/** @type {(pool: WorkerPool, seconds: number, count: number) => Promise<object>} */
+async function measureStall(pool, seconds, count) {
+  const { all, measure } = await start(pool, OURS, { count })
+  const alone = await measure()
+  const before = await pool.callAll('memory')
+  await all[1].call('stall')
+  await new Promise((resolve) => setTimeout(resolve, seconds * 1_000))
+  const after = await pool.callAll('memory')
+  const grownMiB = after.map((bytes, index) => ratio([bytes - before[index]], [2 ** 20]))
+  return { seconds, grownMiB, otherStream: ratio([await measure()], [alone]) }
+}
