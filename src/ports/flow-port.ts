@@ -39,6 +39,8 @@ export interface FlowChannel {
   /** Closes the connection to a peer. What is in flight is lost. */
   hangUp(pid: Pid): void
   send(envelope: OutgoingEnvelope): void
+  /** Writes what was sent to a peer now, instead of at the end of the task. */
+  flush(pid: Pid): void
   inFlight(pid: Pid): number
   /** Returns the peers that have sent any frame since the last call. */
   takeHeard(): ReadonlySet<Pid>

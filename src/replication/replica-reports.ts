@@ -19,8 +19,7 @@ export class ReplicaReports {
 
   /** @param text the rest of a sentence about the replica */
   warn(text: string): void {
-    const node = servicesOf(this.#mailbox) as { warn?: (text: string) => void } | undefined
-    const warn = node?.warn ?? systemEnvironment.warn
+    const { warn } = servicesOf(this.#mailbox) ?? systemEnvironment
     warn?.(`node ${this.#mailbox.pid}: the replica of ${this.#group} ${text}`)
   }
 

@@ -19,6 +19,9 @@ export const PEER_BYTES_MAX = 64 * 2 ** 20
 const WINDOW_PACKETS = 64
 const WINDOW_BYTES = 4 * 2 ** 20
 const CONTROL_SHARE = 4
+/** Half of the default demand leaves early, so that both ends work at the same time. */
+const EARLY_VALUES = 512
+const EARLY_BYTES = 2 ** 19
 /** What a queued control message is counted as, beside its value. */
 const CONTROL_BYTES = 256
 
@@ -64,6 +67,8 @@ export interface Carrier {
   readonly isAway: boolean
   /** @returns the number of envelopes that the packet took */
   send(packet: Uint8Array): number
+  /** Writes what was sent now, instead of at the end of the task. */
+  flush?(): void
   /** Ends the association, later, because of the peer's behaviour. */
   fail(detail: string): void
 }
@@ -163,6 +168,7 @@ export class Association {
 
   readonly #flush = (): void => {
     const packet = this.#packet
+    let [values, bytes] = [0, 0]
     while (!this.isIdle && this.#hasRoom(this.#control.length > 0 ? CONTROL_SHARE : 1)) {
       while (this.#control.length > 0 && !packet.isFull) {
         const [fields, value] = this.#control.shift() as [Fields, Bytes | undefined]
@@ -176,7 +182,13 @@ export class Association {
         writer.write(packet)
         served.push(writer)
       }
+      values += packet.count
+      bytes += packet.values.end
       this.#sendPacket()
+      if (values >= EARLY_VALUES || bytes >= EARLY_BYTES) {
+        this.carrier.flush?.()
+        values = bytes = 0
+      }
       for (const writer of served) writer.written()
     }
     this.#isScheduled = false

@@ -53,9 +53,17 @@ export class CellCodec {
     }
   }
 
-  /** @throws NotDecodableError */
-  decode({ memory, start, end }: Bytes): unknown {
-    return this.#codec.decode(memory, start + LENGTH_BYTES, end)
+  /**
+   * @param isLastUse lets a large binary be a view of the cell
+   * @throws NotDecodableError
+   */
+  decode({ memory, start, end }: Bytes, isLastUse = false): unknown {
+    return this.#codec.decode(
+      memory,
+      start + LENGTH_BYTES,
+      end,
+      isLastUse && end - start >= LARGE_BYTES,
+    )
   }
 
   /** Takes back the memory of a cell of `encode` that nothing reads any more. */

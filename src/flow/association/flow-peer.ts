@@ -136,6 +136,10 @@ export class FlowPeer implements Carrier {
     return count
   }
 
+  flush(): void {
+    this.#channel.flush(this.pid)
+  }
+
   settled(isLost: boolean): void {
     if (isLost) this.#failLater('peer-timeout', `messages to peer ${this.pid} were lost`)
     else if (this.#failure === undefined)

@@ -74,6 +74,11 @@ export class PacketWriter {
     return this.#length >= PACKET_BYTES || this.#count > PACKET_VALUES
   }
 
+  /** Its messages and values. */
+  get count(): number {
+    return this.#count
+  }
+
   /** The values of the last message so far. */
   get values(): Bytes {
     return { memory: this.#memory, start: this.#valuesAt, end: this.#length }
@@ -128,7 +133,9 @@ export function readPacket(memory: Uint8Array, codec: CellCodec): Message[] | un
 /** Returns the value of a cell of a peer, or the error: no decoded value is an `Error`. */
 export function tryDecode(codec: CellCodec, cell: Bytes | undefined): unknown {
   try {
-    return cell === undefined ? new NotDecodableError('the value is missing') : codec.decode(cell)
+    return cell === undefined
+      ? new NotDecodableError('the value is missing')
+      : codec.decode(cell, true)
   } catch (error) {
     if (error instanceof NotDecodableError) return error
     throw error

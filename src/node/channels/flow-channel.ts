@@ -31,6 +31,7 @@ export function openFlowChannel(
     connect: (pid) => outboxes.get(pid)?.attach(),
     hangUp: (pid) => void dispatcher.hangUp(pid),
     send: (envelope) => dispatcher.dispatch(envelope),
+    flush: (pid) => outboxes.get(pid)?.flushNow(),
     inFlight: (pid) => outboxes.get(pid)?.inFlight ?? 0,
     takeHeard: () => receiver.takeHeard(),
     deadLetter: (fate, envelope) => {

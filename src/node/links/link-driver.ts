@@ -202,6 +202,11 @@ export class LinkDriver implements ConnectionHandler {
     this.#flusher.enqueued(awaited)
   }
 
+  /** Writes the queued entries without waiting for the end of the task. */
+  flushNow(): void {
+    LinkDriver.#onFlushDue(this)
+  }
+
   /** DATA from this incarnation of the receiver acknowledges a session. */
   acknowledged(
     session: OutboundSession,

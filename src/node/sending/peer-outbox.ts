@@ -184,6 +184,10 @@ export class PeerOutbox implements SessionObserver {
     return dead
   }
 
+  flushNow(): void {
+    this.#link?.flushNow()
+  }
+
   /** Removes an entry that is still queued. @returns undefined for one that has been sent */
   cancel(entry: Entry): DeadEntry | undefined {
     const dead = cancel(this.#session, entry)
