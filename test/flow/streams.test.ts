@@ -296,7 +296,7 @@ describe('oneOf', () => {
             offer: true,
           }),
         )
-      for (const _call of upTo(500)) on(1, (node) => request(node, oneOf(), Work, 0), 2)
+      for (let left = 500; left > 0; left--) on(1, (node) => request(node, oneOf(), Work, 0), 2)
       expect(calls[3]).toBeLessThan(50)
       expect(Math.min(...calls.slice(1, 3))).toBeGreaterThan(180)
     }),

@@ -26,6 +26,8 @@ const AMBIENT_ALLOWED = [
   // The promise of `close` is made here.
   'src/node/shutdown.ts',
   'src/base/promise-of.ts',
+  // `iterate` exists to return promises.
+  'src/flow/streams/stream-iterator.ts',
   // These replace ambient time by virtual time.
   'src/testing/simulation/time/in-virtual-time.ts',
   'src/testing/simulation/time/rx-time.ts',

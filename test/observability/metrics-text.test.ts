@@ -1,7 +1,7 @@
 /** `metricsText`: the counters of a node as Prometheus reads them. */
 import { BROADCAST } from '../../src/model/pid.ts'
 import { describe, expect, it } from 'vitest'
-import { NODE_METRICS, PEER_METRICS } from '../../src/observability/metrics.ts'
+import { FLOW_METRICS, NODE_METRICS, PEER_METRICS } from '../../src/observability/metrics.ts'
 import { World } from '../node/world.ts'
 import { metricsText } from '../../src/observability/metrics-text.ts'
 import { parseMetrics, valueOf } from './parse-metrics.ts'
@@ -75,7 +75,7 @@ describe('metricsText', () => {
     world.end()
     const path = new URL('../../docs/observability.md', import.meta.url)
     const rows = [...readFileSync(path, 'utf8').matchAll(/^\| `(rx_cluster_\w+)` \| (\w+) \|/gm)]
-    expect(types).toHaveLength(NODE_METRICS.length + PEER_METRICS.length)
+    expect(types).toHaveLength(NODE_METRICS.length + FLOW_METRICS.length + PEER_METRICS.length)
     expect(rows.map(([, name, type]) => [name, type])).toEqual(
       types.map(([, name, type]) => [name, type]),
     )

@@ -107,7 +107,7 @@ export class Call {
     if (this.#isEmitting) return
     const backlog = this.#backlog
     this.#isEmitting = true
-    while (backlog?.length && this.#mayEmit) this.#emit(backlog.shift())
+    while (this.#backlog?.length && this.#mayEmit) this.#emit(this.#backlog.shift())
     this.#isEmitting = false
     if (this.subscriber.closed) return
     if (backlog?.length) this.setup.valve?.waiting.add(this.#drain)
