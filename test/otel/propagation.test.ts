@@ -18,6 +18,8 @@ const provider = new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcess
 const tracer = provider.getTracer('test')
 const TRACE = 'a'.repeat(32)
 const Ask = rx.defineRequest({ name: 'ask', request: z.number(), reply: z.number() })
+const Count = rx.defineStream({ name: 'count', request: z.number(), value: z.number() })
+const News = rx.defineTopic({ name: 'news', value: z.number() })
 
 let one: rx.ClusterNode
 let two: rx.ClusterNode
@@ -40,8 +42,11 @@ beforeEach(async () => {
     instrument(one, { tracer }),
     instrument(two, { tracer }),
     rx.handle(two, Ask, note).subscribe(),
+    rx.serve(two, Count, note).subscribe(),
+    rx.listen(two, News).subscribe(note),
   )
   await Promise.all([one, two].map((node) => firstValueFrom(node.ready())))
+  await Promise.all([one, two].map((node) => firstValueFrom(rx.synced(node))))
   seen = []
   exporter.reset()
 })
@@ -52,7 +57,10 @@ afterEach(async () => {
 
 const CALLS: Record<string, () => Observable<unknown>> = {
   request: () => rx.request(one, 2, Ask, 1),
+  oneOf: () => rx.request(one, rx.oneOf(), Ask, 1),
+  observe: () => rx.observe(one, 2, Count, 1),
   deliver: () => one.deliver({ pid: 2, msg: { request: 'ask', value: 1 } }),
+  publish: () => of(1).pipe(rx.publish(one, News, 'a')),
 }
 
 describe.each(['01', '00'])('with the trace flags %s', (flags) => {
@@ -70,7 +78,7 @@ describe.each(['01', '00'])('with the trace flags %s', (flags) => {
 
 it('carries baggage without a trace', async () => {
   await context.with(propagation.extract(ROOT_CONTEXT, { baggage: 'user=7' }), () =>
-    lastValueFrom(CALLS['deliver']!()),
+    lastValueFrom(CALLS['publish']!()),
   )
   await expect.poll(() => seen, { timeout: 20_000 }).toEqual([[undefined, '7']])
 })
