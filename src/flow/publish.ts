@@ -2,7 +2,6 @@
 import { type MonoTypeOperatorFunction, type Observable, of, tap } from 'rxjs'
 import { A_FUNCTION, A_SINK, anyOf, checkArgument, checkOptions } from '../model/check-arguments.ts'
 import type { RejectedMessage } from '../operators/decode-message.ts'
-import { decodeOrRefuse } from '../operators/internal/decode-with.ts'
 import { traceHandler } from '../operators/internal/send-replies.ts'
 import { type Sink, emitOrFail } from '../operators/internal/sink.ts'
 import type { Mailbox } from '../ports/mailbox.ts'
@@ -86,7 +85,7 @@ export function listen<Value extends AnySchema>(
   const decode = decoderOf(definition.value)
   return flow.whileOpen<TopicMessage>((subscriber) => {
     const next = (envelope: TopicMessage): void => {
-      const decoded = decodeOrRefuse(decode, envelope.msg)
+      const decoded = decode(envelope.msg)
       if (!('value' in decoded)) return emitOrFail(subscriber, rejected, { envelope, ...decoded })
       const message =
         decoded.value === envelope.msg ? envelope : { ...envelope, msg: decoded.value }

@@ -13,7 +13,6 @@ import {
 import type { Envelope } from '../model/envelope.ts'
 import type { Pausable } from '../operators/bounded-merge-map.ts'
 import type { RejectedMessage } from '../operators/decode-message.ts'
-import { decodeOrRefuse } from '../operators/internal/decode-with.ts'
 import { invalidRequest } from '../operators/internal/reply-error.ts'
 import { type FailedReply, traceHandler } from '../operators/internal/send-replies.ts'
 import { AN_OVERFLOW } from '../operators/internal/service-rules.ts'
@@ -98,7 +97,7 @@ export function serve<Request extends AnySchema, Value extends AnySchema>(
   const name = `stream ${definition.name}`
   const decode = decoderOf(definition.request)
   const run: Service['run'] = (raw, stream, guarded) => {
-    const decoded = decodeOrRefuse(decode, raw.msg)
+    const decoded = decode(raw.msg)
     if (!('value' in decoded)) {
       guarded(() => emitTo(rejected, { envelope: raw, issues: decoded.issues }))
       throw invalidRequest(decoded.issues)

@@ -4,7 +4,6 @@ import { A_SINK, checkArgument, checkOptions } from '../model/check-arguments.ts
 import type { EnvelopeHeaders, Incarnation } from '../model/envelope.ts'
 import type { Pid } from '../model/pid.ts'
 import type { RejectedMessage } from '../operators/decode-message.ts'
-import { decodeOrRefuse } from '../operators/internal/decode-with.ts'
 import { type Sink, emitOrFail } from '../operators/internal/sink.ts'
 import type { Mailbox } from '../ports/mailbox.ts'
 import type { AnySchema, InputOf, OutputOf } from '../ports/schema.ts'
@@ -121,7 +120,7 @@ export function presence<Value extends AnySchema>(
       const { key, headers, ref } = record
       const { pid, incarnation } = record.owner
       const msg = tryDecode(flow.mesh.codec, record.value)
-      const decoded = msg instanceof Error ? { issues: [msg.message] } : decodeOrRefuse(decode, msg)
+      const decoded = msg instanceof Error ? { issues: [msg.message] } : decode(msg)
       if (!('value' in decoded)) {
         emitOrFail(subscriber, rejected, {
           envelope: { pid, incarnation, msgId: ref, msg },

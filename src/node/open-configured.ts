@@ -241,8 +241,8 @@ class OpenNode implements ClusterNode {
 
   stats(): Stats {
     const { inbox, dispatcher } = this.#main
-    const ofNode = { lateReplies: inbox.lateReplies, copied: dispatcher.copied, lagMs: this.#lagMs }
-    const stats = aliased({ ...this.#main.stats(), ...ofNode }, { unheard: 'unobserved' })
+    const main = this.#main.stats(inbox.lateReplies, dispatcher.copied, this.#lagMs)
+    const stats = aliased(main, { unheard: 'unobserved' })
     const open = [...this.#channels.open]
     if (open.length === 0) return stats
     const channels = new Map(open.map(([name, channel]) => [name, channel.stats()]))

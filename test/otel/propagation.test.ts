@@ -41,7 +41,7 @@ beforeEach(async () => {
   running.push(
     instrument(one, { tracer }),
     instrument(two, { tracer }),
-    rx.handle(two, Ask, note).subscribe(),
+    rx.handle(two, Ask, note, { offer: true }).subscribe(),
     rx.serve(two, Count, note).subscribe(),
     rx.listen(two, News).subscribe(note),
   )

@@ -1,7 +1,7 @@
 /** The subscriber's end of one stream: emits its values, and renews the demand. */
 import type { Subscriber, Unsubscribable } from 'rxjs'
 import { ClusterError } from '../../model/cluster-error.ts'
-import { type Decode, decodeOrRefuse } from '../../operators/internal/decode-with.ts'
+import type { Decode } from '../../operators/internal/decode-with.ts'
 import type { EncodedMessage } from '../../ports/codec.ts'
 import type { FlowRequest } from '../../ports/flow-port.ts'
 import type { Association } from '../association/association.ts'
@@ -126,7 +126,7 @@ export class Call {
       const { pid, incarnation } = this.#provider as Association
       return subscriber.next({ pid, incarnation, msgId: this.id, re: this.id, msg })
     }
-    const decoded = decodeOrRefuse(this.setup.decode, msg)
+    const decoded = this.setup.decode(msg)
     if (!('value' in decoded)) {
       const { issues } = decoded
       return subscriber.error(this.invalid(`does not match its schema: ${issues[0]}`, issues))

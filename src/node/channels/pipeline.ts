@@ -129,17 +129,22 @@ export class Pipeline {
     this.dispatcher.removePeer(pid)
   }
 
-  /** Returns its counters; those that only the node as a whole has are 0. */
-  stats(): Stats {
+  /** Returns its counters; only the node as a whole has those of the arguments. */
+  stats(lateReplies = 0, copied = 0, lagMs = 0): Stats {
+    // No spread: senders poll this for backpressure.
+    const { sent, delivered, dead, inFlight } = this.dispatcher.counters()
     const { received, unobserved, pauses } = this.inbox
     return {
-      ...this.dispatcher.counters(),
+      sent,
+      delivered,
+      dead,
+      inFlight,
       received,
       unobserved,
-      lateReplies: 0,
-      copied: 0,
+      lateReplies,
+      copied,
       pauses,
-      lagMs: 0,
+      lagMs,
       deadLetters: this.deadLetters.counts(),
       peers: this.dispatcher.stats(),
     }

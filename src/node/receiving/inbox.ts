@@ -22,7 +22,6 @@ import type { ReplyConsumer } from '../../ports/mailbox.ts'
 import { type SenderRate, type SenderRateLimits, SenderRates } from './sender-rates.ts'
 import { ReplyConsumers } from './reply-consumers.ts'
 import { ignoresRejections, wasTaken } from '../../protocol/session/inbound-session.ts'
-import type { Rejection } from '../../protocol/wire/frames.ts'
 import { takeReplies } from './overtaking-replies.ts'
 
 /** The limits of an inbox. */
@@ -278,7 +277,7 @@ export class Inbox implements BatchConsumer {
     }
     cursor.readHeaders()
     const envelope = this.#decode(session, cursor)
-    if ('reason' in envelope) return false
+    if (envelope === undefined) return false
     for (const consumer of consumers) consumer.reply(envelope)
     return true
   }
@@ -364,33 +363,43 @@ export class Inbox implements BatchConsumer {
 
   #takeEntry(pending: PendingBatch, sequence: number): void {
     const { session, cursor } = pending
-    const envelope = this.#decode(session, cursor)
-    if ('reason' in envelope) {
-      pending.addRejection({ sequence, ...envelope })
-      return
-    }
+    const envelope = this.#decode(session, cursor, pending, sequence)
+    if (envelope === undefined) return
     if (cursor.re !== undefined && this.#giveReply(envelope)) return
     if (this.#divert?.(envelope) === true) return
     if (this.#isBuffering) this.#buffered.push(envelope, cursor.envelopeBytes)
     else this.#emit(envelope)
   }
 
-  /** Returns the envelope at a cursor, or why it is rejected. */
-  #decode(session: InboundSession, cursor: EntryCursor): Envelope | Omit<Rejection, 'sequence'> {
+  /** Returns the envelope at a cursor; otherwise rejects the entry, if its batch is given. */
+  #decode(
+    session: InboundSession,
+    cursor: EntryCursor,
+    batch?: PendingBatch,
+    sequence = 0,
+  ): Envelope | undefined {
     const { re, body, start, end, owned, binaries } = cursor
     if (cursor.messageBytes > this.#limits.maxMessageBytes) {
       const limit = `the limit is ${this.#limits.maxMessageBytes}`
-      return { reason: 'too-large', detail: `${cursor.messageBytes} bytes, and ${limit}` }
+      return void batch?.addRejection({
+        sequence,
+        reason: 'too-large',
+        detail: `${cursor.messageBytes} bytes, and ${limit}`,
+      })
     }
     let msg: unknown
     try {
       msg = this.#codec.decode(body, start, end, owned, binaries)
     } catch (error) {
       const { reason, message: detail } = error as NotDecodableError
-      return { reason, detail }
+      return void batch?.addRejection({ sequence, reason, detail })
     }
     if (cursor.isError && (re === undefined || !isReplyError(msg))) {
-      return { reason: 'malformed', detail: 'an error reply needs re, code and message' }
+      return void batch?.addRejection({
+        sequence,
+        reason: 'malformed',
+        detail: 'an error reply needs re, code and message',
+      })
     }
     return this.#envelopeOf(session, cursor, msg)
   }

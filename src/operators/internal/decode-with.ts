@@ -133,12 +133,3 @@ function standardOf(schema: unknown): StandardSchema['~standard'] | undefined {
 function isEither(value: unknown): value is DecodeResult<unknown> {
   return typeof value === 'object' && value !== null && ('right' in value || 'left' in value)
 }
-
-/** A schema that turns out to be asynchronous refuses this value, and no other one. */
-export function decodeOrRefuse<A>(decode: Decode<A>, value: unknown): Decoded<A> {
-  try {
-    return decode(value)
-  } catch (error) {
-    return { issues: [(error as Error).message] }
-  }
-}

@@ -14,7 +14,6 @@ import type { CallSlots, HandlerContext } from '../../ports/flow-port.ts'
 import type { Mailbox } from '../../ports/mailbox.ts'
 import { servicesOf } from '../../ports/node-services.ts'
 import type { RejectedMessage } from '../decode-message.ts'
-import { decodeOrRefuse } from './decode-with.ts'
 import { CallContext } from './handler-context.ts'
 import { errorReply, invalidRequest } from './reply-error.ts'
 import type { RequestDefinition } from './request-definition.ts'
@@ -127,7 +126,7 @@ export class HandlerRun implements CallSlots {
   }
 
   #decode(envelope: Envelope, value: unknown): Envelope | Error {
-    const decoded = decodeOrRefuse(this.#setup.definition.decodeRequest, value)
+    const decoded = this.#setup.definition.decodeRequest(value)
     if ('value' in decoded) return { ...envelope, msg: decoded.value }
     emitOrFail(this.#subscriber, this.#setup.rejected, { envelope, issues: decoded.issues })
     return invalidRequest(decoded.issues)
