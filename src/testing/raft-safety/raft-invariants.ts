@@ -97,6 +97,7 @@ export class RaftInvariants {
       this.#fail(`${pid} starts with a snapshot of entry ${snapshotIndex}, which others lack`)
     }
     if (before === undefined || before.replicaId !== replicaId) return
+    this.#forgetUnsavedFounding(before)
     if (term < before.term) this.#fail(`${pid} was in term ${before.term}, and starts in ${term}`)
     if (recovering !== undefined) {
       this.#lost.set(pid, before)
@@ -117,6 +118,19 @@ export class RaftInvariants {
       }
       this.#persist(before, next.number)
     }
+  }
+
+  /**
+   * Entry 1 is written without an election, so a founder that crashes before it is durable writes
+   * another one in the same term. That is safe only while no replica has the former one.
+   */
+  #forgetUnsavedFounding(before: DiskModel): void {
+    const isSaved = ({ terms }: DiskModel): boolean => terms.length > 1
+    const isPending = ({ pending }: DiskModel): boolean =>
+      pending.some(({ blocks }) => blocks[0]?.first === 1)
+    if (isSaved(before) || !isPending(before)) return
+    const isKnown = [...this.#disks.values()].some((disk) => isSaved(disk) || isPending(disk))
+    if (!isKnown) this.#blocks.delete('1/1')
   }
 
   /** A replica has made a step. */
