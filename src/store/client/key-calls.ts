@@ -213,7 +213,8 @@ export class KeyCalls implements StoreView {
   }
 
   #follow(query: ListQuery): Observable<StoreUpdate> {
-    return this.#list({ ...query, follow: true }, 'linearizable').pipe(
+    const { repaired = EMPTY } = this.#setup.access
+    const updates = this.#list({ ...query, follow: true }, 'linearizable').pipe(
       switchMap((state) =>
         this.#setup.feed.watch(query.prefix, state.revision + 1).pipe(
           map(({ records, next }): StoreUpdate => {
@@ -224,6 +225,10 @@ export class KeyCalls implements StoreView {
         ),
       ),
       retryAfter('REVISION_COMPACTED'),
+    )
+    return repaired.pipe(
+      startWith(undefined),
+      switchMap(() => updates),
     )
   }
 

@@ -26,6 +26,8 @@ export interface StoreAccess {
   readonly hasContact: boolean
   /** Errors with the reason when the access has ended. */
   readonly ended: Observable<never>
+  /** Emits when the replica of this process is repaired: what was read before may be wrong. */
+  readonly repaired?: Observable<unknown>
   /** Proposes a command once, at the first subscription, and emits its result. */
   propose(command: StoreCommand): Observable<{ readonly result: StoreResult }>
   /** Like `propose`, but does not compete with users' writes. */

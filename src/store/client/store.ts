@@ -155,7 +155,7 @@ export interface StoreCalls<Value = unknown, Input = Value> {
   ): Observable<StoreChange<Value>>
   /**
    * Emits the entries whose keys begin with `prefix`, and then all changes. Where it could not
-   * follow, it emits the entries again.
+   * follow, or the replica of this process was repaired, it emits the entries again.
    */
   watchAll(prefix: string): Observable<StoreUpdate<Value>>
   /**

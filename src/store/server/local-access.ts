@@ -47,6 +47,7 @@ const HAND_OVER_MS = 500
 export class LocalAccess implements StoreAccess {
   readonly warn: Warn
   readonly ended: Observable<never>
+  readonly repaired: Observable<unknown>
   readonly #replica: StoreReplica
   readonly #source: ChangeSource
   readonly #scheduler: SchedulerLike
@@ -59,6 +60,7 @@ export class LocalAccess implements StoreAccess {
     this.#source = source
     this.#scheduler = scheduler
     this.ended = concat(replica.status.pipe(ignoreElements()), throwError(closedError))
+    this.repaired = replica.events.pipe(filter(({ type }) => type === 'state-repaired'))
     const removed = replica.standing.pipe(
       filter((standing) => standing === 'removed'),
       map(() => {
