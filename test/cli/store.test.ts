@@ -89,6 +89,20 @@ describe('rx-cluster store', { timeout: 60_000 }, () => {
     expect(entry?.value).toEqual(new Date('2026-01-01'))
   })
 
+  it('saves 6,000 keys', async () => {
+    const keys = Array.from({ length: 6_000 }, (_, index) => `many/${index}`).sort()
+    for (let at = 0; at < keys.length; at += 100) {
+      const then = keys.slice(at, at + 100).map((put) => ({ put, value: 1 }))
+      await firstValueFrom(stores[0]!.transact({ then }))
+    }
+    const file = join(files.path, 'large.jsonl')
+    expect(await store('backup', file)).toMatchObject({ code: 0 })
+    const lines = (await readFile(file, 'utf8'))
+      .split('\n')
+      .filter((line) => line.includes('many/'))
+    expect(lines.map((line) => JSON.parse(line))).toEqual(keys.map((key) => ({ key, value: 1 })))
+  })
+
   it('escapes a listing, and gives a pipe the exact value', async () => {
     await store('put', 'esc\u009B', 'a\n\u001B[2Jb')
     expect((await store('list', 'esc')).out).toMatch(/^ +\d+ {2}esc\\u009b {2}a\\n\\u001b\[2Jb$/)
