@@ -1,4 +1,4 @@
-/** Runs the commands of docs/deployment.md as they stand, in an empty folder, on loopback. */
+/** Runs the commands of docs/how-to/deployment.md as they stand, in an empty folder, on loopback. */
 import { mkdtempSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { join } from 'node:path'
@@ -9,13 +9,13 @@ const ROOT = fileURLToPath(new URL('..', import.meta.url))
 const USAGE = `usage: npm run check:deployment
 
 Makes a cluster of five nodes with keys, restarts it, adds a sixth node and stops it, with the
-commands of docs/deployment.md. It needs Linux, bash and curl, and half a minute.`
+commands of docs/how-to/deployment.md. It needs Linux, bash and curl, and half a minute.`
 
 if (process.argv.includes('--help')) {
   console.log(USAGE)
   process.exit(0)
 }
-const text = readFileSync(join(ROOT, 'docs/deployment.md'), 'utf8')
+const text = readFileSync(join(ROOT, 'docs/how-to/deployment.md'), 'utf8')
 const blocks = [...text.matchAll(/```sh\n(.*?)```/gs)].map(([, block]) => block)
 const folder = mkdtempSync(join(tmpdir(), 'rx-cluster-deployment-'))
 const programs = join(folder, 'node_modules/.bin')

@@ -1,10 +1,10 @@
-/** Plots the results of `scale` by number of nodes into docs/scale.svg and docs/scale.json. */
+/** Plots the results of `scale` by number of nodes into docs/reference/scale.svg and docs/reference/scale.json. */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { BLUE, FAINT, FONT, INK, RED, drawCharts } from '../../harness/chart.js'
 import { scale } from './scale.js'
 
-const DATA = new URL('../../docs/scale.json', import.meta.url)
-const PICTURE = new URL('../../docs/scale.svg', import.meta.url)
+const DATA = new URL('../../docs/reference/scale.json', import.meta.url)
+const PICTURE = new URL('../../docs/reference/scale.svg', import.meta.url)
 
 /** Nodes on the x axis, by the number of processes that share them. */
 const SIZES = {
@@ -27,7 +27,7 @@ export const about = 'plots delivered messages per second by nodes, into docs'
 
 export const options = {
   runs: { default: 3, about: 'runs of each size; the figure is their median' },
-  redraw: { default: 0, min: 0, about: '1 draws docs/scale.json without measuring' },
+  redraw: { default: 0, min: 0, about: '1 draws docs/reference/scale.json without measuring' },
 }
 
 /** It writes into docs. */

@@ -34,7 +34,9 @@ afterEach(() => {
 
 it('the README and the documents have blocks, and tsc accepts them', () => {
   const paths = DOCUMENTS.map(({ path }) => path)
-  expect(paths).toEqual(expect.arrayContaining(['docs/simulation.md', 'docs/tour.md']))
+  expect(paths).toEqual(
+    expect.arrayContaining(['docs/reference/simulation.md', 'docs/tutorial/tour.md']),
+  )
   expect(checkTypes('README.md', ...paths)).toBe('')
 })
 

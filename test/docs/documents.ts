@@ -7,7 +7,7 @@ const ROOT = new URL('../../', import.meta.url)
 
 /** One Markdown file. */
 export interface Document {
-  /** From the root of the repository: `docs/config.md`. */
+  /** From the root of the repository: `docs/reference/config.md`. */
   readonly path: string
   readonly text: string
 }

@@ -24,7 +24,9 @@ it.each(OPERATORS)('$path has a marble test in its docstring', ({ path, text }) 
 
 it('the documents have marble tests', () => {
   const paths = DOCUMENTS.map(({ path }) => path)
-  expect(paths).toEqual(expect.arrayContaining(['docs/marbles.md', 'docs/operators.md']))
+  expect(paths).toEqual(
+    expect.arrayContaining(['docs/reference/marbles.md', 'docs/reference/operators.md']),
+  )
 })
 
 describe.each([...OPERATORS, ...DOCUMENTS])('$path', ({ path, text }) => {

@@ -1,4 +1,4 @@
-/** The page `docs/operators.md`, made from the docstrings of `src/operators`. */
+/** The page `docs/reference/operators.md`, made from the docstrings of `src/operators`. */
 
 /** One file of `src/operators`. */
 export interface OperatorSource {
@@ -21,7 +21,7 @@ const HEAD = `# Operators
 Every operator and creation function of \`rx-cluster\`. They take a \`Mailbox\` where they need a
 node, end with their source, and keep their state per subscription. Time and randomness are options.
 Each picture is drawn from a marble test, whose text is below it; [marbles.md](marbles.md) has the
-grammar, and [marbles/](marbles/README.md) what the colors and shapes mean.
+grammar, and [marbles/](../marbles/README.md) what the colors and shapes mean.
 
 The three lines below a picture show a use in a program: \`node\` is a node, \`Vote\` a schema, \`save\`
 a function that returns a promise, \`t\` is io-ts, and imports are left out.
@@ -96,7 +96,7 @@ function section(name: string, text: string): string {
 
 /** Puts the picture of a marble test before the usage, and folds the test, which says the same. */
 function withPicture(description: string, name: string): string {
-  const path = `marbles/docstrings/${kebabCase(name)}.svg`
+  const path = `../marbles/docstrings/${kebabCase(name)}.svg`
   const fences = /(```ts usage\n(?:.*\n)+?```)\n\n(```marbles\n# (.*)\n(?:.*\n)+?```)/
   const [found, usage, test, title] = fences.exec(description) ?? []
   if (found === undefined) throw new Error(`${name} has no usage before its marble test`)

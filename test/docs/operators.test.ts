@@ -1,4 +1,4 @@
-/** `docs/operators.md` has what the docstrings of the operators have. */
+/** `docs/reference/operators.md` has what the docstrings of the operators have. */
 import { readFileSync, readdirSync } from 'node:fs'
 import { expect, it } from 'vitest'
 import { camelCase, kebabCase, operatorsPage } from './operators-page.ts'
@@ -12,8 +12,8 @@ const sources = readdirSync(FOLDER)
     text: readFileSync(new URL(file, FOLDER), 'utf8'),
   }))
 
-it('docs/operators.md is up to date: if not, run this file with -u', async () => {
-  await expect(operatorsPage(sources)).toMatchFileSnapshot('../../docs/operators.md')
+it('docs/reference/operators.md is up to date: if not, run this file with -u', async () => {
+  await expect(operatorsPage(sources)).toMatchFileSnapshot('../../docs/reference/operators.md')
 })
 
 it('every operator has a picture, and a usage of three lines', () => {

@@ -1,4 +1,4 @@
-/** The steps of "Rotation" in docs/security.md, between real processes. */
+/** The steps of "Rotation" in docs/explanation/security.md, between real processes. */
 import { expect, it } from 'vitest'
 import { runFaults } from './run.ts'
 

@@ -26,8 +26,8 @@ describe('the layers of src', () => {
     expect(cyclesOf(SOURCES)).toEqual([])
   })
 
-  it('are those of the table in docs/architecture.md', () => {
-    const rows = [...read('docs/architecture.md').matchAll(/^\| (\d) +\| ([^|]+)\|/gm)]
+  it('are those of the table in docs/explanation/architecture.md', () => {
+    const rows = [...read('docs/explanation/architecture.md').matchAll(/^\| (\d) +\| ([^|]+)\|/gm)]
     const documented = rows.flatMap(([, rank, folders = '']) =>
       [...folders.matchAll(/`([^`]+?)\/?`/g)].map(([, name]) => `${rank} ${name}`),
     )

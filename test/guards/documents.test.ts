@@ -14,13 +14,13 @@ const { scripts, ...manifest } = JSON.parse(read('package.json')) as Record<
   Record<string, string>
 >
 const DOCUMENTS = documents()
-const DECISIONS = DOCUMENTS.filter(({ path }) => /^docs\/decisions\/\d/.test(path))
+const DECISIONS = DOCUMENTS.filter(({ path }) => /^docs\/explanation\/decisions\/\d/.test(path))
 
-describe('README.md', () => {
+describe('docs/README.md', () => {
   it('links to every document for users', () => {
-    const links = linksOf({ path: 'README.md', text: read('README.md') })
+    const links = linksOf({ path: 'docs/README.md', text: read('docs/README.md') })
     const linked = new Set(links.map(({ path }) => path))
-    const pages = DOCUMENTS.filter(({ path }) => /^docs\/[\w-]+\.md$/.test(path))
+    const pages = DOCUMENTS.filter(({ path }) => /^docs\/[\w-]+\/[\w-]+\.md$/.test(path))
     expect(pages.map(({ path }) => path).filter((path) => !linked.has(path))).toEqual([])
   })
 })
@@ -55,7 +55,7 @@ describe('the tarball', () => {
     const folders = files.map((path) => path.slice(0, path.lastIndexOf('/') + 1))
     const packed = new Set([...files, ...folders])
     const inside = DOCUMENTS.filter(({ path }) => packed.has(path))
-    expect(inside.map(({ path }) => path)).toContain('docs/config.md')
+    expect(inside.map(({ path }) => path)).toContain('docs/reference/config.md')
     const missing = inside.flatMap((document) =>
       linksOf(document)
         .map(({ path }) => path)
@@ -66,9 +66,11 @@ describe('the tarball', () => {
   })
 })
 
-describe('docs/errors.md', () => {
+describe('docs/reference/errors.md', () => {
   it('has a section for every error code, and for no other', () => {
-    const codes = [...read('docs/errors.md').matchAll(/^### (.+)$/gm)].map(([, code]) => code)
+    const codes = [...read('docs/reference/errors.md').matchAll(/^### (.+)$/gm)].map(
+      ([, code]) => code,
+    )
     expect(codes).toEqual([...ERROR_CODES])
   })
 
@@ -83,17 +85,21 @@ describe('docs/errors.md', () => {
   })
 })
 
-describe('docs/config.md', () => {
+describe('docs/reference/config.md', () => {
   it('lists every key with its default', () => {
-    const rows = [...read('docs/config.md').matchAll(/^\| `(\w+)` \| `?("?[^|`]+"?)`? \|/gm)]
+    const rows = [
+      ...read('docs/reference/config.md').matchAll(/^\| `(\w+)` \| `?("?[^|`]+"?)`? \|/gm),
+    ]
     const listed = Object.fromEntries(rows.map(([, key, value = '']) => [key, parsed(value)]))
     expect(listed).toEqual({ ...DEFAULT_LIMITS, cluster: 'default', insecure: false })
   })
 })
 
-describe('docs/guarantees.md', () => {
+describe('docs/explanation/guarantees.md', () => {
   it('lists every reason of a dead letter', () => {
-    const [, section = ''] = read('docs/guarantees.md').split('## Reasons of a dead letter')
+    const [, section = ''] = read('docs/explanation/guarantees.md').split(
+      '## Reasons of a dead letter',
+    )
     const [table = ''] = section.split('\n## ')
     const source = read('src/model/dead-letter.ts').split('export type DeadReason')[1] ?? ''
     const reasons = [...(source.split('\n\n')[0] ?? '').matchAll(/\| '([a-z-]+)'/g)]
@@ -101,33 +107,33 @@ describe('docs/guarantees.md', () => {
   })
 })
 
-describe('docs/troubleshooting.md', () => {
+describe('docs/how-to/troubleshooting.md', () => {
   it('lists every event', () => {
-    const [, section = ''] = read('docs/troubleshooting.md').split('## Events')
+    const [, section = ''] = read('docs/how-to/troubleshooting.md').split('## Events')
     const [table = ''] = section.split('\n## ')
     const events = [...read('src/model/node-event.ts').matchAll(/type: '([a-z-]+)'/g)]
     expect(namesOf(table)).toEqual(events.map(([, name]) => name))
   })
 })
 
-describe('docs/fault-testing.md', () => {
+describe('docs/how-to/fault-testing.md', () => {
   it('lists every scenario', () => {
     const [, names = ''] = /const NAMES = \[([\s\S]*?)\n\]/.exec(read('faults/run.js')) ?? []
     const scenarios = [...names.matchAll(/'([a-z-]+)'/g)].map(([, name]) => name)
-    const table = [...read('docs/fault-testing.md').matchAll(/^\| `([a-z-]+)/gm)]
+    const table = [...read('docs/how-to/fault-testing.md').matchAll(/^\| `([a-z-]+)/gm)]
     expect(table.map(([, name]) => name).toSorted()).toEqual(scenarios.toSorted())
   })
 })
 
-describe('docs/decisions', () => {
+describe('docs/explanation/decisions', () => {
   const numbers = new Set(DECISIONS.map(({ path }) => /\d{3}/.exec(path)?.[0]))
 
   it('are listed by the index, under their titles', () => {
     const index = DECISIONS.map(({ path, text }) => {
       const [, name, title] = /^# (D-\d+)\. (.+)$/m.exec(text) ?? []
-      return `- [${name}](${path.slice('docs/decisions/'.length)}) ${title}`
+      return `- [${name}](${path.slice('docs/explanation/decisions/'.length)}) ${title}`
     })
-    const listed = read('docs/decisions/README.md').match(/^- .+$/gm)
+    const listed = read('docs/explanation/decisions/README.md').match(/^- .+$/gm)
     expect(listed).toEqual(index)
   })
 
@@ -140,7 +146,7 @@ describe('docs/decisions', () => {
 
 describe('package.json', () => {
   it('has just the dependencies of D-013', () => {
-    const decision = read('docs/decisions/013-dependencies.md')
+    const decision = read('docs/explanation/decisions/013-dependencies.md')
     const dependencies = Object.keys(manifest['dependencies'] ?? {})
     expect(dependencies.filter((name) => !decision.includes(`\`${name}\``))).toEqual([])
     // Only `rxjs` is installed with the package.

@@ -21,7 +21,7 @@ const HEAD = `# Pictures of marble tests
 
 Every marble test of \`marbles/\` as a picture. \`npm run marbles -- --svg\` renders
 them from the files that the tests run; a test fails if a picture is out of date. The text format is
-described in [docs/marbles.md](../marbles.md).
+described in [docs/reference/marbles.md](../reference/marbles.md).
 
 - Time runs from left to right, in milliseconds. Long idle times are cut (\`//\`); the axis shows
   what passes meanwhile: \`+500\` is 500 ms.
@@ -114,7 +114,7 @@ function picturesOf(
   })
 }
 
-/** The pictures of `docs/operators.md`. */
+/** The pictures of `docs/reference/operators.md`. */
 function docstringPictures(): readonly Page[] {
   return docstringTests().map(({ name, test }) => {
     return { path: `${PICTURES}docstrings/${name}.svg`, text: textOf(test) }

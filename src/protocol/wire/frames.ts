@@ -1,4 +1,4 @@
-/** The frames of the wire protocol as values. Their specification is `docs/wire.md`. */
+/** The frames of the wire protocol as values. Their specification is `docs/reference/wire.md`. */
 import type { EntryRange } from './entry.ts'
 import type { Incarnation } from '../../model/envelope.ts'
 import type { RefusalReason } from '../../model/node-event.ts'

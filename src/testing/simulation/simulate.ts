@@ -23,7 +23,7 @@ const A_BODY: Rule = {
  *
  * `simulate` is synchronous. Meanwhile RxJS's time, `Date`, `performance.now` and `Math.random` are
  * virtual. Anything that would make the next run differ (a Promise, a `setTimeout`, `randomUUID`)
- * is an error; docs/simulation.md lists it.
+ * is an error; docs/reference/simulation.md lists it.
  *
  * ```ts
  * simulate({ seed: 7, peers: 3, protocol: elect, network: '-- 2s (partition 1|2,3) 5s (heal)' },

@@ -29,7 +29,7 @@ export interface Local extends FormerLocal {
   random(): number
   /** Values that survive every fault, for protocols that need no files. */
   readonly storage: Map<string, unknown>
-  /** The folder of the process on a simulated disk, whose faults docs/simulation.md lists. */
+  /** The folder of the process on a simulated disk, whose faults docs/reference/simulation.md lists. */
   readonly disk: Files
 }
 

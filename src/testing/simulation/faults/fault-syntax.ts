@@ -29,7 +29,7 @@ const RATE = new RegExp(`^x${NUMBER}$`)
 const OFFSET = /^([+-]\d+(?:\.\d+)?)ms$/
 
 /**
- * Parses one fault: `partition 1,2|3`, `drop 30% 1>2`, `crash 3`. docs/simulation.md lists them.
+ * Parses one fault: `partition 1,2|3`, `drop 30% 1>2`, `crash 3`. docs/reference/simulation.md lists them.
  *
  * @returns two faults for a condition of both directions (`drop 30% 1-2`), otherwise one
  * @throws ClusterError `FAULT_INVALID`, with all known forms; `INVALID_ARGUMENT`
