@@ -34,9 +34,7 @@ afterEach(() => {
 
 it('the README and the documents have blocks, and tsc accepts them', () => {
   const paths = DOCUMENTS.map(({ path }) => path)
-  expect(paths).toEqual(
-    expect.arrayContaining(['docs/reference/simulation.md', 'docs/tutorial/tour.md']),
-  )
+  expect(paths).toEqual(expect.arrayContaining(['docs/reference/simulation.md', 'src/operators']))
   expect(checkTypes('README.md', ...paths)).toBe('')
 })
 

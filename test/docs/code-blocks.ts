@@ -28,8 +28,10 @@ export const BLOCK = /^ts( no-run| test| usage)?$/
 /** What a ` ```ts usage ` leaves out, in one line. */
 const USAGE_PRELUDE = [
   "import * as t from 'io-ts'",
-  "import { catchError, filter, mergeMap, of, takeUntil, timer } from 'rxjs'",
+  "import { catchError, filter, map, mergeMap, of, takeUntil, timer } from 'rxjs'",
   `import { ${[...Object.values(GROUPS).flat(), 'defineRequest'].join(', ')} } from 'rx-cluster'`,
+  "import { defineStream, observe, oneOf, serve } from 'rx-cluster'",
+  "import { definePresence, defineTopic, listen, presence, publish, track } from 'rx-cluster'",
   "import { configFile, dns, fixed, seeds, steady, union } from 'rx-cluster/discovery'",
   "declare const node: import('rx-cluster').ClusterNode",
   "declare const Vote: t.Type<{ type: 'vote'; term: number }>",

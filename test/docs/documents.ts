@@ -23,9 +23,21 @@ export function documents(): readonly Document[] {
     .map((path) => ({ path, text: readFileSync(new URL(path, ROOT), 'utf8') }))
 }
 
-/** Documents that have a fence of this kind. */
+/** The operators' docstrings as one document, because their page omits examples and marble tests. */
+function operatorDocstrings(): Document {
+  const path = 'src/operators'
+  const sources = readdirSync(absolute(path))
+    .filter((name) => name.endsWith('.ts'))
+    .map((name) => readFileSync(absolute(`${path}/${name}`), 'utf8'))
+  const lines = sources.join('\n').match(/^ \*( .*)?$/gm) ?? []
+  return { path, text: lines.map((line) => line.slice(' * '.length)).join('\n') }
+}
+
+/** Documents and docstrings that have a fence of this kind. */
 export function documentsWith(info: RegExp): readonly Document[] {
-  return documents().filter(({ text }) => fencesOf(text).some((fence) => info.test(fence.info)))
+  return [...documents(), operatorDocstrings()].filter(({ text }) =>
+    fencesOf(text).some((fence) => info.test(fence.info)),
+  )
 }
 
 /** The absolute path of a file of this repository. */

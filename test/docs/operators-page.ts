@@ -18,16 +18,14 @@ export const GROUPS: Readonly<Record<string, readonly string[]>> = {
 
 const HEAD = `# Operators
 
-Every operator and creation function of \`rx-cluster\`. They take a \`Mailbox\` where they need a
-node, end with their source, and keep their state per subscription. Time and randomness are options.
-Each picture is drawn from a marble test, whose text is below it; [marbles.md](marbles.md) has the
-grammar, and [marbles/](../marbles/README.md) what the colors and shapes mean.
+Operators keep their state per subscription. A \`Mailbox\` is a node, a [channel](channels.md) or the
+result of \`typed\`. In the examples, \`Vote\` is a schema, \`save\` returns a promise, and \`t\` is io-ts.
+The [gallery](../marbles/README.md) explains the diagrams. This page is generated from the
+docstrings, which also have complete examples.
 
-The three lines below a picture show a use in a program: \`node\` is a node, \`Vote\` a schema, \`save\`
-a function that returns a promise, \`t\` is io-ts, and imports are left out.
-
-This page is made from the docstrings in \`src/operators\`. After a change of them, run
-\`npx vitest run test/docs/operators.test.ts -u\`.
+Schemas must be synchronous. One that throws or returns a promise rejects that message, and the
+first promise causes a process warning. An array returned by a synchronous handler is a sequence of
+replies. To reply with an array, return \`of(array)\` or use an async handler.
 `
 const COLUMNS_MAX = 100
 const FENCE = '```'
@@ -88,20 +86,18 @@ function section(name: string, text: string): string {
     ...(params.length > 0 ? [''] : []),
     ...(returns === undefined ? [] : [...wrap(`Returns ${sentence(flat(returns))}`), '']),
     ...bodiesOf('throws').flatMap((body) => [...wrap(`Throws a ${sentence(body)}`), '']),
-    ...tags.filter(({ tag }) => tag === 'example').map(({ body }) => `${body.trim()}\n`),
-    ...see(bodiesOf('see')),
     ...options(text),
+    ...see(bodiesOf('see').filter((body) => !body.startsWith('{@link'))),
   ].join('\n')
 }
 
-/** Puts the picture of a marble test before the usage, and folds the test, which says the same. */
+/** Puts the picture of a marble test before the usage, in place of its text. */
 function withPicture(description: string, name: string): string {
   const path = `../marbles/docstrings/${kebabCase(name)}.svg`
   const fences = /(```ts usage\n(?:.*\n)+?```)\n\n(```marbles\n# (.*)\n(?:.*\n)+?```)/
-  const [found, usage, test, title] = fences.exec(description) ?? []
+  const [found, usage, , title] = fences.exec(description) ?? []
   if (found === undefined) throw new Error(`${name} has no usage before its marble test`)
-  const folded = `<details><summary>The picture as a marble test</summary>\n\n${test}\n\n</details>`
-  return description.replace(found, () => `![${title}](${path})\n\n${usage}\n\n${folded}`)
+  return description.replace(found, () => `![${title}](${path})\n\n${usage}`)
 }
 
 interface Tag {
@@ -129,7 +125,7 @@ function flat({ body }: Tag): string {
   return body.replaceAll(/\s+/g, ' ').trim()
 }
 
-/** `{@link toPeer} sends …` as a list item with a link to that section. */
+/** References as list items; `{@link toPeer}` becomes a link to that section. */
 function see(bodies: readonly string[]): readonly string[] {
   const items = bodies.flatMap((body) => {
     const linked = body.replaceAll(
@@ -145,7 +141,13 @@ function see(bodies: readonly string[]): readonly string[] {
 function signature(code: string): string {
   const end = /\):[^{]*\{$|\):[\s\S]*? \{$/m.exec(code)
   if (end === null) throw new Error(`no signature in ${code.slice(0, 60)}`)
-  return code.slice('export function '.length, end.index + end[0].length).replace(/\s*\{$/, '')
+  const declarations = code
+    .slice(0, end.index + end[0].length)
+    .replace(/\s*\{$/, '')
+    .split(/(?:^\/\*\*.*\*\/\n)?^export function /m)
+    .slice(1)
+  // After overloads comes the implementation's signature, which callers cannot use.
+  return (declarations.length > 1 ? declarations.slice(0, -1) : declarations).join('').trim()
 }
 
 function param(body: string): readonly string[] {

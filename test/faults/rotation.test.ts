@@ -1,4 +1,4 @@
-/** The steps of "Rotation" in docs/explanation/security.md, between real processes. */
+/** The steps of "Rotation" in docs/how-to/keys.md, between real processes. */
 import { expect, it } from 'vitest'
 import { runFaults } from './run.ts'
 

@@ -66,6 +66,16 @@ describe('the tarball', () => {
   })
 })
 
+describe('docs/explanation/architecture.md', () => {
+  it('names only source files and folders that exist', () => {
+    const paths = read('docs/explanation/architecture.md').match(
+      /(?<=`)\w+\/[\w/-]+(\.ts|\/)(?=`)/g,
+    )
+    const exists = (path: string) => ['', 'src'].some((top) => existsSync(join(ROOT, top, path)))
+    expect(paths?.filter((path) => !exists(path))).toEqual([])
+  })
+})
+
 describe('docs/reference/errors.md', () => {
   it('has a section for every error code, and for no other', () => {
     const codes = [...read('docs/reference/errors.md').matchAll(/^### (.+)$/gm)].map(
@@ -88,7 +98,9 @@ describe('docs/reference/errors.md', () => {
 describe('docs/reference/config.md', () => {
   it('lists every key with its default', () => {
     const rows = [
-      ...read('docs/reference/config.md').matchAll(/^\| `(\w+)` \| `?("?[^|`]+"?)`? \|/gm),
+      ...sectionOf('docs/reference/config.md', 'Settings').matchAll(
+        /^\| `(\w+)` \| `?("?[^|`]+"?)`? \|/gm,
+      ),
     ]
     const listed = Object.fromEntries(rows.map(([, key, value = '']) => [key, parsed(value)]))
     expect(listed).toEqual({ ...DEFAULT_LIMITS, cluster: 'default', insecure: false })
@@ -107,9 +119,9 @@ describe('docs/explanation/guarantees.md', () => {
   })
 })
 
-describe('docs/how-to/troubleshooting.md', () => {
+describe('docs/reference/events.md', () => {
   it('lists every event', () => {
-    const [, section = ''] = read('docs/how-to/troubleshooting.md').split('## Events')
+    const [, section = ''] = read('docs/reference/events.md').split('## Node events')
     const [table = ''] = section.split('\n## ')
     const events = [...read('src/model/node-event.ts').matchAll(/type: '([a-z-]+)'/g)]
     expect(namesOf(table)).toEqual(events.map(([, name]) => name))
@@ -120,7 +132,9 @@ describe('docs/how-to/fault-testing.md', () => {
   it('lists every scenario', () => {
     const [, names = ''] = /const NAMES = \[([\s\S]*?)\n\]/.exec(read('faults/run.js')) ?? []
     const scenarios = [...names.matchAll(/'([a-z-]+)'/g)].map(([, name]) => name)
-    const table = [...read('docs/how-to/fault-testing.md').matchAll(/^\| `([a-z-]+)/gm)]
+    const table = [
+      ...sectionOf('docs/how-to/fault-testing.md', 'Scenarios').matchAll(/^\| `([a-z-]+)/gm),
+    ]
     expect(table.map(([, name]) => name).toSorted()).toEqual(scenarios.toSorted())
   })
 })
@@ -163,6 +177,14 @@ describe('package.json', () => {
     expect(lock).toContain('darwin')
   })
 })
+
+function sectionOf(path: string, heading: string): string {
+  return (
+    read(path)
+      .split('\n## ')
+      .find((section) => section.startsWith(`${heading}\n`)) ?? ''
+  )
+}
 
 /** The names in the first column of a table, without its head. */
 function namesOf(table: string): readonly string[] {

@@ -17,31 +17,26 @@ export const PICTURES = 'docs/marbles/'
 
 const ROOT = new URL('../../', import.meta.url)
 const SLUG_MAX = 64
-const HEAD = `# Pictures of marble tests
+const HEAD = `# Marble gallery
 
-Every marble test of \`marbles/\` as a picture. \`npm run marbles -- --svg\` renders
-them from the files that the tests run; a test fails if a picture is out of date. The text format is
-described in [docs/reference/marbles.md](../reference/marbles.md).
+These diagrams are generated from the [marble tests](../reference/marbles.md) by
+\`npm run marbles -- --svg\`. Time runs from left to right, in milliseconds.
 
-- Time runs from left to right, in milliseconds. Long idle times are cut (\`//\`); the axis shows
-  what passes meanwhile: \`+500\` is 500 ms.
-- A marble is a value; the legend gives the value of its letter. A letter without an entry stands for
-  itself. A capital is the same message in another envelope.
-- A circle is a value of the application. A red one is an error reply. A crossed out grey one is a
-  dead letter, or a value that was dropped, rejected or failed.
-- A rounded square is a state of a link or a peer: green is up or alive, red is down, amber is
-  connecting, unresponsive or suspected. An indigo square is a frame of the protocol.
-- Stacked marbles are emitted in the same frame, from top to bottom. \`|\` is completion, a cross is
-  an error, or a receipt that failed. The line is dotted while nothing is subscribed, and interrupted
-  while the node has crashed or is paused.
-- The box is the call: its input lanes are above it, its output lanes below it. A picture of a
-  cluster has no box. It groups the lanes of each node, and says below its title what they run.
-- An arrow is a message, from the outbox to the inbox that emits it; a dashed one leads to its dead
-  letter. With more than twelve messages there are no arrows.
-- In an election, marbles and bars have the color of the node that leads; a white marble says that
-  there is no leader. The bar is thick on the lane of the leader.
-- A grey bar is a subscription, from \`^\` to \`!\`. A shaded band is a fault of the network, of a
-  node or of its disk, while it lasts.
+| Symbol | Meaning |
+|---|---|
+| Circle | A value, named in the legend; a capital is the same message in another envelope |
+| Red circle | An error reply |
+| Crossed-out circle | A dead letter, or a dropped, rejected or failed value |
+| Green, red or amber square | A link or peer that is up, down or uncertain |
+| Indigo square | A protocol frame |
+| Stacked marbles | Simultaneous values, from top to bottom |
+| Vertical bar, cross | Completion; an error or failed receipt |
+| Dotted line, gap | No subscriber; a crashed or paused node |
+| \`//\` | Skipped idle time |
+| Box | The operator, with inputs above and outputs below |
+| Arrow | A message, dashed if it becomes a dead letter; omitted beyond twelve messages |
+| Coloured bar | The current leader, thick on its own lane; a white marble means no leader |
+| Grey bar, shaded band | A subscription; a fault |
 `
 
 /** Returns the paths of all marble files. */

@@ -67,13 +67,13 @@ describe('metricsText', () => {
     world.end()
   })
 
-  it('has just the metrics that the tables of docs/how-to/observability.md have', () => {
+  it('has just the metrics that the tables of docs/reference/metrics.md have', () => {
     const world = new World()
     const types = [
       ...metricsText(world.open(1, [1]), { peers: true }).matchAll(/^# TYPE (\w+) (\w+)$/gm),
     ]
     world.end()
-    const path = new URL('../../docs/how-to/observability.md', import.meta.url)
+    const path = new URL('../../docs/reference/metrics.md', import.meta.url)
     const rows = [...readFileSync(path, 'utf8').matchAll(/^\| `(rx_cluster_\w+)` \| (\w+) \|/gm)]
     expect(types).toHaveLength(NODE_METRICS.length + FLOW_METRICS.length + PEER_METRICS.length)
     expect(rows.map(([, name, type]) => [name, type])).toEqual(

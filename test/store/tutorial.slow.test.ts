@@ -1,14 +1,14 @@
 /** Runs the store's tutorial and the README's sample as written: three processes, over TCP. */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import { afterEach, expect, it, vi } from 'vitest'
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { absolute, documentsWith } from '../docs/documents.ts'
 import { fencesOf } from '../docs/fences.ts'
 // @ts-ignore The harness is JavaScript without declarations.
 import { freePorts } from '../../harness/ports.js'
 import { join } from 'node:path'
 import { once } from 'node:events'
-import { tmpdir } from 'node:os'
+import { createPackedProject } from '../docs/packed-project.ts'
 
 let project: string
 const children: ChildProcess[] = []
@@ -18,11 +18,10 @@ afterEach(() => {
 })
 
 async function startAll(program: string) {
-  project = mkdtempSync(join(tmpdir(), 'first-store-'))
-  mkdirSync(join(project, 'node_modules'))
-  symlinkSync(absolute('.'), join(project, 'node_modules/rx-cluster'))
-  symlinkSync(absolute('node_modules/rxjs'), join(project, 'node_modules/rxjs'))
-  execFileSync(process.execPath, [absolute('dist/cli/main.js'), 'init'], { cwd: project })
+  project = createPackedProject()
+  execFileSync(process.execPath, ['node_modules/rx-cluster/dist/cli/main.js', 'init'], {
+    cwd: project,
+  })
   const [config, ports] = [join(project, 'cluster.json'), await freePorts(3)]
   writeFileSync(
     config,
