@@ -20,8 +20,8 @@ import type { CodeBlock } from './code-blocks.ts'
 /** How long a block may take to print its values, and how long it must then be quiet. */
 const WAIT_MS = 5_000
 const QUIET_MS = 50
-/** `explore` shrinks a failure in some seconds on an idle machine. */
-const BLOCK_TIMEOUT_MS = 60_000
+/** The `explore` sample needs about 9 s of CPU, which can take minutes on a loaded machine. */
+const BLOCK_TIMEOUT_MS = 240_000
 
 const DOCUMENTS = documentsWith(BLOCK).map(({ path, text }) => ({
   path,
