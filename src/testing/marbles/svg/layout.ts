@@ -38,7 +38,7 @@ export function lastFrameOf({ given, expected }: MarbleTest): number {
 
 function rowOf(lane: MarbleLane, test: MarbleTest, lastFrame: number, isCluster: boolean): LaneRow {
   const { name, drawing } = lane
-  const pid = isCluster ? /\d+$/.exec(name)?.[0] : undefined
+  const pid = isCluster ? /\d+(?=\.|$)/.exec(name)?.[0] : undefined
   const groups = markGroupsOf(drawing.marks)
   const definitions = [...test.given.definitions, ...test.expected.definitions]
   const roleOf = rolesOf(test)
@@ -93,7 +93,9 @@ function activeWindowOf(
 /** A test of a cluster has a network lane, or only lanes whose names end in a pid. */
 function isClusterTest(lanes: readonly MarbleLane[]): boolean {
   const names = lanes.map(({ name }) => name)
-  return names.includes(NETWORK_LANE) || (names.length > 0 && names.every((one) => /\d$/.test(one)))
+  return (
+    names.includes(NETWORK_LANE) || (names.length > 0 && names.every((one) => /\d(\.|$)/.test(one)))
+  )
 }
 
 /** A network lane without a fault only says how long the test lasts. */
