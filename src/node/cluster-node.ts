@@ -148,7 +148,8 @@ export interface ClusterNode extends Mailbox, AsyncDisposable, FormerNode {
    * same promise.
    *
    * Later outgoing envelopes become dead letters (`closed`), and so do those unacknowledged
-   * at the deadline. Then inbox, links, peers and events complete, and last `deadLetters`.
+   * at the deadline. Then inbox, links, peers and events complete, and last `deadLetters`. The
+   * promise resolves once the node's replicas have released their folders, too.
    */
   close(): Promise<void>
   /**

@@ -147,6 +147,7 @@ class OpenNode implements ClusterNode {
       channel: (name) => this.#openChannel(name),
       groupChannel: (traffic, group) => groups.mailbox(traffic, group),
       handMadeGroups: new Set(),
+      awaitRelease: (released) => shutdown.awaitRelease(released),
       holdClose: (work) => shutdown.hold(work),
     }
     const groups: GroupRouter = new GroupRouter(pid, this.#services, main)

@@ -6,6 +6,9 @@ import { AsyncSubject, type Observable, Subscription, finalize } from 'rxjs'
 import type { Channels } from './channels/channels.ts'
 import type { Environment } from '../ports/environment.ts'
 
+/** How long `close` waits for the folders of replicas, in case a disk has stalled. */
+const RELEASE_MS_MAX = 5_000
+
 /** Takes the parts of a node through the phases of closing. */
 export class Shutdown {
   /** Emits when the node begins to close, and to later subscribers at once. */
@@ -15,6 +18,7 @@ export class Shutdown {
   readonly #channels: Channels
   readonly #complete: () => void
   readonly #holds = new Set<Subscription>()
+  #unreleased = 0
   #phase: 'open' | 'draining' | 'tearing-down' | 'closed' = 'open'
   #promise: Promise<void> | undefined
   #resolve: () => void = () => undefined
@@ -60,6 +64,17 @@ export class Shutdown {
     return hold
   }
 
+  /** See `NodeServices.awaitRelease`. */
+  awaitRelease(released: Observable<unknown>): void {
+    this.#unreleased++
+    const complete = (): void => {
+      if (--this.#unreleased > 0 || this.#phase !== 'closed') return
+      this.#timer?.unsubscribe()
+      this.#resolve()
+    }
+    released.subscribe({ complete })
+  }
+
   #addHold(): Subscription {
     const hold: Subscription = new Subscription(() => {
       this.#holds.delete(hold)
@@ -82,6 +97,12 @@ export class Shutdown {
     if (this.#phase !== 'tearing-down') return
     this.#phase = 'closed'
     this.#complete()
-    this.#resolve()
+    if (this.#unreleased === 0) return this.#resolve()
+    this.#timer = this.#environment.scheduler.schedule(() => {
+      this.#environment.warn?.(
+        `a replica's storage is still open ${RELEASE_MS_MAX} ms after its node closed`,
+      )
+      this.#resolve()
+    }, RELEASE_MS_MAX)
   }
 }

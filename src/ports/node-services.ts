@@ -28,6 +28,8 @@ export interface NodeServices {
    * @returns withdraws the work
    */
   holdClose(work: Observable<unknown>): Unsubscribable
+  /** Keeps the promise of `close` pending until what closes with the node has completed. */
+  awaitRelease(released: Observable<unknown>): void
 }
 
 const SERVICES = new WeakMap<object, NodeServices>()

@@ -57,7 +57,7 @@ import { ReplicaReports } from './replica-reports.ts'
 import type { Standing } from './standing.ts'
 import type { Storage } from '../consensus/log/storage.ts'
 import { closedForOthers } from './closed-for-others.ts'
-import { groupChannel } from '../ports/node-services.ts'
+import { groupChannel, servicesOf } from '../ports/node-services.ts'
 import { handOver } from './hand-over.ts'
 import { messagePack } from '../codec/message-pack.ts'
 import { observation } from './replica-observer.ts'
@@ -219,6 +219,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     // `peers` completes before `closed` emits, and would end what is added to its subscription.
     this.#subscriptions.add(mailbox.peers.subscribe(() => this.#updatePeers()))
     this.#subscriptions.add(closedForOthers(mailbox).subscribe(() => this.#shutDown()))
+    servicesOf(mailbox)?.awaitRelease(this.#closed)
     this.#driver.open()
   }
 

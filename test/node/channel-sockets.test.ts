@@ -1,5 +1,5 @@
 /** A store beside an application on the same nodes, with sockets and files. */
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { firstValueFrom as first, lastValueFrom, map, take, toArray } from 'rxjs'
@@ -129,4 +129,18 @@ describe('a store beside an application', () => {
     const got = await Promise.all(names.map((name) => first(nodes[1].channel(name).inbox)))
     expect(got.map(({ msg }) => msg)).toEqual(names)
   })
+})
+
+it('node.close() resolves after its replicas have released their folders', async () => {
+  const peers = [{ pid: 1, endpoint: 'inproc://released' }]
+  const node = await createNode({ cluster: 'released', peers }, 1)
+  const folder = mkdtempSync(join(tmpdir(), 'rx-cluster-channels-'))
+  cleanUps.push(() => rmSync(folder, { recursive: true }))
+  const store = openStore(node, { group: 'released', members: [1], storage: fileStorage(folder) })
+  await first(store.put('key', 1))
+  const contents = () => readdirSync(folder).map((name) => [name, statSync(join(folder, name)).ino])
+  await node.close()
+  const atClose = contents()
+  await store.close()
+  expect(atClose).toEqual(contents())
 })
