@@ -2,7 +2,7 @@
  * Service registry: services are listed as long as they live, and a watcher sees who comes and
  * goes.
  */
-import { type StoreHandle, connectStore, fileStorage, openStore } from 'rx-cluster/raft'
+import { type Store, connectStore, fileStorage, openStore } from 'rx-cluster/raft'
 import { filter, firstValueFrom, map, switchMap, take, tap, toArray } from 'rxjs'
 import { createNode } from 'rx-cluster'
 import { join } from 'node:path'
@@ -22,10 +22,10 @@ const stores = nodes.map((node) => {
     ? openStore(node, { ...group, storage })
     : connectStore(node, group)
 })
-const [registry, api, files] = stores.slice(2) as [StoreHandle, StoreHandle, StoreHandle]
+const [registry, api, files] = stores.slice(2) as [Store, Store, Store]
 
 /** Registers an address while it is subscribed to. After a crash it is gone in 2 to 3.5 s. */
-const register = (store: StoreHandle, name: string, address: string) =>
+const register = (store: Store, name: string, address: string) =>
   store.lease(2_000).pipe(switchMap((lease) => store.put(`services/${name}`, address, { lease })))
 
 const changes = firstValueFrom(

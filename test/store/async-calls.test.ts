@@ -4,7 +4,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { type ClusterNode, createNode } from '../../src/index.ts'
 import {
   type RejectedEntry,
-  type StoreHandle,
+  type Store,
   connectStore,
   fileStorage,
   openStore,
@@ -21,8 +21,8 @@ const GROUP = { group: 's', members: [0] }
 const peers = [0, 1, 2].map((pid) => ({ pid, endpoint: `inproc://async-store-${pid}` }))
 let folder: string
 let nodes: ClusterNode[]
-let member: StoreHandle
-let client: StoreHandle
+let member: Store
+let client: Store
 
 beforeEach(async () => {
   folder = mkdtempSync(join(tmpdir(), 'async-store-'))
@@ -103,7 +103,7 @@ describe('an async job', () => {
 
 describe('update', () => {
   it('loses no concurrent change, and writes once per call', async () => {
-    const add = (store: StoreHandle) =>
+    const add = (store: Store) =>
       store.view('n/', { schema: t.number }).update('a', async (n = 0) => n + 1)
     const updates = Array.from({ length: 40 }, (_, at) => add(at % 2 === 0 ? member : client))
     await Promise.all([...updates, ...updates.map((update) => first(update))])

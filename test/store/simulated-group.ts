@@ -1,11 +1,6 @@
 /** A simulated cluster in which nodes 1 to 3 found a store, 4 is spare, and 5 and 6 are clients. */
 import type { Observable } from 'rxjs'
-import {
-  type ReplicatedStoreHandle,
-  type StoreOptions,
-  connectStore,
-  openStore,
-} from '../../src/raft.ts'
+import { type ReplicatedStore, type StoreOptions, connectStore, openStore } from '../../src/raft.ts'
 import { type World, raftSafety, simStorage, simulate } from '../../src/testing.ts'
 import type { LimitOptions } from '../../src/model/limits.ts'
 
@@ -26,11 +21,11 @@ export interface Seen<T> {
   stop(): void
 }
 
-type Call<T> = (store: ReplicatedStoreHandle) => Observable<T>
+type Call<T> = (store: ReplicatedStore) => Observable<T>
 
 export class SimulatedGroup {
   members = [1, 2, 3]
-  readonly stores = new Map<number, ReplicatedStoreHandle>()
+  readonly stores = new Map<number, ReplicatedStore>()
   readonly world: World
   readonly #options: GroupOptions
 
@@ -52,7 +47,7 @@ export class SimulatedGroup {
             ...this.#options.store,
           }),
     )
-    this.stores.set(pid, store as ReplicatedStoreHandle)
+    this.stores.set(pid, store as ReplicatedStore)
   }
 
   close(pid: number) {

@@ -4,7 +4,7 @@ import { A_TEXT, TEXT_BYTES_MAX } from '../../operators/internal/service-rules.t
 
 const SUBJECT = /^[^\s.*>]+(?:\.[^\s.*>]+){0,15}$/
 const PATTERN = /^(?:(?:[^\s.*>]+|\*)\.){0,15}(?:[^\s.*>]+|[*>])$/
-const CACHE_MAX = 1_024
+const CACHE_MAX = 16_384
 const FORM = `1 to 16 tokens between dots, of ${TEXT_BYTES_MAX} bytes at most, without white space`
 
 /** Accepts what can be published to. */

@@ -16,7 +16,7 @@ import type { Pid } from '../../model/pid.ts'
 import type { Random } from '../../base/seeded-random.ts'
 import { RemoteAccess } from './remote-access.ts'
 import type { RequestMailbox } from '../../operators/request.ts'
-import type { ClientOptions, StoreHandle } from './store.ts'
+import type { ClientOptions, Store } from './store.ts'
 import { StoreClient } from './store-client.ts'
 import { systemRandom } from '../../ports/system.ts'
 import { groupChannel } from '../../ports/node-services.ts'
@@ -72,11 +72,11 @@ export type StoreMailbox = RequestMailbox<never> & Pick<Mailbox, 'closed'>
 export function connectStore<S extends AnySchema>(
   mailbox: StoreMailbox,
   options: ConnectOptions & { readonly schema: S },
-): StoreHandle<OutputOf<S>, InputOf<S>>
+): Store<OutputOf<S>, InputOf<S>>
 /** Without a schema, any value may be in the store. */
-export function connectStore(mailbox: StoreMailbox, options: ConnectOptions): StoreHandle
+export function connectStore(mailbox: StoreMailbox, options: ConnectOptions): Store
 /** Connects to a store of either form. */
-export function connectStore(mailbox: StoreMailbox, options: ConnectOptions): StoreHandle {
+export function connectStore(mailbox: StoreMailbox, options: ConnectOptions): Store {
   checkArgument('connectStore', 'mailbox', mailbox, A_MAILBOX)
   checkOptions('connectStore', options, OPTIONS)
   const { random = systemRandom } = options

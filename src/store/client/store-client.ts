@@ -17,7 +17,7 @@ import {
   takeUntil,
   timer,
 } from 'rxjs'
-import type { HeldLock, JobLock, Lease, StoreHandle, StoreView } from './store.ts'
+import type { HeldLock, JobLock, Lease, Store, StoreView } from './store.ts'
 import { KeyCalls, type KeySetup } from './key-calls.ts'
 import { type StoreAccess, closedError, retryAfter } from './store-access.ts'
 import { fullKey, fullPrefix, warnOncePerOption } from './write-command.ts'
@@ -42,7 +42,7 @@ type Job<T> = (lock: JobLock) => ObservableInput<T>
 type JobOptions = { readonly ttlMs?: number | undefined }
 
 /** A store through any access. */
-export class StoreClient extends KeyCalls implements StoreHandle {
+export class StoreClient extends KeyCalls implements Store {
   readonly closing: Observable<void>
   readonly #setup: KeySetup
   readonly #holdings: Holdings

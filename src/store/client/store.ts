@@ -218,20 +218,12 @@ export interface StoreView<Value = unknown, Input = Value> extends Omit<
 
 /** A linearizable key-value store, on the disks of several nodes. */
 export interface Store<Value = unknown, Input = Value>
-  extends StoreCalls<Value, Input>, AsyncDisposable {
+  extends StoreCalls<Value, Input>, StoreView<Value, Input>, AsyncDisposable {
   /**
    * Aborts jobs, releases leases and locks, and ends every subscription with `CLOSED`. It waits for
    * async jobs up to the node's `closeTimeoutMs`. The node stays open.
    */
   close(): Promise<void>
-}
-
-/**
- * What `openStore` and `connectStore` return. It may gain members, while `Store` stays as it is for
- * fakes and wrappers to implement.
- */
-export interface StoreHandle<Value = unknown, Input = Value>
-  extends Store<Value, Input>, StoreView<Value, Input> {
   /**
    * Runs a job at one subscriber of the cluster at a time, and queues again if the lock is lost. The
    * job's `signal` aborts when it has to stop. A promise keeps the lock until it has settled.
@@ -297,7 +289,3 @@ export interface ReplicatedStore<Value = unknown, Input = Value> extends Store<V
     'pid' | 'group' | 'status' | 'peers' | 'events' | 'change' | 'transfer' | 'snapshot'
   >
 }
-
-/** What `openStore` returns. */
-export interface ReplicatedStoreHandle<Value = unknown, Input = Value>
-  extends StoreHandle<Value, Input>, Pick<ReplicatedStore, 'replica'> {}

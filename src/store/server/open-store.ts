@@ -2,7 +2,7 @@
 import type { AnySchema, InputOf, OutputOf } from '../../ports/schema.ts'
 import type { GroupMailbox } from '../../replication/replica.ts'
 import { openReplica } from '../../replication/open-replica.ts'
-import type { ReplicatedStoreHandle, StoreOptions } from '../client/store.ts'
+import type { ReplicatedStore, StoreOptions } from '../client/store.ts'
 import type { StoreCommand } from '../state/store-command.ts'
 import { CLIENT_RULES, clientSetupOf } from '../client/client-options.ts'
 import {
@@ -55,11 +55,11 @@ const LIMITS = { maxStoreBytes: countFrom({ min: 1 }), maxLeaseMs: numberFrom({ 
 export function openStore<S extends AnySchema>(
   mailbox: GroupMailbox,
   options: StoreOptions & { readonly schema: S },
-): ReplicatedStoreHandle<OutputOf<S>, InputOf<S>>
+): ReplicatedStore<OutputOf<S>, InputOf<S>>
 /** Without a schema, any value may be in the store. */
-export function openStore(mailbox: GroupMailbox, options: StoreOptions): ReplicatedStoreHandle
+export function openStore(mailbox: GroupMailbox, options: StoreOptions): ReplicatedStore
 /** Opens a store of either form. */
-export function openStore(mailbox: GroupMailbox, options: StoreOptions): ReplicatedStoreHandle {
+export function openStore(mailbox: GroupMailbox, options: StoreOptions): ReplicatedStore {
   checkArgument('openStore', 'options', options, AN_OBJECT)
   const { maxValueBytes, schema, maxStoreBytes, maxLeaseMs, ...replicaOptions } = options
   const own = { maxValueBytes, schema, maxStoreBytes, maxLeaseMs }
