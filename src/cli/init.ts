@@ -19,6 +19,10 @@ const LOCAL_HOST = '127.0.0.1'
 const NODES_MAX = 500
 const NODES_DEFAULT = 3
 const PORT_DEFAULT = 7001
+/** Two, so that one command can run beside another that stays, such as `store watch`. */
+const CLIENT_PIDS = [1000, 1001]
+/** Leaves the ports behind those of the nodes free for `--add`. */
+const CLIENT_PORT_OFFSET = 100
 
 const HELP = `
 Examples:
@@ -33,6 +37,9 @@ binds tcp://*, which is IPv4 only: for IPv6, change its "bind" to tcp://[::]:<po
 
 Where other machines take part, every node gets a key: its links are encrypted. The config has the
 public keys, and --dir the secret ones. No file of a secret is overwritten, not even with --force.
+
+A new config also has two occasional clients on the first host, pids 1000 and 1001. Commands such as
+"store status" join the cluster as one of them.
 
 With --add, the hosts join the nodes of a config that exists, with the next pids, and with keys
 where the others have some. Nodes that run with --watch connect to them at once.
@@ -50,6 +57,7 @@ interface InitOptions {
   readonly dir: string
   readonly force?: boolean
   readonly add?: boolean
+  readonly clients: boolean
   readonly json?: boolean
 }
 
@@ -70,6 +78,7 @@ export function initCommand(): Command {
     .option('--dir <dir>', 'directory of the secret keys', 'keys')
     .option('--force', 'replace a config that exists')
     .option('--add', 'add the hosts to a config that exists')
+    .option('--no-clients', 'write no occasional clients for the command line')
     .option('--json', 'print the result as one JSON object')
     .addHelpText('after', HELP)
     .action(async (path: string, options: InitOptions, command: Command) => {
@@ -101,10 +110,12 @@ async function init(path: string, options: InitOptions): Promise<void> {
     Array.from({ length: count }, () => LOCAL_HOST)
   const former = await formerConfig(path, options)
   const peers = peersOn(hosts, port, former.peers)
+  const hasClients = options.clients && options.add !== true
+  const joining = [...peers, ...(hasClients ? clientsOn(hosts[0] ?? LOCAL_HOST, peers) : [])]
   // Names every mistake in the options before a file is written.
   const { cluster } = decodeConfig({
     ...former,
-    peers: [...former.peers, ...peers].map(withoutKey),
+    peers: [...former.peers, ...joining].map(withoutKey),
   })
   const isLocal = peers.every(({ endpoint }) => isLoopback(endpoint))
   const hasKeys =
@@ -112,11 +123,11 @@ async function init(path: string, options: InitOptions): Promise<void> {
       ? former.peers.some(({ publicKey }) => publicKey !== undefined)
       : options.keys === true || !isLocal
   const write = (publicKeys?: ReadonlyMap<Pid, string>): Promise<void> => {
-    const added = peers.map((peer) => ({ ...peer, publicKey: publicKeys?.get(peer.pid) }))
+    const added = joining.map((peer) => ({ ...peer, publicKey: publicKeys?.get(peer.pid) }))
     const config = { ...former, cluster, peers: [...former.peers, ...added] }
     return replaceFile(path, `${JSON.stringify(config, undefined, 2)}\n`)
   }
-  const pids = peers.map(({ pid }) => pid)
+  const pids = joining.map(({ pid }) => pid)
   await (hasKeys ? createKeyFiles(pids, dir, write) : write())
   const nodes = peers.map(({ pid, endpoint }, index): NewNode => {
     const node = { pid, endpoint, host: hosts[index] ?? LOCAL_HOST }
@@ -126,6 +137,9 @@ async function init(path: string, options: InitOptions): Promise<void> {
   const next = [...copies(path, former.peers, hosts), ...start]
   if (json) console.log(jsonLine({ config: path, cluster, nodes, next }))
   else for (const line of summary(path, nodes, next, isLocal)) console.log(escapeText(line))
+  if (json || isLocal || !hasClients) return
+  const keys = CLIENT_PIDS.map((pid) => keyFileOf(dir, pid)).join(' and ')
+  console.log(`\n${escapeText(`The store commands run on ${hosts[0]}: copy ${keys} there too.`)}`)
 }
 
 /** Returns the config that the new nodes join; one without peers where it is new. */
@@ -158,17 +172,29 @@ function peersOn(
   former: readonly MemberConfig[],
 ): readonly MemberConfig[] {
   const taken = new Set(former.map(({ endpoint }) => endpoint))
-  const firstPid = Math.max(0, ...former.map(({ pid }) => pid)) + 1
-  return hosts.map((host, index) => {
-    let own = port ?? firstPort(host, former)
+  const pids = new Set(former.map((peer) => peer.pid))
+  const nodes = former.filter(({ occasional }) => !occasional)
+  let pid = Math.max(0, ...nodes.map((node) => node.pid))
+  return hosts.map((host) => {
+    do pid++
+    while (pids.has(pid))
+    let own = port ?? firstPort(host, nodes)
     const endpointAt = (): string => `tcp://${isIPv6(host) ? `[${host}]` : host}:${own}`
     while (taken.has(endpointAt())) own++
     const endpoint = endpointAt()
     taken.add(endpoint)
     // A socket binds to addresses, not to names.
     const bind = isIP(host) === 0 && !isLoopback(endpoint) ? { bind: `tcp://*:${own}` } : {}
-    return { pid: firstPid + index, endpoint, ...bind }
+    return { pid, endpoint, ...bind }
   })
+}
+
+function clientsOn(host: string, nodes: readonly MemberConfig[]): readonly MemberConfig[] {
+  const first = firstPort(host, nodes)
+  const fits = first + CLIENT_PORT_OFFSET + nodes.length < PORT_MAX
+  const port = first + (fits ? CLIENT_PORT_OFFSET : -CLIENT_PORT_OFFSET)
+  const peers = peersOn([host, host], port, nodes)
+  return peers.map((peer, index) => ({ ...peer, pid: CLIENT_PIDS[index] as Pid, occasional: true }))
 }
 
 /** The lowest port that the config uses on this host, or else on any host. */

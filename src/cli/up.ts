@@ -164,7 +164,7 @@ function printEvents(node: ClusterNode, format: LineFormat): { readonly count: n
 /** Prints what `close` waits for, because it may take `closeTimeoutMs`. */
 function printWaiting(node: ClusterNode, format: LineFormat): void {
   const waiting = [...node.stats().peers].flatMap(([pid, { inFlight }]) =>
-    inFlight > 0 ? [{ pid, envelopes: inFlight }] : [],
+    inFlight > 0 && node.links.value.has(pid) ? [{ pid, envelopes: inFlight }] : [],
   )
   if (waiting.length > 0) console.log(format.closing(waiting))
 }
@@ -214,6 +214,8 @@ async function sendLines(
 }
 
 function isBackedUp(node: ClusterNode): boolean {
-  for (const { queued } of node.stats().peers.values()) if (queued >= QUEUED_MAX) return true
+  for (const [pid, { queued }] of node.stats().peers) {
+    if (queued >= QUEUED_MAX && !node.peers.value.get(pid)?.occasional) return true
+  }
   return false
 }

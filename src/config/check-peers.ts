@@ -30,7 +30,7 @@ export type PeerRules = Pick<
 >
 
 /** A member of a config has `bind`, too: where the peer itself listens. */
-const PEER_KEYS = ['pid', 'endpoint', 'publicKey', 'bind']
+const PEER_KEYS = ['pid', 'endpoint', 'publicKey', 'bind', 'occasional']
 
 /** What other peers have already. */
 export interface TakenByPeers {
@@ -149,12 +149,15 @@ function listenerProblems(
   rules: PeerRules,
   taken: TakenByPeers,
 ): readonly string[] {
-  const { pid, endpoint, publicKey } = listener
+  const { pid, endpoint, publicKey, occasional = false } = listener
   const error = describeEndpointError(listener, rules, taken.pidByEndpoint)
   const problems = error === undefined ? [] : [`${path}.endpoint: ${error}`]
   if (error === undefined && !rules.keys && !rules.insecure && !isLoopback(endpoint)) {
     const found = `got ${describeValue(endpoint)}, but there are no keys`
     problems.push(`${path}.endpoint: expected one of this machine, ${found}: ${WITHOUT_KEYS}`)
+  }
+  if (typeof occasional !== 'boolean') {
+    problems.push(`${path}.occasional: expected true or false, got ${describeValue(occasional)}`)
   }
   const keyProblems = describeKeyProblems(pid, publicKey, rules, taken.pidByKey)
   const unknown = unknownKeys(listener, PEER_KEYS)
@@ -167,7 +170,7 @@ function listenerProblems(
 
 /** Returns whether two peers with the same pid are equal. */
 export function isSamePeer(one: Peer, other: Peer): boolean {
-  if (one.endpoint !== other.endpoint) return false
+  if (one.endpoint !== other.endpoint || !one.occasional !== !other.occasional) return false
   const [keys, otherKeys] = [publicKeyTexts(one), publicKeyTexts(other)]
   return keys.length === otherKeys.length && keys.every((key, index) => key === otherKeys[index])
 }
@@ -228,8 +231,7 @@ export function configuredEndpoint(config: NodeConfig, pid: Pid): string | undef
  */
 export function resolvePeer(config: NodeConfig, pid: Pid): Peer {
   const endpoint = configuredEndpoint(config, pid)
-  const publicKey = config.members.get(pid)?.publicKey
-  if (endpoint !== undefined) return frozenPeer({ pid, endpoint, publicKey })
+  if (endpoint !== undefined) return frozenPeer({ ...config.members.get(pid), pid, endpoint })
   const message = `the config has no endpoint for pid ${pid}: use addPeer({ pid, endpoint })`
   throw new ClusterError('PEER_ADDRESS_UNKNOWN', message)
 }

@@ -32,6 +32,8 @@ export interface MemberConfig {
    * process has one, or none.
    */
   readonly publicKey?: string | readonly string[] | undefined
+  /** Marks a client that is usually absent: see `Peer.occasional`. Default: false. */
+  readonly occasional?: boolean | undefined
 }
 
 /** A config that lists every process with its endpoint. */

@@ -1,6 +1,12 @@
 /** The list form of a config: every peer with its pid and its endpoint. */
 import * as t from 'io-ts'
-import { COMMON_FIELDS, PUBLIC_KEY_FIELD, PidCodec, endpointCodec } from './config-codecs.ts'
+import {
+  COMMON_FIELDS,
+  PUBLIC_KEY_FIELD,
+  PidCodec,
+  endpointCodec,
+  refinement,
+} from './config-codecs.ts'
 import { describeValue, formatPath } from '../base/describe-value.ts'
 import { endpointError, normalizeEndpoint } from '../model/endpoint.ts'
 import { strictObject, isRecord } from './strict-object.ts'
@@ -10,11 +16,13 @@ import { isLeft } from 'fp-ts/lib/Either.js'
 import { isPid } from '../model/pid.ts'
 import { publicKeyProblems, publicKeyTexts } from '../keys/peer-keys.ts'
 
+const FLAG = refinement<boolean>('true or false', (value) => typeof value === 'boolean')
+
 /** `bind` defaults to the endpoint. */
 const MemberCodec = strictObject(
   'an object { pid, endpoint, bind?, publicKey? }',
   { pid: PidCodec, endpoint: endpointCodec('connect') },
-  { bind: endpointCodec('bind'), publicKey: PUBLIC_KEY_FIELD },
+  { bind: endpointCodec('bind'), publicKey: PUBLIC_KEY_FIELD, occasional: FLAG },
 )
 
 /** The codec of the list: at least one member, and each pid and each endpoint once. */

@@ -90,7 +90,9 @@ export class NamedPeers {
   #ownPeers(): readonly (readonly [Pid, Peer])[] {
     return [...this.#node.peers.value].filter(([pid, peer]) => {
       const emitted = this.emitted.get(pid)
-      return emitted === undefined || !isSamePeer(emitted, peer) || this.isUp(peer)
+      return (
+        peer.occasional || emitted === undefined || !isSamePeer(emitted, peer) || this.isUp(peer)
+      )
     })
   }
 

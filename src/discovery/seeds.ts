@@ -184,7 +184,7 @@ class Rounds {
   /** One seed at least, so that the halves of a partition find each other. */
   #targets(): readonly AskedMember[] {
     const isUp = (peer: Peer): boolean => this.#named.isUp(peer)
-    const present = [...this.#node.peers.value.values()]
+    const present = [...this.#node.peers.value.values()].filter((peer) => !peer.occasional)
     const others = present.filter((peer) => !isUp(peer))
     const [seed, ...moreSeeds] = this.#shuffled(this.#seeds)
     const members = this.#shuffled([...moreSeeds, ...present.filter(isUp)])

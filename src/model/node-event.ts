@@ -42,6 +42,8 @@ export type NodeEvent = {
         readonly pid: Pid
         readonly state: LinkState
         readonly reason?: string | undefined
+        /** True for an occasional client, whose link is expected to go down. */
+        readonly occasional?: boolean | undefined
       }
     /**
      * This process has no file descriptors for the link (`DESCRIPTORS_EXHAUSTED`). The node tries

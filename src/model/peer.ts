@@ -11,10 +11,21 @@ export interface Peer {
    * peer has one, but where all keys are derived from a `clusterSecret`.
    */
   readonly publicKey?: string | readonly string[] | undefined
+  /**
+   * Marks a client that is usually absent, such as the command line. It does not count in `ready`,
+   * `health` or `majority`, and broadcasts do not queue for it. Default: false.
+   */
+  readonly occasional?: boolean | undefined
+}
+
+/** Returns the pids of the peers that are not occasional clients. */
+export function regularPids(peers: Peers): Pid[] {
+  return [...peers].filter(([, peer]) => peer?.occasional !== true).map(([pid]) => pid)
 }
 
 /** Returns a frozen copy that holds the fields of a peer, and nothing else. */
-export function frozenPeer({ pid, endpoint, publicKey }: Peer): Peer {
+export function frozenPeer({ pid, endpoint, publicKey, occasional }: Peer): Peer {
+  if (occasional) return Object.freeze({ ...frozenPeer({ pid, endpoint, publicKey }), occasional })
   if (publicKey === undefined) return Object.freeze({ pid, endpoint })
   const key = typeof publicKey === 'string' ? publicKey : Object.freeze([...publicKey])
   return Object.freeze({ pid, endpoint, publicKey: key })
@@ -46,7 +57,9 @@ export interface Link {
    * the latest reason, and changes while the state lasts.
    */
   readonly reason?: string | undefined
+  /** True for the link to an occasional client. */
+  readonly occasional?: boolean | undefined
 }
 
-/** The link to every peer. */
+/** The link to every peer, except occasional clients that are not connected. */
 export type Links = ReadonlyMap<Pid, Link>

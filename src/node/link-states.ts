@@ -1,6 +1,6 @@
 /** The states of all links of a node, published at most once per task of the event loop. */
 import { Observable } from 'rxjs'
-import type { Link, LinkState, Links } from '../model/peer.ts'
+import type { Link, LinkState, Links, Peer, Peers } from '../model/peer.ts'
 import { ClusterError } from '../model/cluster-error.ts'
 import type { ReadyOptions } from '../ports/mailbox.ts'
 import { checkOptions, integerFrom, numberFrom } from '../model/check-arguments.ts'
@@ -36,6 +36,8 @@ export class LinkStates {
   readonly #subject: LazySubject<Links>
   readonly #environment: Environment
   readonly #links = new Map<Pid, Link>()
+  /** The links to occasional clients, which `ready` does not count. */
+  #clients: Map<Pid, Link> | undefined
   /** Links whose state began at the same time share it. */
   #latest: Link | undefined
   readonly #waiters = new Set<ReadyWaiter>()
@@ -53,30 +55,38 @@ export class LinkStates {
   }
 
   set(pid: Pid, state: LinkState, reason?: string): void {
-    const previous = this.#links.get(pid)
+    const links = this.#clients?.has(pid) === true ? this.#clients : this.#links
+    const previous = links.get(pid)
     const sameState = previous?.state === state
     if (sameState && previous.reason === reason) return
-    if (previous?.state === 'up') this.#up--
-    if (state === 'up') this.#up++
-    this.#links.set(pid, this.#link(state, sameState ? previous.sinceMs : this.#nowMs(), reason))
+    links.set(pid, this.#link(state, sameState ? previous.sinceMs : this.#nowMs(), reason))
+    if (links === this.#links) this.#up += Number(state === 'up') - Number(previous?.state === 'up')
+    else if (!isConnected(state) && !isConnected(previous?.state)) return
     this.#schedulePublish()
   }
 
   /** Adds a peer as `connecting`, if it is new. */
-  add(pid: Pid): void {
-    if (!this.#links.has(pid)) this.set(pid, 'connecting')
+  add({ pid, occasional }: Peer): void {
+    const links = occasional ? (this.#clients ??= new Map()) : this.#links
+    if (links.has(pid)) return
+    // A peer that changes its kind keeps its state.
+    const former = this.#links.get(pid) ?? this.#clients?.get(pid)
+    if (former !== undefined) this.remove(pid)
+    if (occasional) links.set(pid, former ?? this.#link('down', this.#nowMs(), undefined))
+    else this.set(pid, former?.state ?? 'connecting', former?.reason)
   }
 
   /** Removes the state of a former peer. */
   remove(pid: Pid): void {
     if (this.#links.get(pid)?.state === 'up') this.#up--
-    if (this.#links.delete(pid)) this.#schedulePublish()
+    if (this.#links.delete(pid) || this.#clients?.delete(pid)) this.#schedulePublish()
   }
 
   /** Adds new peers as `connecting`, and removes the states of former ones. */
-  syncPeers(pids: { has(pid: Pid): boolean } & Iterable<readonly [Pid, unknown]>): void {
-    for (const pid of [...this.#links.keys()]) if (!pids.has(pid)) this.remove(pid)
-    for (const [pid] of pids) this.add(pid)
+  syncPeers(peers: Peers): void {
+    const known = [...this.#links.keys(), ...(this.#clients?.keys() ?? [])]
+    for (const pid of known) if (!peers.has(pid)) this.remove(pid)
+    for (const peer of peers.values()) this.add(peer)
   }
 
   /**
@@ -175,6 +185,13 @@ export class LinkStates {
   #publish(): void {
     if (!this.#changed || this.#ended) return
     this.#changed = false
-    this.#subject.next(frozenMap(this.#links))
+    const clients = [...(this.#clients ?? [])]
+      .filter(([, { state }]) => isConnected(state))
+      .map(([pid, link]) => [pid, Object.freeze({ ...link, occasional: true })] as const)
+    this.#subject.next(frozenMap(clients.length > 0 ? [...this.#links, ...clients] : this.#links))
   }
+}
+
+function isConnected(state: LinkState | undefined): boolean {
+  return state === 'up' || state === 'unresponsive'
 }

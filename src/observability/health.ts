@@ -27,7 +27,7 @@ export interface Health {
   /** How many links are up. */
   readonly up: number
   readonly min: number
-  /** How many peers the node has. */
+  /** How many peers the node has, without occasional clients. */
   readonly peers: number
 }
 
@@ -52,8 +52,8 @@ export function health(
   checkArgument('health', 'node', node, A_LINKED_NODE)
   checkOptions('health', options, OPTIONS)
   const { isClosing } = node
-  const links = node.links.value
-  const { min = Math.floor((links.size + 1) / 2) } = options
-  const up = [...links.values()].filter(({ state }) => state === 'up').length
-  return { live: true, ready: up >= min && !isClosing, isClosing, up, min, peers: links.size }
+  const links = [...node.links.value.values()].filter(({ occasional }) => !occasional)
+  const { min = Math.floor((links.length + 1) / 2) } = options
+  const up = links.filter(({ state }) => state === 'up').length
+  return { live: true, ready: up >= min && !isClosing, isClosing, up, min, peers: links.length }
 }

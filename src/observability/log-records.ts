@@ -52,6 +52,7 @@ function levelAndText(event: NodeEvent): readonly [LogLevel, string] {
   switch (event.type) {
     case 'link':
       if (event.state === 'connecting') return ['debug', 'link connecting']
+      if (event.occasional) return ['debug', `link ${event.state}`]
       return [event.state === 'up' ? 'info' : 'warn', `link ${event.state}`]
     case 'bound':
       return ['info', 'node listens']

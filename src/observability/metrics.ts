@@ -135,8 +135,8 @@ function withChannels(metric: Metric): Metric {
 
 /** Reads everything at one moment, so that the values fit each other. */
 export function takeSnapshot(node: MeasuredNode): Snapshot {
-  const linkStates = [...node.links.value.values()].map(({ state }) => state)
-  return { stats: node.stats(), linkStates }
+  const links = [...node.links.value.values()].filter(({ occasional }) => !occasional)
+  return { stats: node.stats(), linkStates: links.map(({ state }) => state) }
 }
 
 /** Returns the labels that every value of a node has: a process may run several nodes. */

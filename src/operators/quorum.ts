@@ -13,7 +13,7 @@ import {
 } from '../model/check-arguments.ts'
 import { ClusterError } from '../model/cluster-error.ts'
 import type { Envelope } from '../model/envelope.ts'
-import type { Peers } from '../model/peer.ts'
+import { type Peers, regularPids } from '../model/peer.ts'
 import { type Pid, textPidAdvice } from '../model/pid.ts'
 
 const NEEDED = anyOf(integerFrom({ min: 0 }), A_FUNCTION)
@@ -39,7 +39,7 @@ export interface Quorum<E> {
 
 /** Options of `quorum`. */
 export interface QuorumOptions {
-  /** The peers whose answers count. Default: every sender counts. */
+  /** The peers whose answers count, except occasional clients. Default: every sender counts. */
   readonly peers?: Observable<Peers> | readonly Pid[] | undefined
   /**
    * Whether to follow changes of `peers`: added peers count, answers of removed peers do not.
@@ -159,7 +159,7 @@ export function quorum<E extends Pick<Envelope, 'pid'>>(
 function votersOf({ peers, follow = false }: QuorumOptions): Observable<Voters> {
   if (peers === undefined) return of('anyone')
   if (!('subscribe' in peers)) return of(new Set(peers))
-  const voters = peers.pipe(map((current) => new Set(current.keys())))
+  const voters = peers.pipe(map((current) => new Set(regularPids(current))))
   return follow ? voters : voters.pipe(take(1))
 }
 

@@ -45,7 +45,7 @@ export interface FlowChannel {
   /** Returns the peers that have sent any frame since the last call. */
   takeHeard(): ReadonlySet<Pid>
   /** @param envelope called only if something receives dead letters */
-  deadLetter(fate: Omit<DeadLetter, 'envelope'>, envelope: () => OutgoingEnvelope): void
+  deadLetter(fate: Omit<DeadLetter, 'envelope'>, envelope: () => OutgoingEnvelope, to?: Pid): void
   badMessage(pid: Pid, detail: string): void
 }
 

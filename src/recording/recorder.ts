@@ -8,7 +8,7 @@ import type {
   MsgId,
   ReplyError,
 } from '../model/envelope.ts'
-import type { LinkState, Peers } from '../model/peer.ts'
+import { type LinkState, type Peer, type Peers, frozenPeer } from '../model/peer.ts'
 import type { RecordedPeer, Recording } from './recording.ts'
 import type { Codec } from '../ports/codec.ts'
 import type { Environment } from '../ports/environment.ts'
@@ -92,7 +92,7 @@ export class Recorder implements Probe {
     })
     const first = peers.value
     peers.subscribe((current) => {
-      if (current !== first) this.#record({ type: 'peers', peers: [...current.values()] })
+      if (current !== first) this.#record({ type: 'peers', peers: withoutKeys(current) })
     })
   }
 
@@ -140,8 +140,8 @@ export class Recorder implements Probe {
       startedAt: this.#startedAt,
       limits: limitsOf(this.#config),
       dropped: this.#dropped,
-      peers: [...this.#peers.values()].map(({ pid: peer, endpoint }): RecordedPeer => {
-        return { pid: peer, endpoint, link: this.#links.get(peer) ?? 'connecting' }
+      peers: withoutKeys(this.#peers).map((peer): RecordedPeer => {
+        return { ...peer, link: this.#links.get(peer.pid) ?? 'connecting' }
       }),
       events,
     }
@@ -203,6 +203,11 @@ export class Recorder implements Probe {
       for (const pid of this.#links.keys()) if (!this.#peers.has(pid)) this.#links.delete(pid)
     }
   }
+}
+
+/** The format has no keys, and a replay runs without them. */
+function withoutKeys(peers: Peers): Peer[] {
+  return [...peers.values()].map((peer) => frozenPeer({ ...peer, publicKey: undefined }))
 }
 
 /** Creates the recorder of a node; undefined where `recordEvents` is 0. */

@@ -37,7 +37,8 @@ const LINK_STATE = refinement<LinkState>('connecting, up, unresponsive or down',
   return ['connecting', 'up', 'unresponsive', 'down'].includes(value as string)
 })
 
-const PEER = strictObject('{ pid, endpoint }', { pid: PidCodec, endpoint: TEXT }, {})
+const PEER_OPTIONS = { occasional: t.boolean }
+const PEER = strictObject('{ pid, endpoint }', { pid: PidCodec, endpoint: TEXT }, PEER_OPTIONS)
 
 /** The first line, without its format and version. */
 export const RecordingHeader = strictObject(
@@ -57,7 +58,7 @@ export const RecordingHeader = strictObject(
       strictObject(
         '{ pid, endpoint, link }',
         { pid: PidCodec, endpoint: TEXT, link: LINK_STATE },
-        {},
+        PEER_OPTIONS,
       ),
     ),
   },

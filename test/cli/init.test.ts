@@ -56,6 +56,8 @@ describe('init', () => {
       { endpoint: 'tcp://db-1:7000', bind: 'tcp://*:7000' },
       { endpoint: 'tcp://10.0.0.2:7000' },
       { endpoint: 'tcp://10.0.0.2:7001' },
+      { pid: 1000, endpoint: 'tcp://db-1:7100', bind: 'tcp://*:7100', occasional: true },
+      { pid: 1001, endpoint: 'tcp://db-1:7101', occasional: true },
     ])
     const key = await readFile(join(dir, 'node-1.key'), 'utf8')
     expect((await command('init', path, '--force', ...hosts)).code).toBe(1)

@@ -58,7 +58,7 @@ describe('links', () => {
     states.set(1, 'up')
     world.run(5)
     expect(emitted).toEqual([])
-    states.syncPeers(new Map([[1, 1]]))
+    states.syncPeers(new Map([[1, { pid: 1, endpoint: 'inproc://1' }]]))
     world.run(5)
     expect(emitted).toEqual(['1up', 'end'])
   })

@@ -22,7 +22,7 @@ async function startAll(program: string) {
   execFileSync(process.execPath, ['node_modules/rx-cluster/dist/cli/main.js', 'init'], {
     cwd: project,
   })
-  const [config, ports] = [join(project, 'cluster.json'), await freePorts(3)]
+  const [config, ports] = [join(project, 'cluster.json'), await freePorts(5)]
   writeFileSync(
     config,
     readFileSync(config, 'utf8').replaceAll(/:\d+"/g, () => `:${ports.pop()}"`),
@@ -68,5 +68,7 @@ it("the README's sample sees its write, and exits with 0", async () => {
   const fences = fencesOf(readFileSync(absolute('README.md'), 'utf8'))
   const apps = await startAll(fences.find(({ body }) => body.includes('openStore('))!.body)
   await Promise.all(apps.map((app) => printing([app], 'lamps')))
+  const get = 'node_modules/rx-cluster/dist/cli/main.js store get cluster.json lamps --group stock'
+  expect(`${execFileSync(process.execPath, get.split(' '), { cwd: project })}`).toBe('9\n')
   expect(await Promise.all(apps.map((app) => app.stop()))).toEqual([0, 0, 0])
 })

@@ -4,7 +4,8 @@ import type { KeysOf } from './member-keys.ts'
 import { DEFAULT_LIMITS, type Limits, UNLIMITED_PER_SECOND } from '../../model/limits.ts'
 import { type NamedNode, exposedNodes, namedNodes } from './named-nodes.ts'
 import { fingerprint } from '../../keys/key-text.ts'
-import { formatInteger } from '../numbers.ts'
+import { regularPids } from '../../model/peer.ts'
+import { formatCount, formatInteger } from '../numbers.ts'
 import { hardeningOf } from '../../model/hardening.ts'
 
 /** The limits of a config, in the order in which they are printed. */
@@ -29,7 +30,9 @@ export function describeConfig(path: string, config: Config, keysOf?: KeysOf): s
 
 function describeForm({ members, self, addressing }: Config): string {
   if (self !== undefined) return 'one node, which discovers its peers'
-  const count = `${members.size} ${members.size === 1 ? 'member' : 'members'}`
+  const regular = regularPids(members).length
+  const clients = formatCount(members.size - regular, 'occasional client')
+  const count = `${formatCount(regular, 'member')}${regular < members.size ? ` and ${clients}` : ''}`
   return `${count}, ${addressing === undefined ? 'a list of peers' : 'computed addresses'}`
 }
 

@@ -6,27 +6,24 @@ import type { Command } from 'commander'
 import { PID_MAX, type Pid } from '../../model/pid.ts'
 import type { Store } from '../../store/client/store.ts'
 import { connectStore } from '../../store/client/connect-store.ts'
-import { createNode } from '../../node/create-node.ts'
+import { type ClientOptions, openClient } from '../open-client.ts'
+import { regularPids } from '../../model/peer.ts'
 import { integerParser } from '../numbers.ts'
 
 const TIMEOUT_MS = 10_000
 
 /** The options that every command of a store has. */
-export interface StoreOptions {
-  readonly as: Pid
+export interface StoreOptions extends ClientOptions {
   readonly group: string
   readonly timeout: number
   readonly json?: boolean
-  readonly insecure?: boolean
-  readonly key?: string
-  readonly secret?: string
 }
 
 /** Adds the options to a command. */
 export function withStoreOptions(command: Command): Command {
-  const pid = 'pid of this command in the config, which no running node has'
+  const pid = 'pid of this command in the config (default: a free occasional client)'
   return command
-    .requiredOption('--as <pid>', pid, integerParser(0, PID_MAX))
+    .option('--as <pid>', pid, integerParser(0, PID_MAX))
     .option('--group <name>', 'group of the store', 'store')
     .option(
       '--timeout <ms>',
@@ -55,13 +52,9 @@ export async function useStore(
   options: StoreOptions,
   work: (connection: StoreConnection) => Promise<void>,
 ): Promise<void> {
-  const { as: pid, group, insecure, key, secret, timeout: timeoutMs } = options
-  const node = await createNode(config, pid, {
-    ...(insecure === undefined ? {} : { insecure }),
-    secretKeyFile: key,
-    clusterSecretFile: secret,
-  })
-  const members = [...node.peers.value.keys()]
+  const { group, timeout: timeoutMs } = options
+  const node = await openClient(config, options)
+  const members = regularPids(node.peers.value)
   const first = <T>(source: Observable<T>): Promise<T> => {
     const noAnswer = (): never => {
       const who = `no replica of the group "${group}" has answered within ${timeoutMs} ms`

@@ -80,9 +80,11 @@ export class TopicQueue implements Writer {
   }
 
   #deadLetter(fate: Omit<DeadLetter, 'envelope'>, cell: Bytes): void {
-    this.#mesh.connect().deadLetter(fate, () => {
+    const { pid } = this.#association
+    const envelope = (): DeadLetter['envelope'] => {
       const [topic, subject, value] = this.#mesh.codec.decode(cell) as unknown[]
-      return { pid: this.#association.pid, msg: { topic, subject, value } }
-    })
+      return { pid, msg: { topic, subject, value } }
+    }
+    this.#mesh.connect().deadLetter(fate, envelope, pid)
   }
 }

@@ -122,7 +122,8 @@ export class Admissions {
     const members: WireMember[] = []
     for (const peer of [...(self === undefined ? [] : [self]), ...peers.current.values()]) {
       if (members.length === MEMBERS_MAX) break
-      if (isGone(peer)) continue
+      // The answer has no field for the mark, so the asker would count an occasional client.
+      if (peer.occasional || isGone(peer)) continue
       members.push({ pid: peer.pid, endpoint: peer.endpoint, publicKeys: publicKeysOf(peer) })
     }
     return members

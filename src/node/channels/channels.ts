@@ -35,6 +35,7 @@ export class Channels {
       onLink: (pid, state, reason) => {
         this.main.linkStates.set(pid, state, reason)
         for (const channel of this.#open.values()) channel.follow(pid)
+        this.main.dispatcher.checkDrained()
       },
     })
   }

@@ -34,7 +34,8 @@ export function openFlowChannel(
     flush: (pid) => outboxes.get(pid)?.flushNow(),
     inFlight: (pid) => outboxes.get(pid)?.inFlight ?? 0,
     takeHeard: () => receiver.takeHeard(),
-    deadLetter: (fate, envelope) => {
+    deadLetter: (fate, envelope, to) => {
+      if (to !== undefined && outboxes.get(to)?.peer.occasional) return
       if (deadLetters.count(fate, false)) deadLetters.next({ ...fate, envelope: envelope() })
     },
     badMessage: (pid, detail) =>

@@ -118,7 +118,7 @@ export class Pipeline {
 
   addPeer(peer: Peer): void {
     this.receiver.addMember(peer.pid)
-    this.linkStates.add(peer.pid)
+    this.linkStates.add(peer)
     this.dispatcher.addPeer(peer)
     this.receiver.keysChanged()
   }

@@ -55,6 +55,9 @@ import { GROUP_CHANNELS, isLibraryChannel } from '../../model/channel.ts'
 /** Envelopes with a smaller `ttlMs` expire by the exact time instead of the coarse clock. */
 const EXACT_CLOCK_BELOW_MS = 10_000
 
+/** Entries for occasional clients whose loss is no dead letter. */
+const OFFERED = new WeakSet<Entry>()
+
 /** What a dispatcher uses. */
 export interface DispatcherParts {
   readonly environment: Environment
@@ -133,7 +136,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     const present = new Map([...this.#peers].map(([pid, outbox]) => [pid, outbox.endpoint]))
     const { close, open, move } = reconcile(present, wanted)
     for (const pid of close) this.#remove(pid, 'peer-removed')
-    for (const outbox of this.#peers.values()) outbox.keysChanged()
+    for (const outbox of this.#peers.values()) outbox.update(wanted.get(outbox.pid) ?? outbox.peer)
     for (const peer of move) this.#peers.get(peer.pid)?.migrate(peer)
     for (const peer of open) this.#open(peer)
   }
@@ -143,7 +146,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     const outbox = this.#peers.get(peer.pid)
     if (outbox === undefined) this.#open(peer)
     else if (outbox.endpoint !== peer.endpoint) outbox.migrate(peer)
-    else outbox.keysChanged()
+    else outbox.update(peer)
   }
 
   /** Closes the link of a peer. */
@@ -165,7 +168,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
       for (const dead of this.hangUp(pid))
         this.#withoutChannel(pid, { ...dead, reason: 'unsupported' })
     }
-    this.#checkDrained()
+    this.checkDrained()
   }
 
   /** Closes a channel's link until its next use. @returns its entries: counted, not reported */
@@ -190,7 +193,30 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     this.#replyConsumers.ended.delete(encoded.msgId)
     const entry = this.#createEntry(encoded, undefined)
     if (encoded.pid !== BROADCAST) this.#send(encoded.pid, entry)
-    else for (const pid of [...this.#peers.keys()]) this.#send(pid, entry)
+    else {
+      for (const { pid, peer } of [...this.#peers.values()]) {
+        if (peer.occasional) this.#offer(pid, entry)
+        else this.#send(pid, entry)
+      }
+    }
+  }
+
+  /** Passes a broadcast to the process of an occasional client, if one is connected. */
+  #offer(pid: Pid, entry: Entry): void {
+    const [own, main] = [this.#peers.get(pid), (this.#main ?? this).#peers.get(pid)]
+    const toIncarnation = main?.connectedTo
+    if (toIncarnation === undefined || main?.link.state !== 'up' || own?.isUnopened) return
+    const copy = { toIncarnation, ...entry }
+    OFFERED.add(copy)
+    this.#send(pid, copy)
+  }
+
+  #isOccasional(pid: Pid): boolean {
+    return this.#peers.get(pid)?.peer.occasional === true
+  }
+
+  #regular(pids: Iterable<Pid>): Pid[] {
+    return [...pids].filter((pid) => !this.#isOccasional(pid))
   }
 
   /**
@@ -212,7 +238,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     }
     const { pid, msgId } = encoded
     this.#replyConsumers.ended.delete(msgId)
-    const pids = pid === BROADCAST ? [...receivers] : [pid]
+    const pids = pid === BROADCAST ? this.#regular(receivers) : [pid]
     const receipts = pids.map((receiver) => new Delivery(encoded, receiver, this).receipts)
     const [only] = receipts
     const all = receipts.length === 1 && only !== undefined ? only : mergeReceipts(receipts)
@@ -234,7 +260,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     // An earlier incarnation of the receiver may have taken it: the delivery must not resend it.
     if (dead.outcome === 'unknown') delivery.failed(dead)
     this.#emitDeadLetter(pid, dead)
-    this.#checkDrained()
+    this.checkDrained()
     return true
   }
 
@@ -267,7 +293,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     this.#stopped = true
     this.#undrained = [...this.#peers.values()]
     this.#onDrained = onDrained
-    this.#environment.microtask(() => this.#checkDrained())
+    this.#environment.microtask(() => this.checkDrained())
   }
 
   /** Closes all links, and fails the entries that are left. */
@@ -281,7 +307,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     for (const { waiter } of receipts) (waiter as Delivery).delivered()
     for (const one of dead) this.#reportDead(pid, one)
     this.onSettled?.(pid, false)
-    this.#checkDrained()
+    this.checkDrained()
   }
 
   senderAccepted(pid: Pid, incarnation: Incarnation): void {
@@ -292,7 +318,8 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     this.#peers.get(pid)?.acknowledged(incarnation, acknowledgement)
   }
 
-  #checkDrained(): void {
+  /** Ends `drain` if nothing is left to wait for. */
+  checkDrained(): void {
     const onDrained = this.#onDrained
     if (onDrained === undefined) return
     // No entry is added any more: an outbox that is empty stays empty.
@@ -306,7 +333,10 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
   #isDrained(outbox: PeerOutbox | undefined): boolean {
     if (outbox === undefined) return false
     if (outbox.inFlight === 0) return true
-    return this.#isOfLibrary && this.#main?.outboxes.get(outbox.pid)?.link.state !== 'up'
+    const state = (this.#main ?? this).outboxes.get(outbox.pid)?.link.state
+    if (this.#isOfLibrary && state !== 'up') return true
+    if (!outbox.peer.occasional) return false
+    return state === 'down' || state === 'unresponsive' || outbox.isUnopened
   }
 
   #createEntry(
@@ -342,6 +372,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
       this.#reportDead(pid, { entry, reason, outcome: 'not-delivered' })
       return false
     }
+    if (outbox.peer.occasional && !this.#isOfLibrary) (this.#main ?? this).#peers.get(pid)?.attach()
     if (this.#main === undefined) return this.#enqueue(outbox, entry)
     if (this.#main.#peers.get(pid)?.lacksChannels === true) {
       this.#countDead(outbox)
@@ -406,7 +437,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
    * @param isKnown whether its sender gets an error
    */
   #rejectInvalid(value: unknown, invalid: InvalidEnvelope, isKnown: boolean): void {
-    const pids = invalid.pid === BROADCAST ? [...this.#peers.keys()] : [invalid.pid]
+    const pids = invalid.pid === BROADCAST ? this.#regular(this.#peers.keys()) : [invalid.pid]
     for (const pid of pids) this.#rejectInvalidFor(pid, value, invalid, isKnown)
   }
 
@@ -452,6 +483,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     const { entry, reason, outcome, detail } = dead
     this.#probe?.dead(pid, readEntryHeader(entry).msgId, reason, outcome)
     if (this.onSettled !== undefined) return this.onSettled(pid, true)
+    if (OFFERED.has(entry) || (this.#isOfLibrary && this.#isOccasional(pid))) return
     // Decoding is costly.
     const isExpected = this.#isOfLibrary || (reason === 'expired' && this.#expectsExpiry)
     if (!this.#deadLetters.count(dead, isExpected || entry.waiter !== undefined)) return
@@ -464,8 +496,8 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     const outbox = new PeerOutbox(this.#shared, peer)
     // Register first: an event of its link may call the node.
     this.#peers.set(peer.pid, outbox)
-    if (this.#main === undefined) outbox.attach()
-    else outbox.follow(this.#main.#peers.get(peer.pid))
+    if (this.#main !== undefined) outbox.follow(this.#main.#peers.get(peer.pid))
+    else if (!peer.occasional) outbox.attach()
   }
 
   #remove(pid: Pid, reason: 'closed' | 'peer-removed'): void {
@@ -474,8 +506,10 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     const dead = outbox.close(reason)
     this.#peers.delete(pid)
     this.#counters.remove(pid)
+    if (this.#isOfLibrary && outbox.peer.occasional)
+      for (const { entry } of dead) OFFERED.add(entry)
     for (const one of dead) this.#reportDead(pid, one)
-    this.#checkDrained()
+    this.checkDrained()
   }
 }
 

@@ -27,6 +27,7 @@ import type { TransportOptions } from '../../ports/transport.ts'
 import { EMPTY_LIST, append } from '../../base/list.ts'
 import { failAll } from '../../protocol/session/settlement.ts'
 import { isReply } from '../../protocol/wire/entry.ts'
+import { PEER_HAS_CLOSED } from '../../protocol/link/answers.ts'
 import { FEATURE } from '../../protocol/wire/features.ts'
 
 /** More incarnations than can answer late, or run at the same time. */
@@ -71,6 +72,8 @@ export class PeerOutbox implements SessionObserver {
   #formerIncarnations: Incarnation[] = EMPTY_LIST
   /** The incarnation that has accepted the session last. */
   #receiver: Incarnation | undefined
+  /** Whether an occasional client has not come yet, or has said goodbye. */
+  #isAbsent = true
 
   constructor(parts: PeerOutboxParts, peer: Peer) {
     const { localNode, environment } = parts
@@ -79,6 +82,15 @@ export class PeerOutbox implements SessionObserver {
     this.#counters = parts.counters.of(peer.pid)
     this.#receiver = parts.replyConsumers?.formerReceiver(peer.pid)
     this.#session = createOutboundSession(localNode, peer.pid, environment.monotonicMs(), this)
+    if (this.#isOnDemand) {
+      this.#session.reportedState = 'down'
+      this.#session.reportedReason = 'the occasional client is not connected'
+    }
+  }
+
+  /** The main link to an occasional client dials only while that runs, or envelopes wait. */
+  get #isOnDemand(): boolean {
+    return this.#peer.occasional === true && this.#parts.channel === undefined
   }
 
   /** Puts the session on a link to the peer, unless it is on one. */
@@ -158,13 +170,21 @@ export class PeerOutbox implements SessionObserver {
 
   /** Notes which incarnation of the peer has connected to this node. */
   senderAccepted(incarnation: Incarnation): void {
+    const isNew = incarnation !== this.#incarnation
+    this.#isAbsent = false
+    // A new link has no back-off, and no attempt that began while the client's host was off.
+    if (this.#isOnDemand && isNew) this.#detach(true)
     this.#detectRestart(incarnation)
     noteIncarnation(this.#session, incarnation, this.#parts.environment.monotonicMs())
+    if (this.#isOnDemand) this.attach()
     if (this.#parts.channel === undefined) this.#link?.peerStarted()
   }
 
-  /** Applies the present keys of the peer to its link. */
-  keysChanged(): void {
+  /** Applies the present keys and kind of the peer to its link. */
+  update(peer: Peer): void {
+    const wasOnDemand = this.#isOnDemand
+    if (peer.endpoint === this.endpoint) this.#peer = peer
+    if (wasOnDemand && !this.#isOnDemand) this.attach()
     if (this.#parts.localNode.keys !== undefined) this.#link?.keysChanged(this.#session)
   }
 
@@ -200,7 +220,8 @@ export class PeerOutbox implements SessionObserver {
 
   /** Moves the session to a link to another address, with all its entries. */
   migrate(peer: Peer): void {
-    const connects = this.#link !== undefined || this.#parts.channel === undefined
+    const connects =
+      this.#link !== undefined || (this.#parts.channel === undefined && !peer.occasional)
     this.#detach(true)
     this.#peer = peer
     this.#session.mainReceiver = undefined
@@ -224,18 +245,32 @@ export class PeerOutbox implements SessionObserver {
 
   settled(settlement: Settlement): void {
     this.#parts.settlements.settled(this.pid, settlement)
+    if (this.#isAbsent) this.#stopDialing()
   }
 
   linkState(state: LinkState, reason: string | undefined): void {
     const { pid } = this
     this.#parts.linkStates.set(pid, state, reason)
-    const event = { type: 'link', pid, state } as const
-    this.#parts.events.next(reason === undefined ? event : { ...event, reason })
+    const event = { type: 'link', pid, state, ...(reason === undefined ? {} : { reason }) } as const
+    if (!this.#peer.occasional) return this.#parts.events.next(event)
+    if (!this.#isAbsent) this.#parts.events.next({ ...event, occasional: true })
+    if (reason === PEER_HAS_CLOSED && this.#receiver === this.#incarnation) {
+      this.#isAbsent = true
+      this.#stopDialing()
+    }
+  }
+
+  #stopDialing(): void {
+    if (!this.#isOnDemand || this.inFlight > 0 || this.link.state !== 'down') return
+    this.#detach(true)
+    // The next link would take a deadline in the past for a stall of this process.
+    this.#session.nextExpiryMs = Infinity
   }
 
   established(): void {
     const incarnation = this.#session.receiver?.incarnation as Incarnation
     this.#detectRestart(incarnation)
+    this.#isAbsent = false
     const former = this.#receiver
     this.#receiver = incarnation
     this.#parts.events.next({ type: 'accepted-by-peer', pid: this.pid, incarnation })
@@ -269,6 +304,7 @@ export class PeerOutbox implements SessionObserver {
     if (known === undefined) return
     this.#formerIncarnations = append(this.#formerIncarnations, known)
     if (this.#formerIncarnations.length > FORMER_INCARNATIONS_MAX) this.#formerIncarnations.shift()
+    if (this.#peer.occasional) return
     this.#parts.events.next({ type: 'peer-restarted', pid: this.pid, incarnation })
   }
 

@@ -74,7 +74,8 @@ export class PeerLossMonitor {
       const state = previous.get(pid)?.state
       // A link that was never up can still come up within the timeout.
       const wasUp = state === 'up' || state === 'unresponsive'
-      if (wasUp && current.get(pid)?.state === 'down')
+      const hasLeft = previous.get(pid)?.occasional === true && !current.has(pid)
+      if (hasLeft || (wasUp && current.get(pid)?.state === 'down'))
         this.#notify(pid, `the link to peer ${pid} went down`)
     }
   }

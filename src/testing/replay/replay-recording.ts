@@ -109,8 +109,8 @@ export function replayRecording(
 function configOf(recording: Recording): NodeConfig {
   const { pid, cluster, bind, limits, peers, dropped, events } = recording
   const firstSent = dropped === 0 ? undefined : events.find(isSent)
-  const toMember = ({ pid: peer, endpoint }: Peer): [Pid, Member] => {
-    return [peer, { pid: peer, endpoint, bind: endpoint }]
+  const toMember = ({ pid: peer, endpoint, occasional }: Peer): [Pid, Member] => {
+    return [peer, { pid: peer, endpoint, bind: endpoint, occasional }]
   }
   return {
     ...limits,

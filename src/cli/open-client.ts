@@ -1,0 +1,71 @@
+/** Opens the node with which a command joins a running cluster. */
+import { dirname, join } from 'node:path'
+import { existsSync } from 'node:fs'
+import { ClusterError, type ErrorCode } from '../model/cluster-error.ts'
+import type { ClusterNode } from '../node/cluster-node.ts'
+import type { Peer } from '../model/peer.ts'
+import type { Pid } from '../model/pid.ts'
+import { UsageError } from './errors.ts'
+import { createNode } from '../node/create-node.ts'
+import { keyFileOf } from './key-files.ts'
+import { readConfig } from '../config/read-config.ts'
+
+/** Who a command is. */
+export interface ClientOptions {
+  readonly as?: Pid
+  readonly insecure?: boolean
+  readonly key?: string
+  readonly secret?: string
+}
+
+/** Failures after which another client may work, with their advice; the most telling first. */
+const UNAVAILABLE: ReadonlyMap<ErrorCode, string> = new Map([
+  ['ADDRESS_IN_USE', 'Each running command needs an occasional client of its own.'],
+  ['BIND_FAILED', 'Run the command on the host of an occasional client, or add one for this host.'],
+  ['KEY_MISMATCH', 'Pass the key of an occasional client with --key.'],
+  ['KEYS_MISSING', 'Pass the key of an occasional client with --key.'],
+])
+
+/**
+ * Opens the node of `--as`, or else the first occasional client that is free on this host.
+ *
+ * @throws UsageError if the config has none; ClusterError as `createNode` does
+ */
+export async function openClient(config: string, options: ClientOptions): Promise<ClusterNode> {
+  const clients = [...(await readConfig(config)).members.values()].filter((one) => one.occasional)
+  const open = async (pid: Pid): Promise<ClusterNode> => {
+    const { insecure, key, secret } = options
+    const client = clients.find((one) => one.pid === pid)
+    const node = await createNode(config, pid, {
+      ...(insecure === undefined ? {} : { insecure }),
+      secretKeyFile: key ?? (secret === undefined ? client && findKey(config, client) : undefined),
+      clusterSecretFile: secret,
+    })
+    // Discards the application's broadcasts, which would otherwise back up at their senders.
+    node.inbox.subscribe()
+    return node
+  }
+  if (options.as !== undefined) return open(options.as)
+  const failures: ClusterError[] = []
+  for (const { pid } of clients) {
+    try {
+      return await open(pid)
+    } catch (error) {
+      if (!(error instanceof ClusterError && UNAVAILABLE.has(error.code))) throw error
+      failures.push(error)
+    }
+  }
+  for (const [code, advice] of UNAVAILABLE) {
+    const cause = failures.find((failure) => failure.code === code)
+    if (cause !== undefined) throw new ClusterError(code, `${cause.message}\n${advice}`, { cause })
+  }
+  const advice = 'add a peer with "occasional": true, or pass an unused pid with --as <pid>'
+  throw new UsageError(`${config} has no occasional client for this command: ${advice}`)
+}
+
+/** Looks where `init` writes a key, and where its `scp` commands put one. */
+function findKey(config: string, { pid, publicKey }: Peer): string | undefined {
+  if (publicKey === undefined) return undefined
+  const folders = [join(dirname(config), 'keys'), dirname(config), 'keys']
+  return folders.map((folder) => keyFileOf(folder, pid)).find((file) => existsSync(file))
+}
