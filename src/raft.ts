@@ -43,3 +43,15 @@ export type {
   Written,
 } from './store/client/store.ts'
 export type { LeaseId, Revision, StoreChange, StoreEntry } from './store/state/store-command.ts'
+export { backupStore } from './backup/backup-store.ts'
+export { type RestoreSummary, restoreStore } from './backup/restore-store.ts'
+export type { BackupSummary } from './backup/backup-format.ts'
+export type { BackupOptions, BackupProgress } from './backup/store-link.ts'
+export { backupReplica, restoreReplica } from './backup/backup-replica.ts'
+export type { NewGroupOptions } from './backup/found-group.ts'
+export { type FolderReport, inspectReplica } from './backup/inspect-replica.ts'
+export {
+  type RecoverOptions,
+  type RecoveryReport,
+  recoverReplica,
+} from './backup/recover-replica.ts'

@@ -8,6 +8,7 @@ import { EXIT, EXIT_HELP } from './exit-codes.ts'
 import { PID_MAX, type Pid } from '../model/pid.ts'
 import type { StoreChange, StoreEntry } from '../store/state/store-command.ts'
 import { formatInteger, integerParser } from './numbers.ts'
+import { folderCommands } from './store/folder-commands.ts'
 import { groupChannel } from '../ports/node-services.ts'
 import { request } from '../operators/request.ts'
 import { type MemberStatus, storeRequests } from '../store/client/store-requests.ts'
@@ -39,7 +40,10 @@ export function storeCommand(): Command {
     sub('transfer', 'hand the leadership over')
       .argument('[pid]', 'the new leader (default: one of them)', integerParser(0, PID_MAX))
       .action(transfer),
-    sub('backup', 'save all keys to a file').argument('<file>').action(backup),
+    sub('backup', 'save all keys to a file')
+      .argument('<file>')
+      .option('--local', 'read any replica: needs no majority, but may miss the latest writes')
+      .action(backup),
     sub('restore', 'write the keys of a backup into an empty store')
       .argument('<file>')
       .option('--overwrite', 'write into a store that has keys')
@@ -47,6 +51,7 @@ export function storeCommand(): Command {
   ]
   const store = new Command('store').description('read and write the store of a running cluster')
   for (const command of commands) store.addCommand(withStoreOptions(command))
+  for (const command of folderCommands()) store.addCommand(command)
   return store.addHelpText('after', HELP)
 }
 

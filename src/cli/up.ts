@@ -25,7 +25,7 @@ import { firstValueFrom, type Subscription } from 'rxjs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { formatInteger, integerParser } from './numbers.ts'
 import { renderRecording } from '../recording/recording-text.ts'
-import { readLines } from './read-lines.ts'
+import { readLines } from '../backup/read-lines.ts'
 
 /** Reading pauses while this many envelopes are queued for one peer. */
 const QUEUED_MAX = 1_000

@@ -65,6 +65,8 @@ export const ERROR_CODES = [
   'REVISION_COMPACTED',
   'LEASE_LOST',
   'LOCK_LOST',
+  'BACKUP_INVALID',
+  'RESTORE_FAILED',
 ] as const
 
 /** The stable code of an error. */

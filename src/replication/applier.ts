@@ -52,7 +52,22 @@ interface CommandBytes {
 const EXPIRED = { type: 'expired' } as const
 const OUTDATED = { type: 'outdated' } as const
 /** What a part of a snapshot is: its first byte. */
-const PART = { session: 1, state: 2 } as const
+export const PART = { session: 1, state: 2, block: 3 } as const
+/** Not valid MessagePack: a release that knows no block parts fails instead of misreading one. */
+const UNDECODABLE = 0xc1
+
+/** The handler of entries whose proposers are gone. */
+export const SILENT: ApplyHandler<unknown, unknown> = {
+  onSession: () => undefined,
+  onNewCommand: () => undefined,
+  onCommand: () => undefined,
+}
+
+/** Returns a snapshot part with entries of a former group, which are applied as it is loaded. */
+export function blockPart({ term, first, count, bytes, membership }: EntryBlock): Uint8Array {
+  const block = { term, first, count, bytes, membership }
+  return Buffer.concat([Uint8Array.of(PART.block), encodeState(UNDECODABLE, block)])
+}
 
 /** The state machine of one replica, and how far it is. */
 export class Applier<State, Command, Result> {
@@ -64,8 +79,8 @@ export class Applier<State, Command, Result> {
   #state: State
   #sessions = new Sessions()
   /** What a snapshot has brought so far. */
-  #loading:
-    { state: State; readonly sessions: Sessions; readonly membership: Membership } | undefined
+  #loading: Applier<State, Command, Result> | undefined
+  #loadedMembership = this.#membership
 
   constructor(
     machine: StateMachine<State, Command, Result>,
@@ -127,27 +142,29 @@ export class Applier<State, Command, Result> {
 
   /** Begins a state that replaces the present one at `finishLoading`. */
   startLoading(membership: Membership): void {
-    this.#loading = { state: this.#machine.initial(), sessions: new Sessions(), membership }
+    this.#loading = new Applier<State, Command, Result>(this.#machine, this.#codec, SILENT)
+    this.#loading.#membership = this.#loadedMembership = membership
   }
 
   load(part: Uint8Array): void {
     const loading = this.#loading
     if (loading === undefined) return
+    if (part[0] === PART.block) return loading.apply(decodeState(part.subarray(1)) as EntryBlock)
     const value = decodeState(part)
     if (part[0] === PART.session) {
-      loading.sessions.restore(value as SavedSession)
+      loading.#sessions.restore(value as SavedSession)
       return
     }
     const { load } = this.#machine
-    if (load === undefined) loading.state = value as State
-    else load(loading.state, value, ...this.#versionArgument(loading.membership))
+    if (load === undefined) loading.#state = value as State
+    else load(loading.#state, value, ...this.#versionArgument(loading.#membership))
   }
 
   finishLoading(): void {
     if (this.#loading === undefined) return
-    this.#state = this.#loading.state
-    this.#sessions = this.#loading.sessions
-    this.#membership = this.#loading.membership
+    this.#state = this.#loading.#state
+    this.#sessions = this.#loading.#sessions
+    this.#membership = this.#loadedMembership
     this.#loading = undefined
   }
 

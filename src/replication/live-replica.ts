@@ -43,7 +43,7 @@ import type { Raft } from '../consensus/raft/raft-state.ts'
 import { type Read, ReplicaReads } from './replica-reads.ts'
 import { ReplicaDriver, type RunningReplica } from './replica-driver.ts'
 import { defaultScheduler, systemRandom } from '../ports/system.ts'
-import { membershipOf, versionOf } from '../consensus/raft/membership.ts'
+import { type Membership, membershipOf, versionOf } from '../consensus/raft/membership.ts'
 import { ClusterError } from '../model/cluster-error.ts'
 import type { Index } from '../consensus/raft/raft-log.ts'
 import { MemberPeers } from './member-peers.ts'
@@ -86,6 +86,8 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
   readonly relayed: RelayedCommands
   /** Emits when the state is that of a snapshot, which no command has brought. */
   readonly restored = new Subject<void>()
+  /** Counts the repairs that have begun: what was read before one may be wrong. */
+  readonly repairs = new BehaviorSubject(0)
   /** Whether it keeps up with its group. Completes when the replica ends. */
   readonly standing: ReadOnlySubject<Standing>
   readonly #standing = new BehaviorSubject<Standing>('starting')
@@ -248,6 +250,11 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     return this.#proposer.commandBytesMax
   }
 
+  /** Returns the present state as a snapshot has it. */
+  saveState(): { readonly membership: Membership; readonly parts: Iterator<Uint8Array> } {
+    return { membership: this.#applier.membership, parts: this.#applier.save() }
+  }
+
   /** See `Proposer.upkeep`. */
   upkeep(command: Command): Observable<Applied<Command, Result>> {
     return this.#proposer.upkeep(command)
@@ -385,6 +392,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
         machine.hash !== undefined && (this.version > 1 || this.#tuning.version === 1),
       hash: () => this.#applier.hash(),
       mayRepair,
+      onRepair: () => this.repairs.next(this.repairs.value + 1),
       peers: () => this.#mailbox.peers.value,
       onStanding: (standing) => this.#onStanding(standing),
       onEvent: (event) => this.#reports.emit(event),
@@ -458,6 +466,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     this.#reads.fail(error)
     this.#standing.complete()
     this.restored.complete()
+    this.repairs.complete()
     this.#applied.complete()
     this.#reports.events.complete()
     this.#peers.merged.complete()

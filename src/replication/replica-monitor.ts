@@ -18,6 +18,7 @@ export interface MonitorSetup {
   isCompared(): boolean
   hash(): number | undefined
   readonly mayRepair: boolean
+  onRepair(): void
   peers(): Peers
   onStanding(standing: Standing): void
   onEvent(event: ReplicaEvent): void
@@ -51,7 +52,7 @@ export class ReplicaMonitor {
       digest: () => this.#digest(),
       onMismatch: (pid, index) => setup.onEvent({ type: 'state-mismatch', pid, index }),
       onOutvoted: (majority) => {
-        if (setup.mayRepair) this.repair.start(majority)
+        if (setup.mayRepair && this.repair.start(majority)) setup.onRepair()
         this.update()
       },
     })

@@ -41,12 +41,12 @@ export class StateRepair {
     this.#onRepaired = onRepaired
   }
 
-  /** Begins a repair, unless one runs or has just ended. */
-  start(majority: readonly Pid[]): void {
+  /** Begins a repair, unless one runs or has just ended. Returns whether it has begun. */
+  start(majority: readonly Pid[]): boolean {
     const { raft, updater, snapshots, scheduler } = this.#replica
     const nowMs = scheduler.now()
-    if (this.#fetch !== undefined || nowMs < this.#nextMs) return
-    if (raft.receiving !== undefined || updater.isLoading) return
+    if (this.#fetch !== undefined || nowMs < this.#nextMs) return false
+    if (raft.receiving !== undefined || updater.isLoading) return false
     if (nowMs > this.#nextMs + PAUSE_MS.max) this.#attempts = 0
     const donor = majority[this.#attempts % majority.length] as Pid
     this.#fetch = { donor, id: 0, offset: 0, isWriting: false, movedMs: nowMs }
@@ -54,6 +54,7 @@ export class StateRepair {
     snapshots.cancel('the replica is being repaired')
     if (raft.role === 'leader') this.#replica.run({ type: 'transfer', to: undefined })
     this.#ask(this.#fetch)
+    return true
   }
 
   /** Ends the repair, done or not. */

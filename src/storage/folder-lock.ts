@@ -14,7 +14,7 @@
  */
 import { connect, createServer } from 'node:net'
 import { mkdtemp, open, readdir, rename, rm, symlink } from 'node:fs/promises'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { once } from 'node:events'
 import { randomUUID } from 'node:crypto'
 import { tmpdir } from 'node:os'
@@ -38,14 +38,29 @@ export type Unlock = () => Promise<void>
  *
  * @returns undefined where another process has it, or another caller in this one
  */
-export async function lockFolder(folder: string): Promise<Unlock | undefined> {
+export function lockFolder(folder: string): Promise<Unlock | undefined> {
+  return withShortPath(folder, (path) => claim(folder, path))
+}
+
+/** Returns whether a process has reserved a folder, without writing to it. */
+export function isFolderLocked(folder: string): Promise<boolean> {
+  return withShortPath(resolve(folder), async (path) => {
+    for (const name of await readdir(folder)) {
+      if (name.startsWith(LOCK_PREFIX) && (await accepts(join(path, name), join(folder, name))))
+        return true
+    }
+    return false
+  })
+}
+
+async function withShortPath<T>(folder: string, use: (path: string) => Promise<T>): Promise<T> {
   if (Buffer.byteLength(folder) + 1 + NAME_BYTES <= SOCKET_PATH_BYTES_MAX) {
-    return claim(folder, folder)
+    return use(folder)
   }
   // A short path that leads there: the sockets themselves are in the folder.
   if (process.platform === 'linux' && existsSync(DESCRIPTORS)) {
     const handle = await open(folder, 'r')
-    return claim(folder, `${DESCRIPTORS}/${handle.fd}`).finally(() => handle.close())
+    return use(`${DESCRIPTORS}/${handle.fd}`).finally(() => handle.close())
   }
   const place = await mkdtemp(join(tmpdir(), 'rx-')).catch((error: Error) => {
     error.message += '; to lock a folder with a long path, set TMPDIR to a writable folder'
@@ -54,7 +69,7 @@ export async function lockFolder(folder: string): Promise<Unlock | undefined> {
   try {
     const link = join(place, 'f')
     await symlink(folder, link)
-    return await claim(folder, link)
+    return await use(link)
   } finally {
     await rm(place, { recursive: true })
   }

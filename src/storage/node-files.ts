@@ -11,17 +11,19 @@ const NOT_OPEN = 2 ** 31 - 1
 type Done = (error?: Error | null) => void
 
 /** Returns the files of a folder. Nothing is opened before `lock`. */
-export function nodeFiles(folder: string): Files {
-  return new NodeFiles(resolve(folder))
+export function nodeFiles(folder: string, { isReadOnly = false } = {}): Files {
+  return new NodeFiles(resolve(folder), isReadOnly ? fs.constants.O_RDONLY : fs.constants.O_RDWR)
 }
 
 class NodeFiles implements Files {
   readonly #folder: string
+  readonly #access: number
   #unlock: Unlock | undefined
   /** Open while the folder is reserved: a sync of it then needs no free descriptor. */
   #descriptor = NOT_OPEN
 
-  constructor(folder: string) {
+  constructor(folder: string, access: number) {
+    this.#access = access
     this.#folder = folder
   }
 
@@ -47,8 +49,8 @@ class NodeFiles implements Files {
   }
 
   open(name: string, create: boolean, done: FilesCallback<OpenFile>): void {
-    const { O_RDWR, O_CREAT } = fs.constants
-    fs.open(join(this.#folder, name), create ? O_RDWR | O_CREAT : O_RDWR, (error, descriptor) => {
+    const flags = this.#access | (create ? fs.constants.O_CREAT : 0)
+    fs.open(join(this.#folder, name), flags, 0o600, (error, descriptor) => {
       if (error !== null) done(errorOf(error))
       else done(undefined, new NodeFile(descriptor))
     })
@@ -202,7 +204,7 @@ function partsAfter(parts: readonly Uint8Array[], written: number): readonly Uin
 }
 
 /** Creates a folder and those above it. Each new name is durable afterwards. */
-async function createFolder(folder: string): Promise<void> {
+export async function createFolder(folder: string): Promise<void> {
   const first = await fs.promises.mkdir(folder, { recursive: true })
   if (first === undefined) return
   for (let created = folder; created.length >= first.length; created = dirname(created)) {

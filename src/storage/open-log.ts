@@ -135,13 +135,8 @@ function* removeRemains(files: Files, names: readonly string[]): Steps<void> {
   for (const name of remains) yield* call((done) => files.remove(name, done))
 }
 
-/** Returns the identity if it is the one of this replica, and its log is there. */
-function checkIdentity(
-  found: SavedIdentity | { readonly format: number } | undefined,
-  { group, pid }: ReplicaName,
-  hasLog: boolean,
-): SavedIdentity {
-  if (found === undefined) throw corrupt('has an identity that cannot be read')
+/** Returns the identity if this release reads its format. */
+export function checkFormat(found: SavedIdentity | { readonly format: number }): SavedIdentity {
   if (!('group' in found) || ![STORAGE_FORMAT, VERSIONED_FORMAT].includes(found.format)) {
     throw new ClusterError(
       'STORAGE_VERSION',
@@ -149,6 +144,17 @@ function checkIdentity(
         'use the version that has written it, or a later one',
     )
   }
+  return found
+}
+
+/** Returns the identity if it is the one of this replica, and its log is there. */
+function checkIdentity(
+  read: SavedIdentity | { readonly format: number } | undefined,
+  { group, pid }: ReplicaName,
+  hasLog: boolean,
+): SavedIdentity {
+  if (read === undefined) throw corrupt('has an identity that cannot be read')
+  const found = checkFormat(read)
   if (found.group !== group || found.pid !== pid) {
     throw new ClusterError(
       'STORAGE_FOREIGN',

@@ -5,7 +5,7 @@ import { Readable } from 'node:stream'
 import { join } from 'node:path'
 import { parseExactJson } from '../../src/cli/parse-json.ts'
 import { readConfig } from '../../src/config/read-config.ts'
-import { readLines } from '../../src/cli/read-lines.ts'
+import { readLines } from '../../src/backup/read-lines.ts'
 import { writeFile } from 'node:fs/promises'
 
 async function linesOf(chunks: Uint8Array[], bytesMax?: number) {

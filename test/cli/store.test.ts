@@ -105,7 +105,7 @@ describe('rx-cluster store', { timeout: 60_000 }, () => {
 
   it('escapes a listing, and gives a pipe the exact value', async () => {
     await store('put', 'esc\u009B', 'a\n\u001B[2Jb')
-    expect((await store('list', 'esc')).out).toMatch(/^ +\d+ {2}esc\\u009b {2}a\\n\\u001b\[2Jb$/)
+    expect((await store('list', 'esc')).out).toMatch(/^[ \d]{8,} {2}esc\\u009b {2}a\\n\\u001b\[2Jb$/)
     expect((await store('get', 'esc\u009B')).out).toBe('a\n\u001B[2Jb')
   })
 

@@ -47,6 +47,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   storage: { rank: 5, packages: ['rxjs', 'node:*'] },
   store: { rank: 6, packages: ['rxjs'] },
   node: { rank: 6, packages: ['rxjs'] },
+  backup: { rank: 7, packages: ['rxjs', 'node:*'] },
   observability: { rank: 7, packages: ['rxjs'] },
   otel: { rank: 8, packages: ['rxjs', 'node:diagnostics_channel', '@opentelemetry/api'] },
   testing: {

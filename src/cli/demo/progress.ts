@@ -46,7 +46,8 @@ export function renderProgress(rows: readonly PeerProgress[]): string[] {
   ]
 }
 
-function renderBar(received: number, expected: number): string {
+/** Renders a bar with its percentage. */
+export function renderBar(received: number, expected: number): string {
   const fraction = expected === 0 ? 0 : received / expected
   const full = Math.round(fraction * BAR_WIDTH)
   return `${'█'.repeat(full)}${'░'.repeat(BAR_WIDTH - full)} ${Math.floor(fraction * 100)}%`

@@ -6,13 +6,15 @@
  * join it. A cohort whose request fails is halved until the watchers at fault are alone.
  */
 import { Observable, type Subscriber, type Subscription, asapScheduler } from 'rxjs'
-import { type StoreAccess, isErrorOfPart } from './store-access.ts'
+import { type StoreAccess, isErrorOfPart, repairedError } from './store-access.ts'
 import { coverOf, covers } from './prefix-cover.ts'
 import type { ChangeBatch } from '../state/store-query.ts'
 import { PREFIXES_MAX } from './store-requests.ts'
 import { PrefixIndex } from '../state/prefix-index.ts'
 import type { Revision } from '../state/store-command.ts'
 import type { StoreRecord } from '../state/store-record.ts'
+
+type FeedAccess = Pick<StoreAccess, 'changes'> & Partial<Pick<StoreAccess, 'repaired'>>
 
 interface Watcher {
   readonly prefix: string
@@ -87,25 +89,27 @@ class Cohort {
 
 /** The watchers of one store handle, either of users' keys or of locks. */
 export class ChangeFeed {
-  readonly #access: Pick<StoreAccess, 'changes'>
+  readonly #access: FeedAccess
   #live = new Cohort()
   /** New watchers that are behind the live cohort, or outside the cover of its request. */
   #arrivals = new Cohort()
   readonly #behind: Cohort[] = []
   #isLivesTurn = true
-  #size = 0
+  readonly #watchers = new Set<Watcher>()
   #phase: 'idle' | 'scheduled' | 'fetching' | 'waiting' = 'idle'
   #request: Subscription | undefined
 
-  constructor(access: Pick<StoreAccess, 'changes'>) {
+  constructor(access: FeedAccess) {
     this.#access = access
+    // It ends with the access, which belongs to the same handle.
+    access.repaired?.subscribe(() => this.#onRepair())
   }
 
   /** Emits the changes of a prefix from a revision on, in non-empty batches of whole commands. */
   watch(prefix: string, first: Revision): Observable<ChangeBatch> {
     return new Observable((subscriber) => {
       const watcher: Watcher = { prefix, first, subscriber }
-      this.#size++
+      this.#watchers.add(watcher)
       if (first >= this.#live.next && covers(this.#live.cover, prefix)) this.#live.add(watcher)
       else {
         this.#arrivals.add(watcher)
@@ -113,9 +117,14 @@ export class ChangeFeed {
       }
       return () => {
         watcher.cohort?.delete(watcher)
-        if (--this.#size === 0) this.#schedule()
+        this.#watchers.delete(watcher)
+        if (this.#watchers.size === 0) this.#schedule()
       }
     })
+  }
+
+  #onRepair(): void {
+    for (const { subscriber } of [...this.#watchers]) subscriber.error(repairedError())
   }
 
   #schedule(): void {

@@ -72,6 +72,9 @@ export class GroupRequests {
   readonly warn: Warn
   /** Errors with the reason of the end. */
   readonly ended = new Subject<never>()
+  /** Emits when a member that has served this client reports a repair since. */
+  readonly repaired = new Subject<void>()
+  readonly #repairs = new Map<Pid, number>()
   readonly #mailbox: RequestMailbox<never>
   readonly #options: GroupOptions
   readonly #onMissed: () => void
@@ -200,7 +203,7 @@ export class GroupRequests {
       return true
     }
     this.#older.delete(pid)
-    const [standing, founding, version, voters, bytes, values] = packed.member
+    const [standing, founding, version, voters, bytes, values, repairs = 0] = packed.member
     const isCurrent = standing === 'current'
     const isServed = value.type in packed
     if (isServed) this.#founding ??= founding
@@ -214,6 +217,9 @@ export class GroupRequests {
       maxMessageValues: Math.min(values, this.limits.maxMessageValues),
     }
     this.#members.onVoters(voters, isCurrent)
+    const isRepaired = repairs > (this.#repairs.get(pid) ?? repairs)
+    if (isServed || isRepaired) this.#repairs.set(pid, repairs)
+    if (isRepaired) this.repaired.next()
     if (isServed && isCurrent) {
       this.#members.onAnswer(pid, plain.leader)
       return true

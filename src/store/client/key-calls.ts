@@ -22,6 +22,8 @@ import {
   startWith,
   switchMap,
   take,
+  takeUntil,
+  throwError,
 } from 'rxjs'
 import type {
   Lease,
@@ -33,7 +35,7 @@ import type {
   TransactionResult,
   Written,
 } from './store.ts'
-import { type ReadMode, type StoreAccess, retryAfter } from './store-access.ts'
+import { type ReadMode, type StoreAccess, repairedError, retryAfter } from './store-access.ts'
 import type { Revision, StoreChange, StoreEntry, TransactResult } from '../state/store-command.ts'
 import { type Sink, emitTo } from '../../operators/internal/sink.ts'
 import { type StoreRecord, entryOf } from '../state/store-record.ts'
@@ -213,8 +215,9 @@ export class KeyCalls implements StoreView {
   }
 
   #follow(query: ListQuery): Observable<StoreUpdate> {
-    const { repaired = EMPTY } = this.#setup.access
-    const updates = this.#list({ ...query, follow: true }, 'linearizable').pipe(
+    const repaired = this.#setup.access.repaired.pipe(switchMap(() => throwError(repairedError)))
+    return this.#list({ ...query, follow: true }, 'linearizable').pipe(
+      takeUntil(repaired),
       switchMap((state) =>
         this.#setup.feed.watch(query.prefix, state.revision + 1).pipe(
           map(({ records, next }): StoreUpdate => {
@@ -225,10 +228,6 @@ export class KeyCalls implements StoreView {
         ),
       ),
       retryAfter('REVISION_COMPACTED'),
-    )
-    return repaired.pipe(
-      startWith(undefined),
-      switchMap(() => updates),
     )
   }
 

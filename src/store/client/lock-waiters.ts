@@ -1,6 +1,6 @@
 /** Tells waiting leases when they get their lock. All waiters for one name share one watch. */
 import type { LeaseId, Revision } from '../state/store-command.ts'
-import { Observable, type Subscriber, Subscription, startWith, switchMap } from 'rxjs'
+import { Observable, type Subscriber, Subscription, defer, startWith, switchMap } from 'rxjs'
 import { type StoreAccess, retryAfter } from './store-access.ts'
 import { ChangeFeed } from './change-feed.ts'
 import { decodeValue } from '../state/stored-value.ts'
@@ -43,7 +43,12 @@ export class LockWaiters {
   }
 
   #watch(key: string, lock: Lock): void {
-    const batches = this.#access.read({ type: 'get', key }, 'local').pipe(
+    let attempts = 0
+    // The watch may have ended because the local state is being repaired.
+    const read = defer(() =>
+      this.#access.read({ type: 'get', key }, attempts++ === 0 ? 'local' : 'linearizable'),
+    )
+    const batches = read.pipe(
       switchMap((page) => this.#feed.watch(key, page.revision + 1).pipe(startWith(page))),
       retryAfter('REVISION_COMPACTED'),
     )

@@ -44,6 +44,8 @@ const CHANGES_VALUES = 24
 export class RemoteAccess implements StoreAccess {
   readonly warn: StoreAccess['warn']
   readonly ended: Observable<never>
+  readonly group: string
+  readonly repaired: Observable<unknown>
   hasContact = false
   readonly #scheduler: SchedulerLike
   readonly #requests: GroupRequests
@@ -67,6 +69,8 @@ export class RemoteAccess implements StoreAccess {
       ask: (proposal) =>
         this.#requests.ask({ type: 'propose', ...proposal }, 'leader').pipe(map(outcomeOf)),
     })
+    this.group = options.group
+    this.repaired = this.#requests.repaired
     this.warn = this.#requests.warn
     this.ended = this.#requests.ended
     this.ended.subscribe({
@@ -76,6 +80,10 @@ export class RemoteAccess implements StoreAccess {
         if (error.code === 'CLOSED') this.#proposer.close(error)
       },
     })
+  }
+
+  get commandBytesMax(): number {
+    return this.#proposer.commandBytesMax
   }
 
   get version(): number {

@@ -19,6 +19,8 @@ export interface Page extends StoreAnswer {
 
 /** The group behind a store. */
 export interface StoreAccess {
+  readonly group: string
+  readonly commandBytesMax: number
   readonly warn: Warn
   /** The group's store version, as far as it is known. */
   readonly version: number
@@ -26,8 +28,8 @@ export interface StoreAccess {
   readonly hasContact: boolean
   /** Errors with the reason when the access has ended. */
   readonly ended: Observable<never>
-  /** Emits when the replica of this process is repaired: what was read before may be wrong. */
-  readonly repaired?: Observable<unknown>
+  /** Emits when a replica that was read is being repaired: what was read before may be wrong. */
+  readonly repaired: Observable<unknown>
   /** Proposes a command once, at the first subscription, and emits its result. */
   propose(command: StoreCommand): Observable<{ readonly result: StoreResult }>
   /** Like `propose`, but does not compete with users' writes. */
@@ -52,6 +54,12 @@ export function compactedError(first: Revision): ClusterError {
   const advice = 'read the state again, as watchAll does'
   const message = `the changes from revision ${first} on are forgotten: ${advice}`
   return new ClusterError('REVISION_COMPACTED', message)
+}
+
+/** Creates the error of a watcher whose changes may have been wrong. */
+export function repairedError(): ClusterError {
+  const what = 'a replica that served this watch had a wrong state'
+  return new ClusterError('REVISION_COMPACTED', `${what}: read the state again, as watchAll does`)
 }
 
 /** Creates the error of a call to a closed store. */

@@ -82,6 +82,11 @@ export class StoreClient extends KeyCalls implements Store {
     this.#subscriptions.add(closedForOthers(mailbox).subscribe(() => this.#end().subscribe()))
   }
 
+  /** For backups, which work below schemas and in pages. */
+  static accessOf(store: StoreClient): StoreAccess {
+    return store.#setup.access
+  }
+
   view<Value, Input>(
     prefix: string,
     options: Pick<KeySetup, 'rejected'> & { readonly schema?: AnySchema } = {},

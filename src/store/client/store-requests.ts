@@ -103,6 +103,7 @@ export interface PackedReply {
     voters: readonly Pid[],
     maxMessageBytes: number,
     maxMessageValues: number,
+    repairs?: number,
   ]
   readonly propose?: BlockOutcome | undefined
   /** Answers the first queries: as many as fit. */

@@ -81,7 +81,7 @@ export function writeCommand(
     }
     const key = fullKey(call, setup.prefix, write.put)
     const lease = leaseOf(call, write.lease)
-    const { data, count } = encode(call, write.value, setup)
+    const { data, count } = encodeWritten(call, write.value, setup)
     values += count
     const put = { type: 'put', key, data, bytes: data.length } as const
     return lease === undefined ? put : { ...put, lease }
@@ -164,10 +164,11 @@ function leaseOf(call: string, lease: Lease | LeaseId | undefined): LeaseId | un
   return id as LeaseId
 }
 
-function encode(
+/** Encodes a value within the limits of a store. @throws ClusterError `INVALID_ARGUMENT` */
+export function encodeWritten(
   call: string,
   value: unknown,
-  { maxValueBytes, decode }: WriteSetup,
+  { maxValueBytes, decode }: Pick<WriteSetup, 'maxValueBytes' | 'decode'>,
 ): { readonly data: Uint8Array; readonly count: number } {
   const checked = decode?.(value)
   if (checked !== undefined && 'issues' in checked) {

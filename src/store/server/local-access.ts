@@ -17,6 +17,7 @@ import {
   merge,
   of,
   onErrorResumeNext,
+  skip,
   take,
   takeUntil,
   throwError,
@@ -45,6 +46,7 @@ const HAND_OVER_MS = 500
 
 /** The access of a process that has a replica. */
 export class LocalAccess implements StoreAccess {
+  readonly group: string
   readonly warn: Warn
   readonly ended: Observable<never>
   readonly repaired: Observable<unknown>
@@ -55,12 +57,13 @@ export class LocalAccess implements StoreAccess {
   readonly #stopped: Observable<never>
 
   constructor(replica: StoreReplica, source: ChangeSource, scheduler: SchedulerLike, warn: Warn) {
+    this.group = replica.group
     this.warn = warn
     this.#replica = replica
     this.#source = source
     this.#scheduler = scheduler
     this.ended = concat(replica.status.pipe(ignoreElements()), throwError(closedError))
-    this.repaired = replica.events.pipe(filter(({ type }) => type === 'state-repaired'))
+    this.repaired = replica.repairs.pipe(skip(1))
     const removed = replica.standing.pipe(
       filter((standing) => standing === 'removed'),
       map(() => {
@@ -69,6 +72,10 @@ export class LocalAccess implements StoreAccess {
       }),
     )
     this.#stopped = merge(this.ended, removed)
+  }
+
+  get commandBytesMax(): number {
+    return this.#replica.commandBytesMax
   }
 
   get version(): number {

@@ -110,9 +110,17 @@ export class StoreServer {
   }
 
   #pack(content: Omit<PackedReply, 'member'>, bytesMax: number): Reply {
-    const { standing, founding, version, status } = this.#replica
+    const { standing, founding, version, status, repairs } = this.#replica
     const { maxMessageBytes: bytes, maxMessageValues: values } = this.#limits
-    const member = [standing.value, founding, version, status.value.voters, bytes, values] as const
+    const member = [
+      standing.value,
+      founding,
+      version,
+      status.value.voters,
+      bytes,
+      values,
+      repairs.value,
+    ] as const
     const packed = packReply({ member, ...content })
     const needed = packed.length + WRAPPER_BYTES
     if (needed <= bytesMax) return { packed }

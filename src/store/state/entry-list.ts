@@ -30,12 +30,18 @@ export class EntryList<Entry extends { readonly key: string; readonly bytes: num
   #chunks: Chunk<Entry>[] = []
   #pins = 0
 
-  /** Adds an entry, or replaces the one with this key. */
-  set(entry: Entry): void {
+  get(key: string): Entry | undefined {
+    const entries = this.#chunks[this.#indexOf(key)]?.entries ?? []
+    const entry = entries[positionIn(entries, key)]
+    return entry?.key === key ? entry : undefined
+  }
+
+  /** Adds an entry, or replaces the one with this key and returns that. */
+  set(entry: Entry): Entry | undefined {
     const at = Math.max(0, this.#indexOf(entry.key))
     if (at === this.#chunks.length) {
       this.#chunks.push({ entries: [entry], bytes: entry.bytes, pins: this.#pins })
-      return
+      return undefined
     }
     const chunk = this.#writable(at)
     const { entries } = chunk
@@ -44,6 +50,7 @@ export class EntryList<Entry extends { readonly key: string; readonly bytes: num
     entries.splice(position, before === undefined ? 0 : 1, entry)
     chunk.bytes += entry.bytes - (before?.bytes ?? 0)
     if (entries.length > CHUNK_MAX) this.#split(at)
+    return before
   }
 
   /** Removes the entry with this key, which is there. */
@@ -64,10 +71,10 @@ export class EntryList<Entry extends { readonly key: string; readonly bytes: num
     }
   }
 
-  pin(): SortedEntries<Entry> {
+  pin(): EntryList<Entry> {
     const pinned = new EntryList<Entry>()
     pinned.#chunks = [...this.#chunks]
-    this.#pins++
+    pinned.#pins = ++this.#pins
     return pinned
   }
 

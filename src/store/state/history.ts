@@ -5,7 +5,7 @@
  */
 import { CompactedKeys } from './compacted-keys.ts'
 import type { Revision } from './store-command.ts'
-import type { StoreRecord } from './store-record.ts'
+import { INTERNAL, StoreRecord } from './store-record.ts'
 
 /** The replicated part has at least this many changes, unless they are large. */
 const CHANGES_MAX = 10_000
@@ -17,14 +17,17 @@ const RETAINED_BYTES_MAX = 128 * 1024 * 1024
 /** Roughly the memory of a record, beyond its key and value. */
 const RECORD_BYTES = 100
 
-/** Changes with consecutive revisions. */
+/** A record with this key stands for skipped revisions, up to its `created`. No watch matches it. */
+export const GAP_KEY = `${INTERNAL}gap`
+
+/** Changes in the order of their revisions. Only the retained part may have gaps. */
 export class History {
   /** Σ hashes of the replicated part. */
   hash = 0
   compacted: CompactedKeys | undefined
   /** Returns the oldest revision that a reader of this replica needs. */
   neededFrom: () => Revision = () => Infinity
-  readonly #changes: StoreRecord[] = []
+  #changes: StoreRecord[] = []
   /** The position where the replicated part starts. */
   #start = 0
   #bytes = 0
@@ -43,7 +46,32 @@ export class History {
   }
 
   at(revision: Revision): StoreRecord | undefined {
-    return this.#changes[revision - (this.#changes[0]?.revision ?? 0)]
+    const changes = this.#changes
+    const guess = changes[changes.length - 1 - ((changes.at(-1)?.revision ?? 0) - revision)]
+    if (guess?.revision === revision) return guess
+    let [low, high] = [0, this.#start]
+    while (low < high) {
+      const middle = (low + high) >> 1
+      if ((changes[middle] as StoreRecord).revision < revision) low = middle + 1
+      else high = middle
+    }
+    return changes[low]?.revision === revision ? changes[low] : undefined
+  }
+
+  /**
+   * Skips from the revision `next` to `first`, and adds the changes from there on. The replicated
+   * part starts anew behind them, so only present readers get across.
+   */
+  jump(next: Revision, first: Revision, changes: readonly StoreRecord[]): void {
+    const gap = first > next ? [new StoreRecord(GAP_KEY, next, next, undefined, first)] : []
+    this.#changes = this.#changes.concat(gap, changes)
+    for (; this.#start < this.#changes.length; this.#start++) {
+      this.#retainedBytes += (this.#changes[this.#start] as StoreRecord).bytes + RECORD_BYTES
+    }
+    this.#bytes = 0
+    this.hash = 0
+    this.compacted = undefined
+    this.release()
   }
 
   /** Returns where a watcher of some prefixes continues; undefined if it may have missed changes. */

@@ -94,6 +94,12 @@ export class Leases {
     this.#leases.get(lease)?.keys.delete(key)
   }
 
+  detachWhere(matches: (key: string) => boolean): void {
+    for (const { keys } of this.#leases.values()) {
+      for (const key of keys) if (matches(key)) keys.delete(key)
+    }
+  }
+
   /** Queues for a lock. @returns whether it is free */
   queue(name: string, lease: LeaseId): boolean {
     const waiting = this.#locks.get(name)

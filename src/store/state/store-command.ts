@@ -2,7 +2,7 @@
 import { isCount, isObject } from '../../base/fields.ts'
 import type { Pid } from '../../model/pid.ts'
 
-/** Counts the changes of a store: each change has the next one. */
+/** Counts the changes of a store: each has the next one, but a restore or recovery skips ahead. */
 export type Revision = number
 
 /** A key with its value. */
@@ -83,6 +83,23 @@ export type StoreCommand =
   /** The clock of the store goes on: see `leases.ts`. */
   | ({ readonly type: 'time' } & LeaderClock)
   | ({ readonly type: 'limits' } & StoreLimits)
+  | RestoreCommand
+
+/** From version 2 on: see `staged-restore.ts`. */
+export type RestoreCommand =
+  /** Grants the lease of a restore, whose revisions start at `floor` or above. Ends any other. */
+  | { readonly type: 'restore-begin'; readonly floor: Revision; readonly ttlMs: number }
+  | {
+      readonly type: 'restore-keys'
+      readonly lease: LeaseId
+      readonly keys: readonly string[]
+      /** Encoded. */
+      readonly values: readonly Uint8Array[]
+    }
+  | { readonly type: 'restore-commit'; readonly lease: LeaseId }
+
+/** The highest floor of a restore: it leaves 10^15 revisions that are safe integers. */
+export const FLOOR_MAX = 8e15
 
 /** What became of a transaction: `full` and `no-lease` have changed nothing. */
 export interface TransactResult {
@@ -113,7 +130,12 @@ export function isStoreCommand(value: unknown): value is StoreCommand {
       return isTime(ttlMs)
     case 'renew':
     case 'revoke':
+    case 'restore-commit':
       return isCount(lease)
+    case 'restore-begin':
+      return isCount(value['floor']) && value['floor'] <= FLOOR_MAX && isTime(ttlMs)
+    case 'restore-keys':
+      return isCount(lease) && areEntries(value['keys'], value['values'])
     case 'lock':
       return typeof name === 'string' && isTime(ttlMs)
     case 'time':
@@ -122,6 +144,14 @@ export function isStoreCommand(value: unknown): value is StoreCommand {
       return isTime(maxBytes) && isTime(maxLeaseMs)
   }
   return false
+}
+
+function areEntries(keys: unknown, values: unknown): boolean {
+  if (!Array.isArray(keys) || !Array.isArray(values)) return false
+  return keys.every(
+    (key, at) =>
+      typeof key === 'string' && values[at] instanceof Uint8Array && values[at].length > 0,
+  )
 }
 
 function isCondition(value: unknown): value is StoreCondition {

@@ -1,5 +1,6 @@
 /** Reads entries and changes in pieces of a bounded size. */
 import { INTERNAL, type StoreRecord } from './store-record.ts'
+import { GAP_KEY } from './history.ts'
 import type { Revision } from './store-command.ts'
 import type { SortedEntries } from './entry-list.ts'
 import type { StoreState } from './store-state.ts'
@@ -74,6 +75,7 @@ export function readChanges(
   const records: StoreRecord[] = []
   for (; next <= revision; next++) {
     const record = history.at(next) as StoreRecord
+    if (record.key === GAP_KEY) next = record.created - 1
     if (!prefixes.some((prefix) => hasPrefix(record.key, prefix))) continue
     if (fits(record)) {
       records.push(record)

@@ -6,6 +6,9 @@ import { hashNumber, hashSequence } from './digest.ts'
 /** The store's own keys start with this. Users' keys do not. */
 export const INTERNAL = '\0'
 
+/** Reading this key gives the number of entries. It is not stored, and older members lack it. */
+export const COUNT_KEY = `${INTERNAL}count`
+
 /** Returns the key whose value is the lease that holds a lock. Its revision is the token. */
 export function lockKey(name: string): string {
   return `${INTERNAL}lock/${name}`

@@ -12,7 +12,7 @@ import {
   recordOf,
   unpackRecords,
 } from './store-record.ts'
-import type { Revision, StoreChange, StoreEntry, StoreLimits } from './store-command.ts'
+import type { LeaseId, Revision, StoreChange, StoreEntry, StoreLimits } from './store-command.ts'
 import { NotEncodableError } from '../../ports/codec.ts'
 import type { SavedLeases } from './leases.ts'
 import type { StoreState } from './store-state.ts'
@@ -33,16 +33,21 @@ export type SavedPart =
       readonly changes: readonly StoreChange[]
       readonly begins?: readonly Revision[]
     }
-  | { readonly type: 'packed-entries' | 'packed-changes'; readonly records: PackedRecords }
+  | { readonly type: 'restore'; readonly lease: LeaseId; readonly first: Revision }
+  | { readonly type: PackedType; readonly records: PackedRecords }
+
+type PackedType = 'packed-entries' | 'packed-changes' | 'packed-restore'
 
 /** Returns the parts. Their getters defer the conversion until each part is written. */
 export function saveStore(state: StoreState, version: number): readonly SavedPart[] {
-  const { entries, changes, leases, ...head } = state.image()
+  const { entries, changes, leases, staged, ...head } = state.image()
   return [
     { type: 'head', ...head },
     { type: 'leases', leases },
     ...entries.parts().map(version < 2 ? plainEntries : packed('packed-entries')),
     ...inParts(changes).map(version < 2 ? plainChanges : packed('packed-changes')),
+    ...(staged ? [{ type: 'restore', lease: staged.lease, first: staged.first } as const] : []),
+    ...inParts(staged?.records ?? []).map(packed('packed-restore')),
   ]
 }
 
@@ -66,10 +71,14 @@ export function loadStore(state: StoreState, part: SavedPart): void {
       return unpackRecords(part.records).forEach((record) => state.set(record))
     case 'packed-changes':
       return unpackRecords(part.records).forEach((record) => state.history.add(record))
+    case 'restore':
+      return state.stage(part.lease, part.first)
+    case 'packed-restore':
+      return unpackRecords(part.records).forEach((record) => state.staged?.add(record))
   }
 }
 
-function packed(type: 'packed-entries' | 'packed-changes') {
+function packed(type: PackedType) {
   return (records: readonly StoreRecord[]): SavedPart => ({
     type,
     get records() {

@@ -1,6 +1,7 @@
 /** The state of a store: keys, leases, locks and a clock. The same commands give the same state. */
 import type {
   LeaseId,
+  RestoreCommand,
   Revision,
   StoreCommand,
   StoreCondition,
@@ -9,9 +10,11 @@ import type {
   StoreWrite,
   TransactResult,
 } from './store-command.ts'
-import { EntryList, type SortedEntries } from './entry-list.ts'
+import { type SavedRestore, StagedRestore } from './staged-restore.ts'
+import { KeyTable } from './key-table.ts'
+import type { SortedEntries } from './entry-list.ts'
 import { Leases, type SavedLeases } from './leases.ts'
-import { StoreRecord, lockKey } from './store-record.ts'
+import { COUNT_KEY, StoreRecord, lockKey } from './store-record.ts'
 import { encodeValue, storedBytes } from './stored-value.ts'
 import { History } from './history.ts'
 import type { Index } from '../../consensus/raft/raft-log.ts'
@@ -19,8 +22,8 @@ import type { SavedCompactedKeys } from './compacted-keys.ts'
 import { hashNumber } from './digest.ts'
 
 /**
- * The latest version of `apply`. Version 2 takes encoded values, deletes a lease's keys in key
- * order, and counts a key that a transaction writes twice only once towards the size limit.
+ * The latest version of `apply`. Version 2 takes encoded values and restores, deletes a lease's keys
+ * in key order, and counts a key that a transaction writes twice only once towards the size limit.
  */
 export const STORE_VERSION = 2
 
@@ -32,6 +35,7 @@ export interface StoreImage {
   readonly entries: SortedEntries<StoreRecord>
   readonly changes: readonly StoreRecord[]
   readonly compacted: SavedCompactedKeys | undefined
+  readonly staged: SavedRestore | undefined
 }
 
 /** Until the first leader has written its own. */
@@ -44,15 +48,11 @@ export const DEFAULT_STORE_LIMITS: StoreLimits = {
 export class StoreState {
   /** That of the latest change. */
   revision: Revision = 0
-  /** Σ bytes of the values and keys. */
-  bytes = 0
   limits = DEFAULT_STORE_LIMITS
   readonly history = new History()
-  readonly sorted = new EntryList<StoreRecord>()
   readonly leases = new Leases()
-  readonly #entries = new Map<string, StoreRecord>()
-  /** Σ hashes of the entries. */
-  #sum = 0
+  staged: StagedRestore | undefined
+  #entries = new KeyTable()
   /** The version and the first revision of the command being applied. */
   #version = 1
   #begin: Revision = 0
@@ -61,14 +61,24 @@ export class StoreState {
   get hash(): number {
     const { revision, history, leases, limits } = this
     const parts = [
-      this.#sum,
+      this.#entries.hash,
       revision,
       history.hash,
       leases.hash,
       limits.maxBytes,
       limits.maxLeaseMs,
     ]
+    if (this.staged !== undefined) parts.push(this.staged.table.hash)
     return parts.reduce(hashNumber, 1)
+  }
+
+  /** Σ bytes of the values and keys. */
+  get bytes(): number {
+    return this.#entries.bytes
+  }
+
+  get sorted(): SortedEntries<StoreRecord> {
+    return this.#entries.sorted
   }
 
   /** Whether the clock has to go on. */
@@ -79,7 +89,8 @@ export class StoreState {
   /** Returns the entry of a key, or none. */
   find(key: string): readonly StoreRecord[] {
     const entry = this.#entries.get(key)
-    return entry === undefined ? [] : [entry]
+    if (entry !== undefined) return [entry]
+    return key === COUNT_KEY ? [new StoreRecord(key, 0, 0, encodeValue(this.#entries.count))] : []
   }
 
   apply(command: StoreCommand, index: Index, version: number = STORE_VERSION): StoreResult {
@@ -109,6 +120,11 @@ export class StoreState {
         this.limits = { maxBytes, maxLeaseMs }
         return null
       }
+      case 'restore-begin':
+      case 'restore-keys':
+      case 'restore-commit':
+        // At version 1, some members may not know these commands.
+        return version < 2 ? null : this.#restore(command, index)
     }
   }
 
@@ -121,6 +137,7 @@ export class StoreState {
       entries: this.sorted.pin(),
       changes: this.history.save(),
       compacted: this.history.compacted?.save(),
+      staged: this.staged?.save(),
     }
   }
 
@@ -173,40 +190,77 @@ export class StoreState {
     const created = this.#entries.get(key)?.created ?? revision
     const entry = new StoreRecord(key, revision, this.#begin, value, created, sizeOf(write), lease)
     this.set(entry)
-    this.history.add(entry)
+    this.#record(entry)
   }
 
   /** Adds or replaces an entry, without a new revision. */
   set(entry: StoreRecord): void {
-    const { key, lease } = entry
-    this.#forget(this.#entries.get(key))
-    if (lease !== undefined) this.leases.attach(lease, key)
-    this.bytes += entry.bytes
-    this.#sum = (this.#sum + entry.hash) | 0
-    this.#entries.set(key, entry)
-    this.sorted.set(entry)
+    this.#detach(this.#entries.set(entry))
+    if (entry.lease !== undefined) this.leases.attach(entry.lease, entry.key)
   }
 
-  /** Takes back what an entry has added to the sums. */
-  #forget(entry: StoreRecord | undefined): void {
-    if (entry === undefined) return
-    if (entry.lease !== undefined) this.leases.detach(entry.lease, entry.key)
-    this.bytes -= entry.bytes
-    this.#sum = (this.#sum - entry.hash) | 0
+  #detach(entry: StoreRecord | undefined): void {
+    if (entry?.lease !== undefined) this.leases.detach(entry.lease, entry.key)
   }
 
   #delete(key: string): void {
-    const before = this.#entries.get(key)
+    const before = this.#entries.delete(key)
     if (before === undefined) return
-    this.#forget(before)
-    this.#entries.delete(key)
-    this.sorted.remove(key)
-    this.history.add(new StoreRecord(key, ++this.revision, this.#begin))
+    this.#detach(before)
+    this.#record(new StoreRecord(key, ++this.revision, this.#begin))
+  }
+
+  #record(change: StoreRecord): void {
+    this.history.add(change)
+    this.staged?.follow(change)
+  }
+
+  /** Begins a restore on the present entries. */
+  stage(lease: LeaseId, first: Revision): void {
+    this.staged = new StagedRestore(lease, first, this.#entries)
+  }
+
+  #restore(command: RestoreCommand, index: Index): LeaseId | TransactResult {
+    const { staged, revision } = this
+    if (command.type === 'restore-begin') {
+      if (staged !== undefined) this.#end([staged.lease])
+      this.leases.grant(index, command.ttlMs)
+      this.stage(index, Math.max(command.floor, revision + 1))
+      return index
+    }
+    if (staged?.lease !== command.lease) return { outcome: 'no-lease', revision }
+    if (command.type === 'restore-keys') {
+      this.leases.renew(staged.lease)
+      command.keys.forEach((key, at) =>
+        staged.put(key, storedBytes(command.values[at] as Uint8Array)),
+      )
+    }
+    if (staged.table.bytes > Math.max(this.bytes, this.limits.maxBytes)) {
+      this.#end([staged.lease])
+      return { outcome: 'full', revision }
+    }
+    if (command.type === 'restore-commit') {
+      // Other writes overtake a restore only if its floor came from a clock that is behind.
+      this.#commit(
+        staged.first > revision ? staged : staged.renumbered(revision + 1, this.#entries),
+      )
+    }
+    return { outcome: 'then', revision: this.revision }
+  }
+
+  #commit(staged: StagedRestore): void {
+    const { lease, first, records, table } = staged
+    this.leases.detachWhere((key) => staged.has(key))
+    this.history.jump(this.revision + 1, first, records)
+    this.#entries = table
+    this.revision = first + records.length - 1
+    this.#end([lease])
   }
 
   /** Ends leases, with their keys and locks. */
   #end(leases: readonly LeaseId[]): void {
     for (const lease of leases) {
+      if (lease === this.staged?.lease) this.staged = undefined
       const { keys, lock } = this.leases.end(lease)
       // A snapshot does not keep the order in which the keys were attached.
       for (const key of this.#version >= 2 ? keys.toSorted() : keys) this.#delete(key)

@@ -1,7 +1,6 @@
 /** Reads lines of strict UTF-8. `node:readline` replaces invalid bytes, and may split at U+2028. */
 import { type DecodedText, decodeUtf8, isUtf16 } from '../base/decode-utf8.ts'
 import { constants } from 'node:buffer'
-import { formatInteger } from './numbers.ts'
 
 const LF = 0x0a
 const CR = 0x0d
@@ -35,7 +34,10 @@ export async function* readLines(
     number++
     isUnusable = number === 1 && isUtf16(bytes)
     if (!isTooLong) return { number, ...decodeUtf8(bytes, number) }
-    return { number, problem: `line ${number}: longer than ${formatInteger(bytesMax)} bytes` }
+    return {
+      number,
+      problem: `line ${number}: longer than ${bytesMax.toLocaleString('en-US')} bytes`,
+    }
   }
   for await (const chunk of input) {
     let start = 0

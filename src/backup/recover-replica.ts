@@ -1,0 +1,149 @@
+/** The function `recoverReplica`. */
+import {
+  A_BOOLEAN,
+  A_STRING,
+  checkArgument,
+  checkOptions,
+  invalidArgument,
+  oneOf,
+} from '../model/check-arguments.ts'
+import { type FolderContent, readFolder } from '../storage/read-folder.ts'
+import { type FolderReport, reportOf } from './inspect-replica.ts'
+import { NEW_GROUP_RULES, type NewGroupOptions, foundGroup } from './found-group.ts'
+import { type ReplicaImage, imageParts, writeImage } from './replica-image.ts'
+import { dirname, join, resolve, sep } from 'node:path'
+import { isStoreImage, renewedStore, storeOf } from './store-image.ts'
+import { open, realpath } from 'node:fs/promises'
+import { ClusterError } from '../model/cluster-error.ts'
+import { SNAPSHOT_FILE } from '../storage/snapshot-file.ts'
+import { blockPart } from '../replication/applier.ts'
+import { existsSync } from 'node:fs'
+import { writeBackup } from './backup-file.ts'
+
+const RULES = { acceptLoss: A_BOOLEAN, machine: oneOf('store', 'custom') }
+
+/** What a folder is turned into: a new group, or the file `backup`. */
+export type RecoverOptions = (NewGroupOptions | { readonly backup: string }) & {
+  /** Recovers the readable part of a damaged folder, instead of refusing it. */
+  readonly acceptLoss?: boolean | undefined
+  /** Whether `openStore` or `openReplica` wrote the folder. Needed only if its content fits both. */
+  readonly machine?: 'store' | 'custom' | undefined
+}
+
+/** The source of a recovery, and what was made of it. */
+export interface RecoveryReport extends FolderReport {
+  readonly machine: 'store' | 'custom'
+  /** The new folders, or the backup. */
+  readonly written: readonly string[]
+}
+
+/**
+ * Turns the folder of one stopped replica into a new group or a backup, after the majority is lost
+ * for good. It only reads the source. Stop all members of the former group first.
+ *
+ * ```ts usage
+ * const { written, uncertain } = await recoverReplica('data/3', { to: 'recovered' })
+ * ```
+ *
+ * Every entry of the folder is kept, including the `uncertain` ones; writes that never reached it
+ * are lost. Indexes, revisions and tokens continue above the time in microseconds. A store loses
+ * its leases and locks. For any other machine, the new replicas replay the snapshot and the log.
+ *
+ * @throws ClusterError `STORAGE_CORRUPT` for a damaged folder, `RESTORE_FAILED` if it is empty or a
+ *   new folder exists already, and the errors of `inspectReplica`
+ */
+export async function recoverReplica(
+  folder: string,
+  options: RecoverOptions,
+): Promise<RecoveryReport> {
+  checkArgument('recoverReplica', 'folder', folder, A_STRING)
+  checkOptions(
+    'recoverReplica',
+    options,
+    'backup' in Object(options)
+      ? { required: { backup: A_STRING }, optional: RULES }
+      : { required: { to: A_STRING }, optional: { ...RULES, ...NEW_GROUP_RULES } },
+  )
+  const content = await readFolder(folder)
+  await checkOutside(folder, 'to' in options ? options.to : options.backup)
+  const report = reportOf(content)
+  const problems = report.problems.join('; ')
+  if (report.last.index === 0) {
+    throw new ClusterError(
+      'RESTORE_FAILED',
+      `${folder} has nothing to recover: ${problems || 'its log is empty'}`,
+    )
+  }
+  if (problems !== '' && options.acceptLoss !== true) {
+    const advice =
+      'use another folder, or keep what is readable with --accept-loss (acceptLoss: true)'
+    throw new ClusterError('STORAGE_CORRUPT', `${folder} is damaged (${problems}): ${advice}`)
+  }
+  const machine = await machineOf(content, options.machine)
+  const image = imageOf(content)
+  if ('to' in options) {
+    const written = await foundGroup(
+      machine === 'store' ? await renewedStore(image) : image,
+      options,
+    )
+    return { ...report, machine, written }
+  }
+  if (machine === 'custom') await writeImage(options.backup, image)
+  else {
+    const { sorted, revision } = await storeOf(image)
+    await writeBackup(options.backup, image.group, [{ records: [...sorted.from('')], revision }])
+  }
+  return { ...report, machine, written: [options.backup] }
+}
+
+async function machineOf(
+  content: FolderContent,
+  given: RecoverOptions['machine'],
+): Promise<RecoveryReport['machine']> {
+  if (given === 'custom') return given
+  const isStore = await isStoreImage(imageOf(content))
+  if (given === undefined && isStore !== undefined) return isStore ? 'store' : 'custom'
+  if (given === 'store' && isStore !== false) return given
+  const problem =
+    given === undefined
+      ? `cannot tell whether ${content.path} holds a store: pass --machine store or --machine custom`
+      : `${content.path} does not hold a store`
+  throw new ClusterError('RESTORE_FAILED', problem)
+}
+
+function imageOf({ path, identity, snapshot, recovered, blocks }: FolderContent): ReplicaImage {
+  async function* parts(): AsyncGenerator<Uint8Array> {
+    if (snapshot !== undefined) {
+      // An empty block sets the version: for the snapshot, and again after any log that it carries.
+      const marker = blockPart({
+        term: 0,
+        first: 0,
+        count: 0,
+        bytes: new Uint8Array(),
+        membership: snapshot.membership,
+      })
+      const name = join(path, SNAPSHOT_FILE)
+      yield marker
+      const file = await open(name)
+      try {
+        yield* imageParts(file, name)
+      } finally {
+        await file.close()
+      }
+      yield marker
+    }
+    for await (const block of blocks()) yield blockPart(block)
+  }
+  const { last, membership } = recovered.log
+  return { group: identity.group, last, membership, parts: parts() }
+}
+
+async function checkOutside(folder: string, target: string): Promise<void> {
+  let existing = resolve(target)
+  while (!existsSync(existing)) existing = dirname(existing)
+  // A pipe has no real path.
+  const real = await realpath(existing).catch(() => existing)
+  if ((real + sep).startsWith((await realpath(folder)) + sep)) {
+    throw invalidArgument('recoverReplica', [`${target}: expected a path outside of ${folder}`])
+  }
+}

@@ -1,0 +1,91 @@
+/**
+ * The state of a group outside of any replica. Its file is a snapshot (see `snapshot-bytes.ts`)
+ * whose first part is a label: a zero byte, and JSON with the file's version and the group.
+ */
+import {
+  SnapshotDecoder,
+  SnapshotEncoder,
+  type SnapshotHead,
+} from '../consensus/log/snapshot-bytes.ts'
+import { chunksOf, writeAtomically } from './safe-files.ts'
+import type { FileHandle } from 'node:fs/promises'
+import { crc32 } from 'node:zlib'
+import { invalidBackup } from './backup-format.ts'
+
+const VERSION = 1
+const LABEL = 0
+const WRITE_BYTES = 256 * 1024
+
+/** A snapshot whose parts can be read once. */
+export interface ReplicaImage extends Omit<SnapshotHead, 'id'> {
+  readonly group: string
+  readonly parts: AsyncIterable<Uint8Array> | Iterable<Uint8Array>
+}
+
+/** Yields the bytes of a snapshot, in pieces that are worth a write. */
+export async function* snapshotBytes(
+  head: SnapshotHead,
+  ...sources: ReplicaImage['parts'][]
+): AsyncGenerator<Uint8Array> {
+  const encoder = new SnapshotEncoder(crc32)
+  const pieces = [encoder.head(head)]
+  let bytes = 0
+  for (const parts of sources) {
+    for await (const part of parts) {
+      pieces.push(...encoder.part(part))
+      if ((bytes += part.length) < WRITE_BYTES) continue
+      yield Buffer.concat(pieces.splice(0))
+      bytes = 0
+    }
+  }
+  yield Buffer.concat([...pieces, encoder.end()])
+}
+
+/** Returns the size of the file. */
+export function writeImage(path: string, { group, parts, ...head }: ReplicaImage): Promise<number> {
+  const label = Buffer.from(
+    String.fromCharCode(LABEL) + JSON.stringify({ version: VERSION, group }),
+  )
+  return writeAtomically(path, async (file) => {
+    for await (const bytes of snapshotBytes({ ...head, id: 1 }, [label], parts))
+      await file.writeFile(bytes)
+    return (await file.stat()).size
+  })
+}
+
+/** Verifies a file. A copy of a replica's own snapshot has no label, and so no group. */
+export async function verifyImage(
+  file: FileHandle,
+  path: string,
+): Promise<SnapshotHead & { readonly group: string | undefined }> {
+  const decoder = new SnapshotDecoder(crc32)
+  let label: { readonly version: number; readonly group?: string } = { version: VERSION }
+  for await (const part of allParts(file, path, decoder)) {
+    if (part[0] === LABEL) label = JSON.parse(Buffer.from(part).toString('utf8', 1)) as typeof label
+  }
+  if (label.version > VERSION) {
+    throw invalidBackup(`${path} has version ${label.version}, but this release reads ${VERSION}`)
+  }
+  return { ...(decoder.head as SnapshotHead), group: label.group }
+}
+
+/** Yields the parts that a replica loads. */
+export async function* imageParts(file: FileHandle, path: string): AsyncGenerator<Uint8Array> {
+  for await (const part of allParts(file, path, new SnapshotDecoder(crc32))) {
+    if (part[0] !== LABEL) yield part
+  }
+}
+
+async function* allParts(
+  file: FileHandle,
+  path: string,
+  decoder: SnapshotDecoder,
+): AsyncGenerator<Uint8Array> {
+  for await (const chunk of chunksOf(file)) {
+    yield* decoder.push(chunk)
+    if (decoder.isDamaged) break
+  }
+  if (decoder.head === undefined) throw invalidBackup(`${path} is not a file of backupReplica`)
+  if (decoder.isDamaged) throw invalidBackup(`${path} does not match its checksums: it is damaged`)
+  if (!decoder.isWhole) throw invalidBackup(`${path} is cut off`)
+}

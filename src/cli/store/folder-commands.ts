@@ -1,0 +1,103 @@
+/** `store inspect` and `store recover`, which work on the folder of a stopped replica. */
+import { Command, Option } from 'commander'
+import { type FolderReport, inspectReplica } from '../../backup/inspect-replica.ts'
+import { PID_MAX, type Pid } from '../../model/pid.ts'
+import { type RecoverOptions, recoverReplica } from '../../backup/recover-replica.ts'
+import { escapeText, jsonLine } from '../../base/escape-text.ts'
+import { EXIT } from '../exit-codes.ts'
+import { UsageError } from '../errors.ts'
+import { integerParser } from '../numbers.ts'
+
+type Row = readonly [name: string, value: string]
+type Output = { readonly json?: boolean }
+
+/** Creates the commands. */
+export function folderCommands(): readonly Command[] {
+  const sub = (name: string, description: string): Command =>
+    new Command(name)
+      .description(description)
+      .argument('<folder>', 'folder of a stopped replica; it is only read')
+      .option('--json', 'print one JSON object')
+  return [
+    sub('inspect', "verify and describe a replica's folder").action(inspect),
+    sub('recover', 'turn a surviving folder into a new group or a backup')
+      .option('--to <directory>', 'write a folder for each member of a new group')
+      .option('--members <pids>', 'its members, such as 1,2,3 (default: the former voters)', pidsOf)
+      .option('--group <name>', 'its name (default: the former name)')
+      .addOption(
+        new Option('--backup <file>', 'write a backup instead').conflicts([
+          'to',
+          'members',
+          'group',
+        ]),
+      )
+      .option('--accept-loss', 'recover the readable part of a damaged folder')
+      .addOption(
+        new Option('--machine <kind>', 'what the folder holds, if that is unclear').choices([
+          'store',
+          'custom',
+        ]),
+      )
+      .action(recover),
+  ]
+}
+
+function pidsOf(text: string): readonly Pid[] {
+  return text
+    .split(/[\s,]+/)
+    .filter(Boolean)
+    .map(integerParser(0, PID_MAX))
+}
+
+async function inspect(folder: string, { json }: Output): Promise<void> {
+  const report = await inspectReplica(folder)
+  console.log(json === true ? jsonLine(report) : table(rowsOf(report)))
+  if (report.problems.length > 0) process.exitCode = EXIT.failed
+}
+
+async function recover(
+  folder: string,
+  { json, ...options }: RecoverOptions & Output,
+): Promise<void> {
+  if (!('to' in options || 'backup' in options)) {
+    throw new UsageError('pass --to <directory> for a new group, or --backup <file>')
+  }
+  const report = await recoverReplica(folder, options)
+  if (json === true) return console.log(jsonLine(report))
+  const { machine, written, last } = report
+  const restore = machine === 'store' ? '`store restore`' : 'restoreReplica'
+  const lines = [
+    table([...rowsOf(report), ['machine', machine], ['written', written.join(', ')]]),
+    '',
+    `Every entry up to ${last.index} was kept. Writes that had not reached this replica are lost.`,
+    'to' in options
+      ? 'Next: start each member on its new folder. Never start a former folder again.'
+      : `Next: load the backup into a new group with ${restore}.`,
+  ]
+  console.log(lines.join('\n'))
+}
+
+function rowsOf(report: FolderReport): readonly Row[] {
+  const { group, pid, replicaId, voters, learners, snapshotIndex, last, uncertain, problems } =
+    report
+  return [
+    ['group', group],
+    ['replica', `pid ${pid}, id ${replicaId}`],
+    ['versions', `folder ${report.format}, state machine ${report.version}`],
+    ['voters', voters.join(', ') || 'none'],
+    ['learners', learners.join(', ') || 'none'],
+    ['snapshot', snapshotIndex === 0 ? 'none' : `up to entry ${snapshotIndex}`],
+    ['last entry', `${last.index}, term ${last.term}`],
+    [
+      'commitment',
+      uncertain === null
+        ? 'known for all entries'
+        : `unknown for entries ${uncertain.first} to ${uncertain.last}`,
+    ],
+    ['integrity', problems.join('; ') || 'ok'],
+  ]
+}
+
+function table(rows: readonly Row[]): string {
+  return rows.map(([name, value]) => name.padEnd(12) + escapeText(value)).join('\n')
+}
