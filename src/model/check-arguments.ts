@@ -126,8 +126,8 @@ export function checkOptions(call: string, options: unknown, rules: OptionRules)
     const found = describeArgument(options)
     throw invalidArgument(call, [`options: expected an object${contents}, got ${found}`])
   }
-  // Most calls pass none, and a request must not pay for the lists below.
-  if (rules.required === undefined && isEmpty(options)) return
+  // A request must not pay for the lists below.
+  if (rules.required === undefined && areValid(options, optional)) return
   const issues: string[] = []
   const addIssue = (issue: string | undefined): void => {
     if (issue !== undefined) issues.push(issue)
@@ -183,8 +183,12 @@ function property(value: unknown, name: string): unknown {
     : (value as Readonly<Record<string, unknown>>)[name]
 }
 
-/** Returns whether an object has no enumerable property, not even an inherited one. */
-function isEmpty(options: object): boolean {
-  for (const name in options) return name === undefined // no list of names is made
+/** Returns whether an object is empty, or a plain one with valid options only. */
+function areValid(options: object, rules: Readonly<Record<string, Rule>>): boolean {
+  for (const name in options) {
+    if (options.constructor !== Object || !Object.hasOwn(rules, name)) return false
+    const value = property(options, name)
+    if (value !== undefined && rules[name]?.accepts(value) !== true) return false
+  }
   return true
 }

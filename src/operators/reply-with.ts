@@ -1,13 +1,12 @@
 /** The operator `replyWith`. */
-import { filter } from 'rxjs'
-import type { Observable, OperatorFunction } from 'rxjs'
+import { Observable, takeWhile } from 'rxjs'
+import type { OperatorFunction } from 'rxjs'
 import { A_FUNCTION, A_SINK, checkArgument, checkOptions } from '../model/check-arguments.ts'
 import type { Envelope, OutgoingEnvelope } from '../model/envelope.ts'
 import type { Mailbox } from '../ports/mailbox.ts'
 import { A_REPLYING_MAILBOX } from './internal/mailbox-rules.ts'
-import { sendReplies } from './internal/send-replies.ts'
+import { type Replier, ReplyCall } from './internal/send-replies.ts'
 import type { FailedReply } from './internal/send-replies.ts'
-import { toReplies } from './internal/to-replies.ts'
 import type { ReplyOf } from './internal/to-replies.ts'
 import type { Sink } from './internal/sink.ts'
 import { type FormerFailures, currentReplyOptions } from '../deprecated/hooks/operators.ts'
@@ -97,7 +96,29 @@ export function replyWith<T, Result>(
   checkArgument('replyWith', 'project', project, A_FUNCTION)
   options = currentReplyOptions(options)
   checkOptions('replyWith', options, OPTIONS)
-  const replies = (envelope: Envelope<T>, index: number): Observable<ReplyOf<Result>> =>
-    toReplies(project(envelope, index)).pipe(filter((msg) => msg !== undefined))
-  return sendReplies(mailbox, replies, options)
+  const { failed, transfer } = options
+  return (source) =>
+    new Observable((subscriber) => {
+      const running = new Set<ReplyCall>()
+      let index = 0
+      /** The source, and the calls that have not ended. */
+      let open = 1
+      const onEnded = (call?: ReplyCall): void => {
+        if (call !== undefined) running.delete(call)
+        if (--open === 0) subscriber.complete()
+      }
+      const replier = { mailbox, subscriber, failed, transfer, sendsUndefined: false, onEnded }
+      const answer = (envelope: Envelope<T>): boolean => {
+        if (envelope.re !== undefined || subscriber.closed) return !subscriber.closed
+        const call = new ReplyCall(replier as Replier, envelope)
+        open++
+        call.run(() => project(envelope, index++))
+        if (!call.hasEnded) running.add(call)
+        return !subscriber.closed
+      }
+      subscriber.add(() => running.forEach((call) => call.unsubscribe()))
+      return source
+        .pipe(takeWhile(answer))
+        .subscribe({ error: (error: unknown) => subscriber.error(error), complete: onEnded })
+    })
 }

@@ -229,7 +229,7 @@ function sendDefined(
     const handler = `handle() of ${JSON.stringify(name)}`
     return send(
       mailbox,
-      headers === undefined ? outgoing : { ...outgoing, headers },
+      headers === undefined ? outgoing : { headers, ...outgoing },
       options,
       handler,
     )
@@ -285,10 +285,10 @@ function send(
   const attemptOptions = { timeoutMs, scheduler, handler }
   const replyTo = (envelope: OutgoingEnvelope, subscriber: Subscriber<Envelope>): void => {
     const attempts = new RequestAttempts(subscriber, mailbox, envelope, attemptOptions)
-    subscriber.add(() => attempts.cancel())
+    subscriber.add(attempts)
     if (subscriber.closed) return
-    const { attempt } = attempts
-    const all = retryOperator === undefined ? attempt : attempt.pipe(retryOperator)
+    if (retryOperator === undefined) return attempts.begin(subscriber)
+    const all = new Observable<never>((attempt) => attempts.begin(attempt)).pipe(retryOperator)
     subscriber.add(all.subscribe({ error: (error) => subscriber.error(error) }))
   }
   return new Observable((subscriber) => {

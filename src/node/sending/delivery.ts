@@ -5,7 +5,8 @@ import { ClusterError } from '../../model/cluster-error.ts'
 import type { DeadLetter } from '../../model/dead-letter.ts'
 import type { EncodedEnvelope } from './envelope-encoder.ts'
 import type { Pid } from '../../model/pid.ts'
-import type { Receipt } from '../../model/envelope.ts'
+import type { MsgId, Receipt } from '../../model/envelope.ts'
+import { EMPTY_LIST, append } from '../../base/list.ts'
 
 /** Puts the entries of deliveries into the queues of their receivers. */
 export interface DeliveryQueue {
@@ -29,9 +30,9 @@ type Result =
 export class Delivery {
   readonly pid: Pid
   readonly encoded: EncodedEnvelope
-  readonly receipts: Observable<Receipt>
+  readonly receipts: Observable<Receipt> & { msgId?: MsgId }
   readonly #queue: DeliveryQueue
-  readonly #subscribers = new Set<Subscriber<Receipt>>()
+  #subscribers: Subscriber<Receipt>[] = EMPTY_LIST
   #entry: Entry | undefined
   #failures = 0
   #result: Result | undefined
@@ -41,6 +42,7 @@ export class Delivery {
     this.encoded = encoded
     this.#queue = queue
     this.receipts = new Observable((subscriber) => this.#subscribe(subscriber))
+    this.receipts.msgId = encoded.msgId
   }
 
   get #receipt(): Receipt {
@@ -75,7 +77,7 @@ export class Delivery {
     } else if (result?.type === 'unknown') {
       subscriber.error(result.error)
     } else {
-      this.#subscribers.add(subscriber)
+      this.#subscribers = append(this.#subscribers, subscriber)
       this.#send()
     }
     return () => this.#unsubscribe(subscriber)
@@ -90,7 +92,9 @@ export class Delivery {
   }
 
   #unsubscribe(subscriber: Subscriber<Receipt>): void {
-    if (!this.#subscribers.delete(subscriber) || this.#subscribers.size > 0) return
+    if (this.#result !== undefined || !this.#subscribers.includes(subscriber)) return
+    this.#subscribers = this.#subscribers.filter((other) => other !== subscriber)
+    if (this.#subscribers.length > 0) return
     const entry = this.#entry
     if (entry === undefined) return
     // A subscriber of its dead letter may subscribe again at once: that must send a new entry.
@@ -99,8 +103,8 @@ export class Delivery {
   }
 
   #takeSubscribers(): Subscriber<Receipt>[] {
-    const subscribers = [...this.#subscribers]
-    this.#subscribers.clear()
+    const subscribers = this.#subscribers
+    this.#subscribers = EMPTY_LIST
     return subscribers
   }
 }

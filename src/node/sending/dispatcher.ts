@@ -238,7 +238,8 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     }
     const { pid, msgId } = encoded
     this.#replyConsumers.ended.delete(msgId)
-    const pids = pid === BROADCAST ? this.#regular(receivers) : [pid]
+    if (pid !== BROADCAST) return new Delivery(encoded, pid, this).receipts as Receipts
+    const pids = this.#regular(receivers)
     const receipts = pids.map((receiver) => new Delivery(encoded, receiver, this).receipts)
     const [only] = receipts
     const all = receipts.length === 1 && only !== undefined ? only : mergeReceipts(receipts)
@@ -353,8 +354,8 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     // spread: it takes longer than all the rest.
     if (values >= COUNTED_VALUES_MIN || binaries !== undefined) {
       const entry = { memory, start, end, expiresAtMs, waiter, values }
-      const counted = binaries === undefined ? entry : { ...entry, binaries }
-      return toIncarnation === undefined ? counted : { ...counted, toIncarnation }
+      const counted = binaries === undefined ? entry : Object.assign(entry, { binaries })
+      return toIncarnation === undefined ? counted : Object.assign(counted, { toIncarnation })
     }
     return toIncarnation === undefined
       ? { memory, start, end, expiresAtMs, waiter }
@@ -411,7 +412,8 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
   }
 
   #notifyProbe(probe: Probe, pid: Pid, entry: Entry): void {
-    const header = { ...readEntryHeader(entry), isError: isErrorReply(entry) }
+    const { msgId, re, headers } = readEntryHeader(entry)
+    const header = { msgId, re, headers, isError: isErrorReply(entry) }
     probe.sent(
       pid,
       header,

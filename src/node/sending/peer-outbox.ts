@@ -26,7 +26,6 @@ import type { Subject } from 'rxjs'
 import type { TransportOptions } from '../../ports/transport.ts'
 import { EMPTY_LIST, append } from '../../base/list.ts'
 import { failAll } from '../../protocol/session/settlement.ts'
-import { isReply } from '../../protocol/wire/entry.ts'
 import { PEER_HAS_CLOSED } from '../../protocol/link/answers.ts'
 import { FEATURE } from '../../protocol/wire/features.ts'
 
@@ -200,7 +199,7 @@ export class PeerOutbox implements SessionObserver {
     const counters = this.#counters
     counters.sent++
     counters.dead += dead.length
-    this.#link?.flush(this.#session, entry.waiter !== undefined || isReply(entry))
+    this.#link?.flush(this.#session, entry.waiter !== undefined)
     return dead
   }
 

@@ -1,14 +1,5 @@
 /** One subscription of `handle`: takes requests from the inbox and from `oneOf`, and drains both. */
-import {
-  AsyncSubject,
-  type Observable,
-  type Subscriber,
-  type Subscription,
-  map,
-  take,
-  takeWhile,
-  tap,
-} from 'rxjs'
+import { AsyncSubject, type Observable, type Subscriber, take, tap } from 'rxjs'
 import { type Envelope, type OutgoingEnvelope, reply } from '../../model/envelope.ts'
 import type { CallSlots, HandlerContext } from '../../ports/flow-port.ts'
 import type { Mailbox } from '../../ports/mailbox.ts'
@@ -18,7 +9,7 @@ import { CallContext } from './handler-context.ts'
 import { errorReply, invalidRequest } from './reply-error.ts'
 import type { RequestDefinition } from './request-definition.ts'
 import { isRequestMessage } from './request-message.ts'
-import { type SendRepliesOptions, traceHandler } from './send-replies.ts'
+import { type Replier, ReplyCall, type SendRepliesOptions, traceHandler } from './send-replies.ts'
 import { type Sink, emitOrFail } from './sink.ts'
 import { toReplies } from './to-replies.ts'
 import { ClusterError } from '../../model/cluster-error.ts'
@@ -41,7 +32,8 @@ export class HandlerRun implements CallSlots {
   readonly #setup: HandlerSetup
   readonly #subscriber: Subscriber<OutgoingEnvelope>
   /** The running requests of the inbox. */
-  readonly #calls = new Map<CallContext, Subscription>()
+  readonly #calls = new Map<ReplyCall, CallContext>()
+  readonly #replier: Replier
   readonly #draining = new AsyncSubject<void>()
   #isDraining = false
   #isProviding = false
@@ -51,6 +43,13 @@ export class HandlerRun implements CallSlots {
     this.#setup = setup
     this.#subscriber = subscriber
     this.concurrency = setup.concurrency ?? Infinity
+    const { mailbox, failed, transfer } = setup
+    const onEnded = (call: ReplyCall): void => {
+      this.running--
+      this.#calls.delete(call)
+      this.#checkDone()
+    }
+    this.#replier = { mailbox, subscriber, failed, transfer, sendsUndefined: true, onEnded }
   }
 
   start(): void {
@@ -133,36 +132,12 @@ export class HandlerRun implements CallSlots {
   }
 
   #run(request: Envelope): void {
-    const { mailbox, transfer } = this.#setup
+    const { project } = this.#setup
     const context = new CallContext()
-    const finish = (): void => {
-      this.running--
-      this.#calls.delete(context)
-      this.#checkDone()
-    }
-    const toReply = (msg: unknown): OutgoingEnvelope =>
-      transfer === undefined
-        ? reply(request, msg)
-        : { ...reply(request, msg), transfer: transfer(msg) }
+    const call = new ReplyCall(this.#replier, request)
     this.running++
-    const call = this.#replies(request, context)
-      .pipe(
-        takeWhile(() => !this.#subscriber.closed),
-        map(toReply),
-      )
-      .subscribe({
-        next: (outgoing) => {
-          mailbox.outbox.next(outgoing)
-          this.#subscriber.next(outgoing)
-        },
-        error: (error: unknown) => {
-          mailbox.outbox.next(errorReply(request, error))
-          this.#onFailed(request, error)
-          finish()
-        },
-        complete: finish,
-      })
-    if (!call.closed) this.#calls.set(context, call)
+    call.run(() => project(request, this.#index++, context))
+    if (!call.hasEnded) this.#calls.set(call, context)
     if (this.#subscriber.closed) this.#abortAll()
   }
 
@@ -180,7 +155,7 @@ export class HandlerRun implements CallSlots {
   }
 
   #abortAll(): void {
-    for (const [context, call] of this.#calls) {
+    for (const [call, context] of this.#calls) {
       call.unsubscribe()
       context.abort()
     }

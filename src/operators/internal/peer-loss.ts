@@ -7,12 +7,17 @@ import { Subscription } from 'rxjs'
 /** The streams that are watched. */
 export type WatchedMailbox = Pick<Mailbox, 'peers' | 'links'>
 
+/** Learns that its peer is removed, or that its link was up and went down. */
+export interface PeerWatcher {
+  onPeerLost(message: string): void
+}
+
 const instances = new WeakMap<WatchedMailbox['links'], PeerLossMonitor>()
 
 /** Watches the peers of one node. Subscribes to `peers` and `links` while there is a watcher. */
 export class PeerLossMonitor {
   readonly #mailbox: WatchedMailbox
-  readonly #watchers = new Map<Pid, Set<(message: string) => void>>()
+  readonly #watchers = new Map<Pid, Set<PeerWatcher>>()
   #subscription: Subscription | undefined
   #peers: Peers
   #links: Links
@@ -32,22 +37,20 @@ export class PeerLossMonitor {
     return monitor
   }
 
-  /**
-   * Calls `onLost` whenever the peer is removed, or its link was up and goes down.
-   *
-   * @returns stops watching
-   */
-  watch(pid: Pid, onLost: (message: string) => void): () => void {
-    const watchers = this.#watchers.get(pid) ?? new Set()
-    this.#watchers.set(pid, watchers.add(onLost))
+  add(pid: Pid, watcher: PeerWatcher): void {
+    const watchers = this.#watchers.get(pid)
+    if (watchers === undefined) this.#watchers.set(pid, new Set<PeerWatcher>().add(watcher))
+    else watchers.add(watcher)
     if (this.#subscription === undefined) this.#subscribe()
-    return () => {
-      watchers.delete(onLost)
-      if (watchers.size === 0 && this.#watchers.get(pid) === watchers) this.#watchers.delete(pid)
-      if (this.#watchers.size > 0) return
-      this.#subscription?.unsubscribe()
-      this.#subscription = undefined
-    }
+  }
+
+  remove(pid: Pid, watcher: PeerWatcher): void {
+    const watchers = this.#watchers.get(pid)
+    if (watchers?.delete(watcher) !== true || watchers.size > 0) return
+    this.#watchers.delete(pid)
+    if (this.#watchers.size > 0) return
+    this.#subscription?.unsubscribe()
+    this.#subscription = undefined
   }
 
   #subscribe(): void {
@@ -61,6 +64,7 @@ export class PeerLossMonitor {
 
   #onPeers(current: Peers): void {
     const previous = this.#peers
+    if (current === previous) return
     this.#peers = current
     for (const pid of [...this.#watchers.keys()]) {
       if (previous.has(pid) && !current.has(pid)) this.#notify(pid, `peer ${pid} was removed`)
@@ -69,6 +73,7 @@ export class PeerLossMonitor {
 
   #onLinks(current: Links): void {
     const previous = this.#links
+    if (current === previous) return
     this.#links = current
     for (const pid of [...this.#watchers.keys()]) {
       const state = previous.get(pid)?.state
@@ -81,6 +86,6 @@ export class PeerLossMonitor {
   }
 
   #notify(pid: Pid, message: string): void {
-    for (const onLost of [...(this.#watchers.get(pid) ?? [])]) onLost(message)
+    for (const watcher of [...(this.#watchers.get(pid) ?? [])]) watcher.onPeerLost(message)
   }
 }

@@ -4,6 +4,7 @@ import type { Envelope, MsgId } from '../../model/envelope.ts'
 import { ClusterError } from '../../model/cluster-error.ts'
 import type { Mailbox, ReplyConsumer } from '../../ports/mailbox.ts'
 import type { Pid } from '../../model/pid.ts'
+import { SharedTimers } from './shared-timers.ts'
 
 /** The observer of one request. */
 export interface Requester {
@@ -35,6 +36,7 @@ const instances = new WeakMap<Observable<Envelope>, PendingRequests>()
  * cannot give them, or a `msgId` is unknown, it subscribes to the inbox.
  */
 export class PendingRequests implements ReplyConsumer {
+  readonly timers = new SharedTimers()
   readonly #source: ReplySource
   readonly #peerRequests = new Map<Pid, PeerRequests>()
   /** The number of requests whose reply comes from the inbox. */

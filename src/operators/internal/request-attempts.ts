@@ -1,22 +1,24 @@
 /** The attempts of one request: when it is sent, sent again, and given up. */
-import { Observable } from 'rxjs'
-import type { SchedulerLike, Subscriber, Subscription } from 'rxjs'
+import type { SchedulerLike, Subscriber, Subscription, Unsubscribable } from 'rxjs'
 import { ClusterError, isClusterError } from '../../model/cluster-error.ts'
 import type { DeadLetter } from '../../model/dead-letter.ts'
 import type { Envelope, OutgoingEnvelope } from '../../model/envelope.ts'
 import type { Link } from '../../model/peer.ts'
-import { scheduleAfter } from '../../ports/long-timer.ts'
 import type { Mailbox, Receipts } from '../../ports/mailbox.ts'
-import { PeerLossMonitor } from './peer-loss.ts'
+import { PeerLossMonitor, type PeerWatcher } from './peer-loss.ts'
 import { PendingRequests } from './pending-requests.ts'
 import type { RequestHandle, Requester } from './pending-requests.ts'
 import { remoteError } from './reply-error.ts'
+import type { SharedTimers, TimeoutObserver } from './shared-timers.ts'
 
 /** The part of a mailbox that requests use. */
 type RequestMailbox = Pick<
   Mailbox,
   'inbox' | 'peers' | 'links' | 'deliver' | 'consumeReplies' | 'ignoreReplies'
 >
+
+/** Gets the error of an attempt. The reply ends the request itself. */
+type Attempt = Pick<Subscriber<never>, 'error' | 'closed'>
 
 /** What all attempts of a request have in common. */
 export interface AttemptOptions {
@@ -32,17 +34,18 @@ export interface AttemptOptions {
  * the peer that may have got it lives, so that none gets the request twice. A new incarnation is
  * asked again, by at most one delivery for each attempt.
  */
-export class RequestAttempts implements Requester {
-  /** Each subscription is an attempt. It never completes: the reply ends the request itself. */
-  readonly attempt = new Observable<never>((subscriber) => this.#begin(subscriber))
+export class RequestAttempts implements Requester, PeerWatcher, TimeoutObserver {
   readonly #subscriber: Subscriber<Envelope>
   readonly #mailbox: RequestMailbox
   readonly #outgoing: OutgoingEnvelope
   readonly #options: AttemptOptions
   readonly #handle: RequestHandle
+  readonly #timers: SharedTimers
+  #timeout: Unsubscribable | undefined
+  #monitor: PeerLossMonitor | undefined
   #receipts: Receipts
   #delivery: Subscription | undefined
-  #current: Subscriber<never> | undefined
+  #current: Attempt | undefined
   /**
    * `in-doubt`: the peer may have it, and only another incarnation may be asked again. `lost`: the
    * incarnation that had it, or may have had it, is gone.
@@ -68,11 +71,14 @@ export class RequestAttempts implements Requester {
     this.#options = options
     this.#receipts = mailbox.deliver(outgoing)
     const msgId = outgoing.msgId ?? this.#receipts.msgId
-    this.#handle = PendingRequests.of(mailbox).add(outgoing.pid, msgId, this)
+    const pending = PendingRequests.of(mailbox)
+    this.#timers = pending.timers
+    this.#handle = pending.add(outgoing.pid, msgId, this)
   }
 
   /** Stops waiting, and cancels the request if it is still queued. */
-  cancel(): void {
+  unsubscribe(): void {
+    this.#endAttempt()
     this.#handle.cancel()
     this.#delivery?.unsubscribe()
   }
@@ -97,18 +103,37 @@ export class RequestAttempts implements Requester {
     this.#onLost(new ClusterError('PEER_DOWN', message))
   }
 
-  #begin(attempt: Subscriber<never>): void {
+  onPeerLost(message: string): void {
+    this.#loss = message
+    this.#fail(new ClusterError('PEER_DOWN', message))
+  }
+
+  onTimeout(): void {
+    this.#fail(this.#timeoutError())
+  }
+
+  /** Begins the first attempt, or the next one after an error. */
+  begin(attempt: Attempt): void {
     const { timeoutMs, scheduler } = this.#options
     this.#current = attempt
     this.#sentByCurrent = false
     if (this.#state === 'not-sent' || this.#state === 'lost') this.#send()
-    const onLost = (message: string): void => {
-      this.#loss = message
-      attempt.error(new ClusterError('PEER_DOWN', message))
-    }
-    attempt.add(PeerLossMonitor.of(this.#mailbox).watch(this.#outgoing.pid, onLost))
-    const onTimeout = (): void => attempt.error(this.#timeoutError())
-    attempt.add(scheduleAfter(scheduler, onTimeout, timeoutMs))
+    if (this.#current !== attempt) return
+    this.#monitor = PeerLossMonitor.of(this.#mailbox)
+    this.#monitor.add(this.#outgoing.pid, this)
+    this.#timeout = this.#timers.start(scheduler, timeoutMs, this)
+  }
+
+  #fail(error: unknown): void {
+    const current = this.#current
+    this.#endAttempt()
+    current?.error(error)
+  }
+
+  #endAttempt(): void {
+    this.#current = undefined
+    this.#monitor?.remove(this.#outgoing.pid, this)
+    this.#timeout?.unsubscribe()
   }
 
   #send(): void {
@@ -127,7 +152,7 @@ export class RequestAttempts implements Requester {
         }
         this.#state = isClusterError(error, 'DELIVERY_UNKNOWN') ? 'in-doubt' : 'not-sent'
         if (this.#state === 'in-doubt') this.#doubt = error as ClusterError
-        this.#current?.error(error)
+        this.#fail(error)
       },
     })
   }
@@ -148,9 +173,8 @@ export class RequestAttempts implements Requester {
   /** The next attempt asks the new incarnation; the current one does, if it has not sent yet. */
   #onLost(error: ClusterError): void {
     this.#state = 'lost'
-    const current = this.#current
-    if (current === undefined || current.closed) return
-    if (this.#sentByCurrent) current.error(error)
+    if (this.#current?.closed !== false) return
+    if (this.#sentByCurrent) this.#fail(error)
     else this.#send()
   }
 

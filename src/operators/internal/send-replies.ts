@@ -1,14 +1,14 @@
 /** Sends the replies of a handler to each request, and the error of one that fails. */
-import { catchError, defer, EMPTY, filter, map, mergeMap, pipe, tap } from 'rxjs'
-import type { Observable, OperatorFunction } from 'rxjs'
+import { type Observable, type Subscriber, type Subscription, defer, takeWhile } from 'rxjs'
 import { reply } from '../../model/envelope.ts'
 import type { Envelope, OutgoingEnvelope } from '../../model/envelope.ts'
 import { OPERATIONS, traceSubscriptions } from '../../ports/diagnostics.ts'
 import type { Mailbox } from '../../ports/mailbox.ts'
 import { rawMailboxOf } from './raw-mailbox.ts'
 import { errorReply } from './reply-error.ts'
-import { emitTo } from './sink.ts'
+import { emitOrFail } from './sink.ts'
 import type { Sink } from './sink.ts'
+import { isInput, toReplies } from './to-replies.ts'
 
 /** A request that got an error reply because its handler failed. */
 export interface FailedReply<T> {
@@ -24,33 +24,96 @@ export interface SendRepliesOptions<T, Reply> {
   readonly transfer?: ((reply: Reply) => readonly ArrayBufferLike[]) | undefined
 }
 
-/**
- * Creates an operator that sends every value of `project` as a reply, and emits the replies.
- *
- * @param project may throw
- */
-export function sendReplies<T, Reply>(
-  mailbox: Pick<Mailbox<unknown, Reply>, 'outbox'>,
-  project: (request: Envelope<T>, index: number) => Observable<Reply>,
-  { failed, transfer }: SendRepliesOptions<T, Reply>,
-): OperatorFunction<Envelope<T>, OutgoingEnvelope<Reply>> {
-  return pipe(
-    filter(({ re }: Envelope<T>) => re === undefined),
-    mergeMap((envelope, index) =>
-      traceHandler(mailbox, envelope, () => project(envelope, index)).pipe(
-        map((msg) => {
-          const outgoing = reply(envelope, msg)
-          return transfer === undefined ? outgoing : { ...outgoing, transfer: transfer(msg) }
-        }),
-        catchError((error: unknown) => {
-          mailbox.outbox.next(errorReply(envelope, error) as never)
-          emitTo(failed, { envelope, error })
-          return EMPTY
-        }),
-        tap((outgoing) => mailbox.outbox.next(outgoing)),
-      ),
-    ),
-  )
+/** One subscription of `replyWith` or `handle`. */
+export interface Replier extends SendRepliesOptions<unknown, unknown> {
+  readonly mailbox: Pick<Mailbox, 'outbox'>
+  /** Gets each reply after it was sent. Nothing is sent once it is closed. */
+  readonly subscriber: Subscriber<OutgoingEnvelope>
+  readonly sendsUndefined: boolean
+  onEnded(call: ReplyCall): void
+}
+
+/** Sends the values of a handler as replies to one request. */
+export class ReplyCall {
+  hasEnded = false
+  readonly #replier: Replier
+  readonly #request: Envelope
+  #subscription: Subscription | undefined
+
+  constructor(replier: Replier, request: Envelope) {
+    this.#replier = replier
+    this.#request = request
+  }
+
+  /** Values, arrays and promises need no subscription, which would double the cost of a request. */
+  run(handler: () => unknown): void {
+    try {
+      const result = OPERATIONS.reply.hasSubscribers
+        ? traceHandler(this.#replier.mailbox, this.#request, () => toReplies(handler()))
+        : handler()
+      if (Array.isArray(result)) this.#sendAll(result)
+      else if (result instanceof Promise) {
+        void result.then(
+          (msg) => this.#sendAll([msg]),
+          (error: unknown) => this.#fail(error),
+        )
+      } else if (isInput(result)) this.#follow(toReplies(result))
+      else this.#sendAll([result])
+    } catch (error) {
+      this.#fail(error)
+    }
+  }
+
+  unsubscribe(): void {
+    this.hasEnded = true
+    this.#subscription?.unsubscribe()
+  }
+
+  get #isOpen(): boolean {
+    return !this.hasEnded && !this.#replier.subscriber.closed
+  }
+
+  #follow(replies: Observable<unknown>): void {
+    this.#subscription = replies
+      .pipe(takeWhile((msg) => this.#send(msg)))
+      .subscribe({ error: (error: unknown) => this.#fail(error), complete: () => this.#end() })
+    if (!this.#isOpen) this.#subscription.unsubscribe()
+  }
+
+  #sendAll(replies: readonly unknown[]): void {
+    for (const msg of replies) if (!this.#send(msg)) break
+    this.#end()
+  }
+
+  /** @returns whether more replies may follow */
+  #send(msg: unknown): boolean {
+    const { transfer, subscriber, sendsUndefined } = this.#replier
+    if (!this.#isOpen || (msg === undefined && !sendsUndefined)) return this.#isOpen
+    const outgoing = reply(this.#request, msg)
+    try {
+      if (transfer !== undefined) Object.assign(outgoing, { transfer: transfer(msg) })
+    } catch (error) {
+      this.#fail(error)
+      return false
+    }
+    emitOrFail(subscriber, this.#replier.mailbox.outbox, outgoing)
+    subscriber.next(outgoing)
+    return this.#isOpen
+  }
+
+  #fail(error: unknown): void {
+    if (!this.#isOpen) return
+    const { mailbox, subscriber, failed } = this.#replier
+    emitOrFail(subscriber, mailbox.outbox, errorReply(this.#request, error))
+    emitOrFail(subscriber, failed, { envelope: this.#request, error })
+    this.#end()
+  }
+
+  #end(): void {
+    if (this.hasEnded) return
+    this.hasEnded = true
+    this.#replier.onEnded(this)
+  }
 }
 
 /** Runs a handler at subscription, within the trace of its envelope. */

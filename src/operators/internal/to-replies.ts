@@ -23,7 +23,8 @@ export function toReplies<Result>(result: Result): Observable<ReplyOf<Result>> {
 /** What RxJS takes: streams, also of other versions of it, promises, iterables and readers. */
 const INPUT_METHODS = [Symbol.iterator, 'subscribe', 'then', 'getReader', Symbol.asyncIterator]
 
-function isInput(result: unknown): result is ObservableInput<unknown> {
+/** Returns whether a handler's result stands for its replies, instead of being one. */
+export function isInput(result: unknown): result is ObservableInput<unknown> {
   if (typeof result === 'function') return true
   if (typeof result !== 'object' || result === null || ArrayBuffer.isView(result)) return false
   if (result instanceof Map) return false

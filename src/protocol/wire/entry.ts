@@ -388,11 +388,8 @@ export function readEntryHeader(entry: EncodedEntry): {
     (flags & FLAG_HEADERS) === 0
       ? undefined
       : decodeHeaders(memory, headersAt + 2, headersAt + headersBytes(memory, headersAt))
-  return {
-    msgId,
-    ...(re === undefined ? {} : { re }),
-    ...(headers === undefined ? {} : { headers }),
-  }
+  const ids = re === undefined ? { msgId } : { msgId, re }
+  return headers === undefined ? ids : Object.assign(ids, { headers })
 }
 
 /** Returns whether the body of an encoded entry is the error of a handler. */

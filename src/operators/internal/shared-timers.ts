@@ -1,0 +1,72 @@
+/** Timeouts that start in the same millisecond share a timer, which costs more than a request. */
+import { type SchedulerLike, type Subscription, type Unsubscribable, asyncScheduler } from 'rxjs'
+import { scheduleAfter } from '../../ports/long-timer.ts'
+import { defaultScheduler } from '../../ports/system.ts'
+
+/** What waits for a timeout. */
+export interface TimeoutObserver {
+  onTimeout(): void
+}
+
+interface Timer {
+  readonly scheduler: SchedulerLike
+  readonly startMs: number
+  readonly delayMs: number
+  readonly timeouts: Timeout[]
+  pending: number
+  action: Subscription | undefined
+}
+
+/** A virtual clock may stand still for any number of requests. */
+const TIMEOUTS_MAX = 256
+
+/** The timers of one mailbox. */
+export class SharedTimers {
+  #latest: Timer | undefined
+
+  start(scheduler: SchedulerLike, delayMs: number, observer: TimeoutObserver): Unsubscribable {
+    // The clock of RxJS has whole milliseconds, and fake timers advance it.
+    const startMs = (scheduler === defaultScheduler ? asyncScheduler : scheduler).now()
+    const latest = this.#latest
+    const isSame =
+      latest?.startMs === startMs && latest.delayMs === delayMs && latest.scheduler === scheduler
+    if (isSame && latest.pending > 0 && latest.timeouts.length < TIMEOUTS_MAX) {
+      return new Timeout(latest, observer)
+    }
+    const timer: Timer = {
+      scheduler,
+      startMs,
+      delayMs,
+      timeouts: [],
+      pending: 0,
+      action: undefined,
+    }
+    const timeout = new Timeout(timer, observer)
+    this.#latest = timer
+    timer.action = scheduleAfter(scheduler, () => this.#fire(timer), delayMs)
+    return timeout
+  }
+
+  #fire(timer: Timer): void {
+    if (this.#latest === timer) this.#latest = undefined
+    for (const { observer } of timer.timeouts) observer?.onTimeout()
+  }
+}
+
+class Timeout implements Unsubscribable {
+  observer: TimeoutObserver | undefined
+  readonly #timer: Timer
+
+  constructor(timer: Timer, observer: TimeoutObserver) {
+    this.observer = observer
+    this.#timer = timer
+    timer.timeouts.push(this)
+    timer.pending++
+  }
+
+  unsubscribe(): void {
+    if (this.observer === undefined) return
+    this.observer = undefined
+    if (--this.#timer.pending === 0) this.#timer.action?.unsubscribe()
+  }
+}
