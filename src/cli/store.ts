@@ -17,15 +17,18 @@ import { escapeLines, escapeText, jsonLine } from '../base/escape-text.ts'
 import { hideSecrets } from '../base/secret-text.ts'
 import { paintLines } from './colors.ts'
 import { parseExactJson } from './parse-json.ts'
+import { locks } from './store/locks.ts'
+import { memberCommand } from './store/member.ts'
+import { status } from './store/status.ts'
 
 const HELP = `
 Examples:
-  rx-cluster store put cluster.json orders/1 '{"state":"new"}' --as 9 --group orders
-  rx-cluster store watch cluster.json orders/ --as 9 --group orders --json
-  rx-cluster store members cluster.json --as 9 --group orders
+  rx-cluster store put cluster.json orders/1 '{"state":"new"}' --group orders
+  rx-cluster store watch cluster.json orders/ --group orders --json
+  rx-cluster store status cluster.json --group orders
 
-The command is a node of the cluster for a moment. So the config needs a peer for it, whose pid no
-other process uses: --as 9.
+The command joins the cluster as an occasional client of the config, which "init" writes. Without
+one, pass a pid that no other process uses: --as 9.
 ${EXIT_HELP}`
 
 /** Creates the command `store`. */
@@ -36,6 +39,10 @@ export function storeCommand(): Command {
     sub('delete', 'remove a key').argument('<key>').action(remove),
     sub('list', 'print the keys that begin with a text').argument('[prefix]').action(list),
     sub('watch', 'print changes as they happen, until ^C').argument('[prefix]').action(watch),
+    sub('status', 'check the health of the group, and name the next step')
+      .option('--wait', 'wait up to --timeout until it is healthy')
+      .action(status),
+    sub('locks', 'print who holds each lock, and who waits').action(locks),
     sub('members', 'print the state of every replica').action(members),
     sub('transfer', 'hand the leadership over')
       .argument('[pid]', 'the new leader (default: one of them)', integerParser(0, PID_MAX))
@@ -52,6 +59,7 @@ export function storeCommand(): Command {
   const store = new Command('store').description('read and write the store of a running cluster')
   for (const command of commands) store.addCommand(withStoreOptions(command))
   for (const command of folderCommands()) store.addCommand(command)
+  store.addCommand(memberCommand())
   return store.addHelpText('after', HELP)
 }
 
@@ -150,7 +158,7 @@ function rowText(row: MemberRow): string {
   if (row.problem !== undefined) return `${head}  no answer      ${row.problem}`
   const { role = '', voters = [], revision = 0, bytes = 0, isRecovering, isExcluded } = row
   const states = [
-    isExcluded === true && 'excluded: replace its disk',
+    isExcluded === true && 'excluded: run "store member replace"',
     isRecovering === true && 'recovering',
     !voters.includes(row.pid) && 'does not vote',
   ].filter(Boolean)

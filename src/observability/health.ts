@@ -1,9 +1,16 @@
 /** The health of a node, for the probes of an orchestrator. */
-import { checkArgument, checkOptions, integerFrom, withMethods } from '../model/check-arguments.ts'
+import {
+  A_BOOLEAN,
+  checkArgument,
+  checkOptions,
+  integerFrom,
+  withMethods,
+} from '../model/check-arguments.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
+import { replicaReports } from '../replication/admin/node-replicas.ts'
 
 const A_LINKED_NODE = withMethods('a node', 'close')
-const OPTIONS = { optional: { min: integerFrom({ min: 0 }) } }
+const OPTIONS = { optional: { min: integerFrom({ min: 0 }), replicas: A_BOOLEAN } }
 
 /** Options of `health`. */
 export interface HealthOptions {
@@ -12,6 +19,8 @@ export interface HealthOptions {
    * as make a majority of the cluster, with this node.
    */
   readonly min?: number | undefined
+  /** Whether every replica of the node must be ready too. Default: true. */
+  readonly replicas?: boolean | undefined
 }
 
 /** The health of a node. */
@@ -21,7 +30,7 @@ export interface Health {
    * what is not live, and during a partition that would be every node.
    */
   readonly live: true
-  /** Whether at least `min` links are up, and `close` was not called. */
+  /** Whether at least `min` links are up, every replica is ready, and `close` was not called. */
   readonly ready: boolean
   readonly isClosing: boolean
   /** How many links are up. */
@@ -29,6 +38,18 @@ export interface Health {
   readonly min: number
   /** How many peers the node has, without occasional clients. */
   readonly peers: number
+  /** The node's replicas of stores and state machines; absent if it has none. */
+  readonly replicas?: readonly {
+    readonly group: string
+    /** Whether it is a voter that keeps up with a leader: `state` is `current`. */
+    readonly ready: boolean
+    /** `current`, or what is wrong: `starting`, `cut-off`, `excluded`, `failed` and others. */
+    readonly state: string
+    readonly role: string
+    readonly leader: number | undefined
+    /** Why it has failed, or what it waits for, for people. */
+    readonly problem: string | undefined
+  }[]
 }
 
 /**
@@ -42,7 +63,7 @@ export interface Health {
  * ```
  *
  * @param node the node; one that is closing is live, and not ready
- * @param options how many links must be up
+ * @param options how many links must be up, and whether replicas count
  * @throws ClusterError `INVALID_ARGUMENT` for an argument that is not valid
  */
 export function health(
@@ -55,5 +76,11 @@ export function health(
   const links = [...node.links.value.values()].filter(({ occasional }) => !occasional)
   const { min = Math.floor((links.length + 1) / 2) } = options
   const up = links.filter(({ state }) => state === 'up').length
-  return { live: true, ready: up >= min && !isClosing, isClosing, up, min, peers: links.length }
+  const replicas = replicaReports(node).map(({ group, state, role, leader, problem }) => {
+    return { group, ready: state === 'current', state, role, leader, problem }
+  })
+  const areReady = options.replicas === false || replicas.every(({ ready }) => ready)
+  const ready = up >= min && areReady && !isClosing
+  const ofNode = { live: true, ready, isClosing, up, min, peers: links.length } as const
+  return replicas.length === 0 ? ofNode : { ...ofNode, replicas }
 }

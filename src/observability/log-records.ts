@@ -2,6 +2,8 @@
 import type { DeadLetter } from '../model/dead-letter.ts'
 import type { NodeEvent } from '../model/node-event.ts'
 import { channelField } from '../model/channel.ts'
+import type { ReplicaNews } from '../replication/admin/node-replicas.ts'
+import type { ReplicaState } from '../replication/admin/report.ts'
 
 /** The levels that `logTo` uses. */
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error'
@@ -45,6 +47,48 @@ export function recordOfDeadLetter(deadLetter: DeadLetter): LogRecord {
     level: 'warn',
     text: 'dead letter',
     fields: { ...fields, ...channelField(deadLetter.channel) },
+  }
+}
+
+const STATE_LEVELS: Partial<Record<ReplicaState, LogLevel>> = {
+  current: 'info',
+  starting: 'info',
+  joining: 'info',
+  'disk-full': 'error',
+  excluded: 'error',
+  failed: 'error',
+}
+
+/** Returns the record of something that has happened to a replica. */
+export function recordOfReplica(news: ReplicaNews): LogRecord {
+  const record = (level: LogLevel, text: string, fields: LogFields): LogRecord => {
+    return { level, text, fields: { group: news.group, ...fields } }
+  }
+  switch (news.type) {
+    case 'state': {
+      const { state, problem } = news.report
+      return record(STATE_LEVELS[state] ?? 'warn', `replica ${state}`, { detail: problem })
+    }
+    case 'leader': {
+      const { leader, role, term } = news.report
+      return record('info', leader === undefined ? 'leader lost' : 'leader elected', {
+        leader,
+        role,
+        term,
+      })
+    }
+    case 'members':
+      return record('info', 'group members', { voters: news.report.voters })
+    case 'warning':
+      return record('warn', 'replica warning', { reason: news.text })
+    case 'message-ignored':
+      return record('warn', 'replica ignores a peer', { peer: news.pid, reason: news.reason })
+    case 'snapshot-failed':
+      return record('error', 'snapshot failed', { err: news.error })
+    case 'state-mismatch':
+      return record('error', 'replica states differ', { peer: news.pid, index: news.index })
+    case 'state-repaired':
+      return record('warn', 'replica state repaired', { peer: news.pid, index: news.index })
   }
 }
 

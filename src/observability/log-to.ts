@@ -11,8 +11,14 @@ import {
 } from '../model/check-arguments.ts'
 import { TIMER_MS_MAX } from '../ports/long-timer.ts'
 import { defaultScheduler, systemEnvironment } from '../ports/system.ts'
-import { type LogRecord, recordOfDeadLetter, recordOfEvent } from './log-records.ts'
+import {
+  type LogRecord,
+  recordOfDeadLetter,
+  recordOfEvent,
+  recordOfReplica,
+} from './log-records.ts'
 import { RepeatLimit } from './repeat-limit.ts'
+import { replicasOfNode } from '../replication/admin/node-replicas.ts'
 
 const A_NODE = withMethods('a node', 'close')
 const A_LOGGER = withMethods('a logger with info, warn and error', 'info', 'warn', 'error')
@@ -37,7 +43,7 @@ export interface LogOptions {
 }
 
 /**
- * Writes the events and dead letters of a node to a logger.
+ * Writes the events and dead letters of a node, and the changes of its replicas, to a logger.
  *
  * ```ts no-run
  * import { createNode, logTo } from 'rx-cluster'
@@ -80,6 +86,7 @@ export function logTo(
   const limit = new RepeatLimit(write, repeatMs, scheduler)
   const log = new Subscription(() => limit.end())
   log.add(node.events.subscribe((event) => limit.add(recordOfEvent(event))))
+  log.add(replicasOfNode(node).news.subscribe((news) => limit.add(recordOfReplica(news))))
   log.add(
     node.deadLetters.subscribe({
       next: (deadLetter) => limit.add(recordOfDeadLetter(deadLetter)),

@@ -1,6 +1,7 @@
 /** Formats the metrics of a node for Prometheus. */
 import { A_BOOLEAN, checkArgument, checkOptions, withMethods } from '../model/check-arguments.ts'
-import { type MeasuredNode, type Metric, labelsOf, metricsFor, takeSnapshot } from './metrics.ts'
+import { type MeasuredNode, labelsOf, metricsFor, takeSnapshot } from './metrics.ts'
+import type { Metric } from './metric.ts'
 
 const A_MEASURED_NODE = withMethods('a node', 'stats')
 const OPTIONS = { optional: { peers: A_BOOLEAN } }

@@ -3,31 +3,12 @@ import type { ClusterNode } from '../node/cluster-node.ts'
 import type { LinkState } from '../model/peer.ts'
 import { deadLetterSamples } from './dead-letter-samples.ts'
 import type { FlowStats, PeerStats, Stats } from '../model/stats.ts'
+import type { Metric, Sample, Snapshot } from './metric.ts'
+import { REPLICA_METRICS } from './replica-metrics.ts'
+import { replicaReports } from '../replication/admin/node-replicas.ts'
 
 /** The part of a node that its metrics are read from. */
 export type MeasuredNode = Pick<ClusterNode, 'cluster' | 'pid' | 'links' | 'stats'>
-
-/** One value of a metric, and the labels that distinguish it. */
-export interface Sample {
-  readonly labels?: Readonly<Record<string, string>>
-  readonly value: number
-}
-
-/** The counters and link states of one moment. */
-export interface Snapshot {
-  readonly stats: Stats
-  readonly linkStates: readonly LinkState[]
-}
-
-/** A metric, by the name that OpenTelemetry gives it. */
-export interface Metric {
-  readonly name: string
-  /** A counter only grows while the process lives. */
-  readonly type: 'counter' | 'gauge'
-  readonly unit?: 's'
-  readonly help: string
-  readonly read: (snapshot: Snapshot) => readonly Sample[]
-}
 
 /** The metrics that every channel has, too. */
 const BY_CHANNEL = /^rx_cluster\.(envelopes|dead_letters|pauses|peer)\b/
@@ -115,8 +96,8 @@ export const PEER_METRICS: readonly Metric[] = [
 /** Returns the metrics that `peers` asks for. */
 export function metricsFor(peers: boolean): readonly Metric[] {
   const metrics = peers
-    ? [...NODE_METRICS, ...FLOW_METRICS, ...PEER_METRICS]
-    : [...NODE_METRICS, ...FLOW_METRICS]
+    ? [...NODE_METRICS, ...FLOW_METRICS, ...REPLICA_METRICS, ...PEER_METRICS]
+    : [...NODE_METRICS, ...FLOW_METRICS, ...REPLICA_METRICS]
   return metrics.map((metric) => (BY_CHANNEL.test(metric.name) ? withChannels(metric) : metric))
 }
 
@@ -136,7 +117,11 @@ function withChannels(metric: Metric): Metric {
 /** Reads everything at one moment, so that the values fit each other. */
 export function takeSnapshot(node: MeasuredNode): Snapshot {
   const links = [...node.links.value.values()].filter(({ occasional }) => !occasional)
-  return { stats: node.stats(), linkStates: links.map(({ state }) => state) }
+  return {
+    stats: node.stats(),
+    linkStates: links.map(({ state }) => state),
+    replicas: replicaReports(node),
+  }
 }
 
 /** Returns the labels that every value of a node has: a process may run several nodes. */

@@ -27,9 +27,10 @@ export class RepeatLimit {
 
   add(record: LogRecord): void {
     const { level, text, fields } = record
-    const { peer, reason } = fields
+    const { peer, reason, group, leader, voters } = fields
+    const about = `${reason} ${group} ${leader} ${voters}`
     // The pid of an invalid envelope may be anything, also what JSON cannot express.
-    const key = `${level} ${text} ${typeof peer === 'number' ? peer : typeof peer} ${reason}`
+    const key = `${level} ${text} ${typeof peer === 'number' ? peer : typeof peer} ${about}`
     const repetitions = this.#repetitions.get(key)
     if (repetitions === undefined) {
       const interval = timer(this.#everyMs, this.#scheduler).subscribe(() => this.#endOf(key))

@@ -1,12 +1,7 @@
 /** Gives the metrics of a node to a meter of OpenTelemetry. */
 import type { BatchObservableResult, Meter, Observable } from '@opentelemetry/api'
-import {
-  type MeasuredNode,
-  type Metric,
-  labelsOf,
-  metricsFor,
-  takeSnapshot,
-} from '../observability/metrics.ts'
+import { type MeasuredNode, labelsOf, metricsFor, takeSnapshot } from '../observability/metrics.ts'
+import type { Metric } from '../observability/metric.ts'
 
 /**
  * Creates an observable instrument for each metric. All are read from one snapshot at each

@@ -128,6 +128,9 @@ export function checkChange(
   if (left.length === 0) issues.push('no member would be left that has the log')
   const others = new Map([...peers, ...membership.addresses])
   for (const peer of add) issues.push(...problemsOf(peer, others))
+  for (const { pid, occasional = peers.get(pid)?.occasional } of add) {
+    if (occasional) issues.push(`${pid} is an occasional client`)
+  }
   if (issues.length > 0) {
     throw new ClusterError('CHANGE_INVALID', `the members stay as they are: ${issues.join('; ')}`, {
       issues,

@@ -63,6 +63,9 @@ import { messagePack } from '../codec/message-pack.ts'
 import { observation } from './replica-observer.ts'
 import { promiseOf } from '../base/promise-of.ts'
 import { tuningOf } from './replica-options.ts'
+import { type ManagedStore, replicasOfNode } from './admin/node-replicas.ts'
+import { type ReplicaReport, type ReplicaState, stateOf } from './admin/report.ts'
+import { serveAdmin } from './admin/admin-requests.ts'
 
 const SNAPSHOT_BYTES = 64 * 1024 * 1024
 const CHANGE_OPTIONS = {
@@ -90,6 +93,8 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
   readonly repairs = new BehaviorSubject(0)
   /** Whether it keeps up with its group. Completes when the replica ends. */
   readonly standing: ReadOnlySubject<Standing>
+  /** Set if the state machine is a store. */
+  store: ManagedStore | undefined
   readonly #standing = new BehaviorSubject<Standing>('starting')
   readonly #tuning: RaftTuning
   readonly #scheduler: SchedulerLike
@@ -123,6 +128,12 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
   #raft: Raft | undefined
   #monitor: ReplicaMonitor | undefined
   #removal: ClusterError | undefined
+  /** Why it has failed, and its status until then. */
+  #failure: { readonly error: ClusterError; readonly status: ReplicaStatus } | undefined
+  #reportedState: ReplicaState = 'starting'
+  #leaderChanges = 0
+  /** The latest term in which it has known a leader. */
+  #ledTerm = -1
   /** Why the replica has ended. */
   #end: ClusterError | undefined
   readonly #closed = new ReplaySubject<void>()
@@ -222,7 +233,49 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     this.#subscriptions.add(mailbox.peers.subscribe(() => this.#updatePeers()))
     this.#subscriptions.add(closedForOthers(mailbox).subscribe(() => this.#shutDown()))
     servicesOf(mailbox)?.awaitRelease(this.#closed)
+    replicasOfNode(mailbox).byGroup.set(group, this)
+    serveAdmin(mailbox)
     this.#driver.open()
+  }
+
+  report(): ReplicaReport {
+    const { error, status = this.#status.value } = this.#failure ?? {}
+    const { isExcluded: _, isRecovering: __, ...shown } = status
+    const { commitIndex = 0, log } = this.#raft ?? {}
+    const judge = this.#monitor?.judge
+    return {
+      group: this.group,
+      state: this.#condition,
+      problem: error
+        ? `has failed with ${error.code}: ${error.message}`
+        : judge?.obstacle(this.#mailbox.peers.value),
+      ...shown,
+      version: this.version,
+      supportedVersion: this.#tuning.version,
+      leaderChanges: this.#leaderChanges,
+      commitIndex,
+      appliedIndex: this.#driver.appliedIndex,
+      commitLag:
+        Math.max(commitIndex, log?.last.index ?? 0, judge?.leaderCommit ?? 0) - commitIndex,
+      ...this.#driver.syncTotals,
+      pendingSyncMs: this.#driver.pendingSyncMs,
+      store: this.store?.report(),
+    }
+  }
+
+  get #condition(): ReplicaState {
+    if (this.#failure !== undefined) return 'failed'
+    return stateOf(this.pid, this.#standing.value, this.#status.value, this.#raft?.disk === 'full')
+  }
+
+  #announce(): void {
+    this.#reportedState = this.#condition
+    this.#reports.onReport(this.report())
+  }
+
+  #unlist(): void {
+    const { byGroup } = replicasOfNode(this.#mailbox)
+    if (byGroup.get(this.group) === this) byGroup.delete(this.group)
   }
 
   /** The state as it is, also while `hasState` is false. */
@@ -342,6 +395,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
 
   /** A leader hands over first, so that the others need not miss it. */
   #close(): void {
+    this.#unlist()
     if (this.#isClosing) return
     this.#isClosing = true
     this.#life.unsubscribe()
@@ -365,6 +419,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
   #shutDown(): void {
     if (this.#isShutDown) return
     this.#isShutDown = true
+    if (this.#failure === undefined) this.#unlist()
     this.#isClosing = true
     this.#finish(this.#closedError())
     this.#status.complete()
@@ -409,6 +464,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
       else this.relayed.reopen()
       this.#standing.next(standing)
     }
+    if (this.#condition !== this.#reportedState) this.#announce()
     this.#reads.serveLocal()
   }
 
@@ -430,8 +486,13 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
 
   #onStatus(status: ReplicaStatus): void {
     const { leader, term } = this.#status.value
+    if (status.leader !== undefined && status.term !== this.#ledTerm) {
+      this.#ledTerm = status.term
+      this.#leaderChanges++
+    }
     this.#status.next(status)
     this.#monitor?.update()
+    if (this.#end === undefined) this.#announce()
     if (status.leader !== leader || status.term !== term) {
       this.#onLeader(status.leader !== undefined)
     }
@@ -448,6 +509,11 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
       return
     }
     const isObserved = this.#status.observed
+    this.#failure = {
+      error,
+      status: { ...this.#status.value, role: 'follower', leader: undefined },
+    }
+    this.#announce()
     this.#finish(error)
     this.#status.error(error)
     if (!isObserved) this.#reports.warn(`ended: ${error.message}`)

@@ -94,6 +94,8 @@ export interface ReplicaHandler {
 
 /** One replica from the opening of its storage to `close`. */
 export class ReplicaDriver {
+  /** How often the disk has confirmed writes, and how long the oldest had waited, in all. */
+  readonly syncTotals = { syncs: 0, syncMs: 0 }
   readonly #setup: ReplicaSetup
   readonly #handler: ReplicaHandler
   readonly #subscriptions = new Subscription()
@@ -123,11 +125,21 @@ export class ReplicaDriver {
     return this.#updater?.appliedIndex ?? 0
   }
 
+  /** The age of the oldest write that is not durable yet. */
+  get pendingSyncMs(): number {
+    const sentMs = this.#isClosed ? undefined : this.#raft?.writesInFlight.at(0)?.sentMs
+    return Math.max(0, this.#setup.scheduler.now() - (sentMs ?? Infinity))
+  }
+
   open(): void {
     const { group, mailbox, storage, tuning } = this.#setup
     storage.open({ group, pid: mailbox.pid }, tuning.memoryBytesMax, {
       opened: (saved) => this.#onOpened(saved),
-      written: (number) => this.#run({ type: 'written', number }),
+      written: (number) => {
+        this.syncTotals.syncs++
+        this.syncTotals.syncMs += this.pendingSyncMs
+        this.#run({ type: 'written', number })
+      },
       fullChanged: (isFull) => this.#run({ type: 'disk', state: isFull ? 'full' : 'ready' }),
       failed: (error) => this.#onFailed(error),
     })

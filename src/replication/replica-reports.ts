@@ -4,6 +4,8 @@ import type { Pid } from '../model/pid.ts'
 import { Subject } from 'rxjs'
 import { servicesOf } from '../ports/node-services.ts'
 import { systemEnvironment } from '../ports/system.ts'
+import { type ReplicaNews, replicasOfNode } from './admin/node-replicas.ts'
+import type { ReplicaReport } from './admin/report.ts'
 
 /** Emits events, and turns those that need action into warnings if they have no subscriber. */
 export class ReplicaReports {
@@ -11,21 +13,39 @@ export class ReplicaReports {
   readonly #mailbox: GroupMailbox
   readonly #group: string
   readonly #ignored = new Set<string>()
+  readonly #news: Subject<ReplicaNews>
+  #last: ReplicaReport | undefined
 
   constructor(mailbox: GroupMailbox, group: string) {
     this.#mailbox = mailbox
     this.#group = group
+    this.#news = replicasOfNode(mailbox).news
+  }
+
+  /** Tells the node's log what has changed since the last report. */
+  onReport(report: ReplicaReport): void {
+    const { state = 'starting', leader, voters = [] } = this.#last ?? {}
+    const { group } = (this.#last = report)
+    if (report.leader !== leader) this.#news.next({ type: 'leader', group, report })
+    if (`${report.voters}` !== `${voters}`) this.#news.next({ type: 'members', group, report })
+    if (report.state !== state) this.#news.next({ type: 'state', group, report })
   }
 
   /** @param text the rest of a sentence about the replica */
   warn(text: string): void {
+    this.#news.next({ type: 'warning', group: this.#group, text })
+    this.#print(text)
+  }
+
+  #print(text: string): void {
     const { warn } = servicesOf(this.#mailbox) ?? systemEnvironment
     warn?.(`node ${this.#mailbox.pid}: the replica of ${this.#group} ${text}`)
   }
 
   emit(event: ReplicaEvent): void {
     const text = this.events.observed ? undefined : warningOf(event)
-    if (text !== undefined) this.warn(text)
+    if (text !== undefined) this.#print(text)
+    this.#news.next({ ...event, group: this.#group })
     this.events.next(event)
   }
 

@@ -52,6 +52,10 @@ export class StandingJudge {
     return isUnfounded && scheduler.now() >= this.#openedMs + raft.tuning.electionTimeoutMs
   }
 
+  get leaderCommit(): Index {
+    return this.#leaderCommit
+  }
+
   judge(): Standing {
     const { raft, updater, scheduler } = this.#replica
     const { log, commitIndex } = raft
@@ -107,6 +111,10 @@ export class StandingJudge {
     if (strangers !== '') {
       const advice = 'add them to the config, or subscribe node.peers to replica.peers'
       return `waits for members that are no peers of its node (${strangers}): ${advice}`
+    }
+    const clients = members.filter((one) => peers.get(one)?.occasional).join(', ')
+    if (clients !== '') {
+      return `has members that are occasional clients (${clients}): a replica needs a regular peer`
     }
     if (isExcluded) {
       return `has a folder that the group does not know: call change({ replace: [${pid}] })`

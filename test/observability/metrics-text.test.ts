@@ -6,6 +6,7 @@ import { World } from '../node/world.ts'
 import { metricsText } from '../../src/observability/metrics-text.ts'
 import { parseMetrics, valueOf } from './parse-metrics.ts'
 import { readFileSync } from 'node:fs'
+import { REPLICA_METRICS } from '../../src/observability/replica-metrics.ts'
 
 describe('metricsText', () => {
   it('has envelopes by their fate, dead letters by reason, and links by state', () => {
@@ -75,7 +76,7 @@ describe('metricsText', () => {
     world.end()
     const path = new URL('../../docs/reference/metrics.md', import.meta.url)
     const rows = [...readFileSync(path, 'utf8').matchAll(/^\| `(rx_cluster_\w+)` \| (\w+) \|/gm)]
-    expect(types).toHaveLength(NODE_METRICS.length + FLOW_METRICS.length + PEER_METRICS.length)
+    expect(types).toHaveLength(NODE_METRICS.length + FLOW_METRICS.length + REPLICA_METRICS.length + PEER_METRICS.length)
     expect(rows.map(([, name, type]) => [name, type])).toEqual(
       types.map(([, name, type]) => [name, type]),
     )

@@ -105,6 +105,10 @@ export class ChangeFeed {
     access.repaired?.subscribe(() => this.#onRepair())
   }
 
+  get size(): number {
+    return this.#watchers.size
+  }
+
   /** Emits the changes of a prefix from a revision on, in non-empty batches of whole commands. */
   watch(prefix: string, first: Revision): Observable<ChangeBatch> {
     return new Observable((subscriber) => {

@@ -46,6 +46,8 @@ export class Holdings {
   readonly #access: StoreAccess
   readonly #gate: WriteGate
   readonly #scheduler: SchedulerLike
+  /** Goes with the commands of a lock, so that `store locks` can name its node. */
+  readonly #signature: { readonly pid: Pid | undefined }
   readonly #waiters: LockWaiters
   readonly #subscribed = new Set<Holding>()
   readonly #unreleased = new Set<Holding>()
@@ -56,7 +58,8 @@ export class Holdings {
   #isClosing = false
   #error: unknown
 
-  constructor(access: StoreAccess, gate: WriteGate, scheduler: SchedulerLike) {
+  constructor(access: StoreAccess, gate: WriteGate, scheduler: SchedulerLike, pid?: Pid) {
+    this.#signature = { pid }
     this.#access = access
     this.#gate = gate
     this.#scheduler = scheduler
@@ -175,7 +178,8 @@ export class Holdings {
       const holder = new LeaseHolder({
         begin,
         scheduler: this.#scheduler,
-        propose: (command) => this.#propose(command),
+        propose: (command) =>
+          this.#propose(begin.type === 'lock' ? { ...command, ...this.#signature } : command),
         onGranted: (lease) => use(lease, holding, subscriber),
         onError: fail,
         onReleased: (error) => this.#onReleased(holding, error),

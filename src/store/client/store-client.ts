@@ -71,7 +71,7 @@ export class StoreClient extends KeyCalls implements Store {
     const services = servicesOf(mailbox)
     this.#setup = setup
     this.#pid = mailbox.pid
-    this.#holdings = new Holdings(access, setup.gate, setup.scheduler)
+    this.#holdings = new Holdings(access, setup.gate, setup.scheduler, mailbox.pid)
     this.#closeTimeoutMs = (services?.limits ?? DEFAULT_LIMITS).closeTimeoutMs
     this.closing = this.#closing.asObservable()
     this.#subscriptions.add(
@@ -85,6 +85,11 @@ export class StoreClient extends KeyCalls implements Store {
   /** For backups, which work below schemas and in pages. */
   static accessOf(store: StoreClient): StoreAccess {
     return store.#setup.access
+  }
+
+  /** Counts the watches of a handle and its views. */
+  static watchersOf(client: StoreClient): number {
+    return client.#setup.feed.size
   }
 
   view<Value, Input>(

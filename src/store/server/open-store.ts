@@ -26,6 +26,8 @@ import { serveStore } from './serve-store.ts'
 import { servicesOf } from '../../ports/node-services.ts'
 import { storeUpkeep } from './store-upkeep.ts'
 import { warnerOf } from '../client/store-access.ts'
+import { LockTable } from './lock-table.ts'
+import { A_MAILBOX } from '../../operators/internal/mailbox-rules.ts'
 
 /** How often unused pins and retained changes are dropped. */
 const SWEEP_MS = 5_000
@@ -60,6 +62,7 @@ export function openStore<S extends AnySchema>(
 export function openStore(mailbox: GroupMailbox, options: StoreOptions): ReplicatedStore
 /** Opens a store of either form. */
 export function openStore(mailbox: GroupMailbox, options: StoreOptions): ReplicatedStore {
+  checkArgument('openStore', 'mailbox', mailbox, A_MAILBOX)
   checkArgument('openStore', 'options', options, AN_OBJECT)
   const { maxValueBytes, schema, maxStoreBytes, maxLeaseMs, ...replicaOptions } = options
   const own = { maxValueBytes, schema, maxStoreBytes, maxLeaseMs }
@@ -67,12 +70,13 @@ export function openStore(mailbox: GroupMailbox, options: StoreOptions): Replica
   const setup = clientSetupOf('openStore', options)
   const { scheduler } = setup
   const commands = new Subject<StoreCommand>()
-  const machine = storeMachine(commands)
+  const nodeLimits = servicesOf(mailbox)?.limits ?? DEFAULT_LIMITS
+  const locks = new LockTable(nodeLimits)
+  const machine = storeMachine(commands, locks)
   const replica = openReplica(mailbox, { ...replicaOptions, machine }) as StoreReplica
   const warn = warnerOf(mailbox, replica.group)
   const source = new ChangeSource(replica)
   const access = new LocalAccess(replica, source, scheduler, warn)
-  const nodeLimits = servicesOf(mailbox)?.limits ?? DEFAULT_LIMITS
   const server = new StoreServer(replica, source, nodeLimits, scheduler)
   const limits = {
     maxBytes: maxStoreBytes ?? DEFAULT_STORE_LIMITS.maxBytes,
@@ -85,6 +89,7 @@ export function openStore(mailbox: GroupMailbox, options: StoreOptions): Replica
   }
   const sweep = (): void => {
     source.sweep()
+    locks.sweep(replica.state)
     server.pins.sweep(scheduler.now())
   }
   // All background work is one subscription, which ends with the replica.
@@ -104,5 +109,17 @@ export function openStore(mailbox: GroupMailbox, options: StoreOptions): Replica
       if (!isClusterError(error, 'CLOSED')) warn(`stopped: ${messageOf(error)}`)
     },
   })
-  return Object.assign(new StoreClient(mailbox, access, setup), { replica })
+  const client = new StoreClient(mailbox, access, setup)
+  replica.store = {
+    report: () => ({
+      revision: replica.state.revision,
+      bytes: replica.state.bytes,
+      maxBytes: replica.state.limits.maxBytes,
+      leases: replica.state.leases.size,
+      watchers: StoreClient.watchersOf(client),
+      watchingClients: server.countWatching(),
+    }),
+    locks: (after) => replica.read((state) => locks.page(state, after)),
+  }
+  return Object.assign(client, { replica })
 }

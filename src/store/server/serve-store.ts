@@ -35,7 +35,7 @@ function handleRequests(mailbox: GroupMailbox, group: string, servers: Servers):
   handle(
     groupChannel(mailbox, 'store', group),
     storeRequests(group),
-    ({ msg }) => servers.get(group)?.answer(msg) ?? throwError(closedError),
+    ({ msg, pid }) => servers.get(group)?.answer(msg, pid) ?? throwError(closedError),
   )
     .pipe(takeUntil(mailbox.closed))
     .subscribe()

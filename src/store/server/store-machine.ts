@@ -6,6 +6,7 @@ import type { Observer } from 'rxjs'
 import type { OpenReplica } from '../../replication/live-replica.ts'
 import type { StateMachine } from '../../replication/state-machine.ts'
 import { invalidArgument } from '../../model/check-arguments.ts'
+import type { LockTable } from './lock-table.ts'
 
 /** The replica of a store. */
 export type StoreReplica = OpenReplica<StoreState, StoreCommand, StoreResult>
@@ -13,6 +14,7 @@ export type StoreReplica = OpenReplica<StoreState, StoreCommand, StoreResult>
 /** @param commands gets each valid command, just before it is applied */
 export function storeMachine(
   commands: Pick<Observer<StoreCommand>, 'next'>,
+  locks?: LockTable,
 ): StateMachine<StoreState, StoreCommand, StoreResult> {
   return {
     version: STORE_VERSION,
@@ -22,6 +24,7 @@ export function storeMachine(
         throw invalidArgument('propose', ['command: expected one of a store'])
       }
       commands.next(command)
+      locks?.onCommand(command, index)
       return state.apply(command, index, version)
     },
     hash: (state) => state.hash,

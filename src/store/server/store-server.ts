@@ -34,6 +34,7 @@ import { Pins } from './pins.ts'
 import { ReplyRoom } from './reply-room.ts'
 import type { StoreReplica } from './store-machine.ts'
 import type { StoreState } from '../state/store-state.ts'
+import type { Pid } from '../../model/pid.ts'
 
 /** What a message needs around a packed reply. */
 const WRAPPER_BYTES = 32
@@ -50,6 +51,8 @@ export class StoreServer {
   readonly #limits: MessageLimits
   readonly #queueBytes: number
   readonly #scheduler: SchedulerLike
+  /** When each client last asked for changes. */
+  readonly #polledMs = new Map<Pid, number>()
 
   constructor(
     replica: StoreReplica,
@@ -64,8 +67,16 @@ export class StoreServer {
     this.#scheduler = scheduler
   }
 
+  /** Returns how many nodes watch through this replica. Each polls once for all of its watches. */
+  countWatching(): number {
+    const sinceMs = this.#scheduler.now() - CHANGES_MS - ANSWER_MS
+    for (const [pid, atMs] of this.#polledMs) if (atMs < sinceMs) this.#polledMs.delete(pid)
+    return this.#polledMs.size
+  }
+
   /** Emits the reply, or nothing if the client has stopped waiting by then. */
-  answer(request: StoreRequest): Observable<StoreReply> {
+  answer(request: StoreRequest, from: Pid): Observable<StoreReply> {
+    if (request.type === 'changes') this.#polledMs.set(from, this.#scheduler.now())
     const patienceMs = request.type === 'transfer' ? 5 * ANSWER_MS : ANSWER_MS
     return defer(() => this.#answer(request)).pipe(
       map((reply): StoreReply => ({ leader: this.#replica.status.value.leader ?? null, ...reply })),

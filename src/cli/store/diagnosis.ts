@@ -1,0 +1,159 @@
+/** Judges a survey: what is wrong with a group, and which changes are safe. */
+import type { Survey, Surveyed } from './survey.ts'
+import type { Pid } from '../../model/pid.ts'
+
+const NEARLY_FULL = 0.95
+const WORKING: readonly Surveyed['state'][] = ['current', 'behind', 'starting', 'joining']
+
+/** Something that is wrong, and what to do about it. */
+export interface Finding {
+  readonly pid?: Pid
+  readonly problem: string
+  readonly next: string
+}
+
+/** A change of one member. */
+export type MemberAction = 'add' | 'remove' | 'replace'
+
+/** Returns the command line for a change. */
+export type CommandOf = (action: MemberAction, pid: Pid) => string
+
+/** Returns the findings, the gravest first. A healthy group has none. */
+export function diagnose(survey: Survey, commandOf: CommandOf): Finding[] {
+  const { leader, voters, learners, nodes } = survey
+  const ofGroup = outageOf(survey)
+  const members = nodes.filter(({ pid, state }) =>
+    voters.length > 0
+      ? voters.includes(pid) || learners.includes(pid)
+      : state === 'unreachable' || state === 'failed',
+  )
+  const findings: Finding[] = members.flatMap((member) => {
+    const found = findingOf(member, ofGroup === undefined ? commandOf : undefined)
+    const { pid } = member
+    return found === undefined ? [] : [{ pid, problem: `node ${pid} ${found[0]}`, next: found[1] }]
+  })
+  const { bytes = 0, maxBytes = Infinity } = leader?.store ?? {}
+  if (bytes >= NEARLY_FULL * maxBytes) {
+    const problem = `the store has reached ${Math.floor((100 * bytes) / maxBytes)}% of its size limit`
+    findings.push({ problem, next: 'delete keys, or raise maxStoreBytes at every replica' })
+  }
+  return ofGroup === undefined ? findings : [ofGroup, ...findings]
+}
+
+/** Returns why the group cannot commit, if it cannot. */
+export function outageOf(survey: Survey): Finding | undefined {
+  const { group, leader, voters, nodes, otherGroups } = survey
+  if (leader !== undefined && isMajority(workingOf(survey, voters), voters)) return undefined
+  if (nodes.every(({ role }) => role === undefined)) {
+    const next =
+      otherGroups.length > 0
+        ? `pass --group with one of: ${otherGroups.join(', ')}`
+        : 'check that the nodes run with this config, and that --group is right'
+    return { problem: `no replica of the group "${group}" has answered`, next }
+  }
+  const awaited = [...new Set(nodes.flatMap((one) => one.awaited ?? []))]
+  if (awaited.length > 0 && nodes.every(({ term = 0 }) => term === 0)) {
+    const next = `start ${awaited.join(', ')} with the same group and members`
+    return { problem: 'the group waits for its founders', next }
+  }
+  const running = nodes.filter(
+    ({ pid, state }) => voters.includes(pid) && (WORKING.includes(state) || state === 'cut-off'),
+  )
+  if (isMajority(running, voters)) {
+    const next = 'wait for the election; if this lasts, check that the members reach each other'
+    return { problem: 'the group has no leader', next }
+  }
+  return {
+    problem: `the group has no majority: ${running.length} of ${voters.length} voters can take part`,
+    next: 'bring the others back; if their folders are lost, run "store recover" on a survivor',
+  }
+}
+
+/** @param commandOf undefined while the group cannot change its members */
+function findingOf(
+  { pid, state, problem }: Surveyed,
+  commandOf: CommandOf | undefined,
+): readonly [problem: string, next: string] | undefined {
+  const orRemove = commandOf ? `; if it is gone for good: ${commandOf('remove', pid)}` : ''
+  switch (state) {
+    case 'current':
+      return undefined
+    case 'unreachable':
+      return [`is unreachable (${problem})`, `start it or restore the connection${orRemove}`]
+    case 'no-replica':
+      return ['runs without its replica', `open the replica there${orRemove}`]
+    case 'excluded':
+      return [
+        'has a folder that the group does not know',
+        commandOf?.('replace', pid) ?? 'replace it once the group has a leader',
+      ]
+    case 'failed':
+      return [`has a replica that ${problem}`, 'fix the cause and restart it']
+    case 'disk-full':
+      return ['cannot write to its disk', 'free disk space or file descriptors there']
+    case 'cut-off':
+      return commandOf && ['does not hear the leader', 'check the links between the two nodes']
+    default:
+      return commandOf && [`is ${state}`, 'let it catch up; if this lasts, check its log and disk']
+  }
+}
+
+/** Why a change must not begin. */
+export interface Objection {
+  readonly reason: string
+  /** Whether it may go away by itself within moments. */
+  readonly mayPass?: boolean
+}
+
+/** Returns undefined if the group would keep a working majority throughout the change. */
+export function objectionTo(survey: Survey, action: MemberAction, pid: Pid): Objection | undefined {
+  const { group, voters, learners, nodes } = survey
+  const outage = outageOf(survey)
+  if (outage !== undefined) return { reason: `${outage.problem}: ${outage.next}`, mayPass: true }
+  const isMember = voters.includes(pid) || learners.includes(pid)
+  const target = nodes.find((one) => one.pid === pid)
+  const isRunning = target?.role !== undefined && target.state !== 'failed'
+  const missing = `node ${pid} has no running replica of "${group}"`
+  const notRunning = `${missing}${target?.problem === undefined ? '' : ` (${target.problem})`}`
+  if (action === 'add') {
+    if (isMember && target?.state === 'excluded') {
+      return { reason: `node ${pid} is a member with a new folder: use "member replace"` }
+    }
+    if (isMember) return undefined
+    const advice = `start it with an empty folder and members: [${[...voters, pid].join(', ')}]`
+    if (!isRunning) return { reason: `${notRunning}: ${advice}`, mayPass: true }
+    const isForeign = target.state === 'current'
+    return isForeign
+      ? { reason: `node ${pid} is in another group of this name: ${advice}` }
+      : undefined
+  }
+  if (!isMember) return { reason: `node ${pid} is not a member: ${voters.join(', ')} are` }
+  const left = voters.filter((one) => one !== pid)
+  if (left.length === 0) return { reason: `node ${pid} is the only voter` }
+  const working = workingOf(survey, left)
+  if (!isMajority(working, left)) {
+    const away = left.filter((one) => !working.includes(one)).join(', ')
+    const count = `only ${working.length} of the ${left.length} other voters can take part`
+    return {
+      reason: `the group would lose its majority, as ${count}: repair or remove ${away} first`,
+    }
+  }
+  if (action === 'remove') return undefined
+  // The group drops a replacement that does not answer.
+  if (!isRunning) return { reason: `${notRunning}: start it with an empty folder`, mayPass: true }
+  if (target.state === 'excluded' || learners.includes(pid)) return undefined
+  const reason = `node ${pid} is ${target.state}, not excluded: only a new folder needs replacing`
+  return { reason, mayPass: target.state === 'starting' }
+}
+
+/** Returns those of the pids whose replicas follow the leader and store its entries. */
+export function workingOf({ nodes, leader }: Survey, pids: readonly Pid[]): Pid[] {
+  return nodes
+    .filter((one) => pids.includes(one.pid) && WORKING.includes(one.state))
+    .filter((one) => leader !== undefined && one.leader === leader.pid)
+    .map(({ pid }) => pid)
+}
+
+function isMajority(some: readonly unknown[], all: readonly unknown[]): boolean {
+  return 2 * some.length > all.length
+}

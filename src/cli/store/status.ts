@@ -1,0 +1,84 @@
+/** `rx-cluster store status`: whether a group is healthy, and what to do if it is not. */
+import { type CommandOf, diagnose } from './diagnosis.ts'
+import { type Column, printTable } from '../table.ts'
+import { type StoreOptions, useStore } from './connection.ts'
+import { type Surveyed, surveyUntil } from './survey.ts'
+import { escapeText, jsonLine } from '../../base/escape-text.ts'
+import { formatCount, formatInteger } from '../numbers.ts'
+import { programName, quoted } from '../invocation.ts'
+import { EXIT } from '../exit-codes.ts'
+import { paint } from '../colors.ts'
+
+/** `lag`: entries that the leader has committed and this replica has not applied. */
+type Row = Surveyed & { readonly isMember: boolean; readonly lag: number | undefined }
+
+const COLUMNS: readonly Column<Row>[] = [
+  ['>pid', ({ pid }) => pid],
+  ['role', ({ role, isMember }) => (isMember ? role : 'not a member')],
+  ['state', ({ state }) => state],
+  ['>term', ({ term }) => term],
+  ['>lag', ({ lag }) => lag],
+  ['version', versionText],
+  ['>revision', ({ store }) => store?.revision],
+  ['>bytes', ({ store }) => store?.bytes && formatInteger(store.bytes)],
+  ['>leases', ({ store }) => store?.leases],
+]
+
+/** Sets exit code 1 unless the group is healthy. */
+export function status(
+  config: string,
+  options: StoreOptions & { readonly wait?: boolean },
+): Promise<void> {
+  const commandOf = commandsFor(config, options)
+  return useStore(config, options, async ({ node }) => {
+    const survey = await surveyUntil(
+      node,
+      options,
+      (one) => options.wait !== true || diagnose(one, commandOf).length === 0,
+    )
+    const { group, leader, voters, learners } = survey
+    const problems = diagnose(survey, commandOf)
+    const healthy = problems.length === 0
+    const replicas = survey.nodes
+      .map((one): Row => {
+        const isMember = voters.length === 0 || [...voters, ...learners].includes(one.pid)
+        const lag = Math.max(0, (leader?.commitIndex ?? NaN) - (one.appliedIndex ?? NaN))
+        return { ...one, isMember, lag: isMember && lag >= 0 ? lag : undefined }
+      })
+      .filter(({ isMember, role }) => isMember || role !== undefined)
+    if (!healthy) process.exitCode = EXIT.failed
+    if (options.json === true) {
+      const head = { group, healthy, leader: leader?.pid ?? null, voters, learners }
+      return console.log(jsonLine({ ...head, problems, replicas }))
+    }
+    const verdict = paint(
+      healthy ? 'success' : 'problem',
+      healthy ? 'healthy' : 'unhealthy',
+      process.stdout,
+    )
+    const lead = leader && `: node ${leader.pid} leads ${formatCount(voters.length, 'voter')}`
+    console.log(`Group ${jsonLine(group)} is ${verdict}${lead ?? ''}.\n`)
+    printTable(COLUMNS, replicas)
+    for (const { problem, next } of problems) {
+      const mark = paint('problem', '!', process.stdout)
+      console.log(`\n${mark} ${escapeText(problem)}\n  next: ${escapeText(next)}`)
+    }
+  })
+}
+
+function versionText({ version, supportedVersion = 0 }: Row): string | number | undefined {
+  const isNewer = version !== undefined && supportedVersion > version
+  return isNewer ? `${version} (supports ${supportedVersion})` : version
+}
+
+/** Repeats the options of this call, so that the advice can be run as it is printed. */
+function commandsFor(
+  config: string,
+  { group, as, key, secret, insecure }: StoreOptions,
+): CommandOf {
+  const flags = Object.entries({ group: group === 'store' ? undefined : group, as, key, secret })
+    .flatMap(([name, value]) => (value === undefined ? [] : [`--${name}`, quoted(`${value}`)]))
+    .concat(insecure === true ? ['--insecure'] : [])
+  return (action, pid) =>
+    [programName(), 'store member', action, quoted(config), pid, ...flags].join(' ')
+}

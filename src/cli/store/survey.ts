@@ -1,0 +1,159 @@
+/** Asks every node for its replica of a group. */
+import {
+  NEVER,
+  type Observable,
+  catchError,
+  defer,
+  filter,
+  lastValueFrom,
+  map,
+  merge,
+  of,
+  switchMap,
+  take,
+  tap,
+  timer,
+} from 'rxjs'
+import type { ReplicaReport, ReplicaState, StoreReport } from '../../replication/admin/report.ts'
+import { type StoreReply, storeRequests } from '../../store/client/store-requests.ts'
+import type { ClusterNode } from '../../node/cluster-node.ts'
+import type { Pid } from '../../model/pid.ts'
+import { askReports } from '../../replication/admin/admin-requests.ts'
+import { groupChannel } from '../../ports/node-services.ts'
+import { regularPids } from '../../model/peer.ts'
+import { request } from '../../operators/request.ts'
+import { setTimeout as sleep } from 'node:timers/promises'
+
+/** Nodes without replicas never reply. They get this long once all members have. */
+const GRACE_MS = 500
+const ANSWER_MS_MAX = 5_000
+const POLL_MS = 250
+
+/** A node's replica as far as it is known. An older release reports only some fields. */
+export interface Surveyed extends Partial<Omit<ReplicaReport, 'state' | 'store'>> {
+  readonly pid: Pid
+  readonly state: ReplicaState | 'unreachable' | 'no-replica'
+  readonly store?: Partial<StoreReport> | undefined
+}
+
+/** A group, seen from outside. */
+export interface Survey {
+  readonly group: string
+  readonly leader: Surveyed | undefined
+  readonly voters: readonly Pid[]
+  readonly learners: readonly Pid[]
+  /** All members and all peers, by pid. */
+  readonly nodes: readonly Surveyed[]
+  /** The other groups that those nodes have. */
+  readonly otherGroups: readonly string[]
+}
+
+/** Surveys until `isDone` holds or the time is up, and returns the last survey. */
+export async function surveyUntil(
+  node: ClusterNode,
+  { group, timeout }: { readonly group: string; readonly timeout: number },
+  isDone: (survey: Survey) => boolean,
+): Promise<Survey> {
+  const deadline = AbortSignal.timeout(timeout)
+  for (;;) {
+    const survey = await lastValueFrom(surveyGroup(node, group, Math.min(timeout, ANSWER_MS_MAX)))
+    if (isDone(survey) || deadline.aborted) return survey
+    await sleep(POLL_MS)
+  }
+}
+
+/** Emits one survey, after `timeoutMs` at the latest. */
+export function surveyGroup(
+  node: ClusterNode,
+  group: string,
+  timeoutMs: number,
+): Observable<Survey> {
+  return defer(() => {
+    const pids = regularPids(node.peers.value)
+    const answers = new Map<Pid, Surveyed>()
+    const groups = new Set<string>()
+    const summary = (): Survey => {
+      const membership = membershipOf([...answers.values()])
+      const all = new Set([...pids, ...membership.voters, ...membership.learners])
+      const nodes = [...all]
+        .sort((a, b) => a - b)
+        .map((pid) => answers.get(pid) ?? silent(node, pid))
+      return {
+        group,
+        ...membership,
+        nodes,
+        otherGroups: [...groups].filter((one) => one !== group),
+      }
+    }
+    const rest = (): Observable<unknown> => {
+      const missing = pids.filter((pid) => !answers.has(pid))
+      if (missing.length === 0) return of(0)
+      const { leader, voters, learners } = summary()
+      const isAwaited = (pid: Pid): boolean => voters.includes(pid) || learners.includes(pid)
+      return leader === undefined || missing.some(isAwaited) ? NEVER : timer(GRACE_MS)
+    }
+    const enough = merge(...pids.map((pid) => askNode(node, pid, group, timeoutMs, groups))).pipe(
+      tap((answer) => answers.set(answer.pid, answer)),
+      switchMap(rest),
+    )
+    return merge(enough, timer(timeoutMs)).pipe(take(1), map(summary))
+  })
+}
+
+function askNode(
+  node: ClusterNode,
+  pid: Pid,
+  group: string,
+  timeoutMs: number,
+  groups: Set<string>,
+): Observable<Surveyed> {
+  const report = askReports(node, pid, timeoutMs).pipe(
+    map((reports): Surveyed => {
+      for (const one of reports) groups.add(one.group)
+      return { pid, state: 'no-replica', ...reports.find((one) => one.group === group) }
+    }),
+  )
+  // Replies keep their order, so this one wins only where the first request is unknown.
+  const channel = groupChannel(node, 'store', group)
+  const older = request(channel, pid, storeRequests(group), { type: 'status' }, { timeoutMs }).pipe(
+    map(({ msg }) => fromStatus(pid, msg)),
+  )
+  const down = node.links.pipe(
+    filter((links) => links.get(pid)?.state === 'down'),
+    map(() => silent(node, pid)),
+  )
+  // A node that gives no valid reply is reported as silent.
+  const replies = [report, older].map((one) => one.pipe(catchError(() => NEVER)))
+  return merge(down, ...replies).pipe(take(1))
+}
+
+function fromStatus(pid: Pid, { leader, status }: StoreReply): Surveyed {
+  if (status === undefined) return { pid, state: 'no-replica' }
+  const { isExcluded, isRecovering, revision, bytes, ...rest } = status
+  const running = leader === null ? 'cut-off' : 'current'
+  const state = isExcluded ? 'excluded' : isRecovering ? 'recovering' : running
+  return { pid, state, leader: leader ?? undefined, ...rest, store: { revision, bytes } }
+}
+
+function silent(node: ClusterNode, pid: Pid): Surveyed {
+  const link = node.links.value.get(pid)
+  let problem = link?.reason ?? 'no connection yet'
+  if (link === undefined) problem = 'it is not in the config'
+  else if (link.state === 'up') {
+    problem = `no reply: it has no replica, or cannot reach the endpoint of pid ${node.pid}`
+  }
+  return { pid, state: 'unreachable', problem }
+}
+
+/** Believes the leader with the most followers, or else the replica that has committed most. */
+function membershipOf(nodes: readonly Surveyed[]): Pick<Survey, 'leader' | 'voters' | 'learners'> {
+  const followers = ({ pid }: Surveyed): number => nodes.filter((one) => one.leader === pid).length
+  const [leader] = nodes
+    .filter(({ role }) => role === 'leader')
+    .sort((a, b) => followers(b) - followers(a) || (b.term ?? 0) - (a.term ?? 0))
+  const [furthest] = nodes
+    .filter(({ voters = [] }) => voters.length > 0)
+    .sort((a, b) => (b.commitIndex ?? 0) - (a.commitIndex ?? 0))
+  const { voters = [], learners = [] } = leader ?? furthest ?? {}
+  return { leader, voters, learners }
+}

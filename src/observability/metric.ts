@@ -1,0 +1,27 @@
+/** What a metric is, and what it is read from. */
+import type { LinkState } from '../model/peer.ts'
+import type { ReplicaReport } from '../replication/admin/report.ts'
+import type { Stats } from '../model/stats.ts'
+
+/** One value of a metric, and the labels that distinguish it. */
+export interface Sample {
+  readonly labels?: Readonly<Record<string, string>>
+  readonly value: number
+}
+
+/** The counters and link states of one moment. */
+export interface Snapshot {
+  readonly stats: Stats
+  readonly linkStates: readonly LinkState[]
+  readonly replicas: readonly ReplicaReport[]
+}
+
+/** A metric, by the name that OpenTelemetry gives it. */
+export interface Metric {
+  readonly name: string
+  /** A counter only grows while the process lives. */
+  readonly type: 'counter' | 'gauge'
+  readonly unit?: 's'
+  readonly help: string
+  readonly read: (snapshot: Snapshot) => readonly Sample[]
+}

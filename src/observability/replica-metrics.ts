@@ -1,0 +1,83 @@
+/** The metrics of a node's replicas, with the label `group`. */
+import {
+  REPLICA_STATES,
+  type ReplicaReport,
+  type StoreReport,
+} from '../replication/admin/report.ts'
+import type { Metric } from './metric.ts'
+
+const ROLES = ['leader', 'follower', 'pre-candidate', 'candidate']
+
+/** They have no values at a node without replicas. */
+export const REPLICA_METRICS: readonly Metric[] = [
+  oneOf('state', REPLICA_STATES),
+  oneOf('role', ROLES),
+  gauge('replica.has_leader', 'Whether it knows a leader', (one) => +(one.leader !== undefined)),
+  counter('replica.leader_changes', 'Leaders that it has seen', (one) => one.leaderChanges),
+  gauge('replica.term', 'Its term', (one) => one.term),
+  gauge('replica.voters', 'Voting members of its group', (one) => one.voters.length),
+  gauge('replica.version', 'The state machine version in force', (one) => one.version),
+  gauge('replica.commit_index', 'The last committed entry', (one) => one.commitIndex),
+  gauge('replica.commit_lag', 'Known entries that it has not committed', (one) => one.commitLag),
+  gauge('replica.apply_lag', 'Committed entries that it has not applied', (one) =>
+    Math.max(0, one.commitIndex - one.appliedIndex),
+  ),
+  counter('replica.syncs', 'Syncs of its log', (one) => one.syncs),
+  {
+    ...counter(
+      'replica.sync_time',
+      'Time that writes waited for them',
+      (one) => one.syncMs / 1_000,
+    ),
+    unit: 's',
+  },
+  {
+    ...gauge(
+      'replica.sync_pending',
+      'Age of the oldest unsynced write',
+      (one) => one.pendingSyncMs / 1_000,
+    ),
+    unit: 's',
+  },
+  ofStore('revision', 'The latest revision', 'revision'),
+  ofStore('size_bytes', 'Size of all keys and values', 'bytes'),
+  ofStore('limit_bytes', 'The size at which writes are refused', 'maxBytes'),
+  ofStore('leases', 'Leases, including those of locks', 'leases'),
+  ofStore('watchers', 'Watches of this node', 'watchers'),
+  ofStore('watching_clients', 'Other nodes that watch through this replica', 'watchingClients'),
+]
+
+type Read = (report: ReplicaReport) => number | undefined
+
+function gauge(name: string, help: string, read: Read): Metric {
+  return {
+    name: `rx_cluster.${name}`,
+    type: 'gauge',
+    help,
+    read: ({ replicas }) =>
+      replicas.flatMap((report) => {
+        const value = read(report)
+        return value === undefined ? [] : [{ labels: { group: report.group }, value }]
+      }),
+  }
+}
+
+function counter(name: string, help: string, read: Read): Metric {
+  return { ...gauge(name, help, read), type: 'counter' }
+}
+
+function ofStore(name: string, help: string, key: keyof StoreReport): Metric {
+  return gauge(`store.${name}`, help, ({ store }) => store?.[key])
+}
+
+function oneOf(key: 'state' | 'role', values: readonly string[]): Metric {
+  return {
+    name: `rx_cluster.replica.${key}`,
+    type: 'gauge',
+    help: `1 for the replica's ${key}, 0 for the others`,
+    read: ({ replicas }) =>
+      replicas.flatMap(({ group, [key]: own }) =>
+        values.map((one) => ({ labels: { group, [key]: one }, value: +(one === own) })),
+      ),
+  }
+}

@@ -1,0 +1,79 @@
+/** What a replica tells operators: plain data for metrics, health checks and commands. */
+import type { Pid } from '../../model/pid.ts'
+import type { ReplicaStatus } from '../../consensus/raft/status.ts'
+import type { Standing } from '../standing.ts'
+
+/** Every condition of a replica. Only a `current` one is ready. */
+export const REPLICA_STATES = [
+  'current',
+  'starting',
+  'joining',
+  'behind',
+  'cut-off',
+  'recovering',
+  'disk-full',
+  'excluded',
+  'removed',
+  'failed',
+] as const
+
+/** The condition of a replica. */
+export type ReplicaState = (typeof REPLICA_STATES)[number]
+
+/** One replica at one moment. Indexes and lags count log entries. */
+export interface ReplicaReport extends Omit<ReplicaStatus, 'isExcluded' | 'isRecovering'> {
+  readonly group: string
+  readonly state: ReplicaState
+  /** Why it has failed, or what it waits for, as the rest of a sentence about the replica. */
+  readonly problem: string | undefined
+  /** The state machine's version in force, and the highest that this code implements. */
+  readonly version: number
+  readonly supportedVersion: number
+  readonly leaderChanges: number
+  readonly commitIndex: number
+  readonly appliedIndex: number
+  /** Entries that it has or knows of, and has not committed. */
+  readonly commitLag: number
+  readonly syncs: number
+  readonly syncMs: number
+  /** The age of the oldest write that is not durable yet. */
+  readonly pendingSyncMs: number
+  readonly store?: StoreReport | undefined
+}
+
+/** What the replica of a store adds. */
+export interface StoreReport {
+  readonly revision: number
+  readonly bytes: number
+  readonly maxBytes: number
+  readonly leases: number
+  /** Watches of this replica's own handle. */
+  readonly watchers: number
+  /** Other nodes that have watched through this replica lately. */
+  readonly watchingClients: number
+}
+
+/** A lock that is held. A pid is null until this replica has seen its node renew the lease. */
+export interface LockReport {
+  readonly name: string
+  readonly holder: Pid | null
+  readonly token: number
+  readonly lease: number
+  readonly ttlMs: number
+  readonly waiting: number
+  /** The first few of those that wait, in order. */
+  readonly next: readonly (Pid | null)[]
+}
+
+/** Returns the gravest condition of a running replica. */
+export function stateOf(
+  pid: Pid,
+  standing: Standing,
+  { isRecovering, voters }: ReplicaStatus,
+  isDiskFull: boolean,
+): ReplicaState {
+  if (standing === 'removed' || standing === 'excluded') return standing
+  if (isDiskFull) return 'disk-full'
+  if (isRecovering) return 'recovering'
+  return standing === 'current' && !voters.includes(pid) ? 'joining' : standing
+}
