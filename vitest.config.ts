@@ -10,7 +10,7 @@ const ALONE = [
   'test/discovery/config-file.test.ts',
   'test/node/{contract,create-node,fake-timers,lifecycle,link-reasons,transfer}.test.ts',
   'test/**/*sockets.test.ts',
-  'test/transports/zmq*.test.ts',
+  'test/transports/{tls,zmq}*.test.ts',
 ]
 
 /** Multi-process, fault and seed suites. A new one is named `*.slow.test.ts`. */

@@ -20,7 +20,14 @@ export {
 export type { Link, Links, LinkState, Peer, Peers } from './model/peer.ts'
 export type { DeadLetter, DeadReason, Outcome } from './model/dead-letter.ts'
 export type { NodeEvent, RefusalReason } from './model/node-event.ts'
-export type { Counters, DeadLetterCount, FlowStats, PeerStats, Stats } from './model/stats.ts'
+export type {
+  CertificateStats,
+  Counters,
+  DeadLetterCount,
+  FlowStats,
+  PeerStats,
+  Stats,
+} from './model/stats.ts'
 export { type Health, type HealthOptions, health } from './observability/health.ts'
 export { type Logger, type LogOptions, logTo } from './observability/log-to.ts'
 export { type MetricsOptions, metricsText } from './observability/metrics-text.ts'
@@ -44,6 +51,7 @@ export type {
   MemberConfig,
   SelfConfig,
 } from './config/config-input.ts'
+export type { TlsConfig, TlsOptions } from './model/tls.ts'
 export type { Hardening } from './model/hardening.ts'
 export type { LimitOptions, Limits, OnRestart, Overflow } from './model/limits.ts'
 export {
@@ -85,6 +93,7 @@ export type {
   BindingHandler,
   Transport,
   TransportOptions,
+  TransportTraits,
 } from './ports/transport.ts'
 
 export * from './operators/bounded-merge-map.ts'

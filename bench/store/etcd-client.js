@@ -9,9 +9,9 @@ const RANGE = '/etcdserverpb.KV/Range'
 const STATUS = '/etcdserverpb.Maintenance/Status'
 
 /** @param urls of the members; every call goes to the leader, by one of `connections` connections */
-export async function openEtcd(urls, connections = 4) {
-  const leader = await leaderOf(urls)
-  const sessions = Array.from({ length: connections }, () => connect(leader))
+export async function openEtcd(urls, tls, connections = 4) {
+  const leader = await leaderOf(urls, tls)
+  const sessions = Array.from({ length: connections }, () => connect(leader, tls))
   let turn = 0
   const call = (path, message) => unary(sessions[turn++ % connections], path, message)
   return {
@@ -22,10 +22,10 @@ export async function openEtcd(urls, connections = 4) {
 }
 
 /** @returns the URL of the member that leads */
-export async function leaderOf(urls) {
+export async function leaderOf(urls, tls) {
   for (;;) {
     for (const url of urls) {
-      const session = connect(url)
+      const session = connect(url, tls)
       session.on('error', () => undefined)
       const status = await unary(session, STATUS, Buffer.alloc(0)).catch(() => undefined)
       session.destroy()

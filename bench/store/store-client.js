@@ -9,10 +9,13 @@ const WARM_UP_MS = 1_000
 
 /** By kind: connects, and returns `put` and `get` with promises. */
 const CONNECT = {
-  'rx-cluster': async ({ peers, members, pid }) => {
+  'rx-cluster': async ({ peers, members, pid, tls }) => {
     const { library, loadRaft, rxjs } = await import('../runner/adapters.js')
     const { connectStore } = await loadRaft()
-    const node = await library.createNode({ cluster: 'bench-store', peers }, pid)
+    const node = await library.createNode(
+      { cluster: 'bench-store', peers, ...(tls && { tls }) },
+      pid,
+    )
     await rxjs.firstValueFrom(node.ready())
     const store = connectStore(node, { group: 'bench', members })
     return {
@@ -20,7 +23,7 @@ const CONNECT = {
       get: (key) => rxjs.firstValueFrom(store.get(key)),
     }
   },
-  etcd: async ({ urls }) => (await import('./etcd-client.js')).openEtcd(urls),
+  etcd: async ({ urls, tls }) => (await import('./etcd-client.js')).openEtcd(urls, tls),
   nats: async ({ urls }) => {
     const { connect } = await import('@nats-io/transport-node')
     const { Kvm } = await import('@nats-io/kv')

@@ -12,8 +12,8 @@ let disk
 let watched = []
 
 serve({
-  open: async ({ pid, peers, members, folder, syncMs }) => {
-    const node = await createNode({ cluster: 'bench-store', peers }, pid)
+  open: async ({ pid, peers, members, folder, syncMs, tls }) => {
+    const node = await createNode({ cluster: 'bench-store', peers, ...(tls && { tls }) }, pid)
     disk = syncMs === undefined ? undefined : await openSlowStorage(folder, syncMs)
     const storage = disk?.storage ?? fileStorage(folder)
     store = openStore(node, { group: 'bench', members, storage })

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { leaderOf } from './etcd-client.js'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { spawn } from 'node:child_process'
+import { loopbackCertificate, nodeCertificates, readPems } from '../../harness/certificates.js'
 
 const REPLICA = fileURLToPath(new URL('store-replica.js', import.meta.url))
 const PIDS = [1, 2, 3]
@@ -13,13 +14,21 @@ const CLIENT = 4
 
 /** By contender: starts the members. Returns what a client connects to, and how to stop them. */
 export const SERVERS = {
-  'rx-cluster': (folder, pool, { isFaulty }) =>
-    startReplicas(folder, pool, isFaulty ? 0 : undefined),
+  'rx-cluster': (folder, pool, { isFaulty, tls }) =>
+    startReplicas(folder, pool, isFaulty ? 0 : undefined, tls),
   'rx-cluster, slow disk': (folder, pool, { syncMs }) => startReplicas(folder, pool, syncMs),
 
-  etcd: async (folder) => {
+  etcd: async (folder, _pool, settings) => {
+    const files = settings.tls ? await loopbackCertificate(folder) : undefined
+    const tls = files && readPems(files)
+    const tlsFlags = (files ? ['', 'peer-'] : []).flatMap((side) => [
+      `--${side}cert-file=${files.certFile}`,
+      `--${side}key-file=${files.keyFile}`,
+      `--${side}trusted-ca-file=${files.caFile}`,
+      `--${side}client-cert-auth`,
+    ])
     const ports = await freePorts(2 * PIDS.length)
-    const urlOf = (port) => `http://127.0.0.1:${port}`
+    const urlOf = (port) => `${tls ? 'https' : 'http'}://127.0.0.1:${port}`
     const cluster = PIDS.map((pid) => `${pid}=${urlOf(ports[pid + 2])}`).join(',')
     const servers = PIDS.map((pid) =>
       startServer('etcd', [
@@ -29,11 +38,17 @@ export const SERVERS = {
         ...[`--listen-peer-urls=${urlOf(ports[pid + 2])}`],
         ...[`--initial-advertise-peer-urls=${urlOf(ports[pid + 2])}`],
         `--initial-cluster=${cluster}`,
+        ...tlsFlags,
       ]),
     )
     const urls = ports.slice(0, PIDS.length).map(urlOf)
-    await leaderOf(urls)
-    return { kind: 'etcd', urls, stop: () => servers.forEach((server) => server.kill('SIGKILL')) }
+    await leaderOf(urls, tls)
+    return {
+      kind: 'etcd',
+      urls,
+      tls,
+      stop: () => servers.forEach((server) => server.kill('SIGKILL')),
+    }
   },
 
   'nats.js': async (folder) => {
@@ -57,22 +72,26 @@ export const SERVERS = {
   },
 }
 
-async function startReplicas(folder, pool, syncMs) {
+async function startReplicas(folder, pool, syncMs, isTls) {
+  const tls = isTls ? await nodeCertificates(folder, 'bench-store', [...PIDS, CLIENT]) : undefined
   const ports = await freePorts(CLIENT)
-  const peers = ports.map((port, at) => ({ pid: at + 1, endpoint: `tcp://127.0.0.1:${port}` }))
+  const peers = ports.map((port, at) => ({
+    pid: at + 1,
+    endpoint: `${tls ? 'tls' : 'tcp'}://127.0.0.1:${port}`,
+  }))
   const replicas = new Map()
   const start = async (pid) => {
     const worker = pool.start(REPLICA, { execArgv: ['--expose-gc'] })
     replicas.set(pid, worker)
     const own = join(folder, `rx-cluster-${syncMs}-${pid}`)
-    await worker.call('open', { pid, peers, members: PIDS, folder: own, syncMs })
+    await worker.call('open', { pid, peers, members: PIDS, folder: own, syncMs, tls })
   }
   await Promise.all(PIDS.map(start))
   const leader = () => replicas.get(PIDS.find((pid) => isRunning(replicas.get(pid)))).call('leader')
   await leader()
   return {
     kind: 'rx-cluster',
-    ...{ peers, members: PIDS, pid: CLIENT, replicas, start, leader },
+    ...{ peers, members: PIDS, pid: CLIENT, tls, replicas, start, leader },
     stop: () => replicas.forEach(({ child }) => child.kill('SIGKILL')),
   }
 }

@@ -1,6 +1,6 @@
 /** A store of three members beside etcd and NATS: writes, reads, failover, memory and watchers. */
 import { SERVERS } from './store-servers.js'
-import { alternate, goalLine, median, ratio, table } from '../runner/contest.js'
+import { alternate, median, ratio, table } from '../runner/contest.js'
 import { WorkerPool } from '../runner/worker-pool.js'
 import { fileURLToPath } from 'node:url'
 import { join } from 'node:path'
@@ -10,6 +10,8 @@ import { tmpdir } from 'node:os'
 
 const CLIENT = fileURLToPath(new URL('store-client.js', import.meta.url))
 const CLIENTS = [1, 64, 1_000]
+/** Few, so that the paths of a lone request are compiled, too. */
+const WARM_UP_CLIENTS = 4
 const OPERATIONS = ['put', 'get']
 const OWN = 'rx-cluster'
 const SETTLE_MS = 1_500
@@ -27,12 +29,23 @@ export const options = {
   seconds: { default: 3, about: 'how long each number of clients is measured' },
   kills: { default: 20, min: 0, about: 'how often the leader is killed; 0: only rates' },
   'sync-ms': { default: 2, about: 'what the slow disk adds to each sync' },
+  tls: { default: false, about: 'mutual TLS on every connection, of etcd too; without NATS' },
+  'warm-up': {
+    default: 2,
+    min: 0,
+    about: 'seconds of writes and of reads before a store is measured',
+  },
   only: { default: '', about: 'measures only the stores with this text in their name' },
 }
 
-export async function run({ runs, seconds, kills, only, 'sync-ms': syncMs }, log) {
-  const names = Object.keys(SERVERS).filter((name) => name.includes(only))
-  const measure = (name) => measureStore(name, { seconds, syncMs })
+export async function run(
+  { runs, seconds, kills, only, tls, 'warm-up': warmUp, 'sync-ms': syncMs },
+  log,
+) {
+  const names = Object.keys(SERVERS).filter(
+    (name) => name.includes(only) && (!tls || name === OWN || name === 'etcd'),
+  )
+  const measure = (name) => measureStore(name, { seconds, syncMs, tls, warmUp })
   const { reached, absent } = await alternate(names, { runs, measure, draw, log })
   const figuresOf = (name, key) => reached[name]?.map((figures) => figures[key]) ?? []
   const byClients = (name, operation, key) =>
@@ -63,9 +76,10 @@ export async function run({ runs, seconds, kills, only, 'sync-ms': syncMs }, log
       },
     ]),
   )
-  const own = OWN.includes(only) && kills > 0 ? await measureFaults({ kills }, log) : {}
+  const own = OWN.includes(only) && kills > 0 ? await measureFaults({ kills, tls }, log) : {}
   return {
     name: 'store',
+    tls,
     ...stores[OWN],
     vsEtcd: beside('etcd', 'put'),
     vsEtcdReads: beside('etcd', 'get'),
@@ -81,6 +95,13 @@ async function measureStore(name, settings) {
   return withServers(name, settings, async ({ server, pool }) => {
     const client = pool.start(CLIENT)
     await client.call('connect', clientView(server))
+    for (const operation of settings.warmUp > 0 ? OPERATIONS : []) {
+      await client.call('measure', {
+        operation,
+        clients: WARM_UP_CLIENTS,
+        seconds: settings.warmUp - 1,
+      })
+    }
     const figures = {}
     for (const operation of OPERATIONS) {
       for (const clients of CLIENTS) {
@@ -96,8 +117,8 @@ async function measureStore(name, settings) {
 }
 
 /** Leaders that are killed and stopped, a large store, and many watchers. */
-async function measureFaults({ kills }, log) {
-  return withServers(OWN, { isFaulty: true }, async ({ server, pool }) => {
+async function measureFaults({ kills, tls }, log) {
+  return withServers(OWN, { isFaulty: true, tls }, async ({ server, pool }) => {
     const client = pool.start(CLIENT)
     await client.call('connect', clientView(server))
     await client.call('load', { clients: 16 })
@@ -164,8 +185,8 @@ async function withServers(name, settings, use) {
 }
 
 /** What a client process needs: no process can be sent to another one. */
-function clientView({ kind, urls, peers, members, pid }) {
-  return { kind, urls, peers, members, pid }
+function clientView({ kind, urls, peers, members, pid, tls }) {
+  return { kind, urls, peers, members, pid, tls }
 }
 
 function draw(figures) {
@@ -186,22 +207,22 @@ export function lines({ stores, absent, vsEtcd, vsEtcdReads, vsNats, ...own }) {
     ),
   ]
   return [
-    ...part('writes/s (goals 800, 15,000, 40,000)', 'writesPerSecond'),
-    ...part('write p50, ms (goals 1.5, 5, 30)', 'p50Ms'),
-    ...part('write p99, ms (goals 6, 25, 80)', 'p99Ms'),
-    ...part('reads/s (goals 2,000, 40,000, 120,000)', 'readsPerSecond'),
-    `  writes, × etcd: ${cells(vsEtcd).join(', ')} (goals 0.8, 2, 3); × NATS: ${cells(vsNats).join(', ')}`,
-    `  reads, × etcd: ${cells(vsEtcdReads).join(', ')} (goal 4 with 64)`,
+    ...part('writes/s', 'writesPerSecond'),
+    ...part('write p50, ms', 'p50Ms'),
+    ...part('write p99, ms', 'p99Ms'),
+    ...part('reads/s', 'readsPerSecond'),
+    `  writes, × etcd: ${cells(vsEtcd).join(', ')}; × NATS: ${cells(vsNats).join(', ')}`,
+    `  reads, × etcd: ${cells(vsEtcdReads).join(', ')}`,
     ...(own.failoverMs === undefined ? [] : ownLines(own)),
   ]
 }
 
 function ownLines({ failoverMs, stoppedMs, stalledMs, memoryMb, watchersMs }) {
   return [
-    `  leader killed: ${failoverMs.median} ms without a write, at worst ${failoverMs.worst} (goal 500 and 2000)`,
-    goalLine('leader stopped, ms', stoppedMs, '<= 3000'),
-    goalLine('its disk stalled, ms', stalledMs, '<= 3000'),
-    goalLine('100,000 keys, MB', memoryMb, '<= 200'),
-    goalLine('1,000 watchers, ms', watchersMs, '<= 3'),
+    `  leader killed: ${failoverMs.median} ms without a write, at worst ${failoverMs.worst}`,
+    `  leader stopped, ms: ${stoppedMs}`,
+    `  its disk stalled, ms: ${stalledMs}`,
+    `  100,000 keys, MB: ${memoryMb}`,
+    `  1,000 watchers, ms: ${watchersMs}`,
   ]
 }

@@ -21,6 +21,7 @@ const EXIT_CODES: Partial<Record<ErrorCode, number>> = {
   KEY_IS_PUBLIC: EXIT.config,
   KEY_MISMATCH: EXIT.config,
   CLUSTER_SECRET_INVALID: EXIT.config,
+  CERTIFICATE_INVALID: EXIT.config,
   KEYS_MISSING: EXIT.config,
   KEYS_CONFLICT: EXIT.config,
 }

@@ -4,16 +4,23 @@ import { CommandError, replaceFile } from './errors.ts'
 import { createKeyFiles, keyFileOf } from './key-files.ts'
 import { integerParser } from './numbers.ts'
 import { isIP, isIPv6 } from 'node:net'
-import { isLoopback, parseEndpoint, PORT_MAX } from '../model/endpoint.ts'
+import { isLoopback, parseHostEndpoint, PORT_MAX, transportOf } from '../model/endpoint.ts'
 import { programName, quoted } from './invocation.ts'
 import { EXIT_HELP } from './exit-codes.ts'
 import type { ConfigInput, ListConfig, MemberConfig } from '../config/config-input.ts'
 import type { Pid } from '../model/pid.ts'
 import { access } from 'node:fs/promises'
-import { basename, dirname } from 'node:path'
+import { basename, dirname, isAbsolute, join, relative } from 'node:path'
 import { decodeConfig } from '../config/decode-config.ts'
 import { readConfig, readConfigJson } from '../config/read-config.ts'
 import { escapeText, jsonLine } from '../base/escape-text.ts'
+import {
+  certificateDirectory,
+  certificateFilesIn,
+  createCertificates,
+} from './certificate-files.ts'
+import { withPid } from '../keys/certificate-names.ts'
+import { withTlsPaths } from '../config/tls-settings.ts'
 
 const LOCAL_HOST = '127.0.0.1'
 const NODES_MAX = 500
@@ -38,6 +45,9 @@ binds tcp://*, which is IPv4 only: for IPv6, change its "bind" to tcp://[::]:<po
 Where other machines take part, every node gets a key: its links are encrypted. The config has the
 public keys, and --dir the secret ones. No file of a secret is overwritten, not even with --force.
 
+With --tls, nodes use mutual TLS instead of ZeroMQ. The openssl command writes a CA and a one-year
+certificate per node into --dir (default: keys, beside the config). Copy ca.key to no other machine.
+
 A new config also has two occasional clients on the first host, pids 1000 and 1001. Commands such as
 "store status" join the cluster as one of them.
 
@@ -54,6 +64,7 @@ interface InitOptions {
   readonly port?: number
   readonly cluster?: string
   readonly keys?: boolean
+  readonly tls?: boolean
   readonly dir: string
   readonly force?: boolean
   readonly add?: boolean
@@ -75,6 +86,7 @@ export function initCommand(): Command {
     )
     .option('--cluster <name>', 'name of the cluster: nodes of another one are refused')
     .option('--keys', 'create keys also where all nodes are on this machine')
+    .option('--tls', 'use tls:// endpoints, and create a CA and certificates')
     .option('--dir <dir>', 'directory of the secret keys', 'keys')
     .option('--force', 'replace a config that exists')
     .option('--add', 'add the hosts to a config that exists')
@@ -91,7 +103,15 @@ export function initCommand(): Command {
       if (options.add === true && options.cluster !== undefined) {
         command.error('error: --add and --cluster exclude each other: the config has its name')
       }
-      await init(path, options)
+      if (options.tls === true && options.keys === true) {
+        command.error('error: --tls and --keys exclude each other: TLS uses certificates')
+      }
+      const isBesideConfig =
+        options.tls === true && command.getOptionValueSource('dir') === 'default'
+      await init(
+        path,
+        isBesideConfig ? { ...options, dir: join(dirname(path), options.dir) } : options,
+      )
     })
 }
 
@@ -101,6 +121,7 @@ interface NewNode {
   readonly endpoint: string
   readonly host: string
   readonly keyFile?: string
+  readonly certFile?: string
 }
 
 async function init(path: string, options: InitOptions): Promise<void> {
@@ -109,43 +130,65 @@ async function init(path: string, options: InitOptions): Promise<void> {
     options.hosts?.flatMap((list) => list.split(',')) ??
     Array.from({ length: count }, () => LOCAL_HOST)
   const former = await formerConfig(path, options)
-  const peers = peersOn(hosts, port, former.peers)
+  const isTls = options.tls === true || transportOf(former.peers[0]?.endpoint ?? '') === 'tls'
+  const scheme = isTls ? 'tls' : 'tcp'
+  const peers = peersOn(scheme, hosts, port, former.peers)
   const hasClients = options.clients && options.add !== true
-  const joining = [...peers, ...(hasClients ? clientsOn(hosts[0] ?? LOCAL_HOST, peers) : [])]
+  const joining = [
+    ...peers,
+    ...(hasClients ? clientsOn(scheme, hosts[0] ?? LOCAL_HOST, peers) : []),
+  ]
   // Names every mistake in the options before a file is written.
-  const { cluster } = decodeConfig({
+  const decoded = decodeConfig({
     ...former,
     peers: [...former.peers, ...joining].map(withoutKey),
   })
+  const { cluster } = decoded
+  // Undefined with TLS where another CA issues the certificates.
+  const certificates = certificateDirectory(withTlsPaths(decoded, path).tls)
+  const tlsDir = certificates && (relative('', certificates) || '.')
+  if (tlsDir !== undefined && options.add === true && !(await exists(join(tlsDir, 'ca.crt')))) {
+    throw new CommandError(`${tlsDir} has no ca.crt: run this where the cluster's CA is`)
+  }
   const isLocal = peers.every(({ endpoint }) => isLoopback(endpoint))
   const hasKeys =
     former.peers.length > 0
       ? former.peers.some(({ publicKey }) => publicKey !== undefined)
-      : options.keys === true || !isLocal
+      : !isTls && (options.keys === true || !isLocal)
   const write = (publicKeys?: ReadonlyMap<Pid, string>): Promise<void> => {
     const added = joining.map((peer) => ({ ...peer, publicKey: publicKeys?.get(peer.pid) }))
     const config = { ...former, cluster, peers: [...former.peers, ...added] }
     return replaceFile(path, `${JSON.stringify(config, undefined, 2)}\n`)
   }
   const pids = joining.map(({ pid }) => pid)
-  await (hasKeys ? createKeyFiles(pids, dir, write) : write())
+  if (tlsDir !== undefined) await createCertificates(cluster, pids, tlsDir, write)
+  else await (hasKeys ? createKeyFiles(pids, dir, write) : write())
   const nodes = peers.map(({ pid, endpoint }, index): NewNode => {
     const node = { pid, endpoint, host: hosts[index] ?? LOCAL_HOST }
+    if (tlsDir !== undefined) return { ...node, ...certificateOf(tlsDir, pid) }
     return hasKeys ? { ...node, keyFile: keyFileOf(dir, pid) } : node
   })
-  const start = nodes.flatMap((node) => (isLocal ? [upCommand(path, node)] : remote(path, node)))
+  const start = nodes.flatMap((node) =>
+    isLocal
+      ? [upCommand(path, node)]
+      : isTls
+        ? remoteWithTls(path, node, former)
+        : remote(path, node),
+  )
   const next = [...copies(path, former.peers, hosts), ...start]
   if (json) console.log(jsonLine({ config: path, cluster, nodes, next }))
   else for (const line of summary(path, nodes, next, isLocal)) console.log(escapeText(line))
   if (json || isLocal || !hasClients) return
-  const keys = CLIENT_PIDS.map((pid) => keyFileOf(dir, pid)).join(' and ')
+  const keys = CLIENT_PIDS.map((pid) =>
+    isTls ? join(dir, `node-${pid}.*`) : keyFileOf(dir, pid),
+  ).join(' and ')
   console.log(`\n${escapeText(`The store commands run on ${hosts[0]}: copy ${keys} there too.`)}`)
 }
 
 /** Returns the config that the new nodes join; one without peers where it is new. */
 async function formerConfig(
   path: string,
-  { cluster, add = false, force = false }: InitOptions,
+  { cluster, tls, dir, add = false, force = false }: InitOptions,
 ): Promise<ListConfig> {
   if (add) {
     await readConfig(path)
@@ -157,7 +200,15 @@ async function formerConfig(
     const advice = 'add --hosts to it with --add, name another file, or replace it with --force'
     throw new CommandError(`${path} exists: ${advice}`)
   }
-  return cluster === undefined ? { peers: [] } : { cluster, peers: [] }
+  const files = certificateFilesIn(
+    isAbsolute(dir) && !isAbsolute(path) ? dir : relative(dirname(path), dir),
+  )
+  return { ...(cluster !== undefined && { cluster }), ...(tls && { tls: files }), peers: [] }
+}
+
+function certificateOf(directory: string, pid: Pid): Pick<NewNode, 'certFile' | 'keyFile'> {
+  const { certFile, keyFile } = certificateFilesIn(directory)
+  return { certFile: withPid(certFile, pid), keyFile: withPid(keyFile, pid) }
 }
 
 /** Keys are created when everything else is right. */
@@ -167,6 +218,7 @@ function withoutKey(peer: MemberConfig): MemberConfig {
 
 /** The peers of a config: one per host, at `port` or the next port that is free on that host. */
 function peersOn(
+  scheme: string,
   hosts: readonly string[],
   port: number | undefined,
   former: readonly MemberConfig[],
@@ -179,29 +231,33 @@ function peersOn(
     do pid++
     while (pids.has(pid))
     let own = port ?? firstPort(host, nodes)
-    const endpointAt = (): string => `tcp://${isIPv6(host) ? `[${host}]` : host}:${own}`
+    const endpointAt = (): string => `${scheme}://${isIPv6(host) ? `[${host}]` : host}:${own}`
     while (taken.has(endpointAt())) own++
     const endpoint = endpointAt()
     taken.add(endpoint)
     // A socket binds to addresses, not to names.
-    const bind = isIP(host) === 0 && !isLoopback(endpoint) ? { bind: `tcp://*:${own}` } : {}
+    const bind = isIP(host) === 0 && !isLoopback(endpoint) ? { bind: `${scheme}://*:${own}` } : {}
     return { pid, endpoint, ...bind }
   })
 }
 
-function clientsOn(host: string, nodes: readonly MemberConfig[]): readonly MemberConfig[] {
+function clientsOn(
+  scheme: string,
+  host: string,
+  nodes: readonly MemberConfig[],
+): readonly MemberConfig[] {
   const first = firstPort(host, nodes)
   const fits = first + CLIENT_PORT_OFFSET + nodes.length < PORT_MAX
   const port = first + (fits ? CLIENT_PORT_OFFSET : -CLIENT_PORT_OFFSET)
-  const peers = peersOn([host, host], port, nodes)
+  const peers = peersOn(scheme, [host, host], port, nodes)
   return peers.map((peer, index) => ({ ...peer, pid: CLIENT_PIDS[index] as Pid, occasional: true }))
 }
 
 /** The lowest port that the config uses on this host, or else on any host. */
 function firstPort(host: string, former: readonly MemberConfig[]): number {
   const all = former.flatMap(({ endpoint }) => {
-    const parsed = parseEndpoint(endpoint)
-    return parsed?.scheme === 'tcp' ? [parsed] : []
+    const parsed = parseHostEndpoint(endpoint)
+    return parsed !== undefined ? [parsed] : []
   })
   const here = all.filter((one) => one.host === host || one.host === `[${host}]`)
   const ports = (here.length > 0 ? here : all).map(({ port }) => Number(port))
@@ -216,8 +272,8 @@ async function exists(path: string): Promise<boolean> {
 }
 
 /** The command that starts a node in the current directory. */
-function upCommand(path: string, { pid, keyFile }: NewNode): string {
-  const key = keyFile === undefined ? '' : ` --key ${quoted(keyFile)}`
+function upCommand(path: string, { pid, keyFile, certFile }: NewNode): string {
+  const key = keyFile === undefined || certFile !== undefined ? '' : ` --key ${quoted(keyFile)}`
   return `${programName()} up ${quoted(path)} ${pid}${key}`
 }
 
@@ -228,8 +284,8 @@ function copies(
   hosts: readonly string[],
 ): readonly string[] {
   const others = former.flatMap(({ endpoint }) => {
-    const parsed = isLoopback(endpoint) ? undefined : parseEndpoint(endpoint)
-    return parsed?.scheme === 'tcp' && !hosts.includes(parsed.host) ? [parsed.host] : []
+    const parsed = isLoopback(endpoint) ? undefined : parseHostEndpoint(endpoint)
+    return parsed !== undefined && !hosts.includes(parsed.host) ? [parsed.host] : []
   })
   return [...new Set(others)].map((host) => `scp ${quoted(path)} ${quoted(host)}:`)
 }
@@ -244,17 +300,36 @@ function remote(path: string, { pid, host, keyFile = '' }: NewNode): readonly st
   ]
 }
 
+/** As `remote`; the files go where the config expects them. */
+function remoteWithTls(path: string, node: NewNode, { tls }: ListConfig): readonly string[] {
+  const { pid, host, certFile, keyFile = '' } = node
+  const target = isIPv6(host) ? `[${host}]` : host
+  const start = [
+    `scp ${quoted(path)} ${quoted(`${target}:`)}`,
+    `ssh -t ${quoted(host)} npx rx-cluster up ${quoted(basename(path))} ${pid}`,
+  ]
+  if (certFile === undefined) return start
+  const folder = dirname(tls?.caFile ?? '')
+  const files = [certificateFilesIn(dirname(certFile)).caFile, certFile, keyFile].map(quoted)
+  return [
+    `ssh ${quoted(host)} mkdir -p ${quoted(quoted(folder))}`,
+    `scp ${files.join(' ')} ${quoted(`${target}:${folder}/`)}`,
+    ...start,
+  ]
+}
+
 function summary(
   path: string,
   nodes: readonly NewNode[],
   next: readonly string[],
   isLocal: boolean,
 ): readonly string[] {
-  const { keyFile } = nodes[0] ?? {}
+  const { keyFile, certFile } = nodes[0] ?? {}
+  const secrets = certFile === undefined ? 'secret keys' : 'certificates and keys'
   const count = `${nodes.length} new ${nodes.length === 1 ? 'node' : 'nodes'}`
   return [
     `${path} has ${count}.`,
-    ...(keyFile === undefined ? [] : [`Their secret keys are in ${dirname(keyFile)}.`]),
+    ...(keyFile === undefined ? [] : [`Their ${secrets} are in ${dirname(keyFile)}.`]),
     '',
     isLocal
       ? 'Start each in a terminal of its own, and type a line into one of them:'

@@ -9,6 +9,15 @@ import { generateClusterSecret } from '../keys/cluster-secret.ts'
 import { generateKeyPair } from '../keys/x25519.ts'
 import { listsKeys } from '../config/node-keys.ts'
 import { readConfig, readConfigJson } from '../config/read-config.ts'
+import { existsSync } from 'node:fs'
+import {
+  certificateDirectory,
+  certificateFilesIn,
+  createCertificates,
+} from './certificate-files.ts'
+import { namedNodes } from './check/named-nodes.ts'
+import { transportOf } from '../model/endpoint.ts'
+import { withPid } from '../keys/certificate-names.ts'
 
 const HELP = `
 Examples:
@@ -18,7 +27,8 @@ Examples:
 
 Without --cluster and --shared, it creates one pair: the public key goes to stdout, the secret key
 into a file. With --cluster, it creates a pair for every pid, and prints the config with the public
-keys. With --shared, it creates one secret, from which the keys of all pids follow.
+keys. With --shared, it creates one secret, from which the keys of all pids follow. For a
+config with tls:// endpoints, --cluster creates the certificates that are missing.
 
 With --json, stdout is one JSON object: with keyFile and publicKey of the pair; with secretFile,
 where --shared is given; or with nodes (pid, keyFile, publicKey) and the config with their keys.
@@ -95,11 +105,13 @@ async function createShared(path: string): Promise<Created> {
 }
 
 /** Creates a pair per pid. */
-async function createAll(
-  configPath: string,
-  { dir = 'keys', write = false }: KeygenOptions,
-): Promise<Created> {
+async function createAll(configPath: string, options: KeygenOptions): Promise<Created> {
+  const { dir = 'keys', write = false } = options
   const config = await readConfig(configPath)
+  if (namedNodes(config).some(({ bind }) => transportOf(bind) === 'tls')) {
+    if (options.dir === undefined) return createMissingCertificates(configPath, config)
+    throw new CommandError(`${configPath} names the directory of its certificates: leave out --dir`)
+  }
   requireList(configPath, config)
   let text = ''
   let nodes: readonly object[] = []
@@ -112,6 +124,30 @@ async function createAll(
   })
   const note = `the secret keys of ${config.members.size} nodes are in ${dir}`
   return { result: { nodes, config: JSON.parse(text) }, text: write ? '' : text, note }
+}
+
+async function createMissingCertificates(path: string, config: Config): Promise<Created> {
+  const directory = certificateDirectory(config.tls)
+  if (directory === undefined || config.self !== undefined) {
+    const tls = JSON.stringify(certificateFilesIn('keys'))
+    throw new CommandError(`${path} must name its members, and files such as "tls": ${tls}`)
+  }
+  const { certFile, keyFile } = certificateFilesIn(directory)
+  const nodes = [...config.members.keys()]
+    .map((pid) => ({ pid, certFile: withPid(certFile, pid), keyFile: withPid(keyFile, pid) }))
+    .filter((node) => !existsSync(node.certFile))
+  if (nodes.length === 0) {
+    throw new CommandError(
+      `every node has a certificate in ${directory}: to renew one, remove it and its key`,
+    )
+  }
+  const pids = nodes.map(({ pid }) => pid)
+  await createCertificates(config.cluster, pids, directory)
+  return {
+    result: { nodes },
+    text: '',
+    note: `${directory} has new certificates for: ${pids.join(', ')}`,
+  }
 }
 
 function requireList(path: string, config: Config): void {

@@ -7,7 +7,8 @@ import {
   isAnyHost,
   isLoopback,
   normalizeEndpoint,
-  parseEndpoint,
+  parseHostEndpoint,
+  provesPids,
 } from '../model/endpoint.ts'
 import { publicKeyProblems, publicKeyTexts } from '../keys/peer-keys.ts'
 import { formatKey } from '../keys/key-text.ts'
@@ -17,6 +18,7 @@ import { frozenMap } from '../base/frozen-map.ts'
 import { memberFor } from './computed-form.ts'
 import { describeValue, formatPath } from '../base/describe-value.ts'
 import { unknownKeys } from '../base/unknown-keys.ts'
+import { mixedSchemes } from './scheme-problems.ts'
 
 /** What to do where a node without keys would be reached, or would reach other machines. */
 export const WITHOUT_KEYS =
@@ -152,7 +154,8 @@ function listenerProblems(
   const { pid, endpoint, publicKey, occasional = false } = listener
   const error = describeEndpointError(listener, rules, taken.pidByEndpoint)
   const problems = error === undefined ? [] : [`${path}.endpoint: ${error}`]
-  if (error === undefined && !rules.keys && !rules.insecure && !isLoopback(endpoint)) {
+  const mayBeRemote = rules.keys !== undefined || rules.insecure || provesPids(rules.bind)
+  if (error === undefined && !mayBeRemote && !isLoopback(endpoint)) {
     const found = `got ${describeValue(endpoint)}, but there are no keys`
     problems.push(`${path}.endpoint: expected one of this machine, ${found}: ${WITHOUT_KEYS}`)
   }
@@ -265,6 +268,8 @@ function describeEndpointError(
   if (typeof endpoint !== 'string') return `expected an endpoint, got ${describeValue(endpoint)}`
   const { error, normalized } = checkEndpoint(endpoint)
   if (error !== undefined) return `expected ${error.expected}, got ${error.got}`
+  const mixed = mixedSchemes(endpoint, rules.bind)
+  if (mixed !== undefined) return mixed
   if (isOwnEndpoint(normalized, rules)) {
     const got = `got ${describeValue(endpoint)}, where this node itself listens`
     return `expected the endpoint of ${pid === undefined ? 'another node' : `peer ${pid}`}, ${got}`
@@ -288,6 +293,6 @@ function isOwnEndpoint(normalized: string, { pid, bind, members }: PeerRules): b
   if (bound === normalized) return true
   const port = bound.slice(bound.lastIndexOf(':'))
   if (!normalized.endsWith(port)) return false
-  const parsed = parseEndpoint(bound)
-  return parsed?.scheme === 'tcp' && isAnyHost(parsed.host) && isLoopback(normalized)
+  const parsed = parseHostEndpoint(bound)
+  return parsed !== undefined && isAnyHost(parsed.host) && isLoopback(normalized)
 }

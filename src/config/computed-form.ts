@@ -47,7 +47,7 @@ function addressPrefix(use: EndpointUse): t.Type<string, unknown> {
   const example = use === 'bind' ? 'tcp://*:' : 'tcp://127.0.0.1:'
   const name = `an address up to its port, such as ${JSON.stringify(example)}`
   const validate = (text: string): string | undefined => {
-    const lacksColon = text.startsWith('tcp:') && !text.endsWith(':')
+    const lacksColon = /^(tcp|tls):/.test(text) && !text.endsWith(':')
     if (!lacksColon && endpointError(`${text}1`, use) === undefined) return undefined
     return `expected ${name}, got ${describeValue(text)}`
   }
@@ -100,7 +100,7 @@ export function addressErrors(config: Readonly<Record<string, unknown>>): string
 
 function addressError(text: string, start: number, pid: Pid, use: EndpointUse): string | undefined {
   const number = start + pid
-  if (text.startsWith('tcp:') && (number < 1 || number > PORT_MAX)) {
+  if (/^(tcp|tls):/.test(text) && (number < 1 || number > PORT_MAX)) {
     const expected = `startAddress + pid to be a port from 1 to ${PORT_MAX}`
     return `expected ${expected}, got ${start} + ${pid} = ${number}`
   }

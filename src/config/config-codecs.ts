@@ -2,10 +2,12 @@
 import * as t from 'io-ts'
 import { EXPECTED_ENDPOINT, type EndpointUse, endpointError } from '../model/endpoint.ts'
 import type { Hardening } from '../model/hardening.ts'
-import { strictObject } from './strict-object.ts'
+import { isRecord, strictObject } from './strict-object.ts'
 import type { OnRestart, Overflow } from '../model/limits.ts'
 import { publicKeyProblems } from '../keys/peer-keys.ts'
 import { PID_MAX, type Pid, isPid } from '../model/pid.ts'
+import type { TlsConfig } from '../model/tls.ts'
+import { isIdentityPattern } from '../keys/certificate-names.ts'
 
 /** The longest delay of a timer: 24 days. */
 const TIMER_MS_MAX = 2 ** 31 - 1
@@ -108,6 +110,25 @@ export const PUBLIC_KEY_FIELD: t.Type<string | readonly string[], unknown> = new
   t.identity,
 )
 
+const PEM_PATH = refinement<string>(
+  'the path of a PEM file',
+  (value) => typeof value === 'string' && value !== '' && !value.includes('-----BEGIN'),
+)
+
+/** The fields of the setting `tls`. All are optional. */
+export const TLS_FIELDS = {
+  caFile: PEM_PATH,
+  certFile: PEM_PATH,
+  keyFile: PEM_PATH,
+  identity: refinement<TlsConfig['identity']>(
+    'a name with one {pid} or {ordinal}, or an object of pids by name',
+    (value) =>
+      typeof value === 'string'
+        ? isIdentityPattern(value)
+        : isRecord(value) && Object.keys(value).length > 0 && Object.values(value).every(isPid),
+  ),
+}
+
 /** The fields of every form of the file. */
 export const COMMON_FIELDS = {
   ...LIMIT_FIELDS,
@@ -119,6 +140,7 @@ export const COMMON_FIELDS = {
   ),
   insecure: INSECURE_FIELD,
   hardened: HARDENED_FIELD,
+  tls: strictObject('an object { caFile, certFile, keyFile, identity? }', {}, TLS_FIELDS),
 }
 
 function oneOf<A extends string>(...words: readonly A[]): t.Type<A, unknown> {

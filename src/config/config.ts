@@ -4,6 +4,7 @@ import type { Hardening } from '../model/hardening.ts'
 import type { Limits } from '../model/limits.ts'
 import type { Peer, Peers } from '../model/peer.ts'
 import type { Pid } from '../model/pid.ts'
+import type { TlsConfig } from '../model/tls.ts'
 
 /** A process that the config names. */
 export interface Member extends Peer {
@@ -23,6 +24,7 @@ export interface Config extends Limits {
   /** Allows nodes to bind and connect beyond this machine without keys. */
   readonly insecure: boolean
   readonly hardened?: boolean | Hardening | undefined
+  readonly tls?: TlsConfig | undefined
 }
 
 /** Computes the address of any pid: a handle, followed by `startAddress + pid`. */
@@ -44,6 +46,7 @@ export interface NodeConfig extends Limits {
   readonly members: ReadonlyMap<Pid, Member>
   readonly insecure: boolean
   readonly hardened?: boolean | Hardening | undefined
+  readonly tls?: TlsConfig | undefined
   /** The keys of the node and of its peers; undefined where the cluster has none. */
   readonly keys?: KeyRing | undefined
 }

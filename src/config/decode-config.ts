@@ -12,6 +12,7 @@ import { DEFAULT_LIMITS } from '../model/limits.ts'
 import { frozenMap } from '../base/frozen-map.ts'
 import { isLeft } from 'fp-ts/lib/Either.js'
 import { currentLimits } from '../deprecated/hooks/names.ts'
+import { schemeProblems } from './scheme-problems.ts'
 
 /** Names the whole file in messages. */
 const ROOT_PATH = 'config'
@@ -110,7 +111,7 @@ function createConfig(
   { $schema: _schema, ...common }: CommonFields,
   ofForm: Pick<Config, 'addressing' | 'self'> = {},
 ): Config {
-  return Object.freeze({
+  const config = Object.freeze({
     ...DEFAULT_LIMITS,
     cluster: 'default',
     insecure: false,
@@ -118,6 +119,9 @@ function createConfig(
     members: frozenMap(members.map((member) => [member.pid, Object.freeze(member)] as const)),
     ...ofForm,
   })
+  const problems = schemeProblems(config)
+  if (problems.length > 0) throw invalidConfig(problems)
+  return config
 }
 
 function hasKey(json: Readonly<Record<string, unknown>>, key: string): boolean {

@@ -45,6 +45,8 @@ export interface DnsOptions extends SteadyOptions {
    * Their targets become the hosts of the peers. Default: the addresses of the name are the peers.
    */
   readonly srv?: string | undefined
+  /** The scheme of the peers. Default: that of the node whose `peers` subscribe, or `tcp`. */
+  readonly scheme?: 'tcp' | 'tls' | undefined
   /** The port of all peers. Default: the one of each SRV record. */
   readonly port?: number | undefined
   /**
@@ -83,6 +85,7 @@ const OPTIONS = {
   optional: {
     ...STEADY_OPTIONS,
     srv: A_SERVICE,
+    scheme: oneOf('tcp', 'tls'),
     port: integerFrom({ min: 1, max: PORT_MAX }),
     pid: anyOf(oneOf('ordinal', 'ipv4'), A_FUNCTION),
     everyMs: numberFrom({ min: 1 }),
@@ -103,7 +106,7 @@ const OPTIONS = {
  * An answer that fails, or that is empty, changes nothing: `events` emits `discovery-failed` once,
  * until the name can be looked up again. Peers leave as `steady` says. Records without a pid are
  * left out, and reported. The records hold no public keys, so beyond one machine the cluster needs
- * a `clusterSecret`.
+ * a `clusterSecret` or TLS.
  *
  * The source is RFC 2782 for SRV records, and the DNS specification of Kubernetes for those of a
  * headless Service.
@@ -138,10 +141,11 @@ export function dns(name: string, options: DnsOptions): Observable<Peers> {
   const answers = new PeerSource((node) => {
     const reports = new SourceReports(node)
     const recordReports = new SourceReports(node)
+    const scheme = options.scheme ?? node?.scheme ?? 'tcp'
     const merge = mergerOf(recordReports)
     const ask = (): Observable<Peers> =>
       defer(records).pipe(
-        map((found) => merge(peersOf(query, found, rule, recordReports))),
+        map((found) => merge(peersOf(query, scheme, found, rule, recordReports))),
         // The option `pid` may throw, too.
         catchError((cause: unknown) => throwError(() => failure(query, cause))),
       )
@@ -169,6 +173,7 @@ function pidRule({ srv, pid = srv === undefined ? 'ipv4' : 'ordinal' }: DnsOptio
 /** Returns the peers of the records that have a pid, and reports the others. */
 function peersOf(
   name: string,
+  scheme: string,
   records: readonly DnsRecord[],
   rule: PidRule,
   reports: SourceReports,
@@ -177,7 +182,8 @@ function peersOf(
   const peers = records.flatMap((record) => {
     const { host, port } = record
     const pid: unknown = rule.of(record)
-    if (isPid(pid)) return [{ pid, endpoint: `tcp://${isIPv6(host) ? `[${host}]` : host}:${port}` }]
+    if (isPid(pid))
+      return [{ pid, endpoint: `${scheme}://${isIPv6(host) ? `[${host}]` : host}:${port}` }]
     if (pid !== undefined) issues.push(`${host}: expected a pid, got ${describeValue(pid)}`)
     else if (rule.lack !== undefined) issues.push(`${host}: ${rule.lack}`)
     return []

@@ -74,21 +74,25 @@ export function requireOne(names: readonly string[]): void {
 }
 
 async function readSecretKey(path: string | URL): Promise<Secrets> {
-  const secretKey = await readSecretFile(path, 'KEY_INVALID')
+  const secretKey = await readKeyFile(path, 'KEY_INVALID')
   if (parseKey(secretKey) !== undefined) return { secretKey }
   const problem = secretKeyProblem(`the file ${nameOf(path)}`, secretKey)
   throw new ClusterError('KEY_INVALID', problem)
 }
 
 async function readClusterSecret(path: string | URL): Promise<Secrets> {
-  const clusterSecret = await readSecretFile(path, 'CLUSTER_SECRET_INVALID')
+  const clusterSecret = await readKeyFile(path, 'CLUSTER_SECRET_INVALID')
   if (parseClusterSecret(clusterSecret) !== undefined) return { clusterSecret }
   const problem = clusterSecretProblem(`the file ${nameOf(path)}`, clusterSecret)
   throw new ClusterError('CLUSTER_SECRET_INVALID', problem)
 }
 
 /** Returns the text of a file, without the white space around it. */
-async function readSecretFile(path: string | URL, invalid: ErrorCode): Promise<string> {
+export async function readKeyFile(
+  path: string | URL,
+  invalid: ErrorCode,
+  { bytesMax = FILE_BYTES_MAX, isPublic = false } = {},
+): Promise<string> {
   let file: FileHandle | undefined
   try {
     // A pipe without a writer must not block the start. Symbolic links are followed.
@@ -96,14 +100,17 @@ async function readSecretFile(path: string | URL, invalid: ErrorCode): Promise<s
     // The mode is that of the file which is read, even if the path changes meanwhile.
     const stats = await file.stat()
     if (!stats.isFile()) throw unreadable(path, 'it is not a regular file')
-    if (process.platform !== 'win32') checkMode(path, stats.mode)
-    const buffer = new Uint8Array(FILE_BYTES_MAX)
-    const { bytesRead } = await file.read(buffer, 0, FILE_BYTES_MAX, 0)
+    if (process.platform !== 'win32' && !isPublic) checkMode(path, stats.mode)
+    const buffer = new Uint8Array(Math.min(bytesMax, Math.max(FILE_BYTES_MAX, stats.size)))
+    const { bytesRead } = await file.read(buffer, 0, buffer.length, 0)
     const { text, problem } = decodeUtf8(buffer.subarray(0, bytesRead))
     if (text !== undefined) return text.trim()
     // The byte may be part of a binary secret.
     const reason = problem.replace(/byte 0x\w+/, 'this')
-    throw new ClusterError(invalid, `the file ${nameOf(path)} has no secret: ${reason}`)
+    throw new ClusterError(
+      invalid,
+      `the file ${nameOf(path)} has no ${isPublic ? 'PEM text' : 'secret'}: ${reason}`,
+    )
   } catch (error) {
     if (error instanceof ClusterError) throw error
     throw unreadable(path, error)

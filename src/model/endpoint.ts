@@ -4,11 +4,28 @@ import { describeText } from '../base/describe-value.ts'
 /** A node binds one endpoint, its peers connect to one. */
 export type EndpointUse = 'bind' | 'connect'
 
+/** An endpoint with a host. Port 0 lets the system choose. */
+export interface HostEndpoint {
+  readonly scheme: 'tcp' | 'tls'
+  readonly host: string
+  readonly port: number
+}
+
 /** A parsed endpoint. */
-export type Endpoint =
-  /** Port 0 lets the system choose. */
-  | { readonly scheme: 'tcp'; readonly host: string; readonly port: number }
-  | { readonly scheme: 'ipc' | 'inproc'; readonly name: string }
+export type Endpoint = HostEndpoint | { readonly scheme: 'ipc' | 'inproc'; readonly name: string }
+
+/** The built-in transports. All endpoints of a cluster belong to one. */
+export type TransportKind = 'zmq' | 'tls'
+
+/** Returns the transport that the scheme of an endpoint selects. */
+export function transportOf(endpoint: string): TransportKind {
+  return endpoint.startsWith('tls://') ? 'tls' : 'zmq'
+}
+
+/** Returns whether the transport of an endpoint authenticates nodes itself, without keys. */
+export function provesPids(endpoint: string): boolean {
+  return transportOf(endpoint) !== 'zmq'
+}
 
 /** Why a text is not a usable endpoint. */
 export interface EndpointError {
@@ -30,17 +47,23 @@ const ANY_HOSTS = new Set(['*', '0.0.0.0', '[::]'])
 
 /** Parses an endpoint; undefined where the text is none. A port may exceed `PORT_MAX`. */
 export function parseEndpoint(text: string): Endpoint | undefined {
-  const [, scheme, name = ''] = /^(tcp|ipc|inproc):\/\/([^\p{Cc}]+)$/u.exec(text) ?? []
-  if (scheme === 'tcp') return parseTcp(name)
+  const [, scheme, name = ''] = /^(tcp|tls|ipc|inproc):\/\/([^\p{Cc}]+)$/u.exec(text) ?? []
+  if (scheme === 'tcp' || scheme === 'tls') return parseHost(scheme, name)
   if (scheme === 'ipc' && utf8Length(name) <= IPC_PATH_BYTES_MAX) return { scheme, name }
   if (scheme === 'inproc' && utf8Length(name) <= INPROC_NAME_BYTES_MAX) return { scheme, name }
   return undefined
 }
 
+/** Parses an endpoint with a host; undefined for any other text. */
+export function parseHostEndpoint(text: string): HostEndpoint | undefined {
+  const parsed = parseEndpoint(text)
+  return parsed !== undefined && 'host' in parsed ? parsed : undefined
+}
+
 /** Formats a parsed endpoint. */
 export function formatEndpoint(endpoint: Endpoint): string {
-  if (endpoint.scheme !== 'tcp') return `${endpoint.scheme}://${endpoint.name}`
-  return `tcp://${endpoint.host}:${endpoint.port}`
+  if ('name' in endpoint) return `${endpoint.scheme}://${endpoint.name}`
+  return `${endpoint.scheme}://${endpoint.host}:${endpoint.port}`
 }
 
 /** Returns why a text is no endpoint for this use; undefined where it is one. */
@@ -48,7 +71,7 @@ export function endpointError(text: string, use: EndpointUse): EndpointError | u
   const got = describeText(text, SHOWN_LENGTH_MAX)
   const endpoint = parseEndpoint(text)
   if (endpoint === undefined) return syntaxError(text, got)
-  if (endpoint.scheme !== 'tcp') {
+  if ('name' in endpoint) {
     if (use === 'bind' || endpoint.name !== '*') return undefined
     return { expected: `a name to connect to, in ${EXPECTED_ENDPOINT}`, got }
   }
@@ -73,7 +96,7 @@ export function isAnyHost(host: string): boolean {
 export function isLoopback(endpoint: string): boolean {
   const parsed = parseEndpoint(endpoint)
   if (parsed === undefined) return false
-  if (parsed.scheme !== 'tcp') return true
+  if ('name' in parsed) return true
   const host = parsed.host.toLowerCase()
   return host === 'localhost' || host === '[::1]' || /^127\.\d+\.\d+\.\d+$/.test(host)
 }
@@ -81,7 +104,7 @@ export function isLoopback(endpoint: string): boolean {
 /** Formats an endpoint so that equal ones have equal texts. */
 export function normalizeEndpoint(endpoint: string): string {
   const parsed = parseEndpoint(endpoint)
-  if (parsed?.scheme !== 'tcp') return endpoint
+  if (parsed === undefined || 'name' in parsed) return endpoint
   return formatEndpoint({ ...parsed, host: parsed.host.toLowerCase() })
 }
 
@@ -98,13 +121,13 @@ function syntaxError(text: string, got: string): EndpointError {
   return { expected: `${kind} of at most ${bytesMax} bytes`, got: `${bytes} bytes in ${got}` }
 }
 
-function parseTcp(text: string): Endpoint | undefined {
+function parseHost(scheme: HostEndpoint['scheme'], text: string): Endpoint | undefined {
   const [, host, port] =
     /^(\[[\da-f:.]+(?:%[\w.-]+)?\]|[^\s:[\];/"]+):(\d{1,9}|\*)$/i.exec(text) ?? []
   if (host === undefined || port === undefined) return undefined
   const numbers = /^\d+\.\d+\.\d+\.\d+$/.test(host) ? host.split('.') : []
   if (numbers.some((number) => Number(number) > 255)) return undefined
-  return { scheme: 'tcp', host, port: port === '*' ? 0 : Number(port) }
+  return { scheme, host, port: port === '*' ? 0 : Number(port) }
 }
 
 function utf8Length(text: string): number {

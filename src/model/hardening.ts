@@ -1,5 +1,5 @@
 /** The setting `hardened`: a node checks connections before libzmq reads them. */
-import { isLoopback } from './endpoint.ts'
+import { isLoopback, provesPids } from './endpoint.ts'
 
 /** The limits of a hardened node. */
 export interface Hardening {
@@ -24,7 +24,7 @@ export interface HardeningSettings {
 
 /**
  * Returns the limits of a node; undefined where it is not hardened. By default it is where it has
- * keys and other machines can reach it: without keys they could join, whatever the limits.
+ * keys or TLS and other machines can reach it: without them they could join, whatever the limits.
  */
 export function hardeningOf({
   hardened,
@@ -32,7 +32,7 @@ export function hardeningOf({
   members,
   keys,
 }: HardeningSettings): Hardening | undefined {
-  const setting = hardened ?? (keys !== undefined && !isLoopback(bind))
+  const setting = hardened ?? ((keys !== undefined || provesPids(bind)) && !isLoopback(bind))
   if (setting === false) return undefined
   if (setting !== true) return setting
   // All members may be behind one proxy.

@@ -60,6 +60,17 @@ export interface Stats extends Counters {
   readonly channels?: ReadonlyMap<string, Stats> | undefined
   /** Absent until the node uses streams, services, topics or presence. */
   readonly flow?: FlowStats | undefined
+  /** Absent unless the node uses TLS. */
+  readonly certificate?: CertificateStats | undefined
+}
+
+/** The certificate that a node presents. Times are in milliseconds since 1970. */
+export interface CertificateStats {
+  readonly expiresAtMs: number
+  /** The earliest expiry of the CAs above it. */
+  readonly caExpiresAtMs: number
+  /** Why the present files cannot be used; the node keeps what it has loaded before. */
+  readonly reloadError?: string | undefined
 }
 
 /** The counters of streams, topics and presence. A request to `oneOf` counts as a stream. */

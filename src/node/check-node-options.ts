@@ -5,15 +5,23 @@ import {
   A_SCHEDULER,
   type OptionRules,
   type Rule,
+  anyOf,
   checkArgument,
   checkOptions,
   withMethods,
 } from '../model/check-arguments.ts'
 import type { Admit } from '../model/admission.ts'
 import { ClusterError } from '../model/cluster-error.ts'
-import { HARDENED_FIELD, INSECURE_FIELD, LIMIT_FIELDS } from '../config/config-codecs.ts'
+import {
+  HARDENED_FIELD,
+  INSECURE_FIELD,
+  LIMIT_FIELDS,
+  TLS_FIELDS,
+} from '../config/config-codecs.ts'
 import type { Environment } from '../ports/environment.ts'
 import type { NodeConfig } from '../config/config.ts'
+import { provesPids } from '../model/endpoint.ts'
+import type { TlsOptions } from '../model/tls.ts'
 
 const TRANSPORT = withMethods('a transport', 'bind', 'connect')
 const TEXT: Rule = { expected: 'text', accepts: (value) => typeof value === 'string' }
@@ -42,12 +50,20 @@ const COMMON_RULES: Readonly<Record<string, Rule>> = {
   admit: A_FUNCTION,
 }
 
+const TLS_RULES: OptionRules = {
+  optional: {
+    ...Object.fromEntries(Object.entries(TLS_FIELDS).map(([name, codec]) => [name, ruleOf(codec)])),
+    identity: anyOf(ruleOf(TLS_FIELDS.identity), A_FUNCTION),
+  },
+}
+
 const RULES: Readonly<Record<'createNode' | 'openNode', OptionRules>> = {
   createNode: {
     optional: {
       ...COMMON_RULES,
       secretKeyFile: PATH,
       clusterSecretFile: PATH,
+      tls: AN_OBJECT,
       transport: TRANSPORT,
     },
   },
@@ -70,11 +86,15 @@ const RULES: Readonly<Record<'createNode' | 'openNode', OptionRules>> = {
  */
 export function checkNodeOptions(
   call: keyof typeof RULES,
-  options: { readonly environment?: Environment | undefined },
+  options: {
+    readonly environment?: Environment | undefined
+    readonly tls?: TlsOptions | undefined
+  },
 ): void {
   checkArgument(call, 'options', options, AN_OBJECT)
   checkOptions(call, options, RULES[call])
-  const { environment } = options
+  const { environment, tls } = options
+  if (tls !== undefined) checkOptions(`${call}: tls`, tls, TLS_RULES)
   if (environment !== undefined) {
     checkArgument(call, 'environment.scheduler', environment.scheduler, A_SCHEDULER)
   }
@@ -83,6 +103,7 @@ export function checkNodeOptions(
 /** @throws ClusterError `INSECURE_ADMIT` where the pids of those that ask cannot be proven */
 export function checkAdmit(config: NodeConfig, admit: Admit | undefined): void {
   if (admit === undefined || config.keys !== undefined || config.insecure) return
+  if (provesPids(config.bind)) return
   const message =
     `node ${config.pid} adds those that ask it (the option admit, or a seed of --discover), but ` +
     'there are no keys, so that any process could join with any pid: give all nodes one secret ' +

@@ -1,5 +1,5 @@
-/** Opens a node over ZeroMQ, from a config file or an object, and waits until it listens. */
-import type { Config } from '../config/config.ts'
+/** Opens a node from a config file or an object, and waits until it listens. */
+import type { Config, NodeConfig } from '../config/config.ts'
 import type { ConfigInput } from '../config/config-input.ts'
 import type { ClusterNode } from './cluster-node.ts'
 import type { Pid } from '../model/pid.ts'
@@ -16,6 +16,9 @@ import { systemEnvironment } from '../ports/system.ts'
 import { readConfig } from '../config/read-config.ts'
 import { readSecrets } from '../keys/read-secrets.ts'
 import { type FormerOptions, currentNodeOptions } from '../deprecated/hooks/node.ts'
+import { checkTransport } from './check-transport.ts'
+import { credentialSourceOf } from '../config/tls-settings.ts'
+import { transportOf } from '../model/endpoint.ts'
 
 /** Node opens all files of the transport at once, and never again one that it could not open. */
 const DESCRIPTORS_TO_LOAD = 32
@@ -31,6 +34,7 @@ let sharedTransport: Promise<Transport> | undefined
  *   and the environment
  * @returns rejects with a `ClusterError`: `CONFIG_…` where the config is invalid,
  *   `PID_NOT_IN_CONFIG`, `INSECURE_BIND`, `INSECURE_CONNECT` or `INSECURE_ADMIT` without keys,
+ *   `CERTIFICATE_INVALID` where peers would refuse its TLS certificate,
  *   `KEY_…`, `KEYS_…` or `CLUSTER_SECRET_INVALID` where a secret cannot be used, `ADDRESS_IN_USE`
  *   where another process listens at the address, `BIND_FAILED`, `INVALID_ARGUMENT` for a pid or an
  *   option that is not valid, `TRANSPORT_UNAVAILABLE` where ZeroMQ cannot be loaded,
@@ -60,7 +64,7 @@ export async function createNode(
 ): Promise<ClusterNode> {
   const options = currentNodeOptions<NodeOptions>(given)
   checkNodeOptions('createNode', options)
-  const { transport, environment = systemEnvironment, admit, ...overrides } = options
+  const { transport, environment = systemEnvironment, admit, tls, ...overrides } = options
   const { secretKey, secretKeyFile, clusterSecret, clusterSecretFile, ...settings } = overrides
   const sources = { secretKey, secretKeyFile, clusterSecret, clusterSecretFile }
   const clusterConfig: Config =
@@ -71,7 +75,13 @@ export async function createNode(
   const secrets = await readSecrets(sources, process.env)
   const ownConfig = nodeConfig(clusterConfig, pid, { ...settings, ...secrets })
   checkAdmit(ownConfig, admit)
-  const node = openConfigured(ownConfig, environment, transport ?? (await loadZeromq()), { admit })
+  if (tls !== undefined && (transport !== undefined || transportOf(ownConfig.bind) !== 'tls')) {
+    const advice = 'it needs tls:// endpoints, and no option transport'
+    throw new ClusterError('KEYS_CONFLICT', `node ${pid} would ignore the option tls: ${advice}`)
+  }
+  const chosen = transport ?? (await loadTransport(ownConfig, options))
+  checkTransport(ownConfig, chosen)
+  const node = openConfigured(ownConfig, environment, chosen, { admit })
   try {
     await firstValueFrom(node.bound())
   } catch (error) {
@@ -79,6 +89,21 @@ export async function createNode(
     throw error
   }
   return node
+}
+
+/** Loads only the transport that the node's scheme selects. */
+async function loadTransport(config: NodeConfig, options: NodeOptions): Promise<Transport> {
+  const { tls, environment = systemEnvironment } = options
+  switch (transportOf(config.bind)) {
+    case 'zmq':
+      return loadZeromq()
+    case 'tls': {
+      const source = credentialSourceOf(config, tls, process.env)
+      requireDescriptorsToLoad()
+      const { tlsTransport } = await import('../transports/tls/tls-transport.ts')
+      return tlsTransport(source, (message) => environment.warn?.(message))
+    }
+  }
 }
 
 function loadZeromq(): Promise<Transport> {
@@ -89,12 +114,16 @@ function loadZeromq(): Promise<Transport> {
   return sharedTransport
 }
 
-async function importZeromq(): Promise<Transport> {
+function requireDescriptorsToLoad(): void {
   try {
     requireDescriptors(DESCRIPTORS_TO_LOAD)
   } catch (cause) {
     throw new ClusterError('DESCRIPTORS_EXHAUSTED', (cause as Error).message, { cause })
   }
+}
+
+async function importZeromq(): Promise<Transport> {
+  requireDescriptorsToLoad()
   try {
     const { zmqTransport } = await import('../transports/zmq/zmq-transport.ts')
     return zmqTransport()

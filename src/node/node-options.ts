@@ -6,6 +6,7 @@ import type { LimitOptions } from '../model/limits.ts'
 import type { Probe } from '../ports/probe.ts'
 import type { Transport } from '../ports/transport.ts'
 import type { FormerLimits } from '../deprecated/hooks/names.ts'
+import type { TlsOptions } from '../model/tls.ts'
 
 /**
  * Options of `createNode`: limits that override those of the config, the secret of the node, and
@@ -44,6 +45,11 @@ export interface NodeOptions extends LimitOptions, FormerLimits {
    */
   readonly clusterSecretFile?: string | URL | undefined
   /**
+   * The certificates for `tls://` endpoints. Each field overrides its variable, such as
+   * RX_CLUSTER_TLS_CERT_FILE, which overrides the config.
+   */
+  readonly tls?: TlsOptions | undefined
+  /**
    * Decides about each process that asks this node for the members, with `askMembers`, and is no
    * peer. Default: all are refused.
    *
@@ -53,14 +59,17 @@ export interface NodeOptions extends LimitOptions, FormerLimits {
    * node, processes with any key can connect while there is this option.
    */
   readonly admit?: Admit | undefined
-  /** Moves the frames of the node. Default: ZeroMQ, one instance per process. */
+  /** Moves the frames of the node. Default: TLS for `tls://` endpoints, otherwise ZeroMQ. */
   readonly transport?: Transport | undefined
   /** Time and random numbers. Default: those of the system. */
   readonly environment?: Environment | undefined
 }
 
 /** Options of `openNode`, which reads no files and no variables. */
-export interface OpenNodeOptions extends Omit<NodeOptions, 'secretKeyFile' | 'clusterSecretFile'> {
+export interface OpenNodeOptions extends Omit<
+  NodeOptions,
+  'secretKeyFile' | 'clusterSecretFile' | 'tls'
+> {
   /** Moves the frames of the node. Nodes of one process that share it share their links. */
   readonly transport: Transport
   /** Is called for every envelope that the node sends, gives up and receives. */

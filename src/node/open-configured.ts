@@ -244,6 +244,8 @@ class OpenNode implements ClusterNode {
     const { inbox, dispatcher } = this.#main
     const main = this.#main.stats(inbox.lateReplies, dispatcher.copied, this.#lagMs)
     const stats = aliased(main, { unheard: 'unobserved' })
+    const certificate = this.#asker.transport.certificate?.()
+    if (certificate !== undefined) Object.assign(stats, { certificate })
     const open = [...this.#channels.open]
     if (open.length === 0) return stats
     const channels = new Map(open.map(([name, channel]) => [name, channel.stats()]))

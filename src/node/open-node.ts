@@ -17,6 +17,7 @@ import {
   currentProbe,
   isFormerOpen,
 } from '../deprecated/hooks/node.ts'
+import { checkTransport } from './check-transport.ts'
 
 /**
  * Opens node `pid` of a cluster synchronously, over any transport. It binds and dials from now on;
@@ -48,7 +49,9 @@ export function openNode(
   if (isFormerOpen(args)) {
     const [environment, own, transport, probe] = args
     const hooks = { probe: probe && currentProbe(probe) }
-    return openConfigured(currentNodeConfig(own), currentEnvironment(environment), transport, hooks)
+    const current = currentNodeConfig(own)
+    checkTransport(current, transport)
+    return openConfigured(current, currentEnvironment(environment), transport, hooks)
   }
   const [config, pid] = args
   const options = currentNodeOptions<OpenNodeOptions>(args[2])
@@ -62,6 +65,7 @@ export function openNode(
   const clusterConfig = isConfig(config) ? config : decodeConfig(config)
   const ownConfig = nodeConfig(clusterConfig, pid, overrides)
   checkAdmit(ownConfig, admit)
+  checkTransport(ownConfig, transport)
   return openConfigured(ownConfig, environment, transport, { probe, admit })
 }
 

@@ -28,6 +28,7 @@ import { describeValue } from '../base/describe-value.ts'
 import { isMap } from '../base/is-map.ts'
 import { isPid, textPidAdvice } from '../model/pid.ts'
 import type { Channels } from './channels/channels.ts'
+import { parseHostEndpoint } from '../model/endpoint.ts'
 
 /** The parts of a node that follow its peers, and those that limit them. */
 export interface PeersParts {
@@ -81,6 +82,7 @@ export class PeersSubject extends LazySubject<Peers> {
   /** What sources of peers look for in their subscriber. */
   get [DISCOVERING_NODE](): DiscoveringNode {
     return {
+      scheme: parseHostEndpoint(this.#parts.rules.bind)?.scheme,
       links: this.#parts.channels.main.linkStates.published,
       closing: this.#parts.shutdown.started,
       report: (event) => this.#reportDiscovery(event),

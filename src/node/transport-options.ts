@@ -12,14 +12,16 @@ import { channelOfHello } from '../protocol/wire/decode-frame.ts'
  */
 const FRAME_OVERHEAD_BYTES = 2 ** 20
 
+type NodeSettings = HardeningSettings & NonNullable<TransportOptions['self']>
+
 /** Returns the limits of what callers send to a node. */
-export function bindOptionsOf(
-  config: HardeningSettings & Pick<Limits, 'maxMessageBytes'>,
-): BindOptions {
+export function bindOptionsOf(config: NodeSettings & Pick<Limits, 'maxMessageBytes'>): BindOptions {
   const maxPartBytes = config.maxMessageBytes + FRAME_OVERHEAD_BYTES
   const hardening = hardeningOf(config)
-  if (hardening === undefined) return { maxPartBytes, hardening }
+  const self = { cluster: config.cluster, pid: config.pid }
+  if (hardening === undefined) return { self, maxPartBytes, hardening }
   return {
+    self,
     maxPartBytes,
     hardening,
     exempt: exemptChannels(config, hardening.maxConnectionsPerAddress),
@@ -38,6 +40,7 @@ function exemptChannels({ hardened }: HardeningSettings, limit: number): BindOpt
 }
 
 /** Returns the limits of what listeners answer: control frames, and never a message. */
-export function connectOptionsOf(config: HardeningSettings): TransportOptions {
-  return { maxPartBytes: CONTROL_FRAME_BYTES_MAX, hardening: hardeningOf(config) }
+export function connectOptionsOf(config: NodeSettings): TransportOptions {
+  const self = { cluster: config.cluster, pid: config.pid }
+  return { self, maxPartBytes: CONTROL_FRAME_BYTES_MAX, hardening: hardeningOf(config) }
 }

@@ -13,7 +13,7 @@ import {
 import type { Channel, ChannelListener } from 'node:diagnostics_channel'
 import type { OperationMessage, SendMessage } from '../model/diagnostic-message.ts'
 import type { Envelope, EnvelopeHeaders, OutgoingEnvelope } from '../model/envelope.ts'
-import { parseEndpoint } from '../model/endpoint.ts'
+import { parseHostEndpoint } from '../model/endpoint.ts'
 import { BROADCAST } from '../model/pid.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
 import { CHANNELS, OPERATIONS } from '../ports/diagnostics.ts'
@@ -167,8 +167,8 @@ function startSpan(
 }
 
 function addressOf({ peers }: TracedNode, pid: number): Attributes {
-  const endpoint = parseEndpoint(peers.value.get(pid)?.endpoint ?? '')
-  if (endpoint?.scheme !== 'tcp') return {}
+  const endpoint = parseHostEndpoint(peers.value.get(pid)?.endpoint ?? '')
+  if (endpoint === undefined) return {}
   return { [ATTRIBUTE.serverAddress]: endpoint.host, [ATTRIBUTE.serverPort]: endpoint.port }
 }
 

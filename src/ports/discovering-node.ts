@@ -15,6 +15,8 @@ export interface UsablePeers {
 
 /** The node whose `peers` follow a source. */
 export interface DiscoveringNode {
+  /** The scheme for peers that are known by host and port. */
+  readonly scheme?: 'tcp' | 'tls' | undefined
   /** A peer whose link is up has not left. */
   readonly links: { readonly value: Links }
   /** Emits when the node begins to close: then no source is needed any more. */

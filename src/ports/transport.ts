@@ -9,6 +9,8 @@
  */
 import type { BindingSecurity, ConnectionSecurity } from './connection-security.ts'
 import type { Hardening } from '../model/hardening.ts'
+import type { Pid } from '../model/pid.ts'
+import type { CertificateStats } from '../model/stats.ts'
 
 /**
  * The parts of one frame. A part of 32 KiB or more belongs to the receiver and shares no memory. A
@@ -46,6 +48,10 @@ export interface Binding {
   send(connection: ConnectionId, frame: Frame): void
   /** Counts a received frame that was of no use. A connection with many may be read slowly. */
   throttle?(connection: ConnectionId, frame: Frame): void
+  /** Returns the pids that the caller has proven. Required where `traits.proves` is `pids`. */
+  provenPids?(connection: ConnectionId): readonly Pid[]
+  /** Closes the connections of a removed peer, after the frames that this task sends to them. */
+  disconnect?(pid: Pid): void
   /**
    * Stops listening. Frames already sent have `lingerMs` to leave. A second call has no effect.
    */
@@ -89,6 +95,8 @@ export interface Connection {
 
 /** Options of a binding or a connection. */
 export interface TransportOptions {
+  /** The node that binds or connects. Nodes share connections unless `traits.proves` is `pids`. */
+  readonly self?: { readonly cluster: string; readonly pid: Pid } | undefined
   /** The largest part that a peer may send: a larger one closes the connection. */
   readonly maxPartBytes: number
   /**
@@ -101,6 +109,8 @@ export interface TransportOptions {
 /** Options of a binding. Without `security` it accepts connections without keys, and no others. */
 export interface BindOptions extends TransportOptions {
   readonly security?: BindingSecurity | undefined
+  /** Returns whether a caller that has proven this pid may connect now. Default: all may. */
+  readonly admitsPid?: ((pid: Pid) => boolean) | undefined
   /** Connections that `hardening.maxConnectionsPerAddress` does not count: those of channels. */
   readonly exempt?:
     | {
@@ -114,6 +124,8 @@ export interface BindOptions extends TransportOptions {
 /** Options of a connection. Without `security` it reaches bindings without keys, and no others. */
 export interface ConnectOptions extends TransportOptions {
   readonly security?: ConnectionSecurity | undefined
+  /** The pid that the listener must prove; undefined for a seed, which may be any node. */
+  readonly to?: Pid | undefined
 }
 
 /** The file descriptors that further connections need, and those that are available. */
@@ -124,13 +136,27 @@ export interface DescriptorBudget {
   readonly limit: number
 }
 
-/** Moves frames: over ZeroMQ, in memory, or in a simulated network. */
+/** What a transport guarantees. A node refuses to open if its config needs more. */
+export interface TransportTraits {
+  /**
+   * - `keys`: it enforces `security`, and nodes prove their pids with those keys.
+   * - `pids`: it authenticates both ends itself, by `ConnectOptions.to` and `Binding.provenPids`.
+   * - `nothing`: any caller can claim any pid.
+   */
+  readonly proves: 'keys' | 'pids' | 'nothing'
+}
+
+/** Moves frames: over ZeroMQ or TLS, in memory, or in a simulated network. */
 export interface Transport {
   readonly name: string
+  /** Default: it is trusted to prove keys. */
+  readonly traits?: TransportTraits | undefined
   bind(endpoint: string, options: BindOptions, handler: BindingHandler): Binding
   connect(endpoint: string, options: ConnectOptions, handler: ConnectionHandler): Connection
   /** Returns what further connections need; undefined where no limit is known. */
   descriptorBudget?(connections: number, isHardened?: boolean): DescriptorBudget | undefined
+  /** Describes the certificate that it presents now, if it has one. */
+  certificate?(): CertificateStats
   /** @deprecated Use `descriptorBudget`. */
   room?(connections: number): Readonly<Record<'need' | 'have' | 'limit', number>> | undefined
 }

@@ -18,6 +18,8 @@ const AMBIENT: Record<string, string> = {
 /** Files that may use them. */
 const AMBIENT_ALLOWED = [
   'src/cli/',
+  'src/transports/net/',
+  'src/transports/tls/',
   'src/transports/zmq/',
   'src/ports/system.ts',
   'src/ports/runtime.ts',

@@ -1,6 +1,6 @@
 /** Which connections an acceptor takes. */
 import { describe, expect, it } from 'vitest'
-import { AddressLimits } from '../../src/transports/zmq/hardened/address-limits.ts'
+import { AddressLimits } from '../../src/transports/net/address-limits.ts'
 
 /** Tries connections, and returns those that were taken. */
 function connect(limits: AddressLimits, address: string, count: number, nowMs = 0) {

@@ -1,6 +1,6 @@
 /** Handshake slots: how many handshakes run at once, and which is next. */
 import { describe, expect, it } from 'vitest'
-import { HandshakeSlots } from '../../src/transports/zmq/handshake-slots.ts'
+import { HandshakeSlots } from '../../src/transports/net/handshake-slots.ts'
 
 describe('HandshakeSlots', () => {
   it('starts as many as there are slots, and the others in order', () => {

@@ -1,7 +1,7 @@
 /** The nodes that a config names. */
 import type { Config, Member } from '../../config/config.ts'
 import type { Pid } from '../../model/pid.ts'
-import { isLoopback } from '../../model/endpoint.ts'
+import { isLoopback, provesPids } from '../../model/endpoint.ts'
 
 /** A node that the config names. One that it names alone may have any pid. */
 export type NamedNode = Omit<Member, 'pid'> & { readonly pid: Pid | 'any' }
@@ -14,6 +14,7 @@ export function namedNodes({ members, self }: Config): readonly NamedNode[] {
 /** Returns the nodes that other machines can reach, or that are on other machines. */
 export function exposedNodes(config: Config): readonly NamedNode[] {
   return namedNodes(config).filter(({ bind, endpoint }, _, { length }) => {
+    if (provesPids(bind)) return false
     return !isLoopback(bind) || (length > 1 && !isLoopback(endpoint))
   })
 }

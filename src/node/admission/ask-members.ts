@@ -19,6 +19,7 @@ import { invalidArgument } from '../../model/check-arguments.ts'
 import { connectOptionsOf } from '../transport-options.ts'
 import type { Pid } from '../../model/pid.ts'
 import { publicKeysOf } from '../../keys/peer-keys.ts'
+import { provesPids } from '../../model/endpoint.ts'
 
 /** A question that is not answered fails after this. */
 const TIMEOUT_MS = 5_000
@@ -54,8 +55,7 @@ export function askMembers(parts: AskerParts, seed: Seed): Observable<Peers> {
   }
   const problems = seedProblems(seed, config)
   if (problems.length > 0) throw invalidArgument('askMembers', problems)
-  const { endpoint } = seed
-  return defer(() => askInTurn(parts, endpoint, securitiesOf(config, seed))).pipe(
+  return defer(() => askInTurn(parts, seed, securitiesOf(config, seed))).pipe(
     concatMap((members) => peersOf(parts, members)),
   )
 }
@@ -78,14 +78,14 @@ function securitiesOf(
 /** Tries the next keys where the first are refused. */
 function askInTurn(
   parts: AskerParts,
-  endpoint: string,
+  seed: Seed,
   [security, ...others]: readonly (ConnectionSecurity | undefined)[],
 ): Observable<readonly WireMember[]> {
-  return askOnce(parts, endpoint, security).pipe(
+  return askOnce(parts, seed, security).pipe(
     catchError((error: ClusterError) => {
       const { code } = (error.cause ?? {}) as Partial<KeyRefusal>
       const isKeyRefused = code === 'EACCES' || code === 'EPIPE'
-      if (isKeyRefused && others.length > 0) return askInTurn(parts, endpoint, others)
+      if (isKeyRefused && others.length > 0) return askInTurn(parts, seed, others)
       return throwError(() => error)
     }),
   )
@@ -93,7 +93,7 @@ function askInTurn(
 
 function askOnce(
   { config, environment, transport, incarnation }: AskerParts,
-  endpoint: string,
+  { endpoint, pid: to }: Seed & { readonly pid?: Pid },
   security: ConnectionSecurity | undefined,
 ): Observable<readonly WireMember[]> {
   return new Observable((subscriber) => {
@@ -126,7 +126,7 @@ function askOnce(
         fail('NO_ANSWER', `it sent an invalid frame: ${error.message}`)
       }
     }
-    const options = connectOptionsOf(config)
+    const options = { ...connectOptionsOf(config), to }
     const connection = transport.connect(
       endpoint,
       security === undefined ? options : { ...options, security },
@@ -166,7 +166,7 @@ function peersOf(parts: AskerParts, members: readonly WireMember[]): Observable<
   return scheduled(slices, environment.scheduler).pipe(
     reduce(
       (choice, slice) => choice.add(slice.map(toPeer)),
-      new PeerChoice(config, isListed ? present.values() : []),
+      new PeerChoice(config, isListed || provesPids(config.bind) ? present.values() : []),
     ),
     map((choice) => choice.toPeers()),
   )

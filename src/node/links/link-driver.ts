@@ -146,6 +146,8 @@ export class LinkDriver implements ConnectionHandler {
     const link = this.#link
     if (link.to !== to || this.#endpoint !== endpoint || link.cluster !== cluster) return false
     if (link.keyed !== keyed || link.channel !== channel) return false
+    const isPerNode = this.#transport.traits?.proves === 'pids'
+    if (isPerNode && this.#options.self?.pid !== options.self?.pid) return false
     return (this.#options.hardening === undefined) === (options.hardening === undefined)
   }
 
@@ -358,7 +360,7 @@ export class LinkDriver implements ConnectionHandler {
       this.#queue.run({ type: 'closed', reason })
       return
     }
-    const options = security === undefined ? this.#options : { ...this.#options, security }
+    const options = { ...this.#options, to: this.#link.to, ...(security && { security }) }
     this.#hasOpened = false
     this.#connectionKey = security?.serverKey
     this.#connection = new LinkConnection(this)

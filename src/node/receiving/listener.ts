@@ -9,6 +9,7 @@ import { HANDSHAKES_MAX } from '../../protocol/receiver/caller-frames.ts'
 import { channelOfHello } from '../../protocol/wire/decode-frame.ts'
 import type { ReceiverDriver } from './receiver-driver.ts'
 import { withGone } from '../../deprecated/hooks/node.ts'
+import type { Pid } from '../../model/pid.ts'
 
 /** Binding is retried for this long: the system frees the port of a closed socket late. */
 const BIND_RETRY_MAX_MS = 1_000
@@ -75,6 +76,16 @@ export class Listener {
 
   throttle(connection: ConnectionId, frame: Frame): void {
     this.#binding?.throttle?.(connection, frame)
+  }
+
+  /** Returns false if the transport authenticates callers, and this one has not proven the pid. */
+  mayClaim(connection: ConnectionId, pid: Pid): boolean {
+    if (this.#parts.transport.traits?.proves !== 'pids') return true
+    return this.#binding?.provenPids?.(connection).includes(pid) === true
+  }
+
+  disconnect(pid: Pid): void {
+    this.#binding?.disconnect?.(pid)
   }
 
   /** Hands a new channel the connections that were waiting for it. */

@@ -79,7 +79,8 @@ export interface SenderObserver {
 /** What a receiver driver uses. */
 export interface ReceiverParts {
   readonly environment: Environment
-  readonly binding: Pick<Binding, 'send' | 'throttle'>
+  readonly binding: Pick<Binding, 'send' | 'throttle' | 'disconnect'> &
+    Required<Pick<ReceiverContext, 'mayClaim'>>
   readonly receiver: Receiver
   readonly senders: SenderObserver
   readonly events: Pick<Subject<NodeEvent>, 'next'>
@@ -117,6 +118,7 @@ export class ReceiverDriver {
     const { monotonicMs } = parts.environment
     this.#context = {
       challenge: () => randomBytes(parts.environment, CHALLENGE_BYTES),
+      mayClaim: (connection, pid) => parts.binding.mayClaim(connection, pid),
       mustWait: (connection) => this.#budgets.rejections.isExceeded(connection, monotonicMs),
     }
   }
@@ -134,10 +136,12 @@ export class ReceiverDriver {
     this.#askers = askers
   }
 
-  /** Adds the keys of the node, and the check of its callers' keys, to the options of a binding. */
+  /** Adds the keys of the node, and the check of its callers, to the options of a binding. */
   withSecurity(options: BindOptions): BindOptions {
     const { keys, cluster, pid } = this.#receiver
-    if (keys === undefined) return options
+    const admitsPid = (caller: Pid): boolean =>
+      this.#receiver.admitsOthers || this.#receiver.members.has(caller)
+    if (keys === undefined) return { ...options, admitsPid }
     const admits = (publicKey: Uint8Array): boolean => admitsKey(this.#receiver, publicKey)
     const security = { keys: keys.listenerPair, domain: `${cluster} ${pid}`, admits }
     return { ...options, security }
@@ -184,6 +188,7 @@ export class ReceiverDriver {
 
   /** Accepts these senders from now on, and takes no more entries of others. */
   setMembers(pids: ReadonlySet<Pid>): void {
+    for (const pid of this.#receiver.members) if (!pids.has(pid)) this.#disconnect(pid)
     this.#discardNonMembers(pids)
     this.#queue.run({ type: 'members', pids })
   }
@@ -200,6 +205,7 @@ export class ReceiverDriver {
 
   /** Takes no more entries of a sender. */
   removeMember(pid: Pid): void {
+    this.#disconnect(pid)
     this.#discardNonMembers({ has: (other) => other !== pid })
     this.#queue.run({ type: 'remove-member', pid })
   }
@@ -219,6 +225,11 @@ export class ReceiverDriver {
     this.#discardNonMembers(NO_MEMBERS)
     this.#queue.run({ type: 'bye' })
     this.#queue.run('closed')
+  }
+
+  /** The main receiver does this for all channels. */
+  #disconnect(pid: Pid): void {
+    if (this.#receiver.channel === undefined) this.#binding.disconnect?.(pid)
   }
 
   /** BYE and the last ACK of a former member contain this report: it goes first. */

@@ -80,14 +80,19 @@ export function onUnexpectedFrame(
 export function onCallerFrame(
   receiver: Receiver,
   connection: ConnectionId,
-  frame: WireFrame,
+  given: WireFrame,
   context: ReceiverContext,
   effects: ReceiverEffect[],
 ): void {
   if (receiver.askers.has(connection)) {
-    onAskerFrame(receiver, connection, frame, effects)
+    onAskerFrame(receiver, connection, given, effects)
     return
   }
+  const frame =
+    given.type === 'hello' || given.type === 'join'
+      ? withoutUnproven(receiver, connection, given, context, effects)
+      : given
+  if (frame === undefined) return
   switch (frame.type) {
     case 'hello':
       onHello(receiver, connection, frame, context, effects)
@@ -127,6 +132,24 @@ export function onCallerFrame(
     default:
       effects.push({ type: 'bad-frame', detail: `unexpected ${frame.type} from a sender` })
   }
+}
+
+/** Refuses offers of pids that the transport has not proven. Undefined if that leaves none. */
+function withoutUnproven(
+  receiver: Receiver,
+  connection: ConnectionId,
+  frame: Extract<WireFrame, { readonly type: 'hello' | 'join' }>,
+  context: ReceiverContext,
+  effects: ReceiverEffect[],
+): WireFrame | undefined {
+  const isOwn = ({ pid }: SessionOffer): boolean => context.mayClaim?.(connection, pid) !== false
+  if (frame.offers.every(isOwn)) return frame
+  const pids = firstOfEachPid(frame.offers).flatMap((offer) => (isOwn(offer) ? [] : [offer.pid]))
+  const detail = `the connection to node ${receiver.pid} is authenticated as another pid`
+  refuse(connection, { nonce: frame.nonce, pids, reason: 'not-proven', detail }, effects)
+  for (const pid of pids) reportRefusal(receiver, pid, 'not-proven', detail, effects)
+  const offers = frame.offers.filter(isOwn)
+  return offers.length === 0 ? undefined : { ...frame, offers }
 }
 
 function onData(

@@ -96,6 +96,8 @@ export interface ReceiverContext {
   challenge(): Uint8Array
   /** Returns whether a connection has used up its budget of rejections: the next must wait. */
   mustWait(connection: ConnectionId): boolean
+  /** Returns false for a pid that the transport knows not to be the caller's. */
+  mayClaim?(connection: ConnectionId, pid: Pid): boolean
 }
 
 /** The input of `stepReceiver`. */

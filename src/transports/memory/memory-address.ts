@@ -6,10 +6,10 @@ import { type Endpoint, isAnyHost } from '../../model/endpoint.ts'
 
 /** Returns whether a connection to `target` reaches `bound`. A bound `*` takes every host. */
 export function matches(bound: Endpoint, target: Endpoint): boolean {
-  if (bound.scheme === 'tcp' && target.scheme === 'tcp') {
+  if ('host' in bound && 'host' in target) {
     const isSameHost = bound.host.toLowerCase() === target.host.toLowerCase()
     return bound.port === target.port && (isSameHost || isAnyHost(bound.host))
   }
-  if (bound.scheme === 'tcp' || target.scheme === 'tcp') return false
+  if ('host' in bound || 'host' in target) return false
   return bound.scheme === target.scheme && bound.name === target.name
 }

@@ -138,7 +138,7 @@ export class MemoryNetwork {
   }
 
   #withPort(requested: Endpoint): Endpoint {
-    if (requested.scheme !== 'tcp' || requested.port !== 0) return requested
+    if ('name' in requested || requested.port !== 0) return requested
     for (;;) {
       const endpoint = { ...requested, port: this.#nextPort++ }
       if (!this.#isTaken(endpoint)) return endpoint

@@ -34,6 +34,7 @@ export function memoryTransport(
   const network = options.network ?? new MemoryNetwork()
   return {
     name: 'memory',
+    traits: { proves: 'keys' },
     bind: (endpoint, bindOptions, handler) =>
       new MemoryBinding(network, queue, { ...bindOptions, endpoint }, currentHandler(handler)),
     connect: (endpoint, connectOptions, handler) =>

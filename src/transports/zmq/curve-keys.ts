@@ -1,6 +1,6 @@
 /** Keys as libzmq takes them. */
 import { encodeZ85 } from '../../base/z85.ts'
-import { systemError } from './system-error.ts'
+import { systemError } from '../net/system-error.ts'
 
 const KEY_BYTES = 32
 

@@ -1,7 +1,7 @@
 /** Explains why a handshake failed, as far as the events of libzmq show it. */
 import type { Event } from 'zeromq'
 import { hasNoKeys, keyNotAdmitted, requiresKeys } from '../../ports/connection-security.ts'
-import { type SystemError, systemError } from './system-error.ts'
+import { type SystemError, systemError } from '../net/system-error.ts'
 
 /** An event after which a handshake will not succeed. */
 export type HandshakeFailure = Extract<Event, { readonly type: `handshake:error:${string}` }>
@@ -36,7 +36,7 @@ export function handshakeFailure(
 /** Returns the reason where the listener disconnected during the handshake. */
 export function endedHandshake(endpoint: string, isKeyed: boolean): SystemError {
   const hint = isKeyed
-    ? 'it may be stopping, have no keys, or have another public key than the one configured for it'
-    : 'it may be stopping, or require keys'
+    ? 'it may be stopping, use tls://, have no keys, or have another public key than the one configured for it'
+    : 'it may be stopping, use tls://, or require keys'
   return systemError('EPIPE', `${endpoint} ended the handshake: ${hint}`)
 }

@@ -5,11 +5,12 @@ import { randomBytes } from 'node:crypto'
 import type { BindOptions, ConnectOptions } from '../../ports/transport.ts'
 import type { BindingSecurity, ConnectionSecurity } from '../../ports/connection-security.ts'
 import { curveKey } from './curve-keys.ts'
-import { RESERVED_DESCRIPTORS } from './descriptors.ts'
+import { RESERVED_DESCRIPTORS } from '../net/descriptors.ts'
 import { requireDescriptors } from '../../ports/free-descriptors.ts'
-import { HandshakeSlots } from './handshake-slots.ts'
-import { HostNames } from './host-names.ts'
+import { HandshakeSlots } from '../net/handshake-slots.ts'
+import { HostNames } from '../net/host-names.ts'
 import { ZapHandler } from './zap-handler.ts'
+import { BACKLOG } from '../net/connection-limits.ts'
 
 /** Limits and times of a transport. */
 export interface ZmqTuning {
@@ -39,9 +40,6 @@ export const DEFAULT_TUNING: ZmqTuning = {
   heartbeatMs: 3_000,
   heartbeatTimeoutMs: 6_000,
 }
-
-/** ZMQ_BACKLOG: a whole cluster may connect at once. */
-export const BACKLOG = 1024
 
 /**
  * ZMQ_RCVHWM: none, because 3 KB could end the process. At a mark libzmq stops reading. If the peer

@@ -8,7 +8,7 @@ import type { Router } from 'zeromq'
 import { type BindingSecurity, isAdmitted } from '../../ports/connection-security.ts'
 import { runtime } from '../../ports/runtime.ts'
 import { nextIteration, readFrames } from './read-frames.ts'
-import { systemError, toSystemError } from './system-error.ts'
+import { systemError, toSystemError } from '../net/system-error.ts'
 
 /** Where libzmq looks for the handler of a context. */
 export const ZAP_ENDPOINT = 'inproc://zeromq.zap.01'

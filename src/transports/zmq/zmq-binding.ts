@@ -1,17 +1,18 @@
 /** A binding over ZeroMQ: its socket, its ipc path and its ZAP domain, from `bind` to `closed`. */
 import { runtime } from '../../ports/runtime.ts'
 import type { Binding, ConnectionId, Frame, BindingHandler } from '../../ports/transport.ts'
-import { isIpv6, parseAddress } from './address.ts'
-import { Acceptor } from './hardened/acceptor.ts'
-import type { BoundSocket, BoundSocketHandler } from './bound-socket.ts'
+import { isIpv6, parseAddress } from '../net/address.ts'
+import { Acceptor } from '../net/acceptor.ts'
+import type { BoundSocket, BoundSocketHandler } from '../net/bound-socket.ts'
 import type { Endpoint } from '../../model/endpoint.ts'
 import { RouterSocket } from './router-socket.ts'
 import type { Sockets } from './sockets.ts'
 import type { BindOptions } from '../../ports/transport.ts'
-import { callHandler } from './call-handler.ts'
-import { explainBindError } from './bind-error.ts'
-import { type SystemError, systemError, toSystemError } from './system-error.ts'
+import { callHandler } from '../net/call-handler.ts'
+import { explainBindError } from '../net/bind-error.ts'
+import { type SystemError, systemError, toSystemError } from '../net/system-error.ts'
 import { claimPath, requireFreePath } from './ipc-path.ts'
+import { AcceptedConnection } from './hardened/accepted-connection.ts'
 
 /** A bound endpoint. */
 export class ZmqBinding implements Binding {
@@ -69,7 +70,12 @@ export class ZmqBinding implements Binding {
       limited: (detail) => this.#notify(() => this.#handler.limited?.(detail)),
     }
     if (options.hardening !== undefined) {
-      return new Acceptor({ sockets, options, zapDomain }, options.hardening, handler)
+      const parts = { sockets, options, zapDomain }
+      return new Acceptor(
+        (socket, from, onFrame) => new AcceptedConnection(socket, from, parts, onFrame),
+        { ...options.hardening, exempt: options.exempt },
+        handler,
+      )
     }
     const router = sockets.createRouter(options, isIpv6(address), zapDomain)
     return new RouterSocket(sockets, router, handler)

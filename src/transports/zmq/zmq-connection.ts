@@ -3,14 +3,14 @@ import { runtime } from '../../ports/runtime.ts'
 import type { ConnectOptions, ConnectionHandler, Connection, Frame } from '../../ports/transport.ts'
 import type { Dealer, Event } from 'zeromq'
 import type { Endpoint } from '../../model/endpoint.ts'
-import { formatAddress, hasHostName, isIpv6, parseAddress, type HostEndpoint } from './address.ts'
+import { formatAddress, isIpv6, parseAddress } from '../net/address.ts'
 import type { Relay } from './hardened/relay.ts'
 import { dialRelay } from './hardened/dial-relay.ts'
-import type { Slots } from './slots.ts'
+import { DialTurn } from '../net/dial-turn.ts'
 import type { Sockets } from './sockets.ts'
-import { callHandler } from './call-handler.ts'
+import { callHandler } from '../net/call-handler.ts'
 import { endedHandshake, handshakeFailure } from './handshake-failure.ts'
-import { type SystemError, toSystemError } from './system-error.ts'
+import { type SystemError, toSystemError } from '../net/system-error.ts'
 import { readFrames } from './read-frames.ts'
 import { monitorEvents } from './monitor-events.ts'
 
@@ -33,12 +33,7 @@ export class ZmqConnection implements Connection {
   #closeError: SystemError | undefined
   readonly #isKeyed: boolean
   #tcpConnected = false
-  /** Ends the wait for a slot; undefined before and after it. */
-  #cancelWait: (() => void) | undefined
-  #markUnreachable: (() => void) | undefined
-  #holdsSlot = false
-  #slotTimer: NodeJS.Timeout | undefined
-  #slotGivenMs = 0
+  readonly #turn: DialTurn
   #handshakeTimer: NodeJS.Timeout | undefined
 
   constructor(
@@ -51,6 +46,7 @@ export class ZmqConnection implements Connection {
     this.#endpoint = endpoint
     this.#handler = handler
     this.#isKeyed = options.security !== undefined
+    this.#turn = new DialTurn(sockets, handler)
     sockets.pendingConnections++
     runtime.queueMicrotask(() => void this.#run(options))
   }
@@ -85,8 +81,7 @@ export class ZmqConnection implements Connection {
       this.#closeReason ??= failure.message
       this.#closeError = failure
     }
-    this.#releaseSlot()
-    if (!this.#opened) this.#markUnreachable?.()
+    this.#turn.closed()
     const reason = this.#closeReason ?? `the connection to ${this.#endpoint} was lost`
     callHandler(() => this.#handler.closed(reason, this.#closeError))
   }
@@ -94,65 +89,11 @@ export class ZmqConnection implements Connection {
   /** Returns the address once its socket may be opened. */
   async #readyAddress(): Promise<Endpoint> {
     try {
-      const endpoint = parseAddress(this.#endpoint, 'connect')
-      const address = hasHostName(endpoint) ? await this.#lookUp(endpoint) : endpoint
-      if (this.#isKeyed && this.#closeReason === undefined) await this.#waitForHandshake()
-      return address
+      return await this.#turn.wait(parseAddress(this.#endpoint, 'connect'), this.#isKeyed)
     } finally {
       // Its socket is opened in this same task, or never.
       this.#sockets.pendingConnections--
     }
-  }
-
-  /** Returns the endpoint as it is where the connection is closed first. */
-  async #lookUp(endpoint: HostEndpoint): Promise<Endpoint> {
-    const { hostNames } = this.#sockets
-    const held: Slots[] = []
-    try {
-      for (const slots of hostNames.slotsFor(endpoint)) {
-        if (this.#closeReason !== undefined || !(await this.#waitForSlot(slots))) return endpoint
-        held.push(slots)
-      }
-      const address = await hostNames.resolve(endpoint)
-      this.#markUnreachable = () => hostNames.markUnreachable(endpoint, address)
-      return address
-    } finally {
-      for (const slots of held) slots.release()
-    }
-  }
-
-  async #waitForHandshake(): Promise<void> {
-    const { handshakeSlots } = this.#sockets
-    this.#holdsSlot = await this.#waitForSlot(handshakeSlots)
-    if (!this.#holdsSlot) return
-    this.#slotGivenMs = runtime.nowMs()
-    this.#slotTimer = runtime.setTimeout(() => this.#releaseSlot(), handshakeSlots.slotMs)
-  }
-
-  /** @returns whether it has a slot now: it has none where it was closed while it waited */
-  #waitForSlot(slots: Slots): Promise<boolean> {
-    return new Promise((resolve) => {
-      let isQueued = false
-      let hasSlot = false
-      const start = (): void => {
-        hasSlot = true
-        this.#cancelWait = undefined
-        if (isQueued) callHandler(() => this.#handler.queued?.(false))
-        resolve(true)
-      }
-      this.#cancelWait = () => {
-        if (slots.cancel(start)) resolve(false)
-      }
-      slots.request(start)
-      isQueued = !hasSlot
-      if (isQueued) callHandler(() => this.#handler.queued?.(true))
-    })
-  }
-
-  #releaseSlot(): void {
-    runtime.clearTimeout(this.#slotTimer)
-    if (this.#holdsSlot) this.#sockets.handshakeSlots.release()
-    this.#holdsSlot = false
   }
 
   async #dial(address: Endpoint, options: ConnectOptions): Promise<void> {
@@ -241,10 +182,7 @@ export class ZmqConnection implements Connection {
   #onHandshake(): void {
     runtime.clearTimeout(this.#handshakeTimer)
     this.#opened = true
-    if (this.#isKeyed) {
-      this.#sockets.handshakeSlots.succeeded(runtime.nowMs() - this.#slotGivenMs)
-      this.#releaseSlot()
-    }
+    this.#turn.opened()
     callHandler(() => this.#handler.opened())
     if (this.#dealer !== undefined) void readFrames(this.#dealer, (parts) => this.#onFrame(parts))
   }
@@ -284,7 +222,7 @@ export class ZmqConnection implements Connection {
   #closeWith(reason: string, lingerMs: number): void {
     if (this.#closeReason !== undefined) return
     this.#closeReason = reason
-    this.#cancelWait?.()
+    this.#turn.cancel()
     this.#relay?.close(this.#opened ? lingerMs : 0)
     const dealer = this.#dealer
     if (dealer === undefined) return

@@ -3,10 +3,15 @@ import type { Transport } from '../../ports/transport.ts'
 import { runtime } from '../../ports/runtime.ts'
 import { DEFAULT_TUNING, Sockets } from './sockets.ts'
 import { ZmqBinding } from './zmq-binding.ts'
-import { descriptorBudget } from './descriptors.ts'
+import { descriptorBudget } from '../net/descriptors.ts'
 import { ZmqConnection } from './zmq-connection.ts'
 import type { ZmqTuning } from './sockets.ts'
 import { memoryTransport } from '../memory/memory-transport.ts'
+
+/** The dialing socket, its monitor (2), its connection, and the accepted connection. */
+const DESCRIPTORS_PER_CONNECTION = 5
+/** Also both ends of two relays, and the socket of the accepted connection. */
+const DESCRIPTORS_PER_HARDENED_CONNECTION = 10
 
 /** Options of a ZeroMQ transport; `DEFAULT_TUNING` holds the defaults. */
 export type ZmqTransportOptions = Partial<ZmqTuning>
@@ -25,6 +30,7 @@ export function zmqTransport(options: ZmqTransportOptions = {}): Transport {
   const inproc = memoryTransport({ microtask: (task) => void runtime.setImmediate(task) })
   return {
     name: 'zmq',
+    traits: { proves: 'keys' },
     bind: (endpoint, limits, handler) =>
       isInproc(endpoint)
         ? inproc.bind(endpoint, limits, handler)
@@ -34,7 +40,11 @@ export function zmqTransport(options: ZmqTransportOptions = {}): Transport {
         ? inproc.connect(endpoint, limits, handler)
         : new ZmqConnection(sockets, endpoint, limits, handler),
     descriptorBudget: (connections, isHardened) =>
-      descriptorBudget(connections, sockets.pendingConnections, isHardened),
+      descriptorBudget(
+        connections,
+        sockets.pendingConnections,
+        isHardened ? DESCRIPTORS_PER_HARDENED_CONNECTION : DESCRIPTORS_PER_CONNECTION,
+      ),
   }
 }
 

@@ -5,24 +5,14 @@
 import type { Dealer } from 'zeromq'
 import type { Socket } from 'node:net'
 import type { BindOptions, Frame } from '../../../ports/transport.ts'
-import type { LimitedConnection } from './address-limits.ts'
+import type { Accepted } from '../../net/acceptor.ts'
 import { Relay } from './relay.ts'
 import { type Sockets, partOverheadBytes } from '../sockets.ts'
-import { TickTimer } from './tick-timer.ts'
-import { TokenBucket } from '../../../base/token-bucket.ts'
+import { TickTimer } from '../../net/tick-timer.ts'
+import { HANDSHAKE_TICKS, INITIAL_WINDOW_BYTES, WasteBudget } from '../../net/connection-limits.ts'
 import { nextIteration, readFrames } from '../read-frames.ts'
 import { runtime } from '../../../ports/runtime.ts'
-import { toSystemError } from '../system-error.ts'
-
-/** For the handshake and the first frame: a HELLO of 1,024 nodes has 25 KB. */
-const INITIAL_WINDOW_BYTES = 64 * 1024
-/** A handshake with keys takes about 15 iterations of the event loop. */
-const HANDSHAKE_TICKS = 30
-/** Useless frames are read at this rate, after one window of the default size: a rewind. */
-const WASTED_BYTES_PER_SECOND = 2 * 2 ** 20
-const WASTED_BURST_MS = 4_000
-/** Counted for each part, so that a flood of empty ones is throttled, too. */
-const PART_COST_BYTES = 4 * 1024
+import { toSystemError } from '../../net/system-error.ts'
 
 /** What all connections of an acceptor share. */
 export interface AcceptedParts {
@@ -32,14 +22,14 @@ export interface AcceptedParts {
 }
 
 /** An accepted connection. */
-export class AcceptedConnection implements LimitedConnection {
+export class AcceptedConnection implements Accepted {
   readonly address: string
   /** Resolves after the last frame, with the limit that has ended the connection, if one has. */
   readonly closed: Promise<string | undefined>
   readonly #parts: AcceptedParts
   readonly #relay: Relay
   readonly #onFrame: (frame: Frame) => void
-  readonly #wasted = new TokenBucket(WASTED_BYTES_PER_SECOND, WASTED_BURST_MS)
+  readonly #wasted = new WasteBudget()
   #dealer: Dealer | undefined
   #firstFrameTimer: TickTimer | undefined
   #failure: string | undefined
@@ -100,9 +90,8 @@ export class AcceptedConnection implements LimitedConnection {
 
   /** Counts a frame that was of no use, and stops reading while there were too many. */
   throttle(frame: Frame): void {
-    const nowMs = runtime.nowMs()
-    for (const part of frame) this.#wasted.spend(PART_COST_BYTES + part.length, nowMs)
-    if (this.#wasted.readyMs > nowMs) this.#relay.pause(this.#wasted.readyMs - nowMs)
+    const pauseMs = this.#wasted.spend(frame, runtime.nowMs())
+    if (pauseMs > 0) this.#relay.pause(pauseMs)
   }
 
   /** Frames already sent have `lingerMs` to leave. */

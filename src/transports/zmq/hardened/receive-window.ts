@@ -6,15 +6,11 @@
  */
 import type { Frame } from '../../../ports/transport.ts'
 import { RingQueue } from '../../../base/ring-queue.ts'
+import { FRAME_SLACK_BYTES, partsMaxOf } from '../../net/connection-limits.ts'
 
 /** Signature, version and mechanism, in front of the first part. */
 const PREAMBLE_BYTES = 64
 const LONG_FLAG = 2
-/** A frame ends with the first entry beyond 1 MiB, and a part holds any entry. */
-const FRAME_SLACK_BYTES = 2 ** 20
-/** A frame has this many parts of any size, and further ones of `LARGE_PART_BYTES`. */
-const SMALL_PARTS_MAX = 1_024
-const LARGE_PART_BYTES = 32 * 1024
 
 /** The limits of a window, in bytes. */
 export interface WindowLimits {
@@ -43,7 +39,7 @@ export class ReceiveWindow {
 
   constructor(limits: WindowLimits) {
     this.#limits = limits
-    this.#partsMax = SMALL_PARTS_MAX + Math.ceil(limits.maxPartBytes / LARGE_PART_BYTES)
+    this.#partsMax = partsMaxOf(limits.maxPartBytes)
     this.#bytesMax = limits.initialBytes ?? this.#frameBytesMax()
   }
 

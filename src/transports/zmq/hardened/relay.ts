@@ -9,8 +9,9 @@
 import { type AddressInfo, type Socket, createServer } from 'node:net'
 import type { Frame } from '../../../ports/transport.ts'
 import { ReceiveWindow, type WindowLimits } from './receive-window.ts'
-import { TickTimer } from './tick-timer.ts'
+import { TickTimer } from '../../net/tick-timer.ts'
 import type { ZmqTuning } from '../sockets.ts'
+import { closeOf, ignoreErrors } from '../../net/socket-end.ts'
 import { runtime } from '../../../ports/runtime.ts'
 
 /** Iterations of the event loop that each time limit lasts at least. */
@@ -180,21 +181,4 @@ export class Relay {
     await closeOf(inner.unpipe().resume())
     timer.cancel()
   }
-}
-
-function closeOf(socket: Socket): Promise<void> {
-  return new Promise((resolve) => socket.once('close', () => resolve()))
-}
-
-/**
- * Lets a socket end by reading alone. Node.js would destroy it at a failed write, with the bytes
- * that have arrived and are unread: BYE is among them.
- */
-function ignoreErrors(socket: Socket): Socket {
-  const { _write: write, _writev: writev } = socket
-  const methods: Pick<Socket, '_write' | '_writev'> = {
-    _write: (chunk, encoding, done) => write.call(socket, chunk, encoding, () => done()),
-    _writev: (chunks, done) => writev?.call(socket, chunks, () => done()),
-  }
-  return Object.assign(socket, methods).on('error', () => undefined)
 }

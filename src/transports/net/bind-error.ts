@@ -19,9 +19,9 @@ export async function explainBindError(
 }
 
 async function problemOf(code: string, address: Endpoint): Promise<string | undefined> {
-  if (address.scheme === 'tcp' && NOT_OF_THIS_MACHINE.has(code)) {
-    const { host, port } = address
-    const examples = `"tcp://127.0.0.1:${port}" or "tcp://*:${port}"`
+  if ('host' in address && NOT_OF_THIS_MACHINE.has(code)) {
+    const { scheme, host, port } = address
+    const examples = `"${scheme}://127.0.0.1:${port}" or "${scheme}://*:${port}"`
     return `${host} is not an address of this machine: set bind of this node, such as ${examples}`
   }
   // `node:net` reports a missing directory as EACCES.

@@ -4,7 +4,13 @@
  */
 import { isIP } from 'node:net'
 import { type Endpoint, type EndpointUse, endpointError } from '../../model/endpoint.ts'
-import { formatEndpoint, parseEndpoint } from '../../model/endpoint.ts'
+import {
+  type HostEndpoint,
+  type TransportKind,
+  formatEndpoint,
+  parseEndpoint,
+  transportOf,
+} from '../../model/endpoint.ts'
 import { systemError } from './system-error.ts'
 
 /**
@@ -12,19 +18,23 @@ import { systemError } from './system-error.ts'
  *
  * @throws Error with the code `EINVAL`
  */
-export function parseAddress(text: string, use: EndpointUse): Endpoint {
+export function parseAddress(
+  text: string,
+  use: EndpointUse,
+  transport: TransportKind = 'zmq',
+): Endpoint {
   const endpoint = parseEndpoint(text)
   const error = endpointError(text, use)
-  if (endpoint !== undefined && error === undefined) return endpoint
+  if (endpoint !== undefined && error === undefined) {
+    if (transportOf(text) === transport) return endpoint
+    throw systemError('EINVAL', `${text}: the ${transport} transport does not support this scheme`)
+  }
   throw systemError('EINVAL', `${text}: expected ${error?.expected}, got ${error?.got}`)
 }
 
-/** A TCP endpoint. */
-export type HostEndpoint = Extract<Endpoint, { readonly scheme: 'tcp' }>
-
 /** Returns whether an endpoint has a host name, which must be looked up. */
 export function hasHostName(endpoint: Endpoint): endpoint is HostEndpoint {
-  return endpoint.scheme === 'tcp' && isIP(withoutBrackets(endpoint.host)) === 0
+  return 'host' in endpoint && isIP(withoutBrackets(endpoint.host)) === 0
 }
 
 /** Formats an endpoint for libzmq, where a port chosen by the system is `*`. */

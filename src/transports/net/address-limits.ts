@@ -1,7 +1,7 @@
 /** Decides which connections an acceptor takes, by the addresses that they come from. */
-import { Slots } from '../slots.ts'
-import { TokenBucket } from '../../../base/token-bucket.ts'
-import { remember } from '../../../base/remember.ts'
+import { Slots } from './slots.ts'
+import { TokenBucket } from '../../base/token-bucket.ts'
+import { remember } from '../../base/remember.ts'
 
 /** A connection takes one descriptor while it waits for its handshake, and four from then on. */
 const HANDSHAKES_PER_ADDRESS_MAX = 8

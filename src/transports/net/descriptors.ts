@@ -10,23 +10,18 @@ import type { DescriptorBudget } from '../../ports/transport.ts'
  */
 export const RESERVED_DESCRIPTORS = 16
 
-/** The dialing socket, its monitor (2), its connection, and the accepted connection. */
-const DESCRIPTORS_PER_CONNECTION = 5
-/** Also both ends of two relays, and the socket of the accepted connection. */
-const DESCRIPTORS_PER_HARDENED_CONNECTION = 10
-
 /**
  * Returns the descriptors that further connections need, and how many are left; undefined where the
  * system has no `/proc`.
  *
  * @param pendingConnections connections whose sockets are about to be opened
+ * @param each the descriptors of one connection
  */
 export function descriptorBudget(
   connections: number,
   pendingConnections: number,
-  isHardened = false,
+  each: number,
 ): DescriptorBudget | undefined {
-  const each = isHardened ? DESCRIPTORS_PER_HARDENED_CONNECTION : DESCRIPTORS_PER_CONNECTION
   try {
     const limit = Number(
       /^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1],

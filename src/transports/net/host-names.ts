@@ -2,8 +2,7 @@
  * Resolves the host names of peers. libzmq would do so on its I/O thread, which delays the frames
  * of every socket, and would report no failure.
  */
-import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts'
-import type { HostEndpoint } from './address.ts'
+import { type Endpoint, type HostEndpoint, formatEndpoint } from '../../model/endpoint.ts'
 import { Slots } from './slots.ts'
 import { lookup } from 'node:dns/promises'
 import { remember } from '../../base/remember.ts'
@@ -46,7 +45,7 @@ export class HostNames {
 
   /** Makes the following dials of an endpoint use its next address. */
   markUnreachable(endpoint: Endpoint, address: Endpoint): void {
-    if (address.scheme !== 'tcp') return
+    if ('name' in address) return
     remember(this.#unreachable, formatEndpoint(endpoint), address.host, REMEMBERED_MAX)
   }
 }

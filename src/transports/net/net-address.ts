@@ -1,9 +1,9 @@
 /** Endpoints as `node:net` takes them. */
 import { isIP } from 'node:net'
 import { networkInterfaces } from 'node:os'
-import type { Endpoint } from '../../../model/endpoint.ts'
-import { systemError } from '../system-error.ts'
-import { withoutBrackets } from '../address.ts'
+import type { Endpoint } from '../../model/endpoint.ts'
+import { systemError } from './system-error.ts'
+import { withoutBrackets } from './address.ts'
 
 /** Where a socket of `node:net` listens or connects. */
 export type NetAddress =
@@ -15,7 +15,7 @@ export type NetAddress =
  * @throws Error with the code `ENODEV` for other names, `EINVAL` for ipc without a file
  */
 export function netAddressOf(endpoint: Endpoint): NetAddress {
-  if (endpoint.scheme === 'tcp') return { host: ipOf(endpoint.host), port: endpoint.port }
+  if ('host' in endpoint) return { host: ipOf(endpoint.host), port: endpoint.port }
   const { name } = endpoint
   // Node.js 20 pads the name of an abstract socket, and libzmq does not.
   if (name === '*' || name.startsWith('@')) {

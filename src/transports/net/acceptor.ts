@@ -1,34 +1,60 @@
-/** The socket of a hardened binding: `node:net` accepts, so that each connection can be ended. */
+/** The socket of a hardened or TLS binding: `node:net` accepts, so that each connection can be ended. */
 import { type Server, type Socket, createServer } from 'node:net'
 import { once } from 'node:events'
 import { rm } from 'node:fs/promises'
-import { AcceptedConnection, type AcceptedParts } from './accepted-connection.ts'
-import { AddressLimits } from './address-limits.ts'
-import { BACKLOG } from '../sockets.ts'
-import type { BoundSocket, BoundSocketHandler } from '../bound-socket.ts'
-import type { ConnectionId, Frame } from '../../../ports/transport.ts'
-import { type Endpoint, formatEndpoint } from '../../../model/endpoint.ts'
-import type { Hardening } from '../../../model/hardening.ts'
-import { RELAYED_SOCKET } from './relay.ts'
+import { AddressLimits, type LimitedConnection } from './address-limits.ts'
+import { BACKLOG } from './connection-limits.ts'
+import type { BoundSocket, BoundSocketHandler } from './bound-socket.ts'
+import type { BindOptions, ConnectionId, Frame } from '../../ports/transport.ts'
+import { type Endpoint, formatEndpoint } from '../../model/endpoint.ts'
+import type { Hardening } from '../../model/hardening.ts'
 import { netAddressOf } from './net-address.ts'
-import { runtime } from '../../../ports/runtime.ts'
+import { runtime } from '../../ports/runtime.ts'
 
 /** Connections over ipc have no address: they share the limits of one. */
 const LOCAL_ADDRESS = 'this machine'
 
+/** An accepted connection. */
+export interface Accepted extends LimitedConnection {
+  /** Resolves after the last frame, with the limit that has ended the connection, if one has. */
+  readonly closed: Promise<string | undefined>
+  send(frame: Frame): void
+  throttle(frame: Frame): void
+  /** Closes it because of a limit. */
+  fail(failure: string): void
+  close(lingerMs: number): void
+}
+
+/** Wraps a paused socket. `onFrame` does not throw. */
+type Open<C> = (socket: Socket, address: string, onFrame: (frame: Frame) => void) => C
+
 /** A listening socket of `node:net`, and its connections. */
-export class Acceptor implements BoundSocket {
-  readonly #server: Server = createServer({ ...RELAYED_SOCKET, pauseOnConnect: true })
-  readonly #parts: AcceptedParts
+export class Acceptor<C extends Accepted> implements BoundSocket {
+  readonly #server: Server = createServer({
+    allowHalfOpen: true,
+    noDelay: true,
+    pauseOnConnect: true,
+  })
+  readonly #open: Open<C>
+  readonly #exempt: BindOptions['exempt']
   readonly #limits: AddressLimits
   readonly #handler: BoundSocketHandler
-  readonly #connections = new Map<ConnectionId, AcceptedConnection>()
+  readonly #connections = new Map<ConnectionId, C>()
   #lastId = 0
 
-  constructor(parts: AcceptedParts, hardening: Hardening, handler: BoundSocketHandler) {
-    this.#parts = parts
-    this.#limits = new AddressLimits(hardening.maxConnectionsPerAddress, parts.options.exempt?.max)
+  constructor(
+    open: Open<C>,
+    limits: Hardening & Pick<BindOptions, 'exempt'>,
+    handler: BoundSocketHandler,
+  ) {
+    this.#open = open
+    this.#exempt = limits.exempt
+    this.#limits = new AddressLimits(limits.maxConnectionsPerAddress, limits.exempt?.max)
     this.#handler = handler
+  }
+
+  get connections(): ReadonlyMap<ConnectionId, C> {
+    return this.#connections
   }
 
   async bind(endpoint: Endpoint): Promise<string> {
@@ -42,9 +68,10 @@ export class Acceptor implements BoundSocket {
     await once(server.listen({ ...address, backlog: BACKLOG, exclusive: true }), 'listening')
     server.on('error', ({ message }) => this.#handler.limited(`cannot accept: ${message}`))
     const bound = server.address()
-    if (bound === null || typeof bound === 'string') return formatEndpoint(endpoint)
+    if (bound === null || typeof bound === 'string' || 'name' in endpoint)
+      return formatEndpoint(endpoint)
     const host = bound.family === 'IPv6' ? `[${bound.address}]` : bound.address
-    return formatEndpoint({ scheme: 'tcp', host, port: bound.port })
+    return formatEndpoint({ ...endpoint, host, port: bound.port })
   }
 
   send(id: ConnectionId, frame: Frame): void {
@@ -76,20 +103,15 @@ export class Acceptor implements BoundSocket {
   async #serve(socket: Socket, address: string): Promise<void> {
     const id = String(++this.#lastId)
     let hasFrames = false
-    const connection: AcceptedConnection = new AcceptedConnection(
-      socket,
-      address,
-      this.#parts,
-      (frame) => {
-        if (!hasFrames) {
-          const isExempt = this.#parts.options.exempt?.matches(frame) === true
-          const excess = this.#limits.classify(connection, isExempt)
-          if (excess !== undefined) return connection.fail(excess)
-        }
-        hasFrames = true
-        this.#handler.frame(id, frame)
-      },
-    )
+    const connection: C = this.#open(socket, address, (frame) => {
+      if (!hasFrames) {
+        const isExempt = this.#exempt?.matches(frame) === true
+        const excess = this.#limits.classify(connection, isExempt)
+        if (excess !== undefined) return connection.fail(excess)
+      }
+      hasFrames = true
+      this.#handler.frame(id, frame)
+    })
     this.#connections.set(id, connection)
     this.#limits.add(connection)
     const failure = await connection.closed

@@ -1,0 +1,33 @@
+/** Checks that one transport can serve all endpoints of a config. */
+import { describeValue } from '../base/describe-value.ts'
+import { transportOf } from '../model/endpoint.ts'
+import type { Config } from './config.ts'
+
+/** Returns why an endpoint cannot be in one cluster with another; undefined where it can. */
+export function mixedSchemes(endpoint: string, other: string): string | undefined {
+  if (transportOf(endpoint) === transportOf(other)) return undefined
+  const expected = `the scheme of ${describeValue(other)}, because a cluster cannot mix these schemes`
+  return `expected ${expected}, got ${describeValue(endpoint)}`
+}
+
+/** Returns the problems of a decoded config, each as `path: expected …, got …`. */
+export function schemeProblems({ members, self, addressing, tls }: Config): readonly string[] {
+  const nodes = self === undefined ? [...members.values()] : [self]
+  const first = nodes[0]?.endpoint ?? ''
+  const isTls = transportOf(first) === 'tls'
+  const problems: string[] = []
+  for (const [index, node] of (addressing === undefined ? nodes : nodes.slice(0, 1)).entries()) {
+    const path = self === undefined ? `peers[${index}].` : ''
+    const found = {
+      [`${path}endpoint`]: mixedSchemes(node.endpoint, first),
+      [addressing ? 'selfHandle' : `${path}bind`]: mixedSchemes(node.bind, node.endpoint),
+      [`${path}publicKey`]: isTls && node.publicKey && 'expected none, as tls:// uses certificates',
+    }
+    for (const [key, problem] of Object.entries(found))
+      if (problem) problems.push(`${key}: ${problem}`)
+  }
+  if (tls !== undefined && !isTls) {
+    problems.push(`tls: expected tls:// endpoints with it, got ${describeValue(first)}`)
+  }
+  return problems
+}

@@ -1,0 +1,24 @@
+/** Refuses a transport that would ignore the keys or the certificates of a node. */
+import type { NodeConfig } from '../config/config.ts'
+import { ClusterError } from '../model/cluster-error.ts'
+import { provesPids } from '../model/endpoint.ts'
+import type { Transport } from '../ports/transport.ts'
+
+/** @throws ClusterError `KEYS_CONFLICT` */
+export function checkTransport(
+  { pid, bind, keys, insecure }: NodeConfig,
+  transport: Transport,
+): void {
+  const proves = transport.traits?.proves ?? 'keys'
+  const conflict = (needs: string, advice: string): ClusterError => {
+    const found = `node ${pid} ${needs}, which the transport "${transport.name}" does not prove`
+    return new ClusterError('KEYS_CONFLICT', `${found}: ${advice}`)
+  }
+  if (keys !== undefined && proves !== 'keys') {
+    throw conflict('has keys', 'remove them, or use another transport')
+  }
+  if (provesPids(bind) && proves !== 'pids' && !insecure) {
+    const advice = 'use createNode without a transport, or in a test set "insecure": true'
+    throw conflict(`at ${bind} relies on the pids of its peers`, advice)
+  }
+}

@@ -1,0 +1,20 @@
+/** How the sockets of `node:net` end. */
+import type { Socket } from 'node:net'
+
+/** Resolves when a socket closes, with or without an error. */
+export function closeOf(socket: Socket): Promise<void> {
+  return new Promise((resolve) => socket.once('close', () => resolve()))
+}
+
+/**
+ * Lets a socket end by reading alone. Node.js would destroy it at a failed write, with the bytes
+ * that have arrived and are unread: BYE is among them.
+ */
+export function ignoreErrors(socket: Socket): Socket {
+  const { _write: write, _writev: writev } = socket
+  const methods: Pick<Socket, '_write' | '_writev'> = {
+    _write: (chunk, encoding, done) => write.call(socket, chunk, encoding, () => done()),
+    _writev: (chunks, done) => writev?.call(socket, chunks, () => done()),
+  }
+  return Object.assign(socket, methods).on('error', () => undefined)
+}

@@ -1,0 +1,11 @@
+/**
+ * Frames on a byte stream. Each part follows a big-endian 32-bit header: its length, plus `MORE`
+ * unless it ends its frame.
+ */
+
+/** Names this framing in the TLS handshake. */
+export const ALPN_PROTOCOL = 'rx-cluster/1'
+export const HEADER_BYTES = 4
+export const MORE = 2 ** 31
+/** A header without a part, which shows that an idle connection is alive. */
+export const HEARTBEAT = 2 ** 32 - 1

@@ -1,0 +1,47 @@
+/** Runs the listener's TLS handshake on sockets that the acceptor's limits have let through. */
+import type { Socket } from 'node:net'
+import { type Server, type TLSSocket, createServer } from 'node:tls'
+import type { Credentials } from '../../keys/read-credentials.ts'
+import { HANDSHAKE_OPTIONS, contextOptionsOf } from './handshake.ts'
+
+type OnResult = (result: TLSSocket | Error) => void
+
+/** A TLS server that does not listen. Only the addresses link its sockets to those it was given. */
+export class ServerHandshakes {
+  readonly #server: Server
+  readonly #pending = new Map<string, OnResult>()
+
+  constructor(credentials: Credentials) {
+    this.#server = createServer({ ...contextOptionsOf(credentials), ...HANDSHAKE_OPTIONS })
+    this.#server.on('secureConnection', (socket) => {
+      const onResult = this.#pending.get(addressesOf(socket))
+      if (onResult === undefined) socket.on('error', () => undefined).destroy()
+      else onResult(socket)
+    })
+    this.#server.on('tlsClientError', (error, socket) => {
+      this.#pending.get(addressesOf(socket))?.(error)
+      socket.destroy()
+    })
+  }
+
+  use(credentials: Credentials): void {
+    this.#server.setSecureContext(contextOptionsOf(credentials))
+  }
+
+  /** A socket that is reset just closes, without a result. */
+  start(socket: Socket, onResult: OnResult): void {
+    if (socket.localAddress === undefined) return void socket.destroy()
+    const key = addressesOf(socket)
+    this.#pending.set(key, onResult)
+    socket.once('close', () => {
+      if (this.#pending.get(key) === onResult) this.#pending.delete(key)
+    })
+    // A caller that leaves during the handshake must free its slot at once.
+    socket.allowHalfOpen = false
+    this.#server.emit('connection', socket)
+  }
+}
+
+function addressesOf({ localAddress, remoteAddress, remotePort }: Socket): string {
+  return `${localAddress} ${remoteAddress} ${remotePort}`
+}
