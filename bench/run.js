@@ -23,6 +23,7 @@ const NAMES = [
   'messaging/large',
   'messaging/broadcast',
   'messaging/flap',
+  'deployed/deployed',
   'streams/streams',
   'resources/scale',
   'resources/memory',

@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { freePorts } from '../harness/ports.js'
 import { withHarness } from './run-harness.js'
 import { withDirectory } from './temp-dir.js'
+import { endpointAt } from './transport.js'
 
 const PIDS = [1, 2, 3]
 const LOADS = ['none', 'followers-paused', 'leader-paused', 'flood', 'large-flood', 'saturated']
@@ -56,8 +57,8 @@ async function runLoad(harness, directory, load, seconds) {
     load === 'saturated' ? await Promise.all(ports.map((port) => harness.proxy(port))) : []
   const peers = PIDS.map((pid, index) => ({
     pid,
-    endpoint: `tcp://127.0.0.1:${proxies[index]?.port ?? ports[index]}`,
-    bind: `tcp://127.0.0.1:${ports[index]}`,
+    endpoint: endpointAt(proxies[index]?.port ?? ports[index]),
+    bind: endpointAt(ports[index]),
   }))
   const nodes = await Promise.all(
     PIDS.map((pid) => {

@@ -5,11 +5,11 @@
 import { cp, lstat, mkdir, rename, rm } from 'node:fs/promises'
 import { freePort } from '../harness/ports.js'
 import { join } from 'node:path'
-import { generateClusterSecret } from '../dist/keys/cluster-secret.js'
 import { seededRandom } from '../dist/base/seeded-random.js'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { withDirectory } from './temp-dir.js'
 import { withHarness } from './run-harness.js'
+import { endpointAt, secretOfRun } from './transport.js'
 
 /** Between two faults, and how long a process is dead or stopped. */
 const GAP_MS_MAX = 1_500
@@ -41,9 +41,9 @@ async function runRaft(harness, directory, { seconds, replicas: size, inFlight, 
   let members = Array.from({ length: size }, (_, index) => index + 1)
   const peers = []
   for (const pid of [...members, spare]) {
-    peers.push({ pid, endpoint: `tcp://127.0.0.1:${await freePort()}` })
+    peers.push({ pid, endpoint: endpointAt(await freePort()) })
   }
-  const clusterSecret = generateClusterSecret()
+  const clusterSecret = secretOfRun()
   const children = new Map()
   /** The texts whose proposer has received a result, and when the latest one came. */
   let acknowledged = new Set()

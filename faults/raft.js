@@ -3,7 +3,6 @@
  * stopped, the network is cut, disks fail, members change; four clients judge what they see.
  */
 import { freePort } from '../harness/ports.js'
-import { generateClusterSecret } from '../dist/keys/cluster-secret.js'
 import { join } from 'node:path'
 import { judge } from './raft/judge.js'
 import { open, readdir, rm, truncate } from 'node:fs/promises'
@@ -12,6 +11,7 @@ import { seededRandom } from '../dist/base/seeded-random.js'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { withDirectory } from './temp-dir.js'
 import { withHarness } from './run-harness.js'
+import { endpointAt, secretOfRun } from './transport.js'
 
 const REPLICAS = [1, 2, 3, 4, 5]
 const CLIENTS = [6, 7, 8, 9]
@@ -55,10 +55,9 @@ export async function run(settings) {
 
 /** Starts the replicas and the clients. */
 async function startCluster(harness, directory, { seed, control }) {
-  const clusterSecret = generateClusterSecret()
+  const clusterSecret = secretOfRun()
   const ports = new Map()
   for (const pid of [...REPLICAS, ...CLIENTS]) ports.set(pid, await freePort())
-  const endpointOf = (port) => `tcp://127.0.0.1:${port}`
   /** The lines from a replica to another one: `1>2`. */
   const lines = new Map()
   for (const from of REPLICAS) {
@@ -69,7 +68,7 @@ async function startCluster(harness, directory, { seed, control }) {
   const configOf = (own) => ({
     cluster: 'faults',
     peers: [...ports].map(([pid, port]) => {
-      return { pid, endpoint: endpointOf(lines.get(`${own}>${pid}`)?.port ?? port) }
+      return { pid, endpoint: endpointAt(lines.get(`${own}>${pid}`)?.port ?? port) }
     }),
   })
   const replicas = new Map()
@@ -88,7 +87,7 @@ async function startCluster(harness, directory, { seed, control }) {
       return harness.start(`client ${pid}`, 'raft/client.js', all)
     }),
   )
-  const peerOf = (pid) => ({ pid, endpoint: endpointOf(ports.get(pid)) })
+  const peerOf = (pid) => ({ pid, endpoint: endpointAt(ports.get(pid)) })
   return { replicas, clients, lines, start, folderOf, peerOf }
 }
 

@@ -12,6 +12,7 @@ import { endAll } from './child.js'
 import { integerOf } from './command-line.js'
 import { limitTo } from './run-harness.js'
 import { table } from './table.js'
+import { useTls } from './transport.js'
 
 /** In the order of the table. */
 const NAMES = [
@@ -34,6 +35,11 @@ const NAMES = [
   'neighbours',
   'baseline',
 ]
+
+/** They test CURVE keys or bare ZeroMQ, or use no sockets. */
+const WITHOUT_TLS = ['fuzz', 'rotation', 'baseline']
+/** No scenario has a higher one. */
+const LAST_PID = 20
 
 for (const [signal, code] of Object.entries({ SIGINT: 130, SIGTERM: 143, SIGHUP: 129 })) {
   process.once(signal, () => void endAll().then(() => process.exit(code)))
@@ -59,6 +65,12 @@ if (positionals.length > 1) fail(`one scenario at a time, not ${positionals.join
 if (positionals.length === 1 && named === undefined) fail(`unknown scenario "${positionals[0]}"`)
 
 if (values.limit !== undefined) limitTo(setting('limit', {}, values.limit))
+
+if (values.tls) {
+if (WITHOUT_TLS.includes(first)) fail(`${first} does not apply to TLS`)
+for (const name of WITHOUT_TLS) scenarios.delete(name)
+await useTls(LAST_PID)
+}
 
 const results = []
 if (named !== undefined) results.push(await once(first, settingsOf(named, values)))
@@ -93,6 +105,7 @@ function read() {
   const own = Object.fromEntries(Object.keys(options).map((name) => [name, { type: 'string' }]))
   const shared = {
     json: { type: 'boolean', default: false },
+tls: { type: 'boolean', default: false },
     limit: { type: 'string' },
     help: { type: 'boolean', short: 'h', default: false },
   }
@@ -145,6 +158,7 @@ function help() {
       'Options:',
       ...own,
       row(['--limit <seconds>', 'time limit of each run']),
+row(['--tls', 'the nodes use mutual TLS instead of ZeroMQ']),
       row(['--json', 'end with one JSON object on the last line']),
       row(['--help', 'this text, with the options of the named scenario']),
     ].join('\n'),

@@ -1,9 +1,10 @@
 // A node that closes on a signal, as the documents advise, and is busy all the time.
 import { createNode } from '../dist/index.js'
 import { settings } from './child-commands.js'
+import { endpointAt } from './transport.js'
 
 const { clusterSecret, cluster, pid, port, peer, closeAfterMs } = settings
-const self = { pid, endpoint: 'tcp://127.0.0.1:1', bind: `tcp://127.0.0.1:${port}` }
+const self = { pid, endpoint: endpointAt(1), bind: endpointAt(port) }
 
 const node = await createNode({ cluster, peers: [self, peer] }, pid, { clusterSecret })
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => void node.close())

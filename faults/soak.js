@@ -5,6 +5,7 @@ import { parseArgs } from 'node:util'
 import { integerOf, positiveOf, runCommand } from './command-line.js'
 import { runSoak } from './soak/run-soak.js'
 import { writeFile } from 'node:fs/promises'
+import { useTls } from './transport.js'
 
 const INTEGERS = {
   seed: { default: 1, about: 'decides the faults, and the sizes of the messages' },
@@ -23,6 +24,7 @@ ${Object.entries(INTEGERS)
   .join('\n')}
   --every <seconds>       time between two faults (default 3)
   --no-hardened           the nodes are not hardened, as those that bind to loopback
+  --tls                   the nodes use mutual TLS instead of ZeroMQ with keys
   --svg <file>            writes the memory, the event loops and the faults as a picture
   --json                  nothing on the output but one JSON object
   --help                  this text`
@@ -31,7 +33,8 @@ process.exitCode = await runCommand(process.argv.slice(2), { help: HELP, read, r
 // Timers of a run that has failed may be left.
 process.exit()
 
-async function run({ help: _help, json, svg, ...settings }) {
+async function run({ help: _help, json, svg, tls, ...settings }) {
+if (tls) await useTls(settings.processes)
   const interruption = interruptible()
   const log = json ? console.error : console.log
   const result = await runSoak(settings, interruption.signal, log)
@@ -69,13 +72,13 @@ function read(args) {
       ...Object.fromEntries(Object.keys(INTEGERS).map((name) => [name, text])),
       minutes: { ...text, default: '1' },
       every: { ...text, default: '3' },
-      svg: text,
+      svg: text, tls: { type: 'boolean', default: false },
       'no-hardened': { type: 'boolean', default: false },
       json: { type: 'boolean', default: false },
       help: { type: 'boolean', short: 'h', default: false },
     },
   })
-  const { minutes, every, svg, json, help } = values
+  const { minutes, every, svg, tls, json, help } = values
   const integers = Object.entries(INTEGERS).map(([name, { default: usual, min }]) => {
     return [name, integerOf(name, values[name] ?? usual, min)]
   })
@@ -84,7 +87,7 @@ function read(args) {
     minutes: positiveOf('minutes', minutes),
     everyMs: 1_000 * positiveOf('every', every),
     hardened: !values['no-hardened'],
-    ...{ svg, json, help },
+    ...{ svg, tls, json, help },
   }
 }
 

@@ -5,9 +5,10 @@ import { devNull } from 'node:os'
 import { firstValueFrom } from 'rxjs'
 import { settings } from './child-commands.js'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { endpointAt } from './transport.js'
 
 const { cluster, clusterSecret, pid, port, peer, left } = settings
-const self = { pid, endpoint: 'tcp://127.0.0.1:1', bind: `tcp://127.0.0.1:${port}` }
+const self = { pid, endpoint: endpointAt(1), bind: endpointAt(port) }
 
 const start = () => createNode({ cluster, peers: [self, peer] }, pid, { clusterSecret })
 const taken = takeDescriptors()

@@ -6,6 +6,7 @@ import { setImmediate as turn, setTimeout as sleep } from 'node:timers/promises'
 import { createNode } from '../dist/index.js'
 import { firstValueFrom } from 'rxjs'
 import { DeliveryLog } from './delivery-log.js'
+import { endpointAt } from './transport.js'
 
 /** Limits of the queue: below `bufSize` and `bufBytes`, as with backpressure. */
 const QUEUED_MAX = 4_000
@@ -21,7 +22,7 @@ const {
   limits,
 } = settings
 const queuedMax = Math.min(QUEUED_MAX, Math.floor(QUEUED_BYTES_MAX / size))
-const self = { pid, endpoint: 'tcp://127.0.0.1:1', bind: `tcp://127.0.0.1:${port}` }
+const self = { pid, endpoint: endpointAt(1), bind: endpointAt(port) }
 const node = await createNode({ cluster, ...limits, peers: [self] }, pid)
 const bound = await firstValueFrom(node.bound())
 
@@ -63,7 +64,7 @@ node.events.subscribe(({ type, reason, incarnation: current }) => {
 
 serveCommands(
   {
-    peer: ({ pid, port }) => node.addPeer({ pid, endpoint: `tcp://127.0.0.1:${port}` }),
+    peer: ({ pid, port }) => node.addPeer({ pid, endpoint: endpointAt(port) }),
     ready: async () => void (await firstValueFrom(node.ready())),
     /** Raises how many messages may be sent. */
     grant: ({ messages }) => void (granted = messages),

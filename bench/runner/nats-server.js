@@ -10,12 +10,12 @@ import { absence } from './contenders.js'
 const START_TIMEOUT_MS = 10_000
 
 /** Runs `use` with the URL of a server, or with an empty object where it is not installed. */
-export async function withNatsServer(use) {
+export async function withNatsServer(use, settings = '') {
   if (absence('nats.js') !== undefined) return use({})
   const folder = await mkdtemp(join(tmpdir(), 'rx-cluster-bench-'))
   const config = join(folder, 'server.conf')
   // The server must not disconnect a subscriber that lags behind as a slow consumer.
-  await writeFile(config, `listen: "127.0.0.1:-1"\nports_file_dir: "${folder}"\nmax_pending: 1GB\n`)
+  await writeFile(config, `listen: "127.0.0.1:-1"\nports_file_dir: "${folder}"\nmax_pending: 1GB\n${settings}`)
   const server = spawn('nats-server', ['-c', config], { stdio: 'ignore' })
   const clean = () => {
     server.kill()

@@ -11,6 +11,7 @@ import { firstValueFrom } from 'rxjs'
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { openJournal } from './journal.js'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { endpointAt } from '../transport.js'
 
 const TICK_MS = 10
 /** Envelopes that were not sent in time, as while the process was stopped, are made up for. */
@@ -29,7 +30,7 @@ process.on('SIGINT', () => undefined)
 const delays = monitorEventLoopDelay({ resolution: 5 })
 const journal = openJournal(path)
 const random = seededRandom(seed + 1_000 * pid + incarnation)
-const self = { pid, endpoint: 'tcp://127.0.0.1:1', bind: 'tcp://127.0.0.1:0' }
+const self = { pid, endpoint: endpointAt(1), bind: endpointAt(0) }
 const { hardened } = settings
 const options = { clusterSecret, hardened, ttlMs: PATIENCE_MS, peerTimeoutMs: PATIENCE_MS }
 const node = await createNode({ cluster, peers: [self] }, pid, options)
@@ -64,7 +65,7 @@ serveCommands(
     /** Adds peers, or moves them to other ports. */
     peers: ({ ports }) => {
       for (const [peer, peerPort] of ports)
-        node.addPeer({ pid: peer, endpoint: `tcp://127.0.0.1:${peerPort}` })
+        node.addPeer({ pid: peer, endpoint: endpointAt(peerPort) })
     },
     remove: ({ peer }) => node.removePeer(peer),
     ready: async ({ timeoutMs }) => void (await firstValueFrom(node.ready({ timeoutMs }))),

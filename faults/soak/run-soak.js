@@ -2,10 +2,10 @@
 import { FAULT_KINDS, planFaults } from './fault-kinds.js'
 import { Cluster } from './cluster.js'
 import { Audit } from './audit.js'
-import { generateClusterSecret } from '../../dist/keys/cluster-secret.js'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { withDirectory } from '../temp-dir.js'
 import { withHarness } from '../run-harness.js'
+import { secretOfRun } from '../transport.js'
 
 const PROGRESS_MS = 5_000
 const JOURNAL_MS = 200
@@ -59,7 +59,7 @@ class Soak {
   async run(harness, directory) {
     const { processes, seed, rate, minutes, hardened } = this.#settings
     const pids = Array.from({ length: processes }, (_, index) => index + 1)
-    const clusterSecret = generateClusterSecret()
+    const clusterSecret = secretOfRun()
     const common = { cluster: 'soak', clusterSecret, hardened, seed, startMs: this.#startMs }
     const cluster = new Cluster(harness, this.#audit, directory, pids, common)
     this.#cluster = cluster
