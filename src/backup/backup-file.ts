@@ -79,6 +79,7 @@ export async function readBackup(
   const checksum = new BackupChecksum()
   let header: BackupHeader | undefined
   let count = 0
+  let previous: string | undefined
   await refuseBinary(file, path)
   for await (const { number, text, problem } of readLines(chunksOf(file), LINE_BYTES_MAX)) {
     if (text === undefined) throw invalidBackup(`${path}, ${problem}`)
@@ -91,6 +92,9 @@ export async function readBackup(
         continue
       }
       const { key, value } = parseKey(line)
+      // A doubled line could hide a missing one from the count.
+      if (key === previous) throw invalidBackup('the key is repeated')
+      previous = key
       saved = { key: fullKey('put', '', key), data: encodeWritten('put', value, setup).data }
     } catch (error) {
       const [issue = messageOf(error)] = error instanceof ClusterError ? error.issues : []
