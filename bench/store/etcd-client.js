@@ -5,6 +5,7 @@
 import { connect } from 'node:http2'
 
 const PUT = '/etcdserverpb.KV/Put'
+const TXN = '/etcdserverpb.KV/Txn'
 const RANGE = '/etcdserverpb.KV/Range'
 const STATUS = '/etcdserverpb.Maintenance/Status'
 
@@ -16,6 +17,10 @@ export async function openEtcd(urls, tls, connections = 4) {
   const call = (path, message) => unary(sessions[turn++ % connections], path, message)
   return {
     put: (key, value) => call(PUT, Buffer.concat([field(1, key), field(2, value)])),
+    putAll: (keys, value) => {
+      const puts = keys.map((key) => Buffer.concat([field(1, key), field(2, value)]))
+      return call(TXN, Buffer.concat(puts.map((put) => field(2, field(2, put)))))
+    },
     get: (key) => call(RANGE, field(1, key)),
     close: () => sessions.forEach((session) => session.destroy()),
   }

@@ -8,6 +8,7 @@ const { fileStorage, openStore } = await loadRaft()
 
 let store
 let disk
+let stopWriting
 /** When each watcher of `watch` has got the latest change. */
 let watched = []
 
@@ -34,6 +35,37 @@ serve({
       range(0, keys).pipe(mergeMap((key) => store.put(`f/${key}`, value), 1_000)),
     )
   },
+
+  fillInBatches: ({ keys, bytes }) => {
+    const value = 'x'.repeat(bytes)
+    const write = (batch) => {
+      const length = Math.min(100, keys - 100 * batch)
+      return store.transact({
+        then: Array.from({ length }, (_, at) => ({ put: `f/${100 * batch + at}`, value })),
+      })
+    }
+    return lastValueFrom(range(0, Math.ceil(keys / 100)).pipe(mergeMap(write, 20)))
+  },
+
+  /** Overwrites the filled keys until `stopWriting`. */
+  startWriting: ({ keys, bytes, writers }) => {
+    const load = { writes: 0, longestMs: 0, isOn: true }
+    const loops = Array.from({ length: writers }, async () => {
+      while (load.isOn) {
+        const startMs = nowMs()
+        await firstValueFrom(store.put(`f/${(load.writes++ * 7_919) % keys}`, 'y'.repeat(bytes)))
+        load.longestMs = Math.max(load.longestMs, nowMs() - startMs)
+      }
+    })
+    stopWriting = () => {
+      load.isOn = false
+      return Promise.all(loops).then(() => load)
+    }
+  },
+
+  stopWriting: () => stopWriting(),
+
+  count: async () => (await firstValueFrom(store.list('f/'))).length,
 
   memory: () => {
     globalThis.gc?.()

@@ -80,18 +80,18 @@ async function startReplicas(folder, pool, syncMs, isTls) {
     endpoint: `${tls ? 'tls' : 'tcp'}://127.0.0.1:${port}`,
   }))
   const replicas = new Map()
+  const folderOf = (pid) => join(folder, `rx-cluster-${syncMs}-${pid}`)
   const start = async (pid) => {
     const worker = pool.start(REPLICA, { execArgv: ['--expose-gc'] })
     replicas.set(pid, worker)
-    const own = join(folder, `rx-cluster-${syncMs}-${pid}`)
-    await worker.call('open', { pid, peers, members: PIDS, folder: own, syncMs, tls })
+    await worker.call('open', { pid, peers, members: PIDS, folder: folderOf(pid), syncMs, tls })
   }
   await Promise.all(PIDS.map(start))
   const leader = () => replicas.get(PIDS.find((pid) => isRunning(replicas.get(pid)))).call('leader')
   await leader()
   return {
     kind: 'rx-cluster',
-    ...{ peers, members: PIDS, pid: CLIENT, tls, replicas, start, leader },
+    ...{ peers, members: PIDS, pid: CLIENT, tls, replicas, start, leader, folderOf },
     stop: () => replicas.forEach(({ child }) => child.kill('SIGKILL')),
   }
 }
