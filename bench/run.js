@@ -36,6 +36,7 @@ const NAMES = [
   'raft/raft',
   'store/store',
   'store/growth',
+  'store/backup',
   'simulation/simulate',
   'simulation/explore',
   'simulation/planted',

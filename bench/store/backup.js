@@ -105,7 +105,7 @@ async function* ours(folder, { keys, bytes }, pool) {
 
 /** @type {(folder: string, settings: Settings) => AsyncGenerator<Row>} */
 async function* etcd(folder, { keys, bytes }) {
-  const { urls, stop } = await SERVERS.etcd(folder)
+  const { urls, stop } = await SERVERS.etcd(folder, undefined, {})
   const client = await openEtcd(urls)
   const [file, value] = [join(folder, 'etcd.db'), 'x'.repeat(bytes)]
   /** @param {() => Promise<void>} work */

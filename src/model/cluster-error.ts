@@ -62,12 +62,12 @@ export const ERROR_CODES = [
   'INVARIANT_VIOLATED',
   'STORE_FULL',
   'GROUP_REPLACED',
+  'BACKUP_INVALID',
+  'RESTORE_FAILED',
   'VALUE_INVALID',
   'REVISION_COMPACTED',
   'LEASE_LOST',
   'LOCK_LOST',
-  'BACKUP_INVALID',
-  'RESTORE_FAILED',
 ] as const
 
 /** The stable code of an error. */
