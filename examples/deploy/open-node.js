@@ -13,13 +13,14 @@ const undiscovered = new WeakSet()
  * Opens the node, and lets it follow its peers.
  *
  * - With CLUSTER_CONFIG they are those of this file. CLUSTER_PID is the pid of this process, and
- *   RX_CLUSTER_KEY_FILE has its secret key.
+ *   RX_CLUSTER_KEY_FILE has its secret key. A pod's pid defaults to its ordinal plus 1.
  * - With CLUSTER_DNS they are those of this name. RX_CLUSTER_SECRET_FILE has the secret of the
  *   cluster, POD_IP the address of this process if it has several.
  */
 export async function openNode({ CLUSTER_CONFIG, CLUSTER_PID, CLUSTER_DNS } = process.env) {
   if (CLUSTER_CONFIG !== undefined) {
-    const node = await createNode(CLUSTER_CONFIG, Number(CLUSTER_PID))
+    const pid = CLUSTER_PID === undefined ? ordinalPid() : Number(CLUSTER_PID)
+    const node = await createNode(CLUSTER_CONFIG, pid)
     configFile(CLUSTER_CONFIG).subscribe(node.peers)
     return node
   }

@@ -94,3 +94,94 @@ tests:
         alertname: ProcessStalls
         exp_alerts:
           - exp_labels: { pid: '1' }
+  - name: a handover, then no leader
+    interval: 1m
+    input_series:
+      - series: 'rx_cluster_replica_role{group="s",pid="1",role="leader"}'
+        values: '1 1 0x8'
+      - series: 'rx_cluster_replica_role{group="s",pid="2",role="leader"}'
+        values: '0 0 0 1 1 0x5'
+    alert_rule_test:
+      - { eval_time: 4m, alertname: GroupHasNoLeader, exp_alerts: [] }
+      - eval_time: 6m
+        alertname: GroupHasNoLeader
+        exp_alerts:
+          - exp_labels: { group: s }
+            exp_annotations: { summary: 'Group s cannot write: run rx-cluster store status' }
+  - name: a member that disappears, beside a removed one that remembers more voters
+    interval: 1m
+    input_series:
+      - series: 'rx_cluster_replica_role{group="s",pid="1",role="leader"}'
+        values: '1x20'
+      - series: 'rx_cluster_replica_voters{group="s",pid="1"}'
+        values: '3x20'
+      - series: 'rx_cluster_replica_voters{group="s",pid="4"}'
+        values: '4x20'
+      - series: 'rx_cluster_replica_state{group="s",pid="1",state="current"}'
+        values: '1x20'
+      - series: 'rx_cluster_replica_state{group="s",pid="2",state="current"}'
+        values: '1x20'
+      - series: 'rx_cluster_replica_state{group="s",pid="3",state="current"}'
+        values: '1x9 stale'
+    alert_rule_test:
+      - { eval_time: 14m, alertname: GroupDegraded, exp_alerts: [] }
+      - eval_time: 15m
+        alertname: GroupDegraded
+        exp_alerts:
+          - exp_labels: { group: s }
+            exp_annotations: { summary: 'Group s lacks a voter: run rx-cluster store status' }
+  - name: a wiped replica
+    interval: 1m
+    input_series:
+      - series: 'rx_cluster_replica_state{group="s",pid="3",state="excluded"}'
+        values: '0x4 1x5'
+      - series: 'rx_cluster_replica_state{group="s",pid="1",state="current"}'
+        values: '1x10'
+    alert_rule_test:
+      - { eval_time: 5m, alertname: ReplicaNeedsRepair, exp_alerts: [] }
+      - eval_time: 6m
+        alertname: ReplicaNeedsRepair
+        exp_alerts:
+          - exp_labels: { group: s, pid: '3', state: excluded }
+            exp_annotations: { summary: 'Replica 3 is excluded: run rx-cluster store status' }
+  - name: a rolling restart, then constant elections
+    interval: 1m
+    input_series:
+      - series: 'rx_cluster_replica_leader_changes_total{group="s",pid="1"}'
+        values: '1x15 1+1x5 6x15 6+1x15'
+    alert_rule_test:
+      - { eval_time: 25m, alertname: FrequentLeaderChanges, exp_alerts: [] }
+      - eval_time: 50m
+        alertname: FrequentLeaderChanges
+        exp_alerts:
+          - exp_labels: { group: s }
+  - name: a slow disk and a stalled one
+    interval: 1m
+    input_series:
+      - series: 'rx_cluster_replica_syncs_total{group="s",pid="1"}'
+        values: '0+100x20'
+      - series: 'rx_cluster_replica_sync_time_seconds_total{group="s",pid="1"}'
+        values: '0+1x9 50+50x10'
+      - series: 'rx_cluster_replica_sync_pending_seconds{group="s",pid="2"}'
+        values: '0x9 30+60x10'
+    alert_rule_test:
+      - { eval_time: 9m, alertname: SlowDisk, exp_alerts: [] }
+      - eval_time: 18m
+        alertname: SlowDisk
+        exp_alerts:
+          - exp_labels: { group: s, pid: '1' }
+          - exp_labels: { group: s, pid: '2' }
+  - name: a growing store
+    interval: 1m
+    input_series:
+      - series: 'rx_cluster_store_size_bytes{group="s",pid="1"}'
+        values: '70+1x20'
+      - series: 'rx_cluster_store_limit_bytes{group="s",pid="1"}'
+        values: '100x20'
+    alert_rule_test:
+      - { eval_time: 15m, alertname: StoreNearlyFull, exp_alerts: [] }
+      - eval_time: 16m
+        alertname: StoreNearlyFull
+        exp_alerts:
+          - exp_labels: { group: s }
+            exp_annotations: { summary: 'Store s is nearly full: delete keys or raise maxStoreBytes' }

@@ -20,6 +20,7 @@ import type {
 import { escapeText } from '../../base/escape-text.ts'
 import { inexactNumber } from '../../base/exact-json.ts'
 import { marbleLines } from './lines.ts'
+import { systemEnvironment } from '../../ports/system.ts'
 
 const SEPARATOR = '----'
 const FAILURE = /^#(?: in ([A-Za-z]\w*))? = (.+)$/s
@@ -33,7 +34,7 @@ interface Line {
 }
 
 /**
- * Parses the marble tests of a file.
+ * Parses the marble tests of a file. A file without any causes a process warning.
  *
  * @param text the content of the file
  * @param path the name of the file in errors
@@ -45,10 +46,12 @@ export function parseMarbleTests(text: string, path: string): readonly LocatedMa
   if (text.startsWith('\uFFFD\uFFFD') && text.includes('\0')) {
     throw new MarbleTestError(path, 1, 'this is UTF-16, not UTF-8 text; convert it to UTF-8')
   }
-  return blocksOf(text).flatMap((block) => {
+  const tests = blocksOf(text).flatMap((block) => {
     const content = block.filter((line) => !line.text.startsWith('//'))
     return content.length === 0 ? [] : [parseMarbleTest(block, path)]
   })
+  if (tests.length === 0) systemEnvironment.warn?.(`${escapeText(path)} has no marble tests`)
+  return tests
 }
 
 /** Returns the comments outside of marble tests, without their `//`. */

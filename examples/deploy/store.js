@@ -1,0 +1,40 @@
+/** One replica of a store, with probes and metrics. Other nodes use it with `connectStore`. */
+import { createServer } from 'node:http'
+import { health, logTo, metricsText } from 'rx-cluster'
+import { fileStorage, openStore } from 'rx-cluster/raft'
+import { httpHost, openNode } from './open-node.js'
+
+const node = await openNode()
+logTo(node, { info: console.info, warn: console.warn, error: console.error })
+
+// Used only with an empty folder, to found the group or to find it. Afterwards the log decides.
+const listed = (process.env.STORE_MEMBERS ?? '1,2,3').split(',').map(Number)
+const members = [...new Set([...listed, node.pid])]
+const storage = fileStorage(process.env.STORE_DIR ?? `data/${node.pid}`)
+const store = openStore(node, { group: 'store', members, storage })
+
+const server = createServer(({ url }, response) => {
+  if (url === '/metrics') {
+    response.setHeader('content-type', 'text/plain; version=0.0.4; charset=utf-8')
+    response.end(metricsText(node))
+  } else if (url === '/livez' || url === '/readyz') {
+    // A ready replica has a leader. Links to the store's clients must not count.
+    const state = health(node, { min: 0 })
+    response.statusCode = url === '/livez' || state.ready ? 200 : 503
+    response.setHeader('content-type', 'application/json').end(JSON.stringify(state))
+  } else response.writeHead(404).end()
+}).listen(8080, httpHost())
+
+/** @param {number} exitCode */
+async function stop(exitCode) {
+  process.exitCode = exitCode
+  // A leader hands over first.
+  await node.close()
+  server.close()
+  server.closeAllConnections()
+  console.log(JSON.stringify({ type: 'closed', pid: node.pid }))
+}
+
+process.once('SIGTERM', () => void stop(0))
+// A replica whose disk has failed needs a restart. The log has the cause.
+store.replica.status.subscribe({ error: () => void stop(1) })

@@ -1,0 +1,94 @@
+/** `kubernetes-store.yaml`: pods are processes on loopback addresses, and volumes are folders. */
+import { Instance, USER } from './instance.ts'
+import { chmod, chown, mkdir, readFile, rm, writeFile } from 'node:fs/promises'
+import { commandHere, directory } from '../cli/command.ts'
+import { expect, it } from 'vitest'
+import { join } from 'node:path'
+import { parseAllDocuments } from 'yaml'
+
+const network = `127.${Math.ceil(Math.random() * 250)}.${Math.ceil(Math.random() * 250)}.1`
+const read = (name: string) =>
+  readFile(new URL(`../../examples/deploy/${name}`, import.meta.url), 'utf8')
+
+it('bootstraps, rolls, and holds a pod with a new volume back', { timeout: 240_000 }, async () => {
+  const documents = parseAllDocuments(await read('kubernetes-store.yaml'), { version: '1.1' })
+  const [map, service, set, budget] = documents.map((one) => one.toJSON())
+  const {
+    containers: [container],
+    volumes,
+    securityContext,
+  } = set.spec.template.spec
+  expect([service.spec.publishNotReadyAddresses, set.spec.podManagementPolicy]).toEqual([
+    true,
+    'Parallel',
+  ])
+  expect(budget.spec).toEqual({ maxUnavailable: 1, selector: set.spec.selector })
+  expect(securityContext.runAsUser).toBe(1_000)
+
+  await using files = await directory()
+  await chmod(files.path, 0o755)
+  const [config, secret] = [join(files.path, 'cluster.json'), join(files.path, 'cluster.secret')]
+  const names = new RegExp(
+    `${set.metadata.name}-(\\d)\\.${service.metadata.name}(:\\d+"), "bind": "tcp://\\*\\2`,
+    'g',
+  )
+  const local = map.data['cluster.json'].replaceAll(names, `${network}$1$2`)
+  expect(local).not.toMatch(/\*|store-/)
+  // As it is by default between machines.
+  await writeFile(config, JSON.stringify({ ...JSON.parse(local), hardened: true }))
+  await commandHere('keygen', '--shared', '--out', secret)
+  const mount = async (path: string, mode: number) => {
+    if (USER) await chown(path, 0, securityContext.fsGroup)
+    await chmod(path, mode)
+  }
+  await mount(secret, volumes[1].secret.defaultMode)
+  const pods: Instance[] = []
+  using _ = { [Symbol.dispose]: () => pods.forEach(({ child }) => child.kill('SIGKILL')) }
+  const start = async (ordinal: number) => {
+    const volume = join(files.path, `data-${ordinal}`)
+    await mkdir(join(volume, 'lost+found'), { recursive: true })
+    await mount(volume, 0o2775)
+    const env: Record<string, string> = {}
+    for (let { name, value = `store-${ordinal}` } of container.env) {
+      for (const one of container.volumeMounts) {
+        value = value.replace(one.mountPath, one.name === 'data' ? volume : files.path)
+      }
+      env[name] = value
+    }
+    return (pods[ordinal] = new Instance(container.command, `${network}${ordinal}`, env))
+  }
+  const { path } = container.readinessProbe.httpGet
+  const store = (words: string, ...args: string[]) =>
+    commandHere(
+      'store',
+      ...words.split(' '),
+      config,
+      ...args,
+      '--secret',
+      secret,
+      '--timeout',
+      '60000',
+    )
+
+  for (const ordinal of [0, 1, 2]) await start(ordinal)
+  await Promise.all(pods.map((pod) => pod.ready(path)))
+  for (const ordinal of [2, 1, 0]) {
+    expect(await pods[ordinal]!.terminate()).toMatchObject({ code: 0 })
+    expect((await store('put', `${ordinal}`, 'written')).out).toMatch(/^revision/)
+    if (ordinal === 1) await rm(join(files.path, 'data-1'), { recursive: true })
+    const pod = await start(ordinal)
+    if (ordinal === 1) {
+      const probe = async () => (await fetch(pod.url(path))).text()
+      await expect.poll(probe, { timeout: 60_000 }).toContain('"state":"excluded"')
+      expect([await pod.isOk(path), await pod.isOk('/livez')]).toEqual([false, true])
+      expect((await store('member replace', '2')).out).toContain('1, 2, 3')
+    }
+    await pod.ready(path)
+  }
+  expect((await store('list')).out.match(/written/g)).toHaveLength(3)
+
+  const metrics = (await (await fetch(pods[0]!.url('/metrics'))).text()).replaceAll('_seconds', '')
+  for (const [name] of (await read('alerts.yaml')).matchAll(/rx_cluster_(replica|store)_\w+/g)) {
+    expect(metrics).toContain(`\n${name.replace('_seconds', '')}{`)
+  }
+})
