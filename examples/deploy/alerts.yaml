@@ -27,6 +27,14 @@ groups:
         expr: |
           rate(rx_cluster_event_loop_lag_seconds_total[5m]) > 0.05
           or rate(rx_cluster_event_loop_lag_total[5m]) > 0.05
+      # Lower the threshold if your certificates are short-lived.
+      - alert: CertificateExpires
+        expr: |
+          (rx_cluster_certificate_expiry_timestamp_seconds or rx_cluster_certificate_expiry_timestamp)
+          - time() < 14 * 86400
+      - alert: CertificateReloadFails
+        expr: rx_cluster_certificate_reload_failed == 1
+        for: 5m
   - name: rx-cluster-replicas
     rules:
       - alert: GroupHasNoLeader

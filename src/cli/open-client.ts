@@ -9,6 +9,7 @@ import { UsageError } from './errors.ts'
 import { createNode } from '../node/create-node.ts'
 import { keyFileOf } from './key-files.ts'
 import { readConfig } from '../config/read-config.ts'
+import { hostname } from 'node:os'
 
 /** Who a command is. */
 export interface ClientOptions {
@@ -47,7 +48,7 @@ export async function openClient(config: string, options: ClientOptions): Promis
   }
   if (options.as !== undefined) return open(options.as)
   const failures: ClusterError[] = []
-  for (const { pid } of clients) {
+  for (const { pid } of clients.toSorted((a, b) => +namesThisHost(b) - +namesThisHost(a))) {
     try {
       return await open(pid)
     } catch (error) {
@@ -61,6 +62,11 @@ export async function openClient(config: string, options: ClientOptions): Promis
   }
   const advice = 'add a peer with "occasional": true, or pass an unused pid with --as <pid>'
   throw new UsageError(`${config} has no occasional client for this command: ${advice}`)
+}
+
+/** A client that binds to every address can listen on any host, but gets replies only on its own. */
+function namesThisHost({ endpoint }: Peer): boolean {
+  return /\/\/([^.:]+)/.exec(endpoint)?.[1] === hostname().split('.')[0]
 }
 
 /** Looks where `init` writes a key, and where its `scp` commands put one. */

@@ -54,6 +54,23 @@ export const NODE_METRICS: readonly Metric[] = [
     ...total('event_loop.lag', 'Time for which this process stalled', ({ lagMs }) => lagMs / 1_000),
     unit: 's',
   },
+  {
+    name: 'rx_cluster.certificate.expiry_timestamp',
+    type: 'gauge',
+    unit: 's',
+    help: 'When the TLS certificate of the node or its CA expires, in Unix time',
+    read: ({ stats: { certificate: tls } }) =>
+      Object.entries(tls ? { node: tls.expiresAtMs, ca: tls.caExpiresAtMs } : {}).map(
+        ([certificate, atMs]) => ({ labels: { certificate }, value: atMs / 1_000 }),
+      ),
+  },
+  {
+    name: 'rx_cluster.certificate.reload_failed',
+    type: 'gauge',
+    help: 'Whether the last reload of the TLS files has failed',
+    read: ({ stats: { certificate: tls } }) =>
+      tls ? [{ value: +(tls.reloadError !== undefined) }] : [],
+  },
 ]
 
 /** The metrics of streams, topics and presence. They have no values until the first use. */

@@ -185,3 +185,21 @@ tests:
         exp_alerts:
           - exp_labels: { group: s }
             exp_annotations: { summary: 'Store s is nearly full: delete keys or raise maxStoreBytes' }
+  - name: a certificate with 14 days and 5 minutes left, whose successor does not load
+    interval: 1m
+    input_series:
+      - series: 'rx_cluster_certificate_expiry_timestamp_seconds{pid="1"}'
+        values: '1209900x9'
+      - series: 'rx_cluster_certificate_reload_failed{pid="1"}'
+        values: '1x9'
+    alert_rule_test:
+      - { eval_time: 4m, alertname: CertificateExpires, exp_alerts: [] }
+      - eval_time: 6m
+        alertname: CertificateExpires
+        exp_alerts:
+          - exp_labels: { pid: '1' }
+      - { eval_time: 4m, alertname: CertificateReloadFails, exp_alerts: [] }
+      - eval_time: 6m
+        alertname: CertificateReloadFails
+        exp_alerts:
+          - exp_labels: { pid: '1' }

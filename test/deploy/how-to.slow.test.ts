@@ -52,7 +52,6 @@ async function run(block = '') {
     if (verb !== undefined) await systemctl(verb, Number(pid))
     else output = (await promisify(execFile)('sh', ['-c', local], { cwd })).stdout
   }
-  if (process.env['SHOW']) process.stderr.write(output)
   return output
 }
 
@@ -62,11 +61,7 @@ async function call(pid: number, name: string, argument?: unknown) {
 }
 
 const config = () => join(cwd, 'cluster.json')
-const store = async (words: string, ...args: string[]) => {
-  const result = await commandHere('store', ...words.split(' '), config(), ...args)
-  if (process.env['SHOW']) process.stderr.write(result.out + result.err)
-  return result
-}
+const store = (words: string, ...args: string[]) => commandHere('store', ...words.split(' '), config(), ...args)
 
 describe.runIf(process.platform === 'linux')('operating a group', { timeout: 180_000 }, () => {
   const machines = blocks('upgrade-a-state-machine', 'js')

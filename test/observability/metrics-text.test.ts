@@ -53,6 +53,16 @@ describe('metricsText', () => {
     world.end()
   })
 
+  it('has the expiry of certificates in seconds, only with TLS', () => {
+    const world = new World()
+    const node = world.open(1, [1])
+    expect(metricsText(node)).not.toMatch(/^rx_cluster_certificate/m)
+    const certificate = { expiresAtMs: 5_000, caExpiresAtMs: 9_000, reloadError: undefined }
+    const text = metricsText({ ...node, stats: () => ({ ...node.stats(), certificate }) })
+    expect(text).toMatch(/"node"} 5\n.*"ca"} 9\n[^]*reload_failed{.*} 0\n/)
+    world.end()
+  })
+
   it('escapes the name of a cluster', () => {
     const world = new World()
     const node = world.open(1, [1], { cluster: 'a "b" \\ c\nd' })

@@ -55,6 +55,8 @@ import { GROUP_CHANNELS, isLibraryChannel } from '../../model/channel.ts'
 /** Envelopes with a smaller `ttlMs` expire by the exact time instead of the coarse clock. */
 const EXACT_CLOCK_BELOW_MS = 10_000
 
+/** How long a broadcast waits for an occasional client that has stopped reading. */
+const OFFER_MS = 10_000
 /** Entries for occasional clients whose loss is no dead letter. */
 const OFFERED = new WeakSet<Entry>()
 
@@ -206,7 +208,8 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     const [own, main] = [this.#peers.get(pid), (this.#main ?? this).#peers.get(pid)]
     const toIncarnation = main?.connectedTo
     if (toIncarnation === undefined || main?.link.state !== 'up' || own?.isUnopened) return
-    const copy = { toIncarnation, ...entry }
+    const expiresAtMs = Math.min(entry.expiresAtMs, Math.ceil(this.#clock.nowMs() + OFFER_MS))
+    const copy = { toIncarnation, ...entry, expiresAtMs }
     OFFERED.add(copy)
     this.#send(pid, copy)
   }
