@@ -27,6 +27,12 @@ function benchAfter(first: string, ...args: string[]): Promise<Record<string, un
 const aNumber: unknown = expect.any(Number)
 
 describe('npm run bench', () => {
+  it('deployed: measures each load over TLS', async () => {
+    const result = await bench('deployed', '--runs', '1', '--ms', '20', '--only', 'tls')
+    const rate = { tls: aNumber }
+    expect(result).toMatchObject({ serial: rate, pipelined: rate, large: rate })
+  })
+
   it('scale: ten nodes broadcast twice, and each receives every envelope once', async ({
     expect: own,
   }) => {
