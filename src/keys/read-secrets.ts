@@ -105,12 +105,13 @@ export async function readKeyFile(
     const { bytesRead } = await file.read(buffer, 0, buffer.length, 0)
     const { text, problem } = decodeUtf8(buffer.subarray(0, bytesRead))
     if (text !== undefined) return text.trim()
+    if (isPublic) {
+      const advice = 'convert DER or PKCS #12 with openssl'
+      throw new ClusterError(invalid, `the file ${nameOf(path)} is not PEM in UTF-8: ${advice}`)
+    }
     // The byte may be part of a binary secret.
     const reason = problem.replace(/byte 0x\w+/, 'this')
-    throw new ClusterError(
-      invalid,
-      `the file ${nameOf(path)} has no ${isPublic ? 'PEM text' : 'secret'}: ${reason}`,
-    )
+    throw new ClusterError(invalid, `the file ${nameOf(path)} has no secret: ${reason}`)
   } catch (error) {
     if (error instanceof ClusterError) throw error
     throw unreadable(path, error)
