@@ -16,6 +16,7 @@ import { inexactNumber } from '../base/exact-json.ts'
 import { jsonLine } from '../base/escape-text.ts'
 
 const VERSION = 1
+const USUAL_START = /^\{"key":"([^"\\\p{Cc}]*)","value":/u
 const HEADER_FIELDS = ['version', 'group', 'revision', 'keys', 'sha256']
 
 /** What a backup of a store contains. */
@@ -78,7 +79,7 @@ export function parseHeader(line: string): BackupHeader {
 
 /** @throws ClusterError `BACKUP_INVALID` */
 export function parseKey(line: string): { readonly key: string; readonly value: unknown } {
-  const fields = parseObject(line, 'a key with its value')
+  const fields = parseUsualKey(line) ?? parseObject(line, 'a key with its value')
   const { key, value } = fields
   if (typeof key !== 'string') throw invalidBackup('expected a string in "key"')
   if (value === undefined) throw invalidBackup('"value" is missing')
@@ -89,6 +90,21 @@ export function parseKey(line: string): { readonly key: string; readonly value: 
 /** Creates the error of a file that is no whole backup. */
 export function invalidBackup(problem: string): ClusterError {
   return new ClusterError('BACKUP_INVALID', problem)
+}
+
+/** `JSON.parse` interns short strings, which for a million keys costs seconds and tens of megabytes. */
+function parseUsualKey(line: string): Fields | undefined {
+  const match = USUAL_START.exec(line)
+  if (match === null || !line.endsWith('}')) return undefined
+  const json = line.slice(match[0].length, -1)
+  try {
+    const value: unknown = JSON.parse(json)
+    const isExact = typeof value === 'string' || inexactNumber(json) === undefined
+    return isExact ? { key: match[1], value } : undefined
+  } catch {
+    // `parseObject` names the problem.
+    return undefined
+  }
 }
 
 function parseObject(line: string, expected: string): Fields {

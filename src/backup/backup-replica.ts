@@ -74,9 +74,8 @@ export async function restoreReplica(
       throw invalidArgument('restoreReplica', [`group: expected a name, since ${file} has none`])
     }
     const image = (): ReplicaImage => ({ group, last, membership, parts: imageParts(handle, file) })
-    return foundGroup(
-      (await isStoreImage(image())) ? await renewedStore(image()) : image(),
-      options,
-    )
+    // A backup that carries a log is of a custom machine, whatever its commands look like.
+    const isStore = await isStoreImage(image(), { bySnapshotOnly: true })
+    return foundGroup(isStore ? await renewedStore(image()) : image(), options)
   })
 }

@@ -17,7 +17,10 @@ import { storeMachine } from '../store/server/store-machine.ts'
 const TELLING_COMMANDS = ['transact', 'time', 'limits', 'restore-begin']
 
 /** A folder does not name its machine, so this judges by the content; undefined if that fits any. */
-export async function isStoreImage(image: ReplicaImage): Promise<boolean | undefined> {
+export async function isStoreImage(
+  image: ReplicaImage,
+  { bySnapshotOnly = false } = {},
+): Promise<boolean | undefined> {
   let verdict: boolean | undefined
   const detector: StateMachine<null> = {
     initial: () => null,
@@ -29,7 +32,7 @@ export async function isStoreImage(image: ReplicaImage): Promise<boolean | undef
         'maxLeaseMs' in part['limits']
     },
     apply: (_, command) => {
-      if (!isStoreCommand(command)) verdict ??= false
+      if (bySnapshotOnly || !isStoreCommand(command)) verdict ??= false
       else if (TELLING_COMMANDS.includes(command.type)) verdict ??= true
     },
   }
