@@ -113,7 +113,9 @@ export async function readBackup(
     )
   }
   if (header.sha256 !== undefined && header.sha256 !== checksum.finish(header)) {
-    throw invalidBackup(`${path} does not match its checksum: it was edited or damaged`)
+    throw invalidBackup(
+      `${path} does not match its checksum: it was damaged, edited or reformatted`,
+    )
   }
   return header
 }

@@ -1,9 +1,41 @@
 /** Lists through an older member, which cannot pin a revision. */
-import { EMPTY, type Observable, expand, last, map, of, switchMap, toArray } from 'rxjs'
+import { EMPTY, type Observable, catchError, expand, last, map, of, switchMap, toArray } from 'rxjs'
 import type { ListQuery, StoreAnswer } from '../state/store-query.ts'
-import { type StoreAccess, compactedError } from './store-access.ts'
+import { type Page, type StoreAccess, compactedError } from './store-access.ts'
 import type { StoreRecord } from '../state/store-record.ts'
 import { hasPrefix } from '../state/prefix-index.ts'
+import { isClusterError } from '../../model/cluster-error.ts'
+
+const PAGE_ENTRIES = 4_000
+
+/** An older member sizes pages by bytes alone, so this asks for fewer entries if one is too complex. */
+export function withSmallerPages(
+  ask: (query: ListQuery) => Observable<Page>,
+): (query: ListQuery) => Observable<Page> {
+  let entriesMax = Infinity
+  const askFewer = (query: ListQuery): Observable<Page> => {
+    const limit = Math.min(query.limit, entriesMax)
+    return ask({ ...query, limit }).pipe(
+      map((page) => {
+        if (limit === query.limit) return page
+        const { records, revision, rest } = page
+        return {
+          records,
+          revision,
+          rest: records.length < limit ? rest : `${records.at(-1)?.key}\0`,
+        }
+      }),
+      catchError((error: unknown) => {
+        const isTooComplex =
+          isClusterError(error, 'REMOTE_ERROR') && error.message.includes('too-complex')
+        if (!isTooComplex || limit <= 1) throw error
+        entriesMax = Math.min(PAGE_ENTRIES, Math.floor(limit / 2))
+        return askFewer(query)
+      }),
+    )
+  }
+  return askFewer
+}
 
 /**
  * Emits all entries at the revision of the last page, by applying the changes between two pages to
