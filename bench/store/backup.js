@@ -114,8 +114,10 @@ async function* etcd(folder, { keys, bytes }) {
     let next = 0
     await inParallel(async () => {
       while (next < keys) {
+        const first = next
+        next += 100
         await client.putAll(
-          Array.from({ length: Math.min(100, keys - next) }, () => `f/${next++}`),
+          Array.from({ length: Math.min(100, keys - first) }, (_, at) => `f/${first + at}`),
           value,
         )
       }

@@ -110,7 +110,7 @@ it("carries the snapshot and log of a user's machine across versions and recover
   for (const [content, cause] of [
     ['', 'not a file of'],
     [good.subarray(0, -8), 'cut off'],
-    [good.with(-12, 0xee), 'damaged'],
+    [good.with(good.length - 12, 0xee), 'damaged'],
   ] as const) {
     writeFileSync(path('bad'), content)
     await expect(restoreReplica(path('bad'), { to: path('x') })).rejects.toMatchObject(

@@ -42,7 +42,11 @@ it('refreshes the clients that watch at a repaired replica', () => {
     group.world.run(2_000)
     group.call(pid, (store) => store.put('b', 2))
     group.world.run(500)
-    expect(maps.values.map((map) => Object.fromEntries(map))).toEqual([{}, { a: 1 }, { a: 1, b: 2 }])
+    expect(maps.values.map((map) => Object.fromEntries(map))).toEqual([
+      {},
+      { a: 1 },
+      { a: 1, b: 2 },
+    ])
     expect(changes.error).toMatchObject({ code: 'REVISION_COMPACTED' })
   })
 })
