@@ -49,7 +49,8 @@ export class MessageDecoder {
   #cachedKeys = 0
 
   /** @param maxValues the largest number of keys and values of a message */
-  constructor(maxValues: number) {
+  constructor(maxValues: number, lendsBinaries: boolean = false) {
+    this.#reader.lendsBinaries = lendsBinaries
     this.#maxValues = maxValues
   }
 

@@ -10,6 +10,8 @@ import { toText } from '../base/thrown-text.ts'
 /** The limits of a codec. */
 export interface MessagePackOptions {
   readonly maxMessageValues: number
+  /** @internal Decoded binaries are views of the input: the caller copies what it keeps. */
+  readonly lendsBinaries?: boolean
 }
 
 /**
@@ -20,8 +22,11 @@ export interface MessagePackOptions {
  *
  * @param options.maxMessageValues the largest number of keys and values of a message, either way
  */
-export function messagePack({ maxMessageValues: max }: MessagePackOptions = DEFAULT_LIMITS): Codec {
-  const decoder = new MessageDecoder(max)
+export function messagePack({
+  maxMessageValues: max,
+  lendsBinaries,
+}: MessagePackOptions = DEFAULT_LIMITS): Codec {
+  const decoder = new MessageDecoder(max, lendsBinaries)
   const encoder = new MessageEncoder(max)
   let isEncoding = false
   return {

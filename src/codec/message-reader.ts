@@ -17,6 +17,7 @@ export class MessageReader {
   offset = 0
   end = 0
   memory: Buffer = EMPTY_BUFFER
+  lendsBinaries = false
 
   #owned = false
   #binaries: SeparateBinaries | undefined
@@ -100,6 +101,7 @@ export class MessageReader {
     if (this.offset === this.#binaryAt) return this.#separateBytes(length)
     const start = this.skip(length)
     const { memory } = this
+    if (this.lendsBinaries) return new Uint8Array(memory.buffer, memory.byteOffset + start, length)
     if (this.#owned && length * 2 >= memory.length) {
       keepFreedMemory(length)
       return new Uint8Array(memory.buffer, memory.byteOffset + start, length)

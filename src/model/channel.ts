@@ -39,3 +39,8 @@ export function isLibraryChannel(name: string | undefined): boolean {
 export function channelField(channel: string | undefined): { readonly channel?: string } {
   return channel === undefined ? {} : { channel }
 }
+
+/** Returns whether a channel carries the traffic of Raft groups or their clients. */
+export function isGroupChannel(name: unknown): boolean {
+  return name !== undefined && GROUP_CHANNELS.includes(name as string)
+}

@@ -117,3 +117,8 @@ function withHeaders<E extends object>(message: {
   const { envelope, headers } = message
   return headers === undefined ? envelope : { ...envelope, headers }
 }
+
+/** While requests are traced, emits in the subscriber's context: its call may share a request. */
+export function keepTrace<T>(source: Observable<T>): Observable<T> {
+  return OPERATIONS.request.hasSubscribers ? inSubscriberContext(source) : source
+}

@@ -9,7 +9,17 @@ import { defineOwn } from '../base/define-own.ts'
  */
 export function copyData<T>(value: T, copies?: Map<unknown, unknown>): T {
   if (typeof value !== 'object' || value === null) return value
+  if (copies === undefined && isFlat(value)) return { ...value }
   return (copies?.get(value) ?? copyObject(value, copies ?? new Map())) as T
+}
+
+/** Most results are: they need no record of copies. */
+function isFlat(value: object): boolean {
+  if (Object.getPrototypeOf(value) !== Object.prototype) return false
+  for (const key in value) {
+    if (typeof (value as Record<string, unknown>)[key] === 'object') return false
+  }
+  return true
 }
 
 function copyObject(value: object, copies: Map<unknown, unknown>): object {

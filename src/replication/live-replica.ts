@@ -23,7 +23,7 @@ import {
   invalidArgument,
   oneOf,
 } from '../model/check-arguments.ts'
-import { type Applied, declaredVersion } from './state-machine.ts'
+import { type Applied, BORROWING_MACHINES, declaredVersion } from './state-machine.ts'
 import { Applier, detached } from './applier.ts'
 import { COMMAND_BYTES_MAX, blockBudget, messageLimitsOf } from './message-budget.ts'
 import { ChangeRequests, checkChange } from './change-requests.ts'
@@ -66,6 +66,7 @@ import { tuningOf } from './replica-options.ts'
 import { type ManagedStore, replicasOfNode } from './admin/node-replicas.ts'
 import { type ReplicaReport, type ReplicaState, stateOf } from './admin/report.ts'
 import { serveAdmin } from './admin/admin-requests.ts'
+import { DEFAULT_LIMITS } from '../model/limits.ts'
 
 const SNAPSHOT_BYTES = 64 * 1024 * 1024
 const CHANGE_OPTIONS = {
@@ -179,7 +180,8 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     })
     const { proposals } = this.#proposer
     this.relayed = new RelayedCommands((blocks) => this.#driver.propose(blocks), group, limits)
-    this.#applier = new Applier(machine, messagePack(), {
+    const codec = messagePack({ ...DEFAULT_LIMITS, lendsBinaries: BORROWING_MACHINES.has(machine) })
+    this.#applier = new Applier(machine, codec, {
       onSession: (nonce, index) => {
         proposals.onSession(nonce, index)
         this.relayed.onSession(nonce, index)

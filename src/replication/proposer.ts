@@ -18,6 +18,7 @@ import type { Random } from '../base/seeded-random.ts'
 import { invalidArgument } from '../model/check-arguments.ts'
 import { messagePack } from '../codec/message-pack.ts'
 import { messageOf } from '../base/thrown-text.ts'
+import { EMPTY_LIST, append } from '../base/list.ts'
 
 const PENDING_MAX = 10_000
 /** The bytes of the commands without a result, whatever their number. */
@@ -171,7 +172,7 @@ class ProposedCommand<Command, Result> implements PendingCommand {
   readonly isUpkeep: boolean
   readonly #onSettled: () => void
   readonly #group: string
-  readonly #subscribers = new Set<Subscriber<Applied<Command, Result>>>()
+  #subscribers: Subscriber<Applied<Command, Result>>[] = EMPTY_LIST
   #outcome: PendingOutcome | undefined
 
   constructor(payload: Uint8Array, isUpkeep: boolean, group: string, onSettled: () => void) {
@@ -183,11 +184,12 @@ class ProposedCommand<Command, Result> implements PendingCommand {
 
   /** @param onAbandoned called when the last subscriber leaves before the result is there */
   subscribe(subscriber: Subscriber<Applied<Command, Result>>, onAbandoned: () => void): () => void {
-    if (this.#outcome === undefined) this.#subscribers.add(subscriber)
+    if (this.#outcome === undefined) this.#subscribers = append(this.#subscribers, subscriber)
     else this.#emit(subscriber, this.#outcome)
     return () => {
-      if (!this.#subscribers.delete(subscriber)) return
-      if (this.#outcome === undefined && this.#subscribers.size === 0) onAbandoned()
+      if (this.#outcome !== undefined) return
+      this.#subscribers = this.#subscribers.filter((other) => other !== subscriber)
+      if (this.#subscribers.length === 0) onAbandoned()
     }
   }
 
@@ -196,8 +198,8 @@ class ProposedCommand<Command, Result> implements PendingCommand {
       shared.type === 'applied' ? { type: shared.type, applied: detached(shared.applied) } : shared
     this.#onSettled()
     this.#outcome = outcome
-    const subscribers = [...this.#subscribers]
-    this.#subscribers.clear()
+    const subscribers = this.#subscribers
+    this.#subscribers = EMPTY_LIST
     for (const subscriber of subscribers) this.#emit(subscriber, outcome)
   }
 

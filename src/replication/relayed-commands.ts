@@ -138,9 +138,19 @@ export class RelayedCommands {
     this.#propose = propose
   }
 
-  /** Proposes a block while it is subscribed to, and emits its outcome once it is applied here. */
-  relay(proposal: Proposal, clientLimits?: MessageLimits): Observable<BlockOutcome> {
+  /**
+   * Proposes a block while it is subscribed to, and emits its outcome once it is applied here.
+   *
+   * @param resultBytesMax bounds an encoded result: outcomes that surely fit are not measured
+   */
+  relay(
+    proposal: Proposal,
+    clientLimits?: MessageLimits,
+    resultBytesMax: number = Infinity,
+  ): Observable<BlockOutcome> {
     const room = roomOf(lowerLimits(this.#limits, clientLimits), this.#group)
+    const isSmall =
+      (proposal.count + 1) * resultBytesMax <= Math.min(room.maxMessageBytes, room.maxMessageValues)
     return new Observable<BlockOutcome>((subscriber) => {
       if (this.#end !== undefined) {
         subscriber.error(this.#end)
@@ -150,7 +160,9 @@ export class RelayedCommands {
       this.#add(block)
       if (this.#hasLeader) this.#propose([proposal])
       return () => this.#remove(block)
-    }).pipe(map((outcome) => fitted(outcome, room)))
+    }).pipe(
+      map((outcome) => (isSmall && outcome.failed.length === 0 ? outcome : fitted(outcome, room))),
+    )
   }
 
   /** @param hasLeader whether there is a leader, which is another one than before */

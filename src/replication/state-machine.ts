@@ -69,3 +69,6 @@ export interface Applied<Command = unknown, Result = unknown> extends CommandPos
 export function declaredVersion({ version }: { readonly version?: unknown }): number | undefined {
   return Number.isSafeInteger(version) && (version as number) >= 1 ? (version as number) : undefined
 }
+
+/** Machines that copy the binaries that they keep of a command, and so get views of the log. */
+export const BORROWING_MACHINES = new WeakSet<object>()

@@ -24,7 +24,15 @@ export function quorumValue({ voters, outgoing }: Voters, valueOf: (pid: Pid) =>
 
 function majorityValue(voters: readonly Pid[], valueOf: (pid: Pid) => number): number {
   if (voters.length === 0) return Infinity
-  const ascending = voters.map(valueOf).sort((a, b) => a - b)
+  // An insertion sort: for a few voters, `sort` takes several times as long, at every step.
+  const ascending: number[] = []
+  for (const pid of voters) {
+    const value = valueOf(pid)
+    let at = ascending.length
+    for (; at > 0 && (ascending[at - 1] as number) > value; at--)
+      ascending[at] = ascending[at - 1] as number
+    ascending[at] = value
+  }
   return ascending[voters.length - majorityOf(voters)] ?? 0
 }
 

@@ -26,9 +26,12 @@ import { decodeFrame } from '../../protocol/wire/decode-frame.ts'
 import { admitsKey } from '../../protocol/receiver/receiver-keys.ts'
 import { isExpected } from '../../protocol/receiver/caller-frames.ts'
 import { stepReceiver } from '../../protocol/receiver/receiver.ts'
+import { isGroupChannel } from '../../model/channel.ts'
 
 /** How long an acknowledgement may wait for others, unless it is urgent. */
 const ACK_DELAY_MS = 5
+/** Long enough for the answer to a write to carry it. */
+const GROUP_ACK_DELAY_MS = 25
 
 const NO_MEMBERS: ReadonlySet<Pid> = new Set()
 
@@ -365,10 +368,11 @@ export class ReceiverDriver {
   #delayFlush(): void {
     if (this.#flushDelayed) return
     this.#flushDelayed = true
+    const delayMs = isGroupChannel(this.#receiver.channel) ? GROUP_ACK_DELAY_MS : ACK_DELAY_MS
     this.#environment.scheduler.schedule(() => {
       this.#flushDelayed = false
       this.#queue.run({ type: 'flush' })
-    }, ACK_DELAY_MS)
+    }, delayMs)
   }
 }
 

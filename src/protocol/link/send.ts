@@ -15,6 +15,7 @@ import { countParts, sizeOf, withoutBinaries } from '../wire/entry.ts'
 import { FEATURE } from '../wire/features.ts'
 import type { Acknowledgement } from '../wire/frames.ts'
 import { carryAcknowledgement } from '../session/inbound-session.ts'
+import { isGroupChannel } from '../../model/channel.ts'
 
 /**
  * Behind more bytes than this an acknowledgement would come later than an ACK frame: they take 5 ms
@@ -115,6 +116,8 @@ function nextBatch(
   let inlineSize = 0
   let separateParts = 0
   let urgent = false
+  // Raft and the store wait for answers, not for receipts: their answers acknowledge.
+  const isOfGroup = isGroupChannel(link.channel)
   while (budget.firstPartBytes > 0 && budget.frameBytes > 0 && entries.length < batchEntriesMax) {
     // A batch has consecutive entries: it ends in front of those that were taken early.
     if (session.takenEarly !== undefined && nextSequence(session) !== first + entries.length) break
@@ -127,7 +130,7 @@ function nextBatch(
     budget.firstPartBytes -= entryBytes
     budget.frameBytes -= sizeOf(entry)
     separateParts += countParts(entry)
-    if (next.waiter !== undefined) urgent = true
+    if (next.waiter !== undefined && !isOfGroup) urgent = true
   }
   if (entries.length === 0) return undefined
   // Entries are left over: an acknowledgement may free window or credit for them.
@@ -138,7 +141,7 @@ function nextBatch(
   }
   const toEpoch = receiver?.toEpoch ?? 0
   const { pid } = session.localNode
-  const acknowledges = acknowledgementFor(session)
+  const acknowledges = acknowledgementFor(session, isOfGroup)
   return {
     pid,
     epoch,
@@ -157,11 +160,14 @@ function nextBatch(
  * Returns the acknowledgement of the session of the other direction, where one is due now. With one
  * in every batch a ping-pong would take longer: the peer settles entries before it replies.
  */
-function acknowledgementFor(outbound: OutboundSession): Acknowledgement | undefined {
+function acknowledgementFor(
+  outbound: OutboundSession,
+  always: boolean,
+): Acknowledgement | undefined {
   const { localNode, to, accepts, writtenBytes } = outbound
   if ((accepts.features & FEATURE.acknowledgements) === 0) return undefined
   const { inbound } = localNode
-  const session = inbound?.ackNow === true ? inbound.sessions.get(to) : undefined
+  const session = always || inbound?.ackNow === true ? inbound?.sessions.get(to) : undefined
   if (session === undefined) return undefined
   return carryAcknowledgement(session, writtenBytes <= CARRIED_BEHIND_BYTES_MAX)
 }

@@ -205,7 +205,6 @@ export function createReceiver(
   >,
 ): Receiver {
   return {
-    ...options,
     members: new Set(),
     lastEpoch: 0,
     handshakes: new Map(),
@@ -219,5 +218,7 @@ export function createReceiver(
     ackNow: false,
     unackedBatches: 0,
     saidBye: false,
+    // Last: after a leading spread, V8 gives each receiver a hidden class of its own.
+    ...options,
   }
 }

@@ -167,7 +167,7 @@ export class GroupRequests {
     const isOlder = this.#older.has(pid)
     const client = [this.limits.maxMessageBytes, this.#founding, this.#pageBytes] as const
     // `last` makes an older member answer at once, until it is known to need a longer timeout.
-    const sent = waits && isOlder ? { ...value, client, last: undefined } : { ...value, client }
+    const sent = waits && isOlder ? { ...value, client, last: undefined } : { client, ...value }
     const timeoutMs = ANSWER_MS + (!waits ? 0 : isOlder ? PLAIN_CHANGES_MS : CHANGES_MS)
     const { scheduler } = this.#options
     const options = { timeoutMs, scheduler }

@@ -58,6 +58,7 @@ import { decodeValue } from '../state/stored-value.ts'
 import { isObject } from '../../base/fields.ts'
 import { liveMap } from './live-map.ts'
 import { lostError } from './hold-lease.ts'
+import { keepTrace } from '../../ports/diagnostics.ts'
 
 const READ_OPTIONS = { read: oneOf('linearizable', 'lease', 'local') }
 const LIST_OPTIONS = { ...READ_OPTIONS, limit: countFrom({ min: 1 }), first: A_STRING }
@@ -124,7 +125,7 @@ export class KeyCalls implements StoreView {
       const result = this.#write('update', { if: [{ key, ifRevision: revision }], then })
       return (written = result.pipe(map((outcome) => ({ ...outcome, value }))))
     }
-    const attempt = access.read({ type: 'get', key: full }, 'linearizable').pipe(
+    const attempt = keepTrace(access.read({ type: 'get', key: full }, 'linearizable')).pipe(
       switchMap(({ records: [record] }) => {
         // Without the sink: an invalid value must not be overwritten as if it were absent.
         const changed = change(this.#entry(record, undefined)?.value)
@@ -149,7 +150,9 @@ export class KeyCalls implements StoreView {
     const query = { type: 'get', key: fullKey('get', prefix, key) } as const
     checkOptions('get', options, { optional: READ_OPTIONS })
     const { read = 'linearizable' } = options
-    return access.read(query, read).pipe(map(({ records }) => this.#entry(records[0], rejected)))
+    return keepTrace(access.read(query, read)).pipe(
+      map(({ records }) => this.#entry(records[0], rejected)),
+    )
   }
 
   list(
@@ -166,7 +169,7 @@ export class KeyCalls implements StoreView {
       first: this.#setup.prefix + first,
       limit: isFiltered ? Infinity : limit,
     }
-    return this.#list(query, read, limit).pipe(map(({ entries }) => entries))
+    return keepTrace(this.#list(query, read, limit)).pipe(map(({ entries }) => entries))
   }
 
   watch(prefix: string, options: Parameters<StoreView['watch']>[1] = {}): Observable<StoreChange> {
@@ -254,7 +257,7 @@ export class KeyCalls implements StoreView {
   #write(call: string, transaction: Transaction): Observable<TransactionResult> {
     const { access, gate, maxPending } = this.#setup
     const command = writeCommand(call, transaction, this.#setup, access.version)
-    return gate.pass(access.propose(command), maxPending).pipe(
+    return keepTrace(gate.pass(access.propose(command), maxPending)).pipe(
       map(({ result }) => {
         const { outcome, revision } = result as TransactResult
         if (outcome === 'full') {

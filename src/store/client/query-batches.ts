@@ -29,7 +29,10 @@ export type Answered = readonly [reply: MemberReply, at: number]
 
 interface Pending {
   readonly query: StoreQuery
-  readonly subscriber: Subscriber<Answered>
+  readonly subscriber: Subscriber<unknown>
+  readonly project: (answered: Answered) => unknown
+  /** Set once it has left the queue. */
+  onEnded: (() => void) | undefined
 }
 
 type Batch = readonly Pending[]
@@ -49,12 +52,12 @@ export class QueryBatches {
     this.#target = target
   }
 
-  ask(query: StoreQuery): Observable<Answered> {
+  ask<T>(query: StoreQuery, project: (answered: Answered) => T): Observable<T> {
     return new Observable((subscriber) => {
-      const pending = { query, subscriber }
+      const pending: Pending = { query, subscriber, project, onEnded: undefined }
       this.#queue.add(pending)
       this.#schedule()
-      return () => this.#queue.delete(pending)
+      return () => (pending.onEnded === undefined ? this.#queue.delete(pending) : pending.onEnded())
     })
   }
 
@@ -78,8 +81,9 @@ export class QueryBatches {
         QUERY_BYTES + 3 * (query.type === 'get' ? query.key : query.prefix + query.first).length
       if (batch.length > 0 && (room < 0 || batch.length + 1 > countMax)) break
       batch.push(pending)
-      this.#queue.delete(pending)
     }
+    if (batch.length === this.#queue.size) this.#queue.clear()
+    else for (const pending of batch) this.#queue.delete(pending)
     return batch
   }
 
@@ -96,7 +100,10 @@ export class QueryBatches {
       this.#inFlight--
       this.#schedule()
     }
-    for (const { subscriber } of batch) subscriber.add(onEnded)
+    for (const pending of batch) {
+      if (pending.subscriber.closed) onEnded()
+      else pending.onEnded = onEnded
+    }
   }
 
   /** Emits what is left to ask: queries whose answers did not fit, or the halves of a failure. */
@@ -108,8 +115,12 @@ export class QueryBatches {
         const count = (reply.packed ?? reply.plain).read?.length ?? 0
         if (count === 0)
           throw new ClusterError('REPLY_INVALID', `member ${reply.pid} sent no answer`)
-        batch.slice(0, count).forEach(({ subscriber }, at) => {
-          subscriber.next([reply, at])
+        batch.slice(0, count).forEach(({ subscriber, project }, at) => {
+          try {
+            if (!subscriber.closed) subscriber.next(project([reply, at]))
+          } catch (error) {
+            subscriber.error(error)
+          }
           subscriber.complete()
         })
         return batch.slice(count)

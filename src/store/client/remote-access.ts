@@ -8,6 +8,7 @@ import {
   defer,
   expand,
   first,
+  identity,
   map,
   of,
   repeat,
@@ -50,7 +51,7 @@ export class RemoteAccess implements StoreAccess {
   readonly #scheduler: SchedulerLike
   readonly #requests: GroupRequests
   readonly #proposer: RemoteProposer<StoreCommand, StoreResult>
-  readonly #batches = new Map<string, QueryBatches>()
+  readonly #batches = new Map<Target | Pid, Partial<Record<ReadMode, QueryBatches>>>()
   #hasEnded = false
 
   constructor(
@@ -100,7 +101,7 @@ export class RemoteAccess implements StoreAccess {
 
   read(query: StoreQuery, mode: ReadMode): Observable<Page> {
     const target = mode === 'local' || (query.type === 'list' && query.follow) ? 'home' : 'leader'
-    if (query.type === 'get') return this.#ask(query, mode, target).pipe(map(pageOf))
+    if (query.type === 'get') return this.#ask(query, mode, target, pageOf)
     const ask = (one: ListQuery): Observable<Page> => this.#list(one, mode, target)
     return ask(query).pipe(
       switchMap((page) => {
@@ -146,7 +147,7 @@ export class RemoteAccess implements StoreAccess {
   }
 
   #list(query: ListQuery, mode: ReadMode, target: Target | Pid): Observable<Page> {
-    return this.#ask(query, mode, target).pipe(
+    return this.#ask(query, mode, target, identity).pipe(
       // Until the member has a free pin.
       repeat({ delay: () => timer(PAUSE_MS, this.#scheduler) }),
       first(([{ packed }, at]) => packed?.read?.[at] !== null),
@@ -162,12 +163,16 @@ export class RemoteAccess implements StoreAccess {
     )
   }
 
-  #ask(query: StoreQuery, mode: ReadMode, target: Target | Pid): Observable<Answered> {
+  #ask<T>(
+    query: StoreQuery,
+    mode: ReadMode,
+    target: Target | Pid,
+    project: (answered: Answered) => T,
+  ): Observable<T> {
     if (this.#hasEnded) return this.ended
-    const name = `${mode} ${target}`
-    const batches = this.#batches.get(name) ?? new QueryBatches(this.#requests, mode, target)
-    this.#batches.set(name, batches)
-    return batches.ask(query)
+    let batches = this.#batches.get(target)
+    if (batches === undefined) this.#batches.set(target, (batches = {}))
+    return (batches[mode] ??= new QueryBatches(this.#requests, mode, target)).ask(query, project)
   }
 }
 

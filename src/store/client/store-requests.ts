@@ -111,7 +111,7 @@ export interface PackedReply {
   readonly changes?: readonly [PackedRecords, next: Revision, isPartial: boolean] | undefined
 }
 
-const codec = messagePack({ maxMessageValues: 2 ** 19 })
+const codec = messagePack({ maxMessageValues: 2 ** 19, lendsBinaries: true })
 
 /** Returns the `packed` field of a reply. */
 export function packReply(reply: PackedReply): Uint8Array {

@@ -84,7 +84,7 @@ export function writeCommand(
     const { data, count } = encodeWritten(call, write.value, setup)
     values += count
     const put = { type: 'put', key, data, bytes: data.length } as const
-    return lease === undefined ? put : { ...put, lease }
+    return lease === undefined ? put : Object.assign(put, { lease })
   }
   const command = {
     type: 'transact',

@@ -4,7 +4,7 @@ import { type SavedPart, loadStore, saveStore } from '../state/store-snapshot.ts
 import { type StoreCommand, type StoreResult, isStoreCommand } from '../state/store-command.ts'
 import type { Observer } from 'rxjs'
 import type { OpenReplica } from '../../replication/live-replica.ts'
-import type { StateMachine } from '../../replication/state-machine.ts'
+import { BORROWING_MACHINES, type StateMachine } from '../../replication/state-machine.ts'
 import { invalidArgument } from '../../model/check-arguments.ts'
 import type { LockTable } from './lock-table.ts'
 
@@ -16,7 +16,7 @@ export function storeMachine(
   commands: Pick<Observer<StoreCommand>, 'next'>,
   locks?: LockTable,
 ): StateMachine<StoreState, StoreCommand, StoreResult> {
-  return {
+  const machine: StateMachine<StoreState, StoreCommand, StoreResult> = {
     version: STORE_VERSION,
     initial: () => new StoreState(),
     apply: (state, command, { index, version = 1 }) => {
@@ -31,4 +31,6 @@ export function storeMachine(
     save: (state, version = 1) => saveStore(state, version),
     load: (state, part) => loadStore(state, part as SavedPart),
   }
+  BORROWING_MACHINES.add(machine)
+  return machine
 }

@@ -38,6 +38,8 @@ import type { Pid } from '../../model/pid.ts'
 
 /** What a message needs around a packed reply. */
 const WRAPPER_BYTES = 32
+/** A result of the store has a few numbers and names. */
+const RESULT_BYTES_MAX = 128
 const PACKED_VALUES = 2 ** 18
 
 type DataRequest = Extract<StoreRequest, { readonly type: 'propose' | 'read' | 'changes' }>
@@ -149,7 +151,9 @@ export class StoreServer {
     const limits = { maxMessageBytes, maxMessageValues: PACKED_VALUES }
     if (request.type === 'propose') {
       const { count, bytes } = request
-      return replica.relayed.relay({ count, bytes }, limits).pipe(map((propose) => ({ propose })))
+      return replica.relayed
+        .relay({ count, bytes }, limits, RESULT_BYTES_MAX)
+        .pipe(map((propose) => ({ propose })))
     }
     const room = new ReplyRoom(Math.min(pageBytes, this.#replyBytes(limits)))
     if (request.type === 'changes') {

@@ -104,9 +104,9 @@ export function packRecords(records: readonly StoreRecord[]): PackedRecords {
 }
 
 /** The inverse of `packRecords`. */
-export function unpackRecords([keys, numbers, bytes]: PackedRecords): StoreRecord[] {
-  const values = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
-  let [at, offset] = [0, 0]
+export function unpackRecords([keys, numbers, values]: PackedRecords): StoreRecord[] {
+  let at = 0
+  let offset = 0
   const next = (): number => numbers[at++] as number
   return keys.map((key) => {
     const length = next()

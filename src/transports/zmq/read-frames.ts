@@ -6,6 +6,11 @@ import { runtime } from '../../ports/runtime.ts'
 const ITERATION_MS_MAX = 5
 /** The promise of a frame that is there resolves in less; after more, other tasks have run. */
 const RESOLVE_MS_MAX = 1
+/** A frame that comes this soon was waiting. Asking the socket would cost a system call. */
+const WAITING_MS_MAX = 0.01
+/** Limits of the frames that are handled together. */
+const GROUP_FRAMES_MAX = 32
+const GROUP_BYTES_MAX = 16 * 1024
 
 /**
  * Calls `onFrame` for every message of a socket.
@@ -16,32 +21,47 @@ const RESOLVE_MS_MAX = 1
  * memory.
  *
  * @param onFrame must not throw
+ * @param groups whether small frames that wait are handled in one task, so that their replies share
+ *   a frame. Otherwise pipelined requests that were split once would never travel together again.
  * @returns when the socket is closed
  */
 export async function readFrames(
   socket: Dealer | Router,
   onFrame: (parts: Buffer[]) => void,
+  groups: boolean = false,
 ): Promise<void> {
   let startMs = runtime.nowMs()
   for (;;) {
-    let parts: Buffer[]
+    let frames: Buffer[][]
     try {
       // Copies the parts of a frame that is there, which may take long.
       const received = socket.receive()
       const calledMs = runtime.nowMs()
-      parts = await received
+      frames = [await received]
       const receivedMs = runtime.nowMs()
       // What ran meanwhile was not reading: it must not run again before the frames that wait.
       if (receivedMs - calledMs > RESOLVE_MS_MAX) startMs = receivedMs
+      else if (groups && receivedMs - calledMs < WAITING_MS_MAX) await addWaiting(socket, frames)
     } catch {
       return
     }
-    onFrame(parts)
-    // Replies leave before the next frame is read: the read takes as long as sending them.
-    await drainMicrotasks()
-    if (runtime.nowMs() - startMs < ITERATION_MS_MAX) continue
-    await nextIteration()
-    startMs = runtime.nowMs()
+    for (const parts of frames) {
+      onFrame(parts)
+      // Replies leave before the next frame is read: the read takes as long as sending them.
+      if (parts === frames.at(-1)) await drainMicrotasks()
+      if (runtime.nowMs() - startMs < ITERATION_MS_MAX) continue
+      await nextIteration()
+      startMs = runtime.nowMs()
+    }
+  }
+}
+
+async function addWaiting(socket: Dealer | Router, frames: Buffer[][]): Promise<void> {
+  let bytes = 0
+  for (const parts of frames) {
+    for (const part of parts) bytes += part.length
+    if (frames.length >= GROUP_FRAMES_MAX || bytes >= GROUP_BYTES_MAX || !socket.readable) return
+    frames.push(await socket.receive())
   }
 }
 

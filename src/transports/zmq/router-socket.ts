@@ -38,7 +38,7 @@ export class RouterSocket implements BoundSocket {
       this.#sockets.released(router)
       throw error
     }
-    runtime.setImmediate(() => void readFrames(router, (parts) => this.#onFrame(parts)))
+    runtime.setImmediate(() => void readFrames(router, (parts) => this.#onFrame(parts), true))
     return router.lastEndpoint ?? address
   }
 

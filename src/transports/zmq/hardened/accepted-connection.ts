@@ -111,13 +111,14 @@ export class AcceptedConnection implements Accepted {
     if (endpoint === undefined || this.#isClosing) return
     this.#dealer = sockets.createAcceptedDealer(options, zapDomain)
     this.#dealer.connect(endpoint)
-    await readFrames(this.#dealer, (frame) => {
+    const onFrame = (frame: Buffer[]): void => {
       this.#firstFrameTimer?.cancel()
       this.#firstFrameTimer = undefined
       if (this.#isClosing) return
       this.#relay.received(frame)
       this.#onFrame(frame)
-    })
+    }
+    await readFrames(this.#dealer, onFrame, true)
     this.close(0)
   }
 
