@@ -41,6 +41,8 @@ export async function openClient(config: string, options: ClientOptions): Promis
       ...(insecure === undefined ? {} : { insecure }),
       secretKeyFile: key ?? (secret === undefined ? client && findKey(config, client) : undefined),
       clusterSecretFile: secret,
+      // Commands report which nodes they can reach.
+      connect: 'eager',
     })
     // Discards the application's broadcasts, which would otherwise back up at their senders.
     node.inbox.subscribe()

@@ -69,6 +69,8 @@ export const LIMIT_FIELDS = {
   closeTimeoutMs: integerCodec(0, TIMER_MS_MAX),
   recordEvents: integerCodec(0, COUNT_MAX),
   recordBytes: integerCodec(1, GIB),
+  connect: oneOf<'eager' | 'lazy'>('eager', 'lazy'),
+  idleMs: integerCodec(1, TIMER_MS_MAX),
 }
 
 /** Whether nodes may bind and connect beyond this machine without keys. */

@@ -39,6 +39,7 @@ export interface NamedAnswer {
 export class NamedPeers {
   /** The members that the source has emitted last. */
   emitted: Peers = frozenMap([])
+  readonly #answered = new Set<Pid>()
   readonly #node: KnownPeers
   /** Who has named a peer whose link has never been up. */
   readonly #unreached = new Map<Pid, string>()
@@ -59,6 +60,8 @@ export class NamedPeers {
   /** Applies the answer of a member. */
   answer(asked: AskedMember, members: Peers): NamedAnswer {
     const { value: present } = this.#node.peers
+    for (const pid of this.#answered) if (!present.has(pid)) this.#answered.delete(pid)
+    if (asked.pid !== undefined) this.#answered.add(asked.pid)
     // First: of two with the same address, the first one counts.
     const peers = new Map(this.#ownPeers())
     const namedBy = this.#namerOf(asked)
@@ -78,9 +81,10 @@ export class NamedPeers {
     return { peers: frozenMap(peers), hasNews, leftOut }
   }
 
-  /** Returns whether the link to a peer is up. */
+  /** Returns whether the link to a peer is up, or is idle and the peer has answered. */
   isUp({ pid }: Pick<Peer, 'pid'>): boolean {
-    return this.#node.links.value.get(pid)?.state === 'up'
+    const state = this.#node.links.value.get(pid)?.state
+    return state === 'up' || (state === 'idle' && this.#answered.has(pid))
   }
 
   /**

@@ -1,5 +1,5 @@
 /** The definitions of streams, topics and presences, which both ends share. */
-import { type Rule, checkOptions, invalidArgument } from '../model/check-arguments.ts'
+import { type Rule, checkOptions, invalidArgument, oneOf } from '../model/check-arguments.ts'
 import { describeValue } from '../base/describe-value.ts'
 import { A_SCHEMA, type Decode, decodeWith } from '../operators/internal/decode-with.ts'
 import type { AnySchema } from '../ports/schema.ts'
@@ -21,6 +21,11 @@ export interface TopicDefinition<Value extends AnySchema = AnySchema> {
   readonly kind: 'topic'
   readonly name: string
   readonly value: Value
+  /**
+   * `bus`: on NATS, the server passes each message to the listeners. No session is opened, and a
+   * loss is no dead letter. Other transports ignore it.
+   */
+  readonly via?: 'bus' | undefined
 }
 
 /** A kind of presence: see `definePresence`. */
@@ -103,7 +108,10 @@ function define<Kind extends Definition['kind'], Parts extends Pick<Definition, 
   parts: Parts,
   required: typeof PARTS,
 ): Parts & { readonly kind: Kind } {
-  checkOptions(CREATORS[kind], parts, { required })
+  checkOptions(CREATORS[kind], parts, {
+    required,
+    optional: kind === 'topic' ? { via: oneOf('bus') } : {},
+  })
   decoderOf(parts.value, [CREATORS[kind], 'value'])
   return { ...parts, kind }
 }

@@ -16,6 +16,8 @@ import { DEFAULT_BUFFERING } from './streams/served-stream.ts'
 import { Topics } from './topics/topics.ts'
 import type { RejectedMessage } from '../operators/decode-message.ts'
 import type { Sink } from '../operators/internal/sink.ts'
+import { BusTopics } from './topics/bus-topics.ts'
+import type { TopicDefinition } from './definitions.ts'
 
 const A_NODE: Rule = {
   expected: 'a node',
@@ -31,6 +33,7 @@ export class Flow implements FlowRequests {
   readonly calls: Calls
   readonly topics: Topics
   readonly presences: Presences
+  readonly #busTopics: BusTopics | undefined
   readonly #counters = new FlowCounters()
   /** They complete when the node closes. Not a Subject, whose removals take linear time. */
   readonly #subscribers = new Set<Subscriber<never>>()
@@ -44,9 +47,15 @@ export class Flow implements FlowRequests {
     this.providers = new Providers(mesh, directory, counters)
     this.calls = new Calls(mesh, directory, counters)
     this.topics = new Topics(mesh, directory, counters)
+    this.#busTopics = parts.bus && new BusTopics(mesh, parts.bus, counters)
     this.presences = directory.indexes.presence = new Presences(parts.environment, counters)
     // Topics need the publishers of a lost peer, which the directory then removes.
     mesh.features.push(this.topics, directory, this.calls, this.providers)
+  }
+
+  /** Returns what carries a topic. */
+  topicsOf({ via }: TopicDefinition): Pick<Topics, 'announce' | 'publish' | 'listen'> {
+    return (via === 'bus' ? this.#busTopics : undefined) ?? this.topics
   }
 
   /** Returns undefined until something has used the network. */
@@ -123,11 +132,15 @@ export class Flow implements FlowRequests {
       this.mesh.environment.microtask(() =>
         this.providers.close(() => {
           this.#end()
-          this.mesh.whenFlushed(() => subscriber.complete())
+          const flush = (): void => this.mesh.whenFlushed(() => subscriber.complete())
+          if (this.topics.rendezvous === undefined) flush()
+          else this.topics.rendezvous.whenFound(flush)
         }),
       )
       return () => {
         this.#end()
+        this.topics.rendezvous?.close()
+        this.directory.bus?.close()
         this.mesh.close((association) => this.providers.lastOpened(association))
         this.providers.complete()
       }

@@ -49,14 +49,15 @@ export function publish<Value extends AnySchema, T extends InputOf<Value> = Inpu
   checkDefinition('publish', definition, 'topic')
   checkArgument('publish', 'subject', subject, SUBJECTS)
   checkOptions('publish', options, { optional: PUBLISH_RULES })
+  const topics = flow.topicsOf(definition)
   const send = (value: T): void => {
     const to = typeof subject === 'string' ? subject : subject(value)
     if (to !== subject) checkArgument('publish', 'subject', to, A_SUBJECT)
-    flow.topics.publish(definition.name, to, value, headersOf('publish', node, options, value))
+    topics.publish(definition.name, to, value, headersOf('publish', node, options, value))
   }
   return (source) =>
     flow.whileOpen((subscriber) => {
-      flow.topics.announce(definition.name)
+      topics.announce(definition.name)
       return source.pipe(tap(send)).subscribe(subscriber)
     })
 }
@@ -92,11 +93,11 @@ export function listen<Value extends AnySchema>(
       if (message.headers === undefined) subscriber.next(message)
       else traceHandler(node, message, () => of(message)).subscribe((one) => subscriber.next(one))
     }
-    const listener = { next, missed: (gap: Missed) => emitOrFail(subscriber, missed, gap) }
-    subscriber.add(flow.topics.listen(definition.name, pattern, listener))
-    if (ready === undefined) return
-    subscriber.add(
-      flow.directory.confirmed().subscribe(() => emitOrFail(subscriber, ready, undefined)),
-    )
+    const listener = {
+      next,
+      missed: (gap: Missed) => emitOrFail(subscriber, missed, gap),
+      ready: ready && (() => emitOrFail(subscriber, ready, undefined)),
+    }
+    subscriber.add(flow.topicsOf(definition).listen(definition.name, pattern, listener))
   }) as Observable<TopicMessage<OutputOf<Value>>>
 }

@@ -139,7 +139,8 @@ export function presence<Value extends AnySchema>(
       if (entry !== undefined) return { type: former === undefined ? 'join' : 'update', ...entry }
       return former === undefined ? [] : { type: 'leave', ...former }
     }
-    return flow.directory.synced().subscribe(() => {
+    subscriber.add(flow.directory.bus?.follow('presence', definition.name, flow.presences))
+    return flow.directory.synced(definition).subscribe(() => {
       const { records, stop } = flow.presences.view(definition.name, (ofRecords) => {
         const changes = ofRecords.flatMap(toChange)
         if (changes.length > 0) subscriber.next({ type: 'changes', changes })

@@ -39,10 +39,17 @@ export interface Limits {
   readonly recordEvents: number
   /** Bytes of messages that the recording of a node holds. */
   readonly recordBytes: number
+  /** `lazy` opens a session at the first envelope, and ends it when idle. Default: `eager`. */
+  readonly connect?: 'eager' | 'lazy' | undefined
+  /** How long a lazy session stays open without use, in milliseconds. Default: 60,000. */
+  readonly idleMs?: number | undefined
 }
 
 /** Some limits of a node; the others have their defaults. `undefined` counts as left out. */
 export type LimitOptions = { readonly [K in keyof Limits]?: Limits[K] | undefined }
+
+/** The default of `idleMs`. */
+export const IDLE_MS = 60_000
 
 /** The rate that is no limit. */
 export const UNLIMITED_PER_SECOND = Number.MAX_SAFE_INTEGER

@@ -41,8 +41,14 @@ export type Peers = ReadonlyMap<Pid, Peer>
  * - `up`: the peer has accepted the session, and answers
  * - `unresponsive`: the socket is connected, but the peer's event loop does not answer
  * - `down`: refused, lost, or not a member; tried again with back-off
+ * - `idle`: with `connect: 'lazy'` only: no session is open, and the next envelope opens one
  */
-export type LinkState = 'connecting' | 'up' | 'unresponsive' | 'down'
+export type LinkState = 'connecting' | 'up' | 'unresponsive' | 'down' | 'idle'
+
+/** Returns whether nothing is known to be wrong with a link: it is `up` or `idle`. */
+export function isUsable(state: LinkState | undefined): boolean {
+  return state === 'up' || state === 'idle'
+}
 
 /** The link to a peer. */
 export interface Link {

@@ -1,5 +1,5 @@
 /** Counts the envelopes of each peer, for the sending and the receiving side of a node. */
-import type { Counters } from '../model/stats.ts'
+import type { Counters, PeerStats } from '../model/stats.ts'
 import type { Pid } from '../model/pid.ts'
 
 /**
@@ -27,6 +27,13 @@ export class NodeCounters {
       this.#peers.set(pid, counters)
     }
     return counters
+  }
+
+  /** Returns the statistics of a peer without a session. */
+  idleStats(pid: Pid): PeerStats {
+    const { sent, delivered, dead, received } = this.#peers.get(pid) ?? new PeerCounters()
+    const queue = { inFlight: 0, queued: 0, unacknowledged: 0, roundTripMs: undefined }
+    return { sent, delivered, dead, received, ...queue }
   }
 
   /** Adds what was sent to a former peer to `others`. */

@@ -10,6 +10,7 @@ import { ReadOnlySubject } from '../operators/internal/read-only-subject.ts'
 import type { Pid } from '../model/pid.ts'
 import { scheduleAfter } from '../ports/long-timer.ts'
 import { frozenMap } from '../base/frozen-map.ts'
+import { isUsable } from '../model/peer.ts'
 
 const READY_OPTIONS = {
   optional: { count: integerFrom({ min: 0 }), timeoutMs: numberFrom({ min: 0 }) },
@@ -41,13 +42,15 @@ export class LinkStates {
   /** Links whose state began at the same time share it. */
   #latest: Link | undefined
   readonly #waiters = new Set<ReadyWaiter>()
+  readonly #initial: LinkState
   #up = 0
   /** Whether a state differs from the last published ones. */
   #changed = true
   #publishScheduled = false
   #ended = false
 
-  constructor(environment: Environment, pids: Iterable<Pid>) {
+  constructor(environment: Environment, pids: Iterable<Pid>, initial: LinkState = 'connecting') {
+    this.#initial = initial
     this.#environment = environment
     for (const pid of pids) this.#links.set(pid, this.#link('connecting', this.#nowMs(), undefined))
     this.#subject = new LazySubject<Links>(NO_LINKS, () => this.#publish())
@@ -57,15 +60,18 @@ export class LinkStates {
   set(pid: Pid, state: LinkState, reason?: string): void {
     const links = this.#clients?.has(pid) === true ? this.#clients : this.#links
     const previous = links.get(pid)
+    // Opening a lazy session must not make the node unready.
+    if (previous?.state === 'idle' && state === 'connecting' && reason === undefined) return
     const sameState = previous?.state === state
     if (sameState && previous.reason === reason) return
     links.set(pid, this.#link(state, sameState ? previous.sinceMs : this.#nowMs(), reason))
-    if (links === this.#links) this.#up += Number(state === 'up') - Number(previous?.state === 'up')
+    if (links === this.#links)
+      this.#up += Number(isUsable(state)) - Number(isUsable(previous?.state))
     else if (!isConnected(state) && !isConnected(previous?.state)) return
     this.#schedulePublish()
   }
 
-  /** Adds a peer as `connecting`, if it is new. */
+  /** Adds a peer, if it is new. */
   add({ pid, occasional }: Peer): void {
     const links = occasional ? (this.#clients ??= new Map()) : this.#links
     if (links.has(pid)) return
@@ -73,16 +79,16 @@ export class LinkStates {
     const former = this.#links.get(pid) ?? this.#clients?.get(pid)
     if (former !== undefined) this.remove(pid)
     if (occasional) links.set(pid, former ?? this.#link('down', this.#nowMs(), undefined))
-    else this.set(pid, former?.state ?? 'connecting', former?.reason)
+    else this.set(pid, former?.state ?? this.#initial, former?.reason)
   }
 
   /** Removes the state of a former peer. */
   remove(pid: Pid): void {
-    if (this.#links.get(pid)?.state === 'up') this.#up--
+    if (isUsable(this.#links.get(pid)?.state)) this.#up--
     if (this.#links.delete(pid) || this.#clients?.delete(pid)) this.#schedulePublish()
   }
 
-  /** Adds new peers as `connecting`, and removes the states of former ones. */
+  /** Adds new peers, and removes the states of former ones. */
   syncPeers(peers: Peers): void {
     const known = [...this.#links.keys(), ...(this.#clients?.keys() ?? [])]
     for (const pid of known) if (!peers.has(pid)) this.remove(pid)
@@ -122,7 +128,7 @@ export class LinkStates {
   }
 
   #notReady(count: number | undefined, timeoutMs: number): ClusterError {
-    const missing = [...this.#links].filter(([, { state }]) => state !== 'up')
+    const missing = [...this.#links].filter(([, { state }]) => !isUsable(state))
     const issues = missing.map(
       ([pid, { state, reason }]) =>
         `peer ${pid} is ${state}${reason === undefined ? '' : ` (${reason})`}`,

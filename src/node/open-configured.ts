@@ -148,6 +148,7 @@ class OpenNode implements ClusterNode {
       groupChannel: (traffic, group) => groups.mailbox(traffic, group),
       handMadeGroups: new Set(),
       awaitRelease: (released) => shutdown.awaitRelease(released),
+      holdLinks: (owner, pids) => channels.lazy?.hold(owner, pids),
       holdClose: (work) => shutdown.hold(work),
     }
     const groups: GroupRouter = new GroupRouter(pid, this.#services, main)
@@ -283,6 +284,7 @@ class OpenNode implements ClusterNode {
       incarnation: this.incarnation,
       environment: this.#environment,
       limits: this.#config,
+      bus: this.#asker.transport.bus?.({ cluster: this.cluster, pid: this.pid }),
       openChannel: (handler) => openFlowChannel(this.#channels, this.#events, handler),
     }))
     if (this.isClosing) flow.closing().subscribe().unsubscribe()

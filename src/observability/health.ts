@@ -8,6 +8,7 @@ import {
 } from '../model/check-arguments.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
 import { replicaReports } from '../replication/admin/node-replicas.ts'
+import { isUsable } from '../model/peer.ts'
 
 const A_LINKED_NODE = withMethods('a node', 'close')
 const OPTIONS = { optional: { min: integerFrom({ min: 0 }), replicas: A_BOOLEAN } }
@@ -75,7 +76,7 @@ export function health(
   const { isClosing } = node
   const links = [...node.links.value.values()].filter(({ occasional }) => !occasional)
   const { min = Math.floor((links.length + 1) / 2) } = options
-  const up = links.filter(({ state }) => state === 'up').length
+  const up = links.filter(({ state }) => isUsable(state)).length
   const replicas = replicaReports(node).map(({ group, state, role, leader, problem }) => {
     return { group, ready: state === 'current', state, role, leader, problem }
   })

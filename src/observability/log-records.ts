@@ -95,7 +95,8 @@ export function recordOfReplica(news: ReplicaNews): LogRecord {
 function levelAndText(event: NodeEvent): readonly [LogLevel, string] {
   switch (event.type) {
     case 'link':
-      if (event.state === 'connecting') return ['debug', 'link connecting']
+      if (event.state === 'connecting' || event.state === 'idle')
+        return ['debug', `link ${event.state}`]
       if (event.occasional) return ['debug', `link ${event.state}`]
       return [event.state === 'up' ? 'info' : 'warn', `link ${event.state}`]
     case 'bound':

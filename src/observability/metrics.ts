@@ -43,7 +43,7 @@ export const NODE_METRICS: readonly Metric[] = [
     type: 'gauge',
     help: 'Links to peers by state',
     read: ({ linkStates }) =>
-      LINK_STATES.map((state) => ({
+      [...new Set([...LINK_STATES, ...linkStates])].map((state) => ({
         labels: { state },
         value: linkStates.filter((one) => one === state).length,
       })),

@@ -12,9 +12,9 @@ export type MessageLimits = Pick<Limits, 'maxMessageBytes' | 'maxMessageValues'>
 export interface FlowLink {
   /**
    * `away`: down or unresponsive. `closed`: the peer has said BYE. `unopened`: it uses nothing of
-   * `flow/`. `unsupported`: it has no channels.
+   * `flow/`. `unsupported`: it has no channels. `idle`: a lazy node has no session with it.
    */
-  readonly state: 'connecting' | 'up' | 'away' | 'closed' | 'unopened' | 'unsupported'
+  readonly state: 'connecting' | 'up' | 'away' | 'closed' | 'unopened' | 'unsupported' | 'idle'
   readonly reason: string | undefined
   /** The process that the main link is connected to. */
   readonly incarnation: Incarnation | undefined
@@ -28,6 +28,8 @@ export interface FlowHandler {
   changed(pid: Pid): void
   /** Envelopes to a peer were delivered, or else some were lost. */
   settled(pid: Pid, isLost: boolean): void
+  /** Returns whether a lazy node must stay connected to a peer. */
+  needs(pid: Pid): boolean
 }
 
 /** The channel `rx/flow`. */
@@ -35,6 +37,9 @@ export interface FlowChannel {
   pids(): Iterable<Pid>
   /** Undefined for a pid that is not a peer. */
   link(pid: Pid): FlowLink | undefined
+  isPeer(pid: Pid): boolean
+  /** Opens the main link to a peer that is idle. */
+  wake(pid: Pid): void
   connect(pid: Pid): void
   /** Closes the connection to a peer. What is in flight is lost. */
   hangUp(pid: Pid): void

@@ -28,6 +28,8 @@ export interface NodeServices {
    * @returns withdraws the work
    */
   holdClose(work: Observable<unknown>): Unsubscribable
+  /** Keeps a lazy node connected to these peers, instead of those of the owner's last call. */
+  holdLinks(owner: object, pids: readonly Pid[]): void
   /** Keeps the promise of `close` pending until what closes with the node has completed. */
   awaitRelease(released: Observable<unknown>): void
 }

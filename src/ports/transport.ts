@@ -11,6 +11,7 @@ import type { BindingSecurity, ConnectionSecurity } from './connection-security.
 import type { Hardening } from '../model/hardening.ts'
 import type { Pid } from '../model/pid.ts'
 import type { CertificateStats } from '../model/stats.ts'
+import type { Bus } from './bus.ts'
 
 /**
  * The parts of one frame. A part of 32 KiB or more belongs to the receiver and shares no memory. A
@@ -155,6 +156,8 @@ export interface Transport {
   connect(endpoint: string, options: ConnectOptions, handler: ConnectionHandler): Connection
   /** Returns what further connections need; undefined where no limit is known. */
   descriptorBudget?(connections: number, isHardened?: boolean): DescriptorBudget | undefined
+  /** Returns the server's fan-out for one node, which then carries the directory. */
+  bus?(self: NonNullable<TransportOptions['self']>): Bus
   /** Describes the certificate that it presents now, if it has one. */
   certificate?(): CertificateStats
   /** @deprecated Use `descriptorBudget`. */

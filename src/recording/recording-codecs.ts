@@ -34,7 +34,7 @@ const HEADERS = refinement<EnvelopeHeaders>('up to 32 texts, of 8 KiB in all', (
   return typeof value === 'object' && typeof encodeHeaders(value) !== 'string'
 })
 const LINK_STATE = refinement<LinkState>('connecting, up, unresponsive or down', (value) => {
-  return ['connecting', 'up', 'unresponsive', 'down'].includes(value as string)
+  return ['connecting', 'up', 'unresponsive', 'down', 'idle'].includes(value as string)
 })
 
 const PEER_OPTIONS = { occasional: t.boolean }

@@ -67,6 +67,7 @@ import { type ManagedStore, replicasOfNode } from './admin/node-replicas.ts'
 import { type ReplicaReport, type ReplicaState, stateOf } from './admin/report.ts'
 import { serveAdmin } from './admin/admin-requests.ts'
 import { DEFAULT_LIMITS } from '../model/limits.ts'
+import { replicasOf } from '../consensus/raft/membership.ts'
 
 const SNAPSHOT_BYTES = 64 * 1024 * 1024
 const CHANGE_OPTIONS = {
@@ -421,6 +422,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
   #shutDown(): void {
     if (this.#isShutDown) return
     this.#isShutDown = true
+    servicesOf(this.#mailbox)?.holdLinks(this, [])
     if (this.#failure === undefined) this.#unlist()
     this.#isClosing = true
     this.#finish(this.#closedError())
@@ -484,6 +486,9 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
 
   #updatePeers(): void {
     this.#peers.update(this.#mailbox.peers.value, this.#raft)
+    // Followers send each other nothing, but an election must not wait for a connection.
+    const replicas = this.#raft && !this.#isShutDown ? replicasOf(this.#raft.log.membership) : []
+    servicesOf(this.#mailbox)?.holdLinks(this, replicas)
   }
 
   #onStatus(status: ReplicaStatus): void {

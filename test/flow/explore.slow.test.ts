@@ -2,8 +2,17 @@
 import { expect, it } from 'vitest'
 import { explore } from '../../src/testing.ts'
 import { flowScenario } from '../scenarios/flow/flow-scenario.ts'
+import { withBus } from './simulated-bus.ts'
 
 it('streams, services, topics and presence hold under faults, beside a store', async () => {
   const found = await explore({ scenario: flowScenario, seeds: 15, shrink: false, progress: false })
   expect([found.failure?.violation, found.seeds]).toEqual([undefined, 15])
+})
+
+it('they hold with lazy sessions and the directory on a bus', async () => {
+  withBus()
+  const seeds = Number(process.env['SEEDS'] ?? 8)
+  const limits = { ...flowScenario.limits, connect: 'lazy', idleMs: 400 } as const
+  const found = await explore({ scenario: { ...flowScenario, limits }, seeds, shrink: false, progress: false })
+  expect([found.failure?.violation, found.seeds]).toEqual([undefined, seeds])
 })

@@ -1,7 +1,7 @@
 /** Describes a config in lines of text. */
 import type { Config } from '../../config/config.ts'
 import type { KeysOf } from './member-keys.ts'
-import { DEFAULT_LIMITS, type Limits, UNLIMITED_PER_SECOND } from '../../model/limits.ts'
+import { DEFAULT_LIMITS, IDLE_MS, type Limits, UNLIMITED_PER_SECOND } from '../../model/limits.ts'
 import { type NamedNode, exposedNodes, namedNodes } from './named-nodes.ts'
 import { fingerprint } from '../../keys/key-text.ts'
 import { regularPids } from '../../model/peer.ts'
@@ -58,12 +58,14 @@ function keyLines(nodes: readonly NamedNode[], keysOf: KeysOf): string[] {
 function limitLines(config: Config): string[] {
   const values = LIMIT_KEYS.map((key) => limitText(key, config[key]))
   const valueWidth = Math.max(...values.map((value) => value.length))
-  return LIMIT_KEYS.map((key, index) => {
+  const lazy = `Sessions open at first use, and end after ${limitText('idleMs', config.idleMs ?? IDLE_MS)} without it.`
+  const lines = LIMIT_KEYS.map((key, index) => {
     const value = (values[index] ?? '').padStart(valueWidth)
     const isDefault = config[key] === DEFAULT_LIMITS[key]
     const note = isDefault ? '' : `(default ${limitText(key, DEFAULT_LIMITS[key])})`
     return `${key.padEnd(KEY_WIDTH)}  ${value}  ${note}`.trimEnd()
   })
+  return config.connect === 'lazy' ? [...lines, '', lazy] : lines
 }
 
 function hardeningLines(config: Config, keys: KeysOf | undefined): string[] {
@@ -78,7 +80,7 @@ function hardeningLines(config: Config, keys: KeysOf | undefined): string[] {
 
 /** Formats a limit with its unit: `64 MiB`, `5,000 ms`. */
 function limitText(key: keyof Limits, value: Limits[keyof Limits]): string {
-  if (typeof value !== 'number') return value
+  if (typeof value !== 'number') return String(value)
   if (value === UNLIMITED_PER_SECOND && key.endsWith('PerSecond')) return 'no limit'
   if (key.endsWith('Ms')) return value === Infinity ? 'Infinity' : `${formatInteger(value)} ms`
   return key.endsWith('Bytes') ? formatBytes(value) : formatInteger(value)

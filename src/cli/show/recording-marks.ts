@@ -94,7 +94,7 @@ function timelineMarks(recording: Recording): readonly TimelineMark[] {
       linkStates.set(peer, state)
       // A link that was never up does not go down: it only says why it is not up.
       const wasUp = previous === 'up' || previous === 'unresponsive'
-      if (previous === state || (state === 'down' && !wasUp)) continue
+      if (previous === state || state === 'idle' || (state === 'down' && !wasUp)) continue
     }
     const mark = toTimelineMark(event, nodeLane)
     if (mark !== undefined) marks.push(mark)

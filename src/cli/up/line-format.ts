@@ -63,7 +63,7 @@ export const PLAIN: LineFormat = {
   event: (event) => {
     switch (event.type) {
       case 'link':
-        if (event.state === 'connecting') return undefined
+        if (event.state === 'connecting' || event.state === 'idle') return undefined
         return `* link to ${event.pid} is ${event.state}${reasonText(event.reason)}`
       case 'peer-restarted':
         return `* node ${event.pid} has restarted${reasonText(event.detail)}`

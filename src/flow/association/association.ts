@@ -57,6 +57,8 @@ export interface Feature {
   lost(association: Association, loss: Loss): void
   /** A peer has become reachable, or is no longer. */
   changed?(pid: Pid): void
+  /** With a bus: returns whether it needs the connection to a peer. */
+  uses?(pid: Pid, association: Association | undefined): boolean
 }
 
 /** Carries packets to the peer. */

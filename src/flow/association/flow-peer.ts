@@ -27,6 +27,8 @@ export interface PeerHost {
   readonly environment: Environment
   readonly limits: MessageLimits
   nextEpoch(): number
+  /** Returns whether the peer keeps its side connected, too. */
+  isInUse(pid: Pid): boolean
   /** Calls `update` after the present task. */
   changed(pid: Pid): void
   open(carrier: Carrier, incarnation: Incarnation): Association
@@ -59,6 +61,8 @@ export class FlowPeer implements Carrier {
     | undefined
   #failure: Loss | undefined
   #silentSeconds = 0
+  /** From an idle link until its next attempt has a result. That time is no absence. */
+  #isWaking = false
   #graceTimer: Unsubscribable | undefined
 
   constructor(pid: Pid, host: PeerHost, channel: FlowChannel) {
@@ -78,8 +82,14 @@ export class FlowPeer implements Carrier {
     return this.state === 'up' || this.state === 'connecting'
   }
 
+  /** Whether a lazy node must stay connected to it. */
+  get isNeeded(): boolean {
+    return this.#idle === undefined && (this.state === 'connecting' || this.#host.isInUse(this.pid))
+  }
+
   /** Applies the present state of the link. */
   update(link: FlowLink): void {
+    if (link.state === 'idle') return this.#onIdleLink()
     const { pid } = this
     const { incarnation = this.#incarnation, accepts } = link
     if (incarnation !== this.#incarnation) {
@@ -99,12 +109,13 @@ export class FlowPeer implements Carrier {
       maxMessageValues: Math.min(accepts.maxMessageValues, this.#host.limits.maxMessageValues),
     }
     ;[this.state, this.reason] = this.#stateOf(link)
+    this.#isWaking &&= this.state === 'connecting'
     if (this.#idle === undefined && this.state !== 'unsupported') this.#channel.connect(pid)
     if (!this.isAway) {
       this.#stopGrace()
       if (!this.#isIntroduced) this.send(NO_BYTES)
       this.association?.wake()
-    } else if (this.#graceTimer === undefined) this.#onAway(0)
+    } else if (this.#graceTimer === undefined && !this.#isWaking) this.#onAway(0)
   }
 
   /** Asks again whether a peer uses flow: its own introduction may still be on the way. */
@@ -118,7 +129,8 @@ export class FlowPeer implements Carrier {
   /** Called every second: counting, unlike a clock, does not blame the peer for a local stall. */
   tick(wasHeard: boolean, link: FlowLink | undefined): void {
     const wasSilent = this.#silentSeconds >= SILENT_SECONDS_MAX
-    const isExpected = this.#idle === undefined && link?.state !== 'away'
+    const isExpected =
+      this.#idle === undefined && link?.state !== 'away' && this.#host.isInUse(this.pid)
     this.#silentSeconds = wasHeard || !isExpected ? 0 : this.#silentSeconds + 1
     if (wasSilent !== this.#silentSeconds >= SILENT_SECONDS_MAX) this.#host.changed(this.pid)
   }
@@ -181,6 +193,16 @@ export class FlowPeer implements Carrier {
     this.#epoch = this.#host.nextEpoch()
     this.#failure = undefined
     this.#end(loss)
+  }
+
+  /** The association outlives the session: nothing was in flight, so there is no gap. */
+  #onIdleLink(): void {
+    if (this.#failure !== undefined) this.lose(this.#failure)
+    const { isNeeded } = this
+    this.#isWaking = true
+    this.#silentSeconds = 0
+    this.state = this.#idle?.state ?? (isNeeded ? 'connecting' : 'idle')
+    if (isNeeded) this.#channel.wake(this.pid)
   }
 
   #adopt(incarnation: Incarnation, epoch: number): void {

@@ -10,6 +10,7 @@ import { Association, type Carrier, type Feature, type Loss } from './associatio
 import { CellCodec } from './cells.ts'
 import { FlowPeer, type PeerHost } from './flow-peer.ts'
 import { MESSAGE, PacketWriter, readPacket } from './packet.ts'
+import type { Bus } from '../../ports/bus.ts'
 
 const TICK_MS = 1_000
 
@@ -19,6 +20,8 @@ export interface MeshParts {
   readonly incarnation: Incarnation
   readonly environment: Environment
   readonly limits: Limits
+  /** With a bus, only peers that are in use have an association. */
+  readonly bus?: Bus | undefined
   readonly openChannel: (handler: FlowHandler) => FlowChannel
 }
 
@@ -27,6 +30,8 @@ export class Mesh implements PeerHost, FlowHandler {
   readonly pid: Pid
   readonly environment: Environment
   readonly limits: Limits
+  readonly incarnation: Incarnation
+  readonly bus: Bus | undefined
   readonly features: Feature[] = []
   readonly peers = new Map<Pid, FlowPeer>()
   readonly associations = new Set<Association>()
@@ -44,6 +49,8 @@ export class Mesh implements PeerHost, FlowHandler {
   constructor(parts: MeshParts) {
     this.#parts = parts
     this.pid = parts.pid
+    this.incarnation = parts.incarnation
+    this.bus = parts.bus
     this.environment = parts.environment
     this.limits = parts.limits
   }
@@ -52,8 +59,12 @@ export class Mesh implements PeerHost, FlowHandler {
     return (this.#codec ??= new CellCodec(this.limits))
   }
 
+  get packet(): PacketWriter {
+    return (this.#packet ??= new PacketWriter(this.codec))
+  }
+
   get self(): Association {
-    return (this.#self ??= this.open(this.#loopback(), this.#parts.incarnation))
+    return (this.#self ??= this.open(this.#loopback(), this.incarnation))
   }
 
   get isConnected(): boolean {
@@ -65,7 +76,7 @@ export class Mesh implements PeerHost, FlowHandler {
     return this.#changed.size > 0
   }
 
-  /** Opens the channel and connects to all peers, unless that has happened. */
+  /** Opens the channel, unless it is open, and without a bus connects to all peers. */
   connect(): FlowChannel {
     if (this.#channel !== undefined) return this.#channel
     const channel = (this.#channel = this.#parts.openChannel(this))
@@ -74,19 +85,41 @@ export class Mesh implements PeerHost, FlowHandler {
     return channel
   }
 
-  changed(pid: Pid): void {
+  /** Connects to one peer. @returns undefined for a pid that is not a peer */
+  reach(pid: Pid): FlowPeer | undefined {
+    const channel = this.connect()
+    if (this.#isClosed || !channel.isPeer(pid)) return undefined
+    channel.wake(pid)
+    if (!this.peers.has(pid)) this.changed(pid, true)
+    return this.peers.get(pid)
+  }
+
+  needs(pid: Pid): boolean {
+    return this.peers.get(pid)?.isNeeded === true
+  }
+
+  isInUse(pid: Pid): boolean {
+    if (this.bus === undefined) return true
+    const association = this.peers.get(pid)?.association
+    return this.features.some((feature) => feature.uses?.(pid, association))
+  }
+
+  /** @param isWanted whether a peer without an association is to have one */
+  changed(pid: Pid, isWanted: boolean = this.bus === undefined): void {
     const channel = this.#channel
     if (this.#isClosed || channel === undefined) return
     const peer = this.peers.get(pid)
     // Noted now, since it may be added again before the update.
     if (channel.link(pid) === undefined) peer?.settled(true)
+    else if (peer === undefined && !isWanted) return
     else if (peer === undefined) this.peers.set(pid, new FlowPeer(pid, this, channel))
+    this.#scheduleTick(channel)
     if (this.#changed.size === 0) this.environment.microtask(() => this.#update(channel))
     this.#changed.add(pid)
   }
 
   received(envelope: Envelope): void {
-    this.peers.get(envelope.pid)?.receive(envelope)
+    this.reach(envelope.pid)?.receive(envelope)
   }
 
   settled(pid: Pid, isLost: boolean): void {
@@ -98,8 +131,7 @@ export class Mesh implements PeerHost, FlowHandler {
   }
 
   open(carrier: Carrier, incarnation: Incarnation): Association {
-    this.#packet ??= new PacketWriter(this.codec)
-    const association = new Association(carrier, incarnation, this.#packet, this.environment)
+    const association = new Association(carrier, incarnation, this.packet, this.environment)
     association.onIdle = () => this.#checkFlushed()
     this.associations.add(association)
     for (const feature of this.features) feature.opened(association)
@@ -170,6 +202,8 @@ export class Mesh implements PeerHost, FlowHandler {
         this.peers.delete(pid)
         peer?.lose({ reason: 'peer-removed', message: `peer ${pid} was removed` })
       }
+      const isUnused = this.bus !== undefined && link?.state === 'idle' && !this.isInUse(pid)
+      if (isUnused && peer?.association === undefined && !this.needs(pid)) this.peers.delete(pid)
       for (const feature of this.features) feature.changed?.(pid)
     }
     this.#checkFlushed()
@@ -178,8 +212,19 @@ export class Mesh implements PeerHost, FlowHandler {
   #tick(channel: FlowChannel): void {
     if (this.#isClosed) return
     const heard = channel.takeHeard()
-    for (const [pid, peer] of this.peers) peer.tick(heard.has(pid), channel.link(pid))
-    this.#timer = this.environment.scheduler.schedule(() => this.#tick(channel), TICK_MS)
+    for (const [pid, peer] of this.peers) {
+      const link = channel.link(pid)
+      if (link?.state === 'idle') continue
+      peer.tick(heard.has(pid), link)
+      this.#scheduleTick(channel)
+    }
+  }
+
+  #scheduleTick(channel: FlowChannel): void {
+    this.#timer ??= this.environment.scheduler.schedule(() => {
+      this.#timer = undefined
+      this.#tick(channel)
+    }, TICK_MS)
   }
 
   /** Delivers in a later task: an endless local stream must not starve timers and sockets. */

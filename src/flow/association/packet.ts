@@ -131,11 +131,15 @@ export function readPacket(memory: Uint8Array, codec: CellCodec): Message[] | un
 }
 
 /** Returns the value of a cell of a peer, or the error: no decoded value is an `Error`. */
-export function tryDecode(codec: CellCodec, cell: Bytes | undefined): unknown {
+export function tryDecode(
+  codec: CellCodec,
+  cell: Bytes | undefined,
+  isOwned: boolean = true,
+): unknown {
   try {
     return cell === undefined
       ? new NotDecodableError('the value is missing')
-      : codec.decode(cell, true)
+      : codec.decode(cell, isOwned)
   } catch (error) {
     if (error instanceof NotDecodableError) return error
     throw error

@@ -1,15 +1,15 @@
 /**
  * The directory: every node's listeners, publishers, offers and presences. Only the owner of a
- * record sends it, so none outlives the association with its owner.
+ * record sends it, so none outlives the association with its owner. Where the transport has a bus,
+ * that carries all records, and associations only those of topics.
  */
-import { Observable } from 'rxjs'
+import { Observable, switchMap } from 'rxjs'
 import { isCount } from '../../base/fields.ts'
 import { ClusterError } from '../../model/cluster-error.ts'
 import type { Pid } from '../../model/pid.ts'
 import { type Association, type Feature, GRACE_MS } from '../association/association.ts'
-import { LENGTH_BYTES, copyOf } from '../association/cells.ts'
 import type { Mesh } from '../association/mesh.ts'
-import { MESSAGE, type Message, isHeaders } from '../association/packet.ts'
+import { MESSAGE, type Message } from '../association/packet.ts'
 import { type OwnRecords, RecordSender } from './record-sender.ts'
 import {
   type Content,
@@ -17,10 +17,10 @@ import {
   KINDS,
   type Kind,
   RECORDS_MAX,
-  RECORD_BYTES_MAX,
   type RecordIndex,
 } from './record.ts'
-import { TEXT_BYTES_MAX } from '../../operators/internal/service-rules.ts'
+import { BusDirectory } from '../bus/bus-directory.ts'
+import { contentOf } from './record-message.ts'
 
 /** What a node knows of one peer, and has told it. */
 interface View {
@@ -34,7 +34,10 @@ interface View {
 
 /** The own records, and a view of those of each peer. */
 export class Directory implements Feature, OwnRecords {
+  /** The own records that associations carry. */
   readonly own = new Map<number, DirectoryRecord>()
+  readonly bus: BusDirectory | undefined
+  readonly #busOnly = new Map<number, DirectoryRecord>()
   readonly indexes: Partial<Record<Kind, RecordIndex>> = {}
   version = 0
   readonly #mesh: Mesh
@@ -48,6 +51,7 @@ export class Directory implements Feature, OwnRecords {
 
   constructor(mesh: Mesh) {
     this.#mesh = mesh
+    this.bus = mesh.bus && new BusDirectory(mesh, mesh.bus)
   }
 
   get awaitsConfirmation(): boolean {
@@ -68,29 +72,37 @@ export class Directory implements Feature, OwnRecords {
   }
 
   set(ref: number, content: Content): void {
-    const former = this.own.get(ref)
-    const record = { ...content, owner: this.#mesh.self, ref }
-    this.own.set(ref, record)
-    this.#announce(ref)
+    const records = this.bus === undefined || isOfTopic(content) ? this.own : this.#busOnly
+    const former = records.get(ref)
+    const record = { owner: this.#mesh.self, ref, ...content }
+    records.set(ref, record)
+    if (records === this.own) this.#announce(ref)
+    this.bus?.set(ref, record, false)
     this.indexes[record.kind]?.added(record, former)
   }
 
   remove(ref: number): void {
-    const record = this.own.get(ref)
+    const record = this.own.get(ref) ?? this.#busOnly.get(ref)
     if (record === undefined) return
-    this.own.delete(ref)
+    this.#busOnly.delete(ref)
     this.#counts[record.kind]--
-    this.#announce(ref)
+    if (this.own.delete(ref)) this.#announce(ref)
+    this.bus?.set(ref, record, true)
     this.indexes[record.kind]?.removed(record)
   }
 
-  /** Emits once every reachable peer has sent its records. */
-  synced(): Observable<void> {
-    return this.#wait(this.#syncWaiters, 0)
+  /** Emits once every reachable peer has sent its records. @param only the ones that are needed */
+  synced(only?: Pick<Content, 'kind' | 'name'>): Observable<void> {
+    const ofPeers = this.#wait(this.#syncWaiters, 0)
+    if (this.bus === undefined) return ofPeers
+    const loaded = this.bus.loaded(only)
+    return only === undefined ? loaded.pipe(switchMap(() => ofPeers)) : loaded
   }
 
-  /** Emits once every reachable peer has the record that was added in this task. */
+  /** Emits once every reachable peer has the present records. */
   confirmed(): Observable<void> {
+    this.version++
+    for (const { sender } of this.#views.values()) sender.mark()
     return this.#wait(this.#confirmWaiters, this.version)
   }
 
@@ -125,6 +137,7 @@ export class Directory implements Feature, OwnRecords {
   }
 
   changed(pid: Pid): void {
+    if (!this.#mesh.connect().isPeer(pid)) this.bus?.forget(pid)
     const peer = this.#mesh.peers.get(pid)
     const view = this.#views.get(peer?.association)
     if (view?.state === 'hidden' && peer?.isAway === false) this.#setState(view, 'shown')
@@ -153,7 +166,7 @@ export class Directory implements Feature, OwnRecords {
     if (content === undefined || (former !== undefined && !isSameKey(former, content))) return false
     // Twice the limit: a coalesced addition may pass the removal that made room for it.
     if (view.records.size >= 2 * KINDS.length * RECORDS_MAX) return false
-    const record = { ...content, owner, ref }
+    const record = { owner, ref, ...content }
     view.records.set(ref, record)
     this.#indexOf(view.state, record)?.added(record, former)
     return true
@@ -171,9 +184,9 @@ export class Directory implements Feature, OwnRecords {
   }
 
   /** Topics keep queuing for a hidden peer, which would not learn what it has missed. */
-  #indexOf(state: View['state'], { kind }: Content): RecordIndex | undefined {
-    const isHidden = state === 'hidden' && (kind === 'offer' || kind === 'presence')
-    return state === 'loading' || isHidden ? undefined : this.indexes[kind]
+  #indexOf(state: View['state'], record: Content): RecordIndex | undefined {
+    const isHidden = state === 'hidden' && !isOfTopic(record)
+    return state === 'loading' || isHidden ? undefined : this.indexes[record.kind]
   }
 
   #wait(waiters: Map<() => void, number>, version: number): Observable<void> {
@@ -214,18 +227,8 @@ export class Directory implements Feature, OwnRecords {
   }
 }
 
-function contentOf({ fields, values: [value] }: Message): Content | undefined {
-  const [, , index, name, key, headers] = fields
-  const kind = isCount(index) ? KINDS[index] : undefined
-  if (kind === undefined || !isText(name) || !isText(key) || !isHeaders(headers)) return undefined
-  if (value !== undefined && value.end - value.start > LENGTH_BYTES + RECORD_BYTES_MAX)
-    return undefined
-  return { kind, name, key, headers, value: value && copyOf(value) }
-}
-
-/** The name of a service has a prefix. */
-function isText(value: unknown): value is string {
-  return typeof value === 'string' && value.length <= 2 * TEXT_BYTES_MAX
+function isOfTopic({ kind }: Content): boolean {
+  return kind === 'listener' || kind === 'publisher'
 }
 
 function isSameKey(one: Content, other: Content): boolean {

@@ -1,7 +1,8 @@
 /** Sends a node's records to one peer: all of them first, and then the changes. */
 import type { Association, Writer } from '../association/association.ts'
 import { MESSAGE, type PacketWriter } from '../association/packet.ts'
-import { type Content, KINDS } from './record.ts'
+import type { Content } from './record.ts'
+import { writeRecord } from './record-message.ts'
 
 /** The records that a node owns. */
 export interface OwnRecords {
@@ -34,6 +35,11 @@ export class RecordSender implements Writer {
     this.#association.schedule(this)
   }
 
+  /** Sends the present version, even without a change. */
+  mark(): void {
+    this.#association.schedule(this)
+  }
+
   write(packet: PacketWriter): void {
     let complete = this.#records.version
     for (const [ref, version] of this.#unsent) {
@@ -43,10 +49,7 @@ export class RecordSender implements Writer {
       }
       this.#unsent.delete(ref)
       this.#highestSent = Math.max(this.#highestSent, ref)
-      const one = this.#records.own.get(ref)
-      const content =
-        one === undefined ? [] : [KINDS.indexOf(one.kind), one.name, one.key, one.headers]
-      packet.message([MESSAGE.record, ref, ...content], one?.value)
+      writeRecord(packet, ref, this.#records.own.get(ref))
     }
     if (complete >= 0) packet.message([MESSAGE.mark, complete, this.#records.awaitsConfirmation])
   }

@@ -24,9 +24,12 @@ export interface Content {
   readonly value?: Bytes | undefined
 }
 
+/** The process that has a record: an association, unless the record came over a bus. */
+export type RecordOwner = Pick<Association, 'pid' | 'incarnation'>
+
 /** A record of any node. */
 export interface DirectoryRecord extends Content {
-  readonly owner: Association
+  readonly owner: RecordOwner
   /** Unique within the owner's process. */
   readonly ref: number
 }

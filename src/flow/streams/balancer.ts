@@ -1,14 +1,14 @@
 /** Chooses among the providers of one service. */
 import { RingQueue } from '../../base/ring-queue.ts'
 import type { Pid } from '../../model/pid.ts'
-import type { Association } from '../association/association.ts'
+import type { RecordOwner } from '../directory/record.ts'
 
 /** A provider that fails at once would otherwise always have the fewest pending calls. */
 export const PENALTY_MS = 100
 
 /** One provider, as one caller sees it. */
 export class Offer {
-  readonly owner: Association
+  readonly owner: RecordOwner
   readonly concurrency: number
   pending = 0
   /** Whether it has just refused a call: other callers fill it, or it is draining. */
@@ -17,7 +17,7 @@ export class Offer {
   turn = 0
   readonly #failedAtMs = new RingQueue<number>()
 
-  constructor(owner: Association, concurrency: number) {
+  constructor(owner: RecordOwner, concurrency: number) {
     this.owner = owner
     this.concurrency = concurrency
   }

@@ -19,6 +19,7 @@ import type { Directory } from '../directory/directory.ts'
 import { Call, type CallSetup } from './call.ts'
 import { STREAMS_MAX } from './providers.ts'
 import { type CallSender, type Outcome, Router, notSent } from './router.ts'
+import type { Pid } from '../../model/pid.ts'
 
 const ANSWERS = new Set<unknown>([MESSAGE.values, MESSAGE.end, MESSAGE.refuse, MESSAGE.abort])
 
@@ -83,6 +84,10 @@ export class Calls implements Feature, CallSender {
 
   opened(association: Association): void {
     this.#sent.set(association, new Map())
+  }
+
+  uses(_: Pid, association: Association | undefined): boolean {
+    return association !== undefined && (this.#sent.get(association)?.size ?? 0) > 0
   }
 
   changed(): void {

@@ -12,6 +12,7 @@ import type { FlowCounters } from '../counters.ts'
 import type { Directory } from '../directory/directory.ts'
 import { type Buffering, type ServedPeer, ServedStream } from './served-stream.ts'
 import { emitOrFail } from '../../operators/internal/sink.ts'
+import type { Pid } from '../../model/pid.ts'
 
 /** The open streams of one peer, in each direction. */
 export const STREAMS_MAX = 4_096
@@ -120,7 +121,7 @@ export class Providers implements Feature {
 
   opened(association: Association): void {
     const shared = { association, codec: this.#mesh.codec, counters: this.#counters }
-    this.#peers.set(association, { ...shared, streams: new Map(), bytes: 0, lastOpened: 0 })
+    this.#peers.set(association, { streams: new Map(), bytes: 0, lastOpened: 0, ...shared })
   }
 
   received(association: Association, message: Message): boolean {
@@ -134,6 +135,10 @@ export class Providers implements Feature {
     else if (isCount(limit) && isCount(byteLimit)) stream?.demand(limit, byteLimit)
     else stream?.abort({ code: 'REQUEST_INVALID', message: 'the demand is malformed' })
     return true
+  }
+
+  uses(_: Pid, association: Association | undefined): boolean {
+    return association !== undefined && (this.#peers.get(association)?.streams.size ?? 0) > 0
   }
 
   away(association: Association, awayMs: number): number {

@@ -1,5 +1,5 @@
 /** Keeps calls until a provider can take them. */
-import { type Unsubscribable, race, timer } from 'rxjs'
+import { Subscription, race, timer } from 'rxjs'
 import { ClusterError } from '../../model/cluster-error.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { Association } from '../association/association.ts'
@@ -32,8 +32,11 @@ export class Router implements RecordIndex {
   readonly #queues = new Map<string, Set<Call>>()
   /** The calls that wait for one provider: of a pid, or of a key. */
   readonly #bound = new Set<Call>()
-  #firstSync: Unsubscribable | undefined
-  #isSynced = false
+  /** The calls whose provider is known from the bus, and is being connected. */
+  readonly #connecting = new Set<Call>()
+  /** Whether the first offers are in: by service with a bus, and otherwise of all services. */
+  readonly #isSynced = new Map<string | undefined, boolean>()
+  readonly #following = new Subscription()
   #isScheduled = false
   #mustRetryBound = false
 
@@ -48,7 +51,7 @@ export class Router implements RecordIndex {
     const { target, name } = call.setup
     if (target !== this.#mesh.pid) this.#mesh.connect()
     if (typeof target === 'number') this.#mesh.peers.get(target)?.probe()
-    else this.#firstSync ??= this.#awaitFirstSync()
+    else if (!this.#isSynced.has(this.#mesh.bus && name)) this.#awaitOffers(name)
     if (typeof target === 'number' || target.key !== undefined) {
       // Behind those that are about to be sent: calls to one provider keep their order.
       if (this.#mustRetryBound || this.#mesh.isChanging || !this.#try(call)) this.#bound.add(call)
@@ -65,6 +68,7 @@ export class Router implements RecordIndex {
     const queue = this.#queues.get(name)
     if (queue?.delete(call) === true && queue.size === 0) this.#queues.delete(name)
     this.#bound.delete(call)
+    this.#connecting.delete(call)
     this.#schedule()
     const offer = this.#chosen.get(call)
     if (offer === undefined) return
@@ -85,15 +89,19 @@ export class Router implements RecordIndex {
 
   /** Tries all waiting calls again, after this task. */
   retryAll(): void {
-    this.#mustRetryBound ||= this.#bound.size > 0
+    this.#mustRetryBound ||= this.#bound.size + this.#connecting.size > 0
     this.#schedule()
   }
 
   /** Returns why no provider has taken a call. */
-  timeoutError({ setup: { name, target, timeoutMs } }: Call): ClusterError {
+  timeoutError(call: Call): ClusterError {
+    const { name, target, timeoutMs } = call.setup
     const within = `within ${timeoutMs} ms`
     const offers = this.#offers.get(name)
-    const pid = typeof target === 'number' ? target : this.#ownerOf(name, target.key)?.owner.pid
+    const pid =
+      typeof target === 'number'
+        ? target
+        : (this.#chosen.get(call) ?? this.#ownerOf(name, target.key))?.owner.pid
     const peer = pid === undefined ? undefined : this.#mesh.peers.get(pid)
     if (peer !== undefined) {
       const code = peer.wasLost || peer.association !== undefined ? 'PEER_DOWN' : 'REQUEST_TIMEOUT'
@@ -103,7 +111,7 @@ export class Router implements RecordIndex {
         `peer ${pid} could not be asked for ${name} ${within}: ${reason}`,
       )
     }
-    if ([...(offers?.values() ?? [])].some(({ owner }) => !owner.carrier.isAway)) {
+    if ([...(offers?.values() ?? [])].some((one) => this.#isReachable(one))) {
       return new ClusterError('OVERLOADED', `no provider of ${name} had a free slot ${within}`)
     }
     const advice = name.startsWith('request') ? ': handle needs { offer: true }' : ''
@@ -111,12 +119,13 @@ export class Router implements RecordIndex {
   }
 
   close(): void {
-    this.#firstSync?.unsubscribe()
+    this.#following.unsubscribe()
   }
 
   added({ name, owner, key }: DirectoryRecord): void {
     const offers = this.#offers.get(name) ?? new Map<Pid, Offer>()
     this.#offers.set(name, offers.set(owner.pid, new Offer(owner, Number(key))))
+    this.#mesh.peers.get(owner.pid)?.probe()
     this.retryAll()
   }
 
@@ -126,12 +135,16 @@ export class Router implements RecordIndex {
     this.retryAll()
   }
 
-  #awaitFirstSync(): Unsubscribable {
-    const patience = timer(FIRST_SYNC_MS_MAX, this.#mesh.environment.scheduler)
-    return race(this.#directory.synced(), patience).subscribe(() => {
-      this.#isSynced = true
+  #awaitOffers(name: string): void {
+    const { bus, environment } = this.#mesh
+    this.#isSynced.set(bus && name, false)
+    this.#following.add(this.#directory.bus?.follow('offer', name, this))
+    const patience = timer(FIRST_SYNC_MS_MAX, environment.scheduler)
+    const first = race(this.#directory.synced({ kind: 'offer', name }), patience).subscribe(() => {
+      this.#isSynced.set(bus && name, true)
       this.retryAll()
     })
+    this.#following.add(first)
   }
 
   #schedule(): void {
@@ -140,7 +153,9 @@ export class Router implements RecordIndex {
     this.#mesh.environment.microtask(() => {
       this.#isScheduled = false
       const bound = this.#mustRetryBound ? [...this.#bound] : []
+      const connecting = this.#mustRetryBound ? [...this.#connecting] : []
       this.#mustRetryBound = false
+      for (const call of connecting) if (this.#connecting.delete(call)) this.#resume(call)
       for (const call of bound)
         if (this.#bound.has(call) && this.#try(call)) this.#bound.delete(call)
       for (const [name, queue] of this.#queues) {
@@ -156,8 +171,12 @@ export class Router implements RecordIndex {
   #try(call: Call): boolean {
     const { target, name } = call.setup
     if (typeof target === 'number') return this.#tryPid(call, target)
-    if (!this.#isSynced) return false
-    const isFree = (one: Offer): boolean => isUsable(one) && this.#sender.hasRoom(one.owner)
+    if (!this.#isSynced.get(this.#mesh.bus && name)) return false
+    const isFree = (one: Offer): boolean => {
+      if (one.isRefusing || !this.#isReachable(one)) return false
+      const association = this.#associationOf(one)
+      return association === undefined || this.#sender.hasRoom(association)
+    }
     const offer =
       target.key === undefined
         ? leastPending(
@@ -166,16 +185,44 @@ export class Router implements RecordIndex {
             this.#mesh.environment.monotonicMs,
           )
         : this.#ownerOf(name, target.key)
-    if (offer === undefined || !isUsable(offer)) return false
+    if (offer === undefined || offer.isRefusing || !this.#isReachable(offer)) return false
     offer.pending++
     this.#chosen.set(call, offer)
-    this.#sender.send(call, offer.owner)
+    this.#sendTo(call, offer)
     return true
+  }
+
+  #sendTo(call: Call, offer: Offer): void {
+    const association = this.#associationOf(offer)
+    if (association !== undefined) return this.#sender.send(call, association)
+    this.#connecting.add(call)
+    this.#mesh.reach(offer.owner.pid)
+  }
+
+  #resume(call: Call): void {
+    const offer = this.#chosen.get(call) as Offer
+    const isOffered = this.#offers.get(call.setup.name)?.get(offer.owner.pid) === offer
+    if (isOffered && this.#isReachable(offer)) return this.#sendTo(call, offer)
+    this.release(call, 'failed')
+    this.route(call)
+  }
+
+  /** Returns undefined unless the provider is connected. */
+  #associationOf({ owner: { pid } }: Offer): Association | undefined {
+    const { peers, self } = this.#mesh
+    const association = pid === self.pid ? self : peers.get(pid)?.association
+    return association?.carrier.isAway === false ? association : undefined
+  }
+
+  #isReachable(offer: Offer): boolean {
+    if (this.#associationOf(offer) !== undefined) return true
+    const peer = this.#mesh.peers.get(offer.owner.pid)
+    return this.#mesh.bus !== undefined && (!peer || peer.isReachable || peer.state === 'idle')
   }
 
   #tryPid(call: Call, pid: Pid): boolean {
     const { name } = call.setup
-    const peer = this.#mesh.peers.get(pid)
+    const peer = pid === this.#mesh.pid ? undefined : this.#mesh.reach(pid)
     if (pid === this.#mesh.pid) this.#sender.send(call, this.#mesh.self)
     else if (peer === undefined) call.end(notSent(name, 'unknown-pid', `node ${pid} is not a peer`))
     else if (peer.state === 'unsupported')
@@ -198,8 +245,4 @@ export class Router implements RecordIndex {
 export function notSent(what: string, reason: string, detail: string): ClusterError {
   const cause = { reason, outcome: 'not-delivered', detail }
   return new ClusterError('NOT_DELIVERED', `${what} was not sent: ${reason} (${detail})`, { cause })
-}
-
-function isUsable({ owner, isRefusing }: Offer): boolean {
-  return !isRefusing && !owner.isEnded && !owner.carrier.isAway
 }

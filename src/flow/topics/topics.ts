@@ -7,9 +7,13 @@ import type { Mesh } from '../association/mesh.ts'
 import { MESSAGE, type Message, isHeaders, tryDecode } from '../association/packet.ts'
 import type { FlowCounters } from '../counters.ts'
 import type { Directory } from '../directory/directory.ts'
-import type { DirectoryRecord } from '../directory/record.ts'
+import type { DirectoryRecord, RecordOwner } from '../directory/record.ts'
 import { A_SUBJECT, SubjectTrie } from './subjects.ts'
 import { TopicQueue } from './topic-queue.ts'
+import type { DeadLetter } from '../../model/dead-letter.ts'
+import type { EncodedMessage } from '../../ports/codec.ts'
+import { Rendezvous } from './rendezvous.ts'
+import { Subscription, of, switchMap } from 'rxjs'
 
 /** A message of a topic, as `listen` emits it. */
 export interface TopicMessage<T = unknown> {
@@ -25,6 +29,7 @@ export interface TopicMessage<T = unknown> {
 
 /** A gap in the messages of one publisher. */
 export interface Missed {
+  /** `BROADCAST` for a topic on the bus: any publisher may be affected. */
   readonly pid: Pid
   /** `dropped`: the publisher's queue for this node was full. `lost`: contact with it was lost. */
   readonly reason: 'dropped' | 'lost'
@@ -36,6 +41,7 @@ export interface Missed {
 export interface Listener {
   next(message: TopicMessage): void
   missed(gap: Missed): void
+  readonly ready?: (() => void) | undefined
 }
 
 class TopicState {
@@ -47,13 +53,14 @@ class TopicState {
 
 /** Both ends of topics. */
 export class Topics implements Feature {
+  readonly rendezvous: Rendezvous | undefined
   readonly #mesh: Mesh
   readonly #directory: Directory
   readonly #counters: FlowCounters
   readonly #topics = new Map<string, TopicState>()
   readonly #queues = new Map<Association, TopicQueue>()
   /** The topics that each node has ever published to. */
-  readonly #published = new Map<Association, Set<string>>()
+  readonly #published = new Map<RecordOwner, Set<string>>()
   /** The processes that were lost, and may still be running. */
   readonly #cutOff = new Map<Pid, Incarnation>()
 
@@ -61,8 +68,15 @@ export class Topics implements Feature {
     this.#mesh = mesh
     this.#directory = directory
     this.#counters = counters
-    const count = ({ name, key, owner }: DirectoryRecord, by: 1 | -1): void =>
-      this.#change(name, ({ nodes }) => nodes.count(key, owner, by))
+    this.rendezvous =
+      directory.bus &&
+      new Rendezvous(mesh, directory.bus, (topic, subject, cell) =>
+        this.#send(topic, subject, () => cell),
+      )
+    const count = ({ name, key, owner }: DirectoryRecord, by: 1 | -1): void => {
+      this.#change(name, ({ nodes }) => nodes.count(key, owner as Association, by))
+      this.rendezvous?.countListener(name, owner.pid, by)
+    }
     directory.indexes.listener = { added: (one) => count(one, 1), removed: (one) => count(one, -1) }
     directory.indexes.publisher = {
       added: ({ owner, name }) => void this.#published.get(owner)?.add(name),
@@ -75,6 +89,7 @@ export class Topics implements Feature {
   announce(name: string): void {
     if (this.#published.get(this.#mesh.self)?.has(name) === true) return
     this.#directory.add({ kind: 'publisher', name, key: '' })
+    this.rendezvous?.findListeners(name)
   }
 
   publish(
@@ -83,17 +98,20 @@ export class Topics implements Feature {
     value: unknown,
     headers: EnvelopeHeaders | undefined,
   ): void {
-    const nodes = this.#topics.get(topic)?.nodes.match(subject) ?? []
     this.#counters.published++
-    if (nodes.length === 0) return void this.#counters.unheard++
-    const fields =
-      headers === undefined ? [topic, subject, value] : [topic, subject, value, headers]
-    const cell = this.#mesh.codec.tryEncode(fields, this.#mesh.limits)
-    if ('reason' in cell) {
-      const detail = cell.detail.replace('msg[2]', 'msg.value')
-      const envelope = { pid: BROADCAST, msg: { topic, subject, value } }
-      this.#mesh.connect().deadLetter({ ...cell, detail, outcome: 'not-delivered' }, () => envelope)
-    } else for (const node of nodes) this.#queues.get(node)?.push(topic, cell)
+    const encode = (): EncodedMessage | undefined => {
+      const fields =
+        headers === undefined ? [topic, subject, value] : [topic, subject, value, headers]
+      const cell = this.#mesh.codec.tryEncode(fields, this.#mesh.limits)
+      return 'reason' in cell
+        ? void reportUnsent(this.#mesh, cell, { topic, subject, value })
+        : cell
+    }
+    if (this.rendezvous?.isFinding(topic) !== true) return this.#send(topic, subject, encode)
+    const cell = encode()
+    if (cell === undefined || this.rendezvous.keep(topic, subject, cell)) return
+    const detail = 'bufBytes of messages wait until the listeners are found'
+    reportUnsent(this.#mesh, { reason: 'queue-full', detail }, { topic, subject, value })
   }
 
   /** @returns stops listening @throws ClusterError `OVERLOADED` */
@@ -103,13 +121,23 @@ export class Topics implements Feature {
       matching.count(pattern, listener, 1)
       listeners.set(listener, new Set())
     })
+    const life = new Subscription(this.rendezvous?.findPublishers(name))
+    if (listener.ready !== undefined) {
+      const found = this.#directory.bus?.loaded({ kind: 'publisher', name }) ?? of(undefined)
+      life.add(found.pipe(switchMap(() => this.#directory.confirmed())).subscribe(listener.ready))
+    }
     return () => {
+      life.unsubscribe()
       this.#change(name, ({ matching, listeners }) => {
         matching.count(pattern, listener, -1)
         listeners.delete(listener)
       })
       this.#directory.remove(ref)
     }
+  }
+
+  uses(pid: Pid): boolean {
+    return this.rendezvous?.has(pid) === true
   }
 
   opened(association: Association): void {
@@ -144,6 +172,19 @@ export class Topics implements Feature {
     }
   }
 
+  #send(topic: string, subject: string, encode: () => EncodedMessage | undefined): void {
+    const nodes = this.#topics.get(topic)?.nodes.match(subject) ?? []
+    if (nodes.length === 0) return void this.#counters.unheard++
+    const cell = encode()
+    if (cell === undefined) return
+    for (const node of nodes) {
+      // A peer that listens is never idle: its records are out of date.
+      const isStale =
+        this.rendezvous && this.#mesh.peers.get(node.pid)?.state === 'idle' && !this.uses(node.pid)
+      if (!isStale) this.#queues.get(node)?.push(topic, cell)
+    }
+  }
+
   /** A listener or a publisher may have begun while the two nodes were apart. */
   #onBack(owner: Association): void {
     const { pid, incarnation } = owner
@@ -171,7 +212,7 @@ export class Topics implements Feature {
       return false
     const message = { pid, incarnation, msgId: ++this.#counters.heard, subject, msg }
     for (const listener of topic?.matching.match(subject) ?? []) {
-      listener.next(headers === undefined ? message : { ...message, headers })
+      listener.next(headers === undefined ? message : { headers, ...message })
     }
     return true
   }
@@ -182,4 +223,14 @@ export class Topics implements Feature {
     if (topic.nodes.isEmpty && topic.matching.isEmpty) this.#topics.delete(name)
     else this.#topics.set(name, topic)
   }
+}
+
+/** Reports a message that has left for no listener. */
+export function reportUnsent(
+  mesh: Mesh,
+  { reason, detail }: Pick<DeadLetter, 'reason' | 'detail'>,
+  msg: object,
+): void {
+  const fate = { reason, detail: detail?.replace('msg[2]', 'msg.value') }
+  mesh.connect().deadLetter({ outcome: 'not-delivered', ...fate }, () => ({ pid: BROADCAST, msg }))
 }

@@ -38,7 +38,7 @@ export class ChannelPipeline extends Pipeline {
   }
 
   followAll(): void {
-    for (const pid of [...this.dispatcher.outboxes.keys()]) this.follow(pid)
+    for (const pid of [...this.dispatcher.pids]) this.follow(pid)
   }
 
   /** Applies the present state of the main link to a peer. */

@@ -10,6 +10,7 @@ import { UNOPENED } from '../../protocol/receiver/receiver-state.ts'
 import { ReceiverDriver } from '../receiving/receiver-driver.ts'
 import { ChannelPipeline } from './channel-pipeline.ts'
 import { Pipeline, type SharedParts, receiverStateOf } from './pipeline.ts'
+import { LazyPeers } from './lazy-peers.ts'
 
 /** How long BYE and LEAVE may take to leave. */
 const LINGER_MS = 200
@@ -20,6 +21,7 @@ export type Divert = (envelope: Envelope, channel?: string) => boolean
 /** Opens channels, and applies changes of the peers and the phases of closing to all of them. */
 export class Channels {
   readonly main: Pipeline
+  readonly lazy: LazyPeers | undefined
   readonly #shared: SharedParts
   readonly #divert: Divert
   readonly #open = new Map<string, ChannelPipeline>()
@@ -27,9 +29,10 @@ export class Channels {
   #phase: 'open' | 'stopped' | 'draining' | 'closed' | 'complete' = 'open'
 
   constructor(shared: SharedParts, divert: Divert) {
-    this.#shared = shared
+    this.lazy = shared.config.connect === 'lazy' ? new LazyPeers(shared, this) : undefined
+    this.#shared = { lazy: this.lazy, ...shared }
     this.#divert = divert
-    this.main = new Pipeline(shared, {
+    this.main = new Pipeline(this.#shared, {
       config: shared.config,
       divert,
       onLink: (pid, state, reason) => {
@@ -69,7 +72,9 @@ export class Channels {
       channel.deadLetters.complete()
     } else if (phase !== 'closed') {
       const outboxes = [...this.main.dispatcher.outboxes]
-      channel.setPeers(new Map(outboxes.map(([pid, { peer }]) => [pid, peer])))
+      channel.setPeers(
+        this.lazy?.members ?? new Map(outboxes.map(([pid, { peer }]) => [pid, peer])),
+      )
       channel.followAll()
       this.#shared.listener.channelOpened(name, channel.receiver)
     }
@@ -94,22 +99,28 @@ export class Channels {
   }
 
   setPeers(peers: Peers): void {
+    // A pipeline does not know its idle peers.
+    for (const pid of this.lazy?.setMembers(peers) ?? []) this.removePeer(pid)
     this.main.setPeers(peers)
     for (const channel of this.#open.values()) {
       channel.setPeers(peers)
       channel.followAll()
     }
+    this.lazy?.wakeHeld()
   }
 
   addPeer(peer: Peer): void {
+    this.lazy?.members.set(peer.pid, peer)
     this.main.addPeer(peer)
     for (const channel of this.#open.values()) {
       channel.addPeer(peer)
       channel.follow(peer.pid)
     }
+    this.lazy?.wakeHeld()
   }
 
   removePeer(pid: Pid): void {
+    this.lazy?.members.delete(pid)
     this.main.removePeer(pid)
     for (const channel of this.#open.values()) channel.removePeer(pid)
   }
@@ -124,12 +135,14 @@ export class Channels {
   /** Refuses all envelopes from now on, and calls `onDrained` once none is in flight. */
   drain(onDrained: () => void): void {
     this.#phase = 'draining'
+    this.lazy?.close()
     this.#withAll(({ dispatcher }, done) => dispatcher.drain(done), onDrained)
   }
 
   /** Closes all links and the binding. */
   close(onClosed: () => void): void {
     this.#phase = 'closed'
+    this.lazy?.close()
     for (const { dispatcher } of this.#all()) dispatcher.stop()
     for (const { dispatcher } of this.#all()) dispatcher.close()
     const unbind = (): void => this.#shared.listener.close(LINGER_MS, onClosed)

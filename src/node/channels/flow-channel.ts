@@ -5,6 +5,7 @@ import { PEER_HAS_CLOSED } from '../../protocol/link/answers.ts'
 import type { NodeEvents } from '../node-events.ts'
 import type { PeerOutbox } from '../sending/peer-outbox.ts'
 import type { Channels } from './channels.ts'
+import type { Pid } from '../../model/pid.ts'
 
 /** Opens the channel. Until then, peers are refused with `no-channel`. */
 export function openFlowChannel(
@@ -15,15 +16,26 @@ export function openFlowChannel(
   const pipeline = channels.get(FLOW_CHANNEL)
   const { dispatcher, deadLetters, receiver } = pipeline
   const { outboxes } = dispatcher
+  const { lazy } = channels
+  const isPeer = (pid: Pid): boolean => (lazy?.members ?? outboxes).has(pid)
+  const idle = {
+    state: 'idle',
+    reason: undefined,
+    incarnation: undefined,
+    accepts: pipeline.config,
+  } as const
+  if (lazy !== undefined) lazy.isNeeded = (pid) => handler.needs(pid)
   pipeline.onChanged = (pid) => handler.changed(pid)
   dispatcher.onSettled = (pid, isLost) => handler.settled(pid, isLost)
   // The inbox completes with the node.
   pipeline.inbox.envelopes.subscribe((envelope) => handler.received(envelope))
   return {
-    pids: () => outboxes.keys(),
+    pids: () => dispatcher.pids,
+    isPeer,
+    wake: (pid) => lazy?.wake(pid),
     link: (pid) => {
       const [own, main] = [outboxes.get(pid), channels.main.dispatcher.outboxes.get(pid)]
-      if (own === undefined || main === undefined) return undefined
+      if (own === undefined || main === undefined) return lazy?.members.has(pid) ? idle : undefined
       const reason = main.link.reason ?? own.link.reason
       const { connectedTo: incarnation, accepts } = main
       return { state: stateOf(own, main), reason, incarnation, accepts }

@@ -40,8 +40,7 @@ export class OpenChannel implements Channel {
 
   deliver(envelope: OutgoingEnvelope): Receipts {
     const { dispatcher } = this.#pipeline
-    const deliver = (one: OutgoingEnvelope): Receipts =>
-      dispatcher.deliver(one, dispatcher.outboxes.keys())
+    const deliver = (one: OutgoingEnvelope): Receipts => dispatcher.deliver(one, dispatcher.pids)
     if (!OPERATIONS.deliver.hasSubscribers) return deliver(envelope)
     return traceDelivery(this, envelope, deliver)
   }

@@ -27,7 +27,7 @@ import type { Listener } from '../receiving/listener.ts'
 import { ReceiverDriver } from '../receiving/receiver-driver.ts'
 import type { ReplyConsumers } from '../receiving/reply-consumers.ts'
 import type { SenderRates } from '../receiving/sender-rates.ts'
-import { Dispatcher } from '../sending/dispatcher.ts'
+import { Dispatcher, type IdlePeers } from '../sending/dispatcher.ts'
 
 /** What all pipelines of a node share. */
 export interface SharedParts {
@@ -45,6 +45,7 @@ export interface SharedParts {
   readonly rates: SenderRates
   readonly lastServed: LastServed
   readonly probe: Probe | undefined
+  readonly lazy?: IdlePeers | undefined
 }
 
 /** What distinguishes one pipeline. */
@@ -79,7 +80,7 @@ export class Pipeline {
       events: name === undefined ? shared.events : eventsOf(name, shared.events),
       probe: name === undefined ? shared.probe : shared.probe && probeOf(name, shared.probe),
     }
-    this.linkStates = new LinkStates(environment, [])
+    this.linkStates = new LinkStates(environment, [], shared.lazy && 'idle')
     this.deadLetters = new DeadLetters(
       node,
       (reason) => environment.warn?.(unseenDeadLetter(config.pid, reason)),

@@ -7,6 +7,7 @@ import { type HardeningSettings, hardeningOf } from '../../model/hardening.ts'
 import type { OutboundSession } from '../../protocol/session/outbound-session.ts'
 import type { Transport } from '../../ports/transport.ts'
 import { formerBudget } from '../../deprecated/hooks/node.ts'
+import type { Limits } from '../../model/limits.ts'
 
 /** Up to this many new links are opened without a check of the budget. */
 const LINKS_UNCHECKED_MAX = 3
@@ -52,9 +53,10 @@ export class LinkPool {
    */
   descriptorShortage(
     endpoints: Iterable<string>,
-    node: HardeningSettings,
+    node: HardeningSettings & Pick<Limits, 'connect'>,
     channels: readonly string[] = EMPTY_LIST,
   ): ClusterError | undefined {
+    if (node.connect === 'lazy') return undefined
     let links = 0
     for (const endpoint of endpoints) {
       const drivers = this.#drivers.get(endpoint)

@@ -26,6 +26,11 @@ export class ReplyConsumers {
     return this.#consumers.size === 0 && this.ended.isEmpty
   }
 
+  /** Returns whether a request waits for a reply of a peer. */
+  awaits(pid: Pid): boolean {
+    return this.#consumers.has(pid)
+  }
+
   add(pid: Pid, consumer: ReplyConsumer): void {
     if (this.#isClosed) {
       consumer.closed()

@@ -60,6 +60,13 @@ const OFFER_MS = 10_000
 /** Entries for occasional clients whose loss is no dead letter. */
 const OFFERED = new WeakSet<Entry>()
 
+/** The peers of a lazy node, of which only those in use have an outbox. */
+export interface IdlePeers {
+  readonly members: Peers
+  /** Gives a member its outboxes, unless it has them. */
+  wake(pid: Pid): void
+}
+
 /** What a dispatcher uses. */
 export interface DispatcherParts {
   readonly environment: Environment
@@ -78,6 +85,7 @@ export interface DispatcherParts {
   /** The name of the channel, and the dispatcher of the main outbox; undefined for that one. */
   readonly channel: string | undefined
   readonly main: Dispatcher | undefined
+  readonly lazy?: IdlePeers | undefined
 }
 
 /** Passes each outgoing envelope to the outbox of its peer. */
@@ -96,6 +104,9 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
   readonly #shared: PeerOutboxParts
   readonly #peers = new Map<Pid, PeerOutbox>()
   readonly #main: Dispatcher | undefined
+  readonly #lazy: IdlePeers | undefined
+  /** The last incarnation of each idle peer, by which its restart is noticed. */
+  readonly #idleIncarnations = new Map<Pid, Incarnation | undefined>()
   readonly #isOfLibrary: boolean
   /** Whether an envelope had a shorter time than usual: such a sender expects that some expire. */
   #expectsExpiry = false
@@ -106,6 +117,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
   constructor(parts: DispatcherParts) {
     const { environment, config, pool, codec, counters, linkStates, events, channel, main } = parts
     this.#main = main
+    this.#lazy = parts.lazy
     this.#isOfLibrary = isLibraryChannel(channel)
     this.#config = config
     this.#environment = environment
@@ -140,14 +152,16 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     for (const pid of close) this.#remove(pid, 'peer-removed')
     for (const outbox of this.#peers.values()) outbox.update(wanted.get(outbox.pid) ?? outbox.peer)
     for (const peer of move) this.#peers.get(peer.pid)?.migrate(peer)
-    for (const peer of open) this.#open(peer)
+    for (const peer of open) this.addPeer(peer)
   }
 
   /** Opens the link of a new peer; gives that of a present one its address and keys. */
   addPeer(peer: Peer): void {
     const outbox = this.#peers.get(peer.pid)
-    if (outbox === undefined) this.#open(peer)
-    else if (outbox.endpoint !== peer.endpoint) outbox.migrate(peer)
+    if (outbox === undefined) {
+      const isAwake = this.#lazy === undefined || this.#main?.outboxes.has(peer.pid) === true
+      if (isAwake || peer.occasional) this.open(peer)
+    } else if (outbox.endpoint !== peer.endpoint) outbox.migrate(peer)
     else outbox.update(peer)
   }
 
@@ -156,7 +170,20 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     this.#remove(pid, 'peer-removed')
   }
 
-  /** The outbox of each peer. */
+  /** Ends the session with a peer, which must have nothing in flight. */
+  retire(pid: Pid): void {
+    const outbox = this.#peers.get(pid)
+    if (this.#main === undefined) this.#idleIncarnations.set(pid, outbox?.incarnation)
+    outbox?.close('closed')
+    this.#peers.delete(pid)
+  }
+
+  /** The pids of all peers, idle ones too. */
+  get pids(): Iterable<Pid> {
+    return (this.#lazy?.members ?? this.#peers).keys()
+  }
+
+  /** The outbox of each peer that is not idle. */
   get outboxes(): ReadonlyMap<Pid, PeerOutbox> {
     return this.#peers
   }
@@ -178,7 +205,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     const outbox = this.#peers.get(pid)
     if (outbox === undefined) return []
     const waiting = outbox.close('closed')
-    this.#open(outbox.peer)
+    this.open(outbox.peer)
     if (this.onSettled === undefined) return waiting
     for (const dead of waiting) this.#reportDead(pid, dead)
     return []
@@ -196,8 +223,8 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     const entry = this.#createEntry(encoded, undefined)
     if (encoded.pid !== BROADCAST) this.#send(encoded.pid, entry)
     else {
-      for (const { pid, peer } of [...this.#peers.values()]) {
-        if (peer.occasional) this.#offer(pid, entry)
+      for (const pid of [...this.pids]) {
+        if (this.#isOccasional(pid)) this.#offer(pid, entry)
         else this.#send(pid, entry)
       }
     }
@@ -281,7 +308,11 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
   }
 
   stats(): ReadonlyMap<Pid, PeerStats> {
-    return new Map([...this.#peers].map(([pid, outbox]) => [pid, outbox.stats()]))
+    return new Map([...this.pids].map((pid) => [pid, this.statsOf(pid)]))
+  }
+
+  statsOf(pid: Pid): PeerStats {
+    return this.#peers.get(pid)?.stats() ?? this.#counters.idleStats(pid)
   }
 
   /** Refuses all envelopes from now on. */
@@ -315,7 +346,13 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
   }
 
   senderAccepted(pid: Pid, incarnation: Incarnation): void {
-    this.#peers.get(pid)?.senderAccepted(incarnation)
+    const outbox = this.#peers.get(pid)
+    if (outbox !== undefined) return outbox.senderAccepted(incarnation)
+    if (this.#main !== undefined || this.#lazy === undefined) return
+    const known = this.#idleIncarnations.get(pid) ?? incarnation
+    this.#idleIncarnations.set(pid, incarnation)
+    if (known !== incarnation)
+      this.#shared.events.next({ type: 'peer-restarted', pid, incarnation })
   }
 
   acknowledged(pid: Pid, incarnation: Incarnation, acknowledgement: Acknowledgement): void {
@@ -369,6 +406,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
   #send(pid: Pid, entry: Entry): boolean {
     this.#buffers.retain(entry)
     if (this.#probe !== undefined) this.#notifyProbe(this.#probe, pid, entry)
+    if (!this.#stopped) this.#lazy?.wake(pid)
     const outbox = this.#peers.get(pid)
     if (outbox === undefined || this.#stopped) {
       this.#countDead(outbox)
@@ -442,7 +480,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
    * @param isKnown whether its sender gets an error
    */
   #rejectInvalid(value: unknown, invalid: InvalidEnvelope, isKnown: boolean): void {
-    const pids = invalid.pid === BROADCAST ? this.#regular(this.#peers.keys()) : [invalid.pid]
+    const pids = invalid.pid === BROADCAST ? this.#regular(this.pids) : [invalid.pid]
     for (const pid of pids) this.#rejectInvalidFor(pid, value, invalid, isKnown)
   }
 
@@ -497,8 +535,9 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     this.#deadLetters.next(detail === undefined ? deadLetter : { ...deadLetter, detail })
   }
 
-  #open(peer: Peer): void {
-    const outbox = new PeerOutbox(this.#shared, peer)
+  /** Gives a peer a new outbox. */
+  open(peer: Peer): void {
+    const outbox = new PeerOutbox(this.#shared, peer, this.#idleIncarnations.get(peer.pid))
     // Register first: an event of its link may call the node.
     this.#peers.set(peer.pid, outbox)
     if (this.#main !== undefined) outbox.follow(this.#main.#peers.get(peer.pid))
@@ -507,7 +546,8 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
 
   #remove(pid: Pid, reason: 'closed' | 'peer-removed'): void {
     const outbox = this.#peers.get(pid)
-    if (outbox === undefined) return
+    this.#idleIncarnations.delete(pid)
+    if (outbox === undefined) return this.#counters.remove(pid)
     const dead = outbox.close(reason)
     this.#peers.delete(pid)
     this.#counters.remove(pid)

@@ -74,7 +74,9 @@ export class PeerOutbox implements SessionObserver {
   /** Whether an occasional client has not come yet, or has said goodbye. */
   #isAbsent = true
 
-  constructor(parts: PeerOutboxParts, peer: Peer) {
+  /** @param known the incarnation that the peer had while it was idle */
+  constructor(parts: PeerOutboxParts, peer: Peer, known?: Incarnation) {
+    this.#incarnation = known
     const { localNode, environment } = parts
     this.#parts = parts
     this.#peer = peer
@@ -100,6 +102,10 @@ export class PeerOutbox implements SessionObserver {
     const keyed = localNode.keys !== undefined
     const target = { cluster, channel, to: pid, endpoint, ownEndpoint, keyed, options }
     this.#link = pool.attach(environment, target, this.#session)
+  }
+
+  get incarnation(): Incarnation | undefined {
+    return this.#incarnation
   }
 
   get peer(): Peer {

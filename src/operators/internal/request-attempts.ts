@@ -184,15 +184,16 @@ export class RequestAttempts implements Requester, PeerWatcher, TimeoutObserver 
     const { timeoutMs, handler } = this.#options
     const link = this.#mailbox.links.value.get(pid)
     const wasDelivered = this.#state === 'delivered'
-    const isAway = link === undefined || link.state === 'down' || link.state === 'connecting'
+    const isAway = link?.state !== 'up' && link?.state !== 'unresponsive'
     const loss = this.#loss ?? (wasDelivered ? `the link to peer ${pid} went down` : undefined)
     if (isAway && loss !== undefined) {
       const message = `${loss}, and was not up again within ${timeoutMs} ms${reasonOf(link)}`
       return new ClusterError('PEER_DOWN', message)
     }
+    const state = link?.state === 'idle' ? 'connecting' : (link?.state ?? 'gone')
     const cause = wasDelivered
       ? `it has the request, but no ${handler} there replies to it, or a slow one`
-      : `the request is not delivered, and the link is ${link?.state ?? 'gone'}${reasonOf(link)}`
+      : `the request is not delivered, and the link is ${state}${reasonOf(link)}`
     const message = `no reply from peer ${pid} within ${timeoutMs} ms: ${cause}`
     return new ClusterError('REQUEST_TIMEOUT', message)
   }

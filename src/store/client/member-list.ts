@@ -2,6 +2,7 @@
 import type { Mailbox } from '../../ports/mailbox.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { Random } from '../../base/seeded-random.ts'
+import { isUsable } from '../../model/peer.ts'
 
 /** A member that has failed is no alternative to a stale one for this long. */
 const SUSPECT_MS = 3_000
@@ -30,7 +31,7 @@ export class MemberList {
   }
 
   isUp(pid: Pid): boolean {
-    return this.#mailbox.links.value.get(pid)?.state === 'up'
+    return isUsable(this.#mailbox.links.value.get(pid)?.state)
   }
 
   /** Returns undefined if no member is a peer of this node. */

@@ -114,7 +114,11 @@ export class LocalAccess implements StoreAccess {
   handOver(): Observable<unknown> {
     const transfer = defer(() => {
       const { role, voters } = this.#replica.status.value
-      return role === 'leader' && voters.length > 1 ? this.#replica.transfer() : EMPTY
+      // The new leader must apply the notice of leaving while it still has a link to this node.
+      const applied = this.#replica.read(() => undefined)
+      return role === 'leader' && voters.length > 1
+        ? concat(this.#replica.transfer(), applied)
+        : EMPTY
     })
     // If it fails, the others elect a leader by themselves.
     return onErrorResumeNext(transfer).pipe(takeUntil(timer(HAND_OVER_MS, this.#scheduler)))

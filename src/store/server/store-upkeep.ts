@@ -83,6 +83,7 @@ export function storeUpkeep(
     return links.pipe(
       filter(isGone),
       take(1),
+      filter((now) => now.get(pid)?.state !== 'idle'),
       takeUntil(timer(LEAVING_MS_MAX, scheduler)),
       switchMap(() => timer(CLOSED_MS, scheduler)),
       filter(() => replica.state.leases.has(lease)),

@@ -149,7 +149,7 @@ export class ReplayWorld {
   /** Applies the input events of the recording; the protocol repeats the others. */
   apply(event: NodeTraceEvent): void {
     if (event.type === 'link') {
-      if (event.state === 'up') this.#transport.allow(event.peer)
+      if (event.state === 'up' || event.state === 'idle') this.#transport.allow(event.peer)
       else if (event.state === 'down') this.#transport.block(event.peer)
     } else if (event.type === 'peers') this.#setPeers(event.peers)
     else if (event.type === 'received') {

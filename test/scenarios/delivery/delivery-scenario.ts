@@ -139,10 +139,15 @@ function settingOf(seed: number): Setting {
     groups: groups[Math.floor(random() * groups.length)] ?? [],
     // Much is on the way when something happens.
     delayMs: random() < 0.4 ? 1 : Math.floor(random() * 100),
-    limits: new Map([1, 2, 3, 4].map((pid) => [pid, randomLimits(random, onRestart, rejects)])),
+    limits: new Map([1, 2, 3, 4].map((pid) => [pid, { ...randomLimits(random, onRestart, rejects), ...lazinessOf(seed + pid) }])),
     isSubscribed: random() < 0.7,
     isKeyed: random() < 0.3,
   }
+}
+
+/** A third of the nodes end their sessions early: within a round trip, or between bursts. */
+function lazinessOf(number: number): Partial<Limits> {
+  return number % 3 === 0 ? { connect: 'lazy', idleMs: number % 2 === 0 ? 40 : 400 } : {}
 }
 
 /** Some kinds of action in each seed: fewer of them go further together. */

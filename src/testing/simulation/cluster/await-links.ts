@@ -4,6 +4,7 @@ import type { Pid } from '../../../model/pid.ts'
 import { SimulationError } from '../checks/simulation-error.ts'
 import { Subscription } from 'rxjs'
 import type { World } from '../world.ts'
+import { isUsable } from '../../../model/peer.ts'
 
 /** Without faults all links are up much earlier. */
 const LINKS_UP_TIMEOUT_MS = 10_000
@@ -94,12 +95,12 @@ class LinkWatch {
     const known = this.#up.get(instance)
     if (known !== undefined) return known
     const links = [...instance.node.links.value]
-    const up = new Set(links.filter(([, { state }]) => state === 'up').map(([pid]) => pid))
+    const up = new Set(links.filter(([, { state }]) => isUsable(state)).map(([pid]) => pid))
     this.#up.set(instance, up)
     this.#subscriptions.add(
       instance.node.events.subscribe((event) => {
         if (event.type !== 'link') return
-        if (event.state === 'up') up.add(event.pid)
+        if (isUsable(event.state)) up.add(event.pid)
         else up.delete(event.pid)
       }),
     )

@@ -1,0 +1,68 @@
+/** What a node knows of one owner's records of one definition, from changes and pages. */
+import type { Content, DirectoryRecord, RecordIndex, RecordOwner } from '../directory/record.ts'
+import type { Head } from './bus-messages.ts'
+
+/** A record, or its removal. */
+export type Change = readonly [ref: number, content: Content | undefined]
+
+/** Changes and pages share one order, so both apply as they come. A gap starts the pages again. */
+export class OwnerView {
+  readonly owner: RecordOwner
+  readonly records = new Map<number, DirectoryRecord>()
+  silentBeats = 0
+  /** The ref behind which pages are missing; undefined if the view is complete. */
+  cursor: number | undefined = 0
+  readonly #index: RecordIndex
+  /** Records from before a gap that nothing has confirmed since. */
+  #doubtful = new Set<number>()
+  #version = -1
+
+  constructor(owner: RecordOwner, index: RecordIndex) {
+    this.owner = owner
+    this.#index = index
+  }
+
+  /** @returns whether to ask for the page behind `cursor` */
+  apply({ type, from, version }: Head, changes: readonly Change[]): boolean {
+    const isPage = type !== 'changes'
+    const hasGap = (isPage ? version : from) !== this.#version
+    this.silentBeats = 0
+    this.#version = version
+    if (hasGap) {
+      this.#doubtful = new Set(this.records.keys())
+      this.cursor = 0
+    }
+    for (const [ref, content] of changes) this.#set(ref, content)
+    const isNextPage = isPage && from === this.cursor
+    if (isNextPage) this.cursor = changes.at(-1)?.[0] ?? from
+    if (isPage ? isNextPage && type === 'last-page' : from === 0) {
+      for (const ref of this.#doubtful) this.#set(ref, undefined)
+      this.cursor = undefined
+    }
+    // A heartbeat repeats a question that may be lost.
+    const isDue = hasGap || (isPage ? isNextPage && changes.length > 0 : from === version)
+    return isDue && this.cursor !== undefined
+  }
+
+  clear(): void {
+    for (const ref of this.records.keys()) this.#set(ref, undefined)
+  }
+
+  #set(ref: number, content: Content | undefined): void {
+    const former = this.records.get(ref)
+    this.#doubtful.delete(ref)
+    if (content === undefined) {
+      this.records.delete(ref)
+      if (former !== undefined) this.#index.removed(former)
+    } else if (former === undefined || (former.key === content.key && !isSame(former, content))) {
+      const record = { owner: this.owner, ref, ...content }
+      this.records.set(ref, record)
+      this.#index.added(record, former)
+    }
+  }
+}
+
+/** A page repeats records, which is no update. */
+function isSame({ value: one }: Content, { value: other }: Content): boolean {
+  return one && other ? Buffer.compare(one.memory, other.memory) === 0 : one === other
+}

@@ -1,0 +1,76 @@
+/** Topics with `via: 'bus'`: a message leaves once, and the server passes it to the listeners. */
+import type { EnvelopeHeaders } from '../../model/envelope.ts'
+import { BROADCAST, type Pid } from '../../model/pid.ts'
+import type { Bus } from '../../ports/bus.ts'
+import type { Mesh } from '../association/mesh.ts'
+import { isHeaders, tryDecode } from '../association/packet.ts'
+import { isIncarnation, tokenOf } from '../bus/bus-messages.ts'
+import type { FlowCounters } from '../counters.ts'
+import { A_SUBJECT } from './subjects.ts'
+import { type Listener, reportUnsent } from './topics.ts'
+
+/** Both ends. Neither knows the other, so no session is opened. */
+export class BusTopics {
+  readonly #mesh: Mesh
+  readonly #bus: Bus
+  readonly #counters: FlowCounters
+
+  constructor(mesh: Mesh, bus: Bus, counters: FlowCounters) {
+    this.#mesh = mesh
+    this.#bus = bus
+    this.#counters = counters
+  }
+
+  announce(): void {
+    this.#mesh.connect()
+  }
+
+  publish(topic: string, subject: string, value: unknown, headers?: EnvelopeHeaders): void {
+    const { codec, limits, incarnation } = this.#mesh
+    const { maxBytes } = this.#bus
+    const msg = { topic, subject, value }
+    this.#counters.published++
+    const cell = codec.tryEncode([incarnation, subject, value, headers], limits)
+    if ('reason' in cell) return reportUnsent(this.#mesh, cell, msg)
+    const bytes = cell.memory.subarray(cell.start, cell.end)
+    if (bytes.length > maxBytes) {
+      const detail = `${bytes.length} bytes, and the server's max_payload allows ${maxBytes}`
+      return reportUnsent(this.#mesh, { reason: 'too-large', detail }, msg)
+    }
+    const detail = this.#bus.publish(subjectOf(topic, subject), bytes)
+    codec.recycle(cell)
+    if (detail !== undefined) reportUnsent(this.#mesh, { reason: 'queue-full', detail }, msg)
+  }
+
+  /** @returns stops listening */
+  listen(topic: string, pattern: string, listener: Listener): () => void {
+    let wasSubscribed = false
+    this.#mesh.connect()
+    return this.#bus.subscribe(subjectOf(topic, pattern), {
+      message: (pid, bytes) => this.#deliver(pid, bytes, listener),
+      subscribed: () => {
+        if (wasSubscribed) listener.missed({ pid: BROADCAST, reason: 'lost' })
+        else listener.ready?.()
+        wasSubscribed = true
+      },
+    })
+  }
+
+  #deliver(pid: Pid, memory: Uint8Array, listener: Listener): void {
+    const channel = this.#mesh.connect()
+    if (pid !== this.#mesh.pid && !channel.isPeer(pid)) return
+    const fields = tryDecode(this.#mesh.codec, { memory, start: 0, end: memory.length }, false)
+    const [incarnation, subject, msg, headers] = Array.isArray(fields) ? (fields as unknown[]) : []
+    const isSubject = typeof subject === 'string' && A_SUBJECT.accepts(subject)
+    if (!isIncarnation(incarnation) || !isSubject || !isHeaders(headers)) {
+      return channel.badMessage(pid, 'a message of a topic on the bus is malformed')
+    }
+    const message = { pid, incarnation, msgId: ++this.#counters.heard, subject, msg }
+    listener.next(headers === undefined ? message : { headers, ...message })
+  }
+}
+
+function subjectOf(topic: string, pattern: string): string {
+  const tokens = pattern.split('.').map((one) => (one === '*' || one === '>' ? one : tokenOf(one)))
+  return `t.${tokenOf(topic)}.${tokens.join('.')}`
+}

@@ -1,0 +1,115 @@
+/**
+ * Opens the sessions of a node with `connect: 'lazy'` at first use, and ends those that are idle.
+ *
+ * A peer has an outbox in every pipeline or in none. A session ends only when all of its envelopes
+ * are settled, and the next one has a higher epoch, so no envelope can fall between the two.
+ */
+import type { Unsubscribable } from 'rxjs'
+import { IDLE_MS } from '../../model/limits.ts'
+import type { Peer, Peers } from '../../model/peer.ts'
+import type { Pid } from '../../model/pid.ts'
+import type { IdlePeers } from '../sending/dispatcher.ts'
+import type { ChannelPipeline } from './channel-pipeline.ts'
+import type { Pipeline, SharedParts } from './pipeline.ts'
+
+/** A session ends after this many sweeps without traffic, which together take `idleMs`. */
+const QUIET_SWEEPS = 4
+
+interface Pipelines {
+  readonly main: Pipeline
+  readonly open: ReadonlyMap<string, ChannelPipeline>
+}
+
+/** Has one timer while any session is open, and none otherwise. */
+export class LazyPeers implements IdlePeers {
+  members = new Map<Pid, Peer>()
+  /** Whether streams or the directory need a peer. */
+  isNeeded: ((pid: Pid) => boolean) | undefined
+  readonly #shared: SharedParts
+  readonly #pipelines: Pipelines
+  readonly #held = new Map<object, readonly Pid[]>()
+  #seen = new Map<Pid, { readonly traffic: number; readonly quietSweeps: number }>()
+  #timer: Unsubscribable | undefined
+  #isClosed = false
+
+  constructor(shared: SharedParts, pipelines: Pipelines) {
+    this.#shared = shared
+    this.#pipelines = pipelines
+  }
+
+  /** @returns the pids that are members no longer */
+  setMembers(peers: Peers): readonly Pid[] {
+    const former = [...this.members.keys()].filter((pid) => !peers.has(pid))
+    this.members = new Map(peers)
+    return former
+  }
+
+  wake(pid: Pid): void {
+    const { main, open } = this.#pipelines
+    const peer = main.dispatcher.outboxes.has(pid) ? undefined : this.members.get(pid)
+    if (peer === undefined || this.#isClosed) return
+    this.#schedule()
+    // The main link last: its events may call the application.
+    for (const { dispatcher } of [...open.values(), main]) dispatcher.open(peer)
+    for (const channel of open.values()) channel.follow(pid)
+  }
+
+  /** Keeps these peers connected, instead of those of the owner's last call. */
+  hold(owner: object, pids: readonly Pid[]): void {
+    if (pids.length === 0) this.#held.delete(owner)
+    else this.#held.set(owner, pids)
+    this.wakeHeld()
+  }
+
+  wakeHeld(): void {
+    for (const pid of [...this.#held.values()].flat()) this.wake(pid)
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#timer?.unsubscribe()
+  }
+
+  #schedule(): void {
+    const { environment, config } = this.#shared
+    const everyMs = (config.idleMs ?? IDLE_MS) / QUIET_SWEEPS
+    this.#timer ??= environment.scheduler.schedule(() => this.#sweep(), everyMs)
+  }
+
+  #sweep(): void {
+    const { main, open } = this.#pipelines
+    const before = this.#seen
+    this.#timer = undefined
+    this.#seen = new Map()
+    for (const [pid, { peer }] of main.dispatcher.outboxes) {
+      if (peer.occasional || this.#isClosed) continue
+      const all = [...open.values(), main].map(({ dispatcher }) => dispatcher.statsOf(pid))
+      const traffic = all.reduce((sum, { sent, received }) => sum + sent + received, 0)
+      const isBusy = all.some(({ inFlight }) => inFlight > 0) || this.#isInUse(pid)
+      const last = before.get(pid)
+      const quietSweeps = !isBusy && last?.traffic === traffic ? last.quietSweeps + 1 : 0
+      if (quietSweeps < QUIET_SWEEPS) this.#seen.set(pid, { traffic, quietSweeps })
+      else {
+        // The application may send again at the event, which is a new start.
+        before.delete(pid)
+        this.#retire(pid)
+      }
+    }
+    if (this.#seen.size > 0 && !this.#isClosed) this.#schedule()
+  }
+
+  #isInUse(pid: Pid): boolean {
+    if (this.#shared.replyConsumers.awaits(pid) || this.isNeeded?.(pid) === true) return true
+    return [...this.#held.values()].some((pids) => pids.includes(pid))
+  }
+
+  #retire(pid: Pid): void {
+    const { main, open } = this.#pipelines
+    for (const { dispatcher, linkStates } of [...open.values(), main]) {
+      dispatcher.retire(pid)
+      linkStates.set(pid, 'idle')
+    }
+    for (const channel of open.values()) channel.onChanged?.(pid)
+    this.#shared.events.next({ type: 'link', pid, state: 'idle' })
+  }
+}
