@@ -4,7 +4,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { ROOT, filesBelow } from './sources.ts'
-import { DEFAULT_LIMITS } from '../../src/model/limits.ts'
+import { DEFAULT_LIMITS, IDLE_MS } from '../../src/model/limits.ts'
 import { ERROR_CODES } from '../../src/model/cluster-error.ts'
 import { anchorsOf, documents, linksOf } from '../docs/documents.ts'
 
@@ -103,7 +103,7 @@ describe('docs/reference/config.md', () => {
       ),
     ]
     const listed = Object.fromEntries(rows.map(([, key, value = '']) => [key, parsed(value)]))
-    expect(listed).toEqual({ ...DEFAULT_LIMITS, cluster: 'default', insecure: false })
+    expect(listed).toEqual({ ...DEFAULT_LIMITS, connect: 'eager', idleMs: IDLE_MS, cluster: 'default', insecure: false })
   })
 })
 

@@ -31,13 +31,13 @@ it('opens a session at the first envelope, and has no timer once it has ended', 
     expect(parseRecording(renderRecording(node.recording()!)).events.at(-1)).toMatchObject({
       state: 'idle',
     })
-    // The simulation's own audit is due at 10 s.
-    world.run(1_000)
+    // The simulation's own audit runs every 5 s.
+    world.run(4_000)
     expect((world as SimWorld).clock.step(9_999)).toBe(false)
   }))
 
 it('keeps the order across sessions, also when the application sends as one ends', () =>
-  lazy((on, world) => {
+  lazy((on) => {
     const inboxes = [2, 3].map((pid) => on(pid, (node) => node.channel('side').inbox))
     const ends = on(1, (node) =>
       node.events.pipe(
