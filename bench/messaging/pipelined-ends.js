@@ -5,6 +5,8 @@
  */
 import { messageOf, openMoleculer, openNats, openRxCluster } from '../runner/contenders.js'
 import { connectFramed, listenFramed } from './framed.js'
+import { freePorts } from '../../harness/ports.js'
+import { promisify } from 'node:util'
 
 export const ends = {
   /**
@@ -65,6 +67,28 @@ export const ends = {
         (await connection.request('bench', JSON.stringify(message))).json(),
       )
       return { requestAll, close }
+    },
+  },
+
+  /** The TCP transport of NestJS, without controllers. It has no timeouts. */
+  nest: {
+    far: async () => {
+      const { ServerTCP } = await import('@nestjs/microservices')
+      const [port] = await freePorts(1)
+      const server = new ServerTCP({ host: '127.0.0.1', port })
+      server.addHandler('echo', async (message) => message)
+      await promisify(server.listen).call(server)
+      return { address: port, close: () => void server.close() }
+    },
+    near: async () => {
+      const { ClientTCP } = await import('@nestjs/microservices')
+      const { firstValueFrom } = await import('rxjs')
+      let client
+      return {
+        connect: (port) => void (client = new ClientTCP({ host: '127.0.0.1', port })),
+        requestAll: inParallel((message) => firstValueFrom(client.send('echo', message))),
+        close: () => client.close(),
+      }
     },
   },
 

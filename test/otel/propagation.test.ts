@@ -100,3 +100,25 @@ it('makes no spans for an idle lock and watch, even under the span that began th
   )
   expect(exporter.getFinishedSpans().map(({ name }) => name)).toEqual([])
 })
+
+it('calls of the store that share a request each emit in their own trace', () => {
+  simulate({ peers: 6 }, (world) => {
+    const group = new SimulatedGroup(world, {})
+    for (const user of ['ann', 'bob']) {
+      const baggage = propagation.createBaggage({ user: { value: user } })
+      context.with(propagation.setBaggage(ROOT_CONTEXT, baggage), () => {
+        group.record(5, (store) =>
+          store.put(user, 1).pipe(
+            concatMap(() => store.get(user)),
+            concatMap(note),
+          ),
+        )
+      })
+    }
+    world.run(500)
+  })
+  expect(seen).toEqual([
+    [undefined, 'ann'],
+    [undefined, 'bob'],
+  ])
+})
