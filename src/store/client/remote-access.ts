@@ -34,7 +34,7 @@ import { RemoteProposer } from '../../replication/remote-proposer.ts'
 import type { RequestMailbox } from '../../operators/request.ts'
 import type { Target } from './member-list.ts'
 import { coverOf } from './prefix-cover.ts'
-import { unpinnedList } from './unpinned-list.ts'
+import { unpinnedList, withSmallerPages } from './unpinned-list.ts'
 
 /** An older member cuts a batch of changes at this size, even inside a command. */
 const PLAIN_BATCH_BYTES = 1024 * 1024
@@ -102,7 +102,7 @@ export class RemoteAccess implements StoreAccess {
   read(query: StoreQuery, mode: ReadMode): Observable<Page> {
     const target = mode === 'local' || (query.type === 'list' && query.follow) ? 'home' : 'leader'
     if (query.type === 'get') return this.#ask(query, mode, target, pageOf)
-    const ask = (one: ListQuery): Observable<Page> => this.#list(one, mode, target)
+    const ask = withSmallerPages((one) => this.#list(one, mode, target))
     return ask(query).pipe(
       switchMap((page) => {
         const isUnpinned = page.rest !== undefined && page.more === undefined
