@@ -134,7 +134,7 @@ describe('identity', () => {
   })
 })
 
-it.each([undefined])('disconnects a removed peer, with admit %s', async (admit) => {
+it.each([undefined, () => 'add' as const])('disconnects a removed peer, with admit %s', async (admit) => {
   const [one, two] = [await open(1, { tls, admit }), await open(2)]
   await connect(one, two)
   one.removePeer(2)

@@ -14,6 +14,7 @@ import { formatKey } from '../../keys/key-text.ts'
 import { invalidArgument, oneOf } from '../../model/check-arguments.ts'
 import { publicKeysOf } from '../../keys/peer-keys.ts'
 import { toText } from '../../base/thrown-text.ts'
+import type { Pid } from '../../model/pid.ts'
 
 /**
  * A peer whose link is down for longer is not named to others: members that ask each other would
@@ -42,6 +43,10 @@ export class Admissions {
   constructor(parts: AdmissionParts) {
     this.#parts = parts
     this.#limit = new AskLimit(parts.monotonicMs)
+  }
+
+  mayAdmit(pid: Pid): boolean {
+    return this.#parts.admit !== undefined && !this.#parts.peers.wasRemoved(pid)
   }
 
   /**

@@ -69,6 +69,8 @@ export interface BatchConsumer {
 
 /** Answers nodes that ask for the members: with them, with a refusal, or not at all. */
 export interface AskerConsumer {
+  /** Returns whether a pid that is no peer could be admitted. */
+  mayAdmit(pid: Pid): boolean
   answer(asker: WireMember): readonly WireMember[] | string | undefined
 }
 
@@ -143,7 +145,7 @@ export class ReceiverDriver {
   withSecurity(options: BindOptions): BindOptions {
     const { keys, cluster, pid } = this.#receiver
     const admitsPid = (caller: Pid): boolean =>
-      this.#receiver.admitsOthers || this.#receiver.members.has(caller)
+      this.#receiver.members.has(caller) || this.#askers?.mayAdmit(caller) === true
     if (keys === undefined) return { ...options, admitsPid }
     const admits = (publicKey: Uint8Array): boolean => admitsKey(this.#receiver, publicKey)
     const security = { keys: keys.listenerPair, domain: `${cluster} ${pid}`, admits }
