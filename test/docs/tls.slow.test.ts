@@ -7,6 +7,7 @@ import { firstValueFrom } from 'rxjs'
 import { expect, it, onTestFinished } from 'vitest'
 import { createNode } from 'rx-cluster'
 import { fileStorage, openStore } from 'rx-cluster/raft'
+// @ts-ignore The harness is JavaScript without declarations.
 import { freePorts } from '../../harness/ports.js'
 import { MAIN, directory } from '../cli/command.ts'
 import { absolute } from './documents.ts'

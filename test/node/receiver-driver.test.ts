@@ -96,7 +96,7 @@ class ReceiverHarness {
       replyConsumers: new ReplyConsumers({}),
       probe: undefined,
     })
-    this.driver.start(this.inbox, { answer: () => undefined })
+    this.driver.start(this.inbox, { mayAdmit: () => false, answer: () => undefined })
     listener.bind()
     this.driver.setMembers(new Set([1, 2]))
     this.hello([1, 2])

@@ -13,6 +13,7 @@ import { identifier, namesOf } from '../../src/keys/certificate-names.ts'
 import { generateClusterSecret } from '../../src/keys/cluster-secret.ts'
 import { tlsTransport } from '../../src/transports/tls/tls-transport.ts'
 import { testAuthority } from '../transports/certificates.ts'
+// @ts-ignore The harness is JavaScript without declarations.
 import { freePort } from '../../harness/ports.js'
 
 const [ca, nextCa] = await Promise.all([testAuthority([1, 2, 3]), testAuthority([1, 2])])
