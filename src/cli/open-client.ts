@@ -10,6 +10,9 @@ import { createNode } from '../node/create-node.ts'
 import { keyFileOf } from './key-files.ts'
 import { readConfig } from '../config/read-config.ts'
 import { hostname } from 'node:os'
+import { createServer } from 'node:net'
+import { once } from 'node:events'
+import { parseEndpoint } from '../model/endpoint.ts'
 
 /** Who a command is. */
 export interface ClientOptions {
@@ -50,8 +53,9 @@ export async function openClient(config: string, options: ClientOptions): Promis
   }
   if (options.as !== undefined) return open(options.as)
   const failures: ClusterError[] = []
-  for (const { pid } of clients.toSorted((a, b) => +namesThisHost(b) - +namesThisHost(a))) {
+  for (const { pid, bind } of clients.toSorted((a, b) => +namesThisHost(b) - +namesThisHost(a))) {
     try {
+      await requireFree(bind)
       return await open(pid)
     } catch (error) {
       if (!(error instanceof ClusterError && UNAVAILABLE.has(error.code))) throw error
@@ -64,6 +68,22 @@ export async function openClient(config: string, options: ClientOptions): Promis
   }
   const advice = 'add a peer with "occasional": true, or pass an unused pid with --as <pid>'
   throw new UsageError(`${config} has no occasional client for this command: ${advice}`)
+}
+
+/** Checked first: a node with the pid of a running command could supersede it at the members. */
+async function requireFree(bind: string): Promise<void> {
+  const address = parseEndpoint(bind)
+  if (address === undefined || 'name' in address) return
+  const host = address.host === '*' ? '0.0.0.0' : address.host.replace(/^\[|\]$/g, '')
+  const server = createServer((socket) => socket.destroy())
+  try {
+    await once(server.listen(Number(address.port), host), 'listening')
+    await once(server.close(), 'close')
+  } catch (cause) {
+    // The node reports other failures when it binds.
+    if ((cause as NodeJS.ErrnoException).code !== 'EADDRINUSE') return
+    throw new ClusterError('ADDRESS_IN_USE', `${bind} is in use`, { cause })
+  }
 }
 
 /** A client that binds to every address can listen on any host, but gets replies only on its own. */

@@ -96,7 +96,10 @@ describe.runIf(process.platform === 'linux')('operating a group', { timeout: 180
   it('shows who runs a singleton, while another command is connected', async () => {
     const token = await call(2, 'hold', 'report\n')
     await using other = await openClient(config(), {})
-    expect(other.pid).toBe(1000)
+    const second = await openClient(config(), {})
+    expect([other.pid, second.pid]).toEqual([1000, 1001])
+    expect(await store('locks')).toMatchObject({ code: 4, err: expect.stringContaining('of its own') })
+    await second.close()
     expect(JSON.parse((await store('locks', '--json')).out)).toMatchObject({ holder: 2, token })
     expect((await store('locks')).out).toMatch(/^report\\n +2 +\d+ +60,000 ms +-$/m)
     expect(await store('status', '--group', 'leger')).toMatchObject({

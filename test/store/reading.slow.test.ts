@@ -93,9 +93,9 @@ describe('a client', () => {
   it('lists one revision and watches through members of an older release', () => {
     const { answer } = StoreServer.prototype
     onTestFinished(() => void (StoreServer.prototype.answer = answer))
-    StoreServer.prototype.answer = function (value) {
+    StoreServer.prototype.answer = function (value, from) {
       const unknown = { client: undefined, prefixes: undefined, wait: undefined }
-      return answer.call(this, { ...value, ...unknown })
+      return answer.call(this, { ...value, ...unknown }, from)
     }
     withGroup({ limits: { maxMessageBytes: 16_384 } }, (group) => {
       fill(group, 1_000)

@@ -60,8 +60,14 @@ export function outageOf(survey: Survey): Finding | undefined {
     ({ pid, state }) => voters.includes(pid) && (WORKING.includes(state) || state === 'cut-off'),
   )
   if (isMajority(running, voters)) {
-    const next = 'wait for the election; if this lasts, check that the members reach each other'
-    return { problem: 'the group has no leader', next }
+    const followed = running.find(({ state }) => state === 'current')?.leader
+    const isSilent = leader === undefined && followed !== undefined
+    return {
+      problem: isSilent
+        ? `the leader, node ${followed}, does not answer`
+        : 'the group has no leader',
+      next: 'wait for the election; if this lasts, check that the nodes reach each other',
+    }
   }
   return {
     problem: `the group has no majority: ${running.length} of ${voters.length} voters can take part`,
