@@ -45,7 +45,7 @@ describe('completion', () => {
     const lines = ['rx-cluster ke', 'rx-cluster store m', 'rx-cluster store get a.json --ti']
     const paths = ['rx-cluster check ', 'rx-cluster up a.json 1 --key ']
     expect(offeredByBash(out, [...lines, 'rx-cluster completion ', ...paths, ''])).toEqual([
-      ...['keygen', 'members', '--timeout', 'bash zsh fish', '', ''],
+      ...['keygen', 'members member', '--timeout', 'bash zsh fish', '', ''],
       'complete -o default -F _rx_cluster rx-cluster',
     ])
   })
