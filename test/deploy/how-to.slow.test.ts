@@ -130,15 +130,16 @@ describe.runIf(process.platform === 'linux')('operating a group', { timeout: 180
 
   it('moves the leader to a new machine, under writes', async () => {
     await store('transfer', '1')
-    let [isMoving, count] = [true, 3]
+    const move = { isDone: false }
+    let count = 3
     const write = async () => {
-      while (isMoving) {
+      while (!move.isDone) {
         expect(await call(2, 'count')).toBe(++count)
         await new Promise((resolve) => setTimeout(resolve, 100))
       }
     }
     const moved = run(blocks('move-to-new-machines', 'sh').join('\n'))
-    const [status] = await Promise.all([moved.finally(() => (isMoving = false)), write()])
+    const [status] = await Promise.all([moved.finally(() => (move.isDone = true)), write()])
     expect(status.match(/(?<=^ +)\d/gm)).toEqual(['2', '3', '4'])
     expect(await call(4, 'count')).toBe(count + 1)
     const removal = await store(

@@ -3,7 +3,7 @@ import type { Survey, Surveyed } from './survey.ts'
 import type { Pid } from '../../model/pid.ts'
 
 const NEARLY_FULL = 0.95
-const WORKING: readonly Surveyed['state'][] = ['current', 'behind', 'starting', 'joining']
+const WORKING = new Set<Surveyed['state']>(['current', 'behind', 'starting', 'joining'])
 
 /** Something that is wrong, and what to do about it. */
 export interface Finding {
@@ -57,7 +57,7 @@ export function outageOf(survey: Survey): Finding | undefined {
     return { problem: 'the group waits for its founders', next }
   }
   const running = nodes.filter(
-    ({ pid, state }) => voters.includes(pid) && (WORKING.includes(state) || state === 'cut-off'),
+    ({ pid, state }) => voters.includes(pid) && (WORKING.has(state) || state === 'cut-off'),
   )
   if (isMajority(running, voters)) {
     const followed = running.find(({ state }) => state === 'current')?.leader
@@ -155,7 +155,7 @@ export function objectionTo(survey: Survey, action: MemberAction, pid: Pid): Obj
 /** Returns those of the pids whose replicas follow the leader and store its entries. */
 export function workingOf({ nodes, leader }: Survey, pids: readonly Pid[]): Pid[] {
   return nodes
-    .filter((one) => pids.includes(one.pid) && WORKING.includes(one.state))
+    .filter((one) => pids.includes(one.pid) && WORKING.has(one.state))
     .filter((one) => leader !== undefined && one.leader === leader.pid)
     .map(({ pid }) => pid)
 }
