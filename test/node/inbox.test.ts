@@ -436,6 +436,14 @@ describe('an inbox whose subscriber takes time', () => {
     expect([nextTurn(), nextTurn()]).toEqual([['1:2'], ['1:3']])
   })
 
+  it('takes more in a turn that has waited for a slow event loop', () => {
+    const { harness, nextTurn } = slowHarness(() => 5)
+    harness.deliver(harness.batch(1, Array.from({ length: 100 }, () => 0)))
+    expect(nextTurn()).toHaveLength(1)
+    harness.nowMs += 350
+    expect(nextTurn()).toHaveLength(7)
+  })
+
   it('gives two slow senders the same time, not the same number of messages', () => {
     const { harness, nextTurn } = slowHarness((pid) => (pid === 1 ? 50 : pid === 2 ? 10 : 0))
     const many = Array.from({ length: 100 }, (_, index) => index)

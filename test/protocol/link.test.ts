@@ -135,6 +135,15 @@ describe('a link', () => {
     expect(sessions[0]!.generation).toBe(generation)
   })
 
+  it('reads the waiting answers after a stall before it sends PING, but only once', () => {
+    const { link, sessions } = createOpenLink([1])
+    send(link, sessions[0]!, 1)
+    nowMs += 3_000
+    expect(types(step(link, { type: 'tick', lagMs: 2_000 }))).toEqual([])
+    nowMs += 3_000
+    expect(types(step(link, { type: 'tick', lagMs: 2_000 }))).toEqual(['ping'])
+  })
+
   it('offers a session that was no member again on the next connection', () => {
     const { link } = createOpenLink([1, 3])
     receive(link, refusal(1))

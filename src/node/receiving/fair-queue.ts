@@ -34,6 +34,7 @@ export class FairQueue {
   readonly #arrived = new RingQueue<PendingBatch>()
   readonly #waiting = new WaitingSenders()
   #turnScheduled = false
+  #turnAskedMs = Infinity
   /** The turn of senders that all wait for their rates. */
   #timer: Subscription | undefined
   #timerMs = Infinity
@@ -72,8 +73,9 @@ export class FairQueue {
   /** Starts the time of a task. */
   start(): void {
     const { slice } = this
-    slice.start()
     const isTurnDue = this.#isTurnDue
+    slice.start(isTurnDue ? this.#turnAskedMs : Infinity)
+    if (isTurnDue) this.#turnAskedMs = Infinity
     this.#isTurnDue = false
     if (this.#waiting.isEmpty) this.#othersMs = 0
     this.#isTurn = slice.startMs - this.#last.othersSeenMs >= ALONE_MS
@@ -162,6 +164,7 @@ export class FairQueue {
   #scheduleTurn(): void {
     if (this.#turnScheduled) return
     this.#turnScheduled = true
+    this.#turnAskedMs = this.slice.nowMs
     runTask(this.#environment, () => {
       this.#turnScheduled = false
       this.#turn()

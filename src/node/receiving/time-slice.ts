@@ -3,6 +3,9 @@ import type { Environment } from '../../ports/environment.ts'
 
 /** After this long in one task, timers and sockets have their turn. */
 export const TASK_MS_MAX = 5
+/** A turn that has waited for a slow event loop may use this share of that time, up to a limit. */
+const WAITED_SHARE = 0.1
+const TURN_MS_MAX = 50
 /** Reading the clock costs 0.2 µs, half as much as a small message. */
 const MESSAGES_PER_READ_MAX = 64
 /** A message of this size may be slow to decode: the clock is read after each. */
@@ -17,6 +20,7 @@ export class TimeSlice {
   startMs = 0
   readonly #environment: Pick<Environment, 'monotonicMs'>
   #interval = 1
+  #limitMs = TASK_MS_MAX
   /** The number of messages until the clock must be read. */
   untilRead = 1
 
@@ -29,11 +33,13 @@ export class TimeSlice {
     return this.startMs + this.usedMs
   }
 
-  /** Starts the time of the present task. */
-  start(): void {
+  /** Starts the time of the present task. @param waitingSinceMs for a turn */
+  start(waitingSinceMs: number = Infinity): void {
     this.isOver = false
     this.usedMs = 0
     this.startMs = this.#environment.monotonicMs()
+    const shareMs = WAITED_SHARE * (this.startMs - waitingSinceMs)
+    this.#limitMs = Math.min(TURN_MS_MAX, Math.max(TASK_MS_MAX, shareMs))
     this.#interval = 1
     this.untilRead = 1
   }
@@ -41,7 +47,7 @@ export class TimeSlice {
   /** Reads the clock: after the first message, then after two more, up to every 64th. */
   readClock(): void {
     this.usedMs = this.#environment.monotonicMs() - this.startMs
-    this.isOver = this.usedMs >= TASK_MS_MAX
+    this.isOver = this.usedMs >= this.#limitMs
     if (this.#interval < MESSAGES_PER_READ_MAX) this.#interval *= 2
     this.untilRead = this.#interval
   }

@@ -79,6 +79,7 @@ export class WaitingSenders {
     let least: WaitingSender | undefined
     for (const sender of this.#senders.values()) {
       if (sender.batches.length === 0 || sender.readyMs > nowMs) continue
+      if (sender.usedMs <= this.#virtualMs) return sender
       if (least === undefined || sender.usedMs < least.usedMs) least = sender
     }
     return least

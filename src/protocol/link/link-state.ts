@@ -69,6 +69,8 @@ export interface Link {
   pingCount: number
   /** Whether the last PING requested session reports. */
   pingRequestsReports: boolean
+  /** Whether a stall has put off the next PING. Only one does, or it might never be sent. */
+  isProbeDeferred: boolean
   /** Whether PONG is overdue. */
   unresponsive: boolean
   /** The link state of every session, or its reason, may differ from those reported. */
@@ -201,6 +203,7 @@ export function createLink(
     bytesSincePing: 0,
     pingCount: 0,
     pingRequestsReports: false,
+    isProbeDeferred: false,
     unresponsive: false,
     allDirty: false,
     dirty: EMPTY_LIST,

@@ -21,7 +21,7 @@ import { encodeFrame } from '../wire/encode-frame.ts'
 
 /** Performs everything that is due. */
 export function tick(link: Link, lagMs: number, context: StepContext, effects: LinkEffect[]): void {
-  if (lagMs >= link.tuning.lagMinMs) extendDeadlines(link, lagMs)
+  if (lagMs >= link.tuning.lagMinMs) extendDeadlines(link, lagMs, context.nowMs)
   for (const session of link.sessions.values()) expireSession(link, session, context, effects)
   switch (link.phase) {
     case 'disconnected':
@@ -161,6 +161,7 @@ function probePeer(link: Link, context: StepContext, effects: LinkEffect[]): voi
 export function sendPing(link: Link, context: StepContext, effects: LinkEffect[]): void {
   link.pingSentMs = context.nowMs
   link.pingCount++
+  link.isProbeDeferred = false
   link.bytesSincePing = 0
   // Random: a PONG to a PING that was not read proves nothing.
   link.pingToken = randomNonce(context)
@@ -183,10 +184,13 @@ export function checkUnread(link: Link, context: StepContext, effects: LinkEffec
 }
 
 /** Frames that arrived during the lag are still unread: extend every deadline by it. */
-function extendDeadlines(link: Link, lagMs: number): void {
+function extendDeadlines(link: Link, lagMs: number, nowMs: number): void {
   const extensionMs = lagMs + link.tuning.probeTimeoutMs
   link.connectDeadlineMs += extensionMs
   link.lastReceivedMs += lagMs
+  // The ACK is probably waiting, and a PING would have every session reported again.
+  if (!link.isProbeDeferred) link.lastSentMs = nowMs
+  link.isProbeDeferred = true
   if (link.pingSentMs !== undefined) link.pingSentMs += extensionMs
   for (const session of link.sessions.values()) session.stalledSinceMs += lagMs
 }
