@@ -19,17 +19,20 @@ export const A_HANDLING_MAILBOX: Rule = {
 /** Accepts mailboxes that requests can be sent with. */
 export const A_REQUESTING_MAILBOX: Rule = {
   expected: 'a node, or a mailbox with inbox, peers, links and deliver',
-  accepts: (value) =>
-    hasMethod(value, 'deliver') &&
-    hasMethod((value as Parts).inbox, 'subscribe') &&
-    hasMethod((value as Parts).peers, 'subscribe') &&
-    hasMethod((value as Parts).links, 'subscribe'),
+  accepts: (value) => {
+    const { deliver, inbox, peers, links } = (value ?? {}) as Parts
+    return typeof deliver === 'function' && isSource(inbox) && isSource(peers) && isSource(links)
+  },
 }
 
 /** Accepts mailboxes that have everything. */
 export const A_MAILBOX: Rule = {
   expected: 'a node, or a mailbox with inbox, outbox, peers, links and deliver',
   accepts: (value) => A_REPLYING_MAILBOX.accepts(value) && A_REQUESTING_MAILBOX.accepts(value),
+}
+
+function isSource(value: unknown): boolean {
+  return typeof (value as { subscribe?: unknown } | undefined)?.subscribe === 'function'
 }
 
 function hasMethod(value: unknown, name: string): boolean {

@@ -6,8 +6,6 @@ import { runtime } from '../../ports/runtime.ts'
 const ITERATION_MS_MAX = 5
 /** The promise of a frame that is there resolves in less; after more, other tasks have run. */
 const RESOLVE_MS_MAX = 1
-/** A frame that comes this soon was waiting. Asking the socket would cost a system call. */
-const WAITING_MS_MAX = 0.01
 /** Limits of the frames that are handled together. */
 const GROUP_FRAMES_MAX = 32
 const GROUP_BYTES_MAX = 16 * 1024
@@ -41,7 +39,7 @@ export async function readFrames(
       const receivedMs = runtime.nowMs()
       // What ran meanwhile was not reading: it must not run again before the frames that wait.
       if (receivedMs - calledMs > RESOLVE_MS_MAX) startMs = receivedMs
-      else if (groups && receivedMs - calledMs < WAITING_MS_MAX) await addWaiting(socket, frames)
+      if (groups) await addWaiting(socket, frames)
     } catch {
       return
     }
