@@ -17,6 +17,8 @@ import { parseEndpoint } from '../model/endpoint.ts'
 /** Who a command is. */
 export interface ClientOptions {
   readonly as?: Pid
+  /** For a command that runs long: leaves the first clients to the others. */
+  readonly prefersLast?: boolean
   readonly insecure?: boolean
   readonly key?: string
   readonly secret?: string
@@ -52,6 +54,7 @@ export async function openClient(config: string, options: ClientOptions): Promis
     return node
   }
   if (options.as !== undefined) return open(options.as)
+  if (options.prefersLast === true) clients.reverse()
   const failures: ClusterError[] = []
   for (const { pid, bind } of clients.toSorted((a, b) => +namesThisHost(b) - +namesThisHost(a))) {
     try {

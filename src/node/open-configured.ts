@@ -132,6 +132,7 @@ class OpenNode implements ClusterNode {
       rates: new SenderRates(config),
       lastServed: new LastServed(),
       probe,
+      watchers: new Map<Pid, number>(),
     }
     const channels: Channels = new Channels(shared, (envelope, name) =>
       groups.divert(envelope, name),
@@ -142,6 +143,8 @@ class OpenNode implements ClusterNode {
     )
     this.#services = {
       limits: config,
+      watchers: shared.watchers,
+      tapPoints: () => [main, ...channels.open.values()].flatMap(({ tapPoints }) => tapPoints),
       warn: (message) => environment.warn?.(message),
       flow: () => this.#flow ?? this.#openFlow(),
       channel: (name) => this.#openChannel(name),
@@ -189,7 +192,7 @@ class OpenNode implements ClusterNode {
       new Admissions({ config, admit, peers, links: this.links, events, monotonicMs }),
     )
     listener.bind()
-    recorder?.attach({ events, peers: this.peers })
+    recorder?.attach({ events, peers: this.peers }, shared.watchers)
     if (userProbe?.event !== undefined) events.subscribe((event) => userProbe.event?.(event))
     this.peers.start()
   }

@@ -4,6 +4,10 @@ import type { Limits } from '../model/limits.ts'
 import type { Pid } from '../model/pid.ts'
 import type { Channel, Mailbox } from './mailbox.ts'
 import type { FlowRequests } from './flow-port.ts'
+import type { TapPoint } from './tap.ts'
+
+/** The open streams of each dashboard. It gets no broadcasts, and its streams are not recorded. */
+export type Watchers = Map<Pid, number>
 
 /** The traffic of a group: packets between its replicas, or requests of its clients. */
 export type GroupTraffic = 'raft' | 'store'
@@ -11,6 +15,9 @@ export type GroupTraffic = 'raft' | 'store'
 /** The services of one node. The same object stands for the node and all of its channels. */
 export interface NodeServices {
   readonly limits: Limits
+  readonly watchers: Watchers
+  /** Returns the tap points of the node and of the channels that are open now. */
+  tapPoints(): readonly TapPoint[]
   /** Warns of a mistake that no stream can report. Silent in a simulation. */
   warn(message: string): void
   /** Returns the streams and services of the node, which exist from the first call on. */

@@ -21,7 +21,8 @@ import type { Probe, SentHeader } from '../ports/probe.ts'
 import { RingQueue } from '../base/ring-queue.ts'
 import { limitsOf } from '../model/limits.ts'
 import { systemDate } from '../ports/system.ts'
-import { channelField } from '../model/channel.ts'
+import type { Watchers } from '../ports/node-services.ts'
+import { FLOW_CHANNEL, channelField } from '../model/channel.ts'
 
 /** The streams of a node that are recorded beside its envelopes. */
 export interface RecordedStreams {
@@ -59,6 +60,7 @@ export class Recorder implements Probe {
   #peers: Peers
   readonly #links = new Map<Pid, LinkState>()
   #last: RecordedEvent | undefined
+  #watchers: Watchers | undefined
   #bytes = 0
   #dropped = 0
 
@@ -81,7 +83,8 @@ export class Recorder implements Probe {
   }
 
   /** Subscribes to the streams. Must come before any other subscriber, so that the order holds. */
-  attach({ events, peers }: RecordedStreams): void {
+  attach({ events, peers }: RecordedStreams, watchers?: Watchers): void {
+    this.#watchers = watchers
     events.subscribe((event) => {
       if (event.type === 'closed') this.#record({ type: 'closed' })
       else if (event.type === 'link' && event.channel === undefined) {
@@ -161,6 +164,7 @@ export class Recorder implements Probe {
       atMs = this.#elapsedMs(),
     }: { borrowed?: Uint8Array; isError?: boolean; atMs?: number } = {},
   ): void {
+    if (isFlowWith(this.#watchers, data)) return
     const body = borrowed === undefined ? undefined : this.#copyBody(data, borrowed)
     const headers = 'headers' in data ? headerBytes(data.headers) : 0
     const recorded = { atMs, data, body, isError, bytes: (body?.length ?? 0) + headers }
@@ -203,6 +207,12 @@ export class Recorder implements Probe {
       for (const pid of this.#links.keys()) if (!this.#peers.has(pid)) this.#links.delete(pid)
     }
   }
+}
+
+/** Returns whether an event belongs to the streams of a dashboard. */
+export function isFlowWith(watchers: Watchers | undefined, event: EventData): boolean {
+  if (!('channel' in event) || event.channel !== FLOW_CHANNEL || event.type === 'link') return false
+  return watchers?.has(event.type === 'received' ? event.from : event.to) === true
 }
 
 /** The format has no keys, and a replay runs without them. */

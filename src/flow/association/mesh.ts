@@ -43,6 +43,7 @@ export class Mesh implements PeerHost, FlowHandler {
   #channel: FlowChannel | undefined
   #timer: Unsubscribable | undefined
   #lastEpoch = 0
+  #isDialling = false
   #isClosed = false
   #onFlushed: (() => void) | undefined
 
@@ -78,6 +79,14 @@ export class Mesh implements PeerHost, FlowHandler {
 
   /** Opens the channel, unless it is open, and without a bus connects to all peers. */
   connect(): FlowChannel {
+    if (this.#isDialling) return this.listen()
+    this.#isDialling = true
+    for (const pid of this.#channel?.pids() ?? []) this.changed(pid)
+    return this.listen()
+  }
+
+  /** Opens the channel for peers that call, and dials none by itself. */
+  listen(): FlowChannel {
     if (this.#channel !== undefined) return this.#channel
     const channel = (this.#channel = this.#parts.openChannel(this))
     for (const pid of channel.pids()) this.changed(pid)
@@ -87,7 +96,7 @@ export class Mesh implements PeerHost, FlowHandler {
 
   /** Connects to one peer. @returns undefined for a pid that is not a peer */
   reach(pid: Pid): FlowPeer | undefined {
-    const channel = this.connect()
+    const channel = this.listen()
     if (this.#isClosed || !channel.isPeer(pid)) return undefined
     channel.wake(pid)
     if (!this.peers.has(pid)) this.changed(pid, true)
@@ -105,7 +114,7 @@ export class Mesh implements PeerHost, FlowHandler {
   }
 
   /** @param isWanted whether a peer without an association is to have one */
-  changed(pid: Pid, isWanted: boolean = this.bus === undefined): void {
+  changed(pid: Pid, isWanted: boolean = this.#isDialling && this.bus === undefined): void {
     const channel = this.#channel
     if (this.#isClosed || channel === undefined) return
     const peer = this.peers.get(pid)

@@ -137,7 +137,7 @@ export class Directory implements Feature, OwnRecords {
   }
 
   changed(pid: Pid): void {
-    if (!this.#mesh.connect().isPeer(pid)) this.bus?.forget(pid)
+    if (!this.#mesh.listen().isPeer(pid)) this.bus?.forget(pid)
     const peer = this.#mesh.peers.get(pid)
     const view = this.#views.get(peer?.association)
     if (view?.state === 'hidden' && peer?.isAway === false) this.#setState(view, 'shown')

@@ -23,6 +23,8 @@ export interface Service {
   readonly name: string
   readonly isRequest: boolean
   readonly offer: boolean
+  /** Peers can call it by pid, but it stays out of the directory, which connects to all of them. */
+  readonly isUnlisted?: boolean
   readonly slots: CallSlots
   readonly buffering: Buffering
   readonly until: Observable<unknown> | undefined
@@ -65,6 +67,11 @@ export class Providers implements Feature {
     return this.#active.has(name)
   }
 
+  /** The services that take new calls. */
+  get services(): readonly Service[] {
+    return [...this.#active.values()].flat().map(({ service }) => service)
+  }
+
   lastOpened(association: Association): number {
     return this.#peers.get(association)?.lastOpened ?? 0
   }
@@ -89,7 +96,8 @@ export class Providers implements Feature {
       this.#active.set(name, offer ? [provider, ...others] : [...others, provider])
       this.#all.add(provider)
       subscriber.add(() => this.#stop(provider))
-      if (offer)
+      if (service.isUnlisted === true) this.#mesh.listen()
+      else if (offer)
         provider.ref = this.#directory.add({ kind: 'offer', name, key: `${slots.concurrency}` })
       return until.pipe(take(1)).subscribe({
         next: () => this.#drain(provider),

@@ -18,6 +18,8 @@ export function openFlowChannel(
   const { outboxes } = dispatcher
   const { lazy } = channels
   const isPeer = (pid: Pid): boolean => (lazy?.members ?? outboxes).has(pid)
+  // A dashboard must not use up the application's msgIds: a replay matches replies by them.
+  let clientMsgId = Number.MAX_SAFE_INTEGER
   const idle = {
     state: 'idle',
     reason: undefined,
@@ -42,7 +44,10 @@ export function openFlowChannel(
     },
     connect: (pid) => outboxes.get(pid)?.attach(),
     hangUp: (pid) => void dispatcher.hangUp(pid),
-    send: (envelope) => dispatcher.dispatch(envelope),
+    send: (envelope) => {
+      const isToClient = outboxes.get(envelope.pid)?.peer.occasional === true
+      dispatcher.dispatch(isToClient ? { ...envelope, msgId: clientMsgId-- } : envelope)
+    },
     flush: (pid) => outboxes.get(pid)?.flushNow(),
     inFlight: (pid) => outboxes.get(pid)?.inFlight ?? 0,
     takeHeard: () => receiver.takeHeard(),

@@ -14,6 +14,8 @@ import type { Pid } from '../../model/pid.ts'
 import type { Stats } from '../../model/stats.ts'
 import type { Codec } from '../../ports/codec.ts'
 import type { Environment } from '../../ports/environment.ts'
+import type { Watchers } from '../../ports/node-services.ts'
+import { type TapPoint, tapPointOf } from '../../ports/tap.ts'
 import type { Probe } from '../../ports/probe.ts'
 import { type Receiver, createReceiver } from '../../protocol/receiver/receiver-state.ts'
 import { NodeCounters } from '../counters.ts'
@@ -45,6 +47,7 @@ export interface SharedParts {
   readonly rates: SenderRates
   readonly lastServed: LastServed
   readonly probe: Probe | undefined
+  readonly watchers: Watchers
   readonly lazy?: IdlePeers | undefined
 }
 
@@ -69,6 +72,7 @@ export class Pipeline {
   readonly dispatcher: Dispatcher
   readonly receiver: ReceiverDriver
   readonly inbox: Inbox
+  readonly tapPoints: readonly TapPoint[]
 
   constructor(shared: SharedParts, { config, channel, divert, onLink }: PipelineSetup) {
     const { node, environment } = shared
@@ -109,6 +113,7 @@ export class Pipeline {
       rates: isLibraryChannel(name) ? undefined : shared.rates,
       divert,
     })
+    this.tapPoints = [this.dispatcher, this.inbox].map((part) => tapPointOf(part, name))
   }
 
   setPeers(peers: Peers): void {

@@ -74,7 +74,7 @@ export class Inbox implements BatchConsumer {
   readonly #limits: InboxLimits
   readonly #counters: NodeCounters
   readonly #events: Pick<Subject<NodeEvent>, 'next'>
-  readonly #probe: Probe | undefined
+  probe: Probe | undefined
   readonly #pending: FairQueue
   readonly #divert: InboxParts['divert']
   readonly #rates: SenderRates
@@ -111,7 +111,7 @@ export class Inbox implements BatchConsumer {
     this.#counters = counters
     this.#events = events
     this.#replyConsumers = replyConsumers
-    this.#probe = probe
+    this.probe = probe
     this.#rates = new SenderRates(limits, rates)
     this.#divert = divert
     this.#buffered = new EarlyEnvelopes(limits)
@@ -271,7 +271,7 @@ export class Inbox implements BatchConsumer {
     if (consumers.length === 0) return false
     const { ended } = this.#replyConsumers
     // A peer may send any number of them: decoding all of a frame would take seconds.
-    if (consumers[0] === ended && this.#probe === undefined && ended.dropUnread()) {
+    if (consumers[0] === ended && this.probe === undefined && ended.dropUnread()) {
       this.received++
       return true
     }
@@ -292,7 +292,7 @@ export class Inbox implements BatchConsumer {
           ? { pid, incarnation, msgId, msg }
           : { pid, incarnation, msgId, re, msg }
         : withExtras({ pid, incarnation, msgId, re }, headers, isError, msg)
-    if (this.#probe !== undefined) notifyProbe(this.#probe, envelope, cursor)
+    if (this.probe !== undefined) notifyProbe(this.probe, envelope, cursor)
     return envelope
   }
 

@@ -43,6 +43,7 @@ import type { NodeCounters } from '../counters.ts'
 import type { NodeEvent } from '../../model/node-event.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { Probe } from '../../ports/probe.ts'
+import type { Watchers } from '../../ports/node-services.ts'
 import type { Receipts } from '../../ports/mailbox.ts'
 import type { ReplyConsumers } from '../receiving/reply-consumers.ts'
 import type { SenderObserver } from '../receiving/receiver-driver.ts'
@@ -80,6 +81,7 @@ export interface DispatcherParts {
   readonly deadLetters: Pick<DeadLetters, 'count' | 'next'>
   readonly replyConsumers: ReplyConsumers
   readonly probe: Probe | undefined
+  readonly watchers?: Watchers
   /** The sessions from the peers. */
   readonly inbound: InboundSessions
   /** The name of the channel, and the dispatcher of the main outbox; undefined for that one. */
@@ -99,7 +101,8 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
   readonly #clock: CoarseClock
   readonly #counters: NodeCounters
   readonly #deadLetters: DispatcherParts['deadLetters']
-  readonly #probe: Probe | undefined
+  probe: Probe | undefined
+  readonly #watchers: Watchers | undefined
   readonly #replyConsumers: ReplyConsumers
   readonly #shared: PeerOutboxParts
   readonly #peers = new Map<Pid, PeerOutbox>()
@@ -127,7 +130,8 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     this.#clock = new CoarseClock(environment)
     this.#counters = counters
     this.#deadLetters = parts.deadLetters
-    this.#probe = parts.probe
+    this.probe = parts.probe
+    this.#watchers = parts.watchers
     this.#replyConsumers = parts.replyConsumers
     this.#shared = {
       environment,
@@ -232,6 +236,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
 
   /** Passes a broadcast to the process of an occasional client, if one is connected. */
   #offer(pid: Pid, entry: Entry): void {
+    if (this.#watchers?.has(pid) === true) return
     const [own, main] = [this.#peers.get(pid), (this.#main ?? this).#peers.get(pid)]
     const toIncarnation = main?.connectedTo
     if (toIncarnation === undefined || main?.link.state !== 'up' || own?.isUnopened) return
@@ -405,7 +410,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
   /** @returns whether the entry is in the queue of the peer */
   #send(pid: Pid, entry: Entry): boolean {
     this.#buffers.retain(entry)
-    if (this.#probe !== undefined) this.#notifyProbe(this.#probe, pid, entry)
+    if (this.probe !== undefined) this.#notifyProbe(this.probe, pid, entry)
     if (!this.#stopped) this.#lazy?.wake(pid)
     const outbox = this.#peers.get(pid)
     if (outbox === undefined || this.#stopped) {
@@ -524,7 +529,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
 
   #emitDeadLetter(pid: Pid, dead: DeadEntry): void {
     const { entry, reason, outcome, detail } = dead
-    this.#probe?.dead(pid, readEntryHeader(entry).msgId, reason, outcome)
+    this.probe?.dead(pid, readEntryHeader(entry).msgId, reason, outcome)
     if (this.onSettled !== undefined) return this.onSettled(pid, true)
     if (OFFERED.has(entry) || (this.#isOfLibrary && this.#isOccasional(pid))) return
     // Decoding is costly.
