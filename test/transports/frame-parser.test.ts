@@ -2,8 +2,8 @@
 import fc from 'fast-check'
 import { afterEach, expect, it, vi } from 'vitest'
 import type { Frame } from '../../src/ports/transport.ts'
-import { FrameParser } from '../../src/transports/tls/frame-parser.ts'
-import { FrameQueue } from '../../src/transports/tls/frame-queue.ts'
+import { FrameParser } from '../../src/transports/net/frame-parser.ts'
+import { FrameQueue } from '../../src/transports/net/frame-queue.ts'
 
 const PATTERN = Buffer.from(new Uint8Array(700_000).map((_, at) => at % 251))
 const cuts = fc.array(fc.integer({ min: 1, max: 9 }), { maxLength: 30 })

@@ -4,8 +4,8 @@ import { runtime } from '../../ports/runtime.ts'
 import type { Frame } from '../../ports/transport.ts'
 import { ignoreErrors } from '../net/socket-end.ts'
 import { TickTimer } from '../net/tick-timer.ts'
-import { type FrameLimits, FrameParser } from './frame-parser.ts'
-import { FrameQueue } from './frame-queue.ts'
+import { type FrameLimits, FrameParser } from '../net/frame-parser.ts'
+import { FrameQueue } from '../net/frame-queue.ts'
 
 /** Silence is counted in ticks, so that a blocked event loop does not blame its peers. */
 const SILENCE_TICKS = 9

@@ -4,7 +4,7 @@ import type { SecureContextOptions, TLSSocket } from 'node:tls'
 import { type Identify, namesOf, describeNames } from '../../keys/certificate-names.ts'
 import type { Credentials } from '../../keys/read-credentials.ts'
 import type { Pid } from '../../model/pid.ts'
-import { ALPN_PROTOCOL } from './framing.ts'
+import { ALPN_PROTOCOL } from '../net/framing.ts'
 
 const UNTRUSTED = 'a certificate from an untrusted CA'
 const VERIFY_ERRORS: Readonly<Record<string, string>> = {

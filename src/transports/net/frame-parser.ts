@@ -1,7 +1,7 @@
 /** Splits a byte stream into frames. */
 import { keepFreedMemory } from '../../base/keep-freed-memory.ts'
 import type { Frame } from '../../ports/transport.ts'
-import { FRAME_SLACK_BYTES, LARGE_PART_BYTES, partsMaxOf } from '../net/connection-limits.ts'
+import { FRAME_SLACK_BYTES, LARGE_PART_BYTES, partsMaxOf } from './connection-limits.ts'
 import { HEADER_BYTES, HEARTBEAT, MORE } from './framing.ts'
 
 /** A part's buffer is at most this many times what has arrived, whatever its header claims. */
