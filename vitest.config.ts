@@ -39,6 +39,7 @@ export default defineConfig({
   resolve: {
     alias: [
       { find: /^rx-cluster$/, replacement: source('./src/index.ts') },
+      { find: /^rx-cluster\/nestjs$/, replacement: source('./src/nestjs.ts') },
       { find: /^rx-cluster\/otel$/, replacement: source('./src/otel.ts') },
       { find: /^rx-cluster\/discovery$/, replacement: source('./src/discovery.ts') },
       { find: /^rx-cluster\/raft$/, replacement: source('./src/raft.ts') },

@@ -25,6 +25,7 @@ const NAMES = [
   'messaging/flap',
   'deployed/deployed',
   'streams/streams',
+  'streams/nestjs',
   'resources/scale',
   'resources/memory',
   'resources/paused',

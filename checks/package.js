@@ -26,7 +26,8 @@ const HELP = `Usage: npm run -s check:package -- [options]
 Packs the package and checks the tarball: publint, the types of the ESM profile, links of the
 documents, known vulnerabilities, and that two fresh clones give the same bytes. Installs it into
 empty projects and runs a node in each. The project "git" installs the latest commit instead; it
-and "tarball" also run a store in four processes. Needs the package registry.
+and "tarball" also run a store in four processes. The "nest" projects run the NestJS guide, its
+Jest set-up and test/nestjs. Needs the package registry.
 
   --only <name>   install into one project: ${Object.keys(PROJECTS).join(', ')}
   --keep          keep the temporary folder
@@ -69,6 +70,7 @@ await runCheck('check:package', { keep, json }, async (check) => {
       const source = project.fromGit ? await gitSource(execute) : tarball
       await runProject(project, { execute, source, cwd })
       if (project.hasStore) await runStoreProject(check, cwd)
+      await project.run?.(check, cwd)
     })
   }
 })

@@ -1,4 +1,5 @@
 /** The empty projects that the tarball is installed into: their files, packages and commands. */
+import { nestProject } from './nest-project/run.js'
 
 /** Two nodes over TCP; the part that every project runs. */
 const TWO_NODES = `
@@ -157,6 +158,8 @@ export const PROJECTS = {
     ],
   },
   // All others lack its optional peer.
+  'nest-11': nestProject(11),
+  'nest-12': nestProject(12),
   opentelemetry: {
     type: 'module',
     packages: ['@opentelemetry/api@^1.9.0', 'typescript@^5.9', NODE_TYPES],

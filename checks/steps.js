@@ -80,8 +80,8 @@ export async function runCheck(name, { keep = false, json = false }, work) {
 }
 
 /** Starts a program, which ends with the check. @returns the process, with pipes but for stderr */
-function startIn(children, command, args, { cwd } = {}) {
-  const child = spawn(command, args, { cwd, stdio: ['pipe', 'pipe', 'inherit'] })
+function startIn(children, command, args, { cwd, env } = {}) {
+  const child = spawn(command, args, { cwd, env, stdio: ['pipe', 'pipe', 'inherit'] })
   children.add(child)
   child.once('close', () => children.delete(child))
   // Writing to a program that has ended.

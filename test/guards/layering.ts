@@ -51,6 +51,10 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   node: { rank: 6, packages: ['rxjs'] },
   backup: { rank: 7, packages: ['rxjs', 'node:*'] },
   observability: { rank: 7, packages: ['rxjs'] },
+  nestjs: {
+    rank: 8,
+    packages: ['rxjs', 'node:*', '@nestjs/common', '@nestjs/core', '@nestjs/microservices'],
+  },
   otel: { rank: 8, packages: ['rxjs', 'node:diagnostics_channel', '@opentelemetry/api'] },
   testing: {
     rank: 7,
@@ -77,6 +81,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
 const ENTRY_FILES = new Set([
   'src/discovery.ts',
   'src/index.ts',
+  'src/nestjs.ts',
   'src/otel.ts',
   'src/raft.ts',
   'src/testing.ts',

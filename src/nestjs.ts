@@ -1,0 +1,11 @@
+/** `rx-cluster/nestjs`: a transport for NestJS microservices, and a module that owns a node. */
+export { ClusterClient, type ClusterClientOptions } from './nestjs/cluster-client.ts'
+export { ClusterContext } from './nestjs/cluster-context.ts'
+export {
+  CLUSTER_NODE,
+  CLUSTER_STORE,
+  ClusterModule,
+  type ClusterModuleAsyncOptions,
+  type ClusterModuleOptions,
+} from './nestjs/cluster-module.ts'
+export { ClusterServer, type ClusterServerOptions } from './nestjs/cluster-server.ts'

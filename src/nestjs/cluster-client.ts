@@ -1,0 +1,147 @@
+/** The class `ClusterClient`. */
+/* oxlint-disable no-underscore-dangle -- Nest names `_status$` */
+import { Logger } from '@nestjs/common'
+import { ClientProxy, type ReadPacket, type WritePacket } from '@nestjs/microservices'
+import { type Observable, lastValueFrom, of, takeUntil, throwIfEmpty, timer } from 'rxjs'
+import { promiseOf } from '../base/promise-of.ts'
+import { messageOf } from '../base/thrown-text.ts'
+import { type ObserveOptions, observe } from '../flow/observe.ts'
+import { oneOf, synced } from '../flow/one-of.ts'
+import { publish } from '../flow/publish.ts'
+import { A_BOOLEAN, checkOptions, integerFrom, invalidArgument } from '../model/check-arguments.ts'
+import { ClusterError } from '../model/cluster-error.ts'
+import type { ClusterNode } from '../node/cluster-node.ts'
+import { TIMER_MS_MAX } from '../ports/long-timer.ts'
+import { defaultScheduler } from '../ports/system.ts'
+import { usersOf } from './node-users.ts'
+import { replyReader } from './replies.ts'
+import { type Packet, SERVICE_RULES, type Service, defineService } from './service.ts'
+
+/** Options of `ClusterClient`. */
+export interface ClusterClientOptions {
+  /** The client does not close it. */
+  readonly node: ClusterNode
+  /** The `service` of the servers. */
+  readonly service: string
+  /** Whether `emit` reaches every instance, at most once, instead of one. Default: false. */
+  readonly fanOut?: boolean | undefined
+  /**
+   * How long a call waits for an instance to accept it, in milliseconds. The handler may then take
+   * any time. Default: 5,000.
+   */
+  readonly timeoutMs?: number | undefined
+  /** How long a running call survives an unreachable instance, in milliseconds. Default: 0. */
+  readonly graceMs?: number | undefined
+}
+
+const A_DELAY = integerFrom({ min: 0, max: TIMER_MS_MAX })
+const OPTIONS = {
+  required: SERVICE_RULES,
+  optional: { fanOut: A_BOOLEAN, timeoutMs: A_DELAY, graceMs: A_DELAY },
+}
+
+/**
+ * A `ClientProxy` that balances its calls over the instances of a service.
+ *
+ *     const math = new ClusterClient({ node, service: 'math' })
+ *     const sum = await firstValueFrom(math.send('sum', [1, 2]))
+ *
+ * A handler's exception arrives as it does over TCP. Other failures are a `ClusterError`, as from
+ * `observe`: `NOT_SERVED` if there is no instance, and `PEER_DOWN` if the chosen one is lost.
+ */
+export class ClusterClient extends ClientProxy {
+  readonly #logger = new Logger('ClusterClient')
+  readonly #options: ClusterClientOptions
+  readonly #service: Service
+  readonly #target = oneOf()
+  readonly #timing: ObserveOptions & { readonly timeoutMs: number }
+  readonly #calls = new Set<(packet: WritePacket) => void>()
+  #isConnected = false
+  #synced: Promise<void> | undefined
+
+  /** @throws ClusterError `INVALID_ARGUMENT` */
+  constructor(options: ClusterClientOptions) {
+    super()
+    checkOptions('ClusterClient', options, OPTIONS)
+    const { service, timeoutMs = 5_000, graceMs = 0 } = options
+    this.#options = options
+    this.#service = defineService(service)
+    this.#timing = { timeoutMs, graceMs }
+  }
+
+  /** Resolves at once: each call waits for an instance by itself. */
+  async connect(): Promise<void> {
+    if (this.#isConnected) return
+    this.#isConnected = true
+    this._status$.next('connected')
+  }
+
+  /** Waits for emitted events, and fails running calls with `CLOSED`. A later call reconnects. */
+  async close(): Promise<void> {
+    const { node, service } = this.#options
+    await Promise.all(usersOf(node).events)
+    const err = new ClusterError('CLOSED', `the client of ${service} was closed`)
+    for (const callback of this.#calls) callback({ err, isDisposed: true })
+    this.#isConnected = false
+    this._status$.next('disconnected')
+  }
+
+  /** Sends an event. A failure is also logged, because few callers subscribe to the result. */
+  // oxlint-disable-next-line typescript/no-explicit-any -- the signature of ClientProxy
+  override emit<Result = any, Input = any>(pattern: unknown, data: Input): Observable<Result> {
+    const { node, service } = this.#options
+    const { events } = usersOf(node)
+    const result = super.emit<Result, Input>(pattern, data)
+    const sent: Promise<unknown> = promiseOf(result)
+      .catch((error) => this.#logger.error(`an event for ${service} failed: ${messageOf(error)}`))
+      .then(() => events.delete(sent))
+    events.add(sent)
+    return result
+  }
+
+  /** @throws ClusterError `INVALID_ARGUMENT`: there is no socket whose events it could report */
+  override on(event: string, _callback: unknown): void {
+    throw invalidArgument('ClusterClient.on', [`no event ${event}: use status, or node.events`])
+  }
+
+  /** Returns the node. */
+  unwrap<T = ClusterNode>(): T {
+    return this.#options.node as T
+  }
+
+  protected publish(packet: ReadPacket, callback: (packet: WritePacket) => void): () => void {
+    const call = this.#call(textOf(packet)).subscribe(replyReader(callback))
+    this.#calls.add(callback)
+    return () => {
+      this.#calls.delete(callback)
+      call.unsubscribe()
+    }
+  }
+
+  protected async dispatchEvent<T>(packet: ReadPacket): Promise<T> {
+    const text = textOf(packet, true)
+    await (this.#options.fanOut === true ? this.#fanOut(text) : promiseOf(this.#call(text)))
+    return undefined as T
+  }
+
+  #call(text: string): Observable<string> {
+    return observe(this.#options.node, this.#target, this.#service.stream, text, this.#timing)
+  }
+
+  async #fanOut(text: string): Promise<void> {
+    const { node } = this.#options
+    // A node that has just started knows no listeners.
+    await (this.#synced ??= promiseOf(
+      synced(node).pipe(takeUntil(timer(this.#timing.timeoutMs, defaultScheduler))),
+    ))
+    const closed = (): Error => new ClusterError('CLOSED', `node ${node.pid} was closed`)
+    await lastValueFrom(
+      of(text).pipe(publish(node, this.#service.topic, 'event'), throwIfEmpty(closed)),
+    )
+  }
+}
+
+function textOf({ pattern, data, metadata }: ReadPacket, isEvent?: true): string {
+  const route = typeof pattern === 'string' ? pattern : JSON.stringify(pattern)
+  return JSON.stringify({ pattern: route, data, metadata, isEvent } satisfies Packet)
+}

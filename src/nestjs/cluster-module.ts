@@ -1,0 +1,115 @@
+/** The class `ClusterModule` and its injection tokens. */
+import type { DynamicModule, FactoryProvider, ModuleMetadata } from '@nestjs/common'
+import type { ConfigInput } from '../config/config-input.ts'
+import {
+  AN_OBJECT,
+  A_BOOLEAN,
+  A_FUNCTION,
+  A_PID,
+  A_STRING,
+  type Rule,
+  anyOf,
+  checkOptions,
+} from '../model/check-arguments.ts'
+import type { Pid } from '../model/pid.ts'
+import type { ClusterNode } from '../node/cluster-node.ts'
+import { createNode } from '../node/create-node.ts'
+import type { NodeOptions } from '../node/node-options.ts'
+import type { ClientOptions, Store } from '../store/client/store.ts'
+import { drainModule } from './drain-module.ts'
+import { OwnedNode } from './owned-node.ts'
+
+/** Injects the node of `ClusterModule`: `@Inject(CLUSTER_NODE) node: ClusterNode`. */
+export const CLUSTER_NODE = 'rx-cluster:node'
+/** Injects the store of `ClusterModule`: `@Inject(CLUSTER_STORE) store: Store`. */
+export const CLUSTER_STORE = 'rx-cluster:store'
+
+/** The arguments of `createNode`, and a store. */
+export interface ClusterModuleOptions {
+  readonly config: string | URL | ConfigInput
+  readonly pid: Pid
+  readonly options?: NodeOptions | undefined
+  /** Returns the provider `CLUSTER_STORE`, from `openStore` or `connectStore`. */
+  readonly store?:
+    ((node: ClusterNode) => Pick<Store, 'close'> | Promise<Pick<Store, 'close'>>) | undefined
+}
+
+/** Computes the options from other providers. */
+export interface ClusterModuleAsyncOptions {
+  readonly imports?: ModuleMetadata['imports'] | undefined
+  readonly inject?: FactoryProvider['inject'] | undefined
+  readonly useFactory: FactoryProvider<ClusterModuleOptions>['useFactory']
+}
+
+const AN_ARRAY: Rule = { expected: 'an array', accepts: Array.isArray }
+const OPTIONS = {
+  required: { config: anyOf(A_STRING, AN_OBJECT), pid: A_PID },
+  optional: { options: AN_OBJECT, store: A_FUNCTION },
+}
+const ASYNC_OPTIONS = {
+  required: { useFactory: A_FUNCTION },
+  optional: { imports: AN_ARRAY, inject: AN_ARRAY },
+}
+const TESTING_OPTIONS = { optional: { store: anyOf(A_BOOLEAN, AN_OBJECT) } }
+
+/**
+ * A global module that provides a node and a store. At shutdown it drains the node's servers before
+ * the application's hooks, and closes the store and the node after them.
+ *
+ *     imports: [ClusterModule.forRoot({ config: 'cluster.json', pid: 1 })]
+ *
+ * The application fails to start with the errors of `createNode`.
+ */
+// oxlint-disable-next-line typescript/no-extraneous-class -- Nest identifies a module by a class
+export class ClusterModule {
+  /** Opens the node when the application is created. */
+  static forRoot(options: ClusterModuleOptions): DynamicModule {
+    // Checked only then: a test that replaces this module need not set its variables.
+    return moduleOf(() => open('ClusterModule.forRoot', options), options?.store !== undefined)
+  }
+
+  /** As `forRoot`. `CLUSTER_STORE` is undefined if the factory returns no `store`. */
+  static forRootAsync(options: ClusterModuleAsyncOptions): DynamicModule {
+    const call = 'ClusterModule.forRootAsync'
+    checkOptions(call, options, ASYNC_OPTIONS)
+    return moduleOf(async (...args) => open(call, await options.useFactory(...args)), true, options)
+  }
+
+  /**
+   * Provides a node on the memory transport, without ports or native code. With `store`, which is
+   * true or options such as `schema`, it also provides an empty store in a temporary folder.
+   */
+  static forTesting(
+    options: { readonly store?: boolean | ClientOptions | undefined } = {},
+  ): DynamicModule {
+    checkOptions('ClusterModule.forTesting', options, TESTING_OPTIONS)
+    const { store = false } = options
+    return moduleOf(() => OwnedNode.inMemory(store), store !== false)
+  }
+}
+
+async function open(call: string, given: ClusterModuleOptions): Promise<OwnedNode> {
+  checkOptions(call, given, OPTIONS)
+  const { config, pid, options, store } = given
+  return new OwnedNode(await createNode(config, pid, options)).withStore(store)
+}
+
+function moduleOf(
+  useFactory: (...args: unknown[]) => Promise<OwnedNode>,
+  hasStore: boolean,
+  { imports = [], inject = [] }: Partial<ClusterModuleAsyncOptions> = {},
+): DynamicModule {
+  const part = (provide: string, key: 'node' | 'store'): FactoryProvider => ({
+    provide,
+    inject: [OwnedNode],
+    useFactory: (owned: OwnedNode) => owned[key],
+  })
+  const parts = [part(CLUSTER_NODE, 'node'), ...(hasStore ? [part(CLUSTER_STORE, 'store')] : [])]
+  return {
+    module: ClusterModule,
+    global: true,
+    imports: [...imports, drainModule(CLUSTER_NODE)],
+    providers: [{ provide: OwnedNode, inject, useFactory }, ...parts],
+    exports: parts.map(({ provide }) => provide),
+  }
+}

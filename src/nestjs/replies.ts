@@ -1,0 +1,92 @@
+/**
+ * The replies to one call, in batches. A batch is a JSON array of `[value]`, or `[]` for undefined.
+ * The last batch ends with `{}` or `{ err }`: exceptions travel as data, and so keep their fields.
+ */
+import type { WritePacket } from '@nestjs/microservices'
+import type { Observer } from 'rxjs'
+
+/** What Nest tells a caller about an error that no filter has handled. */
+export const INTERNAL_ERROR = { status: 'error', message: 'Internal server error' }
+
+const BATCH_LENGTH = 16_384
+const UNDEFINED = '[],'
+
+/** Batches the values of one tick. */
+export class ReplyWriter implements Observer<unknown> {
+  readonly #batches: Observer<string>
+  readonly #log: (error: unknown) => void
+  #items = ''
+  #endsWithUndefined = false
+  #isScheduled = false
+
+  constructor(batches: Observer<string>, log: (error: unknown) => void) {
+    this.#batches = batches
+    this.#log = log
+  }
+
+  next(value: unknown): void {
+    const json = this.#stringify(value)
+    if (this.#items.length + json.length > BATCH_LENGTH) this.#flush()
+    this.#items += `[${json}],`
+    this.#endsWithUndefined = json === ''
+    if (this.#isScheduled) return
+    this.#isScheduled = true
+    process.nextTick(() => {
+      this.#isScheduled = false
+      this.#flush()
+    })
+  }
+
+  error(err: unknown): void {
+    this.#end(this.#stringify({ err }))
+  }
+
+  complete(): void {
+    // As over TCP, a handler that returns nothing completes without a value.
+    if (this.#endsWithUndefined) this.#items = this.#items.slice(0, -UNDEFINED.length)
+    this.#end('{}')
+  }
+
+  /** Fails the call if JSON cannot hold the value. */
+  #stringify(value: unknown): string {
+    try {
+      return JSON.stringify(value) ?? ''
+    } catch (error) {
+      this.#log(error)
+      this.error(INTERNAL_ERROR)
+      return ''
+    }
+  }
+
+  #flush(): void {
+    if (this.#items !== '') this.#batches.next(`[${this.#items.slice(0, -1)}]`)
+    this.#items = ''
+  }
+
+  #end(last: string): void {
+    this.#batches.next(`[${this.#items}${last}]`)
+    this.#items = ''
+    this.#batches.complete()
+  }
+}
+
+/** Returns an observer that passes batches to the callback of a `ClientProxy`. */
+export function replyReader(callback: (packet: WritePacket) => void): Observer<string> {
+  let last = '[{}]'
+  const error = (err: unknown): void => callback({ err, isDisposed: true })
+  const read = (batch: string): void => {
+    try {
+      for (const item of JSON.parse(batch) as (unknown[] | { err?: unknown })[]) {
+        callback(Array.isArray(item) ? { response: item[0] } : { err: item.err, isDisposed: true })
+      }
+    } catch (cause) {
+      error(cause)
+    }
+  }
+  return {
+    // The last batch waits for the end, or `firstValueFrom` would send a needless cancellation.
+    next: (batch) => (batch.endsWith('}]') ? void (last = batch) : read(batch)),
+    error,
+    complete: () => read(last),
+  }
+}

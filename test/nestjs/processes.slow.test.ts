@@ -1,0 +1,76 @@
+import { type ChildProcess, fork, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { tmpdir } from 'node:os'
+import { dirname, join, resolve } from 'node:path'
+import { createNode } from 'rx-cluster'
+import { ClusterClient } from 'rx-cluster/nestjs'
+import { firstValueFrom, tap } from 'rxjs'
+import { expect, it, onTestFinished, vi } from 'vitest'
+// @ts-ignore The harness is JavaScript without declarations.
+import { freePorts } from '../../harness/ports.js'
+import { outcomeOf } from './applications.ts'
+
+it('fails no call in a rolling restart, and only its own when an instance is killed', async () => {
+  const ports: number[] = await freePorts(3)
+  const config = { peers: ports.map((port, pid) => ({ pid, endpoint: `tcp://127.0.0.1:${port}` })) }
+  const node = await createNode(config, 0)
+  onTestFinished(() => node.close())
+  const client = new ClusterClient({ node, service: 'work', timeoutMs: 60_000 })
+  const work = () => firstValueFrom(client.send('work', 0))
+  const [answered, failures] = [new Set(), [] as unknown[]]
+  const load = new AbortController()
+  const callers = Array.from({ length: 8 }, async () => {
+    while (!load.signal.aborted && failures.length === 0) {
+      answered.add(await work().catch((error) => failures.push(error)))
+    }
+  })
+  const instances = new Map<number, ChildProcess>()
+  const start = async (pid: number) => {
+    const args = [JSON.stringify({ config, pid })]
+    const child = fork(new URL('instance.js', import.meta.url), args, { execArgv: [] })
+    onTestFinished(() => void child.kill('SIGKILL'))
+    instances.set(pid, child)
+    await vi.waitUntil(() => answered.has(child.pid) || failures.length > 0, 60_000)
+  }
+  await Promise.all([start(1), start(2)])
+  for (const [pid, child] of instances) {
+    child.kill('SIGTERM')
+    await once(child, 'exit')
+    await start(pid)
+  }
+  load.abort()
+  await Promise.all(callers)
+  expect(failures).toEqual([])
+
+  const kill = tap((pid: number) => process.kill(pid, 'SIGKILL'))
+  const [killed, end] = await outcomeOf(client.send('hold', 0).pipe(kill))
+  const message = expect.stringContaining('unreachable for 0 ms')
+  expect(end).toMatchObject({ error: { code: 'PEER_DOWN', message } })
+  const survivor = [...instances.values()].find(({ pid }) => pid !== killed)
+  expect(new Set(await Promise.all(Array.from({ length: 20 }, work)))).toEqual(
+    new Set([survivor?.pid]),
+  )
+}, 180_000)
+
+it('names a missing Nest package, which other entry points do not need', () => {
+  const manifest = createRequire(import.meta.url).resolve('rx-cluster/package.json')
+  const cwd = mkdtempSync(join(tmpdir(), 'without-nest-'))
+  onTestFinished(() => rmSync(cwd, { recursive: true }))
+  for (const name of ['dist', 'package.json']) {
+    cpSync(join(dirname(manifest), name), join(cwd, name), { recursive: true })
+  }
+  for (const name of [
+    'rxjs',
+    ...Object.keys(JSON.parse(readFileSync(manifest, 'utf8')).dependencies),
+  ]) {
+    const link = join(cwd, 'node_modules', name)
+    mkdirSync(dirname(link), { recursive: true })
+    symlinkSync(resolve('node_modules', name), link)
+  }
+  const program = `for (const entry of ['', '/raft', '/discovery', '/testing']) await import('rx-cluster' + entry)
+    await import('rx-cluster/nestjs').catch(({ message }) => console.log(message))`
+  const { stdout } = spawnSync(process.execPath, ['--input-type=module', '-e', program], { cwd })
+  expect(`${stdout}`).toMatch(/Cannot find package '@nestjs\/\w+'/)
+})

@@ -1,0 +1,180 @@
+import { promisify } from 'node:util'
+import { Logger } from '@nestjs/common'
+import { type ClusterNode, defineStream, memoryTransport, observe, openNode } from 'rx-cluster'
+import { ClusterClient, type ClusterContext, ClusterServer } from 'rx-cluster/nestjs'
+import {
+  NEVER,
+  Subject,
+  count,
+  defer,
+  finalize,
+  firstValueFrom,
+  ignoreElements,
+  map,
+  range,
+  startWith,
+  timer,
+} from 'rxjs'
+import { afterEach, beforeEach, expect, it, vi } from 'vitest'
+import { QUIET, logged, outcomeOf } from './applications.ts'
+
+type Handlers = Record<string, (data: never, context: ClusterContext) => unknown>
+let nodes: ClusterNode[]
+const eventually = (check: () => void) => vi.waitFor(check, { timeout: 30_000, interval: 5 })
+const clientOf = (options = {}) =>
+  new ClusterClient({ node: nodes[0]!, service: 'a', timeoutMs: 50_000, ...options })
+const ask = (pattern: string, client = clientOf()) => firstValueFrom(client.send(pattern, 0))
+
+async function serverOf(pid: number, handlers: Handlers, options = {}) {
+  const server = new ClusterServer({ node: nodes[pid]!, service: 'a', ...options })
+  for (const [pattern, handler] of Object.entries(handlers)) {
+    server.addHandler(pattern, async (data, context) => handler(data as never, context))
+  }
+  await promisify(server.listen).call(server)
+  return server
+}
+
+beforeEach(() => {
+  Logger.overrideLogger(QUIET.logger)
+  logged.length = 0
+  const transport = memoryTransport({ microtask: queueMicrotask })
+  const peers = [0, 1, 2].map((pid) => ({ pid, endpoint: `inproc://nest-${pid}` }))
+  nodes = peers.map(({ pid }) => openNode({ peers }, pid, { transport }))
+})
+afterEach(() => Promise.all(nodes.map((node) => node.close())))
+
+it('balances within a service, and keeps services with the same pattern apart', async () => {
+  for (const pid of [1, 2]) await serverOf(pid, { who: () => pid })
+  await serverOf(1, { who: (_, context) => `b for ${context.getPid()}` }, { service: 'b' })
+  expect([await ask('who'), await ask('who')].toSorted()).toEqual([1, 2])
+  expect(await ask('who', clientOf({ service: 'b' }))).toBe('b for 0')
+})
+
+it('emits to one instance, or to all with fanOut', async () => {
+  const heard: string[] = []
+  for (const pid of [1, 2]) await serverOf(pid, { note: (data) => heard.push(data) })
+  clientOf({ fanOut: true }).emit('note', 'all')
+  await firstValueFrom(clientOf().emit('note', 'one'))
+  await eventually(() => expect(heard.toSorted()).toEqual(['all', 'all', 'one']))
+})
+
+it('delivers a burst of events in order before the client closes', async () => {
+  const heard: number[] = []
+  await serverOf(1, { note: (data) => heard.push(data) })
+  const [client, sent] = [clientOf(), Array.from({ length: 5_000 }, (_, index) => index)]
+  for (const index of sent) client.emit('note', index)
+  await client.close()
+  expect(heard).toEqual(sent)
+})
+
+it('waits for a server that starts later, and names a service that never does', async () => {
+  const early = ask('who')
+  const lost = await outcomeOf(clientOf({ timeoutMs: 20 }).emit('note', 0))
+  expect(lost).toMatchObject([{ error: { code: 'NOT_SERVED' } }])
+  await serverOf(1, { who: () => 1 })
+  expect(await early).toBe(1)
+  expect(logged).toEqual([expect.stringMatching(/an event for a failed: .*nestjs\/a/)])
+})
+
+it('lets a handler run beyond timeoutMs', async () => {
+  await serverOf(0, { who: () => 0, slow: () => firstValueFrom(timer(200)) })
+  await ask('who')
+  expect(await ask('slow', clientOf({ timeoutMs: 50 }))).toBe(0)
+})
+
+it('carries a long synchronous Observable, and stops an endless one', async () => {
+  const endless = () => range(0, Infinity).pipe(map(() => 'x'.repeat(2 ** 20)))
+  await serverOf(1, { long: () => range(0, 300_000), endless })
+  expect(await firstValueFrom(clientOf().send('long', 0).pipe(count()))).toBe(300_000)
+  expect(await outcomeOf(clientOf().send('endless', 0).pipe(ignoreElements()))).toMatchObject([
+    { error: { cause: { code: 'BUFFER_FULL' } } },
+  ])
+})
+
+it('cancels an Observable, and a handler whose promise is pending', async () => {
+  const seen: string[] = []
+  const server = await serverOf(1, {
+    stream: () =>
+      NEVER.pipe(
+        startWith(1),
+        finalize(() => seen.push('torn down')),
+      ),
+    pending: async (_, context) => {
+      call.unsubscribe()
+      await new Promise((resolve) => context.getSignal().addEventListener('abort', resolve))
+      return defer(async () => seen.push('subscribed'))
+    },
+  })
+  server.setOnProcessingEndHook(() => seen.push('ended'))
+  await ask('stream')
+  const call = clientOf().send('pending', 0).subscribe()
+  await eventually(() => expect(seen.toSorted()).toEqual(['ended', 'ended', 'torn down']))
+})
+
+it.each(['send', 'emit'] as const)('drains a running %s, and can listen again', async (method) => {
+  const gate = new Subject<undefined>()
+  const server = await serverOf(1, { who: () => 1, slow: () => firstValueFrom(gate) })
+  const running = outcomeOf(clientOf()[method]('slow', 0))
+  await eventually(() => expect(gate.observed).toBe(true))
+  const other = await serverOf(2, { who: () => 2 })
+  const onClosed = vi.fn()
+  const closed = server.close().then(onClosed)
+  expect(await Promise.all([ask('who'), ask('who'), ask('who')])).toEqual([2, 2, 2])
+  expect(onClosed).not.toHaveBeenCalled()
+  gate.next(undefined)
+  expect((await running).at(-1)).toBe('complete')
+  await Promise.all([closed, other.close()])
+  await promisify(server.listen).call(server)
+  expect(await ask('who')).toBe(1)
+})
+
+it('cancels what still runs after gracePeriod', async () => {
+  const [source, signals] = [new Subject(), [] as AbortSignal[]]
+  const endless = (_: never, context: ClusterContext) => signals.push(context.getSignal()) && source
+  const server = await serverOf(1, { endless }, { gracePeriod: 10 })
+  const running = outcomeOf(clientOf().send('endless', 0))
+  await firstValueFrom(clientOf().emit('endless', 0))
+  await server.close()
+  expect(await running).toMatchObject([{ error: { cause: { code: 'NOT_SERVED' } } }])
+  expect([source.observed, ...signals.map(({ aborted }) => aborted)]).toEqual([false, true, true])
+  expect(logged).toEqual(['a cancels 2 handlers after 10 ms'])
+})
+
+it('fails the calls of a client that closes, which can then be used again', async () => {
+  const client = clientOf()
+  await serverOf(1, { endless: () => NEVER, who: () => 1 })
+  const running = outcomeOf(client.send('endless', 0))
+  await ask('who', client)
+  await client.close()
+  expect(await running).toMatchObject([{ error: { code: 'CLOSED' } }])
+  expect(await ask('who', client)).toBe(1)
+})
+
+it('answers and logs a rejected handler, a result beyond JSON and a malformed request', async () => {
+  await serverOf(1, { big: () => 1n, rejects: () => Promise.reject(new Error('filter')) })
+  for (const pattern of ['big', 'rejects']) {
+    await expect(ask(pattern)).rejects.toEqual({
+      status: 'error',
+      message: 'Internal server error',
+    })
+  }
+  const text = (value: unknown) => typeof value === 'string'
+  const raw = defineStream({ name: 'nestjs/a', request: text, value: text })
+  expect(await outcomeOf(observe(nodes[0]!, 1, raw, '{'))).toMatchObject([
+    { error: { cause: { code: 'REQUEST_INVALID' } } },
+  ])
+  expect(logged.join()).toMatch(/BigInt.*filter.*expected JSON/)
+})
+
+it('names bad options, a service that is served twice, and a closed node', async () => {
+  expect(() => clientOf({ node: undefined })).toThrow(/node/)
+  expect(() => clientOf({ service: '' })).toThrow(/service/)
+  expect(() => clientOf({ port: 3000 })).toThrow(/port/)
+  const service = 'x'.repeat(248)
+  await serverOf(1, { who: () => 1 }, { service })
+  await expect(serverOf(1, {}, { service })).rejects.toThrow(/already served/)
+  expect(await ask('who', clientOf({ service }))).toBe(1)
+  await nodes[0]!.close()
+  await expect(serverOf(0, {})).rejects.toMatchObject({ code: 'CLOSED' })
+  await expect(ask('who')).rejects.toMatchObject({ code: 'CLOSED' })
+})
