@@ -170,7 +170,8 @@ export function createOutboundSession(
     epoch: localNode.endedEpochs.next(to),
     status: 'new',
     nonce: 0,
-    retryAtMs: 0,
+    // Times start as no integers, or V8 would rebuild every session at its first fraction.
+    retryAtMs: -Infinity,
     refusalCount: 0,
     lastRefusal: undefined,
     reportedState: 'connecting',
@@ -200,7 +201,7 @@ export function createOutboundSession(
     rttSequence: 0,
     rttStartMs: 0,
     roundTripMs: undefined,
-    stalledSinceMs: 0,
+    stalledSinceMs: nowMs,
     disconnectedSinceMs: nowMs,
   }
 }

@@ -75,9 +75,9 @@ function writeBatchHeader(head: Buffer, offset: number, batch: OutgoingBatch): v
   head.writeUInt32BE(batch.epoch, offset + 4)
   head.writeUInt32BE(batch.toEpoch, offset + 8)
   head.writeUInt32BE(Math.floor(batch.settled / TWO_32), offset + 12)
-  head.writeUInt32BE(batch.settled % TWO_32, offset + 16)
+  head.writeUInt32BE(batch.settled >>> 0, offset + 16)
   head.writeUInt32BE(Math.floor(batch.first / TWO_32), offset + 20)
-  head.writeUInt32BE(batch.first % TWO_32, offset + 24)
+  head.writeUInt32BE(batch.first >>> 0, offset + 24)
   head.writeUInt32BE(batch.entries.length, offset + 28)
   head.writeUInt32BE(batch.inlineSize, offset + 32)
   head.writeUInt32BE(batch.separateParts, offset + 36)
@@ -91,7 +91,7 @@ function writeAcknowledgement(head: Buffer, offset: number, acknowledges: Acknow
   head.writeUInt32BE(epoch, offset)
   head.writeUInt32BE(toEpoch, offset + 4)
   head.writeUInt32BE(Math.floor(settled / TWO_32), offset + 8)
-  head.writeUInt32BE(settled % TWO_32, offset + 12)
+  head.writeUInt32BE(settled >>> 0, offset + 12)
   return offset + ACKNOWLEDGEMENT_BYTES
 }
 

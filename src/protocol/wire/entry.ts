@@ -15,7 +15,7 @@ import type { SeparateBinaries } from '../../ports/codec.ts'
 import { FEATURE } from './features.ts'
 import { joined, readTable, tableBytes } from './separate-binaries.ts'
 import { decodeHeaders } from './headers.ts'
-import { MalformedFrame, readU32 } from './frame-bytes.ts'
+import { MalformedFrame, readU32, readU64 } from './frame-bytes.ts'
 
 /** The size of the header of an entry without `re`. */
 export const ENTRY_HEADER_BYTES = 13
@@ -76,10 +76,10 @@ export function writeEntryHeader(
   writeU32(memory, start, bodyBytes)
   memory[start + 4] = reFlag | partFlag | headersFlag | (isError ? FLAG_ERROR : 0)
   writeU32(memory, start + 5, Math.floor(msgId / TWO_32))
-  writeU32(memory, start + 9, msgId % TWO_32)
+  writeU32(memory, start + 9, msgId >>> 0)
   if (re !== undefined) {
     writeU32(memory, start + 13, Math.floor(re / TWO_32))
-    writeU32(memory, start + 17, re % TWO_32)
+    writeU32(memory, start + 17, re >>> 0)
   }
   if (headers !== undefined) memory.set(headers, start + headroom(re, undefined))
 }
@@ -288,12 +288,12 @@ export class EntryCursor {
     if (at + ENTRY_HEADER_BYTES > this.#limit) throw new MalformedFrame('truncated entry')
     const length = readU32(head, at)
     const flags = head[at + 4] as number
-    this.msgId = readU32(head, at + 5) * TWO_32 + readU32(head, at + 9)
+    this.msgId = readU64(head, at + 5)
     let start = at + ENTRY_HEADER_BYTES
     this.re = undefined
     if ((flags & FLAG_RE) !== 0) {
       if (at + ENTRY_HEADER_WITH_RE_BYTES > this.#limit) throw new MalformedFrame('truncated entry')
-      this.re = readU32(head, start) * TWO_32 + readU32(head, start + 4)
+      this.re = readU64(head, start)
       start = at + ENTRY_HEADER_WITH_RE_BYTES
     }
     this.isError = (flags & FLAG_ERROR) !== 0
@@ -381,7 +381,7 @@ export function readEntryHeader(entry: EncodedEntry): {
 } {
   const { memory, start } = entry
   const flags = memory[start + 4] as number
-  const msgId = readU32(memory, start + 5) * TWO_32 + readU32(memory, start + 9)
+  const msgId = readU64(memory, start + 5)
   const re = (flags & FLAG_RE) === 0 ? undefined : readRe(memory, start)
   const headersAt = start + fixedBytes(flags)
   const headers =
@@ -398,5 +398,5 @@ export function isErrorReply({ memory, start }: EncodedEntry): boolean {
 }
 
 function readRe(memory: Uint8Array, start: number): MsgId {
-  return readU32(memory, start + 13) * TWO_32 + readU32(memory, start + 17)
+  return readU64(memory, start + 13)
 }

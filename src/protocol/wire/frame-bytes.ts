@@ -45,7 +45,7 @@ export class FrameWriter {
 
   /** Writes an integer from 0 to 2⁵³ − 1 in eight bytes. */
   u64(value: number): this {
-    return this.u32(Math.floor(value / TWO_32)).u32(value % TWO_32)
+    return this.u32(Math.floor(value / TWO_32)).u32(value >>> 0)
   }
 
   /** Writes the byte count as u16, then UTF-8. */
@@ -121,7 +121,7 @@ export class FrameReader {
   }
 
   u64(): number {
-    const value = this.u32() * TWO_32 + this.u32()
+    const value = joinWords(this.u32(), this.u32())
     if (!Number.isSafeInteger(value))
       throw new MalformedFrame(`number over 2^53 - 1 at byte ${this.offset - 8}`)
     return value
@@ -173,4 +173,14 @@ export function readU32(bytes: Uint8Array, at: number): number {
   const low =
     ((bytes[at + 1] as number) << 16) | ((bytes[at + 2] as number) << 8) | (bytes[at + 3] as number)
   return (bytes[at] as number) * 2 ** 24 + low
+}
+
+/** Reads a big-endian u64, which is exact up to 2^53. */
+export function readU64(bytes: Uint8Array, at: number): number {
+  return joinWords(readU32(bytes, at), readU32(bytes, at + 4))
+}
+
+/** V8 boxes the product even if it is small, and with it every field that gets the number. */
+function joinWords(high: number, low: number): number {
+  return high === 0 ? low : high * TWO_32 + low
 }
