@@ -21,12 +21,12 @@ const run = (node: ClusterNode) => {
 
 // The first one that has it is closed after three steps, and another one begins anew.
 const steps = merge(...nodes.map(run)).pipe(
+  take(5),
   tap(({ pid, step }) => console.log(`node ${pid}: step ${step}`)),
   concatMap((done, index) => {
     const owner = nodes.find((node) => node.pid === done.pid)
     return index === 2 ? from(owner?.close() ?? []).pipe(map(() => done)) : [done]
   }),
-  take(5),
 )
 await lastValueFrom(steps)
 await Promise.all(nodes.map((node) => node.close()))

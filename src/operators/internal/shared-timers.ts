@@ -9,7 +9,6 @@ export interface TimeoutObserver {
 }
 
 interface Timer {
-  readonly scheduler: SchedulerLike
   readonly startMs: number
   readonly delayMs: number
   readonly timeouts: Timeout[]
@@ -17,7 +16,9 @@ interface Timer {
   action: Subscription | undefined
 }
 
-/** A virtual clock may stand still for any number of requests. */
+/** Virtual clocks start at 0. Under them each request has its own timer, as traces show it. */
+const WALL_CLOCK_MS_MIN = 10 ** 12
+/** A fake clock may stand still for any number of requests. */
 const TIMEOUTS_MAX = 256
 
 /** The timers of one mailbox. */
@@ -26,15 +27,15 @@ export class SharedTimers {
 
   start(scheduler: SchedulerLike, delayMs: number, observer: TimeoutObserver): Unsubscribable {
     // The clock of RxJS has whole milliseconds, and fake timers advance it.
-    const startMs = (scheduler === defaultScheduler ? asyncScheduler : scheduler).now()
+    const startMs = scheduler === defaultScheduler ? asyncScheduler.now() : 0
+    if (startMs < WALL_CLOCK_MS_MIN)
+      return scheduleAfter(scheduler, () => observer.onTimeout(), delayMs)
     const latest = this.#latest
-    const isSame =
-      latest?.startMs === startMs && latest.delayMs === delayMs && latest.scheduler === scheduler
+    const isSame = latest?.startMs === startMs && latest.delayMs === delayMs
     if (isSame && latest.pending > 0 && latest.timeouts.length < TIMEOUTS_MAX) {
       return new Timeout(latest, observer)
     }
     const timer: Timer = {
-      scheduler,
       startMs,
       delayMs,
       timeouts: [],
