@@ -42,6 +42,7 @@ const NAMES = [
   'simulation/explore',
   'simulation/planted',
   'resources/plot',
+  'runner/compare',
 ]
 
 const benchmarks = new Map()

@@ -20,7 +20,7 @@ interface Total {
 const NOTHING_WRONG = { attacks: 1, crashed: 0, accepted: 0, honestLost: 0 }
 
 async function attack(...args: string[]): Promise<{ code: number | null; total: Total }> {
-  const short = ['--seconds', '3', '--no-control', '--json']
+  const short = ['--seconds', '6', '--no-control', '--json']
   const { code, out } = await start(['attacks', ...args, ...short]).ended
   return { code, total: JSON.parse(out.trim().split('\n').at(-1) ?? '') as Total }
 }

@@ -22,11 +22,11 @@ describe('the harness', { concurrent: true, timeout: 60_000 }, () => {
       '--messages',
       '1000',
       '--limit',
-      '5',
+      '12',
     )
     expect(result['ok']).toBe(false)
     expect(String(problems)).toMatch(
-      /not finished after 5 s\nsender: \{"sent":\d+.*\nreceiver: \{"sent":0,/,
+      /not finished after 12 s\nsender: \{"sent":\d+.*\nreceiver: \{"sent":0,/,
     )
   })
 

@@ -6,8 +6,8 @@ import { DELIVERY_BUGS } from '../scenarios/delivery/planted-bugs.ts'
 import { FLOW_BUGS } from '../scenarios/flow/planted-bugs.ts'
 
 it('each planted bug replaces a text that its source file has once', () => {
-  const edits = [...PLANTED_BUGS, ...STORE_BUGS, ...DELIVERY_BUGS, ...FLOW_BUGS].flatMap(
-    (bug) => bug.edits,
+  const edits = [PLANTED_BUGS, STORE_BUGS, DELIVERY_BUGS, FLOW_BUGS].flatMap((bugs) =>
+    Object.values(bugs).flat(),
   )
   const stale = edits.filter(
     ([name, find]) =>
