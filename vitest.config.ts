@@ -41,6 +41,7 @@ export default defineConfig({
       { find: /^rx-cluster$/, replacement: source('./src/index.ts') },
       { find: /^rx-cluster\/nestjs$/, replacement: source('./src/nestjs.ts') },
       { find: /^rx-cluster\/otel$/, replacement: source('./src/otel.ts') },
+      { find: /^rx-cluster\/dashboard$/, replacement: source('./src/dashboard.ts') },
       { find: /^rx-cluster\/discovery$/, replacement: source('./src/discovery.ts') },
       { find: /^rx-cluster\/raft$/, replacement: source('./src/raft.ts') },
       { find: /^rx-cluster\/testing$/, replacement: source('./src/testing.ts') },

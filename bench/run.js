@@ -26,6 +26,7 @@ const NAMES = [
   'deployed/deployed',
   'streams/streams',
   'streams/nestjs',
+  'dashboard/dashboard',
   'resources/scale',
   'resources/memory',
   'resources/paused',

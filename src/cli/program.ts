@@ -16,6 +16,7 @@ const COMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
   check: async () => (await import('./check.ts')).checkCommand(),
   keygen: async () => (await import('./keygen.ts')).keygenCommand(),
   store: async () => (await import('./store.ts')).storeCommand(),
+  dashboard: async () => (await import('./dashboard.ts')).dashboardCommand(),
   show: async () => (await import('./show.ts')).showCommand(),
   completion: async () => (await import('./completion.ts')).completionCommand(),
   replay: async () => (await import('./show.ts')).formerReplayCommand(),

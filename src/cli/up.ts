@@ -25,6 +25,7 @@ import { firstValueFrom, type Subscription } from 'rxjs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { formatInteger, integerParser } from './numbers.ts'
 import { renderRecording } from '../recording/recording-text.ts'
+import { serveDashboard } from '../dashboard/serve-dashboard.ts'
 import { readLines } from '../backup/read-lines.ts'
 
 /** Reading pauses while this many envelopes are queued for one peer. */
@@ -59,6 +60,8 @@ interface UpOptions extends DiscoveryOptions {
   readonly json?: boolean
   readonly insecure?: boolean
   readonly record?: string
+  readonly dashboard?: boolean
+  readonly dashboardPayloads?: boolean
   readonly stay?: boolean
   readonly metrics?: MetricsAddress
 }
@@ -78,6 +81,8 @@ export function upCommand(): Command {
       'serve /metrics, /livez and /readyz over HTTP',
       parseMetricsAddress,
     )
+    .option('--dashboard', 'let "rx-cluster dashboard" watch this node')
+    .option('--dashboard-payloads', 'the same, including its messages and a recording')
     .option('--insecure', 'allow connections to and from other machines, without keys')
     .option(
       '--record <file>',
@@ -93,7 +98,7 @@ async function up(
   pidArgument: number | undefined,
   options: UpOptions,
 ): Promise<void> {
-  const { json, insecure, record, stay = false, key, secret } = options
+  const { json, insecure, record, stay = false, key, secret, dashboardPayloads: payloads } = options
   const { config, pid } = nodeOf(path, pidArgument, options)
   checkSecrets(options)
   if (record !== undefined) await requireDirectory(dirname(record))
@@ -102,8 +107,10 @@ async function up(
     ...(isFoundBySeeds(options) ? { admit: admitHolders } : {}),
     secretKeyFile: key,
     clusterSecretFile: secret,
-    ...(record === undefined ? {} : { recordEvents: RECORDED_EVENTS }),
+    ...(record === undefined && payloads !== true ? {} : { recordEvents: RECORDED_EVENTS }),
   })
+  // Completes when the node closes.
+  if (options.dashboard ?? payloads) serveDashboard(node, { payloads }).subscribe()
   // Before anything else runs that would have to be stopped where the port is taken.
   const server = options.metrics && (await serveMetrics(node, options.metrics))
   const format = json === true ? JSON_LINES : COLORED

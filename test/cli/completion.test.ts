@@ -43,9 +43,10 @@ describe('completion', () => {
     const { code, out } = await command('completion', 'bash')
     expect(code).toBe(0)
     const lines = ['rx-cluster ke', 'rx-cluster store m', 'rx-cluster store get a.json --ti']
+    lines.push('rx-cluster dashboard a.json --po')
     const paths = ['rx-cluster check ', 'rx-cluster up a.json 1 --key ']
     expect(offeredByBash(out, [...lines, 'rx-cluster completion ', ...paths, ''])).toEqual([
-      ...['keygen', 'members member', '--timeout', 'bash zsh fish', '', ''],
+      ...['keygen', 'members member', '--timeout', '--port', 'bash zsh fish', '', ''],
       'complete -o default -F _rx_cluster rx-cluster',
     ])
   })

@@ -50,6 +50,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   store: { rank: 6, packages: ['rxjs'] },
   node: { rank: 6, packages: ['rxjs'] },
   backup: { rank: 7, packages: ['rxjs', 'node:*'] },
+  dashboard: { rank: 7, packages: ['rxjs', 'node:util'] },
   observability: { rank: 7, packages: ['rxjs'] },
   nestjs: {
     rank: 8,
@@ -79,6 +80,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
 
 /** The files at the top of `src`: they only re-export. */
 const ENTRY_FILES = new Set([
+  'src/dashboard.ts',
   'src/discovery.ts',
   'src/index.ts',
   'src/nestjs.ts',

@@ -69,6 +69,8 @@ describe('the tarball', () => {
       const name = path.replace(/^src/, 'dist').replace(/\.ts$/, '')
       return [`${name}.d.ts`, `${name}.js`]
     })
+    const page = ['LICENSES.txt', 'icon.svg', 'index.html', 'page.css', 'page.js']
+    built.push(...page.map((name) => `dist/cli/dashboard/page/${name}`))
     expect(packed.filter((path) => path.startsWith('dist/')).toSorted()).toEqual(built.toSorted())
   })
 

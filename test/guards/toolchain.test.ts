@@ -14,6 +14,10 @@ function run(tool: string, ...args: string[]): Promise<string> {
 }
 
 describe('the toolchain', () => {
+  it('tsc accepts the page of the dashboard', async () => {
+    expect(await run('tsc', '-p', 'dashboard')).toBe('')
+  })
+
   it('tsc accepts src, test and examples', { timeout: 60_000 }, async () => {
     expect(await run('tsc', '-p', 'tsconfig.json')).toBe('')
   })

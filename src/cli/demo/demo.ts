@@ -4,7 +4,7 @@ import { EXIT, EXIT_HELP } from '../exit-codes.ts'
 import { formatInteger, integerParser } from '../numbers.ts'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { ClusterError } from '../../model/cluster-error.ts'
-import { Command } from 'commander'
+import { Command, Option } from 'commander'
 import { join } from 'node:path'
 import { localConfig } from './local-config.ts'
 import { paint } from '../colors.ts'
@@ -28,6 +28,7 @@ between the others. What the killed process had received last may be a dead lett
 
 Examples:
   rx-cluster demo
+  rx-cluster demo --dashboard
   rx-cluster demo --peers 10 --messages 1000 --json
 
 With --json, progress goes to stderr and stdout is one JSON object with the fields
@@ -40,6 +41,7 @@ interface DemoOptions {
   readonly peers: number
   readonly messages: number
   readonly kill: boolean
+  readonly dashboard?: boolean
   readonly json?: boolean
 }
 
@@ -53,12 +55,21 @@ export function demoCommand(): Command {
     .option('--messages <count>', 'broadcasts per process', integerParser(1, MESSAGES_MAX), 20_000)
     .option('--no-kill', 'kill no process')
     .option('--json', 'print the result as one JSON object')
+    .addOption(
+      new Option('--dashboard', 'run until ^C, and show the cluster in a browser').conflicts([
+        'json',
+        'messages',
+      ]),
+    )
     .addHelpText('after', HELP)
     .action(demo)
 }
 
 async function demo(options: DemoOptions): Promise<void> {
   const { peers, messages, json = false } = options
+  if (options.dashboard === true) {
+    return (await import('./dashboard-demo.ts')).dashboardDemo(peers, options.kill)
+  }
   const out = json ? process.stderr : process.stdout
   const print = (...lines: readonly string[]): void => {
     for (const line of lines) out.write(`${line}\n`)

@@ -5,15 +5,23 @@ import { once } from 'node:events'
 /**
  * Returns a config with the pids 1 to `count`, each on a port that is free now. Another process may
  * take a port before the node binds it: then try again with another config.
+ *
+ * @param clients the number of occasional clients, which take the following pids
  */
-export async function localConfig(count: number): Promise<object> {
+export async function localConfig(count: number, clients = 0): Promise<object> {
   // All ports are held at once, so that no two nodes get the same.
-  const servers = Array.from({ length: count }, () => createServer().listen(0, '127.0.0.1'))
+  const servers = Array.from({ length: count + clients }, () =>
+    createServer().listen(0, '127.0.0.1'),
+  )
   await Promise.all(servers.map((server) => once(server, 'listening')))
   const ports = servers.map((server) => (server.address() as AddressInfo).port)
   await Promise.all(servers.map((server) => once(server.close(), 'close')))
   return {
     cluster: 'demo',
-    peers: ports.map((port, index) => ({ pid: index + 1, endpoint: `tcp://127.0.0.1:${port}` })),
+    peers: ports.map((port, index) => ({
+      pid: index + 1,
+      endpoint: `tcp://127.0.0.1:${port}`,
+      ...(index >= count && { occasional: true }),
+    })),
   }
 }

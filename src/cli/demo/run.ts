@@ -284,7 +284,8 @@ export function victimOf(peers: number): number {
   return Math.ceil((peers + 1) / 2)
 }
 
-async function killChild(child: ChildProcess): Promise<void> {
+/** Kills a process, and waits until it has exited. */
+export async function killChild(child: ChildProcess): Promise<void> {
   if (child.exitCode !== null || child.signalCode !== null) return
   const exited = once(child, 'exit')
   child.kill('SIGKILL')

@@ -100,7 +100,10 @@ export function replayRecording(
     const { atMs, from, incarnation } = event
     return `${atMs} ${from} ${incarnation} ${event.msgId} ${messageKey(event)}`
   })
-  const sends = compareSends(events, world.trace)
+  const sends = compareSends(
+    withoutOffers(recording, events),
+    withoutOffers(recording, world.trace),
+  )
   const lists = [inbox.missing, inbox.added, sends.missing, sends.added]
   return { trace: world.trace, same: lists.every(({ length }) => length === 0), inbox, sends }
 }
@@ -123,6 +126,16 @@ function configOf(recording: Recording): NodeConfig {
     members: new Map(allPeersIn(recording).map(toMember)),
     insecure: true,
   }
+}
+
+/** Drops the copies of broadcasts for occasional clients: a dashboard, for one, gets none. */
+function withoutOffers(recording: Recording, events: readonly NodeTraceEvent[]): SentEvent[] {
+  const clients = new Set(
+    allPeersIn(recording).flatMap((peer) => (peer.occasional ? peer.pid : [])),
+  )
+  const sent = events.filter(isSent)
+  const toMembers = new Set(sent.flatMap(({ to, msgId }) => (clients.has(to) ? [] : msgId)))
+  return sent.filter(({ to, msgId }) => !clients.has(to) || !toMembers.has(msgId))
 }
 
 /** Compares per receiver: the order of sends to different peers does not matter. */

@@ -1,0 +1,35 @@
+/** Saves a node's recording, alone or inside a test. */
+import type { VNode } from 'preact'
+import { useState } from 'preact/hooks'
+import type { NodeView } from '../src/cli/dashboard/view.ts'
+
+export function Downloads({ node: { pid, status } }: { readonly node: NodeView }): VNode | null {
+  const [note, setNote] = useState('')
+  if (status === undefined) return null
+  if (!status.allowsPayloads) return <span class="muted">Payloads and downloads are off</span>
+  if (!status.isRecording)
+    return <span class="muted">Set recordEvents to download a recording</span>
+  const start = (path: string, extension: string): void => {
+    setNote('Downloading…')
+    download(`${path}?node=${pid}`, `node-${pid}.${extension}`).then(
+      () => setNote(''),
+      (error: Error) => setNote(`The download failed: ${error.message}`),
+    )
+  }
+  return (
+    <>
+      <button onClick={() => start('recording', 'jsonl')}>Download recording</button>
+      <button onClick={() => start('test', 'test.mjs')}>Download test</button>
+      {note && <span role="status">{note}</span>}
+    </>
+  )
+}
+
+/** Not a plain link, which would hide why a node has refused. */
+async function download(path: string, name: string): Promise<void> {
+  const response = await fetch(path)
+  if (!response.ok) throw new Error(await response.text())
+  const href = URL.createObjectURL(await response.blob())
+  Object.assign(document.createElement('a'), { href, download: name }).click()
+  URL.revokeObjectURL(href)
+}

@@ -1,0 +1,89 @@
+/** Who sees whom. */
+import type { VNode } from 'preact'
+import { useMemo } from 'preact/hooks'
+import type { NodeView } from '../src/cli/dashboard/view.ts'
+import { type Cell, type LinkKind, hasFailed } from './model.ts'
+import { Panel } from './parts.tsx'
+
+const WIDTH_PX = 600
+const LABELLED_MAX = 20
+const CUTS_MAX = 100
+const LEGEND: readonly (readonly [LinkKind, string])[] = [
+  ['up', 'Up'],
+  ['down', 'Down'],
+  ['one-way', 'Down one way'],
+  ['connecting', 'Connecting'],
+  ['idle', 'Idle'],
+  ['unknown', 'No report'],
+]
+
+interface LinksProps {
+  readonly nodes: readonly NodeView[]
+  readonly matrix: readonly (readonly Cell[])[]
+}
+
+export function Links({ nodes, matrix }: LinksProps): VNode {
+  const isDense = nodes.length > LABELLED_MAX
+  const size = Math.max(
+    3,
+    Math.min(nodes.length < 5 ? 42 : 32, Math.floor(WIDTH_PX / nodes.length)),
+  )
+  const step = isDense ? 5 * Math.ceil(8 / size) : 1
+  const label = ({ pid, state }: NodeView, index: number, scope: 'col' | 'row'): VNode => (
+    <th scope={scope} aria-label={`Node ${pid}`} class={hasFailed(state) ? 'bad' : 'muted'}>
+      {(index === 0 || (index + 1) % step === 0) && <span>{pid}</span>}
+    </th>
+  )
+  const cuts = matrix.flat().filter(({ isCut }) => isCut)
+  cuts.sort((a, b) => Number(b.kind === 'one-way') - Number(a.kind === 'one-way'))
+  return (
+    <Panel title="Links" note="How each row sees each column">
+      <div class={isDense ? 'links dense' : 'links'}>
+        <table class="matrix" style={{ '--cell': `${size}px` }}>
+          <tbody>
+            <tr>
+              <td />
+              {nodes.map((node, index) => label(node, index, 'col'))}
+            </tr>
+            {nodes.map((node, index) => (
+              <tr key={node.pid}>
+                {label(node, index, 'row')}
+                <Cells cells={matrix[index] ?? []} />
+              </tr>
+            ))}
+          </tbody>
+        </table>
+        <ul class="legend">
+          {LEGEND.map(([kind, name]) => (
+            <li>
+              <i class={`cell ${kind}`} />
+              {name}
+            </li>
+          ))}
+        </ul>
+      </div>
+      {cuts.length > 0 && (
+        <ul class="cuts" tabIndex={0} aria-label="Failed links">
+          {cuts.slice(0, CUTS_MAX).map(({ kind, text }) => (
+            <li class={kind === 'down' ? 'bad' : 'warn'}>{text}</li>
+          ))}
+          {cuts.length > CUTS_MAX && <li>and {cuts.length - CUTS_MAX} more</li>}
+        </ul>
+      )}
+    </Panel>
+  )
+}
+
+/** A row is rendered only when it changes: 100 nodes have 10,000 cells. */
+function Cells({ cells }: { readonly cells: readonly Cell[] }): VNode {
+  return useMemo(
+    () => (
+      <>
+        {cells.map(({ kind, text }) => (
+          <td class={`cell ${kind}`} title={text} />
+        ))}
+      </>
+    ),
+    [cells.map(({ text }) => text).join()],
+  )
+}

@@ -1,0 +1,171 @@
+/** The live messages of the chosen node. */
+import type { VNode } from 'preact'
+import { useEffect, useState } from 'preact/hooks'
+import type { Marble, MarbleBatch, NodeView } from '../src/cli/dashboard/view.ts'
+import { isGroupChannel } from '../src/model/channel.ts'
+import { Downloads } from './downloads.tsx'
+import { clock, plural } from './format.ts'
+import { Lane, WINDOW_MS, titleOf } from './lanes.tsx'
+import { groupBy } from './model.ts'
+import { Panel } from './parts.tsx'
+
+const LANES_MAX = 8
+
+interface MessagesProps {
+  readonly node: NodeView
+  readonly source: EventSource
+}
+
+export function Messages({ node, source }: MessagesProps): VNode {
+  const live = useMarbles(source)
+  const [paused, setPaused] = useState<MarbleBatch | undefined>(undefined)
+  const [selected, setSelected] = useState<Marble | undefined>(undefined)
+  const [showsGroups, setShowsGroups] = useState(false)
+  const [page, setPage] = useState(0)
+  const shown = paused ?? live
+  const marbles = shown.marbles.filter(({ channel }) => showsGroups || !isGroupChannel(channel))
+  const lanes = groupBy(marbles, ({ peer }) => peer)
+  const links = new Map(node.status?.links.map((link) => [link[0], link]))
+  const peers = [...new Set([...links.keys(), ...lanes.keys()])].sort((a, b) => a - b)
+  if (peers.length > LANES_MAX) peers.sort((a, b) => Number(lanes.has(b)) - Number(lanes.has(a)))
+  const first = page * LANES_MAX < peers.length ? page * LANES_MAX : 0
+  const end = Math.min(first + LANES_MAX, peers.length)
+  const select = (marble: Marble): void => {
+    setPaused(shown)
+    setSelected(marble)
+  }
+  const problem = node.status === undefined ? `Node ${node.pid}: ${node.state}` : live.problem
+  const tools = (
+    <>
+      <label>
+        <input
+          type="checkbox"
+          checked={showsGroups}
+          onChange={() => setShowsGroups(!showsGroups)}
+        />
+        Raft and store traffic
+      </label>
+      <button class={paused && 'active'} onClick={() => setPaused(paused ? undefined : live)}>
+        {paused ? 'Resume' : 'Pause'}
+      </button>
+      <Downloads node={node} />
+    </>
+  )
+  return (
+    <Panel
+      title={`Messages of node ${node.pid}`}
+      note="Sampled: busy lanes show only a few"
+      tools={tools}
+    >
+      <div class="messages">
+        <div onKeyDown={({ key }) => key === 'Escape' && setPaused(undefined)}>
+          {problem && <p class="empty">{problem}</p>}
+          {peers.slice(first, end).map((peer) => (
+            <Lane
+              key={peer}
+              peer={peer}
+              link={links.get(peer)}
+              marbles={lanes.get(peer) ?? []}
+              nowMs={shown.atMs}
+              selected={selected}
+              select={select}
+            />
+          ))}
+          <div class="axis muted">
+            <span>−{WINDOW_MS / 1_000} s</span>
+            <ul class="legend">
+              <li>
+                <i class="marble sent" />
+                Sent
+              </li>
+              <li>
+                <i class="marble received" />
+                Received
+              </li>
+              <li>
+                <i class="marble reply" />
+                Reply
+              </li>
+              <li>
+                <i class="marble dead" />
+                Dead letter
+              </li>
+            </ul>
+            <span>{paused ? clock(paused.atMs) : 'now'}</span>
+          </div>
+          {peers.length > LANES_MAX && (
+            <p class="tools">
+              <button disabled={first === 0} onClick={() => setPage(page - 1)}>
+                Previous
+              </button>
+              <button
+                disabled={end === peers.length}
+                onClick={() => setPage(first / LANES_MAX + 1)}
+              >
+                Next
+              </button>
+              <span class="muted">
+                {first + 1}–{end} of {peers.length} peers, active ones first
+              </span>
+            </p>
+          )}
+        </div>
+        <aside aria-label="Selected message" aria-live="polite" tabIndex={0}>
+          {selected ? (
+            <Message marble={selected} />
+          ) : (
+            <p class="empty">
+              Click a marble to see its message, or Tab to a lane and use ← and →.
+            </p>
+          )}
+        </aside>
+      </div>
+    </Panel>
+  )
+}
+
+/** Returns the marbles that are within the window, oldest first. */
+function useMarbles(source: EventSource): MarbleBatch {
+  const [all, setAll] = useState<MarbleBatch>({ atMs: 0, marbles: [] })
+  useEffect(() => {
+    const add = ({ data }: MessageEvent<string>): void => {
+      const batch = JSON.parse(data) as MarbleBatch
+      setAll(({ marbles }) => {
+        const kept = [...marbles, ...batch.marbles].filter(
+          ({ atMs }) => atMs > batch.atMs - WINDOW_MS,
+        )
+        return { ...batch, marbles: kept.sort((a, b) => a.atMs - b.atMs) }
+      })
+    }
+    source.addEventListener('marbles', add)
+    return () => source.removeEventListener('marbles', add)
+  }, [source])
+  return all
+}
+
+function Message({ marble }: { readonly marble: Marble }): VNode {
+  const { atMs, msgId, re, channel, bytes, headers, text, reason } = marble
+  const facts = [
+    clock(atMs),
+    channel,
+    `msgId ${msgId}`,
+    re !== undefined && `re ${re}`,
+    bytes && plural(bytes, 'byte'),
+  ]
+  const absence =
+    bytes === undefined
+      ? 'This node does not allow payloads. To see them, pass { payloads: true } to serveDashboard, or --dashboard-payloads to up.'
+      : 'This message is too large to sample.'
+  return (
+    <>
+      <h3>{titleOf(marble)}</h3>
+      <p class="muted">{facts.filter(Boolean).join(' · ')}</p>
+      {Object.entries(headers ?? {}).map(([name, value]) => (
+        <pre class="muted">
+          {name}: {value}
+        </pre>
+      ))}
+      {text === undefined ? <p>{reason ?? absence}</p> : <pre>{text}</pre>}
+    </>
+  )
+}

@@ -1,0 +1,80 @@
+/** Keeps the latest reports of all nodes, and a short history. */
+import { type Observable, Subject, ignoreElements, interval, merge, tap } from 'rxjs'
+import { STATUS_MS } from '../../dashboard/protocol.ts'
+import { regularPids } from '../../model/peer.ts'
+import type { Pid } from '../../model/pid.ts'
+import type { ClusterNode } from '../../node/cluster-node.ts'
+import type { ClusterView, DeadLetterView, Measures, NodeView, Point } from './view.ts'
+import { roundTrips, watchNode } from './watch-node.ts'
+
+const POINTS_MAX = 180
+const DEAD_LETTERS_MAX = 50
+
+/** The state that all browsers share. */
+export class ClusterWatch {
+  readonly pids: readonly Pid[]
+  /** Emits once a second while `run` is subscribed to. */
+  readonly ticks = new Subject<void>()
+  readonly #client: ClusterNode
+  readonly #nodes = new Map<Pid, NodeView>()
+  readonly #histories = new Map<Pid | 'all', readonly Point[]>()
+  readonly #deadLetters: DeadLetterView[] = []
+  #lastId = 0
+
+  constructor(client: ClusterNode) {
+    this.#client = client
+    this.pids = regularPids(client.peers.value).sort((a, b) => a - b)
+  }
+
+  /** Watches while it is subscribed to, and emits every report. */
+  run(): Observable<NodeView> {
+    const reports = merge(...this.pids.map((pid) => watchNode(this.#client, pid)))
+    const ticks = interval(STATUS_MS).pipe(tap(() => this.#tick()))
+    return merge(reports.pipe(tap((node) => this.#update(node))), ticks.pipe(ignoreElements()))
+  }
+
+  view(chosen: Pid): ClusterView {
+    const nodes = new Map(this.#nodes)
+    const problem = "add it to the dashboard's config to watch it"
+    for (const [pid] of [...this.#nodes.values()].flatMap(({ status }) => status?.links ?? [])) {
+      if (!nodes.has(pid)) nodes.set(pid, { pid, state: 'not in config', problem })
+    }
+    return {
+      name: this.#client.cluster,
+      nodes: [...nodes.values()].sort((a, b) => a.pid - b.pid),
+      deadLetters: this.#deadLetters,
+      history: this.#histories.get('all') ?? [],
+      chosen,
+      chosenHistory: this.#histories.get(chosen) ?? [],
+    }
+  }
+
+  #update(node: NodeView): void {
+    const { pid, status } = node
+    this.#nodes.set(pid, status ? { ...node, status: { ...status, deadLetters: [] } } : node)
+    for (const sample of status?.deadLetters ?? []) {
+      this.#deadLetters.unshift({ ...sample, id: ++this.#lastId, atMs: Date.now(), from: pid })
+    }
+    this.#deadLetters.splice(DEAD_LETTERS_MAX)
+  }
+
+  #tick(): void {
+    const atMs = Date.now()
+    const add = (key: Pid | 'all', measures: Measures | undefined): void => {
+      const points = [...(this.#histories.get(key) ?? []), { atMs, ...measures }]
+      this.#histories.set(key, points.slice(-POINTS_MAX))
+    }
+    for (const { pid, measures } of this.#nodes.values()) add(pid, measures)
+    add('all', totalOf([...this.#nodes.values()]))
+    this.ticks.next()
+  }
+}
+
+function totalOf(nodes: readonly NodeView[]): Measures | undefined {
+  const all = nodes.flatMap(({ measures }) => measures ?? [])
+  if (all.length === 0) return undefined
+  const total = (key: 'sent' | 'received' | 'inFlight'): number =>
+    all.reduce((sum, one) => sum + one[key], 0)
+  const times = roundTrips(nodes.flatMap(({ status }) => status ?? []))
+  return { sent: total('sent'), received: total('received'), inFlight: total('inFlight'), ...times }
+}

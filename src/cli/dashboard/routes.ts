@@ -1,0 +1,67 @@
+/** The page, its live data and its downloads. */
+import { readFileSync } from 'node:fs'
+import type { ServerResponse } from 'node:http'
+import { fromEvent, map, merge, startWith, takeUntil, toArray } from 'rxjs'
+import { messageOf } from '../../base/thrown-text.ts'
+import { RECORDING } from '../../dashboard/protocol.ts'
+import { observe } from '../../flow/observe.ts'
+import type { Pid } from '../../model/pid.ts'
+import type { ClusterNode } from '../../node/cluster-node.ts'
+import type { ClusterWatch } from './cluster-watch.ts'
+import { type Route, sendEvents, sendText } from './http-server.ts'
+import { marblesOf } from './marbles.ts'
+import { replayTest } from './replay-test.ts'
+
+/** What `dashboard/build.js` writes. */
+const FILES = {
+  'index.html': 'text/html',
+  'page.js': 'text/javascript',
+  'page.css': 'text/css',
+  'icon.svg': 'image/svg+xml',
+  'LICENSES.txt': 'text/plain',
+}
+
+/** Reads the page, and returns the handler of all paths. `?node=` defaults to the lowest pid. */
+export function dashboardRoutes(client: ClusterNode, watch: ClusterWatch): Route {
+  const files = new Map(
+    Object.entries(FILES).map(([name, type]) => {
+      return [name, { type, body: readFileSync(new URL(`page/${name}`, import.meta.url)) }]
+    }),
+  )
+  const lanes = new Map(watch.pids.map((pid) => [pid, marblesOf(client, pid)]))
+  return (path, query, response) => {
+    const file = files.get(path || 'index.html')
+    const pid = Number(query.get('node') ?? watch.pids[0])
+    const marbles = lanes.get(pid)
+    if (file !== undefined) {
+      response.writeHead(200, { 'content-type': `${file.type}; charset=utf-8` }).end(file.body)
+    } else if (marbles === undefined) sendText(response, 404, 'The config has no such node.')
+    else if (path === 'events') {
+      const views = watch.ticks.pipe(
+        startWith(undefined),
+        map(() => ['cluster', watch.view(pid)] as const),
+      )
+      sendEvents(response, merge(views, marbles.pipe(map((one) => ['marbles', one] as const))))
+    } else if (path === 'recording') sendRecording(client, pid, response, (text) => text)
+    else if (path === 'test') sendRecording(client, pid, response, replayTest)
+    else sendText(response, 404, 'There is no such page.')
+  }
+}
+
+function sendRecording(
+  client: ClusterNode,
+  pid: Pid,
+  response: ServerResponse,
+  convert: (recording: string) => string,
+): void {
+  observe(client, pid, RECORDING, null, { timeoutMs: 30_000 })
+    .pipe(
+      toArray(),
+      map((parts) => convert(Buffer.concat(parts).toString())),
+      takeUntil(fromEvent(response, 'close')),
+    )
+    .subscribe({
+      next: (text) => response.setHeader('content-type', 'application/octet-stream').end(text),
+      error: (error: unknown) => sendText(response, 502, messageOf(error)),
+    })
+}

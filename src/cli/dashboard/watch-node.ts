@@ -1,0 +1,72 @@
+/** Follows one node through restarts, and names why it cannot be watched. */
+import {
+  type Observable,
+  catchError,
+  distinctUntilChanged,
+  map,
+  of,
+  repeat,
+  scan,
+  startWith,
+  switchMap,
+} from 'rxjs'
+import { messageOf, textProperty } from '../../base/thrown-text.ts'
+import { type NodeStatus, STATUS } from '../../dashboard/protocol.ts'
+import { observe } from '../../flow/observe.ts'
+import { ClusterError } from '../../model/cluster-error.ts'
+import type { Pid } from '../../model/pid.ts'
+import type { ClusterNode } from '../../node/cluster-node.ts'
+import type { Measures, NodeView } from './view.ts'
+
+const RETRY_MS = 3_000
+
+/** Emits at each status and each change of the link. Never errors. */
+export function watchNode(client: ClusterNode, pid: Pid): Observable<NodeView> {
+  const connecting: NodeView = { pid, state: 'connecting' }
+  const reports = observe(client, pid, STATUS, null).pipe(
+    scan(({ status: before }: NodeView, status): NodeView => {
+      return { pid, state: 'up', status, measures: before && measure(before, status) }
+    }, connecting),
+    catchError((error: unknown) => of({ pid, ...explain(error) })),
+    repeat({ delay: RETRY_MS }),
+    startWith(connecting),
+  )
+  return client.links.pipe(
+    startWith(client.links.value),
+    map((links) => links.get(pid)),
+    distinctUntilChanged((a, b) => a?.state === b?.state && a?.reason === b?.reason),
+    switchMap((link) => {
+      if (link?.state === 'up' || link?.state === 'idle') return reports
+      return of({ pid, state: link?.state ?? 'connecting', problem: link?.reason })
+    }),
+  )
+}
+
+/** Returns the median and the longest round trip of some nodes' links. */
+export function roundTrips(
+  statuses: readonly NodeStatus[],
+): Pick<Measures, 'medianMs' | 'slowestMs'> {
+  const times = statuses.flatMap(({ links }) => links.flatMap(([, , , ms]) => ms ?? []))
+  times.sort((a, b) => a - b)
+  return { medianMs: times[times.length >> 1] ?? null, slowestMs: times.at(-1) ?? null }
+}
+
+function measure(before: NodeStatus, now: NodeStatus): Measures {
+  const seconds = Math.max(1, now.atMs - before.atMs) / 1_000
+  const rate = (key: 'sent' | 'received'): number =>
+    Math.max(0, Math.round((now[key] - before[key]) / seconds))
+  const { inFlight } = now
+  return { sent: rate('sent'), received: rate('received'), inFlight, ...roundTrips([now]) }
+}
+
+function explain(error: unknown): Pick<NodeView, 'state' | 'problem'> {
+  const { code, cause } = error instanceof ClusterError ? error : ({} as Partial<ClusterError>)
+  if (code === 'NOT_SERVED' || textProperty(cause, 'code') === 'NOT_SERVED') {
+    const problem = 'call serveDashboard(node).subscribe(), or pass --dashboard to up'
+    return { state: 'not opted in', problem }
+  }
+  if (textProperty(cause, 'reason') === 'unsupported') {
+    return { state: 'older release', problem: 'it has no streams; upgrade it to watch it' }
+  }
+  return { state: 'no data', problem: messageOf(error) }
+}

@@ -1,0 +1,159 @@
+/** Reports the links, counters, dead letters, replicas and services of a node. */
+import {
+  type Observable,
+  catchError,
+  defer,
+  exhaustMap,
+  from,
+  groupBy,
+  ignoreElements,
+  map,
+  merge,
+  mergeMap,
+  of,
+  repeat,
+  take,
+  tap,
+  timeout,
+  timer,
+} from 'rxjs'
+import { FLOW_CHANNEL } from '../model/channel.ts'
+import type { DeadLetter } from '../model/dead-letter.ts'
+import { type Pid, isPid } from '../model/pid.ts'
+import type { Stats } from '../model/stats.ts'
+import { replicaReports, replicasOfNode } from '../replication/admin/node-replicas.ts'
+import { preview, shorten } from './preview.ts'
+import {
+  type DeadSample,
+  type LinkStatus,
+  type LockList,
+  type NodeStatus,
+  type ReplicaSummary,
+  STATUS_MS,
+} from './protocol.ts'
+import type { WatchedNode } from './watched-node.ts'
+
+const DEAD_LETTERS_MAX = 5
+const LOCKS_MAX = 20
+const SERVICES_MAX = 200
+const TEXT_MAX = 1_000
+const LOCKS_TIMEOUT_MS = 5_000
+/** Listing locks takes time in proportion to the leases, so a large store is asked less often. */
+const PAUSE_MS_PER_LEASE = 0.2
+
+/** Emits the status of a node every second. */
+export function nodeStatus(watched: WatchedNode): Observable<NodeStatus> {
+  const { node, services, flow, environment, allowsPayloads } = watched
+  const { scheduler } = environment
+  return defer(() => {
+    const deadLetters: DeadSample[] = []
+    const locks = new Map<string, LockList | undefined>()
+    const commitIndexes = new Map<string, number>()
+    const dashboards = new Set<Pid>()
+    const report = (): NodeStatus => {
+      const stats = node.stats()
+      const all = [stats, ...(stats.channels?.values() ?? [])]
+      // Those that have left stay in the set, or their traffic would appear all at once.
+      for (const pid of services.watchers.keys()) dashboards.add(pid)
+      const own = [...dashboards].map((pid) => stats.channels?.get(FLOW_CHANNEL)?.peers.get(pid))
+      const total = (key: 'sent' | 'received' | 'inFlight'): number =>
+        sum(all.map((one) => one[key])) - sum(own.map((one) => one?.[key]))
+      return {
+        atMs: environment.monotonicMs(),
+        allowsPayloads,
+        isRecording: services.limits.recordEvents > 0,
+        sent: total('sent'),
+        received: total('received'),
+        inFlight: total('inFlight'),
+        links: linksOf(watched, all),
+        deadCounts: all.flatMap((one) => one.deadLetters),
+        deadLetters: deadLetters.splice(0),
+        replicas: replicasOf(watched, locks, commitIndexes),
+        services: flow.providers.services
+          .filter(({ name }) => !/^\w+ rx-cluster\//.test(name))
+          .slice(0, SERVICES_MAX)
+          .map(({ name, slots }) => [name, slots.running]),
+      }
+    }
+    const collect = merge(
+      // Unsubscribes during a flood: a subscriber makes the node decode every dead letter.
+      node.deadLetters.pipe(
+        take(DEAD_LETTERS_MAX),
+        repeat({ delay: () => timer(STATUS_MS, scheduler) }),
+        tap((deadLetter) => deadLetters.push(sampleOf(deadLetter, allowsPayloads))),
+      ),
+      leadersLocks(watched).pipe(tap(([group, list]) => locks.set(group, list))),
+    )
+    return merge(collect.pipe(ignoreElements()), timer(0, STATUS_MS, scheduler).pipe(map(report)))
+  })
+}
+
+function linksOf({ node, services }: WatchedNode, all: readonly Stats[]): LinkStatus[] {
+  return [...node.links.value]
+    .filter(([pid, { occasional }]) => occasional !== true && !services.watchers.has(pid))
+    .map(([pid, { state, reason = null }]) => {
+      const peers = all.map((stats) => stats.peers.get(pid))
+      const roundTripMs = state === 'up' ? peers[0]?.roundTripMs : undefined
+      const rounded = roundTripMs === undefined ? null : Math.round(roundTripMs * 100) / 100
+      return [pid, state, sum(peers.map((peer) => peer?.inFlight)), rounded, reason]
+    })
+}
+
+function replicasOf(
+  { node, allowsPayloads }: WatchedNode,
+  locks: ReadonlyMap<string, LockList | undefined>,
+  commitIndexes: Map<string, number>,
+): ReplicaSummary[] {
+  return replicaReports(node).map((report) => {
+    const { group, role, state, term, voters, commitIndex, appliedIndex } = report
+    const problem = allowsPayloads && report.problem ? shorten(report.problem, TEXT_MAX) : undefined
+    const lag = report.commitLag + commitIndex - appliedIndex
+    const progress = { term, appliedIndex, lag, earlierCommitIndex: commitIndexes.get(group) ?? 0 }
+    commitIndexes.set(group, commitIndex)
+    return { group, role, state, voters, ...progress, problem, locks: locks.get(group) }
+  })
+}
+
+/** Emits the locks of each store; undefined unless this node leads it with a majority. */
+function leadersLocks({
+  node,
+  environment: { scheduler },
+}: WatchedNode): Observable<readonly [string, LockList | undefined]> {
+  const { byGroup } = replicasOfNode(node)
+  const read = (group: string): Observable<LockList | undefined> => {
+    const replica = byGroup.get(group)
+    if (replica?.store === undefined || replica.report().role !== 'leader') return of(undefined)
+    const pause = timer(replica.store.report().leases * PAUSE_MS_PER_LEASE, scheduler)
+    const list = replica.store.locks(undefined).pipe(
+      timeout({ first: LOCKS_TIMEOUT_MS, scheduler }),
+      map((page) => ({ first: page.slice(0, LOCKS_MAX), hasMore: page.length > LOCKS_MAX })),
+      // The state of the replica says why it cannot read.
+      catchError(() => of(undefined)),
+    )
+    return merge(list, pause.pipe(ignoreElements()))
+  }
+  return timer(0, STATUS_MS, scheduler).pipe(
+    mergeMap(() => from(byGroup.keys())),
+    groupBy((group) => group),
+    mergeMap((ticks) =>
+      ticks.pipe(
+        exhaustMap(read),
+        map((list) => [ticks.key, list] as const),
+      ),
+    ),
+  )
+}
+
+function sampleOf(deadLetter: DeadLetter, allowsPayloads: boolean): DeadSample {
+  const { envelope, reason, outcome, channel, detail } = deadLetter
+  // An invalid envelope can be any value.
+  const to = reason !== 'invalid' && isPid(envelope.pid) ? envelope.pid : undefined
+  const sample = { to, reason, outcome, channel }
+  if (!allowsPayloads) return sample
+  const content = preview(envelope, TEXT_MAX)
+  return { ...sample, content, detail: detail && shorten(detail, TEXT_MAX) }
+}
+
+function sum(values: readonly (number | undefined)[]): number {
+  return values.reduce((total: number, value = 0) => total + value, 0)
+}

@@ -1,0 +1,110 @@
+/** The streams that a node serves to dashboards. Later releases may only add optional fields. */
+import { isObject } from '../base/fields.ts'
+import { defineStream } from '../flow/definitions.ts'
+import type { DeadReason, Outcome } from '../model/dead-letter.ts'
+import type { EnvelopeHeaders } from '../model/envelope.ts'
+import type { LinkState } from '../model/peer.ts'
+import type { Pid } from '../model/pid.ts'
+import type { DeadLetterCount } from '../model/stats.ts'
+import type { LockReport, ReplicaReport } from '../replication/admin/report.ts'
+
+/** How often a node reports its status. */
+export const STATUS_MS = 1_000
+/** How often it samples its envelopes. */
+export const SAMPLE_MS = 250
+
+/** A tuple, because a cluster has one for each pair of nodes. */
+export type LinkStatus = readonly [
+  pid: Pid,
+  state: LinkState,
+  inFlight: number,
+  roundTripMs: number | null,
+  reason: string | null,
+]
+
+/** A sampled dead letter. `detail` and `content` are payloads. */
+export interface DeadSample {
+  readonly to: Pid | undefined
+  readonly reason: DeadReason
+  readonly outcome: Outcome
+  readonly channel: string | undefined
+  readonly detail?: string | undefined
+  readonly content?: string
+}
+
+/** The first locks of a store. */
+export interface LockList {
+  readonly first: readonly LockReport[]
+  readonly hasMore: boolean
+}
+
+/** A replica. `problem` is a payload, since it can quote a command. Only a leader has `locks`. */
+export interface ReplicaSummary extends Pick<
+  ReplicaReport,
+  'group' | 'role' | 'state' | 'term' | 'voters' | 'appliedIndex' | 'problem'
+> {
+  /** Entries that it knows of and has not applied. */
+  readonly lag: number
+  /** As of the previous status, and so older than the latest status of any other member. */
+  readonly earlierCommitIndex: number
+  readonly locks: LockList | undefined
+}
+
+/** One node at one moment. Counters cover all channels since its start, without dashboards. */
+export interface NodeStatus {
+  /** On the node's monotonic clock. */
+  readonly atMs: number
+  readonly allowsPayloads: boolean
+  readonly isRecording: boolean
+  readonly sent: number
+  readonly received: number
+  readonly inFlight: number
+  readonly links: readonly LinkStatus[]
+  readonly deadCounts: readonly DeadLetterCount[]
+  /** Since the previous status. */
+  readonly deadLetters: readonly DeadSample[]
+  readonly replicas: readonly ReplicaSummary[]
+  /** Names are `stream ticks` or `request price`. */
+  readonly services: readonly (readonly [name: string, running: number])[]
+}
+
+/** A sampled envelope. `headers` and `body` are payloads. */
+export interface EnvelopeSample {
+  readonly type: 'sent' | 'received' | 'dead'
+  /** How long before it was reported: the clocks of machines differ. */
+  readonly ageMs: number
+  readonly peer: Pid
+  readonly channel: string | undefined
+  readonly msgId: number
+  readonly re?: number | undefined
+  readonly isError?: boolean
+  readonly reason?: DeadReason
+  readonly headers?: EnvelopeHeaders | undefined
+  /** The encoded size. A message with a size and no `body` was too large to sample. */
+  readonly bytes?: number
+  readonly body?: Uint8Array | undefined
+}
+
+const isNull = (value: unknown): value is null => value === null
+const STATUS_LISTS = ['links', 'deadCounts', 'deadLetters', 'replicas', 'services']
+
+export const STATUS = defineStream({
+  name: 'rx-cluster/dashboard status',
+  request: isNull,
+  value: (value: unknown): value is NodeStatus =>
+    isObject(value) && STATUS_LISTS.every((key) => Array.isArray(value[key])),
+})
+
+export const ENVELOPES = defineStream({
+  name: 'rx-cluster/dashboard envelopes',
+  request: isNull,
+  value: (value: unknown): value is EnvelopeSample =>
+    isObject(value) && typeof value['ageMs'] === 'number',
+})
+
+/** The text of a recording, in parts. */
+export const RECORDING = defineStream({
+  name: 'rx-cluster/dashboard recording',
+  request: isNull,
+  value: (value: unknown): value is Uint8Array => value instanceof Uint8Array,
+})

@@ -1,0 +1,105 @@
+/** Samples the envelopes of a node at a cost that does not grow with its traffic. */
+import { type Observable, defer, finalize, mergeMap, timer } from 'rxjs'
+import type { DeadReason } from '../model/dead-letter.ts'
+import type { Envelope, EnvelopeHeaders, MsgId } from '../model/envelope.ts'
+import type { Pid } from '../model/pid.ts'
+import type { Probe, SentHeader } from '../ports/probe.ts'
+import type { TapPoint } from '../ports/tap.ts'
+import { type EnvelopeSample, SAMPLE_MS } from './protocol.ts'
+import type { WatchedNode } from './watched-node.ts'
+
+/** In each period, a tap looks at this many envelopes, and keeps the first few of each peer. */
+const LOOKS_MAX = 256
+const PER_PEER_MAX = 2
+const BYTES_PER_PERIOD = 256 * 1024
+/** After a very large message, a tap rests for up to this many periods. */
+const REST_MAX = 8
+const BODY_BYTES_MAX = 16 * 1024
+
+type Fields = Omit<EnvelopeSample, 'ageMs' | 'channel'>
+
+/** Taps a node while it is subscribed to. A node has room for one subscription: share it. */
+export function sampleEnvelopes(watched: WatchedNode): Observable<EnvelopeSample> {
+  return defer(() => {
+    const samplers = new Map<TapPoint, Sampler>()
+    return timer(0, SAMPLE_MS, watched.environment.scheduler).pipe(
+      mergeMap(() =>
+        watched.services.tapPoints().flatMap((point) => {
+          const sampler = samplers.get(point) ?? new Sampler(watched, point)
+          samplers.set(point, sampler)
+          return sampler.nextPeriod()
+        }),
+      ),
+      finalize(() => samplers.forEach((_, point) => point.set(undefined))),
+    )
+  })
+}
+
+/** Removes itself from its tap point once the budget of a period is spent. */
+class Sampler implements Probe {
+  readonly #watched: WatchedNode
+  readonly #point: TapPoint
+  readonly #samples: (readonly [atMs: number, fields: Fields])[] = []
+  readonly #kept = new Map<Pid, number>()
+  readonly #keptDead = new Map<Pid, number>()
+  #looks = 0
+  #bytes = 0
+
+  constructor(watched: WatchedNode, point: TapPoint) {
+    this.#watched = watched
+    this.#point = point
+  }
+
+  /** Renews the budget, and returns the samples of the period that has ended. */
+  nextPeriod(): EnvelopeSample[] {
+    this.#kept.clear()
+    this.#keptDead.clear()
+    this.#looks = 0
+    this.#bytes = Math.max(0, Math.min(this.#bytes, REST_MAX * BYTES_PER_PERIOD) - BYTES_PER_PERIOD)
+    if (this.#bytes < BYTES_PER_PERIOD) this.#point.set(this)
+    const nowMs = this.#watched.environment.monotonicMs()
+    const { channel } = this.#point
+    return this.#samples.splice(0).map(([atMs, one]) => ({ ...one, channel, ageMs: nowMs - atMs }))
+  }
+
+  sent(peer: Pid, header: SentHeader, _decode: unknown, bytes: () => Uint8Array): void {
+    if (!this.#wants(peer, this.#kept)) return
+    const { msgId, re, isError, headers } = header
+    this.#keep({ type: 'sent', peer, msgId, re, isError, ...this.#payload(headers, bytes) })
+  }
+
+  received({ pid: peer, msgId, re, error, headers }: Envelope, bytes: () => Uint8Array): void {
+    if (!this.#wants(peer, this.#kept)) return
+    const isError = error !== undefined
+    this.#keep({ type: 'received', peer, msgId, re, isError, ...this.#payload(headers, bytes) })
+  }
+
+  dead(peer: Pid, msgId: MsgId, reason: DeadReason): void {
+    if (this.#wants(peer, this.#keptDead)) this.#keep({ type: 'dead', peer, msgId, reason })
+  }
+
+  #wants(peer: Pid, kept: Map<Pid, number>): boolean {
+    if (this.#watched.services.watchers.has(peer)) return false
+    if (++this.#looks >= LOOKS_MAX) this.#point.set(undefined)
+    const count = kept.get(peer) ?? 0
+    kept.set(peer, count + 1)
+    return count < PER_PEER_MAX
+  }
+
+  #keep(fields: Fields): void {
+    this.#samples.push([this.#watched.environment.monotonicMs(), fields])
+  }
+
+  /** The message stays encoded: the dashboard's process pays for decoding it. */
+  #payload(headers: EnvelopeHeaders | undefined, read: () => Uint8Array): Partial<Fields> {
+    const { allowsPayloads, services } = this.#watched
+    if (!allowsPayloads) return {}
+    const borrowed = read()
+    const bytes = borrowed.length
+    this.#bytes += bytes
+    if (this.#bytes >= BYTES_PER_PERIOD) this.#point.set(undefined)
+    const fits = bytes <= Math.min(BODY_BYTES_MAX, services.limits.maxMessageBytes / 2)
+    const body = fits ? new Uint8Array(borrowed) : undefined
+    return { headers: headers && { ...headers }, bytes, body }
+  }
+}

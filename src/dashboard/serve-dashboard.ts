@@ -1,0 +1,103 @@
+/** The creation function `serveDashboard`. */
+import { type Observable, type ObservableInput, defer, finalize, merge, share } from 'rxjs'
+import type { StreamDefinition } from '../flow/definitions.ts'
+import { flowOf } from '../flow/flow.ts'
+import { type Buffering, DEFAULT_BUFFERING } from '../flow/streams/served-stream.ts'
+import { sourceOf } from '../flow/streams/source.ts'
+import { A_BOOLEAN, checkArgument, checkOptions, withMethods } from '../model/check-arguments.ts'
+import { ClusterError } from '../model/cluster-error.ts'
+import type { ClusterNode } from '../node/cluster-node.ts'
+import { type NodeServices, servicesOf } from '../ports/node-services.ts'
+import { isFlowWith } from '../recording/recorder.ts'
+import { renderRecording } from '../recording/recording-text.ts'
+import { nodeStatus } from './node-status.ts'
+import { ENVELOPES, RECORDING, STATUS } from './protocol.ts'
+import { sampleEnvelopes } from './sample-envelopes.ts'
+import type { WatchedNode } from './watched-node.ts'
+
+/** Options of `serveDashboard`. */
+export interface DashboardOptions {
+  /**
+   * Lets messages, headers, the contents of dead letters and the node's recording leave the node.
+   * Any peer can then read them. Default: false.
+   */
+  readonly payloads?: boolean | undefined
+}
+
+const DASHBOARDS_MAX = 8
+const PART_BYTES = 64 * 1024
+/** A dashboard that falls behind misses values. */
+const LIVE: Buffering = { bufSize: 1_000, bufBytes: 2 ** 20, overflow: 'drop-oldest' }
+
+/**
+ * Lets `rx-cluster dashboard` watch a node while it is subscribed to. The node collects nothing
+ * until a dashboard connects.
+ *
+ *     serveDashboard(node).subscribe()
+ *
+ * @returns emits nothing, and completes when the node closes. Errors with `INVALID_ARGUMENT` if the
+ *   node already serves the dashboard
+ * @throws ClusterError `INVALID_ARGUMENT` for an argument that is not valid
+ */
+export function serveDashboard(
+  node: ClusterNode,
+  options: DashboardOptions = {},
+): Observable<never> {
+  checkArgument('serveDashboard', 'node', node, withMethods('a node', 'stats', 'recording'))
+  checkOptions('serveDashboard', options, { optional: { payloads: A_BOOLEAN } })
+  const flow = flowOf('serveDashboard', node)
+  const watched: WatchedNode = {
+    node,
+    flow,
+    services: servicesOf(node) as NodeServices,
+    environment: flow.mesh.environment,
+    allowsPayloads: options.payloads ?? false,
+  }
+  const envelopes = sampleEnvelopes(watched).pipe(share())
+  return merge(
+    provide(watched, STATUS, LIVE, () => nodeStatus(watched)),
+    provide(watched, ENVELOPES, LIVE, () => envelopes),
+    provide(watched, RECORDING, DEFAULT_BUFFERING, () => recordingParts(watched)),
+  )
+}
+
+/** Serves an unlisted stream, and counts its subscribers as watchers. */
+function provide(
+  { flow, services: { watchers, warn } }: WatchedNode,
+  { name }: StreamDefinition,
+  buffering: Buffering,
+  values: () => ObservableInput<unknown>,
+): Observable<never> {
+  return flow.providers.provide({
+    name: `stream ${name}`,
+    isRequest: false,
+    offer: true,
+    isUnlisted: true,
+    slots: { concurrency: DASHBOARDS_MAX, running: 0 },
+    buffering,
+    until: undefined,
+    run: ({ pid }, stream) => {
+      const count = (change: number): void => {
+        const streams = (watchers.get(pid) ?? 0) + change
+        if (streams === 0) watchers.delete(pid)
+        else watchers.set(pid, streams)
+      }
+      count(1)
+      const onLateError = (error: unknown): void => warn(`${name} failed: ${String(error)}`)
+      return defer(() => sourceOf(values(), stream, onLateError)).pipe(finalize(() => count(-1)))
+    },
+  })
+}
+
+function* recordingParts({ node, services, allowsPayloads }: WatchedNode): Iterable<Uint8Array> {
+  const recording = allowsPayloads ? node.recording() : undefined
+  if (recording === undefined) {
+    const problem = allowsPayloads ? 'does not record: set recordEvents' : 'does not allow payloads'
+    throw new ClusterError('NOT_SERVED', `node ${node.pid} ${problem}`)
+  }
+  // A dashboard's first packets arrive before the recorder knows it as one.
+  const events = recording.events.filter((event) => !isFlowWith(services.watchers, event))
+  const bytes = Buffer.from(renderRecording({ ...recording, events }))
+  const size = Math.min(PART_BYTES, services.limits.maxMessageBytes >> 1)
+  for (let at = 0; at < bytes.length; at += size) yield bytes.subarray(at, at + size)
+}

@@ -1,0 +1,14 @@
+/** What the dashboard's streams need of their node. */
+import type { Flow } from '../flow/flow.ts'
+import type { ClusterNode } from '../node/cluster-node.ts'
+import type { Environment } from '../ports/environment.ts'
+import type { NodeServices } from '../ports/node-services.ts'
+
+/** A node that has opted in. */
+export interface WatchedNode {
+  readonly node: ClusterNode
+  readonly services: NodeServices
+  readonly flow: Flow
+  readonly environment: Environment
+  readonly allowsPayloads: boolean
+}
