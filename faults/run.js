@@ -8,6 +8,7 @@
  * - `run(settings)`: returns the result that is printed as JSON, with `ok` and `problems`.
  */
 import { parseArgs } from 'node:util'
+import { natsAbsence } from '../harness/nats.js'
 import { endAll } from './child.js'
 import { integerOf } from './command-line.js'
 import { limitTo } from './run-harness.js'
@@ -32,12 +33,13 @@ const NAMES = [
   'descriptors',
   'power-cut',
   'raft',
+  'nats',
   'neighbours',
   'baseline',
 ]
 
-/** They test CURVE keys or bare ZeroMQ, or use no sockets. */
-const WITHOUT_TLS = ['fuzz', 'rotation', 'baseline']
+/** They test CURVE keys, NATS or bare ZeroMQ, or use no sockets. */
+const WITHOUT_TLS = ['fuzz', 'rotation', 'nats', 'baseline']
 /** No scenario has a higher one. */
 const LAST_PID = 20
 
@@ -71,6 +73,9 @@ if (WITHOUT_TLS.includes(first)) fail(`${first} does not apply to TLS`)
 for (const name of WITHOUT_TLS) scenarios.delete(name)
 await useTls(LAST_PID)
 }
+
+const withoutNats = named === undefined && natsAbsence()
+if (withoutNats && scenarios.delete('nats')) console.error(`nats is skipped: ${withoutNats}`)
 
 const results = []
 if (named !== undefined) results.push(await once(first, settingsOf(named, values)))

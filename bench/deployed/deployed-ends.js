@@ -2,7 +2,7 @@
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { readPems } from '../../harness/certificates.js'
-import { messageOf, openRxCluster } from '../runner/contenders.js'
+import { messageOf, openOverNats, openRxCluster } from '../runner/contenders.js'
 
 export const LARGE_BYTES = 2 ** 20
 const TIMEOUT_MS = 30_000
@@ -10,6 +10,7 @@ const TIMEOUT_MS = 30_000
 export const ends = {
   hardened: rxCluster(openRxCluster),
   tls: rxCluster(openOverTls),
+  'over nats': rxCluster(openOverNats),
 
   /** Unary calls with protocol buffers. */
   grpc: {

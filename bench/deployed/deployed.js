@@ -17,7 +17,7 @@ const LOADS = {
 }
 
 export const about =
-  'rx-cluster over hardened ZeroMQ and over TLS, beside gRPC and NATS with mutual TLS'
+  'rx-cluster over hardened ZeroMQ, TLS and NATS, beside gRPC and NATS with mutual TLS'
 
 export const options = {
   runs: { default: 3, about: 'how often each contender is measured, in turns' },

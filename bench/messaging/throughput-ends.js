@@ -10,6 +10,7 @@ import {
   openDealer,
   openMoleculer,
   openNats,
+  openOverNats,
   openRouter,
   openRxCluster,
 } from '../runner/contenders.js'
@@ -28,27 +29,10 @@ export const ends = {
    * backpressure would. Each envelope is checked, acknowledged, sent again when a connection
    * breaks, and delivered once and in order, or it appears in `deadLetters`.
    */
-  'rx-cluster': {
-    far: async (world) => {
-      const { node, ...rest } = await openRxCluster(2, world)
-      const { receive, received } = arrivals()
-      node.inbox.subscribe(({ msg }) => receive(msg.sequence))
-      return { ...rest, received }
-    },
-    near: async (world) => {
-      const { node, ...rest } = await openRxCluster(1, world)
-      const send = async (from, to) => {
-        let sequence = from
-        while (sequence < to) {
-          const { queued } = node.stats().peers.get(2)
-          const end = Math.min(to, sequence + WINDOW - queued)
-          while (sequence < end) node.outbox.next({ pid: 2, msg: messageOf(sequence++) })
-          await new Promise((resolve) => setImmediate(resolve))
-        }
-      }
-      return { ...rest, send }
-    },
-  },
+  'rx-cluster': rxCluster(openRxCluster),
+
+  /** The same, through the server of nats.js. */
+  'over nats': rxCluster(openOverNats),
 
   /**
    * zeromq.js without a library: one JSON buffer per send, each send awaited. Nothing is
@@ -180,4 +164,29 @@ export const ends = {
       return { connect, send, close: () => opened.close() }
     },
   },
+}
+
+/** @param {typeof openRxCluster} open */
+function rxCluster(open) {
+  return {
+    far: async (world) => {
+      const { node, ...rest } = await open(2, world)
+      const { receive, received } = arrivals()
+      node.inbox.subscribe(({ msg }) => receive(msg.sequence))
+      return { ...rest, received }
+    },
+    near: async (world) => {
+      const { node, ...rest } = await open(1, world)
+      const send = async (from, to) => {
+        let sequence = from
+        while (sequence < to) {
+          const { queued } = node.stats().peers.get(2)
+          const end = Math.min(to, sequence + WINDOW - queued)
+          while (sequence < end) node.outbox.next({ pid: 2, msg: messageOf(sequence++) })
+          await new Promise((resolve) => setImmediate(resolve))
+        }
+      }
+      return { ...rest, send }
+    },
+  }
 }

@@ -46,6 +46,7 @@ export async function run({ messages, runs, keys, hardened, observed }, log) {
     ...both,
     vsRaw: ratio(ours, reached['raw zeromq']),
     vsNet: ratio(ours, reached['node net']),
+    overNatsVsNats: ratio(reached['over nats'] ?? [], reached['nats.js'] ?? []),
   }
 }
 

@@ -1,6 +1,7 @@
 /** Every node broadcasts to every other: how many nodes fit on a machine, and how fast they are. */
 import { fileURLToPath } from 'node:url'
 import { WorkerPool, nowMs } from '../runner/worker-pool.js'
+import { natsLines, scaleOnNats } from './scale-nats.js'
 
 const WORKER = fileURLToPath(new URL('scale-worker.js', import.meta.url))
 
@@ -27,13 +28,15 @@ const PER_ADDRESS = 4
 
 const SAMPLE_EVERY_MS = 250
 
-export const about = 'every node broadcasts to every other, over TCP'
+export const about = 'every node broadcasts to every other, over TCP; or to ten others, over NATS'
 
 export const options = {
   nodes: { default: 0, min: 0, about: 'nodes in all; 0 is a table of several sizes' },
   processes: { default: 1, about: 'processes that share the nodes' },
   rounds: { default: 1, about: 'broadcasts per node' },
   keys: { default: false, about: 'each node with a key pair of its own' },
+  nats: { default: false, about: 'lazy nodes on a NATS server, each sending to ten others' },
+  'idle-ms': { default: 2_000, about: 'with --nats, the idleMs of the nodes' },
 }
 
 /** The sizes that are measured when builds are compared without --nodes. */
@@ -62,7 +65,13 @@ export async function measure({ nodes, processes, rounds, keys }, log) {
 }
 
 /** @returns one size, or the table of them */
-export async function run({ nodes, processes, rounds, keys }, log) {
+export async function run({ nodes, processes, rounds, keys, nats, 'idle-ms': idleMs }, log) {
+  if (nats) {
+    if (keys) throw new Error('--nats takes no --keys')
+    const of = (count) => scaleOnNats({ nodes: count, processes, rounds, idleMs }, log)
+    const result = nodes > 0 ? await of(nodes) : { sizes: [await of(500), await of(5_000)] }
+    return { name: 'scale', nats, ...result }
+  }
   if (nodes > 0)
     return { name: 'scale', keys, ...(await scale({ nodes, processes, rounds, keys }, log)) }
   const sizes = []
@@ -73,6 +82,7 @@ export async function run({ nodes, processes, rounds, keys }, log) {
 
 /** Draws the result of `run`. */
 export function lines(result) {
+  if (result.nats) return (result.sizes ?? [result]).flatMap(natsLines)
   const count = (value) => value.toLocaleString('en-US')
   return (result.sizes ?? [result]).map((size) => {
     const goal = size.processes === 1 ? (GOALS[size.nodes] ?? {}) : {}

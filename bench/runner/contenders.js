@@ -13,6 +13,7 @@ import { createRequire } from 'node:module'
 const NEEDS = {
   'nats.js': { packages: ['@nats-io/transport-node', '@nats-io/kv'], programs: ['nats-server'] },
   'nats.js request': { packages: ['@nats-io/transport-node'], programs: ['nats-server'] },
+  'over nats': { packages: ['@nats-io/kv'], programs: ['nats-server'] },
   grpc: { packages: ['@grpc/grpc-js', '@grpc/proto-loader'], programs: [] },
   nest: { packages: ['@nestjs/microservices'], programs: [] },
   etcd: { packages: [], programs: ['etcd'] },
@@ -93,6 +94,16 @@ export async function openRxCluster(pid, { keys, hardened, observed = false } = 
     },
     close: () => node.close(),
   }
+}
+
+/** @type {typeof openRxCluster} */
+export async function openOverNats(pid, { natsUrl, files }) {
+  const { library, rxjs } = await import('./adapters.js')
+  const peers = [1, 2].map((one) => ({ pid: one, endpoint: `nats://node-${one}` }))
+  const nats = { servers: [natsUrl], ...files }
+  const node = await library.createNode({ cluster: 'bench', nats, peers }, pid)
+  const connect = async () => void (await rxjs.firstValueFrom(node.ready()))
+  return { node, connect, close: () => node.close() }
 }
 
 /** Opens a ROUTER of zeromq.js at a free port, with CURVE where there are keys. */

@@ -13,6 +13,7 @@ import { paintLines } from './colors.ts'
 import { readConfig } from '../config/read-config.ts'
 import { readSecrets } from '../keys/read-secrets.ts'
 import { escapeLines, jsonLine } from '../base/escape-text.ts'
+import { natsLines, natsServers } from './check/nats-servers.ts'
 import { certificateLines, memberCertificates } from './check/member-certificates.ts'
 
 const HELP = `
@@ -21,7 +22,8 @@ Example:
 
 With --json, stdout is one JSON object with the fields config, cluster, nodes (pid, endpoint, bind,
 fingerprints), exposed (the pids that other machines reach without keys), insecure, hardened (if
-set), certificates (with TLS) and limits; or with config and error (code, message, issues).
+set), certificates (with TLS), nats (with NATS) and limits; or with config and error
+(code, message, issues).
 ${EXIT_HELP}`
 
 interface CheckOptions {
@@ -61,11 +63,13 @@ async function check(path: string, { key, secret, json }: CheckOptions): Promise
   const secrets = await readSecrets({ secretKeyFile: key, clusterSecretFile: secret }, process.env)
   const keys = memberKeys(config, secrets)
   const certificates = await memberCertificates(config)
+  const nats = natsServers(config)
   const lines = [
     ...describeConfig(path, config, keys),
     ...(certificates ? certificateLines(certificates) : []),
+...(nats ? natsLines(nats) : []),
   ]
-  if (json === true) console.log(jsonLine({ ...resultOf(path, config, keys), certificates }))
+  if (json === true) console.log(jsonLine({ ...resultOf(path, config, keys), certificates, nats }))
   else console.log(paintLines(lines.map(escapeLines).join('\n')))
   const isExposed = keys === undefined && exposedNodes(config).length > 0
   if (isExposed && !config.insecure) process.exitCode = EXIT.address

@@ -112,6 +112,9 @@ async function createAll(configPath: string, options: KeygenOptions): Promise<Cr
     if (options.dir === undefined) return createMissingCertificates(configPath, config)
     throw new CommandError(`${configPath} names the directory of its certificates: leave out --dir`)
   }
+  if (namedNodes(config).some(({ bind }) => transportOf(bind) === 'nats')) {
+ throw new CommandError(`${configPath} uses NATS, which takes no keys: add users to the server`)
+}
   requireList(configPath, config)
   let text = ''
   let nodes: readonly object[] = []

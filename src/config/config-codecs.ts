@@ -6,6 +6,7 @@ import { isRecord, strictObject } from './strict-object.ts'
 import type { OnRestart, Overflow } from '../model/limits.ts'
 import { publicKeyProblems } from '../keys/peer-keys.ts'
 import { PID_MAX, type Pid, isPid } from '../model/pid.ts'
+import { hostOfServer } from '../model/nats.ts'
 import type { TlsConfig } from '../model/tls.ts'
 import { isIdentityPattern } from '../keys/certificate-names.ts'
 
@@ -131,6 +132,35 @@ export const TLS_FIELDS = {
   ),
 }
 
+/** As `refinement`, but does not repeat a wrong value, which may hold a password. */
+function discreet<A>(name: string, is: (value: unknown) => boolean): t.Type<A, unknown> {
+  const { is: guard } = refinement<A>(name, is)
+  const validate: t.Validate<unknown, A> = (input, context) =>
+    guard(input) ? t.success(input) : t.failure(undefined, context, `expected ${name}`)
+  return new t.Type<A, unknown>(name, guard, validate, t.identity)
+}
+
+/** The codec of `nats.servers`. */
+export const NATS_SERVERS = discreet<readonly string[]>(
+  'a list of addresses such as "tls://nats-1:4222", without a user or password',
+  (value) => Array.isArray(value) && value.length > 0 && [...(value as unknown[])].every((one) => typeof one === 'string' && hostOfServer(one) !== undefined),
+)
+
+const NATS_PATH = discreet<string>('the path of a file', PEM_PATH.is)
+const NATS_OBJECT = 'an object { servers, user?, passwordFile?, credsFile?, caFile?, … }'
+const NatsCodec = discreet<unknown>(NATS_OBJECT, isRecord).pipe(
+  strictObject(NATS_OBJECT, {}, {
+    servers: NATS_SERVERS,
+    user: refinement<string>('a name', (value) => typeof value === 'string' && value !== ''),
+    passwordFile: NATS_PATH,
+    credsFile: NATS_PATH,
+    caFile: NATS_PATH,
+    certFile: NATS_PATH,
+    keyFile: NATS_PATH,
+  }),
+  NATS_OBJECT,
+)
+
 /** The fields of every form of the file. */
 export const COMMON_FIELDS = {
   ...LIMIT_FIELDS,
@@ -143,6 +173,7 @@ export const COMMON_FIELDS = {
   insecure: INSECURE_FIELD,
   hardened: HARDENED_FIELD,
   tls: strictObject('an object { caFile, certFile, keyFile, identity? }', {}, TLS_FIELDS),
+  nats: NatsCodec,
 }
 
 function oneOf<A extends string>(...words: readonly A[]): t.Type<A, unknown> {

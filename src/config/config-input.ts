@@ -3,6 +3,7 @@ import type { Hardening } from '../model/hardening.ts'
 import type { LimitOptions } from '../model/limits.ts'
 import type { Pid } from '../model/pid.ts'
 import type { FormerLimits } from '../deprecated/hooks/names.ts'
+import type { NatsConfig } from '../model/nats.ts'
 import type { TlsConfig } from '../model/tls.ts'
 
 /** What every form of a config may have besides their members. */
@@ -21,12 +22,14 @@ export interface CommonConfig extends LimitOptions, FormerLimits {
   readonly hardened?: boolean | Hardening | undefined
   /** The certificates for `tls://` endpoints. Paths are relative to the config file. */
   readonly tls?: TlsConfig | undefined
+  /** The servers for `nats://` endpoints. Paths are relative to the config file. */
+  readonly nats?: NatsConfig | undefined
 }
 
 /** A process of the cluster, in a list of all. */
 export interface MemberConfig {
   readonly pid: Pid
-  /** Where its peers connect: `tcp://host:port`, `tls://…`, `ipc://path` or `inproc://name`. */
+  /** Where its peers connect: `tcp://host:port`, `tls://…`, `nats://…`, `ipc://…` or `inproc://…`. */
   readonly endpoint: string
   /** Where it binds; `tcp://*:7000` is every address of the machine. Default: `endpoint`. */
   readonly bind?: string | undefined
@@ -59,7 +62,7 @@ export interface ComputedConfig extends CommonConfig {
 
 /** A config of one node, which learns its peers while it runs: from a discovery, or `addPeer`. */
 export interface SelfConfig extends CommonConfig {
-  /** Where its peers connect: `tcp://host:port`, `tls://…`, `ipc://path` or `inproc://name`. */
+  /** Where its peers connect: `tcp://host:port`, `tls://…`, `nats://…`, `ipc://…` or `inproc://…`. */
   readonly endpoint: string
   /** Where it binds; `tcp://*:7000` is every address of the machine. Default: `endpoint`. */
   readonly bind?: string | undefined

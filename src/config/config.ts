@@ -4,6 +4,7 @@ import type { Hardening } from '../model/hardening.ts'
 import type { Limits } from '../model/limits.ts'
 import type { Peer, Peers } from '../model/peer.ts'
 import type { Pid } from '../model/pid.ts'
+import type { NatsConfig } from '../model/nats.ts'
 import type { TlsConfig } from '../model/tls.ts'
 
 /** A process that the config names. */
@@ -25,6 +26,7 @@ export interface Config extends Limits {
   readonly insecure: boolean
   readonly hardened?: boolean | Hardening | undefined
   readonly tls?: TlsConfig | undefined
+  readonly nats?: NatsConfig | undefined
 }
 
 /** Computes the address of any pid: a handle, followed by `startAddress + pid`. */
@@ -47,6 +49,7 @@ export interface NodeConfig extends Limits {
   readonly insecure: boolean
   readonly hardened?: boolean | Hardening | undefined
   readonly tls?: TlsConfig | undefined
+  readonly nats?: NatsConfig | undefined
   /** The keys of the node and of its peers; undefined where the cluster has none. */
   readonly keys?: KeyRing | undefined
 }

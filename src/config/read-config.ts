@@ -8,6 +8,7 @@ import { describeJsonError } from './json-error.ts'
 import { looksSecret } from '../base/secret-text.ts'
 import { open } from 'node:fs/promises'
 import { decodeUtf8 } from '../base/decode-utf8.ts'
+import { withNatsPaths } from './nats-settings.ts'
 import { withTlsPaths } from './tls-settings.ts'
 
 /** A larger file is no config, and is not read. */
@@ -25,7 +26,7 @@ export async function readConfig(path: string | URL): Promise<Config> {
   if (/^\s*[{[]/.test(name)) throw looksLikeJson(name)
   const text = await readText(path, name)
   try {
-    return withTlsPaths(decodeConfig(parse(name, text)), path)
+    return withNatsPaths(withTlsPaths(decodeConfig(parse(name, text)), path), path)
   } catch (error) {
     if (!(error instanceof ClusterError) || error.code !== 'CONFIG_INVALID') throw error
     const { code, message, issues } = error

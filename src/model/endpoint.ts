@@ -12,13 +12,14 @@ export interface HostEndpoint {
 }
 
 /** A parsed endpoint. */
-export type Endpoint = HostEndpoint | { readonly scheme: 'ipc' | 'inproc'; readonly name: string }
+export type Endpoint = HostEndpoint | { readonly scheme: 'ipc' | 'inproc' | 'nats'; readonly name: string }
 
 /** The built-in transports. All endpoints of a cluster belong to one. */
-export type TransportKind = 'zmq' | 'tls'
+export type TransportKind = 'zmq' | 'tls' | 'nats'
 
 /** Returns the transport that the scheme of an endpoint selects. */
 export function transportOf(endpoint: string): TransportKind {
+  if (endpoint.startsWith('nats://')) return 'nats'
   return endpoint.startsWith('tls://') ? 'tls' : 'zmq'
 }
 
@@ -47,8 +48,9 @@ const ANY_HOSTS = new Set(['*', '0.0.0.0', '[::]'])
 
 /** Parses an endpoint; undefined where the text is none. A port may exceed `PORT_MAX`. */
 export function parseEndpoint(text: string): Endpoint | undefined {
-  const [, scheme, name = ''] = /^(tcp|tls|ipc|inproc):\/\/([^\p{Cc}]+)$/u.exec(text) ?? []
+  const [, scheme, name = ''] = /^(tcp|tls|ipc|inproc|nats):\/\/([^\p{Cc}]+)$/u.exec(text) ?? []
   if (scheme === 'tcp' || scheme === 'tls') return parseHost(scheme, name)
+  if (scheme === 'nats' && /^[\w.-]{1,100}$/.test(name)) return { scheme, name }
   if (scheme === 'ipc' && utf8Length(name) <= IPC_PATH_BYTES_MAX) return { scheme, name }
   if (scheme === 'inproc' && utf8Length(name) <= INPROC_NAME_BYTES_MAX) return { scheme, name }
   return undefined
@@ -96,7 +98,7 @@ export function isAnyHost(host: string): boolean {
 export function isLoopback(endpoint: string): boolean {
   const parsed = parseEndpoint(endpoint)
   if (parsed === undefined) return false
-  if ('name' in parsed) return true
+  if ('name' in parsed) return parsed.scheme !== 'nats'
   const host = parsed.host.toLowerCase()
   return host === 'localhost' || host === '[::1]' || /^127\.\d+\.\d+\.\d+$/.test(host)
 }
@@ -112,6 +114,11 @@ export function normalizeEndpoint(endpoint: string): string {
 function syntaxError(text: string, got: string): EndpointError {
   if (text !== text.trim() && parseEndpoint(text.trim()) !== undefined) {
     return { expected: 'an endpoint without white space around it', got }
+  }
+  if (text.startsWith('nats://')) {
+    const name = 'a name of up to 100 letters, digits, "-", "_" and ".", such as "nats://node-1"'
+    const expected = `${name} (servers belong in nats.servers)`
+    return { expected, got: text.includes('@') ? 'a URL with credentials' : got }
   }
   const [, scheme = '', name = ''] = /^(ipc|inproc):\/\/(.+)$/su.exec(text) ?? []
   const bytes = utf8Length(name)

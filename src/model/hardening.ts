@@ -1,5 +1,5 @@
 /** The setting `hardened`: a node checks connections before libzmq reads them. */
-import { isLoopback, provesPids } from './endpoint.ts'
+import { isLoopback, provesPids, transportOf } from './endpoint.ts'
 
 /** The limits of a hardened node. */
 export interface Hardening {
@@ -32,6 +32,8 @@ export function hardeningOf({
   members,
   keys,
 }: HardeningSettings): Hardening | undefined {
+  // Such a node has no socket that listens.
+  if (transportOf(bind) === 'nats') return undefined
   const setting = hardened ?? ((keys !== undefined || provesPids(bind)) && !isLoopback(bind))
   if (setting === false) return undefined
   if (setting !== true) return setting

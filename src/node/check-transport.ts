@@ -2,9 +2,10 @@
 import type { NodeConfig } from '../config/config.ts'
 import { ClusterError } from '../model/cluster-error.ts'
 import { provesPids } from '../model/endpoint.ts'
+import { plainServerError } from '../model/nats.ts'
 import type { Transport } from '../ports/transport.ts'
 
-/** @throws ClusterError `KEYS_CONFLICT` */
+/** @throws ClusterError `KEYS_CONFLICT`, `INSECURE_CONNECT` */
 export function checkTransport(
   { pid, bind, keys, insecure }: NodeConfig,
   transport: Transport,
@@ -17,6 +18,8 @@ export function checkTransport(
   if (keys !== undefined && proves !== 'keys') {
     throw conflict('has keys', 'remove them, or use another transport')
   }
+  const server = transport.traits?.plainServer
+  if (server !== undefined && !insecure) throw plainServerError(server)
   if (provesPids(bind) && proves !== 'pids' && !insecure) {
     const advice = 'use createNode without a transport, or in a test set "insecure": true'
     throw conflict(`at ${bind} relies on the pids of its peers`, advice)

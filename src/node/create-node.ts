@@ -18,10 +18,17 @@ import { readSecrets } from '../keys/read-secrets.ts'
 import { type FormerOptions, currentNodeOptions } from '../deprecated/hooks/node.ts'
 import { checkTransport } from './check-transport.ts'
 import { credentialSourceOf } from '../config/tls-settings.ts'
+import { natsAccessOf, requireServers } from '../config/nats-settings.ts'
 import { transportOf } from '../model/endpoint.ts'
 
 /** Node opens all files of the transport at once, and never again one that it could not open. */
 const DESCRIPTORS_TO_LOAD = 32
+
+interface Lease {
+  readonly transport: Transport
+  /** Called when the node no longer needs it. */
+  readonly release?: () => void
+}
 
 let sharedTransport: Promise<Transport> | undefined
 
@@ -37,7 +44,8 @@ let sharedTransport: Promise<Transport> | undefined
  *   `CERTIFICATE_INVALID` where peers would refuse its TLS certificate,
  *   `KEY_…`, `KEYS_…` or `CLUSTER_SECRET_INVALID` where a secret cannot be used, `ADDRESS_IN_USE`
  *   where another process listens at the address, `BIND_FAILED`, `INVALID_ARGUMENT` for a pid or an
- *   option that is not valid, `TRANSPORT_UNAVAILABLE` where ZeroMQ cannot be loaded,
+ *   option that is not valid, `TRANSPORT_UNAVAILABLE` where ZeroMQ cannot be loaded or NATS cannot
+ *   be reached, `NOT_ADMITTED` where NATS refuses the credentials,
  *   `DESCRIPTORS_EXHAUSTED` where this process may not open as many sockets as its peers need
  */
 export function createNode(
@@ -79,29 +87,39 @@ export async function createNode(
     const advice = 'it needs tls:// endpoints, and no option transport'
     throw new ClusterError('KEYS_CONFLICT', `node ${pid} would ignore the option tls: ${advice}`)
   }
-  const chosen = transport ?? (await loadTransport(ownConfig, options))
-  checkTransport(ownConfig, chosen)
-  const node = openConfigured(ownConfig, environment, chosen, { admit })
+  const { transport: chosen, release }: Lease = transport ? { transport } : await loadTransport(ownConfig, options)
+  let node: ClusterNode | undefined
   try {
+    checkTransport(ownConfig, chosen)
+    node = openConfigured(ownConfig, environment, chosen, { admit })
     await firstValueFrom(node.bound())
   } catch (error) {
-    await node.close()
+    await node?.close()
+    release?.()
     throw error
   }
+  if (release !== undefined) node.closed.subscribe(release)
   return node
 }
 
 /** Loads only the transport that the node's scheme selects. */
-async function loadTransport(config: NodeConfig, options: NodeOptions): Promise<Transport> {
+async function loadTransport(config: NodeConfig, options: NodeOptions): Promise<Lease> {
   const { tls, environment = systemEnvironment } = options
+  const warn = (message: string): void => environment.warn?.(message)
   switch (transportOf(config.bind)) {
     case 'zmq':
-      return loadZeromq()
+      return { transport: await loadZeromq() }
     case 'tls': {
       const source = credentialSourceOf(config, tls, process.env)
       requireDescriptorsToLoad()
       const { tlsTransport } = await import('../transports/tls/tls-transport.ts')
-      return tlsTransport(source, (message) => environment.warn?.(message))
+      return { transport: await tlsTransport(source, warn) }
+    }
+    case 'nats': {
+      const access = natsAccessOf(config, process.env)
+      requireServers(access)
+      const { leaseNats } = await import('../transports/nats/shared-connections.ts')
+      return leaseNats(access, warn)
     }
   }
 }

@@ -21,3 +21,9 @@ export interface Bus {
   /** @param pattern `*` stands for one token, a final `>` for one or more @returns unsubscribes */
   subscribe(pattern: string, handler: BusHandler): () => void
 }
+
+/** Returns any text as one token of a subject. */
+export function tokenOf(text: string): string {
+  return text.replace(/[^\w-]+/g, (run) => Buffer.from(run).toString('hex').replace(/../g, '%$&'))
+}
+

@@ -145,9 +145,11 @@ export interface TransportTraits {
    * - `nothing`: any caller can claim any pid.
    */
   readonly proves: 'keys' | 'pids' | 'nothing'
+  /** @internal A remote server that it uses without TLS. */
+  readonly plainServer?: string | undefined
 }
 
-/** Moves frames: over ZeroMQ or TLS, in memory, or in a simulated network. */
+/** Moves frames: over ZeroMQ, TLS or NATS, in memory, or in a simulated network. */
 export interface Transport {
   readonly name: string
   /** Default: it is trusted to prove keys. */
@@ -156,7 +158,7 @@ export interface Transport {
   connect(endpoint: string, options: ConnectOptions, handler: ConnectionHandler): Connection
   /** Returns what further connections need; undefined where no limit is known. */
   descriptorBudget?(connections: number, isHardened?: boolean): DescriptorBudget | undefined
-  /** Returns the server's fan-out for one node, which then carries the directory. */
+  /** @internal Returns the server's fan-out for one node, which then carries the directory. */
   bus?(self: NonNullable<TransportOptions['self']>): Bus
   /** Describes the certificate that it presents now, if it has one. */
   certificate?(): CertificateStats

@@ -2,6 +2,7 @@
 import type { Incarnation } from '../../model/envelope.ts'
 import type { Pid } from '../../model/pid.ts'
 import { isCount } from '../../base/fields.ts'
+import { tokenOf } from '../../ports/bus.ts'
 import type { Fields } from '../association/packet.ts'
 import { KINDS, type Kind } from '../directory/record.ts'
 
@@ -40,11 +41,6 @@ export function headOf([typeAt, incarnation, kindAt, name, from, version]: Field
 /** Returns whether a value has the form of an incarnation. */
 export function isIncarnation(value: unknown): value is Incarnation {
   return typeof value === 'string' && value.length === 16
-}
-
-/** Returns any text as one token of a subject. */
-export function tokenOf(text: string): string {
-  return text.replace(/[^\w-]+/g, (run) => Buffer.from(run).toString('hex').replace(/../g, '%$&'))
 }
 
 /** Names the records of one kind and name. Owners publish to `d.<id>`, and listen to `q.<id>`. */

@@ -1,10 +1,10 @@
 /** Topics with `via: 'bus'`: a message leaves once, and the server passes it to the listeners. */
 import type { EnvelopeHeaders } from '../../model/envelope.ts'
 import { BROADCAST, type Pid } from '../../model/pid.ts'
-import type { Bus } from '../../ports/bus.ts'
+import { type Bus, tokenOf } from '../../ports/bus.ts'
 import type { Mesh } from '../association/mesh.ts'
 import { isHeaders, tryDecode } from '../association/packet.ts'
-import { isIncarnation, tokenOf } from '../bus/bus-messages.ts'
+import { isIncarnation } from '../bus/bus-messages.ts'
 import type { FlowCounters } from '../counters.ts'
 import { A_SUBJECT } from './subjects.ts'
 import { type Listener, reportUnsent } from './topics.ts'

@@ -22,6 +22,10 @@ export class FrameQueue {
     return this.#bytes === 0
   }
 
+  get bytes(): number {
+    return this.#bytes
+  }
+
   /** Roughly the memory that it holds. */
   get heldBytes(): number {
     return this.#bytes + (this.#items.length / 2) * PART_OVERHEAD_BYTES

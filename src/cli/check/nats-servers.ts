@@ -1,0 +1,33 @@
+/** Checks the setting `nats` of a config, without connecting. */
+import type { Config } from '../../config/config.ts'
+import { natsAccessOf } from '../../config/nats-settings.ts'
+import { transportOf } from '../../model/endpoint.ts'
+import { usesTls } from '../../model/nats.ts'
+
+/** How the nodes reach NATS. */
+export interface NatsServers {
+  readonly servers: readonly string[]
+  readonly tls: boolean
+  readonly authenticated: boolean
+}
+
+/** Returns undefined for a config without NATS. Throws as the start of a node would. */
+export function natsServers(config: Config): NatsServers | undefined {
+  const [first = config.self] = config.members.values()
+  if (transportOf(first?.endpoint ?? '') !== 'nats') return undefined
+  const access = natsAccessOf({ ...config, pid: 1 }, process.env)
+  const { servers, user, credsFile, certFile } = access
+  return { servers, tls: usesTls(access), authenticated: (user ?? credsFile ?? certFile) !== undefined }
+}
+
+/** Describes them in lines of text. */
+export function natsLines({ servers, tls, authenticated }: NatsServers): readonly string[] {
+  if (servers.length === 0) {
+    return ['', 'Warning: no NATS server is named. Nodes need RX_CLUSTER_NATS_SERVERS or natsTransport.']
+  }
+  return [
+    '',
+    `Nodes connect through NATS, ${tls ? 'with' : 'without'} TLS: ${servers.join(', ')}`,
+    ...(authenticated ? [] : ['Warning: without NATS credentials, any client of the server can act as any pid.']),
+  ]
+}

@@ -1,0 +1,61 @@
+/** Finds the NATS servers and the credential of one node. */
+import { dirname, resolve } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { withPid } from '../keys/certificate-names.ts'
+import { ClusterError } from '../model/cluster-error.ts'
+import { NATS_FILES, type NatsAccess, isLocalServer, plainServerError, usesTls } from '../model/nats.ts'
+import type { Config, NodeConfig } from './config.ts'
+import { NATS_SERVERS } from './config-codecs.ts'
+import { invalidConfig } from './decode-config.ts'
+
+type Variables = Readonly<Record<string, string | undefined>>
+
+/** Resolves the paths in a config file against the folder of that file. */
+export function withNatsPaths(config: Config, file: string | URL): Config {
+  if (config.nats === undefined) return config
+  const folder = dirname(file instanceof URL ? fileURLToPath(file) : file)
+  const nats = { ...config.nats }
+  for (const field of NATS_FILES) nats[field] &&= resolve(folder, nats[field])
+  return Object.freeze({ ...config, nats })
+}
+
+/**
+ * Takes each field from the environment, else from the config. There may be no servers.
+ *
+ * @throws ClusterError `INSECURE_CONNECT`, `CONFIG_INVALID`; `INVALID_ARGUMENT` for a variable
+ */
+export function natsAccessOf(
+  { pid, nats = {}, insecure }: Pick<NodeConfig, 'pid' | 'nats' | 'insecure'>,
+  variables: Variables,
+): NatsAccess {
+  const variable = (field: string): string | undefined =>
+    variables[`RX_CLUSTER_NATS_${field.replace('File', '_FILE').toUpperCase()}`] || undefined
+  const listed = variable('servers')?.split(',').map((one) => one.trim())
+  if (listed !== undefined && !NATS_SERVERS.is(listed)) {
+    throw new ClusterError('INVALID_ARGUMENT', `RX_CLUSTER_NATS_SERVERS: expected ${NATS_SERVERS.name}`)
+  }
+  const fields = ['user' as const, ...NATS_FILES].map((field): [string, string | undefined] => {
+    const text = variable(field) ?? nats[field]
+    return [field, text && withPid(text, pid)]
+  })
+  const servers = listed ?? nats.servers ?? []
+  const access: NatsAccess = { ...Object.fromEntries(fields), servers, password: variable('password') }
+  const problem = problemOf(access)
+  if (problem !== undefined) throw invalidConfig([problem])
+  const remote = servers.find((one) => !isLocalServer(one))
+  if (remote !== undefined && !usesTls(access) && !insecure) throw plainServerError(remote)
+  return access
+}
+
+/** @throws ClusterError `CONFIG_INVALID` */
+export function requireServers({ servers }: NatsAccess): void {
+  if (servers.length > 0) return
+  const advice = 'list them here or in RX_CLUSTER_NATS_SERVERS, or pass natsTransport(connection)'
+  throw invalidConfig([`nats.servers: expected the servers of the nats:// endpoints, got nothing: ${advice}`])
+}
+
+function problemOf({ user, password, passwordFile, credsFile, certFile, keyFile }: NatsAccess): string | undefined {
+  if (user && credsFile) return 'nats: expected user or credsFile, got both'
+  if (!user && (password ?? passwordFile)) return 'nats.user: expected the user of the password, got nothing'
+  return !certFile === !keyFile ? undefined : 'nats: expected certFile and keyFile, got one of them'
+}

@@ -1,0 +1,57 @@
+/** The setting `nats`: how nodes with `nats://` endpoints reach their servers. */
+import { ClusterError } from './cluster-error.ts'
+import { PORT_MAX, isLoopback } from './endpoint.ts'
+
+/**
+ * The servers and the credential of a node. In `user` and in paths, `{pid}` stands for the node's
+ * pid and `{ordinal}` for the pid minus 1.
+ *
+ *     { servers: ['tls://nats-1:4222'], user: 'node-{pid}', passwordFile: 'node-{pid}.password' }
+ */
+export interface NatsConfig {
+  /** All servers that the node may use: `nats://host:port`, or `tls://host:port` to require TLS. */
+  readonly servers?: readonly string[] | undefined
+  readonly user?: string | undefined
+  /** The user's password. Other users may not read the file. */
+  readonly passwordFile?: string | undefined
+  /** A `.creds` file or an NKey seed, instead of a user. Other users may not read the file. */
+  readonly credsFile?: string | undefined
+  /** The CAs of the servers' certificates. Requires TLS. Default: the system's CAs. */
+  readonly caFile?: string | undefined
+  /** A client certificate. Requires TLS and `keyFile`. */
+  readonly certFile?: string | undefined
+  readonly keyFile?: string | undefined
+}
+
+/** The setting of one node, with the environment applied. */
+export interface NatsAccess extends NatsConfig {
+  readonly servers: readonly string[]
+  readonly password?: string | undefined
+}
+
+/** The fields that name files. */
+export const NATS_FILES = ['passwordFile', 'credsFile', 'caFile', 'certFile', 'keyFile'] as const
+
+/** Returns undefined for text that is no server's address, such as a URL with a password. */
+export function hostOfServer(server: string): string | undefined {
+  const [, host, port = 1] = /^(?:(?:nats|tls):\/\/)?(\[[\da-fA-F:.]+\]|[\w.-]+)(?::(\d+))?$/.exec(server) ?? []
+  return Number(port) >= 1 && Number(port) <= PORT_MAX ? host : undefined
+}
+
+/** Returns whether a server is on loopback. */
+export function isLocalServer(server: string): boolean {
+  return isLoopback(`tcp://${hostOfServer(server) ?? ''}:1`)
+}
+
+/** Returns whether the setting requires TLS, which it then does of every server. */
+export function usesTls({ servers = [], caFile, certFile }: NatsConfig): boolean {
+  return (caFile ?? certFile) !== undefined || servers.some((one) => one.startsWith('tls://'))
+}
+
+/** Returns the error for a remote server without TLS. */
+export function plainServerError(server: string): ClusterError {
+  const message =
+    `the NATS server ${server} would be used without TLS, so that the network could read and forge ` +
+    'messages: enable TLS and write tls:// in nats.servers, or set "insecure": true on a trusted network'
+  return new ClusterError('INSECURE_CONNECT', message)
+}

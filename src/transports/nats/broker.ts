@@ -1,0 +1,193 @@
+/** One NATS connection, as the nodes of a process share it. */
+import type { Msg, NatsConnection, Subscription } from '@nats-io/transport-node'
+import { Subject } from 'rxjs'
+import { remember } from '../../base/remember.ts'
+import { runtime } from '../../ports/runtime.ts'
+import { callHandler } from '../net/call-handler.ts'
+import { Slots } from '../net/slots.ts'
+import { toSystemError } from '../net/system-error.ts'
+import { TickTimer } from '../net/tick-timer.ts'
+import { CreditBudget } from './credit.ts'
+
+/** Thousands of handshakes at once would all time out. */
+const DIALS_MAX = 128
+/** Permissions may change while a node runs. */
+const RESUBSCRIBE_MS = 2_000
+const WARNINGS_REMEMBERED = 1_024
+const FLUSH_TICKS = 10
+const FLUSH_BYTES = 256 * 1024
+const UNFLUSHED_BYTES_MAX = 16 * 2 ** 20
+/** The memory of a buffered message beyond its subject and payload. */
+const MESSAGE_OVERHEAD_BYTES = 64
+
+/** The callbacks of a subscription. */
+export interface Reader {
+  message(message: Msg): void
+  /** The server has the subscription: at first, and after each interruption. */
+  subscribed?(): void
+  denied?(reason: string): void
+}
+
+interface Interest {
+  readonly readers: Set<Reader>
+  subscription?: Subscription | undefined
+  retry?: NodeJS.Timeout
+}
+
+/** Never throws, and publishes nothing while it is disconnected. */
+export class Broker {
+  /** Messages were lost: all of them, or those to a denied subject. */
+  readonly failures = new Subject<{ readonly reason: string; readonly subject?: string }>()
+  readonly credit = new CreditBudget()
+  readonly dials = new Slots(DIALS_MAX)
+  /** Why nothing can be sent now. */
+  outage: string | undefined
+  /** The server's `max_payload`. */
+  maxBytes: number
+  readonly #connection: NatsConnection
+  readonly #warn: (message: string) => void
+  readonly #interests = new Map<string, Interest>()
+  readonly #warned = new Map<string, true>()
+  #nextFlush: Promise<boolean> | undefined
+  #unflushedBytes = 0
+  #bytesSinceFlush = 0
+
+  constructor(connection: NatsConnection, warn: (message: string) => void) {
+    this.#connection = connection
+    this.#warn = warn
+    this.maxBytes = connection.info?.max_payload ?? 0
+    if (connection.isClosed()) this.outage = 'the NATS connection is closed'
+    else if (connection.info === undefined) this.outage = 'the NATS client is reconnecting'
+    void this.#followStatus()
+  }
+
+  /** The bytes must not change afterwards. @returns why they were not sent, if so */
+  publish(subject: string, bytes: Uint8Array, reply = ''): string | undefined {
+    if (this.outage !== undefined) return this.outage
+    try {
+      this.#connection.publish(subject, bytes, { reply })
+      return undefined
+    } catch (error) {
+      return `the NATS client cannot publish: ${toSystemError(error).message}`
+    }
+  }
+
+  /** Publishes a copy of bytes that no credit bounds, unless too many wait for the server. */
+  publishBounded(subject: string, bytes: Uint8Array): string | undefined {
+    if (this.outage !== undefined) return this.outage
+    if (this.#unflushedBytes >= UNFLUSHED_BYTES_MAX) {
+      return `${UNFLUSHED_BYTES_MAX / 2 ** 20} MiB are waiting for the NATS server`
+    }
+    const size = subject.length + bytes.length + MESSAGE_OVERHEAD_BYTES
+    this.#unflushedBytes += size
+    this.#bytesSinceFlush += size
+    if (this.#bytesSinceFlush >= FLUSH_BYTES) void this.flush()
+    return this.publish(subject, Buffer.from(bytes))
+  }
+
+  /** Readers of one pattern share a subscription, so the server sends one copy. @returns ends it */
+  subscribe(pattern: string, reader: Reader): () => void {
+    const interest = this.#interests.get(pattern) ?? { readers: new Set<Reader>() }
+    this.#interests.set(pattern, interest)
+    interest.readers.add(reader)
+    if (interest.subscription === undefined) this.#open(pattern, interest)
+    else this.#confirm(interest, [reader])
+    return () => {
+      if (!interest.readers.delete(reader) || interest.readers.size > 0) return
+      this.#interests.delete(pattern)
+      runtime.clearTimeout(interest.retry)
+      interest.subscription?.unsubscribe()
+    }
+  }
+
+  /** Resolves with whether the server has everything sent so far. A task shares one round trip. */
+  flush(): Promise<boolean> {
+    return (this.#nextFlush ??= Promise.resolve().then(async () => {
+      const bytes = this.#bytesSinceFlush
+      this.#nextFlush = undefined
+      this.#bytesSinceFlush = 0
+      const isFlushed = this.outage === undefined && (await this.#connection.flush().then(() => true, () => false))
+      this.#unflushedBytes -= bytes
+      return isFlushed
+    }))
+  }
+
+  /** As `flush`, for a server that may never answer. */
+  flushWithin(timeoutMs: number): Promise<boolean> {
+    return new Promise((resolve) => {
+      const timer = new TickTimer(timeoutMs, FLUSH_TICKS, () => resolve(false))
+      void this.flush().then(resolve).finally(() => timer.cancel())
+    })
+  }
+
+  /** Warns once of each text, until the next reconnection. */
+  warn(message: string): void {
+    if (this.#warned.has(message)) return
+    remember(this.#warned, message, true, WARNINGS_REMEMBERED)
+    this.#warn(message)
+  }
+
+  #open(pattern: string, interest: Interest): void {
+    runtime.clearTimeout(interest.retry)
+    if (this.#connection.isClosed() || this.#connection.isDraining()) return
+    const callback = (error: Error | null, message: Msg): undefined => {
+      // An exception would end the client's read loop.
+      if (error === null) for (const one of [...interest.readers]) {
+        if (interest.readers.has(one)) callHandler(() => one.message(message))
+      } else this.#onDenied(pattern, interest)
+    }
+    interest.subscription = this.#connection.subscribe(pattern, { callback })
+    this.#confirm(interest)
+  }
+
+  #onDenied(pattern: string, interest: Interest): void {
+    const reason = `the NATS user has no permission to subscribe to ${pattern}`
+    interest.subscription = undefined
+    interest.retry = runtime.setTimeout(() => this.#open(pattern, interest), RESUBSCRIBE_MS).unref()
+    for (const reader of interest.readers) {
+      if (reader.denied === undefined) this.warn(reason)
+      else reader.denied(reason)
+    }
+  }
+
+  #confirm(interest: Interest, readers = [...interest.readers]): void {
+    if (readers.every((reader) => reader.subscribed === undefined)) return
+    void this.flush().then((isFlushed) => {
+      if (!isFlushed || interest.subscription === undefined) return
+      for (const one of readers) if (interest.readers.has(one)) callHandler(() => one.subscribed?.())
+    })
+  }
+
+  async #followStatus(): Promise<void> {
+    for await (const status of this.#connection.status()) {
+      if (status.type === 'disconnect') this.#lose(`no connection to the NATS server ${status.server}`)
+      else if (status.type === 'close') this.#lose('the NATS connection is closed')
+      else if (status.type === 'error') this.#onError(status.error)
+      else if (status.type === 'reconnect') {
+        this.outage = undefined
+        this.maxBytes = this.#connection.info?.max_payload ?? this.maxBytes
+        this.#warned.clear()
+        for (const interest of this.#interests.values()) this.#confirm(interest)
+      }
+    }
+  }
+
+  #lose(reason: string): void {
+    this.outage = reason
+    this.failures.next({ reason })
+  }
+
+  #onError({ message, operation, subject }: Error & { operation?: string; subject?: string }): void {
+    if (subject === undefined) {
+      const reason = `the NATS server reports: ${message}`
+      if (this.outage !== undefined) this.outage = reason
+      this.warn(reason)
+    } else if (operation === 'publish' && subject.startsWith('rxc.')) {
+      const tokens = subject.split('.')
+      const reason = `the NATS user has no permission to publish to ${tokens.slice(0, 5).join('.')}.>`
+      // A connection reports the reason when it closes; the bus cannot.
+      if (tokens[4] === 'b' || tokens[4] === 'c') this.failures.next({ reason, subject })
+      else this.warn(reason)
+    }
+  }
+}

@@ -1,0 +1,29 @@
+/**
+ * Bounds the bytes on their way to one NATS connection. Once the server holds 32 MiB for a slow
+ * reader, it stalls everything that the publishers send, to anyone.
+ */
+
+/** What every virtual connection may have in flight, so that none waits for another. */
+export const BASE_WINDOW_BYTES = 64 * 1024
+
+const SHARED_BYTES = 16 * 2 ** 20
+const SHARE_BYTES_MAX = 2 * 2 ** 20
+/** Saves a busy sender a round trip per burst. Credit cannot be recalled, so only half goes to this. */
+const STANDING_BYTES = 2 ** 20
+
+/** The credit beyond the base windows. */
+export class CreditBudget {
+  #usedBytes = 0
+
+  /** Returns the share of a connection that holds `heldBytes`, and whose sender has a backlog. */
+  shareFor(heldBytes: number, backlog: number, isBusy: boolean): number {
+    const free = SHARED_BYTES - this.#usedBytes + heldBytes
+    const standing = isBusy && free > SHARED_BYTES / 2 ? STANDING_BYTES : 0
+    return Math.min(backlog + standing, SHARE_BYTES_MAX, free)
+  }
+
+  /** Takes credit, or returns it if `bytes` is negative. */
+  use(bytes: number): void {
+    this.#usedBytes += bytes
+  }
+}

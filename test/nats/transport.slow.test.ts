@@ -1,0 +1,123 @@
+/** Virtual connections and the bus, on a real server. */
+import { type NatsConnection, connect } from '@nats-io/transport-node'
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
+import { natsTransport } from '../../src/nats.ts'
+import { PACKET, decodePacket, encodePacket } from '../../src/transports/nats/packets.ts'
+import { transportContract } from '../transports/contract.ts'
+import { bindTo, dialTo, sendHello } from '../transports/recorded-ends.ts'
+import { client, eventually, server, startNats, withNats } from './servers.ts'
+
+const MIB = 2 ** 20
+const as = (pid: number) => ({ self: { cluster: 'c', pid }, maxPartBytes: 16 * MIB, to: 1 })
+
+/** Loses the packets that `isLost` selects, as a broken route between servers does. */
+function lose(connection: NatsConnection, isLost: (packet: { type: number; offset: number }) => boolean) {
+  const publish = connection.publish.bind(connection)
+  connection.publish = (subject, data, options) => {
+    if (!isLost(decodePacket(data as Uint8Array)!)) publish(subject, data, options)
+  }
+}
+
+withNats('NATS', () => {
+  let shared: { url: string; close(): void }
+  let connection: NatsConnection
+  let names = 0
+  beforeAll(async () => {
+    shared = await startNats()
+    connection = await connect({ servers: shared.url })
+  })
+  afterAll(async () => {
+    await connection.close()
+    shared.close()
+  })
+
+  transportContract('nats', () => natsTransport(connection), () => `nats://name-${++names}`)
+
+  async function pair(url = shared.url) {
+    const [far, near] = [await client(url), await client(url)]
+    const binding = await bindTo(natsTransport(far), `nats://name-${++names}`, as(1))
+    onTestFinished(() => binding.close())
+    const dial = () => dialTo(natsTransport(near), binding.endpoint, as(2))
+    return { far, near, binding, dial, caller: await dial() }
+  }
+
+  it.each([[16_384, 16_384], [MIB, 256 * 1024]])('with a max_payload of %i, sends pieces of %i bytes', async (max, piece) => {
+    const { near, binding, caller } = await pair((await server(`max_payload: ${max}`)).url)
+    const publish = vi.spyOn(near, 'publish')
+    const large = Buffer.alloc(15 * MIB, 'abcdefg')
+    caller.send(large)
+    await binding.waitUntil(() => binding.frames.length === 1)
+    expect(large.equals(binding.frames[0]!.parts[0]!)).toBe(true)
+    expect(Math.max(...publish.mock.calls.map(([, data]) => data!.length))).toBe(piece)
+  })
+
+  it.each([
+    ['two pieces', (n: number) => n === 4 || n === 5],
+    ['a whole window', (n: number) => n <= 2],
+  ])('closes after the loss of %s, and delivers no mixture', async (_, isLost) => {
+    const { near, binding, caller } = await pair()
+    let pieces = 0
+    lose(near, ({ type }) => type === PACKET.data && isLost(++pieces))
+    for (const byte of [1, 2]) caller.send(Buffer.alloc(MIB, byte))
+    await caller.waitUntil(() => caller.closed > 0)
+    expect(caller.reason).toContain('NATS has lost a message')
+    expect(binding.frames).toHaveLength(0)
+  })
+
+  it('keeps under 24 MiB in flight to one connection, and recovers lost credit', async () => {
+    const { far, near, binding, dial } = await pair()
+    const callers = await Promise.all(Array.from({ length: 16 }, dial))
+    const publish = vi.spyOn(far, 'publish')
+    let isStopped = true
+    // Only the first piece of each caller arrives, which announces 8 MiB.
+    lose(near, ({ type, offset }) => isStopped && type === PACKET.data && offset > 0)
+    const large = Buffer.alloc(8 * MIB)
+    for (const caller of callers) caller.send(large)
+    const other = await dial()
+    await sendHello(binding, other)
+    const packets = publish.mock.calls.map(([, data]) => decodePacket(data as Uint8Array)!)
+    const granted = packets.reduce((sum, { offset }) => sum + offset, 0)
+    expect(granted).toBeGreaterThan(8 * MIB)
+    expect(granted).toBeLessThan(24 * MIB)
+
+    await Promise.all(callers.map((caller) => caller.close()))
+    isStopped = false
+    let credits = 0
+    lose(far, ({ type }) => type === PACKET.credit && ++credits === 1)
+    other.send(large)
+    await binding.waitUntil(() => binding.frames.length === 2)
+  })
+
+  it('ignores packets of another pid, and reports foreign messages', async () => {
+    const { near, binding, caller } = await pair()
+    const address = await sendHello(binding, caller)
+    for (const from of ['3', '02', 'x']) near.publish(`rxc.c.${from}.1.${address}`, encodePacket(PACKET.close))
+    for (const text of ['', 'not a packet of ours']) {
+      near.publish(`rxc.c.2.1.${address}`, text)
+      near.publish(`rxc.c.2.1.b.name-${names}`, text)
+    }
+    expect(await sendHello(binding, caller)).toBe(address)
+    expect(binding.limited[0]).toContain('foreign message on the NATS subject "rxc.c.02.1.')
+  })
+
+  it('bounds what the bus buffers for a stopped server, and sends copies in order', async () => {
+    const own = await server()
+    const bus = natsTransport(await client(own.url)).bus!(as(1).self)
+    const heard: number[] = []
+    await new Promise<void>((subscribed) => bus.subscribe('t.>', { subscribed, message: (_, bytes) => heard.push(bytes[0]!) }))
+    own.stop()
+    const bytes = Buffer.alloc(MIB)
+    const results = Array.from({ length: 20 }, (_, n) => bus.publish('t.a', bytes.fill(n)))
+    expect(results.indexOf('16 MiB are waiting for the NATS server')).toBe(16)
+    own.resume()
+    await eventually(() => expect(bus.publish('t.a', bytes.fill(16).subarray(0, 1))).toBeUndefined())
+    bytes.fill(99)
+    await eventually(() => expect(heard).toEqual([...Array(17).keys()]))
+  })
+
+  it('refuses what is no usable connection', async () => {
+    for (const wrong of [undefined, Promise.resolve(connection), await client(shared.url, { noEcho: true })]) {
+      expect(() => natsTransport(wrong as never)).toThrow('await connect()')
+    }
+  })
+})
