@@ -40,6 +40,7 @@ export default defineConfig({
     alias: [
       { find: /^rx-cluster$/, replacement: source('./src/index.ts') },
       { find: /^rx-cluster\/nestjs$/, replacement: source('./src/nestjs.ts') },
+      { find: /^rx-cluster\/nats$/, replacement: source('./src/nats.ts') },
       { find: /^rx-cluster\/otel$/, replacement: source('./src/otel.ts') },
       { find: /^rx-cluster\/dashboard$/, replacement: source('./src/dashboard.ts') },
       { find: /^rx-cluster\/discovery$/, replacement: source('./src/discovery.ts') },

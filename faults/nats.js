@@ -18,7 +18,8 @@ const SENDERS = [6, 7, 8]
 /** Long enough for clients to leave the server, and for the other servers to cut its routes. */
 const HANG_MS = 12_000
 
-export const about = 'envelopes and a store while three NATS servers are killed, stopped and restarted'
+export const about =
+  'envelopes and a store while three NATS servers are killed, stopped and restarted'
 
 export const options = {
   rounds: { default: 2, about: 'how often each kind of fault happens' },
@@ -31,7 +32,9 @@ export const variants = [{}]
 export async function run(settings) {
   const password = (process.env.RX_CLUSTER_NATS_PASSWORD = randomUUID())
   const users = [...REPLICAS, ...CLIENTS, ...SENDERS].map((pid) => [`node-${pid}`, [pid]])
-  const servers = await startNatsCluster(authorization('faults', Object.fromEntries(users), password))
+  const servers = await startNatsCluster(
+    authorization('faults', Object.fromEntries(users), password),
+  )
   try {
     return await withDirectory((directory) =>
       withHarness(60 * settings.rounds + 90, async (harness) =>
@@ -55,7 +58,11 @@ async function startNodes(harness, servers, directory, { seed }) {
           peers: known.map((one) => ({ pid: one, endpoint: `nats://node-${one}` })),
           connect: pid % 2 === 0 ? 'lazy' : 'eager',
         }
-        const store = { members: REPLICAS, folder: join(directory, `${pid}`), seed: seed * 10 + pid }
+        const store = {
+          members: REPLICAS,
+          folder: join(directory, `${pid}`),
+          seed: seed * 10 + pid,
+        }
         return harness.start(`node ${pid}`, file, { config, pid, ...store })
       }),
     )
@@ -91,12 +98,22 @@ async function inject(servers, { replicas, clients, senders }, { rounds, seed })
   const sum = (field) => reports.reduce((total, report) => total + report[field], 0)
   const wrong = {
     lost: sum('messages') - sum('received'),
-    ...Object.fromEntries(['duplicated', 'reordered', 'damaged', 'dead'].map((field) => [field, sum(field)])),
+    ...Object.fromEntries(
+      ['duplicated', 'reordered', 'damaged', 'dead'].map((field) => [field, sum(field)]),
+    ),
   }
-  for (const [what, count] of Object.entries(wrong)) if (count !== 0) problems.push(`${count} envelopes are ${what}`)
+  for (const [what, count] of Object.entries(wrong))
+    if (count !== 0) problems.push(`${count} envelopes are ${what}`)
   if (linearizable !== 'yes') problems.push(`linearizable: ${linearizable}`)
   const store = { answered, linearizable: linearizable === 'yes', recoverMs }
-  return { ok: problems.length === 0, messages: sum('messages'), ...wrong, ...store, seconds, problems }
+  return {
+    ok: problems.length === 0,
+    messages: sum('messages'),
+    ...wrong,
+    ...store,
+    seconds,
+    problems,
+  }
 }
 
 /** @returns {Record<string, () => Promise<unknown>>} by kind: injects the fault, and ends it */

@@ -60,7 +60,11 @@ export async function startNats(settings = '', { cwd, env } = {}) {
     },
     start: () => {
       const args = ['-c', file, '-a', '127.0.0.1', '-p', `${port}`]
-      child = spawn('nats-server', args, { cwd, env: { ...ENV, ...env }, stdio: ['ignore', 'ignore', 'pipe'] })
+      child = spawn('nats-server', args, {
+        cwd,
+        env: { ...ENV, ...env },
+        stdio: ['ignore', 'ignore', 'pipe'],
+      })
       return logged('Server is ready')
     },
     /** @param {string} changed */

@@ -51,6 +51,7 @@ export type {
   MemberConfig,
   SelfConfig,
 } from './config/config-input.ts'
+export type { NatsConfig } from './model/nats.ts'
 export type { TlsConfig, TlsOptions } from './model/tls.ts'
 export type { Hardening } from './model/hardening.ts'
 export type { LimitOptions, Limits, OnRestart, Overflow } from './model/limits.ts'

@@ -8,7 +8,8 @@ const seen = new Set()
 const counts = { delivered: 0, duplicated: 0, dead: 0 }
 let targetsOf
 
-const allIdle = () => nodes.every(({ links }) => [...links.value.values()].every(({ state }) => state === 'idle'))
+const allIdle = () =>
+  nodes.every(({ links }) => [...links.value.values()].every(({ state }) => state === 'idle'))
 
 serve(
   {
@@ -50,7 +51,12 @@ serve(
       const { maxRSS, userCPUTime, systemCPUTime } = process.resourceUsage()
       globalThis.gc()
       const heapMb = process.memoryUsage().heapUsed / 2 ** 20
-      return { ...counts, heapMb, rssMb: maxRSS / 1024, cpuSeconds: (userCPUTime + systemCPUTime) / 1e6 }
+      return {
+        ...counts,
+        heapMb,
+        rssMb: maxRSS / 1024,
+        cpuSeconds: (userCPUTime + systemCPUTime) / 1e6,
+      }
     },
   },
   () => ({ nodes: nodes.length, ...counts }),

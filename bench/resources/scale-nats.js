@@ -22,11 +22,15 @@ const round = (value) => Math.round(value * 10) / 10
 export async function scaleOnNats({ nodes, processes, rounds, idleMs }, log) {
   if (processes > nodes) throw new Error(`${processes} processes cannot share ${nodes} nodes`)
   const all = [...Array(nodes).keys()]
-  const shares = all.slice(0, processes).map((at) => [`process-${at}`, all.filter((pid) => pid % processes === at)])
+  const shares = all
+    .slice(0, processes)
+    .map((at) => [`process-${at}`, all.filter((pid) => pid % processes === at)])
   const offsets = all.slice(1, TARGETS + 1)
   const password = (process.env.RX_CLUSTER_NATS_PASSWORD = randomUUID())
   const monitor = `127.0.0.1:${await freePort()}`
-  const server = await startNats(`http: "${monitor}"\n${authorization('bench', Object.fromEntries(shares), password)}`)
+  const server = await startNats(
+    `http: "${monitor}"\n${authorization('bench', Object.fromEntries(shares), password)}`,
+  )
   const serverStats = async () => (await fetch(`http://${monitor}/varz`)).json()
   const pool = new WorkerPool({ stallTimeoutMs: 60_000 + 2 * idleMs })
   const exit = () => process.exit(1)
@@ -41,7 +45,12 @@ export async function scaleOnNats({ nodes, processes, rounds, idleMs }, log) {
     const workers = await Promise.all(
       shares.map(async ([user, pids]) => {
         const worker = pool.start(WORKER, { execArgv: ['--expose-gc'] })
-        const common = { cluster: 'bench', connect: 'lazy', idleMs, nats: { servers: [server.url], user } }
+        const common = {
+          cluster: 'bench',
+          connect: 'lazy',
+          idleMs,
+          nats: { servers: [server.url], user },
+        }
         await worker.call('open', { pids, total: nodes, offsets, common })
         return worker
       }),
@@ -49,7 +58,9 @@ export async function scaleOnNats({ nodes, processes, rounds, idleMs }, log) {
     const openSeconds = reached('open')
     await pool.callAll('send', rounds)
     const seconds = reached('delivered')
-    const descriptors = HAS_PROC ? workers.map(({ child }) => readdirSync(`/proc/${child.pid}/fd`).length) : null
+    const descriptors = HAS_PROC
+      ? workers.map(({ child }) => readdirSync(`/proc/${child.pid}/fd`).length)
+      : null
     await pool.callAll('idle')
     reached('idle')
     const usage = await pool.callAll('usage')

@@ -9,7 +9,9 @@ const LARGE_EVERY = 500
 const LARGE_BYTES = 1_500_000
 
 const node = await createNode(config, pid)
-const peers = new Map([...node.peers.value.keys()].map((peer) => [peer, { next: 0, last: -1, seen: new Set() }]))
+const peers = new Map(
+  [...node.peers.value.keys()].map((peer) => [peer, { next: 0, last: -1, seen: new Set() }]),
+)
 const counts = { messages: 0, received: 0, duplicated: 0, reordered: 0, damaged: 0, dead: 0 }
 const bodyOf = (n) => Buffer.alloc(n % LARGE_EVERY === 0 ? LARGE_BYTES : 20, `${n},`)
 const queuedFor = (peer) => node.stats().peers.get(peer).queued

@@ -67,7 +67,7 @@ async function check(path: string, { key, secret, json }: CheckOptions): Promise
   const lines = [
     ...describeConfig(path, config, keys),
     ...(certificates ? certificateLines(certificates) : []),
-...(nats ? natsLines(nats) : []),
+    ...(nats ? natsLines(nats) : []),
   ]
   if (json === true) console.log(jsonLine({ ...resultOf(path, config, keys), certificates, nats }))
   else console.log(paintLines(lines.map(escapeLines).join('\n')))

@@ -131,8 +131,10 @@ async function init(path: string, options: InitOptions): Promise<void> {
     Array.from({ length: count }, () => LOCAL_HOST)
   const former = await formerConfig(path, options)
   if (transportOf(former.peers[0]?.endpoint ?? '') === 'nats') {
- throw new CommandError(`${path} uses NATS: add the peer to the file, and its user to the server`)
-}
+    throw new CommandError(
+      `${path} uses NATS: add the peer to the file, and its user to the server`,
+    )
+  }
   const isTls = options.tls === true || transportOf(former.peers[0]?.endpoint ?? '') === 'tls'
   const scheme = isTls ? 'tls' : 'tcp'
   const peers = peersOn(scheme, hosts, port, former.peers)

@@ -113,8 +113,8 @@ async function createAll(configPath: string, options: KeygenOptions): Promise<Cr
     throw new CommandError(`${configPath} names the directory of its certificates: leave out --dir`)
   }
   if (namedNodes(config).some(({ bind }) => transportOf(bind) === 'nats')) {
- throw new CommandError(`${configPath} uses NATS, which takes no keys: add users to the server`)
-}
+    throw new CommandError(`${configPath} uses NATS, which takes no keys: add users to the server`)
+  }
   requireList(configPath, config)
   let text = ''
   let nodes: readonly object[] = []

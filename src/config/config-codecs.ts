@@ -143,21 +143,30 @@ function discreet<A>(name: string, is: (value: unknown) => boolean): t.Type<A, u
 /** The codec of `nats.servers`. */
 export const NATS_SERVERS = discreet<readonly string[]>(
   'a list of addresses such as "tls://nats-1:4222", without a user or password',
-  (value) => Array.isArray(value) && value.length > 0 && [...(value as unknown[])].every((one) => typeof one === 'string' && hostOfServer(one) !== undefined),
+  (value) =>
+    Array.isArray(value) &&
+    value.length > 0 &&
+    [...(value as unknown[])].every(
+      (one) => typeof one === 'string' && hostOfServer(one) !== undefined,
+    ),
 )
 
 const NATS_PATH = discreet<string>('the path of a file', PEM_PATH.is)
 const NATS_OBJECT = 'an object { servers, user?, passwordFile?, credsFile?, caFile?, … }'
 const NatsCodec = discreet<unknown>(NATS_OBJECT, isRecord).pipe(
-  strictObject(NATS_OBJECT, {}, {
-    servers: NATS_SERVERS,
-    user: refinement<string>('a name', (value) => typeof value === 'string' && value !== ''),
-    passwordFile: NATS_PATH,
-    credsFile: NATS_PATH,
-    caFile: NATS_PATH,
-    certFile: NATS_PATH,
-    keyFile: NATS_PATH,
-  }),
+  strictObject(
+    NATS_OBJECT,
+    {},
+    {
+      servers: NATS_SERVERS,
+      user: refinement<string>('a name', (value) => typeof value === 'string' && value !== ''),
+      passwordFile: NATS_PATH,
+      credsFile: NATS_PATH,
+      caFile: NATS_PATH,
+      certFile: NATS_PATH,
+      keyFile: NATS_PATH,
+    },
+  ),
   NATS_OBJECT,
 )
 

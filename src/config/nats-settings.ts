@@ -3,7 +3,13 @@ import { dirname, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { withPid } from '../keys/certificate-names.ts'
 import { ClusterError } from '../model/cluster-error.ts'
-import { NATS_FILES, type NatsAccess, isLocalServer, plainServerError, usesTls } from '../model/nats.ts'
+import {
+  NATS_FILES,
+  type NatsAccess,
+  isLocalServer,
+  plainServerError,
+  usesTls,
+} from '../model/nats.ts'
 import type { Config, NodeConfig } from './config.ts'
 import { NATS_SERVERS } from './config-codecs.ts'
 import { invalidConfig } from './decode-config.ts'
@@ -30,16 +36,25 @@ export function natsAccessOf(
 ): NatsAccess {
   const variable = (field: string): string | undefined =>
     variables[`RX_CLUSTER_NATS_${field.replace('File', '_FILE').toUpperCase()}`] || undefined
-  const listed = variable('servers')?.split(',').map((one) => one.trim())
+  const listed = variable('servers')
+    ?.split(',')
+    .map((one) => one.trim())
   if (listed !== undefined && !NATS_SERVERS.is(listed)) {
-    throw new ClusterError('INVALID_ARGUMENT', `RX_CLUSTER_NATS_SERVERS: expected ${NATS_SERVERS.name}`)
+    throw new ClusterError(
+      'INVALID_ARGUMENT',
+      `RX_CLUSTER_NATS_SERVERS: expected ${NATS_SERVERS.name}`,
+    )
   }
   const fields = ['user' as const, ...NATS_FILES].map((field): [string, string | undefined] => {
     const text = variable(field) ?? nats[field]
     return [field, text && withPid(text, pid)]
   })
   const servers = listed ?? nats.servers ?? []
-  const access: NatsAccess = { ...Object.fromEntries(fields), servers, password: variable('password') }
+  const access: NatsAccess = {
+    ...Object.fromEntries(fields),
+    servers,
+    password: variable('password'),
+  }
   const problem = problemOf(access)
   if (problem !== undefined) throw invalidConfig([problem])
   const remote = servers.find((one) => !isLocalServer(one))
@@ -51,11 +66,21 @@ export function natsAccessOf(
 export function requireServers({ servers }: NatsAccess): void {
   if (servers.length > 0) return
   const advice = 'list them here or in RX_CLUSTER_NATS_SERVERS, or pass natsTransport(connection)'
-  throw invalidConfig([`nats.servers: expected the servers of the nats:// endpoints, got nothing: ${advice}`])
+  throw invalidConfig([
+    `nats.servers: expected the servers of the nats:// endpoints, got nothing: ${advice}`,
+  ])
 }
 
-function problemOf({ user, password, passwordFile, credsFile, certFile, keyFile }: NatsAccess): string | undefined {
+function problemOf({
+  user,
+  password,
+  passwordFile,
+  credsFile,
+  certFile,
+  keyFile,
+}: NatsAccess): string | undefined {
   if (user && credsFile) return 'nats: expected user or credsFile, got both'
-  if (!user && (password ?? passwordFile)) return 'nats.user: expected the user of the password, got nothing'
+  if (!user && (password ?? passwordFile))
+    return 'nats.user: expected the user of the password, got nothing'
   return !certFile === !keyFile ? undefined : 'nats: expected certFile and keyFile, got one of them'
 }

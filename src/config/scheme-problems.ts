@@ -11,18 +11,29 @@ export function mixedSchemes(endpoint: string, other: string): string | undefine
 }
 
 /** Returns the problems of a decoded config, each as `path: expected …, got …`. */
-export function schemeProblems({ members, self, addressing, tls, nats }: Config): readonly string[] {
+export function schemeProblems({
+  members,
+  self,
+  addressing,
+  tls,
+  nats,
+}: Config): readonly string[] {
   const nodes = self === undefined ? [...members.values()] : [self]
   const first = nodes[0]?.endpoint ?? ''
   const isTls = transportOf(first) === 'tls'
   const isNats = transportOf(first) === 'nats'
-  const withoutKeys = (isTls && 'tls:// uses certificates') || (isNats && 'the NATS server proves pids')
+  const withoutKeys =
+    (isTls && 'tls:// uses certificates') || (isNats && 'the NATS server proves pids')
   const problems: string[] = []
   for (const [index, node] of (addressing === undefined ? nodes : nodes.slice(0, 1)).entries()) {
     const path = self === undefined ? `peers[${index}].` : ''
     const found = {
       [`${path}endpoint`]: mixedSchemes(node.endpoint, first),
-      [addressing ? 'selfHandle' : `${path}bind`]: mixedSchemes(node.bind, node.endpoint) ?? (isNats && node.bind !== node.endpoint && `expected the endpoint ${describeValue(node.endpoint)}, got ${describeValue(node.bind)}`),
+      [addressing ? 'selfHandle' : `${path}bind`]:
+        mixedSchemes(node.bind, node.endpoint) ??
+        (isNats &&
+          node.bind !== node.endpoint &&
+          `expected the endpoint ${describeValue(node.endpoint)}, got ${describeValue(node.bind)}`),
       [`${path}publicKey`]: withoutKeys && node.publicKey && `expected none, as ${withoutKeys}`,
     }
     for (const [key, problem] of Object.entries(found))

@@ -7,6 +7,8 @@ const SECRET_KEYS = new Set(['secretKey', 'secretKeyFile', 'clusterSecret', 'clu
 const SECRET_MISPLACED =
   'expected no secret here, because a config is shared: pass it to the node as an option, ' +
   'or set RX_CLUSTER_KEY_FILE or RX_CLUSTER_SECRET_FILE'
+const PASSWORD_MISPLACED =
+  'expected no such key, and no password, because a config is shared: use nats.passwordFile'
 
 /** The type that a strict object decodes to. */
 export type StrictObject<R extends t.Props, O extends t.Props> = {
@@ -53,6 +55,12 @@ export function isRecord(value: unknown): value is Readonly<Record<string, unkno
   return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
+function holdsPassword(key: string, value: unknown): boolean {
+  return (
+    /^(pass|password|token)$/i.test(key) || (typeof value === 'string' && /\/\/.*@/.test(value))
+  )
+}
+
 function unknownKeyErrors(
   input: Readonly<Record<string, unknown>>,
   known: readonly string[],
@@ -61,6 +69,10 @@ function unknownKeyErrors(
   return unknownKeys(input, known).map(({ key, problem }) => ({
     value: undefined,
     context: t.appendContext(context, key, t.never),
-    message: SECRET_KEYS.has(key) ? SECRET_MISPLACED : problem,
+    message: SECRET_KEYS.has(key)
+      ? SECRET_MISPLACED
+      : holdsPassword(key, input[key])
+        ? PASSWORD_MISPLACED
+        : problem,
   }))
 }

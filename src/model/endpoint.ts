@@ -12,7 +12,8 @@ export interface HostEndpoint {
 }
 
 /** A parsed endpoint. */
-export type Endpoint = HostEndpoint | { readonly scheme: 'ipc' | 'inproc' | 'nats'; readonly name: string }
+export type Endpoint =
+  HostEndpoint | { readonly scheme: 'ipc' | 'inproc' | 'nats'; readonly name: string }
 
 /** The built-in transports. All endpoints of a cluster belong to one. */
 export type TransportKind = 'zmq' | 'tls' | 'nats'

@@ -34,7 +34,8 @@ export const NATS_FILES = ['passwordFile', 'credsFile', 'caFile', 'certFile', 'k
 
 /** Returns undefined for text that is no server's address, such as a URL with a password. */
 export function hostOfServer(server: string): string | undefined {
-  const [, host, port = 1] = /^(?:(?:nats|tls):\/\/)?(\[[\da-fA-F:.]+\]|[\w.-]+)(?::(\d+))?$/.exec(server) ?? []
+  const [, host, port = 1] =
+    /^(?:(?:nats|tls):\/\/)?(\[[\da-fA-F:.]+\]|[\w.-]+)(?::(\d+))?$/.exec(server) ?? []
   return Number(port) >= 1 && Number(port) <= PORT_MAX ? host : undefined
 }
 

@@ -87,7 +87,9 @@ export async function createNode(
     const advice = 'it needs tls:// endpoints, and no option transport'
     throw new ClusterError('KEYS_CONFLICT', `node ${pid} would ignore the option tls: ${advice}`)
   }
-  const { transport: chosen, release }: Lease = transport ? { transport } : await loadTransport(ownConfig, options)
+  const { transport: chosen, release }: Lease = transport
+    ? { transport }
+    : await loadTransport(ownConfig, options)
   let node: ClusterNode | undefined
   try {
     checkTransport(ownConfig, chosen)

@@ -26,4 +26,3 @@ export interface Bus {
 export function tokenOf(text: string): string {
   return text.replace(/[^\w-]+/g, (run) => Buffer.from(run).toString('hex').replace(/../g, '%$&'))
 }
-

@@ -34,6 +34,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   consensus: { rank: 4, packages: [] },
   codec: { rank: 4, packages: ['node:buffer'] },
   'transports/memory': { rank: 4, packages: ['rxjs'] },
+  'transports/nats': { rank: 4, packages: ['rxjs', 'node:*', '@nats-io/transport-node'] },
   'transports/tls': { rank: 4, packages: ['rxjs', 'node:*'] },
   'transports/zmq': {
     rank: 4,
@@ -84,6 +85,7 @@ const ENTRY_FILES = new Set([
   'src/discovery.ts',
   'src/index.ts',
   'src/nestjs.ts',
+  'src/nats.ts',
   'src/otel.ts',
   'src/raft.ts',
   'src/testing.ts',

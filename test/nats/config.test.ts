@@ -5,7 +5,10 @@ import { decodeConfig } from '../../src/config/decode-config.ts'
 import { natsAccessOf, requireServers } from '../../src/config/nats-settings.ts'
 
 function access(json: object, variables = {}) {
-  const found = natsAccessOf({ ...decodeConfig({ endpoint: 'nats://a', ...json }), pid: 7 }, variables)
+  const found = natsAccessOf(
+    { ...decodeConfig({ endpoint: 'nats://a', ...json }), pid: 7 },
+    variables,
+  )
   requireServers(found)
   return found
 }
@@ -26,7 +29,9 @@ it.each([
   [{ nats: { certFile: 'a' } }, 'certFile and keyFile'],
   [{ nats: { servers: ['localhost', 'nats.invalid'] } }, 'nats.invalid would be used without TLS'],
 ])('refuses %j, and repeats no password', async (json, message) => {
-  const error = await Promise.resolve(json).then(access).catch((thrown) => thrown)
+  const error = await Promise.resolve(json)
+    .then(access)
+    .catch((thrown) => thrown)
   expect(error.message).toContain(message)
   expect(inspect(error)).not.toContain('hunter2')
 })
@@ -34,6 +39,12 @@ it.each([
 it('allows a remote server with TLS or insecure, and prefers the environment', () => {
   const nats = { servers: ['nats.invalid'], user: 'u{pid}' }
   expect(access({ nats, insecure: true }).user).toBe('u7')
-  const variables = { RX_CLUSTER_NATS_SERVERS: 'tls://a.invalid, tls://b.invalid', RX_CLUSTER_NATS_PASSWORD_FILE: '/p{ordinal}' }
-  expect(access({ nats }, variables)).toMatchObject({ servers: ['tls://a.invalid', 'tls://b.invalid'], passwordFile: '/p6' })
+  const variables = {
+    RX_CLUSTER_NATS_SERVERS: 'tls://a.invalid, tls://b.invalid',
+    RX_CLUSTER_NATS_PASSWORD_FILE: '/p{ordinal}',
+  }
+  expect(access({ nats }, variables)).toMatchObject({
+    servers: ['tls://a.invalid', 'tls://b.invalid'],
+    passwordFile: '/p6',
+  })
 })

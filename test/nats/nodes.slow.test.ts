@@ -7,7 +7,19 @@ import * as rx from 'rx-cluster'
 import { seeds } from 'rx-cluster/discovery'
 import { generateClusterSecret } from '../../src/keys/cluster-secret.ts'
 import { natsTransport } from '../../src/nats.ts'
-import { authorization, client, collect, configOf, deliver, eventually, failure, open, server, startNatsCluster, withNats } from './servers.ts'
+import {
+  authorization,
+  client,
+  collect,
+  configOf,
+  deliver,
+  eventually,
+  failure,
+  open,
+  server,
+  startNatsCluster,
+  withNats,
+} from './servers.ts'
 
 const Count = rx.defineStream({ name: 'count', request: t.number, value: t.number })
 const Double = rx.defineRequest({ name: 'double', request: t.number, reply: t.number })
@@ -26,8 +38,15 @@ function users(pids: Record<string, number[]> = { u1: [1], u2: [2], u3: [3] }) {
 withNats('nodes on NATS', () => {
   it('keep envelopes, channels, streams, services, presence and topics through a server restart', async () => {
     const nats = await server(users())
-    const config = { ...configOf(nats.url, [1, 2, 3], { user: 'u{pid}' }), connect: 'lazy' as const }
-    const [one, two, watcher] = [await open(config, 1), await open(config, 2), await open(config, 3)]
+    const config = {
+      ...configOf(nats.url, [1, 2, 3], { user: 'u{pid}' }),
+      connect: 'lazy' as const,
+    }
+    const [one, two, watcher] = [
+      await open(config, 1),
+      await open(config, 2),
+      await open(config, 3),
+    ]
     const inboxes = [two, two.channel('bulk')].map(({ inbox }) => collect(inbox))
     rx.serve(two, Count, ({ msg }) => range(msg)).subscribe()
     rx.handle(two, Double, ({ msg }) => of(2 * msg), { offer: true }).subscribe()
@@ -36,7 +55,10 @@ withNats('nodes on NATS', () => {
     const present = collect(rx.presence(watcher, Online))
     const missed = new Subject<unknown>()
     const gaps = collect(missed)
-    const heard = [collect(rx.listen(two, Direct)), collect(rx.listen(watcher, Fanned, 'é.*', { missed }))]
+    const heard = [
+      collect(rx.listen(two, Direct)),
+      collect(rx.listen(watcher, Fanned, 'é.*', { missed })),
+    ]
     let sent = 0
     const send = () => {
       for (const end = sent + 500; sent < end; sent++) {
@@ -47,11 +69,18 @@ withNats('nodes on NATS', () => {
       await eventually(() => expect(inboxes.map(messages)).toEqual([range(sent), range(sent)]))
       await eventually(() => expect(JSON.stringify(present)).toContain(`round ${round}`))
       await eventually(() => {
-        for (const topic of [Direct, Fanned]) of(round).pipe(rx.publish(one, topic, () => 'é.x')).subscribe()
-        expect(heard.map((all) => all.at(-1))).toMatchObject([0, 1].map(() => ({ pid: 1, msg: round })))
+        for (const topic of [Direct, Fanned])
+          of(round)
+            .pipe(rx.publish(one, topic, () => 'é.x'))
+            .subscribe()
+        expect(heard.map((all) => all.at(-1))).toMatchObject(
+          [0, 1].map(() => ({ pid: 1, msg: round })),
+        )
       })
       expect((await firstValueFrom(rx.request(one, rx.oneOf(), Double, round))).msg).toBe(2 * round)
-      expect(await firstValueFrom(rx.observe(one, rx.oneOf(), Count, 2_000).pipe(toArray()))).toEqual(range(2_000))
+      expect(
+        await firstValueFrom(rx.observe(one, rx.oneOf(), Count, 2_000).pipe(toArray())),
+      ).toEqual(range(2_000))
     }
     send()
     status.next('round 1')
@@ -65,9 +94,13 @@ withNats('nodes on NATS', () => {
     await nats.start()
     await check(2)
     expect(gaps).toContainEqual({ pid: rx.BROADCAST, reason: 'lost' })
-    expect([...watcher.links.value.values(), one.links.value.get(3)].map((link) => link?.state)).toEqual(['idle', 'idle', 'idle'])
+    expect(
+      [...watcher.links.value.values(), one.links.value.get(3)].map((link) => link?.state),
+    ).toEqual(['idle', 'idle', 'idle'])
 
-    of(...range(1_000)).pipe(rx.publish(one, Fanned, () => 'é.last')).subscribe()
+    of(...range(1_000))
+      .pipe(rx.publish(one, Fanned, () => 'é.last'))
+      .subscribe()
     await one.close()
     await eventually(() => expect(messages(heard[1]!.slice(-1_000))).toEqual(range(1_000)))
     await eventually(() => expect(present.at(-1)).toMatchObject({ changes: [{ type: 'leave' }] }))
@@ -96,11 +129,15 @@ withNats('nodes on NATS', () => {
     const [one, two] = [await open(configOf(nats.url), 1), await open(configOf(nats.url), 2)]
     const events = collect(one.events)
     two.inbox.subscribe()
-    const pending = firstValueFrom(rx.request(one, { pid: 2, msg: 'unanswered' })).catch((error) => error)
+    const pending = firstValueFrom(rx.request(one, { pid: 2, msg: 'unanswered' })).catch(
+      (error) => error,
+    )
     await deliver(one, 2, 'after it')
     await nats.kill()
     expect(await pending).toMatchObject({ code: 'PEER_DOWN' })
-    await eventually(() => expect(JSON.stringify(events)).toContain('no connection to the NATS server'))
+    await eventually(() =>
+      expect(JSON.stringify(events)).toContain('no connection to the NATS server'),
+    )
     one.outbox.next({ pid: 2, msg: 'late', ttlMs: 50 })
     expect(await firstValueFrom(one.deadLetters)).toMatchObject({ reason: 'expired' })
   })
@@ -109,11 +146,18 @@ withNats('nodes on NATS', () => {
     const { url } = await server()
     const connection = await client(url)
     const options = { transport: natsTransport(connection), connect: 'lazy' as const, idleMs: 40 }
-    const nodes = await Promise.all(range(1_000).map((pid) => rx.createNode(configOf(url, [pid, pid ^ 1]), pid, options)))
+    const nodes = await Promise.all(
+      range(1_000).map((pid) => rx.createNode(configOf(url, [pid, pid ^ 1]), pid, options)),
+    )
     onTestFinished(async () => void (await Promise.all(nodes.map((node) => node.close()))))
     const received = collect(nodes[1]!.inbox)
     await deliver(nodes[0]!, 1, 'first')
-    await eventually(() => expect([0, 1].map((pid) => nodes[pid]!.links.value.get(pid ^ 1)?.state)).toEqual(['idle', 'idle']))
+    await eventually(() =>
+      expect([0, 1].map((pid) => nodes[pid]!.links.value.get(pid ^ 1)?.state)).toEqual([
+        'idle',
+        'idle',
+      ]),
+    )
     for (let trips = 0; trips < 3; trips++) await connection.flush()
     const before = connection.stats()
     await sleep(3_200)
@@ -130,7 +174,9 @@ withNats('nodes on NATS', () => {
     await deliver(one, 2, 'before')
     const events = [one, two].map((node) => collect(node.events))
     const transport = natsTransport(await client(url))
-    await expect(open(configOf(url), 1, { transport })).rejects.toMatchObject(failure('ADDRESS_IN_USE', 'nats://node-1'))
+    await expect(open(configOf(url), 1, { transport })).rejects.toMatchObject(
+      failure('ADDRESS_IN_USE', 'nats://node-1'),
+    )
     await deliver(one, 2, 'after')
     expect(events.flat().filter(({ type }) => type !== 'event-loop-lag')).toEqual([])
     await one.close()
@@ -142,7 +188,9 @@ withNats('nodes on NATS', () => {
     const monitor = await client(url)
     monitor.subscribe('>', { callback: () => undefined })
     await monitor.flush()
-    const [one, two] = await Promise.all([1, 2].map((pid) => open(configOf(url), pid, { connect: 'lazy' })))
+    const [one, two] = await Promise.all(
+      [1, 2].map((pid) => open(configOf(url), pid, { connect: 'lazy' })),
+    )
     const received = collect(two!.inbox)
     await deliver(one!, 2, 'hello')
     expect(messages(received)).toEqual(['hello'])
@@ -150,7 +198,11 @@ withNats('nodes on NATS', () => {
 
   it('find each other through a seed', async () => {
     const { nats, cluster } = configOf((await server(users())).url, [], { user: 'u{pid}' })
-    const nodes = await Promise.all([1, 2].map((pid) => open({ cluster, nats, endpoint: `nats://n.${pid}` }, pid, { admit: () => 'add' })))
+    const nodes = await Promise.all(
+      [1, 2].map((pid) =>
+        open({ cluster, nats, endpoint: `nats://n.${pid}` }, pid, { admit: () => 'add' }),
+      ),
+    )
     for (const node of nodes) seeds(node, ['nats://n.1']).subscribe(node.peers)
     await Promise.all(nodes.map((node) => firstValueFrom(node.ready({ count: 1 }))))
     expect(nodes.map(({ peers }) => [...peers.value.keys()])).toEqual([[2], [1]])
@@ -171,22 +223,34 @@ withNats('nodes on NATS', () => {
 
   it('name a small max_payload, a server without TLS, and a missing server', async () => {
     const nats = await server('max_payload: 4096')
-    await expect(open(configOf(nats.url), 1)).rejects.toMatchObject(failure('BIND_FAILED', 'max_payload is 4096 bytes.*16384'))
-    await expect(open(configOf(nats.url.replace('nats', 'tls')), 1)).rejects.toMatchObject(failure('TRANSPORT_UNAVAILABLE', 'TLS'))
+    await expect(open(configOf(nats.url), 1)).rejects.toMatchObject(
+      failure('BIND_FAILED', 'max_payload is 4096 bytes.*16384'),
+    )
+    await expect(open(configOf(nats.url.replace('nats', 'tls')), 1)).rejects.toMatchObject(
+      failure('TRANSPORT_UNAVAILABLE', 'TLS'),
+    )
     await nats.kill()
-    await expect(open(configOf(nats.url), 1)).rejects.toMatchObject(failure('TRANSPORT_UNAVAILABLE', `${nats.url}.*refused`))
+    await expect(open(configOf(nats.url), 1)).rejects.toMatchObject(
+      failure('TRANSPORT_UNAVAILABLE', `${nats.url}.*refused`),
+    )
   })
 
   it('refuse keys, and a connection to a remote server without TLS', async () => {
     const { url } = await server()
     const connection = await client(url)
     const clusterSecret = generateClusterSecret()
-    await expect(open(configOf(url), 1, { clusterSecret })).rejects.toMatchObject({ code: 'KEYS_CONFLICT' })
+    await expect(open(configOf(url), 1, { clusterSecret })).rejects.toMatchObject({
+      code: 'KEYS_CONFLICT',
+    })
     // Only the reported name changes: the connection stays on loopback.
     connection.getServer = () => 'nats.invalid:4222'
     const transport = natsTransport(connection)
-    await expect(open({ endpoint: 'inproc://a' }, 1, { transport, clusterSecret })).rejects.toMatchObject({ code: 'KEYS_CONFLICT' })
-    await expect(open(configOf(url), 1, { transport })).rejects.toMatchObject({ code: 'INSECURE_CONNECT' })
+    await expect(
+      open({ endpoint: 'inproc://a' }, 1, { transport, clusterSecret }),
+    ).rejects.toMatchObject({ code: 'KEYS_CONFLICT' })
+    await expect(open(configOf(url), 1, { transport })).rejects.toMatchObject({
+      code: 'INSECURE_CONNECT',
+    })
     await open(configOf(url), 1, { transport, insecure: true })
   })
 })

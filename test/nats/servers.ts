@@ -41,8 +41,13 @@ export function collect<T>(source: Observable<T>): T[] {
   return values
 }
 
-export const eventually = (check: () => unknown) => vi.waitFor(check, { timeout: 45_000, interval: 20 })
+export const eventually = (check: () => unknown) =>
+  vi.waitFor(check, { timeout: 45_000, interval: 20 })
 
-export const deliver = (node: ClusterNode, pid: number, msg: unknown) => firstValueFrom(node.deliver({ pid, msg }))
+export const deliver = (node: ClusterNode, pid: number, msg: unknown) =>
+  firstValueFrom(node.deliver({ pid, msg }))
 
-export const failure = (code: string, message: string | RegExp) => ({ code, message: expect.stringMatching(message) })
+export const failure = (code: string, message: string | RegExp) => ({
+  code,
+  message: expect.stringMatching(message),
+})

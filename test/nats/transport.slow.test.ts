@@ -11,7 +11,10 @@ const MIB = 2 ** 20
 const as = (pid: number) => ({ self: { cluster: 'c', pid }, maxPartBytes: 16 * MIB, to: 1 })
 
 /** Loses the packets that `isLost` selects, as a broken route between servers does. */
-function lose(connection: NatsConnection, isLost: (packet: { type: number; offset: number }) => boolean) {
+function lose(
+  connection: NatsConnection,
+  isLost: (packet: { type: number; offset: number }) => boolean,
+) {
   const publish = connection.publish.bind(connection)
   connection.publish = (subject, data, options) => {
     if (!isLost(decodePacket(data as Uint8Array)!)) publish(subject, data, options)
@@ -31,7 +34,11 @@ withNats('NATS', () => {
     shared.close()
   })
 
-  transportContract('nats', () => natsTransport(connection), () => `nats://name-${++names}`)
+  transportContract(
+    'nats',
+    () => natsTransport(connection),
+    () => `nats://name-${++names}`,
+  )
 
   async function pair(url = shared.url) {
     const [far, near] = [await client(url), await client(url)]
@@ -41,7 +48,10 @@ withNats('NATS', () => {
     return { far, near, binding, dial, caller: await dial() }
   }
 
-  it.each([[16_384, 16_384], [MIB, 256 * 1024]])('with a max_payload of %i, sends pieces of %i bytes', async (max, piece) => {
+  it.each([
+    [16_384, 16_384],
+    [MIB, 256 * 1024],
+  ])('with a max_payload of %i, sends pieces of %i bytes', async (max, piece) => {
     const { near, binding, caller } = await pair((await server(`max_payload: ${max}`)).url)
     const publish = vi.spyOn(near, 'publish')
     const large = Buffer.alloc(15 * MIB, 'abcdefg')
@@ -91,7 +101,8 @@ withNats('NATS', () => {
   it('ignores packets of another pid, and reports foreign messages', async () => {
     const { near, binding, caller } = await pair()
     const address = await sendHello(binding, caller)
-    for (const from of ['3', '02', 'x']) near.publish(`rxc.c.${from}.1.${address}`, encodePacket(PACKET.close))
+    for (const from of ['3', '02', 'x'])
+      near.publish(`rxc.c.${from}.1.${address}`, encodePacket(PACKET.close))
     for (const text of ['', 'not a packet of ours']) {
       near.publish(`rxc.c.2.1.${address}`, text)
       near.publish(`rxc.c.2.1.b.name-${names}`, text)
@@ -104,19 +115,27 @@ withNats('NATS', () => {
     const own = await server()
     const bus = natsTransport(await client(own.url)).bus!(as(1).self)
     const heard: number[] = []
-    await new Promise<void>((subscribed) => bus.subscribe('t.>', { subscribed, message: (_, bytes) => heard.push(bytes[0]!) }))
+    await new Promise<void>((subscribed) =>
+      bus.subscribe('t.>', { subscribed, message: (_, bytes) => heard.push(bytes[0]!) }),
+    )
     own.stop()
     const bytes = Buffer.alloc(MIB)
     const results = Array.from({ length: 20 }, (_, n) => bus.publish('t.a', bytes.fill(n)))
     expect(results.indexOf('16 MiB are waiting for the NATS server')).toBe(16)
     own.resume()
-    await eventually(() => expect(bus.publish('t.a', bytes.fill(16).subarray(0, 1))).toBeUndefined())
+    await eventually(() =>
+      expect(bus.publish('t.a', bytes.fill(16).subarray(0, 1))).toBeUndefined(),
+    )
     bytes.fill(99)
     await eventually(() => expect(heard).toEqual([...Array(17).keys()]))
   })
 
   it('refuses what is no usable connection', async () => {
-    for (const wrong of [undefined, Promise.resolve(connection), await client(shared.url, { noEcho: true })]) {
+    for (const wrong of [
+      undefined,
+      Promise.resolve(connection),
+      await client(shared.url, { noEcho: true }),
+    ]) {
       expect(() => natsTransport(wrong as never)).toThrow('await connect()')
     }
   })

@@ -17,17 +17,26 @@ export function natsServers(config: Config): NatsServers | undefined {
   if (transportOf(first?.endpoint ?? '') !== 'nats') return undefined
   const access = natsAccessOf({ ...config, pid: 1 }, process.env)
   const { servers, user, credsFile, certFile } = access
-  return { servers, tls: usesTls(access), authenticated: (user ?? credsFile ?? certFile) !== undefined }
+  return {
+    servers,
+    tls: usesTls(access),
+    authenticated: (user ?? credsFile ?? certFile) !== undefined,
+  }
 }
 
 /** Describes them in lines of text. */
 export function natsLines({ servers, tls, authenticated }: NatsServers): readonly string[] {
   if (servers.length === 0) {
-    return ['', 'Warning: no NATS server is named. Nodes need RX_CLUSTER_NATS_SERVERS or natsTransport.']
+    return [
+      '',
+      'Warning: no NATS server is named. Nodes need RX_CLUSTER_NATS_SERVERS or natsTransport.',
+    ]
   }
   return [
     '',
     `Nodes connect through NATS, ${tls ? 'with' : 'without'} TLS: ${servers.join(', ')}`,
-    ...(authenticated ? [] : ['Warning: without NATS credentials, any client of the server can act as any pid.']),
+    ...(authenticated
+      ? []
+      : ['Warning: without NATS credentials, any client of the server can act as any pid.']),
   ]
 }

@@ -106,7 +106,12 @@ export class Broker {
       const bytes = this.#bytesSinceFlush
       this.#nextFlush = undefined
       this.#bytesSinceFlush = 0
-      const isFlushed = this.outage === undefined && (await this.#connection.flush().then(() => true, () => false))
+      const isFlushed =
+        this.outage === undefined &&
+        (await this.#connection.flush().then(
+          () => true,
+          () => false,
+        ))
       this.#unflushedBytes -= bytes
       return isFlushed
     }))
@@ -116,7 +121,9 @@ export class Broker {
   flushWithin(timeoutMs: number): Promise<boolean> {
     return new Promise((resolve) => {
       const timer = new TickTimer(timeoutMs, FLUSH_TICKS, () => resolve(false))
-      void this.flush().then(resolve).finally(() => timer.cancel())
+      void this.flush()
+        .then(resolve)
+        .finally(() => timer.cancel())
     })
   }
 
@@ -132,9 +139,11 @@ export class Broker {
     if (this.#connection.isClosed() || this.#connection.isDraining()) return
     const callback = (error: Error | null, message: Msg): undefined => {
       // An exception would end the client's read loop.
-      if (error === null) for (const one of [...interest.readers]) {
-        if (interest.readers.has(one)) callHandler(() => one.message(message))
-      } else this.#onDenied(pattern, interest)
+      if (error === null)
+        for (const one of [...interest.readers]) {
+          if (interest.readers.has(one)) callHandler(() => one.message(message))
+        }
+      else this.#onDenied(pattern, interest)
     }
     interest.subscription = this.#connection.subscribe(pattern, { callback })
     this.#confirm(interest)
@@ -154,13 +163,15 @@ export class Broker {
     if (readers.every((reader) => reader.subscribed === undefined)) return
     void this.flush().then((isFlushed) => {
       if (!isFlushed || interest.subscription === undefined) return
-      for (const one of readers) if (interest.readers.has(one)) callHandler(() => one.subscribed?.())
+      for (const one of readers)
+        if (interest.readers.has(one)) callHandler(() => one.subscribed?.())
     })
   }
 
   async #followStatus(): Promise<void> {
     for await (const status of this.#connection.status()) {
-      if (status.type === 'disconnect') this.#lose(`no connection to the NATS server ${status.server}`)
+      if (status.type === 'disconnect')
+        this.#lose(`no connection to the NATS server ${status.server}`)
       else if (status.type === 'close') this.#lose('the NATS connection is closed')
       else if (status.type === 'error') this.#onError(status.error)
       else if (status.type === 'reconnect') {
@@ -177,7 +188,11 @@ export class Broker {
     this.failures.next({ reason })
   }
 
-  #onError({ message, operation, subject }: Error & { operation?: string; subject?: string }): void {
+  #onError({
+    message,
+    operation,
+    subject,
+  }: Error & { operation?: string; subject?: string }): void {
     if (subject === undefined) {
       const reason = `the NATS server reports: ${message}`
       if (this.outage !== undefined) this.outage = reason

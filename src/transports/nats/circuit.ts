@@ -117,7 +117,8 @@ export class Circuit {
     if (this.#phase !== 'open') return
     this.#phase = 'lingering'
     this.#write()
-    if (this.#phase === 'lingering') this.#linger = runtime.setTimeout(() => this.abort('closed'), lingerMs)
+    if (this.#phase === 'lingering')
+      this.#linger = runtime.setTimeout(() => this.abort('closed'), lingerMs)
   }
 
   /** Closes at once, and tells the peer. */
@@ -160,7 +161,8 @@ export class Circuit {
   #write(): void {
     const pieceBytes = Math.min(this.#host.broker.maxBytes, PIECE_BYTES_MAX) - HEAD_BYTES
     while (this.#phase !== 'closed' && (this.#chunk.length > 0 || !this.#queue.isEmpty)) {
-      if (this.#sent >= STREAM_BYTES_MAX) return this.abort('the connection has used up its offsets')
+      if (this.#sent >= STREAM_BYTES_MAX)
+        return this.abort('the connection has used up its offsets')
       const room = Math.min(pieceBytes, this.#sendLimit - this.#sent)
       if (room <= 0) return this.#awaitCredit()
       if (this.#chunk.length === 0) this.#chunk = this.#queue.take()
@@ -189,8 +191,10 @@ export class Circuit {
   }
 
   #onData({ offset, backlog, body }: Packet): void {
-    if (offset !== this.#received || this.#phase === 'opening') return this.abort('NATS has lost a message')
-    if (offset + body.length > this.#receiveLimit) return this.abort('the sender exceeded its credit')
+    if (offset !== this.#received || this.#phase === 'opening')
+      return this.abort('NATS has lost a message')
+    if (offset + body.length > this.#receiveLimit)
+      return this.abort('the sender exceeded its credit')
     const { credit } = this.#host.broker
     const held = this.#heldCredit()
     this.#received += body.length
@@ -200,7 +204,8 @@ export class Circuit {
     const isDue = limit - this.#receiveLimit >= (BASE_WINDOW_BYTES + share) / 4
     if (isDue) this.#receiveLimit = limit
     credit.use(this.#heldCredit() - held)
-    if (isDue || body.length === 0) this.#publish(encodePacket(PACKET.credit, EMPTY, this.#receiveLimit))
+    if (isDue || body.length === 0)
+      this.#publish(encodePacket(PACKET.credit, EMPTY, this.#receiveLimit))
     const violation = this.#parser.push(body)
     if (violation !== undefined) this.abort(`pid ${this.peer} ${violation}`)
   }

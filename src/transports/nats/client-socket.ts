@@ -3,7 +3,9 @@ import type { Socket } from 'node:net'
 import type { NatsConnection } from '@nats-io/transport-node'
 
 interface Internals {
-  readonly protocol?: { readonly transport?: { readonly socket?: Partial<Socket>; isEncrypted?(): boolean } }
+  readonly protocol?: {
+    readonly transport?: { readonly socket?: Partial<Socket>; isEncrypted?(): boolean }
+  }
 }
 
 /** Returns whether the connection uses TLS. */

@@ -4,7 +4,13 @@ import { Subscription } from 'rxjs'
 import { describeText } from '../../base/describe-value.ts'
 import type { Pid } from '../../model/pid.ts'
 import { runtime } from '../../ports/runtime.ts'
-import type { BindOptions, Binding, BindingHandler, ConnectionId, Frame } from '../../ports/transport.ts'
+import type {
+  BindOptions,
+  Binding,
+  BindingHandler,
+  ConnectionId,
+  Frame,
+} from '../../ports/transport.ts'
 import { callHandler } from '../net/call-handler.ts'
 import { systemError, toSystemError } from '../net/system-error.ts'
 import type { Circuit } from './circuit.ts'
@@ -39,14 +45,22 @@ export class NatsBinding implements Binding, Attendant {
   #sweeper: NodeJS.Timeout | undefined
   #reportedMs = -Infinity
 
-  constructor(board: Switchboard, endpoint: string, options: BindOptions, handler: BindingHandler, onBound: () => void) {
+  constructor(
+    board: Switchboard,
+    endpoint: string,
+    options: BindOptions,
+    handler: BindingHandler,
+    onBound: () => void,
+  ) {
     this.#board = board
     this.#options = options
     this.#handler = handler
     this.#bind(endpoint).then(
-      () => this.#notify(() => {
-onBound()
-handler.bound(endpoint)}),
+      () =>
+        this.#notify(() => {
+          onBound()
+          handler.bound(endpoint)
+        }),
       (error: unknown) => {
         this.#notify(() => handler.failed(toSystemError(error)))
         this.close(0)
@@ -56,7 +70,8 @@ handler.bound(endpoint)}),
 
   send(connection: ConnectionId, frame: Frame): void {
     const circuit = this.#circuits.get(connection)
-    if (circuit === undefined) runtime.setImmediate(() => this.#notify(() => this.#handler.disconnected(connection)))
+    if (circuit === undefined)
+      runtime.setImmediate(() => this.#notify(() => this.#handler.disconnected(connection)))
     else if (circuit.unsentBytes > UNSENT_BYTES_MAX) circuit.abort('the caller does not read')
     else circuit.send(frame)
   }
@@ -79,16 +94,22 @@ handler.bound(endpoint)}),
   }
 
   foreign(subject: string): void {
-    this.#report(`ignored a foreign message on the NATS subject ${describeText(subject, SUBJECT_SHOWN_MAX)}`)
+    this.#report(
+      `ignored a foreign message on the NATS subject ${describeText(subject, SUBJECT_SHOWN_MAX)}`,
+    )
   }
 
   async #bind(endpoint: string): Promise<void> {
     const { broker, self, attendants } = this.#board
     const listener = listenerOf(endpoint, this.#options.security)
     if (broker.outage === undefined && broker.maxBytes < PAYLOAD_BYTES_MIN) {
-      throw systemError('EMSGSIZE', `the NATS server's max_payload is ${broker.maxBytes} bytes: set it to at least ${PAYLOAD_BYTES_MIN}`)
+      throw systemError(
+        'EMSGSIZE',
+        `the NATS server's max_payload is ${broker.maxBytes} bytes: set it to at least ${PAYLOAD_BYTES_MIN}`,
+      )
     }
-    const inUse = (): Error => systemError('EADDRINUSE', `pid ${self.pid} is already running at ${endpoint}`)
+    const inUse = (): Error =>
+      systemError('EADDRINUSE', `pid ${self.pid} is already running at ${endpoint}`)
     if (attendants.has(listener)) throw inUse()
     attendants.set(listener, this)
     this.#listening.add(() => attendants.delete(listener))
@@ -114,7 +135,9 @@ handler.bound(endpoint)}),
   /** Resolves with whether another process of this pid listens there. */
   #probe(listener: string): Promise<boolean> {
     return new Promise((resolve, reject) => {
-      const timer = new TickTimer(PROBE_MS, PROBE_TICKS, () => circuit.drop('no answer', 'ECONNREFUSED'))
+      const timer = new TickTimer(PROBE_MS, PROBE_TICKS, () =>
+        circuit.drop('no answer', 'ECONNREFUSED'),
+      )
       const stop = (): void => circuit.close(0)
       const circuit: Circuit = this.#board.create(0, {
         opened: () => {
@@ -140,7 +163,8 @@ handler.bound(endpoint)}),
       return this.foreign(subject)
     }
     const { pid } = this.#board.self
-    if (from === pid || this.#options.admitsPid?.(from) !== false) return this.#accept(from, address)
+    if (from === pid || this.#options.admitsPid?.(from) !== false)
+      return this.#accept(from, address)
     const reason = `pid ${from} is not a peer of node ${pid}`
     this.#board.reject(from, address, PACKET.refuse, reason)
     this.#report(`refused a connection: ${reason}`)
@@ -160,7 +184,8 @@ handler.bound(endpoint)}),
     this.#circuits.set(circuit.address, circuit)
     this.#byPid.set(from, siblings.add(circuit))
     const [oldest = circuit] = siblings
-    if (siblings.size > CIRCUITS_PER_PID_MAX && siblings.delete(oldest)) oldest.abort('too many connections')
+    if (siblings.size > CIRCUITS_PER_PID_MAX && siblings.delete(oldest))
+      oldest.abort('too many connections')
     this.#sweeper ??= runtime.setTimeout(() => this.#sweep(), SWEEP_MS)
     circuit.accept(from, address)
   }
@@ -178,7 +203,9 @@ handler.bound(endpoint)}),
     runtime.clearTimeout(this.#sweeper)
     this.#sweeper = undefined
     if (!this.#listening.closed) return
-    void this.#board.broker.flushWithin(CLOSE_FLUSH_MS).then(() => callHandler(() => this.#handler.closed()))
+    void this.#board.broker
+      .flushWithin(CLOSE_FLUSH_MS)
+      .then(() => callHandler(() => this.#handler.closed()))
   }
 
   #report(detail: string): void {

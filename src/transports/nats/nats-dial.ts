@@ -22,7 +22,12 @@ export class NatsDial implements Connection, CircuitHandler {
   #slot: TickTimer | undefined
   #phase: 'held' | 'waiting' | 'queued' | 'dialed' | 'closed' = 'held'
 
-  constructor(board: Switchboard, endpoint: string, options: ConnectOptions, handler: ConnectionHandler) {
+  constructor(
+    board: Switchboard,
+    endpoint: string,
+    options: ConnectOptions,
+    handler: ConnectionHandler,
+  ) {
     this.#slots = board.broker.dials
     this.#endpoint = endpoint
     this.#options = options

@@ -31,12 +31,14 @@ const brokers = new WeakMap<NatsConnection, Broker>()
  * @throws ClusterError `INVALID_ARGUMENT` for anything but a connection, or one with `noEcho`
  */
 export function natsTransport(connection: NatsConnection): Transport {
-  const given = connection as (Partial<NatsConnection> & { options?: { noEcho?: boolean } }) | undefined
+  const given = connection as
+    (Partial<NatsConnection> & { options?: { noEcho?: boolean } }) | undefined
   if (METHODS.some((name) => typeof given?.[name] !== 'function') || given?.options?.noEcho) {
     const expected = 'the result of await connect() from @nats-io/transport-node, without noEcho'
     throw new ClusterError('INVALID_ARGUMENT', `natsTransport: connection: expected ${expected}`)
   }
-  const broker = brokers.get(connection) ?? new Broker(connection, (text) => systemEnvironment.warn?.(text))
+  const broker =
+    brokers.get(connection) ?? new Broker(connection, (text) => systemEnvironment.warn?.(text))
   brokers.set(connection, broker)
   const server = connection.getServer()
   const isSafe = connection.isClosed() || isLocalServer(server) || isEncrypted(connection)

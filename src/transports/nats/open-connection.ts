@@ -28,7 +28,10 @@ const TUNING = {
 } satisfies Nats.ConnectionOptions
 
 /** Rejects with a ClusterError: `TRANSPORT_UNAVAILABLE`, `NOT_ADMITTED`, or `KEY_…` for a file. */
-export async function openConnection(access: NatsAccess, warn: (message: string) => void): Promise<Nats.NatsConnection> {
+export async function openConnection(
+  access: NatsAccess,
+  warn: (message: string) => void,
+): Promise<Nats.NatsConnection> {
   const client = await loadClient()
   let authenticate = await readCredential(client, access)
   const options: Nats.ConnectionOptions = {
@@ -70,15 +73,25 @@ async function loadClient(): Promise<typeof Nats> {
     return await import(/* webpackIgnore: true */ '@nats-io/transport-node')
   } catch (cause) {
     const advice = 'npm install @nats-io/transport-node (version 3.3 on Node.js 20)'
-    throw new ClusterError('TRANSPORT_UNAVAILABLE', `nats:// endpoints need the NATS client: ${advice}`, { cause })
+    throw new ClusterError(
+      'TRANSPORT_UNAVAILABLE',
+      `nats:// endpoints need the NATS client: ${advice}`,
+      { cause },
+    )
   }
 }
 
-async function readCredential(client: typeof Nats, access: NatsAccess): Promise<Nats.Authenticator> {
+async function readCredential(
+  client: typeof Nats,
+  access: NatsAccess,
+): Promise<Nats.Authenticator> {
   const { user, password, passwordFile, credsFile } = access
   if (credsFile === undefined) {
     if (user === undefined) return () => undefined
-    return client.usernamePasswordAuthenticator(user, password ?? (passwordFile && (await readFile(passwordFile))))
+    return client.usernamePasswordAuthenticator(
+      user,
+      password ?? (passwordFile && (await readFile(passwordFile))),
+    )
   }
   const text = await readFile(credsFile)
   try {
@@ -89,17 +102,29 @@ async function readCredential(client: typeof Nats, access: NatsAccess): Promise<
     return authenticate
   } catch {
     // The client's error may quote the secret.
-    throw new ClusterError('KEY_INVALID', `the file ${credsFile} holds neither NATS credentials nor a user's NKey seed`)
+    throw new ClusterError(
+      'KEY_INVALID',
+      `the file ${credsFile} holds neither NATS credentials nor a user's NKey seed`,
+    )
   }
 }
 
 /** The client reads the files again for each connection. */
-async function tlsOptionsOf({ servers, caFile, certFile, keyFile }: NatsAccess): Promise<Nats.TlsOptions> {
-  const files = Object.entries({ caFile, certFile, keyFile }).filter(([, path]) => path !== undefined)
+async function tlsOptionsOf({
+  servers,
+  caFile,
+  certFile,
+  keyFile,
+}: NatsAccess): Promise<Nats.TlsOptions> {
+  const files = Object.entries({ caFile, certFile, keyFile }).filter(
+    ([, path]) => path !== undefined,
+  )
   for (const [field, path = ''] of files) await readFile(path, field !== 'keyFile')
   // The client would verify a server that is given by its IP address as "localhost".
   const verify = (_: string, certificate: PeerCertificate): Error | undefined => {
-    const errors = servers.map((one) => checkServerIdentity(withoutBrackets(hostOfServer(one) ?? ''), certificate))
+    const errors = servers.map((one) =>
+      checkServerIdentity(withoutBrackets(hostOfServer(one) ?? ''), certificate),
+    )
     return errors.includes(undefined) ? undefined : errors[0]
   }
   return Object.fromEntries([...files, ['checkServerIdentity', verify]]) as Nats.TlsOptions
@@ -114,10 +139,16 @@ function explain(cause: Error, { servers, user, credsFile }: NatsAccess): Cluste
   if (/authoriz|authentication (expired|revoked)/i.test(cause.message)) {
     const who = credsFile ?? (user === undefined ? 'a client without a user' : `the user ${user}`)
     const advice = 'check nats.user and its password, or nats.credsFile'
-    return new ClusterError('NOT_ADMITTED', `${at} refused ${who} (${cause.message}): ${advice}`, { cause })
+    return new ClusterError('NOT_ADMITTED', `${at} refused ${who} (${cause.message}): ${advice}`, {
+      cause,
+    })
   }
   const advice = /tls|ssl|cert/i.test(cause.message)
     ? "check the server's TLS settings, and nats.caFile, certFile and keyFile"
     : 'check nats.servers, and that a server is running'
-  return new ClusterError('TRANSPORT_UNAVAILABLE', `cannot connect to ${at} (${cause.message.trim()}): ${advice}`, { cause })
+  return new ClusterError(
+    'TRANSPORT_UNAVAILABLE',
+    `cannot connect to ${at} (${cause.message.trim()}): ${advice}`,
+    { cause },
+  )
 }

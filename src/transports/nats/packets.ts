@@ -1,7 +1,14 @@
 /** The messages of a virtual connection; `docs/reference/wire.md` describes them. */
 
 /** The first byte. Its upper half is the version of this format. */
-export const PACKET = { open: 0x11, opened: 0x12, data: 0x13, credit: 0x14, close: 0x15, refuse: 0x16 } as const
+export const PACKET = {
+  open: 0x11,
+  opened: 0x12,
+  data: 0x13,
+  credit: 0x14,
+  close: 0x15,
+  refuse: 0x16,
+} as const
 /** The type, a 48-bit offset and a 32-bit backlog. */
 export const HEAD_BYTES = 11
 /** A larger message would hold up the other traffic of the connection. */
@@ -22,7 +29,12 @@ export interface Packet {
 }
 
 /** Copies the body. */
-export function encodePacket(type: number, body: Uint8Array = NO_BODY, offset = 0, backlog = 0): Uint8Array {
+export function encodePacket(
+  type: number,
+  body: Uint8Array = NO_BODY,
+  offset = 0,
+  backlog = 0,
+): Uint8Array {
   const bytes = Buffer.allocUnsafe(HEAD_BYTES + body.length)
   bytes[0] = type
   bytes.writeUIntBE(offset, 1, 6)
@@ -36,5 +48,10 @@ export function decodePacket(data: Uint8Array): Packet | undefined {
   const type = data[0] ?? 0
   if (data.length < HEAD_BYTES || type < PACKET.open || type > PACKET.refuse) return undefined
   const bytes = Buffer.from(data.buffer, data.byteOffset, data.length)
-  return { type, offset: bytes.readUIntBE(1, 6), backlog: bytes.readUInt32BE(7), body: bytes.subarray(HEAD_BYTES) }
+  return {
+    type,
+    offset: bytes.readUIntBE(1, 6),
+    backlog: bytes.readUInt32BE(7),
+    body: bytes.subarray(HEAD_BYTES),
+  }
 }

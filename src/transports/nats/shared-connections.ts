@@ -20,7 +20,10 @@ export async function leaseNats(
 ): Promise<{ readonly transport: Transport; readonly release: () => void }> {
   const key = JSON.stringify(access)
   const shared = connections.get(key) ?? {
-    opened: openConnection(access, warn).then((connection) => ({ connection, broker: new Broker(connection, warn) })),
+    opened: openConnection(access, warn).then((connection) => ({
+      connection,
+      broker: new Broker(connection, warn),
+    })),
     users: 0,
   }
   connections.set(key, shared)

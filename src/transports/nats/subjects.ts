@@ -15,7 +15,12 @@ export type Self = NonNullable<TransportOptions['self']>
 export type Addressee = Pid | 'all'
 
 /** Returns a subject, or a pattern. */
-export function subjectOf(cluster: string, from: Addressee | '*', to: Addressee, rest: string): string {
+export function subjectOf(
+  cluster: string,
+  from: Addressee | '*',
+  to: Addressee,
+  rest: string,
+): string {
   return ['rxc', tokenOf(cluster), from, to, rest].join('.')
 }
 
@@ -39,6 +44,7 @@ export function addressIn(reply: string | undefined): string | undefined {
  */
 export function listenerOf(endpoint: string, security: unknown): string {
   parseAddress(endpoint, 'connect', 'nats')
-  if (security !== undefined) throw systemError('EINVAL', `${endpoint}: NATS cannot use ZeroMQ keys`)
+  if (security !== undefined)
+    throw systemError('EINVAL', `${endpoint}: NATS cannot use ZeroMQ keys`)
   return `b.${tokenOf(endpoint.slice('nats://'.length))}`
 }

@@ -31,7 +31,9 @@ export class Switchboard implements CircuitHost {
     this.broker = broker
     this.self = self
     this.#subscription = new Subscription(onUnused)
-    this.#subscription.add(broker.failures.subscribe(({ reason, subject }) => this.#fail(reason, subject)))
+    this.#subscription.add(
+      broker.failures.subscribe(({ reason, subject }) => this.#fail(reason, subject)),
+    )
     this.#subscription.add(
       broker.subscribe(subjectOf(self.cluster, '*', self.pid, `${this.#prefix}*`), {
         message: (message) => this.#onMessage(message),
@@ -62,7 +64,10 @@ export class Switchboard implements CircuitHost {
   /** Ends a peer's circuit that has no counterpart here. */
   reject(peer: Pid, address: string, type: number, reason: string): void {
     const { cluster, pid } = this.self
-    this.broker.publish(subjectOf(cluster, pid, peer, address), encodePacket(type, Buffer.from(reason)))
+    this.broker.publish(
+      subjectOf(cluster, pid, peer, address),
+      encodePacket(type, Buffer.from(reason)),
+    )
   }
 
   #fail(reason: string, subject?: string): void {
