@@ -44,7 +44,7 @@ export function Lane({ peer, link, marbles, nowMs, selected, select }: LaneProps
     return percent(lastMs[type] - originMs)
   }
   const tabStop = selected && marbles.includes(selected) ? selected : marbles.at(-1)
-  const note = state === 'up' ? amount(roundTripMs, ' ms') : state
+  const note = typeof roundTripMs === 'number' ? amount(roundTripMs, ' ms') : state
   return (
     <div class={hasFailed(state) ? 'lane bad' : 'lane'} role="toolbar" aria-label={`Peer ${peer}`}>
       <p>

@@ -154,7 +154,7 @@ function Message({ marble }: { readonly marble: Marble }): VNode {
   ]
   const absence =
     bytes === undefined
-      ? 'This node does not allow payloads. To see them, pass { payloads: true } to serveDashboard, or --dashboard-payloads to up.'
+      ? 'This node does not allow payloads. Allow them with serveDashboard(node, { payloads: true }) or up --dashboard-payloads.'
       : 'This message is too large to sample.'
   return (
     <>
