@@ -48,7 +48,7 @@ class Gateway {
 }
 
 @Module({ imports: [cluster, clients], controllers: [Gateway] })
-class GatewayModule {}
+class GatewayModule {} // oxlint-disable-line typescript/no-extraneous-class
 
 async function main(): Promise<void> {
   const app = await NestFactory.create(GatewayModule)

@@ -13,6 +13,7 @@ import { ClusterError } from '../model/cluster-error.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
 import { TIMER_MS_MAX } from '../ports/long-timer.ts'
 import { defaultScheduler } from '../ports/system.ts'
+import { EventWindow } from './event-window.ts'
 import { usersOf } from './node-users.ts'
 import { replyReader } from './replies.ts'
 import { type Packet, SERVICE_RULES, type Service, defineService } from './service.ts'
@@ -56,6 +57,7 @@ export class ClusterClient extends ClientProxy {
   readonly #target = oneOf()
   readonly #timing: ObserveOptions & { readonly timeoutMs: number }
   readonly #calls = new Set<(packet: WritePacket) => void>()
+  readonly #events = new EventWindow()
   #isConnected = false
   #synced: Promise<void> | undefined
 
@@ -120,7 +122,8 @@ export class ClusterClient extends ClientProxy {
 
   protected async dispatchEvent<T>(packet: ReadPacket): Promise<T> {
     const text = textOf(packet, true)
-    await (this.#options.fanOut === true ? this.#fanOut(text) : promiseOf(this.#call(text)))
+    if (this.#options.fanOut === true) await this.#fanOut(text)
+    else await promiseOf(this.#events.send(this.#call(text)))
     return undefined as T
   }
 

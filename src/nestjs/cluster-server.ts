@@ -24,8 +24,8 @@ import {
   timer,
 } from 'rxjs'
 import { promiseOf } from '../base/promise-of.ts'
+import { flowOf } from '../flow/flow.ts'
 import { listen } from '../flow/publish.ts'
-import { serve } from '../flow/serve.ts'
 import { checkOptions, countFrom, invalidArgument } from '../model/check-arguments.ts'
 import { ClusterError } from '../model/cluster-error.ts'
 import type { Envelope } from '../model/envelope.ts'
@@ -33,6 +33,7 @@ import type { Pid } from '../model/pid.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
 import { CallContext } from '../operators/internal/handler-context.ts'
 import { invalidRequest } from '../operators/internal/reply-error.ts'
+import { traceHandler } from '../operators/internal/send-replies.ts'
 import type { HandlerContext } from '../ports/flow-port.ts'
 import { TIMER_MS_MAX } from '../ports/long-timer.ts'
 import { defaultScheduler } from '../ports/system.ts'
@@ -57,7 +58,7 @@ const NO_HANDLER = 'There is no matching message handler defined in the remote s
 /** A silent peer delays the start no longer than this. */
 const ANNOUNCE_MS_MAX = 1_000
 /** Controllers know no backpressure, so only the limit of all streams to a peer applies. */
-const BUFFERING = { bufSize: 2 ** 30, bufBytes: 2 ** 30 }
+const BUFFERING = { bufSize: 2 ** 30, bufBytes: 2 ** 30, overflow: 'error' } as const
 
 /**
  * A transport strategy that serves an application's message and event handlers on a node.
@@ -95,10 +96,18 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
     const { stream, topic } = defineService(service)
     const until = merge(this.#drain, node.closing)
     const ready = new ReplaySubject<void>(1)
-    const calls = serve(node, stream, (request, call) => this.#onCall(request, call), {
-      ...BUFFERING,
+    const calls = flowOf('ClusterServer', node).providers.provide({
+      name: `stream ${stream.name}`,
+      isRequest: false,
+      offer: true,
+      defersAccept: true,
+      slots: { concurrency: Infinity, running: 0 },
+      buffering: BUFFERING,
       until,
-      failed: ({ error }) => this.#log(error),
+      run: (request, served) => {
+        served.onFailed = this.#log
+        return traceHandler(node, request, () => this.#onCall(request, served.context))
+      },
     })
     const events = listen(node, topic, '>', {
       ready,
@@ -155,7 +164,7 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
     usersOf(node).servers.delete(this)
   }
 
-  #onCall({ pid, msg }: Envelope<string>, call: HandlerContext): Observable<string> {
+  #onCall({ pid, msg }: Envelope, call: HandlerContext): Observable<string> {
     const packet = parsePacket(msg)
     if (packet === undefined) throw invalidRequest(['expected JSON with a pattern'])
     if (packet.isEvent === true) {

@@ -41,10 +41,10 @@ export function defineService(service: string): Service {
   }
 }
 
-/** Returns undefined for a text that is not a packet. */
-export function parsePacket(text: string): Packet | undefined {
+/** Returns undefined for a value that is not a packet. */
+export function parsePacket(text: unknown): Packet | undefined {
   try {
-    const packet: unknown = JSON.parse(text)
+    const packet: unknown = isText(text) && JSON.parse(text)
     return isObject(packet) && isText(packet['pattern']) ? (packet as unknown as Packet) : undefined
   } catch {
     return undefined

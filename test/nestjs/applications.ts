@@ -9,7 +9,7 @@ export const QUIET = { logger: { log() {}, warn: log, error: log }, abortOnError
 
 export function moduleOf(metadata: ModuleMetadata) {
   @Module(metadata)
-  class AppModule {}
+  class AppModule {} // oxlint-disable-line typescript/no-extraneous-class
   return AppModule
 }
 

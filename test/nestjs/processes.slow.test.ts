@@ -1,6 +1,6 @@
 import { type ChildProcess, fork, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
@@ -67,7 +67,8 @@ it('names a missing Nest package, which other entry points do not need', () => {
   ]) {
     const link = join(cwd, 'node_modules', name)
     mkdirSync(dirname(link), { recursive: true })
-    symlinkSync(resolve('node_modules', name), link)
+    const nested = join(dirname(manifest), 'node_modules', name)
+    symlinkSync(existsSync(nested) ? nested : resolve('node_modules', name), link)
   }
   const program = `for (const entry of ['', '/raft', '/discovery', '/testing']) await import('rx-cluster' + entry)
     await import('rx-cluster/nestjs').catch(({ message }) => console.log(message))`

@@ -60,11 +60,25 @@ it('emits to one instance, or to all with fanOut', async () => {
 
 it('delivers a burst of events in order before the client closes', async () => {
   const heard: number[] = []
-  await serverOf(1, { note: (data) => heard.push(data) })
+  let started: number | undefined
+  const note = (data: number) => {
+    started ??= nodes[0]!.stats().flow?.streamsObserved
+    heard.push(data)
+  }
+  await serverOf(1, { note })
   const [client, sent] = [clientOf(), Array.from({ length: 5_000 }, (_, index) => index)]
   for (const index of sent) client.emit('note', index)
   await client.close()
   expect(heard).toEqual(sent)
+  // The timeouts of the others had not begun.
+  expect(started).toBe(2_048)
+})
+
+it('fails a backlog of events after one timeout if nobody serves', async () => {
+  const client = clientOf({ timeoutMs: 1 })
+  for (let index = 0; index < 2_100; index++) client.emit('note', index)
+  await client.close()
+  expect([logged.length, nodes[0]!.stats().flow?.streamsFailed]).toEqual([2_100, 2_048])
 })
 
 it('waits for a server that starts later, and names a service that never does', async () => {
@@ -77,9 +91,9 @@ it('waits for a server that starts later, and names a service that never does', 
 })
 
 it('lets a handler run beyond timeoutMs', async () => {
-  await serverOf(0, { who: () => 0, slow: () => firstValueFrom(timer(200)) })
+  await serverOf(0, { who: () => 0, slow: () => firstValueFrom(timer(2_100)) })
   await ask('who')
-  expect(await ask('slow', clientOf({ timeoutMs: 50 }))).toBe(0)
+  expect(await ask('slow', clientOf({ timeoutMs: 2_000 }))).toBe(0)
 })
 
 it('carries a long synchronous Observable, and stops an endless one', async () => {

@@ -3,6 +3,7 @@ import { NEVER, Observable, type Subscriber, defer, take } from 'rxjs'
 import { isCount } from '../../base/fields.ts'
 import { invalidArgument } from '../../model/check-arguments.ts'
 import type { Envelope } from '../../model/envelope.ts'
+import { runTask } from '../../ports/environment.ts'
 import type { CallSlots } from '../../ports/flow-port.ts'
 import type { Association, Feature } from '../association/association.ts'
 import { describeAbsence } from '../association/flow-peer.ts'
@@ -23,6 +24,8 @@ export interface Service {
   readonly name: string
   readonly isRequest: boolean
   readonly offer: boolean
+  /** Accepts a stream one task later, so that the reply of a quick async handler shares its frame. */
+  readonly defersAccept?: boolean
   /** Peers can call it by pid, but it stays out of the directory, which connects to all of them. */
   readonly isUnlisted?: boolean
   readonly slots: CallSlots
@@ -54,6 +57,7 @@ export class Providers implements Feature {
   readonly #active = new Map<string, readonly Provider[]>()
   readonly #all = new Set<Provider>()
   readonly #draining = new Set<Provider>()
+  readonly #unaccepted: ServedStream[] = []
   #isClosing = false
   #onDrained: (() => void) | undefined
 
@@ -186,10 +190,18 @@ export class Providers implements Feature {
     const request = { pid, incarnation, msgId: id, ...(headers && { headers }), msg }
     const stream = this.#createStream(provider, peer, request, graceMs)
     stream.demand(limit, byteLimit)
-    if (!provider.service.isRequest) stream.accept()
+    if (provider.service.defersAccept === true) this.#deferAccept(stream)
+    else if (!provider.service.isRequest) stream.accept()
     const guarded = (work: () => void): void => emitOrFail(provider.subscriber, work, undefined)
     stream.start(defer(() => provider.service.run(request, stream, guarded)))
     return true
+  }
+
+  #deferAccept(stream: ServedStream): void {
+    if (this.#unaccepted.push(stream) > 1) return
+    runTask(this.#mesh.environment, () => {
+      for (const one of this.#unaccepted.splice(0)) one.accept()
+    })
   }
 
   #admit(peer: ServedPeer, name: string): Provider | readonly [code: string, message: string] {

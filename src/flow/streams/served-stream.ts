@@ -84,6 +84,7 @@ export class ServedStream implements Writer, Demand {
 
   /** Tells the subscriber that the handler runs, even if no value follows soon. */
   accept(): void {
+    if (this.#phase !== 'running' || this.#sent > 0) return
     this.#mustAccept = true
     this.#peer.association.schedule(this)
   }
