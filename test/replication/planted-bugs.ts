@@ -17,7 +17,7 @@ export const PLANTED_BUGS: PlantedBugs = {
     ],
   ],
   'a state that was loaded, and not used': [
-    ['replication/applier', '    this.#state = this.#loading.state\n', ''],
+    ['replication/applier', '    this.#state = this.#loading.#state\n', ''],
   ],
 }
 
