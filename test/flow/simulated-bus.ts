@@ -61,7 +61,8 @@ export function withBus() {
           const { connection, waiting } = lineTo(to)
           const frame = [Buffer.from(`${pid} ${subject}`), Buffer.from(bytes)]
           if (waiting === undefined) connection.send(frame)
-          else waiting.push(frame)
+          // A dial to a paused process that then crashes is never answered.
+          else if (waiting.push(frame) > 20) connection.close(0)
         }
         return undefined
       },
