@@ -74,6 +74,7 @@ export async function scaleOnNats({ nodes, processes, rounds, idleMs }, log) {
       ...Object.fromEntries(Object.keys(usage[0]).map((field) => [field, sum(field)])),
       ...{ openSeconds, seconds, descriptorsPerProcess: descriptors && Math.max(...descriptors) },
       serverMb: round((HAS_PROC ? peakBytesOf(server.pid) : after.mem) / 2 ** 20),
+      serverCpuSeconds: HAS_PROC ? cpuSecondsOf(server.pid) : null,
       connections: after.total_connections,
       serverMessages: before.in_msgs,
       idleMessagesPerSecond: ((after.in_msgs - before.in_msgs) * 1_000) / IDLE_SAMPLE_MS,
@@ -97,4 +98,10 @@ export function natsLines(size) {
 /** @param {number} pid */
 function peakBytesOf(pid) {
   return 1024 * Number(/VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1])
+}
+
+/** @param {number} pid */
+function cpuSecondsOf(pid) {
+  const [user, system] = readFileSync(`/proc/${pid}/stat`, 'utf8').split(' ').slice(13, 15)
+  return (Number(user) + Number(system)) / 100
 }

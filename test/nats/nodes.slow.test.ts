@@ -221,6 +221,13 @@ withNats('nodes on NATS', () => {
     await eventually(() => expect(messages(received)).toEqual(['before', 'waits']))
   })
 
+  it('name a subject that they may not publish to', async () => {
+    const { url } = await server(users().replace('"rxc.orders.1.>"', '"other"'))
+    await expect(open(configOf(url, [1], { user: 'u1' }), 1)).rejects.toMatchObject(
+      failure('BIND_FAILED', 'no permission to publish to rxc.orders.1.1.'),
+    )
+  })
+
   it('name a small max_payload, a server without TLS, and a missing server', async () => {
     const nats = await server('max_payload: 4096')
     await expect(open(configOf(nats.url), 1)).rejects.toMatchObject(

@@ -85,6 +85,7 @@ withNats('NATS', () => {
     for (const caller of callers) caller.send(large)
     const other = await dial()
     await sendHello(binding, other)
+    await new Promise(setImmediate)
     const packets = publish.mock.calls.map(([, data]) => decodePacket(data as Uint8Array)!)
     const granted = packets.reduce((sum, { offset }) => sum + offset, 0)
     expect(granted).toBeGreaterThan(8 * MIB)

@@ -83,9 +83,14 @@ export class LazyPeers implements IdlePeers {
     this.#seen = new Map()
     for (const [pid, { peer }] of main.dispatcher.outboxes) {
       if (peer.occasional || this.#isClosed) continue
-      const all = [...open.values(), main].map(({ dispatcher }) => dispatcher.statsOf(pid))
-      const traffic = all.reduce((sum, { sent, received }) => sum + sent + received, 0)
-      const isBusy = all.some(({ inFlight }) => inFlight > 0) || this.#isInUse(pid)
+      const stats = main.dispatcher.statsOf(pid)
+      let traffic = stats.sent + stats.received
+      let isBusy = stats.inFlight > 0 || this.#isInUse(pid)
+      for (const { dispatcher } of open.values()) {
+        const { sent, received, inFlight } = dispatcher.statsOf(pid)
+        traffic += sent + received
+        isBusy ||= inFlight > 0
+      }
       const last = before.get(pid)
       const quietSweeps = !isBusy && last?.traffic === traffic ? last.quietSweeps + 1 : 0
       if (quietSweeps < QUIET_SWEEPS) this.#seen.set(pid, { traffic, quietSweeps })

@@ -10,7 +10,10 @@ import { TickTimer } from '../net/tick-timer.ts'
 import { CreditBudget } from './credit.ts'
 
 /** Thousands of handshakes at once would all time out. */
-const DIALS_MAX = 128
+const DIALS_MAX = 512
+/** The client writes once per task. Beyond this, the messages of a turn of the loop share a write. */
+const UNBATCHED_MAX = 8
+const BATCHED_BYTES_MAX = 1_024
 /** Permissions may change while a node runs. */
 const RESUBSCRIBE_MS = 2_000
 const WARNINGS_REMEMBERED = 1_024
@@ -49,6 +52,8 @@ export class Broker {
   readonly #interests = new Map<string, Interest>()
   readonly #warned = new Map<string, true>()
   #nextFlush: Promise<boolean> | undefined
+  #batch: Parameters<Broker['publish']>[] = []
+  #sentThisTurn = 0
   #unflushedBytes = 0
   #bytesSinceFlush = 0
 
@@ -64,12 +69,13 @@ export class Broker {
   /** The bytes must not change afterwards. @returns why they were not sent, if so */
   publish(subject: string, bytes: Uint8Array, reply = ''): string | undefined {
     if (this.outage !== undefined) return this.outage
-    try {
-      this.#connection.publish(subject, bytes, { reply })
+    if (this.#sentThisTurn++ === 0) runtime.setImmediate(this.#endTurn)
+    if (this.#sentThisTurn > UNBATCHED_MAX && bytes.length <= BATCHED_BYTES_MAX) {
+      this.#batch.push([subject, bytes, reply])
       return undefined
-    } catch (error) {
-      return `the NATS client cannot publish: ${toSystemError(error).message}`
     }
+    this.#sendBatch()
+    return this.#send(subject, bytes, reply)
   }
 
   /** Publishes a copy of bytes that no credit bounds, unless too many wait for the server. */
@@ -104,6 +110,7 @@ export class Broker {
   flush(): Promise<boolean> {
     return (this.#nextFlush ??= Promise.resolve().then(async () => {
       const bytes = this.#bytesSinceFlush
+      this.#sendBatch()
       this.#nextFlush = undefined
       this.#bytesSinceFlush = 0
       const isFlushed =
@@ -132,6 +139,27 @@ export class Broker {
     if (this.#warned.has(message)) return
     remember(this.#warned, message, true, WARNINGS_REMEMBERED)
     this.#warn(message)
+  }
+
+  readonly #endTurn = (): void => {
+    this.#sentThisTurn = 0
+    this.#sendBatch()
+  }
+
+  #sendBatch(): void {
+    for (const message of this.#batch.splice(0)) {
+      const failure = this.#send(...message)
+      if (failure !== undefined) this.warn(failure)
+    }
+  }
+
+  #send(subject: string, bytes: Uint8Array, reply = ''): string | undefined {
+    try {
+      this.#connection.publish(subject, bytes, { reply })
+      return undefined
+    } catch (error) {
+      return `the NATS client cannot publish: ${toSystemError(error).message}`
+    }
   }
 
   #open(pattern: string, interest: Interest): void {
@@ -185,6 +213,7 @@ export class Broker {
 
   #lose(reason: string): void {
     this.outage = reason
+    this.#batch = []
     this.failures.next({ reason })
   }
 
