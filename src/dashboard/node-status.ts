@@ -51,6 +51,7 @@ export function nodeStatus(watched: WatchedNode): Observable<NodeStatus> {
     const commitIndexes = new Map<string, number>()
     const dashboards = new Set<Pid>()
     const report = (): NodeStatus => {
+      services.measureRoundTrips()
       const stats = node.stats()
       const all = [stats, ...(stats.channels?.values() ?? [])]
       // Those that have left stay in the set, or their traffic would appear all at once.

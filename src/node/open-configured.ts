@@ -144,6 +144,7 @@ class OpenNode implements ClusterNode {
     this.#services = {
       limits: config,
       watchers: shared.watchers,
+      measureRoundTrips: () => main.dispatcher.outboxes.forEach((one) => one.measureRoundTrip()),
       tapPoints: () => [main, ...channels.open.values()].flatMap(({ tapPoints }) => tapPoints),
       warn: (message) => environment.warn?.(message),
       flow: () => this.#flow ?? this.#openFlow(),

@@ -16,6 +16,8 @@ export type GroupTraffic = 'raft' | 'store'
 export interface NodeServices {
   readonly limits: Limits
   readonly watchers: Watchers
+  /** Times the next batch to each peer. Steady traffic has no PING, and its ACKs are delayed. */
+  measureRoundTrips(): void
   /** Returns the tap points of the node and of the channels that are open now. */
   tapPoints(): readonly TapPoint[]
   /** Warns of a mistake that no stream can report. Silent in a simulation. */

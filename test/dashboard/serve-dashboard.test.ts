@@ -139,3 +139,12 @@ it('names a node of a release without streams', () => {
   seen.subscription?.unsubscribe()
   expect(seen.values.at(-1)?.state).toBe('older release')
 })
+
+it('measures the round trip of a link that is too busy to send PING', () => {
+  cluster((on) => {
+    on(1, serveDashboard)
+    on(1, (node) => interval(100).pipe(rx.toPeer(2), tap(node.outbox)))
+    const [link] = on(3, status, 2_050).values.at(-1)?.links ?? []
+    expect(link).toEqual([2, 'up', expect.any(Number), 2, null])
+  })
+})

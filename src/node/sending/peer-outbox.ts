@@ -213,6 +213,10 @@ export class PeerOutbox implements SessionObserver {
     this.#link?.flushNow()
   }
 
+  measureRoundTrip(): void {
+    this.#session.wantsRoundTrip = true
+  }
+
   /** Removes an entry that is still queued. @returns undefined for one that has been sent */
   cancel(entry: Entry): DeadEntry | undefined {
     const dead = cancel(this.#session, entry)

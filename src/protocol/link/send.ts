@@ -135,6 +135,8 @@ function nextBatch(
   if (entries.length === 0) return undefined
   // Entries are left over: an acknowledgement may free window or credit for them.
   if (session.buffer.queued > 0) urgent = true
+  if (session.wantsRoundTrip) urgent = true
+  session.wantsRoundTrip = false
   if (urgent && session.rttSequence === 0) {
     session.rttSequence = first + entries.length - 1
     session.rttStartMs = context.nowMs

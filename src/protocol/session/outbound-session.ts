@@ -134,6 +134,8 @@ export interface OutboundSession {
   /** The entry whose round trip is being measured, or 0, and when it was sent. */
   rttSequence: number
   rttStartMs: number
+  /** Whether the next batch is to be acknowledged at once, and timed. */
+  wantsRoundTrip: boolean
   roundTripMs: number | undefined
   /** Since when entries are unacked, the receiver grants credit, and nothing was settled. */
   stalledSinceMs: number
@@ -200,6 +202,7 @@ export function createOutboundSession(
     reportedSincePing: false,
     rttSequence: 0,
     rttStartMs: 0,
+    wantsRoundTrip: false,
     roundTripMs: undefined,
     stalledSinceMs: nowMs,
     disconnectedSinceMs: nowMs,
