@@ -240,7 +240,7 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
       }
     }
     try {
-      // Nest 11.0 has no hooks.
+      // Early releases of Nest 11 have no hooks.
       if (this.onProcessingStartHook === undefined) await process()
       else await this.onProcessingStartHook(this.transportId, context, process)
     } catch (error) {

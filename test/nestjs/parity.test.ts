@@ -65,7 +65,10 @@ class Orders {
     return EMPTY
   }
   @MessagePattern('falsy') falsy() {
-    return of(0, undefined, '', false, null)
+    return of(0, '', false, null)
+  }
+  @MessagePattern('gap') gap() {
+    return of(1, undefined, 2)
   }
   @MessagePattern('ticks') async ticks() {
     return interval(1).pipe(take(3))
@@ -127,6 +130,7 @@ const failure = (message: string) => ({
   error: expect.objectContaining({ status: 'error', message }),
 })
 const UNKNOWN = { error: 'There is no matching message handler defined in the remote service.' }
+const IS_NEST_12 = 'setOnDispatchHook' in ClientTCP.prototype
 const LONG = Array.from({ length: 100_000 }, (_, index) => index)
 const CASES: [string, unknown, unknown, unknown[]][] = [
   ['an array', 'echo', [1, {}], [[1, {}], 'complete']],
@@ -142,7 +146,7 @@ const CASES: [string, unknown, unknown, unknown[]][] = [
   ['a number as pattern', 5, 0, [null, 'complete']],
   ['no result', 'void', 0, ['complete']],
   ['an empty Observable', 'empty', 0, ['complete']],
-  ['falsy values', 'falsy', 0, [0, undefined, '', false, null, 'complete']],
+  ['falsy values', 'falsy', 0, [0, '', false, null, 'complete']],
   ['a promise of an Observable', 'ticks', 0, [0, 1, 2, 'complete']],
   ['a class DTO', 'dto', new Order(), [[ORDER, 3], 'complete']],
   ['a pipe that refuses', 'dto', {}, [{ error: { missing: ['id'] } }]],
@@ -198,7 +202,12 @@ describe.each(['TCP', 'rx-cluster'])('over %s', (transport) => {
     await vi.waitFor(() => expect(app.get(Orders).events).toEqual(expected), 30_000)
   })
 
-  it.runIf('setOnDispatchHook' in ClientTCP.prototype)('metadata of Nest 12', async () => {
+  // The TCP client of Nest 11 mistakes that packet for a foreign reply, and ends the stream.
+  it.runIf(IS_NEST_12 || transport !== 'TCP')('undefined between values', async () => {
+    expect(await outcomeOf(client.send('gap', 0))).toEqual([1, undefined, 2, 'complete'])
+  })
+
+  it.runIf(IS_NEST_12)('metadata of Nest 12', async () => {
     client.setOnDispatchHook((packet) => void (packet.metadata = { trace: 'a' }))
     expect(await outcomeOf(client.send('metadata', 0))).toEqual([{ trace: 'a' }, 'complete'])
   })
