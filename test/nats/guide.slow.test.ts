@@ -162,6 +162,15 @@ withNats('the NATS guide', () => {
     ).rejects.toMatchObject({ code: 'KEY_INVALID' })
   })
 
+  it('lets a process end after a server has not answered', async () => {
+    const hanging = await server()
+    hanging.stop()
+    writeFileSync(path('hanging.json'), JSON.stringify(configOf(hanging.url)))
+    const program =
+      "import('rx-cluster').then((rx) => rx.createNode('hanging.json', 1)).catch(console.log)"
+    expect(await run(`"${process.execPath}" -e "${program}"`)).toContain('(timeout)')
+  })
+
   it('names the missing client package', async () => {
     rmSync(path('node_modules/@nats-io'), { recursive: true })
     await expect(run('npx rx-cluster up cluster.json 1 </dev/null')).rejects.toThrow(

@@ -7,7 +7,7 @@ import { type NatsAccess, hostOfServer, usesTls } from '../../model/nats.ts'
 import { runtime } from '../../ports/runtime.ts'
 import { withoutBrackets } from '../net/address.ts'
 import { toSystemError } from '../net/system-error.ts'
-import { destroySocket } from './client-socket.ts'
+import { destroySocket, withoutLeakedSockets } from './client-socket.ts'
 
 const FILE_BYTES_MAX = 2 ** 20
 const CLOSE_MS = 500
@@ -40,9 +40,12 @@ export async function openConnection(
     authenticator: (nonce) => authenticate(nonce),
     ...(usesTls(access) ? { tls: await tlsOptionsOf(access) } : {}),
   }
-  const connection = await client.connect(options).catch((error: unknown) => {
-    throw explain(toSystemError(error), access)
-  })
+  const attempt = { servers: access.servers, timeoutMs: TUNING.timeout }
+  const connection = await withoutLeakedSockets(attempt, () => client.connect(options)).catch(
+    (error: unknown) => {
+      throw explain(toSystemError(error), access)
+    },
+  )
   void (async () => {
     let lastProblem = ''
     for await (const { type } of connection.status()) {
