@@ -1,6 +1,6 @@
 /** A share of the nodes of `scale --nats`, on one connection. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { library } from '../runner/adapters.js'
+import { library, rxjs } from '../runner/adapters.js'
 import { serve } from '../runner/worker-pool.js'
 
 const nodes = []
@@ -30,19 +30,15 @@ serve(
       }
       await Promise.all(pids.map(open))
     },
-    send: async (rounds) => {
-      let pending = 0
-      const settle = () => pending--
-      for (const node of nodes) {
-        for (const pid of targetsOf(node.pid)) {
-          for (let msg = 0; msg < rounds; msg++) {
-            pending++
-            node.deliver({ pid, msg }).subscribe({ complete: settle, error: settle })
-          }
-        }
-      }
-      const isSettled = () => pending === 0
-      while (!isSettled()) await sleep(20)
+    send: async ({ rounds, pending }) => {
+      // A failure is counted as a dead letter.
+      const deliver = ({ node, ...envelope }) => rxjs.onErrorResumeNext(node.deliver(envelope))
+      const all = nodes.flatMap((node) =>
+        targetsOf(node.pid).flatMap((pid) =>
+          Array.from({ length: rounds }, (_, msg) => ({ node, pid, msg })),
+        ),
+      )
+      await rxjs.lastValueFrom(rxjs.from(all).pipe(rxjs.mergeMap(deliver, pending), rxjs.count()))
     },
     idle: async () => {
       while (!allIdle()) await sleep(250)

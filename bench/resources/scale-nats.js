@@ -16,10 +16,10 @@ const HAS_PROC = existsSync('/proc/self/fd')
 const round = (value) => Math.round(value * 10) / 10
 
 /**
- * @param {{ nodes: number, processes: number, rounds: number, idleMs: number }} settings
+ * @param {{ nodes: number, processes: number, rounds: number, idleMs: number, pending: number }} settings
  * @param {(line: string) => void} log
  */
-export async function scaleOnNats({ nodes, processes, rounds, idleMs }, log) {
+export async function scaleOnNats({ nodes, processes, rounds, idleMs, pending }, log) {
   if (processes > nodes) throw new Error(`${processes} processes cannot share ${nodes} nodes`)
   const all = [...Array(nodes).keys()]
   const shares = all
@@ -56,7 +56,7 @@ export async function scaleOnNats({ nodes, processes, rounds, idleMs }, log) {
       }),
     )
     const openSeconds = reached('open')
-    await pool.callAll('send', rounds)
+    await pool.callAll('send', { rounds, pending })
     const seconds = reached('delivered')
     const descriptors = HAS_PROC
       ? workers.map(({ child }) => readdirSync(`/proc/${child.pid}/fd`).length)
@@ -70,7 +70,7 @@ export async function scaleOnNats({ nodes, processes, rounds, idleMs }, log) {
     const sum = (field) => round(usage.reduce((total, one) => total + one[field], 0))
     const expected = nodes * offsets.length * rounds
     return {
-      ...{ nodes, processes, idleMs, expected, lost: expected - sum('delivered') },
+      ...{ nodes, processes, idleMs, pending, expected, lost: expected - sum('delivered') },
       ...Object.fromEntries(Object.keys(usage[0]).map((field) => [field, sum(field)])),
       ...{ openSeconds, seconds, descriptorsPerProcess: descriptors && Math.max(...descriptors) },
       serverMb: round((HAS_PROC ? peakBytesOf(server.pid) : after.mem) / 2 ** 20),

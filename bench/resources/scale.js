@@ -36,6 +36,7 @@ export const options = {
   rounds: { default: 1, about: 'broadcasts per node' },
   keys: { default: false, about: 'each node with a key pair of its own' },
   nats: { default: false, about: 'lazy nodes on a NATS server, each sending to ten others' },
+  pending: { default: 500, about: 'with --nats, the unconfirmed envelopes of a process' },
   'idle-ms': { default: 2_000, about: 'with --nats, the idleMs of the nodes' },
 }
 
@@ -65,10 +66,10 @@ export async function measure({ nodes, processes, rounds, keys }, log) {
 }
 
 /** @returns one size, or the table of them */
-export async function run({ nodes, processes, rounds, keys, nats, 'idle-ms': idleMs }, log) {
+export async function run({ nodes, processes, rounds, keys, nats, pending, 'idle-ms': idleMs }, log) {
   if (nats) {
     if (keys) throw new Error('--nats takes no --keys')
-    const of = (count) => scaleOnNats({ nodes: count, processes, rounds, idleMs }, log)
+    const of = (count) => scaleOnNats({ nodes: count, processes, rounds, idleMs, pending }, log)
     const result = nodes > 0 ? await of(nodes) : { sizes: [await of(500), await of(5_000)] }
     return { name: 'scale', nats, ...result }
   }
