@@ -6,6 +6,8 @@ import { isObject } from '../base/fields.ts'
 import type { StreamDefinition, TopicDefinition } from '../flow/definitions.ts'
 import { type Rule, withMethods } from '../model/check-arguments.ts'
 import { A_TEXT } from '../operators/internal/service-rules.ts'
+import { ClientProxy } from '@nestjs/microservices'
+import { ClusterError } from '../model/cluster-error.ts'
 
 /** A call of `send` or `emit`. */
 export interface Packet {
@@ -32,8 +34,12 @@ export const SERVICE_RULES: Readonly<Record<string, Rule>> = {
   },
 }
 
-/** Returns the definitions of a service. */
+/** Returns the definitions of a service. @throws ClusterError `TRANSPORT_UNAVAILABLE` */
 export function defineService(service: string): Service {
+  // A peer range would make npm refuse the whole package in a project with an older Nest.
+  if (!Object.hasOwn(ClientProxy.prototype, 'status')) {
+    throw new ClusterError('TRANSPORT_UNAVAILABLE', 'rx-cluster/nestjs needs NestJS 11 or later')
+  }
   const name = PREFIX + service
   return {
     stream: { kind: 'stream', name, request: isText, value: isText },

@@ -167,3 +167,9 @@ describe('the repository', () => {
     )
   })
 })
+
+it('accepts any Nest or NATS client, since npm refuses a conflict even of an optional peer', () => {
+  const peers = Object.entries(MANIFEST['peerDependencies'] as Record<string, string>)
+  const ranges = peers.filter(([name]) => /^@(nestjs|nats-io)/.test(name)).map(([, range]) => range)
+  expect(ranges).toEqual(['*', '*', '*', '*'])
+})
