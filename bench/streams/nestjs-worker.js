@@ -31,15 +31,18 @@ let received = 0
 
 serve(
   {
-    open: async ({ name, pid, ports }) => {
-      const peers = ports.map((port, at) => ({ pid: at, endpoint: `tcp://127.0.0.1:${port}` }))
+    open: async ({ name, pid, ports, tls }) => {
+      const peers = ports.map((port, at) => ({
+        pid: at,
+        endpoint: `${tls ? 'tls' : 'tcp'}://127.0.0.1:${port}`,
+      }))
       const [Server, Client, options] =
         name === 'nest'
           ? [ServerTCP, ClientTCP, { host: '127.0.0.1', port: ports[0] }]
           : [
               ClusterServer,
               ClusterClient,
-              { node: await rx.createNode({ peers }, pid), service: 'bench' },
+              { node: await rx.createNode({ peers, tls }, pid), service: 'bench' },
             ]
       if (pid > 0) return void (client = new Client(options))
       // oxlint-disable-next-line typescript/no-extraneous-class

@@ -2,6 +2,10 @@
 import { alternate, median, ratio, table } from '../runner/contest.js'
 import { WorkerPool, nowMs } from '../runner/worker-pool.js'
 import { freePorts } from '../../harness/ports.js'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { nodeCertificates } from '../../harness/certificates.js'
 
 const WORKER = new URL('./nestjs-worker.js', import.meta.url)
 const NAMES = ['rx-cluster', 'nest']
@@ -17,17 +21,20 @@ export const about = 'a NestJS application, beside the TCP transport of NestJS'
 export const options = {
   calls: { default: 30_000, min: 200, about: 'concurrent requests of one run' },
   runs: { default: 5, about: 'runs of each transport, after a warm-up' },
+  tls: { default: false, about: 'rx-cluster over mutual TLS; Nest stays on plain TCP' },
 }
 
-/** @type {(settings: { calls: number, runs: number }, log: Function) => Promise<object>} */
-export async function run({ calls, runs }, log) {
+/** @type {(settings: { calls: number, runs: number, tls: boolean }, log: Function) => Promise<object>} */
+export async function run({ calls, runs, tls: isTls }, log) {
   const pool = new WorkerPool()
+  const folder = mkdtempSync(join(tmpdir(), 'rx-cluster-bench-'))
   try {
+    const tls = isTls ? await nodeCertificates(folder, 'default', [0, 1]) : undefined
     const [ends, cases] = [{}, {}]
     for (const name of NAMES) {
       const ports = await freePorts(2)
       ends[name] = ports.map(() => pool.start(WORKER))
-      await Promise.all(ends[name].map((end, pid) => end.call('open', { name, pid, ports })))
+      await Promise.all(ends[name].map((end, pid) => end.call('open', { name, pid, ports, tls })))
     }
     for (const [title, { share, ...rest }] of Object.entries(CASES)) {
       const measure = (name) =>
@@ -45,6 +52,7 @@ export async function run({ calls, runs }, log) {
     return { name: 'nestjs', cases }
   } finally {
     await pool.terminate()
+    rmSync(folder, { recursive: true })
   }
 }
 
