@@ -1,11 +1,12 @@
 /** `connect: 'lazy'`. The scenario `delivery` adds random faults. */
 import { filter, map, timer } from 'rxjs'
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import * as rx from '../../src/index.ts'
 import { parseRecording, renderRecording } from '../../src/recording/recording-text.ts'
 import type { SimWorld } from '../../src/testing/simulation/sim-world.ts'
 import { Work, cluster, upTo } from '../flow/cluster.ts'
 import { withGroup } from '../store/simulated-group.ts'
+import { SimConnection } from '../../src/testing/simulation/network/sim-connection.ts'
 
 const limits = { connect: 'lazy', idleMs: 1_000, recordEvents: 50 } as const
 const lazy = (body: Parameters<typeof cluster>[0]) => cluster(body, { limits })
@@ -100,3 +101,24 @@ it('keeps the replicas of a group connected, and lets its clients rest', () =>
     group.world.crash(group.leader)
     expect(group.call(5, (store) => store.get('key'))?.value).toBe(1)
   }))
+
+it('pings a peer only while something waits for it', () =>
+  cluster(
+    (on, world) => {
+      on(2, (node) => rx.handle(node, Work, () => timer(60_000)))
+      on(1, (node) => rx.request(node, 2, Work, 0, { timeoutMs: 90_000 }))
+      on(1, (node) => node.deliver({ pid: 3, msg: 0 }))
+      const send = vi.spyOn(SimConnection.prototype, 'send')
+      onTestFinished(() => send.mockRestore())
+      world.run(31_000)
+      expect(send).toHaveBeenCalledTimes(10)
+      world.pause(3)
+      const next = on(1, (node) => node.deliver({ pid: 3, msg: 1 }))
+      world.crash(3)
+      world.restart(3)
+      world.run(5_000)
+      expect(next.end).toBe('complete')
+      expect(on(1, (node) => node.deliver({ pid: 3, msg: 2 })).end).toBe('complete')
+    },
+    { limits: { connect: 'lazy' } },
+  ))

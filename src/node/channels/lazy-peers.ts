@@ -85,14 +85,12 @@ export class LazyPeers implements IdlePeers {
       if (peer.occasional || this.#isClosed) continue
       const stats = main.dispatcher.statsOf(pid)
       let traffic = stats.sent + stats.received
-      let isBusy = stats.inFlight > 0 || this.#isInUse(pid)
       for (const { dispatcher } of open.values()) {
-        const { sent, received, inFlight } = dispatcher.statsOf(pid)
+        const { sent, received } = dispatcher.statsOf(pid)
         traffic += sent + received
-        isBusy ||= inFlight > 0
       }
       const last = before.get(pid)
-      const quietSweeps = !isBusy && last?.traffic === traffic ? last.quietSweeps + 1 : 0
+      const quietSweeps = !this.isInUse(pid) && last?.traffic === traffic ? last.quietSweeps + 1 : 0
       if (quietSweeps < QUIET_SWEEPS) this.#seen.set(pid, { traffic, quietSweeps })
       else {
         // The application may send again at the event, which is a new start.
@@ -103,7 +101,12 @@ export class LazyPeers implements IdlePeers {
     if (this.#seen.size > 0 && !this.#isClosed) this.#schedule()
   }
 
-  #isInUse(pid: Pid): boolean {
+  isInUse(pid: Pid): boolean {
+    const { main, open } = this.#pipelines
+    const hasEnvelopes = ({ dispatcher }: Pipeline): boolean =>
+      (dispatcher.outboxes.get(pid)?.inFlight ?? 0) > 0
+    if (this.members.get(pid)?.occasional || [main, ...open.values()].some(hasEnvelopes))
+      return true
     if (this.#shared.replyConsumers.awaits(pid) || this.isNeeded?.(pid) === true) return true
     return [...this.#held.values()].some((pids) => pids.includes(pid))
   }

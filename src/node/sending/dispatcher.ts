@@ -66,6 +66,8 @@ export interface IdlePeers {
   readonly members: Peers
   /** Gives a member its outboxes, unless it has them. */
   wake(pid: Pid): void
+  /** Returns whether anything waits for a peer, or holds its connection. */
+  isInUse(pid: Pid): boolean
 }
 
 /** What a dispatcher uses. */
@@ -594,10 +596,10 @@ function replyNotSent(
 
 function localNodeOf(
   config: NodeConfig,
-  { incarnation, inbound }: Pick<DispatcherParts, 'incarnation' | 'inbound'>,
+  { incarnation, inbound, lazy }: Pick<DispatcherParts, 'incarnation' | 'inbound' | 'lazy'>,
 ): LocalNode {
   const { pid, keys, bufSize, bufBytes, overflow, windowBytes, peerTimeoutMs, onRestart } = config
   const resendOnRestart = onRestart === 'resend'
   const limits = { bufSize, bufBytes, overflow, windowBytes, peerTimeoutMs, resendOnRestart }
-  return { pid, incarnation, keys, limits, inbound, endedEpochs: new EndedEpochs() }
+  return { pid, incarnation, keys, limits, inbound, lazy, endedEpochs: new EndedEpochs() }
 }

@@ -96,6 +96,7 @@ function onPong(link: Link, context: StepContext, effects: LinkEffect[]): void {
   const sentMs = link.pingSentMs ?? context.nowMs
   const roundTripMs = context.nowMs - sentMs
   link.pingSentMs = undefined
+  link.skippedProbes = 0
   link.unreadBytes = link.bytesSincePing
   let unanswered: OutboundSession[] = EMPTY_LIST
   let rewoundSincePing = false

@@ -67,6 +67,7 @@ export function sendHello(link: Link, context: StepContext, effects: LinkEffect[
   link.phase = 'handshake'
   link.lastReceivedMs = context.nowMs
   link.pingSentMs = undefined
+  link.skippedProbes = 0
   link.unreadBytes = 0
   link.bytesSincePing = 0
   link.unresponsive = false

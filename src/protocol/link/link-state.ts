@@ -71,6 +71,8 @@ export interface Link {
   pingRequestsReports: boolean
   /** Whether a stall has put off the next PING. Only one does, or it might never be sent. */
   isProbeDeferred: boolean
+  /** The PINGs that a lazy link has left out since the last PONG or HELLO. */
+  skippedProbes: number
   /** Whether PONG is overdue. */
   unresponsive: boolean
   /** The link state of every session, or its reason, may differ from those reported. */
@@ -204,6 +206,7 @@ export function createLink(
     pingCount: 0,
     pingRequestsReports: false,
     isProbeDeferred: false,
+    skippedProbes: 0,
     unresponsive: false,
     allDirty: false,
     dirty: EMPTY_LIST,

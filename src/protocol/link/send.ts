@@ -52,7 +52,8 @@ export function countFramesOnWire({ framesOnWire }: Link): number {
  * This is all the batching: while it is stopped, the queues grow, and so do the next frames.
  */
 export function flush(link: Link, context: StepContext, effects: LinkEffect[]): void {
-  if (link.phase !== 'open') return
+  // The peer may have crashed unnoticed: an entry that is sent now would have an unknown outcome.
+  if (link.phase !== 'open' || link.skippedProbes > 0) return
   // In this order, so that frames that have arrived are removed even if no session is ready.
   const { framesOnWireMax, unreadBytesMax } = link.tuning
   while (countFramesOnWire(link) < framesOnWireMax && link.readyQueue.size > 0) {

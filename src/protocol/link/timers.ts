@@ -19,6 +19,9 @@ import { NOTHING_DELIVERED } from '../session/entries.ts'
 import { EMPTY_LIST, append } from '../../base/list.ts'
 import { encodeFrame } from '../wire/encode-frame.ts'
 
+/** An unused link still sends PING every 45 s, or a transport would take it for dead. */
+const SKIPPED_PROBES_MAX = 14
+
 /** Performs everything that is due. */
 export function tick(link: Link, lagMs: number, context: StepContext, effects: LinkEffect[]): void {
   if (lagMs >= link.tuning.lagMinMs) extendDeadlines(link, lagMs, context.nowMs)
@@ -143,8 +146,21 @@ function hasUnsettled(link: Link): boolean {
   return false
 }
 
+/** Returns whether the link only waits for the end of its lazy sessions. */
+function isUnused(link: Link): boolean {
+  for (const { localNode, to } of link.sessions.values()) {
+    if (localNode.lazy?.isInUse(to) !== false) return false
+  }
+  return link.pingSentMs === undefined && !hasUnsettled(link)
+}
+
 function probePeer(link: Link, context: StepContext, effects: LinkEffect[]): void {
   if (nextProbeMs(link) > context.nowMs) return
+  if (link.skippedProbes < SKIPPED_PROBES_MAX && isUnused(link)) {
+    link.skippedProbes++
+    link.lastReceivedMs = link.lastSentMs = context.nowMs
+    return
+  }
   if (link.lastReceivedMs + link.tuning.unresponsiveMaxMs <= context.nowMs) {
     const silenceS = link.tuning.unresponsiveMaxMs / 1_000
     disconnect(link, `nothing was received for ${silenceS} s`, context, effects)
@@ -175,9 +191,10 @@ export function sendPing(link: Link, context: StepContext, effects: LinkEffect[]
   effects.push({ type: 'send', frame: [encodeFrame({ type: 'ping', token, requestsReports })] })
 }
 
-/** Asks for a proof that the peer reads, before the bytes without one stop the link. */
+/** Asks for a proof that the peer reads, where the link would stop without one. */
 export function checkUnread(link: Link, context: StepContext, effects: LinkEffect[]): void {
-  const isDue = link.unreadBytes >= link.tuning.unreadBytesMax / 2
+  const isInDoubt = link.skippedProbes > 0 && link.readyQueue.size > 0
+  const isDue = isInDoubt || link.unreadBytes >= link.tuning.unreadBytesMax / 2
   if (isDue && link.pingSentMs === undefined && link.phase === 'open') {
     sendPing(link, context, effects)
   }

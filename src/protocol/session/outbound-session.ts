@@ -49,6 +49,8 @@ export interface LocalNode {
   /** The sessions from its peers: batches to a peer acknowledge that of the same peer. */
   readonly inbound?: InboundSessions | undefined
   readonly endedEpochs: EndedEpochs
+  /** Set for a lazy node, which rarely sends PING to a peer that nothing waits for. */
+  readonly lazy?: { isInUse(to: Pid): boolean } | undefined
 }
 
 /**

@@ -145,9 +145,9 @@ function settingOf(seed: number): Setting {
   }
 }
 
-/** A third of the nodes end their sessions early: within a round trip, or between bursts. */
+/** A third of the nodes are lazy. Sessions end within a round trip, between bursts, or late. */
 function lazinessOf(number: number): Partial<Limits> {
-  return number % 3 === 0 ? { connect: 'lazy', idleMs: number % 2 === 0 ? 40 : 400 } : {}
+  return number % 3 === 0 ? { connect: 'lazy', idleMs: [40, 400, 60_000][(number / 3) % 3] } : {}
 }
 
 /** Some kinds of action in each seed: fewer of them go further together. */
