@@ -48,6 +48,7 @@ import {
   ofValue,
   writeCommand,
 } from './write-command.ts'
+import { type Sliced, inSlices, joinSlices } from './change-slices.ts'
 import type { ChangeFeed } from './change-feed.ts'
 import type { ClientSetup } from './client-options.ts'
 import { ClusterError } from '../../model/cluster-error.ts'
@@ -189,11 +190,12 @@ export class KeyCalls implements StoreView {
     )
     // `mergeMap` would take twice as long, and there are many watchers.
     return new Observable((subscriber) =>
-      batches.subscribe({
-        next: ({ records }) => {
+      inSlices(batches, this.#setup.scheduler).subscribe({
+        next: ({ records, continues }) => {
           try {
             for (let at = 0; at < records.length && !subscriber.closed; at++) {
-              subscriber.next(this.#markedChange(records[at] as StoreRecord, records[at + 1]))
+              const record = records[at] as StoreRecord
+              subscriber.next(this.#markedChange(record, records[at + 1] ?? (continues && record)))
             }
           } catch (error) {
             subscriber.error(error)
@@ -205,7 +207,7 @@ export class KeyCalls implements StoreView {
   }
 
   watchAll(prefix: string): Observable<StoreUpdate> {
-    return this.#follow(this.#query('watchAll', prefix))
+    return joinSlices(this.#follow(this.#query('watchAll', prefix)))
   }
 
   watchMap(prefix: string = ''): Observable<ReadonlyMap<string, unknown>> {
@@ -217,15 +219,17 @@ export class KeyCalls implements StoreView {
     return { type: 'list', prefix: full, first: '', limit: Infinity }
   }
 
-  #follow(query: ListQuery): Observable<StoreUpdate> {
+  #follow(query: ListQuery): Observable<Sliced<StoreUpdate>> {
+    const { feed, scheduler } = this.#setup
     const repaired = this.#setup.access.repaired.pipe(switchMap(() => throwError(repairedError)))
     return this.#list({ ...query, follow: true }, 'linearizable').pipe(
       takeUntil(repaired),
       switchMap((state) =>
-        this.#setup.feed.watch(query.prefix, state.revision + 1).pipe(
-          map(({ records, next }): StoreUpdate => {
+        inSlices(feed.watch(query.prefix, state.revision + 1), scheduler).pipe(
+          map(({ records, next, continues }): Sliced<StoreUpdate> => {
             const changes = records.map((record) => this.#change(record))
-            return { type: 'changes', changes, revision: next - 1 }
+            const update = { type: 'changes', changes, revision: next - 1 } as const
+            return continues ? { ...update, continues } : update
           }),
           startWith(state),
         ),

@@ -1,20 +1,21 @@
 /** Turns the updates of `watchAll` into immutable maps. */
 import { EntryList, type SortedEntries } from '../state/entry-list.ts'
-import { type Observable, defer, map } from 'rxjs'
+import { type Observable, defer, filter, map } from 'rxjs'
+import type { Sliced } from './change-slices.ts'
 import type { StoreEntry } from '../state/store-command.ts'
 import type { StoreUpdate } from './store.ts'
 
 /** Larger maps share their entries with the previous map instead of copying them. */
 const COPIED_MAX = 1_000
 
-/** Emits one map for each update. */
+/** Emits one map for each whole update. */
 export function liveMap<Value>(
-  updates: Observable<StoreUpdate<Value>>,
+  updates: Observable<Sliced<StoreUpdate<Value>>>,
 ): Observable<ReadonlyMap<string, Value>> {
   return defer(() => {
     let entries = new EntryList<StoreEntry<Value>>()
     let size = 0
-    const apply = (update: StoreUpdate<Value>): ReadonlyMap<string, Value> => {
+    const apply = (update: Sliced<StoreUpdate<Value>>): ReadonlyMap<string, Value> | undefined => {
       if (update.type === 'state') {
         entries = new EntryList()
         size = update.entries.length
@@ -27,10 +28,11 @@ export function liveMap<Value>(
           size += Number(change.type === 'put') - Number(existed)
         }
       }
+      if (update.continues) return undefined
       const shared = new SharedMap(entries.pin(), size)
       return size <= COPIED_MAX ? new Map(shared) : shared
     }
-    return updates.pipe(map(apply))
+    return updates.pipe(map(apply), filter(Boolean))
   })
 }
 
