@@ -13,3 +13,8 @@ export function inSubscriberContext<T>(source: Observable<T>): Observable<T> {
     })
   })
 }
+
+/** Returns the present context, for work that a shared callback runs later. */
+export function currentContext(): { runInAsyncScope(work: () => void): void } {
+  return new AsyncResource('rx-cluster')
+}

@@ -1,3 +1,4 @@
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { SharedTimers } from '../../src/operators/internal/shared-timers.ts'
 import { defaultScheduler } from '../../src/ports/system.ts'
@@ -17,4 +18,14 @@ it('gives the timeouts of one millisecond one timer, which ends with the last of
   expect(fired).toEqual(['a', 'c'])
   for (const one of later) one.unsubscribe()
   expect(vi.getTimerCount()).toBe(0)
+})
+
+it('times each request out in its own async context', async () => {
+  vi.useFakeTimers({ toFake: ['Date'] })
+  onTestFinished(() => void vi.useRealTimers())
+  const [timers, user] = [new SharedTimers(), new AsyncLocalStorage<string>()]
+  const userAtTimeout = () =>
+    new Promise((resolve) => timers.start(defaultScheduler, 1, { onTimeout: () => resolve(user.getStore()) }))
+  const seen = [user.run('a', userAtTimeout), user.run('b', userAtTimeout), userAtTimeout()]
+  expect(await Promise.all(seen)).toEqual(['a', 'b', undefined])
 })

@@ -1,6 +1,7 @@
 /** Timeouts that start in the same millisecond share a timer, which costs more than a request. */
 import { type SchedulerLike, type Subscription, type Unsubscribable, asyncScheduler } from 'rxjs'
 import { scheduleAfter } from '../../ports/long-timer.ts'
+import { currentContext } from '../../ports/subscriber-context.ts'
 import { defaultScheduler } from '../../ports/system.ts'
 
 /** What waits for a timeout. */
@@ -50,12 +51,16 @@ export class SharedTimers {
 
   #fire(timer: Timer): void {
     if (this.#latest === timer) this.#latest = undefined
-    for (const { observer } of timer.timeouts) observer?.onTimeout()
+    for (const { observer, context } of timer.timeouts) {
+      context?.runInAsyncScope(() => observer?.onTimeout())
+    }
   }
 }
 
 class Timeout implements Unsubscribable {
   observer: TimeoutObserver | undefined
+  /** The timer itself has the `AsyncLocalStorage` of the first request, which may be another user's. */
+  context: ReturnType<typeof currentContext> | undefined = currentContext()
   readonly #timer: Timer
 
   constructor(timer: Timer, observer: TimeoutObserver) {
@@ -67,7 +72,7 @@ class Timeout implements Unsubscribable {
 
   unsubscribe(): void {
     if (this.observer === undefined) return
-    this.observer = undefined
+    this.observer = this.context = undefined
     if (--this.#timer.pending === 0) this.#timer.action?.unsubscribe()
   }
 }
