@@ -167,6 +167,7 @@ it('options that would change a write are honoured or refused', async () => {
   for (const [call, ...args] of calls) {
     expect(() => loose[call]!(...args), JSON.stringify(args)).toThrow(`${call}: `)
   }
+  expect(() => loose['transact']!({ then: [{ type: 'put', key: 'a', value: 1 }] })).toThrow('expected { put: key, value }')
   const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
   for (const id of [1, 2]) await first(client.transact({ id, then: [] } as never))
   expect(warn.mock.calls.filter(([text]) => `${text}`.includes('no option "id"'))).toHaveLength(1)

@@ -79,6 +79,9 @@ export function writeCommand(
       }
       return { type: 'delete', key: fullKey(call, setup.prefix, write.delete) }
     }
+    if (!('put' in write)) {
+      throw invalidArgument(call, ['write: expected { put: key, value } or { delete: key }'])
+    }
     const key = fullKey(call, setup.prefix, write.put)
     const lease = leaseOf(call, write.lease)
     const { data, count } = encodeWritten(call, write.value, setup)
