@@ -137,3 +137,18 @@ it('gets what is addressed to it when it comes, and does not delay a close', () 
     expect(dead).toMatchObject([{ reason: 'closed', envelope: { msg: 'lost' } }])
   })
 })
+
+it('is not taken for a stall of the member when it returns to a channel', () => {
+  withClient((world, node, noise) => {
+    world.as(1, () => rx.handle(node.channel('jobs'), Echo, ({ msg }) => msg).subscribe())
+    for (const visit of [1, 2]) {
+      world.restart(9)
+      const replies = valuesOf(world, 9, (client) => rx.request(client.channel('jobs'), 1, Echo, visit))
+      world.run(1_000)
+      expect(replies).toMatchObject([{ msg: visit }])
+      world.crash(9)
+      world.run(60_000)
+    }
+    expect(noise).not.toContain('this process stalled')
+  })
+})

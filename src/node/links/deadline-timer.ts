@@ -34,6 +34,10 @@ export class DeadlineTimer<Context> {
   set(deadlineMs: number): void {
     this.#deadlineMs = deadlineMs
     if (deadlineMs >= this.#timerDueMs) return
+    // A deadline that had passed before it was set shows no stall. An overdue timer does.
+    const earliestMs = Math.min(this.#environment.monotonicMs(), this.#timerDueMs)
+    this.#deadlineMs = Math.max(deadlineMs, earliestMs)
+    if (this.#deadlineMs === this.#timerDueMs) return
     this.#timer?.unsubscribe()
     this.#start()
   }

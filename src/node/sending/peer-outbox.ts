@@ -272,8 +272,6 @@ export class PeerOutbox implements SessionObserver {
   #stopDialing(): void {
     if (!this.#isOnDemand || this.inFlight > 0 || this.link.state !== 'down') return
     this.#detach(true)
-    // The next link would take a deadline in the past for a stall of this process.
-    this.#session.nextExpiryMs = Infinity
   }
 
   established(): void {
