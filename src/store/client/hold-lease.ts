@@ -43,6 +43,7 @@ export function lostError(what: 'lease' | 'lock'): ClusterError {
 
 /** A command that grants or renews the lease. */
 interface Ask {
+  readonly atMs: number
   /** Whether the lease may have ended before the answer was there. */
   isLate: boolean
 }
@@ -80,6 +81,7 @@ export class LeaseHolder {
         }
         this.#lease = result
         if (this.#upkeep.closed) this.#end({ type: 'revoke', lease: result })
+        else if (this.#isSlow(ask)) this.#renew(result)
         else this.#onAnswer(ask, result)
       },
       error: refuse,
@@ -108,7 +110,7 @@ export class LeaseHolder {
 
   #newAsk(): Ask {
     const { scheduler, begin, onError } = this.#setup
-    const ask: Ask = { isLate: false }
+    const ask: Ask = { atMs: scheduler.now(), isLate: false }
     const end = (): void => {
       ask.isLate = true
       if (this.#latest === ask) onError(lostError(this.#what))
@@ -135,8 +137,15 @@ export class LeaseHolder {
       return
     }
     this.#latest = ask
-    this.#upkeep.add(timer(begin.ttlMs / ASKS, scheduler).subscribe(() => this.#renew(lease)))
+    const waitMs = this.#isSlow(ask) ? 0 : begin.ttlMs / ASKS
+    this.#upkeep.add(timer(waitMs, scheduler).subscribe(() => this.#renew(lease)))
     if (isFirst) onGranted(lease)
+  }
+
+  /** After a slow answer, as during an election, too little time is left for the usual wait. */
+  #isSlow({ atMs }: Ask): boolean {
+    const { scheduler, begin } = this.#setup
+    return scheduler.now() - atMs > begin.ttlMs / ASKS
   }
 
   #end(command: StoreCommand): void {
