@@ -1,7 +1,7 @@
 /** What a log says about the events and dead letters of a node. */
 import type { DeadLetter } from '../model/dead-letter.ts'
 import type { NodeEvent } from '../model/node-event.ts'
-import { channelField } from '../model/channel.ts'
+import { GROUP_CHANNELS, channelField } from '../model/channel.ts'
 import type { ReplicaNews } from '../replication/admin/node-replicas.ts'
 import type { ReplicaState } from '../replication/admin/report.ts'
 
@@ -37,14 +37,18 @@ export function recordOfEvent(event: NodeEvent): LogRecord {
   return { level, text, fields }
 }
 
+const ROUTINE = new Set<DeadLetter['reason']>(['closed', 'expired', 'peer-restarted'])
+
 /** Returns the record of a dead letter, without its message: that may be confidential. */
 export function recordOfDeadLetter(deadLetter: DeadLetter): LogRecord {
   const { envelope, reason, outcome, detail } = deadLetter
   // An invalid envelope may be anything.
   const { pid: peer, msgId } = (envelope ?? {}) as Partial<DeadLetter['envelope']>
   const fields = { peer, msgId, reason, outcome, ...(detail === undefined ? {} : { detail }) }
+  // Groups repeat their messages, and lose some at every restart of a member.
+  const isRoutine = GROUP_CHANNELS.includes(deadLetter.channel ?? '') && ROUTINE.has(reason)
   return {
-    level: 'warn',
+    level: isRoutine ? 'debug' : 'warn',
     text: 'dead letter',
     fields: { ...fields, ...channelField(deadLetter.channel) },
   }
