@@ -74,6 +74,8 @@ describe('a store beside an application', () => {
       const early = nodes.slice(1).map((node) => storeOf(node))
       await first(nodes[1].ready())
       await expectWorking([...early, storeOf(nodes[0])])
+      // As a replica without channels sends them, some time later.
+      await first(nodes[0].deliver({ pid: 2, msg: { raft: 'neighbours', note: { type: 'check' } } }))
       expect(seen.flat()).toEqual([])
     },
   )

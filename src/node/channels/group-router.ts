@@ -47,7 +47,7 @@ export class GroupRouter {
     if (typeof msg !== 'object' || msg === null) return isOnChannel
     const { raft, request } = msg as Fields
     // An application may have messages with a field `raft` of its own.
-    if (typeof raft === 'string' && (isOnChannel || ('identity' in msg && 'message' in msg))) {
+    if (typeof raft === 'string' && (isOnChannel || this.#isOfRaft(raft, msg))) {
       return this.#route('raft', raft, envelope, isOnChannel)
     }
     if (typeof request !== 'string' || !request.startsWith(STORE_REQUEST)) return isOnChannel
@@ -86,6 +86,11 @@ export class GroupRouter {
     }
     provideServices(mailbox, this.#services)
     return mailbox
+  }
+
+  #isOfRaft(group: string, msg: object): boolean {
+    if ('identity' in msg && 'message' in msg) return true
+    return this.#inboxes.raft.has(group) && ('note' in msg || 'piece' in msg)
   }
 
   #route(traffic: GroupTraffic, group: string, envelope: Envelope, isOnChannel: boolean): boolean {

@@ -40,11 +40,11 @@ export async function withoutLeakedSockets<T>(
   try {
     return await connect()
   } catch (error) {
-    const ports = servers.map((one) => Number(/:(\d+)$/.exec(one)?.[1] ?? DEFAULT_PORT))
+    const ports = new Set(servers.map((one) => Number(/:(\d+)$/.exec(one)?.[1] ?? DEFAULT_PORT)))
     for (const [socket, atMs] of created) {
       const isSilent =
         socket.bytesRead + socket.bytesWritten === 0 && runtime.nowMs() - atMs > timeoutMs / 2
-      if (isSilent && ports.includes(socket.remotePort ?? 0)) socket.destroy()
+      if (isSilent && ports.has(socket.remotePort ?? 0)) socket.destroy()
     }
     throw error
   } finally {
