@@ -19,8 +19,9 @@ export const PEER_BYTES_MAX = 64 * 2 ** 20
 const WINDOW_PACKETS = 64
 const WINDOW_BYTES = 4 * 2 ** 20
 const CONTROL_SHARE = 4
-/** Half of the default demand leaves early, so that both ends work at the same time. */
+/** Half of the default demand, or the first calls, leave early, so that both ends work at the same time. */
 const EARLY_VALUES = 512
+const EARLY_CALLS = 32
 const EARLY_BYTES = 2 ** 19
 /** What a queued control message is counted as, beside its value. */
 const CONTROL_BYTES = 256
@@ -95,6 +96,7 @@ export class Association {
   #envelopes = 0
   #bytes = 0
   #isScheduled = false
+  #hasSentEarly = false
   #isEnded = false
 
   constructor(
@@ -127,6 +129,12 @@ export class Association {
     this.#control.push([fields, value])
     this.controlBytes += sizeOf(value)
     this.wake()
+    if (this.#control.length !== EARLY_CALLS || this.#packet.count > 0 || !this.#hasRoom(1)) return
+    if (this.#hasSentEarly) return
+    this.#hasSentEarly = true
+    this.#writeControl()
+    this.#sendPacket()
+    this.carrier.flush?.()
   }
 
   /** Gives a writer a turn. */
@@ -172,11 +180,7 @@ export class Association {
     const packet = this.#packet
     let [values, bytes] = [0, 0]
     while (!this.isIdle && this.#hasRoom(this.#control.length > 0 ? CONTROL_SHARE : 1)) {
-      while (this.#control.length > 0 && !packet.isFull) {
-        const [fields, value] = this.#control.shift() as [Fields, Bytes | undefined]
-        this.controlBytes -= sizeOf(value)
-        packet.message(fields, value)
-      }
+      this.#writeControl()
       const served: Writer[] = []
       while (this.#writers.length > 0 && !packet.isFull && this.#hasRoom(1)) {
         const writer = this.#writers.shift() as Writer
@@ -193,8 +197,17 @@ export class Association {
       }
       for (const writer of served) writer.written()
     }
-    this.#isScheduled = false
+    this.#isScheduled = this.#hasSentEarly = false
     if (this.isIdle) this.onIdle?.()
+  }
+
+  #writeControl(): void {
+    const packet = this.#packet
+    while (this.#control.length > 0 && !packet.isFull) {
+      const [fields, value] = this.#control.shift() as [Fields, Bytes | undefined]
+      this.controlBytes -= sizeOf(value)
+      packet.message(fields, value)
+    }
   }
 
   #hasRoom(share: number): boolean {
