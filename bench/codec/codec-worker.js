@@ -46,7 +46,7 @@ function nsPerCall(work, argument, calls) {
 function countCalls(work, argument, ms) {
   const endMs = performance.now() + ms
   let calls = 0
-  while (performance.now() < endMs) {
+  while (calls === 0 || performance.now() < endMs) {
     for (let call = 0; call < 10; call++) work(argument)
     calls += 10
   }

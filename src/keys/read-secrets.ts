@@ -138,7 +138,8 @@ function unreadable(path: string | URL, problem: unknown): ClusterError {
   const advice = isHidden
     ? 'pass the path of a file, not the secret itself'
     : 'check its path, and that the user of this process may read it (in Kubernetes, set fsGroup)'
-  const message = `cannot read the key file ${nameOf(path)}: ${reason}: ${advice}`
+  const kind = String(path).endsWith('.crt') ? 'certificate' : 'key'
+  const message = `cannot read the ${kind} file ${nameOf(path)}: ${reason}: ${advice}`
   const details = problem instanceof Error && !isHidden ? { cause: problem } : {}
   return new ClusterError('KEY_FILE_UNREADABLE', message, details)
 }

@@ -19,6 +19,8 @@ export const runtime = {
   setImmediate,
   queueMicrotask,
   nextTick: process.nextTick,
+  /** When the process started, in milliseconds since 1970. */
+  startedAtMs: performance.timeOrigin,
   /** Returns the milliseconds since the process started. */
   nowMs: performance.now.bind(performance),
 }

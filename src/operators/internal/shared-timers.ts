@@ -3,6 +3,7 @@ import { type SchedulerLike, type Subscription, type Unsubscribable, asyncSchedu
 import { scheduleAfter } from '../../ports/long-timer.ts'
 import { currentContext } from '../../ports/subscriber-context.ts'
 import { defaultScheduler } from '../../ports/system.ts'
+import { runtime } from '../../ports/runtime.ts'
 
 /** What waits for a timeout. */
 export interface TimeoutObserver {
@@ -17,8 +18,6 @@ interface Timer {
   action: Subscription | undefined
 }
 
-/** Virtual clocks start at 0. Under them each request has its own timer, as traces show it. */
-const WALL_CLOCK_MS_MIN = 10 ** 12
 /** A fake clock may stand still for any number of requests. */
 const TIMEOUTS_MAX = 256
 
@@ -29,7 +28,8 @@ export class SharedTimers {
   start(scheduler: SchedulerLike, delayMs: number, observer: TimeoutObserver): Unsubscribable {
     // The clock of RxJS has whole milliseconds, and fake timers advance it.
     const startMs = scheduler === defaultScheduler ? asyncScheduler.now() : 0
-    if (startMs < WALL_CLOCK_MS_MIN)
+    // Virtual time lies in the past. There each request has its own timer, as traces show it.
+    if (startMs < runtime.startedAtMs)
       return scheduleAfter(scheduler, () => observer.onTimeout(), delayMs)
     const latest = this.#latest
     const isSame = latest?.startMs === startMs && latest.delayMs === delayMs
