@@ -122,3 +122,9 @@ it('calls of the store that share a request each emit in their own trace', () =>
     [undefined, 'bob'],
   ])
 })
+
+it('a simulation closes its nodes inside an active context', () => {
+  const close = () =>
+    simulate({ peers: 1 }, (world) => context.with(ROOT_CONTEXT, () => void world.node(1).close()))
+  expect(close).not.toThrow()
+})

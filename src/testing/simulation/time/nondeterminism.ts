@@ -103,7 +103,9 @@ interface CallSite {
 /** Returns the call in user code; undefined if Node.js or this library created the resource. */
 function findCallSite({ entryPoint, isDirect }: NondeterminismSource): CallSite | undefined {
   const all = stackLines()
-  const lines = all.slice(all.findLastIndex((line) => line.includes('async_hooks')) + 1)
+  // Only the hook's own frames: `AsyncLocalStorage.run` may stand further down, around the caller.
+  const isHook = (line = ''): boolean => line.includes('async_hooks')
+  const lines = all.slice(all.findIndex((line, at) => isHook(line) && !isHook(all[at + 1])) + 1)
   if (isHarmless(lines)) return undefined
   // Node.js calls these functions itself, too.
   const isEntry = (line: string, index: number): boolean =>
