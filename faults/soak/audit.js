@@ -78,6 +78,8 @@ export class Audit {
   #events = new Map()
   #faults = []
   #killed = new Set()
+  /** Of each incarnation whose journal ends with the error of a `deliver`: that envelope. */
+  #lastFailed = new Map()
   #wrong = { lost: 0, duplicated: 0, reordered: 0, unaccounted: 0 }
   delivered = 0
 
@@ -105,6 +107,8 @@ export class Audit {
   /** Adds an entry of the journal of one incarnation: its fields as texts. */
   entry(pid, incarnation, [what, other, ...fields]) {
     const [a, b, c, d] = fields
+    const writer = `${pid}.${incarnation}`
+    this.#lastFailed.delete(writer)
     if (what === 'sent') this.#sent(this.#stream(pid, incarnation, Number(other)), +a, +b, +c)
     else if (what === 'delivered') {
       const stream = this.#stream(Number(other), Number(a), pid)
@@ -117,6 +121,7 @@ export class Audit {
       const stream = this.#stream(pid, incarnation, Number(other))
       if (state === undefined) this.#report('unaccounted', stream, Number(a), `failed with ${b}`)
       else stream.mark(Number(a), state)
+      if (state & FAILED) this.#lastFailed.set(writer, { stream, sequence: Number(a), state })
     }
   }
 
@@ -140,6 +145,10 @@ export class Audit {
   /** Checks all envelopes once every journal has been read to its end. @returns the totals */
   close() {
     const totals = { sent: 0, delivered: 0, dead: 0 }
+    // The error of a `deliver` precedes its dead letter, and a kill can fall between the two.
+    for (const [writer, { stream, sequence, state }] of this.#lastFailed)
+      if (this.#killed.has(writer))
+        stream.mark(sequence, state & FAILED_UNKNOWN ? DEAD | UNKNOWN : DEAD)
     for (const stream of this.#streams.values()) this.#settle(stream, totals)
     return { ...totals, ...this.#wrong }
   }

@@ -134,6 +134,18 @@ describe('the audit of a soak', () => {
     const middle = account({ '1.0': [FOUR], '2.0': delivered(0, 3) }, kill)
     expect(middle).toMatchObject({ ...RIGHT, delivered: 2, lost: 2 })
   })
+
+  it.each(['NOT_DELIVERED', 'DELIVERY_UNKNOWN'])(
+    'excuses the dead letter after %s only if a kill ended the journal there',
+    (code) => {
+      const kill = (audit: TestAudit): void => audit.killed(1, 0)
+      const cut = { '1.0': [FOUR, ['failed', 2, 3, code]], '2.0': delivered(0, 1, 2) }
+      expect(account(cut, kill)).toMatchObject({ ...RIGHT, delivered: 3, dead: 1, problems: [] })
+      expect(account(cut)).toMatchObject({ lost: 1, unaccounted: 1 })
+      const continued = { ...cut, '1.0': [...cut['1.0'], ['sent', 2, 4, 1, 300]] }
+      expect(account(continued, kill)).toMatchObject({ lost: 1, unaccounted: 1 })
+    },
+  )
 })
 
 describe('a journal', () => {
