@@ -155,9 +155,6 @@ describe('a caller', () => {
     const binding = await bindTo(zmqTransport(), 'tcp://127.0.0.1:0')
     onTestFinished(() => binding.close())
     expect(await refusal(binding.endpoint.replace('tcp', 'tls'))).toContain('ZeroMQ')
-    // It still accepts callers. By then libzmq has read the foreign bytes: a listener without keys
-    // that closes sooner may abort (docs/explanation/security.md).
-    await dialTo(zmqTransport(), binding.endpoint)
   })
 
   it('ignores neither keys nor the scheme', async () => {

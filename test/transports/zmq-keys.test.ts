@@ -58,6 +58,13 @@ describe('keys over ZeroMQ', () => {
     return connection.reason
   }
 
+  it('serves a binding without keys beside one with keys', async () => {
+    await bindKeyed()
+    const binding = tracked(await bindTo(transport, ANY_PORT))
+    await sendHello(binding, tracked(await dialTo(transport, binding.endpoint)))
+    expect(binding.frames).toHaveLength(1)
+  })
+
   it('does not admit the mechanisms NULL and PLAIN, nor an unknown key', async () => {
     const binding = await bindKeyed()
     const { publicKey, secretKey } = keyPairOf('unknown')
@@ -107,7 +114,7 @@ describe('keys over ZeroMQ', () => {
 
   it('answers malformed requests, and others meanwhile', async () => {
     const binding = await bindKeyed()
-    const dealer = tracked(sockets.createDealer(LIMITS, false))
+    const dealer = tracked(sockets.createDealer({ ...LIMITS, security }, false))
     dealer.connect(ZAP_ENDPOINT)
     const key = Buffer.from(MEMBER.publicKey)
     const requests = [

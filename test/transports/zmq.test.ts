@@ -105,6 +105,15 @@ describe('the ZeroMQ transport', () => {
     expect(binding.frames).toHaveLength(1)
   })
 
+  it('disconnects a caller of another protocol instead of reading it as ZMTP 1.0', async () => {
+    const binding = tracked(await bindTo(transport, ANY_PORT))
+    const socket = connect(Number(new URL(binding.endpoint).port), '127.0.0.1')
+    // An empty routing id, then a message of one byte.
+    socket.on('error', () => undefined).write(Buffer.from([1, 0, 2, 0, 7]))
+    await new Promise((resolve) => socket.resume().on('close', resolve))
+    expect(binding.frames).toEqual([])
+  })
+
   it('reports a port that another program uses', async () => {
     const endpoint = await rawServer(() => undefined)
     await expect(bindTo(transport, endpoint)).rejects.toMatchObject({ code: 'EADDRINUSE' })

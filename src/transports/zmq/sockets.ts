@@ -1,4 +1,4 @@
-/** The sockets of a transport: one context, a ROUTER per binding, a DEALER per connection. */
+/** The sockets of a transport: a ROUTER per binding, a DEALER per connection. */
 import { Context, Dealer, Router, type SocketOptions } from 'zeromq'
 import { isMainThread } from 'node:worker_threads'
 import { randomBytes } from 'node:crypto'
@@ -79,7 +79,13 @@ const CURVE_PART_BYTES = 8 + 8 + 1 + 16
 /** A relayed handshake has its time limit once for each of its steps. */
 const RELAYED_HANDSHAKE_FACTOR = 6
 
-/** Opens sockets in one context, which is created with the first socket. */
+/**
+ * A socket with a ZAP domain refuses ZMTP 1.0 and 2.0. Without one, libzmq takes the bytes of any
+ * other protocol for ZMTP 1.0, and aborts the process if they arrive while the socket closes.
+ */
+const KEYLESS_OPTIONS = { zapDomain: 'keyless' }
+
+/** Opens sockets. A context is created with its first socket. */
 export class Sockets {
   readonly tuning: ZmqTuning
   /** The ipc paths that bindings of this transport use, or are about to bind. */
@@ -95,7 +101,8 @@ export class Sockets {
     () => this.createZapRouter(),
     (router) => this.released(router),
   )
-  #context: Context | undefined
+  /** By whether their sockets have keys: the ZAP handler must not be asked about the others. */
+  readonly #contexts = new Map<boolean, Context>()
   /**
    * The sockets of a worker thread that are not released yet. The addon aborts the process if a
    * thread ends while one of its sockets, or a monitor, is read.
@@ -154,7 +161,7 @@ export class Sockets {
     requireDescriptors(RESERVED_DESCRIPTORS)
     const { connectMs, handshakeMs, heartbeatMs, heartbeatTimeoutMs } = this.tuning
     const dealer = new Dealer({
-      context: this.#sharedContext(),
+      context: this.#context(options.security !== undefined),
       ipv6,
       routingId: randomBytes(ROUTING_ID_BYTES).toString('base64url'),
       linger: 0,
@@ -182,7 +189,7 @@ export class Sockets {
    */
   createZapRouter(): Router {
     requireDescriptors(RESERVED_DESCRIPTORS)
-    const router = new Router({ context: this.#sharedContext(), linger: 0, sendTimeout: 0 })
+    const router = new Router({ context: this.#context(true), linger: 0, sendTimeout: 0 })
     this.#openInThread?.add(router)
     return router
   }
@@ -195,7 +202,7 @@ export class Sockets {
   #listenerOptions(options: BindOptions, zapDomain: string | undefined): SocketOptions<Dealer> {
     const { handshakeMs, heartbeatMs, heartbeatTimeoutMs } = this.tuning
     return {
-      context: this.#sharedContext(),
+      context: this.#context(options.security !== undefined),
       linger: 0,
       sendTimeout: 0,
       sendHighWaterMark: ROUTER_SEND_HWM,
@@ -204,17 +211,21 @@ export class Sockets {
       heartbeatInterval: heartbeatMs,
       heartbeatTimeout: heartbeatTimeoutMs,
       maxMessageSize: maxMessageSize(options),
-      ...(options.security === undefined ? {} : serverOptions(options.security, zapDomain)),
+      ...(options.security === undefined
+        ? KEYLESS_OPTIONS
+        : serverOptions(options.security, zapDomain)),
     }
   }
 
-  #sharedContext(): Context {
+  #context(isKeyed: boolean): Context {
     const { maxSockets, ioThreads } = this.tuning
-    if (this.#context === undefined) {
-      this.#context = new Context({ maxSockets, ioThreads, blocky: false })
+    let context = this.#contexts.get(isKeyed)
+    if (context === undefined) {
+      context = new Context({ maxSockets, ioThreads, blocky: false })
+      this.#contexts.set(isKeyed, context)
       if (this.#openInThread !== undefined) process.once('exit', () => this.#closeAll())
     }
-    return this.#context
+    return context
   }
 
   #closeAll(): void {
