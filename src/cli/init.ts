@@ -20,7 +20,7 @@ import {
   createCertificates,
 } from './certificate-files.ts'
 import { withPid } from '../keys/certificate-names.ts'
-import { withTlsPaths } from '../config/tls-settings.ts'
+import { resolvePaths } from '../config/resolve-paths.ts'
 
 const LOCAL_HOST = '127.0.0.1'
 const NODES_MAX = 500
@@ -150,7 +150,7 @@ async function init(path: string, options: InitOptions): Promise<void> {
   })
   const { cluster } = decoded
   // Undefined with TLS where another CA issues the certificates.
-  const certificates = certificateDirectory(withTlsPaths(decoded, path).tls)
+  const certificates = certificateDirectory(resolvePaths(decoded, path).tls)
   const tlsDir = certificates && (relative('', certificates) || '.')
   if (tlsDir !== undefined && options.add === true && !(await exists(join(tlsDir, 'ca.crt')))) {
     throw new CommandError(`${tlsDir} has no ca.crt: run this where the cluster's CA is`)

@@ -1,6 +1,4 @@
 /** Finds the NATS servers and the credential of one node. */
-import { dirname, resolve } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { withPid } from '../keys/certificate-names.ts'
 import { ClusterError } from '../model/cluster-error.ts'
 import {
@@ -10,20 +8,11 @@ import {
   plainServerError,
   usesTls,
 } from '../model/nats.ts'
-import type { Config, NodeConfig } from './config.ts'
+import type { NodeConfig } from './config.ts'
 import { NATS_SERVERS } from './config-codecs.ts'
 import { invalidConfig } from './decode-config.ts'
 
 type Variables = Readonly<Record<string, string | undefined>>
-
-/** Resolves the paths in a config file against the folder of that file. */
-export function withNatsPaths(config: Config, file: string | URL): Config {
-  if (config.nats === undefined) return config
-  const folder = dirname(file instanceof URL ? fileURLToPath(file) : file)
-  const nats = { ...config.nats }
-  for (const field of NATS_FILES) nats[field] &&= resolve(folder, nats[field])
-  return Object.freeze({ ...config, nats })
-}
 
 /**
  * Takes each field from the environment, else from the config. There may be no servers.

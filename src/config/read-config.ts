@@ -8,8 +8,7 @@ import { describeJsonError } from './json-error.ts'
 import { looksSecret } from '../base/secret-text.ts'
 import { open } from 'node:fs/promises'
 import { decodeUtf8 } from '../base/decode-utf8.ts'
-import { withNatsPaths } from './nats-settings.ts'
-import { withTlsPaths } from './tls-settings.ts'
+import { resolvePaths } from './resolve-paths.ts'
 
 /** A larger file is no config, and is not read. */
 const FILE_BYTES_MAX = 2 ** 20
@@ -26,7 +25,7 @@ export async function readConfig(path: string | URL): Promise<Config> {
   if (/^\s*[{[]/.test(name)) throw looksLikeJson(name)
   const text = await readText(path, name)
   try {
-    return withNatsPaths(withTlsPaths(decodeConfig(parse(name, text)), path), path)
+    return resolvePaths(decodeConfig(parse(name, text)), path)
   } catch (error) {
     if (!(error instanceof ClusterError) || error.code !== 'CONFIG_INVALID') throw error
     const { code, message, issues } = error

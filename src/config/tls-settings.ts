@@ -1,12 +1,11 @@
 /** Finds the certificate files of one node. */
-import { dirname, resolve } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { resolve } from 'node:path'
 import { defined } from '../base/defined.ts'
 import { identifier, isIdentityPattern, nameOfNode, withPid } from '../keys/certificate-names.ts'
 import type { CredentialSource } from '../keys/read-credentials.ts'
 import { ClusterError } from '../model/cluster-error.ts'
-import { TLS_FILES, type TlsOptions } from '../model/tls.ts'
-import type { Config, NodeConfig } from './config.ts'
+import type { TLS_FILES, TlsOptions } from '../model/tls.ts'
+import type { NodeConfig } from './config.ts'
 import { TLS_FIELDS } from './config-codecs.ts'
 
 const VARIABLES = {
@@ -15,15 +14,6 @@ const VARIABLES = {
   keyFile: 'RX_CLUSTER_TLS_KEY_FILE',
   identity: 'RX_CLUSTER_TLS_IDENTITY',
 } as const
-
-/** Resolves the paths in a config file against the folder of that file. */
-export function withTlsPaths(config: Config, file: string | URL): Config {
-  if (config.tls === undefined) return config
-  const folder = dirname(file instanceof URL ? fileURLToPath(file) : file)
-  const tls = { ...config.tls }
-  for (const field of TLS_FILES) tls[field] &&= resolve(folder, tls[field])
-  return Object.freeze({ ...config, tls })
-}
 
 /**
  * Takes each field from the options, else from the environment, else from the config.
