@@ -34,6 +34,8 @@ export interface FlowHandler {
 
 /** The channel `rx/flow`. */
 export interface FlowChannel {
+  /** Emits each new peer, even one that stays idle. */
+  readonly added: Observable<Pid>
   pids(): Iterable<Pid>
   /** Undefined for a pid that is not a peer. */
   link(pid: Pid): FlowLink | undefined

@@ -70,6 +70,49 @@ it('loads 10,000 records in pages, and repairs lost changes without false ones',
     ])
   }))
 
+it('reports every update of a presence, and repairs one that changed only its headers', () =>
+  onBus((on, world, server) => {
+    const value = new BehaviorSubject(0)
+    const marks = ['a', 'a', 'b', 'c']
+    const headers = () => ({ mark: marks.shift()! })
+    on(2, (node) => value.pipe(rx.track(node, Online, 'n', { headers })))
+    const { values } = on(1, (node) => rx.presence(node, Online), 500)
+    for (const isLost of [false, false, true]) {
+      server.drops = () => isLost
+      world.as(2, () => value.next(0))
+      world.run(50)
+    }
+    server.drops = () => false
+    world.run(4_000)
+    expect(values.slice(1)).toMatchObject(
+      ['a', 'b', 'c'].map((mark) => ({ changes: [{ type: 'update', headers: { mark } }] })),
+    )
+  }))
+
+it.each([
+  [1, 2],
+  [2, 1],
+])('learns the records of a new peer at once, if node %i adds node %i first', (first, second) =>
+  onBus((on, world) => {
+    const peers = world.node(first).peers.value
+    const peer = world.node(second).peers.value.get(first)!
+    world.as(first, (node) => node.removePeer(second))
+    world.as(second, (node) => node.removePeer(first))
+    const source = new Subject<number>()
+    const heard = on(2, (node) => rx.listen(node, News))
+    on(2, (node) => of(2).pipe(rx.track(node, Online, 'n')))
+    on(1, (node) => source.pipe(rx.publish(node, News, 'a')))
+    const present = on(1, (node) => rx.presence(node, Online), 500)
+    world.as(first, (node) => node.peers.next(peers))
+    world.run(50)
+    world.as(second, (node) => node.addPeer(peer))
+    world.as(1, (node) => rx.synced(node).subscribe(() => source.next(7)))
+    world.run(500)
+    expect(heard.values).toMatchObject([{ msg: 7 }])
+    expect(viewOf(present.values)).toEqual(['n=2'])
+  }),
+)
+
 it('connects a caller only to the provider that it chooses, and passes a dead one', () =>
   onBus((on, world) => {
     for (const pid of [2, 3, 4]) on(pid, offer)

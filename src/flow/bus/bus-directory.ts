@@ -1,5 +1,12 @@
 /** The directory on a bus: a node follows only the definitions that it uses, without a session. */
-import { AsyncSubject, type Observable, type Unsubscribable, endWith, merge } from 'rxjs'
+import {
+  AsyncSubject,
+  type Observable,
+  type Subscription,
+  type Unsubscribable,
+  endWith,
+  merge,
+} from 'rxjs'
 import { isCount } from '../../base/fields.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { Bus } from '../../ports/bus.ts'
@@ -23,8 +30,9 @@ const POLLS_MAX = 60
 interface Followed extends Pick<Content, 'kind' | 'name'> {
   readonly index: RecordIndex
   readonly views: Map<Pid, OwnerView>
-  readonly loaded: AsyncSubject<never>
+  loaded: AsyncSubject<never>
   readonly unsubscribe: () => void
+  /** Set while it loads. */
   timer: Unsubscribable | undefined
   quietPolls: number
   users: number
@@ -36,7 +44,7 @@ export class BusDirectory {
   readonly #bus: Bus
   readonly #owner: BusOwner
   readonly #followed = new Map<string, Followed>()
-  #unsubscribe: (() => void) | undefined
+  #listening: Subscription | undefined
   #timer: Unsubscribable | undefined
   #isClosed = false
 
@@ -87,13 +95,30 @@ export class BusDirectory {
     this.#owner.close()
     for (const id of this.#followed.keys()) this.#drop(id)
     this.#timer?.unsubscribe()
-    this.#unsubscribe?.()
+    this.#listening?.unsubscribe()
   }
 
   #listen(): void {
-    this.#mesh.connect()
+    const { added } = this.#mesh.connect()
+    if (this.#listening !== undefined) return
     const handler = { message: this.#onMessage, subscribed: () => undefined }
-    this.#unsubscribe ??= this.#bus.subscribe(subjectOfNode(this.#mesh.pid), handler)
+    this.#listening = added.subscribe((pid) => this.#greet(pid))
+    this.#listening.add(this.#bus.subscribe(subjectOfNode(this.#mesh.pid), handler))
+  }
+
+  /** The questions and records of a new peer were ignored until now. */
+  #greet(pid: Pid): void {
+    for (const followed of this.#followed.values()) {
+      followed.quietPolls = Math.min(followed.quietPolls, 0)
+      if (followed.timer !== undefined) continue
+      followed.loaded = new AsyncSubject()
+      this.#poll(followed, POLLS_MAX)
+    }
+    // Later, because the application may add a peer while a packet is being written.
+    this.#mesh.environment.microtask(() => {
+      this.#owner.beatFor(pid)
+      for (const followed of this.#followed.values()) this.#ask(subjectOfNode(pid), followed, 0)
+    })
   }
 
   #open(kind: Kind, name: string, index: RecordIndex): Followed {
@@ -119,6 +144,7 @@ export class BusDirectory {
   }
 
   #poll(followed: Followed, left: number): void {
+    followed.timer = undefined
     const isQuiet = followed.quietPolls++ >= QUIET_POLLS
     const isLoaded =
       isQuiet && [...followed.views.values()].every((one) => one.cursor === undefined)

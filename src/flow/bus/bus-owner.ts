@@ -56,6 +56,13 @@ export class BusOwner {
     }
   }
 
+  /** Sends the heartbeats to one node, which then asks for what it follows. */
+  beatFor(pid: Pid): void {
+    this.#flush()
+    for (const owned of this.#owned.values())
+      this.#send(subjectOfNode(pid), 'changes', owned.version, owned, [])
+  }
+
   answer(pid: Pid, { kind, name, from }: Head): void {
     this.#flush()
     const owned = this.#owned.get(idOf(kind, name))

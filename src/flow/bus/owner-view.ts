@@ -32,7 +32,10 @@ export class OwnerView {
       this.#doubtful = new Set(this.records.keys())
       this.cursor = 0
     }
-    for (const [ref, content] of changes) this.#set(ref, content)
+    for (const [ref, content] of changes) {
+      if (isPage && isSame(this.records.get(ref), content)) this.#doubtful.delete(ref)
+      else this.#set(ref, content)
+    }
     const isNextPage = isPage && from === this.cursor
     if (isNextPage) this.cursor = changes.at(-1)?.[0] ?? from
     if (isPage ? isNextPage && type === 'last-page' : from === 0) {
@@ -54,7 +57,7 @@ export class OwnerView {
     if (content === undefined) {
       this.records.delete(ref)
       if (former !== undefined) this.#index.removed(former)
-    } else if (former === undefined || (former.key === content.key && !isSame(former, content))) {
+    } else if (former === undefined || former.key === content.key) {
       const record = { owner: this.owner, ref, ...content }
       this.records.set(ref, record)
       this.#index.added(record, former)
@@ -63,6 +66,9 @@ export class OwnerView {
 }
 
 /** A page repeats records, which is no update. */
-function isSame({ value: one }: Content, { value: other }: Content): boolean {
-  return one && other ? Buffer.compare(one.memory, other.memory) === 0 : one === other
+function isSame(one: Content | undefined, other: Content | undefined): boolean {
+  if (!one || !other || JSON.stringify(one.headers) !== JSON.stringify(other.headers)) return false
+  return one.value && other.value
+    ? Buffer.compare(one.value.memory, other.value.memory) === 0
+    : one.value === other.value
 }

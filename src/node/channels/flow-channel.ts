@@ -32,6 +32,7 @@ export function openFlowChannel(
   // The inbox completes with the node.
   pipeline.inbox.envelopes.subscribe((envelope) => handler.received(envelope))
   return {
+    added: channels.added,
     pids: () => dispatcher.pids,
     isPeer,
     wake: (pid) => lazy?.wake(pid),
