@@ -7,6 +7,7 @@ import * as rx from 'rx-cluster'
 import { seeds } from 'rx-cluster/discovery'
 import { generateClusterSecret } from '../../src/keys/cluster-secret.ts'
 import { natsTransport } from '../../src/nats.ts'
+import { systemEnvironment } from '../../src/ports/system.ts'
 import {
   authorization,
   client,
@@ -142,6 +143,19 @@ withNats('nodes on NATS', () => {
     expect(await firstValueFrom(one.deadLetters)).toMatchObject({ reason: 'expired' })
   })
 
+  it('warn of a lost server while idle, and name it to a node that shares the connection', async () => {
+    const nats = await server()
+    const warn = vi.fn()
+    const environment = { ...systemEnvironment, warn }
+    await open(configOf(nats.url), 1, { connect: 'lazy', environment })
+    await nats.kill()
+    const reason = 'no connection to the NATS server'
+    await eventually(() => expect(warn.mock.calls).toEqual([[expect.stringContaining(reason)]]))
+    await expect(open(configOf(nats.url), 2)).rejects.toMatchObject(
+      failure('TRANSPORT_UNAVAILABLE', reason),
+    )
+  })
+
   it('send nothing while 1,000 of them are idle, and wake again', async () => {
     const { url } = await server()
     const connection = await client(url)
@@ -175,7 +189,7 @@ withNats('nodes on NATS', () => {
     const events = [one, two].map((node) => collect(node.events))
     const transport = natsTransport(await client(url))
     await expect(open(configOf(url), 1, { transport })).rejects.toMatchObject(
-      failure('ADDRESS_IN_USE', 'nats://node-1'),
+      failure('ADDRESS_IN_USE', 'nats://node-1.*another pid'),
     )
     await deliver(one, 2, 'after')
     expect(events.flat().filter(({ type }) => type !== 'event-loop-lag')).toEqual([])

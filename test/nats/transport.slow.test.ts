@@ -61,6 +61,14 @@ withNats('NATS', () => {
     expect(Math.max(...publish.mock.calls.map(([, data]) => data!.length))).toBe(piece)
   })
 
+  it('follows a max_payload that the server lowers on an open connection', async () => {
+    const { near, binding, caller } = await pair()
+    near.info!.max_payload = 20_000
+    caller.send(Buffer.alloc(MIB))
+    await eventually(() => expect(binding.frames.length + caller.closed).toBe(1))
+    expect(binding.frames).toHaveLength(1)
+  })
+
   it.each([
     ['two pieces', (n: number) => n === 4 || n === 5],
     ['a whole window', (n: number) => n <= 2],

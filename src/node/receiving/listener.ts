@@ -10,6 +10,13 @@ import { channelOfHello } from '../../protocol/wire/decode-frame.ts'
 import type { ReceiverDriver } from './receiver-driver.ts'
 import { withGone } from '../../deprecated/hooks/node.ts'
 import type { Pid } from '../../model/pid.ts'
+import { transportOf } from '../../model/endpoint.ts'
+
+const BIND_ERRORS = new Map<string | undefined, ClusterError['code']>([
+  ['EADDRINUSE', 'ADDRESS_IN_USE'],
+  ['EMFILE', 'DESCRIPTORS_EXHAUSTED'],
+  ['ENOTCONN', 'TRANSPORT_UNAVAILABLE'],
+])
 
 /** Binding is retried for this long: the system frees the port of a closed socket late. */
 const BIND_RETRY_MAX_MS = 1_000
@@ -135,11 +142,13 @@ export class Listener {
         if (this.#onClosed === undefined) this.bind()
       }, BIND_RETRY_MS)
     } else {
+      // On NATS, a second name would only let two processes compete for the pid.
+      const isNats = transportOf(endpoint) === 'nats'
+      const advice = isNats ? 'use another pid' : 'give this pid another address'
       const message = inUse
-        ? `${endpoint} is in use: stop its process, or give this pid another address`
+        ? `${endpoint} is in use: stop its process, or ${advice}`
         : `cannot listen at ${endpoint}: ${cause.message}`
-      const failed = cause.code === 'EMFILE' ? 'DESCRIPTORS_EXHAUSTED' : 'BIND_FAILED'
-      const code = inUse ? 'ADDRESS_IN_USE' : failed
+      const code = BIND_ERRORS.get(cause.code) ?? 'BIND_FAILED'
       const error = new ClusterError(code, message, { cause })
       events.next({ type: 'bind-failed', error })
       bound.error(error)

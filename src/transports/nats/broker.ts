@@ -23,6 +23,10 @@ const UNFLUSHED_BYTES_MAX = 16 * 2 ** 20
 /** The memory of a buffered message beyond its subject and payload. */
 const MESSAGE_OVERHEAD_BYTES = 64
 
+/** The server does not say which subscription it has refused. */
+export const TOO_MANY_SUBSCRIPTIONS =
+  'the NATS server has refused a subscription: raise max_subscriptions, or the limit of the user or account'
+
 /** The callbacks of a subscription. */
 export interface Reader {
   message(message: Msg): void
@@ -45,12 +49,15 @@ export class Broker {
   readonly dials = new Slots(DIALS_MAX)
   /** Why nothing can be sent now. */
   outage: string | undefined
-  /** The server's `max_payload`. */
-  maxBytes: number
+  /** How often the server's limit on subscriptions was exceeded. */
+  refusedSubscriptions = 0
   readonly #connection: NatsConnection
   readonly #warn: (message: string) => void
   readonly #interests = new Map<string, Interest>()
   readonly #warned = new Map<string, true>()
+  #maxBytes: number
+  /** What the server said before it hung up. */
+  #serverError: string | undefined
   #nextFlush: Promise<boolean> | undefined
   #batch: Parameters<Broker['publish']>[] = []
   #sentThisTurn = 0
@@ -60,10 +67,15 @@ export class Broker {
   constructor(connection: NatsConnection, warn: (message: string) => void) {
     this.#connection = connection
     this.#warn = warn
-    this.maxBytes = connection.info?.max_payload ?? 0
+    this.#maxBytes = connection.info?.max_payload ?? 0
     if (connection.isClosed()) this.outage = 'the NATS connection is closed'
     else if (connection.info === undefined) this.outage = 'the NATS client is reconnecting'
     void this.#followStatus()
+  }
+
+  /** The server's `max_payload`. The limit of a user or account can arrive at any time. */
+  get maxBytes(): number {
+    return (this.#maxBytes = this.#connection.info?.max_payload ?? this.#maxBytes)
   }
 
   /** The bytes must not change afterwards. @returns why they were not sent, if so */
@@ -198,17 +210,23 @@ export class Broker {
 
   async #followStatus(): Promise<void> {
     for await (const status of this.#connection.status()) {
-      if (status.type === 'disconnect')
-        this.#lose(`no connection to the NATS server ${status.server}`)
+      if (status.type === 'disconnect') this.#onDisconnect(status.server)
       else if (status.type === 'close') this.#lose('the NATS connection is closed')
       else if (status.type === 'error') this.#onError(status.error)
       else if (status.type === 'reconnect') {
-        this.outage = undefined
-        this.maxBytes = this.#connection.info?.max_payload ?? this.maxBytes
+        this.outage = this.#serverError = undefined
         this.#warned.clear()
         for (const interest of this.#interests.values()) this.#confirm(interest)
       }
     }
+  }
+
+  #onDisconnect(server: string): void {
+    const cause = this.#serverError === undefined ? '' : ` (${this.#serverError})`
+    const reason = `no connection to the NATS server ${server}${cause}`
+    // A lazy node may have no link that would show it.
+    if (this.outage === undefined && this.#interests.size > 0) this.warn(reason)
+    this.#lose(reason)
   }
 
   #lose(reason: string): void {
@@ -222,7 +240,11 @@ export class Broker {
     operation,
     subject,
   }: Error & { operation?: string; subject?: string }): void {
-    if (subject === undefined) {
+    if (/maximum subscriptions/i.test(message)) {
+      this.refusedSubscriptions++
+      this.warn(TOO_MANY_SUBSCRIPTIONS)
+    } else if (subject === undefined) {
+      this.#serverError = message
       const reason = `the NATS server reports: ${message}`
       if (this.outage !== undefined) this.outage = reason
       this.warn(reason)

@@ -1,10 +1,9 @@
 /** What the NATS client knows of its socket, but has no public interface for. */
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { channel } from 'node:diagnostics_channel'
 import type { Socket } from 'node:net'
 import type { NatsConnection } from '@nats-io/transport-node'
-import { runtime } from '../../ports/runtime.ts'
 
-const DEFAULT_PORT = 4222
 const NEW_SOCKETS = channel('net.client.socket')
 
 interface Internals {
@@ -26,28 +25,24 @@ export function destroySocket(connection: NatsConnection): void {
 }
 
 /**
- * When its first attempt times out on a hanging server, the client leaves a socket open that keeps
- * the process alive. This ends the new sockets to the servers' ports that were silent that long.
+ * When an attempt times out, the client leaves its socket open, which keeps the process alive. This
+ * ends the sockets that `connect` has opened and abandoned, and no others.
  */
-export async function withoutLeakedSockets<T>(
-  { servers, timeoutMs }: { readonly servers: readonly string[]; readonly timeoutMs: number },
-  connect: () => Promise<T>,
-): Promise<T> {
-  const created = new Map<Socket, number>()
+export async function withoutLeakedSockets<T>(connect: () => Promise<T>): Promise<T> {
+  const scope = new AsyncLocalStorage<Socket[]>()
+  const sockets: Socket[] = []
   const note = (message: unknown): void =>
-    void created.set((message as { socket: Socket }).socket, runtime.nowMs())
+    void scope.getStore()?.push((message as { socket: Socket }).socket)
   NEW_SOCKETS.subscribe(note)
   try {
-    return await connect()
+    const connection = await scope.run(sockets, connect)
+    for (const socket of sockets) if (socket.connecting) socket.destroy()
+    return connection
   } catch (error) {
-    const ports = new Set(servers.map((one) => Number(/:(\d+)$/.exec(one)?.[1] ?? DEFAULT_PORT)))
-    for (const [socket, atMs] of created) {
-      const isSilent =
-        socket.bytesRead + socket.bytesWritten === 0 && runtime.nowMs() - atMs > timeoutMs / 2
-      if (isSilent && ports.has(socket.remotePort ?? 0)) socket.destroy()
-    }
+    for (const socket of sockets) socket.destroy()
     throw error
   } finally {
     NEW_SOCKETS.unsubscribe(note)
+    scope.disable()
   }
 }

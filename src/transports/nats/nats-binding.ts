@@ -13,6 +13,7 @@ import type {
 } from '../../ports/transport.ts'
 import { callHandler } from '../net/call-handler.ts'
 import { systemError, toSystemError } from '../net/system-error.ts'
+import { TOO_MANY_SUBSCRIPTIONS } from './broker.ts'
 import type { Circuit } from './circuit.ts'
 import { PACKET, PAYLOAD_BYTES_MIN, decodePacket } from './packets.ts'
 import { addressIn, listenerOf, senderOf, subjectOf } from './subjects.ts'
@@ -101,6 +102,7 @@ export class NatsBinding implements Binding, Attendant {
 
   async #bind(endpoint: string): Promise<void> {
     const { broker, self, attendants } = this.#board
+    const { refusedSubscriptions } = broker
     const listener = listenerOf(endpoint, this.#options.security)
     if (broker.outage === undefined && broker.maxBytes < PAYLOAD_BYTES_MIN) {
       throw systemError(
@@ -129,6 +131,8 @@ export class NatsBinding implements Binding, Attendant {
       throw systemError('ENOTCONN', broker.outage ?? 'the NATS server does not answer')
     }
     if (denial !== undefined) throw systemError('EACCES', denial)
+    if (broker.refusedSubscriptions > refusedSubscriptions)
+      throw systemError('ENOSPC', TOO_MANY_SUBSCRIPTIONS)
     denied = (reason) => broker.warn(reason)
   }
 
@@ -149,7 +153,7 @@ export class NatsBinding implements Binding, Attendant {
           timer.cancel()
           this.#listening.remove(stop)
           if (code === 'ECONNREFUSED') resolve(false)
-          else reject(systemError('ENOTCONN', reason))
+          else reject(systemError(this.#board.broker.outage ? 'ENOTCONN' : 'EACCES', reason))
         },
       })
       this.#listening.add(stop)

@@ -40,8 +40,7 @@ export async function openConnection(
     authenticator: (nonce) => authenticate(nonce),
     ...(usesTls(access) ? { tls: await tlsOptionsOf(access) } : {}),
   }
-  const attempt = { servers: access.servers, timeoutMs: TUNING.timeout }
-  const connection = await withoutLeakedSockets(attempt, () => client.connect(options)).catch(
+  const connection = await withoutLeakedSockets(() => client.connect(options)).catch(
     (error: unknown) => {
       throw explain(toSystemError(error), access)
     },
@@ -100,7 +99,7 @@ async function readCredential(
   try {
     const authenticate = /^SU\w+$/.test(text)
       ? client.nkeyAuthenticator(Buffer.from(text))
-      : client.credsAuthenticator(Buffer.from(`${text}\n`))
+      : client.credsAuthenticator(Buffer.from(`${text.replaceAll('\r', '')}\n`))
     authenticate('nonce')
     return authenticate
   } catch {
@@ -141,7 +140,10 @@ function explain(cause: Error, { servers, user, credsFile }: NatsAccess): Cluste
   const at = `NATS at ${servers.join(', ')}`
   if (/authoriz|authentication (expired|revoked)/i.test(cause.message)) {
     const who = credsFile ?? (user === undefined ? 'a client without a user' : `the user ${user}`)
-    const advice = 'check nats.user and its password, or nats.credsFile'
+    const advice =
+      credsFile === undefined
+        ? 'check nats.user and its password, or nats.credsFile'
+        : 'check that the server knows its key or account, and that it is neither expired nor revoked'
     return new ClusterError('NOT_ADMITTED', `${at} refused ${who} (${cause.message}): ${advice}`, {
       cause,
     })
