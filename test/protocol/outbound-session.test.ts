@@ -172,6 +172,16 @@ describe('an outbound session', () => {
     expect(cancel(session, two)).toBe(undefined)
   })
 
+  it('keeps the order of the entries around cancelled ones', () => {
+    const session = createSession()
+    const entries = [0, 1, 2, 3, 4, 5, 6].map((id) => entryOf(id, 1, 9))
+    for (const entry of entries) enqueue(session, entry)
+    sendNext(session)
+    for (const id of [4, 1, 6]) cancel(session, entries[id])
+    const left = failAll(session, 'closed').map(({ entry }) => entries.indexOf(entry))
+    expect(left).toEqual([0, 2, 3, 5])
+  })
+
   it('fails unacked entries as unknown, and queued ones as not-delivered', () => {
     const session = createSession()
     for (const id of [1, 2, 3]) enqueue(session, entryOf(id, 1, 9))

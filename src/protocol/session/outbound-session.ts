@@ -273,8 +273,12 @@ function makeRoom(session: OutboundSession, entry: Entry): DeadEntry[] {
 
 /** Removes an entry that is still queued; returns undefined if it was sent or has ended. */
 export function cancel(session: OutboundSession, entry: Entry): DeadEntry | undefined {
-  const removed = session.buffer.retain((other) => other !== entry)
-  if (removed.length === 0) return undefined
+  const { buffer } = session
+  // Touches only the entries in front of it: requests time out oldest first, by the thousand.
+  const index = buffer.findQueued((other) => other === entry)
+  if (index === buffer.queued) return undefined
+  buffer.promote(index)
+  buffer.dropOldestQueued()
   uncountQueued(session, entry)
   return deadEntry(entry, 'cancelled', outcomeOf(session.inDoubt, entry))
 }
