@@ -1,6 +1,15 @@
 /** A delivery: an envelope to one receiver, and the subscribers that wait for its receipt. */
 import type { DeadEntry, Entry } from '../../protocol/session/entries.ts'
-import { Observable, type Subscriber } from 'rxjs'
+import {
+  EMPTY,
+  Observable,
+  type Subscriber,
+  catchError,
+  concat,
+  defer,
+  merge,
+  throwError,
+} from 'rxjs'
 import { ClusterError } from '../../model/cluster-error.ts'
 import type { DeadLetter } from '../../model/dead-letter.ts'
 import type { EncodedEnvelope } from './envelope-encoder.ts'
@@ -107,6 +116,23 @@ export class Delivery {
     this.#subscribers = EMPTY_LIST
     return subscribers
   }
+}
+
+/** Emits all receipts, then the first error: a receiver that fails must not cancel the others. */
+export function mergeReceipts(receipts: readonly Observable<Receipt>[]): Observable<Receipt> {
+  return defer(() => {
+    const errors: unknown[] = []
+    const settled = receipts.map((receipt) =>
+      receipt.pipe(
+        catchError((error: unknown) => {
+          errors.push(error)
+          return EMPTY
+        }),
+      ),
+    )
+    const end = defer(() => (errors.length > 0 ? throwError(() => errors[0]) : EMPTY))
+    return concat(merge(...settled), end)
+  })
 }
 
 function deliveryError(

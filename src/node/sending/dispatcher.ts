@@ -3,16 +3,7 @@
  * or dead.
  */
 import { EndedEpochs } from '../../protocol/session/ended-epochs.ts'
-import {
-  EMPTY,
-  type Observable,
-  type Subject,
-  catchError,
-  concat,
-  defer,
-  merge,
-  throwError,
-} from 'rxjs'
+import { type Subject, defer } from 'rxjs'
 import type { Counters, PeerStats } from '../../model/stats.ts'
 import type { DeadEntry, Entry, Settlement } from '../../protocol/session/entries.ts'
 import type { DeadLetters } from '../dead-letters.ts'
@@ -23,7 +14,7 @@ import {
   type InvalidEnvelope,
   withReceiver,
 } from './envelope-encoder.ts'
-import type { Incarnation, OutgoingEnvelope, Receipt } from '../../model/envelope.ts'
+import type { Incarnation, OutgoingEnvelope } from '../../model/envelope.ts'
 import type { Peer, Peers } from '../../model/peer.ts'
 import { PeerOutbox, type PeerOutboxParts, type SettlementHandler } from './peer-outbox.ts'
 import { COUNTED_VALUES_MIN } from '../../protocol/session/entries.ts'
@@ -31,7 +22,7 @@ import { BROADCAST } from '../../model/pid.ts'
 import { ClusterError } from '../../model/cluster-error.ts'
 import { CoarseClock } from './coarse-clock.ts'
 import type { Codec } from '../../ports/codec.ts'
-import { Delivery, type DeliveryQueue } from './delivery.ts'
+import { Delivery, type DeliveryQueue, mergeReceipts } from './delivery.ts'
 import type { Environment } from '../../ports/environment.ts'
 import type { Acknowledgement } from '../../protocol/wire/frames.ts'
 import type { InboundSessions } from '../../protocol/session/inbound-session.ts'
@@ -52,6 +43,7 @@ import { isErrorReply, readEntryHeader, wholeBody } from '../../protocol/wire/en
 import { connectOptionsOf } from '../transport-options.ts'
 import { reconcile } from '../reconcile.ts'
 import { GROUP_CHANNELS, isLibraryChannel } from '../../model/channel.ts'
+import { replaceInvalidReply, replaceOversizedReply } from './unsent-replies.ts'
 
 /** Envelopes with a smaller `ttlMs` expire by the exact time instead of the coarse clock. */
 const EXACT_CLOCK_BELOW_MS = 10_000
@@ -222,7 +214,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     const encoded = this.#encoder.encode(value, this.#config.ttlMs)
     if ('reason' in encoded) {
       this.#rejectInvalid(value, encoded, false)
-      this.#replyWithError(value, encoded)
+      this.#dispatchIfAny(replaceInvalidReply(value, encoded))
       return
     }
     this.#replyConsumers.ended.delete(encoded.msgId)
@@ -266,7 +258,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     if ('reason' in encoded) {
       return defer(() => {
         this.#rejectInvalid(envelope, encoded, true)
-        this.#replyWithError(envelope, encoded)
+        this.#dispatchIfAny(replaceInvalidReply(envelope, encoded))
         const { reason, detail } = encoded
         const message = `the envelope was not sent: ${reason} (${detail})`
         const cause = { reason, outcome: 'not-delivered', detail }
@@ -491,22 +483,8 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     for (const pid of pids) this.#rejectInvalidFor(pid, value, invalid, isKnown)
   }
 
-  /** The requester of a reply that cannot be sent gets an error reply instead of a timeout. */
-  #replyWithError(value: unknown, invalid: InvalidEnvelope): void {
-    const { pid, reason, detail, isAddressed = reason !== 'invalid' } = invalid
-    if (!isAddressed || pid === undefined || pid === BROADCAST) return
-    const { re, toIncarnation, error } = value as Partial<OutgoingEnvelope>
-    if (re === undefined || error !== undefined) return
-    this.dispatch(replyNotSent({ pid, re, toIncarnation }, `${reason}: ${detail}`))
-  }
-
-  /** So does the requester of a reply that exceeds the limits of its own node. */
-  #replyWithLimit(pid: Pid, { entry, reason, detail }: DeadEntry): void {
-    if (reason !== 'too-large' && reason !== 'too-complex') return
-    const { re } = readEntryHeader(entry)
-    if (re === undefined || isErrorReply(entry)) return
-    const { toIncarnation } = entry
-    this.dispatch(replyNotSent({ pid, re, toIncarnation }, `${reason}: ${detail}`))
+  #dispatchIfAny(envelope: OutgoingEnvelope | undefined): void {
+    if (envelope !== undefined) this.dispatch(envelope)
   }
 
   #rejectInvalidFor(
@@ -526,7 +504,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     this.#buffers.abandon(dead.entry)
     if (dead.entry.waiter instanceof Delivery) dead.entry.waiter.failed(dead)
     this.#emitDeadLetter(pid, dead)
-    this.#replyWithLimit(pid, dead)
+    this.#dispatchIfAny(replaceOversizedReply(pid, dead))
   }
 
   #emitDeadLetter(pid: Pid, dead: DeadEntry): void {
@@ -568,30 +546,6 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
 /** Says why a peer gets nothing on a channel. */
 export function describeLackOfChannels(pid: Pid): string {
   return `peer ${pid} runs an implementation without channels`
-}
-
-/** Emits all receipts, then the first error: a receiver that fails must not cancel the others. */
-function mergeReceipts(receipts: readonly Observable<Receipt>[]): Observable<Receipt> {
-  return defer(() => {
-    const errors: unknown[] = []
-    const settled = receipts.map((receipt) =>
-      receipt.pipe(
-        catchError((error: unknown) => {
-          errors.push(error)
-          return EMPTY
-        }),
-      ),
-    )
-    const end = defer(() => (errors.length > 0 ? throwError(() => errors[0]) : EMPTY))
-    return concat(merge(...settled), end)
-  })
-}
-
-function replyNotSent(
-  request: Pick<OutgoingEnvelope, 'pid' | 're' | 'toIncarnation'>,
-  message: string,
-): OutgoingEnvelope {
-  return { ...request, msg: undefined, error: { code: 'REPLY_NOT_SENT', message } }
 }
 
 function localNodeOf(
