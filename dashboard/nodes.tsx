@@ -31,7 +31,6 @@ export function Nodes({ view: { nodes }, chosen, choose }: NodesProps): VNode {
                     name="node"
                     aria-label={`Node ${pid}`}
                     checked={pid === chosen}
-                    disabled={state === 'not in config'}
                     onChange={() => choose(pid)}
                   />
                   {pid}

@@ -19,6 +19,7 @@ import {
 } from 'rxjs'
 import { FLOW_CHANNEL } from '../model/channel.ts'
 import type { DeadLetter } from '../model/dead-letter.ts'
+import type { Peers } from '../model/peer.ts'
 import { type Pid, isPid } from '../model/pid.ts'
 import type { Stats } from '../model/stats.ts'
 import { replicaReports, replicasOfNode } from '../replication/admin/node-replicas.ts'
@@ -50,7 +51,10 @@ export function nodeStatus(watched: WatchedNode): Observable<NodeStatus> {
     const locks = new Map<string, LockList | undefined>()
     const commitIndexes = new Map<string, number>()
     const dashboards = new Set<Pid>()
+    let peers: Peers | undefined
     const report = (): NodeStatus => {
+      const hasNewPeers = peers !== node.peers.value
+      peers = node.peers.value
       services.measureRoundTrips()
       const stats = node.stats()
       const all = [stats, ...(stats.channels?.values() ?? [])]
@@ -67,6 +71,7 @@ export function nodeStatus(watched: WatchedNode): Observable<NodeStatus> {
         received: total('received'),
         inFlight: total('inFlight'),
         links: linksOf(watched, all),
+        peers: hasNewPeers ? [...peers.values()].filter((one) => !one.occasional) : undefined,
         deadCounts: all.flatMap((one) => one.deadLetters),
         deadLetters: deadLetters.splice(0),
         replicas: replicasOf(watched, locks, commitIndexes),

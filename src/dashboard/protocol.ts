@@ -3,7 +3,7 @@ import { isObject } from '../base/fields.ts'
 import { defineStream } from '../flow/definitions.ts'
 import type { DeadReason, Outcome } from '../model/dead-letter.ts'
 import type { EnvelopeHeaders } from '../model/envelope.ts'
-import type { LinkState } from '../model/peer.ts'
+import type { LinkState, Peer } from '../model/peer.ts'
 import type { Pid } from '../model/pid.ts'
 import type { DeadLetterCount } from '../model/stats.ts'
 import type { LockReport, ReplicaReport } from '../replication/admin/report.ts'
@@ -60,6 +60,8 @@ export interface NodeStatus {
   readonly received: number
   readonly inFlight: number
   readonly links: readonly LinkStatus[]
+  /** Without occasional clients. Only in the first status, and after a change. */
+  readonly peers?: readonly Peer[] | undefined
   readonly deadCounts: readonly DeadLetterCount[]
   /** Since the previous status. */
   readonly deadLetters: readonly DeadSample[]

@@ -2,6 +2,8 @@
 import { ignoreElements, interval, merge, mergeMap, of, tap } from 'rxjs'
 import { expect, it } from 'vitest'
 import { watchNode } from '../../src/cli/dashboard/watch-node.ts'
+import { marblesOf } from '../../src/cli/dashboard/marbles.ts'
+import { watchNodes } from '../../src/cli/dashboard/watch-nodes.ts'
 import { serveDashboard } from '../../src/dashboard.ts'
 import { ENVELOPES, RECORDING, STATUS } from '../../src/dashboard/protocol.ts'
 import * as rx from '../../src/index.ts'
@@ -121,6 +123,7 @@ it('follows a node that opts in and out, crashes and closes', () => {
     expect(stateAfter(2_000)).toBe('up')
     world.as(1, (node) => void node.close())
     expect([stateAfter(500), again.end]).toEqual(['down', 'complete'])
+    expect(seen.values.map(({ state }) => state)).not.toContain('no data')
   })
 })
 
@@ -146,5 +149,47 @@ it('measures the round trip of a link that is too busy to send PING', () => {
     on(1, (node) => interval(100).pipe(rx.toPeer(2), tap(node.outbox)))
     const [link] = on(3, status, 2_050).values.at(-1)?.links ?? []
     expect(link).toEqual([2, 'up', expect.any(Number), 2, null])
+  })
+})
+
+it('watches a node that only other nodes list, through a move, until they remove it', () => {
+  cluster((on, world) => {
+    const peer = world.node(1).peers.value.get(2)!
+    world.as(3, (node) => node.removePeer(2))
+    world.as(1, (node) => node.addPeer({ pid: 2, endpoint: 'tcp://127.0.0.1:9' }))
+    for (const pid of [1, 2]) on(pid, serveDashboard)
+    const seen = on(3, watchNodes)
+    const state = () => (world.run(8_000), seen.values.findLast(({ pid }) => pid === 2)?.state)
+    expect(state()).toBe('down')
+    expect(seen.values.filter((one) => one.status?.peers)).toHaveLength(1)
+    world.as(1, (node) => node.addPeer(peer))
+    expect(state()).toBe('up')
+    world.crash(2)
+    expect(state()).toBe('down')
+    world.as(1, (node) => node.removePeer(2))
+    expect([state(), ...world.node(3).peers.value.keys()]).toEqual(['removed', 1])
+  })
+})
+
+it('names a discovered node that is beyond the limit', () => {
+  cluster((on, world) => {
+    world.as(3, (node) => node.removePeer(2))
+    on(1, serveDashboard)
+    const { values } = on(3, (node) => watchNodes(node, 0), 3_000)
+    const problem = expect.stringContaining('add it to the config')
+    expect(values.filter(({ pid }) => pid === 2)).toEqual([{ pid: 2, state: 'no data', problem }])
+  })
+})
+
+it('shows a call as its service, request and values', () => {
+  cluster((on) => {
+    on(1, (node) => merge(withPayloads(node), rx.serve(node, Numbers, () => of(7))))
+    on(2, rx.synced)
+    const seen = on(3, (node) => marblesOf(node, 1), 500)
+    on(2, (node) => rx.observe(node, 1, Numbers, { sku: 'lamp' }), 1_000)
+    expect(seen.values.flatMap(({ marbles }) => marbles.map(({ text }) => text))).toEqual([
+      'call 1: values\n7\ncall 1: end',
+      "call 1: stream numbers\n{ sku: 'lamp' }",
+    ])
   })
 })

@@ -5,13 +5,15 @@ import { regularPids } from '../../model/peer.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'
 import type { ClusterView, DeadLetterView, Measures, NodeView, Point } from './view.ts'
-import { roundTrips, watchNode } from './watch-node.ts'
+import { roundTrips } from './watch-node.ts'
+import { watchNodes } from './watch-nodes.ts'
 
 const POINTS_MAX = 180
 const DEAD_LETTERS_MAX = 50
 
 /** The state that all browsers share. */
 export class ClusterWatch {
+  /** The nodes of the config. */
   readonly pids: readonly Pid[]
   /** Emits once a second while `run` is subscribed to. */
   readonly ticks = new Subject<void>()
@@ -28,20 +30,15 @@ export class ClusterWatch {
 
   /** Watches while it is subscribed to, and emits every report. */
   run(): Observable<NodeView> {
-    const reports = merge(...this.pids.map((pid) => watchNode(this.#client, pid)))
+    const reports = watchNodes(this.#client)
     const ticks = interval(STATUS_MS).pipe(tap(() => this.#tick()))
     return merge(reports.pipe(tap((node) => this.#update(node))), ticks.pipe(ignoreElements()))
   }
 
   view(chosen: Pid): ClusterView {
-    const nodes = new Map(this.#nodes)
-    const problem = "add it to the dashboard's config to watch it"
-    for (const [pid] of [...this.#nodes.values()].flatMap(({ status }) => status?.links ?? [])) {
-      if (!nodes.has(pid)) nodes.set(pid, { pid, state: 'not in config', problem })
-    }
     return {
       name: this.#client.cluster,
-      nodes: [...nodes.values()].sort((a, b) => a.pid - b.pid),
+      nodes: [...this.#nodes.values()].sort((a, b) => a.pid - b.pid),
       deadLetters: this.#deadLetters,
       history: this.#histories.get('all') ?? [],
       chosen,
@@ -51,7 +48,13 @@ export class ClusterWatch {
 
   #update(node: NodeView): void {
     const { pid, status } = node
-    this.#nodes.set(pid, status ? { ...node, status: { ...status, deadLetters: [] } } : node)
+    if (node.state === 'removed') {
+      this.#nodes.delete(pid)
+      this.#histories.delete(pid)
+      return
+    }
+    const shown = status && { ...status, deadLetters: [], peers: undefined }
+    this.#nodes.set(pid, shown ? { ...node, status: shown } : node)
     for (const sample of status?.deadLetters ?? []) {
       this.#deadLetters.unshift({ ...sample, id: ++this.#lastId, atMs: Date.now(), from: pid })
     }

@@ -2,10 +2,10 @@
 import { type Observable, bufferTime, catchError, map, of, repeat, share } from 'rxjs'
 import { messageOf } from '../../base/thrown-text.ts'
 import { messagePack } from '../../codec/message-pack.ts'
-import { preview } from '../../dashboard/preview.ts'
+import { preview, shorten } from '../../dashboard/preview.ts'
 import { ENVELOPES, type EnvelopeSample, SAMPLE_MS } from '../../dashboard/protocol.ts'
 import { CellCodec } from '../../flow/association/cells.ts'
-import { MESSAGE, readPacket, tryDecode } from '../../flow/association/packet.ts'
+import { type Fields, MESSAGE, readPacket, tryDecode } from '../../flow/association/packet.ts'
 import { observe } from '../../flow/observe.ts'
 import { FLOW_CHANNEL } from '../../model/channel.ts'
 import { DEFAULT_LIMITS } from '../../model/limits.ts'
@@ -25,7 +25,7 @@ const cells = new CellCodec(DEFAULT_LIMITS)
 export function marblesOf(client: ClusterNode, pid: Pid): Observable<MarbleBatch> {
   let lastId = 0
   const toMarble = ({ ageMs, body, ...fields }: EnvelopeSample): Marble => {
-    const text = body && preview(decode(body, fields.channel), TEXT_MAX)
+    const text = body && textOf(body, fields.channel)
     return { ...fields, id: ++lastId, atMs: Math.round(Date.now() - ageMs), text }
   }
   return observe(client, pid, ENVELOPES, null).pipe(
@@ -39,14 +39,32 @@ export function marblesOf(client: ClusterNode, pid: Pid): Observable<MarbleBatch
 }
 
 /** Streams and topics travel as packets, which are unpacked unless they span several envelopes. */
-function decode(body: Uint8Array, channel: string | undefined): unknown {
+function textOf(body: Uint8Array, channel: string | undefined): string {
   const msg = codec.decode(body, 0, body.length)
   const packet: unknown = channel === FLOW_CHANNEL && Array.isArray(msg) && msg.at(-1)
   const messages = packet instanceof Uint8Array ? readPacket(packet, cells) : undefined
-  if (messages === undefined) return msg
-  return messages.map(({ fields: [type, ...fields], values }) => ({
-    type: MESSAGE_NAMES.get(type) ?? type,
-    fields,
-    values: values.map((cell) => tryDecode(cells, cell)),
-  }))
+  if (messages === undefined || messages.length === 0) return preview(msg, TEXT_MAX)
+  const lines = messages.flatMap(({ fields, values }) => [
+    headingOf(fields),
+    ...values.map((cell) => preview(tryDecode(cells, cell), TEXT_MAX)),
+  ])
+  return shorten(lines.join('\n'), TEXT_MAX)
+}
+
+/** Leaves out the counters of a call's flow control, which would push its values out of sight. */
+function headingOf([type, ...fields]: Fields): string {
+  const [id, , , service, , headers] = fields
+  const name = MESSAGE_NAMES.get(type) ?? type
+  if (type === MESSAGE.open) return words(`call ${id}:`, service, headers)
+  if (type === MESSAGE.values || type === MESSAGE.end) {
+    return words(`call ${id}:`, name, ...fields.slice(2))
+  }
+  return words(name, ...fields)
+}
+
+function words(...parts: unknown[]): string {
+  return parts
+    .filter((part) => part !== undefined)
+    .map((part) => (typeof part === 'string' ? part : preview(part, TEXT_MAX)))
+    .join(' ')
 }

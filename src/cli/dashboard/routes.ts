@@ -5,7 +5,7 @@ import { fromEvent, map, merge, startWith, takeUntil, toArray } from 'rxjs'
 import { messageOf } from '../../base/thrown-text.ts'
 import { RECORDING } from '../../dashboard/protocol.ts'
 import { observe } from '../../flow/observe.ts'
-import type { Pid } from '../../model/pid.ts'
+import { type Pid, isPid } from '../../model/pid.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'
 import type { ClusterWatch } from './cluster-watch.ts'
 import { type Route, sendEvents, sendText } from './http-server.ts'
@@ -28,15 +28,16 @@ export function dashboardRoutes(client: ClusterNode, watch: ClusterWatch): Route
       return [name, { type, body: readFileSync(new URL(`page/${name}`, import.meta.url)) }]
     }),
   )
-  const lanes = new Map(watch.pids.map((pid) => [pid, marblesOf(client, pid)]))
+  const lanes = new Map<Pid, ReturnType<typeof marblesOf>>()
   return (path, query, response) => {
     const file = files.get(path || 'index.html')
     const pid = Number(query.get('node') ?? watch.pids[0])
-    const marbles = lanes.get(pid)
     if (file !== undefined) {
       response.writeHead(200, { 'content-type': `${file.type}; charset=utf-8` }).end(file.body)
-    } else if (marbles === undefined) sendText(response, 404, 'The config has no such node.')
+    } else if (!isPid(pid)) sendText(response, 404, 'There is no such node.')
     else if (path === 'events') {
+      const marbles = lanes.get(pid) ?? marblesOf(client, pid)
+      if (client.peers.value.has(pid)) lanes.set(pid, marbles)
       const views = watch.ticks.pipe(
         startWith(undefined),
         map(() => ['cluster', watch.view(pid)] as const),

@@ -31,7 +31,10 @@ export async function runDashboard(
   let server: HttpServer | undefined
   try {
     const watch = new ClusterWatch(client)
-    if (watch.pids.length === 0) throw new UsageError(`${config} lists no node to watch`)
+    if (watch.pids.length === 0)
+      throw new UsageError(
+        `${config} lists no node to watch: add one, and the others are found through it`,
+      )
     server = await listen(options.port, dashboardRoutes(client, watch))
     const signals = merge(fromEvent(process, 'SIGINT'), fromEvent(process, 'SIGTERM'))
     const running = work(server.url, watch.run()).pipe(takeUntil(signals))

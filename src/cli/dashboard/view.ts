@@ -10,7 +10,7 @@ export type NodeState =
   | 'unresponsive'
   | 'not opted in'
   | 'older release'
-  | 'not in config'
+  | 'removed'
   | 'no data'
 
 /** Rates are envelopes per second. Round trips are the median and the longest over all links. */

@@ -2,6 +2,7 @@
 import {
   type Observable,
   catchError,
+  delay,
   distinctUntilChanged,
   map,
   of,
@@ -11,9 +12,9 @@ import {
   switchMap,
 } from 'rxjs'
 import { messageOf, textProperty } from '../../base/thrown-text.ts'
-import { type NodeStatus, STATUS } from '../../dashboard/protocol.ts'
+import { type NodeStatus, STATUS, STATUS_MS } from '../../dashboard/protocol.ts'
 import { observe } from '../../flow/observe.ts'
-import { ClusterError } from '../../model/cluster-error.ts'
+import { ClusterError, isClusterError } from '../../model/cluster-error.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'
 import type { Measures, NodeView } from './view.ts'
@@ -27,7 +28,11 @@ export function watchNode(client: ClusterNode, pid: Pid): Observable<NodeView> {
     scan(({ status: before }: NodeView, status): NodeView => {
       return { pid, state: 'up', status, measures: before && measure(before, status) }
     }, connecting),
-    catchError((error: unknown) => of({ pid, ...explain(error) })),
+    catchError((error: unknown) => {
+      const failed = of({ pid, ...explain(error) })
+      // A closing node ends its streams just before its link, whose state says more.
+      return isClusterError(error, 'PEER_DOWN') ? failed.pipe(delay(STATUS_MS)) : failed
+    }),
     repeat({ delay: RETRY_MS }),
     startWith(connecting),
   )

@@ -1,0 +1,89 @@
+/** Follows the nodes of the config, and every node that one of them knows. */
+import { Observable, Subscription, interval } from 'rxjs'
+import { messageOf } from '../../base/thrown-text.ts'
+import { STATUS_MS } from '../../dashboard/protocol.ts'
+import { type Peer, regularPids } from '../../model/peer.ts'
+import type { Pid } from '../../model/pid.ts'
+import type { ClusterNode } from '../../node/cluster-node.ts'
+import type { NodeView } from './view.ts'
+import { watchNode } from './watch-node.ts'
+
+/** Reports grow with the square of the nodes, and a cluster on NATS can have thousands. */
+const DISCOVERED_MAX = 256
+
+/** What a reporting node knows. */
+interface Witness {
+  readonly peers: readonly Peer[]
+  readonly reached: ReadonlySet<Pid>
+}
+
+/** Emits every report, and the state `removed` once no node lists a discovered one any more. */
+export function watchNodes(
+  client: ClusterNode,
+  discoveredMax: number = DISCOVERED_MAX,
+): Observable<NodeView> {
+  return new Observable((subscriber) => {
+    const configured = client.peers.value
+    const witnesses = new Map<Pid, Witness>()
+    const discovered = new Map<Pid, { readonly address: string; readonly watch: Subscription }>()
+    const onReport = (node: NodeView): void => {
+      const { pid, status } = node
+      if (status === undefined) witnesses.delete(pid)
+      else {
+        const reached = new Set(status.links.flatMap(([to, state]) => (state === 'up' ? to : [])))
+        witnesses.set(pid, { peers: status.peers ?? witnesses.get(pid)?.peers ?? [], reached })
+      }
+      subscriber.next(node)
+    }
+    const add = (peer: Peer): void => {
+      const { pid } = peer
+      const [address, watch] = [JSON.stringify(peer), new Subscription()]
+      if (discovered.get(pid)?.address === address) return
+      discovered.get(pid)?.watch.unsubscribe()
+      discovered.set(pid, { address, watch })
+      subscriber.add(watch)
+      if (
+        client.peers.value.size - configured.size >= discoveredMax &&
+        !client.peers.value.has(pid)
+      ) {
+        const problem = `${discoveredMax} discovered nodes are the limit: add it to the config`
+        return onReport({ pid, state: 'no data', problem })
+      }
+      try {
+        client.addPeer(peer)
+        watch.add(watchNode(client, pid).subscribe(onReport))
+      } catch (error) {
+        onReport({ pid, state: 'no data', problem: messageOf(error) })
+      }
+    }
+    const reconcile = (): void => {
+      if (witnesses.size === 0) return
+      const listed = listedPeers(witnesses.values())
+      for (const [pid, peer] of listed) {
+        if (pid !== client.pid && !configured.has(pid) && !witnesses.has(pid)) add(peer)
+      }
+      for (const [pid, { watch }] of discovered) {
+        if (listed.has(pid) || witnesses.has(pid)) continue
+        watch.unsubscribe()
+        discovered.delete(pid)
+        client.removePeer(pid)
+        onReport({ pid, state: 'removed' })
+      }
+    }
+    for (const pid of regularPids(configured)) {
+      subscriber.add(watchNode(client, pid).subscribe(onReport))
+    }
+    return interval(STATUS_MS).subscribe(reconcile)
+  })
+}
+
+/** Where nodes disagree, an address that works wins. */
+function listedPeers(witnesses: Iterable<Witness>): Map<Pid, Peer> {
+  const listed = new Map<Pid, Peer>()
+  for (const { peers, reached } of witnesses) {
+    for (const peer of peers) {
+      if (reached.has(peer.pid) || !listed.has(peer.pid)) listed.set(peer.pid, peer)
+    }
+  }
+  return listed
+}
