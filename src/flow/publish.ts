@@ -6,6 +6,7 @@ import { traceHandler } from '../operators/internal/send-replies.ts'
 import { type Sink, emitOrFail } from '../operators/internal/sink.ts'
 import type { Mailbox } from '../ports/mailbox.ts'
 import type { AnySchema, InputOf, OutputOf } from '../ports/schema.ts'
+import { currentContext } from '../ports/subscriber-context.ts'
 import { type TopicDefinition, checkDefinition, decoderOf } from './definitions.ts'
 import { flowOf } from './flow.ts'
 import { PUBLISH_RULES, type PublishOptions, headersOf } from './outgoing-headers.ts'
@@ -93,8 +94,10 @@ export function listen<Value extends AnySchema>(
       if (message.headers === undefined) subscriber.next(message)
       else traceHandler(node, message, () => of(message)).subscribe((one) => subscriber.next(one))
     }
+    // A local packet has the `AsyncLocalStorage` of its first publisher.
+    const context = currentContext()
     const listener = {
-      next,
+      next: (envelope: TopicMessage) => context.runInAsyncScope(() => next(envelope)),
       missed: (gap: Missed) => emitOrFail(subscriber, missed, gap),
       ready: ready && (() => emitOrFail(subscriber, ready, undefined)),
     }

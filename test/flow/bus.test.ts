@@ -212,3 +212,16 @@ it('without a bus, keeps the users of the directory connected, and no others', (
     },
     { limits: { connect: 'lazy', idleMs: 2_000 } },
   ))
+
+it('probes a provider twice a second, only while a call without grace is open', () =>
+  onBus((on, world) => {
+    on(2, (node) => rx.serve(node, Numbers, () => NEVER))
+    const call = (graceMs: number) => on(1, (node) => rx.observe(node, 2, Numbers, 0, { graceMs }))
+    const sent = () => world.node(1).stats().channels!.get('rx/flow')!.sent
+    const probes = (before = sent()) => (world.run(2_000), sent() - before)
+    const [patient, impatient] = [call(5_000), call(0)]
+    expect([probes(), impatient.end]).toEqual([4, 'open'])
+    world.as(1, () => impatient.subscription?.unsubscribe())
+    world.run(50)
+    expect([probes(), patient.end]).toEqual([0, 'open'])
+  }))

@@ -1,3 +1,4 @@
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { promisify } from 'node:util'
 import { Logger } from '@nestjs/common'
 import { type ClusterNode, defineStream, memoryTransport, observe, openNode } from 'rx-cluster'
@@ -191,4 +192,20 @@ it('names bad options, a service that is served twice, and a closed node', async
   await nodes[0]!.close()
   await expect(serverOf(0, {})).rejects.toMatchObject({ code: 'CLOSED' })
   await expect(ask('who')).rejects.toMatchObject({ code: 'CLOSED' })
+})
+
+it.each([0, 1])("shows no caller's AsyncLocalStorage to another, from node %i", async (pid) => {
+  const user = new AsyncLocalStorage<string>()
+  const heard: unknown[] = []
+  const who = () => user.getStore()
+  await user.run('server', () => serverOf(pid, { who, note: () => heard.push(who()) }))
+  const client = clientOf({ fanOut: true })
+  const call = () => {
+    client.emit('note', 0)
+    return firstValueFrom(client.send('who', 0).pipe(map((reply) => `${reply} to ${who()}`)))
+  }
+  const replies = await Promise.all([user.run('a', call), user.run('b', call)])
+  expect(replies).toEqual(['server to a', 'server to b'])
+  await eventually(() => expect(heard).toEqual(['server', 'server']))
+  user.disable()
 })

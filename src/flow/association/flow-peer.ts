@@ -287,7 +287,7 @@ export class FlowPeer implements Carrier {
 
 /** Says that a peer has used up its grace period. */
 export function describeAbsence(pid: Pid, awayMs: number): string {
-  return `peer ${pid} was unreachable for ${awayMs} ms`
+  return `peer ${pid} ${awayMs === 0 ? 'became unreachable' : `was unreachable for ${awayMs} ms`}`
 }
 
 function restartOf(pid: Pid): Loss {

@@ -4,6 +4,7 @@ import { ClusterError } from '../../model/cluster-error.ts'
 import type { Decode } from '../../operators/internal/decode-with.ts'
 import type { EncodedMessage } from '../../ports/codec.ts'
 import type { FlowRequest } from '../../ports/flow-port.ts'
+import { currentContext } from '../../ports/subscriber-context.ts'
 import type { Association } from '../association/association.ts'
 import { type Bytes, type CellCodec, CellQueue } from '../association/cells.ts'
 import { MESSAGE, tryDecode } from '../association/packet.ts'
@@ -32,6 +33,8 @@ export class Call {
   /** Why an earlier provider, which may have run it, is gone. */
   loss: ClusterError | undefined
   received = 0
+  /** Of the subscription. A packet or a valve may have the `AsyncLocalStorage` of another caller. */
+  readonly context = currentContext()
   readonly #codec: CellCodec
   #provider: Association | undefined
   #backlog: CellQueue | undefined
@@ -70,7 +73,7 @@ export class Call {
     // The demand that these values renew cannot have reached their sender.
     const [limit, byteLimit] = [this.#limit, this.#byteLimit]
     this.#isEmitting = true
-    const isWithinDemand = cells.every((cell) => {
+    const take = (cell: Bytes): boolean => {
       if (this.received >= limit || this.#receivedBytes >= byteLimit) return false
       this.received++
       this.#receivedBytes += cell.end - cell.start
@@ -78,7 +81,9 @@ export class Call {
       if (this.#mayEmit && (this.#backlog?.length ?? 0) === 0) this.#emit(cell)
       else (this.#backlog ??= new CellQueue()).push(cell)
       return true
-    })
+    }
+    let isWithinDemand = true
+    this.context.runInAsyncScope(() => (isWithinDemand = cells.every(take)))
     this.#isEmitting = false
     this.#drain()
     return isWithinDemand
@@ -104,7 +109,11 @@ export class Call {
   }
 
   readonly #drain = (): void => {
-    if (this.#isEmitting) return
+    if (this.#isEmitting || (this.#end === undefined && !this.#backlog?.length)) return
+    this.context.runInAsyncScope(() => this.#emitRest())
+  }
+
+  #emitRest(): void {
     const backlog = this.#backlog
     this.#isEmitting = true
     while (this.#backlog?.length && this.#mayEmit) this.#emit(this.#backlog.shift())

@@ -1,5 +1,5 @@
 /** The calls of a node: sends them, reads the answers, and moves them on when a provider is lost. */
-import { Observable } from 'rxjs'
+import { Observable, type Unsubscribable } from 'rxjs'
 import { ClusterError } from '../../model/cluster-error.ts'
 import { remoteError } from '../../operators/internal/reply-error.ts'
 import type { EncodedMessage } from '../../ports/codec.ts'
@@ -22,6 +22,7 @@ import { type CallSender, type Outcome, Router, notSent } from './router.ts'
 import type { Pid } from '../../model/pid.ts'
 
 const ANSWERS = new Set<unknown>([MESSAGE.values, MESSAGE.end, MESSAGE.refuse, MESSAGE.abort])
+const PROBE_MS = 500
 
 /** The subscriber's side of streams. */
 export class Calls implements Feature, CallSender {
@@ -30,6 +31,7 @@ export class Calls implements Feature, CallSender {
   readonly #counters: FlowCounters
   readonly #all = new Set<Call>()
   readonly #sent = new Map<Association, Map<unknown, Call>>()
+  #probeTimer: Unsubscribable | undefined
   #lastId = 0
   #isClosed = false
 
@@ -60,7 +62,10 @@ export class Calls implements Feature, CallSender {
   close(): void {
     this.#isClosed = true
     this.#router.close()
-    for (const { subscriber } of this.#all) subscriber.error(this.#closedError())
+    this.#probeTimer?.unsubscribe()
+    for (const { subscriber, context } of this.#all) {
+      context.runInAsyncScope(() => subscriber.error(this.#closedError()))
+    }
   }
 
   hasRoom(association: Association): boolean {
@@ -80,6 +85,7 @@ export class Calls implements Feature, CallSender {
     }
     this.#sent.get(association)?.set(++this.#lastId, call)
     call.open(association, this.#lastId)
+    if (call.setup.graceMs === 0 && this.#mesh.bus !== undefined) this.#scheduleProbe()
   }
 
   opened(association: Association): void {
@@ -122,6 +128,18 @@ export class Calls implements Feature, CallSender {
       this.#onLost(call, message, call.id <= lastOpened)
     }
     this.#sent.delete(association)
+  }
+
+  /** A broker reveals a crash only to a sender, so calls without grace keep sending a no-op. */
+  #scheduleProbe(): void {
+    this.#probeTimer ??= this.#mesh.environment.scheduler.schedule(() => {
+      this.#probeTimer = undefined
+      for (const [association, calls] of this.#sent) {
+        if (![...calls.values()].some(({ setup }) => setup.graceMs === 0)) continue
+        association.send([MESSAGE.cancel, 0])
+        this.#scheduleProbe()
+      }
+    }, PROBE_MS)
   }
 
   /** @returns what is wrong with the message, if anything */

@@ -1,9 +1,9 @@
 /** The services of a node: accepts or refuses streams, and drains them. */
-import { NEVER, Observable, type Subscriber, defer, take } from 'rxjs'
+import { NEVER, Observable, type Subscriber, take, throwError } from 'rxjs'
 import { isCount } from '../../base/fields.ts'
 import { invalidArgument } from '../../model/check-arguments.ts'
 import type { Envelope } from '../../model/envelope.ts'
-import { runTask } from '../../ports/environment.ts'
+import { currentContext } from '../../ports/subscriber-context.ts'
 import type { CallSlots } from '../../ports/flow-port.ts'
 import type { Association, Feature } from '../association/association.ts'
 import { describeAbsence } from '../association/flow-peer.ts'
@@ -17,6 +17,8 @@ import type { Pid } from '../../model/pid.ts'
 
 /** The open streams of one peer, in each direction. */
 export const STREAMS_MAX = 4_096
+/** Longer than a usual database query. */
+const ACCEPT_DELAY_MS = 20
 
 /** One subscription of `serve` or `handle`. */
 export interface Service {
@@ -24,7 +26,7 @@ export interface Service {
   readonly name: string
   readonly isRequest: boolean
   readonly offer: boolean
-  /** Accepts a stream one task later, so that the reply of a quick async handler shares its frame. */
+  /** Accepts a stream a little later, so that the reply of a quick async handler shares its frame. */
   readonly defersAccept?: boolean
   /** Peers can call it by pid, but it stays out of the directory, which connects to all of them. */
   readonly isUnlisted?: boolean
@@ -43,6 +45,8 @@ interface Provider {
   readonly service: Service
   readonly subscriber: Subscriber<never>
   readonly streams: Set<ServedStream>
+  /** Of the subscription. A local packet has the `AsyncLocalStorage` of its first caller. */
+  readonly context: ReturnType<typeof currentContext>
   ref: number
   isDraining: boolean
 }
@@ -94,6 +98,7 @@ export class Providers implements Feature {
         service,
         subscriber,
         streams: new Set(),
+        context: currentContext(),
         ref: 0,
         isDraining: false,
       }
@@ -192,16 +197,15 @@ export class Providers implements Feature {
     stream.demand(limit, byteLimit)
     if (provider.service.defersAccept === true) this.#deferAccept(stream)
     else if (!provider.service.isRequest) stream.accept()
-    const guarded = (work: () => void): void => emitOrFail(provider.subscriber, work, undefined)
-    stream.start(defer(() => provider.service.run(request, stream, guarded)))
+    provider.context.runInAsyncScope(() => stream.start(valuesOf(provider, request, stream)))
     return true
   }
 
   #deferAccept(stream: ServedStream): void {
     if (this.#unaccepted.push(stream) > 1) return
-    runTask(this.#mesh.environment, () => {
+    this.#mesh.environment.scheduler.schedule(() => {
       for (const one of this.#unaccepted.splice(0)) one.accept()
-    })
+    }, ACCEPT_DELAY_MS)
   }
 
   #admit(peer: ServedPeer, name: string): Provider | readonly [code: string, message: string] {
@@ -236,6 +240,7 @@ export class Providers implements Feature {
       graceMs,
       isRequest: service.isRequest,
       buffering: service.buffering,
+      context: provider.context,
       onReleased: () => {
         service.slots.running--
         this.#counters.streamsServed--
@@ -272,5 +277,18 @@ export class Providers implements Feature {
     const message = `node ${this.#mesh.pid} has stopped serving ${provider.service.name}`
     for (const stream of provider.streams) stream.abort({ code: 'NOT_SERVED', message })
     if (this.#draining.delete(provider) && this.#draining.size === 0) this.#onDrained?.()
+  }
+}
+
+function valuesOf(
+  provider: Provider,
+  request: Envelope,
+  stream: ServedStream,
+): Observable<unknown> {
+  const guarded = (work: () => void): void => emitOrFail(provider.subscriber, work, undefined)
+  try {
+    return provider.service.run(request, stream, guarded)
+  } catch (error) {
+    return throwError(() => error)
   }
 }

@@ -14,6 +14,7 @@ import {
   type PacketWriter,
 } from '../association/packet.ts'
 import type { FlowCounters } from '../counters.ts'
+import type { currentContext } from '../../ports/subscriber-context.ts'
 import type { Demand } from './source.ts'
 
 /** What a stream does with values of an Observable that exceed the demand. */
@@ -47,6 +48,8 @@ export interface ServedSetup {
   readonly graceMs: number
   readonly isRequest: boolean
   readonly buffering: Buffering
+  /** In which a generator resumes. */
+  readonly context: ReturnType<typeof currentContext>
   readonly onReleased: () => void
 }
 
@@ -155,7 +158,7 @@ export class ServedStream implements Writer, Demand {
     if (this.#phase === 'ended') return this.release()
     if (this.#canSend) this.#peer.association.schedule(this)
     if (this.#paused !== undefined && !this.#isFull(0.5)) this.#resume()
-    this.pull?.()
+    if (this.pull !== undefined) this.setup.context.runInAsyncScope(this.pull)
   }
 
   get #canSend(): boolean {
