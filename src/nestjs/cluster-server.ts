@@ -11,7 +11,6 @@ import {
   BehaviorSubject,
   EMPTY,
   Observable,
-  type Observer,
   ReplaySubject,
   Subject,
   Subscription,
@@ -37,9 +36,10 @@ import { traceHandler } from '../operators/internal/send-replies.ts'
 import type { HandlerContext } from '../ports/flow-port.ts'
 import { TIMER_MS_MAX } from '../ports/long-timer.ts'
 import { defaultScheduler } from '../ports/system.ts'
+import { untilCancelled } from './cancellation.ts'
 import { ClusterContext } from './cluster-context.ts'
 import { usersOf } from './node-users.ts'
-import { INTERNAL_ERROR, ReplyWriter } from './replies.ts'
+import { INTERNAL_ERROR, ReplyWriter, type Results } from './replies.ts'
 import { type Packet, SERVICE_RULES, defineService, parsePacket } from './service.ts'
 
 /** Options of `ClusterServer`. */
@@ -191,7 +191,8 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
     // Errors have been through Nest's exception filters, which log them.
     const end = (): void => void this.#events.delete(event)
     const context = new ClusterContext([pid, pattern, metadata, call])
-    void this.#run(handler, data, context, { next: () => {}, error: end, complete: end }, event)
+    const results = { next: () => {}, resolve: end, error: end, complete: end }
+    void this.#run(handler, data, context, results, event)
   }
 
   #handlerOf(pattern: string): MessageHandler | null {
@@ -203,7 +204,7 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
     handler: MessageHandler,
     data: unknown,
     context: ClusterContext,
-    results: Observer<unknown>,
+    results: Results,
     owner: Subscription,
   ): Promise<void> {
     this.#running.next(this.#running.value + 1)
@@ -227,12 +228,9 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
       try {
         const result: unknown = await handler(data, context)
         if (isObservable(result)) {
-          // `takeUntil` also stops a source that emits before `subscribe` returns.
-          const cancelled = new Observable<void>((one) => owner.add(() => one.next()))
-          result.pipe(takeUntil(cancelled), finalize(end)).subscribe(results)
+          untilCancelled(result, owner, context).pipe(finalize(end)).subscribe(results)
         } else {
-          results.next(result)
-          results.complete()
+          results.resolve(result)
           end()
         }
       } catch (error) {

@@ -4,6 +4,7 @@
  */
 import type { WritePacket } from '@nestjs/microservices'
 import type { Observer } from 'rxjs'
+import { runtime } from '../ports/runtime.ts'
 
 /** What Nest tells a caller about an error that no filter has handled. */
 export const INTERNAL_ERROR = { status: 'error', message: 'Internal server error' }
@@ -11,8 +12,14 @@ export const INTERNAL_ERROR = { status: 'error', message: 'Internal server error
 const BATCH_LENGTH = 16_384
 const UNDEFINED = '[],'
 
+/** Takes the outcome of a handler. */
+export interface Results extends Observer<unknown> {
+  /** Takes the only value, and completes. */
+  resolve(value: unknown): void
+}
+
 /** Batches the values of one tick. */
-export class ReplyWriter implements Observer<unknown> {
+export class ReplyWriter implements Results {
   readonly #batches: Observer<string>
   readonly #log: (error: unknown) => void
   #items = ''
@@ -25,13 +32,10 @@ export class ReplyWriter implements Observer<unknown> {
   }
 
   next(value: unknown): void {
-    const json = this.#stringify(value)
-    if (this.#items.length + json.length > BATCH_LENGTH) this.#flush()
-    this.#items += `[${json}],`
-    this.#endsWithUndefined = json === ''
+    this.#add(value)
     if (this.#isScheduled) return
     this.#isScheduled = true
-    process.nextTick(() => {
+    runtime.nextTick(() => {
       this.#isScheduled = false
       this.#flush()
     })
@@ -45,6 +49,18 @@ export class ReplyWriter implements Observer<unknown> {
     // As over TCP, a handler that returns nothing completes without a value.
     if (this.#endsWithUndefined) this.#items = this.#items.slice(0, -UNDEFINED.length)
     this.#end('{}')
+  }
+
+  resolve(value: unknown): void {
+    this.#add(value)
+    this.complete()
+  }
+
+  #add(value: unknown): void {
+    const json = this.#stringify(value)
+    if (this.#items.length + json.length > BATCH_LENGTH) this.#flush()
+    this.#items += `[${json}],`
+    this.#endsWithUndefined = json === ''
   }
 
   /** Fails the call if JSON cannot hold the value. */
