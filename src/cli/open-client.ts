@@ -73,7 +73,7 @@ export async function openClient(config: string, options: ClientOptions): Promis
   throw new UsageError(`${config} has no occasional client for this command: ${advice}`)
 }
 
-/** Checked first: a node with the pid of a running command could supersede it at the members. */
+/** Checked first: a node would wait a second for the address of a running command. */
 async function requireFree(bind: string): Promise<void> {
   const address = parseEndpoint(bind)
   if (address === undefined || 'name' in address) return

@@ -93,7 +93,7 @@ export async function createNode(
   let node: ClusterNode | undefined
   try {
     checkTransport(ownConfig, chosen)
-    node = openConfigured(ownConfig, environment, chosen, { admit })
+    node = openConfigured(ownConfig, environment, chosen, { admit, bindsFirst: true })
     await firstValueFrom(node.bound())
   } catch (error) {
     await node?.close()

@@ -48,6 +48,13 @@ import { openFlowChannel } from './channels/flow-channel.ts'
 
 const A_MSG_ID: Rule = { expected: 'a msgId', accepts: isMsgId }
 
+interface Setup {
+  readonly probe?: Probe | undefined
+  readonly admit?: Admit | undefined
+  /** Dials only once it is bound, so that a duplicate does not supersede the running process. */
+  readonly bindsFirst?: boolean
+}
+
 /**
  * Opens a node from its own part of a config, which is not checked.
  *
@@ -57,9 +64,9 @@ export function openConfigured(
   config: NodeConfig,
   environment: Environment,
   transport: Transport,
-  { probe, admit }: { readonly probe?: Probe | undefined; readonly admit?: Admit | undefined } = {},
+  setup: Setup = {},
 ): ClusterNode {
-  return new OpenNode(environment, config, transport, probe, admit)
+  return new OpenNode(environment, config, transport, setup)
 }
 
 class OpenNode implements ClusterNode {
@@ -95,8 +102,7 @@ class OpenNode implements ClusterNode {
     environment: Environment,
     config: NodeConfig,
     transport: Transport,
-    userProbe: Probe | undefined,
-    admit: Admit | undefined,
+    { probe: userProbe, admit, bindsFirst }: Setup,
   ) {
     const pool = LinkPool.of(transport)
     const shortage = pool.descriptorShortage(endpointsOf(config.peers), config)
@@ -192,6 +198,9 @@ class OpenNode implements ClusterNode {
       main.inbox,
       new Admissions({ config, admit, peers, links: this.links, events, monotonicMs }),
     )
+    // The caller learns of a failure from `bound()`.
+    if (bindsFirst)
+      this.#bound.subscribe({ next: main.dispatcher.holdDials(), error: () => undefined })
     listener.bind()
     recorder?.attach({ events, peers: this.peers }, shared.watchers)
     if (userProbe?.event !== undefined) events.subscribe((event) => userProbe.event?.(event))

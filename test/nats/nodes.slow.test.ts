@@ -194,7 +194,11 @@ withNats('nodes on NATS', () => {
     await deliver(one, 2, 'after')
     expect(events.flat().filter(({ type }) => type !== 'event-loop-lag')).toEqual([])
     await one.close()
-    await deliver(await open(configOf(url), 1, { transport }), 2, 'reopened')
+    const reopened = await open(configOf(url), 1, { transport })
+    await deliver(reopened, 2, 'reopened')
+    const later = collect(reopened.events)
+    await expect(open(configOf(url), 1, { transport })).rejects.toThrow('is in use')
+    expect(later.map(({ type }) => type)).not.toContain('refused-by-peer')
   })
 
   it('bind and connect although a wildcard subscriber hides "no responders"', async () => {

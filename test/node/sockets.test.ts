@@ -12,6 +12,7 @@ import { mkdtemp } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fromPeer } from '../../src/operators/from-peer.ts'
+import { createNode } from '../../src/node/create-node.ts'
 
 let real: Real
 afterEach(() => real?.close())
@@ -76,6 +77,19 @@ describe('a port in use', () => {
     node.events.subscribe((event) => events.push(event))
     await expect(real.open(2, { bind: endpoint })).rejects.toMatchObject({ code: 'ADDRESS_IN_USE' })
     expect(events).toEqual([])
+  })
+
+  it('keeps a node that is started twice from superseding the running one', async () => {
+    real = new Real()
+    const [one, two] = (await real.cluster(2)) as [ClusterNode, ClusterNode]
+    two.inbox.subscribe()
+    await firstValueFrom(one.deliver({ pid: 2, msg: 'before' }))
+    const types: string[] = []
+    two.events.subscribe(({ type }) => types.push(type))
+    const peers = [...two.peers.value.values(), ...one.peers.value.values()]
+    await expect(createNode({ cluster: one.cluster, peers }, 1)).rejects.toMatchObject({ code: 'ADDRESS_IN_USE' })
+    expect(types).not.toContain('peer-restarted')
+    await firstValueFrom(one.deliver({ pid: 2, msg: 'after' }))
   })
 
   it('is free as soon as its node has closed', async () => {

@@ -108,6 +108,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
   /** Whether an envelope had a shorter time than usual: such a sender expects that some expire. */
   #expectsExpiry = false
   #stopped = false
+  #holdsDials = false
   #undrained: PeerOutbox[] = []
   #onDrained: (() => void) | undefined
 
@@ -526,7 +527,16 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     // Register first: an event of its link may call the node.
     this.#peers.set(peer.pid, outbox)
     if (this.#main !== undefined) outbox.follow(this.#main.#peers.get(peer.pid))
-    else if (!peer.occasional) outbox.attach()
+    else if (!peer.occasional && !this.#holdsDials) outbox.attach()
+  }
+
+  /** Dials no new peer unless an envelope needs it. @returns dials them */
+  holdDials(): () => void {
+    this.#holdsDials = true
+    return () => {
+      this.#holdsDials = false
+      for (const outbox of this.#peers.values()) if (!outbox.peer.occasional) outbox.attach()
+    }
   }
 
   #remove(pid: Pid, reason: 'closed' | 'peer-removed'): void {
