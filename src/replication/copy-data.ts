@@ -9,6 +9,8 @@ import { defineOwn } from '../base/define-own.ts'
  */
 export function copyData<T>(value: T, copies?: Map<unknown, unknown>): T {
   if (typeof value !== 'object' || value === null) return value
+  // The `slice` of a Buffer returns a view.
+  if (value instanceof Uint8Array) return Uint8Array.prototype.slice.call(value) as T
   if (copies === undefined && isFlat(value)) return { ...value }
   return (copies?.get(value) ?? copyObject(value, copies ?? new Map())) as T
 }
@@ -55,6 +57,5 @@ function copyObject(value: object, copies: Map<unknown, unknown>): object {
     return copy
   }
   if (prototype === Date.prototype) return new Date((value as Date).getTime())
-  // The `slice` of a Buffer returns a view.
-  return value instanceof Uint8Array ? Uint8Array.prototype.slice.call(value) : value
+  return value
 }

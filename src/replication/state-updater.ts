@@ -14,6 +14,8 @@ import { lastIndexOf } from '../consensus/raft/raft-log.ts'
 
 /** The entries that are applied in one piece: they take about a millisecond. */
 const APPLY_BYTES_MAX = 128 * 1024
+/** A read verifies whole records, so one that is smaller than they are repeats most of its work. */
+const FETCH_BYTES_MAX = 2 * 1024 * 1024
 /** After this time, the state machine lets timers and sockets run. */
 const SLICE_MS = 5
 /** What is loaded in one piece: it takes some milliseconds. */
@@ -60,6 +62,8 @@ export class StateUpdater {
   readonly #handler: StateHandler
   readonly #subscriptions = new Subscription()
   #reads: WaitingRead[] = []
+  /** Committed blocks from the disk that follow `appliedIndex`, in reverse order. */
+  #fetched: EntryBlock[] = []
   /** Whether entries are being applied, or a snapshot is being loaded. */
   #isBusy = false
   /** Counts the loaded snapshots: what was begun before one has no effect. */
@@ -123,7 +127,8 @@ export class StateUpdater {
     const untilMs = this.#scheduler.now() + SLICE_MS
     this.#isBusy = true
     while (this.appliedIndex < this.#raft.commitIndex && !this.#isPaused) {
-      const blocks = log.blocksFrom(this.appliedIndex + 1, APPLY_BYTES_MAX)
+      const fetched = this.#fetched.pop()
+      const blocks = fetched ? [fetched] : log.blocksFrom(this.appliedIndex + 1, APPLY_BYTES_MAX)
       if (blocks === undefined) {
         this.#fetchCommitted()
         return
@@ -143,6 +148,7 @@ export class StateUpdater {
     const decoder = new SnapshotDecoder(this.#storage.checksum)
     this.#isBusy = true
     this.#isRestoring = true
+    this.#fetched = []
     const loadFrom = (offset: number): void => {
       this.#storage.readSnapshot(id, offset, LOAD_BYTES_MAX, (bytes) => {
         if (load !== this.#loads) return
@@ -192,9 +198,13 @@ export class StateUpdater {
   /** Reads entries that are no longer in memory: after a restart, all that were committed. */
   #fetchCommitted(): void {
     const load = this.#loads
-    this.#storage.read(this.appliedIndex + 1, APPLY_BYTES_MAX, (blocks) => {
+    this.#storage.read(this.appliedIndex + 1, FETCH_BYTES_MAX, (blocks) => {
       if (load !== this.#loads) return
-      this.#applyBlocks(blocks)
+      const { log, commitIndex } = this.#raft
+      // The disk may still have a tail that a new leader has replaced.
+      this.#fetched = blocks
+        .filter((one) => lastIndexOf(one) <= commitIndex && log.termAt(one.first) === one.term)
+        .reverse()
       this.#continue()
     })
   }

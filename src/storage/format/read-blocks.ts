@@ -26,13 +26,13 @@ export function* readBlocks(
   for (let region = index.at(number); region !== undefined; region = index.at(++number)) {
     const { segment, offset } = region.place
     if (reader?.segment !== segment) {
-      reader = new SegmentReader(segment, offset, format, bytesMax + SEARCH_BYTES)
+      reader = new SegmentReader(segment, offset, format)
       before = undefined
     }
     const next = index.at(number + 1)
     const end = next?.place.segment === segment ? next.place.offset : Infinity
     while (reader.offset < end) {
-      const record = yield* reader.next()
+      const record = yield* reader.next(Math.max(0, bytesMax - bytes) + SEARCH_BYTES)
       // Behind the last record of a segment there may be older ones.
       if (record === undefined || (before !== undefined && !follows(record.head, before))) break
       before = record.head

@@ -29,19 +29,16 @@ const READ_BYTES = 1_048_576
 export class SegmentReader {
   readonly segment: number
   readonly #format: LogFormat
-  readonly #readBytes: number
   #offset: number
   /** The part of the segment that is in memory, and where it begins. */
   #part: Uint8Array = new Uint8Array(0)
   #partOffset = 0
   #isLastPart = false
 
-  /** @param readBytes how many bytes one read asks for */
-  constructor(segment: number, offset: number, format: LogFormat, readBytes = READ_BYTES) {
+  constructor(segment: number, offset: number, format: LogFormat) {
     this.segment = segment
     this.#offset = offset
     this.#format = format
-    this.#readBytes = readBytes
   }
 
   /** Where the next record begins. */
@@ -49,14 +46,18 @@ export class SegmentReader {
     return this.#offset
   }
 
-  /** Returns the next record; undefined where none is whole. */
-  *next(): Reading<WholeRecord | undefined> {
+  /**
+   * Returns the next record; undefined where none is whole.
+   *
+   * @param readBytes how far to read ahead if the record is not in memory
+   */
+  *next(readBytes: number = READ_BYTES): Reading<WholeRecord | undefined> {
     const offset = this.#offset
-    if (!this.#has(HEAD_BYTES)) yield* this.#read(HEAD_BYTES)
+    if (!this.#has(HEAD_BYTES)) yield* this.#read(readBytes)
     const head = decodeHead(this.#part, offset - this.#partOffset, this.#format)
     if (head === undefined) return undefined
     const bytes = HEAD_BYTES + head.bodyBytes
-    if (!this.#has(bytes)) yield* this.#read(bytes)
+    if (!this.#has(bytes)) yield* this.#read(Math.max(readBytes, bytes))
     const blocks = decodeBody(this.#part, offset - this.#partOffset, head, this.#format)
     if (blocks === undefined) return undefined
     const end = endOfRecord(offset, head)
@@ -68,8 +69,7 @@ export class SegmentReader {
     return this.#isLastPart || this.#offset + bytes <= this.#partOffset + this.#part.length
   }
 
-  *#read(atLeast: number): Reading<void> {
-    const bytes = Math.max(this.#readBytes, atLeast)
+  *#read(bytes: number): Reading<void> {
     this.#part = yield { segment: this.segment, offset: this.#offset, bytes }
     this.#partOffset = this.#offset
     this.#isLastPart = this.#part.length < bytes
