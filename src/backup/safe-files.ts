@@ -27,6 +27,8 @@ export async function writeAtomically<T>(
     const found = await stat(path).catch(() => undefined)
     if (found === undefined) return await replace(path, write)
     if (found.isFile()) return await replace(await realpath(path), write)
+    if (found.isDirectory())
+      throw new ClusterError('STORAGE_FAILED', `cannot write ${path}: ${REASONS['EISDIR']}`)
     return await withScratchFile(async (scratch) => {
       const result = await replace(scratch, write)
       await pipeline(createReadStream(scratch), createWriteStream(path))

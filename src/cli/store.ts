@@ -1,7 +1,7 @@
 /** `rx-cluster store`: reads and writes the store of a running cluster. */
-import { type StoreOptions, useStore, withStoreOptions } from './store/connection.ts'
+import { type StoreOptions, useNode, useStore, withStoreOptions } from './store/connection.ts'
 import { backup, restore } from './store/backup.ts'
-import { catchError, map, of } from 'rxjs'
+import { EMPTY, catchError, defer, expand, firstValueFrom, map, mergeMap, of, toArray } from 'rxjs'
 import { fromJson, toJson } from '../codec/json-message.ts'
 import { Command } from 'commander'
 import { EXIT, EXIT_HELP } from './exit-codes.ts'
@@ -19,8 +19,14 @@ import { paintLines } from './colors.ts'
 import { parseExactJson } from './parse-json.ts'
 import { locks } from './store/locks.ts'
 import { memberCommand } from './store/member.ts'
+import { StoreClient } from '../store/client/store-client.ts'
+import { plainEntry } from '../store/state/store-record.ts'
+import { regularPids } from '../model/peer.ts'
+import { retryAfter } from '../store/client/store-access.ts'
+import { ClusterError, isClusterError } from '../model/cluster-error.ts'
 import { status } from './store/status.ts'
 
+const UNCERTAIN = 'The write may still take effect.'
 const HELP = `
 Examples:
   rx-cluster store put cluster.json orders/1 '{"state":"new"}' --group orders
@@ -85,20 +91,29 @@ function get(config: string, key: string, options: StoreOptions): Promise<void> 
 function put(config: string, key: string, text: string, options: StoreOptions): Promise<void> {
   const value = valueOf(text)
   return useStore(config, options, async ({ store, first }) => {
-    printRevision(await first(store.put(key, value)), options)
+    printRevision(await first(store.put(key, value), UNCERTAIN), options)
   })
 }
 
 function remove(config: string, key: string, options: StoreOptions): Promise<void> {
   return useStore(config, options, async ({ store, first }) => {
-    printRevision(await first(store.delete(key)), options)
+    printRevision(await first(store.delete(key), UNCERTAIN), options)
   })
 }
 
 function list(config: string, prefix: string | undefined, options: StoreOptions): Promise<void> {
   return useStore(config, options, async ({ store, first }) => {
-    const entries = await first(store.list(prefix ?? ''))
-    for (const entry of entries) {
+    const access = StoreClient.accessOf(store as StoreClient)
+    const query = { type: 'list', prefix: prefix ?? '', first: '', limit: Infinity } as const
+    // The timeout applies to each page: a large store takes longer as a whole.
+    const listing = defer(() => first(access.read(query, 'linearizable'))).pipe(
+      expand(({ more }) => (more === undefined ? EMPTY : first(more))),
+      mergeMap(({ records }) => records),
+      toArray(),
+      retryAfter('REVISION_COMPACTED'),
+    )
+    for (const record of await firstValueFrom(listing)) {
+      const entry = plainEntry(record)
       const { key, revision, value } = entry
       const line = `${`${revision}`.padStart(8)}  ${key}  ${textOf(value)}`
       console.log(options.json === true ? jsonOf(entry) : escapeText(line))
@@ -127,13 +142,13 @@ function watch(config: string, prefix: string | undefined, options: StoreOptions
 }
 
 function members(config: string, options: StoreOptions): Promise<void> {
-  return useStore(config, options, async ({ node, members: pids, first }) => {
+  return useNode(config, options, async (node) => {
     const channel = groupChannel(node, 'store', options.group)
     const definition = storeRequests(options.group)
     const timeoutMs = options.timeout / 2
     const rows = await Promise.all(
-      pids.map((pid) =>
-        first(
+      regularPids(node.peers.value).map((pid) =>
+        firstValueFrom(
           request(channel, pid, definition, { type: 'status' }, { timeoutMs }).pipe(
             map(({ msg }): MemberRow => ({ pid, ...msg.status })),
             catchError((error: Error) => of<MemberRow>({ pid, problem: error.message })),
@@ -144,8 +159,10 @@ function members(config: string, options: StoreOptions): Promise<void> {
     if (rows.every(({ role }) => role === undefined)) process.exitCode = EXIT.failed
     if (options.json === true) for (const row of rows) console.log(jsonLine(row))
     else {
-      console.log('     pid  role           revision       bytes')
-      for (const row of rows) console.log(escapeText(rowText(row)))
+      // Revisions have 16 digits after a restore.
+      const width = Math.max(10, ...rows.map(({ revision = 0 }) => formatInteger(revision).length))
+      console.log(`     pid  role         ${'revision'.padStart(width)}       bytes`)
+      for (const row of rows) console.log(escapeText(rowText(row, width)))
     }
   })
 }
@@ -153,7 +170,7 @@ function members(config: string, options: StoreOptions): Promise<void> {
 /** A replica, or why it has not answered. */
 type MemberRow = { readonly pid: Pid; readonly problem?: string } & Partial<MemberStatus>
 
-function rowText(row: MemberRow): string {
+function rowText(row: MemberRow, revisionWidth: number): string {
   const head = `${row.pid}`.padStart(8)
   if (row.problem !== undefined) return `${head}  no answer      ${row.problem}`
   const { role = '', voters = [], revision = 0, bytes = 0, isRecovering, isExcluded } = row
@@ -162,7 +179,7 @@ function rowText(row: MemberRow): string {
     isRecovering === true && 'recovering',
     !voters.includes(row.pid) && 'does not vote',
   ].filter(Boolean)
-  const figures = [revision, bytes].map((one) => formatInteger(one).padStart(10)).join('  ')
+  const figures = `${formatInteger(revision).padStart(revisionWidth)}  ${formatInteger(bytes).padStart(10)}`
   return `${head}  ${role.padEnd(13)}${figures}  ${states.join(', ')}`.trimEnd()
 }
 
@@ -181,11 +198,17 @@ function transfer(config: string, to: Pid | undefined, options: StoreOptions): P
           catchError((error: Error) => of(error)),
         ),
       )
+      if (isClusterError(leader, 'REMOTE_ERROR')) {
+        const { code, message } = leader.cause as ClusterError
+        // Another member would only repeat the attempt, which holds up writes.
+        if (code === 'TRANSFER_FAILED') throw new ClusterError(code, message)
+      }
       if (leader instanceof Error && pid !== up.at(-1)) continue
       if (leader instanceof Error) throw leader
       console.log(options.json === true ? jsonLine({ leader }) : `node ${leader} leads`)
       return
     }
+    throw new ClusterError('TRANSFER_FAILED', 'no member is connected: the leader stays')
   })
 }
 

@@ -31,6 +31,11 @@ it.each<[string, RegExp, Partial<Surveyed>?]>([
   expect(first?.next ?? '').toMatch(advice)
 })
 
+it('blames no other node while the group waits for a founder', () => {
+  const survey = surveyOf('+starting +unreachable +unreachable', { awaited: [3] })
+  expect(diagnose(survey, () => '').flatMap(({ pid }) => pid ?? [])).toEqual([3])
+})
+
 it.each([
   ['remove', 3, 'current current unreachable', 'allowed'],
   ['remove', 1, 'current current', 'allowed'],

@@ -1,9 +1,9 @@
 /** `rx-cluster store`, against three replicas of this process. */
 import { type ClusterNode, createNode } from '../../src/index.ts'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { MAIN, RunningCommand, command, directory } from './command.ts'
+import { MAIN, RunningCommand, command, commandHere, directory } from './command.ts'
 import { fileStorage, openStore } from '../../src/raft.ts'
-import { filter, firstValueFrom } from 'rxjs'
+import { filter, firstValueFrom, share } from 'rxjs'
 import type { ReplicatedStore } from '../../src/raft.ts'
 import { join } from 'node:path'
 import { localConfig } from '../../examples/local-config.ts'
@@ -38,6 +38,8 @@ afterAll(async () => {
 })
 
 const store = (name: string, ...args: string[]) => command('store', name, config, ...args, ...AS)
+const storeHere = (name: string, ...args: string[]) =>
+  commandHere('store', name, config, ...args, ...AS)
 
 describe('rx-cluster store', { timeout: 60_000 }, () => {
   it('writes, reads, lists and removes keys', async () => {
@@ -73,6 +75,7 @@ describe('rx-cluster store', { timeout: 60_000 }, () => {
     const leader = rows.find(({ role }) => role === 'leader')?.pid as number
     const next = (leader % 3) + 1
     expect(await store('transfer', `${next}`)).toMatchObject({ out: `node ${next} leads` })
+    expect((await storeHere('transfer', '9')).err).toMatch(/^TRANSFER_FAILED: 9 does not vote/)
   })
 
   it('saves all keys, and restores them where there are none', async () => {
@@ -83,7 +86,16 @@ describe('rx-cluster store', { timeout: 60_000 }, () => {
     const refused = await store('restore', file)
     expect(refused).toMatchObject({ code: 1, err: expect.stringContaining('--overwrite') })
     await store('delete', 'date')
-    expect(await store('restore', file, '--overwrite')).toMatchObject({ code: 0 })
+    const lock = stores[0]!.lock('job', { ttlMs: 60_000 }).pipe(share())
+    const holding = lock.subscribe()
+    await firstValueFrom(lock)
+    expect(await store('restore', file, '--overwrite')).toMatchObject({
+      code: 0,
+      err: expect.stringMatching(/^Warning: store "store": held locks \("job"\).*\n$/m),
+    })
+    holding.unsubscribe()
+    const table = (await storeHere('members')).out.trimEnd().split('\n')
+    expect(new Set(table.map(({ length }) => length)).size).toBe(1)
     const [first] = stores as [ReplicatedStore]
     const entry = await firstValueFrom(first.get('date'))
     expect(entry?.value).toEqual(new Date('2026-01-01'))
@@ -103,9 +115,50 @@ describe('rx-cluster store', { timeout: 60_000 }, () => {
     expect(lines.map((line) => JSON.parse(line))).toEqual(keys.map((key) => ({ key, value: 1 })))
   })
 
+  it('lists keys that take several pages', async () => {
+    const keys = ['page/1', 'page/2', 'page/3']
+    for (const key of keys) await firstValueFrom(stores[0]!.put(key, 'x'.repeat(600_000)))
+    expect((await storeHere('list', 'page/')).out.match(/page\/\d/g)).toEqual(keys)
+  })
+
+  it('finds the only replica among twelve running nodes', async () => {
+    const content = await localConfig('many-nodes', 13)
+    await using other = await directory({ 'c.json': content })
+    const all = await Promise.all(
+      Array.from({ length: 12 }, (_, at) => createNode(content, at + 1)),
+    )
+    const received: unknown[] = []
+    for (const node of all) node.inbox.subscribe(({ msg }) => received.push(msg))
+    try {
+      const storage = fileStorage(join(other.path, 'data'))
+      await firstValueFrom(
+        openStore(all[11]!, { group: 'store', members: [12], storage }).put('a', 7),
+      )
+      const result = await commandHere(
+        'store',
+        'get',
+        join(other.path, 'c.json'),
+        'a',
+        '--as',
+        '13',
+      )
+      expect([result.out, received]).toEqual(['7\n', []])
+    } finally {
+      await Promise.all(all.map((node) => node.close()))
+    }
+  })
+
+  it('says that an unanswered write may take effect, and refuses a directory at once', async () => {
+    const silent = ['--group', 'other', '--timeout', '50']
+    expect((await storeHere('put', 'a', '1', ...silent)).err).toContain('may still take effect')
+    expect((await storeHere('backup', files.path, ...silent)).err).toContain('it is a directory')
+  })
+
   it('escapes a listing, and gives a pipe the exact value', async () => {
     await store('put', 'esc\u009B', 'a\n\u001B[2Jb')
-    expect((await store('list', 'esc')).out).toMatch(/^[ \d]{8,} {2}esc\\u009b {2}a\\n\\u001b\[2Jb$/)
+    expect((await store('list', 'esc')).out).toMatch(
+      /^[ \d]{8,} {2}esc\\u009b {2}a\\n\\u001b\[2Jb$/,
+    )
     expect((await store('get', 'esc\u009B')).out).toBe('a\n\u001B[2Jb')
   })
 

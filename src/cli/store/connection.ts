@@ -7,7 +7,7 @@ import { PID_MAX, type Pid } from '../../model/pid.ts'
 import type { Store } from '../../store/client/store.ts'
 import { connectStore } from '../../store/client/connect-store.ts'
 import { type ClientOptions, openClient } from '../open-client.ts'
-import { regularPids } from '../../model/peer.ts'
+import { findMembers } from './find-members.ts'
 import { integerParser } from '../numbers.ts'
 
 const TIMEOUT_MS = 10_000
@@ -42,29 +42,45 @@ export interface StoreConnection {
   readonly node: ClusterNode
   readonly store: Store
   readonly members: readonly Pid[]
-  /** Returns the first value; rejects with `NO_ANSWER` where none comes in time. */
-  first<T>(source: Observable<T>): Promise<T>
+  /**
+   * Returns the first value; rejects with `NO_ANSWER` where none comes in time.
+   *
+   * @param note is added to that error
+   */
+  first<T>(source: Observable<T>, note?: string): Promise<T>
 }
 
-/** Opens a node for the time of `work`. Every other node of the config may have a replica. */
-export async function useStore(
+/** Opens a node for the time of `work`. */
+export async function useNode(
+  config: string,
+  options: ClientOptions,
+  work: (node: ClusterNode) => Promise<void>,
+): Promise<void> {
+  const node = await openClient(config, options)
+  try {
+    await work(node)
+  } finally {
+    await node.close()
+  }
+}
+
+/** Connects to the store for the time of `work`. */
+export function useStore(
   config: string,
   options: StoreOptions,
   work: (connection: StoreConnection) => Promise<void>,
 ): Promise<void> {
   const { group, timeout: timeoutMs } = options
-  const node = await openClient(config, options)
-  const members = regularPids(node.peers.value)
-  const first = <T>(source: Observable<T>): Promise<T> => {
+  const first = <T>(source: Observable<T>, note: string = ''): Promise<T> => {
     const noAnswer = (): never => {
       const who = `no replica of the group "${group}" has answered within ${timeoutMs} ms`
-      throw new ClusterError('NO_ANSWER', `${who}: does a majority run, and is --group right?`)
+      const advice = `does a majority run, and is --group right? ${note}`.trimEnd()
+      throw new ClusterError('NO_ANSWER', `${who}: ${advice}`)
     }
     return firstValueFrom(source.pipe(timeout({ first: timeoutMs, with: noAnswer })))
   }
-  try {
+  return useNode(config, options, async (node) => {
+    const members = await findMembers(node, group, timeoutMs)
     await work({ node, store: connectStore(node, { group, members }), members, first })
-  } finally {
-    await node.close()
-  }
+  })
 }

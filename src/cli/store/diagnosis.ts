@@ -22,10 +22,12 @@ export type CommandOf = (action: MemberAction, pid: Pid) => string
 export function diagnose(survey: Survey, commandOf: CommandOf): Finding[] {
   const { leader, voters, learners, nodes } = survey
   const ofGroup = outageOf(survey)
+  const awaited = nodes.flatMap((one) => one.awaited ?? [])
+  const mayBeFounder = (pid: Pid): boolean => awaited.length === 0 || awaited.includes(pid)
   const members = nodes.filter(({ pid, state }) =>
     voters.length > 0
       ? voters.includes(pid) || learners.includes(pid)
-      : state === 'unreachable' || state === 'failed',
+      : (state === 'unreachable' && mayBeFounder(pid)) || state === 'failed',
   )
   const findings: Finding[] = members.flatMap((member) => {
     const found = findingOf(member, ofGroup === undefined ? commandOf : undefined)

@@ -1,6 +1,6 @@
 /** `rx-cluster store locks`: who holds each lock or runs each singleton, and who waits. */
 import { type Column, printTable } from '../table.ts'
-import { type StoreOptions, useStore } from './connection.ts'
+import { type StoreOptions, useNode } from './connection.ts'
 import { CommandError } from '../errors.ts'
 import type { LockReport } from '../../replication/admin/report.ts'
 import { askLocks } from '../../replication/admin/admin-requests.ts'
@@ -21,7 +21,7 @@ const COLUMNS: readonly Column<LockReport>[] = [
 
 /** Prints the locks in order of their names. */
 export function locks(config: string, options: StoreOptions): Promise<void> {
-  return useStore(config, options, async ({ node }) => {
+  return useNode(config, options, async (node) => {
     const survey = await surveyUntil(node, options, (one) => outageOf(one) === undefined)
     const outage = outageOf(survey)
     if (outage !== undefined) throw new CommandError(`${outage.problem}: ${outage.next}`)

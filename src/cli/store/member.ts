@@ -1,7 +1,7 @@
 /** `rx-cluster store member`: adds, removes or replaces one member of a group. */
 import { type MemberAction, objectionTo, workingOf } from './diagnosis.ts'
 import { PID_MAX, type Pid } from '../../model/pid.ts'
-import { type StoreOptions, useStore, withStoreOptions } from './connection.ts'
+import { type StoreOptions, useNode, withStoreOptions } from './connection.ts'
 import { type Survey, surveyUntil } from './survey.ts'
 import { escapeText, jsonLine } from '../../base/escape-text.ts'
 import { filter, firstValueFrom, ignoreElements, map, merge, tap, timer } from 'rxjs'
@@ -28,7 +28,7 @@ export function memberCommand(): Command {
       .argument('<config>', 'path of a JSON file')
       .argument('<pid>', 'the node of that replica', integerParser(0, PID_MAX))
       .action((config: string, pid: Pid, options: StoreOptions) =>
-        useStore(config, options, ({ node }) => changeMember(node, action, pid, options)),
+        useNode(config, options, (node) => changeMember(node, action, pid, options)),
       )
     member.addCommand(withStoreOptions(command))
   }

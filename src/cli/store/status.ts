@@ -1,7 +1,7 @@
 /** `rx-cluster store status`: whether a group is healthy, and what to do if it is not. */
 import { type CommandOf, diagnose } from './diagnosis.ts'
 import { type Column, printTable } from '../table.ts'
-import { type StoreOptions, useStore } from './connection.ts'
+import { type StoreOptions, useNode } from './connection.ts'
 import { type Surveyed, surveyUntil } from './survey.ts'
 import { escapeText, jsonLine } from '../../base/escape-text.ts'
 import { formatCount, formatInteger } from '../numbers.ts'
@@ -30,7 +30,7 @@ export function status(
   options: StoreOptions & { readonly wait?: boolean },
 ): Promise<void> {
   const commandOf = commandsFor(config, options)
-  return useStore(config, options, async ({ node }) => {
+  return useNode(config, options, async (node) => {
     const survey = await surveyUntil(
       node,
       options,

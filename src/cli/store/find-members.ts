@@ -1,0 +1,35 @@
+/** A config does not say which of its nodes have a replica of a store. */
+import { ANSWER_MS, storeRequests } from '../../store/client/store-requests.ts'
+import { EMPTY, catchError, lastValueFrom, merge, takeWhile, toArray } from 'rxjs'
+import type { ClusterNode } from '../../node/cluster-node.ts'
+import type { Pid } from '../../model/pid.ts'
+import { groupChannel } from '../../ports/node-services.ts'
+import { regularPids } from '../../model/peer.ts'
+import { request } from '../../operators/request.ts'
+
+/**
+ * Asks all nodes at once: in turn, each one without a replica would cost a timeout. If none
+ * answers, all are returned, since their replicas may still be starting.
+ */
+export async function findMembers(
+  node: ClusterNode,
+  group: string,
+  timeoutMs: number,
+): Promise<readonly Pid[]> {
+  const peers = regularPids(node.peers.value)
+  const channel = groupChannel(node, 'store', group)
+  const options = { timeoutMs: Math.min(timeoutMs, ANSWER_MS) }
+  const asked = peers.map((pid) =>
+    request(channel, pid, storeRequests(group), { type: 'status' }, options).pipe(
+      catchError(() => EMPTY),
+    ),
+  )
+  const replies = await lastValueFrom(
+    merge(...asked).pipe(
+      takeWhile(({ msg }) => msg.leader === null, true),
+      toArray(),
+    ),
+  )
+  const found = new Set(replies.flatMap(({ pid, msg }) => [pid, ...(msg.status?.voters ?? [])]))
+  return found.size === 0 ? peers : peers.filter((pid) => found.has(pid))
+}
