@@ -9,10 +9,15 @@ import { defineOwn } from '../base/define-own.ts'
  */
 export function copyData<T>(value: T, copies?: Map<unknown, unknown>): T {
   if (typeof value !== 'object' || value === null) return value
-  // The `slice` of a Buffer returns a view.
-  if (value instanceof Uint8Array) return Uint8Array.prototype.slice.call(value) as T
+  if (value instanceof Uint8Array) return copyBytes(value) as T
   if (copies === undefined && isFlat(value)) return { ...value }
   return (copies?.get(value) ?? copyObject(value, copies ?? new Map())) as T
+}
+
+function copyBytes(bytes: Uint8Array): Uint8Array {
+  if (bytes.constructor === Uint8Array) return new Uint8Array(bytes)
+  // The `slice` of a Buffer returns a view.
+  return Uint8Array.prototype.slice.call(bytes)
 }
 
 /** Most results are: they need no record of copies. */

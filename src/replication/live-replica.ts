@@ -316,6 +316,11 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     return this.#proposer.upkeep(command)
   }
 
+  /** See `Proposer.submit`. */
+  submit(command: Command): Observable<{ readonly result: Result }> {
+    return this.#proposer.submit(command)
+  }
+
   propose(command: Command): Observable<Applied<Command, Result>> {
     return this.#proposer.propose(command)
   }

@@ -26,6 +26,8 @@ const PENDING_BYTES_MAX = 64 * 1024 * 1024
 /** Nonces are below this number. */
 export const NONCES = 2 ** 48
 
+type Caller = 'user' | 'library' | 'upkeep'
+
 /** What commands are proposed with. */
 export interface ProposerSetup {
   readonly group: string
@@ -69,19 +71,24 @@ export class Proposer<Command, Result> {
 
   /** See `Replica.propose`. */
   propose(command: Command): Observable<Applied<Command, Result>> {
-    return this.#propose(command, false)
+    return this.#propose(command, 'user')
+  }
+
+  /** Like `propose`, but copies nothing: the caller must neither change nor pass on the result. */
+  submit(command: Command): Observable<{ readonly result: Result }> {
+    return this.#propose(command, 'library')
   }
 
   /** Proposes a command of the library itself. It is never `OVERLOADED`, and waits for no window. */
   upkeep(command: Command): Observable<Applied<Command, Result>> {
-    return this.#propose(command, true)
+    return this.#propose(command, 'upkeep')
   }
 
-  #propose(command: Command, isUpkeep: boolean): Observable<Applied<Command, Result>> {
+  #propose(command: Command, caller: Caller): Observable<Applied<Command, Result>> {
     let proposed: ProposedCommand<Command, Result> | undefined
     return new Observable((subscriber) => {
       try {
-        proposed ??= this.#begin(command, isUpkeep)
+        proposed ??= this.#begin(command, caller)
       } catch (error) {
         subscriber.error(error)
         return undefined
@@ -102,19 +109,19 @@ export class Proposer<Command, Result> {
     this.proposals.close(cause)
   }
 
-  #begin(command: Command, isUpkeep: boolean): ProposedCommand<Command, Result> {
+  #begin(command: Command, caller: Caller): ProposedCommand<Command, Result> {
     const refusal = this.#end ?? this.#setup.refusal?.()
     if (refusal !== undefined) throw refusal
     const { group, maxPending = PENDING_MAX } = this.#setup
     const { size, bytes } = this.proposals
-    if (!isUpkeep && (size >= maxPending || bytes >= PENDING_BYTES_MAX)) {
+    if (caller !== 'upkeep' && (size >= maxPending || bytes >= PENDING_BYTES_MAX)) {
       const advice = 'propose fewer at a time, as with mergeMap'
       throw new ClusterError('OVERLOADED', `${size} commands have no result yet: ${advice}`)
     }
     const { memory, start, end } = this.#encode(command)
     const proposed = new ProposedCommand<Command, Result>(
       memory.subarray(start, end),
-      isUpkeep,
+      caller,
       group,
       this.#onSettled,
     )
@@ -172,11 +179,13 @@ class ProposedCommand<Command, Result> implements PendingCommand {
   readonly isUpkeep: boolean
   readonly #onSettled: () => void
   readonly #group: string
+  readonly #isCopied: boolean
   #subscribers: Subscriber<Applied<Command, Result>>[] = EMPTY_LIST
   #outcome: PendingOutcome | undefined
 
-  constructor(payload: Uint8Array, isUpkeep: boolean, group: string, onSettled: () => void) {
-    this.isUpkeep = isUpkeep
+  constructor(payload: Uint8Array, caller: Caller, group: string, onSettled: () => void) {
+    this.isUpkeep = caller === 'upkeep'
+    this.#isCopied = caller === 'user'
     this.#onSettled = onSettled
     this.payload = payload
     this.#group = group
@@ -195,7 +204,9 @@ class ProposedCommand<Command, Result> implements PendingCommand {
 
   settle(shared: PendingOutcome): void {
     const outcome =
-      shared.type === 'applied' ? { type: shared.type, applied: detached(shared.applied) } : shared
+      this.#isCopied && shared.type === 'applied'
+        ? { type: shared.type, applied: detached(shared.applied) }
+        : shared
     this.#onSettled()
     this.#outcome = outcome
     const subscribers = this.#subscribers

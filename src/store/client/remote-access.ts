@@ -92,7 +92,7 @@ export class RemoteAccess implements StoreAccess {
   }
 
   propose(command: StoreCommand): Observable<{ readonly result: StoreResult }> {
-    return this.#proposer.propose(command)
+    return this.#proposer.submit(command)
   }
 
   upkeep(command: StoreCommand): Observable<{ readonly result: StoreResult }> {

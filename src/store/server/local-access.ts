@@ -87,7 +87,7 @@ export class LocalAccess implements StoreAccess {
   }
 
   propose(command: StoreCommand): Observable<{ readonly result: StoreResult }> {
-    return this.#replica.propose(command)
+    return this.#replica.submit(command)
   }
 
   upkeep(command: StoreCommand): Observable<{ readonly result: StoreResult }> {
