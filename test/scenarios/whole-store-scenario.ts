@@ -53,6 +53,8 @@ const RECOVERED_MS = 13_000
 const OPERATIONS = 80
 const KEYS = ['a', 'b', 'c']
 const LEASE_MS = 2_000
+/** The group ends a lease up to 1.5 s late. */
+const ISOLATION_MS = LEASE_MS + 2_500
 /** Some ten commands: a run takes several snapshots. */
 const SNAPSHOT_BYTES = 2_000
 const FORGETFUL = new Set<string>(['disk-wipe', 'disk-rewind', 'disk-flip'])
@@ -97,6 +99,7 @@ export const wholeStoreScenario: Scenario = {
   checks: (world, { healedMs, untilMs }) => {
     raftSafety(world)
     superviseProcesses(world, untilMs)
+    if (world.seed % 3 === 0) isolateHolder(world, healedMs)
     checkAnswers(world, healedMs)
     checkWatchers(world, healedMs)
     checkHolders(world)
@@ -139,7 +142,7 @@ function randomTask(random: () => number, id: number): Task {
     const then = [{ put: key, value: id }, { delete: other }]
     return { type: 'transact', if: [{ key: other, ifRevision: 0 }], then, else: [{ delete: key }] }
   }
-  const forMs = random() * 4_000
+  const forMs = random() < 0.5 ? ISOLATION_MS : random() * 4_000
   return { type: 'hold', what: kind < 0.9 ? 'lock' : 'lease', forMs }
 }
 
@@ -231,6 +234,20 @@ function superviseProcesses(world: World, untilMs: number): void {
       world.crash(pid)
       world.restart(pid)
     })
+  })
+}
+
+/** Cuts the first holder off until its lease has expired. Random faults rarely last that long. */
+function isolateHolder(world: World, healedMs = Infinity): void {
+  const waiting = world.trace.subscribe((event) => {
+    if (event.type !== 'output' || (event.value as Output).type !== 'holds') return
+    waiting.unsubscribe()
+    const { pid: from, atMs } = event
+    if (atMs + ISOLATION_MS >= healedMs) return
+    for (const to of world.pids.filter((pid) => pid !== from)) {
+      world.at(atMs + 1, () => world.inject({ type: 'cut', from, to, both: true }))
+      world.at(atMs + ISOLATION_MS, () => world.inject({ type: 'restore', from, to, both: true }))
+    }
   })
 }
 
