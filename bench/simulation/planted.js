@@ -242,7 +242,7 @@ export function lines({ bugs, planted, found, bugOnly, medianEvents, medianWhole
     return `${cell.events} = ${cell.faults}+${cell.commands}+${cell.sends}+${cell.timers}`
   }
   const row = (what, ...rest) =>
-    `  ${what.padEnd(55)}${rest.map((cell) => `${cell}`.padStart(22)).join('')}`
+    `  ${what.padEnd(55)}${rest.map((cell) => ` ${cell}`.padStart(22)).join('')}`
   return [
     row('events = faults+commands+sends+timers', 'found at seed', 'before', 'after', 'whole run'),
     ...bugs.map(({ protocol, bug, seed, before, after, whole }) =>
@@ -254,7 +254,7 @@ export function lines({ bugs, planted, found, bugOnly, medianEvents, medianWhole
         whole?.events ?? '',
       ),
     ),
-    `  found ${found} of ${planted} within ${seeds} seeds (goal: all); the median failure has ${medianEvents} events (goal: at most 12), ${medianWhole} in the whole run`,
+    `  found ${found} of ${planted} within ${seeds} seeds; the median failure has ${medianEvents} events, ${medianWhole} in the whole run`,
     `  ${bugOnly} of ${found} plans pass without the bug`,
   ]
 }
