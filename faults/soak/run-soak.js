@@ -145,6 +145,7 @@ class Soak {
     const slowest = latest
       .map(({ pid, slowest: { from, ms } }) => ({ ms, from, to: pid }))
       .toSorted((a, b) => b.ms - a.ms)[0]
+    const route = slowest?.ms ? `${slowest.ms} ms (${slowest.from} to ${slowest.to})` : '-'
     const { delivered, wrong } = this.#audit
     const perSecond = Math.round((delivered - this.#before) / (PROGRESS_MS / 1_000))
     this.#before = delivered
@@ -154,7 +155,7 @@ class Soak {
         `${Math.round(this.#now() / 1_000)} s`.padStart(6),
         `${perSecond.toLocaleString('en-US')}/s`.padStart(9),
         `loop ${lag ?? '-'}`.padEnd(20),
-        `slowest ${slowest?.ms} ms (${slowest?.from} to ${slowest?.to})`.padEnd(28),
+        `slowest ${route}`.padEnd(28),
         `${rss} MiB`.padStart(7),
         `wrong ${wrong}`,
         active.join(', '),
