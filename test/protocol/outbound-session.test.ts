@@ -177,7 +177,7 @@ describe('an outbound session', () => {
     const entries = [0, 1, 2, 3, 4, 5, 6].map((id) => entryOf(id, 1, 9))
     for (const entry of entries) enqueue(session, entry)
     sendNext(session)
-    for (const id of [4, 1, 6]) cancel(session, entries[id])
+    for (const id of [4, 1, 6]) cancel(session, entries[id]!)
     const left = failAll(session, 'closed').map(({ entry }) => entries.indexOf(entry))
     expect(left).toEqual([0, 2, 3, 5])
   })
