@@ -204,7 +204,7 @@ export class StateUpdater {
       // The disk may still have a tail that a new leader has replaced.
       this.#fetched = blocks
         .filter((one) => lastIndexOf(one) <= commitIndex && log.termAt(one.first) === one.term)
-        .reverse()
+        .toReversed()
       this.#continue()
     })
   }

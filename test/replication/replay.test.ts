@@ -15,12 +15,12 @@ it('reads a log of large records about once to replay it', async () => {
   await using node = await createNode(await localConfig('replay', 1), 1)
   const machine = {
     initial: () => ({ count: 0 }),
-    apply: (state: { count: number }, _: unknown) => ++state.count,
+    apply: (state: { count: number }, _command: unknown) => ++state.count,
   }
   const open = () =>
     openReplica(node, { group: 'g', members: [1], storage: fileStorage(folder.path), machine })
   const former = open()
-  const batch = Array<Uint8Array>(10).fill(new Uint8Array(50_000))
+  const batch = Array.from({ length: 10 }, () => new Uint8Array(50_000))
   for (let round = 0; round < 80; round++)
     await firstValueFrom(forkJoin(batch.map((one) => former.propose(one))))
   await former.close()
