@@ -1,7 +1,7 @@
 /** Channels in virtual time: isolation, faults, bad input, and peers without the feature. */
 import * as t from 'io-ts'
 import { interval, map, merge, tap } from 'rxjs'
-import { afterEach, describe, expect, it } from 'vitest'
+import { afterEach, describe, expect, it, vi } from 'vitest'
 import type { ClusterNode } from '../../src/index.ts'
 import {
   BROADCAST,
@@ -12,6 +12,7 @@ import {
   request,
   typed,
 } from '../../src/index.ts'
+import { servicesOf } from '../../src/ports/node-services.ts'
 import { renderRecording, parseRecording } from '../../src/recording/recording-text.ts'
 import { replayRecording, simulate } from '../../src/testing.ts'
 import { collect } from './collect.ts'
@@ -122,6 +123,26 @@ describe('a channel', () => {
     world.run(1_000)
     expect(got).toEqual(['upgraded'])
     expect(jobs.stats()).toMatchObject({ sent: 3, delivered: 1, dead: 2 })
+  })
+
+  it("of the library owns what it loses on an older peer's main link, without a warning", () => {
+    const warn = vi.fn()
+    Object.assign(world.environment, { warn })
+    const one = world.open(1, [1, 2])
+    const old = world.open(2, [1, 2], {}, withoutChannels(world.transport()))
+    old.pause()
+    const lose = () => {
+      one.addPeer(peerOf(2))
+      world.run(1_000)
+      servicesOf(one)?.channel('rx/raft').outbox.next({ pid: 2, msg: 'append' })
+      one.removePeer(2)
+    }
+    lose()
+    const dead = collect(one.deadLetters)
+    lose()
+    expect(dead).toMatchObject([{ reason: 'peer-removed', channel: 'rx/raft' }])
+    expect(one.stats().dead).toBe(2)
+    expect(warn).not.toHaveBeenCalled()
   })
 
   it('follows peers that are removed, added and moved', () => {

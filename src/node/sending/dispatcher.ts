@@ -42,7 +42,7 @@ import { SharedBuffers } from './shared-buffers.ts'
 import { isErrorReply, readEntryHeader, wholeBody } from '../../protocol/wire/entry.ts'
 import { connectOptionsOf } from '../transport-options.ts'
 import { reconcile } from '../reconcile.ts'
-import { GROUP_CHANNELS, isLibraryChannel } from '../../model/channel.ts'
+import { GROUP_CHANNELS, channelField, isLibraryChannel } from '../../model/channel.ts'
 import { replaceInvalidReply, replaceOversizedReply } from './unsent-replies.ts'
 
 /** Envelopes with a smaller `ttlMs` expire by the exact time instead of the coarse clock. */
@@ -52,6 +52,8 @@ const EXACT_CLOCK_BELOW_MS = 10_000
 const OFFER_MS = 10_000
 /** Entries for occasional clients whose loss is no dead letter. */
 const OFFERED = new WeakSet<Entry>()
+/** The library's entries on the main link, with the channel that their dead letters name. */
+const REROUTED = new WeakMap<Entry, string | undefined>()
 
 /** The peers of a lazy node, of which only those in use have an outbox. */
 export interface IdlePeers {
@@ -446,7 +448,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     const counters = this.#counters.of(pid)
     counters.sent--
     counters.dead--
-    main.#expectsExpiry ||= this.#expectsExpiry
+    REROUTED.set(dead.entry, this.#shared.channel)
     // The peer's application sees the entry, and what it answers must not reach this inbox.
     this.#replyConsumers.ended.add(readEntryHeader(dead.entry).msgId)
     return main.#enqueue(outbox, dead.entry)
@@ -514,10 +516,11 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     if (this.onSettled !== undefined) return this.onSettled(pid, true)
     if (OFFERED.has(entry) || (this.#isOfLibrary && this.#isOccasional(pid))) return
     // Decoding is costly.
-    const isExpected = this.#isOfLibrary || (reason === 'expired' && this.#expectsExpiry)
+    const isOfLibrary = this.#isOfLibrary || REROUTED.has(entry)
+    const isExpected = isOfLibrary || (reason === 'expired' && this.#expectsExpiry)
     if (!this.#deadLetters.count(dead, isExpected || entry.waiter !== undefined)) return
     const envelope = this.#encoder.decode(pid, entry)
-    const deadLetter = { envelope, reason, outcome }
+    const deadLetter = { envelope, reason, outcome, ...channelField(REROUTED.get(entry)) }
     this.#deadLetters.next(detail === undefined ? deadLetter : { ...deadLetter, detail })
   }
 
