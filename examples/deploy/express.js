@@ -10,6 +10,8 @@ const UNREAD_BYTES_MAX = 1_000_000
 const HTTP_DRAIN_MS = 3_000
 
 const node = await openNode()
+// Discards events until a client listens: they would otherwise back up at their senders.
+node.inbox.subscribe()
 const app = express()
 const draining = new Subject()
 let isDraining = false

@@ -22,6 +22,8 @@ const UNREAD_BYTES_MAX = 1_000_000
 const HTTP_DRAIN_MS = 3_000
 
 const node = await openNode()
+// Discards events until a client listens: they would otherwise back up at their senders.
+node.inbox.subscribe()
 // Where its output fails, as on a full disk, `stream` ends the process; pino alone would block it.
 const app = Fastify({ logger: { level: 'warn', stream: process.stdout } })
 const draining = new Subject()

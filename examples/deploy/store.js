@@ -5,6 +5,8 @@ import { fileStorage, openStore } from 'rx-cluster/raft'
 import { httpHost, openNode } from './open-node.js'
 
 const node = await openNode()
+// Discards the broadcasts of the store's clients, which would otherwise back up at their senders.
+node.inbox.subscribe()
 logTo(node, { info: console.info, warn: console.warn, error: console.error })
 
 // Used only with an empty folder, to found the group or to find it. Afterwards the log decides.

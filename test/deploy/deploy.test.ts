@@ -1,8 +1,9 @@
 /** The deployment files of `examples/deploy/`: their commands run as they stand, on loopback. */
 import { type Ended, Instance, USER } from './instance.ts'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { chmod, chown, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
+import { chmod, chown, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { Agent, type IncomingMessage, get, request } from 'node:http'
+import { BROADCAST, createNode } from '../../src/index.ts'
 import { DEFAULT_LIMITS } from '../../src/model/limits.ts'
 import { NameServer } from './name-server.ts'
 import { command } from '../cli/command.ts'
@@ -241,6 +242,26 @@ it('is not ready before discovery answers, and closes despite an unused connecti
       unused.destroy()
     }),
   )
+})
+
+it('takes more broadcasts than its inbox buffers, though no client has listened yet', async () => {
+  const hostOf = (pid: number): string => `${network}.${170 + pid}`
+  const peers = [1, 2, 3, 4].map((pid) => ({ pid, endpoint: `tcp://${hostOf(pid)}:7000` }))
+  const config = join(folder, 'cluster.json')
+  await writeFile(config, JSON.stringify({ peers, bufSize: 10 }))
+  const STORE_DIR = join(folder, 'replica')
+  await mkdir(STORE_DIR)
+  await chmod(STORE_DIR, 0o777)
+  await Promise.all(
+    ['express.js', 'fastify.js', 'store.js'].map((file, index) => {
+      const variables = { CLUSTER_CONFIG: config, CLUSTER_PID: `${index + 1}`, STORE_DIR }
+      return start(['node', file], hostOf(index + 1), variables).ready('/livez')
+    }),
+  )
+  const sender = await createNode({ peers }, 4)
+  for (let msg = 0; msg < 100; msg++) sender.outbox.next({ pid: BROADCAST, msg })
+  await sender.close()
+  expect(sender.stats()).toMatchObject({ delivered: 300, dead: 0 })
 })
 
 it('starts in a pod with an IPv6 address', async ({ skip }) => {
