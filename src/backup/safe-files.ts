@@ -3,9 +3,10 @@ import { type FileHandle, mkdtemp, open, realpath, rename, rm, stat } from 'node
 import { createReadStream, createWriteStream } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { ClusterError } from '../model/cluster-error.ts'
+import type { Writable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { randomUUID } from 'node:crypto'
-import { tmpdir } from 'node:os'
+import { constants, tmpdir } from 'node:os'
 
 const REASONS: Readonly<Record<string, string>> = {
   ENOENT: 'no such file or directory',
@@ -15,6 +16,15 @@ const REASONS: Readonly<Record<string, string>> = {
   EACCES: 'permission denied',
   EISDIR: 'it is a directory',
   ENOTDIR: 'not a directory',
+  EPIPE: 'the reader has closed the pipe',
+}
+/** These are not opened by name: that fails for a socket, and for the pipe of another user. */
+const STANDARD_INPUT = new Set(['-', '/dev/stdin', '/dev/fd/0'])
+const STANDARD_OUTPUT = new Set(['-', '/dev/stdout', '/dev/fd/1'])
+
+/** Returns whether a file of this name is written to the standard output. */
+export function isStandardOutput(path: string): boolean {
+  return STANDARD_OUTPUT.has(path)
 }
 
 /** Writes a private file beside `path`, syncs it and renames it. A pipe gets the finished file. */
@@ -22,18 +32,21 @@ export async function writeAtomically<T>(
   path: string,
   write: (file: FileHandle) => Promise<T>,
 ): Promise<T> {
+  const send = (destination: () => Writable): Promise<T> =>
+    withScratchFile(async (scratch) => {
+      const result = await replace(scratch, write)
+      await pipeline(createReadStream(scratch), destination())
+      return result
+    })
   try {
+    if (isStandardOutput(path)) return await send(() => process.stdout)
     // If the path is unusable, writing reports why.
     const found = await stat(path).catch(() => undefined)
     if (found === undefined) return await replace(path, write)
     if (found.isFile()) return await replace(await realpath(path), write)
     if (found.isDirectory())
       throw new ClusterError('STORAGE_FAILED', `cannot write ${path}: ${REASONS['EISDIR']}`)
-    return await withScratchFile(async (scratch) => {
-      const result = await replace(scratch, write)
-      await pipeline(createReadStream(scratch), createWriteStream(path))
-      return result
-    })
+    return await send(() => createWriteStream(path))
   } catch (error) {
     throw fileError(`cannot write ${path}`, error)
   }
@@ -49,9 +62,11 @@ export async function withInput<T>(
     return read(file).finally(() => file.close())
   }
   try {
-    if ((await stat(path)).isFile()) return await use(path)
+    const isStandard = STANDARD_INPUT.has(path)
+    if (!isStandard && (await stat(path)).isFile()) return await use(path)
     return await withScratchFile(async (scratch) => {
-      await pipeline(createReadStream(path), createWriteStream(scratch))
+      const source = isStandard ? process.stdin : createReadStream(path)
+      await pipeline(source, createWriteStream(scratch))
       return use(scratch)
     })
   } catch (error) {
@@ -79,11 +94,11 @@ export async function syncFolder(path: string): Promise<void> {
 
 /** Turns the error of a system call into `STORAGE_FAILED`, and returns any other as it is. */
 export function fileError(what: string, error: unknown): unknown {
-  const { syscall, code = '', message } = (error ?? {}) as NodeJS.ErrnoException
+  const { syscall, errno, code = '', message } = (error ?? {}) as NodeJS.ErrnoException
   if (syscall === undefined) return error
-  return new ClusterError('STORAGE_FAILED', `${what}: ${REASONS[code] ?? message}`, {
-    cause: error,
-  })
+  // Node.js 20 has no name for this error.
+  const reason = REASONS[errno === -constants.errno.EDQUOT ? 'EDQUOT' : code] ?? message
+  return new ClusterError('STORAGE_FAILED', `${what}: ${reason}`, { cause: error })
 }
 
 async function replace<T>(path: string, write: (file: FileHandle) => Promise<T>): Promise<T> {

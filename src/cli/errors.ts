@@ -49,7 +49,9 @@ export function describeError(error: unknown): string {
   if (!(error instanceof ClusterError)) {
     return error instanceof Error ? (error.stack ?? error.message) : String(error)
   }
-  if (error.issues.length === 0) return `${error.code}: ${error.message}`
+  // The message of an invalid argument has its issues in its first line already.
+  if (error.issues.length === 0 || error.code === 'INVALID_ARGUMENT')
+    return `${error.code}: ${error.message}`
   const [summary = error.message] = error.message.split('\n')
   return [`${error.code}: ${summary}`, ...error.issues.map((issue) => `  ${issue}`)].join('\n')
 }

@@ -54,11 +54,11 @@ export function storeCommand(): Command {
       .argument('[pid]', 'the new leader (default: one of them)', integerParser(0, PID_MAX))
       .action(transfer),
     sub('backup', 'save all keys to a file')
-      .argument('<file>')
+      .argument('<file>', 'a path, or - for the standard output')
       .option('--local', 'read any replica: needs no majority, but may miss the latest writes')
       .action(backup),
     sub('restore', 'write the keys of a backup into an empty store')
-      .argument('<file>')
+      .argument('<file>', 'a path, or - for the standard input')
       .option('--overwrite', 'write into a store that has keys')
       .action(restore),
   ]

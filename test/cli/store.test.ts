@@ -7,8 +7,10 @@ import { filter, firstValueFrom, share } from 'rxjs'
 import type { ReplicatedStore } from '../../src/raft.ts'
 import { join } from 'node:path'
 import { localConfig } from '../../examples/local-config.ts'
+import { once } from 'node:events'
 import { readFile } from 'node:fs/promises'
 import { spawnSync } from 'node:child_process'
+import { text } from 'node:stream/consumers'
 
 const MEMBERS = [1, 2, 3]
 const AS = ['--as', '4']
@@ -61,7 +63,7 @@ describe('rx-cluster store', { timeout: 60_000 }, () => {
     const [first] = stores as [ReplicatedStore]
     // Until the watcher is there, it misses changes.
     const writing = setInterval(() => first.put('w', Date.now()).subscribe(), 100)
-    const line = await watching.line((text) => text.includes('"key":"w"'))
+    const line = await watching.line((one) => one.includes('"key":"w"'))
     clearInterval(writing)
     expect(JSON.parse(line)).toMatchObject({ type: 'put', key: 'w' })
     watching.child.kill('SIGINT')
@@ -99,6 +101,45 @@ describe('rx-cluster store', { timeout: 60_000 }, () => {
     const [first] = stores as [ReplicatedStore]
     const entry = await firstValueFrom(first.get('date'))
     expect(entry?.value).toEqual(new Date('2026-01-01'))
+  })
+
+  it.each([
+    ['-', '-'],
+    ['/dev/stdout', '/dev/stdin'],
+    ['/dev/fd/1', '/dev/fd/0'],
+  ])('sends nothing but the backup to %s, and restores it from %s', async (output, input) => {
+    await firstValueFrom(stores[0]!.put('piped', output))
+    const saved = await store('backup', output)
+    expect(saved).toMatchObject({ code: 0, err: expect.stringContaining(' saved') })
+    await firstValueFrom(stores[0]!.delete('piped'))
+    const restoring = new RunningCommand('store', 'restore', config, input, '--overwrite', ...AS)
+    restoring.child.stdin.end(saved.out)
+    expect(await restoring.ended).toMatchObject({ code: 0 })
+    expect((await firstValueFrom(stores[0]!.get('piped')))?.value).toBe(output)
+  })
+
+  it('fails a backup whose reader has left', async () => {
+    const saving = new RunningCommand('store', 'backup', config, '-', ...AS)
+    const err = text(saving.child.stderr)
+    saving.child.stdout.destroy()
+    expect(await once(saving.child, 'exit')).toEqual([1, null])
+    expect(await err).toContain('the reader has closed the pipe')
+  })
+
+  it('recovers a folder to the standard output, and states a bad target once', async () => {
+    const folder = join(files.path, 'alone')
+    const alone = openStore(nodes[0]!, {
+      group: 'alone',
+      members: [1],
+      storage: fileStorage(folder),
+    })
+    await firstValueFrom(alone.put('a', 1))
+    await alone.close()
+    const { out, err } = await command('store', 'recover', folder, '--backup', '-')
+    expect(out.split('\n').slice(1)).toEqual(['{"key":"a","value":1}'])
+    expect(err).toContain('Every entry')
+    const inside = await commandHere('store', 'recover', folder, '--to', join(folder, 'new'))
+    expect(inside.err.match(/expected a path outside/g)).toHaveLength(1)
   })
 
   it('saves 6,000 keys', async () => {

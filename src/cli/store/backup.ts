@@ -4,6 +4,7 @@ import type { BackupOptions } from '../../backup/store-link.ts'
 import { backupStore } from '../../backup/backup-store.ts'
 import { constants } from 'node:os'
 import { formatCount } from '../numbers.ts'
+import { isStandardOutput } from '../../backup/safe-files.ts'
 import { jsonLine } from '../../base/escape-text.ts'
 import { restoreStore } from '../../backup/restore-store.ts'
 import { withProgress } from './progress-bar.ts'
@@ -16,6 +17,7 @@ export function backup(
   file: string,
   options: StoreOptions & { readonly local?: boolean },
 ): Promise<void> {
+  const print = printerBeside(file)
   return useStore(config, options, async ({ store }) => {
     const read = options.local === true ? 'local' : undefined
     const saved = await supervise(options, (shared) =>
@@ -23,7 +25,6 @@ export function backup(
     )
     if (saved === undefined) return
     const text = `${formatCount(saved.keys, 'key')} saved, of revision ${saved.revision}`
-    const print = file === '/dev/stdout' ? console.error : console.log
     print(options.json === true ? jsonLine(saved) : text)
   })
 }
@@ -42,6 +43,14 @@ export function restore(
     if (done === undefined) return
     console.log(json === true ? jsonLine(done) : `${formatCount(done.keys, 'key')} restored`)
   })
+}
+
+/** Returns the function that prints a command's report, which must stay out of the backup. */
+export function printerBeside(backup: string): (text: string) => void {
+  if (!isStandardOutput(backup)) return console.log
+  // Elsewhere a reader that leaves early ends the program with success. Here it loses the backup.
+  process.stdout.removeAllListeners('error')
+  return console.error
 }
 
 /** Shows progress, and lets the work clean up after ^C; returns undefined then. */

@@ -7,6 +7,7 @@ import { escapeText, jsonLine } from '../../base/escape-text.ts'
 import { EXIT } from '../exit-codes.ts'
 import { UsageError } from '../errors.ts'
 import { integerParser } from '../numbers.ts'
+import { printerBeside } from './backup.ts'
 
 type Row = readonly [name: string, value: string]
 type Output = { readonly json?: boolean }
@@ -62,8 +63,9 @@ async function recover(
   if (!('to' in options || 'backup' in options)) {
     throw new UsageError('pass --to <directory> for a new group, or --backup <file>')
   }
+  const print = 'backup' in options ? printerBeside(options.backup) : console.log
   const report = await recoverReplica(folder, options)
-  if (json === true) return console.log(jsonLine(report))
+  if (json === true) return print(jsonLine(report))
   const { machine, written, last } = report
   const restore = machine === 'store' ? '`store restore`' : 'restoreReplica'
   const lines = [
@@ -74,7 +76,7 @@ async function recover(
       ? 'Next: start each member on its new folder. Never start a former folder again.'
       : `Next: load the backup into a new group with ${restore}.`,
   ]
-  console.log(lines.join('\n'))
+  print(lines.join('\n'))
 }
 
 function rowsOf(report: FolderReport): readonly Row[] {
