@@ -46,8 +46,8 @@ const instrumented = new WeakSet<object>()
  * ```
  *
  * A `request`, the handler that replies to it, and what this handler sends on are one trace, also
- * across processes. The context travels in the headers of the envelope, and only while a span is
- * recording. It needs a context manager and a propagator: an SDK registers both.
+ * across processes. The context travels in the headers of the envelope, whether it is sampled or
+ * not. It needs a context manager and a propagator: an SDK registers both.
  *
  * Metrics are read at each collection, and cost nothing in between. An error of OpenTelemetry never
  * reaches the node: the process warns once.

@@ -8,7 +8,7 @@ import type { ReplicatedStore } from '../../src/raft.ts'
 import { join } from 'node:path'
 import { localConfig } from '../../examples/local-config.ts'
 import { once } from 'node:events'
-import { readFile } from 'node:fs/promises'
+import { readFile, writeFile } from 'node:fs/promises'
 import { spawnSync } from 'node:child_process'
 import { text } from 'node:stream/consumers'
 
@@ -140,6 +140,24 @@ describe('rx-cluster store', { timeout: 60_000 }, () => {
     expect(err).toContain('Every entry')
     const inside = await commandHere('store', 'recover', folder, '--to', join(folder, 'new'))
     expect(inside.err.match(/expected a path outside/g)).toHaveLength(1)
+  })
+
+  it('names the config when the members do not know the node to add', async () => {
+    const { peers, ...rest } = JSON.parse(await readFile(config, 'utf8')) as { peers: object[] }
+    const [added] = (await localConfig('added', 1)).peers
+    const extended = join(files.path, 'extended.json')
+    await writeFile(extended, JSON.stringify({ ...rest, peers: [...peers, { ...added, pid: 5 }] }))
+    const node = await createNode(extended, 5)
+    try {
+      const storage = fileStorage(join(files.path, '5'))
+      openStore(node, { group: 'store', members: [...MEMBERS, 5], storage })
+      expect(await commandHere('store', 'member', 'add', extended, '5', ...AS)).toMatchObject({
+        code: 1,
+        err: expect.stringMatching(/^CHANGE_FAILED: .*\n.*has loaded the config/m),
+      })
+    } finally {
+      await node.close()
+    }
   })
 
   it('saves 6,000 keys', async () => {

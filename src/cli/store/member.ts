@@ -1,4 +1,5 @@
 /** `rx-cluster store member`: adds, removes or replaces one member of a group. */
+import { ClusterError, isClusterError } from '../../model/cluster-error.ts'
 import { type MemberAction, objectionTo, workingOf } from './diagnosis.ts'
 import { PID_MAX, type Pid } from '../../model/pid.ts'
 import { type StoreOptions, useNode, withStoreOptions } from './connection.ts'
@@ -65,7 +66,15 @@ async function changeMember(
       throw new CommandError(`the connection to node ${contact} was lost: ${advice}`)
     }),
   )
-  const voters = await firstValueFrom(merge(askChange(node, contact, group, change), notice, lost))
+  const changed = merge(askChange(node, contact, group, change), notice, lost)
+  const voters = await firstValueFrom(changed).catch((error: unknown) => {
+    if (!isClusterError(error, 'REMOTE_ERROR')) throw error
+    const { code, message } = error.cause as ClusterError
+    // The replica has answered this command, so it is the members that do not reach it.
+    const isUnreached = action === 'add' && code === 'CHANGE_FAILED'
+    const advice = `Node ${pid} runs: check that every member has loaded the config that lists it.`
+    throw new ClusterError(code, isUnreached ? `${message}\n${advice}` : message)
+  })
   if (options.json === true) console.log(jsonLine({ group, voters }))
   else console.log(`the voters of ${jsonLine(group)} are now ${voters.join(', ')}`)
 }
