@@ -145,6 +145,29 @@ describe('a channel', () => {
     expect(warn).not.toHaveBeenCalled()
   })
 
+  it('warns once if it holds back senders because nothing has subscribed, as the inbox does', () => {
+    const warn = vi.fn()
+    Object.assign(world.environment, { warn })
+    const [one, two] = [world.open(1, [1, 2]), world.open(2, [1, 2], { bufSize: 10 })]
+    two.channel('jobs')
+    const send = (count: number) => {
+      for (const { outbox } of [one, one.channel('jobs')])
+        for (let msg = 0; msg < count; msg++) outbox.next({ pid: 2, msg })
+      world.run(1_000)
+    }
+    send(9)
+    expect(warn).not.toHaveBeenCalled()
+    send(50)
+    send(50)
+    expect(warn.mock.calls.flat().toSorted()).toEqual([
+      expect.stringContaining('node 2 holds back its senders, because its channel "jobs" is full'),
+      expect.stringContaining('node 2 holds back its senders, because its inbox is full'),
+    ])
+    const got = messages(two)
+    world.run(1_000)
+    expect(got).toHaveLength(109)
+  })
+
   it('follows peers that are removed, added and moved', () => {
     const [one, two] = pair()
     const jobs = one.channel('jobs')

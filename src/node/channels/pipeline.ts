@@ -112,6 +112,7 @@ export class Pipeline {
       // A flood of the application must not use up the rate that heartbeats need.
       rates: isLibraryChannel(name) ? undefined : shared.rates,
       divert,
+      onFull: () => environment.warn?.(unreadInbox(config.pid, name)),
     })
     this.tapPoints = [this.dispatcher, this.inbox].map((part) => tapPointOf(part, name))
   }
@@ -186,4 +187,10 @@ function probeOf(channel: string, probe: Probe): Probe {
 function unseenDeadLetter(pid: Pid, reason: DeadReason): string {
   const advice = 'subscribe to its deadLetters, or write logTo(node, console)'
   return `node ${pid} has a dead letter (${reason}) that nothing receives: ${advice}`
+}
+
+function unreadInbox(pid: Pid, channel: string | undefined): string {
+  const inbox = channel === undefined ? 'its inbox' : `its channel ${JSON.stringify(channel)}`
+  const advice = 'subscribe to it, if only to discard them'
+  return `node ${pid} holds back its senders, because ${inbox} is full of unread envelopes: ${advice}`
 }

@@ -46,6 +46,8 @@ export interface InboxParts {
   readonly lastServed?: LastServed
   /** Takes the envelopes that belong to the library, and returns true for them. */
   readonly divert?: ((envelope: Envelope) => boolean) | undefined
+  /** Called once, if the buffer for the first subscriber fills up. */
+  readonly onFull?: () => void
 }
 
 /**
@@ -90,6 +92,7 @@ export class Inbox implements BatchConsumer {
   #pauses = 0
   #reportedPause = false
   #unobservedReported = false
+  #onFull: (() => void) | undefined
 
   constructor({
     environment,
@@ -103,6 +106,7 @@ export class Inbox implements BatchConsumer {
     rates,
     lastServed,
     divert,
+    onFull,
   }: InboxParts) {
     this.#environment = environment
     this.#receiver = receiver
@@ -114,6 +118,7 @@ export class Inbox implements BatchConsumer {
     this.probe = probe
     this.#rates = new SenderRates(limits, rates)
     this.#divert = divert
+    this.#onFull = onFull
     this.#buffered = new EarlyEnvelopes(limits)
     this.#pending = new FairQueue(environment, () => receiver.takePending(), lastServed)
     this.envelopes = new Observable((subscriber) => this.#subscribe(subscriber))
@@ -245,6 +250,9 @@ export class Inbox implements BatchConsumer {
     if (paused === this.#reportedPause) return
     this.#reportedPause = paused
     this.#receiver.setPaused(paused)
+    if (!this.#buffered.isFull || this.#subject.observed) return
+    this.#onFull?.()
+    this.#onFull = undefined
   }
 
   /**
