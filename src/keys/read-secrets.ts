@@ -99,7 +99,7 @@ export async function readKeyFile(
     file = await open(path, constants.O_RDONLY | (constants.O_NONBLOCK ?? 0))
     // The mode is that of the file which is read, even if the path changes meanwhile.
     const stats = await file.stat()
-    if (!stats.isFile()) throw unreadable(path, 'it is not a regular file')
+    if (!stats.isFile()) throw unreadable(path, 'it is not a regular file', isPublic)
     if (process.platform !== 'win32' && !isPublic) checkMode(path, stats.mode)
     const buffer = new Uint8Array(Math.min(bytesMax, Math.max(FILE_BYTES_MAX, stats.size)))
     const { bytesRead } = await file.read(buffer, 0, buffer.length, 0)
@@ -114,7 +114,7 @@ export async function readKeyFile(
     throw new ClusterError(invalid, `the file ${nameOf(path)} has no secret: ${reason}`)
   } catch (error) {
     if (error instanceof ClusterError) throw error
-    throw unreadable(path, error)
+    throw unreadable(path, error, isPublic)
   } finally {
     await file?.close()
   }
@@ -132,13 +132,13 @@ function checkMode(path: string | URL, mode: number): void {
 }
 
 /** The error of the file system repeats the path, which may be a secret by mistake. */
-function unreadable(path: string | URL, problem: unknown): ClusterError {
+function unreadable(path: string | URL, problem: unknown, isPublic: boolean): ClusterError {
   const isHidden = looksSecret(String(path))
   const reason = isHidden ? hiddenReasonOf(problem) : reasonOf(problem)
   const advice = isHidden
     ? 'pass the path of a file, not the secret itself'
     : 'check its path, and that the user of this process may read it (in Kubernetes, set fsGroup)'
-  const kind = String(path).endsWith('.crt') ? 'certificate' : 'key'
+  const kind = isPublic ? 'certificate' : 'key'
   const message = `cannot read the ${kind} file ${nameOf(path)}: ${reason}: ${advice}`
   const details = problem instanceof Error && !isHidden ? { cause: problem } : {}
   return new ClusterError('KEY_FILE_UNREADABLE', message, details)

@@ -53,6 +53,7 @@ describe('a node does not start', async () => {
     ['CERTIFICATE_INVALID', 'no certificate', { tls: { ...tls, certFile: tls.keyFile } }],
     ['KEY_MISMATCH', 'does not match', { tls: { ...tls, keyFile: expired.keyFile } }],
     ['KEY_FILE_UNREADABLE', 'ENOENT', { tls: { ...tls, caFile: 'missing.crt' } }],
+    ['KEY_FILE_UNREADABLE', 'certificate file', { tls: { ...tls, certFile: 'missing.pem' } }],
     ['KEYS_MISSING', 'tls.certFile', {}],
     ['KEYS_CONFLICT', 'ZeroMQ key', { tls, clusterSecret: generateClusterSecret() }],
     ['KEYS_CONFLICT', '"memory" does not prove', { transport: memory }],
@@ -135,13 +136,16 @@ describe('identity', () => {
   })
 })
 
-it.each([undefined, () => 'add' as const])('disconnects a removed peer, with admit %s', async (admit) => {
-  const [one, two] = [await open(1, { tls, admit }), await open(2)]
-  await connect(one, two)
-  one.removePeer(2)
-  await reasonOf(two, 1).toContain('refused this node')
-  await connect(one, two)
-})
+it.each([undefined, () => 'add' as const])(
+  'disconnects a removed peer, with admit %s',
+  async (admit) => {
+    const [one, two] = [await open(1, { tls, admit }), await open(2)]
+    await connect(one, two)
+    one.removePeer(2)
+    await reasonOf(two, 1).toContain('refused this node')
+    await connect(one, two)
+  },
+)
 
 it('replaces certificates and their CA without losing an envelope', async () => {
   const files = {
