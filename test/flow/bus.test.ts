@@ -131,6 +131,19 @@ it('connects a caller only to the provider that it chooses, and passes a dead on
     expect(sessions(world)).toEqual([])
   }))
 
+it('spreads the first calls of many callers over the providers', () => {
+  withBus()
+  cluster(
+    (on, world) => {
+      for (const pid of [1, 2, 3]) on(pid, offer)
+      const calls = world.pids.slice(3).map((pid) => on(pid, ask, 0))
+      world.run(500)
+      expect(new Set(calls.map(({ values }) => values[0]?.pid))).toEqual(new Set([1, 2, 3]))
+    },
+    { peers: 24, limits: { connect: 'lazy' } },
+  )
+})
+
 it('loses no call that meets the end of a session, even without a grace period', () =>
   onBus((on, world) => {
     on(2, (node) => rx.serve(node, Numbers, () => [1]))

@@ -13,13 +13,14 @@ export class Offer {
   pending = 0
   /** Whether it has just refused a call: other callers fill it, or it is draining. */
   isRefusing = false
-  /** When it was chosen last, as a count of choices. */
-  turn = 0
+  /** When it was chosen last, as a count of choices. Zero or less before the first. */
+  turn: number
   readonly #failedAtMs = new RingQueue<number>()
 
-  constructor(owner: RecordOwner, concurrency: number) {
+  constructor(owner: RecordOwner, concurrency: number, turn: number) {
     this.owner = owner
     this.concurrency = concurrency
+    this.turn = turn
   }
 
   failed(nowMs: number): void {

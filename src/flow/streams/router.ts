@@ -124,7 +124,9 @@ export class Router implements RecordIndex {
 
   added({ name, owner, key }: DirectoryRecord): void {
     const offers = this.#offers.get(name) ?? new Map<Pid, Offer>()
-    this.#offers.set(name, offers.set(owner.pid, new Offer(owner, Number(key))))
+    // On a bus all callers learn of the offers in one order, and would all begin with the first.
+    const turn = this.#mesh.bus === undefined ? 0 : -this.#mesh.environment.random()
+    this.#offers.set(name, offers.set(owner.pid, new Offer(owner, Number(key), turn)))
     this.#mesh.peers.get(owner.pid)?.probe()
     this.retryAll()
   }
