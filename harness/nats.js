@@ -58,7 +58,9 @@ export async function startNats(settings = '', { cwd, env } = {}) {
     get pid() {
       return child.pid
     },
-    start: () => {
+    /** @param {string} [changed] new settings */
+    start: (changed) => {
+      if (changed !== undefined) writeFileSync(file, changed)
       const args = ['-c', file, '-a', '127.0.0.1', '-p', `${port}`]
       child = spawn('nats-server', args, {
         cwd,
@@ -85,8 +87,7 @@ export async function startNats(settings = '', { cwd, env } = {}) {
     },
   }
   process.once('exit', server.close)
-  writeFileSync(file, settings)
-  await server.start()
+  await server.start(settings)
   return server
 }
 

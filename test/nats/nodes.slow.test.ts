@@ -1,4 +1,7 @@
 /** Nodes on real NATS servers. */
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import { once } from 'node:events'
+import { type Socket, createServer } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import * as t from 'io-ts'
 import { Subject, firstValueFrom, of, toArray } from 'rxjs'
@@ -8,6 +11,8 @@ import { seeds } from 'rx-cluster/discovery'
 import { generateClusterSecret } from '../../src/keys/cluster-secret.ts'
 import { natsTransport } from '../../src/nats.ts'
 import { systemEnvironment } from '../../src/ports/system.ts'
+import { leaseNats } from '../../src/transports/nats/shared-connections.ts'
+import { testAuthority } from '../transports/certificates.ts'
 import {
   authorization,
   client,
@@ -22,6 +27,7 @@ import {
   withNats,
 } from './servers.ts'
 
+const ca = await testAuthority([1])
 const Count = rx.defineStream({ name: 'count', request: t.number, value: t.number })
 const Double = rx.defineRequest({ name: 'double', request: t.number, reply: t.number })
 const Online = rx.definePresence({ name: 'online', value: t.string })
@@ -154,6 +160,34 @@ withNats('nodes on NATS', () => {
     await expect(open(configOf(nats.url), 2)).rejects.toMatchObject(
       failure('TRANSPORT_UNAVAILABLE', reason),
     )
+  })
+
+  it('name the cause of a failed reconnection', async () => {
+    const nats = await server()
+    const warn = vi.fn()
+    const one = await open(configOf(nats.url), 1, { environment: { ...systemEnvironment, warn } })
+    const { certFile, keyFile } = ca.filesOf(1)
+    await nats.kill()
+    await nats.start(`tls { cert_file: "${certFile}", key_file: "${keyFile}" }`)
+    const reason = expect.stringMatching(/no connection to the NATS server .*certificate/)
+    await eventually(() => expect(one.links.value.get(2)?.reason).toEqual(reason))
+    expect(warn).toHaveBeenCalledWith(reason)
+  })
+
+  it('leave no socket open when they close during an attempt to reconnect', async () => {
+    const nats = await server()
+    const { release } = await leaseNats({ servers: [nats.url] }, () => undefined)
+    await nats.kill()
+    const mute = createServer((socket) => socket.on('error', () => undefined).unref())
+    onTestFinished(() => void mute.close())
+    await once(mute.listen(Number(new URL(nats.url).port), '127.0.0.1'), 'listening')
+    const socket = await new Promise<Socket>((resolve) => {
+      const note = (message: unknown) => resolve((message as { socket: Socket }).socket)
+      subscribe('net.client.socket', note)
+      onTestFinished(() => void unsubscribe('net.client.socket', note))
+    })
+    release()
+    await eventually(() => expect(socket.destroyed).toBe(true))
   })
 
   it('send nothing while 1,000 of them are idle, and wake again', async () => {

@@ -146,6 +146,14 @@ export class Broker {
     })
   }
 
+  /** Takes the cause of a failed attempt to reconnect. */
+  explainOutage(server: string, error: unknown): void {
+    const cause = toSystemError(error).message.trim()
+    this.outage = `no connection to the NATS server ${server} (${cause})`
+    // A server that is merely gone, or that has answered, was reported already.
+    if (cause !== 'connection refused' && cause !== this.#serverError) this.warn(this.outage)
+  }
+
   /** Warns once of each text, until the next reconnection. */
   warn(message: string): void {
     if (this.#warned.has(message)) return

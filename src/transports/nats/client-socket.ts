@@ -3,12 +3,14 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { channel } from 'node:diagnostics_channel'
 import type { Socket } from 'node:net'
 import type { NatsConnection } from '@nats-io/transport-node'
+import { systemError } from '../net/system-error.ts'
 
 const NEW_SOCKETS = channel('net.client.socket')
 
 interface Internals {
   readonly protocol?: {
     readonly transport?: { readonly socket?: Partial<Socket>; isEncrypted?(): boolean }
+    dial?(server: unknown): Promise<void>
   }
 }
 
@@ -22,6 +24,34 @@ export function isEncrypted(connection: NatsConnection): boolean {
 export function destroySocket(connection: NatsConnection): void {
   const { protocol } = connection as Internals
   protocol?.transport?.socket?.destroy?.()
+}
+
+/**
+ * The client does not say why an attempt to reconnect has failed. If it is closed during one, it
+ * cancels the timeout but keeps the socket, and with it the process. This makes up for both.
+ */
+export function superviseReconnects(
+  connection: NatsConnection,
+  onFailed: (server: string, error: unknown) => void,
+): void {
+  const { protocol } = connection as Internals
+  const dial = protocol?.dial?.bind(protocol)
+  if (protocol === undefined || dial === undefined) return
+  let socket: Socket | undefined
+  const note = (message: unknown): void => void (socket = (message as { socket: Socket }).socket)
+  void connection.closed().then(() => socket?.destroy())
+  protocol.dial = async (server) => {
+    // It may have been closed while it resolved a name.
+    if (connection.isClosed()) throw systemError('ENOTCONN', 'closed')
+    NEW_SOCKETS.subscribe(note)
+    const attempt = dial(server)
+    NEW_SOCKETS.unsubscribe(note)
+    await attempt.catch((error: unknown) => {
+      socket?.destroy()
+      if (!connection.isClosed()) onFailed(String(server), error)
+      throw error
+    })
+  }
 }
 
 /**

@@ -65,8 +65,6 @@ export async function closeConnection(connection: Nats.NatsConnection): Promise<
   const timer = runtime.setTimeout(() => destroySocket(connection), CLOSE_MS)
   await connection.close()
   runtime.clearTimeout(timer)
-  // The client leaves the socket of an unfinished reconnection open.
-  destroySocket(connection)
 }
 
 async function loadClient(): Promise<typeof Nats> {

@@ -3,6 +3,7 @@ import type { NatsConnection } from '@nats-io/transport-node'
 import type { NatsAccess } from '../../model/nats.ts'
 import type { Transport } from '../../ports/transport.ts'
 import { Broker } from './broker.ts'
+import { superviseReconnects } from './client-socket.ts'
 import { closeConnection, openConnection } from './open-connection.ts'
 import { transportOver } from './nats-transport.ts'
 
@@ -20,10 +21,11 @@ export async function leaseNats(
 ): Promise<{ readonly transport: Transport; readonly release: () => void }> {
   const key = JSON.stringify(access)
   const shared = connections.get(key) ?? {
-    opened: openConnection(access, warn).then((connection) => ({
-      connection,
-      broker: new Broker(connection, warn),
-    })),
+    opened: openConnection(access, warn).then((connection) => {
+      const broker = new Broker(connection, warn)
+      superviseReconnects(connection, (server, error) => broker.explainOutage(server, error))
+      return { connection, broker }
+    }),
     users: 0,
   }
   connections.set(key, shared)
