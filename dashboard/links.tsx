@@ -5,7 +5,10 @@ import type { NodeView } from '../src/cli/dashboard/view.ts'
 import { type Cell, type LinkKind, hasFailed } from './model.ts'
 import { Panel } from './parts.tsx'
 
-const WIDTH_PX = 600
+const WIDTH_PX_MAX = 600
+const DIGIT_PX = 8
+/** Longer pids, such as those from IPv4 addresses, are turned so that columns stay narrow. */
+const UPRIGHT_DIGITS_MAX = 3
 const LABELLED_MAX = 20
 const CUTS_MAX = 100
 const LEGEND: readonly (readonly [LinkKind, string])[] = [
@@ -24,10 +27,11 @@ interface LinksProps {
 
 export function Links({ nodes, matrix }: LinksProps): VNode {
   const isDense = nodes.length > LABELLED_MAX
-  const size = Math.max(
-    3,
-    Math.min(nodes.length < 5 ? 42 : 32, Math.floor(WIDTH_PX / nodes.length)),
-  )
+  const digits = String(nodes.at(-1)?.pid ?? 0).length
+  // The panel's share of `.overview`, less the margins and the labels.
+  const roomPx = (innerWidth < 1_000 ? 1 : 0.55) * innerWidth - 120 - digits * DIGIT_PX
+  const fitPx = Math.floor(Math.min(roomPx, WIDTH_PX_MAX) / nodes.length)
+  const size = Math.max(3, Math.min(nodes.length < 5 ? 42 : 32, fitPx))
   const step = isDense ? 5 * Math.ceil(8 / size) : 1
   const label = ({ pid, state }: NodeView, index: number, scope: 'col' | 'row'): VNode => (
     <th scope={scope} aria-label={`Node ${pid}`} class={hasFailed(state) ? 'bad' : 'muted'}>
@@ -38,7 +42,10 @@ export function Links({ nodes, matrix }: LinksProps): VNode {
   cuts.sort((a, b) => Number(b.kind === 'one-way') - Number(a.kind === 'one-way'))
   return (
     <Panel title="Links" note="How each row sees each column">
-      <div class={isDense ? 'links dense' : 'links'}>
+      <div
+        class={`links ${isDense ? 'dense' : ''} ${digits > UPRIGHT_DIGITS_MAX ? 'turned' : ''}`}
+        style={{ '--label': `${digits * DIGIT_PX + 10}px` }}
+      >
         <table class="matrix" style={{ '--cell': `${size}px` }}>
           <tbody>
             <tr>

@@ -124,6 +124,32 @@ describe.skipIf(executablePath === '')('the dashboard', () => {
     expect(await (await fetch(`${url}test?node=4`)).text()).toContain('does not allow payloads')
   })
 
+  it.each([
+    { count: 20, firstPid: 167_772_161, width: 1_366 },
+    { count: 100, firstPid: 167_772_161, width: 1_366 },
+    { count: 100, firstPid: 1, width: 1_024 },
+  ])('fits $count nodes from pid $firstPid into $width px', async ({ count, firstPid, width }) => {
+    const services = [[`stream ${'billing.'.repeat(12)}`, 0]]
+    const status = { links: [], replicas: [], deadCounts: [], services }
+    const nodes = Array.from({ length: count }, (_, n) => ({ pid: firstPid + n, status }))
+    const view = { nodes, deadLetters: [], history: [], chosenHistory: [] }
+    const body = `event: cluster\ndata: ${JSON.stringify(view)}\n\n`
+    await using other = await browser.newPage({ viewport: { width, height: 900 } })
+    await other.route('**/events', (one) => one.fulfill({ contentType: 'text/event-stream', body }))
+    await other.goto(url)
+    const frame = (await other.locator('.links').boundingBox())!
+    for (const part of await other.locator('.matrix, .matrix span').all()) {
+      const box = (await part.boundingBox())!
+      expect(box.y).toBeGreaterThanOrEqual(frame.y)
+      expect(box.x).toBeGreaterThanOrEqual(frame.x)
+      expect(box.x + box.width).toBeLessThanOrEqual(frame.x + frame.width)
+    }
+    const lines = `const range = new Range()
+      range.selectNodeContents(document.querySelector('[aria-label^=Streams] td'))
+      range.getClientRects().length`
+    expect(await other.evaluate(lines)).toBe(1)
+  })
+
   it('exits with 4 if its port is taken', async () => {
     const second = await command('dashboard', file('c.json'), '--port', new URL(url).port)
     expect(second).toMatchObject({ code: 4, err: expect.stringContaining('another --port') })
