@@ -1,5 +1,5 @@
 /** A pool of buffers for large messages. */
-import { keepFreedMemory } from '../base/keep-freed-memory.ts'
+import { noteLargeBuffer } from '../base/large-buffers.ts'
 
 /** Sizes are rounded up to a multiple, so that a buffer fits the next message, too. */
 const SIZE_MULTIPLE_BYTES = 16 * 1024
@@ -18,6 +18,8 @@ export class BufferPool {
 
   /** Returns a pooled or new buffer of `bytes` to twice as many. Its content is undefined. */
   acquire(bytes: number, receiver: number): Buffer {
+    // The message that is copied into it becomes garbage, even if this buffer is reused.
+    noteLargeBuffer(bytes)
     const index = this.#buffers.findIndex(
       (buffer) =>
         buffer.length >= bytes &&
@@ -29,7 +31,6 @@ export class BufferPool {
       this.#pooledBytes -= buffer.length
       return buffer
     }
-    keepFreedMemory(bytes)
     const size = Math.ceil(bytes / SIZE_MULTIPLE_BYTES) * SIZE_MULTIPLE_BYTES
     const created = Buffer.allocUnsafeSlow(size)
     this.#receivers.set(created, receiver)

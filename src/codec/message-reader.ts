@@ -1,6 +1,6 @@
 /** Reads the bytes of one message, never beyond their end. */
 import { isUtf8 } from 'node:buffer'
-import { keepFreedMemory } from '../base/keep-freed-memory.ts'
+import { noteLargeBuffer } from '../base/large-buffers.ts'
 import { NotDecodableError, type SeparateBinaries } from '../ports/codec.ts'
 
 /** From this length on, a call into Node.js is faster than a loop: V8 does not flatten it. */
@@ -103,7 +103,7 @@ export class MessageReader {
     const { memory } = this
     if (this.lendsBinaries) return new Uint8Array(memory.buffer, memory.byteOffset + start, length)
     if (this.#owned && length * 2 >= memory.length) {
-      keepFreedMemory(length)
+      noteLargeBuffer(length)
       return new Uint8Array(memory.buffer, memory.byteOffset + start, length)
     }
     if (length <= HEAP_BYTES_MAX) return this.#copyFew(start, length)
@@ -127,7 +127,7 @@ export class MessageReader {
     if (part?.length !== length)
       throw new NotDecodableError('the part of a binary has another length')
     this.#advanceBinary()
-    keepFreedMemory(length)
+    noteLargeBuffer(length)
     return new Uint8Array(part.buffer, part.byteOffset, length)
   }
 

@@ -4,7 +4,7 @@ import { BINARIES_MAX } from '../../protocol/wire/separate-binaries.ts'
 import { SEPARATE_PART_BYTES } from '../../protocol/wire/entry.ts'
 import { describeValue } from '../../base/describe-value.ts'
 import { isDetached } from '../../base/is-detached.ts'
-import { keepFreedMemory } from '../../base/keep-freed-memory.ts'
+import { noteLargeBuffer } from '../../base/large-buffers.ts'
 
 /** Memory that cannot be handed over is not tried again: a failure may cost a copy of all of it. */
 const undetachable = new WeakSet<ArrayBufferLike>()
@@ -76,7 +76,7 @@ export class Transfer implements BinaryTaker {
       if (buffer.byteLength > 0) copied++
     }
     if (ranges.length === 0) return { binaries: undefined, copied }
-    keepFreedMemory(this.bytes)
+    noteLargeBuffer(this.bytes)
     const parts = ranges.map(({ buffer, byteOffset, length }) => {
       const memory = taken.get(buffer)
       return memory === undefined

@@ -1,5 +1,5 @@
 /** Splits a byte stream into frames. */
-import { keepFreedMemory } from '../../base/keep-freed-memory.ts'
+import { noteLargeBuffer } from '../../base/large-buffers.ts'
 import type { Frame } from '../../ports/transport.ts'
 import { FRAME_SLACK_BYTES, LARGE_PART_BYTES, partsMaxOf } from './connection-limits.ts'
 import { HEADER_BYTES, HEARTBEAT, MORE } from './framing.ts'
@@ -84,7 +84,7 @@ export class FrameParser {
   #grow(needed: number): void {
     let size = this.#length
     while (size > needed * GROWTH) size = Math.ceil(size / GROWTH)
-    keepFreedMemory(size)
+    noteLargeBuffer(size)
     const body = size < LARGE_PART_BYTES ? Buffer.allocUnsafe(size) : Buffer.allocUnsafeSlow(size)
     this.#body.copy(body, 0, 0, this.#filled)
     this.#body = body
