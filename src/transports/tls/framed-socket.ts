@@ -35,7 +35,7 @@ export class FramedSocket {
   readonly #ticker: NodeJS.Timeout
   #ticksSinceRead = 0
   #ticksSinceWrite = 0
-  /** A write is scheduled or in progress. */
+  /** A write is in progress. */
   #isWriting = false
   #isClosing = false
   #lingerTimer: TickTimer | undefined
@@ -65,14 +65,14 @@ export class FramedSocket {
     })
   }
 
-  /** The frames of one tick share a write. */
+  /** Writes at once, so that the peer can work in parallel. Frames that have to wait share a write. */
   send(frame: Frame): void {
     if (this.#isClosing) return
     if (this.#unsent.heldBytes > this.#limits.maxUnsentBytes) {
       return this.#handler.failed('does not read its answers')
     }
     this.#unsent.push(frame)
-    this.#scheduleWrite()
+    this.#startWriting()
   }
 
   /** Reads nothing for a time, which replaces an earlier one. */
@@ -91,13 +91,13 @@ export class FramedSocket {
     // Unread bytes would turn the end into a reset, which may overtake BYE.
     this.#socket.resume()
     this.#lingerTimer = new TickTimer(lingerMs, LINGER_TICKS, () => this.#socket.destroy())
-    this.#scheduleWrite()
+    this.#startWriting()
   }
 
-  #scheduleWrite(): void {
+  #startWriting(): void {
     if (this.#isWriting) return
     this.#isWriting = true
-    runtime.nextTick(this.#write)
+    this.#write()
   }
 
   /** One write at a time: Node.js would copy those that wait into one buffer. */
@@ -118,6 +118,6 @@ export class FramedSocket {
     this.#ticker.refresh()
     if (++this.#ticksSinceWrite < HEARTBEAT_TICKS || this.#isWriting) return
     this.#unsent.pushHeartbeat()
-    this.#scheduleWrite()
+    this.#startWriting()
   }
 }
