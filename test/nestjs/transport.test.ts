@@ -102,7 +102,7 @@ it('carries a long synchronous Observable, and stops an endless one', async () =
   await serverOf(1, { long: () => range(0, 300_000), endless })
   expect(await firstValueFrom(clientOf().send('long', 0).pipe(count()))).toBe(300_000)
   expect(await outcomeOf(clientOf().send('endless', 0).pipe(ignoreElements()))).toMatchObject([
-    { error: { cause: { code: 'BUFFER_FULL' } } },
+    { error: { cause: { code: 'BUFFER_FULL', message: expect.stringContaining('share 48 MiB') } } },
   ])
 })
 

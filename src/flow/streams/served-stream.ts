@@ -170,14 +170,17 @@ export class ServedStream implements Writer, Demand {
     return this.#sent + length >= this.#limit || this.#sentBytes + bytes >= this.#byteLimit
   }
 
+  /** Stalled streams get three quarters, so that they cannot fail one that keeps up. */
+  get #peerBytesMax(): number {
+    return this.#isBeyondDemand ? 0.75 * PEER_BYTES_MAX : PEER_BYTES_MAX
+  }
+
   #isFull(share: number): boolean {
     const { bufSize, bufBytes } = this.setup.buffering
     const { length, bytes } = this.#queue
     if (length === 0) return false
     if (this.#sent + length - this.#limit >= share * bufSize) return true
-    // Stalled streams get three quarters, so that they cannot fail one that keeps up.
-    const peerBytes = this.#isBeyondDemand ? 0.75 * PEER_BYTES_MAX : PEER_BYTES_MAX
-    return bytes >= share * bufBytes || this.#peer.bytes >= share * peerBytes
+    return bytes >= share * bufBytes || this.#peer.bytes >= share * this.#peerBytesMax
   }
 
   #next(value: unknown): void {
@@ -209,7 +212,10 @@ export class ServedStream implements Writer, Demand {
     if (overflow === 'drop-newest') this.#peer.counters.valuesDropped++
     else {
       const { length, bytes } = this.#queue
-      const advice = 'return a generator, which is pulled on demand, or set bufSize or overflow'
+      const advice =
+        this.#peer.bytes >= this.#peerBytesMax
+          ? `all streams to a node share ${this.#peerBytesMax / 2 ** 20} MiB, so emit less at a time`
+          : 'return a generator, which is pulled on demand, or set bufSize or overflow'
       this.#giveUp(
         'BUFFER_FULL',
         `${length} values of ${bytes} bytes wait for the subscriber: ${advice}`,
