@@ -1,6 +1,6 @@
 /** The live messages of the chosen node. */
 import type { VNode } from 'preact'
-import { useEffect, useState } from 'preact/hooks'
+import { useEffect, useRef, useState } from 'preact/hooks'
 import type { Marble, MarbleBatch, NodeView } from '../src/cli/dashboard/view.ts'
 import { isGroupChannel } from '../src/model/channel.ts'
 import { Downloads } from './downloads.tsx'
@@ -34,6 +34,12 @@ export function Messages({ node, source }: MessagesProps): VNode {
     setPaused(shown)
     setSelected(marble)
   }
+  const pauseButton = useRef<HTMLButtonElement>(null)
+  const resume = (): void => {
+    setPaused(undefined)
+    // The focused marble is about to scroll away.
+    pauseButton.current?.focus()
+  }
   const problem = node.status === undefined ? `Node ${node.pid}: ${node.state}` : live.problem
   const tools = (
     <>
@@ -45,7 +51,11 @@ export function Messages({ node, source }: MessagesProps): VNode {
         />
         Raft and store traffic
       </label>
-      <button class={paused && 'active'} onClick={() => setPaused(paused ? undefined : live)}>
+      <button
+        ref={pauseButton}
+        class={paused && 'active'}
+        onClick={() => setPaused(paused ? undefined : live)}
+      >
         {paused ? 'Resume' : 'Pause'}
       </button>
       <Downloads node={node} />
@@ -58,7 +68,7 @@ export function Messages({ node, source }: MessagesProps): VNode {
       tools={tools}
     >
       <div class="messages">
-        <div onKeyDown={({ key }) => key === 'Escape' && setPaused(undefined)}>
+        <div onKeyDown={({ key }) => key === 'Escape' && resume()}>
           {problem && <p class="empty">{problem}</p>}
           {peers.slice(first, end).map((peer) => (
             <Lane

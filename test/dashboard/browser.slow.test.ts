@@ -96,6 +96,7 @@ describe.skipIf(executablePath === '')('the dashboard', () => {
     expect(await page.locator('aside').innerText()).not.toBe(before)
     await page.keyboard.press('Escape')
     await textOf('Messages').toContain('Pause')
+    expect(await page.locator(':focus').innerText()).toBe('Pause')
   })
 
   it('downloads a recording, and a test that passes', async () => {
