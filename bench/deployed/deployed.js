@@ -9,9 +9,12 @@ import { alternate, medians, ratio, table } from '../runner/contest.js'
 import { withNatsServer } from '../runner/nats-server.js'
 import { LARGE_BYTES, ends } from './deployed-ends.js'
 
-/** In the order of measurement. `warmUp` is a multiple of the measured time. */
+/**
+ * In the order of measurement. `warmUp` is a multiple of the measured time: V8 needs thousands of
+ * serial requests to compile their path.
+ */
 const LOADS = {
-  serial: { pending: 1, warmUp: 2, unit: 1 },
+  serial: { pending: 1, warmUp: 8, unit: 1 },
   pipelined: { pending: 64, warmUp: 0.5, unit: 1 },
   large: { pending: 8, isLarge: true, warmUp: 0.3, unit: LARGE_BYTES / 1e6 },
 }
