@@ -13,7 +13,7 @@ import {
 } from '../model/check-arguments.ts'
 import type { EnvelopeHeaders } from '../model/envelope.ts'
 import type { Pid } from '../model/pid.ts'
-import { traceCall } from '../operators/internal/service-request.ts'
+import { traceCall } from '../operators/internal/trace-calls.ts'
 import { SOME_HEADERS, isOneOf } from '../operators/internal/service-rules.ts'
 import type { OneOf } from '../ports/flow-port.ts'
 import { TIMER_MS_MAX } from '../ports/long-timer.ts'

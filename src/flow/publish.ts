@@ -2,7 +2,7 @@
 import { type MonoTypeOperatorFunction, type Observable, of, tap } from 'rxjs'
 import { A_FUNCTION, A_SINK, anyOf, checkArgument, checkOptions } from '../model/check-arguments.ts'
 import type { RejectedMessage } from '../operators/decode-message.ts'
-import { traceHandler } from '../operators/internal/send-replies.ts'
+import { traceHandler } from '../operators/internal/trace-calls.ts'
 import { type Sink, emitOrFail } from '../operators/internal/sink.ts'
 import type { Mailbox } from '../ports/mailbox.ts'
 import type { AnySchema, InputOf, OutputOf } from '../ports/schema.ts'

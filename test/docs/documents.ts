@@ -2,6 +2,7 @@
 import { readFileSync, readdirSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { fencesOf } from './fences.ts'
+import { OPERATOR_SOURCES } from './operator-sources.ts'
 
 const ROOT = new URL('../../', import.meta.url)
 
@@ -26,9 +27,7 @@ export function documents(): readonly Document[] {
 /** The operators' docstrings as one document, because their page omits examples and marble tests. */
 function operatorDocstrings(): Document {
   const path = 'src/operators'
-  const sources = readdirSync(absolute(path))
-    .filter((name) => name.endsWith('.ts'))
-    .map((name) => readFileSync(absolute(`${path}/${name}`), 'utf8'))
+  const sources = OPERATOR_SOURCES.map(({ text }) => text)
   const lines = sources.join('\n').match(/^ \*( .*)?$/gm) ?? []
   return { path, text: lines.map((line) => line.slice(' * '.length)).join('\n') }
 }

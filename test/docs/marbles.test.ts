@@ -1,5 +1,5 @@
 /** Runs the `marbles` fences of the documents, and those in the docstrings of the operators. */
-import { readFileSync, readdirSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
 import { sideBySide } from '../../src/testing/marbles/diff.ts'
 import { parseMarbleTests } from '../../src/testing/marbles/parse.ts'
@@ -7,12 +7,9 @@ import { compareMarbleTest } from '../../src/testing/marbles/rewrite.ts'
 import { COMMANDS } from '../marbles/commands/registry.ts'
 import { documentsWith } from './documents.ts'
 import { marblesOf } from './fences.ts'
+import { OPERATOR_SOURCES } from './operator-sources.ts'
 
-const namesIn = (folder: string): readonly string[] =>
-  readdirSync(new URL(`../../${folder}`, import.meta.url))
-    .filter((name) => name.endsWith('.ts'))
-    .map((name) => `${folder}${name}`)
-const OPERATORS = [...namesIn('src/operators/'), 'src/discovery/steady.ts'].map((path) => ({
+const OPERATORS = [...OPERATOR_SOURCES.map(({ path }) => path), 'src/discovery/steady.ts'].map((path) => ({
   path,
   text: readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8'),
 }))

@@ -1,16 +1,7 @@
 /** `docs/reference/operators.md` has what the docstrings of the operators have. */
-import { readFileSync, readdirSync } from 'node:fs'
 import { expect, it } from 'vitest'
 import { camelCase, kebabCase, operatorsPage } from './operators-page.ts'
-
-const FOLDER = new URL('../../src/operators/', import.meta.url)
-
-const sources = readdirSync(FOLDER)
-  .filter((file) => file.endsWith('.ts'))
-  .map((file) => ({
-    name: file.slice(0, -'.ts'.length),
-    text: readFileSync(new URL(file, FOLDER), 'utf8'),
-  }))
+import { OPERATOR_SOURCES as sources } from './operator-sources.ts'
 
 it('docs/reference/operators.md is up to date: if not, run this file with -u', async () => {
   await expect(operatorsPage(sources)).toMatchFileSnapshot('../../docs/reference/operators.md')

@@ -44,22 +44,23 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   config: { rank: 4, packages: ['io-ts', 'fp-ts', 'node:fs/promises', 'node:path', 'node:url'] },
   operators: { rank: 4, packages: ['rxjs'] },
   flow: { rank: 5, packages: ['rxjs'] },
-  typed: { rank: 5, packages: ['rxjs'] },
-  replication: { rank: 5, packages: ['rxjs'] },
+  requests: { rank: 6, packages: ['rxjs'] },
+  typed: { rank: 7, packages: ['rxjs'] },
+  replication: { rank: 7, packages: ['rxjs'] },
   recording: { rank: 5, packages: ['rxjs', 'io-ts', 'fp-ts'] },
   storage: { rank: 5, packages: ['rxjs', 'node:*'] },
-  store: { rank: 6, packages: ['rxjs'] },
-  node: { rank: 6, packages: ['rxjs'] },
-  backup: { rank: 7, packages: ['rxjs', 'node:*'] },
-  dashboard: { rank: 7, packages: ['rxjs', 'node:util'] },
-  observability: { rank: 7, packages: ['rxjs'] },
+  store: { rank: 8, packages: ['rxjs'] },
+  node: { rank: 8, packages: ['rxjs'] },
+  backup: { rank: 9, packages: ['rxjs', 'node:*'] },
+  dashboard: { rank: 9, packages: ['rxjs', 'node:util'] },
+  observability: { rank: 9, packages: ['rxjs'] },
   nestjs: {
-    rank: 8,
+    rank: 10,
     packages: ['rxjs', 'node:*', '@nestjs/common', '@nestjs/core', '@nestjs/microservices'],
   },
-  otel: { rank: 8, packages: ['rxjs', 'node:diagnostics_channel', '@opentelemetry/api'] },
+  otel: { rank: 10, packages: ['rxjs', 'node:diagnostics_channel', '@opentelemetry/api'] },
   testing: {
-    rank: 7,
+    rank: 9,
     packages: [
       'rxjs',
       'node:async_hooks',
@@ -72,11 +73,11 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     ],
   },
   discovery: {
-    rank: 7,
+    rank: 9,
     packages: ['rxjs', 'node:dns', 'node:fs', 'node:net', 'node:os', 'node:path', 'node:url'],
   },
-  'deprecated/exports': { rank: 8, packages: ['rxjs'] },
-  cli: { rank: 8, packages: ['rxjs', 'commander', 'node:*'] },
+  'deprecated/exports': { rank: 10, packages: ['rxjs'] },
+  cli: { rank: 10, packages: ['rxjs', 'commander', 'node:*'] },
 }
 
 /** The files at the top of `src`: they only re-export. */

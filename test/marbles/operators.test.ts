@@ -4,6 +4,7 @@ import { describe, expect, it } from 'vitest'
 import type { MarbleSign } from '../../src/testing/marbles/drawing.ts'
 import { fileComments, parseMarbleTests } from '../../src/testing/marbles/parse.ts'
 import type { MarblePart, MarbleTest } from '../../src/testing/marbles/marble-test.ts'
+import { OPERATOR_SOURCES } from '../docs/operator-sources.ts'
 
 const ROOT = new URL('../../', import.meta.url)
 const names = (folder: string, ending: string): readonly string[] =>
@@ -12,7 +13,7 @@ const names = (folder: string, ending: string): readonly string[] =>
     .map((name) => name.slice(0, -ending.length))
     .toSorted()
 
-const OPERATORS = names('src/operators/', '.ts')
+const OPERATORS = OPERATOR_SOURCES.map(({ name }) => name)
 
 it('every operator has a marble file, and every marble file an operator', () => {
   expect(OPERATORS.length).toBeGreaterThan(0)

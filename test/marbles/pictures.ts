@@ -1,6 +1,7 @@
 /** The content of `docs/marbles`: a picture of each marble test, and an index page. */
 import { readFileSync, readdirSync } from 'node:fs'
 import type { MarbleTest } from '../../src/testing/marbles/marble-test.ts'
+import { OPERATOR_SOURCES } from '../docs/operator-sources.ts'
 import { callTextOf, remarksOf } from './calls.ts'
 import { parseMarbleTests } from '../../src/testing/marbles/parse.ts'
 import { renderMarbleTest } from '../../src/testing/marbles/render.ts'
@@ -118,14 +119,11 @@ function docstringPictures(): readonly Page[] {
 
 /** The first marble test in the docstring of each operator. */
 function docstringTests(): readonly { readonly name: string; readonly test: MarbleTest }[] {
-  const folder = new URL('src/operators/', ROOT)
-  const files = readdirSync(folder).filter((file) => file.endsWith('.ts'))
-  return files.toSorted().flatMap((file) => {
-    const source = readFileSync(new URL(file, folder), 'utf8')
+  return OPERATOR_SOURCES.flatMap(({ name, path, text: source }) => {
     const [, block] = /^ \* ```marbles\n([\s\S]*?)^ \* ```$/m.exec(source) ?? []
     if (block === undefined) return []
-    const [found] = parseMarbleTests(block.replaceAll(/^ \* ?/gm, ''), file)
-    return found === undefined ? [] : [{ name: file.replace('.ts', ''), test: found.test }]
+    const [found] = parseMarbleTests(block.replaceAll(/^ \* ?/gm, ''), path)
+    return found === undefined ? [] : [{ name, test: found.test }]
   })
 }
 

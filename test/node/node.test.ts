@@ -21,7 +21,7 @@ import type { NodeEvent } from '../../src/model/node-event.ts'
 import type { Envelope, Incarnation, OutgoingEnvelope } from '../../src/model/envelope.ts'
 import type { Peers } from '../../src/model/peer.ts'
 import { reply } from '../../src/model/envelope.ts'
-import { request } from '../../src/operators/request.ts'
+import { request } from '../../src/requests/request.ts'
 import { retryBackoff } from '../../src/operators/retry-backoff.ts'
 import { toPeer } from '../../src/operators/to-peer.ts'
 

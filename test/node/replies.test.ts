@@ -9,8 +9,8 @@ import type { DeadLetter } from '../../src/model/dead-letter.ts'
 import type { Envelope } from '../../src/model/envelope.ts'
 import { Real } from './real.ts'
 import { reply } from '../../src/model/envelope.ts'
-import { replyWith } from '../../src/operators/reply-with.ts'
-import { request } from '../../src/operators/request.ts'
+import { replyWith } from '../../src/requests/reply-with.ts'
+import { request } from '../../src/requests/request.ts'
 import { simulate } from '../../src/testing.ts'
 
 const PROGRAM = fileURLToPath(new URL('programs/asking.js', import.meta.url))

@@ -5,9 +5,9 @@ import type { ClusterNode } from '../../src/node/cluster-node.ts'
 import type { LimitOptions } from '../../src/model/limits.ts'
 import type { Peer } from '../../src/model/peer.ts'
 import type { OutgoingEnvelope } from '../../src/model/envelope.ts'
-import { replyWith } from '../../src/operators/reply-with.ts'
-import { request } from '../../src/operators/request.ts'
-import type { RequestOptions } from '../../src/operators/request.ts'
+import { replyWith } from '../../src/requests/reply-with.ts'
+import { request } from '../../src/requests/request.ts'
+import type { RequestOptions } from '../../src/requests/request.ts'
 import { simulate } from '../../src/testing.ts'
 
 interface Course {

@@ -6,8 +6,8 @@ import { describe, expect, expectTypeOf, it } from 'vitest'
 import { reply } from '../../src/model/envelope.ts'
 import type { Envelope, OutgoingEnvelope } from '../../src/model/envelope.ts'
 import { boundedMergeMap } from '../../src/operators/bounded-merge-map.ts'
-import { replyWith } from '../../src/operators/reply-with.ts'
-import type { FailedReply } from '../../src/operators/internal/send-replies.ts'
+import { replyWith } from '../../src/requests/reply-with.ts'
+import type { FailedReply } from '../../src/operators/internal/reply-error.ts'
 import { operatorContract } from './operator-contract.ts'
 import {
   FAILURE,

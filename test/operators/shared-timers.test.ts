@@ -1,6 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { SharedTimers } from '../../src/operators/internal/shared-timers.ts'
+import { SharedTimers } from '../../src/requests/shared-timers.ts'
 import { defaultScheduler } from '../../src/ports/system.ts'
 
 it('gives the timeouts of one millisecond one timer, which ends with the last of them', () => {

@@ -17,8 +17,8 @@ import type {
 } from '../../src/model/envelope.ts'
 import { World } from '../node/world.ts'
 import { collect } from '../node/collect.ts'
-import { replyWith } from '../../src/operators/reply-with.ts'
-import { request } from '../../src/operators/request.ts'
+import { replyWith } from '../../src/requests/reply-with.ts'
+import { request } from '../../src/requests/request.ts'
 
 const subscribed: (readonly [string, ChannelListener])[] = []
 

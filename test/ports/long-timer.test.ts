@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest'
 import { TIMER_MS_MAX, delayOf, everyInterval, scheduleAfter } from '../../src/ports/long-timer.ts'
 import { heartbeat } from '../../src/operators/heartbeat.ts'
 import { ManualMailbox } from '../operators/mailbox-harness.ts'
-import { request } from '../../src/operators/request.ts'
+import { request } from '../../src/requests/request.ts'
 import { retryBackoff } from '../../src/operators/retry-backoff.ts'
 import { detectFailures } from '../../src/operators/detect-failures.ts'
 

@@ -6,7 +6,7 @@ import { defaultScheduler } from '../../src/ports/system.ts'
 import type { ClusterError } from '../../src/model/cluster-error.ts'
 import { ManualMailbox } from '../operators/mailbox-harness.ts'
 import { heartbeat } from '../../src/operators/heartbeat.ts'
-import { request } from '../../src/operators/request.ts'
+import { request } from '../../src/requests/request.ts'
 import { retryBackoff } from '../../src/operators/retry-backoff.ts'
 import { detectFailures } from '../../src/operators/detect-failures.ts'
 

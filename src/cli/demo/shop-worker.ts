@@ -21,12 +21,12 @@ import { observe } from '../../flow/observe.ts'
 import { serve } from '../../flow/serve.ts'
 import { regularPids } from '../../model/peer.ts'
 import { createNode } from '../../node/create-node.ts'
-import { handle } from '../../operators/handle.ts'
-import { request } from '../../operators/request.ts'
+import { handle } from '../../requests/handle.ts'
+import { request } from '../../requests/request.ts'
 import { fileStorage } from '../../storage/file-storage.ts'
 import { connectStore } from '../../store/client/connect-store.ts'
 import { openStore } from '../../store/server/open-store.ts'
-import { defineRequest } from '../../typed/define-request.ts'
+import { defineRequest } from '../../requests/define-request.ts'
 
 const ITEMS = ['lamp', 'chair', 'desk', 'shelf']
 const Order = defineRequest({ name: 'order', request: isObject, reply: isObject })

@@ -5,7 +5,7 @@ import type { ClusterNode } from '../../node/cluster-node.ts'
 import type { Pid } from '../../model/pid.ts'
 import { groupChannel } from '../../ports/node-services.ts'
 import { regularPids } from '../../model/peer.ts'
-import { request } from '../../operators/request.ts'
+import { request } from '../../requests/request.ts'
 
 /**
  * Asks all nodes at once: in turn, each one without a replica would cost a timeout. If none

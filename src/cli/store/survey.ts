@@ -21,7 +21,7 @@ import type { Pid } from '../../model/pid.ts'
 import { askReports } from '../../replication/admin/admin-requests.ts'
 import { groupChannel } from '../../ports/node-services.ts'
 import { regularPids } from '../../model/peer.ts'
-import { request } from '../../operators/request.ts'
+import { request } from '../../requests/request.ts'
 import { setTimeout as sleep } from 'node:timers/promises'
 
 /** Nodes without replicas never reply. They get this long once all members have. */

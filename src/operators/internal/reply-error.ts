@@ -37,3 +37,9 @@ export function remoteError(pid: Pid, cause: ReplyError): ClusterError {
 export function invalidRequest(issues: readonly string[]): Error {
   return Object.assign(new Error(issues.join('; ')), { code: 'REQUEST_INVALID' })
 }
+
+/** A request that got an error reply because its handler failed. */
+export interface FailedReply<T> {
+  readonly envelope: Envelope<T>
+  readonly error: unknown
+}

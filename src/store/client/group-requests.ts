@@ -27,7 +27,7 @@ import {
   tap,
   timer,
 } from 'rxjs'
-import { type RequestMailbox, request } from '../../operators/request.ts'
+import { type RequestMailbox, request } from '../../requests/request.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { Random } from '../../base/seeded-random.ts'
 import { messageOf } from '../../base/thrown-text.ts'

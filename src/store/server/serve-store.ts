@@ -4,7 +4,7 @@ import { groupChannel, servicesOf } from '../../ports/node-services.ts'
 import type { GroupMailbox } from '../../replication/replica.ts'
 import type { StoreServer } from './store-server.ts'
 import { closedError } from '../client/store-access.ts'
-import { handle } from '../../operators/handle.ts'
+import { handle } from '../../requests/handle.ts'
 import { storeRequests } from '../client/store-requests.ts'
 
 type Servers = Map<string, StoreServer | undefined>

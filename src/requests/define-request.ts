@@ -1,6 +1,6 @@
 /** The function `defineRequest`. */
 import { A_SCHEMA, decodeWith } from '../operators/internal/decode-with.ts'
-import type { RequestDefinition } from '../operators/internal/request-definition.ts'
+import type { RequestDefinition } from './request-definition.ts'
 import { checkArgument, checkOptions } from '../model/check-arguments.ts'
 import type { AnySchema } from '../ports/schema.ts'
 

@@ -1,14 +1,14 @@
 /** The attempts of one request: when it is sent, sent again, and given up. */
 import type { SchedulerLike, Subscriber, Subscription, Unsubscribable } from 'rxjs'
-import { ClusterError, isClusterError } from '../../model/cluster-error.ts'
-import type { DeadLetter } from '../../model/dead-letter.ts'
-import type { Envelope, OutgoingEnvelope } from '../../model/envelope.ts'
-import type { Link } from '../../model/peer.ts'
-import type { Mailbox, Receipts } from '../../ports/mailbox.ts'
+import { ClusterError, isClusterError } from '../model/cluster-error.ts'
+import type { DeadLetter } from '../model/dead-letter.ts'
+import type { Envelope, OutgoingEnvelope } from '../model/envelope.ts'
+import type { Link } from '../model/peer.ts'
+import type { Mailbox, Receipts } from '../ports/mailbox.ts'
 import { PeerLossMonitor, type PeerWatcher } from './peer-loss.ts'
 import { PendingRequests } from './pending-requests.ts'
 import type { RequestHandle, Requester } from './pending-requests.ts'
-import { remoteError } from './reply-error.ts'
+import { remoteError } from '../operators/internal/reply-error.ts'
 import type { SharedTimers, TimeoutObserver } from './shared-timers.ts'
 
 /** The part of a mailbox that requests use. */

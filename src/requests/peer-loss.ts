@@ -1,7 +1,7 @@
 /** Notifies watchers when a peer is removed or its link goes down, by one shared subscription. */
-import type { Links, Peers } from '../../model/peer.ts'
-import type { Pid } from '../../model/pid.ts'
-import type { Mailbox } from '../../ports/mailbox.ts'
+import type { Links, Peers } from '../model/peer.ts'
+import type { Pid } from '../model/pid.ts'
+import type { Mailbox } from '../ports/mailbox.ts'
 import { Subscription } from 'rxjs'
 
 /** The streams that are watched. */

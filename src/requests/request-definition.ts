@@ -1,7 +1,7 @@
 /** The type of a request definition: its name, its schemas and their decoders. */
-import type { Decode } from './decode-with.ts'
-import { withMethods } from '../../model/check-arguments.ts'
-import type { AnySchema, OutputOf } from '../../ports/schema.ts'
+import type { Decode } from '../operators/internal/decode-with.ts'
+import { withMethods } from '../model/check-arguments.ts'
+import type { AnySchema, OutputOf } from '../ports/schema.ts'
 
 /** A kind of request: its name, and the schemas of its value and of its reply. */
 export interface RequestDefinition<

@@ -1,20 +1,14 @@
 /** Sends the replies of a handler to each request, and the error of one that fails. */
-import { type Observable, type Subscriber, type Subscription, defer, takeWhile } from 'rxjs'
-import { reply } from '../../model/envelope.ts'
-import type { Envelope, OutgoingEnvelope } from '../../model/envelope.ts'
-import { OPERATIONS, traceSubscriptions } from '../../ports/diagnostics.ts'
-import type { Mailbox } from '../../ports/mailbox.ts'
-import { rawMailboxOf } from './raw-mailbox.ts'
-import { errorReply } from './reply-error.ts'
-import { emitOrFail } from './sink.ts'
-import type { Sink } from './sink.ts'
-import { isInput, toReplies } from './to-replies.ts'
-
-/** A request that got an error reply because its handler failed. */
-export interface FailedReply<T> {
-  readonly envelope: Envelope<T>
-  readonly error: unknown
-}
+import { type Observable, type Subscriber, type Subscription, takeWhile } from 'rxjs'
+import { reply } from '../model/envelope.ts'
+import type { Envelope, OutgoingEnvelope } from '../model/envelope.ts'
+import { OPERATIONS } from '../ports/diagnostics.ts'
+import type { Mailbox } from '../ports/mailbox.ts'
+import { traceHandler } from '../operators/internal/trace-calls.ts'
+import { type FailedReply, errorReply } from '../operators/internal/reply-error.ts'
+import { emitOrFail } from '../operators/internal/sink.ts'
+import type { Sink } from '../operators/internal/sink.ts'
+import { isInput, toReplies } from '../operators/internal/to-replies.ts'
 
 /** What `replyWith` and `handle` have in common. */
 export interface SendRepliesOptions<T, Reply> {
@@ -114,16 +108,4 @@ export class ReplyCall {
     this.hasEnded = true
     this.#replier.onEnded(this)
   }
-}
-
-/** Runs a handler at subscription, within the trace of its envelope. */
-export function traceHandler<T>(
-  mailbox: object,
-  envelope: Envelope,
-  handler: () => Observable<T>,
-): Observable<T> {
-  const values = defer(handler)
-  if (!OPERATIONS.reply.hasSubscribers) return values
-  const operation = { mailbox: rawMailboxOf(mailbox), envelope }
-  return traceSubscriptions(OPERATIONS.reply, operation, () => values)
 }

@@ -1,9 +1,9 @@
 /** Matches replies to pending requests by `re`. */
 import type { Observable, Subscription } from 'rxjs'
-import type { Envelope, MsgId } from '../../model/envelope.ts'
-import { ClusterError } from '../../model/cluster-error.ts'
-import type { Mailbox, ReplyConsumer } from '../../ports/mailbox.ts'
-import type { Pid } from '../../model/pid.ts'
+import type { Envelope, MsgId } from '../model/envelope.ts'
+import { ClusterError } from '../model/cluster-error.ts'
+import type { Mailbox, ReplyConsumer } from '../ports/mailbox.ts'
+import type { Pid } from '../model/pid.ts'
 import { SharedTimers } from './shared-timers.ts'
 
 /** The observer of one request. */

@@ -1,9 +1,9 @@
 /** Timeouts that start in the same millisecond share a timer, which costs more than a request. */
 import { type SchedulerLike, type Subscription, type Unsubscribable, asyncScheduler } from 'rxjs'
-import { scheduleAfter } from '../../ports/long-timer.ts'
-import { currentContext } from '../../ports/subscriber-context.ts'
-import { defaultScheduler } from '../../ports/system.ts'
-import { runtime } from '../../ports/runtime.ts'
+import { scheduleAfter } from '../ports/long-timer.ts'
+import { currentContext } from '../ports/subscriber-context.ts'
+import { defaultScheduler } from '../ports/system.ts'
+import { runtime } from '../ports/runtime.ts'
 
 /** What waits for a timeout. */
 export interface TimeoutObserver {
