@@ -1,4 +1,5 @@
 /** `docs/reference/operators.md` has what the docstrings of the operators have. */
+import { readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
 import { camelCase, kebabCase, operatorsPage } from './operators-page.ts'
 import { OPERATOR_SOURCES as sources } from './operator-sources.ts'
