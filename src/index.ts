@@ -130,13 +130,14 @@ export {
   defineTopic,
 } from './flow/definitions.ts'
 export * from './flow/observe.ts'
+export type { ObserveOptions } from './flow/stream-call.ts'
 export * from './flow/one-of.ts'
 export * from './flow/publish.ts'
 export * from './flow/serve.ts'
 export * from './flow/track.ts'
 export type { PublishOptions } from './flow/outgoing-headers.ts'
 export { type Valve, createValve } from './flow/streams/valve.ts'
-export type { Missed, TopicMessage } from './flow/topics/topics.ts'
+export type { Missed, TopicMessage } from './flow/topics/topic-carrier.ts'
 export type { HandlerContext, OneOf } from './ports/flow-port.ts'
 
 export {

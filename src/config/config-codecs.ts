@@ -72,6 +72,9 @@ export const LIMIT_FIELDS = {
   recordBytes: integerCodec(1, GIB),
   connect: oneOf<'eager' | 'lazy'>('eager', 'lazy'),
   idleMs: integerCodec(1, TIMER_MS_MAX),
+  maxStreams: integerCodec(1, COUNT_MAX),
+  maxDirectoryEntries: integerCodec(1, COUNT_MAX),
+  topicBufBytes: integerCodec(1, Number.MAX_SAFE_INTEGER),
 }
 
 /** Whether nodes may bind and connect beyond this machine without keys. */

@@ -1,66 +1,88 @@
 /** Streams, services, topics and presence of one node, and the order in which they close. */
 import { Observable, type Subscriber, type TeardownLogic } from 'rxjs'
+import { isLibraryChannel } from '../model/channel.ts'
 import { type Rule, checkArgument } from '../model/check-arguments.ts'
-import type { Envelope } from '../model/envelope.ts'
 import type { FlowStats } from '../model/stats.ts'
-import type { FlowRequest, FlowRequests, RequestProvider } from '../ports/flow-port.ts'
-import { servicesOf } from '../ports/node-services.ts'
-import { GRACE_MS } from './association/association.ts'
+import type { RejectedMessage } from '../operators/decode-message.ts'
+import { rawMailboxOf } from '../operators/internal/raw-mailbox.ts'
+import type { Sink } from '../operators/internal/sink.ts'
+import type { Bus } from '../ports/bus.ts'
+import type { Channel } from '../ports/mailbox.ts'
+import { type NodeServices, servicesOf } from '../ports/node-services.ts'
 import { Mesh, type MeshParts } from './association/mesh.ts'
+import { busFabric } from './bus/bus-fabric.ts'
 import { FlowCounters } from './counters.ts'
+import type { TopicDefinition } from './definitions.ts'
 import { Directory } from './directory/directory.ts'
+import { allToAll } from './fabric.ts'
 import { Presences } from './presence/presences.ts'
 import { Calls } from './streams/calls.ts'
 import { Providers } from './streams/providers.ts'
-import { DEFAULT_BUFFERING } from './streams/served-stream.ts'
-import { Topics } from './topics/topics.ts'
-import type { RejectedMessage } from '../operators/decode-message.ts'
-import type { Sink } from '../operators/internal/sink.ts'
-import { BusTopics } from './topics/bus-topics.ts'
-import type { TopicDefinition } from './definitions.ts'
+import { Listeners } from './topics/listeners.ts'
+import { Publishers } from './topics/publishers.ts'
+import type { Rendezvous } from './topics/rendezvous.ts'
+import type { TopicCarrier } from './topics/topic-carrier.ts'
 
 const A_NODE: Rule = {
   expected: 'a node',
   accepts: (value) =>
     typeof value === 'object' && value !== null && servicesOf(value) !== undefined,
 }
+const FLOWS = new WeakMap<NodeServices, () => Flow>()
+
+/** What a flow needs of its node. */
+export interface FlowParts extends MeshParts {
+  readonly bus?: Bus | undefined
+}
 
 /** A node creates it at the first use. */
-export class Flow implements FlowRequests {
+export class Flow {
   readonly mesh: Mesh
   readonly directory: Directory
   readonly providers: Providers
   readonly calls: Calls
-  readonly topics: Topics
   readonly presences: Presences
-  readonly #busTopics: BusTopics | undefined
+  readonly #topics: TopicCarrier
+  readonly #fanOut: TopicCarrier
+  readonly #rendezvous: Rendezvous
   readonly #counters = new FlowCounters()
   /** They complete when the node closes. Not a Subject, whose removals take linear time. */
   readonly #subscribers = new Set<Subscriber<never>>()
   readonly #warned = new Set<string>()
   #isEnded = false
 
-  constructor(parts: MeshParts) {
+  constructor(parts: FlowParts) {
     const counters = this.#counters
-    const mesh = (this.mesh = new Mesh(parts))
-    const directory = (this.directory = new Directory(mesh))
+    const mesh = (this.mesh = new Mesh(parts, parts.bus !== undefined))
+    const fabric = parts.bus ? busFabric(mesh, parts.bus, counters) : allToAll(mesh, counters)
+    const directory = (this.directory = new Directory(mesh, fabric.lookup))
     this.providers = new Providers(mesh, directory, counters)
-    this.calls = new Calls(mesh, directory, counters)
-    this.topics = new Topics(mesh, directory, counters)
-    this.#busTopics = parts.bus && new BusTopics(mesh, parts.bus, counters)
+    this.calls = new Calls(mesh, directory, this.providers, counters)
+    const publishers = new Publishers(mesh, directory, counters, (sender) =>
+      fabric.rendezvous(sender, directory),
+    )
+    this.#rendezvous = publishers.rendezvous
+    const listeners = new Listeners(mesh, directory, this.#rendezvous, counters)
+    this.#topics = {
+      announce: publishers.announce.bind(publishers),
+      publish: publishers.publish.bind(publishers),
+      listen: listeners.listen.bind(listeners),
+    }
+    this.#fanOut = fabric.fanOut ?? this.#topics
     this.presences = directory.indexes.presence = new Presences(parts.environment, counters)
-    // Topics need the publishers of a lost peer, which the directory then removes.
-    mesh.features.push(this.topics, directory, this.calls, this.providers)
+    // Listeners need the publishers of a lost peer, which the directory then removes.
+    mesh.features.push(publishers, listeners, directory, this.calls, this.providers)
   }
 
   /** Returns what carries a topic. */
-  topicsOf({ via }: TopicDefinition): Pick<Topics, 'announce' | 'publish' | 'listen'> {
-    return (via === 'bus' ? this.#busTopics : undefined) ?? this.topics
+  topicsOf({ via }: TopicDefinition): TopicCarrier {
+    return via === 'bus' ? this.#fanOut : this.#topics
   }
 
   /** Returns undefined until something has used the network. */
   stats(): FlowStats | undefined {
-    return this.mesh.isConnected ? { ...this.#counters } : undefined
+    if (!this.mesh.isConnected) return undefined
+    return { ...this.#counters, providersEjected: this.calls.router.ejected }
   }
 
   /** Returns an Observable that completes when the node closes, at the latest. */
@@ -77,49 +99,18 @@ export class Flow implements FlowRequests {
   warnOfRejected({ kind, name }: { kind: string; name: string }): Sink<RejectedMessage> {
     return ({ envelope, issues }) => {
       const what = `${kind} ${name}`
-      if (this.#warned.has(what)) return
-      this.#warned.add(what)
       const problem = `a value of node ${envelope.pid} does not match the schema of ${what}`
-      this.mesh.environment.warn?.(`${problem} (${issues[0]}): pass a sink \`rejected\``)
+      this.#warnOnce(what, `${problem} (${issues[0]}): pass a sink \`rejected\``)
     }
   }
 
-  handles(name: string): boolean {
-    return this.providers.has(`request ${name}`)
-  }
-
-  request({
-    target,
-    name,
-    value,
-    headers,
-    timeoutMs,
-    idempotent,
-  }: FlowRequest): Observable<Envelope> {
-    const setup = {
-      target,
-      name: `request ${name}`,
-      value,
-      headers,
-      timeoutMs,
-      idempotent,
-      decode: undefined,
-      demand: 1,
-      demandBytes: 1,
-      graceMs: GRACE_MS,
-      valve: undefined,
-    }
-    return this.calls.call(setup) as Observable<Envelope>
-  }
-
-  provide({ name, run, ...rest }: RequestProvider): Observable<never> {
-    return this.providers.provide({
-      ...rest,
-      name: `request ${name}`,
-      isRequest: true,
-      buffering: DEFAULT_BUFFERING,
-      run: (request, { context }) => run(request, context),
-    })
+  /** Warns if an application expects that its channel carries what `call` sends. */
+  warnOfChannel(call: string, mailbox: object): void {
+    const name = channelOf(mailbox)
+    if (name === '' || isLibraryChannel(name)) return
+    const problem = `${call} ignores the channel ${JSON.stringify(name)}`
+    const reason = 'streams, topics, presence and requests to oneOf share one connection per peer'
+    this.#warnOnce(`channel ${name}`, `${problem}, because ${reason}: pass the node instead`)
   }
 
   /**
@@ -132,19 +123,24 @@ export class Flow implements FlowRequests {
       this.mesh.environment.microtask(() =>
         this.providers.close(() => {
           this.#end()
-          const flush = (): void => this.mesh.whenFlushed(() => subscriber.complete())
-          if (this.topics.rendezvous === undefined) flush()
-          else this.topics.rendezvous.whenFound(flush)
+          this.#rendezvous.whenFound(() => this.mesh.whenFlushed(() => subscriber.complete()))
         }),
       )
       return () => {
         this.#end()
-        this.topics.rendezvous?.close()
-        this.directory.bus?.close()
+        this.#rendezvous.close()
+        this.directory.close()
+        this.providers.warnOfUndrained()
         this.mesh.close((association) => this.providers.lastOpened(association))
         this.providers.complete()
       }
     })
+  }
+
+  #warnOnce(about: string, message: string): void {
+    if (this.#warned.has(about)) return
+    this.#warned.add(about)
+    this.mesh.environment.warn?.(message)
   }
 
   #end(): void {
@@ -154,8 +150,27 @@ export class Flow implements FlowRequests {
   }
 }
 
+/** Gives a node its flow. @param open creates it, or returns the one that it has created */
+export function provideFlow(services: NodeServices, open: () => Flow): void {
+  FLOWS.set(services, open)
+}
+
+/** Returns the flow of a mailbox; undefined for a hand-made one. */
+export function findFlow(mailbox: object): Flow | undefined {
+  const services = servicesOf(mailbox)
+  return services && FLOWS.get(services)?.()
+}
+
 /** Returns the flow of a node. @throws ClusterError `INVALID_ARGUMENT` for anything else */
 export function flowOf(call: string, node: object): Flow {
   checkArgument(call, 'node', node, A_NODE)
-  return servicesOf(node)?.flow() as Flow
+  const flow = findFlow(node) as Flow
+  flow.warnOfChannel(call, node)
+  return flow
+}
+
+/** Returns the name of a channel, or '' for any other mailbox. */
+export function channelOf(mailbox: object): string {
+  const { name, channel } = rawMailboxOf(mailbox) as Partial<Channel> & { channel?: unknown }
+  return typeof name === 'string' && channel === undefined ? name : ''
 }

@@ -2,45 +2,23 @@
 import type { Observable } from 'rxjs'
 import {
   A_BOOLEAN,
-  A_PID,
   type Rule,
-  anyOf,
-  checkArgument,
   checkOptions,
+  countFrom,
   integerFrom,
   numberFrom,
   withMethods,
 } from '../model/check-arguments.ts'
-import type { EnvelopeHeaders } from '../model/envelope.ts'
 import type { Pid } from '../model/pid.ts'
-import { traceCall } from '../operators/internal/trace-calls.ts'
-import { SOME_HEADERS, isOneOf } from '../operators/internal/service-rules.ts'
+import { SOME_HEADERS } from '../operators/internal/service-rules.ts'
 import type { OneOf } from '../ports/flow-port.ts'
 import { TIMER_MS_MAX } from '../ports/long-timer.ts'
 import type { Mailbox } from '../ports/mailbox.ts'
 import type { AnySchema, InputOf, OutputOf } from '../ports/schema.ts'
-import { GRACE_MS } from './association/association.ts'
-import { type StreamDefinition, checkDefinition, decoderOf } from './definitions.ts'
-import { flowOf } from './flow.ts'
+import type { StreamDefinition } from './definitions.ts'
+import { type ObserveOptions, streamOf } from './stream-call.ts'
 import { StreamIterator } from './streams/stream-iterator.ts'
-import { OpenValve, type Valve } from './streams/valve.ts'
-
-/** Options of `observe`. */
-export interface ObserveOptions {
-  /** How long a provider may take to accept the stream, in milliseconds. Default: 5,000. */
-  readonly timeoutMs?: number | undefined
-  /** How long the provider may be unreachable, in whole milliseconds. Default: 5,000. */
-  readonly graceMs?: number | undefined
-  /** How many values the provider may send ahead. Default: 1,024. */
-  readonly demand?: number | undefined
-  /** The same in encoded bytes; one value may exceed it. Default: 1 MiB. */
-  readonly demandBytes?: number | undefined
-  /** While it is paused, nothing is emitted and no demand is renewed. */
-  readonly valve?: Valve | undefined
-  /** With `oneOf`: try another provider if one is lost before its first value. Default: false. */
-  readonly idempotent?: boolean | undefined
-  readonly headers?: EnvelopeHeaders | undefined
-}
+import { OpenValve } from './streams/valve.ts'
 
 /** Options of `iterate`. */
 export interface IterateOptions extends Omit<ObserveOptions, 'valve'> {
@@ -48,7 +26,6 @@ export interface IterateOptions extends Omit<ObserveOptions, 'valve'> {
   readonly signal?: AbortSignal | undefined
 }
 
-const A_TARGET = anyOf(A_PID, { expected: 'oneOf()', accepts: isOneOf })
 const A_VALVE: Rule = {
   expected: 'what createValve returns',
   accepts: (value) => value instanceof OpenValve,
@@ -59,6 +36,8 @@ const SHARED = {
   demand: integerFrom({ min: 1, max: 2 ** 31 }),
   demandBytes: integerFrom({ min: 1, max: 2 ** 31 }),
   idempotent: A_BOOLEAN,
+  maxAttempts: countFrom({ min: 1 }),
+  followKey: A_BOOLEAN,
   headers: SOME_HEADERS,
 }
 const OBSERVE = { optional: { ...SHARED, valve: A_VALVE } }
@@ -76,6 +55,7 @@ const ITERATE = { optional: { ...SHARED, signal: withMethods('an AbortSignal', '
  * - `REMOTE_ERROR` if the handler failed; `cause` has its `code` and `message`,
  * - `PEER_DOWN` if the provider closed, restarted, was removed, or was away for `graceMs`,
  * - `NOT_SERVED`, `OVERLOADED` or `REQUEST_TIMEOUT` if no provider accepted it,
+ * - `KEY_MOVED` if it has `followKey`, and its key has another owner,
  * - `REPLY_INVALID` for a value that does not match the schema,
  * - `NOT_DELIVERED` if the request cannot be sent, and `CLOSED` if this node closes.
  *
@@ -112,38 +92,4 @@ export function iterate<Request extends AnySchema, Value extends AnySchema>(
   const valve = new OpenValve()
   const values = streamOf('iterate', node, target, definition, request, { ...options, valve })
   return new StreamIterator(values, valve, options.signal)
-}
-
-function streamOf<Value extends AnySchema>(
-  call: string,
-  node: object,
-  target: Pid | OneOf,
-  definition: StreamDefinition<AnySchema, Value>,
-  value: unknown,
-  options: ObserveOptions,
-): Observable<OutputOf<Value>> {
-  const { calls } = flowOf(call, node)
-  checkArgument(call, 'target', target, A_TARGET)
-  checkDefinition(call, definition, 'stream')
-  const { timeoutMs = 5_000, graceMs = GRACE_MS, idempotent = false } = options
-  const { demand = 1_024, demandBytes = 2 ** 20 } = options
-  const name = `stream ${definition.name}`
-  const decode = decoderOf(definition.value)
-  const valve = options.valve as OpenValve | undefined
-  const traced = { target, name: definition.name, value, headers: options.headers }
-  return traceCall(node, traced, (headers) =>
-    calls.call({
-      target,
-      name,
-      value,
-      headers,
-      timeoutMs,
-      idempotent,
-      decode,
-      demand,
-      demandBytes,
-      graceMs,
-      valve,
-    }),
-  ) as Observable<OutputOf<Value>>
 }

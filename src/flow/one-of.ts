@@ -1,12 +1,20 @@
-/** The functions `oneOf` and `synced`. */
-import { type Observable, throwIfEmpty } from 'rxjs'
-import { A_STRING, checkOptions } from '../model/check-arguments.ts'
+/** The functions `oneOf`, `providers` and `synced`. */
+import { type Observable, distinctUntilChanged, throwIfEmpty } from 'rxjs'
+import { isObject } from '../base/fields.ts'
+import { A_STRING, type Rule, checkArgument, checkOptions } from '../model/check-arguments.ts'
 import { ClusterError } from '../model/cluster-error.ts'
+import type { Pid } from '../model/pid.ts'
+import { A_TEXT } from '../operators/internal/service-rules.ts'
 import type { OneOf } from '../ports/flow-port.ts'
 import type { Mailbox } from '../ports/mailbox.ts'
+import { inSubscriberContext } from '../ports/subscriber-context.ts'
 import { flowOf } from './flow.ts'
 
 const OPTIONS = { optional: { key: A_STRING } }
+const A_SERVICE: Rule = {
+  expected: 'what defineStream or defineRequest returns',
+  accepts: (value) => isObject(value) && A_TEXT.accepts(value['name']) && 'request' in value,
+}
 
 /**
  * Addresses a request or a stream to any node that offers it, this one included.
@@ -14,9 +22,10 @@ const OPTIONS = { optional: { key: A_STRING } }
  *     request(node, oneOf(), Price, 'gold')
  *     observe(node, oneOf({ key: user }), Feed, user)
  *
- * Without a key, it is the provider with the fewest pending calls of this node. With a key, it is
- * the same provider for every caller that sees the same providers. That is affinity and not mutual
- * exclusion: in a partition, a key has a provider on each side.
+ * Without a key, it is the provider with the fewest pending calls of this node, leaving out those
+ * that fail or are slow while the others are not. With a key, it is the same provider for every caller
+ * that sees the same providers. That is affinity and not mutual exclusion: in a partition, a key has
+ * a provider on each side.
  *
  * @throws ClusterError `INVALID_ARGUMENT` for a key that is not a string
  */
@@ -26,8 +35,36 @@ export function oneOf(options: { readonly key?: string | undefined } = {}): OneO
 }
 
 /**
+ * Emits the sorted pids of the nodes that offer a stream or a request, and again after each change.
+ *
+ *     providers(node, Price).subscribe((pids) => console.log(pids)) // [2, 3]
+ *
+ * These are the providers among which `oneOf` chooses. A provider leaves the list when it begins to
+ * drain, or after it has been unreachable for some seconds.
+ *
+ * @returns completes when the node closes
+ * @throws ClusterError `INVALID_ARGUMENT` for an argument that is not valid
+ */
+export function providers(
+  node: Mailbox<unknown, never>,
+  definition: { readonly name: string; readonly request: unknown },
+): Observable<readonly Pid[]> {
+  const flow = flowOf('providers', node)
+  checkArgument('providers', 'definition', definition, A_SERVICE)
+  const service = `${'reply' in definition ? 'request' : 'stream'} ${definition.name}`
+  return flow
+    .whileOpen<readonly Pid[]>((subscriber) =>
+      flow.calls.router.providers(service).subscribe(subscriber),
+    )
+    .pipe(
+      distinctUntilChanged((a, b) => a === b, String),
+      inSubscriberContext,
+    )
+}
+
+/**
  * Emits once and completes when this node knows the listeners, offers and presences of every
- * reachable peer. Await it before the first `publish`, which reaches only known listeners.
+ * reachable peer.
  *
  *     await firstValueFrom(synced(node))
  *
@@ -37,5 +74,8 @@ export function synced(node: Mailbox<unknown, never>): Observable<void> {
   const flow = flowOf('synced', node)
   return flow
     .whileOpen<void>((subscriber) => flow.directory.synced().subscribe(subscriber))
-    .pipe(throwIfEmpty(() => new ClusterError('CLOSED', `node ${node.pid} was closed`)))
+    .pipe(
+      throwIfEmpty(() => new ClusterError('CLOSED', `node ${node.pid} was closed`)),
+      inSubscriberContext,
+    )
 }

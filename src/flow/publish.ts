@@ -11,7 +11,7 @@ import { type TopicDefinition, checkDefinition, decoderOf } from './definitions.
 import { flowOf } from './flow.ts'
 import { PUBLISH_RULES, type PublishOptions, headersOf } from './outgoing-headers.ts'
 import { A_PATTERN, A_SUBJECT } from './topics/subjects.ts'
-import type { Missed, TopicMessage } from './topics/topics.ts'
+import type { Missed, TopicMessage } from './topics/topic-carrier.ts'
 
 /** Options of `listen`. */
 export interface ListenOptions {
@@ -33,7 +33,7 @@ const SUBJECTS = anyOf(A_SUBJECT, A_FUNCTION)
  *
  * Delivery is at most once and in the publisher's order. A slow listener never slows a publisher:
  * what does not fit its queue, or cannot be encoded, is a dead letter. A node that has just started
- * knows no listeners yet: see `synced`.
+ * reaches only the peers that it is connected to: see `node.ready()`.
  *
  * @param subject up to 16 tokens between dots, or a function that returns them
  * @returns an operator that completes when the node closes, and errors with `INVALID_ARGUMENT` if
@@ -58,7 +58,7 @@ export function publish<Value extends AnySchema, T extends InputOf<Value> = Inpu
   }
   return (source) =>
     flow.whileOpen((subscriber) => {
-      topics.announce(definition.name)
+      subscriber.add(topics.announce(definition.name))
       return source.pipe(tap(send)).subscribe(subscriber)
     })
 }
@@ -70,7 +70,7 @@ export function publish<Value extends AnySchema, T extends InputOf<Value> = Inpu
  *
  * @param pattern a subject in which `*` stands for one token, and a final `>` for one or more.
  *   Default: `>`
- * @returns completes when the node closes. Errors with `OVERLOADED` beyond 10,000 listeners
+ * @returns completes when the node closes. Errors with `OVERLOADED` beyond 10,000 patterns
  * @throws ClusterError `INVALID_ARGUMENT` for an argument that is not valid
  */
 export function listen<Value extends AnySchema>(
@@ -96,10 +96,14 @@ export function listen<Value extends AnySchema>(
     }
     // A local packet has the `AsyncLocalStorage` of its first publisher.
     const context = currentContext()
+    const run = (work: () => void): void => {
+      // A message or a gap may have waited for longer than its listener.
+      if (!subscriber.closed) context.runInAsyncScope(work)
+    }
     const listener = {
-      next: (envelope: TopicMessage) => context.runInAsyncScope(() => next(envelope)),
-      missed: (gap: Missed) => emitOrFail(subscriber, missed, gap),
-      ready: ready && (() => emitOrFail(subscriber, ready, undefined)),
+      next: (envelope: TopicMessage) => run(() => next(envelope)),
+      missed: (gap: Missed) => run(() => emitOrFail(subscriber, missed, gap)),
+      ready: ready && (() => run(() => emitOrFail(subscriber, ready, undefined))),
     }
     subscriber.add(flow.topicsOf(definition).listen(definition.name, pattern, listener))
   }) as Observable<TopicMessage<OutputOf<Value>>>

@@ -73,8 +73,9 @@ const OPTIONS = {
  *       yield* query(msg, { signal })
  *     }).subscribe()
  *
- * Iterables and async iterables are pulled on demand. An Observable cannot be slowed, so its values
- * are buffered. A promise is one value. An error of a handler ends only its own stream.
+ * Iterables, async iterables and the streams of `observe` are pulled on demand. Other Observables
+ * cannot be slowed, so their values are buffered. A promise is one value.
+ * An error of a handler ends only its own stream.
  *
  * @returns emits nothing, and completes when the node closes or `until` has drained it. Errors with
  *   `INVALID_ARGUMENT` if the node already serves this name. Unsubscribing ends the running streams

@@ -7,6 +7,7 @@ import type { RejectedMessage } from '../operators/decode-message.ts'
 import { type Sink, emitOrFail } from '../operators/internal/sink.ts'
 import type { Mailbox } from '../ports/mailbox.ts'
 import type { AnySchema, InputOf, OutputOf } from '../ports/schema.ts'
+import { currentContext } from '../ports/subscriber-context.ts'
 import { LENGTH_BYTES, copyOf } from './association/cells.ts'
 import { tryDecode } from './association/packet.ts'
 import { type PresenceDefinition, checkDefinition, decoderOf } from './definitions.ts'
@@ -40,6 +41,8 @@ export type PresenceUpdate<T = unknown> =
 
 /** Options of `presence`. */
 export interface PresenceOptions {
+  /** Emits only the entries of this key, at a cost that does not grow with the others. */
+  readonly key?: string | undefined
   /** Receives each value that does not match the schema. Default: a warning for the first. */
   readonly rejected?: Sink<RejectedMessage> | undefined
 }
@@ -50,7 +53,8 @@ export interface PresenceOptions {
  *     const online = of('available').pipe(track(node, Online, user)).subscribe()
  *
  * The entry joins with the first value and stays after the source completes. It leaves when the
- * subscription ends, the source errors, or this node closes or is lost.
+ * subscription ends, the source errors, or this node closes or is lost. So put `takeUntil` after
+ * `track`, not in front of it.
  *
  * @param key up to 255 bytes
  * @returns an operator that completes when the node closes. Errors with `NOT_DELIVERED` for a value
@@ -111,7 +115,7 @@ export function presence<Value extends AnySchema>(
 ): Observable<PresenceUpdate<OutputOf<Value>>> {
   const flow = flowOf('presence', node)
   checkDefinition('presence', definition, 'presence')
-  checkOptions('presence', options, { optional: { rejected: A_SINK } })
+  checkOptions('presence', options, { optional: { key: A_TEXT, rejected: A_SINK } })
   const { rejected = flow.warnOfRejected(definition) } = options
   const decode = decoderOf(definition.value)
   return flow.whileOpen<PresenceUpdate>((subscriber) => {
@@ -139,14 +143,22 @@ export function presence<Value extends AnySchema>(
       if (entry !== undefined) return { type: former === undefined ? 'join' : 'update', ...entry }
       return former === undefined ? [] : { type: 'leave', ...former }
     }
-    subscriber.add(flow.directory.bus?.follow('presence', definition.name, flow.presences))
-    return flow.directory.synced(definition).subscribe(() => {
-      const { records, stop } = flow.presences.view(definition.name, (ofRecords) => {
+    subscriber.add(flow.directory.follow('presence', definition.name, flow.presences))
+    const context = currentContext()
+    const onChanges = (ofRecords: readonly RecordChange[]): void =>
+      context.runInAsyncScope(() => {
         const changes = ofRecords.flatMap(toChange)
         if (changes.length > 0) subscriber.next({ type: 'changes', changes })
       })
+    return flow.directory.synced(definition).subscribe(() => {
+      const { records, stop } = flow.presences.view(definition.name, options.key, onChanges)
       subscriber.add(stop)
-      subscriber.next({ type: 'state', entries: records.flatMap((record) => show(record) ?? []) })
+      context.runInAsyncScope(() =>
+        subscriber.next({
+          type: 'state',
+          entries: records.flatMap((record) => show(record) ?? []),
+        }),
+      )
     })
   }) as Observable<PresenceUpdate<OutputOf<Value>>>
 }

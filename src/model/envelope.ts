@@ -21,6 +21,15 @@ export type EnvelopeHeaders = Readonly<Record<string, string>>
 export interface ReplyError {
   readonly code: string
   readonly message: string
+  /** The property `data` of the error, also if other handlers have passed the error on. */
+  readonly data?: unknown
+  /**
+   * The original error, if `code` does not tell it: another handler has passed it on, or its code
+   * is a number.
+   */
+  readonly cause?: { readonly code: string | number; readonly message: string } | undefined
+  /** True if the request was refused, so that the handler has not run. */
+  readonly refused?: true | undefined
 }
 
 /** An item of the inbox: a message and its sender. */
@@ -92,9 +101,18 @@ export function isReplyError(value: unknown): value is ReplyError {
   return typeof code === 'string' && typeof message === 'string'
 }
 
-/** Returns an error as it arrived, without the further fields that a peer may have added. */
-export function toReplyError({ code, message }: ReplyError): ReplyError {
-  return { code, message }
+/** Returns the fields of an error that travel, without any others that it may have. */
+export function toReplyError({ code, message, data, cause, refused }: ReplyError): ReplyError {
+  const hasCause =
+    (typeof cause?.code === 'string' || Number.isFinite(cause?.code)) &&
+    typeof cause?.message === 'string'
+  return {
+    code,
+    message,
+    ...(data !== undefined && { data }),
+    ...(hasCause && { cause: { code: cause.code, message: cause.message } }),
+    ...(refused === true && { refused }),
+  }
 }
 
 /** Returns whether a value is a valid `msgId`. */

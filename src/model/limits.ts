@@ -43,6 +43,12 @@ export interface Limits {
   readonly connect?: 'eager' | 'lazy' | undefined
   /** How long a lazy session stays open without use, in milliseconds. Default: 60,000. */
   readonly idleMs?: number | undefined
+  /** The open streams or requests of one service between two nodes. Default: 4,096. */
+  readonly maxStreams?: number | undefined
+  /** The listened patterns, offers, published topics and presence entries, each. Default: 10,000. */
+  readonly maxDirectoryEntries?: number | undefined
+  /** The bytes of one topic that may wait for one node. Default: 8 MiB, or `bufBytes` if less. */
+  readonly topicBufBytes?: number | undefined
 }
 
 /** Some limits of a node; the others have their defaults. `undefined` counts as left out. */

@@ -83,6 +83,8 @@ export interface FlowStats {
   readonly streamsRefused: number
   /** Streams of its own subscribers that were refused, timed out, or failed at their provider. */
   readonly streamsFailed: number
+  /** The providers that `oneOf` avoids now, because they fail or are slow while others are not. */
+  readonly providersEjected?: number | undefined
   readonly valuesSent: number
   readonly valuesReceived: number
   /** Values that an `overflow` policy of `serve` has dropped. */

@@ -43,7 +43,7 @@ import { LastServed } from './receiving/fair-queue.ts'
 import { Listener } from './receiving/listener.ts'
 import { SenderRates } from './receiving/sender-rates.ts'
 import { aliased } from '../deprecated/hooks/names.ts'
-import { Flow } from '../flow/flow.ts'
+import { Flow, provideFlow } from '../flow/flow.ts'
 import { openFlowChannel } from './channels/flow-channel.ts'
 
 const A_MSG_ID: Rule = { expected: 'a msgId', accepts: isMsgId }
@@ -153,7 +153,6 @@ class OpenNode implements ClusterNode {
       measureRoundTrips: () => main.dispatcher.outboxes.forEach((one) => one.measureRoundTrip()),
       tapPoints: () => [main, ...channels.open.values()].flatMap(({ tapPoints }) => tapPoints),
       warn: (message) => environment.warn?.(message),
-      flow: () => this.#flow ?? this.#openFlow(),
       channel: (name) => this.#openChannel(name),
       groupChannel: (traffic, group) => groups.mailbox(traffic, group),
       handMadeGroups: new Set(),
@@ -161,6 +160,7 @@ class OpenNode implements ClusterNode {
       holdLinks: (owner, pids) => channels.lazy?.hold(owner, pids),
       holdClose: (work) => shutdown.hold(work),
     }
+    provideFlow(this.#services, () => this.#flow ?? this.#openFlow())
     const groups: GroupRouter = new GroupRouter(pid, this.#services, main)
     this.#stopObservingLag = pool.observeLag((lagMs) => {
       this.#lagMs += lagMs
@@ -300,6 +300,7 @@ class OpenNode implements ClusterNode {
       bus: this.#asker.transport.bus?.({ cluster: this.cluster, pid: this.pid }),
       openChannel: (handler) => openFlowChannel(this.#channels, this.#events, handler),
     }))
+    this.#shutdown.hasHandlers = () => flow.providers.hasCallsToDrain
     if (this.isClosing) flow.closing().subscribe().unsubscribe()
     else this.#shutdown.hold(flow.closing())
     return flow

@@ -13,6 +13,8 @@ const RELEASE_MS_MAX = 5_000
 export class Shutdown {
   /** Emits when the node begins to close, and to later subscribers at once. */
   readonly started = new AsyncSubject<void>()
+  /** Whether handlers are running that `close` waits for. They may still send. */
+  hasHandlers: () => boolean = () => false
   readonly #environment: Environment
   readonly #timeoutMs: number
   readonly #channels: Channels
@@ -51,7 +53,7 @@ export class Shutdown {
     const starting = this.#addHold()
     this.started.next()
     this.started.complete()
-    this.#channels.stop()
+    if (!this.hasHandlers()) this.#channels.stop()
     starting.unsubscribe()
     return this.#promise
   }

@@ -79,6 +79,7 @@ export const FLOW_METRICS: readonly Metric[] = [
   ofFlow('gauge', 'streams.observed', 'Streams that it is subscribed to', 'streamsObserved'),
   ofFlow('counter', 'streams.refused', 'Streams that it has refused', 'streamsRefused'),
   ofFlow('counter', 'streams.failed', 'Observed streams that have failed', 'streamsFailed'),
+  ofFlow('gauge', 'providers.ejected', 'Failing or slow providers it avoids', 'providersEjected'),
   ofFlow('counter', 'stream_values.sent', 'Values sent on streams', 'valuesSent'),
   ofFlow('counter', 'stream_values.received', 'Values received on streams', 'valuesReceived'),
   ofFlow('counter', 'stream_values.dropped', 'Values dropped by overflow', 'valuesDropped'),
@@ -170,7 +171,7 @@ function ofNode(
 
 function ofFlow(type: Metric['type'], name: string, help: string, key: keyof FlowStats): Metric {
   const read = ({ stats }: Snapshot): readonly Sample[] =>
-    stats.flow === undefined ? [] : [{ value: stats.flow[key] }]
+    stats.flow === undefined ? [] : [{ value: stats.flow[key] ?? 0 }]
   return { name: `rx_cluster.${name}`, type, help, read }
 }
 

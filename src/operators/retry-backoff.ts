@@ -1,5 +1,5 @@
 /** The operator `retryBackoff`. */
-import { retry } from 'rxjs'
+import { retry, throwError } from 'rxjs'
 import type { MonoTypeOperatorFunction, SchedulerLike } from 'rxjs'
 import { backOffDelayMs } from '../base/back-off.ts'
 import type { Random } from '../base/seeded-random.ts'
@@ -10,6 +10,7 @@ import {
   countFrom,
   numberFrom,
 } from '../model/check-arguments.ts'
+import { isClosedForGood } from '../model/closed-error.ts'
 import { delayOf } from '../ports/long-timer.ts'
 import { defaultScheduler, systemRandom } from '../ports/system.ts'
 import { type FormerTiming, withTiming } from '../deprecated/hooks/operators.ts'
@@ -62,7 +63,8 @@ export interface RetryBackoffOptions {
  *
  * The wait before retry n is a random part of `min(maxMs, baseMs * 2 ** (n - 1))`. After `count`
  * retries the next error passes through. Values do not reset the count. Completion passes through.
- * Unsubscribing during a wait ends it.
+ * Unsubscribing during a wait ends it. An error which says that the node has closed passes through
+ * at once, because no retry could succeed.
  *
  * Jitter keeps the retries of many clients apart (Brooker: "Exponential Backoff and Jitter", AWS
  * Architecture Blog, 2015). The default is its "full jitter".
@@ -95,7 +97,9 @@ export function retryBackoff<T>(
   const { random = systemRandom, scheduler = defaultScheduler } = options
   return retry({
     count,
-    delay: (_error, attempt) =>
-      delayOf(backOffDelayMs(attempt - 1, baseMs, maxMs, jitter, random()), scheduler),
+    delay: (error, attempt) =>
+      isClosedForGood(error)
+        ? throwError(() => error)
+        : delayOf(backOffDelayMs(attempt - 1, baseMs, maxMs, jitter, random()), scheduler),
   })
 }

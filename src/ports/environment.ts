@@ -22,6 +22,9 @@ export interface Environment {
   warn?(message: string): void
 }
 
+/** After this long in one task, timers and sockets have their turn. */
+export const TASK_MS_MAX = 5
+
 /** Runs `work` in a later task of an environment. */
 export function runTask(
   environment: Pick<Environment, 'scheduler' | 'task'>,

@@ -1,4 +1,4 @@
-/** The two sides of `flow/`: what it needs of a node, and what it offers `request` and `handle`. */
+/** What `flow/` needs of a node, and the types that it shares with operators. */
 import type { Observable } from 'rxjs'
 import type { DeadLetter } from '../model/dead-letter.ts'
 import type { Envelope, EnvelopeHeaders, Incarnation, OutgoingEnvelope } from '../model/envelope.ts'
@@ -16,6 +16,8 @@ export interface FlowLink {
    */
   readonly state: 'connecting' | 'up' | 'away' | 'closed' | 'unopened' | 'unsupported' | 'idle'
   readonly reason: string | undefined
+  /** Whether the peer is silent although its connection stands. */
+  readonly isUnresponsive: boolean
   /** The process that the main link is connected to. */
   readonly incarnation: Incarnation | undefined
   readonly accepts: MessageLimits
@@ -68,38 +70,10 @@ export interface HandlerContext {
   readonly signal: AbortSignal
 }
 
-/** A request that travels as a stream of one value. */
+/** A stream, or a request that travels as a stream of one value. */
 export interface FlowRequest {
   readonly target: Pid | OneOf
   readonly name: string
   readonly value: unknown
   readonly headers: EnvelopeHeaders | undefined
-  readonly timeoutMs: number
-  readonly idempotent: boolean
-}
-
-/** The calls that a provider is running. `handle` shares them with requests from its inbox. */
-export interface CallSlots {
-  readonly concurrency: number
-  running: number
-}
-
-/** A `handle`, as a provider of a service. */
-export interface RequestProvider {
-  readonly name: string
-  /** Whether `oneOf` may choose it. Otherwise it serves only requests of its own node. */
-  readonly offer: boolean
-  readonly slots: CallSlots
-  readonly until: Observable<unknown>
-  /** Returns the one reply. May throw. */
-  readonly run: (request: Envelope, context: HandlerContext) => Observable<unknown>
-}
-
-/** The requests that do not go to the inbox of a peer. */
-export interface FlowRequests {
-  /** Returns whether a `handle` of this name is subscribed on this node. */
-  handles(name: string): boolean
-  request(request: FlowRequest): Observable<Envelope>
-  /** Serves while subscribed, and completes once drained. */
-  provide(provider: RequestProvider): Observable<never>
 }

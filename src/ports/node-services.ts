@@ -3,7 +3,6 @@ import type { Observable, Unsubscribable } from 'rxjs'
 import type { Limits } from '../model/limits.ts'
 import type { Pid } from '../model/pid.ts'
 import type { Channel, Mailbox } from './mailbox.ts'
-import type { FlowRequests } from './flow-port.ts'
 import type { TapPoint } from './tap.ts'
 
 /** The open streams of each dashboard. It gets no broadcasts, and its streams are not recorded. */
@@ -22,8 +21,6 @@ export interface NodeServices {
   tapPoints(): readonly TapPoint[]
   /** Warns of a mistake that no stream can report. Silent in a simulation. */
   warn(message: string): void
-  /** Returns the streams and services of the node, which exist from the first call on. */
-  flow(): FlowRequests
   /** Returns a channel of any name, reserved ones included. */
   channel(name: string): Channel
   /** Returns the mailbox for one kind of a group's traffic. Its inbox has nothing else. */

@@ -1,19 +1,23 @@
 /** One subscription of `handle`: takes requests from the inbox and from `oneOf`, and drains both. */
 import { AsyncSubject, type Observable, type Subscriber, take, tap } from 'rxjs'
+import { channelOf, findFlow } from '../flow/flow.ts'
+import type { Service } from '../flow/streams/providers.ts'
+import { DEFAULT_BUFFERING, type ServedStream } from '../flow/streams/served-stream.ts'
+import { type CallSlots, freeSlot, takeSlot } from '../flow/streams/slots.ts'
+import { sourceOf } from '../flow/streams/source.ts'
+import { ClusterError } from '../model/cluster-error.ts'
 import { type Envelope, type OutgoingEnvelope, reply } from '../model/envelope.ts'
-import type { CallSlots, HandlerContext } from '../ports/flow-port.ts'
-import type { Mailbox } from '../ports/mailbox.ts'
-import { servicesOf } from '../ports/node-services.ts'
 import type { RejectedMessage } from '../operators/decode-message.ts'
 import { CallContext } from '../operators/internal/handler-context.ts'
-import { errorReply, invalidRequest } from '../operators/internal/reply-error.ts'
+import { invalidRequest, refusal } from '../operators/internal/reply-error.ts'
+import { type Sink, emitOrFail } from '../operators/internal/sink.ts'
+import { isInput, toReplies } from '../operators/internal/to-replies.ts'
+import { traceHandler } from '../operators/internal/trace-calls.ts'
+import type { HandlerContext } from '../ports/flow-port.ts'
+import type { Mailbox } from '../ports/mailbox.ts'
 import type { RequestDefinition } from './request-definition.ts'
 import { isRequestMessage } from './request-message.ts'
-import { type Replier, ReplyCall, type SendRepliesOptions } from './send-replies.ts'
-import { traceHandler } from '../operators/internal/trace-calls.ts'
-import { type Sink, emitOrFail } from '../operators/internal/sink.ts'
-import { toReplies } from '../operators/internal/to-replies.ts'
-import { ClusterError } from '../model/cluster-error.ts'
+import { type Replier, ReplyCall, type SendRepliesOptions, errorReply } from './send-replies.ts'
 
 /** The arguments of `handle`, without their types. */
 export interface HandlerSetup extends SendRepliesOptions<unknown, unknown> {
@@ -27,9 +31,8 @@ export interface HandlerSetup extends SendRepliesOptions<unknown, unknown> {
 }
 
 /** Completes when no more requests are taken and none is running, or when the node has closed. */
-export class HandlerRun implements CallSlots {
-  readonly concurrency: number
-  running = 0
+export class HandlerRun {
+  readonly #slots: CallSlots
   readonly #setup: HandlerSetup
   readonly #subscriber: Subscriber<OutgoingEnvelope>
   /** The running requests of the inbox. */
@@ -43,11 +46,11 @@ export class HandlerRun implements CallSlots {
   constructor(setup: HandlerSetup, subscriber: Subscriber<OutgoingEnvelope>) {
     this.#setup = setup
     this.#subscriber = subscriber
-    this.concurrency = setup.concurrency ?? Infinity
+    this.#slots = { concurrency: setup.concurrency ?? Infinity, running: 0 }
     const { mailbox, failed, transfer } = setup
     const onEnded = (call: ReplyCall): void => {
-      this.running--
       this.#calls.delete(call)
+      freeSlot(this.#slots)
       this.#checkDone()
     }
     this.#replier = { mailbox, subscriber, failed, transfer, sendsUndefined: true, onEnded }
@@ -75,13 +78,14 @@ export class HandlerRun implements CallSlots {
 
   #provide(): void {
     const { mailbox, definition, offer = false } = this.#setup
-    const flow = servicesOf(mailbox)?.flow()
+    const flow = findFlow(mailbox)
     if (flow === undefined) return
-    const run = (raw: Envelope, context: HandlerContext): Observable<unknown> => {
+    if (offer) flow.warnOfChannel('the offer of handle', mailbox)
+    const run: Service['run'] = (raw, stream) => {
       const request = this.#decode(raw, raw.msg)
-      if (request instanceof Error) throw request
+      if (request instanceof Error) throw refusal(request)
       let sent: OutgoingEnvelope | undefined
-      return this.#replies(request, context).pipe(
+      return this.#replies(request, stream).pipe(
         take(1),
         tap({
           next: (msg) => (sent = reply(request, msg)),
@@ -92,9 +96,18 @@ export class HandlerRun implements CallSlots {
       )
     }
     this.#isProviding = true
-    const provider = { name: definition.name, offer, slots: this, until: this.#draining, run }
+    const service: Service = {
+      name: `request ${definition.name}`,
+      isRequest: true,
+      offer,
+      channel: channelOf(mailbox),
+      slots: this.#slots,
+      buffering: DEFAULT_BUFFERING,
+      until: this.#draining,
+      run,
+    }
     this.#subscriber.add(
-      flow.provide(provider).subscribe({
+      flow.providers.provide(service).subscribe({
         error: (error: unknown) => this.#subscriber.error(error),
         complete: () => {
           this.#isProviding = false
@@ -109,20 +122,28 @@ export class HandlerRun implements CallSlots {
     const { name } = definition
     // A reply is no request, whatever it contains.
     if (envelope.re !== undefined || !isRequestMessage(envelope.msg, name)) return
-    const request = this.#refusal() ?? this.#decode(envelope, envelope.msg.value)
+    const request = this.#admit(envelope, envelope.msg.value)
     if (request instanceof Error) mailbox.outbox.next(errorReply(envelope, request))
     else this.#run(request)
   }
 
-  #refusal(): Error | undefined {
+  /** Takes a slot for a request of the inbox, or returns why it is refused. */
+  #admit(envelope: Envelope, value: unknown): Envelope | Error {
     const { name } = this.#setup.definition
-    if (this.#isDraining)
-      return new ClusterError('NOT_SERVED', `the handler of ${name} is draining`)
-    if (this.running < this.concurrency) return undefined
-    return new ClusterError(
-      'OVERLOADED',
-      `${this.running} calls of ${name} run, which is the concurrency`,
-    )
+    const slots = this.#slots
+    if (this.#isDraining) {
+      return refusal(new ClusterError('NOT_SERVED', `the handler of ${name} is draining`))
+    }
+    if (!takeSlot(slots)) {
+      const message = `${name} is at its concurrency limit of ${slots.concurrency}`
+      return refusal(new ClusterError('OVERLOADED', message))
+    }
+    let request: Envelope | Error | undefined
+    try {
+      return (request = this.#decode(envelope, value))
+    } finally {
+      if (request === undefined || request instanceof Error) freeSlot(slots)
+    }
   }
 
   #decode(envelope: Envelope, value: unknown): Envelope | Error {
@@ -136,15 +157,18 @@ export class HandlerRun implements CallSlots {
     const { project } = this.#setup
     const context = new CallContext()
     const call = new ReplyCall(this.#replier, request)
-    this.running++
     call.run(() => project(request, this.#index++, context))
     if (!call.hasEnded) this.#calls.set(call, context)
     if (this.#subscriber.closed) this.#abortAll()
   }
 
-  #replies(request: Envelope, context: HandlerContext): Observable<unknown> {
+  #replies(request: Envelope, stream: ServedStream): Observable<unknown> {
     const { mailbox, project } = this.#setup
-    return traceHandler(mailbox, request, () => toReplies(project(request, this.#index++, context)))
+    return traceHandler(mailbox, request, () => {
+      const result = project(request, this.#index++, stream.context)
+      if (!isInput(result) || Array.isArray(result)) return toReplies(result)
+      return sourceOf(result, stream, (error) => this.#onFailed(request, error))
+    })
   }
 
   #onFailed(envelope: Envelope, error: unknown): void {
@@ -152,7 +176,8 @@ export class HandlerRun implements CallSlots {
   }
 
   #checkDone(): void {
-    if (this.#isDraining && !this.#isProviding && this.running === 0) this.#subscriber.complete()
+    if (this.#isDraining && !this.#isProviding && this.#slots.running === 0)
+      this.#subscriber.complete()
   }
 
   #abortAll(): void {

@@ -2,13 +2,14 @@
 import type { SchedulerLike, Subscriber, Subscription, Unsubscribable } from 'rxjs'
 import { ClusterError, isClusterError } from '../model/cluster-error.ts'
 import type { DeadLetter } from '../model/dead-letter.ts'
-import type { Envelope, OutgoingEnvelope } from '../model/envelope.ts'
+import type { Envelope, OutgoingEnvelope, ReplyError } from '../model/envelope.ts'
+import type { Pid } from '../model/pid.ts'
 import type { Link } from '../model/peer.ts'
 import type { Mailbox, Receipts } from '../ports/mailbox.ts'
 import { PeerLossMonitor, type PeerWatcher } from './peer-loss.ts'
 import { PendingRequests } from './pending-requests.ts'
 import type { RequestHandle, Requester } from './pending-requests.ts'
-import { remoteError } from '../operators/internal/reply-error.ts'
+import { remoteError } from '../flow/streams/handler-error.ts'
 import type { SharedTimers, TimeoutObserver } from './shared-timers.ts'
 
 /** The part of a mailbox that requests use. */
@@ -48,7 +49,7 @@ export class RequestAttempts implements Requester, PeerWatcher, TimeoutObserver 
   #current: Attempt | undefined
   /**
    * `in-doubt`: the peer may have it, and only another incarnation may be asked again. `lost`: the
-   * incarnation that had it, or may have had it, is gone.
+   * incarnation that had it, or may have had it, is gone, or has refused it.
    */
   #state: 'not-sent' | 'sent' | 'delivered' | 'in-doubt' | 'lost' = 'not-sent'
   /** The error of the delivery that is in doubt. */
@@ -84,10 +85,7 @@ export class RequestAttempts implements Requester, PeerWatcher, TimeoutObserver 
   }
 
   onReply(envelope: Envelope): void {
-    if (envelope.error !== undefined) {
-      this.#subscriber.error(remoteError(envelope.pid, envelope.error))
-      return
-    }
+    if (envelope.error !== undefined) return this.#onErrorReply(envelope.pid, envelope.error)
     this.#subscriber.next(envelope)
     this.#subscriber.complete()
   }
@@ -122,6 +120,15 @@ export class RequestAttempts implements Requester, PeerWatcher, TimeoutObserver 
     this.#monitor = PeerLossMonitor.of(this.#mailbox)
     this.#monitor.add(this.#outgoing.pid, this)
     this.#timeout = this.#timers.start(scheduler, timeoutMs, this)
+  }
+
+  #onErrorReply(pid: Pid, cause: ReplyError): void {
+    const error = remoteError(pid, cause)
+    if (cause.refused !== true) return this.#subscriber.error(error)
+    // The reply may have overtaken the receipt.
+    this.#delivery?.unsubscribe()
+    this.#state = 'lost'
+    this.#fail(error)
   }
 
   #fail(error: unknown): void {

@@ -33,7 +33,8 @@ import { retryBackoff } from '../operators/retry-backoff.ts'
 import type { RetryBackoffOptions } from '../operators/retry-backoff.ts'
 import { type FormerTiming, withTiming } from '../deprecated/hooks/operators.ts'
 import type { OneOf } from '../ports/flow-port.ts'
-import { servicesOf } from '../ports/node-services.ts'
+import { channelOf, findFlow } from '../flow/flow.ts'
+import { ATTEMPTS_MAX } from '../flow/streams/call.ts'
 import { serviceRequest } from './service-request.ts'
 import { A_TEXT, SOME_HEADERS, isOneOf } from '../operators/internal/service-rules.ts'
 
@@ -50,7 +51,12 @@ const OPTIONS = {
 }
 
 const DEFINED_OPTIONS = {
-  optional: { ...OPTIONS.optional, headers: SOME_HEADERS, idempotent: A_BOOLEAN },
+  optional: {
+    ...OPTIONS.optional,
+    headers: SOME_HEADERS,
+    idempotent: A_BOOLEAN,
+    maxAttempts: countFrom({ min: 1 }),
+  },
 }
 const TIMEOUT_MS = 5_000
 
@@ -97,6 +103,8 @@ export interface DefinedRequestOptions extends RequestOptions {
    * lost, or by `retry`. Default: false.
    */
   readonly idempotent?: boolean | undefined
+  /** How often an idempotent request may be started. Default: 3, or one more than `retry`. */
+  readonly maxAttempts?: number | undefined
 }
 
 /**
@@ -138,7 +146,8 @@ export interface DefinedRequestOptions extends RequestOptions {
  * to another process and back. It waits again, and sends again, with the same `msgId`, only after
  * `NOT_DELIVERED`, or when the peer is back as a new process: at once, and with `msg` as it is
  * then. So a handler whose effects outlive its process must expect a request that it has seen.
- * After the last attempt, `PEER_DOWN` says that the peer was lost and is not back.
+ * After the last attempt, `PEER_DOWN` says that the peer was lost and is not back. A request that
+ * `handle` has refused, because it was full or draining, is also sent again.
  *
  * The inbox of a node does not emit the reply. It comes on arrival, also while that inbox is paused
  * or nothing has subscribed to it, and so it can overtake earlier envelopes of the same peer. What
@@ -235,16 +244,24 @@ function sendDefined(
     )
   }
   const isPid = typeof target === 'number'
-  const flow = isPid && target !== mailbox.pid ? undefined : servicesOf(mailbox)?.flow()
+  const flow = isPid && target !== mailbox.pid ? undefined : findFlow(mailbox)
   if (flow === undefined) {
     if (isPid) return toInbox(target)
     throw invalidArgument('request', ['mailbox: oneOf needs a node'])
   }
-  const call = { target, name, value, headers, timeoutMs, idempotent }
+  const { retry = 0 } = options
+  const retries = typeof retry === 'number' ? retry : retry.count
+  const { maxAttempts = Math.max(ATTEMPTS_MAX, retries + 1) } = options
+  const channel = isPid ? channelOf(mailbox) : undefined
+  const call = { target, name, value, headers, timeoutMs, idempotent, maxAttempts, channel }
   const toService = serviceRequest(mailbox, flow, call, retryOf(options))
-  if (isPid) return defer(() => (flow.handles(name) ? toService : toInbox(target)))
-  checkArgument('request', 'definition.name', name, A_TEXT)
-  return toService
+  if (!isPid) {
+    checkArgument('request', 'definition.name', name, A_TEXT)
+    flow.warnOfChannel('a request to oneOf', mailbox)
+    return toService
+  }
+  const isHandled = (): boolean => flow.providers.handles(`request ${name}`, channel as string)
+  return defer(() => (isHandled() ? toService : toInbox(target)))
 }
 
 function retryOf<T>(options: RequestOptions): MonoTypeOperatorFunction<T> | undefined {

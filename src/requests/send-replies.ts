@@ -5,7 +5,8 @@ import type { Envelope, OutgoingEnvelope } from '../model/envelope.ts'
 import { OPERATIONS } from '../ports/diagnostics.ts'
 import type { Mailbox } from '../ports/mailbox.ts'
 import { traceHandler } from '../operators/internal/trace-calls.ts'
-import { type FailedReply, errorReply } from '../operators/internal/reply-error.ts'
+import { replyErrorOf } from '../flow/streams/handler-error.ts'
+import type { FailedReply } from '../operators/internal/reply-error.ts'
 import { emitOrFail } from '../operators/internal/sink.ts'
 import type { Sink } from '../operators/internal/sink.ts'
 import { isInput, toReplies } from '../operators/internal/to-replies.ts'
@@ -108,4 +109,12 @@ export class ReplyCall {
     this.hasEnded = true
     this.#replier.onEnded(this)
   }
+}
+
+/** Creates the error reply to a request whose handler has thrown `error`. */
+export function errorReply(
+  request: Pick<Envelope, 'pid' | 'incarnation' | 'msgId'>,
+  error: unknown,
+): OutgoingEnvelope<undefined> {
+  return { ...reply(request, undefined), error: replyErrorOf(error) }
 }

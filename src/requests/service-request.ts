@@ -1,34 +1,80 @@
 /** Requests to `oneOf`, or to the own node. They travel as streams of one value. */
-import { type MonoTypeOperatorFunction, type Observable, catchError, map, of } from 'rxjs'
-import { type ErrorCode, isClusterError } from '../model/cluster-error.ts'
-import type { Envelope } from '../model/envelope.ts'
-import type { FlowRequest, FlowRequests } from '../ports/flow-port.ts'
+import { type MonoTypeOperatorFunction, type Observable, catchError, defer, map, of } from 'rxjs'
+import { GRACE_MS } from '../flow/association/association.ts'
+import type { Flow } from '../flow/flow.ts'
+import type { Attempts } from '../flow/streams/call.ts'
+import { isClusterError } from '../model/cluster-error.ts'
+import type { Envelope, ReplyError } from '../model/envelope.ts'
 import { traceCall } from '../operators/internal/trace-calls.ts'
+import type { FlowRequest } from '../ports/flow-port.ts'
 
-/** No handler has seen the request. */
-const NOT_RUN: readonly ErrorCode[] = ['NOT_SERVED', 'OVERLOADED']
-const MAYBE_RUN: readonly ErrorCode[] = [...NOT_RUN, 'PEER_DOWN', 'REQUEST_TIMEOUT']
+/** A request, with its options. */
+export interface ServiceRequest extends FlowRequest {
+  readonly timeoutMs: number
+  readonly idempotent: boolean
+  readonly maxAttempts: number
+  /** For the own pid: the channel of the handler. */
+  readonly channel: string | undefined
+}
 
 /** Sends a request. @param retry applies only to errors after which another run is safe */
 export function serviceRequest(
   mailbox: object,
-  flow: FlowRequests,
-  request: FlowRequest,
+  { calls }: Flow,
+  request: ServiceRequest,
   retry: MonoTypeOperatorFunction<Envelope | Error> | undefined,
 ): Observable<Envelope> {
-  const attempt = traceCall(mailbox, request, (headers) =>
-    flow.request(headers === undefined ? request : { ...request, headers }),
-  )
-  if (retry === undefined) return attempt
-  return attempt.pipe(
-    catchError((error: Error) => {
-      if (isClusterError(error, ...(request.idempotent ? MAYBE_RUN : NOT_RUN))) throw error
-      return of(error)
-    }),
-    retry,
-    map((result) => {
-      if (result instanceof Error) throw result
-      return result
-    }),
-  )
+  const { target, value, timeoutMs, idempotent, maxAttempts, channel } = request
+  const attempt = (shared?: Attempts): Observable<Envelope> =>
+    traceCall(mailbox, request, (headers) =>
+      calls.call({
+        target,
+        name: `request ${request.name}`,
+        value,
+        headers,
+        timeoutMs,
+        idempotent,
+        attempts: shared ?? { left: maxAttempts },
+        decode: undefined,
+        demand: 1,
+        demandBytes: 1,
+        graceMs: GRACE_MS,
+        valve: undefined,
+        followKey: undefined,
+        channel,
+        policy: undefined,
+      }),
+    ) as Observable<Envelope>
+  if (retry === undefined) return attempt()
+  return defer(() => {
+    const attempts: Attempts = { left: maxAttempts }
+    let tried = 0
+    return attempt(attempts).pipe(
+      catchError((error: Error) => {
+        const isNewProvider = tried < (tried = attempts.tried?.size ?? 0)
+        if (mayRepeat(error, request, attempts, isNewProvider)) throw error
+        return of(error)
+      }),
+      retry,
+      map((result) => {
+        if (result instanceof Error) throw result
+        return result
+      }),
+    )
+  })
+}
+
+/** @param isNewProvider whether the request has failed at this provider for the first time */
+function mayRepeat(
+  error: Error,
+  { target, idempotent }: ServiceRequest,
+  { left }: Attempts,
+  isNewProvider: boolean,
+): boolean {
+  if (isClusterError(error, 'NOT_SERVED', 'OVERLOADED')) return true
+  if (isClusterError(error, 'PEER_DOWN', 'REQUEST_TIMEOUT')) return idempotent && left > 0
+  if (!isClusterError(error, 'REMOTE_ERROR') || typeof target === 'number') return false
+  // During a deploy, another provider may know the new schema already.
+  const { code, refused = false } = error.cause as ReplyError
+  return code === 'REQUEST_INVALID' && (refused || idempotent) && isNewProvider
 }

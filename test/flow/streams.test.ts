@@ -16,7 +16,7 @@ import {
 import { describe, expect, it } from 'vitest'
 import { MESSAGE } from '../../src/flow/association/packet.ts'
 import { flowOf } from '../../src/flow/flow.ts'
-import { ownerOfKey } from '../../src/flow/streams/balancer.ts'
+import { ownerOfKey } from '../../src/flow/streams/key-owner.ts'
 import {
   type ClusterNode,
   boundedMergeMap,

@@ -9,16 +9,15 @@ import type { Pid } from '../../model/pid.ts'
 import type { Environment } from '../../ports/environment.ts'
 import type { MessageLimits } from '../../ports/flow-port.ts'
 import type { Bytes } from './cells.ts'
-import type { Fields, Message, PacketWriter } from './packet.ts'
+import { type Fields, type Message, PACKET_BYTES, type PacketWriter } from './packet.ts'
+import { SendWindow } from './send-window.ts'
 
 /** How long a peer may be away, unless a stream sets its own time. Above the longest back-off. */
 export const GRACE_MS = 5_000
+/** How often a call that waits for a busy peer checks that the connection still stands. */
+const BUSY_CHECK_MS = 250
 /** What may wait for one peer, of all streams together; the same again of requests. */
 export const PEER_BYTES_MAX = 64 * 2 ** 20
-/** Writers wait beyond this much in flight. Control messages may use four times as much. */
-const WINDOW_PACKETS = 64
-const WINDOW_BYTES = 4 * 2 ** 20
-const CONTROL_SHARE = 4
 /** Half of the default demand, or the first calls, leave early, so that both ends work at the same time. */
 const EARLY_VALUES = 512
 const EARLY_CALLS = 32
@@ -30,6 +29,9 @@ const CONTROL_BYTES = 256
 export interface Writer {
   /** Whether it waits for a turn. Only the association sets it. */
   isQueued: boolean
+  /** Whether it has so little to send that it may pass writers which wait for the window. */
+  readonly isSmall?: boolean
+  readonly queuedBytes?: number
   /** Adds messages until the packet is full, and calls no code of the application. */
   write(packet: PacketWriter): void
   /** Called once that packet is sent: may call the application, and `schedule` another turn. */
@@ -58,7 +60,7 @@ export interface Feature {
   lost(association: Association, loss: Loss): void
   /** A peer has become reachable, or is no longer. */
   changed?(pid: Pid): void
-  /** With a bus: returns whether it needs the connection to a peer. */
+  /** Where nodes connect on demand: returns whether it needs the connection to a peer. */
   uses?(pid: Pid, association: Association | undefined): boolean
 }
 
@@ -68,6 +70,8 @@ export interface Carrier {
   /** The limits of a value: the smaller ones of both nodes. */
   readonly limits: MessageLimits
   readonly isAway: boolean
+  /** Whether it is away although its connection stands, as with a blocked event loop. */
+  readonly isBusy: boolean
   /** @returns the number of envelopes that the packet took */
   send(packet: Uint8Array): number
   /** Writes what was sent now, instead of at the end of the task. */
@@ -81,10 +85,12 @@ export class Association {
   readonly pid: Pid
   readonly incarnation: Incarnation
   readonly carrier: Carrier
-  /** The number of packets that were sent, and that the peer has acknowledged. */
-  sent = 0
-  acknowledged = 0
+  readonly window: SendWindow
+  /** The bits of `FEATURE` that the peer has announced. */
+  features = 0
   controlBytes = 0
+  /** Whether a writer has messages that the peer has asked it to hold back. */
+  isHeld = false
   /** Called whenever everything is written. */
   onIdle: (() => void) | undefined
   onAcknowledged: (() => void) | undefined
@@ -92,9 +98,8 @@ export class Association {
   readonly #environment: Pick<Environment, 'microtask'>
   readonly #control = new RingQueue<readonly [Fields, Bytes | undefined]>()
   readonly #writers = new RingQueue<Writer>()
-  readonly #inFlight = new RingQueue<{ readonly envelopes: number; readonly bytes: number }>()
-  #envelopes = 0
-  #bytes = 0
+  /** Writers that were small when they were queued. They are among the others, too. */
+  readonly #small = new RingQueue<Writer>()
   #isScheduled = false
   #hasSentEarly = false
   #isEnded = false
@@ -103,21 +108,27 @@ export class Association {
     carrier: Carrier,
     incarnation: Incarnation,
     packet: PacketWriter,
-    environment: Pick<Environment, 'microtask'>,
+    environment: Pick<Environment, 'microtask' | 'monotonicMs'>,
   ) {
     this.pid = carrier.pid
     this.incarnation = incarnation
     this.carrier = carrier
+    this.window = new SendWindow(environment)
     this.#packet = packet
     this.#environment = environment
   }
 
-  get isIdle(): boolean {
-    return this.#control.length + this.#writers.length === 0
+  /** Whether nothing is left to write, now or later. */
+  get isFlushed(): boolean {
+    return this.#isIdle && !this.isHeld
   }
 
   get isEnded(): boolean {
     return this.#isEnded
+  }
+
+  get #isIdle(): boolean {
+    return this.#control.length + this.#writers.length === 0
   }
 
   /** Queues a control message. It never expires, and passes the values that wait. */
@@ -129,8 +140,8 @@ export class Association {
     this.#control.push([fields, value])
     this.controlBytes += sizeOf(value)
     this.wake()
-    if (this.#control.length !== EARLY_CALLS || this.#packet.count > 0 || !this.#hasRoom(1)) return
-    if (this.#hasSentEarly) return
+    if (this.#control.length !== EARLY_CALLS || this.#packet.count > 0 || this.#hasSentEarly) return
+    if (this.carrier.isAway || !this.window.isOpen) return
     this.#hasSentEarly = true
     this.#writeControl()
     this.#sendPacket()
@@ -142,52 +153,44 @@ export class Association {
     if (writer.isQueued || this.#isEnded) return
     writer.isQueued = true
     this.#writers.push(writer)
+    if (writer.isSmall === true) this.#small.push(writer)
     this.wake()
   }
 
   /** Notes that only this many envelopes are still in flight. */
   settled(envelopes: number): void {
-    for (let first = this.#inFlight.at(0); first !== undefined; first = this.#inFlight.at(0)) {
-      if (this.#envelopes - first.envelopes < envelopes) break
-      this.#inFlight.shift()
-      this.#envelopes -= first.envelopes
-      this.#bytes -= first.bytes
-      this.acknowledged++
-    }
+    this.window.settled(envelopes)
     this.onAcknowledged?.()
     this.wake()
   }
 
   /** Writes what waits, at the end of this task. */
   wake(): void {
-    if (this.#isScheduled || this.isIdle) return
+    if (this.#isScheduled || this.#isIdle) return
     this.#isScheduled = true
     this.#environment.microtask(this.#flush)
   }
 
   /** Sends nothing from now on. @param last sent at once, if nothing else is waiting */
   end(last?: Fields): void {
-    if (last !== undefined && this.isIdle && !this.carrier.isAway) {
+    if (last !== undefined && this.isFlushed && !this.carrier.isAway) {
       this.#packet.message(last)
       this.#sendPacket()
     }
     this.#isEnded = true
     this.#control.drain()
     this.#writers.drain()
+    this.#small.drain()
   }
 
   readonly #flush = (): void => {
     const packet = this.#packet
     let [values, bytes] = [0, 0]
-    while (!this.isIdle && this.#hasRoom(this.#control.length > 0 ? CONTROL_SHARE : 1)) {
+    while (!this.#isIdle && !this.carrier.isAway && this.window.isOpenForControl) {
+      const { isOpen } = this.window
+      if (!isOpen && this.#control.length + this.#small.length === 0) break
       this.#writeControl()
-      const served: Writer[] = []
-      while (this.#writers.length > 0 && !packet.isFull && this.#hasRoom(1)) {
-        const writer = this.#writers.shift() as Writer
-        writer.isQueued = false
-        writer.write(packet)
-        served.push(writer)
-      }
+      const served = isOpen ? this.#writeInTurn() : this.#writeSmall()
       values += packet.count
       bytes += packet.values.end
       this.#sendPacket()
@@ -198,7 +201,7 @@ export class Association {
       for (const writer of served) writer.written()
     }
     this.#isScheduled = this.#hasSentEarly = false
-    if (this.isIdle) this.onIdle?.()
+    if (this.#isIdle) this.onIdle?.()
   }
 
   #writeControl(): void {
@@ -210,20 +213,52 @@ export class Association {
     }
   }
 
-  #hasRoom(share: number): boolean {
-    if (this.carrier.isAway) return false
-    return this.#envelopes < share * WINDOW_PACKETS && this.#bytes < share * WINDOW_BYTES
+  #writeInTurn(): readonly Writer[] {
+    const served: Writer[] = []
+    while (this.#writers.length > 0 && !this.#packet.isFull) {
+      const writer = this.#writers.at(0) as Writer
+      // A packet is read when all of it has come, so a large value would delay what is in front.
+      if (this.#packet.count > 0 && (writer.queuedBytes ?? 0) > PACKET_BYTES) break
+      this.#writers.shift()
+      if (this.#small.at(0) === writer) this.#small.shift()
+      if (writer.isQueued) served.push(this.#write(writer))
+    }
+    return served
+  }
+
+  #writeSmall(): readonly Writer[] {
+    const served: Writer[] = []
+    while (this.#small.length > 0 && !this.#packet.isFull) {
+      const writer = this.#small.shift() as Writer
+      if (writer.isQueued && writer.isSmall === true) served.push(this.#write(writer))
+    }
+    return served
+  }
+
+  #write(writer: Writer): Writer {
+    writer.isQueued = false
+    writer.write(this.#packet)
+    return writer
   }
 
   #sendPacket(): void {
     const packet = this.#packet.finish()
-    if (packet.length === 0) return
-    const envelopes = this.carrier.send(packet)
-    this.sent++
-    this.#inFlight.push({ envelopes, bytes: packet.length })
-    this.#envelopes += envelopes
-    this.#bytes += packet.length
+    if (packet.length > 0) this.window.add(this.carrier.send(packet), packet.length)
   }
+}
+
+/**
+ * Returns until how many milliseconds away a call waits for its peer; at most `awayMs` if it ends now.
+ *
+ * @param waitsIfBusy whether it outlasts its grace period while the peer is only busy
+ */
+export function patienceMs(
+  { carrier }: Association,
+  awayMs: number,
+  graceMs: number,
+  waitsIfBusy: boolean,
+): number {
+  return graceMs <= awayMs && waitsIfBusy && carrier.isBusy ? awayMs + BUSY_CHECK_MS : graceMs
 }
 
 function sizeOf(value: Bytes | undefined): number {

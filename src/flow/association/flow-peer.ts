@@ -45,6 +45,7 @@ export class FlowPeer implements Carrier {
   state: FlowLink['state'] = 'connecting'
   reason: string | undefined
   wasLost = false
+  isBusy = false
   readonly #host: PeerHost
   readonly #channel: FlowChannel
   #epoch: number
@@ -109,6 +110,7 @@ export class FlowPeer implements Carrier {
       maxMessageValues: Math.min(accepts.maxMessageValues, this.#host.limits.maxMessageValues),
     }
     ;[this.state, this.reason] = this.#stateOf(link)
+    this.isBusy = link.isUnresponsive
     this.#isWaking &&= this.state === 'connecting'
     if (this.#idle === undefined && this.state !== 'unsupported') this.#channel.connect(pid)
     if (!this.isAway) {
@@ -200,6 +202,7 @@ export class FlowPeer implements Carrier {
     if (this.#failure !== undefined) this.lose(this.#failure)
     const { isNeeded } = this
     this.#isWaking = true
+    this.isBusy = false
     this.#silentSeconds = 0
     this.state = this.#idle?.state ?? (isNeeded ? 'connecting' : 'idle')
     if (isNeeded) this.#channel.wake(this.pid)

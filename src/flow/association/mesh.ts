@@ -9,8 +9,8 @@ import type { FlowChannel, FlowHandler } from '../../ports/flow-port.ts'
 import { Association, type Carrier, type Feature, type Loss } from './association.ts'
 import { CellCodec } from './cells.ts'
 import { FlowPeer, type PeerHost } from './flow-peer.ts'
-import { MESSAGE, PacketWriter, readPacket } from './packet.ts'
-import type { Bus } from '../../ports/bus.ts'
+import { FEATURES, MESSAGE, PacketWriter, readPacket } from './packet.ts'
+import { Pace } from '../pace.ts'
 
 const TICK_MS = 1_000
 
@@ -20,8 +20,6 @@ export interface MeshParts {
   readonly incarnation: Incarnation
   readonly environment: Environment
   readonly limits: Limits
-  /** With a bus, only peers that are in use have an association. */
-  readonly bus?: Bus | undefined
   readonly openChannel: (handler: FlowHandler) => FlowChannel
 }
 
@@ -31,7 +29,9 @@ export class Mesh implements PeerHost, FlowHandler {
   readonly environment: Environment
   readonly limits: Limits
   readonly incarnation: Incarnation
-  readonly bus: Bus | undefined
+  /** Whether only the peers that are in use have an association. */
+  readonly isOnDemand: boolean
+  readonly pace: Pace
   readonly features: Feature[] = []
   readonly peers = new Map<Pid, FlowPeer>()
   readonly associations = new Set<Association>()
@@ -47,11 +47,12 @@ export class Mesh implements PeerHost, FlowHandler {
   #isClosed = false
   #onFlushed: (() => void) | undefined
 
-  constructor(parts: MeshParts) {
+  constructor(parts: MeshParts, isOnDemand: boolean) {
     this.#parts = parts
     this.pid = parts.pid
     this.incarnation = parts.incarnation
-    this.bus = parts.bus
+    this.isOnDemand = isOnDemand
+    this.pace = new Pace(parts.environment)
     this.environment = parts.environment
     this.limits = parts.limits
   }
@@ -77,7 +78,7 @@ export class Mesh implements PeerHost, FlowHandler {
     return this.#changed.size > 0
   }
 
-  /** Opens the channel, unless it is open, and without a bus connects to all peers. */
+  /** Opens the channel, unless it is open, and connects to all peers unless it does on demand. */
   connect(): FlowChannel {
     if (this.#isDialling) return this.listen()
     this.#isDialling = true
@@ -108,13 +109,13 @@ export class Mesh implements PeerHost, FlowHandler {
   }
 
   isInUse(pid: Pid): boolean {
-    if (this.bus === undefined) return true
+    if (!this.isOnDemand) return true
     const association = this.peers.get(pid)?.association
     return this.features.some((feature) => feature.uses?.(pid, association))
   }
 
   /** @param isWanted whether a peer without an association is to have one */
-  changed(pid: Pid, isWanted: boolean = this.#isDialling && this.bus === undefined): void {
+  changed(pid: Pid, isWanted: boolean = this.#isDialling && !this.isOnDemand): void {
     const channel = this.#channel
     if (this.#isClosed || channel === undefined) return
     const peer = this.peers.get(pid)
@@ -141,6 +142,7 @@ export class Mesh implements PeerHost, FlowHandler {
 
   open(carrier: Carrier, incarnation: Incarnation): Association {
     const association = new Association(carrier, incarnation, this.packet, this.environment)
+    if (carrier.pid === this.pid) association.features = FEATURES
     association.onIdle = () => this.#checkFlushed()
     this.associations.add(association)
     for (const feature of this.features) feature.opened(association)
@@ -156,12 +158,13 @@ export class Mesh implements PeerHost, FlowHandler {
       const [type, lastOpened] = message.fields
       if (type === MESSAGE.bye && isCount(lastOpened)) this.peers.get(pid)?.closed(lastOpened)
       else if (!this.features.some((feature) => feature.received(association, message))) {
-        this.#channel?.badMessage(
-          pid,
-          `a message of type ${isCount(type) ? type : '?'} is malformed`,
-        )
+        this.reportMalformed(pid, type)
       }
     }
+  }
+
+  reportMalformed(pid: Pid, type: unknown): void {
+    this.#channel?.badMessage(pid, `a message of type ${isCount(type) ? type : '?'} is malformed`)
   }
 
   away(association: Association, awayMs: number): number {
@@ -197,7 +200,8 @@ export class Mesh implements PeerHost, FlowHandler {
   #checkFlushed(): void {
     const onFlushed = this.#onFlushed
     if (onFlushed === undefined) return
-    for (const { isIdle, carrier } of this.associations) if (!isIdle && !carrier.isAway) return
+    for (const { isFlushed, carrier } of this.associations)
+      if (!isFlushed && !carrier.isAway) return
     this.#onFlushed = undefined
     onFlushed()
   }
@@ -211,7 +215,7 @@ export class Mesh implements PeerHost, FlowHandler {
         this.peers.delete(pid)
         peer?.lose({ reason: 'peer-removed', message: `peer ${pid} was removed` })
       }
-      const isUnused = this.bus !== undefined && link?.state === 'idle' && !this.isInUse(pid)
+      const isUnused = this.isOnDemand && link?.state === 'idle' && !this.isInUse(pid)
       if (isUnused && peer?.association === undefined && !this.needs(pid)) this.peers.delete(pid)
       for (const feature of this.features) feature.changed?.(pid)
     }
@@ -247,6 +251,7 @@ export class Mesh implements PeerHost, FlowHandler {
       pid: this.pid,
       limits: this.limits,
       isAway: false,
+      isBusy: false,
       send: (packet) => {
         if (packets.push(Buffer.from(packet)) === 1) runTask(this.environment, deliverAll)
         return 1

@@ -16,7 +16,7 @@ import {
 
 /** The types of messages, each with the fields that follow it. */
 export const MESSAGE = {
-  /** id, limit, byteLimit, service, graceMs, headers; the request as its value */
+  /** id, limit, byteLimit, service, graceMs, headers, within a node: channel; the request */
   open: 0,
   /** id, limit, byteLimit: totals since the stream began */
   demand: 1,
@@ -24,15 +24,15 @@ export const MESSAGE = {
   cancel: 2,
   /** id, index of the first value. The first one accepts the stream, and may be empty. */
   values: 3,
-  /** id, count, and for a failure: code, message */
+  /** id, count, and for a failure: code, message; the rest of the error as its value */
   end: 4,
-  /** id, code, message: the handler has not run */
+  /** id, code, message, whether to `wait`: the handler has not run */
   refuse: 5,
   /** id, message: the provider has lost the subscriber */
   abort: 6,
   /** ref, and unless it is removed: kind, name, key, headers; for presence, one value */
   record: 7,
-  /** version, whether to confirm: all changes of records up to this version were sent */
+  /** version, whether to confirm, features: all changes of records up to this version were sent */
   mark: 8,
   /** version */
   confirm: 9,
@@ -40,11 +40,26 @@ export const MESSAGE = {
   publish: 10,
   /** the last id of `open` that was read: the node closes */
   bye: 11,
+  /** service, count: asks for turns at a full provider. Only after a `refuse` has invited it. */
+  wait: 12,
+  /** service, count: answers `wait`, and holds as many slots for a moment */
+  turn: 13,
+  /** service, count: gives turns back */
+  pass: 14,
+  /** whether to hold back `publish`, because the listeners are behind */
+  hold: 15,
+  /** id, whether it is the last; some bytes of the cell of one value */
+  part: 16,
 } as const
+
+/** The messages that a peer may send only after a `mark` has named them. */
+export const FEATURE = { hold: 1, part: 2 } as const
+/** The features of this release. */
+export const FEATURES = FEATURE.hold | FEATURE.part
 
 /** A packet takes nothing more from this size on; its last value may be of any size. */
 export const PACKET_BYTES = 64 * 1024
-/** The receiver handles a packet in one task. */
+/** The messages and values of a packet. */
 export const PACKET_VALUES = 256
 
 /** The type and the fields of a message. */
@@ -104,6 +119,14 @@ export class PacketWriter {
     this.#length = copyTo(this.#memory, this.#length, cell)
     this.#count++
     writeLength(this.#memory, this.#messageAt, this.#length)
+  }
+
+  /** Adds any bytes to the last message, as a cell. */
+  bytes(bytes: Bytes): void {
+    const start = this.#length
+    this.#length += LENGTH_BYTES
+    this.value(bytes)
+    writeLength(this.#memory, start, this.#length)
   }
 
   /** Returns the packet, which is valid until the next message begins. */

@@ -6,6 +6,7 @@ import {
   type Unsubscribable,
   endWith,
   merge,
+  switchMap,
 } from 'rxjs'
 import { isCount } from '../../base/fields.ts'
 import type { Pid } from '../../model/pid.ts'
@@ -13,7 +14,14 @@ import type { Bus } from '../../ports/bus.ts'
 import type { Mesh } from '../association/mesh.ts'
 import { type Message, readPacket } from '../association/packet.ts'
 import { contentOf } from '../directory/record-message.ts'
-import { type Content, type Kind, RECORDS_MAX, type RecordIndex } from '../directory/record.ts'
+import type { Definition, Lookup } from '../directory/lookup.ts'
+import {
+  type Content,
+  type Kind,
+  type RecordIndex,
+  isOfTopic,
+  peerRecordsMaxOf,
+} from '../directory/record.ts'
 import { type Head, fieldsOf, headOf, idOf, subjectOfNode } from './bus-messages.ts'
 import { BusOwner } from './bus-owner.ts'
 import { type Change, OwnerView } from './owner-view.ts'
@@ -39,7 +47,7 @@ interface Followed extends Pick<Content, 'kind' | 'name'> {
 }
 
 /** Sends nothing, and has no timer, while the node neither owns nor knows a record. */
-export class BusDirectory {
+export class BusDirectory implements Lookup {
   readonly #mesh: Mesh
   readonly #bus: Bus
   readonly #owner: BusOwner
@@ -54,7 +62,16 @@ export class BusDirectory {
     this.#owner = new BusOwner(mesh, bus, this.#onMessage)
   }
 
-  /** Publishes a change of an own record. */
+  /** `ready` and `missed` need the records of topics in the order of their messages. */
+  needsAssociations(kind: Kind): boolean {
+    return isOfTopic(kind)
+  }
+
+  synced(only: Definition | undefined, ofPeers: Observable<void>): Observable<void> {
+    const loaded = this.loaded(only)
+    return only === undefined ? loaded.pipe(switchMap(() => ofPeers)) : loaded
+  }
+
   set(ref: number, content: Content, isRemoved: boolean): void {
     if (this.#isClosed) return
     this.#listen()
@@ -62,7 +79,6 @@ export class BusDirectory {
     this.#scheduleBeat()
   }
 
-  /** Feeds the records of other nodes to an index. @returns stops that, for this caller */
   follow(kind: Kind, name: string, index: RecordIndex): () => void {
     const id = idOf(kind, name)
     const followed = this.#followed.get(id) ?? this.#open(kind, name, index)
@@ -74,7 +90,7 @@ export class BusDirectory {
   }
 
   /** Emits once the owners of one followed definition, or of all, have had time to answer. */
-  loaded(only?: Pick<Content, 'kind' | 'name'>): Observable<void> {
+  loaded(only?: Definition): Observable<void> {
     const ids = only === undefined ? [...this.#followed.keys()] : [idOf(only.kind, only.name)]
     return merge(...ids.flatMap((id) => this.#followed.get(id)?.loaded ?? [])).pipe(
       endWith(undefined),
@@ -85,7 +101,6 @@ export class BusDirectory {
     return [...(this.#followed.get(idOf(kind, name))?.views.keys() ?? [])]
   }
 
-  /** Drops the records of a former peer. */
   forget(pid: Pid): void {
     for (const followed of this.#followed.values()) dropView(followed, pid)
   }
@@ -193,8 +208,11 @@ export class BusDirectory {
     if (view.apply(head, changes)) this.#ask(subjectOfNode(pid), followed, view.cursor ?? 0)
     const { size } = view.records
     // Records from before a gap, and additions that pass removals, count as well.
-    const isExcessive = size > 3 * RECORDS_MAX
-    if (isExcessive) this.#mesh.connect().badMessage(pid, `it has ${size} records of ${name}`)
+    const isExcessive = size > 3 * peerRecordsMaxOf(this.#mesh.limits)
+    if (isExcessive)
+      this.#mesh
+        .connect()
+        .badMessage(pid, `it has ${size} entries of ${name}: raise maxDirectoryEntries`)
     if (isExcessive || (size === 0 && view.cursor === undefined)) dropView(followed, pid)
     this.#scheduleBeat()
   }

@@ -1,9 +1,8 @@
 /**
  * The directory: every node's listeners, publishers, offers and presences. Only the owner of a
- * record sends it, so none outlives the association with its owner. Where the transport has a bus,
- * that carries all records, and associations only those of topics.
+ * record sends it, so none outlives the association with its owner. A `Lookup` may carry them instead.
  */
-import { Observable, switchMap } from 'rxjs'
+import { Observable } from 'rxjs'
 import { isCount } from '../../base/fields.ts'
 import { ClusterError } from '../../model/cluster-error.ts'
 import type { Pid } from '../../model/pid.ts'
@@ -16,11 +15,20 @@ import {
   type DirectoryRecord,
   KINDS,
   type Kind,
-  RECORDS_MAX,
   type RecordIndex,
+  isOfTopic,
+  peerRecordsMaxOf,
+  recordsMaxOf,
 } from './record.ts'
-import { BusDirectory } from '../bus/bus-directory.ts'
+import type { Definition, Lookup } from './lookup.ts'
 import { contentOf } from './record-message.ts'
+
+const NOUNS: Readonly<Record<Kind, string>> = {
+  listener: 'patterns that it listens to',
+  publisher: 'topics that it publishes to',
+  offer: 'services',
+  presence: 'presence entries',
+}
 
 /** What a node knows of one peer, and has told it. */
 interface View {
@@ -36,8 +44,8 @@ interface View {
 export class Directory implements Feature, OwnRecords {
   /** The own records that associations carry. */
   readonly own = new Map<number, DirectoryRecord>()
-  readonly bus: BusDirectory | undefined
-  readonly #busOnly = new Map<number, DirectoryRecord>()
+  readonly #lookup: Lookup
+  readonly #lookupOnly = new Map<number, DirectoryRecord>()
   readonly indexes: Partial<Record<Kind, RecordIndex>> = {}
   version = 0
   readonly #mesh: Mesh
@@ -49,21 +57,25 @@ export class Directory implements Feature, OwnRecords {
   #lastRef = 0
   #isCheckScheduled = false
 
-  constructor(mesh: Mesh) {
+  constructor(mesh: Mesh, lookup: Lookup) {
     this.#mesh = mesh
-    this.bus = mesh.bus && new BusDirectory(mesh, mesh.bus)
+    this.#lookup = lookup
   }
 
   get awaitsConfirmation(): boolean {
     return this.#confirmWaiters.size > 0
   }
 
+  hasRoom(kind: Kind): boolean {
+    return this.#counts[kind] < recordsMaxOf(this.#mesh.limits)
+  }
+
   /** Adds a record. @returns its ref @throws ClusterError `OVERLOADED` */
   add(content: Content): number {
     const { kind } = content
-    if (this.#counts[kind] >= RECORDS_MAX) {
-      const limit = `${RECORDS_MAX} records of the kind ${kind}, which is the limit`
-      throw new ClusterError('OVERLOADED', `node ${this.#mesh.pid} has ${limit}`)
+    if (!this.hasRoom(kind)) {
+      const problem = `node ${this.#mesh.pid} has ${this.#counts[kind]} ${NOUNS[kind]}`
+      throw new ClusterError('OVERLOADED', `${problem}: raise maxDirectoryEntries on all nodes`)
     }
     this.#mesh.connect()
     this.#counts[kind]++
@@ -72,31 +84,37 @@ export class Directory implements Feature, OwnRecords {
   }
 
   set(ref: number, content: Content): void {
-    const records = this.bus === undefined || isOfTopic(content) ? this.own : this.#busOnly
+    const records = this.#lookup.needsAssociations(content.kind) ? this.own : this.#lookupOnly
     const former = records.get(ref)
     const record = { owner: this.#mesh.self, ref, ...content }
     records.set(ref, record)
     if (records === this.own) this.#announce(ref)
-    this.bus?.set(ref, record, false)
+    this.#lookup.set(ref, record, false)
     this.indexes[record.kind]?.added(record, former)
   }
 
   remove(ref: number): void {
-    const record = this.own.get(ref) ?? this.#busOnly.get(ref)
+    const record = this.own.get(ref) ?? this.#lookupOnly.get(ref)
     if (record === undefined) return
-    this.#busOnly.delete(ref)
+    this.#lookupOnly.delete(ref)
     this.#counts[record.kind]--
     if (this.own.delete(ref)) this.#announce(ref)
-    this.bus?.set(ref, record, true)
+    this.#lookup.set(ref, record, true)
     this.indexes[record.kind]?.removed(record)
   }
 
   /** Emits once every reachable peer has sent its records. @param only the ones that are needed */
-  synced(only?: Pick<Content, 'kind' | 'name'>): Observable<void> {
-    const ofPeers = this.#wait(this.#syncWaiters, 0)
-    if (this.bus === undefined) return ofPeers
-    const loaded = this.bus.loaded(only)
-    return only === undefined ? loaded.pipe(switchMap(() => ofPeers)) : loaded
+  synced(only?: Definition): Observable<void> {
+    return this.#lookup.synced(only, this.#wait(this.#syncWaiters, 0))
+  }
+
+  /** Makes sure that an index gets the records of a definition. @returns ends this need */
+  follow(kind: Kind, name: string, index: RecordIndex): () => void {
+    return this.#lookup.follow(kind, name, index)
+  }
+
+  close(): void {
+    this.#lookup.close()
   }
 
   /** Emits once every reachable peer has the present records. */
@@ -113,12 +131,13 @@ export class Directory implements Feature, OwnRecords {
   }
 
   received(association: Association, message: Message): boolean {
-    const [type, number, mustConfirm] = message.fields
+    const [type, number, mustConfirm, features] = message.fields
     const view = this.#views.get(association)
     if (view === undefined || !isCount(number)) return false
     if (type === MESSAGE.record) return this.#onRecord(association, view, number, message)
     if (type === MESSAGE.confirm) view.confirmed = number
     else if (type === MESSAGE.mark) {
+      if (isCount(features)) association.features = features
       if (mustConfirm === true) association.send([MESSAGE.confirm, number])
       if (view.state === 'loading') {
         this.#setState(view, 'shown')
@@ -137,7 +156,7 @@ export class Directory implements Feature, OwnRecords {
   }
 
   changed(pid: Pid): void {
-    if (!this.#mesh.listen().isPeer(pid)) this.bus?.forget(pid)
+    if (!this.#mesh.listen().isPeer(pid)) this.#lookup.forget(pid)
     const peer = this.#mesh.peers.get(pid)
     const view = this.#views.get(peer?.association)
     if (view?.state === 'hidden' && peer?.isAway === false) this.#setState(view, 'shown')
@@ -165,7 +184,12 @@ export class Directory implements Feature, OwnRecords {
     const content = contentOf(message)
     if (content === undefined || (former !== undefined && !isSameKey(former, content))) return false
     // Twice the limit: a coalesced addition may pass the removal that made room for it.
-    if (view.records.size >= 2 * KINDS.length * RECORDS_MAX) return false
+    const { size } = view.records
+    if (former === undefined && size >= 2 * KINDS.length * peerRecordsMaxOf(this.#mesh.limits)) {
+      const problem = `it has more than ${size} directory entries: raise maxDirectoryEntries`
+      this.#mesh.listen().badMessage(owner.pid, problem)
+      return true
+    }
     const record = { owner, ref, ...content }
     view.records.set(ref, record)
     this.#indexOf(view.state, record)?.added(record, former)
@@ -185,7 +209,7 @@ export class Directory implements Feature, OwnRecords {
 
   /** Topics keep queuing for a hidden peer, which would not learn what it has missed. */
   #indexOf(state: View['state'], record: Content): RecordIndex | undefined {
-    const isHidden = state === 'hidden' && !isOfTopic(record)
+    const isHidden = state === 'hidden' && !isOfTopic(record.kind)
     return state === 'loading' || isHidden ? undefined : this.indexes[record.kind]
   }
 
@@ -225,10 +249,6 @@ export class Directory implements Feature, OwnRecords {
       done()
     }
   }
-}
-
-function isOfTopic({ kind }: Content): boolean {
-  return kind === 'listener' || kind === 'publisher'
 }
 
 function isSameKey(one: Content, other: Content): boolean {

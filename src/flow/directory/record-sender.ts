@@ -1,6 +1,6 @@
 /** Sends a node's records to one peer: all of them first, and then the changes. */
 import type { Association, Writer } from '../association/association.ts'
-import { MESSAGE, type PacketWriter } from '../association/packet.ts'
+import { FEATURES, MESSAGE, type PacketWriter } from '../association/packet.ts'
 import type { Content } from './record.ts'
 import { writeRecord } from './record-message.ts'
 
@@ -51,7 +51,8 @@ export class RecordSender implements Writer {
       this.#highestSent = Math.max(this.#highestSent, ref)
       writeRecord(packet, ref, this.#records.own.get(ref))
     }
-    if (complete >= 0) packet.message([MESSAGE.mark, complete, this.#records.awaitsConfirmation])
+    if (complete >= 0)
+      packet.message([MESSAGE.mark, complete, this.#records.awaitsConfirmation, FEATURES])
   }
 
   written(): void {

@@ -1,5 +1,6 @@
 /** The records of the directory: what one process tells all others about itself. */
 import type { EnvelopeHeaders } from '../../model/envelope.ts'
+import type { Limits } from '../../model/limits.ts'
 import type { Association } from '../association/association.ts'
 import type { Bytes } from '../association/cells.ts'
 
@@ -8,8 +9,7 @@ export const KINDS = ['listener', 'publisher', 'offer', 'presence'] as const
 /** The kind of a record. */
 export type Kind = (typeof KINDS)[number]
 
-/** The records of one kind that one node may own. */
-export const RECORDS_MAX = 10_000
+const RECORDS_MAX = 10_000
 /** The encoded value of a record. */
 export const RECORD_BYTES_MAX = 1_024
 
@@ -41,4 +41,19 @@ export interface RecordIndex {
   removed(record: DirectoryRecord): void
   /** The snapshot of a peer was added. */
   loaded?(owner: Association): void
+}
+
+/** Returns how many records of one kind a node may own. */
+export function recordsMaxOf({ maxDirectoryEntries = RECORDS_MAX }: Limits): number {
+  return maxDirectoryEntries
+}
+
+/** Returns how many a node expects of a peer, which may have the default. */
+export function peerRecordsMaxOf(limits: Limits): number {
+  return Math.max(RECORDS_MAX, recordsMaxOf(limits))
+}
+
+/** Returns whether a kind of record belongs to topics. */
+export function isOfTopic(kind: Kind): boolean {
+  return kind === 'listener' || kind === 'publisher'
 }

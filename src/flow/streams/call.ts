@@ -1,6 +1,7 @@
 /** The subscriber's end of one stream: emits its values, and renews the demand. */
 import type { Subscriber, Unsubscribable } from 'rxjs'
 import { ClusterError } from '../../model/cluster-error.ts'
+import type { Pid } from '../../model/pid.ts'
 import type { Decode } from '../../operators/internal/decode-with.ts'
 import type { EncodedMessage } from '../../ports/codec.ts'
 import type { FlowRequest } from '../../ports/flow-port.ts'
@@ -8,16 +9,54 @@ import { currentContext } from '../../ports/subscriber-context.ts'
 import type { Association } from '../association/association.ts'
 import { type Bytes, type CellCodec, CellQueue } from '../association/cells.ts'
 import { MESSAGE, tryDecode } from '../association/packet.ts'
+import type { Pace, PacedQueue } from '../pace.ts'
+import type { Offer } from './balancer.ts'
 import type { OpenValve } from './valve.ts'
+
+/** How often an idempotent call may be started, unless it says otherwise. */
+export const ATTEMPTS_MAX = 3
+
+/** What the attempts of one call share, also across the retries of `request`. */
+export interface Attempts {
+  /** How often it may still be started. */
+  left: number
+  /** The providers at which it has failed. */
+  tried?: Set<Pid>
+}
 
 /** A call, as the application has described it. */
 export interface CallSetup extends FlowRequest {
+  readonly timeoutMs: number
+  readonly idempotent: boolean
+  readonly attempts: Attempts
   /** Undefined for a request, which emits its one value as an envelope. */
   readonly decode: Decode<unknown> | undefined
   readonly demand: number
   readonly demandBytes: number
   readonly graceMs: number
   readonly valve: OpenValve | undefined
+  readonly followKey?: boolean | undefined
+  /** For a request to the own pid: the channel of its handler, or '' for the node. */
+  readonly channel?: string | undefined
+  readonly policy?: CallPolicy | undefined
+}
+
+/** How the calls of a protocol on top of streams differ from those of `observe`. */
+export interface CallPolicy {
+  /** Whether an accepted stream outlasts `graceMs` while its provider is connected but busy. */
+  readonly waitsIfBusy: boolean
+  /** Whether `timeoutMs` limits only the search for a provider. */
+  readonly outlastsTimeout: boolean
+  /** Returns whether an encoded value reports an error of the handler. */
+  isFailure(cell: Bytes): boolean
+}
+
+/** What the calls of a node share. */
+export interface CallParts {
+  readonly codec: CellCodec
+  readonly pace: Pace
+  /** The calls that wait for time to emit. Many go in one task, so that what they send is batched. */
+  readonly deferred: PacedQueue
 }
 
 /** It may be offered to several providers, one after another, until one has sent a value. */
@@ -29,63 +68,95 @@ export class Call {
   /** The provider that has it now, and its id there. */
   association: Association | undefined
   id = 0
+  /** For `oneOf`: the chosen offer, when it was chosen, and when its first value came. */
+  offer: Offer | undefined
+  startMs = 0
+  answeredMs: number | undefined
+  stopFollowing: (() => void) | undefined
+  /** Set until a provider has accepted a stream, or answered a request. */
   timer: Unsubscribable | undefined
   /** Why an earlier provider, which may have run it, is gone. */
   loss: ClusterError | undefined
   received = 0
+  /** Whether a value was a failure, by the policy. */
+  hasFailed = false
   /** Of the subscription. A packet or a valve may have the `AsyncLocalStorage` of another caller. */
   readonly context = currentContext()
-  readonly #codec: CellCodec
+  readonly #parts: CallParts
   #provider: Association | undefined
   #backlog: CellQueue | undefined
+  /** The first bytes of a value that comes in parts. */
+  #pieces: { readonly all: Uint8Array[]; bytes: number } | undefined
   #receivedBytes = 0
   #consumed = 0
   #consumedBytes = 0
   #limit: number
   #byteLimit: number
   #end: { readonly error: ClusterError | undefined } | undefined
-  #isEmitting = false
+  /** Whether it is emitting, or waits for time to do so. */
+  #isBusy = false
+  /** The argument of `#emitCell`, which saves a closure per value. */
+  #cell: Bytes | undefined
 
   constructor(
     setup: CallSetup,
     subscriber: Subscriber<unknown>,
     request: EncodedMessage,
-    codec: CellCodec,
+    parts: CallParts,
   ) {
     this.setup = setup
     this.subscriber = subscriber
     this.request = request
-    this.#codec = codec
+    this.#parts = parts
     this.#limit = setup.demand
     this.#byteLimit = setup.demandBytes
-    if (setup.valve !== undefined) subscriber.add(() => setup.valve?.waiting.delete(this.#drain))
+    if (setup.valve !== undefined) subscriber.add(() => setup.valve?.waiting.delete(this.#onValve))
   }
 
   open(association: Association, id: number): void {
-    const { name, demand, demandBytes, graceMs, headers } = this.setup
+    const { name, demand, demandBytes, graceMs, headers, channel } = this.setup
+    const fields = [MESSAGE.open, id, demand, demandBytes, name, graceMs, headers]
     this.association = this.#provider = association
     this.id = id
-    association.send([MESSAGE.open, id, demand, demandBytes, name, graceMs, headers], this.request)
+    this.#pieces = undefined
+    association.send(channel === undefined ? fields : [...fields, channel], this.request)
+  }
+
+  /** Collects a value that comes in parts. @returns all its bytes so far */
+  addPiece(piece: Uint8Array): number {
+    this.#pieces ??= { all: [], bytes: 0 }
+    this.#pieces.all.push(piece)
+    return (this.#pieces.bytes += piece.length)
+  }
+
+  takePieces(): Bytes {
+    const memory = Buffer.concat(this.#pieces?.all ?? [])
+    this.#pieces = undefined
+    return { memory, start: 0, end: memory.length }
   }
 
   /** @returns false if the values exceed the demand */
   receive(cells: readonly Bytes[]): boolean {
     // The demand that these values renew cannot have reached their sender.
     const [limit, byteLimit] = [this.#limit, this.#byteLimit]
-    this.#isEmitting = true
-    const take = (cell: Bytes): boolean => {
-      if (this.received >= limit || this.#receivedBytes >= byteLimit) return false
+    const { pace } = this.#parts
+    const wasBusy = this.#isBusy
+    const isFree = !wasBusy && cells.length > 0 && this.#mayEmit && !this.#backlog?.length
+    let isDirect = isFree && pace.begin()
+    let isWithinDemand = true
+    this.#isBusy = true
+    for (const cell of cells) {
+      isWithinDemand = this.received < limit && this.#receivedBytes < byteLimit
+      if (!isWithinDemand) break
       this.received++
       this.#receivedBytes += cell.end - cell.start
       this.request = undefined
-      if (this.#mayEmit && (this.#backlog?.length ?? 0) === 0) this.#emit(cell)
+      isDirect &&= this.#mayEmit
+      if (isDirect) isDirect = this.#emit(cell)
       else (this.#backlog ??= new CellQueue()).push(cell)
-      return true
     }
-    let isWithinDemand = true
-    this.context.runInAsyncScope(() => (isWithinDemand = cells.every(take)))
-    this.#isEmitting = false
-    this.#drain()
+    this.#isBusy = wasBusy
+    this.#drain(true)
     return isWithinDemand
   }
 
@@ -93,7 +164,7 @@ export class Call {
   end(error?: ClusterError): void {
     this.#end = { error }
     this.timer?.unsubscribe()
-    this.#drain()
+    this.#drain(this.received === 0 || this.setup.decode === undefined)
   }
 
   /** Returns the error for a provider that breaks the protocol or the schema. */
@@ -108,26 +179,54 @@ export class Call {
     return decode === undefined ? this.#end !== undefined : valve?.isPaused !== true
   }
 
-  readonly #drain = (): void => {
-    if (this.#isEmitting || (this.#end === undefined && !this.#backlog?.length)) return
-    this.context.runInAsyncScope(() => this.#emitRest())
+  readonly #onValve = (): void => this.#drain(false)
+
+  /** @param isNew false if it goes on with what it was doing, which need not queue behind others */
+  #drain(isNew: boolean): void {
+    if (this.#isBusy || this.subscriber.closed) return
+    const { valve } = this.setup
+    if (!this.#backlog?.length) {
+      if (this.#end === undefined) return
+    } else if (!this.#mayEmit) return void valve?.waiting.add(this.#onValve)
+    const { pace, deferred } = this.#parts
+    if (isNew ? pace.begin() : !pace.isOver) return this.#emitRest()
+    this.#isBusy = true
+    const resume = (): boolean => {
+      this.#emitRest()
+      return true
+    }
+    // The reader behind a valve works in microtasks, which only a task of its own leaves time for.
+    if (valve === undefined) deferred.push(resume)
+    else pace.defer(resume)
   }
 
   #emitRest(): void {
-    const backlog = this.#backlog
-    this.#isEmitting = true
-    while (this.#backlog?.length && this.#mayEmit) this.#emit(this.#backlog.shift())
-    this.#isEmitting = false
-    if (this.subscriber.closed) return
-    if (backlog?.length) this.setup.valve?.waiting.add(this.#drain)
-    else if (this.#end?.error !== undefined) this.subscriber.error(this.#end.error)
-    else if (this.#end !== undefined) this.subscriber.complete()
+    const { subscriber } = this
+    this.#isBusy = true
+    while (this.#backlog?.length && this.#mayEmit && !subscriber.closed) {
+      if (!this.#emit(this.#backlog.shift())) break
+    }
+    this.#isBusy = false
+    if (this.#backlog?.length) return this.#drain(false)
+    if (this.#end === undefined || subscriber.closed) return
+    const { error } = this.#end
+    this.context.runInAsyncScope(() => (error ? subscriber.error(error) : subscriber.complete()))
+    this.#parts.pace.spend()
   }
 
-  #emit(cell: Bytes): void {
+  /** @returns whether there is time for another value */
+  #emit(cell: Bytes): boolean {
+    this.#cell = cell
+    this.context.runInAsyncScope(this.#emitCell)
+    this.#cell = undefined
+    return this.#parts.pace.spend()
+  }
+
+  readonly #emitCell = (): void => {
     const { subscriber } = this
+    const cell = this.#cell as Bytes
     if (subscriber.closed) return
-    const msg = tryDecode(this.#codec, cell)
+    const msg = tryDecode(this.#parts.codec, cell)
     if (msg instanceof Error) {
       return subscriber.error(this.invalid(`has an undecodable value: ${msg.message}`))
     }
@@ -138,6 +237,7 @@ export class Call {
     const decoded = this.setup.decode(msg)
     if (!('value' in decoded)) {
       const { issues } = decoded
+      this.hasFailed = true
       return subscriber.error(this.invalid(`does not match its schema: ${issues[0]}`, issues))
     }
     subscriber.next(decoded.value)

@@ -1,59 +1,81 @@
 /** The calls of a node: sends them, reads the answers, and moves them on when a provider is lost. */
-import { Observable, type Unsubscribable } from 'rxjs'
+import { Observable, type Subscriber, type Unsubscribable } from 'rxjs'
+import { countIn } from '../../base/count-in.ts'
+import { isCount, isObject } from '../../base/fields.ts'
 import { ClusterError } from '../../model/cluster-error.ts'
-import { remoteError } from '../../operators/internal/reply-error.ts'
+import { toReplyError } from '../../model/envelope.ts'
+import type { Pid } from '../../model/pid.ts'
 import type { EncodedMessage } from '../../ports/codec.ts'
+import { runTask } from '../../ports/environment.ts'
 import { scheduleAfter } from '../../ports/long-timer.ts'
 import {
   type Association,
   type Feature,
   type Loss,
   PEER_BYTES_MAX,
+  patienceMs,
 } from '../association/association.ts'
-import { excessOf } from '../association/cells.ts'
+import { type Bytes, LENGTH_BYTES, excessOf } from '../association/cells.ts'
 import { describeAbsence } from '../association/flow-peer.ts'
 import type { Mesh } from '../association/mesh.ts'
-import { MESSAGE, type Message } from '../association/packet.ts'
+import { MESSAGE, type Message, tryDecode } from '../association/packet.ts'
 import type { FlowCounters } from '../counters.ts'
 import type { Directory } from '../directory/directory.ts'
-import { Call, type CallSetup } from './call.ts'
-import { STREAMS_MAX } from './providers.ts'
+import { PacedQueue } from '../pace.ts'
+import { Call, type CallParts, type CallSetup } from './call.ts'
+import { remoteError } from './handler-error.ts'
+import { type Providers, streamsMaxOf } from './providers.ts'
 import { type CallSender, type Outcome, Router, notSent } from './router.ts'
-import type { Pid } from '../../model/pid.ts'
 
-const ANSWERS = new Set<unknown>([MESSAGE.values, MESSAGE.end, MESSAGE.refuse, MESSAGE.abort])
+const { values: VALUES, part: PART, end: END, refuse: REFUSE, abort: ABORT } = MESSAGE
+const ANSWERS = new Set<unknown>([VALUES, PART, END, REFUSE, ABORT])
 const PROBE_MS = 500
+/** More calls than this after the close come from a loop, which must not overflow the stack. */
+const LATE_CALLS_MAX = 100
+
+/** The calls that one provider has. */
+interface Sent {
+  readonly calls: Map<unknown, Call>
+  /** How many of them each service has. */
+  readonly counts: Map<string, number>
+}
 
 /** The subscriber's side of streams. */
 export class Calls implements Feature, CallSender {
+  readonly router: Router
   readonly #mesh: Mesh
-  readonly #router: Router
+  readonly #providers: Providers
   readonly #counters: FlowCounters
   readonly #all = new Set<Call>()
-  readonly #sent = new Map<Association, Map<unknown, Call>>()
+  readonly #sent = new Map<Association, Sent>()
+  #parts: CallParts | undefined
   #probeTimer: Unsubscribable | undefined
   #lastId = 0
   #isClosed = false
+  #lateCalls = 0
 
-  constructor(mesh: Mesh, directory: Directory, counters: FlowCounters) {
+  constructor(mesh: Mesh, directory: Directory, providers: Providers, counters: FlowCounters) {
     this.#mesh = mesh
+    this.#providers = providers
     this.#counters = counters
-    this.#router = directory.indexes.offer = new Router(mesh, directory, this)
+    this.router = directory.indexes.offer = new Router(mesh, directory, this)
   }
 
+  /** @param setup for one subscription */
   call(setup: CallSetup): Observable<unknown> {
     return new Observable((subscriber) => {
-      if (this.#isClosed) throw this.#closedError()
-      const { codec, limits } = this.#mesh
+      if (this.#isClosed) return this.#refuseLate(subscriber)
+      const { codec, limits, pace } = this.#mesh
       const request = codec.tryEncode(setup.value, limits)
       if ('reason' in request) throw notSent(setup.name, request.reason, request.detail)
-      const call = new Call(setup, subscriber, request, codec)
+      this.#parts ??= { codec, pace, deferred: new PacedQueue(pace) }
+      const call = new Call(setup, subscriber, request, this.#parts)
       this.#counters.streamsObserved = this.#all.add(call).size
       subscriber.add(() => {
         this.#all.delete(call)
         this.#counters.streamsObserved = this.#all.size
         call.timer?.unsubscribe()
-        this.#cancel(call, 'done')
+        this.#cancel(call, call.hasFailed ? 'failed' : call.received > 0 ? 'done' : 'cancelled')
       })
       if (!subscriber.closed) this.#route(call)
     })
@@ -61,49 +83,69 @@ export class Calls implements Feature, CallSender {
 
   close(): void {
     this.#isClosed = true
-    this.#router.close()
+    this.router.close()
     this.#probeTimer?.unsubscribe()
     for (const { subscriber, context } of this.#all) {
       context.runInAsyncScope(() => subscriber.error(this.#closedError()))
     }
   }
 
-  hasRoom(association: Association): boolean {
-    const open = this.#sent.get(association)?.size ?? Infinity
-    return open < STREAMS_MAX && association.controlBytes < PEER_BYTES_MAX
+  hasRoom(association: Association, service: string): boolean {
+    const counts = this.#sent.get(association)?.counts
+    if (counts === undefined || association.controlBytes >= PEER_BYTES_MAX) return false
+    return (counts.get(service) ?? 0) < streamsMaxOf(this.#mesh.limits)
+  }
+
+  drainsOwn(service: string): boolean {
+    return this.#providers.drainsOwn(service)
   }
 
   send(call: Call, association: Association): void {
+    const { name, graceMs } = call.setup
     const excess = excessOf(call.request as EncodedMessage, association.carrier.limits)
-    if (excess !== undefined)
-      return call.end(notSent(call.setup.name, excess.reason, excess.detail))
-    if (!this.hasRoom(association)) {
-      const limit = `${STREAMS_MAX} open streams, or ${PEER_BYTES_MAX} bytes of unsent requests`
-      return call.end(
-        new ClusterError('OVERLOADED', `peer ${association.pid} has reached the limit of ${limit}`),
-      )
+    if (excess !== undefined) return call.end(notSent(name, excess.reason, excess.detail))
+    if (!this.hasRoom(association, name)) {
+      const problem =
+        association.controlBytes >= PEER_BYTES_MAX
+          ? `${PEER_BYTES_MAX} bytes of requests wait to be sent to peer ${association.pid}`
+          : `${streamsMaxOf(this.#mesh.limits)} calls of ${name} are open to peer ` +
+            `${association.pid}: raise maxStreams on both nodes`
+      return call.end(new ClusterError('OVERLOADED', problem))
     }
-    this.#sent.get(association)?.set(++this.#lastId, call)
+    const { calls, counts } = this.#sent.get(association) as Sent
+    calls.set(++this.#lastId, call)
+    countIn(counts, name, 1)
     call.open(association, this.#lastId)
-    if (call.setup.graceMs === 0 && this.#mesh.bus !== undefined) this.#scheduleProbe()
+    if (graceMs === 0 && this.#mesh.isOnDemand) this.#scheduleProbe()
+  }
+
+  moved(call: Call, owner: Pid): void {
+    const message = `the key of ${call.setup.name} has moved to node ${owner}: subscribe again`
+    this.#cancel(call, 'cancelled')
+    this.#fail(call, new ClusterError('KEY_MOVED', message))
   }
 
   opened(association: Association): void {
-    this.#sent.set(association, new Map())
+    this.#sent.set(association, { calls: new Map(), counts: new Map() })
   }
 
-  uses(_: Pid, association: Association | undefined): boolean {
-    return association !== undefined && (this.#sent.get(association)?.size ?? 0) > 0
+  uses(pid: Pid, association: Association | undefined): boolean {
+    if (association === undefined) return false
+    return (this.#sent.get(association)?.calls.size ?? 0) > 0 || this.router.waitsFor(pid)
   }
 
   changed(): void {
-    this.#router.retryAll()
+    this.router.retryAll()
   }
 
   received(association: Association, message: Message): boolean {
-    const [type, id] = message.fields
+    const [type, id, count] = message.fields
+    if (type === MESSAGE.turn && typeof id === 'string' && isCount(count)) {
+      this.router.granted(association, id, count)
+      return true
+    }
     if (!ANSWERS.has(type)) return false
-    const call = this.#sent.get(association)?.get(id)
+    const call = this.#sent.get(association)?.calls.get(id)
     // Otherwise it was cancelled.
     const problem = call && this.#onAnswer(association, call, message)
     if (call !== undefined && problem !== undefined) {
@@ -115,26 +157,39 @@ export class Calls implements Feature, CallSender {
 
   away(association: Association, awayMs: number): number {
     let nextMs = Infinity
-    for (const call of this.#sent.get(association)?.values() ?? []) {
-      const { graceMs } = call.setup
-      if (graceMs > awayMs) nextMs = Math.min(nextMs, graceMs)
+    for (const call of this.#sent.get(association)?.calls.values() ?? []) {
+      const { graceMs, policy } = call.setup
+      const waitsIfBusy = call.timer !== undefined || policy?.waitsIfBusy === true
+      const untilMs = patienceMs(association, awayMs, graceMs, waitsIfBusy)
+      if (untilMs > awayMs) nextMs = Math.min(nextMs, untilMs)
       else this.#onLost(call, describeAbsence(association.pid, awayMs), true)
     }
     return nextMs
   }
 
   lost(association: Association, { message, lastOpened = Infinity }: Loss): void {
-    for (const call of this.#sent.get(association)?.values() ?? []) {
+    this.router.lost(association.pid)
+    for (const call of this.#sent.get(association)?.calls.values() ?? []) {
       this.#onLost(call, message, call.id <= lastOpened)
     }
     this.#sent.delete(association)
+  }
+
+  #refuseLate(subscriber: Subscriber<unknown>): void {
+    const { environment, pid } = this.#mesh
+    const fail = (): void => subscriber.error(this.#closedError())
+    if (++this.#lateCalls <= LATE_CALLS_MAX) return fail()
+    runTask(environment, fail)
+    if (this.#lateCalls > LATE_CALLS_MAX + 1) return
+    const advice = 'use retryBackoff instead of retry, or end the loop with takeUntil(node.closed)'
+    environment.warn?.(`node ${pid} is closed, but it keeps getting new calls: ${advice}`)
   }
 
   /** A broker reveals a crash only to a sender, so calls without grace keep sending a no-op. */
   #scheduleProbe(): void {
     this.#probeTimer ??= this.#mesh.environment.scheduler.schedule(() => {
       this.#probeTimer = undefined
-      for (const [association, calls] of this.#sent) {
+      for (const [association, { calls }] of this.#sent) {
         if (![...calls.values()].some(({ setup }) => setup.graceMs === 0)) continue
         association.send([MESSAGE.cancel, 0])
         this.#scheduleProbe()
@@ -145,47 +200,73 @@ export class Calls implements Feature, CallSender {
   /** @returns what is wrong with the message, if anything */
   #onAnswer({ pid }: Association, call: Call, { fields, values }: Message): string | undefined {
     const [type, , first, second, third] = fields
-    const isRequest = call.setup.decode === undefined
-    if (type === MESSAGE.values && first === call.received) {
-      if (!isRequest) {
-        call.timer?.unsubscribe()
-        call.timer = undefined
-      }
-      this.#counters.valuesReceived += values.length
-      return call.receive(values) ? undefined : 'has sent values beyond the demand'
-    }
-    if (type === MESSAGE.end && first === call.received && second === undefined) {
-      if (isRequest && first === 0) return 'has completed without a reply'
-      this.#release(call, 'done')
+    if (type === VALUES && first === call.received) return this.#onValues(call, values)
+    if (type === PART && values.length === 1) return this.#onPart(call, values, first === true)
+    if (type === END && first === call.received && second === undefined) {
+      if (call.setup.decode === undefined && first === 0) return 'has completed without a reply'
+      this.#release(call, call.hasFailed ? 'failed' : 'done')
       call.end()
-    } else if (type === MESSAGE.abort && typeof first === 'string') {
+    } else if (type === ABORT && typeof first === 'string') {
       this.#onLost(call, `peer ${pid} has given up: ${first}`, true)
     } else if (typeof second !== 'string') return 'has sent a malformed or misnumbered message'
-    else if (type === MESSAGE.end && typeof third === 'string') {
+    else if (type === END && typeof third === 'string') {
+      const rest = values.length > 0 && tryDecode(this.#mesh.codec, values[0])
+      const error = toReplyError({ ...(isObject(rest) && rest), code: second, message: third })
+      if (second === 'REQUEST_INVALID') this.#noteTried(call, pid)
       this.#release(call, 'failed')
-      this.#fail(call, remoteError(pid, { code: second, message: third }))
-    } else if (type === MESSAGE.refuse && call.received === 0) {
-      this.#onRefused(call, first === 'OVERLOADED' ? first : 'NOT_SERVED', second)
+      this.#fail(call, remoteError(pid, error))
+    } else if (type === REFUSE && call.received === 0) {
+      this.#onRefused(call, first === 'OVERLOADED' ? first : 'NOT_SERVED', second, third === true)
     } else return 'has sent a malformed message'
     return undefined
   }
 
-  #onRefused(call: Call, code: 'OVERLOADED' | 'NOT_SERVED', message: string): void {
+  #onValues(call: Call, values: readonly Bytes[]): string | undefined {
+    const { decode, policy } = call.setup
+    const last = values.at(-1)
+    if (decode !== undefined) {
+      call.timer?.unsubscribe()
+      call.timer = undefined
+      if (last !== undefined) call.answeredMs ??= this.#mesh.environment.monotonicMs()
+      if (last !== undefined && policy?.isFailure(last) === true) call.hasFailed = true
+    }
+    this.#counters.valuesReceived += values.length
+    return call.receive(values) ? undefined : 'has sent values beyond the demand'
+  }
+
+  #onPart(call: Call, [cell]: readonly Bytes[], isLast: boolean): string | undefined {
+    const { memory, start, end } = cell as Bytes
+    const bytes = call.addPiece(memory.subarray(start + LENGTH_BYTES, end))
+    if (end - start === LENGTH_BYTES) return 'has sent an empty part'
+    if (bytes > LENGTH_BYTES + this.#mesh.limits.maxMessageBytes)
+      return 'has sent too large a value'
+    return isLast ? this.#onValues(call, [call.takePieces()]) : undefined
+  }
+
+  #onRefused(
+    call: Call,
+    code: 'OVERLOADED' | 'NOT_SERVED',
+    message: string,
+    mayWait: boolean,
+  ): void {
     const { target } = call.setup
     const isFinal =
       typeof target === 'number' || (target.key !== undefined && code === 'OVERLOADED')
-    this.#release(call, isFinal ? 'failed' : 'refused')
+    this.#release(call, isFinal ? 'failed' : mayWait ? 'full' : 'refused', message)
     if (isFinal) this.#fail(call, new ClusterError(code, message))
     else this.#route(call)
   }
 
   #onLost(call: Call, message: string, mayHaveRun: boolean): void {
-    const { name, target, idempotent } = call.setup
+    const { name, target, idempotent, attempts } = call.setup
+    if (mayHaveRun) this.#noteStart(call)
     this.#cancel(call, 'failed')
-    const error = new ClusterError('PEER_DOWN', `${name} has ended: ${message}`)
     // After a value, another provider would break the order.
-    const canMove = typeof target !== 'number' && call.received === 0
-    if (!canMove || (mayHaveRun && !idempotent)) return this.#fail(call, error)
+    const canMove = typeof target !== 'number' && call.received === 0 && (idempotent || !mayHaveRun)
+    const isSpent = canMove && attempts.left <= 0
+    const advice = isSpent ? ', and the call has used up its maxAttempts' : ''
+    const error = new ClusterError('PEER_DOWN', `${name} has ended: ${message}${advice}`)
+    if (!canMove || isSpent) return this.#fail(call, error)
     if (mayHaveRun) {
       // The grace period must not have used up the time of the next provider.
       call.loss = error
@@ -195,25 +276,46 @@ export class Calls implements Feature, CallSender {
     this.#route(call)
   }
 
+  /** Notes an attempt that may have run, and has brought no answer. */
+  #noteStart(call: Call): void {
+    call.setup.attempts.left--
+    this.#noteTried(call, (call.association as Association).pid)
+  }
+
+  #noteTried({ setup: { attempts } }: Call, pid: Pid): void {
+    ;(attempts.tried ??= new Set()).add(pid)
+  }
+
   #route(call: Call): void {
     const { scheduler } = this.#mesh.environment
     call.timer ??= scheduleAfter(scheduler, () => this.#onTimeout(call), call.setup.timeoutMs)
-    this.#router.route(call)
+    this.router.route(call)
   }
 
   #onTimeout(call: Call): void {
     const { association, setup } = call
     if (association === undefined)
-      return this.#fail(call, call.loss ?? this.#router.timeoutError(call))
+      return this.#fail(call, call.loss ?? this.router.timeoutError(call))
+    if (setup.policy?.outlastsTimeout === true) {
+      // If it is refused after all, it has its time again.
+      call.timer = undefined
+      return
+    }
     const { pid, carrier } = association
-    if (carrier.isAway) return this.#onLost(call, `peer ${pid} is unreachable`, true)
+    if (carrier.isAway) {
+      const state = carrier.isBusy ? 'is connected, but blocked or frozen' : 'is unreachable'
+      return this.#onLost(call, `peer ${pid} ${state} after ${setup.timeoutMs} ms`, true)
+    }
     const message = `peer ${pid} has not answered ${setup.name} within ${setup.timeoutMs} ms`
+    this.#noteStart(call)
     this.#cancel(call, 'failed')
     this.#fail(call, new ClusterError('REQUEST_TIMEOUT', message))
   }
 
   #fail(call: Call, error: ClusterError): void {
     this.#counters.streamsFailed++
+    // Its end may have to wait for time, and it must not be sent meanwhile.
+    this.#release(call, 'cancelled')
     call.end(error)
   }
 
@@ -222,10 +324,11 @@ export class Calls implements Feature, CallSender {
     this.#release(call, outcome)
   }
 
-  #release(call: Call, outcome: Outcome): void {
-    if (call.association !== undefined) this.#sent.get(call.association)?.delete(call.id)
+  #release(call: Call, outcome: Outcome, refusal?: string): void {
+    const sent = call.association && this.#sent.get(call.association)
+    if (sent?.calls.delete(call.id) === true) countIn(sent.counts, call.setup.name, -1)
     call.association = undefined
-    this.#router.release(call, outcome)
+    this.router.release(call, outcome, refusal)
   }
 
   #closedError(): ClusterError {

@@ -1,11 +1,11 @@
 /** The services of a node: accepts or refuses streams, and drains them. */
 import { NEVER, Observable, type Subscriber, take, throwError } from 'rxjs'
+import { countIn } from '../../base/count-in.ts'
 import { isCount } from '../../base/fields.ts'
 import { invalidArgument } from '../../model/check-arguments.ts'
 import type { Envelope } from '../../model/envelope.ts'
 import { currentContext } from '../../ports/subscriber-context.ts'
-import type { CallSlots } from '../../ports/flow-port.ts'
-import type { Association, Feature } from '../association/association.ts'
+import { type Association, type Feature, patienceMs } from '../association/association.ts'
 import { describeAbsence } from '../association/flow-peer.ts'
 import type { Mesh } from '../association/mesh.ts'
 import { MESSAGE, type Message, isHeaders, tryDecode } from '../association/packet.ts'
@@ -13,12 +13,19 @@ import type { FlowCounters } from '../counters.ts'
 import type { Directory } from '../directory/directory.ts'
 import { type Buffering, type ServedPeer, ServedStream } from './served-stream.ts'
 import { emitOrFail } from '../../operators/internal/sink.ts'
+import type { Limits } from '../../model/limits.ts'
 import type { Pid } from '../../model/pid.ts'
+import { PacedQueue } from '../pace.ts'
+import { type CallSlots, Line, freeSlot, takeSlot } from './slots.ts'
 
-/** The open streams of one peer, in each direction. */
-export const STREAMS_MAX = 4_096
+const STREAMS_MAX = 4_096
 /** Longer than a usual database query. */
 const ACCEPT_DELAY_MS = 20
+
+/** Returns how many calls of one service may be open between two nodes, in each direction. */
+export function streamsMaxOf({ maxStreams = STREAMS_MAX }: Limits): number {
+  return maxStreams
+}
 
 /** One subscription of `serve` or `handle`. */
 export interface Service {
@@ -30,6 +37,10 @@ export interface Service {
   readonly defersAccept?: boolean
   /** Peers can call it by pid, but it stays out of the directory, which connects to all of them. */
   readonly isUnlisted?: boolean
+  /** Whether its streams outlast `graceMs` while their subscriber is connected but busy. */
+  readonly waitsIfBusy?: boolean
+  /** For a request: the channel that it is handled on, or '' for the node. */
+  readonly channel?: string
   readonly slots: CallSlots
   readonly buffering: Buffering
   readonly until: Observable<unknown> | undefined
@@ -44,23 +55,39 @@ export interface Service {
 interface Provider {
   readonly service: Service
   readonly subscriber: Subscriber<never>
+  /** The calls that hold a slot: those that are open, and those whose handler has not settled. */
   readonly streams: Set<ServedStream>
   /** Of the subscription. A local packet has the `AsyncLocalStorage` of its first caller. */
   readonly context: ReturnType<typeof currentContext>
+  /** How many of them are open. */
+  open: number
   ref: number
-  isDraining: boolean
 }
+
+/** One caller. */
+interface Caller extends ServedPeer {
+  /** Its handlers start in the order of its calls. */
+  readonly starts: PacedQueue
+}
+
+type Refusal = readonly [code: string, message: string, mayWait?: true]
 
 /** The provider's side of streams. */
 export class Providers implements Feature {
   readonly #mesh: Mesh
   readonly #directory: Directory
   readonly #counters: FlowCounters
-  readonly #peers = new Map<Association, ServedPeer>()
-  /** Those that take new calls, by name; the offered one first. */
+  readonly #callers = new Map<Association, Caller>()
+  /**
+   * Those that take new calls, by name; the offered one first. While the node closes, they take only
+   * the requests of this node, which its running handlers may need.
+   */
   readonly #active = new Map<string, readonly Provider[]>()
   readonly #all = new Set<Provider>()
+  /** Those whose `until` has emitted. */
   readonly #draining = new Set<Provider>()
+  /** The requests that were running when the node began to close. */
+  readonly #awaited = new Set<ServedStream>()
   readonly #unaccepted: ServedStream[] = []
   #isClosing = false
   #onDrained: (() => void) | undefined
@@ -71,17 +98,28 @@ export class Providers implements Feature {
     this.#counters = counters
   }
 
-  has(name: string): boolean {
-    return this.#active.has(name)
-  }
-
   /** The services that take new calls. */
   get services(): readonly Service[] {
-    return [...this.#active.values()].flat().map(({ service }) => service)
+    return this.#isClosing ? [] : [...this.#active.values()].flat().map(({ service }) => service)
+  }
+
+  /** Whether `close` would wait for a handler. */
+  get hasCallsToDrain(): boolean {
+    if (this.#draining.size > 0) return true
+    return [...this.#all].some(({ service, streams }) => service.isRequest && streams.size > 0)
+  }
+
+  /** Returns whether a request is handled on a channel, or with '' on the node itself. */
+  handles(name: string, channel: string): boolean {
+    return this.#find(name, channel) !== undefined
+  }
+
+  drainsOwn(name: string): boolean {
+    return this.#isClosing && this.#find(name)?.service.offer === true
   }
 
   lastOpened(association: Association): number {
-    return this.#peers.get(association)?.lastOpened ?? 0
+    return this.#callers.get(association)?.lastOpened ?? 0
   }
 
   /** Serves while subscribed, and completes once drained. */
@@ -99,15 +137,18 @@ export class Providers implements Feature {
         subscriber,
         streams: new Set(),
         context: currentContext(),
+        open: 0,
         ref: 0,
-        isDraining: false,
       }
       this.#active.set(name, offer ? [provider, ...others] : [...others, provider])
       this.#all.add(provider)
       subscriber.add(() => this.#stop(provider))
       if (service.isUnlisted === true) this.#mesh.listen()
-      else if (offer)
+      else if (offer) {
         provider.ref = this.#directory.add({ kind: 'offer', name, key: `${slots.concurrency}` })
+        const { scheduler } = this.#mesh.environment
+        if (slots.concurrency < Infinity) slots.line = new Line(name, slots, scheduler)
+      }
       return until.pipe(take(1)).subscribe({
         next: () => this.#drain(provider),
         error: (error: unknown) => subscriber.error(error),
@@ -119,15 +160,31 @@ export class Providers implements Feature {
   close(onDrained: () => void): void {
     this.#isClosing = true
     for (const provider of [...this.#active.values()].flat()) {
-      if (provider.service.isRequest) this.#drain(provider)
-      else {
-        // A stream may be endless: only `until` makes a node wait for it.
-        this.#withdraw(provider)
-        for (const stream of provider.streams) stream.stopSource()
+      if (provider.service.isRequest) {
+        this.#stopOffering(provider)
+        for (const stream of provider.streams) this.#awaited.add(stream)
+        continue
       }
+      // A stream may be endless: only `until` makes a node wait for it.
+      this.#withdraw(provider)
+      for (const stream of provider.streams) stream.stopSource('it is closing')
     }
-    if (this.#draining.size === 0) onDrained()
-    else this.#onDrained = onDrained
+    this.#onDrained = onDrained
+    this.#checkDrained()
+  }
+
+  /** Names the handlers that `close` has waited for in vain. */
+  warnOfUndrained(): void {
+    const isLeft = (one: Provider): boolean =>
+      this.#draining.has(one) || [...one.streams].some((stream) => this.#awaited.has(stream))
+    const left = [...this.#all].filter(isLeft)
+    if (left.length === 0) return
+    const { pid, environment } = this.#mesh
+    const calls = left
+      .map(({ service }) => `${service.slots.running} of ${service.name}`)
+      .join(', ')
+    const advice = 'raise closeTimeoutMs, or end them when the node begins to close'
+    environment.warn?.(`node ${pid} has closed while calls were running (${calls}): ${advice}`)
   }
 
   /** Completes all services: the node has closed. */
@@ -137,16 +194,27 @@ export class Providers implements Feature {
   }
 
   opened(association: Association): void {
-    const shared = { association, codec: this.#mesh.codec, counters: this.#counters }
-    this.#peers.set(association, { streams: new Map(), bytes: 0, lastOpened: 0, ...shared })
+    const { codec, pace } = this.#mesh
+    this.#callers.set(association, {
+      association,
+      codec,
+      pace,
+      counters: this.#counters,
+      streams: new Map(),
+      counts: new Map(),
+      starts: new PacedQueue(pace),
+      bytes: 0,
+      lastOpened: 0,
+    })
   }
 
   received(association: Association, message: Message): boolean {
     const [type, id, limit, byteLimit] = message.fields
-    const peer = this.#peers.get(association)
-    if (peer === undefined || !isCount(id)) return false
-    if (type === MESSAGE.open) return this.#open(peer, id, message)
-    const stream = peer.streams.get(id)
+    const caller = this.#callers.get(association)
+    if (typeof id === 'string' && isCount(limit)) return this.#onTurns(association, type, id, limit)
+    if (caller === undefined || !isCount(id)) return false
+    if (type === MESSAGE.open) return this.#open(caller, id, message)
+    const stream = caller.streams.get(id)
     if (type === MESSAGE.cancel) stream?.release()
     else if (type !== MESSAGE.demand) return false
     else if (isCount(limit) && isCount(byteLimit)) stream?.demand(limit, byteLimit)
@@ -155,49 +223,77 @@ export class Providers implements Feature {
   }
 
   uses(_: Pid, association: Association | undefined): boolean {
-    return association !== undefined && (this.#peers.get(association)?.streams.size ?? 0) > 0
+    if (association === undefined) return false
+    if ((this.#callers.get(association)?.streams.size ?? 0) > 0) return true
+    return [...this.#all].some(({ service }) => service.slots.line?.has(association))
   }
 
   away(association: Association, awayMs: number): number {
     let nextMs = Infinity
-    for (const [id, stream] of this.#peers.get(association)?.streams ?? []) {
-      const { graceMs } = stream.setup
-      if (graceMs > awayMs) nextMs = Math.min(nextMs, graceMs)
+    for (const [id, stream] of this.#callers.get(association)?.streams ?? []) {
+      const { graceMs, waitsIfBusy } = stream.setup
+      const untilMs = patienceMs(association, awayMs, graceMs, waitsIfBusy)
+      if (untilMs > awayMs) nextMs = Math.min(nextMs, untilMs)
       else stream.release([MESSAGE.abort, id, describeAbsence(association.pid, awayMs)])
     }
     return nextMs
   }
 
   lost(association: Association): void {
-    const peer = this.#peers.get(association)
-    this.#peers.delete(association)
-    for (const stream of peer?.streams.values() ?? []) stream.release()
+    const caller = this.#callers.get(association)
+    this.#callers.delete(association)
+    for (const { service } of this.#all) service.slots.line?.dismiss(association)
+    for (const stream of caller?.streams.values() ?? []) stream.release()
   }
 
-  #open(peer: ServedPeer, id: number, { fields, values }: Message): boolean {
-    if (id <= peer.lastOpened) return false
-    peer.lastOpened = id
-    const { association } = peer
+  #find(name: string, channel?: unknown): Provider | undefined {
+    const all = this.#active.get(name)
+    return channel === undefined
+      ? all?.[0]
+      : all?.find(({ service }) => service.channel === channel)
+  }
+
+  #onTurns(association: Association, type: unknown, name: string, count: number): boolean {
+    const line = this.#find(name)?.service.slots.line
+    if (type === MESSAGE.pass) line?.pass(association, count)
+    else if (type !== MESSAGE.wait) return false
+    else if (line === undefined) association.send([MESSAGE.turn, name, count])
+    else line.wait(association, count)
+    return true
+  }
+
+  #open(caller: Caller, id: number, { fields, values }: Message): boolean {
+    if (id <= caller.lastOpened) return false
+    caller.lastOpened = id
+    const { association, pace } = caller
     const { pid, incarnation } = association
-    const [, , limit, byteLimit, name, graceMs, headers] = fields
-    const msg = tryDecode(peer.codec, values[0])
+    const [, , limit, byteLimit, name, graceMs, headers, channel] = fields
+    const msg = tryDecode(caller.codec, values[0])
     const hasCounts = isCount(limit) && isCount(byteLimit) && isCount(graceMs)
     if (!hasCounts || typeof name !== 'string' || !isHeaders(headers) || msg instanceof Error) {
       association.send([MESSAGE.end, id, 0, 'REQUEST_INVALID', 'the request is malformed'])
       return false
     }
-    const provider = this.#admit(peer, name)
+    const provider = this.#admit(caller, name, channel)
     if (!('service' in provider)) {
       this.#counters.streamsRefused++
       association.send([MESSAGE.refuse, id, ...provider])
       return true
     }
     const request = { pid, incarnation, msgId: id, ...(headers && { headers }), msg }
-    const stream = this.#createStream(provider, peer, request, graceMs)
+    const stream = this.#createStream(provider, caller, request, graceMs)
     stream.demand(limit, byteLimit)
     if (provider.service.defersAccept === true) this.#deferAccept(stream)
     else if (!provider.service.isRequest) stream.accept()
-    provider.context.runInAsyncScope(() => stream.start(valuesOf(provider, request, stream)))
+    caller.starts.push(() => {
+      if (!stream.isRunning) return true
+      // The handler may end its own call, before it has returned its promise.
+      const started = stream.hold()
+      provider.context.runInAsyncScope(() => stream.start(valuesOf(provider, request, stream)))
+      started()
+      pace.spend()
+      return true
+    })
     return true
   }
 
@@ -208,51 +304,65 @@ export class Providers implements Feature {
     }, ACCEPT_DELAY_MS)
   }
 
-  #admit(peer: ServedPeer, name: string): Provider | readonly [code: string, message: string] {
-    const { pid } = this.#mesh
-    const provider = this.#active.get(name)?.[0]
-    if (provider === undefined || (!provider.service.offer && peer.association.pid !== pid)) {
+  /** Takes a slot for a call, or returns why it is refused. */
+  #admit({ association, counts }: Caller, name: string, channel: unknown): Provider | Refusal {
+    const { pid, limits } = this.#mesh
+    const isOwn = association.pid === pid
+    const provider = this.#find(name, isOwn ? channel : undefined)
+    if (provider === undefined || (!isOwn && (this.#isClosing || !provider.service.offer))) {
       return ['NOT_SERVED', `node ${pid} does not serve ${name.slice(0, 300).toWellFormed()}`]
     }
-    const { running, concurrency } = provider.service.slots
-    if (running >= concurrency) {
+    const open = counts.get(name) ?? 0
+    if (open >= streamsMaxOf(limits)) {
       return [
         'OVERLOADED',
-        `node ${pid} runs ${running} calls of ${name}, which is its concurrency`,
+        `node ${pid} has ${open} calls of ${name} from this node: raise its maxStreams`,
       ]
     }
-    if (peer.streams.size < STREAMS_MAX) return provider
-    return [
-      'OVERLOADED',
-      `node ${pid} serves ${STREAMS_MAX} streams to this node, which is the limit`,
-    ]
+    const { slots } = provider.service
+    if (takeSlot(slots, association)) return provider
+    const full = `${name} on node ${pid} is at its concurrency limit of ${slots.concurrency}`
+    const message = full + describeCancelled(provider)
+    return slots.line === undefined ? ['OVERLOADED', message] : ['OVERLOADED', message, true]
   }
 
   #createStream(
     provider: Provider,
-    peer: ServedPeer,
+    caller: Caller,
     request: Envelope,
     graceMs: number,
   ): ServedStream {
-    const { service, streams, subscriber } = provider
-    const stream: ServedStream = new ServedStream(peer, {
+    const { service, streams } = provider
+    const stream: ServedStream = new ServedStream(caller, {
       id: request.msgId,
       graceMs,
+      waitsIfBusy: service.isRequest || service.waitsIfBusy === true,
       isRequest: service.isRequest,
       buffering: service.buffering,
       context: provider.context,
       onReleased: () => {
-        service.slots.running--
         this.#counters.streamsServed--
+        countIn(caller.counts, service.name, -1)
+        provider.open--
+      },
+      onSettled: () => {
         streams.delete(stream)
-        if (provider.isDraining && streams.size === 0) subscriber.complete()
+        freeSlot(service.slots)
+        if (this.#awaited.delete(stream)) this.#checkDrained()
       },
     })
-    service.slots.running++
     this.#counters.streamsServed++
+    countIn(caller.counts, service.name, 1)
+    provider.open++
     streams.add(stream)
-    peer.streams.set(request.msgId, stream)
+    caller.streams.set(request.msgId, stream)
     return stream
+  }
+
+  #stopOffering({ service: { slots }, ref }: Provider): void {
+    this.#directory.remove(ref)
+    slots.line?.close()
+    slots.line = undefined
   }
 
   #withdraw(provider: Provider): void {
@@ -260,24 +370,45 @@ export class Providers implements Feature {
     const others = this.#active.get(name)?.filter((other) => other !== provider) ?? []
     if (others.length > 0) this.#active.set(name, others)
     else this.#active.delete(name)
-    this.#directory.remove(provider.ref)
+    this.#stopOffering(provider)
   }
 
   #drain(provider: Provider): void {
-    if (provider.subscriber.closed) return
-    provider.isDraining = true
+    const { subscriber, service } = provider
+    if (subscriber.closed) return
     this.#draining.add(provider)
     this.#withdraw(provider)
-    if (provider.streams.size === 0) provider.subscriber.complete()
+    service.slots.onFreed = () => {
+      if (service.slots.running === 0) subscriber.complete()
+    }
+    service.slots.onFreed()
   }
 
   #stop(provider: Provider): void {
     this.#all.delete(provider)
+    this.#draining.delete(provider)
     this.#withdraw(provider)
     const message = `node ${this.#mesh.pid} has stopped serving ${provider.service.name}`
-    for (const stream of provider.streams) stream.abort({ code: 'NOT_SERVED', message })
-    if (this.#draining.delete(provider) && this.#draining.size === 0) this.#onDrained?.()
+    for (const stream of provider.streams) {
+      this.#awaited.delete(stream)
+      stream.abort({ code: 'NOT_SERVED', message })
+    }
+    this.#checkDrained()
   }
+
+  #checkDrained(): void {
+    const onDrained = this.#onDrained
+    if (onDrained === undefined || this.#draining.size + this.#awaited.size > 0) return
+    this.#onDrained = undefined
+    onDrained()
+  }
+}
+
+function describeCancelled({ streams, open }: Provider): string {
+  const cancelled = streams.size - open
+  return cancelled === 0
+    ? ''
+    : `, and ${cancelled} of its handlers go on although their callers have left`
 }
 
 function valuesOf(

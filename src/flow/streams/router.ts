@@ -1,41 +1,52 @@
 /** Keeps calls until a provider can take them. */
-import { Subscription, race, timer } from 'rxjs'
+import { Observable, Subscription, race, timer } from 'rxjs'
 import { ClusterError } from '../../model/cluster-error.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { Association } from '../association/association.ts'
 import type { Mesh } from '../association/mesh.ts'
+import { MESSAGE } from '../association/packet.ts'
 import type { Directory } from '../directory/directory.ts'
 import type { DirectoryRecord, RecordIndex } from '../directory/record.ts'
-import { Offer, PENALTY_MS, leastPending, ownerOfKey } from './balancer.ts'
+import { type Availability, Balancer, type Offer, PENALTY_MS } from './balancer.ts'
 import type { Call } from './call.ts'
+import { CallQueue } from './call-queue.ts'
+import type { CallResult } from './outliers.ts'
 
 /** The first calls wait this long for all offers, or they would all go to the quickest peer. */
 const FIRST_SYNC_MS_MAX = 1_000
 
 /** Sends calls. */
 export interface CallSender {
-  hasRoom(association: Association): boolean
+  hasRoom(association: Association, service: string): boolean
   send(call: Call, association: Association): void
+  /** Returns whether this node is closing, and still answers its own calls of a service. */
+  drainsOwn(service: string): boolean
+  /** The key of a running call has another owner now. */
+  moved(call: Call, owner: Pid): void
 }
 
-/** How a call has left its provider. */
-export type Outcome = 'done' | 'failed' | 'refused'
+/** How a call has left its provider. `full`: it was refused, and may ask for a turn. */
+export type Outcome = CallResult['outcome'] | 'refused' | 'full'
 
 /** Follows the offers of all nodes. */
 export class Router implements RecordIndex {
   readonly #mesh: Mesh
   readonly #directory: Directory
   readonly #sender: CallSender
-  readonly #offers = new Map<string, Map<Pid, Offer>>()
-  readonly #chosen = new Map<Call, Offer>()
-  /** By service, the calls that any provider may take, oldest first. */
-  readonly #queues = new Map<string, Set<Call>>()
+  readonly #balancers = new Map<string, Balancer>()
+  /** By service, the calls that any provider may take. */
+  readonly #queues = new Map<string, CallQueue>()
   /** The calls that wait for one provider: of a pid, or of a key. */
   readonly #bound = new Set<Call>()
-  /** The calls whose provider is known from the bus, and is being connected. */
+  /** The calls whose provider is known, and is being connected. */
   readonly #connecting = new Set<Call>()
-  /** Whether the first offers are in: by service with a bus, and otherwise of all services. */
-  readonly #isSynced = new Map<string | undefined, boolean>()
+  /** The offers at which this node waits in line. */
+  readonly #inLine = new Set<Offer>()
+  /** By service, what to call after its offers have changed. */
+  readonly #watchers = new Map<string, Set<() => void>>()
+  readonly #changed = new Set<string>()
+  /** Whether the first offers are in: by service on demand, and otherwise of all services. */
+  readonly #isSynced = new Map<string, boolean>()
   readonly #following = new Subscription()
   #isScheduled = false
   #mustRetryBound = false
@@ -46,44 +57,78 @@ export class Router implements RecordIndex {
     this.#sender = sender
   }
 
+  /** The providers that get no calls now, because they fail or are slow. */
+  get ejected(): number {
+    return [...this.#balancers.values()].reduce((sum, { ejected }) => sum + ejected, 0)
+  }
+
   /** Sends a call now, later, or ends it with the reason why no provider will take it. */
   route(call: Call): void {
     const { target, name } = call.setup
     if (target !== this.#mesh.pid) this.#mesh.connect()
     if (typeof target === 'number') this.#mesh.peers.get(target)?.probe()
-    else if (!this.#isSynced.has(this.#mesh.bus && name)) this.#awaitOffers(name)
+    else this.#awaitOffers(name)
     if (typeof target === 'number' || target.key !== undefined) {
       // Behind those that are about to be sent: calls to one provider keep their order.
       if (this.#mustRetryBound || this.#mesh.isChanging || !this.#try(call)) this.#bound.add(call)
       return
     }
     const queue = this.#queues.get(name)
-    if (queue !== undefined) queue.add(call)
-    else if (!this.#try(call)) this.#queues.set(name, new Set([call]))
+    if (queue === undefined && this.#try(call)) return
+    this.#queues.set(name, (queue ?? new CallQueue()).add(call))
+    if (this.#inLine.size > 0) this.#schedule()
   }
 
-  /** Notes that a call waits no longer, or has left its provider. */
-  release(call: Call, outcome: Outcome): void {
-    const { name } = call.setup
-    const queue = this.#queues.get(name)
-    if (queue?.delete(call) === true && queue.size === 0) this.#queues.delete(name)
+  /** Notes that a call waits no longer, or has left its provider. @param refusal the reason */
+  release(call: Call, outcome: Outcome, refusal?: string): void {
+    const { name, target } = call.setup
+    this.#dequeue(call)
     this.#bound.delete(call)
     this.#connecting.delete(call)
     this.#schedule()
-    const offer = this.#chosen.get(call)
+    const { offer } = call
     if (offer === undefined) return
-    this.#chosen.delete(call)
+    call.offer = undefined
+    call.stopFollowing?.()
     offer.pending--
-    const { monotonicMs, scheduler } = this.#mesh.environment
-    const resume = (): void => {
-      offer.isRefusing = false
-      this.retryAll()
+    offer.refusal = refusal
+    if (outcome === 'full') {
+      offer.isFull = true
+      this.#inLine.add(offer)
+    } else if (outcome === 'refused') this.#pause(offer)
+    else {
+      const nowMs = this.#mesh.environment.monotonicMs()
+      const { startMs, answeredMs = nowMs } = call
+      if (outcome === 'failed') offer.failed(nowMs)
+      if (offer.isRefusing) this.#resume(offer)
+      // Some keys fail or take longer than others, whichever provider has them.
+      if (typeof target === 'number' || target.key !== undefined) return
+      const result = { startMs, durationMs: answeredMs - startMs, outcome }
+      this.#balancers.get(name)?.ended(offer, result)
     }
-    if (outcome === 'failed') offer.failed(monotonicMs())
-    if (offer.isRefusing && outcome !== 'refused') resume()
-    else if (!offer.isRefusing && outcome === 'refused') {
-      offer.isRefusing = true
-      scheduler.schedule(resume, PENALTY_MS)
+  }
+
+  /** Takes turns that a provider has granted. */
+  granted(association: Association, name: string, count: number): void {
+    const offer = this.#balancers.get(name)?.offers.get(association.pid)
+    if (offer === undefined) return association.send([MESSAGE.pass, name, count])
+    offer.askedTurns = Math.max(0, offer.askedTurns - count)
+    offer.turns += count
+    this.#inLine.add(offer)
+    this.#schedule()
+  }
+
+  waitsFor(pid: Pid): boolean {
+    return [...this.#inLine].some((offer) => offer.pid === pid)
+  }
+
+  /** The turns at a provider end with the association, although a bus may keep its offer. */
+  lost(pid: Pid): void {
+    for (const offer of this.#inLine) {
+      if (offer.pid !== pid) continue
+      offer.askedTurns = offer.turns = 0
+      offer.isFull = false
+      this.#inLine.delete(offer)
     }
   }
 
@@ -93,15 +138,30 @@ export class Router implements RecordIndex {
     this.#schedule()
   }
 
+  /** Emits the pids of the providers, once the first offers are in and after each change. */
+  providers(name: string): Observable<readonly Pid[]> {
+    return new Observable((subscriber) => {
+      const emit = (): void => {
+        if (!this.#hasOffers(name)) return
+        const pids = [...(this.#balancers.get(name)?.offers.keys() ?? [])]
+        subscriber.next(pids.sort((a, b) => a - b))
+      }
+      this.#awaitOffers(name)
+      subscriber.add(this.#watch(name, emit))
+      emit()
+    })
+  }
+
   /** Returns why no provider has taken a call. */
   timeoutError(call: Call): ClusterError {
     const { name, target, timeoutMs } = call.setup
     const within = `within ${timeoutMs} ms`
-    const offers = this.#offers.get(name)
+    const balancer = this.#balancers.get(name)
     const pid =
       typeof target === 'number'
         ? target
-        : (this.#chosen.get(call) ?? this.#ownerOf(name, target.key))?.owner.pid
+        : (call.offer ?? (target.key === undefined ? undefined : balancer?.ownerOf(target.key)))
+            ?.pid
     const peer = pid === undefined ? undefined : this.#mesh.peers.get(pid)
     if (peer !== undefined) {
       const code = peer.wasLost || peer.association !== undefined ? 'PEER_DOWN' : 'REQUEST_TIMEOUT'
@@ -111,8 +171,11 @@ export class Router implements RecordIndex {
         `peer ${pid} could not be asked for ${name} ${within}: ${reason}`,
       )
     }
-    if ([...(offers?.values() ?? [])].some((one) => this.#isReachable(one))) {
-      return new ClusterError('OVERLOADED', `no provider of ${name} had a free slot ${within}`)
+    const reachable = [...(balancer?.offers.values() ?? [])].filter((one) => this.#isReachable(one))
+    if (reachable.length > 0) {
+      const reasons = reachable.slice(0, 3).map((one) => this.#whyFull(one))
+      const message = `no provider of ${name} had a free slot ${within}: ${reasons.join('; ')}`
+      return new ClusterError('OVERLOADED', message)
     }
     const advice = name.startsWith('request') ? ': handle needs { offer: true }' : ''
     return new ClusterError('NOT_SERVED', `no reachable node offered ${name} ${within}${advice}`)
@@ -122,104 +185,197 @@ export class Router implements RecordIndex {
     this.#following.unsubscribe()
   }
 
-  added({ name, owner, key }: DirectoryRecord): void {
-    const offers = this.#offers.get(name) ?? new Map<Pid, Offer>()
-    // On a bus all callers learn of the offers in one order, and would all begin with the first.
-    const turn = this.#mesh.bus === undefined ? 0 : -this.#mesh.environment.random()
-    this.#offers.set(name, offers.set(owner.pid, new Offer(owner, Number(key), turn)))
-    this.#mesh.peers.get(owner.pid)?.probe()
+  added(record: DirectoryRecord): void {
+    const balancer = this.#balancers.get(record.name) ?? new Balancer(this.#mesh.environment)
+    this.#balancers.set(record.name, balancer)
+    balancer.add(record)
+    this.#mesh.peers.get(record.owner.pid)?.probe()
+    this.#onChanged(record.name)
+  }
+
+  removed(record: DirectoryRecord): void {
+    const balancer = this.#balancers.get(record.name)
+    balancer?.remove(record)
+    if (balancer?.offers.size === 0) this.#balancers.delete(record.name)
+    this.#onChanged(record.name)
+  }
+
+  #onChanged(name: string): void {
+    if (this.#watchers.has(name)) this.#changed.add(name)
     this.retryAll()
   }
 
-  removed({ name, owner }: DirectoryRecord): void {
-    const offers = this.#offers.get(name)
-    if (offers?.delete(owner.pid) === true && offers.size === 0) this.#offers.delete(name)
-    this.retryAll()
+  /** @returns stops watching */
+  #watch(name: string, watcher: () => void): () => void {
+    const watchers = this.#watchers.get(name) ?? new Set()
+    this.#watchers.set(name, watchers.add(watcher))
+    return () => {
+      if (watchers.delete(watcher) && watchers.size === 0) this.#watchers.delete(name)
+    }
+  }
+
+  #hasOffers(name: string): boolean {
+    return this.#isSynced.get(this.#mesh.isOnDemand ? name : '') === true
   }
 
   #awaitOffers(name: string): void {
-    const { bus, environment } = this.#mesh
-    this.#isSynced.set(bus && name, false)
-    this.#following.add(this.#directory.bus?.follow('offer', name, this))
-    const patience = timer(FIRST_SYNC_MS_MAX, environment.scheduler)
+    const scope = this.#mesh.isOnDemand ? name : ''
+    if (this.#isSynced.has(scope)) return
+    this.#isSynced.set(scope, false)
+    this.#following.add(this.#directory.follow('offer', name, this))
+    const patience = timer(FIRST_SYNC_MS_MAX, this.#mesh.environment.scheduler)
     const first = race(this.#directory.synced({ kind: 'offer', name }), patience).subscribe(() => {
-      this.#isSynced.set(bus && name, true)
+      this.#isSynced.set(scope, true)
+      for (const watched of this.#watchers.keys()) this.#changed.add(watched)
       this.retryAll()
     })
     this.#following.add(first)
   }
 
   #schedule(): void {
-    if (this.#isScheduled || (!this.#mustRetryBound && this.#queues.size === 0)) return
+    const waiting = this.#queues.size + this.#inLine.size + this.#changed.size
+    if (this.#isScheduled || (!this.#mustRetryBound && waiting === 0)) return
     this.#isScheduled = true
     this.#mesh.environment.microtask(() => {
       this.#isScheduled = false
       const bound = this.#mustRetryBound ? [...this.#bound] : []
       const connecting = this.#mustRetryBound ? [...this.#connecting] : []
       this.#mustRetryBound = false
-      for (const call of connecting) if (this.#connecting.delete(call)) this.#resume(call)
+      for (const call of connecting) if (this.#connecting.delete(call)) this.#sendAgain(call)
       for (const call of bound)
         if (this.#bound.has(call) && this.#try(call)) this.#bound.delete(call)
-      for (const [name, queue] of this.#queues) {
+      for (const queue of this.#queues.values()) {
         for (const call of queue) {
           if (!this.#try(call)) break
-          if (queue.delete(call) && queue.size === 0) this.#queues.delete(name)
+          this.#dequeue(call)
         }
       }
+      for (const offer of this.#inLine) this.#settleTurns(offer)
+      for (const name of this.#changed) {
+        this.#changed.delete(name)
+        for (const watcher of [...(this.#watchers.get(name) ?? [])]) watcher()
+      }
     })
+  }
+
+  #dequeue(call: Call): void {
+    const { name } = call.setup
+    const queue = this.#queues.get(name)
+    queue?.delete(call)
+    if (queue?.size === 0) this.#queues.delete(name)
+  }
+
+  /** Gives back the turns that no call has used, and asks for one per call that still waits. */
+  #settleTurns(offer: Offer): void {
+    const { name } = offer.record
+    const isOffered = this.#balancers.get(name)?.offers.get(offer.pid) === offer
+    const association = this.#associationWith(offer.pid)
+    if (offer.turns > 0) {
+      association?.send([MESSAGE.pass, name, offer.turns])
+      offer.turns = 0
+      offer.isFull = false
+    }
+    const waiting = isOffered && offer.isFull ? (this.#queues.get(name)?.size ?? 0) : 0
+    const count = Math.min(waiting, offer.concurrency - offer.pending) - offer.askedTurns
+    if (count > 0 && association !== undefined) {
+      association.send([MESSAGE.wait, name, count])
+      offer.askedTurns += count
+    }
+    if (offer.askedTurns > 0 && isOffered) return
+    offer.isFull = false
+    this.#inLine.delete(offer)
+  }
+
+  #pause(offer: Offer): void {
+    if (offer.isRefusing) return
+    offer.isRefusing = true
+    this.#mesh.environment.scheduler.schedule(() => this.#resume(offer), PENALTY_MS)
+  }
+
+  #resume(offer: Offer): void {
+    offer.isRefusing = false
+    this.retryAll()
   }
 
   /** @returns false if the call has to wait */
   #try(call: Call): boolean {
     const { target, name } = call.setup
     if (typeof target === 'number') return this.#tryPid(call, target)
-    if (!this.#isSynced.get(this.#mesh.bus && name)) return false
-    const isFree = (one: Offer): boolean => {
-      if (one.isRefusing || !this.#isReachable(one)) return false
-      const association = this.#associationOf(one)
-      return association === undefined || this.#sender.hasRoom(association)
+    if (!this.#hasOffers(name)) return false
+    const balancer = this.#balancers.get(name)
+    if (balancer === undefined) {
+      return this.#sender.drainsOwn(name) && this.#tryPid(call, this.#mesh.pid)
     }
+    const nowMs = this.#mesh.environment.monotonicMs()
+    const { key } = target
     const offer =
-      target.key === undefined
-        ? leastPending(
-            this.#offers.get(name)?.values() ?? [],
-            isFree,
-            this.#mesh.environment.monotonicMs,
-          )
-        : this.#ownerOf(name, target.key)
+      key === undefined
+        ? balancer.choose(this.#availability, nowMs, call.setup.attempts.tried)
+        : balancer.ownerOf(key)
     if (offer === undefined || offer.isRefusing || !this.#isReachable(offer)) return false
     offer.pending++
-    this.#chosen.set(call, offer)
+    call.offer = offer
+    call.startMs = nowMs
+    if (key !== undefined && call.setup.followKey === true) this.#follow(call, offer, key)
     this.#sendTo(call, offer)
     return true
   }
 
-  #sendTo(call: Call, offer: Offer): void {
-    const association = this.#associationOf(offer)
-    if (association !== undefined) return this.#sender.send(call, association)
-    this.#connecting.add(call)
-    this.#mesh.reach(offer.owner.pid)
+  #follow(call: Call, { record }: Offer, key: string): void {
+    call.stopFollowing = this.#watch(record.name, () => {
+      const owner = this.#balancers.get(record.name)?.ownerOf(key)?.record
+      if (owner === undefined || call.offer?.record !== record) return
+      const isSame =
+        owner.ref === record.ref && owner.owner.incarnation === record.owner.incarnation
+      if (!isSame) this.#sender.moved(call, owner.owner.pid)
+    })
   }
 
-  #resume(call: Call): void {
-    const offer = this.#chosen.get(call) as Offer
-    const isOffered = this.#offers.get(call.setup.name)?.get(offer.owner.pid) === offer
+  #sendTo(call: Call, offer: Offer): void {
+    const association = this.#connectionTo(offer)
+    if (association !== undefined) return this.#sender.send(call, association)
+    this.#connecting.add(call)
+    this.#mesh.reach(offer.pid)
+  }
+
+  #sendAgain(call: Call): void {
+    const offer = call.offer as Offer
+    const isOffered = this.#balancers.get(call.setup.name)?.offers.get(offer.pid) === offer
+    call.startMs = this.#mesh.environment.monotonicMs()
     if (isOffered && this.#isReachable(offer)) return this.#sendTo(call, offer)
     this.release(call, 'failed')
     this.route(call)
   }
 
+  #associationWith(pid: Pid): Association | undefined {
+    return pid === this.#mesh.pid ? this.#mesh.self : this.#mesh.peers.get(pid)?.association
+  }
+
   /** Returns undefined unless the provider is connected. */
-  #associationOf({ owner: { pid } }: Offer): Association | undefined {
-    const { peers, self } = this.#mesh
-    const association = pid === self.pid ? self : peers.get(pid)?.association
+  #connectionTo({ pid }: Offer): Association | undefined {
+    const association = this.#associationWith(pid)
     return association?.carrier.isAway === false ? association : undefined
   }
 
   #isReachable(offer: Offer): boolean {
-    if (this.#associationOf(offer) !== undefined) return true
-    const peer = this.#mesh.peers.get(offer.owner.pid)
-    return this.#mesh.bus !== undefined && (!peer || peer.isReachable || peer.state === 'idle')
+    if (this.#connectionTo(offer) !== undefined) return true
+    const peer = this.#mesh.peers.get(offer.pid)
+    return this.#mesh.isOnDemand && (!peer || peer.isReachable || peer.state === 'idle')
+  }
+
+  readonly #availability: Availability = (offer) => {
+    const association = this.#connectionTo(offer)
+    if (association === undefined) return this.#isReachable(offer) ? 'ready' : 'away'
+    return this.#sender.hasRoom(association, offer.record.name) ? 'ready' : 'full'
+  }
+
+  #whyFull(offer: Offer): string {
+    const { pid, pending, refusal, reputation } = offer
+    if (reputation.ejectedAs === 'failing') return `node ${pid} is avoided because its calls fail`
+    if (this.#availability(offer) === 'full') {
+      return `node ${pid} has ${pending} calls of this node: raise maxStreams on both nodes`
+    }
+    return refusal ?? `node ${pid} is busy with ${pending} calls of this node`
   }
 
   #tryPid(call: Call, pid: Pid): boolean {
@@ -234,12 +390,6 @@ export class Router implements RecordIndex {
     else if (peer.association === undefined || peer.isAway) return false
     else this.#sender.send(call, peer.association)
     return true
-  }
-
-  /** A provider that is only away keeps its keys. */
-  #ownerOf(name: string, key: string | undefined): Offer | undefined {
-    const offers = this.#offers.get(name)
-    return key === undefined ? undefined : offers?.get(ownerOfKey(key, offers.keys()) as Pid)
   }
 }
 

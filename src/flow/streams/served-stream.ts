@@ -3,10 +3,10 @@ import { type Observable, Subject, type Unsubscribable, takeUntil } from 'rxjs'
 import type { ReplyError } from '../../model/envelope.ts'
 import type { Pausable } from '../../operators/bounded-merge-map.ts'
 import { CallContext } from '../../operators/internal/handler-context.ts'
-import { replyErrorOf } from '../../operators/internal/reply-error.ts'
 import { type Association, PEER_BYTES_MAX, type Writer } from '../association/association.ts'
-import { type Bytes, type CellCodec, CellQueue } from '../association/cells.ts'
+import { type Bytes, type CellCodec, CellQueue, copyOf } from '../association/cells.ts'
 import {
+  FEATURE,
   type Fields,
   MESSAGE,
   PACKET_BYTES,
@@ -15,7 +15,13 @@ import {
 } from '../association/packet.ts'
 import type { FlowCounters } from '../counters.ts'
 import type { currentContext } from '../../ports/subscriber-context.ts'
+import type { Pace } from '../pace.ts'
+import { replyErrorOf } from './handler-error.ts'
 import type { Demand } from './source.ts'
+import { OpenValve } from './valve.ts'
+
+/** A stream counts as a small reply until it has had this many bytes. */
+const SMALL_BYTES = 8 * 1024
 
 /** What a stream does with values of an Observable that exceed the demand. */
 export interface Buffering {
@@ -36,7 +42,10 @@ export interface ServedPeer {
   readonly association: Association
   readonly codec: CellCodec
   readonly counters: FlowCounters
+  readonly pace: Pace
   readonly streams: Map<number, ServedStream>
+  /** How many of them each service has. */
+  readonly counts: Map<string, number>
   /** What all of them have buffered. */
   bytes: number
   lastOpened: number
@@ -46,11 +55,14 @@ export interface ServedPeer {
 export interface ServedSetup {
   readonly id: number
   readonly graceMs: number
+  readonly waitsIfBusy: boolean
   readonly isRequest: boolean
   readonly buffering: Buffering
-  /** In which a generator resumes. */
+  /** In which the source is torn down. */
   readonly context: ReturnType<typeof currentContext>
   readonly onReleased: () => void
+  /** Called after `onReleased`, once the handler has ended, too. */
+  readonly onSettled: () => void
 }
 
 /** Its end follows its last value, also if that is an error. */
@@ -64,18 +76,30 @@ export class ServedStream implements Writer, Demand {
   readonly #peer: ServedPeer
   readonly #queue = new CellQueue()
   readonly #stop = new Subject<void>()
-  #phase: 'running' | 'stopped' | 'ending' | 'ended' | 'released' = 'running'
+  #phase: 'running' | 'ending' | 'ended' | 'released' = 'running'
   #error: ReplyError | undefined
+  /** Why the provider has given up, if it has. */
+  #abortion: string | undefined
   #mustAccept = false
+  #isAcceptedFirst = false
   #limit = 0
   #byteLimit = 0
   #sent = 0
   #sentBytes = 0
+  /** What is left of a value that leaves in parts. */
+  #rest: Bytes | undefined
   #paused: Unsubscribable | undefined
+  #relayValve: OpenValve | undefined
+  /** The stream itself, and the promises of its handler. */
+  #unsettled = 1
 
   constructor(peer: ServedPeer, setup: ServedSetup) {
     this.#peer = peer
     this.setup = setup
+  }
+
+  get pace(): Pace {
+    return this.#peer.pace
   }
 
   /** An iterator is read one packet ahead, and never beyond the demand. */
@@ -83,6 +107,28 @@ export class ServedStream implements Writer, Demand {
     const { length, bytes } = this.#queue
     if (this.#isBeyondDemand || length >= PACKET_VALUES || bytes >= PACKET_BYTES) return false
     return length === 0 || this.#peer.bytes < PEER_BYTES_MAX / 2
+  }
+
+  get isSmall(): boolean {
+    return this.#sentBytes + this.#queue.bytes <= SMALL_BYTES
+  }
+
+  get queuedBytes(): number {
+    return this.#queue.bytes
+  }
+
+  get isRunning(): boolean {
+    return this.#phase === 'running'
+  }
+
+  relayValve(): OpenValve | undefined {
+    if (this.setup.buffering.overflow !== 'error' || this.setup.isRequest) return undefined
+    return (this.#relayValve ??= new OpenValve())
+  }
+
+  hold(): () => void {
+    this.#unsettled++
+    return () => this.#settle()
   }
 
   /** Tells the subscriber that the handler runs, even if no value follows soon. */
@@ -107,10 +153,11 @@ export class ServedStream implements Writer, Demand {
     this.written()
   }
 
-  /** Tears down the source. What it has emitted is still sent. */
-  stopSource(): void {
+  /** Tears down the source. The subscriber gets what it has emitted, and then `PEER_DOWN`. */
+  stopSource(reason: string): void {
     if (this.#phase !== 'running') return
-    this.#phase = 'stopped'
+    this.#abortion = reason
+    this.#end()
     this.#tearDown()
   }
 
@@ -128,37 +175,66 @@ export class ServedStream implements Writer, Demand {
     this.#peer.streams.delete(this.setup.id)
     this.#peer.bytes -= this.#queue.bytes
     this.#queue.clear()
+    this.#rest = undefined
     if (last !== undefined && phase !== 'ended') this.#peer.association.send(last)
     if (phase === 'running') this.#tearDown()
     this.#resume()
     this.setup.onReleased()
+    this.#settle()
   }
 
   write(packet: PacketWriter): void {
     if (this.#phase === 'released') return
-    const { id } = this.setup
-    if (this.#mustAccept || this.#canSend) packet.message([MESSAGE.values, id, this.#sent])
-    this.#mustAccept = false
-    while (this.#canSend) {
-      const cell = this.#shift()
-      packet.value(cell)
-      this.#peer.codec.recycle(cell)
-      this.#sent++
-      this.#sentBytes += cell.end - cell.start
-      this.#peer.counters.valuesSent++
-      if (packet.isFull) break
-    }
-    if (this.#phase !== 'ending' || this.#queue.length > 0) return
-    const error = this.#error === undefined ? [] : [this.#error.code, this.#error.message]
-    packet.message([MESSAGE.end, id, this.#sent, ...error])
+    if (this.#rest === undefined) this.#writeValues(packet)
+    if (this.#rest !== undefined) this.#writePart(packet, this.#rest)
+    if (this.#phase !== 'ending' || this.#queue.length > 0 || this.#rest !== undefined) return
+    this.#writeEnd(packet)
     this.#phase = 'ended'
   }
 
   written(): void {
     if (this.#phase === 'ended') return this.release()
-    if (this.#canSend) this.#peer.association.schedule(this)
-    if (this.#paused !== undefined && !this.#isFull(0.5)) this.#resume()
-    if (this.pull !== undefined) this.setup.context.runInAsyncScope(this.pull)
+    if (this.#canSend || this.#rest !== undefined) this.#peer.association.schedule(this)
+    if (this.#paused !== undefined && !this.#isFull(this.#relayValve ? 0.25 : 0.5)) this.#resume()
+    this.pull?.()
+  }
+
+  #writeValues(packet: PacketWriter): void {
+    const { association, codec, counters } = this.#peer
+    if (this.#mustAccept || this.#canSend)
+      packet.message([MESSAGE.values, this.setup.id, this.#sent])
+    this.#mustAccept = false
+    while (this.#canSend) {
+      const cell = this.#shift()
+      const bytes = cell.end - cell.start
+      this.#sent++
+      this.#sentBytes += bytes
+      counters.valuesSent++
+      if (association.window.isTooLarge(bytes) && (association.features & FEATURE.part) !== 0) {
+        this.#rest = cell
+        return
+      }
+      packet.value(cell)
+      codec.recycle(cell)
+      if (packet.isFull) return
+    }
+  }
+
+  #writePart(packet: PacketWriter, { memory, start, end }: Bytes): void {
+    const partEnd = Math.min(end, start + PACKET_BYTES)
+    packet.message([MESSAGE.part, this.setup.id, partEnd === end])
+    packet.bytes({ memory, start, end: partEnd })
+    this.#rest = partEnd === end ? undefined : { memory, start: partEnd, end }
+  }
+
+  #writeEnd(packet: PacketWriter): void {
+    const { id } = this.setup
+    if (this.#abortion !== undefined) return packet.message([MESSAGE.abort, id, this.#abortion])
+    if (this.#error === undefined) return packet.message([MESSAGE.end, id, this.#sent])
+    const { code, message, ...rest } = this.#error
+    // A copy, because encoding the fields comes between.
+    const value = Object.keys(rest).length > 0 ? copyOf(this.#peer.codec.encode(rest)) : undefined
+    packet.message([MESSAGE.end, id, this.#sent, code, message], value)
   }
 
   get #canSend(): boolean {
@@ -196,6 +272,16 @@ export class ServedStream implements Writer, Demand {
     this.#queue.push(cell)
     this.#peer.bytes += cell.end - cell.start
     if (this.#canSend) association.schedule(this)
+    if (this.#sent === 0 && !this.setup.isRequest && !this.isSmall) this.#acceptFirst()
+    if (this.#relayValve !== undefined && this.#isFull(0.5))
+      this.#paused ??= this.#relayValve.pause()
+  }
+
+  /** Large first values may take longer than the subscriber waits for its stream to be accepted. */
+  #acceptFirst(): void {
+    if (this.#isAcceptedFirst) return
+    this.#isAcceptedFirst = true
+    this.#peer.association.send([MESSAGE.values, this.setup.id, 0])
   }
 
   /** @returns whether the new value is kept */
@@ -237,7 +323,7 @@ export class ServedStream implements Writer, Demand {
 
   #fail(error: unknown): void {
     if (this.#phase !== 'running') return
-    this.#error = replyErrorOf(error)
+    this.#error = replyErrorOf(error, this.#peer.association.carrier.limits)
     this.#end()
     this.onFailed?.(error, false)
   }
@@ -249,9 +335,15 @@ export class ServedStream implements Writer, Demand {
   }
 
   #tearDown(): void {
-    // First, so that a generator's `finally` sees it.
-    this.context.abort()
-    this.#stop.next()
+    this.setup.context.runInAsyncScope(() => {
+      // First, so that a generator's `finally` sees it.
+      this.context.abort()
+      this.#stop.next()
+    })
+  }
+
+  #settle(): void {
+    if (--this.#unsettled === 0) this.setup.onSettled()
   }
 
   #resume(): void {

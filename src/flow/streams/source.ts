@@ -1,14 +1,24 @@
 /** Reads what a handler has returned: pulls iterators on demand, and subscribes to the rest. */
 import { Observable, type Observer, type Subscriber, isObservable } from 'rxjs'
 import { isObject } from '../../base/fields.ts'
-import { toReplies } from '../../operators/internal/to-replies.ts'
+import { isNodeStream, toReplies } from '../../operators/internal/to-replies.ts'
+import { currentContext } from '../../ports/subscriber-context.ts'
+import type { Pace } from '../pace.ts'
+import { relayed } from './relay.ts'
+import type { OpenValve } from './valve.ts'
 
-/** The demand of a stream, as its source sees it. */
+/** A stream, as its source sees it. */
 export interface Demand {
   readonly wantsMore: boolean
+  readonly pace: Pace
   /** Set by a source that can wait: called whenever `wantsMore` may have become true. */
   pull: (() => void) | undefined
+  /** Keeps the slot of the call, even after a cancellation, until the result is called. */
+  hold(): () => void
+  relayValve(): OpenValve | undefined
 }
+
+type OnError = Observer<never>['error']
 
 /**
  * Returns the values of a handler's result.
@@ -18,78 +28,150 @@ export interface Demand {
 export function sourceOf(
   result: unknown,
   demand: Demand,
-  onLateError: Observer<never>['error'],
+  onLateError: OnError,
 ): Observable<unknown> {
-  if (isObservable(result)) return result
+  if (isObservable(result)) return relayed(result, () => demand.relayValve())
   if (!isObject(result) || ArrayBuffer.isView(result)) return toReplies(result)
   if (Symbol.asyncIterator in result) {
-    return new Observable((subscriber) => {
-      const iterator = (result as AsyncIterable<unknown>)[Symbol.asyncIterator]()
-      subscriber.add(() => void (async () => iterator.return?.())().catch(onLateError))
-      demand.pull = asyncPull(iterator, subscriber, demand)
-      demand.pull()
-    })
-  }
-  if (!(Symbol.iterator in result)) return toReplies(result)
-  return new Observable((subscriber) => {
-    demand.pull = syncPull(
-      (result as Iterable<unknown>)[Symbol.iterator](),
-      subscriber,
-      demand,
-      onLateError,
+    return new Observable((subscriber) =>
+      pullAsync(iteratorOf(result as AsyncIterable<unknown>), subscriber, demand, onLateError),
     )
-    demand.pull()
+  }
+  if (Symbol.iterator in result) {
+    return new Observable((subscriber) =>
+      pullSync((result as Iterable<unknown>)[Symbol.iterator](), subscriber, demand, onLateError),
+    )
+  }
+  if (typeof result['then'] !== 'function') return toReplies(result)
+  return new Observable((subscriber) => {
+    const settled = demand.hold()
+    const resolved = (value: unknown): void => {
+      subscriber.next(value)
+      subscriber.complete()
+      settled()
+    }
+    const rejected = (error: unknown): void => {
+      subscriber.error(error)
+      settled()
+    }
+    void Promise.resolve(result).then(resolved, rejected)
   })
 }
 
-function syncPull(
+/** The `return` of a stream's own iterator waits for the next chunk. */
+function iteratorOf(source: AsyncIterable<unknown>): AsyncIterator<unknown> {
+  if (source instanceof ReadableStream) {
+    const reader = source.getReader()
+    // A stream that has failed rejects again, with the error that its subscriber has got.
+    const close = (): Promise<void> =>
+      Promise.race([reader.closed.catch(() => {}), reader.cancel()])
+    return { next: () => reader.read(), return: async () => ({ done: true, value: await close() }) }
+  }
+  const iterator = source[Symbol.asyncIterator]()
+  if (!isNodeStream(source)) return iterator
+  return {
+    next: () => iterator.next(),
+    return: async () => ({ done: true, value: source.destroy() }),
+  }
+}
+
+/** Decides when an iterator is read: on demand, within the time slice, and by one loop at a time. */
+class Pulling {
+  isRunning = false
+  readonly #subscriber: Subscriber<unknown>
+  readonly #demand: Demand
+  readonly #read: () => void
+  /** A generator resumes with the `AsyncLocalStorage` that it has had last. */
+  #context: ReturnType<typeof currentContext> | undefined
+  #isDeferred = false
+
+  /** @param read emits values while `wantsMore`, and then calls `paused` */
+  constructor(subscriber: Subscriber<unknown>, demand: Demand, read: () => void) {
+    this.#subscriber = subscriber
+    this.#demand = demand
+    this.#read = read
+  }
+
+  get wantsMore(): boolean {
+    return !this.#subscriber.closed && this.#demand.wantsMore
+  }
+
+  start(): void {
+    this.#demand.pull = () => this.#resume()
+    this.isRunning = true
+    this.#read()
+  }
+
+  /** @returns whether there is time for another value */
+  emit(step: IteratorResult<unknown>): boolean {
+    if (step.done === true) this.#subscriber.complete()
+    else this.#subscriber.next(step.value)
+    return this.#demand.pace.spend()
+  }
+
+  paused(): void {
+    this.isRunning = false
+    if (this.#subscriber.closed) return
+    this.#context = currentContext()
+    this.#resume()
+  }
+
+  #resume(): void {
+    if (this.isRunning || this.#isDeferred || !this.wantsMore) return
+    const { pace } = this.#demand
+    this.isRunning = pace.begin()
+    if (this.isRunning) return this.#context?.runInAsyncScope(this.#read)
+    this.#isDeferred = true
+    pace.defer(() => {
+      this.#isDeferred = false
+      this.#resume()
+    })
+  }
+}
+
+function pullSync(
   iterator: Iterator<unknown>,
   subscriber: Subscriber<unknown>,
   demand: Demand,
-  onLateError: Observer<never>['error'],
-): () => void {
-  let isPulling = false
+  onLateError: OnError,
+): void {
   const close = (): void => {
     try {
       // A generator cannot be closed while it runs.
-      if (!isPulling) iterator.return?.()
+      if (!pulling.isRunning) iterator.return?.()
     } catch (error) {
       onLateError(error)
     }
   }
-  subscriber.add(close)
-  return () => {
-    if (isPulling || subscriber.closed) return
-    isPulling = true
+  const pulling: Pulling = new Pulling(subscriber, demand, () => {
     try {
-      while (!subscriber.closed && demand.wantsMore) emit(iterator.next(), subscriber)
+      while (pulling.wantsMore) if (!pulling.emit(iterator.next())) break
     } catch (error) {
       subscriber.error(error)
     }
-    isPulling = false
+    pulling.paused()
     if (subscriber.closed) close()
-  }
+  })
+  subscriber.add(close)
+  pulling.start()
 }
 
-function asyncPull(
+function pullAsync(
   iterator: AsyncIterator<unknown>,
   subscriber: Subscriber<unknown>,
   demand: Demand,
-): () => void {
-  let isPulling = false
-  const pull = async (): Promise<void> => {
-    isPulling = true
+  onLateError: OnError,
+): void {
+  const read = async (): Promise<void> => {
     try {
-      while (!subscriber.closed && demand.wantsMore) emit(await iterator.next(), subscriber)
+      while (pulling.wantsMore) if (!pulling.emit(await iterator.next())) break
     } catch (error) {
       subscriber.error(error)
     }
-    isPulling = false
+    pulling.paused()
   }
-  return () => void (isPulling || pull())
-}
-
-function emit(step: IteratorResult<unknown>, subscriber: Subscriber<unknown>): void {
-  if (step.done === true) subscriber.complete()
-  else subscriber.next(step.value)
+  const pulling: Pulling = new Pulling(subscriber, demand, () => void read())
+  const settled = demand.hold()
+  subscriber.add(() => void (async () => iterator.return?.())().catch(onLateError).finally(settled))
+  pulling.start()
 }

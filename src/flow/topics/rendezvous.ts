@@ -1,114 +1,45 @@
-/** With a bus, connects the publishers of a topic with its listeners, and with no other node. */
-import { Subscription, filter, switchMap, take, timer } from 'rxjs'
+/** How the publishers and the listeners of a topic find each other. */
+import type { Observable } from 'rxjs'
 import type { Pid } from '../../model/pid.ts'
 import type { EncodedMessage } from '../../ports/codec.ts'
-import type { Mesh } from '../association/mesh.ts'
-import type { BusDirectory } from '../bus/bus-directory.ts'
-import type { DirectoryRecord, RecordIndex } from '../directory/record.ts'
+import type { Association } from '../association/association.ts'
 
-const POLL_MS = 10
-/** A listener that cannot be connected must not hold up the others for longer. */
-const POLLS_MAX = 200
 /** What a kept message is counted as, beside its bytes. */
-const KEPT_BYTES = 128
+export const KEPT_BYTES = 128
 
-type Send = (topic: string, subject: string, cell: EncodedMessage) => void
-
-/** A new publisher knows no listener, so its first messages are kept until they are connected. */
-export class Rendezvous implements RecordIndex {
-  readonly #mesh: Mesh
-  readonly #bus: BusDirectory
-  readonly #send: Send
-  /** By pid, its records on the bus that match a record of this node. */
-  readonly #partners = new Map<Pid, number>()
-  /** By pid and topic, the listeners that associations have brought. */
-  readonly #connected = new Map<string, number>()
-  readonly #kept = new Map<string, (readonly [subject: string, cell: EncodedMessage])[]>()
-  readonly #life = new Subscription()
-  #keptBytes = 0
-  #onFound: (() => void) | undefined
-
-  constructor(mesh: Mesh, bus: BusDirectory, send: Send) {
-    this.#mesh = mesh
-    this.#bus = bus
-    this.#send = send
-  }
-
-  has(pid: Pid): boolean {
-    return this.#partners.has(pid)
-  }
-
-  isFinding(topic: string): boolean {
-    return this.#kept.has(topic)
-  }
-
-  added({ owner }: DirectoryRecord, former?: DirectoryRecord): void {
-    if (former === undefined) count(this.#partners, owner.pid, 1)
-    this.#mesh.reach(owner.pid)?.probe()
-  }
-
-  removed({ owner }: DirectoryRecord): void {
-    count(this.#partners, owner.pid, -1)
-  }
-
-  countListener(topic: string, pid: Pid, by: 1 | -1): void {
-    count(this.#connected, `${pid} ${topic}`, by)
-  }
-
-  /** @returns stops that */
-  findPublishers(topic: string): () => void {
-    return this.#bus.follow('publisher', topic, this)
-  }
-
-  /** Follows the listeners of a topic until the node closes. */
-  findListeners(name: string): void {
-    const isSettled = (pid: Pid): boolean =>
-      this.#connected.has(`${pid} ${name}`) || this.#mesh.peers.get(pid)?.isReachable !== true
-    this.#kept.set(name, [])
-    this.#life.add(this.#bus.follow('listener', name, this))
-    const found = this.#bus.loaded({ kind: 'listener', name }).pipe(
-      switchMap(() => timer(0, POLL_MS, this.#mesh.environment.scheduler)),
-      filter(
-        (polls) => polls >= POLLS_MAX || this.#bus.ownersOf('listener', name).every(isSettled),
-      ),
-      take(1),
-    )
-    this.#life.add(found.subscribe(() => this.#release(name)))
-  }
-
-  /** @returns false if there is no room */
-  keep(topic: string, subject: string, cell: EncodedMessage): boolean {
-    if (this.#keptBytes >= this.#mesh.limits.bufBytes) return false
-    this.#keptBytes += KEPT_BYTES + cell.end - cell.start
-    this.#kept.get(topic)?.push([subject, cell])
-    return true
-  }
-
-  /** Calls back once no message is kept. */
-  whenFound(onFound: () => void): void {
-    this.#onFound = this.#keptBytes > 0 ? onFound : undefined
-    if (this.#keptBytes === 0) onFound()
-  }
-
-  close(): void {
-    this.#onFound = undefined
-    for (const topic of this.#kept.keys()) this.#release(topic)
-    this.#life.unsubscribe()
-  }
-
-  #release(topic: string): void {
-    // A subscriber of dead letters may add to the list meanwhile, which keeps the order.
-    for (const [subject, cell] of this.#kept.get(topic) ?? []) {
-      this.#keptBytes -= KEPT_BYTES + cell.end - cell.start
-      this.#send(topic, subject, cell)
-    }
-    this.#kept.delete(topic)
-    if (this.#onFound !== undefined) this.whenFound(this.#onFound)
-  }
+/** A published message. */
+export interface Published {
+  readonly topic: string
+  readonly subject: string
+  readonly cell: EncodedMessage
 }
 
-function count<Key>(counts: Map<Key, number>, key: Key, by: 1 | -1): void {
-  const sum = (counts.get(key) ?? 0) + by
-  if (sum > 0) counts.set(key, sum)
-  else counts.delete(key)
+/** Queues messages for the listeners that are known. */
+export interface TopicSender {
+  /** @param only the one node that is to get it @returns whether any node listens to it */
+  send(message: Published, only?: Association): boolean
+  /** Tells a node that it has missed messages, if it listens to the topic. */
+  reportDropped(topic: string, count: number, to: Association): void
+}
+
+/** A new publisher knows no listener, so its first messages are kept until it does. */
+export interface Rendezvous {
+  /** Begins to look for the listeners of a topic. @returns ends that, once nothing is kept */
+  findListeners(topic: string): () => void
+  /** @returns `found` emits once the publishers are known; `stop` ends the search */
+  findPublishers(topic: string): { readonly found: Observable<void>; readonly stop: () => void }
+  isFinding(topic: string): boolean
+  /** Takes over a message of a topic that `isFinding`. @returns false if there is no room */
+  keep(message: Published): boolean
+  /** An association has brought a listener, or removed one. */
+  countListener(topic: string, pid: Pid, by: 1 | -1): void
+  /** An association has brought its first records. */
+  loaded(association: Association): void
+  /** Returns whether the connection to a peer is needed. */
+  uses(pid: Pid): boolean
+  /** Returns whether the listeners that an association has brought are out of date. */
+  isStale(pid: Pid): boolean
+  /** Calls back once no message is kept. */
+  whenFound(onFound: () => void): void
+  close(): void
 }

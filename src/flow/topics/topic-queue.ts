@@ -1,4 +1,5 @@
 /** The published messages that wait for one peer. */
+import { countIn } from '../../base/count-in.ts'
 import { RingQueue } from '../../base/ring-queue.ts'
 import type { DeadLetter } from '../../model/dead-letter.ts'
 import type { EncodedMessage } from '../../ports/codec.ts'
@@ -7,8 +8,22 @@ import { type Bytes, CellQueue, copyOf, excessOf, splitCells } from '../associat
 import type { Mesh } from '../association/mesh.ts'
 import { MESSAGE, type PacketWriter } from '../association/packet.ts'
 
-/** What may wait for one peer, unless the node's `bufBytes` is less. */
-const QUEUE_BYTES_MAX = 8 * 2 ** 20
+/** What one topic may queue for one peer, unless the node's `bufBytes` is less. */
+const TOPIC_BYTES_MAX = 8 * 2 ** 20
+/** All topics together may queue this many times as much. */
+const TOPICS_SHARE = 8
+
+/** The queued messages of one topic. */
+interface Share {
+  readonly topic: string
+  bytes: number
+}
+
+/** Consecutive messages of one topic. */
+interface Run {
+  readonly share: Share
+  count: number
+}
 
 /** Never slows the publisher: it drops what does not fit, and tells the peer how much. */
 export class TopicQueue implements Writer {
@@ -16,6 +31,10 @@ export class TopicQueue implements Writer {
   readonly #association: Association
   readonly #mesh: Mesh
   readonly #queue = new CellQueue()
+  /** One order for all topics, but a limit for each. */
+  readonly #shares = new Map<string, Share>()
+  readonly #runs = new RingQueue<Run>()
+  #isHeld = false
   /** By topic, the messages that were dropped behind the last queued one. */
   readonly #dropped = new Map<string, number>()
   /** Kept until they are acknowledged, for their dead letters. */
@@ -25,39 +44,55 @@ export class TopicQueue implements Writer {
     this.#association = association
     this.#mesh = mesh
     association.onAcknowledged = () => {
-      while ((this.#inFlight.at(0)?.packet ?? Infinity) < association.acknowledged)
+      while ((this.#inFlight.at(0)?.packet ?? Infinity) < association.window.acknowledged)
         this.#inFlight.shift()
     }
   }
 
+  get queuedBytes(): number {
+    return this.#isHeld ? 0 : this.#queue.bytes
+  }
+
   push(topic: string, cell: EncodedMessage): void {
-    const { bytes } = this.#queue
-    const isFull = bytes >= Math.min(QUEUE_BYTES_MAX, this.#mesh.limits.bufBytes)
-    const problem = isFull
-      ? ({ reason: 'queue-full', detail: `${bytes} bytes of topics are queued` } as const)
-      : excessOf(cell, this.#association.carrier.limits)
-    this.#association.schedule(this)
-    if (problem === undefined) {
-      this.#queueDropped()
-      this.#queue.push(cell)
-      return
+    const problem = this.#shortageOf(topic) ?? excessOf(cell, this.#association.carrier.limits)
+    if (problem !== undefined) {
+      this.drop(topic, 1)
+      return this.#deadLetter({ ...problem, outcome: 'not-delivered' }, cell)
     }
-    this.#dropped.set(topic, (this.#dropped.get(topic) ?? 0) + 1)
-    this.#deadLetter({ ...problem, outcome: 'not-delivered' }, cell)
+    if (this.#dropped.size > 0) this.#queueDropped(topic)
+    this.#enqueue(topic, cell)
+    this.written()
+  }
+
+  /** Tells the peer that it misses messages. */
+  drop(topic: string, count: number): void {
+    countIn(this.#dropped, topic, count)
+    this.written()
+  }
+
+  /** Stops sending while the peer's listeners are behind, or goes on. */
+  hold(isHeld: boolean): void {
+    this.#isHeld = isHeld
+    this.written()
   }
 
   write(packet: PacketWriter): void {
-    if (this.#queue.length === 0) this.#queueDropped()
+    if (this.#isHeld) return
+    // Also beside a busy topic, whose messages keep the queue from running empty.
+    for (const topic of this.#dropped.keys())
+      if (!this.#shares.has(topic)) this.#queueDropped(topic)
     packet.message([MESSAGE.publish])
     while (this.#queue.length > 0) {
-      packet.value(this.#queue.shift())
+      packet.value(this.#dequeue())
       if (packet.isFull) break
     }
-    this.#inFlight.push({ packet: this.#association.sent, cells: copyOf(packet.values) })
+    this.#inFlight.push({ packet: this.#association.window.sent, cells: copyOf(packet.values) })
   }
 
   written(): void {
-    if (this.#queue.length + this.#dropped.size > 0) this.#association.schedule(this)
+    const hasMore = this.#queue.length + this.#dropped.size > 0
+    this.#association.isHeld = hasMore && this.#isHeld
+    if (hasMore && !this.#isHeld) this.#association.schedule(this)
   }
 
   /** Turns what is left into dead letters. */
@@ -70,13 +105,44 @@ export class TopicQueue implements Writer {
     for (const { cells } of reason === 'closed' ? [] : this.#inFlight.drain()) {
       for (const cell of splitCells(cells) ?? []) report(cell, 'unknown')
     }
-    while (this.#queue.length > 0) report(this.#queue.shift(), 'not-delivered')
+    while (this.#queue.length > 0) report(this.#dequeue(), 'not-delivered')
   }
 
-  #queueDropped(): void {
-    if (this.#dropped.size === 0) return
-    for (const count of this.#dropped) this.#queue.push(this.#mesh.codec.encode(count))
-    this.#dropped.clear()
+  /** A topic may not take more than is still free, so a quiet one has room beside any bursts. */
+  #shortageOf(topic: string): Pick<DeadLetter, 'reason' | 'detail'> | undefined {
+    const { bufBytes, topicBufBytes = Math.min(TOPIC_BYTES_MAX, bufBytes) } = this.#mesh.limits
+    const bytes = this.#shares.get(topic)?.bytes ?? 0
+    const freeBytes = TOPICS_SHARE * topicBufBytes - this.#queue.bytes
+    if (bytes < Math.min(topicBufBytes, freeBytes)) return undefined
+    const detail = `${bytes} bytes of this topic are queued, and topicBufBytes is ${topicBufBytes}`
+    return { reason: 'queue-full', detail }
+  }
+
+  #enqueue(topic: string, cell: Bytes): void {
+    let run = this.#runs.at(this.#runs.length - 1)
+    if (run?.share.topic !== topic) {
+      const share = this.#shares.get(topic) ?? { topic, bytes: 0 }
+      this.#shares.set(topic, share)
+      this.#runs.push((run = { share, count: 0 }))
+    }
+    run.count++
+    run.share.bytes += cell.end - cell.start
+    this.#queue.push(cell)
+  }
+
+  #dequeue(): Bytes {
+    const cell = this.#queue.shift()
+    const run = this.#runs.at(0) as Run
+    run.share.bytes -= cell.end - cell.start
+    if (--run.count === 0) this.#runs.shift()
+    if (run.share.bytes === 0) this.#shares.delete(run.share.topic)
+    return cell
+  }
+
+  /** Queues the count of one topic's dropped messages, in front of its next one. */
+  #queueDropped(topic: string): void {
+    const count = this.#dropped.get(topic)
+    if (this.#dropped.delete(topic)) this.#enqueue(topic, this.#mesh.codec.encode([topic, count]))
   }
 
   #deadLetter(fate: Omit<DeadLetter, 'envelope'>, cell: Bytes): void {

@@ -23,6 +23,7 @@ export function openFlowChannel(
   const idle = {
     state: 'idle',
     reason: undefined,
+    isUnresponsive: false,
     incarnation: undefined,
     accepts: pipeline.config,
   } as const
@@ -41,7 +42,8 @@ export function openFlowChannel(
       if (own === undefined || main === undefined) return lazy?.members.has(pid) ? idle : undefined
       const reason = main.link.reason ?? own.link.reason
       const { connectedTo: incarnation, accepts } = main
-      return { state: stateOf(own, main), reason, incarnation, accepts }
+      const isUnresponsive = own.link.state === 'unresponsive'
+      return { state: stateOf(own, main), reason, isUnresponsive, incarnation, accepts }
     },
     connect: (pid) => outboxes.get(pid)?.attach(),
     hangUp: (pid) => void dispatcher.hangUp(pid),

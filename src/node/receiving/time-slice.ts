@@ -1,8 +1,6 @@
 /** Measures the time that one task uses, while it reads the clock as rarely as possible. */
-import type { Environment } from '../../ports/environment.ts'
+import { type Environment, TASK_MS_MAX } from '../../ports/environment.ts'
 
-/** After this long in one task, timers and sockets have their turn. */
-export const TASK_MS_MAX = 5
 /** A turn that has waited for a slow event loop may use this share of that time, up to a limit. */
 const WAITED_SHARE = 0.1
 const TURN_MS_MAX = 50

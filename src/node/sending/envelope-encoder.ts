@@ -4,6 +4,7 @@ import {
   type MsgId,
   type OutgoingEnvelope,
   type ReplyError,
+  toReplyError,
   isMsgId,
 } from '../../model/envelope.ts'
 import { describeValue } from '../../base/describe-value.ts'
@@ -139,7 +140,7 @@ export class EnvelopeEncoder {
     const transfer = list === undefined ? undefined : Transfer.of(list)
     if (typeof transfer === 'string') return invalidTransfer(pid, transfer)
     const isError = error !== undefined
-    const body = isError ? { code: error.code, message: error.message } : msg
+    const body = isError ? toReplyError(error) : msg
     const encoded = this.#encodeMessage(pid, body, headroom(re, texts), transfer)
     if (encoded instanceof NotEncodableError) {
       const { reason, message } = encoded

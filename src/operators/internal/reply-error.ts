@@ -1,36 +1,18 @@
-/** The error reply of a handler that failed. */
-import type { Envelope, OutgoingEnvelope, ReplyError } from '../../model/envelope.ts'
-import { reply } from '../../model/envelope.ts'
-import { messageOf, textProperty } from '../../base/thrown-text.ts'
-import { ClusterError } from '../../model/cluster-error.ts'
-import type { Pid } from '../../model/pid.ts'
+/** The failures of handlers, as their own node sees them. */
+import type { Envelope } from '../../model/envelope.ts'
 
-/** A longer text is cut: it is for people, and travels with each failure. */
-const TEXT_LENGTH_MAX = 1_000
+/** Not a code: a handler that has run may throw any code. */
+const REFUSALS = new WeakSet<object>()
 
-/** Creates the error reply to a request whose handler has thrown `error`. */
-export function errorReply(
-  request: Pick<Envelope, 'pid' | 'incarnation' | 'msgId'>,
-  error: unknown,
-): OutgoingEnvelope<undefined> {
-  return { ...reply(request, undefined), error: replyErrorOf(error) }
+/** Marks an error as the reason why a handler has not run. */
+export function refusal(error: Error): Error {
+  REFUSALS.add(error)
+  return error
 }
 
-/** Returns the code and the text of what was thrown: no stack, and no further property. */
-export function replyErrorOf(error: unknown): ReplyError {
-  const code = textProperty(error, 'code') ?? 'HANDLER_FAILED'
-  return { code: carried(code), message: carried(messageOf(error)) }
-}
-
-function carried(text: string): string {
-  return text.slice(0, TEXT_LENGTH_MAX).toWellFormed()
-}
-
-/** Returns the error of a handler, as its caller gets it. */
-export function remoteError(pid: Pid, cause: ReplyError): ClusterError {
-  const { code, message } = cause
-  const text = `peer ${pid} replied with the error ${code}: ${message}`
-  return new ClusterError('REMOTE_ERROR', text, { cause })
+/** Returns whether `refusal` has marked an error. */
+export function isRefusal(error: unknown): boolean {
+  return REFUSALS.has(error as object)
 }
 
 /** Returns the error for a request that does not match its schema. */

@@ -1,5 +1,5 @@
 /** Converts what a handler returns to an Observable of replies. */
-import { from, of } from 'rxjs'
+import { finalize, from, of } from 'rxjs'
 import type { Observable, ObservableInput } from 'rxjs'
 
 /**
@@ -17,7 +17,14 @@ export type ReplyOf<Result> = Exclude<
 
 /** Returns the values of a result, of which `undefined` may be one. */
 export function toReplies<Result>(result: Result): Observable<ReplyOf<Result>> {
-  return (isInput(result) ? from(result) : of(result)) as Observable<ReplyOf<Result>>
+  const replies = (isInput(result) ? from(result) : of(result)) as Observable<ReplyOf<Result>>
+  return isNodeStream(result) ? replies.pipe(finalize(() => result.destroy())) : replies
+}
+
+/** Its iterator closes it only after the next chunk, which a quiet stream never has. */
+export function isNodeStream(result: unknown): result is { destroy(): void } {
+  const { destroy, read } = (result ?? {}) as Partial<Record<'destroy' | 'read', unknown>>
+  return typeof destroy === 'function' && typeof read === 'function'
 }
 
 /** What RxJS takes: streams, also of other versions of it, promises, iterables and readers. */

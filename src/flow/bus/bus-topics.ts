@@ -1,28 +1,34 @@
 /** Topics with `via: 'bus'`: a message leaves once, and the server passes it to the listeners. */
+import { noop } from 'rxjs'
 import type { EnvelopeHeaders } from '../../model/envelope.ts'
 import { BROADCAST, type Pid } from '../../model/pid.ts'
 import { type Bus, tokenOf } from '../../ports/bus.ts'
 import type { Mesh } from '../association/mesh.ts'
+import type { Bytes } from '../association/cells.ts'
 import { isHeaders, tryDecode } from '../association/packet.ts'
-import { isIncarnation } from '../bus/bus-messages.ts'
+import { isIncarnation } from './bus-messages.ts'
 import type { FlowCounters } from '../counters.ts'
-import { A_SUBJECT } from './subjects.ts'
-import { type Listener, reportUnsent } from './topics.ts'
+import { A_SUBJECT } from '../topics/subjects.ts'
+import { Backlog } from '../topics/backlog.ts'
+import { type Listener, type TopicCarrier, reportUnsent } from '../topics/topic-carrier.ts'
 
 /** Both ends. Neither knows the other, so no session is opened. */
-export class BusTopics {
+export class BusTopics implements TopicCarrier {
   readonly #mesh: Mesh
   readonly #bus: Bus
   readonly #counters: FlowCounters
+  readonly #backlog: Backlog
 
   constructor(mesh: Mesh, bus: Bus, counters: FlowCounters) {
     this.#mesh = mesh
     this.#bus = bus
     this.#counters = counters
+    this.#backlog = new Backlog(mesh.pace)
   }
 
-  announce(): void {
+  announce(): () => void {
     this.#mesh.connect()
+    return noop
   }
 
   publish(topic: string, subject: string, value: unknown, headers?: EnvelopeHeaders): void {
@@ -47,19 +53,23 @@ export class BusTopics {
     let wasSubscribed = false
     this.#mesh.connect()
     return this.#bus.subscribe(subjectOf(topic, pattern), {
-      message: (pid, bytes) => this.#deliver(pid, bytes, listener),
+      message: (pid, memory) => {
+        const lent = { memory, start: 0, end: memory.length }
+        this.#backlog.addLent(lent, (cell) => this.#deliver(pid, cell, listener))
+      },
       subscribed: () => {
-        if (wasSubscribed) listener.missed({ pid: BROADCAST, reason: 'lost' })
+        if (wasSubscribed)
+          this.#backlog.after(() => listener.missed({ pid: BROADCAST, reason: 'lost' }))
         else listener.ready?.()
         wasSubscribed = true
       },
     })
   }
 
-  #deliver(pid: Pid, memory: Uint8Array, listener: Listener): void {
+  #deliver(pid: Pid, cell: Bytes, listener: Listener): void {
     const channel = this.#mesh.connect()
     if (pid !== this.#mesh.pid && !channel.isPeer(pid)) return
-    const fields = tryDecode(this.#mesh.codec, { memory, start: 0, end: memory.length }, false)
+    const fields = tryDecode(this.#mesh.codec, cell, false)
     const [incarnation, subject, msg, headers] = Array.isArray(fields) ? (fields as unknown[]) : []
     const isSubject = typeof subject === 'string' && A_SUBJECT.accepts(subject)
     if (!isIncarnation(incarnation) || !isSubject || !isHeaders(headers)) {

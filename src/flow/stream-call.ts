@@ -1,0 +1,83 @@
+/** Opens a stream, for `observe`, `iterate` and the protocols on top of them. */
+import { Observable } from 'rxjs'
+import { A_PID, anyOf, checkArgument, invalidArgument } from '../model/check-arguments.ts'
+import type { EnvelopeHeaders } from '../model/envelope.ts'
+import type { Pid } from '../model/pid.ts'
+import { isOneOf } from '../operators/internal/service-rules.ts'
+import { traceCall } from '../operators/internal/trace-calls.ts'
+import type { OneOf } from '../ports/flow-port.ts'
+import type { AnySchema, OutputOf } from '../ports/schema.ts'
+import { GRACE_MS } from './association/association.ts'
+import { type StreamDefinition, checkDefinition, decoderOf } from './definitions.ts'
+import { flowOf } from './flow.ts'
+import { ATTEMPTS_MAX, type CallPolicy } from './streams/call.ts'
+import { relayValveOf } from './streams/relay.ts'
+import type { OpenValve, Valve } from './streams/valve.ts'
+
+/** Options of `observe`. */
+export interface ObserveOptions {
+  /** How long a provider may take to accept the stream, in milliseconds. Default: 5,000. */
+  readonly timeoutMs?: number | undefined
+  /** How long the provider may be unreachable, in whole milliseconds. Default: 5,000. */
+  readonly graceMs?: number | undefined
+  /** How many values the provider may send ahead. Default: 1,024. */
+  readonly demand?: number | undefined
+  /** The same in encoded bytes; one value may exceed it. Default: 1 MiB. */
+  readonly demandBytes?: number | undefined
+  /** While it is paused, nothing is emitted and no demand is renewed. */
+  readonly valve?: Valve | undefined
+  /** With `oneOf`: try another provider if one is lost before its first value. Default: false. */
+  readonly idempotent?: boolean | undefined
+  /** How often an idempotent stream may be started. Default: 3. */
+  readonly maxAttempts?: number | undefined
+  /** With `oneOf({ key })`: error with `KEY_MOVED` if the key gets another owner. Default: false. */
+  readonly followKey?: boolean | undefined
+  readonly headers?: EnvelopeHeaders | undefined
+}
+
+const A_TARGET = anyOf(A_PID, { expected: 'oneOf()', accepts: isOneOf })
+
+/** @param call the name of the function, for errors */
+export function streamOf<Value extends AnySchema>(
+  call: string,
+  node: object,
+  target: Pid | OneOf,
+  definition: StreamDefinition<AnySchema, Value>,
+  value: unknown,
+  options: ObserveOptions,
+  policy?: CallPolicy,
+): Observable<OutputOf<Value>> {
+  const { calls } = flowOf(call, node)
+  checkArgument(call, 'target', target, A_TARGET)
+  checkDefinition(call, definition, 'stream')
+  const { timeoutMs = 5_000, graceMs = GRACE_MS, idempotent = false, followKey } = options
+  const { demand = 1_024, demandBytes = 2 ** 20, maxAttempts = ATTEMPTS_MAX } = options
+  if (followKey === true && (typeof target === 'number' || target.key === undefined)) {
+    throw invalidArgument(call, ['followKey: needs the target oneOf({ key })'])
+  }
+  const name = `stream ${definition.name}`
+  const decode = decoderOf(definition.value)
+  const traced = { target, name: definition.name, value, headers: options.headers }
+  return new Observable<unknown>((subscriber) => {
+    const valve = (options.valve as OpenValve | undefined) ?? relayValveOf(subscriber)
+    traceCall(node, traced, (headers) =>
+      calls.call({
+        target,
+        name,
+        value,
+        headers,
+        timeoutMs,
+        idempotent,
+        attempts: { left: maxAttempts },
+        decode,
+        demand,
+        demandBytes,
+        graceMs,
+        valve,
+        followKey,
+        channel: undefined,
+        policy,
+      }),
+    ).subscribe(subscriber)
+  }) as Observable<OutputOf<Value>>
+}

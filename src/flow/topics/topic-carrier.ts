@@ -1,0 +1,58 @@
+/** What `publish` and `listen` need of the means that carries a topic. */
+import type { DeadLetter } from '../../model/dead-letter.ts'
+import type { EnvelopeHeaders, Incarnation } from '../../model/envelope.ts'
+import { BROADCAST, type Pid } from '../../model/pid.ts'
+import type { Mesh } from '../association/mesh.ts'
+
+/** A message of a topic, as `listen` emits it. */
+export interface TopicMessage<T = unknown> {
+  /** The publisher. */
+  readonly pid: Pid
+  readonly incarnation: Incarnation
+  /** Counts the messages of topics that the listening node has received. */
+  readonly msgId: number
+  readonly subject: string
+  readonly headers?: EnvelopeHeaders | undefined
+  readonly msg: T
+}
+
+/** A gap in the messages of one publisher. */
+export interface Missed {
+  /** `BROADCAST` for a topic on the bus: any publisher may be affected. */
+  readonly pid: Pid
+  /** `dropped`: the publisher's queue for this node was full. `lost`: contact with it was lost. */
+  readonly reason: 'dropped' | 'lost'
+  /** For `dropped`: how many messages of the topic, for any listener on this node. */
+  readonly count?: number | undefined
+}
+
+/** One subscription of `listen`. Its callbacks do not throw. */
+export interface Listener {
+  next(message: TopicMessage): void
+  missed(gap: Missed): void
+  readonly ready?: (() => void) | undefined
+}
+
+/** Both ends of topics. */
+export interface TopicCarrier {
+  /** Begins to publish to a topic. @returns ends that @throws ClusterError `OVERLOADED` */
+  announce(topic: string): () => void
+  publish(
+    topic: string,
+    subject: string,
+    value: unknown,
+    headers: EnvelopeHeaders | undefined,
+  ): void
+  /** @returns stops listening @throws ClusterError `OVERLOADED` */
+  listen(topic: string, pattern: string, listener: Listener): () => void
+}
+
+/** Reports a message that has left for no listener. */
+export function reportUnsent(
+  mesh: Mesh,
+  { reason, detail }: Pick<DeadLetter, 'reason' | 'detail'>,
+  msg: object,
+): void {
+  const fate = { reason, detail: detail?.replace('msg[2]', 'msg.value') }
+  mesh.connect().deadLetter({ outcome: 'not-delivered', ...fate }, () => ({ pid: BROADCAST, msg }))
+}
