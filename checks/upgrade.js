@@ -3,8 +3,15 @@ import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { parseOrExit, runCheck } from './steps.js'
 import { checkPrograms } from './upgrade/programs.js'
-import { RELEASES, STORE_RELEASE, THIS_BUILD, buildRelease } from './upgrade/releases.js'
+import {
+  FLOW_RELEASE,
+  RELEASES,
+  STORE_RELEASE,
+  THIS_BUILD,
+  buildRelease,
+} from './upgrade/releases.js'
 import { CLIENT, REPLICAS, StoreCluster } from './upgrade/store-cluster.js'
+import { TRANSPORTS } from './upgrade/transports.js'
 
 /**
  * Each scenario gets a fresh cluster that runs the release, under writes, and is verified after.
@@ -42,13 +49,31 @@ const SCENARIOS = {
     await cluster.progress()
   },
 }
-const PARTS = [...Object.keys(SCENARIOS), 'programs']
+
+/** @param {StoreCluster} cluster @param {string} release @param {string} transport */
+async function upgradeUnderTraffic(cluster, release, transport) {
+  await cluster.open(release, { transport, hasTraffic: true })
+  await cluster.exchange()
+  for (const pid of [1, CLIENT, 2, 3]) {
+    await cluster.restart(pid, THIS_BUILD)
+    if (pid !== CLIENT) await cluster.exchange()
+    // Both builds lead the mixed group.
+    else for (const leader of [1, 3]) await cluster.lead(leader)
+  }
+}
+
+const PARTS = [...Object.keys(SCENARIOS), ...Object.keys(TRANSPORTS), 'programs']
 
 const HELP = `Usage: npm run -s check:upgrade -- [options]
 
 Builds ${STORE_RELEASE} from the git history. Moves three store processes and a client from that build
 to this one, one at a time, under writes and with keys. No acknowledged write may be lost, and no
 watch may have a gap. A rollback must work until all replicas are upgraded, and be refused after.
+
+Does the same from ${FLOW_RELEASE} on ZeroMQ, TLS and NATS, without the rollback. There every pair of
+replicas also exchanges requests, refusals, streams, topics, presence and NestJS calls. No process
+may report a malformed packet or message.
+
 Then compiles and runs the examples of each release against this build.
 
   --only <name>   one of: ${PARTS.join(', ')}
@@ -74,21 +99,32 @@ const { only, keep, json } = parseOrExit(() => {
 const parts = only === undefined ? PARTS : [only]
 
 await runCheck('check:upgrade', { keep, json }, async (check) => {
-  const release = await check.step(`build ${STORE_RELEASE}`, () =>
-    buildRelease(check, STORE_RELEASE),
-  )
-  if (release === undefined) return
-  for (const name of parts.filter((part) => part in SCENARIOS)) {
-    await check.step(name, async () => {
-      const cluster = new StoreCluster(check, join(check.directory, name))
-      try {
-        await cluster.open(release)
-        await SCENARIOS[name](cluster, release)
-        console.error(`        ${await cluster.verify()}`)
-      } finally {
-        cluster.close()
-      }
-    })
+  /**
+   * @param {string} commit
+   * @param {string[]} names
+   * @param {(cluster: StoreCluster, release: string, name: string) => Promise<void>} run
+   */
+  const upgradeFrom = async (commit, names, run) => {
+    const chosen = names.filter((name) => parts.includes(name))
+    if (chosen.length === 0) return
+    const release = await check.step(`build ${commit}`, () => buildRelease(check, commit))
+    if (release === undefined) return
+    for (const name of chosen) {
+      await check.step(`from ${commit}: ${name}`, async () => {
+        const cluster = new StoreCluster(check, join(check.directory, name))
+        try {
+          await run(cluster, release, name)
+          console.error(`        ${await cluster.verify()}`)
+        } finally {
+          cluster.close()
+        }
+      })
+    }
   }
+  await upgradeFrom(STORE_RELEASE, Object.keys(SCENARIOS), async (cluster, release, name) => {
+    await cluster.open(release)
+    await SCENARIOS[name](cluster, release)
+  })
+  await upgradeFrom(FLOW_RELEASE, Object.keys(TRANSPORTS), upgradeUnderTraffic)
   if (parts.includes('programs')) for (const commit of RELEASES) await checkPrograms(check, commit)
 })

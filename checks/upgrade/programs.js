@@ -4,6 +4,9 @@ import { join } from 'node:path'
 import { StepFailure } from '../steps.js'
 import { THIS_BUILD, TSC, extract } from './releases.js'
 
+/** They mostly wait. */
+const EXAMPLES_AT_ONCE = 2
+
 /**
  * What each example must print, by release.
  *
@@ -36,6 +39,14 @@ const EXAMPLES = {
     'shared-settings': /(node \d has 3 workers\n){3}/,
   },
 }
+// Its README has other samples.
+const { 'readme-2.test': readmeTest, ...sinceStore } = EXAMPLES['9a43740']
+EXAMPLES.d40fa77c = {
+  ...sinceStore,
+  chat: /\[\w+ in \w+\] \w+: /,
+  'readme-5.test': readmeTest,
+  'worker-pool': /3 %\n\d+ jobs during \d+ restarts, and none failed/,
+}
 
 /**
  * @param {import('../steps.js').Check} check
@@ -44,14 +55,18 @@ const EXAMPLES = {
 export async function checkPrograms(check, commit) {
   const cwd = await check.step(`${commit}: compile the examples`, () => compile(check, commit))
   if (cwd === undefined) return
-  for (const [name, expected] of Object.entries(EXAMPLES[commit])) {
-    await check.step(`${commit}: ${name}`, async () => {
-      const options = { cwd, env: { TMPDIR: cwd, NO_COLOR: '1' }, timeoutMs: 120_000 }
-      const runner = name.endsWith('.test') ? ['node_modules/vitest/vitest.mjs', 'run'] : []
-      const out = await check.execute(process.execPath, [...runner, `out/${name}.js`], options)
-      if (!expected.test(out)) throw new StepFailure(`expected ${expected} in:\n${out}`)
-    })
+  const waiting = Object.entries(EXAMPLES[commit]).values()
+  const runInTurn = async () => {
+    for (const [name, expected] of waiting) {
+      await check.step(`${commit}: ${name}`, async () => {
+        const options = { cwd, env: { TMPDIR: cwd, NO_COLOR: '1' }, timeoutMs: 120_000 }
+        const runner = name.endsWith('.test') ? ['node_modules/vitest/vitest.mjs', 'run'] : []
+        const out = await check.execute(process.execPath, [...runner, `out/${name}.js`], options)
+        if (!expected.test(out)) throw new StepFailure(`expected ${expected} in:\n${out}`)
+      })
+    }
   }
+  await Promise.all(Array.from({ length: EXAMPLES_AT_ONCE }, runInTurn))
 }
 
 /**
@@ -69,6 +84,8 @@ async function compile(check, commit) {
   }
   const samples = readFileSync(join(cwd, 'README.md'), 'utf8').matchAll(/^```ts(.*)\n([^]*?)^```/gm)
   for (const [index, [, kind, code]] of [...samples].entries()) {
+    // A fragment, which does not compile by itself.
+    if (kind === ' usage') continue
     const name = `readme-${index + 1}${kind === ' test' ? '.test' : ''}`
     writeFileSync(join(cwd, `examples/${name}.ts`), code)
   }

@@ -6,7 +6,9 @@ import { StepSkipped } from '../steps.js'
 
 /** The first release with a store. */
 export const STORE_RELEASE = '9a43740'
-export const RELEASES = ['e7af05f', STORE_RELEASE]
+/** The first release with streams, topics, presence, NestJS, TLS and NATS. */
+export const FLOW_RELEASE = 'd40fa77c'
+export const RELEASES = ['e7af05f', STORE_RELEASE, FLOW_RELEASE]
 
 /** A build is named by the folder that holds its `dist`. */
 export const THIS_BUILD = fileURLToPath(new URL('../..', import.meta.url))

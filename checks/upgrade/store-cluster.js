@@ -1,19 +1,23 @@
 /** Three store processes and a client, each of any build, and what they have written and seen. */
 import { deepStrictEqual } from 'node:assert'
-import { mkdirSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
-import { freePorts } from '../../harness/ports.js'
 import { StepFailure } from '../steps.js'
+import { TRANSPORTS } from './transports.js'
 
 export const REPLICAS = [1, 2, 3]
 export const CLIENT = 4
 
 const PIDS = [...REPLICAS, CLIENT]
 const PROGRAM = fileURLToPath(new URL('store-process.js', import.meta.url))
-const WRITES_PER_STEP = 10
+/** Beside other traffic the writes are slower, so that a step takes as long. */
+const PACE = {
+  alone: { pauseMs: 20, writesPerStep: 10 },
+  beside: { pauseMs: 80, writesPerStep: 3 },
+}
 const TIMEOUT_MS = 60_000
 
 /**
@@ -28,6 +32,9 @@ const TIMEOUT_MS = 60_000
 export class StoreCluster {
   #check
   #starts = 0
+  #hasTraffic = false
+  /** @type {{ close(): void } | void} */
+  #server
   /** @type {Map<number, StoreProcess>} */
   #running = new Map()
   /** @type {Entry[]} */
@@ -48,16 +55,14 @@ export class StoreCluster {
    * Lets a build write the config and the keys, and runs it until replica 1 has a snapshot.
    *
    * @param {string} build
+   * @param {{ transport?: string, hasTraffic?: boolean }} [options] with `hasTraffic`, the replicas
+   *   also run traffic.js; the client is a peer that uses none of it
    */
-  async open(build) {
-    mkdirSync(this.folder)
-    const ports = await freePorts(PIDS.length)
-    const peers = PIDS.map((pid, index) => ({ pid, endpoint: `tcp://127.0.0.1:${ports[index]}` }))
-    // Hardened, as nodes with keys are between machines.
-    writeFileSync(join(this.folder, 'cluster.json'), JSON.stringify({ hardened: true, peers }))
-    const keygen = ['keygen', '--cluster', 'cluster.json', '--dir', 'keys', '--write']
-    const main = join(build, 'dist/cli/main.js')
-    await this.#check.execute(process.execPath, [main, ...keygen], { cwd: this.folder })
+  async open(build, { transport = 'zeromq', hasTraffic = false } = {}) {
+    const { folder } = this
+    mkdirSync(folder)
+    this.#hasTraffic = hasTraffic
+    this.#server = await TRANSPORTS[transport]({ check: this.#check, build, folder, pids: PIDS })
     for (const pid of PIDS) this.start(pid, build)
     await this.progress()
     await this.ask(1, 'snapshot')
@@ -67,12 +72,25 @@ export class StoreCluster {
   /**
    * @param {number} pid
    * @param {string} build
+   * @param {{ isTooOld?: boolean }} [options] whether it must find the group's messages invalid
    */
-  start(pid, build) {
+  start(pid, build, { isTooOld = false } = {}) {
     const watched = this.#watched.get(pid)
     const from = (watched.at(-1)?.revision ?? 0) + 1
     const prefix = `process-${++this.#starts}`
-    const settings = { build, folder: this.folder, pid, members: REPLICAS, prefix, from }
+    const [folder, hasTraffic] = [this.folder, this.#hasTraffic && pid !== CLIENT]
+    const writePauseMs = this.#pace.pauseMs
+    const settings = {
+      build,
+      folder,
+      pid,
+      members: REPLICAS,
+      prefix,
+      from,
+      hasTraffic,
+      isTooOld,
+      writePauseMs,
+    }
     const child = this.#check.start(process.execPath, [PROGRAM, JSON.stringify(settings)])
     /** @type {StoreProcess} */
     const state = { child, writes: 0, answers: [] }
@@ -182,7 +200,7 @@ export class StoreCluster {
   async expectNoJoin(pid, build) {
     const wipe = () => rmSync(join(this.folder, `data/${pid}`), { recursive: true })
     wipe()
-    this.start(pid, build)
+    this.start(pid, build, { isTooOld: true })
     await this.expectAnswer(1, 'replaceThird', 'CHANGE_FAILED')
     deepStrictEqual(this.#running.get(pid).writes, 0)
     await this.stop(pid, 'SIGKILL')
@@ -193,9 +211,25 @@ export class StoreCluster {
   async progress() {
     const goals = [...this.#running].map(([pid, state]) => ({ pid, state, before: state.writes }))
     for (const { pid, state, before } of goals) {
-      await this.#until(`writes of process ${pid}`, () => state.writes >= before + WRITES_PER_STEP)
+      await this.#until(
+        `writes of process ${pid}`,
+        () => state.writes >= before + this.#pace.writesPerStep,
+      )
     }
     await this.#watchesReach(this.#acknowledged.at(-1).revision)
+  }
+
+  /** Waits until every kind of traffic has succeeded anew between all replicas, both ways. */
+  async exchange() {
+    for (const pid of REPLICAS) await this.ask(pid, 'forgetTraffic')
+    const deadline = performance.now() + TIMEOUT_MS
+    for (const pid of REPLICAS) {
+      for (let missing; (missing = await this.ask(pid, 'missingTraffic')).length > 0;) {
+        if (performance.now() > deadline)
+          throw new StepFailure(`process ${pid} has had no ${missing.join(', no ')}`)
+        await sleep(50)
+      }
+    }
   }
 
   /**
@@ -219,6 +253,11 @@ export class StoreCluster {
 
   close() {
     for (const { child } of this.#running.values()) child.kill('SIGKILL')
+    this.#server?.close()
+  }
+
+  get #pace() {
+    return this.#hasTraffic ? PACE.beside : PACE.alone
   }
 
   /** @param {number} revision */

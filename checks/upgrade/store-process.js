@@ -1,25 +1,49 @@
 /**
- * A replica or a client of any build, which writes and watches without pause. It reads commands
- * from stdin and reports on stdout, as JSON lines. An error of the store ends the process.
+ * A replica or a client of any build, which keeps writing and watching. It reads commands
+ * from stdin and reports on stdout, as JSON lines. An error of the store ends the process, and so
+ * does a report of a malformed packet or message.
  */
+import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import { defer, firstValueFrom, retry } from 'rxjs'
 
-const { build, folder, pid, members, prefix, from } = JSON.parse(process.argv[2])
-const { createNode } = await import(pathToFileURL(join(build, 'dist/index.js')).href)
-const raft = await import(pathToFileURL(join(build, 'dist/raft.js')).href)
+const { build, folder, pid, members, prefix, from, hasTraffic, isTooOld, writePauseMs } =
+  JSON.parse(process.argv[2])
+const load = (/** @type {string} */ entry) =>
+  import(pathToFileURL(join(build, `dist/${entry}.js`)).href)
+const { createNode } = await load('index')
+const raft = await load('raft')
+// Before the node opens: loading NestJS blocks the event loop.
+const { startTraffic } = hasTraffic ? await import('./traffic.js') : {}
 
 const report = (/** @type {object} */ line) => console.log(JSON.stringify(line))
 
 const secretKeyFile = join(folder, `keys/node-${pid}.key`)
-const node = await createNode(join(folder, 'cluster.json'), pid, { secretKeyFile })
+const keys = existsSync(secretKeyFile) ? { secretKeyFile } : {}
+const node = await createNode(join(folder, 'cluster.json'), pid, keys)
 const options = { group: 'upgrade', members }
 const store = members.includes(pid)
   ? raft.openStore(node, { ...options, storage: raft.fileStorage(join(folder, `data/${pid}`)) })
   : raft.connectStore(node, options)
+
+/** @param {unknown} what */
+function failAsMalformed(what) {
+  console.error(`        process ${pid} of ${build} reports something malformed:`, what)
+  process.exit(1)
+}
+node.events.subscribe((event) => event.type === 'bad-frame' && failAsMalformed(event))
+node.deadLetters.subscribe((letter) => letter.reason === 'rejected' && failAsMalformed(letter))
+store.replica?.events.subscribe({
+  next: (event) => event.reason === 'invalid' && !isTooOld && failAsMalformed(event),
+  // `status` reports it.
+  error: () => {},
+})
+process.on('warning', ({ message }) => {
+  if (/malformed|foreign message|schema/.test(message)) failAsMalformed(message)
+})
 
 store.replica?.status.subscribe({
   error: (error) => {
@@ -46,17 +70,22 @@ const writing = (async () => {
     const [key, value] = [`${prefix}/${count}`, { pid, count, tags: ['é', null, 0.5] }]
     const { revision } = await firstValueFrom(store.put(key, value))
     report({ written: { key, value, revision } })
-    await sleep(20)
+    await sleep(writePauseMs)
   }
 })()
 
-/** @type {Record<string, () => Promise<unknown>>} */
+const others = members.filter((member) => member !== pid)
+const traffic = await startTraffic?.(load, node, others)
+
+/** @type {Record<string, () => unknown>} */
 const COMMANDS = {
   // A transfer is abandoned after an election timeout, which a loaded machine can exceed.
   lead: () => firstValueFrom(defer(() => store.replica.transfer(pid)).pipe(retry(3))),
   snapshot: () => firstValueFrom(store.replica.snapshot()),
   replaceThird: () => changeMembers({ replace: [3] }),
   addThird: () => changeMembers({ add: [node.peers.value.get(3)] }),
+  forgetTraffic: () => traffic.forget(),
+  missingTraffic: () => traffic.missing(),
   stopWriting: () => {
     stopping.abort()
     return writing
@@ -71,6 +100,7 @@ for await (const name of createInterface({ input: process.stdin })) {
   report({ answer: (await COMMANDS[name]()) ?? null })
 }
 await COMMANDS.stopWriting()
+await traffic?.stop()
 watch.unsubscribe()
 await store.close()
 await node.close()

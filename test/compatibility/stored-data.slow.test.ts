@@ -1,11 +1,12 @@
-/** The replica folders and the backup of 9a43740 open with every value. */
+/** The replica folders and the backups of earlier releases open with every value. */
 import { execFileSync } from 'node:child_process'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { firstValueFrom as first, take, toArray } from 'rxjs'
 import { expect, it, onTestFinished } from 'vitest'
 import { localConfig } from '../../examples/local-config.ts'
 import { type ClusterNode, createNode } from '../../src/index.ts'
-import { fileStorage, openReplica, openStore } from '../../src/raft.ts'
+import { fileStorage, openReplica, openStore, restoreReplica } from '../../src/raft.ts'
 import { command, directory } from '../cli/command.ts'
 import { VALUES, fixture } from './fixtures.ts'
 
@@ -25,10 +26,16 @@ const ENTRIES = [
 ].toSorted((a, b) => (a.key < b.key ? -1 : 1))
 const PERMANENT = ENTRIES.filter((entry) => !('lease' in entry))
 
-async function unpack() {
+const RELEASES = ['9a43740', 'd40fa77c']
+const LIST = {
+  initial: () => ({ items: [] as unknown[] }),
+  apply: ({ items }: { items: unknown[] }, item: unknown) => items.push(item),
+}
+
+async function unpack(release: string) {
   const config = await localConfig('fixture', 5)
   const folder = await directory({ 'cluster.json': config })
-  execFileSync('tar', ['-xzf', fixture('9a43740/replicas.tar.gz'), '-C', folder.path])
+  execFileSync('tar', ['-xzf', fixture(`${release}/replicas.tar.gz`), '-C', folder.path])
   const nodes: ClusterNode[] = []
   const close = () => Promise.all(nodes.splice(0).map((node) => node.close()))
   onTestFinished(async () => {
@@ -43,61 +50,85 @@ async function unpack() {
       { group, members, storage: fileStorage(join(folder.path, `${group}-${pid}`)) },
     ] as const
   }
-  return { open, close, config: join(folder.path, 'cluster.json') }
+  return { open, close, path: folder.path, config: join(folder.path, 'cluster.json') }
 }
 
-it('opens a store with its snapshot, log tail, member change and leases, and reopens it', async () => {
-  const { open, close } = await unpack()
-  const openAll = () =>
-    Promise.all(
-      [2, 3, 4].map(async (pid) =>
-        openStore(...(await open('store', pid, pid === 4 ? [1, 2, 3, 4] : [1, 2, 3]))),
-      ),
-    )
-  const stores = await openAll()
-  const lists = await Promise.all(stores.map((store) => first(store.list(''))))
-  expect(lists).toMatchObject([ENTRIES, ENTRIES, ENTRIES])
-  for (const store of stores) {
-    await expect.poll(() => store.replica.status.value.voters, { timeout: 20_000 }).toEqual([2, 3, 4])
-    // The holder of the leases is gone, so they expire.
-    expect(await first(store.watch('', { from: 10 }).pipe(take(11), toArray()))).toMatchObject([
-      ...entriesOf('tail', 10),
-      { type: 'put', key: 'changed', value: 2, revision: 17 },
-      { type: 'delete', key: 'deleted', revision: 18 },
-      { type: 'delete', key: 'snapshot/leased', revision: 19 },
-      { type: 'delete', key: 'tail/leased', revision: 20 },
-    ])
-  }
-  await first(stores[0]!.put('upgraded', true))
-  await first(stores[0]!.replica.snapshot())
-  await Promise.all(stores.map((store) => store.close()))
-  await close()
-  for (const store of await openAll()) {
-    const added = { key: 'upgraded', value: true, revision: 21 }
-    expect(await first(store.list(''))).toMatchObject([...PERMANENT, added])
-  }
-})
+it.each(RELEASES)(
+  'opens a store of %s with its snapshot, log tail, member change and leases, and reopens it',
+  async (release) => {
+    const { open, close } = await unpack(release)
+    const openAll = () =>
+      Promise.all(
+        [2, 3, 4].map(async (pid) =>
+          openStore(...(await open('store', pid, pid === 4 ? [1, 2, 3, 4] : [1, 2, 3]))),
+        ),
+      )
+    const stores = await openAll()
+    const lists = await Promise.all(stores.map((store) => first(store.list(''))))
+    expect(lists).toMatchObject([ENTRIES, ENTRIES, ENTRIES])
+    for (const store of stores) {
+      await expect
+        .poll(() => store.replica.status.value.voters, { timeout: 20_000 })
+        .toEqual([2, 3, 4])
+      // The holder of the leases is gone, so they expire.
+      expect(await first(store.watch('', { from: 10 }).pipe(take(11), toArray()))).toMatchObject([
+        ...entriesOf('tail', 10),
+        { type: 'put', key: 'changed', value: 2, revision: 17 },
+        { type: 'delete', key: 'deleted', revision: 18 },
+        { type: 'delete', key: 'snapshot/leased', revision: 19 },
+        { type: 'delete', key: 'tail/leased', revision: 20 },
+      ])
+    }
+    await first(stores[0]!.put('upgraded', true))
+    await first(stores[0]!.replica.snapshot())
+    await Promise.all(stores.map((store) => store.close()))
+    await close()
+    for (const store of await openAll()) {
+      const added = { key: 'upgraded', value: true, revision: 21 }
+      expect(await first(store.list(''))).toMatchObject([...PERMANENT, added])
+    }
+  },
+)
 
-it("opens the folder of an application's state machine", async () => {
-  const [node, options] = await (await unpack()).open('list', 1, [1])
-  const machine = {
-    initial: () => ({ items: [] as unknown[] }),
-    apply: ({ items }: { items: unknown[] }, item: unknown) => items.push(item),
-  }
-  const replica = openReplica(node, { ...options, machine })
+it.each(RELEASES)("opens the folder of an application's state machine of %s", async (release) => {
+  const [node, options] = await (await unpack(release)).open('list', 1, [1])
+  const replica = openReplica(node, { ...options, machine: LIST })
   await first(replica.propose('new'))
   expect(await first(replica.read(({ items }) => items))).toEqual([VALUES, 'tail', 'new'])
 })
 
-it('restores a backup that has no version', async () => {
-  const { open, config } = await unpack()
+it('restores the backup of a replica of d40fa77c', async () => {
+  const { open, path } = await unpack('d40fa77c')
+  const to = join(path, 'restored')
+  await restoreReplica(fixture('d40fa77c/replica.backup'), { to, members: [1] })
+  const [node, options] = await open('list', 1, [1])
+  const storage = fileStorage(join(to, '1'))
+  const replica = openReplica(node, { ...options, storage, machine: LIST })
+  await first(replica.propose('new'))
+  expect(await first(replica.read(({ items }) => items))).toEqual([VALUES, 'tail', 'new'])
+})
+
+it.each([
+  ['9a43740', 1],
+  ['d40fa77c', 2],
+])('the folders of the store of %s have format %i', async (release, format) => {
+  const { path } = await unpack(release)
+  for (const pid of [2, 3, 4]) {
+    expect(readFileSync(join(path, `store-${pid}/identity`), 'utf8')).toContain(
+      `"format":${format},`,
+    )
+  }
+})
+
+it.each(RELEASES)('restores the backup of a store of %s', async (release) => {
+  const { open, config } = await unpack(release)
   const store = openStore(...(await open('store', 1, [1])))
   await first(store.list(''))
   const restored = await command(
     'store',
     'restore',
     config,
-    fixture('9a43740/backup.jsonl'),
+    fixture(`${release}/backup.jsonl`),
     '--as',
     '5',
   )
