@@ -15,6 +15,7 @@ const SUITES = {
   simulation: ['simulation', 'explore', 'replay'],
   marbles: ['marbles'],
   contract: ['contract'],
+  contexts: ['ports'],
 }
 /** These tests have no deadline of their own; a busy machine must not fail them. */
 const TEST_TIMEOUT_MS = 120_000

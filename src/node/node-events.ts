@@ -7,6 +7,7 @@ import { EventLimit, isBounded } from './event-limit.ts'
 import type { NodeEvent } from '../model/node-event.ts'
 import { publishEvent } from '../ports/diagnostics.ts'
 import { OrderedSubject } from './subjects/ordered-subject.ts'
+import { inSubscriberContext } from '../ports/subscriber-context.ts'
 
 /** An event that carries an error which the caller can handle, too. */
 type ErrorEvent = Extract<NodeEvent, { readonly type: 'peers-refused' | 'outbox-error' }>
@@ -29,7 +30,7 @@ export class NodeEvents extends OrderedSubject<NodeEvent> {
     this.#listeners++
     subscriber.add(() => this.#listeners--)
     return this.subscribe(subscriber)
-  })
+  }).pipe(inSubscriberContext)
 
   /** Whether the application subscribes to them. */
   get isObserved(): boolean {

@@ -118,7 +118,7 @@ function withHeaders<E extends object>(message: {
   return headers === undefined ? envelope : { ...envelope, headers }
 }
 
-/** While requests are traced, emits in the subscriber's context: its call may share a request. */
+/** Emits in the subscriber's context, with its span: its call may share a request with others. */
 export function keepTrace<T>(source: Observable<T>): Observable<T> {
-  return OPERATIONS.request.hasSubscribers ? inSubscriberContext(source) : source
+  return inSubscriberContext(source)
 }

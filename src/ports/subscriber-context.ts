@@ -1,20 +1,156 @@
-/** Carries `AsyncLocalStorage`, and with it the active span, from a subscription to its values. */
+/**
+ * Carries `AsyncLocalStorage`, and with it the active span, from a subscription to its values.
+ *
+ * Before Node.js 24, a store is a property of the running `AsyncResource`, and `enterWith` overwrites
+ * it. Whatever runs next in that resource would inherit the store, so user code runs in a copy
+ * of the resource that holds a context.
+ */
 import { AsyncResource } from 'node:async_hooks'
-import { Observable } from 'rxjs'
+import { Observable, type Observer, type Subscriber, type TeardownLogic } from 'rxjs'
 
-/** Emits in the context of the subscription, instead of that of whatever read the socket. */
+/** A context that was captured for later. */
+export interface Context {
+  /** Runs `work` in a clean copy of the context: what it enters reaches no other run. */
+  runInAsyncScope(work: () => void): void
+}
+
+/** Emits each notification in a clean copy of the context of the subscription. */
 export function inSubscriberContext<T>(source: Observable<T>): Observable<T> {
   return new Observable((subscriber) => {
-    const scope = new AsyncResource('rx-cluster')
-    return source.subscribe({
-      next: (value) => scope.runInAsyncScope(() => subscriber.next(value)),
-      error: (error: unknown) => scope.runInAsyncScope(() => subscriber.error(error)),
-      complete: () => scope.runInAsyncScope(() => subscriber.complete()),
-    })
+    source.subscribe(new ContextSubscriber(subscriber))
   })
 }
 
 /** Returns the present context, for work that a shared callback runs later. */
-export function currentContext(): { runInAsyncScope(work: () => void): void } {
-  return new AsyncResource('rx-cluster')
+export function currentContext(): Context {
+  return new CapturedContext()
+}
+
+/** Returns the present context for exactly one run, which therefore needs no copy. */
+export function contextForOneRun(): Context {
+  return copyOfCurrent()
+}
+
+/** A reusable copy costs as much as this many single ones, and most contexts run once or twice. */
+const SINGLE_COPIES_MAX = 8
+
+const copyOfCurrent = (): AsyncResource => new AsyncResource('rx-cluster')
+
+class CapturedContext implements Context {
+  readonly #original = copyOfCurrent()
+  #singleCopies = 0
+  #reusable: ReusableCopy | undefined = undefined
+
+  runInAsyncScope(work: () => void): void {
+    this.call(work, undefined, undefined)
+  }
+
+  /** Needs no closure. */
+  call<This, T>(work: (this: This, value: T) => void, self: This, value: T): void {
+    const reusable = this.#reusable
+    if (reusable !== undefined && !reusable.isRunning) return reusable.call(work, self, value)
+    if (reusable === undefined && ++this.#singleCopies === SINGLE_COPIES_MAX) {
+      this.#reusable = new ReusableCopy(this.#original.runInAsyncScope(copyOfCurrent))
+    }
+    this.#original.runInAsyncScope(copyOfCurrent).runInAsyncScope(work, self, value)
+  }
+
+  /** No run follows that could inherit anything. */
+  protected runLast(work: () => void): void {
+    this.#original.runInAsyncScope(work)
+  }
+}
+
+/**
+ * Stands in for a subscriber: RxJS takes any object with these members for one. A real one would add
+ * a subscription and three calls, and a subclass would slow down RxJS, as `runtime.ts` explains.
+ */
+class ContextSubscriber<T> extends CapturedContext implements Observer<T> {
+  readonly #subscriber: Subscriber<T>
+
+  constructor(subscriber: Subscriber<T>) {
+    super()
+    this.#subscriber = subscriber
+  }
+
+  get closed(): boolean {
+    return this.#subscriber.closed
+  }
+
+  next(value: T): void {
+    this.call(this.#subscriber.next, this.#subscriber, value)
+  }
+
+  error(error: unknown): void {
+    this.runLast(() => this.#subscriber.error(error))
+  }
+
+  complete(): void {
+    this.runLast(() => this.#subscriber.complete())
+  }
+
+  add(teardown: TeardownLogic): void {
+    if (teardown !== this) this.#subscriber.add(teardown)
+  }
+
+  remove(teardown: Exclude<TeardownLogic, void>): void {
+    this.#subscriber.remove(teardown)
+  }
+
+  unsubscribe(): void {
+    this.#subscriber.unsubscribe()
+  }
+}
+
+/** The properties of a resource that are no stores, and never change. */
+const BOOKKEEPING = new Set(['async_id_symbol', 'trigger_async_id_symbol', 'context_frame'])
+
+type Stores = Record<PropertyKey, unknown>
+
+/**
+ * A copy whose stores are put back after each run. A new copy for each message would cost 0.2 µs,
+ * half as much as the message, and listing the properties of this one even more.
+ */
+class ReusableCopy {
+  isRunning = false
+  readonly #resource: AsyncResource
+  /** Empty in a process without `AsyncLocalStorage`, and from Node.js 24 on. */
+  readonly #stores: { readonly key: PropertyKey; readonly store: unknown }[]
+
+  constructor(resource: AsyncResource) {
+    this.#resource = resource
+    this.#stores = Object.getOwnPropertySymbols(resource)
+      .filter(({ description = '' }) => !BOOKKEEPING.has(description))
+      .map((key) => ({ key, store: (resource as unknown as Stores)[key] }))
+    ReusableCopy.#owners.set(resource, this)
+    Object.setPrototypeOf(resource, ReusableCopy.#watching)
+  }
+
+  static readonly #owners = new WeakMap<object, ReusableCopy>()
+  /** A storage that is first used later adds a property, and that assignment asks the prototype. */
+  static readonly #watching: object = Object.create(
+    new Proxy(AsyncResource.prototype, {
+      set: (prototype, key, store, resource: object) => {
+        const owner = ReusableCopy.#owners.get(resource)
+        if (owner !== undefined) owner.#stores.push({ key, store: undefined })
+        return Reflect.set(prototype, key, store, resource)
+      },
+    }),
+    // Calls must not pass through the proxy.
+    Object.getOwnPropertyDescriptors(AsyncResource.prototype),
+  )
+
+  call<This, T>(work: (this: This, value: T) => void, self: This, value: T): void {
+    this.isRunning = true
+    try {
+      this.#resource.runInAsyncScope(work, self, value)
+    } finally {
+      this.isRunning = false
+      if (this.#stores.length > 0) this.#restore()
+    }
+  }
+
+  #restore(): void {
+    for (const { key, store } of this.#stores) (this.#resource as unknown as Stores)[key] = store
+  }
 }

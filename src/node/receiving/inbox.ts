@@ -23,6 +23,7 @@ import { type SenderRate, type SenderRateLimits, SenderRates } from './sender-ra
 import { ReplyConsumers } from './reply-consumers.ts'
 import { ignoresRejections, wasTaken } from '../../protocol/session/inbound-session.ts'
 import { takeReplies } from './overtaking-replies.ts'
+import { inSubscriberContext } from '../../ports/subscriber-context.ts'
 
 /** The limits of an inbox. */
 export interface InboxLimits extends SenderRateLimits, EarlyLimits {
@@ -121,7 +122,9 @@ export class Inbox implements BatchConsumer {
     this.#onFull = onFull
     this.#buffered = new EarlyEnvelopes(limits)
     this.#pending = new FairQueue(environment, () => receiver.takePending(), lastServed)
-    this.envelopes = new Observable((subscriber) => this.#subscribe(subscriber))
+    this.envelopes = inSubscriberContext(
+      new Observable((subscriber) => this.#subscribe(subscriber)),
+    )
   }
 
   get pauses(): number {

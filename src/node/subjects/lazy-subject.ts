@@ -1,6 +1,7 @@
 /** A BehaviorSubject whose value is computed only for a reader or subscriber. */
-import { BehaviorSubject, type Observer, Subscription } from 'rxjs'
+import { BehaviorSubject, Observable, type Observer, Subscription } from 'rxjs'
 import { hasObserver } from './has-observer.ts'
+import { inSubscriberContext } from '../../ports/subscriber-context.ts'
 
 /** Refreshes its value at each read and subscription while it has no subscriber. */
 export class LazySubject<T> extends BehaviorSubject<T> {
@@ -27,6 +28,7 @@ export class LazySubject<T> extends BehaviorSubject<T> {
   override subscribe(...args: unknown[]): Subscription {
     if (!hasObserver(args)) return Subscription.EMPTY
     if (!this.observed) this.#refresh()
-    return super.subscribe(...(args as [Partial<Observer<T>>]))
+    const values = new Observable<T>((subscriber) => super.subscribe(subscriber))
+    return inSubscriberContext(values).subscribe(...(args as [Partial<Observer<T>>]))
   }
 }

@@ -1,6 +1,7 @@
 /** A Subject whose subscribers all see the same order, even when one of them calls `next`. */
-import { Subject } from 'rxjs'
+import { type Observable, Subject } from 'rxjs'
 import { SerialQueue } from '../../base/serial-queue.ts'
+import { inSubscriberContext } from '../../ports/subscriber-context.ts'
 
 /** In the queue, the end of the subject. */
 const END = Symbol('end')
@@ -26,6 +27,11 @@ export class OrderedSubject<T> extends Subject<T> {
   override next(value: T): void {
     // Half a million links come up in a large process, and their events have no subscriber.
     if (this.observed) this.#queue.run(value)
+  }
+
+  /** Returns the view for the application: each subscriber stays in its own context. */
+  override asObservable(): Observable<T> {
+    return inSubscriberContext(this)
   }
 
   /** Completes after the values that came before. */
