@@ -12,6 +12,7 @@ import { A_BOOLEAN, checkOptions, integerFrom, invalidArgument } from '../model/
 import { ClusterError } from '../model/cluster-error.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
 import { TIMER_MS_MAX } from '../ports/long-timer.ts'
+import { currentContext } from '../ports/subscriber-context.ts'
 import { defaultScheduler } from '../ports/system.ts'
 import { EventWindow } from './event-window.ts'
 import { usersOf } from './node-users.ts'
@@ -35,6 +36,8 @@ export interface ClusterClientOptions {
   readonly graceMs?: number | undefined
 }
 
+/** Longer than the default `timeoutMs`, which ends the wait for an absent service. */
+const CLOSE_WARNING_MS = 10_000
 const A_DELAY = integerFrom({ min: 0, max: TIMER_MS_MAX })
 const OPTIONS = {
   required: SERVICE_RULES,
@@ -58,6 +61,8 @@ export class ClusterClient extends ClientProxy {
   readonly #timing: ObserveOptions & { readonly timeoutMs: number }
   readonly #calls = new Set<(packet: WritePacket) => void>()
   readonly #events = new EventWindow()
+  /** Its share of the node's `events`. */
+  readonly #emitted = new Set<Promise<unknown>>()
   #isConnected = false
   #synced: Promise<void> | undefined
 
@@ -78,10 +83,15 @@ export class ClusterClient extends ClientProxy {
     this._status$.next('connected')
   }
 
-  /** Waits for emitted events, and fails running calls with `CLOSED`. A later call reconnects. */
+  /** Waits for its own events, and fails running calls with `CLOSED`. A later call reconnects. */
   async close(): Promise<void> {
-    const { node, service } = this.#options
-    await Promise.all(usersOf(node).events)
+    const { service } = this.#options
+    const warning = timer(CLOSE_WARNING_MS, defaultScheduler).subscribe(() => {
+      const count = this.#emitted.size
+      this.#logger.warn(`the client of ${service} closes once busy instances take ${count} events`)
+    })
+    await Promise.all(this.#emitted)
+    warning.unsubscribe()
     const err = new ClusterError('CLOSED', `the client of ${service} was closed`)
     for (const callback of this.#calls) callback({ err, isDisposed: true })
     this.#isConnected = false
@@ -96,8 +106,9 @@ export class ClusterClient extends ClientProxy {
     const result = super.emit<Result, Input>(pattern, data)
     const sent: Promise<unknown> = promiseOf(result)
       .catch((error) => this.#logger.error(`an event for ${service} failed: ${messageOf(error)}`))
-      .then(() => events.delete(sent))
+      .then(() => events.delete(sent) && this.#emitted.delete(sent))
     events.add(sent)
+    this.#emitted.add(sent)
     return result
   }
 
@@ -111,7 +122,10 @@ export class ClusterClient extends ClientProxy {
     return this.#options.node as T
   }
 
-  protected publish(packet: ReadPacket, callback: (packet: WritePacket) => void): () => void {
+  protected publish(packet: ReadPacket, onReply: (packet: WritePacket) => void): () => void {
+    // One value of the stream holds many replies.
+    const context = currentContext()
+    const callback = (reply: WritePacket): void => context.runInAsyncScope(() => onReply(reply))
     const call = this.#call(textOf(packet)).subscribe(replyReader(callback))
     this.#calls.add(callback)
     return () => {

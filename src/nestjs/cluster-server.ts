@@ -9,11 +9,11 @@ import {
 } from '@nestjs/microservices'
 import {
   BehaviorSubject,
-  EMPTY,
   Observable,
   ReplaySubject,
   Subject,
   Subscription,
+  combineLatest,
   concat,
   finalize,
   first,
@@ -23,7 +23,10 @@ import {
   timer,
 } from 'rxjs'
 import { promiseOf } from '../base/promise-of.ts'
+import { messageOf } from '../base/thrown-text.ts'
 import { flowOf } from '../flow/flow.ts'
+import { observe } from '../flow/observe.ts'
+import { oneOf } from '../flow/one-of.ts'
 import { listen } from '../flow/publish.ts'
 import { checkOptions, countFrom, invalidArgument } from '../model/check-arguments.ts'
 import { ClusterError } from '../model/cluster-error.ts'
@@ -38,6 +41,8 @@ import { TIMER_MS_MAX } from '../ports/long-timer.ts'
 import { defaultScheduler } from '../ports/system.ts'
 import { untilCancelled } from './cancellation.ts'
 import { ClusterContext } from './cluster-context.ts'
+import { EventQueues } from './event-queues.ts'
+import { handOverEvents } from './hand-over-events.ts'
 import { usersOf } from './node-users.ts'
 import { INTERNAL_ERROR, ReplyWriter, type Results } from './replies.ts'
 import { type Packet, SERVICE_RULES, defineService, parsePacket } from './service.ts'
@@ -50,13 +55,22 @@ export interface ClusterServerOptions {
   readonly service: string
   /** How long `close` waits for running handlers, in milliseconds. Default: 10,000. */
   readonly gracePeriod?: number | undefined
+  /**
+   * How many event handlers run at once for each calling node, or `Infinity`. Further events wait
+   * in order. Default: 1,000.
+   */
+  readonly maxConcurrentEvents?: number | undefined
 }
 
-const OPTIONS = { required: SERVICE_RULES, optional: { gracePeriod: countFrom({ min: 0 }) } }
+const OPTIONS = {
+  required: SERVICE_RULES,
+  optional: { gracePeriod: countFrom({ min: 0 }), maxConcurrentEvents: countFrom({ min: 1 }) },
+}
 /** The reply of Nest's own transports, which applications compare with. */
 const NO_HANDLER = 'There is no matching message handler defined in the remote service.'
 /** A silent peer delays the start no longer than this. */
 const ANNOUNCE_MS_MAX = 1_000
+const DROP_REPORT_MS = 1_000
 /** Controllers know no backpressure, so only the limit of all streams to a peer applies. */
 const BUFFERING = { bufSize: 2 ** 30, bufBytes: 2 ** 30, overflow: 'error' } as const
 
@@ -77,9 +91,11 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
   /** Also counts cancelled handlers, until their promises settle. */
   readonly #running = new BehaviorSubject(0)
   readonly #events = new Set<Subscription>()
+  readonly #queues: EventQueues
   readonly #drain = new Subject<void>()
   readonly #log = (error: unknown): void => this.logger.error(error)
   #serving = Subscription.EMPTY
+  #dropped = 0
   #closed: Promise<void> | undefined
 
   /** @throws ClusterError `INVALID_ARGUMENT` */
@@ -87,6 +103,7 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
     super()
     checkOptions('ClusterServer', options, OPTIONS)
     this.#options = options
+    this.#queues = new EventQueues(options.maxConcurrentEvents ?? 1_000)
   }
 
   /** Offers the service, and calls back once the reachable peers know of it. */
@@ -119,7 +136,7 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
       next: ({ pid, msg }) => {
         const packet = parsePacket(msg)
         if (packet === undefined) this.#log(`node ${pid} has sent a malformed event`)
-        else this.#onEvent(pid, packet)
+        else this.#onEvent(pid, msg, packet)
       },
       error: callback,
     })
@@ -154,9 +171,19 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
     const serving = this.#serving
     this.#drain.next()
     const sent = new Observable((subscriber) => serving.add(() => subscriber.complete()))
-    const idle = this.#running.pipe(first((count) => count === 0))
+    const counts = combineLatest([this.#running, this.#queues.size])
+    const idle = counts.pipe(first(([running, waiting]) => running + waiting === 0))
     const expired = timer(Math.min(gracePeriod, TIMER_MS_MAX), defaultScheduler)
+    const handOver = handOverEvents(
+      this.#queues,
+      (text) => observe(node, oneOf(), defineService(service).stream, text),
+      (error) => this.#log(`${service} may have lost an event: ${messageOf(error)}`),
+    ).subscribe()
     await promiseOf(concat(sent, idle).pipe(takeUntil(expired)))
+    const waiting = this.#queues.size.value
+    if (waiting > 0) this.#log(`${service} drops ${waiting} waiting events after ${gracePeriod} ms`)
+    handOver.unsubscribe()
+    this.#queues.clear()
     const left = this.#running.value
     if (left > 0) this.logger.warn(`${service} cancels ${left} handlers after ${gracePeriod} ms`)
     serving.unsubscribe()
@@ -167,11 +194,10 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
   #onCall({ pid, msg }: Envelope, call: HandlerContext): Observable<string> {
     const packet = parsePacket(msg)
     if (packet === undefined) throw invalidRequest(['expected JSON with a pattern'])
-    if (packet.isEvent === true) {
-      this.#onEvent(pid, packet)
-      return EMPTY
-    }
     return new Observable((subscriber) => {
+      if (packet.isEvent === true) {
+        return this.#onEvent(pid, msg as string, packet, () => subscriber.complete())
+      }
       const { pattern, data, metadata } = packet
       const replies = new ReplyWriter(subscriber, this.#log)
       const handler = this.#handlerOf(pattern)
@@ -181,10 +207,32 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
     })
   }
 
-  /** An event's handler outlives its sender. */
-  #onEvent(pid: Pid, { pattern, data, metadata }: Packet): void {
-    const handler = this.#handlerOf(pattern)
-    if (handler === null) return this.#log(`${this.#options.service} has no handler for ${pattern}`)
+  /** An event outlives its sender, also while it waits. */
+  #onEvent(pid: Pid, text: string, packet: Packet, confirm?: () => void): void {
+    const { service } = this.#options
+    const handler = this.#handlerOf(packet.pattern)
+    if (handler === null) {
+      this.#log(`${service} has no handler for ${packet.pattern}`)
+      return confirm?.()
+    }
+    const run = (onEnded: () => void): void => this.#runEvent(handler, pid, packet, onEnded)
+    if (confirm !== undefined) return void this.#queues.add(`${pid}`, { text, run, confirm })
+    const isDropped = !this.#queues.add(`${pid} to all`, { text, run })
+    if (isDropped) this.#onDropped(pid)
+  }
+
+  /** Logs once a second at most, because a burst would flood the log. */
+  #onDropped(pid: Pid): void {
+    if (this.#dropped++ > 0) return
+    defaultScheduler.schedule(() => {
+      const what = `${this.#options.service} has dropped ${this.#dropped} fan-out events`
+      this.#log(`${what}, the first from node ${pid}: raise maxConcurrentEvents, or emit fewer`)
+      this.#dropped = 0
+    }, DROP_REPORT_MS)
+  }
+
+  #runEvent(handler: MessageHandler, pid: Pid, packet: Packet, onEnded: () => void): void {
+    const { pattern, data, metadata } = packet
     const call = new CallContext()
     const event: Subscription = new Subscription(() => this.#events.delete(event) && call.abort())
     this.#events.add(event)
@@ -192,7 +240,7 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
     const end = (): void => void this.#events.delete(event)
     const context = new ClusterContext([pid, pattern, metadata, call])
     const results = { next: () => {}, resolve: end, error: end, complete: end }
-    void this.#run(handler, data, context, results, event)
+    void this.#run(handler, data, context, results, event, onEnded)
   }
 
   #handlerOf(pattern: string): MessageHandler | null {
@@ -206,6 +254,7 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
     context: ClusterContext,
     results: Results,
     owner: Subscription,
+    onEnded?: () => void,
   ): Promise<void> {
     this.#running.next(this.#running.value + 1)
     let hasEnded = false
@@ -218,6 +267,7 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
       } catch (error) {
         this.#log(error)
       }
+      onEnded?.()
     }
     const fail = (error: unknown): void => {
       this.#log(error)

@@ -1,21 +1,32 @@
 /** Limits the events in flight, so that the end of a long burst does not time out while it waits. */
-import { Observable, type Subscriber } from 'rxjs'
+import { Observable, type Subscriber, retry, throwError, timer } from 'rxjs'
 import { RingQueue } from '../base/ring-queue.ts'
 import { isClusterError } from '../model/cluster-error.ts'
+import { type Context, contextForOneRun } from '../ports/subscriber-context.ts'
+import { defaultScheduler } from '../ports/system.ts'
 
 /** Half of the streams to one peer, which leaves room for calls. */
 const IN_FLIGHT_MAX = 2_048
+const PAUSE_MS = 100
+
+/** The instances are there, but full: the event has not arrived, and keeps waiting. */
+const whileOverloaded = retry({
+  delay: (error: unknown) =>
+    isClusterError(error, 'OVERLOADED')
+      ? timer(PAUSE_MS, defaultScheduler)
+      : throwError(() => error),
+})
 
 /** Sends the events of one client in order. */
 export class EventWindow {
-  readonly #waiting = new RingQueue<readonly [Observable<unknown>, Subscriber<never>]>()
+  readonly #waiting = new RingQueue<readonly [Observable<unknown>, Subscriber<never>, Context]>()
   #inFlight = 0
   #isSending = false
 
   /** Subscribes to `event` in its turn, and ends as it does. An event cannot be withdrawn. */
   send(event: Observable<unknown>): Observable<never> {
     return new Observable((subscriber) => {
-      this.#waiting.push([event, subscriber])
+      this.#waiting.push([event, subscriber, contextForOneRun()])
       this.#sendMore()
     })
   }
@@ -26,7 +37,9 @@ export class EventWindow {
     while (this.#inFlight < IN_FLIGHT_MAX) {
       const next = this.#waiting.shift()
       if (next === undefined) break
-      this.#start(...next)
+      // Its turn comes in the context of another event, with that one's trace.
+      const [event, subscriber, context] = next
+      context.runInAsyncScope(() => this.#start(event, subscriber))
     }
     this.#isSending = false
   }
@@ -36,13 +49,16 @@ export class EventWindow {
     const error = (cause: unknown): void => {
       subscriber.error(cause)
       // No instance takes events: without this, the backlog would grow for as long as that lasts.
-      if (isClusterError(cause, 'NOT_SERVED') || isClusterError(cause, 'OVERLOADED')) {
+      if (isClusterError(cause, 'NOT_SERVED')) {
         for (const [, waiting] of this.#waiting.drain()) waiting.error(cause)
       }
     }
-    event.subscribe({ error, complete: () => subscriber.complete() }).add(() => {
-      this.#inFlight--
-      this.#sendMore()
-    })
+    event
+      .pipe(whileOverloaded)
+      .subscribe({ error, complete: () => subscriber.complete() })
+      .add(() => {
+        this.#inFlight--
+        this.#sendMore()
+      })
   }
 }

@@ -1,10 +1,20 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { promisify } from 'node:util'
 import { Logger } from '@nestjs/common'
-import { type ClusterNode, defineStream, memoryTransport, observe, openNode } from 'rx-cluster'
+import {
+  type ClusterNode,
+  defineStream,
+  memoryTransport,
+  observe,
+  oneOf,
+  openNode,
+  serve,
+} from 'rx-cluster'
 import { ClusterClient, type ClusterContext, ClusterServer } from 'rx-cluster/nestjs'
 import {
+  EMPTY,
   NEVER,
+  ReplaySubject,
   Subject,
   count,
   defer,
@@ -14,6 +24,8 @@ import {
   map,
   range,
   startWith,
+  takeUntil,
+  throwError,
   timer,
 } from 'rxjs'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
@@ -80,6 +92,162 @@ it('fails a backlog of events after one timeout if nobody serves', async () => {
   for (let index = 0; index < 2_100; index++) client.emit('note', index)
   await client.close()
   expect([logged.length, nodes[0]!.stats().flow?.streamsFailed]).toEqual([2_100, 2_048])
+})
+
+/** Handlers of `note` that run until `open` is called. */
+function gated() {
+  const gate = new ReplaySubject<void>()
+  const state = { heard: [] as unknown[], running: 0, peak: 0, open: () => gate.next() }
+  const note = async (data: { index?: number }) => {
+    state.heard.push(data.index ?? data)
+    state.peak = Math.max(state.peak, ++state.running)
+    await firstValueFrom(gate)
+    state.running--
+  }
+  return Object.assign(state, { note })
+}
+const indexes = (length: number) => Array.from({ length }, (_, index) => index)
+
+it('runs 1,000 handlers of a burst at once, and all 20,000 in order', async () => {
+  const [handlers, client] = [gated(), clientOf()]
+  await serverOf(1, { note: handlers.note, who: () => 1 })
+  for (const index of indexes(20_000)) client.emit('note', index)
+  await client.close()
+  expect([await ask('who'), handlers.running]).toEqual([1, 1_000])
+  handlers.open()
+  await eventually(() => expect(handlers.heard.length).toBe(20_000))
+  expect([handlers.heard, handlers.peak, logged]).toEqual([indexes(20_000), 1_000, []])
+})
+
+it('holds back a sender beyond the buffer for longer than timeoutMs, and no other sender', async () => {
+  const handlers = gated()
+  await serverOf(1, { note: handlers.note, who: () => 1 }, { maxConcurrentEvents: 1 })
+  await ask('who')
+  const [client, text] = [clientOf({ timeoutMs: 2_000 }), 'x'.repeat(2 ** 20)]
+  let taken = 0
+  for (const index of indexes(20)) client.emit('note', { index, text }).subscribe(() => taken++)
+  await eventually(() => expect(taken).toBe(17))
+  await firstValueFrom(clientOf({ node: nodes[2] }).emit('note', 'other'))
+  await firstValueFrom(timer(2_100))
+  expect([taken, handlers.heard.splice(1)]).toEqual([17, ['other']])
+  handlers.open()
+  await client.close()
+  await eventually(() => expect(handlers.heard).toEqual(indexes(20)))
+  expect(logged).toEqual([])
+})
+
+it('keeps an event for longer than timeoutMs while no instance has room for it', async () => {
+  const [heard, release] = [[] as unknown[], new Subject<void>()]
+  const isText = (value: unknown) => typeof value === 'string'
+  const raw = defineStream({ name: 'nestjs/a', request: isText, value: isText })
+  const handler = ({ msg }: { msg: unknown }) => {
+    heard.push(msg)
+    return heard.length === 1 ? NEVER.pipe(startWith('held'), takeUntil(release)) : EMPTY
+  }
+  serve(nodes[1]!, raw, handler, { concurrency: 1 }).subscribe()
+  observe(nodes[0]!, oneOf(), raw, 'hold', { timeoutMs: 50_000 }).subscribe()
+  await eventually(() => expect(release.observed).toBe(true))
+  const outcome = outcomeOf(clientOf({ timeoutMs: 1_000 }).emit('note', 0))
+  await eventually(() => expect(nodes[0]!.stats().flow?.streamsFailed).toBe(1))
+  release.next()
+  expect([(await outcome).at(-1), heard.length, logged]).toEqual(['complete', 2, []])
+})
+
+it('limits fan-out events, and reports those beyond the buffer', async () => {
+  const [handlers, text] = [gated(), 'x'.repeat(2 ** 20)]
+  await serverOf(1, { note: handlers.note, who: () => 1 }, { maxConcurrentEvents: 1 })
+  const client = clientOf({ fanOut: true })
+  for (const index of indexes(18)) {
+    await firstValueFrom(client.emit('note', { index, text }))
+    await ask('who')
+  }
+  await eventually(() => expect(logged.join()).toMatch(/dropped 1 fan-out events.* node 0/))
+  handlers.open()
+  await eventually(() => expect(handlers.heard).toEqual(indexes(17)))
+  expect(handlers.peak).toBe(1)
+})
+
+it('frees the slot of an event whose handler fails, or whose Observable ends', async () => {
+  const heard: number[] = []
+  const results = [
+    () => Promise.reject(new Error('no')),
+    () => throwError(() => 'no'),
+    () => timer(1),
+  ]
+  const note = (index: number) => heard.push(index) && results[index % 3]!()
+  await serverOf(1, { note }, { maxConcurrentEvents: 1 })
+  const client = clientOf()
+  for (const index of indexes(7)) client.emit('note', index)
+  await eventually(() => expect(heard).toEqual(indexes(7)))
+})
+
+it('passes waiting events to another instance when it closes', async () => {
+  const [handlers, client, passed] = [gated(), clientOf(), [] as number[]]
+  const options = { maxConcurrentEvents: 2, gracePeriod: 50_000 }
+  const server = await serverOf(1, { note: handlers.note }, options)
+  for (const index of indexes(1_000)) client.emit('note', index)
+  await client.close()
+  const closed = server.close()
+  await serverOf(2, { note: (index) => passed.push(index) })
+  await eventually(() => expect(passed.length).toBe(998))
+  handlers.open()
+  await closed
+  expect([[...handlers.heard, ...passed], logged]).toEqual([indexes(1_000), []])
+})
+
+it('works through its waiting events when it closes as the only instance', async () => {
+  const [handlers, client] = [gated(), clientOf()]
+  const server = await serverOf(1, { note: handlers.note }, { maxConcurrentEvents: 2 })
+  for (const index of indexes(100)) client.emit('note', index)
+  await client.close()
+  const closed = server.close()
+  handlers.open()
+  await closed
+  expect([handlers.heard, handlers.running, logged]).toEqual([indexes(100), 0, []])
+})
+
+it('reports the events that still wait after gracePeriod', async () => {
+  const [handlers, client] = [gated(), clientOf()]
+  const options = { maxConcurrentEvents: 2, gracePeriod: 10 }
+  const server = await serverOf(1, { note: handlers.note }, options)
+  for (const index of indexes(5)) client.emit('note', index)
+  await client.close()
+  await server.close()
+  handlers.open()
+  await eventually(() => expect(handlers.running).toBe(0))
+  expect(handlers.heard).toEqual([0, 1])
+  expect(logged).toEqual([
+    'a drops 3 waiting events after 10 ms',
+    'a cancels 2 handlers after 10 ms',
+  ])
+})
+
+it("closes a client without waiting for another client's events", async () => {
+  const [heard, mailer] = [[] as unknown[], clientOf({ service: 'mailer' })]
+  mailer.emit('note', 'welcome')
+  await clientOf().close()
+  await serverOf(1, { note: (data) => heard.push(data) }, { service: 'mailer' })
+  await mailer.close()
+  expect([heard, logged]).toEqual([['welcome'], []])
+})
+
+it('starts each call, event and reply without what the one before has entered', async () => {
+  const [user, seen] = [new AsyncLocalStorage<string>(), [] as unknown[]]
+  const guard = () => {
+    seen.push(user.getStore())
+    user.enterWith('admin')
+  }
+  const handlers = { note: guard, rows: () => (guard(), range(0, 20)) }
+  await user.run('own', async () => {
+    await serverOf(1, handlers, { maxConcurrentEvents: 1 })
+    for (const client of [clientOf(), clientOf({ fanOut: true })]) {
+      for (const index of indexes(20)) client.emit('note', index)
+      client.send('rows', 0).subscribe(guard)
+    }
+  })
+  await eventually(() => expect(seen.length).toBe(82))
+  user.disable()
+  expect(new Set(seen)).toEqual(new Set(['own']))
 })
 
 it('waits for a server that starts later, and names a service that never does', async () => {
@@ -185,6 +353,7 @@ it('names bad options, a service that is served twice, and a closed node', async
   expect(() => clientOf({ node: undefined })).toThrow(/node/)
   expect(() => clientOf({ service: '' })).toThrow(/service/)
   expect(() => clientOf({ port: 3000 })).toThrow(/port/)
+  await expect(serverOf(1, {}, { maxConcurrentEvents: 0 })).rejects.toThrow(/maxConcurrentEvents/)
   const service = 'x'.repeat(248)
   await serverOf(1, { who: () => 1 }, { service })
   await expect(serverOf(1, {}, { service })).rejects.toThrow(/already served/)

@@ -1,0 +1,117 @@
+/** Limits the event handlers that run at once, and keeps the other events in order. */
+import { BehaviorSubject, type Observable } from 'rxjs'
+import { RingQueue } from '../base/ring-queue.ts'
+import { type Context, contextForOneRun } from '../ports/subscriber-context.ts'
+
+/** As a socket's buffer does, a queue takes this much before its sender has to wait. */
+const BUFFER_BYTES = 16 * 2 ** 20
+/** What an event occupies beside its text. */
+const EVENT_BYTES = 512
+
+/** An event that has arrived. */
+export interface ArrivedEvent {
+  readonly text: string
+  /** Runs the handler, and calls back when it has ended. */
+  readonly run: (onEnded: () => void) => void
+  /** Tells the sender that the event is taken. A fan-out event has no confirmation. */
+  readonly confirm?: () => void
+}
+
+/** An event whose handler has not started. */
+export interface WaitingEvent extends ArrivedEvent {
+  readonly sender: string
+  /** That of its arrival: it starts when another handler ends, which may have entered a store. */
+  readonly context: Context
+}
+
+interface Queue {
+  readonly waiting: RingQueue<WaitingEvent>
+  bytes: number
+  running: number
+  isStarting: boolean
+}
+
+/** One queue for each sender, as over TCP for each connection: a burst delays no other sender. */
+export class EventQueues {
+  readonly #concurrency: number
+  readonly #queues = new Map<string, Queue>()
+  readonly #size = new BehaviorSubject(0)
+  /** Counts the events that wait here, or that `lend` has given out. */
+  readonly size: Observable<number> & { readonly value: number } = this.#size
+
+  constructor(concurrency: number) {
+    this.#concurrency = concurrency
+  }
+
+  /** @returns false if the event was dropped: the buffer is full, and its sender cannot wait */
+  add(sender: string, event: ArrivedEvent): boolean {
+    const hasRoom = (this.#queues.get(sender)?.bytes ?? 0) < BUFFER_BYTES
+    if (!hasRoom && event.confirm === undefined) return false
+    this.#count(1)
+    this.#push({ ...event, sender, context: contextForOneRun() })
+    if (hasRoom) event.confirm?.()
+    return true
+  }
+
+  /**
+   * Gives out a waiting event that any instance may handle.
+   *
+   * @returns the event and what to call with its outcome; undefined if there is none
+   */
+  lend(): readonly [WaitingEvent, (isGone: boolean) => void] | undefined {
+    for (const queue of this.#queues.values()) {
+      if (queue.waiting.at(0)?.confirm === undefined) continue
+      const event = this.#shift(queue)
+      return [event, (isGone) => (isGone ? this.#count(-1) : this.#push(event))]
+    }
+    return undefined
+  }
+
+  /** Drops the waiting events. Settle those that are given out first. */
+  clear(): void {
+    for (const queue of this.#queues.values()) while (queue.waiting.length > 0) this.#shift(queue)
+    this.#size.next(0)
+  }
+
+  #push(event: WaitingEvent): void {
+    const { sender } = event
+    let queue = this.#queues.get(sender)
+    if (queue === undefined) {
+      queue = { waiting: new RingQueue(), bytes: 0, running: 0, isStarting: false }
+      this.#queues.set(sender, queue)
+    }
+    queue.waiting.push(event)
+    queue.bytes += event.text.length + EVENT_BYTES
+    this.#startMore(sender, queue)
+  }
+
+  #shift(queue: Queue): WaitingEvent {
+    const event = queue.waiting.shift() as WaitingEvent
+    queue.bytes -= event.text.length + EVENT_BYTES
+    return event
+  }
+
+  #startMore(sender: string, queue: Queue): void {
+    // A handler that ends at once calls this again.
+    if (queue.isStarting) return
+    queue.isStarting = true
+    while (queue.running < this.#concurrency && queue.waiting.length > 0) {
+      const { context, run, confirm } = this.#shift(queue)
+      queue.running++
+      context.runInAsyncScope(() =>
+        run(() => {
+          queue.running--
+          this.#startMore(sender, queue)
+        }),
+      )
+      confirm?.()
+      this.#count(-1)
+    }
+    queue.isStarting = false
+    if (queue.running === 0) this.#queues.delete(sender)
+  }
+
+  #count(change: number): void {
+    this.#size.next(this.#size.value + change)
+  }
+}

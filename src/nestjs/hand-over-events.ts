@@ -1,0 +1,63 @@
+/** A closing server passes its waiting events to other instances: their senders rely on it. */
+import {
+  EMPTY,
+  Observable,
+  concat,
+  defer,
+  expand,
+  ignoreElements,
+  mergeMap,
+  onErrorResumeNextWith,
+  range,
+  repeat,
+  timer,
+} from 'rxjs'
+import { isClusterError } from '../model/cluster-error.ts'
+import { defaultScheduler } from '../ports/system.ts'
+import type { EventQueues } from './event-queues.ts'
+import type { Packet } from './service.ts'
+
+const IN_FLIGHT_MAX = 256
+const PAUSE_MS = 100
+/** Any instance answers a pattern without a handler, and logs nothing. */
+const PROBE = JSON.stringify({ pattern: 'rx-cluster/probe' } satisfies Packet)
+
+/**
+ * Waits until another instance answers, and then sends it the events that still wait. Until then
+ * none is given out, so the only instance of a service works through them itself.
+ *
+ * @param send calls another instance
+ * @param onFailed gets the error of an event that may or may not have arrived
+ * @returns an Observable that keeps trying until it is unsubscribed
+ */
+export function handOverEvents(
+  queues: EventQueues,
+  send: (text: string) => Observable<unknown>,
+  onFailed: (error: unknown) => void,
+): Observable<never> {
+  /** Emits if the next event may follow. */
+  const one = new Observable<void>((subscriber) => {
+    const lent = queues.lend()
+    if (lent === undefined) return subscriber.complete()
+    const [{ text, confirm }, settle] = lent
+    let isRefused = false
+    subscriber.add(() => settle(!isRefused))
+    return send(text).subscribe({
+      complete: () => {
+        confirm?.()
+        subscriber.next()
+        subscriber.complete()
+      },
+      error: (error: unknown) => {
+        isRefused = isClusterError(error, 'NOT_SERVED') || isClusterError(error, 'OVERLOADED')
+        if (!isRefused) onFailed(error)
+        subscriber.complete()
+      },
+    })
+  })
+  const all = range(0, IN_FLIGHT_MAX).pipe(mergeMap(() => one.pipe(expand(() => one))))
+  // A failed probe is no loss: the events are still here.
+  const attempt = concat(send(PROBE), all).pipe(onErrorResumeNextWith(), ignoreElements())
+  const pause = (): Observable<unknown> => timer(PAUSE_MS, defaultScheduler)
+  return defer(() => (queues.size.value === 0 ? EMPTY : attempt)).pipe(repeat({ delay: pause }))
+}
