@@ -1,13 +1,22 @@
 /** Recordings of earlier releases parse and replay. */
 import { readFileSync } from 'node:fs'
+import { merge } from 'rxjs'
 import { describe, expect, it } from 'vitest'
-import { DEFAULT_LIMITS, parseRecording, renderRecording } from '../../src/index.ts'
+import {
+  DEFAULT_LIMITS,
+  defineStream,
+  defineTopic,
+  listen,
+  parseRecording,
+  renderRecording,
+  serve,
+} from '../../src/index.ts'
 import { replayRecording } from '../../src/testing.ts'
 import { VALUES, fixture } from './fixtures.ts'
 
 const textOf = (release: string) => readFileSync(fixture(`${release}/recording.jsonl`), 'utf8')
 
-describe.each(['e7af05f', '9a43740'])('a recording of %s', (release) => {
+describe.each(['e7af05f', '9a43740', 'd40fa77c'])('a recording of %s', (release) => {
   it('has every event and limit', () => {
     const recording = parseRecording(textOf(release))
     expect(recording).toMatchObject({ pid: 1, cluster: 'fixture', peers: [{ pid: 2 }, { pid: 3 }] })
@@ -33,6 +42,23 @@ describe.each(['e7af05f', '9a43740'])('a recording of %s', (release) => {
     })
     expect(received).toEqual(['thanks'])
   })
+})
+
+it('replays the streams and topics of d40fa77c as the same', () => {
+  const isNumber = (value: unknown): value is number => typeof value === 'number'
+  const Count = defineStream({ name: 'count', request: isNumber, value: isNumber })
+  const News = defineTopic({ name: 'news', value: isNumber })
+  const recording = parseRecording(readFileSync(fixture('d40fa77c/flow-recording.jsonl'), 'utf8'))
+  const { same, trace } = replayRecording(recording, (node) =>
+    merge(
+      serve(node, Count, ({ msg }) => Array.from({ length: msg }, (_, index) => index)),
+      listen(node, News),
+      node.inbox,
+    ),
+  )
+  const outputs = trace.filter(({ type }) => type === 'output')
+  expect(outputs).toMatchObject([{ value: { msg: 7 } }, { value: { msg: 'plain' } }])
+  expect(same).toBe(true)
 })
 
 it('translates the link states and dead-letter reasons of version 1', () => {

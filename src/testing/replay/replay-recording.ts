@@ -14,7 +14,9 @@ import { differencesOf } from './differences.ts'
 import { inVirtualTime } from '../simulation/time/in-virtual-time.ts'
 import { allPeersIn, peerIncarnationsOf } from './peer-incarnations.ts'
 import { contentText } from '../../codec/json-envelope.ts'
-import { isLibraryChannel } from '../../model/channel.ts'
+import { FLOW_CHANNEL, isLibraryChannel } from '../../model/channel.ts'
+import { servicesOf } from '../../ports/node-services.ts'
+import { compareFlow, flowLimitsOf, isFlow } from './flow-content.ts'
 
 /** The result of a replay. */
 export interface Replay {
@@ -29,9 +31,15 @@ export interface Replay {
   readonly inbox: Differences<ReceivedEvent>
   /**
    * Differences in what was sent to each peer, in order. `msgId` and the time are not compared: one
-   * more message would change all later ids.
+   * more message would change all later ids. Of streams, services, topics and presence, the values
+   * and completions are compared, and the packets that hold a difference are listed.
    */
   readonly sends: Differences<SentEvent>
+  /**
+   * If traffic of streams, services, topics or presence differs, why it may do so although the
+   * protocol is right. Otherwise empty.
+   */
+  readonly reasons: readonly string[]
 }
 
 /** Options of `replayRecording`. */
@@ -101,11 +109,13 @@ export function replayRecording(
     return `${atMs} ${from} ${incarnation} ${event.msgId} ${messageKey(event)}`
   })
   const sends = compareSends(
+    recording,
     withoutOffers(recording, events),
     withoutOffers(recording, world.trace),
   )
-  const lists = [inbox.missing, inbox.added, sends.missing, sends.added]
-  return { trace: world.trace, same: lists.every(({ length }) => length === 0), inbox, sends }
+  const differences = [inbox.missing, inbox.added, sends.missing, sends.added].flat()
+  const reasons = differences.some(isFlow) ? flowLimitsOf(recording, world.trace) : []
+  return { trace: world.trace, same: differences.length === 0, inbox, sends, reasons }
 }
 
 /** Returns the config of the node, as far as the recording contains it. */
@@ -140,13 +150,18 @@ function withoutOffers(recording: Recording, events: readonly NodeTraceEvent[]):
 
 /** Compares per receiver: the order of sends to different peers does not matter. */
 function compareSends(
-  recorded: readonly NodeTraceEvent[],
-  replayed: readonly NodeTraceEvent[],
+  recording: Recording,
+  recorded: readonly SentEvent[],
+  replayed: readonly SentEvent[],
 ): Differences<SentEvent> {
-  const receivers = new Set([...recorded, ...replayed].filter(isSent).map(({ to }) => to))
-  const byReceiver = [...receivers].map((pid) => {
-    const isTo = (event: NodeTraceEvent): event is SentEvent => isSent(event) && event.to === pid
-    return compare(recorded, replayed, isTo, messageKey)
+  const receivers = new Set([...recorded, ...replayed].map(({ to }) => to))
+  const byReceiver = [...receivers].flatMap((pid) => {
+    const isEnvelope = (event: SentEvent): boolean => event.to === pid && !isFlow(event)
+    const isPacket = (event: SentEvent): boolean => event.to === pid && isFlow(event)
+    return [
+      differencesOf(recorded.filter(isEnvelope), replayed.filter(isEnvelope), messageKey),
+      compareFlow(recording, recorded.filter(isPacket), replayed.filter(isPacket)),
+    ]
   })
   const byTime = (a: SentEvent, b: SentEvent): number => a.atMs - b.atMs
   return {
@@ -179,6 +194,7 @@ function readInboxes(recording: Recording): Protocol {
     for (const name of new Set(recording.events.filter(isReceived).map(userChannelOf))) {
       if (name !== undefined) node.channel(name).inbox.subscribe()
     }
+    if (recording.events.some(isFlow)) servicesOf(node)?.channel(FLOW_CHANNEL).inbox.subscribe()
   }
 }
 

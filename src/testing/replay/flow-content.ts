@@ -1,0 +1,93 @@
+/**
+ * What an application has sent through streams, services, topics and presence. Their packets cannot
+ * be compared: timing decides how values are batched, and when demand and records are exchanged.
+ */
+import { CellCodec } from '../../flow/association/cells.ts'
+import { MESSAGE, type Message, readPacket } from '../../flow/association/packet.ts'
+import { FLOW_CHANNEL } from '../../model/channel.ts'
+import type { Recording } from '../../recording/recording.ts'
+import type { NodeTraceEvent, SentEvent } from '../../recording/trace-event.ts'
+import { type Differences, differencesOf } from './differences.ts'
+
+/** One value, or the completion of a stream. */
+interface Item {
+  /** Only items of one lane have an order. */
+  readonly lane: string
+  readonly key: string
+  /** The envelope that ends its packet. */
+  readonly event: SentEvent
+}
+
+export function isFlow(event: NodeTraceEvent): boolean {
+  return 'channel' in event && event.channel === FLOW_CHANNEL
+}
+
+/** Compares the sends to one peer. @returns the envelopes whose content differs */
+export function compareFlow(
+  { limits }: Recording,
+  recorded: readonly SentEvent[],
+  replayed: readonly SentEvent[],
+): Differences<SentEvent> {
+  const codec = new CellCodec(limits)
+  const [before, now] = [itemsIn(recorded, codec), itemsIn(replayed, codec)]
+  const { missing, added } = differencesOf(before, now, ({ lane, key }) => `${lane} ${key}`)
+  return { missing: eventsOf(missing), added: eventsOf(added) }
+}
+
+/** Returns why this traffic may differ although the protocol is the recorded one. */
+export function flowLimitsOf(recording: Recording, trace: readonly NodeTraceEvent[]): string[] {
+  const traffic = 'streams, services, topics or presence'
+  const reasons: string[] = []
+  if (recording.dropped > 0) {
+    const advice = 'raise recordEvents and recordBytes'
+    reasons.push(
+      `${traffic} replay only from the start, which the recording has dropped: ${advice}`,
+    )
+  }
+  if (recording.bind.startsWith('nats:')) {
+    reasons.push('on NATS, offers, listeners and presence pass through the server, unrecorded')
+  }
+  if (!trace.some((event) => event.type === 'sent' && isFlow(event))) {
+    reasons.push(`the node used ${traffic}, and the protocol does not: pass one that does`)
+  }
+  if (reasons.length > 0) return reasons
+  return [
+    `the node's traffic of ${traffic} differs. If the protocol is unchanged, the cause is timing: ` +
+      'it decides which provider gets a call, which listeners are known, and which updates merge',
+  ]
+}
+
+function itemsIn(events: readonly SentEvent[], codec: CellCodec): Item[] {
+  const items: Item[] = []
+  let parts: Uint8Array[] = []
+  for (const event of events) {
+    const [, , number, isLast, bytes] = Array.isArray(event.msg) ? (event.msg as unknown[]) : []
+    if (number === 0) parts = []
+    if (bytes instanceof Uint8Array) parts.push(bytes)
+    if (isLast !== true) continue
+    for (const message of readPacket(Buffer.concat(parts.splice(0)), codec) ?? []) {
+      const lane = laneOf(message)
+      for (const key of keysOf(message)) items.push({ lane, key, event })
+    }
+  }
+  return items.toSorted((a, b) => Number(a.lane > b.lane) - Number(a.lane < b.lane))
+}
+
+/** An answer has the id that its recorded caller chose. Other messages are known by their names. */
+function laneOf({ fields }: Message): string {
+  const [type, id] = fields
+  if (type === MESSAGE.values || type === MESSAGE.end) return `answer ${id}`
+  return JSON.stringify([type, ...fields.filter((field) => typeof field === 'string')])
+}
+
+/** A failure shows as a missing completion. Its code may only say that the node has closed. */
+function keysOf({ fields: [type, , , code], values }: Message): string[] {
+  if (type === MESSAGE.end) return code === undefined ? ['complete'] : []
+  return values.map(({ memory, start, end }) =>
+    Buffer.from(memory.subarray(start, end)).toString('base64'),
+  )
+}
+
+function eventsOf(items: readonly Item[]): SentEvent[] {
+  return [...new Set(items.map(({ event }) => event))]
+}
