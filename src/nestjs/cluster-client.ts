@@ -2,7 +2,18 @@
 /* oxlint-disable no-underscore-dangle -- Nest names `_status$` */
 import { Logger } from '@nestjs/common'
 import { ClientProxy, type ReadPacket, type WritePacket } from '@nestjs/microservices'
-import { type Observable, lastValueFrom, of, takeUntil, throwIfEmpty, timer } from 'rxjs'
+import {
+  type Observable,
+  type Subscription,
+  first,
+  lastValueFrom,
+  map,
+  of,
+  pairwise,
+  takeUntil,
+  throwIfEmpty,
+  timer,
+} from 'rxjs'
 import { promiseOf } from '../base/promise-of.ts'
 import { messageOf } from '../base/thrown-text.ts'
 import { type ObserveOptions, observe } from '../flow/observe.ts'
@@ -37,7 +48,7 @@ export interface ClusterClientOptions {
 }
 
 /** Longer than the default `timeoutMs`, which ends the wait for an absent service. */
-const CLOSE_WARNING_MS = 10_000
+const STALL_MS = 10_000
 const A_DELAY = integerFrom({ min: 0, max: TIMER_MS_MAX })
 const OPTIONS = {
   required: SERVICE_RULES,
@@ -86,10 +97,7 @@ export class ClusterClient extends ClientProxy {
   /** Waits for its own events, and fails running calls with `CLOSED`. A later call reconnects. */
   async close(): Promise<void> {
     const { service } = this.#options
-    const warning = timer(CLOSE_WARNING_MS, defaultScheduler).subscribe(() => {
-      const count = this.#emitted.size
-      this.#logger.warn(`the client of ${service} closes once busy instances take ${count} events`)
-    })
+    const warning = this.#warnOfStall()
     await Promise.all(this.#emitted)
     warning.unsubscribe()
     const err = new ClusterError('CLOSED', `the client of ${service} was closed`)
@@ -122,14 +130,14 @@ export class ClusterClient extends ClientProxy {
     return this.#options.node as T
   }
 
-  protected publish(packet: ReadPacket, onReply: (packet: WritePacket) => void): () => void {
+  protected publish(packet: ReadPacket, callback: (packet: WritePacket) => void): () => void {
     // One value of the stream holds many replies.
     const context = currentContext()
-    const callback = (reply: WritePacket): void => context.runInAsyncScope(() => onReply(reply))
-    const call = this.#call(textOf(packet)).subscribe(replyReader(callback))
-    this.#calls.add(callback)
+    const onReply = (reply: WritePacket): void => context.runInAsyncScope(() => callback(reply))
+    const call = this.#call(textOf(packet)).subscribe(replyReader(onReply))
+    this.#calls.add(onReply)
     return () => {
-      this.#calls.delete(callback)
+      this.#calls.delete(onReply)
       call.unsubscribe()
     }
   }
@@ -139,6 +147,20 @@ export class ClusterClient extends ClientProxy {
     if (this.#options.fanOut === true) await this.#fanOut(text)
     else await promiseOf(this.#events.send(this.#call(text)))
     return undefined as T
+  }
+
+  /** Warns once, if no instance takes an event for a while. */
+  #warnOfStall(): Subscription {
+    return timer(0, STALL_MS, defaultScheduler)
+      .pipe(
+        map(() => this.#emitted.size),
+        pairwise(),
+        first(([before, now]) => now >= before),
+      )
+      .subscribe(([, count]) => {
+        const client = `the client of ${this.#options.service}`
+        this.#logger.warn(`${client} cannot close until an instance takes its ${count} events`)
+      })
   }
 
   #call(text: string): Observable<string> {

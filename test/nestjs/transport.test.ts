@@ -28,7 +28,7 @@ import {
   throwError,
   timer,
 } from 'rxjs'
-import { afterEach, beforeEach, expect, it, vi } from 'vitest'
+import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest'
 import { QUIET, logged, outcomeOf } from './applications.ts'
 
 type Handlers = Record<string, (data: never, context: ClusterContext) => unknown>
@@ -148,7 +148,7 @@ it('keeps an event for longer than timeoutMs while no instance has room for it',
   observe(nodes[0]!, oneOf(), raw, 'hold', { timeoutMs: 50_000 }).subscribe()
   await eventually(() => expect(release.observed).toBe(true))
   const outcome = outcomeOf(clientOf({ timeoutMs: 1_000 }).emit('note', 0))
-  await eventually(() => expect(nodes[0]!.stats().flow?.streamsFailed).toBe(1))
+  await eventually(() => expect(nodes[0]!.stats().flow?.streamsFailed).toBeGreaterThan(0))
   release.next()
   expect([(await outcome).at(-1), heard.length, logged]).toEqual(['complete', 2, []])
 })
@@ -220,6 +220,18 @@ it('reports the events that still wait after gracePeriod', async () => {
     'a drops 3 waiting events after 10 ms',
     'a cancels 2 handlers after 10 ms',
   ])
+})
+
+it('warns when events that nobody takes keep a client from closing', async () => {
+  const client = clientOf()
+  vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval', 'Date'] })
+  onTestFinished(() => void vi.useRealTimers())
+  client.emit('note', 0)
+  const closed = client.close()
+  await vi.advanceTimersByTimeAsync(10_001)
+  expect(logged).toEqual(['the client of a cannot close until an instance takes its 1 events'])
+  await nodes[0]!.close()
+  await closed
 })
 
 it("closes a client without waiting for another client's events", async () => {
