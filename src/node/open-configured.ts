@@ -45,6 +45,7 @@ import { SenderRates } from './receiving/sender-rates.ts'
 import { aliased } from '../deprecated/hooks/names.ts'
 import { Flow } from '../flow/flow.ts'
 import { openFlowChannel } from './channels/flow-channel.ts'
+import { inSubscriberContext } from '../ports/subscriber-context.ts'
 
 const A_MSG_ID: Rule = { expected: 'a msgId', accepts: isMsgId }
 
@@ -181,8 +182,8 @@ class OpenNode implements ClusterNode {
     this.links = main.linkStates.published
     this.deadLetters = main.deadLetters.asObservable()
     this.events = events.published
-    this.closing = shutdown.started.asObservable()
-    this.closed = this.#closed.asObservable()
+    this.closing = inSubscriberContext(shutdown.started)
+    this.closed = inSubscriberContext(this.#closed)
     this.peers = new PeersSubject(config.peers, {
       rules: config,
       channels,
@@ -247,11 +248,11 @@ class OpenNode implements ClusterNode {
   }
 
   ready(options?: number | ReadyOptions): Observable<Links> {
-    return this.#main.linkStates.ready(options)
+    return inSubscriberContext(this.#main.linkStates.ready(options))
   }
 
   bound(): Observable<string> {
-    return this.#bound.asObservable()
+    return inSubscriberContext(this.#bound)
   }
 
   stats(): Stats {

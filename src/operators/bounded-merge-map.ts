@@ -14,6 +14,7 @@ import { ClusterError } from '../model/cluster-error.ts'
 import { emitTo } from './internal/sink.ts'
 import type { Sink } from './internal/sink.ts'
 import { AN_OVERFLOW } from './internal/service-rules.ts'
+import { type Context, contextForOneRun } from '../ports/subscriber-context.ts'
 
 const OPTIONS = {
   required: { bufSize: integerFrom({ min: 0 }) },
@@ -109,7 +110,8 @@ export function boundedMergeMap<T, O extends ObservableInput<unknown>>(
   const { bufSize, concurrency = 1, overflow = 'error', dropped } = options
   return (source) =>
     defer(() => {
-      const queue = new RingQueue<T>()
+      // A value starts in the context in which it arrived, not in that of the one that has ended.
+      const queue = new RingQueue<readonly [T, Context]>()
       const started = new Subject<T>()
       let active = 0
       let sourceCompleted = false
@@ -133,18 +135,20 @@ export function boundedMergeMap<T, O extends ObservableInput<unknown>>(
         starting = true
         while (active < concurrency && queue.length > 0) {
           active += 1
-          started.next(queue.shift() as T)
+          const [value, context] = queue.shift() as [T, Context]
+          context.runInAsyncScope(() => started.next(value))
         }
         starting = false
         if (sourceCompleted && queue.length === 0) started.complete()
         updatePause()
       }
       const enqueue = (value: T): void => {
-        if (freeSlots() > 0) queue.push(value)
+        if (freeSlots() > 0) queue.push([value, contextForOneRun()])
         else if (overflow === 'drop-newest') emitTo(dropped, value)
         else if (overflow === 'drop-oldest') {
-          queue.push(value)
-          emitTo(dropped, queue.shift() as T)
+          queue.push([value, contextForOneRun()])
+          const [oldest, context] = queue.shift() as [T, Context]
+          context.runInAsyncScope(() => emitTo(dropped, oldest))
         } else {
           throw new ClusterError(
             'BUFFER_FULL',

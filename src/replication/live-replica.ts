@@ -10,6 +10,7 @@ import {
   defer,
   filter,
   merge,
+  map,
   switchMap,
   take,
   throwError,
@@ -68,6 +69,7 @@ import { type ReplicaReport, type ReplicaState, stateOf } from './admin/report.t
 import { serveAdmin } from './admin/admin-requests.ts'
 import { DEFAULT_LIMITS } from '../model/limits.ts'
 import { replicasOf } from '../consensus/raft/membership.ts'
+import { inSubscriberContext } from '../ports/subscriber-context.ts'
 
 const SNAPSHOT_BYTES = 64 * 1024 * 1024
 const CHANGE_OPTIONS = {
@@ -162,8 +164,8 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     this.standing = new ReadOnlySubject(this.#standing)
     this.peers = new ReadOnlySubject(this.#peers.merged)
     this.status = new ReadOnlySubject(this.#status)
-    this.applied = this.#applied.asObservable()
-    this.events = this.#reports.events.asObservable()
+    this.applied = inSubscriberContext(this.#applied)
+    this.events = inSubscriberContext(this.#reports.events)
     const limits = messageLimitsOf(mailbox)
     const tuning = tuningOf(options, limits)
     this.#tuning = tuning
@@ -322,7 +324,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
   }
 
   propose(command: Command): Observable<Applied<Command, Result>> {
-    return this.#proposer.propose(command)
+    return inSubscriberContext(this.#proposer.propose(command))
   }
 
   read<T>(look: (state: State, index: Index) => T, options: ReadOptions = {}): Observable<T> {
@@ -333,7 +335,8 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
       const issue = 'mode: a lease needs the option maxClockDrift of openReplica, at every replica'
       throw invalidArgument('read', [issue])
     }
-    return this.#reads.read(() => look(this.state, this.#driver.appliedIndex), mode)
+    const states = this.#reads.read(() => [this.state, this.#driver.appliedIndex] as const, mode)
+    return inSubscriberContext(states).pipe(map(([state, index]) => look(state, index)))
   }
 
   change(change: MemberChange): Observable<GroupMembers> {
@@ -353,6 +356,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
           }),
         )
       }),
+      inSubscriberContext,
     )
   }
 
@@ -365,11 +369,11 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
       waitMs: 3 * this.#tuning.electionTimeoutMs,
       scheduler: this.#scheduler,
     })
-    return defer(() => (this.#refusal === undefined ? transfer : refuse))
+    return defer(() => (this.#refusal === undefined ? inSubscriberContext(transfer) : refuse))
   }
 
   snapshot(): Observable<SnapshotSummary> {
-    return new Observable((subscriber) => {
+    return new Observable<SnapshotSummary>((subscriber) => {
       if (this.#end !== undefined) {
         subscriber.error(this.#end)
         return
@@ -382,7 +386,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
         subscriber.next({ index: outcome.last.index, bytes: outcome.bytes })
         subscriber.complete()
       })
-    })
+    }).pipe(inSubscriberContext)
   }
 
   close(): Promise<void> {

@@ -5,6 +5,7 @@ import type { DeadLetter } from '../model/dead-letter.ts'
 import type { Envelope, OutgoingEnvelope } from '../model/envelope.ts'
 import type { Link } from '../model/peer.ts'
 import type { Mailbox, Receipts } from '../ports/mailbox.ts'
+import { contextForOneRun } from '../ports/subscriber-context.ts'
 import { PeerLossMonitor, type PeerWatcher } from './peer-loss.ts'
 import { PendingRequests } from './pending-requests.ts'
 import type { RequestHandle, Requester } from './pending-requests.ts'
@@ -41,6 +42,8 @@ export class RequestAttempts implements Requester, PeerWatcher, TimeoutObserver 
   readonly #options: AttemptOptions
   readonly #handle: RequestHandle
   readonly #timers: SharedTimers
+  /** Of the subscription. A request ends once, so it needs no copies. */
+  readonly #context = contextForOneRun()
   #timeout: Unsubscribable | undefined
   #monitor: PeerLossMonitor | undefined
   #receipts: Receipts
@@ -85,15 +88,17 @@ export class RequestAttempts implements Requester, PeerWatcher, TimeoutObserver 
 
   onReply(envelope: Envelope): void {
     if (envelope.error !== undefined) {
-      this.#subscriber.error(remoteError(envelope.pid, envelope.error))
+      this.onError(remoteError(envelope.pid, envelope.error))
       return
     }
-    this.#subscriber.next(envelope)
-    this.#subscriber.complete()
+    this.#context.runInAsyncScope(() => {
+      this.#subscriber.next(envelope)
+      this.#subscriber.complete()
+    })
   }
 
   onError(error: unknown): void {
-    this.#subscriber.error(error)
+    this.#context.runInAsyncScope(() => this.#subscriber.error(error))
   }
 
   onPeerRestarted(): void {
@@ -127,7 +132,7 @@ export class RequestAttempts implements Requester, PeerWatcher, TimeoutObserver 
   #fail(error: unknown): void {
     const current = this.#current
     this.#endAttempt()
-    current?.error(error)
+    this.#context.runInAsyncScope(() => current?.error(error))
   }
 
   #endAttempt(): void {
@@ -163,7 +168,7 @@ export class RequestAttempts implements Requester, PeerWatcher, TimeoutObserver 
     if (transfer.length > 0) {
       const reason = 'its request cannot be sent again, because memory of it was transferred'
       const message = `peer ${pid} restarted before it replied, and ${reason}`
-      this.#subscriber.error(new ClusterError('PEER_DOWN', message))
+      this.onError(new ClusterError('PEER_DOWN', message))
       return false
     }
     this.#receipts = this.#mailbox.deliver({ ...this.#outgoing, msgId })

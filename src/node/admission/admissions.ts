@@ -15,6 +15,7 @@ import { invalidArgument, oneOf } from '../../model/check-arguments.ts'
 import { publicKeysOf } from '../../keys/peer-keys.ts'
 import { toText } from '../../base/thrown-text.ts'
 import type { Pid } from '../../model/pid.ts'
+import { currentContext } from '../../ports/subscriber-context.ts'
 
 /**
  * A peer whose link is down for longer is not named to others: members that ask each other would
@@ -39,6 +40,7 @@ export interface AdmissionParts {
 export class Admissions {
   readonly #parts: AdmissionParts
   readonly #limit: AskLimit
+  readonly #context = currentContext()
 
   constructor(parts: AdmissionParts) {
     this.#parts = parts
@@ -103,7 +105,8 @@ export class Admissions {
 
   #ask(admit: Admit, peer: Peer): Admission {
     try {
-      const admission: unknown = admit(peer)
+      let admission: unknown
+      this.#context.runInAsyncScope(() => (admission = admit(peer)))
       if (AN_ADMISSION.accepts(admission)) return admission as Admission
       // If it rejects, too: an unhandled rejection would end the process.
       if (admission instanceof Promise) admission.catch(() => undefined)

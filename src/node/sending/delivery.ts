@@ -16,6 +16,7 @@ import type { EncodedEnvelope } from './envelope-encoder.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { MsgId, Receipt } from '../../model/envelope.ts'
 import { EMPTY_LIST, append } from '../../base/list.ts'
+import { type Context, contextForOneRun } from '../../ports/subscriber-context.ts'
 
 /** Puts the entries of deliveries into the queues of their receivers. */
 export interface DeliveryQueue {
@@ -27,6 +28,11 @@ export interface DeliveryQueue {
   sendDelivery(delivery: Delivery): Entry | undefined
   /** Cancels an entry. @returns false where it has been sent */
   cancelDelivery(delivery: Delivery, entry: Entry): boolean
+}
+
+interface Waiter {
+  readonly subscriber: Subscriber<Receipt>
+  readonly context: Context
 }
 
 type Result =
@@ -41,7 +47,7 @@ export class Delivery {
   readonly encoded: EncodedEnvelope
   readonly receipts: Observable<Receipt> & { msgId?: MsgId }
   readonly #queue: DeliveryQueue
-  #subscribers: Subscriber<Receipt>[] = EMPTY_LIST
+  #subscribers: Waiter[] = EMPTY_LIST
   #entry: Entry | undefined
   #failures = 0
   #result: Result | undefined
@@ -62,9 +68,11 @@ export class Delivery {
   delivered(): void {
     this.#result = { type: 'delivered' }
     this.#entry = undefined
-    for (const subscriber of this.#takeSubscribers()) {
-      subscriber.next(this.#receipt)
-      subscriber.complete()
+    for (const { subscriber, context } of this.#takeSubscribers()) {
+      context.runInAsyncScope(() => {
+        subscriber.next(this.#receipt)
+        subscriber.complete()
+      })
     }
   }
 
@@ -75,7 +83,9 @@ export class Delivery {
     const error = deliveryError(this.#receipt, { reason, outcome, detail })
     // An envelope that did not arrive may be sent again. One that may have arrived must not.
     if (outcome === 'unknown') this.#result = { type: 'unknown', error }
-    for (const subscriber of this.#takeSubscribers()) subscriber.error(error)
+    for (const { subscriber, context } of this.#takeSubscribers()) {
+      context.runInAsyncScope(() => subscriber.error(error))
+    }
   }
 
   #subscribe(subscriber: Subscriber<Receipt>): () => void {
@@ -86,7 +96,7 @@ export class Delivery {
     } else if (result?.type === 'unknown') {
       subscriber.error(result.error)
     } else {
-      this.#subscribers = append(this.#subscribers, subscriber)
+      this.#subscribers = append(this.#subscribers, { subscriber, context: contextForOneRun() })
       this.#send()
     }
     return () => this.#unsubscribe(subscriber)
@@ -101,8 +111,10 @@ export class Delivery {
   }
 
   #unsubscribe(subscriber: Subscriber<Receipt>): void {
-    if (this.#result !== undefined || !this.#subscribers.includes(subscriber)) return
-    this.#subscribers = this.#subscribers.filter((other) => other !== subscriber)
+    if (this.#result !== undefined) return
+    const others = this.#subscribers.filter((other) => other.subscriber !== subscriber)
+    if (others.length === this.#subscribers.length) return
+    this.#subscribers = others
     if (this.#subscribers.length > 0) return
     const entry = this.#entry
     if (entry === undefined) return
@@ -111,7 +123,7 @@ export class Delivery {
     if (!this.#queue.cancelDelivery(this, entry)) this.#entry = entry
   }
 
-  #takeSubscribers(): Subscriber<Receipt>[] {
+  #takeSubscribers(): Waiter[] {
     const subscribers = this.#subscribers
     this.#subscribers = EMPTY_LIST
     return subscribers

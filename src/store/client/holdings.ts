@@ -27,6 +27,7 @@ import type { WriteGate } from './write-gate.ts'
 import { isClusterError } from '../../model/cluster-error.ts'
 import { isPromiseLike } from './awaitable.ts'
 import { messageOf } from '../../base/thrown-text.ts'
+import { currentContext, inSubscriberContext } from '../../ports/subscriber-context.ts'
 
 /** How long closing waits for the group to confirm releases: enough for one election. */
 const RELEASE_MS = 2_500
@@ -160,7 +161,8 @@ export class Holdings {
   ): Observable<T> {
     return this.#hold({ type: 'lock', name, ttlMs }, (lease, holding, observer) => {
       const next = (token: number): void => use({ lease, token }, holding, observer)
-      holding.work.add(this.#waiters.tokenOf(name, lease).subscribe({ next, error: holding.fail }))
+      const tokens = inSubscriberContext(this.#waiters.tokenOf(name, lease))
+      holding.work.add(tokens.subscribe({ next, error: holding.fail }))
     })
   }
 
@@ -170,17 +172,18 @@ export class Holdings {
   ): Observable<T> {
     return new Observable((subscriber) => {
       if (this.#error !== undefined) throw this.#error
+      const context = currentContext()
       const fail = (error: unknown): void => {
         // The job stops first: the subscriber may start another one.
         this.#stop(holding)
-        subscriber.error(error)
+        context.runInAsyncScope(() => subscriber.error(error))
       }
       const holder = new LeaseHolder({
         begin,
         scheduler: this.#scheduler,
         propose: (command) =>
           this.#propose(begin.type === 'lock' ? { ...command, ...this.#signature } : command),
-        onGranted: (lease) => use(lease, holding, subscriber),
+        onGranted: (lease) => context.runInAsyncScope(() => use(lease, holding, subscriber)),
         onError: fail,
         onReleased: (error) => this.#onReleased(holding, error),
       })

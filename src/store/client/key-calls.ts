@@ -143,7 +143,7 @@ export class KeyCalls implements StoreView {
       take(1),
       map(({ value, revision }) => ({ value, revision })),
     )
-    return awaitable(turns.take(full, loop))
+    return awaitable(keepTrace(turns.take(full, loop)))
   }
 
   get(key: string, options: StoreReadOptions = {}): Observable<StoreEntry | undefined> {
@@ -189,7 +189,7 @@ export class KeyCalls implements StoreView {
       }),
     )
     // `mergeMap` would take twice as long, and there are many watchers.
-    return new Observable((subscriber) =>
+    return new Observable<StoreChange>((subscriber) =>
       inSlices(batches, this.#setup.scheduler).subscribe({
         next: ({ records, continues }) => {
           try {
@@ -203,15 +203,15 @@ export class KeyCalls implements StoreView {
         },
         error: (error) => subscriber.error(error),
       }),
-    )
+    ).pipe(keepTrace)
   }
 
   watchAll(prefix: string): Observable<StoreUpdate> {
-    return joinSlices(this.#follow(this.#query('watchAll', prefix)))
+    return keepTrace(joinSlices(this.#follow(this.#query('watchAll', prefix))))
   }
 
   watchMap(prefix: string = ''): Observable<ReadonlyMap<string, unknown>> {
-    return liveMap(this.#follow(this.#query('watchMap', prefix)))
+    return keepTrace(liveMap(this.#follow(this.#query('watchMap', prefix))))
   }
 
   #query(call: string, prefix: string): ListQuery {

@@ -1,5 +1,6 @@
 /** Runs the updates of one key one after another, so that those of one handle do not conflict. */
 import { Observable, asapScheduler } from 'rxjs'
+import { contextForOneRun } from '../../ports/subscriber-context.ts'
 
 /** The queues of one store handle. */
 export class KeyTurns {
@@ -9,7 +10,9 @@ export class KeyTurns {
   /** Subscribes to `work` once the earlier work on this key has ended. */
   take<T>(key: string, work: Observable<T>): Observable<T> {
     return new Observable((subscriber) => {
-      const start = (): void => void (subscriber.closed || work.subscribe(subscriber))
+      const context = contextForOneRun()
+      const start = (): void =>
+        context.runInAsyncScope(() => subscriber.closed || work.subscribe(subscriber))
       const queue = this.#queues.get(key) ?? new Set()
       this.#queues.set(key, queue.add(start))
       if (queue.size === 1) start()

@@ -33,6 +33,7 @@ import { awaitable } from './awaitable.ts'
 import { closedForOthers } from '../../replication/closed-for-others.ts'
 import { promiseOf } from '../../base/promise-of.ts'
 import { servicesOf } from '../../ports/node-services.ts'
+import { inSubscriberContext } from '../../ports/subscriber-context.ts'
 
 const JOB_TTL_MS = 5_000
 const TTL_OPTIONS = { ttlMs: numberFrom({ min: 1 }) }
@@ -73,7 +74,7 @@ export class StoreClient extends KeyCalls implements Store {
     this.#pid = mailbox.pid
     this.#holdings = new Holdings(access, setup.gate, setup.scheduler, mailbox.pid)
     this.#closeTimeoutMs = (services?.limits ?? DEFAULT_LIMITS).closeTimeoutMs
-    this.closing = this.#closing.asObservable()
+    this.closing = inSubscriberContext(this.#closing)
     this.#subscriptions.add(
       access.ended.subscribe({ error: (error) => this.#holdings.fail(error) }),
     )
