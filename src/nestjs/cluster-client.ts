@@ -2,7 +2,18 @@
 /* oxlint-disable no-underscore-dangle -- Nest names `_status$` */
 import { Logger } from '@nestjs/common'
 import { ClientProxy, type ReadPacket, type WritePacket } from '@nestjs/microservices'
-import { type Observable, lastValueFrom, of, takeUntil, throwIfEmpty, timer } from 'rxjs'
+import {
+  type Observable,
+  type Subscription,
+  first,
+  lastValueFrom,
+  map,
+  of,
+  pairwise,
+  takeUntil,
+  throwIfEmpty,
+  timer,
+} from 'rxjs'
 import { promiseOf } from '../base/promise-of.ts'
 import { messageOf } from '../base/thrown-text.ts'
 import { observe } from '../flow/observe.ts'
@@ -13,6 +24,7 @@ import { A_BOOLEAN, checkOptions, integerFrom, invalidArgument } from '../model/
 import { ClusterError } from '../model/cluster-error.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
 import { TIMER_MS_MAX } from '../ports/long-timer.ts'
+import { currentContext } from '../ports/subscriber-context.ts'
 import { defaultScheduler } from '../ports/system.ts'
 import { EventWindow } from './event-window.ts'
 import { usersOf } from './node-users.ts'
@@ -36,6 +48,8 @@ export interface ClusterClientOptions {
   readonly graceMs?: number | undefined
 }
 
+/** Longer than the default `timeoutMs`, which ends the wait for an absent service. */
+const STALL_MS = 10_000
 const A_DELAY = integerFrom({ min: 0, max: TIMER_MS_MAX })
 const OPTIONS = {
   required: SERVICE_RULES,
@@ -59,6 +73,8 @@ export class ClusterClient extends ClientProxy {
   readonly #timing: ObserveOptions & { readonly timeoutMs: number }
   readonly #calls = new Set<(packet: WritePacket) => void>()
   readonly #events = new EventWindow()
+  /** Its share of the node's `events`. */
+  readonly #emitted = new Set<Promise<unknown>>()
   #isConnected = false
   #synced: Promise<void> | undefined
 
@@ -79,10 +95,12 @@ export class ClusterClient extends ClientProxy {
     this._status$.next('connected')
   }
 
-  /** Waits for emitted events, and fails running calls with `CLOSED`. A later call reconnects. */
+  /** Waits for its own events, and fails running calls with `CLOSED`. A later call reconnects. */
   async close(): Promise<void> {
-    const { node, service } = this.#options
-    await Promise.all(usersOf(node).events)
+    const { service } = this.#options
+    const warning = this.#warnOfStall()
+    await Promise.all(this.#emitted)
+    warning.unsubscribe()
     const err = new ClusterError('CLOSED', `the client of ${service} was closed`)
     for (const callback of this.#calls) callback({ err, isDisposed: true })
     this.#isConnected = false
@@ -97,8 +115,9 @@ export class ClusterClient extends ClientProxy {
     const result = super.emit<Result, Input>(pattern, data)
     const sent: Promise<unknown> = promiseOf(result)
       .catch((error) => this.#logger.error(`an event for ${service} failed: ${messageOf(error)}`))
-      .then(() => events.delete(sent))
+      .then(() => events.delete(sent) && this.#emitted.delete(sent))
     events.add(sent)
+    this.#emitted.add(sent)
     return result
   }
 
@@ -113,10 +132,13 @@ export class ClusterClient extends ClientProxy {
   }
 
   protected publish(packet: ReadPacket, callback: (packet: WritePacket) => void): () => void {
-    const call = this.#call(textOf(packet)).subscribe(replyReader(callback))
-    this.#calls.add(callback)
+    // One value of the stream holds many replies.
+    const context = currentContext()
+    const onReply = (reply: WritePacket): void => context.runInAsyncScope(() => callback(reply))
+    const call = this.#call(textOf(packet)).subscribe(replyReader(onReply))
+    this.#calls.add(onReply)
     return () => {
-      this.#calls.delete(callback)
+      this.#calls.delete(onReply)
       call.unsubscribe()
     }
   }
@@ -126,6 +148,20 @@ export class ClusterClient extends ClientProxy {
     if (this.#options.fanOut === true) await this.#fanOut(text)
     else await promiseOf(this.#events.send(this.#call(text)))
     return undefined as T
+  }
+
+  /** Warns once, if no instance takes an event for a while. */
+  #warnOfStall(): Subscription {
+    return timer(0, STALL_MS, defaultScheduler)
+      .pipe(
+        map(() => this.#emitted.size),
+        pairwise(),
+        first(([before, now]) => now >= before),
+      )
+      .subscribe(([, count]) => {
+        const client = `the client of ${this.#options.service}`
+        this.#logger.warn(`${client} cannot close until an instance takes its ${count} events`)
+      })
   }
 
   #call(text: string): Observable<string> {

@@ -6,6 +6,7 @@ import type { Envelope, OutgoingEnvelope, ReplyError } from '../model/envelope.t
 import type { Pid } from '../model/pid.ts'
 import type { Link } from '../model/peer.ts'
 import type { Mailbox, Receipts } from '../ports/mailbox.ts'
+import { contextForOneRun } from '../ports/subscriber-context.ts'
 import { PeerLossMonitor, type PeerWatcher } from './peer-loss.ts'
 import { PendingRequests } from './pending-requests.ts'
 import type { RequestHandle, Requester } from './pending-requests.ts'
@@ -42,6 +43,8 @@ export class RequestAttempts implements Requester, PeerWatcher, TimeoutObserver 
   readonly #options: AttemptOptions
   readonly #handle: RequestHandle
   readonly #timers: SharedTimers
+  /** Of the subscription. A request ends once, so it needs no copies. */
+  readonly #context = contextForOneRun()
   #timeout: Unsubscribable | undefined
   #monitor: PeerLossMonitor | undefined
   #receipts: Receipts
@@ -86,12 +89,14 @@ export class RequestAttempts implements Requester, PeerWatcher, TimeoutObserver 
 
   onReply(envelope: Envelope): void {
     if (envelope.error !== undefined) return this.#onErrorReply(envelope.pid, envelope.error)
-    this.#subscriber.next(envelope)
-    this.#subscriber.complete()
+    this.#context.runInAsyncScope(() => {
+      this.#subscriber.next(envelope)
+      this.#subscriber.complete()
+    })
   }
 
   onError(error: unknown): void {
-    this.#subscriber.error(error)
+    this.#context.runInAsyncScope(() => this.#subscriber.error(error))
   }
 
   onPeerRestarted(): void {
@@ -124,7 +129,7 @@ export class RequestAttempts implements Requester, PeerWatcher, TimeoutObserver 
 
   #onErrorReply(pid: Pid, cause: ReplyError): void {
     const error = remoteError(pid, cause)
-    if (cause.refused !== true) return this.#subscriber.error(error)
+    if (cause.refused !== true) return this.onError(error)
     // The reply may have overtaken the receipt.
     this.#delivery?.unsubscribe()
     this.#state = 'lost'
@@ -134,7 +139,7 @@ export class RequestAttempts implements Requester, PeerWatcher, TimeoutObserver 
   #fail(error: unknown): void {
     const current = this.#current
     this.#endAttempt()
-    current?.error(error)
+    this.#context.runInAsyncScope(() => current?.error(error))
   }
 
   #endAttempt(): void {
@@ -170,7 +175,7 @@ export class RequestAttempts implements Requester, PeerWatcher, TimeoutObserver 
     if (transfer.length > 0) {
       const reason = 'its request cannot be sent again, because memory of it was transferred'
       const message = `peer ${pid} restarted before it replied, and ${reason}`
-      this.#subscriber.error(new ClusterError('PEER_DOWN', message))
+      this.onError(new ClusterError('PEER_DOWN', message))
       return false
     }
     this.#receipts = this.#mailbox.deliver({ ...this.#outgoing, msgId })
