@@ -67,5 +67,10 @@ export interface Link {
   readonly occasional?: boolean | undefined
 }
 
+/** Describes a link for a message: `down (no answer from tcp://…)`. */
+export function describeLink({ state, reason }: Pick<Link, 'state' | 'reason'>): string {
+  return reason === undefined ? state : `${state} (${reason})`
+}
+
 /** The link to every peer, except occasional clients that are not connected. */
 export type Links = ReadonlyMap<Pid, Link>

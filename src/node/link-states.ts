@@ -10,7 +10,7 @@ import { ReadOnlySubject } from '../operators/internal/read-only-subject.ts'
 import type { Pid } from '../model/pid.ts'
 import { scheduleAfter } from '../ports/long-timer.ts'
 import { frozenMap } from '../base/frozen-map.ts'
-import { isUsable } from '../model/peer.ts'
+import { describeLink, isUsable } from '../model/peer.ts'
 
 const READY_OPTIONS = {
   optional: { count: integerFrom({ min: 0 }), timeoutMs: numberFrom({ min: 0 }) },
@@ -129,10 +129,7 @@ export class LinkStates {
 
   #notReady(count: number | undefined, timeoutMs: number): ClusterError {
     const missing = [...this.#links].filter(([, { state }]) => !isUsable(state))
-    const issues = missing.map(
-      ([pid, { state, reason }]) =>
-        `peer ${pid} is ${state}${reason === undefined ? '' : ` (${reason})`}`,
-    )
+    const issues = missing.map(([pid, link]) => `peer ${pid} is ${describeLink(link)}`)
     const wanted = count === undefined ? 'all peers are' : `${count} peers are`
     const { size } = this.#links
     const tooFew = `the node has only ${size} ${size === 1 ? 'peer' : 'peers'}`

@@ -66,6 +66,8 @@ export interface ConnectionHandler {
    * time limit begins then. A slow handshake that makes progress may repeat `false`.
    */
   queued?(isQueued: boolean): void
+  /** @internal The peer has taken part of a frame: the connection is slow, but not lost. */
+  progressed?(): void
   /** Frames can be sent. At most once. */
   opened(): void
   frame(frame: Frame): void
@@ -127,6 +129,8 @@ export interface ConnectOptions extends TransportOptions {
   readonly security?: ConnectionSecurity | undefined
   /** The pid that the listener must prove; undefined for a seed, which may be any node. */
   readonly to?: Pid | undefined
+  /** @internal An accepted connection of that pid. If two processes answer, its process wins. */
+  readonly caller?: ConnectionId | undefined
 }
 
 /** The file descriptors that further connections need, and those that are available. */
@@ -145,6 +149,8 @@ export interface TransportTraits {
    * - `nothing`: any caller can claim any pid.
    */
   readonly proves: 'keys' | 'pids' | 'nothing'
+  /** @internal It has no heartbeats, so a link gives up a connection after this silence. */
+  readonly silenceMs?: number | undefined
   /** @internal A remote server that it uses without TLS. */
   readonly plainServer?: string | undefined
 }

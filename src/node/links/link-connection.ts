@@ -41,6 +41,10 @@ export class LinkConnection implements ConnectionHandler {
     this.#handler?.queued?.(isQueued)
   }
 
+  progressed(): void {
+    this.#handler?.progressed?.()
+  }
+
   opened(): void {
     this.#handler?.opened()
   }

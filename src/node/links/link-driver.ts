@@ -24,7 +24,7 @@ import { AnswerBudget, answerCost } from './answer-budget.ts'
 import { DeadlineTimer } from './deadline-timer.ts'
 import { FlushScheduler } from './flush-scheduler.ts'
 import { EMPTY_LIST, append } from '../../base/list.ts'
-import { LINK_TUNING } from '../../protocol/link/tuning.ts'
+import { LINK_TUNING, type LinkTuning } from '../../protocol/link/tuning.ts'
 import { LinkConnection } from './link-connection.ts'
 import { LinkKeys } from './link-keys.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
@@ -34,6 +34,8 @@ import { decodeFrame } from '../../protocol/wire/decode-frame.ts'
 
 /** How long LEAVE may take to leave. */
 const LINGER_MS = 200
+
+const tunings = new WeakMap<Transport, LinkTuning>()
 
 /** Observes what a link does for a session: the outbox of a peer. */
 export interface SessionObserver {
@@ -104,7 +106,7 @@ export class LinkDriver implements ConnectionHandler {
     this.#transport = transport
     this.#endpoint = target.endpoint
     this.#options = target.options
-    const link = { cluster, channel, to, ownEndpoint, keyed, tuning: LINK_TUNING }
+    const link = { cluster, channel, to, ownEndpoint, keyed, tuning: tuningOf(transport) }
     this.#link = createLink(link, environment.monotonicMs())
     this.#onLag = onLag
     // No closures: a process with 700 nodes has half a million links.
@@ -176,10 +178,11 @@ export class LinkDriver implements ConnectionHandler {
     this.#flusher.schedule()
   }
 
-  /** Connects at once if it waits to do so: the peer is running. */
-  peerStarted(): void {
+  /** The peer has called. @param isOther whether a session is established with another process */
+  peerStarted(isOther = false): void {
     // Hundreds of nodes in a process learn it of each other, mostly while their links are open.
-    if (this.#link.phase !== 'disconnected' || this.#link.dialedEarly) return
+    const { phase, isPeerWaiting } = this.#link
+    if (phase === 'open' ? !isOther : isPeerWaiting) return
     this.#keys.tryAll()
     this.#queue.run({ type: 'peer-started' })
   }
@@ -220,6 +223,10 @@ export class LinkDriver implements ConnectionHandler {
 
   queued(isQueued: boolean): void {
     this.#queue.run({ type: 'queued', isQueued })
+  }
+
+  progressed(): void {
+    this.#queue.run({ type: 'progressed' })
   }
 
   opened(): void {
@@ -360,7 +367,9 @@ export class LinkDriver implements ConnectionHandler {
       this.#queue.run({ type: 'closed', reason })
       return
     }
-    const options = { ...this.#options, to: this.#link.to, ...(security && { security }) }
+    const { to, sessions } = this.#link
+    const caller = sessions.first?.localNode.senders?.sessions.get(to)?.connection
+    const options = { ...this.#options, to, caller, ...(security && { security }) }
     this.#hasOpened = false
     this.#connectionKey = security?.serverKey
     this.#connection = new LinkConnection(this)
@@ -373,4 +382,13 @@ export class LinkDriver implements ConnectionHandler {
     const error = new ClusterError('DESCRIPTORS_EXHAUSTED', cause.message, { cause })
     this.#notifyAll((observer) => observer.linkFailed(error))
   }
+}
+
+/** All links of a transport share one object. */
+function tuningOf(transport: Transport): LinkTuning {
+  const unresponsiveMaxMs = transport.traits?.silenceMs
+  if (unresponsiveMaxMs === undefined) return LINK_TUNING
+  const tuning = tunings.get(transport) ?? { ...LINK_TUNING, unresponsiveMaxMs }
+  tunings.set(transport, tuning)
+  return tuning
 }

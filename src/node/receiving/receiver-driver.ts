@@ -77,6 +77,8 @@ export interface AskerConsumer {
 /** Learns which incarnations connect to this node, and what their DATA acknowledges. */
 export interface SenderObserver {
   senderAccepted(pid: Pid, incarnation: Incarnation): void
+  /** Returns whether the link to a peer has reached a newer process than this one. */
+  isReplaced?(pid: Pid, incarnation: Incarnation): boolean
   /** This incarnation of a peer acknowledges the session to it. */
   acknowledged(pid: Pid, incarnation: Incarnation, acknowledgement: Acknowledgement): void
 }
@@ -122,6 +124,8 @@ export class ReceiverDriver {
     this.#receiver = parts.receiver
     const { monotonicMs } = parts.environment
     this.#context = {
+      monotonicMs,
+      isReplaced: (pid, incarnation) => parts.senders.isReplaced?.(pid, incarnation) === true,
       challenge: () => randomBytes(parts.environment, CHALLENGE_BYTES),
       mayClaim: (connection, pid) => parts.binding.mayClaim(connection, pid),
       mustWait: (connection) => this.#budgets.rejections.isExceeded(connection, monotonicMs),

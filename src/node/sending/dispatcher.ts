@@ -15,7 +15,7 @@ import {
   withReceiver,
 } from './envelope-encoder.ts'
 import type { Incarnation, OutgoingEnvelope } from '../../model/envelope.ts'
-import type { Peer, Peers } from '../../model/peer.ts'
+import { type Peer, type Peers, describeLink } from '../../model/peer.ts'
 import { PeerOutbox, type PeerOutboxParts, type SettlementHandler } from './peer-outbox.ts'
 import { COUNTED_VALUES_MIN } from '../../protocol/session/entries.ts'
 import { BROADCAST } from '../../model/pid.ts'
@@ -103,6 +103,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
   readonly #shared: PeerOutboxParts
   readonly #peers = new Map<Pid, PeerOutbox>()
   readonly #main: Dispatcher | undefined
+  readonly #inbound: InboundSessions
   readonly #lazy: IdlePeers | undefined
   /** The last incarnation of each idle peer, by which its restart is noticed. */
   readonly #idleIncarnations = new Map<Pid, Incarnation | undefined>()
@@ -117,6 +118,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
   constructor(parts: DispatcherParts) {
     const { environment, config, pool, codec, counters, linkStates, events, channel, main } = parts
     this.#main = main
+    this.#inbound = parts.inbound
     this.#lazy = parts.lazy
     this.#isOfLibrary = isLibraryChannel(channel)
     this.#config = config
@@ -135,7 +137,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
       cluster: config.cluster,
       channel,
       ownEndpoint: config.members.get(config.pid)?.endpoint ?? '',
-      localNode: localNodeOf(config, parts),
+      localNode: localNodeOf(config, parts, main === undefined ? parts.inbound : main.#inbound),
       pool,
       options: connectOptionsOf(config),
       counters,
@@ -342,7 +344,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
   settled(pid: Pid, { receipts, large, dead }: Settlement): void {
     for (const entry of large) this.#buffers.release(entry)
     for (const { waiter } of receipts) (waiter as Delivery).delivered()
-    for (const one of dead) this.#reportDead(pid, one)
+    for (const one of dead) this.#reportDead(pid, this.#explained(pid, one))
     this.onSettled?.(pid, false)
     this.checkDrained()
   }
@@ -355,6 +357,10 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     this.#idleIncarnations.set(pid, incarnation)
     if (known !== incarnation)
       this.#shared.events.next({ type: 'peer-restarted', pid, incarnation })
+  }
+
+  isReplaced(pid: Pid, incarnation: Incarnation): boolean {
+    return this.#peers.get(pid)?.isReplaced(incarnation) === true
   }
 
   acknowledged(pid: Pid, incarnation: Incarnation, acknowledgement: Acknowledgement): void {
@@ -370,6 +376,29 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     if (this.#undrained.length > 0) return
     this.#onDrained = undefined
     onDrained()
+  }
+
+  /** Returns the link that the envelopes for a peer wait for: a channel follows the main link. */
+  linkTo(pid: Pid): PeerOutbox['link'] | undefined {
+    const main = this.#main?.linkTo(pid)
+    return main !== undefined && main.state !== 'up' ? main : this.#peers.get(pid)?.link
+  }
+
+  get pid(): Pid {
+    return this.#config.pid
+  }
+
+  /** The peers that `drain` has to wait for. */
+  get undrained(): readonly PeerOutbox[] {
+    return [...this.#peers.values()].filter((outbox) => !this.#isDrained(outbox))
+  }
+
+  /** Says why an entry has waited too long, if its link is the cause. */
+  #explained(pid: Pid, dead: DeadEntry): DeadEntry {
+    const isLate = dead.reason === 'expired' || dead.reason === 'peer-timeout'
+    const link = isLate && dead.detail === undefined ? this.linkTo(pid) : undefined
+    if (link === undefined || link.state === 'up') return dead
+    return { ...dead, detail: `the link to peer ${pid} is ${describeLink(link)}` }
   }
 
   /** The library's protocols repeat what is lost: a dead peer need not delay `close` for them. */
@@ -564,9 +593,11 @@ export function describeLackOfChannels(pid: Pid): string {
 function localNodeOf(
   config: NodeConfig,
   { incarnation, inbound, lazy }: Pick<DispatcherParts, 'incarnation' | 'inbound' | 'lazy'>,
+  senders: InboundSessions,
 ): LocalNode {
   const { pid, keys, bufSize, bufBytes, overflow, windowBytes, peerTimeoutMs, onRestart } = config
   const resendOnRestart = onRestart === 'resend'
   const limits = { bufSize, bufBytes, overflow, windowBytes, peerTimeoutMs, resendOnRestart }
-  return { pid, incarnation, keys, limits, inbound, lazy, endedEpochs: new EndedEpochs() }
+  const endedEpochs = new EndedEpochs()
+  return { pid, incarnation, keys, limits, inbound, senders, lazy, endedEpochs }
 }

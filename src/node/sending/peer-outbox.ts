@@ -28,9 +28,7 @@ import { EMPTY_LIST, append } from '../../base/list.ts'
 import { failAll } from '../../protocol/session/settlement.ts'
 import { PEER_HAS_CLOSED } from '../../protocol/link/answers.ts'
 import { FEATURE } from '../../protocol/wire/features.ts'
-
-/** More incarnations than can answer late, or run at the same time. */
-const FORMER_INCARNATIONS_MAX = 8
+import { FORMER_INCARNATIONS_MAX, addPredecessor } from '../../protocol/session/succession.ts'
 
 /** Handles what becomes of the entries of any peer. */
 export interface SettlementHandler {
@@ -114,8 +112,14 @@ export class PeerOutbox implements SessionObserver {
 
   /** The incarnation that has the session now. */
   get connectedTo(): Incarnation | undefined {
-    const { status, receiver } = this.#session
-    return status === 'established' ? receiver?.incarnation : undefined
+    const { status, receiver, reportedState } = this.#session
+    return status === 'established' && reportedState !== 'down' ? receiver?.incarnation : undefined
+  }
+
+  /** Returns whether the link is up, to a process that has replaced this one. */
+  isReplaced(incarnation: Incarnation): boolean {
+    const isLatest = this.link.state === 'up' && this.connectedTo === this.#incarnation
+    return isLatest && this.#formerIncarnations.includes(incarnation)
   }
 
   /** Whether the peer is connected, and runs an implementation without channels. */
@@ -181,8 +185,15 @@ export class PeerOutbox implements SessionObserver {
     if (this.#isOnDemand && isNew) this.#detach(true)
     this.#detectRestart(incarnation)
     noteIncarnation(this.#session, incarnation, this.#parts.environment.monotonicMs())
-    if (this.#isOnDemand) this.attach()
-    if (this.#parts.channel === undefined) this.#link?.peerStarted()
+    const isMain = this.#parts.channel === undefined
+    if (isMain && incarnation === this.#incarnation) {
+      const inbound = this.#parts.localNode.inbound?.sessions.get(this.pid)
+      for (const former of this.#formerIncarnations) if (inbound) addPredecessor(inbound, former)
+    }
+    // A link that is attached now begins after the call.
+    if (this.#isOnDemand && this.#link === undefined) this.attach()
+    else if (isMain && this.connectedTo !== incarnation)
+      this.#link?.peerStarted(this.connectedTo !== undefined)
   }
 
   /** Applies the present keys and kind of the peer to its link. */

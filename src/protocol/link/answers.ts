@@ -23,9 +23,10 @@ import { NOTHING_DELIVERED } from '../session/entries.ts'
 import { dropForOthers, dropInDoubt, dropUnacceptable } from '../session/outbound-session.ts'
 import { EMPTY_LIST, append } from '../../base/list.ts'
 import { markReady } from './send.ts'
+import { hasSuccessor } from './peer-started.ts'
 import { sendPing } from './timers.ts'
 import { backOffDelayMs } from '../../base/back-off.ts'
-import { awaitsMainLink } from './handshake.ts'
+import { awaitsMainLink, describeRestart } from './handshake.ts'
 
 /** The reason of a link that is down after BYE. */
 export const PEER_HAS_CLOSED = 'the peer has closed'
@@ -57,8 +58,9 @@ export function onAnswer(
       onTaken(link, frame, context, effects)
       return
     case 'pong':
-      if (frame.token === link.pingToken && link.pingSentMs !== undefined)
-        onPong(link, context, effects)
+      if (frame.token !== link.pingToken || link.pingSentMs === undefined) return
+      if (link.isLeaving) disconnect(link, describeRestart(link), context, effects)
+      else onPong(link, context, effects)
       return
     case 'bye':
       onBye(link, frame, context, effects)
@@ -133,6 +135,11 @@ function onWelcome(
     disconnect(link, 'the main link is connected to another process', context, effects)
     return
   }
+  if (isOfSuperseded(link, frame, context.nowMs)) {
+    const reason = `${describeRestart(link)}, but the older one answers at this address`
+    disconnect(link, reason, context, effects)
+    return
+  }
   if (frame.nonce === link.nonce) markOpen(link)
   const features = frame.features & FEATURES
   const { maxMessageBytes, maxMessageValues } = frame
@@ -191,12 +198,21 @@ function isOfOtherProcess({ sessions }: Link, frame: WelcomeFrame): boolean {
   })
 }
 
+function isOfSuperseded({ sessions }: Link, frame: WelcomeFrame, nowMs: number): boolean {
+  return frame.sessions.some(({ pid }) => {
+    const session = sessions.get(pid)
+    if (session?.status !== 'requested' || session.nonce !== frame.nonce) return false
+    return hasSuccessor(session, frame.incarnation, nowMs)
+  })
+}
+
 /** The receiver answered the handshake: the connection works, even if a session was refused. */
 function markOpen(link: Link): void {
   if (link.phase !== 'open' || link.failedSinceOpen) link.allDirty = true
   link.phase = 'open'
   link.attempts = 0
-  link.dialedEarly = false
+  link.isPeerWaiting = false
+  link.earlyDialAtMs = -Infinity
   link.failedSinceOpen = false
   link.failure = undefined
 }
@@ -266,6 +282,7 @@ export function onAcknowledged(
   const { epoch, toEpoch, settled } = acknowledgement
   if (sessionOf(link, { pid: session.localNode.pid, epoch, toEpoch }) !== session) return
   if (session.receiver?.incarnation !== incarnation || settled <= session.settled) return
+  if (link.waitingSinceMs !== undefined) link.waitingSinceMs = context.nowMs
   const received = Math.max(settled, session.received)
   applyPosition(session, { settled, received, rejections: EMPTY_LIST }, context, effects)
   markReady(link, session)

@@ -46,6 +46,11 @@ export function followMainLink(
   if (link.phase === 'disconnected') dial(link, context, effects)
 }
 
+/** Returns the reason of a link that leaves a process for a newer one. */
+export function describeRestart({ to }: Link): string {
+  return `a newer process runs node ${to}`
+}
+
 /** Returns whether the link has a session that may be offered now. */
 export function anyMayJoin(link: Link, nowMs: number): boolean {
   for (const session of link.sessions.values()) {
@@ -71,6 +76,7 @@ export function sendHello(link: Link, context: StepContext, effects: LinkEffect[
   link.unreadBytes = 0
   link.bytesSincePing = 0
   link.unresponsive = false
+  link.isLeaving = false
   link.nonce = randomNonce(context)
   link.recipient = undefined
   const joining = link.keyed ? EMPTY_LIST : joinable(link, context.nowMs)
@@ -194,22 +200,18 @@ export function sendLeave(link: Link, effects: LinkEffect[]): void {
 
 /** Starts a connection. */
 export function dial(link: Link, context: StepContext, effects: LinkEffect[]): void {
+  if (link.isPeerWaiting) link.earlyDialAtMs = context.nowMs + link.tuning.restartMs
+  link.isPeerWaiting = false
   link.phase = 'dialing'
   link.connectDeadlineMs = context.nowMs + link.tuning.connectTimeoutMs
   effects.push({ type: 'dial' })
 }
 
-/**
- * Starts a connection before the back-off has ended: a peer that was restarted connects to this
- * node first. Once until a handshake succeeds, since a peer could else cause any number of them.
- */
-export function dialEarly(link: Link, context: StepContext, effects: LinkEffect[]): void {
-  if (link.phase !== 'disconnected' || link.dialedEarly || link.sessions.size === 0) return
-  // The restarted peer has refused none of them.
-  for (const session of link.sessions.values()) {
-    session.retryAtMs = Math.min(session.retryAtMs, context.nowMs)
-  }
-  link.dialedEarly = true
+/** Replaces an attempt with a new one. That is no failure: the state stays as it is. */
+export function dialAgain(link: Link, context: StepContext, effects: LinkEffect[]): void {
+  const { failedSinceOpen, failure } = link
+  disconnect(link, failure, context, effects)
+  link.failedSinceOpen = failedSinceOpen
   dial(link, context, effects)
 }
 
@@ -260,7 +262,7 @@ export function disconnectFlooder(link: Link, context: StepContext, effects: Lin
   const failure = 'the peer sends too many malformed, large or repeated answers'
   disconnect(link, failure, context, effects)
   link.redialAtMs = context.nowMs + link.tuning.backOffMaxMs
-  link.dialedEarly = true
+  link.earlyDialAtMs = link.redialAtMs
 }
 
 /** Closes the connection, and schedules the next dial. */
@@ -291,7 +293,9 @@ export function onDisconnected(
   link.failure = failure
   link.allDirty = true
   link.recipient = undefined
-  link.redialAtMs = context.nowMs + delayMs
+  const earlyMs = link.isPeerWaiting ? Math.max(context.nowMs, link.earlyDialAtMs) : Infinity
+  link.redialAtMs = Math.min(context.nowMs + delayMs, earlyMs)
+  link.isLeaving = false
   link.pingSentMs = undefined
   link.unreadBytes = 0
   link.bytesSincePing = 0

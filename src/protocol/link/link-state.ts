@@ -23,6 +23,7 @@ import { SmallMap } from '../../base/small-map.ts'
  *     pendingJoins or pendingLeaves not empty implies HELLO was sent
  *     pingSentMs !== undefined implies phase 'open'
  *     unresponsive implies pingSentMs !== undefined
+ *     isLeaving implies phase 'open'
  *     readyQueue ⊆ sessions
  *     allDirty === false, dirty is empty
  */
@@ -47,9 +48,13 @@ export interface Link {
   /** Connections that failed since then, for the back-off. */
   attempts: number
   redialAtMs: number
-  /** Whether the peer was dialed before that time since a receiver last answered the handshake. */
-  dialedEarly: boolean
-  /** When phase `dialing` or `handshake` times out. */
+  /** Whether the peer has called since the last attempt began: the next needs no back-off. */
+  isPeerWaiting: boolean
+  /** The earliest time of an attempt without back-off. */
+  earlyDialAtMs: number
+  /** Whether the listener is superseded, and only its last answers are awaited. */
+  isLeaving: boolean
+  /** When phase `dialing` or `handshake` times out, or a link that is leaving disconnects. */
   connectDeadlineMs: number
   /** The key that the listener has proven to the transport; undefined without keys. */
   connectionKey: Uint8Array | undefined
@@ -58,7 +63,10 @@ export interface Link {
   /** What offers are proven to, by the CHALLENGE that answered the last HELLO on a connection. */
   recipient: LinkRecipient | undefined
   lastReceivedMs: number
-  lastSentMs: number
+  /** When the transport last moved part of a frame. */
+  progressMs: number
+  /** When the first DATA since the last answer was sent; undefined if there is none. */
+  waitingSinceMs: number | undefined
   /** When the unanswered PING was sent; undefined if there is none. */
   pingSentMs: number | undefined
   pingToken: number
@@ -120,6 +128,8 @@ export type LinkEvent =
   | { readonly type: 'opened'; readonly connectionKey?: Uint8Array | undefined }
   /** The local node of a session has other keys for the peer now. */
   | { readonly type: 'keys'; readonly session: OutboundSession }
+  /** The peer has taken part of a frame. */
+  | { readonly type: 'progressed' }
   /** The connection was lost or never opened; not after the effect `disconnect`. */
   | { readonly type: 'closed'; readonly reason: string }
   /** The peer has opened a session in the other direction: it runs, and listens. */
@@ -191,14 +201,17 @@ export function createLink(
     failedSinceOpen: false,
     failure: undefined,
     attempts: 0,
-    dialedEarly: false,
+    isPeerWaiting: false,
+    earlyDialAtMs: nowMs,
+    isLeaving: false,
     redialAtMs: nowMs,
     connectDeadlineMs: Infinity,
     connectionKey: undefined,
     nonce: 0,
     recipient: undefined,
     lastReceivedMs: nowMs,
-    lastSentMs: nowMs,
+    progressMs: nowMs,
+    waitingSinceMs: undefined,
     pingSentMs: undefined,
     pingToken: 0,
     unreadBytes: 0,

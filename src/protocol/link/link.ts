@@ -14,8 +14,8 @@ import type { OutboundSession } from '../session/outbound-session.ts'
 import type { Step, StepContext } from '../step.ts'
 import { EMPTY_LIST, append } from '../../base/list.ts'
 import {
+  describeRestart,
   dial,
-  dialEarly,
   awaitsMainLink,
   followMainLink,
   disconnectFlooder,
@@ -29,6 +29,7 @@ import {
 } from './handshake.ts'
 import { earlierDeadlineMs, nextDeadlineMs, phaseDeadlineMs, checkUnread, tick } from './timers.ts'
 import { describeUnknownKey, knowsListener } from './listener-key.ts'
+import { leaveSuperseded, onPeerStarted } from './peer-started.ts'
 import { flush, markReady } from './send.ts'
 import { onAcknowledged, onAnswer } from './answers.ts'
 
@@ -90,14 +91,19 @@ function applyEvent(
       if (link.phase !== 'disconnected') onDisconnected(link, event.reason, context)
       return
     case 'peer-started':
-      dialEarly(link, context, effects)
+      onPeerStarted(link, context, effects)
+      return
+    case 'progressed':
+      link.progressMs = context.nowMs
       return
     case 'main-link':
+      if (event.session.mainReceiver === undefined) leaveSuperseded(link, context, effects)
       followMainLink(link, event.session, context, effects)
       return
     case 'frame':
       if (link.phase === 'disconnected' || link.phase === 'dialing') return
       link.lastReceivedMs = context.nowMs
+      link.waitingSinceMs = undefined
       if (link.unresponsive) link.allDirty = true
       link.unresponsive = false
       onAnswer(link, event.frame, context, effects)
@@ -161,6 +167,7 @@ function helloSent({ phase }: Link): boolean {
 }
 
 function linkStateOf(link: Link, session: OutboundSession): LinkState {
+  if (link.isLeaving) return 'down'
   if (session.status === 'established' && link.phase === 'open')
     return link.unresponsive ? 'unresponsive' : 'up'
   if (!knowsListener(link, session)) return 'down'
@@ -176,6 +183,7 @@ function reasonOf(link: Link, session: OutboundSession, state: LinkState): strin
     return `no-channel: peer ${link.to} has not opened channel ${link.channel}`
   }
   if (state !== 'down') return undefined
+  if (link.isLeaving) return describeRestart(link)
   if (link.failure !== undefined) return link.failure
   if (!knowsListener(link, session)) return describeUnknownKey(link)
   const { lastRefusal } = session

@@ -53,14 +53,14 @@ export function countFramesOnWire({ framesOnWire }: Link): number {
  */
 export function flush(link: Link, context: StepContext, effects: LinkEffect[]): void {
   // The peer may have crashed unnoticed: an entry that is sent now would have an unknown outcome.
-  if (link.phase !== 'open' || link.skippedProbes > 0) return
+  if (link.phase !== 'open' || link.skippedProbes > 0 || link.isLeaving) return
   // In this order, so that frames that have arrived are removed even if no session is ready.
   const { framesOnWireMax, unreadBytesMax } = link.tuning
   while (countFramesOnWire(link) < framesOnWireMax && link.readyQueue.size > 0) {
     if (link.unreadBytes >= unreadBytesMax) return
     const batches = nextBatches(link, context, effects)
     if (batches.length === 0) return
-    link.lastSentMs = context.nowMs
+    link.waitingSinceMs ??= context.nowMs
     effects.push({ type: 'send', frame: encodeDataFrame(batches) })
   }
 }

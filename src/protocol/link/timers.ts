@@ -10,6 +10,8 @@ import {
   suspend,
   disconnect,
   dial,
+  dialAgain,
+  describeRestart,
 } from './handshake.ts'
 import { randomNonce } from './handshake.ts'
 import { knowsListener } from './listener-key.ts'
@@ -34,9 +36,14 @@ export function tick(link: Link, lagMs: number, context: StepContext, effects: L
     case 'dialing':
     case 'handshake':
       if (link.connectDeadlineMs > context.nowMs) return
-      disconnect(link, connectFailure(link), context, effects)
+      if (link.isPeerWaiting) dialAgain(link, context, effects)
+      else disconnect(link, connectFailure(link), context, effects)
       return
     case 'open':
+      if (link.isLeaving && link.connectDeadlineMs <= context.nowMs) {
+        disconnect(link, describeRestart(link), context, effects)
+        return
+      }
       joinPending(link, context, effects)
       rejoinRefused(link, context, effects)
       probePeer(link, context, effects)
@@ -121,9 +128,16 @@ export function phaseDeadlineMs(link: Link, session: OutboundSession): number {
 
 function nextProbeMs(link: Link): number {
   const { idlePingMs, probeTimeoutMs, pongTimeoutMs } = link.tuning
-  if (link.pingSentMs !== undefined) return link.pingSentMs + pongTimeoutMs
-  if (!awaitsProgress(link)) return link.lastReceivedMs + idlePingMs
-  return Math.max(link.lastReceivedMs, link.lastSentMs) + probeTimeoutMs
+  const { lastReceivedMs, pingSentMs, waitingSinceMs = lastReceivedMs } = link
+  if (link.isLeaving) return link.connectDeadlineMs
+  if (pingSentMs !== undefined) return Math.min(pingSentMs + pongTimeoutMs, giveUpMs(link))
+  const idleMs = lastReceivedMs + idlePingMs
+  if (!awaitsProgress(link)) return idleMs
+  return Math.min(idleMs, Math.max(lastReceivedMs, waitingSinceMs) + probeTimeoutMs)
+}
+
+function giveUpMs({ lastReceivedMs, progressMs, tuning }: Link): number {
+  return Math.max(lastReceivedMs, progressMs) + tuning.unresponsiveMaxMs
 }
 
 /**
@@ -158,15 +172,17 @@ function probePeer(link: Link, context: StepContext, effects: LinkEffect[]): voi
   if (nextProbeMs(link) > context.nowMs) return
   if (link.skippedProbes < SKIPPED_PROBES_MAX && isUnused(link)) {
     link.skippedProbes++
-    link.lastReceivedMs = link.lastSentMs = context.nowMs
+    link.lastReceivedMs = context.nowMs
     return
   }
-  if (link.lastReceivedMs + link.tuning.unresponsiveMaxMs <= context.nowMs) {
+  if (link.pingSentMs !== undefined && giveUpMs(link) <= context.nowMs) {
     const silenceS = link.tuning.unresponsiveMaxMs / 1_000
     disconnect(link, `nothing was received for ${silenceS} s`, context, effects)
     return
   }
-  if (link.pingSentMs !== undefined && !link.unresponsive) {
+  // PING waits behind DATA on a slow link, whose ACKs show that the peer answers.
+  const isSilent = link.lastReceivedMs + link.tuning.pongTimeoutMs <= context.nowMs
+  if (link.pingSentMs !== undefined && isSilent && !link.unresponsive) {
     link.unresponsive = true
     link.allDirty = true
   }
@@ -175,6 +191,8 @@ function probePeer(link: Link, context: StepContext, effects: LinkEffect[]): voi
 
 /** Sends PING: its PONG means that everything before it was handled, or is lost. */
 export function sendPing(link: Link, context: StepContext, effects: LinkEffect[]): void {
+  // A lazy link has not asked, so the silence before this PING says nothing.
+  if (link.skippedProbes > 0 && link.pingSentMs === undefined) link.progressMs = context.nowMs
   link.pingSentMs = context.nowMs
   link.pingCount++
   link.isProbeDeferred = false
@@ -202,13 +220,15 @@ export function checkUnread(link: Link, context: StepContext, effects: LinkEffec
 
 /** Frames that arrived during the lag are still unread: extend every deadline by it. */
 function extendDeadlines(link: Link, lagMs: number, nowMs: number): void {
-  const extensionMs = lagMs + link.tuning.probeTimeoutMs
-  link.connectDeadlineMs += extensionMs
+  const { probeTimeoutMs } = link.tuning
+  // The answer is probably waiting. Only once per PING, or a slow process would never decide.
+  const extensionMs = lagMs + (link.isProbeDeferred ? 0 : probeTimeoutMs)
+  link.connectDeadlineMs += lagMs + probeTimeoutMs
+  link.progressMs = Math.min(nowMs, Math.max(link.progressMs, link.lastReceivedMs) + extensionMs)
   link.lastReceivedMs += lagMs
-  // The ACK is probably waiting, and a PING would have every session reported again.
-  if (!link.isProbeDeferred) link.lastSentMs = nowMs
-  link.isProbeDeferred = true
   if (link.pingSentMs !== undefined) link.pingSentMs += extensionMs
+  else if (!link.isProbeDeferred) link.waitingSinceMs = nowMs
+  link.isProbeDeferred = true
   for (const session of link.sessions.values()) session.stalledSinceMs += lagMs
 }
 

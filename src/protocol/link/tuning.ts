@@ -18,8 +18,10 @@ export interface LinkTuning {
   readonly reportEvery: number
   /** A link is `unresponsive` when PONG does not come within this time. */
   readonly pongTimeoutMs: number
-  /** A connection is closed when nothing was received for this long. */
+  /** A connection is closed when nothing was received, and no bytes have left, for this long. */
   readonly unresponsiveMaxMs: number
+  /** How long an earlier attempt or process may still answer after the peer has called. */
+  readonly restartMs: number
   /** As `backOff…`, for a local node that is not a member at the receiver. */
   readonly notMemberRetryBaseMs: number
   readonly notMemberRetryMaxMs: number
@@ -58,6 +60,7 @@ export const LINK_TUNING: LinkTuning = {
   reportEvery: 10,
   pongTimeoutMs: 3_000,
   unresponsiveMaxMs: 60_000,
+  restartMs: 1_000,
   notMemberRetryBaseMs: 1_000,
   notMemberRetryMaxMs: 15_000,
   supersededRetryMs: 30_000,

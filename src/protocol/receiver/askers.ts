@@ -8,12 +8,13 @@
  * REFUSED for whatever it says, until it is proven and the application has decided.
  */
 import type { ConnectionId } from '../../ports/transport.ts'
-import type { HelloFrame, WireFrame, WireMember } from '../wire/frames.ts'
+import type { HelloFrame, SessionOffer, WireFrame, WireMember } from '../wire/frames.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { Question, Receiver, ReceiverContext, ReceiverEffect } from './receiver-state.ts'
 import { EMPTY_LIST } from '../../base/list.ts'
 import { encodeFrame } from '../wire/encode-frame.ts'
 import { isHolder } from '../proof.ts'
+import { isSuperseded } from '../session/succession.ts'
 import { remember } from '../../base/remember.ts'
 import { refuse, reportRefusal } from './refuse.ts'
 
@@ -43,6 +44,7 @@ export function onQuestion(
   const known = possibleEndpoint(endpoint)
   remember(askers, connection, { endpoint: known, challenge }, ASKERS_MAX)
   if (keys === undefined || challenge === undefined) {
+    if (refuseOlder(receiver, connection, nonce, offers[0], context, effects)) return
     const asker = offers[0] && { pid: offers[0].pid, endpoint: known, publicKeys: EMPTY_LIST }
     ask(receiver, connection, nonce, asker, effects)
     return
@@ -60,6 +62,7 @@ export function onAskerFrame(
   receiver: Receiver,
   connection: ConnectionId,
   frame: WireFrame,
+  context: ReceiverContext,
   effects: ReceiverEffect[],
 ): void {
   const asker = receiver.askers.get(connection)
@@ -75,10 +78,29 @@ export function onAskerFrame(
     const detail = `node ${pid} did not prove its key`
     refuse(connection, { nonce, pids: [pid], reason: 'not-proven', detail }, effects)
     reportRefusal(receiver, pid, 'not-proven', detail, effects)
-  } else {
+  } else if (!refuseOlder(receiver, connection, nonce, offer, context, effects)) {
     const member = offer && { pid: offer.pid, endpoint, publicKeys: [offer.publicKey] }
     ask(receiver, connection, nonce, member, effects)
   }
+}
+
+/** A question moves the peer to the asker's address, which a superseded process must not do. */
+function refuseOlder(
+  receiver: Receiver,
+  connection: ConnectionId,
+  nonce: number,
+  offer: SessionOffer | undefined,
+  context: ReceiverContext,
+  effects: ReceiverEffect[],
+): boolean {
+  if (offer === undefined) return false
+  const { pid, incarnation } = offer
+  const isOlder =
+    isSuperseded(receiver, pid, incarnation, context.monotonicMs?.() ?? 0) ||
+    context.isReplaced?.(pid, incarnation) === true
+  const detail = `a newer process runs node ${pid}`
+  if (isOlder) refuse(connection, { nonce, pids: [pid], reason: 'superseded', detail }, effects)
+  return isOlder
 }
 
 function ask(

@@ -36,8 +36,9 @@ import { encodeFrame } from '../wire/encode-frame.ts'
 import { remember } from '../../base/remember.ts'
 import { describePidTaken } from '../../model/node-event.ts'
 import { onAskerFrame, onQuestion, possibleEndpoint } from './askers.ts'
-import { refuse, refuseSessions, reportRefusal } from './refuse.ts'
+import { recallFormer, refuse, refuseSessions, reportRefusal } from './refuse.ts'
 import { UNOPENED } from './receiver-state.ts'
+import { CLAIM_MS, isSuperseded, predecessorsOf, silenceMsOf } from '../session/succession.ts'
 import { splitClusterText } from '../wire/channel-text.ts'
 
 /** The oldest connection beyond this is forgotten, and has to send HELLO again. */
@@ -85,9 +86,12 @@ export function onCallerFrame(
   effects: ReceiverEffect[],
 ): void {
   if (receiver.askers.has(connection)) {
-    onAskerFrame(receiver, connection, given, effects)
+    onAskerFrame(receiver, connection, given, context, effects)
     return
   }
+  const nowMs = context.monotonicMs?.() ?? 0
+  const handshake = receiver.handshakes.get(connection)
+  if (handshake !== undefined) handshake.heardMs = nowMs
   const frame =
     given.type === 'hello' || given.type === 'join'
       ? withoutUnproven(receiver, connection, given, context, effects)
@@ -97,14 +101,12 @@ export function onCallerFrame(
     case 'hello':
       onHello(receiver, connection, frame, context, effects)
       return
-    case 'join': {
-      const handshake = receiver.handshakes.get(connection)
+    case 'join':
       // On a connection with a challenge, sessions are offered in PROOF.
       if (handshake === undefined || handshake.challenge !== undefined) {
         requireHello(connection, effects)
       } else onOffers(receiver, connection, frame.nonce, frame.offers, effects)
       return
-    }
     case 'proof':
       onProof(receiver, connection, frame, effects)
       return
@@ -114,12 +116,14 @@ export function onCallerFrame(
         if (session?.connection !== connection || session.epoch !== epoch) continue
         receiver.sessions.delete(pid)
         receiver.leftBuffers.set(pid, session.ofPid)
+        recallFormer(session, effects)
       }
       return
     case 'data':
       onData(receiver, connection, frame, effects)
       return
     case 'ping':
+      if (receiver.refusedPeers.size > 0) checkClaims(receiver, connection, nowMs, effects)
       for (const session of frame.requestsReports ? receiver.sessions.values() : []) {
         if (session.connection !== connection) continue
         repeatTaken(session)
@@ -131,6 +135,28 @@ export function onCallerFrame(
       return
     default:
       effects.push({ type: 'bad-frame', detail: `unexpected ${frame.type} from a sender` })
+  }
+}
+
+/**
+ * A superseded process still sends PING. Recalls it if the newer one is silent, and otherwise asks
+ * that one for a sign of life: a caller answers a gap with PING, and a send reveals a closed socket.
+ */
+function checkClaims(
+  receiver: Receiver,
+  connection: ConnectionId,
+  nowMs: number,
+  effects: ReceiverEffect[],
+): void {
+  for (const pid of receiver.handshakes.get(connection)?.pids ?? EMPTY_LIST) {
+    const session = receiver.sessions.get(pid)
+    if (session?.formerConnection !== connection) continue
+    const silenceMs = silenceMsOf(receiver, session, nowMs)
+    if (silenceMs >= CLAIM_MS) recallFormer(session, effects)
+    else if (silenceMs >= CLAIM_MS / 3) {
+      session.missingFrom = session.received + 1
+      scheduleReport(receiver, session)
+    }
   }
 }
 
@@ -273,6 +299,7 @@ function rememberConnection(
     endpoint: possibleEndpoint(endpoint),
     features,
     pids: EMPTY_LIST,
+    heardMs: context.monotonicMs?.() ?? 0,
     challenge: keys === undefined ? undefined : context.challenge(),
   }
   remember(handshakes, connection, handshake, HANDSHAKES_MAX)
@@ -303,7 +330,10 @@ function onOffers(
   for (const offer of firstOfEachPid(offers)) {
     const { pid } = offer
     if (!receiver.members.has(pid)) nonMembers = append(nonMembers, pid)
-    else if (admit(receiver, connection, nonce, offer, effects)) {
+    else if (
+      !refuseOlder(receiver, connection, nonce, offer, effects) &&
+      admit(receiver, connection, nonce, offer, effects)
+    ) {
       if (handshake?.pids.includes(pid) === false) handshake.pids = append(handshake.pids, pid)
       const session = receiver.sessions.get(pid)
       if (session !== undefined) reports = append(reports, reportOf(receiver, session))
@@ -371,6 +401,30 @@ function isSameKey(one: Uint8Array | undefined, other: Uint8Array | undefined): 
   return one === undefined || other === undefined ? one === other : isEqual(one, other)
 }
 
+/** Refuses a process while a newer one of its pid is connected. @returns whether it did */
+function refuseOlder(
+  receiver: Receiver,
+  connection: ConnectionId,
+  nonce: number,
+  { pid, incarnation }: SessionOffer,
+  effects: ReceiverEffect[],
+): boolean {
+  const session = receiver.sessions.get(pid)
+  const handshake = receiver.handshakes.get(connection)
+  if (session === undefined || handshake === undefined) return false
+  if (!isSuperseded(receiver, pid, incarnation, handshake.heardMs)) return false
+  if (!handshake.pids.includes(pid)) handshake.pids = append(handshake.pids, pid)
+  session.formerConnection = connection
+  const detail = `a newer process runs node ${pid}`
+  refuseSessions(
+    receiver,
+    connection,
+    { nonce, pids: [pid], reason: 'superseded', detail },
+    effects,
+  )
+  return true
+}
+
 /** Accepts or refuses the offer of a member. The latest process and epoch of a pid wins. */
 function admit(
   receiver: Receiver,
@@ -402,29 +456,30 @@ function admit(
       return false
     }
   } else if (session?.connection !== undefined && session.connection !== connection) {
-    const detail = `a newer process runs node ${pid}`
     formerConnection = session.connection
-    const refusal = { nonce: 0, pids: [pid], reason: 'superseded', detail } as const
-    refuseSessions(receiver, formerConnection, refusal, effects)
+    // A newer process that was only silent takes the pid back with its next offer.
+    const refusal = session.predecessors.includes(incarnation)
+      ? ({ reason: 'hello-required', detail: `an older process runs node ${pid}` } as const)
+      : ({ reason: 'superseded', detail: `a newer process runs node ${pid}` } as const)
+    refuseSessions(receiver, formerConnection, { nonce: 0, pids: [pid], ...refusal }, effects)
     reportClaim(receiver, pid, [formerConnection, connection], effects)
   }
   // A new record needs a new epoch, even for the same process: its numbering restarts.
   const toEpoch = ++receiver.lastEpoch
   const ofPid = session?.ofPid ?? receiver.leftBuffers.get(pid) ?? { bytes: 0 }
   receiver.leftBuffers.delete(pid)
-  receiver.sessions.set(
+  const record = createInboundSession({
     pid,
-    createInboundSession({
-      pid,
-      incarnation,
-      epoch,
-      toEpoch,
-      connection,
-      formerConnection,
-      provenKey,
-      ofPid,
-    }),
-  )
+    incarnation,
+    epoch,
+    toEpoch,
+    connection,
+    formerConnection,
+    provenKey,
+    ofPid,
+  })
+  record.predecessors = predecessorsOf(incarnation, session)
+  receiver.sessions.set(pid, record)
   effects.push({ type: 'accepted-sender', pid, incarnation })
   return true
 }

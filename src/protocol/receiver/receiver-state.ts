@@ -78,6 +78,8 @@ export interface Handshake {
   readonly features: number
   /** The pids that were accepted on it. */
   pids: Pid[]
+  /** When its last frame arrived. */
+  heardMs: number
   /** What every offer on it must prove; undefined without keys. */
   readonly challenge: Uint8Array | undefined
 }
@@ -92,6 +94,10 @@ export interface Asker {
 
 /** What a step needs from outside. */
 export interface ReceiverContext {
+  /** The clock by which senders are silent. Without one, they never are. */
+  monotonicMs?(): number
+  /** Returns whether the link to a peer has reached a newer process than this one. */
+  isReplaced?(pid: Pid, incarnation: Incarnation): boolean
   /** Returns `CHALLENGE_BYTES` bytes that cannot be predicted. */
   challenge(): Uint8Array
   /** Returns whether a connection has used up its budget of rejections: the next must wait. */

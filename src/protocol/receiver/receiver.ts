@@ -23,7 +23,7 @@ import { recallFormer, refuse, refuseSessions } from './refuse.ts'
 
 /**
  * Applies one event to a receiver: called once per frame, flush or batch, never per envelope. Needs
- * no time, and of randomness only the challenges of connections.
+ * no timer, and of randomness only the challenges of connections.
  *
  * The caller must
  *

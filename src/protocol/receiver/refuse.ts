@@ -52,7 +52,7 @@ export function recallFormer(session: InboundSession, effects: ReceiverEffect[])
   const { pid, formerConnection } = session
   if (formerConnection === undefined) return
   session.formerConnection = undefined
-  const detail = `the other process of node ${pid} has disconnected`
+  const detail = `the other process of node ${pid} is gone`
   refuse(formerConnection, { nonce: 0, pids: [pid], reason: 'hello-required', detail }, effects)
 }
 

@@ -37,6 +37,8 @@ export interface InboundSession {
   connection: ConnectionId | undefined
   /** The connection of the process that its sender has superseded, while both are there. */
   formerConnection: ConnectionId | undefined
+  /** The older processes of the pid, oldest first. */
+  predecessors: readonly Incarnation[]
   /** The public key that its sender has proven on the connection; undefined without keys. */
   provenKey: Uint8Array | undefined
   /** Every entry up to this sequence number is delivered or rejected. */
@@ -79,6 +81,8 @@ export interface PidBuffer {
 /** The sessions from all peers of a node: its receiver, as links see it. */
 export interface InboundSessions {
   readonly sessions: ReadonlyMap<Pid, InboundSession>
+  /** When each connection brought its last frame. */
+  readonly handshakes: ReadonlyMap<ConnectionId, { readonly heardMs: number }>
   /** Whether an acknowledgement is due in this task. */
   readonly ackNow: boolean
 }
@@ -132,6 +136,7 @@ export function createInboundSession({
     toEpoch,
     connection,
     formerConnection,
+    predecessors: EMPTY_LIST,
     provenKey,
     settled: 0,
     received: 0,

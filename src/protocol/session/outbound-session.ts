@@ -48,6 +48,8 @@ export interface LocalNode {
   readonly limits: OutboundLimits
   /** The sessions from its peers: batches to a peer acknowledge that of the same peer. */
   readonly inbound?: InboundSessions | undefined
+  /** The same for the main inbox, which decides between two processes of a peer. */
+  readonly senders?: InboundSessions | undefined
   readonly endedEpochs: EndedEpochs
   /** Set for a lazy node, which rarely sends PING to a peer that nothing waits for. */
   readonly lazy?: { isInUse(to: Pid): boolean } | undefined

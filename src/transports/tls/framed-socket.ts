@@ -22,6 +22,8 @@ export interface SocketLimits extends FrameLimits {
 /** The callbacks of a socket. They do not throw, and are not called after `close`. */
 export interface FramedSocketHandler {
   frame(frame: Frame): void
+  /** The peer has taken bytes in the last tick, and more are waiting. */
+  progressed?(): void
   /** The peer has broken a limit, as in "sent a part of …". Must close the socket. */
   failed(failure: string): void
 }
@@ -116,6 +118,7 @@ export class FramedSocket {
       return this.#handler.failed(`was silent for ${this.#limits.silenceMs / 1_000} s`)
     }
     this.#ticker.refresh()
+    if (this.#isWriting && this.#ticksSinceWrite === 0) this.#handler.progressed?.()
     if (++this.#ticksSinceWrite < HEARTBEAT_TICKS || this.#isWriting) return
     this.#unsent.pushHeartbeat()
     this.#startWriting()

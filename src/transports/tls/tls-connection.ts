@@ -81,7 +81,8 @@ export class TlsConnection implements Connection {
     const socket = connect({
       ...netAddressOf(address),
       ...HANDSHAKE_OPTIONS,
-      ...(hasHostName(endpoint) && { servername: endpoint.host }),
+      // RFC 6066 forbids the final dot of an absolute name.
+      ...(hasHostName(endpoint) && { servername: endpoint.host.replace(/\.$/, '') }),
       secureContext: credentials.context,
       // The pid identifies a node, not its host: `#onSecure` checks it.
       checkServerIdentity: () => undefined,
@@ -120,6 +121,7 @@ export class TlsConnection implements Connection {
           if (this.#isOpen) callHandler(() => this.#handler.frame(frame))
           else this.#onVerdict(Buffer.concat(frame).toString())
         },
+        progressed: () => callHandler(() => this.#handler.progressed?.()),
         failed: (failure) => this.#closeWith(`${this.#endpoint} ${failure}`),
       },
     )

@@ -22,11 +22,11 @@ export interface ZmqTuning {
   readonly connectMs: number
   /** ZMQ_HANDSHAKE_IVL: for the ZMTP handshake. */
   readonly handshakeMs: number
-  /** ZMQ_HEARTBEAT_IVL: after this silence a connection is probed with a ZMTP PING. */
+  /** ZMQ_HEARTBEAT_IVL: each end sends a ZMTP PING at least this often. */
   readonly heartbeatMs: number
   /**
-   * ZMQ_HEARTBEAT_TIMEOUT: a probed connection without traffic is lost after this. The largest part
-   * must arrive within it, because a PONG cannot interrupt a part: 16 MiB in 6 s are 2.8 MB/s.
+   * A connection is lost after a silence of this and `heartbeatMs`. The largest part must arrive
+   * within their sum, because a PONG cannot interrupt a part: 16 MiB in 9 s are 1.9 MB/s.
    */
   readonly heartbeatTimeoutMs: number
 }
@@ -75,6 +75,12 @@ const ROUTING_ID_BYTES = 16
  * flags, and the authentication tag (RFC 26 of ZeroMQ).
  */
 const CURVE_PART_BYTES = 8 + 8 + 1 + 16
+
+/**
+ * libzmq counts its timeout from a PING, not from the last traffic. A caller sends this many per
+ * `heartbeatMs`, so that its link is down about a second after the limit at most.
+ */
+const CALLER_PINGS = 3
 
 /** A relayed handshake has its time limit once for each of its steps. */
 const RELAYED_HANDSHAKE_FACTOR = 6
@@ -171,9 +177,9 @@ export class Sockets {
       reconnectInterval: RECONNECT_DISABLED_MS,
       connectTimeout: connectMs,
       handshakeInterval: handshakeMs,
-      heartbeatInterval: heartbeatMs,
-      heartbeatTimeout: heartbeatTimeoutMs,
-      heartbeatTimeToLive: heartbeatMs + heartbeatTimeoutMs,
+      heartbeatInterval: Math.ceil(heartbeatMs / CALLER_PINGS),
+      heartbeatTimeout: heartbeatMs + heartbeatTimeoutMs,
+      heartbeatTimeToLive: 2 * heartbeatMs + heartbeatTimeoutMs,
       maxMessageSize: maxMessageSize(options),
       ...(options.hardening === undefined ? {} : relayedTimes(this.tuning)),
       ...(options.security === undefined ? {} : clientOptions(options.security)),
@@ -209,7 +215,7 @@ export class Sockets {
       receiveHighWaterMark: NO_HWM,
       handshakeInterval: handshakeMs,
       heartbeatInterval: heartbeatMs,
-      heartbeatTimeout: heartbeatTimeoutMs,
+      heartbeatTimeout: heartbeatMs + heartbeatTimeoutMs,
       maxMessageSize: maxMessageSize(options),
       ...(options.security === undefined
         ? KEYLESS_OPTIONS
@@ -239,9 +245,13 @@ export class Sockets {
 }
 
 /** Behind a relay libzmq only sends heartbeats: the relay knows whether the peer is silent. */
-function relayedTimes({ handshakeMs }: ZmqTuning): SocketOptions<Dealer> {
-  const handshakeInterval = RELAYED_HANDSHAKE_FACTOR * handshakeMs
-  return { handshakeInterval, heartbeatTimeout: 0, heartbeatTimeToLive: 0 }
+function relayedTimes({ handshakeMs, heartbeatMs }: ZmqTuning): SocketOptions<Dealer> {
+  return {
+    handshakeInterval: RELAYED_HANDSHAKE_FACTOR * handshakeMs,
+    heartbeatInterval: heartbeatMs,
+    heartbeatTimeout: 0,
+    heartbeatTimeToLive: 0,
+  }
 }
 
 /** Returns how much longer a part is on the wire than where it is received. */

@@ -103,6 +103,9 @@ export class ZmqConnection implements Connection {
     }
     const { relay, connected } = dialRelay(address, options, this.#sockets.tuning, {
       progressed: () => this.#extendHandshake(),
+      drained: () => {
+        if (this.#closeReason === undefined) callHandler(() => this.#handler.progressed?.())
+      },
       failed: (failure) => this.#closeWith(`${this.#endpoint} ${failure}`, 0),
     })
     this.#relay = relay

@@ -31,6 +31,8 @@ export const RELAYED_SOCKET = { allowHalfOpen: true, noDelay: true } as const
 export interface RelayHandler {
   /** Bytes of the peer have arrived. */
   progressed?(): void
+  /** The peer has taken bytes that had to wait. */
+  drained?(): void
   /** The peer has broken a limit, as in "sent a part of …". Must close the DEALER and the relay. */
   failed(failure: string): void
 }
@@ -57,7 +59,8 @@ export class Relay {
     this.#handler = handler
     this.#window = new ReceiveWindow(limits)
     const silenceMs = tuning.heartbeatMs + tuning.heartbeatTimeoutMs
-    this.#silenceTimer = new TickTimer(silenceMs, TICKS, () =>
+    // One tick more, for the one in which the last byte has arrived.
+    this.#silenceTimer = new TickTimer(silenceMs + silenceMs / TICKS, TICKS + 1, () =>
       this.#fail(`was silent for ${silenceMs / 1_000} s`),
     )
     this.closed = this.#waitUntilClosed()
@@ -126,6 +129,7 @@ export class Relay {
       this.close(END_MS_MAX)
     })
     inner.pipe(outer, { end: false })
+    outer.on('drain', () => this.#handler.drained?.())
     outer.on('data', (bytes: Buffer) => this.#forward(bytes, inner))
     if (outer.readableEnded) this.#endInner()
     else outer.once('end', () => this.#endInner())

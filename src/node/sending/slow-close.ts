@@ -1,0 +1,49 @@
+/** Says for whom a closing node waits. */
+import type { Unsubscribable } from 'rxjs'
+import { describeLink } from '../../model/peer.ts'
+import type { Pid } from '../../model/pid.ts'
+import type { Environment } from '../../ports/environment.ts'
+import type { Dispatcher } from './dispatcher.ts'
+
+const SLOW_MS = 1_000
+const PEERS_NAMED_MAX = 5
+
+/** The pipelines of a node. */
+interface Pipelines {
+  readonly main: { readonly dispatcher: Dispatcher }
+  readonly open: ReadonlyMap<string, { readonly dispatcher: Dispatcher }>
+}
+
+/** Warns after a second, unless it is unsubscribed or `timeoutMs` has passed by then. */
+export function warnOfSlowClose(
+  environment: Environment,
+  timeoutMs: number,
+  { main, open }: Pipelines,
+): Unsubscribable {
+  return environment.scheduler.schedule(() => {
+    if (timeoutMs <= SLOW_MS) return
+    const awaited = describeAwaited([main, ...open.values()].map(({ dispatcher }) => dispatcher))
+    const limit = `up to ${timeoutMs / 1_000} s (closeTimeoutMs)`
+    environment.warn?.(`node ${main.dispatcher.pid} is closing, and waits ${limit} for ${awaited}`)
+  }, SLOW_MS)
+}
+
+function describeAwaited(dispatchers: readonly Dispatcher[]): string {
+  const peers = new Map<Pid, { readonly count: number; readonly link: string }>()
+  for (const dispatcher of dispatchers) {
+    for (const { pid, inFlight, link } of dispatcher.undrained) {
+      const known = peers.get(pid) ?? {
+        count: 0,
+        link: describeLink(dispatcher.linkTo(pid) ?? link),
+      }
+      peers.set(pid, { ...known, count: known.count + inFlight })
+    }
+  }
+  if (peers.size === 0) return 'its calls, streams and replicas to end'
+  const named = [...peers].slice(0, PEERS_NAMED_MAX).map(([pid, { count, link }]) => {
+    const envelopes = count === 1 ? '1 envelope' : `${count} envelopes`
+    return `peer ${pid}, which is ${link}, to take ${envelopes}`
+  })
+  const others = peers.size - named.length
+  return [...named, ...(others > 0 ? [`${others} more`] : [])].join('; ')
+}

@@ -1,0 +1,56 @@
+/** Finds a peer that has just called this node: its link may wait for a process that is gone. */
+import type { Incarnation } from '../../model/envelope.ts'
+import type { OutboundSession } from '../session/outbound-session.ts'
+import type { StepContext } from '../step.ts'
+import type { Link, LinkEffect } from './link-state.ts'
+import { isSuperseded } from '../session/succession.ts'
+import { describeRestart, dial, disconnect } from './handshake.ts'
+import { sendPing } from './timers.ts'
+
+/** Returns whether a newer process of the peer is connected to the local node of a session. */
+export function hasSuccessor(
+  { localNode, to }: OutboundSession,
+  incarnation: Incarnation | undefined,
+  nowMs: number,
+): boolean {
+  return incarnation !== undefined && isSuperseded(localNode.senders, to, incarnation, nowMs)
+}
+
+/**
+ * Ends the back-off, or limits an attempt that may have begun before the peer listened. A peer can
+ * cause one attempt per `restartMs`.
+ */
+export function onPeerStarted(link: Link, context: StepContext, effects: LinkEffect[]): void {
+  const { nowMs } = context
+  if (link.phase === 'open') return leaveSuperseded(link, context, effects)
+  if (link.sessions.size === 0) return
+  link.allDirty = true
+  link.isPeerWaiting = true
+  // The restarted peer has refused none of them.
+  for (const session of link.sessions.values()) {
+    session.retryAtMs = Math.min(session.retryAtMs, nowMs)
+  }
+  if (link.phase === 'disconnected') {
+    link.redialAtMs = Math.min(link.redialAtMs, Math.max(nowMs, link.earlyDialAtMs))
+    if (link.redialAtMs <= nowMs) dial(link, context, effects)
+  } else if (link.connectDeadlineMs < Infinity) {
+    link.connectDeadlineMs = Math.min(link.connectDeadlineMs, nowMs + link.tuning.restartMs)
+  }
+}
+
+/**
+ * Stops sending to a superseded process, and disconnects. If entries are unacknowledged, it first
+ * waits for PONG or `restartMs`: their ACK, or BYE, may be on the way.
+ */
+export function leaveSuperseded(link: Link, context: StepContext, effects: LinkEffect[]): void {
+  if (link.phase !== 'open' || link.isLeaving) return
+  const sessions = [...link.sessions.values()].filter(({ status }) => status === 'established')
+  if (!sessions.some((one) => hasSuccessor(one, one.receiver?.incarnation, context.nowMs))) return
+  if (sessions.every(({ buffer }) => buffer.unacked === 0)) {
+    return disconnect(link, describeRestart(link), context, effects)
+  }
+  link.isLeaving = true
+  link.allDirty = true
+  link.connectDeadlineMs = context.nowMs + link.tuning.restartMs
+  sendPing(link, context, effects)
+}
