@@ -1,12 +1,13 @@
 /** Creates a CA and the certificates of nodes, with the `openssl` command. */
 import { execFile } from 'node:child_process'
-import { generateKeyPairSync, randomBytes } from 'node:crypto'
+import { X509Certificate, createPrivateKey, generateKeyPairSync, randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
-import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { isDeepStrictEqual, promisify } from 'node:util'
 import { nameOfNode, withPid } from '../keys/certificate-names.ts'
+import { readCertificates } from '../keys/read-credentials.ts'
 import type { Pid } from '../model/pid.ts'
 import type { TLS_FILES, TlsConfig } from '../model/tls.ts'
 import { CommandError } from './errors.ts'
@@ -15,6 +16,9 @@ import { writeSecret } from './key-files.ts'
 const CA_DAYS = 3_650
 /** How long the certificate of a node is valid. */
 const NODE_DAYS = 365
+const DAY_MS = 24 * 60 * 60 * 1_000
+/** Certificates begin this long ago, because the clock of a node may be behind. */
+const BACKDATED_MS = 60 * 60 * 1_000
 const CA_EXTENSIONS = ['basicConstraints=critical,CA:TRUE', 'keyUsage=critical,keyCertSign,cRLSign']
 const NODE_EXTENSIONS = [
   'basicConstraints=critical,CA:FALSE',
@@ -34,7 +38,42 @@ export interface CertificateOrder {
   readonly days: number
   /** Lines of an OpenSSL extension file. */
   readonly extensions: readonly string[]
-  readonly issuer?: Pick<CertificateOrder, 'certFile' | 'keyFile'>
+  readonly issuer?: Issuer
+}
+
+/** The files of a CA. `certFile` may have other CAs too. */
+export interface Issuer {
+  readonly certFile: string
+  readonly keyFile: string
+}
+
+/** Returns the CA of a directory of `createCertificates`. */
+export function issuerIn(directory: string): Issuer {
+  return { certFile: certificateFilesIn(directory).caFile, keyFile: join(directory, 'ca.key') }
+}
+
+/** Returns the order of a new CA, with a name of its own. */
+export function orderOfCa(files: Issuer): CertificateOrder {
+  const commonName = `rx-cluster CA ${randomBytes(4).toString('hex')}`
+  return { ...files, commonName, days: CA_DAYS, extensions: CA_EXTENSIONS }
+}
+
+/** Returns the certificate that belongs to the key of a CA: of several, the one that lasts longest. */
+export async function signerOf({ certFile, keyFile }: Issuer): Promise<X509Certificate> {
+  if (!existsSync(keyFile)) {
+    throw new CommandError(`${keyFile} is missing: the CA's key signs new certificates`)
+  }
+  const key = await readFile(keyFile)
+    .then(createPrivateKey)
+    .catch((cause: unknown) => {
+      throw new CommandError(`${keyFile} has no readable, unencrypted private key`, { cause })
+    })
+  const [signer] = (await readCertificates(certFile, true))
+    .map((block) => new X509Certificate(block))
+    .filter((ca) => ca.checkPrivateKey(key))
+    .sort((a, b) => Date.parse(b.validTo) - Date.parse(a.validTo))
+  if (signer !== undefined) return signer
+  throw new CommandError(`no CA in ${certFile} belongs to ${keyFile}: append its certificate there`)
 }
 
 /** Returns the setting `tls` for a directory of `createCertificates`. */
@@ -64,7 +103,7 @@ export async function createCertificates(
   use?: () => Promise<void>,
 ): Promise<void> {
   const files = certificateFilesIn(directory)
-  const issuer = { certFile: files.caFile, keyFile: join(directory, 'ca.key') }
+  const issuer = issuerIn(directory)
   const orders = Array.from(pids, (pid): CertificateOrder => ({
     certFile: withPid(files.certFile, pid),
     keyFile: withPid(files.keyFile, pid),
@@ -74,11 +113,8 @@ export async function createCertificates(
     issuer,
   }))
   if (!existsSync(issuer.certFile)) {
-    const commonName = `rx-cluster CA ${randomBytes(4).toString('hex')}`
-    orders.unshift({ ...issuer, commonName, days: CA_DAYS, extensions: CA_EXTENSIONS })
-  } else if (!existsSync(issuer.keyFile)) {
-    throw new CommandError(`${issuer.keyFile} is missing: the CA's key signs new certificates`)
-  }
+    orders.unshift(orderOfCa(issuer))
+  } else await signerOf(issuer)
   const paths = orders.flatMap(({ certFile, keyFile }) => [certFile, keyFile])
   const taken = paths.find((path) => existsSync(path))
   if (taken !== undefined) {
@@ -102,26 +138,38 @@ export async function createCertificate(order: CertificateOrder): Promise<void> 
   const keyFile = resolve(order.keyFile)
   const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
   await writeSecret(keyFile, String(privateKey.export({ type: 'pkcs8', format: 'pem' })).trim())
-  const signer =
-    issuer === undefined
-      ? ['-signkey', keyFile]
-      : ['-CA', resolve(issuer.certFile), '-CAkey', resolve(issuer.keyFile)]
   // A config of its own, because the system's may add extensions or be missing.
   const config = [
     `[req]\nprompt=no\ndistinguished_name=name\n[name]\nCN=${commonName}`,
-    '[extensions]\nsubjectKeyIdentifier=hash',
+    '[ca]\ndefault_ca=own\n[own]\ndatabase=index\nserial=serial\nnew_certs_dir=.\npolicy=any',
+    '[any]\nCN=supplied\n[extensions]\nsubjectKeyIdentifier=hash',
     ...extensions,
   ]
   const scratch = await mkdtemp(join(tmpdir(), 'rx-cluster-'))
   try {
-    await writeFile(join(scratch, 'config'), `${config.join('\n')}\n`)
+    const files = {
+      config: `${config.join('\n')}\n`,
+      index: '',
+      serial: `7f${randomBytes(15).toString('hex')}\n`,
+      issuer: issuer === undefined ? '' : String(await signerOf(issuer)),
+    }
+    for (const [name, text] of Object.entries(files)) await writeFile(join(scratch, name), text)
     await openssl(scratch, 'req -new -config config -out request -key', keyFile)
-    const sign = 'x509 -req -sha256 -in request -extfile config -extensions extensions'
-    const fields = `-days ${days} -set_serial 0x${randomBytes(16).toString('hex')}`
-    await openssl(scratch, `${sign} ${fields} -out`, resolve(order.certFile), ...signer)
+    // Before OpenSSL 3.4, only its command `ca` can set the start.
+    const sign = 'ca -batch -notext -md sha256 -config config -extensions extensions -in request'
+    const dates = `-startdate ${stampOf(-BACKDATED_MS)} -enddate ${stampOf(days * DAY_MS)}`
+    const signer = issuer === undefined ? '-selfsign' : '-cert issuer'
+    const paths = [resolve(issuer?.keyFile ?? keyFile), '-out', resolve(order.certFile)]
+    await openssl(scratch, `${sign} ${dates} ${signer} -keyfile`, ...paths)
   } finally {
     await rm(scratch, { recursive: true, force: true })
   }
+}
+
+/** Returns a time from now as RFC 5280 wants it: with two digits of the year until 2050. */
+function stampOf(offsetMs: number): string {
+  const stamp = new Date(Date.now() + offsetMs).toISOString().replace(/[-:T]|\.\d+/g, '')
+  return stamp < '2050' ? stamp.slice(2) : stamp
 }
 
 async function openssl(cwd: string, words: string, ...more: readonly string[]): Promise<void> {

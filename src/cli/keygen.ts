@@ -14,7 +14,11 @@ import {
   certificateDirectory,
   certificateFilesIn,
   createCertificates,
+  issuerIn,
+  signerOf,
 } from './certificate-files.ts'
+import { addCa, dropOldCas } from './replace-ca.ts'
+import { quoteName } from '../keys/chain-problems.ts'
 import { namedNodes } from './check/named-nodes.ts'
 import { transportOf } from '../model/endpoint.ts'
 import { withPid } from '../keys/certificate-names.ts'
@@ -28,7 +32,8 @@ Examples:
 Without --cluster and --shared, it creates one pair: the public key goes to stdout, the secret key
 into a file. With --cluster, it creates a pair for every pid, and prints the config with the public
 keys. With --shared, it creates one secret, from which the keys of all pids follow. For a
-config with tls:// endpoints, --cluster creates the certificates that are missing.
+config with tls:// endpoints, --cluster creates the certificates that are missing. To replace its
+CA, use --new-ca, then renew the certificates, and then use --drop-old-ca.
 
 With --json, stdout is one JSON object: with keyFile and publicKey of the pair; with secretFile,
 where --shared is given; or with nodes (pid, keyFile, publicKey) and the config with their keys.
@@ -42,6 +47,8 @@ interface KeygenOptions {
   readonly dir?: string
   readonly write?: boolean
   readonly shared?: boolean
+  readonly newCa?: boolean
+  readonly dropOldCa?: boolean
   readonly json?: boolean
 }
 
@@ -53,6 +60,8 @@ export function keygenCommand(): Command {
     .option('--cluster <config>', 'create a pair for every pid of a config')
     .option('--dir <dir>', 'directory of the secret keys, with --cluster (keys)')
     .option('--write', 'write the public keys into the config, with --cluster')
+    .option('--new-ca', 'add a CA that signs from now on, with --cluster')
+    .option('--drop-old-ca', 'keep only the CA that signs, with --cluster')
     .option('--shared', 'create one secret for a whole cluster')
     .option('--json', 'print the result as one JSON object')
     .addHelpText('after', HELP)
@@ -71,8 +80,11 @@ export function keygenCommand(): Command {
     })
 }
 
-function conflictOf({ out, cluster, dir, write, shared }: KeygenOptions): string | undefined {
+function conflictOf(options: KeygenOptions): string | undefined {
+  const { out, cluster, dir, write, shared, newCa, dropOldCa } = options
+  if (newCa && dropOldCa) return '--new-ca and --drop-old-ca exclude each other'
   if (cluster === undefined) {
+    if (newCa ?? dropOldCa) return '--new-ca and --drop-old-ca need --cluster'
     if (dir !== undefined || write === true) return '--dir and --write need --cluster'
     return undefined
   }
@@ -109,8 +121,11 @@ async function createAll(configPath: string, options: KeygenOptions): Promise<Cr
   const { dir = 'keys', write = false } = options
   const config = await readConfig(configPath)
   if (namedNodes(config).some(({ bind }) => transportOf(bind) === 'tls')) {
-    if (options.dir === undefined) return createMissingCertificates(configPath, config)
+    if (options.dir === undefined) return updateCertificates(configPath, config, options)
     throw new CommandError(`${configPath} names the directory of its certificates: leave out --dir`)
+  }
+  if (options.newCa ?? options.dropOldCa) {
+    throw new CommandError(`${configPath} has no tls:// endpoints, and so no CA`)
   }
   if (namedNodes(config).some(({ bind }) => transportOf(bind) === 'nats')) {
     throw new CommandError(`${configPath} uses NATS, which takes no keys: add users to the server`)
@@ -129,16 +144,30 @@ async function createAll(configPath: string, options: KeygenOptions): Promise<Cr
   return { result: { nodes, config: JSON.parse(text) }, text: write ? '' : text, note }
 }
 
-async function createMissingCertificates(path: string, config: Config): Promise<Created> {
+async function updateCertificates(
+  path: string,
+  config: Config,
+  options: KeygenOptions,
+): Promise<Created> {
   const directory = certificateDirectory(config.tls)
   if (directory === undefined || config.self !== undefined) {
     const tls = JSON.stringify(certificateFilesIn('keys'))
     throw new CommandError(`${path} must name its members, and files such as "tls": ${tls}`)
   }
-  const { certFile, keyFile } = certificateFilesIn(directory)
-  const nodes = [...config.members.keys()]
-    .map((pid) => ({ pid, certFile: withPid(certFile, pid), keyFile: withPid(keyFile, pid) }))
-    .filter((node) => !existsSync(node.certFile))
+  const { caFile, certFile, keyFile } = certificateFilesIn(directory)
+  const all = [...config.members.keys()].map((pid) => {
+    return { pid, certFile: withPid(certFile, pid), keyFile: withPid(keyFile, pid) }
+  })
+  const signerName = async (): Promise<string> =>
+    quoteName((await signerOf(issuerIn(directory))).subject)
+  if (options.newCa ?? options.dropOldCa) {
+    if (options.newCa) await addCa(directory)
+    else await dropOldCas(directory, all)
+    const found = `${caFile} has ${options.newCa ? 'the new' : 'only the'} CA ${await signerName()}`
+    const next = options.newCa ? ', and then renew the certificates' : ''
+    return { result: { caFile }, text: '', note: `${found}: copy it to every node${next}` }
+  }
+  const nodes = all.filter((node) => !existsSync(node.certFile))
   if (nodes.length === 0) {
     throw new CommandError(
       `every node has a certificate in ${directory}: to renew one, remove it and its key`,
@@ -149,7 +178,7 @@ async function createMissingCertificates(path: string, config: Config): Promise<
   return {
     result: { nodes },
     text: '',
-    note: `${directory} has new certificates for: ${pids.join(', ')}`,
+    note: `${directory} has new certificates for: ${pids.join(', ')}, from the CA ${await signerName()}`,
   }
 }
 

@@ -3,10 +3,13 @@ import { type KeyObject, X509Certificate, createPrivateKey } from 'node:crypto'
 import { ClusterError } from '../model/cluster-error.ts'
 import type { Pid } from '../model/pid.ts'
 import { type Identify, describeNames, namesOf } from './certificate-names.ts'
+import { type Chain, bestChain, caExpiryOf, caProblem, isRoot } from './chain-problems.ts'
+import { quoteName, timeProblem, topOf, usageProblem } from './chain-problems.ts'
 import { readKeyFile } from './read-secrets.ts'
+import { type Pems, trialHandshake } from './trial-handshake.ts'
 
 const FILE_BYTES_MAX = 2 ** 20
-const SERVER_AND_CLIENT_AUTH = ['1.3.6.1.5.5.7.3.1', '1.3.6.1.5.5.7.3.2']
+const PEM_BLOCK = /-{5}BEGIN ((?:TRUSTED |X509 )?CERTIFICATE)-{5}[^-]+-{5}END \1-{5}/g
 
 /** The files of one node, and how certificates name pids. */
 export interface CredentialSource {
@@ -20,17 +23,14 @@ export interface CredentialSource {
 }
 
 /** Checked PEM texts. Times are in milliseconds since 1970. */
-export interface Credentials {
-  readonly ca: readonly string[]
-  readonly cert: string
-  readonly key: string
+export interface Credentials extends Pems {
   readonly expiresAtMs: number
   /** The earliest expiry of the CAs above the certificate. */
   readonly caExpiresAtMs: number
 }
 
 /**
- * Reads and checks the files. These checks only explain: OpenSSL decides in each handshake.
+ * Reads the files. OpenSSL decides about the chain, and the checks here only explain a refusal.
  *
  * @param known is returned if the files still hold it, and it has not expired
  * @returns rejects with `KEY_FILE_UNREADABLE`, `KEY_FILE_EXPOSED`, `KEY_INVALID`, `KEY_MISMATCH` or
@@ -42,7 +42,8 @@ export async function readCredentials(
   known?: Credentials,
 ): Promise<Credentials> {
   const { caFile, certFile, keyFile } = source
-  const ca = await readCertificates(caFile)
+  // Like node:tls, a start uses the intact CAs. A reload would distrust those still being written.
+  const ca = await readCertificates(caFile, known === undefined)
   const own = await readCertificates(certFile)
   const key = await readKeyFile(keyFile, 'KEY_INVALID', { bytesMax: FILE_BYTES_MAX })
   const cert = own.join('\n')
@@ -54,30 +55,66 @@ export async function readCredentials(
     const message = `the key in ${keyFile} does not match the first certificate in ${certFile}`
     throw new ClusterError('KEY_MISMATCH', `${message}: use the key that it was issued for`)
   }
-  const problem = timeProblem(leaf, nowMs) ?? usageProblem(leaf) ?? nameProblem(leaf, source)
+  const trusted = parse(caFile, ca)
+  const chain = bestChain(leaf, intermediates, trusted, nowMs)
+  const refusal = await trialHandshake({ ca, cert, key })
+  if (refusal !== undefined) throw invalid(explain(refusal, chain, trusted, source, nowMs), refusal)
+  const problem = nameProblem(leaf, source)
   if (problem !== undefined) throw invalid(`the certificate in ${certFile} ${problem}`)
-  const issuers = issuersOf(leaf, intermediates, parse(caFile, ca))
-  if (issuers === undefined) {
-    const found = `the certificate in ${certFile} is from another CA than those in ${caFile}`
-    throw invalid(`${found}: add its root CA there, and any intermediate CA after the certificate`)
-  }
-  for (const issuer of issuers) {
-    const lapse = timeProblem(issuer, nowMs)
-    if (lapse !== undefined) throw invalid(`a CA of the certificate in ${certFile} ${lapse}`)
-  }
-  const caExpiresAtMs = Math.min(...issuers.map(expiryOf))
-  return { ca, cert, key, expiresAtMs: expiryOf(leaf), caExpiresAtMs }
+  return { ca, cert, key, expiresAtMs: Date.parse(leaf.validTo), caExpiresAtMs: caExpiryOf(chain) }
 }
 
-async function readCertificates(path: string): Promise<readonly string[]> {
+function explain(
+  { code, message }: Error & { readonly code?: string },
+  chain: Chain,
+  trusted: readonly X509Certificate[],
+  { caFile, certFile }: CredentialSource,
+  nowMs: number,
+): string {
+  const own = `the certificate in ${certFile}`
+  const problem = timeProblem(chain[0], nowMs) ?? usageProblem(chain[0])
+  if (problem !== undefined) return `${own} ${problem}`
+  const top = topOf(chain)
+  const root = quoteName(top.issuer)
+  const issuer = chain.slice(1).find((ca) => trusted.some(({ raw }) => raw.equals(ca.raw)))
+  if (issuer === undefined && !trusted.some(({ raw }) => raw.equals(top.raw))) {
+    const advice = 'add its root CA there, and any intermediate CA after the certificate'
+    return `${own} is from another CA than those in ${caFile}, namely ${root}: ${advice}`
+  }
+  if (!isRoot(top)) {
+    const found = `${caFile} has the intermediate CA ${quoteName((issuer ?? top).subject)}`
+    return `${found} of ${own}, but no root above it: add ${root} there`
+  }
+  const fault = caProblem(chain, code, nowMs)
+  if (fault !== undefined) return `the CA ${fault.name} of ${own} ${fault.problem}`
+  return `OpenSSL refuses ${own}: ${message.trim()}`
+}
+
+/**
+ * Returns the PEM blocks of a file.
+ *
+ * @param skipsDamaged leaves out incomplete and damaged blocks, if there are others
+ */
+export async function readCertificates(
+  path: string,
+  skipsDamaged = false,
+): Promise<readonly string[]> {
   const options = { bytesMax: FILE_BYTES_MAX, isPublic: true }
   const text = await readKeyFile(path, 'CERTIFICATE_INVALID', options)
-  const blocks = text
-    .replaceAll('\r', '')
-    .match(/-{5}BEGIN CERTIFICATE-{5}[^-]+-{5}END CERTIFICATE-{5}/g)
+  const blocks = text.replaceAll('\r', '').match(PEM_BLOCK)
   if (blocks === null) throw invalid(`${path} has no certificate in PEM format`)
-  if (blocks.length === text.match(/BEGIN CERTIFICATE-/g)?.length) return blocks
+  const intact = skipsDamaged ? blocks.filter(isIntact) : []
+  if (intact.length > 0) return intact
+  if (blocks.length === text.match(/BEGIN (\w+ )?CERTIFICATE-/g)?.length) return blocks
   throw invalid(`${path} has an incomplete certificate`)
+}
+
+function isIntact(block: string): boolean {
+  try {
+    return new X509Certificate(block).raw.length > 0
+  } catch {
+    return false
+  }
 }
 
 function parse(path: string, blocks: readonly string[]): readonly X509Certificate[] {
@@ -97,18 +134,6 @@ function parseKey(path: string, key: string): KeyObject {
   }
 }
 
-function timeProblem(certificate: X509Certificate, nowMs: number): string | undefined {
-  const [from, to] = [new Date(certificate.validFrom), new Date(certificate.validTo)]
-  if (nowMs >= to.getTime()) return `expired at ${to.toISOString()}: renew it`
-  if (nowMs < from.getTime()) return `is not valid before ${from.toISOString()}: check the clock`
-  return undefined
-}
-
-function usageProblem({ keyUsage }: X509Certificate): string | undefined {
-  if (SERVER_AND_CLIENT_AUTH.every((usage) => keyUsage?.includes(usage) ?? true)) return undefined
-  return 'must allow both serverAuth and clientAuth, because a node listens and connects'
-}
-
 function nameProblem(
   { subjectAltName }: X509Certificate,
   { pid, identify, expectedName }: CredentialSource,
@@ -120,28 +145,6 @@ function nameProblem(
   if (pids.length > 0) return `is that of node ${pids.join(', ')}, not of node ${pid}`
   const issue = expectedName === undefined ? '' : `issue one for ${expectedName}, or `
   return `is for ${describeNames(names)}, not for node ${pid}: ${issue}map it with tls.identity`
-}
-
-/** Returns the CAs from a certificate up to a trusted root; undefined if there is no such chain. */
-function issuersOf(
-  certificate: X509Certificate,
-  intermediates: readonly X509Certificate[],
-  trusted: readonly X509Certificate[],
-): readonly X509Certificate[] | undefined {
-  // A renewed CA may stand beside its former certificate.
-  const candidates = [...trusted.toSorted((a, b) => expiryOf(b) - expiryOf(a)), ...intermediates]
-  const chain: X509Certificate[] = []
-  for (;;) {
-    const last = chain.at(-1) ?? certificate
-    const issuer = candidates.find((ca) => last.issuer === ca.subject && last.verify(ca.publicKey))
-    if (issuer === undefined) return undefined
-    if (chain.includes(issuer)) return trusted.includes(issuer) ? chain : undefined
-    chain.push(issuer)
-  }
-}
-
-function expiryOf({ validTo }: X509Certificate): number {
-  return Date.parse(validTo)
 }
 
 function invalid(message: string, cause?: unknown): ClusterError {

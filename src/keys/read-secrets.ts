@@ -106,6 +106,9 @@ export async function readKeyFile(
     const { text, problem } = decodeUtf8(buffer.subarray(0, bytesRead))
     if (text !== undefined) return text.trim()
     if (isPublic) {
+      // OpenSSL ignores the text between the blocks, whatever its encoding.
+      const pem = Buffer.from(buffer.subarray(0, bytesRead)).toString('latin1')
+      if (pem.includes('-----BEGIN ')) return pem.trim()
       const advice = 'convert DER or PKCS #12 with openssl'
       throw new ClusterError(invalid, `the file ${nameOf(path)} is not PEM in UTF-8: ${advice}`)
     }

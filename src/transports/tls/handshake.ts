@@ -1,11 +1,16 @@
 /** The options of the TLS handshake, the check of its result, and the causes of its failures. */
-import { constants } from 'node:crypto'
-import type { SecureContextOptions, TLSSocket } from 'node:tls'
+import { X509Certificate } from 'node:crypto'
+import type { DetailedPeerCertificate, TLSSocket } from 'node:tls'
 import { type Identify, namesOf, describeNames } from '../../keys/certificate-names.ts'
-import type { Credentials } from '../../keys/read-credentials.ts'
+import { type Chain, caProblem, quoteName, topOf } from '../../keys/chain-problems.ts'
+import { timeProblem, usageProblem } from '../../keys/chain-problems.ts'
 import type { Pid } from '../../model/pid.ts'
 import { ALPN_PROTOCOL } from '../net/framing.ts'
 
+/** OpenSSL ignores fake timers, so this clock must too. */
+export const wallMs = Date.now
+
+const CHAIN_LENGTH_MAX = 10
 const UNTRUSTED = 'a certificate from an untrusted CA'
 const VERIFY_ERRORS: Readonly<Record<string, string>> = {
   CERT_HAS_EXPIRED: 'an expired certificate',
@@ -29,32 +34,42 @@ export const HANDSHAKE_OPTIONS = {
   rejectUnauthorized: false,
 }
 
-/** Sessions are never resumed, so that each connection presents a certificate that is valid now. */
-export function contextOptionsOf({ ca, cert, key }: Credentials): SecureContextOptions {
-  return {
-    ca: [...ca],
-    cert,
-    key,
-    minVersion: 'TLSv1.3',
-    ciphers: 'TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256',
-    secureOptions: constants.SSL_OP_NO_TICKET,
-  }
-}
-
 /** Returns the pids that the other end has proven, or why it is refused: "has no certificate". */
 export function authenticate(socket: TLSSocket, identify: Identify): readonly Pid[] | string {
   const { raw, subjectaltname } = socket.getPeerCertificate() ?? {}
   if (raw === undefined) return 'has no certificate'
-  if (!socket.authorized) {
-    const code = String(socket.authorizationError)
-    return `has ${VERIFY_ERRORS[code] ?? 'an invalid certificate'} (${code})`
-  }
+  if (!socket.authorized) return describeRefusal(chainOf(socket), String(socket.authorizationError))
   if (socket.alpnProtocol !== ALPN_PROTOCOL) return `does not speak ${ALPN_PROTOCOL} (ALPN)`
   const names = namesOf(subjectaltname)
   const pids = identify(names)
   if (typeof pids !== 'string' && pids.length > 0) return pids
   const problem = typeof pids === 'string' ? pids : 'which is no node of this cluster'
   return `has a certificate for ${describeNames(names)}, ${problem}`
+}
+
+/** Names the certificate at fault, which may be a CA: of the peer, or in this node's `caFile`. */
+function describeRefusal(chain: Chain, code: string): string {
+  const found = VERIFY_ERRORS[code] ?? 'an invalid certificate'
+  if (found === UNTRUSTED) return `has ${found}, ${quoteName(topOf(chain).issuer)} (${code})`
+  const [leaf] = chain
+  const isOwn = (timeProblem(leaf, wallMs()) ?? usageProblem(leaf)) !== undefined
+  const fault = isOwn ? undefined : caProblem(chain, code, wallMs())
+  if (fault === undefined)
+    return `has ${found}, for ${describeNames(namesOf(leaf.subjectAltName))} (${code})`
+  return `has a certificate (${code}) whose CA ${fault.name} ${fault.problem}`
+}
+
+/** Returns what the peer has sent, and the trusted CAs above it. */
+function chainOf(socket: TLSSocket): Chain {
+  let last = socket.getPeerCertificate(true)
+  const chain: [X509Certificate, ...X509Certificate[]] = [new X509Certificate(last.raw)]
+  while (chain.length < CHAIN_LENGTH_MAX) {
+    const issuer = last.issuerCertificate as DetailedPeerCertificate | undefined
+    if (issuer?.raw === undefined || issuer === last) break
+    chain.push(new X509Certificate(issuer.raw))
+    last = issuer
+  }
+  return chain
 }
 
 /** Describes an error of OpenSSL in a handshake; undefined for any other error. */

@@ -3,14 +3,11 @@ import { type SecureContext, createSecureContext } from 'node:tls'
 import { Observable, Subject, share } from 'rxjs'
 import { type CredentialSource, type Credentials } from '../../keys/read-credentials.ts'
 import { readCredentials } from '../../keys/read-credentials.ts'
-import { ClusterError } from '../../model/cluster-error.ts'
+import { contextOptionsOf } from '../../keys/trial-handshake.ts'
 import type { CertificateStats } from '../../model/stats.ts'
 import { runtime } from '../../ports/runtime.ts'
 import { toSystemError } from '../net/system-error.ts'
-import { contextOptionsOf } from './handshake.ts'
-
-/** OpenSSL ignores fake timers, so this clock must too. */
-export const wallMs = Date.now
+import { wallMs } from './handshake.ts'
 
 /** Polls, because file events miss the swapped links of a Kubernetes Secret and network disks. */
 export class LiveCredentials {
@@ -34,7 +31,7 @@ export class LiveCredentials {
     this.#source = source
     this.#warn = warn
     this.current = initial
-    this.context = this.#contextOf(initial)
+    this.context = createSecureContext(contextOptionsOf(initial))
     this.reloads = new Observable<Credentials>((subscriber) => {
       const poll = async (): Promise<void> => {
         await this.#reload((credentials) => subscriber.next(credentials))
@@ -54,7 +51,7 @@ export class LiveCredentials {
     const former = this.current
     try {
       const next = await readCredentials(this.#source, wallMs(), former)
-      if (next !== former) this.context = this.#contextOf(next)
+      if (next !== former) this.context = createSecureContext(contextOptionsOf(next))
       this.current = next
       this.#lastProblem = this.#reloadError = undefined
     } catch (error) {
@@ -72,14 +69,5 @@ export class LiveCredentials {
       this.#warn(`node ${this.#source.pid} keeps the certificates that it has loaded: ${problem}`)
     }
     this.#lastProblem = problem
-  }
-
-  #contextOf(credentials: Credentials): SecureContext {
-    try {
-      return createSecureContext(contextOptionsOf(credentials))
-    } catch (cause) {
-      const message = `OpenSSL refuses ${this.#source.certFile}: ${toSystemError(cause).message}`
-      throw new ClusterError('CERTIFICATE_INVALID', message, { cause })
-    }
   }
 }

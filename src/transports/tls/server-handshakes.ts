@@ -2,7 +2,8 @@
 import type { Socket } from 'node:net'
 import { type Server, type TLSSocket, createServer } from 'node:tls'
 import type { Credentials } from '../../keys/read-credentials.ts'
-import { HANDSHAKE_OPTIONS, contextOptionsOf } from './handshake.ts'
+import { contextOptionsOf } from '../../keys/trial-handshake.ts'
+import { HANDSHAKE_OPTIONS } from './handshake.ts'
 
 type OnResult = (result: TLSSocket | Error) => void
 

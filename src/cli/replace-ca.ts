@@ -1,0 +1,51 @@
+/** The first and the last step of replacing the CA in a directory of `createCertificates`. */
+import { X509Certificate } from 'node:crypto'
+import { existsSync } from 'node:fs'
+import { mkdtemp, readFile, rename, rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { isIssuer } from '../keys/chain-problems.ts'
+import { readCertificates } from '../keys/read-credentials.ts'
+import { createCertificate, issuerIn, orderOfCa, signerOf } from './certificate-files.ts'
+import { CommandError, replaceFile } from './errors.ts'
+
+/** Appends a new CA to `ca.crt`. Its key becomes `ca.key`, and the former one `ca.old.key`. */
+export async function addCa(directory: string): Promise<void> {
+  const { certFile, keyFile } = issuerIn(directory)
+  const oldKeyFile = oldKeyIn(directory)
+  if (existsSync(oldKeyFile)) {
+    const advice = 'finish that with --drop-old-ca, or remove the file'
+    throw new CommandError(`${oldKeyFile} exists, so the CA is being replaced already: ${advice}`)
+  }
+  const trusted = await readCertificates(certFile)
+  const scratch = await mkdtemp(join(directory, 'new-ca-'))
+  try {
+    const created = issuerIn(scratch)
+    await createCertificate(orderOfCa(created))
+    // In this order, every key has its certificate wherever the command is interrupted.
+    await replaceFile(certFile, [...trusted, await readFile(created.certFile, 'utf8')].join('\n'))
+    if (existsSync(keyFile)) await rename(keyFile, oldKeyFile)
+    await rename(created.keyFile, keyFile)
+  } finally {
+    await rm(scratch, { recursive: true, force: true })
+  }
+}
+
+/** Leaves only the CA of `ca.key`, unless a node's certificate in the directory needs another. */
+export async function dropOldCas(
+  directory: string,
+  nodes: readonly { readonly certFile: string }[],
+): Promise<void> {
+  const issuer = issuerIn(directory)
+  const signer = await signerOf(issuer)
+  for (const { certFile } of nodes.filter((node) => existsSync(node.certFile))) {
+    const [own = ''] = await readCertificates(certFile)
+    if (isIssuer(signer, new X509Certificate(own))) continue
+    throw new CommandError(`${certFile} is still from an old CA: renew the certificates first`)
+  }
+  await replaceFile(issuer.certFile, String(signer))
+  await rm(oldKeyIn(directory), { force: true })
+}
+
+function oldKeyIn(directory: string): string {
+  return join(directory, 'ca.old.key')
+}
