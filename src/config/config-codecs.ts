@@ -162,6 +162,7 @@ const NatsCodec = discreet<unknown>(NATS_OBJECT, isRecord).pipe(
       user: refinement<string>('a name', (value) => typeof value === 'string' && value !== ''),
       passwordFile: NATS_PATH,
       credsFile: NATS_PATH,
+      tokenFile: NATS_PATH,
       caFile: NATS_PATH,
       certFile: NATS_PATH,
       keyFile: NATS_PATH,

@@ -43,6 +43,7 @@ export function natsAccessOf(
     ...Object.fromEntries(fields),
     servers,
     password: variable('password'),
+    token: variable('token'),
   }
   const problem = problemOf(access)
   if (problem !== undefined) throw invalidConfig([problem])
@@ -65,10 +66,15 @@ function problemOf({
   password,
   passwordFile,
   credsFile,
+  token,
+  tokenFile,
   certFile,
   keyFile,
 }: NatsAccess): string | undefined {
   if (user && credsFile) return 'nats: expected user or credsFile, got both'
+  if ((token ?? tokenFile) && (user ?? credsFile)) {
+    return `nats: expected a token or ${user ? 'user' : 'credsFile'}, got both`
+  }
   if (!user && (password ?? passwordFile))
     return 'nats.user: expected the user of the password, got nothing'
   return !certFile === !keyFile ? undefined : 'nats: expected certFile and keyFile, got one of them'

@@ -8,7 +8,8 @@ const SECRET_MISPLACED =
   'expected no secret here, because a config is shared: pass it to the node as an option, ' +
   'or set RX_CLUSTER_KEY_FILE or RX_CLUSTER_SECRET_FILE'
 const PASSWORD_MISPLACED =
-  'expected no such key, and no password, because a config is shared: use nats.passwordFile'
+  'expected no such key, and no password, because a config is shared: use nats.passwordFile ' +
+  'or nats.tokenFile'
 
 /** The type that a strict object decodes to. */
 export type StrictObject<R extends t.Props, O extends t.Props> = {

@@ -16,6 +16,8 @@ export interface NatsConfig {
   readonly passwordFile?: string | undefined
   /** A `.creds` file or an NKey seed, instead of a user. Other users may not read the file. */
   readonly credsFile?: string | undefined
+  /** A token, instead of a user. It proves no pid. Other users may not read the file. */
+  readonly tokenFile?: string | undefined
   /** The CAs of the servers' certificates. Requires TLS. Default: the system's CAs. */
   readonly caFile?: string | undefined
   /** A client certificate. Requires TLS and `keyFile`. */
@@ -27,10 +29,18 @@ export interface NatsConfig {
 export interface NatsAccess extends NatsConfig {
   readonly servers: readonly string[]
   readonly password?: string | undefined
+  readonly token?: string | undefined
 }
 
 /** The fields that name files. */
-export const NATS_FILES = ['passwordFile', 'credsFile', 'caFile', 'certFile', 'keyFile'] as const
+export const NATS_FILES = [
+  'passwordFile',
+  'credsFile',
+  'tokenFile',
+  'caFile',
+  'certFile',
+  'keyFile',
+] as const
 
 /** Returns undefined for text that is no server's address, such as a URL with a password. */
 export function hostOfServer(server: string): string | undefined {

@@ -8,6 +8,7 @@ import { usesTls } from '../../model/nats.ts'
 export interface NatsServers {
   readonly servers: readonly string[]
   readonly tls: boolean
+  /** Whether nodes have credentials that can prove a pid, which a token cannot. */
   readonly authenticated: boolean
 }
 
@@ -37,6 +38,8 @@ export function natsLines({ servers, tls, authenticated }: NatsServers): readonl
     `Nodes connect through NATS, ${tls ? 'with' : 'without'} TLS: ${servers.join(', ')}`,
     ...(authenticated
       ? []
-      : ['Warning: without NATS credentials, any client of the server can act as any pid.']),
+      : [
+          'Warning: without NATS credentials per node, any client of the server can act as any pid.',
+        ]),
   ]
 }

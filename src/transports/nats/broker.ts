@@ -2,12 +2,14 @@
 import type { Msg, NatsConnection, Subscription } from '@nats-io/transport-node'
 import { Subject } from 'rxjs'
 import { remember } from '../../base/remember.ts'
+import { RingQueue } from '../../base/ring-queue.ts'
 import { runtime } from '../../ports/runtime.ts'
 import { callHandler } from '../net/call-handler.ts'
 import { Slots } from '../net/slots.ts'
 import { toSystemError } from '../net/system-error.ts'
 import { TickTimer } from '../net/tick-timer.ts'
 import { CreditBudget } from './credit.ts'
+import { Uplink } from './uplink.ts'
 
 /** Thousands of handshakes at once would all time out. */
 const DIALS_MAX = 512
@@ -18,7 +20,6 @@ const BATCHED_BYTES_MAX = 1_024
 const RESUBSCRIBE_MS = 2_000
 const WARNINGS_REMEMBERED = 1_024
 const FLUSH_TICKS = 10
-const FLUSH_BYTES = 256 * 1024
 const UNFLUSHED_BYTES_MAX = 16 * 2 ** 20
 /** The memory of a buffered message beyond its subject and payload. */
 const MESSAGE_OVERHEAD_BYTES = 64
@@ -46,6 +47,7 @@ export class Broker {
   /** Messages were lost: all of them, or those to a denied subject. */
   readonly failures = new Subject<{ readonly reason: string; readonly subject?: string }>()
   readonly credit = new CreditBudget()
+  readonly uplink = new Uplink(() => this.flush())
   readonly dials = new Slots(DIALS_MAX)
   /** Why nothing can be sent now. */
   outage: string | undefined
@@ -61,8 +63,9 @@ export class Broker {
   #nextFlush: Promise<boolean> | undefined
   #batch: Parameters<Broker['publish']>[] = []
   #sentThisTurn = 0
-  #unflushedBytes = 0
-  #bytesSinceFlush = 0
+  /** The messages of `publishBounded` that wait for the uplink. */
+  readonly #backlog = new RingQueue<readonly [subject: string, bytes: Uint8Array]>()
+  #backlogBytes = 0
 
   constructor(connection: NatsConnection, warn: (message: string) => void) {
     this.#connection = connection
@@ -93,14 +96,18 @@ export class Broker {
   /** Publishes a copy of bytes that no credit bounds, unless too many wait for the server. */
   publishBounded(subject: string, bytes: Uint8Array): string | undefined {
     if (this.outage !== undefined) return this.outage
-    if (this.#unflushedBytes >= UNFLUSHED_BYTES_MAX) {
+    if (this.#backlogBytes + this.uplink.unconfirmedBytes >= UNFLUSHED_BYTES_MAX) {
       return `${UNFLUSHED_BYTES_MAX / 2 ** 20} MiB are waiting for the NATS server`
     }
-    const size = subject.length + bytes.length + MESSAGE_OVERHEAD_BYTES
-    this.#unflushedBytes += size
-    this.#bytesSinceFlush += size
-    if (this.#bytesSinceFlush >= FLUSH_BYTES) void this.flush()
-    return this.publish(subject, Buffer.from(bytes))
+    const size = sizeOf(subject, bytes)
+    if (this.uplink.room > 0) {
+      this.uplink.sent(size)
+      return this.publish(subject, Buffer.from(bytes))
+    }
+    this.#backlog.push([subject, Buffer.from(bytes)])
+    this.#backlogBytes += size
+    this.uplink.wait(this.#sendBacklog)
+    return undefined
   }
 
   /** Readers of one pattern share a subscription, so the server sends one copy. @returns ends it */
@@ -121,23 +128,19 @@ export class Broker {
   /** Resolves with whether the server has everything sent so far. A task shares one round trip. */
   flush(): Promise<boolean> {
     return (this.#nextFlush ??= Promise.resolve().then(async () => {
-      const bytes = this.#bytesSinceFlush
       this.#sendBatch()
       this.#nextFlush = undefined
-      this.#bytesSinceFlush = 0
-      const isFlushed =
-        this.outage === undefined &&
-        (await this.#connection.flush().then(
-          () => true,
-          () => false,
-        ))
-      this.#unflushedBytes -= bytes
-      return isFlushed
+      if (this.outage !== undefined) return false
+      return this.#connection.flush().then(
+        () => true,
+        () => false,
+      )
     }))
   }
 
-  /** As `flush`, for a server that may never answer. */
+  /** As `flush`, with the backlog, for a server that may never answer. */
   flushWithin(timeoutMs: number): Promise<boolean> {
+    this.#sendBacklog(Infinity)
     return new Promise((resolve) => {
       const timer = new TickTimer(timeoutMs, FLUSH_TICKS, () => resolve(false))
       void this.flush()
@@ -164,6 +167,20 @@ export class Broker {
   readonly #endTurn = (): void => {
     this.#sentThisTurn = 0
     this.#sendBatch()
+  }
+
+  readonly #sendBacklog = (turnBytes: number): void => {
+    for (let left = turnBytes; left > 0;) {
+      const message = this.#backlog.shift()
+      if (message === undefined) return
+      const size = sizeOf(...message)
+      left -= size
+      this.#backlogBytes -= size
+      this.uplink.sent(size)
+      const failure = this.publish(...message)
+      if (failure !== undefined && this.outage === undefined) this.warn(failure)
+    }
+    if (this.#backlog.length > 0) this.uplink.wait(this.#sendBacklog)
   }
 
   #sendBatch(): void {
@@ -240,6 +257,7 @@ export class Broker {
   #lose(reason: string): void {
     this.outage = reason
     this.#batch = []
+    while (this.#backlog.shift() !== undefined) this.#backlogBytes = 0
     this.failures.next({ reason })
   }
 
@@ -264,4 +282,8 @@ export class Broker {
       else this.warn(reason)
     }
   }
+}
+
+function sizeOf(subject: string, bytes: Uint8Array): number {
+  return subject.length + bytes.length + MESSAGE_OVERHEAD_BYTES
 }

@@ -9,10 +9,15 @@ import { TickTimer } from '../net/tick-timer.ts'
 import type { Broker } from './broker.ts'
 import { BASE_WINDOW_BYTES } from './credit.ts'
 import { HEAD_BYTES, PACKET, PIECE_BYTES_MAX, type Packet, encodePacket } from './packets.ts'
+import { RecentBytes } from './recent-bytes.ts'
 import { type Addressee, type Self, subjectOf } from './subjects.ts'
 
 const REASON_BYTES_MAX = 256
 const STALL_PROBE_MS = 1_000
+/** How long the answer of another process waits for that of the preferred one. */
+const PREFERRED_MS = 250
+/** This little does not wait for the uplink: it may be the PING or the PONG of a link. */
+const UNPACED_BYTES_MAX = 4 * 1024
 /** Offsets have 48 bits. */
 const STREAM_BYTES_MAX = 2 ** 47
 const EMPTY: Uint8Array = new Uint8Array(0)
@@ -20,6 +25,8 @@ const EMPTY: Uint8Array = new Uint8Array(0)
 /** The owner of a circuit. `closed` is called once, from a task of its own. */
 export interface CircuitHandler {
   opened?(): void
+  /** The other end has granted credit, or has answered a probe. */
+  progressed?(): void
   frame(frame: Frame): void
   closed(reason: string, code?: string): void
 }
@@ -39,6 +46,8 @@ export class Circuit {
   peer: Addressee = 'all'
   /** The subject that reaches the other end. */
   target = ''
+  /** The prefix of the addresses of the process to open, if two processes answer. */
+  preferred: string | undefined
   /** Counted by the owner, and reset by each packet. */
   silentSweeps = 0
   readonly #host: CircuitHost
@@ -56,7 +65,9 @@ export class Circuit {
   #sendLimit = BASE_WINDOW_BYTES
   #received = 0
   #receiveLimit = BASE_WINDOW_BYTES
-  #isPeerBusy = false
+  /** Undefined until the peer has had a backlog. */
+  #recent: RecentBytes | undefined
+  #onTurn: ((bytes: number) => void) | undefined
 
   constructor(host: CircuitHost, address: string, maxPartBytes: number, handler: CircuitHandler) {
     this.#host = host
@@ -82,9 +93,18 @@ export class Circuit {
     this.#publish(encodePacket(PACKET.opened))
   }
 
-  /** The listener has accepted. Only the first answer counts. */
+  /** A listener has accepted. Only one answer counts. */
   opened(peer: Pid, address: string): void {
     if (this.#phase !== 'opening') return
+    if (this.preferred !== undefined && !address.startsWith(this.preferred)) {
+      this.#stall ??= new TickTimer(PREFERRED_MS, 2, () => {
+        this.preferred = undefined
+        this.opened(peer, address)
+      })
+      return
+    }
+    this.#stall?.cancel()
+    this.#stall = undefined
     this.#aim(peer, address)
     this.#phase = 'open'
     this.#handler.opened?.()
@@ -105,6 +125,7 @@ export class Circuit {
     else if (type === PACKET.credit) {
       this.#sendLimit = Math.max(this.#sendLimit, offset)
       this.#write()
+      if (this.#phase === 'open') this.#handler.progressed?.()
     } else {
       const reason = escapeLines(body.toString('utf8', 0, REASON_BYTES_MAX))
       if (type === PACKET.refuse) this.drop(`refused: ${reason}`, 'EACCES')
@@ -158,17 +179,28 @@ export class Circuit {
     if (failure !== undefined) this.drop(failure)
   }
 
-  #write(): void {
+  /** @param turnBytes what the uplink allows, if it is this circuit's turn */
+  #write(turnBytes?: number): void {
+    const { uplink } = this.#host.broker
+    const isPaced = this.#chunk.length + this.#queue.bytes > UNPACED_BYTES_MAX
+    let allowed = isPaced ? (turnBytes ?? uplink.room) : Infinity
     const pieceBytes = Math.min(this.#host.broker.maxBytes, PIECE_BYTES_MAX) - HEAD_BYTES
     while (this.#phase !== 'closed' && (this.#chunk.length > 0 || !this.#queue.isEmpty)) {
       if (this.#sent >= STREAM_BYTES_MAX)
         return this.abort('the connection has used up its offsets')
       const room = Math.min(pieceBytes, this.#sendLimit - this.#sent)
-      if (room <= 0) return this.#awaitCredit()
+      if (room <= 0) return this.#probeWhileWaiting()
+      if (allowed <= 0) {
+        uplink.wait((this.#onTurn ??= (bytes) => this.#write(bytes)))
+        return this.#probeWhileWaiting()
+      }
       if (this.#chunk.length === 0) this.#chunk = this.#queue.take()
       const chunk = this.#chunk
-      this.#chunk = chunk.length > room ? chunk.subarray(room) : EMPTY
-      this.#sendPiece(chunk.length > room ? chunk.subarray(0, room) : chunk)
+      const size = Math.min(chunk.length, room, allowed)
+      this.#chunk = chunk.length > size ? chunk.subarray(size) : EMPTY
+      this.#sendPiece(chunk.length > size ? chunk.subarray(0, size) : chunk)
+      allowed -= size
+      if (isPaced) uplink.sent(size)
     }
     this.#stall?.cancel()
     this.#stall = undefined
@@ -181,8 +213,8 @@ export class Circuit {
     this.#sent += piece.length
   }
 
-  /** The link's PING is stuck in the queue, so an empty piece reveals lost pieces or lost credit. */
-  #awaitCredit(): void {
+  /** The link's PING is stuck in the queue, so an empty piece reveals a loss, or a live peer. */
+  #probeWhileWaiting(): void {
     this.#stall ??= new TickTimer(STALL_PROBE_MS, 1, () => {
       this.#stall = undefined
       this.#sendPiece(EMPTY)
@@ -198,8 +230,9 @@ export class Circuit {
     const { credit } = this.#host.broker
     const held = this.#heldCredit()
     this.#received += body.length
-    this.#isPeerBusy ||= backlog > 0
-    const share = credit.shareFor(held, backlog, this.#isPeerBusy)
+    if (backlog > 0) this.#recent ??= new RecentBytes()
+    const recent = this.#recent?.add(body.length, runtime.nowMs())
+    const share = recent === undefined ? 0 : credit.shareFor(held, backlog, recent)
     const limit = this.#received + BASE_WINDOW_BYTES + share
     const isDue = limit - this.#receiveLimit >= (BASE_WINDOW_BYTES + share) / 4
     if (isDue) this.#receiveLimit = limit

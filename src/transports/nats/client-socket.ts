@@ -1,78 +1,67 @@
-/** What the NATS client knows of its socket, but has no public interface for. */
-import { AsyncLocalStorage } from 'node:async_hooks'
-import { channel } from 'node:diagnostics_channel'
+/** What the NATS client knows of its socket and its servers, but has no public interface for. */
 import type { Socket } from 'node:net'
 import type { NatsConnection } from '@nats-io/transport-node'
-import { systemError } from '../net/system-error.ts'
 
-const NEW_SOCKETS = channel('net.client.socket')
+interface Server {
+  readonly listen: string
+}
 
-interface Internals {
-  readonly protocol?: {
-    readonly transport?: { readonly socket?: Partial<Socket>; isEncrypted?(): boolean }
-    dial?(server: unknown): Promise<void>
+/** The client's `ProtocolHandler`. A later version may lack any of it. */
+export interface Protocol {
+  readonly options?: { readonly servers?: string | readonly string[] }
+  readonly transport?: {
+    readonly socket?: Partial<Socket>
+    readonly version?: string
+    isEncrypted?(): boolean
+    closed?(): Promise<Error | undefined>
   }
+  readonly servers?: {
+    getServers?(): Server[]
+    getCurrentServer?(): Server
+    addServer?(url: string): void
+  }
+  /** Fails the present attempt; undefined once that has succeeded. */
+  readonly connectError?: (error: Error) => void
+  dial?(server: unknown): Promise<void>
+}
+
+/** Returns the internals of a connection. */
+export function protocolOf(connection: NatsConnection): Protocol {
+  return (connection as { readonly protocol?: Protocol }).protocol ?? {}
 }
 
 /** Returns whether the connection uses TLS. */
 export function isEncrypted(connection: NatsConnection): boolean {
-  const { protocol } = connection as Internals
-  return protocol?.transport?.isEncrypted?.() ?? connection.info?.tls_required === true
+  return protocolOf(connection).transport?.isEncrypted?.() ?? connection.info?.tls_required === true
 }
 
-/** The client waits for its writes before it disconnects, which is for ever if the server hangs. */
+/** Ends the connection without waiting for its writes, which is for ever if the server hangs. */
 export function destroySocket(connection: NatsConnection): void {
-  const { protocol } = connection as Internals
-  protocol?.transport?.socket?.destroy?.()
+  protocolOf(connection).transport?.socket?.destroy?.()
 }
 
 /**
- * The client does not say why an attempt to reconnect has failed. If it is closed during one, it
- * cancels the timeout but keeps the socket, and with it the process. This makes up for both.
+ * Every client forgets the servers that fail before its first connection. This adds them again, and
+ * puts the present server last, where a client before 3.5 would try it first.
  */
-export function superviseReconnects(
+export function restoreServers(connection: NatsConnection): void {
+  const { options, servers } = protocolOf(connection)
+  for (const url of [options?.servers ?? []].flat()) servers?.addServer?.(url)
+  const [pool, current] = [servers?.getServers?.(), servers?.getCurrentServer?.()]
+  if (pool === undefined || current === undefined) return
+  const others = pool.filter(
+    ({ listen }, index) =>
+      listen !== current.listen && pool.findIndex((one) => one.listen === listen) === index,
+  )
+  pool.splice(0, pool.length, ...others, current)
+}
+
+/** Runs `around` in place of each attempt to reconnect. */
+export function wrapDial(
   connection: NatsConnection,
-  onFailed: (server: string, error: unknown) => void,
+  around: (dial: () => Promise<void>, server: string) => Promise<void>,
 ): void {
-  const { protocol } = connection as Internals
-  const dial = protocol?.dial?.bind(protocol)
-  if (protocol === undefined || dial === undefined) return
-  let socket: Socket | undefined
-  const note = (message: unknown): void => void (socket = (message as { socket: Socket }).socket)
-  void connection.closed().then(() => socket?.destroy())
-  protocol.dial = async (server) => {
-    // It may have been closed while it resolved a name.
-    if (connection.isClosed()) throw systemError('ENOTCONN', 'closed')
-    NEW_SOCKETS.subscribe(note)
-    const attempt = dial(server)
-    NEW_SOCKETS.unsubscribe(note)
-    await attempt.catch((error: unknown) => {
-      socket?.destroy()
-      if (!connection.isClosed()) onFailed(String(server), error)
-      throw error
-    })
-  }
-}
-
-/**
- * When an attempt times out, the client leaves its socket open, which keeps the process alive. This
- * ends the sockets that `connect` has opened and abandoned, and no others.
- */
-export async function withoutLeakedSockets<T>(connect: () => Promise<T>): Promise<T> {
-  const scope = new AsyncLocalStorage<Socket[]>()
-  const sockets: Socket[] = []
-  const note = (message: unknown): void =>
-    void scope.getStore()?.push((message as { socket: Socket }).socket)
-  NEW_SOCKETS.subscribe(note)
-  try {
-    const connection = await scope.run(sockets, connect)
-    for (const socket of sockets) if (socket.connecting) socket.destroy()
-    return connection
-  } catch (error) {
-    for (const socket of sockets) socket.destroy()
-    throw error
-  } finally {
-    NEW_SOCKETS.unsubscribe(note)
-    scope.disable()
-  }
+  const protocol = protocolOf(connection)
+  const dial = protocol.dial?.bind(protocol)
+  if (dial !== undefined) protocol.dial = (server) => around(() => dial(server), String(server))
 }

@@ -15,11 +15,15 @@ const STANDING_BYTES = 2 ** 20
 export class CreditBudget {
   #usedBytes = 0
 
-  /** Returns the share of a connection that holds `heldBytes`, and whose sender has a backlog. */
-  shareFor(heldBytes: number, backlog: number, isBusy: boolean): number {
+  /**
+   * Returns the share of a connection that holds `heldBytes`, and whose sender has had a backlog.
+   *
+   * @param recentBytes what has arrived in the last second; more would delay pings on a slow path
+   */
+  shareFor(heldBytes: number, backlog: number, recentBytes: number): number {
     const free = SHARED_BYTES - this.#usedBytes + heldBytes
-    const standing = isBusy && free > SHARED_BYTES / 2 ? STANDING_BYTES : 0
-    return Math.min(backlog + standing, SHARE_BYTES_MAX, free)
+    const standing = free > SHARED_BYTES / 2 ? STANDING_BYTES : 0
+    return Math.min(backlog + standing, SHARE_BYTES_MAX, free, recentBytes)
   }
 
   /** Takes credit, or returns it if `bytes` is negative. */

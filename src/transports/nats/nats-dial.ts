@@ -33,6 +33,7 @@ export class NatsDial implements Connection, CircuitHandler {
     this.#options = options
     this.#handler = handler
     this.#circuit = board.create(options.maxPartBytes, this)
+    this.#circuit.preferred = board.processOf(options.caller)
   }
 
   get isHeld(): boolean {
@@ -61,6 +62,10 @@ export class NatsDial implements Connection, CircuitHandler {
   opened(): void {
     this.#releaseSlot()
     callHandler(() => this.#handler.opened())
+  }
+
+  progressed(): void {
+    callHandler(() => this.#handler.progressed?.())
   }
 
   frame(frame: Frame): void {

@@ -6,14 +6,17 @@ import { runtime } from '../../ports/runtime.ts'
 import { systemEnvironment } from '../../ports/system.ts'
 import type { Transport } from '../../ports/transport.ts'
 import { Broker } from './broker.ts'
-import { isEncrypted } from './client-socket.ts'
+import { isEncrypted, restoreServers, wrapDial } from './client-socket.ts'
 import { NatsBinding } from './nats-binding.ts'
 import { natsBus } from './nats-bus.ts'
 import { NatsDial } from './nats-dial.ts'
+import { isOldClient, repairReconnects } from './old-client.ts'
 import type { Self } from './subjects.ts'
 import { Switchboard } from './switchboard.ts'
 
 const NO_NODE: Self = { cluster: 'default', pid: 0 }
+/** A lost host leaves its subscriptions at the server for minutes. */
+const SILENCE_MS = 9_000
 const METHODS = ['publish', 'subscribe', 'status', 'flush', 'getServer'] as const
 
 const brokers = new WeakMap<NatsConnection, Broker>()
@@ -38,11 +41,26 @@ export function natsTransport(connection: NatsConnection): Transport {
     throw new ClusterError('INVALID_ARGUMENT', `natsTransport: connection: expected ${expected}`)
   }
   const broker =
-    brokers.get(connection) ?? new Broker(connection, (text) => systemEnvironment.warn?.(text))
+    brokers.get(connection) ?? supervise(connection, (text) => systemEnvironment.warn?.(text))
   brokers.set(connection, broker)
   const server = connection.getServer()
   const isSafe = connection.isClosed() || isLocalServer(server) || isEncrypted(connection)
   return transportOver(broker, isSafe ? undefined : server)
+}
+
+/** @internal Makes a connection fail over reliably, and returns its broker. */
+export function supervise(connection: NatsConnection, warn: (message: string) => void): Broker {
+  const broker = new Broker(connection, warn)
+  restoreServers(connection)
+  if (isOldClient(connection)) repairReconnects(connection)
+  // No client says why an attempt to reconnect has failed.
+  wrapDial(connection, (dial, server) =>
+    dial().catch((error: unknown) => {
+      if (!connection.isClosed()) broker.explainOutage(server, error)
+      throw error
+    }),
+  )
+  return broker
 }
 
 /** @internal Returns a transport on a shared connection. */
@@ -58,7 +76,7 @@ export function transportOver(broker: Broker, plainServer?: string): Transport {
   }
   return {
     name: 'nats',
-    traits: { proves: 'pids', plainServer },
+    traits: { proves: 'pids', plainServer, silenceMs: SILENCE_MS },
     bus: (self) => natsBus(broker, self),
     bind: (endpoint, options, handler) => {
       const { self = NO_NODE } = options

@@ -2,10 +2,9 @@
 import type { NatsConnection } from '@nats-io/transport-node'
 import type { NatsAccess } from '../../model/nats.ts'
 import type { Transport } from '../../ports/transport.ts'
-import { Broker } from './broker.ts'
-import { superviseReconnects } from './client-socket.ts'
+import type { Broker } from './broker.ts'
 import { closeConnection, openConnection } from './open-connection.ts'
-import { transportOver } from './nats-transport.ts'
+import { supervise, transportOver } from './nats-transport.ts'
 
 interface Shared {
   readonly opened: Promise<{ readonly connection: NatsConnection; readonly broker: Broker }>
@@ -21,11 +20,10 @@ export async function leaseNats(
 ): Promise<{ readonly transport: Transport; readonly release: () => void }> {
   const key = JSON.stringify(access)
   const shared = connections.get(key) ?? {
-    opened: openConnection(access, warn).then((connection) => {
-      const broker = new Broker(connection, warn)
-      superviseReconnects(connection, (server, error) => broker.explainOutage(server, error))
-      return { connection, broker }
-    }),
+    opened: openConnection(access, warn).then((connection) => ({
+      connection,
+      broker: supervise(connection, warn),
+    })),
     users: 0,
   }
   connections.set(key, shared)

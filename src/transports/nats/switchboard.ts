@@ -57,6 +57,12 @@ export class Switchboard implements CircuitHost {
     this.closeIfUnused()
   }
 
+  /** Returns the prefix of the addresses of the process at the other end of an open circuit. */
+  processOf(address: string | undefined): string | undefined {
+    const target = this.#circuits.get(address?.slice(this.#prefix.length) ?? '')?.target
+    return addressIn(target)?.replace(/\w+$/, '')
+  }
+
   closeIfUnused(): void {
     if (this.#circuits.size + this.attendants.size === 0) this.#subscription.unsubscribe()
   }
