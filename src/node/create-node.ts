@@ -19,6 +19,9 @@ import { type FormerOptions, currentNodeOptions } from '../deprecated/hooks/node
 import { checkTransport } from './check-transport.ts'
 import { credentialSourceOf } from '../config/tls-settings.ts'
 import { natsAccessOf, requireServers } from '../config/nats-settings.ts'
+import { type OnDemand, isInproc, zmqOnDemand } from '../transports/net/on-demand.ts'
+import { memoryTransport } from '../transports/memory/memory-transport.ts'
+import { runtime } from '../ports/runtime.ts'
 import { transportOf } from '../model/endpoint.ts'
 
 /** Node opens all files of the transport at once, and never again one that it could not open. */
@@ -30,7 +33,7 @@ interface Lease {
   readonly release?: () => void
 }
 
-let sharedTransport: Promise<Transport> | undefined
+let zeromq: OnDemand | undefined
 
 /**
  * Opens node `pid` of a cluster, and waits until it listens. Its peers need not be running yet.
@@ -109,8 +112,15 @@ async function loadTransport(config: NodeConfig, options: NodeOptions): Promise<
   const { tls, environment = systemEnvironment } = options
   const warn = (message: string): void => environment.warn?.(message)
   switch (transportOf(config.bind)) {
-    case 'zmq':
-      return { transport: await loadZeromq() }
+    case 'zmq': {
+      const endpoints = [config.bind, ...[...config.peers.values()].map(({ endpoint }) => endpoint)]
+      zeromq ??= zmqOnDemand(
+        memoryTransport({ microtask: (task) => void runtime.setImmediate(task) }),
+        importZeromq,
+      )
+      if (!endpoints.every(isInproc)) await zeromq.load()
+      return { transport: zeromq.transport }
+    }
     case 'tls': {
       const source = credentialSourceOf(config, tls, process.env)
       requireDescriptorsToLoad()
@@ -126,14 +136,6 @@ async function loadTransport(config: NodeConfig, options: NodeOptions): Promise<
   }
 }
 
-function loadZeromq(): Promise<Transport> {
-  sharedTransport ??= importZeromq().catch((error: unknown) => {
-    sharedTransport = undefined
-    throw error
-  })
-  return sharedTransport
-}
-
 function requireDescriptorsToLoad(): void {
   try {
     requireDescriptors(DESCRIPTORS_TO_LOAD)
@@ -143,6 +145,12 @@ function requireDescriptorsToLoad(): void {
 }
 
 async function importZeromq(): Promise<Transport> {
+  const other = ['Bun', 'Deno'].find((name) => name.toLowerCase() in process.versions)
+  if (other !== undefined) {
+    const found = `tcp:// and ipc:// do not work on ${other}, where ZeroMQ's addon ends the process`
+    const advice = `use Node.js, or ${other === 'Deno' ? 'tls://, ' : ''}nats:// or inproc://`
+    throw new ClusterError('TRANSPORT_UNAVAILABLE', `${found}: ${advice}`)
+  }
   requireDescriptorsToLoad()
   try {
     const { zmqTransport } = await import('../transports/zmq/zmq-transport.ts')

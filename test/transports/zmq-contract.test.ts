@@ -7,10 +7,17 @@ import { keyedTransport } from './keyed-transport.ts'
 import { keysContract } from './keys-contract.ts'
 import { transportContract } from './contract.ts'
 import type { Transport } from '../../src/ports/transport.ts'
+import { memoryTransport } from '../../src/transports/memory/memory-transport.ts'
+import { zmqOnDemand } from '../../src/transports/net/on-demand.ts'
 import { zmqTransport } from '../../src/transports/zmq/zmq-transport.ts'
 
 const directory = mkdtempSync(join(tmpdir(), 'rx-cluster-'))
 let names = 0
+
+const onDemand = (): Transport =>
+  zmqOnDemand(memoryTransport({ microtask: (task) => void setImmediate(task) }), () =>
+    Promise.reject(new Error('inproc:// needs no addon')),
+  ).transport
 
 function hardened(inner: Transport): Transport {
   const hardening = { maxConnectionsPerAddress: 1_000 }
@@ -48,12 +55,12 @@ keysContract(
 )
 transportContract(
   'zmq over inproc',
-  () => zmqTransport(),
+  onDemand,
   () => `inproc://node-${names++}`,
 )
 keysContract(
   'zmq over inproc',
-  () => zmqTransport(),
+  onDemand,
   () => `inproc://node-${names++}`,
 )
 if (process.platform !== 'win32') {

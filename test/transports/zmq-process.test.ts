@@ -43,7 +43,7 @@ describe.skipIf(process.platform === 'win32')('a process with a ZeroMQ transport
 
   it('ends when everything is closed', async () => {
     const child = run(`
-      for (const at of ['tcp://127.0.0.1:0', 'ipc://${directory}/end.sock', 'inproc://end']) {
+      for (const at of ['tcp://127.0.0.1:0', 'ipc://${directory}/end.sock']) {
         const binding = transport.bind(at, limits, {
           ...bindingHandler,
           bound: (endpoint) => {
@@ -59,8 +59,8 @@ describe.skipIf(process.platform === 'win32')('a process with a ZeroMQ transport
       }
     `)
     const { code, output } = await child.ended
-    expect(output.match(/free/g)).toHaveLength(3)
-    expect(output.match(/inproc:|was lost/g)).toHaveLength(3)
+    expect(output.match(/free/g)).toHaveLength(2)
+    expect(output.match(/was lost/g)).toHaveLength(2)
     expect(code).toBe(0)
   })
 
