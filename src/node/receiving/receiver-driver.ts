@@ -77,6 +77,8 @@ export interface AskerConsumer {
 /** Learns which incarnations connect to this node, and what their DATA acknowledges. */
 export interface SenderObserver {
   senderAccepted(pid: Pid, incarnation: Incarnation): void
+  /** A peer has made a new connection, so the network carries its packets again. */
+  senderConnected?(pid: Pid): void
   /** Returns whether the link to a peer has reached a newer process than this one. */
   isReplaced?(pid: Pid, incarnation: Incarnation): boolean
   /** This incarnation of a peer acknowledges the session to it. */
@@ -294,6 +296,7 @@ export class ReceiverDriver {
         this.#perform(effect)
       }
     }
+    if (event.type === 'frame' && event.frame.type !== 'data') this.#noteCallers(event)
     // Each is a step of a link. Before the batches: a receipt precedes the reply.
     if (hasAcknowledgements) this.#passAcknowledgements(effects)
     if (hasBatches) {
@@ -304,6 +307,14 @@ export class ReceiverDriver {
       this.#binding.throttle?.(event.connection, event.frame.batches[0]?.parts ?? [])
     }
     this.#scheduleAcks()
+  }
+
+  #noteCallers({ connection, frame }: Extract<ReceiverEvent, { readonly type: 'frame' }>): void {
+    if (frame.type !== 'hello' && frame.type !== 'proof') return
+    for (const { pid } of frame.offers) {
+      const isAccepted = this.#receiver.sessions.get(pid)?.connection === connection
+      if (isAccepted) this.#senders.senderConnected?.(pid)
+    }
   }
 
   #countAnswers(event: ReceiverEvent, effects: readonly ReceiverEffect[]): void {

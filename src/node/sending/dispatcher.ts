@@ -359,6 +359,10 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
       this.#shared.events.next({ type: 'peer-restarted', pid, incarnation })
   }
 
+  senderConnected(pid: Pid): void {
+    if (this.#main === undefined) this.#peers.get(pid)?.senderConnected()
+  }
+
   isReplaced(pid: Pid, incarnation: Incarnation): boolean {
     return this.#peers.get(pid)?.isReplaced(incarnation) === true
   }

@@ -196,6 +196,11 @@ export class PeerOutbox implements SessionObserver {
       this.#link?.peerStarted(this.connectedTo !== undefined)
   }
 
+  /** Ends the wait of a link that is not connected. */
+  senderConnected(): void {
+    this.#link?.peerStarted()
+  }
+
   /** Applies the present keys and kind of the peer to its link. */
   update(peer: Peer): void {
     const wasOnDemand = this.#isOnDemand
