@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { isDeepStrictEqual, promisify } from 'node:util'
 import { nameOfNode, withPid } from '../keys/certificate-names.ts'
+import { timeProblem } from '../keys/chain-problems.ts'
 import { readCertificates } from '../keys/read-credentials.ts'
 import type { Pid } from '../model/pid.ts'
 import type { TLS_FILES, TlsConfig } from '../model/tls.ts'
@@ -58,7 +59,7 @@ export function orderOfCa(files: Issuer): CertificateOrder {
   return { ...files, commonName, days: CA_DAYS, extensions: CA_EXTENSIONS }
 }
 
-/** Returns the certificate that belongs to the key of a CA: of several, the one that lasts longest. */
+/** Returns the valid certificate that belongs to the key of a CA: of several, the one that lasts longest. */
 export async function signerOf({ certFile, keyFile }: Issuer): Promise<X509Certificate> {
   if (!existsSync(keyFile)) {
     throw new CommandError(`${keyFile} is missing: the CA's key signs new certificates`)
@@ -68,12 +69,20 @@ export async function signerOf({ certFile, keyFile }: Issuer): Promise<X509Certi
     .catch((cause: unknown) => {
       throw new CommandError(`${keyFile} has no readable, unencrypted private key`, { cause })
     })
-  const [signer] = (await readCertificates(certFile, true))
+  const own = (await readCertificates(certFile, true))
     .map((block) => new X509Certificate(block))
     .filter((ca) => ca.checkPrivateKey(key))
     .sort((a, b) => Date.parse(b.validTo) - Date.parse(a.validTo))
+  const signer = own.find((ca) => timeProblem(ca, Date.now()) === undefined)
   if (signer !== undefined) return signer
-  throw new CommandError(`no CA in ${certFile} belongs to ${keyFile}: append its certificate there`)
+  const [lapsed] = own
+  if (lapsed === undefined) {
+    throw new CommandError(
+      `no CA in ${certFile} belongs to ${keyFile}: append its certificate there`,
+    )
+  }
+  const found = `the CA of ${keyFile} is valid only from ${lapsed.validFrom} to ${lapsed.validTo}`
+  throw new CommandError(`${found}: check the clock, or replace the CA with keygen --new-ca`)
 }
 
 /** Returns the setting `tls` for a directory of `createCertificates`. */

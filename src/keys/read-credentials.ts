@@ -85,6 +85,11 @@ function explain(
     const found = `${caFile} has the intermediate CA ${quoteName((issuer ?? top).subject)}`
     return `${found} of ${own}, but no root above it: add ${root} there`
   }
+  const cross = trusted.find((ca) => ca.subject === top.subject && !isRoot(ca))
+  if (cross !== undefined && code === 'UNABLE_TO_GET_ISSUER_CERT') {
+    const found = `OpenSSL follows the cross-certificate of ${root} in ${caFile}`
+    return `${found}: move it behind the root, or add ${quoteName(cross.issuer)} there`
+  }
   const fault = caProblem(chain, code, nowMs)
   if (fault !== undefined) return `the CA ${fault.name} of ${own} ${fault.problem}`
   return `OpenSSL refuses ${own}: ${message.trim()}`

@@ -162,7 +162,10 @@ async function explain(
   const isUnreported = hasHungUp && /timeout/i.test(cause.message)
   const found = isUnreported ? 'the server ended the TLS handshake' : cause.message.trim()
   let advice = 'check nats.servers, and that a server is running'
-  if (isUnreported || /alert.*(certificate|unknown ca)/i.test(found)) {
+  if (
+    isUnreported ||
+    /alert.*(certificate|unknown ca)|certificate (expired|required)/i.test(found)
+  ) {
     advice = await describeClientCertificate(access)
   } else if (/tls|ssl|cert/i.test(found)) {
     advice = "check the server's TLS settings, and nats.caFile, certFile and keyFile"
