@@ -26,6 +26,8 @@ export const options = {
   seed: { default: 1, about: 'seed of the faults' },
 }
 
+export { natsAbsence as absence } from '../harness/nats.js'
+
 export const variants = [{}]
 
 /** @param {{ rounds: number, seed: number }} settings */

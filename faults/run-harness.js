@@ -52,10 +52,11 @@ class RunHarness {
    * Starts a child.
    *
    * @param descriptors how many it may open; by default as many as this process
+   * @param command runs the child, such as `ip netns exec NAME`
    * @returns it once it is ready
    */
-  async start(name, file, settings, descriptors) {
-    const through = descriptors === undefined ? [] : withDescriptors(descriptors)
+  async start(name, file, settings, descriptors, command = []) {
+    const through = descriptors === undefined ? command : withDescriptors(descriptors)
     const child = new Child(name, file, settings, this.#fail, through)
     this.#children.add(child)
     void child.ended.then(() => this.#children.delete(child))

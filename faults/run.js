@@ -5,10 +5,10 @@
  * - `about`: one line;
  * - `options`: `{ name: { default, about, min?, choices? } }`, integers unless there are choices;
  * - `variants`: the settings of a run of all scenarios;
+ * - `absence()`, if it needs anything: returns why it cannot run here;
  * - `run(settings)`: returns the result that is printed as JSON, with `ok` and `problems`.
  */
 import { parseArgs } from 'node:util'
-import { natsAbsence } from '../harness/nats.js'
 import { endAll } from './child.js'
 import { integerOf } from './command-line.js'
 import { limitTo } from './run-harness.js'
@@ -34,12 +34,14 @@ const NAMES = [
   'power-cut',
   'raft',
   'nats',
+  'nats-clients',
+  'hosts',
   'neighbours',
   'baseline',
 ]
 
-/** They test CURVE keys, NATS or bare ZeroMQ, or use no sockets. */
-const WITHOUT_TLS = ['fuzz', 'rotation', 'nats', 'baseline']
+/** They test CURVE keys, NATS or bare ZeroMQ, use no sockets, or choose their transport. */
+const WITHOUT_TLS = ['fuzz', 'rotation', 'nats', 'nats-clients', 'hosts', 'baseline']
 /** No scenario has a higher one. */
 const LAST_PID = 20
 
@@ -74,8 +76,15 @@ for (const name of WITHOUT_TLS) scenarios.delete(name)
 await useTls(LAST_PID)
 }
 
-const withoutNats = named === undefined && natsAbsence()
-if (withoutNats && scenarios.delete('nats')) console.error(`nats is skipped: ${withoutNats}`)
+for (const name of named === undefined ? scenarios.keys() : [first]) {
+  const skipped = scenarios.get(name).absence?.()
+  if (skipped === undefined) continue
+  console.error(`${name} is skipped: ${skipped}`)
+  scenarios.delete(name)
+  if (named === undefined) continue
+  if (values.json) console.log(JSON.stringify({ scenario: name, ok: true, skipped }))
+  process.exit(0)
+}
 
 const results = []
 if (named !== undefined) results.push(await once(first, settingsOf(named, values)))

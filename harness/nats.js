@@ -34,9 +34,13 @@ export function authorization(cluster, users, password) {
  * Starts a server, which ends with `close` or with this process.
  *
  * @param {string} settings the text of its config file
- * @param {{ cwd?: string, env?: Record<string, string> }} options
+ * @param {{ cwd?: string, env?: Record<string, string>, host?: string, through?: string[] }} options
+ *   `through` is a command that runs the server in the network namespace of `host`
  */
-export async function startNats(settings = '', { cwd, env } = {}) {
+export async function startNats(
+  settings = '',
+  { cwd, env, host = '127.0.0.1', through = [] } = {},
+) {
   const port = await freePort()
   const folder = mkdtempSync(join(tmpdir(), 'rx-cluster-nats-'))
   const file = join(folder, 'server.conf')
@@ -54,15 +58,24 @@ export async function startNats(settings = '', { cwd, env } = {}) {
       child.once('close', () => reject(new Error(`nats-server has ended:\n${log}`)))
     })
   const server = {
-    url: `nats://127.0.0.1:${port}`,
+    url: `nats://${host}:${port}`,
     get pid() {
       return child.pid
     },
     /** @param {string} [changed] new settings */
     start: (changed) => {
       if (changed !== undefined) writeFileSync(file, changed)
-      const args = ['-c', file, '-a', '127.0.0.1', '-p', `${port}`]
-      child = spawn('nats-server', args, {
+      const [command, ...args] = [
+        ...through,
+        'nats-server',
+        '-c',
+        file,
+        '-a',
+        host,
+        '-p',
+        `${port}`,
+      ]
+      child = spawn(command, args, {
         cwd,
         env: { ...ENV, ...env },
         stdio: ['ignore', 'ignore', 'pipe'],
