@@ -2,11 +2,8 @@
 import { once } from 'node:events'
 import { type AddressInfo, type Socket, connect, createServer } from 'node:net'
 import { expect, it, onTestFinished } from 'vitest'
-import {
-  destroySocket,
-  isEncrypted,
-  withoutLeakedSockets,
-} from '../../src/transports/nats/client-socket.ts'
+import { destroySocket, isEncrypted } from '../../src/transports/nats/client-socket.ts'
+import { withoutLeakedSockets } from '../../src/transports/nats/old-client.ts'
 
 it.each([{}, { protocol: {} }, { protocol: { transport: { socket: {} } } }])(
   'with the internals %j, assumes TLS only if the server requires it',

@@ -26,6 +26,8 @@ it.each([
   [{ nats: { password: 'hunter2' } }, 'nats.password'],
   [{ nats: { passwordFile: 'a' } }, 'nats.user: expected'],
   [{ nats: { user: 'a', credsFile: 'b' } }, 'got both'],
+  [{ nats: { token: 'hunter2' } }, 'nats.tokenFile'],
+  [{ nats: { user: 'a', tokenFile: 'b' } }, 'a token or user, got both'],
   [{ nats: { certFile: 'a' } }, 'certFile and keyFile'],
   [{ nats: { servers: ['localhost', 'nats.invalid'] } }, 'nats.invalid would be used without TLS'],
 ])('refuses %j, and repeats no password', async (json, message) => {

@@ -157,6 +157,10 @@ withNats('the NATS guide', () => {
     const { url } = await server(`authorization { users: [{ nkey: ${pair.getPublicKey()} }] }`)
     writeFileSync(path('user.nk'), pair.getSeed(), { mode: 0o600 })
     await open(configOf(url, [1], { credsFile: path('user.nk') }), 1)
+    writeFileSync(path('both.nk'), `${Buffer.from(pair.getSeed())}\n${pair.getPublicKey()}\n`, {
+      mode: 0o600,
+    })
+    await open(configOf(url, [3], { credsFile: path('both.nk') }), 3)
     await expect(
       open(configOf(url, [2], { credsFile: path('node-1.password') }), 2),
     ).rejects.toMatchObject({ code: 'KEY_INVALID' })

@@ -2,7 +2,13 @@
 import { type NatsConnection, connect } from '@nats-io/transport-node'
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { natsTransport } from '../../src/nats.ts'
-import { PACKET, decodePacket, encodePacket } from '../../src/transports/nats/packets.ts'
+import {
+  PACKET,
+  type Packet,
+  decodePacket,
+  encodePacket,
+} from '../../src/transports/nats/packets.ts'
+import { runtime } from '../../src/ports/runtime.ts'
 import { transportContract } from '../transports/contract.ts'
 import { bindTo, dialTo, sendHello } from '../transports/recorded-ends.ts'
 import { client, eventually, server, startNats, withNats } from './servers.ts'
@@ -11,13 +17,10 @@ const MIB = 2 ** 20
 const as = (pid: number) => ({ self: { cluster: 'c', pid }, maxPartBytes: 16 * MIB, to: 1 })
 
 /** Loses the packets that `isLost` selects, as a broken route between servers does. */
-function lose(
-  connection: NatsConnection,
-  isLost: (packet: { type: number; offset: number }) => boolean,
-) {
+function lose(connection: NatsConnection, isLost: (packet: Packet, subject: string) => boolean) {
   const publish = connection.publish.bind(connection)
   connection.publish = (subject, data, options) => {
-    if (!isLost(decodePacket(data as Uint8Array)!)) publish(subject, data, options)
+    if (!isLost(decodePacket(data as Uint8Array)!, subject)) publish(subject, data, options)
   }
 }
 
@@ -87,15 +90,30 @@ withNats('NATS', () => {
     const callers = await Promise.all(Array.from({ length: 16 }, dial))
     const publish = vi.spyOn(far, 'publish')
     let isStopped = true
-    // Only the first piece of each caller arrives, which announces 8 MiB.
-    lose(near, ({ type, offset }) => isStopped && type === PACKET.data && offset > 0)
+    // Credit follows the rate of arrival, which must not depend on this machine.
+    const clock = vi.spyOn(runtime, 'nowMs').mockReturnValue(runtime.nowMs())
+    onTestFinished(() => clock.mockRestore())
+    // Only the first 2 MiB of each caller arrive, which announce 6 MiB more.
+    const ends = new Map<string, number>()
+    lose(near, ({ type, offset, body }, subject) => {
+      if (!isStopped || type !== PACKET.data) return false
+      if (offset < 2 * MIB) ends.set(subject, offset + body.length)
+      return offset >= 2 * MIB
+    })
     const large = Buffer.alloc(8 * MIB)
     for (const caller of callers) caller.send(large)
+    await eventually(() =>
+      expect([...ends.values()].filter((end) => end >= 2 * MIB)).toHaveLength(16),
+    )
+    const arrived = [...ends.values()].reduce((sum, end) => sum + end)
     const other = await dial()
     await sendHello(binding, other)
     await new Promise(setImmediate)
-    const packets = publish.mock.calls.map(([, data]) => decodePacket(data as Uint8Array)!)
-    const granted = packets.reduce((sum, { offset }) => sum + offset, 0)
+    const limits = new Map(
+      publish.mock.calls.map(([to, data]) => [to, decodePacket(data as Uint8Array)!.offset]),
+    )
+    const granted = [...limits.values()].reduce((sum, limit) => sum + limit) - arrived
+    clock.mockRestore()
     expect(granted).toBeGreaterThan(8 * MIB)
     expect(granted).toBeLessThan(24 * MIB)
 

@@ -40,6 +40,23 @@ describe('createNode', () => {
     }
   })
 
+  it('loads no addon for inproc://, and names a runtime that the addon would end', async () => {
+    const program = `
+      import { createNode } from '${new URL('../../dist/index.js', import.meta.url)}'
+      import { firstValueFrom } from 'rxjs'
+      process.versions.bun = '1'
+      const peers = [1, 2].map((pid) => ({ pid, endpoint: 'inproc://' + pid }))
+      const [one] = await Promise.all(peers.map(({ pid }) => createNode({ peers }, pid)))
+      await firstValueFrom(one.ready())
+      await createNode({ endpoint: 'tcp://127.0.0.1:1' }, 3).catch(({ code }) => console.log(code))
+      one.addPeer({ pid: 3, endpoint: 'tcp://127.0.0.1:1' })
+      one.events.subscribe(({ pid, reason }) => pid === 3 && reason && (console.log(reason), process.exit()))`
+    const { execFileSync } = await import('node:child_process')
+    const args = ['--no-addons', '--input-type=module', '-e', program]
+    const output = execFileSync(process.execPath, args, { encoding: 'utf8', timeout: 50_000 })
+    expect(output).toMatch(/^TRANSPORT_UNAVAILABLE\n.* do not work on Bun/)
+  })
+
   it('says what to pass for a pid that is text, or missing', async () => {
     const config = configWith(`ipc://${directory}/1`)
     expect(await errorText(config, '1')).toMatch(/^INVALID_ARGUMENT: pid: .* got "1": pass Number/)
