@@ -56,7 +56,8 @@ withNats('a peer that is suspended or blocked', () => {
     children[0]!.kill('SIGSTOP')
     children[1]!.kill('SIGUSR2')
 
-    const [seen, expected]: Record<string, string[]>[] = [{}, {}]
+    const seen: Record<string, string[]> = {}
+    const expected: Record<string, string[]> = {}
     const downMs: number[] = []
     for (const [index, { transport, name, load }] of cases.entries()) {
       const node = nodes[index]!

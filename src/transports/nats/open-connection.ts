@@ -162,10 +162,9 @@ async function explain(
   const isUnreported = hasHungUp && /timeout/i.test(cause.message)
   const found = isUnreported ? 'the server ended the TLS handshake' : cause.message.trim()
   let advice = 'check nats.servers, and that a server is running'
-  if (
-    isUnreported ||
-    /alert.*(certificate|unknown ca)|certificate (expired|required)/i.test(found)
-  ) {
+  // The server's reset can overtake its alert.
+  const isCut = usesTls(access) && /EPIPE|ECONNRESET|connection closed/.test(found)
+  if (isUnreported || isCut || /alert.*(certificate|unknown ca)/i.test(found)) {
     advice = await describeClientCertificate(access)
   } else if (/tls|ssl|cert/i.test(found)) {
     advice = "check the server's TLS settings, and nats.caFile, certFile and keyFile"
