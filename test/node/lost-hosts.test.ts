@@ -136,6 +136,19 @@ describe('a new incarnation', () => {
     expect([next.inbox.length, side.length]).not.toContain(0)
   })
 
+  it('is reached within 2 s by a channel that has begun to dial the lost host', () => {
+    const [{ one, route }, old] = [withRoute(), onHost(2)]
+    world.run(100)
+    old.isSilent = true
+    route.to = undefined
+    one.channel('side').outbox.next({ pid: 2, msg: 'first' })
+    world.run(100)
+    route.to = ELSEWHERE
+    const side = collect(onHost(2, { bind: ELSEWHERE }).node.channel('side').inbox)
+    world.run(1_100)
+    expect(side).toHaveLength(1)
+  })
+
   it('leaves nothing in doubt if the old one is still closing', () => {
     const [{ one, route, dead }, old] = [withRoute(), onHost(2)]
     world.run(100)

@@ -98,6 +98,7 @@ function applyEvent(
       return
     case 'main-link':
       if (event.session.mainReceiver === undefined) leaveSuperseded(link, context, effects)
+      else if (link.phase === 'dialing') onPeerStarted(link, context, effects)
       followMainLink(link, event.session, context, effects)
       return
     case 'frame':
