@@ -46,11 +46,11 @@ describe('createNode', () => {
       import { firstValueFrom } from 'rxjs'
       process.versions.bun = '1'
       const peers = [1, 2].map((pid) => ({ pid, endpoint: 'inproc://' + pid }))
-      const [one] = await Promise.all(peers.map(({ pid }) => createNode({ peers }, pid)))
+      const [one, two] = await Promise.all(peers.map(({ pid }) => createNode({ peers }, pid)))
       await firstValueFrom(one.ready())
       await createNode({ endpoint: 'tcp://127.0.0.1:1' }, 3).catch(({ code }) => console.log(code))
       one.addPeer({ pid: 3, endpoint: 'tcp://127.0.0.1:1' })
-      one.events.subscribe(({ pid, reason }) => pid === 3 && reason && (console.log(reason), process.exit()))`
+      one.events.subscribe(({ pid, reason }) => pid === 3 && reason && (console.log(reason), one.close(), two.close()))`
     const { execFileSync } = await import('node:child_process')
     const args = ['--no-addons', '--input-type=module', '-e', program]
     const output = execFileSync(process.execPath, args, { encoding: 'utf8', timeout: 50_000 })

@@ -14,10 +14,11 @@ import { zmqTransport } from '../../src/transports/zmq/zmq-transport.ts'
 const directory = mkdtempSync(join(tmpdir(), 'rx-cluster-'))
 let names = 0
 
-const onDemand = (): Transport =>
-  zmqOnDemand(memoryTransport({ microtask: (task) => void setImmediate(task) }), () =>
-    Promise.reject(new Error('inproc:// needs no addon')),
-  ).transport
+// As in `createNode`, which has loaded the addon before it binds any other endpoint.
+const inproc = memoryTransport({ microtask: (task) => void setImmediate(task) })
+const shared = zmqOnDemand(inproc, async () => zmqTransport())
+await shared.load()
+const onDemand = (): Transport => shared.transport
 
 function hardened(inner: Transport): Transport {
   const hardening = { maxConnectionsPerAddress: 1_000 }
@@ -53,16 +54,8 @@ keysContract(
   () => hardened(zmqTransport()),
   () => 'tcp://127.0.0.1:0',
 )
-transportContract(
-  'zmq over inproc',
-  onDemand,
-  () => `inproc://node-${names++}`,
-)
-keysContract(
-  'zmq over inproc',
-  onDemand,
-  () => `inproc://node-${names++}`,
-)
+transportContract('zmq over inproc', onDemand, () => `inproc://node-${names++}`)
+keysContract('zmq over inproc', onDemand, () => `inproc://node-${names++}`)
 if (process.platform !== 'win32') {
   const path = (): string => join(directory, `${names++}.sock`)
   transportContract(
