@@ -4,6 +4,7 @@
  */
 import { AsyncSubject, type Observable, Subscription, finalize } from 'rxjs'
 import type { Channels } from './channels/channels.ts'
+import { warnOfSlowClose } from './sending/slow-close.ts'
 import type { Environment } from '../ports/environment.ts'
 
 /** How long `close` waits for the folders of replicas, in case a disk has stalled. */
@@ -47,7 +48,9 @@ export class Shutdown {
     // Set first: a subscriber of `started` may call `close` again.
     this.#promise = new Promise((resolve) => (this.#resolve = resolve))
     this.#phase = 'draining'
-    this.#timer = this.#environment.scheduler.schedule(() => this.#tearDown(), this.#timeoutMs)
+    const timer = this.#environment.scheduler.schedule(() => this.#tearDown(), this.#timeoutMs)
+    timer.add(warnOfSlowClose(this.#environment, this.#timeoutMs, this.#channels))
+    this.#timer = timer
     const starting = this.#addHold()
     this.started.next()
     this.started.complete()

@@ -28,7 +28,10 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     ],
   },
   protocol: { rank: 3, packages: [] },
-  keys: { rank: 3, packages: ['node:crypto', 'node:fs', 'node:fs/promises'] },
+  keys: {
+    rank: 3,
+    packages: ['node:crypto', 'node:fs', 'node:fs/promises', 'node:stream', 'node:tls'],
+  },
   'transports/net': { rank: 3, packages: ['node:*'] },
   'deprecated/hooks': { rank: 3, packages: ['rxjs'] },
   consensus: { rank: 4, packages: [] },

@@ -26,6 +26,7 @@ const AMBIENT_ALLOWED = [
   'src/ports/runtime.ts',
   'src/node/create-node.ts',
   'src/config/read-config.ts',
+  'src/keys/trial-handshake.ts',
   // The promise of `close` is made here.
   'src/node/shutdown.ts',
   'src/base/promise-of.ts',
