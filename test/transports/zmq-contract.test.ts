@@ -7,10 +7,18 @@ import { keyedTransport } from './keyed-transport.ts'
 import { keysContract } from './keys-contract.ts'
 import { transportContract } from './contract.ts'
 import type { Transport } from '../../src/ports/transport.ts'
+import { memoryTransport } from '../../src/transports/memory/memory-transport.ts'
+import { zmqOnDemand } from '../../src/transports/net/on-demand.ts'
 import { zmqTransport } from '../../src/transports/zmq/zmq-transport.ts'
 
 const directory = mkdtempSync(join(tmpdir(), 'rx-cluster-'))
 let names = 0
+
+// As in `createNode`, which has loaded the addon before it binds any other endpoint.
+const inproc = memoryTransport({ microtask: (task) => void setImmediate(task) })
+const shared = zmqOnDemand(inproc, async () => zmqTransport())
+await shared.load()
+const onDemand = (): Transport => shared.transport
 
 function hardened(inner: Transport): Transport {
   const hardening = { maxConnectionsPerAddress: 1_000 }
@@ -46,16 +54,8 @@ keysContract(
   () => hardened(zmqTransport()),
   () => 'tcp://127.0.0.1:0',
 )
-transportContract(
-  'zmq over inproc',
-  () => zmqTransport(),
-  () => `inproc://node-${names++}`,
-)
-keysContract(
-  'zmq over inproc',
-  () => zmqTransport(),
-  () => `inproc://node-${names++}`,
-)
+transportContract('zmq over inproc', onDemand, () => `inproc://node-${names++}`)
+keysContract('zmq over inproc', onDemand, () => `inproc://node-${names++}`)
 if (process.platform !== 'win32') {
   const path = (): string => join(directory, `${names++}.sock`)
   transportContract(
