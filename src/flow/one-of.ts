@@ -2,13 +2,13 @@
 import { type Observable, distinctUntilChanged, throwIfEmpty } from 'rxjs'
 import { isObject } from '../base/fields.ts'
 import { A_STRING, type Rule, checkArgument, checkOptions } from '../model/check-arguments.ts'
-import { ClusterError } from '../model/cluster-error.ts'
 import type { Pid } from '../model/pid.ts'
 import { A_TEXT } from '../operators/internal/service-rules.ts'
 import type { OneOf } from '../ports/flow-port.ts'
 import type { Mailbox } from '../ports/mailbox.ts'
 import { inSubscriberContext } from '../ports/subscriber-context.ts'
 import { flowOf } from './flow.ts'
+import { closedForGood } from '../model/closed-error.ts'
 
 const OPTIONS = { optional: { key: A_STRING } }
 const A_SERVICE: Rule = {
@@ -75,7 +75,7 @@ export function synced(node: Mailbox<unknown, never>): Observable<void> {
   return flow
     .whileOpen<void>((subscriber) => flow.directory.synced().subscribe(subscriber))
     .pipe(
-      throwIfEmpty(() => new ClusterError('CLOSED', `node ${node.pid} was closed`)),
+      throwIfEmpty(() => closedForGood(`node ${node.pid} was closed`)),
       inSubscriberContext,
     )
 }

@@ -16,8 +16,8 @@ import {
 } from 'rxjs'
 import { promiseOf } from '../base/promise-of.ts'
 import { messageOf } from '../base/thrown-text.ts'
-import { observe } from '../flow/observe.ts'
-import type { ObserveOptions } from '../flow/stream-call.ts'
+import { type ObserveOptions, streamOf } from '../flow/stream-call.ts'
+import type { CallPolicy } from '../flow/streams/call.ts'
 import { oneOf, synced } from '../flow/one-of.ts'
 import { publish } from '../flow/publish.ts'
 import { A_BOOLEAN, checkOptions, integerFrom, invalidArgument } from '../model/check-arguments.ts'
@@ -28,8 +28,9 @@ import { currentContext } from '../ports/subscriber-context.ts'
 import { defaultScheduler } from '../ports/system.ts'
 import { EventWindow } from './event-window.ts'
 import { usersOf } from './node-users.ts'
-import { replyReader } from './replies.ts'
+import { endsWithError, replyReader } from './replies.ts'
 import { type Packet, SERVICE_RULES, type Service, defineService } from './service.ts'
+import { closedForGood } from '../model/closed-error.ts'
 
 /** Options of `ClusterClient`. */
 export interface ClusterClientOptions {
@@ -41,10 +42,10 @@ export interface ClusterClientOptions {
   readonly fanOut?: boolean | undefined
   /**
    * How long a call waits for an instance to accept it, in milliseconds. The handler may then take
-   * any time. Default: 5,000.
+   * any time. Default: 5,000 to find an instance, and no limit while that is connected.
    */
   readonly timeoutMs?: number | undefined
-  /** How long a running call survives an unreachable instance, in milliseconds. Default: 0. */
+  /** How long a running call survives the loss of its connection, in milliseconds. Default: 0. */
   readonly graceMs?: number | undefined
 }
 
@@ -71,6 +72,7 @@ export class ClusterClient extends ClientProxy {
   readonly #service: Service
   readonly #target = oneOf()
   readonly #timing: ObserveOptions & { readonly timeoutMs: number }
+  readonly #policy: CallPolicy
   readonly #calls = new Set<(packet: WritePacket) => void>()
   readonly #events = new EventWindow()
   /** Its share of the node's `events`. */
@@ -86,6 +88,9 @@ export class ClusterClient extends ClientProxy {
     this.#options = options
     this.#service = defineService(service)
     this.#timing = { timeoutMs, graceMs }
+    // A handler that blocks its event loop cannot accept its call, and may take any time.
+    const outlastsTimeout = options.timeoutMs === undefined
+    this.#policy = { waitsIfBusy: true, outlastsTimeout, isFailure: endsWithError }
   }
 
   /** Resolves at once: each call waits for an instance by itself. */
@@ -165,7 +170,9 @@ export class ClusterClient extends ClientProxy {
   }
 
   #call(text: string): Observable<string> {
-    return observe(this.#options.node, this.#target, this.#service.stream, text, this.#timing)
+    const { node } = this.#options
+    const { stream } = this.#service
+    return streamOf('ClusterClient', node, this.#target, stream, text, this.#timing, this.#policy)
   }
 
   async #fanOut(text: string): Promise<void> {
@@ -174,7 +181,7 @@ export class ClusterClient extends ClientProxy {
     await (this.#synced ??= promiseOf(
       synced(node).pipe(takeUntil(timer(this.#timing.timeoutMs, defaultScheduler))),
     ))
-    const closed = (): Error => new ClusterError('CLOSED', `node ${node.pid} was closed`)
+    const closed = (): Error => closedForGood(`node ${node.pid} was closed`)
     await lastValueFrom(
       of(text).pipe(publish(node, this.#service.topic, 'event'), throwIfEmpty(closed)),
     )

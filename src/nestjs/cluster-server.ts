@@ -118,6 +118,7 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
       isRequest: false,
       offer: true,
       defersAccept: true,
+      waitsIfBusy: true,
       slots: { concurrency: Infinity, running: 0 },
       buffering: BUFFERING,
       until,

@@ -5,6 +5,7 @@
 import type { WritePacket } from '@nestjs/microservices'
 import type { Observer } from 'rxjs'
 import { runtime } from '../ports/runtime.ts'
+import type { Bytes } from '../flow/association/cells.ts'
 
 /** What Nest tells a caller about an error that no filter has handled. */
 export const INTERNAL_ERROR = { status: 'error', message: 'Internal server error' }
@@ -84,6 +85,12 @@ export class ReplyWriter implements Results {
     this.#items = ''
     this.#batches.complete()
   }
+}
+
+/** Returns whether an encoded batch is the last, and ends with `{ err }` instead of `{}`. */
+export function endsWithError({ memory, end }: Bytes): boolean {
+  const tail = String.fromCharCode(...memory.subarray(end - 3, end))
+  return tail.endsWith('}]') && tail !== '{}]'
 }
 
 /** Returns an observer that passes batches to the callback of a `ClientProxy`. */

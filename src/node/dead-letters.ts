@@ -3,9 +3,17 @@ import type { DeadLetter, DeadReason, Outcome } from '../model/dead-letter.ts'
 import type { DeadLetterCount } from '../model/stats.ts'
 import { CHANNELS } from '../ports/diagnostics.ts'
 import { OrderedSubject } from './subjects/ordered-subject.ts'
+import { SerialQueue } from '../base/serial-queue.ts'
 
 /** The application has ended these envelopes on purpose: it closed the node, or unsubscribed. */
 const EXPECTED_REASONS = new Set<DeadReason>(['closed', 'cancelled'])
+
+/**
+ * A subscriber that sends each dead letter on may cause the next one, without end. Those of the
+ * first two generations are all emitted, since removing one peer can cause thousands.
+ */
+const FREE_GENERATIONS = 2
+const CHAINED_MAX = 16
 
 /** What dead letters have in common before they are decoded. */
 type Fate = Pick<DeadLetter, 'reason' | 'outcome'>
@@ -25,17 +33,33 @@ export class DeadLetters extends OrderedSubject<DeadLetter> {
     unknown: new Map(),
   }
   readonly #parent: ChannelOfNode | undefined
+  readonly #onLoop: () => void
+  readonly #queue = new SerialQueue(
+    ([deadLetter, generation]: readonly [DeadLetter, number]) => this.#emit(deadLetter, generation),
+    undefined,
+  )
+  /** Of the dead letter that is being emitted: 0 if no other has caused it. */
+  #generation: number | undefined
+  #chained = 0
   #warned = false
+  #warnedOfLoop = false
 
   /**
    * @param node stands in the messages of `rx-cluster:dead-letter`
    * @param onUnseen called for the first dead letter that nothing receives
+   * @param onLoop called for the first one that is only counted, to end a loop
    */
-  constructor(node: object, onUnseen: (reason: DeadReason) => void, parent?: ChannelOfNode) {
+  constructor(
+    node: object,
+    onUnseen: (reason: DeadReason) => void,
+    onLoop: () => void,
+    parent?: ChannelOfNode,
+  ) {
     super()
     this.#parent = parent
     this.#node = node
     this.#onUnseen = onUnseen
+    this.#onLoop = onLoop
   }
 
   /**
@@ -64,6 +88,25 @@ export class DeadLetters extends OrderedSubject<DeadLetter> {
   }
 
   override next(deadLetter: DeadLetter): void {
+    const generation = (this.#generation ?? -1) + 1
+    if (generation === 0) this.#chained = 0
+    if (generation <= FREE_GENERATIONS || FREE_GENERATIONS + ++this.#chained <= CHAINED_MAX) {
+      return this.#queue.run([deadLetter, generation])
+    }
+    if (!this.#warnedOfLoop) this.#onLoop()
+    this.#warnedOfLoop = true
+  }
+
+  #emit(deadLetter: DeadLetter, generation: number): void {
+    this.#generation = generation
+    try {
+      this.#publish(deadLetter)
+    } finally {
+      this.#generation = undefined
+    }
+  }
+
+  #publish(deadLetter: DeadLetter): void {
     if (this.#parent !== undefined) {
       const named = { ...deadLetter, channel: this.#parent.channel }
       super.next(named)

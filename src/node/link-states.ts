@@ -11,6 +11,7 @@ import type { Pid } from '../model/pid.ts'
 import { scheduleAfter } from '../ports/long-timer.ts'
 import { frozenMap } from '../base/frozen-map.ts'
 import { describeLink, isUsable } from '../model/peer.ts'
+import { closedForGood } from '../model/closed-error.ts'
 
 const READY_OPTIONS = {
   optional: { count: integerFrom({ min: 0 }), timeoutMs: numberFrom({ min: 0 }) },
@@ -112,7 +113,7 @@ export class LinkStates {
         },
         onClosed: () => {
           const message = 'the node was closed before its peers were up'
-          subscriber.error(new ClusterError('CLOSED', message))
+          subscriber.error(closedForGood(message))
         },
       }
       if (this.#ended) waiter.onClosed()

@@ -9,7 +9,7 @@ import type { Links, Peer, Peers } from '../model/peer.ts'
 import { PeersSubject, endpointsOf } from './peers-subject.ts'
 import { type Recorder, createRecorder } from '../recording/recorder.ts'
 import { A_PID, type Rule, checkArgument } from '../model/check-arguments.ts'
-import { ClusterError } from '../model/cluster-error.ts'
+import type { ClusterError } from '../model/cluster-error.ts'
 import { type AskerParts, type Seed, askMembers } from './admission/ask-members.ts'
 import type { ClusterNode } from './cluster-node.ts'
 import type { DeadLetter } from '../model/dead-letter.ts'
@@ -46,6 +46,7 @@ import { aliased } from '../deprecated/hooks/names.ts'
 import { Flow, provideFlow } from '../flow/flow.ts'
 import { openFlowChannel } from './channels/flow-channel.ts'
 import { inSubscriberContext } from '../ports/subscriber-context.ts'
+import { closedForGood } from '../model/closed-error.ts'
 
 const A_MSG_ID: Rule = { expected: 'a msgId', accepts: isMsgId }
 
@@ -243,7 +244,7 @@ class OpenNode implements ClusterNode {
 
   askMembers(seed: Seed): Observable<Peers> {
     const answer = askMembers(this.#asker, seed)
-    const closed = (): ClusterError => new ClusterError('CLOSED', `node ${this.pid} was closed`)
+    const closed = (): ClusterError => closedForGood(`node ${this.pid} was closed`)
     return answer.pipe(takeUntil(this.closed), throwIfEmpty(closed))
   }
 
@@ -338,7 +339,7 @@ class OpenNode implements ClusterNode {
       this.#events.next({ type: 'closed' })
       this.#events.complete()
       // Has no effect on a node that was bound: `bound()` has completed.
-      this.#bound.error(new ClusterError('CLOSED', `node ${this.pid} was closed`))
+      this.#bound.error(closedForGood(`node ${this.pid} was closed`))
     })
     this.#closed.next()
     this.#closed.complete()

@@ -53,8 +53,12 @@ export interface FlowChannel {
   inFlight(pid: Pid): number
   /** Returns the peers that have sent any frame since the last call. */
   takeHeard(): ReadonlySet<Pid>
-  /** @param envelope called only if something receives dead letters */
-  deadLetter(fate: Omit<DeadLetter, 'envelope'>, envelope: () => OutgoingEnvelope, to?: Pid): void
+  /** @param envelope called only if something receives dead letters; undefined only counts */
+  deadLetter(
+    fate: Omit<DeadLetter, 'envelope'>,
+    envelope: (() => OutgoingEnvelope) | undefined,
+    to?: Pid,
+  ): void
   badMessage(pid: Pid, detail: string): void
 }
 

@@ -73,7 +73,19 @@ const ERROR_FIELDS = {
   ...EVENT_FIELDS,
   msgId: MSG_ID,
   re: MSG_ID,
-  error: strictObject('{ code, message }', { code: TEXT, message: TEXT }, {}),
+  error: strictObject(
+    '{ code, message }',
+    { code: TEXT, message: TEXT },
+    {
+      data: MESSAGE,
+      cause: strictObject(
+        '{ code, message }',
+        { code: t.union([TEXT, t.number]), message: TEXT },
+        {},
+      ),
+      refused: t.literal(true),
+    },
+  ),
 }
 const RECEIVED_FIELDS = { from: PidCodec, incarnation: INCARNATION }
 

@@ -1,10 +1,10 @@
 /** Matches replies to pending requests by `re`. */
 import type { Observable, Subscription } from 'rxjs'
 import type { Envelope, MsgId } from '../model/envelope.ts'
-import { ClusterError } from '../model/cluster-error.ts'
 import type { Mailbox, ReplyConsumer } from '../ports/mailbox.ts'
 import type { Pid } from '../model/pid.ts'
 import { SharedTimers } from './shared-timers.ts'
+import { closedForGood } from '../model/closed-error.ts'
 
 /** The observer of one request. */
 export interface Requester {
@@ -94,7 +94,7 @@ export class PendingRequests implements ReplyConsumer {
   }
 
   closed(): void {
-    this.#fail(new ClusterError('CLOSED', 'the node closed before the reply arrived'))
+    this.#fail(closedForGood('the node closed before the reply arrived'))
   }
 
   #subscribe(): void {
@@ -105,7 +105,7 @@ export class PendingRequests implements ReplyConsumer {
       error: (error) => this.#fail(error),
       complete: () => {
         const message = 'the inbox completed before the reply arrived'
-        this.#fail(new ClusterError('CLOSED', message))
+        this.#fail(closedForGood(message))
       },
     })
     if (this.#inboxCount === 0) this.#unsubscribe()

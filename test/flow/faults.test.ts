@@ -118,7 +118,7 @@ describe('streams, topics, services and presence', () => {
       world.inject(fault)
       world.run(14_000)
       expect([all.stream.end, all.reply.end]).toEqual(['PEER_DOWN', 'PEER_DOWN'])
-      expect(all.tornDown.slice(-2).toSorted()).toEqual(['request', 'stream'])
+      expect(all.tornDown.slice(-2)).toEqual(['stream', 'request'])
       expect([all.view(), viewOf(otherSide.values)]).toEqual([['one=1'], ['two=2']])
       expect(local.values.length).toBeGreaterThan(139)
       expect(all.dead.values.map(({ envelope }) => envelope.msg)).toContainEqual({

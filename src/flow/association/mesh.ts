@@ -11,6 +11,7 @@ import { CellCodec } from './cells.ts'
 import { FlowPeer, type PeerHost } from './flow-peer.ts'
 import { FEATURES, MESSAGE, PacketWriter, readPacket } from './packet.ts'
 import { Pace } from '../pace.ts'
+import { TopicLosses } from '../topics/topic-losses.ts'
 
 const TICK_MS = 1_000
 
@@ -32,6 +33,7 @@ export class Mesh implements PeerHost, FlowHandler {
   /** Whether only the peers that are in use have an association. */
   readonly isOnDemand: boolean
   readonly pace: Pace
+  readonly losses: TopicLosses
   readonly features: Feature[] = []
   readonly peers = new Map<Pid, FlowPeer>()
   readonly associations = new Set<Association>()
@@ -53,6 +55,7 @@ export class Mesh implements PeerHost, FlowHandler {
     this.incarnation = parts.incarnation
     this.isOnDemand = isOnDemand
     this.pace = new Pace(parts.environment)
+    this.losses = new TopicLosses(parts.environment, () => this.connect())
     this.environment = parts.environment
     this.limits = parts.limits
   }
@@ -195,6 +198,7 @@ export class Mesh implements PeerHost, FlowHandler {
     }
     this.peers.clear()
     if (this.#self !== undefined) this.lose(this.#self, loss)
+    this.losses.flush()
   }
 
   #checkFlushed(): void {

@@ -76,7 +76,7 @@ export class Balancer {
     const former = this.offers.get(record.owner.pid)
     if (former !== undefined) this.remove(former.record)
     // All callers may learn of the offers in one order, and would all begin with the first.
-    this.offers.set(record.owner.pid, new Offer(record, -this.#environment.random()))
+    this.offers.set(record.owner.pid, new Offer(record, this.#environment.random() - 1))
   }
 
   /** After a gap on a bus, an outdated record is removed later than its successor is added. */

@@ -26,6 +26,7 @@ import { Call, type CallParts, type CallSetup } from './call.ts'
 import { remoteError } from './handler-error.ts'
 import { type Providers, streamsMaxOf } from './providers.ts'
 import { type CallSender, type Outcome, Router, notSent } from './router.ts'
+import { closedForGood } from '../../model/closed-error.ts'
 
 const { values: VALUES, part: PART, end: END, refuse: REFUSE, abort: ABORT } = MESSAGE
 const ANSWERS = new Set<unknown>([VALUES, PART, END, REFUSE, ABORT])
@@ -332,6 +333,6 @@ export class Calls implements Feature, CallSender {
   }
 
   #closedError(): ClusterError {
-    return new ClusterError('CLOSED', `node ${this.#mesh.pid} was closed`)
+    return closedForGood(`node ${this.#mesh.pid} was closed`)
   }
 }

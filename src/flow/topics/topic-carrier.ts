@@ -54,5 +54,5 @@ export function reportUnsent(
   msg: object,
 ): void {
   const fate = { reason, detail: detail?.replace('msg[2]', 'msg.value') }
-  mesh.connect().deadLetter({ outcome: 'not-delivered', ...fate }, () => ({ pid: BROADCAST, msg }))
+  mesh.losses.report({ outcome: 'not-delivered', ...fate }, () => ({ pid: BROADCAST, msg }))
 }

@@ -151,6 +151,6 @@ export class TopicQueue implements Writer {
       const [topic, subject, value] = this.#mesh.codec.decode(cell) as unknown[]
       return { pid, msg: { topic, subject, value } }
     }
-    this.#mesh.connect().deadLetter(fate, envelope, pid)
+    this.#mesh.losses.report(fate, envelope, pid)
   }
 }

@@ -56,7 +56,8 @@ export function openFlowChannel(
     takeHeard: () => receiver.takeHeard(),
     deadLetter: (fate, envelope, to) => {
       if (to !== undefined && outboxes.get(to)?.peer.occasional) return
-      if (deadLetters.count(fate, false)) deadLetters.next({ ...fate, envelope: envelope() })
+      if (deadLetters.count(fate, false) && envelope)
+        deadLetters.next({ ...fate, envelope: envelope() })
     },
     badMessage: (pid, detail) =>
       events.next({ type: 'bad-frame', pid, detail, channel: FLOW_CHANNEL }),

@@ -88,6 +88,7 @@ export class Pipeline {
     this.deadLetters = new DeadLetters(
       node,
       (reason) => environment.warn?.(unseenDeadLetter(config.pid, reason)),
+      () => environment.warn?.(deadLetterLoop(config.pid)),
       channel && { channel: channel.name, all: channel.main.deadLetters },
     )
     this.dispatcher = new Dispatcher({
@@ -187,6 +188,11 @@ function probeOf(channel: string, probe: Probe): Probe {
 function unseenDeadLetter(pid: Pid, reason: DeadReason): string {
   const advice = 'subscribe to its deadLetters, or write logTo(node, console)'
   return `node ${pid} has a dead letter (${reason}) that nothing receives: ${advice}`
+}
+
+function deadLetterLoop(pid: Pid): string {
+  const problem = `a subscriber of the dead letters of node ${pid} keeps causing new ones`
+  return `${problem}, which are now only counted: do not send dead letters the way that has failed`
 }
 
 function unreadInbox(pid: Pid, channel: string | undefined): string {

@@ -54,8 +54,8 @@ export interface ConnectionHost extends Medium {
  */
 export class SimConnection implements Connection {
   readonly id: ConnectionId
-  /** When a frame last arrived at either end. */
-  lastReceivedMs = 0
+  /** When a frame last arrived at each end. */
+  readonly lastReceivedMs = { listener: 0, dialer: 0 }
   readonly #host: ConnectionHost
   readonly #process: SimProcess
   readonly #endpoint: string
@@ -85,6 +85,11 @@ export class SimConnection implements Connection {
     this.#toDialer = new SimChannel(host, this.#listenerPid, pid)
     this.id = id
     dialer.process.microtask(new ControlPacket(undefined, this, this.#dial, undefined))
+  }
+
+  /** Whether the dialer hears nothing, although its own frames may arrive. */
+  get isDialerCutOff(): boolean {
+    return this.#toDialer.blocked
   }
 
   /** Whether at least one of its directions is blocked. */
@@ -124,12 +129,12 @@ export class SimConnection implements Connection {
   }
 
   #deliverToListener(frame: Frame): void {
-    this.lastReceivedMs = this.#host.clock.nowMs
+    this.lastReceivedMs.listener = this.#host.clock.nowMs
     if (this.#isAccepted) this.#listener?.handler.frame(this.id, frame)
   }
 
   #deliverToDialer(frame: Frame): void {
-    this.lastReceivedMs = this.#host.clock.nowMs
+    this.lastReceivedMs.dialer = this.#host.clock.nowMs
     if (!this.#dialerClosed) this.#handler.frame(frame)
   }
 

@@ -99,9 +99,11 @@ export class SimNetwork implements ConnectionHost {
   #breakAfterSilence(isSilent: () => boolean, connections: readonly SimConnection[]): void {
     const sinceMs = this.clock.nowMs
     for (const connection of connections) {
-      const lastReceivedMs = connection.lastReceivedMs
+      const before = { ...connection.lastReceivedMs }
       this.clock.at(sinceMs + SILENCE_TIMEOUT_MS, () => {
-        const isStillSilent = isSilent() && connection.lastReceivedMs === lastReceivedMs
+        const { listener, dialer } = connection.lastReceivedMs
+        const isListenerSilent = listener === before.listener || connection.isDialerCutOff
+        const isStillSilent = isSilent() && dialer === before.dialer && isListenerSilent
         if (isStillSilent) connection.sever('no frame arrived for 6 s')
       })
     }
