@@ -390,3 +390,16 @@ it.each([0, 1])("shows no caller's AsyncLocalStorage to another, from node %i", 
   await eventually(() => expect(heard).toEqual(['server', 'server']))
   user.disable()
 })
+
+it('avoids an instance whose handler throws while the other answers', async () => {
+  const fail = vi.fn(() => Promise.reject({ status: 'error', message: 'no database' }))
+  await serverOf(1, { work: () => 'done' })
+  await serverOf(2, { work: fail })
+  await eventually(async () => {
+    await ask('work').catch(() => {})
+    expect(nodes[0]!.stats().flow?.providersEjected).toBe(1)
+  })
+  fail.mockClear()
+  for (let left = 100; left > 0; left--) await ask('work').catch(() => {})
+  expect(fail.mock.calls.length).toBeLessThanOrEqual(10)
+})

@@ -176,7 +176,7 @@ describe('a node without a subscriber of its dead letters', () => {
     two.outbox.next({ pid: 7, msg: 'seen' })
     two.outbox.next({ pid: 1, msg: 'in flight' })
     world.end()
-    expect(warn).toHaveBeenCalledTimes(1)
+    expect(warn.mock.calls.slice(1)).toEqual([[expect.stringMatching(/^node 2 is closing/)]])
   })
 
   it('warns of what expires, but not where envelopes have a short time of their own', () => {
