@@ -101,7 +101,9 @@ export function listen<Value extends AnySchema>(
       if (!subscriber.closed) context.runInAsyncScope(work)
     }
     const listener = {
-      next: (envelope: TopicMessage) => run(() => next(envelope)),
+      next: (envelope: TopicMessage) => {
+        if (!subscriber.closed) context.runInAsyncScope(() => next(envelope))
+      },
       missed: (gap: Missed) => run(() => emitOrFail(subscriber, missed, gap)),
       ready: ready && (() => run(() => emitOrFail(subscriber, ready, undefined))),
     }

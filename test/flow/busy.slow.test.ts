@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import * as t from 'io-ts'
 import { firstValueFrom, from, merge, mergeMap, range } from 'rxjs'
 import { type TestContext, describe, it } from 'vitest'
 // @ts-ignore The harness is JavaScript without declarations.
@@ -15,7 +16,7 @@ import { freePorts } from '../../harness/ports.js'
 import * as rx from '../../src/index.ts'
 import { see } from './cluster.ts'
 
-const any = (_: unknown): _ is unknown => true
+const any = t.unknown
 const [Block, Late] = ['block', 'late'].map((name) => rx.defineRequest({ name, request: any, reply: any }))
 const Rows = rx.defineTopic({ name: 'rows', value: any })
 

@@ -145,7 +145,7 @@ export class Listeners implements Feature {
     const { codec } = this.#mesh
     const fields = tryDecode(codec, cell)
     if (!Array.isArray(fields)) return false
-    const [name, subject, , headers] = fields as unknown[]
+    const [name, subject, msg, headers] = fields as unknown[]
     const topic = this.#topics.get(name as string)
     if (isCount(subject)) {
       const gap: Missed = { pid, reason: 'dropped', count: subject }
@@ -157,7 +157,7 @@ export class Listeners implements Feature {
       return false
     const msgId = ++this.#counters.heard
     const listeners = topic?.matching.match(subject) ?? []
-    const canChange = headers !== undefined || (typeof fields[2] === 'object' && fields[2] !== null)
+    const canChange = headers !== undefined || (typeof msg === 'object' && msg !== null)
     let left = listeners.length
     for (const listener of listeners) {
       // Each has a copy of its own. The last gets the first one, which may be a view of the cell.

@@ -70,7 +70,8 @@ export class Publishers implements Feature, TopicSender {
     const { codec, limits } = this.#mesh
     const isFinding = this.rendezvous.isFinding(topic)
     this.#counters.published++
-    if (!isFinding && this.#listenersOf(topic, subject).length === 0) {
+    const nodes = this.#listenersOf(topic, subject)
+    if (!isFinding && nodes.length === 0) {
       this.#counters.unheard++
       return
     }
@@ -78,20 +79,16 @@ export class Publishers implements Feature, TopicSender {
       headers === undefined ? [topic, subject, value] : [topic, subject, value, headers]
     const cell = codec.tryEncode(fields, limits)
     if ('reason' in cell) return reportUnsent(this.#mesh, cell, { topic, subject, value })
-    if (!isFinding) return void this.send({ topic, subject, cell })
+    if (!isFinding) return this.#queueFor(nodes, topic, cell)
     if (this.rendezvous.keep({ topic, subject, cell })) return
     const detail = 'bufBytes of messages wait until the listeners are found'
     reportUnsent(this.#mesh, { reason: 'queue-full', detail }, { topic, subject, value })
   }
 
   send({ topic, subject, cell }: Published, only?: Association): boolean {
-    let isHeard = false
-    for (const node of this.#listenersOf(topic, subject)) {
-      if (only !== undefined && node !== only) continue
-      isHeard = true
-      if (!this.rendezvous.isStale(node.pid)) this.#queues.get(node)?.push(topic, cell)
-    }
-    return isHeard
+    const nodes = this.#listenersOf(topic, subject).filter((node) => node === (only ?? node))
+    this.#queueFor(nodes, topic, cell)
+    return nodes.length > 0
   }
 
   reportDropped(topic: string, count: number, to: Association): void {
@@ -120,6 +117,12 @@ export class Publishers implements Feature, TopicSender {
 
   #listenersOf(topic: string, subject: string): readonly Association[] {
     return this.#nodes.get(topic)?.match(subject) ?? []
+  }
+
+  #queueFor(nodes: readonly Association[], topic: string, cell: Published['cell']): void {
+    for (const node of nodes) {
+      if (!this.rendezvous.isStale(node.pid)) this.#queues.get(node)?.push(topic, cell)
+    }
   }
 
   #add(name: string): Announced {

@@ -34,6 +34,7 @@ export class TopicQueue implements Writer {
   /** One order for all topics, but a limit for each. */
   readonly #shares = new Map<string, Share>()
   readonly #runs = new RingQueue<Run>()
+  readonly #topicBufBytes: number
   #isHeld = false
   /** By topic, the messages that were dropped behind the last queued one. */
   readonly #dropped = new Map<string, number>()
@@ -43,6 +44,8 @@ export class TopicQueue implements Writer {
   constructor(association: Association, mesh: Mesh) {
     this.#association = association
     this.#mesh = mesh
+    this.#topicBufBytes =
+      mesh.limits.topicBufBytes ?? Math.min(TOPIC_BYTES_MAX, mesh.limits.bufBytes)
     association.onAcknowledged = () => {
       while ((this.#inFlight.at(0)?.packet ?? Infinity) < association.window.acknowledged)
         this.#inFlight.shift()
@@ -61,7 +64,7 @@ export class TopicQueue implements Writer {
     }
     if (this.#dropped.size > 0) this.#queueDropped(topic)
     this.#enqueue(topic, cell)
-    this.written()
+    if (!this.isQueued) this.written()
   }
 
   /** Tells the peer that it misses messages. */
@@ -110,7 +113,8 @@ export class TopicQueue implements Writer {
 
   /** A topic may not take more than is still free, so a quiet one has room beside any bursts. */
   #shortageOf(topic: string): Pick<DeadLetter, 'reason' | 'detail'> | undefined {
-    const { bufBytes, topicBufBytes = Math.min(TOPIC_BYTES_MAX, bufBytes) } = this.#mesh.limits
+    const topicBufBytes = this.#topicBufBytes
+    if (this.#queue.bytes < topicBufBytes) return undefined
     const bytes = this.#shares.get(topic)?.bytes ?? 0
     const freeBytes = TOPICS_SHARE * topicBufBytes - this.#queue.bytes
     if (bytes < Math.min(topicBufBytes, freeBytes)) return undefined
