@@ -98,10 +98,11 @@ describe('npm run example', () => {
     ])
   })
 
-  it('worker-pool: progress, a cancellation, and a rolling restart that fails no job', async () => {
+  it('worker-pool: slow and failing jobs, and a rolling restart that loses none', async () => {
     const lines = await outputOf('worker-pool')
     expect(lines.filter((line) => line.endsWith('%'))).toEqual(['1 %', '2 %', '3 %'])
-    expect(lines).toContainEqual(expect.stringMatching(/^[1-9]\d* jobs during 2 restarts/))
+    expect(lines).toContainEqual(expect.stringMatching(/^[1-9]\d* jobs during 2 restarts, and 0 lost$/))
+    expect(lines).toContainEqual(expect.stringMatching(/^[1-9]\d* quick, [1-9]\d* slow and [1-9]/))
   })
 
   it('quorum: three of five nodes are enough, two are not', async () => {
