@@ -7,6 +7,7 @@ import type { RejectedMessage } from '../operators/decode-message.ts'
 import { rawMailboxOf } from '../operators/internal/raw-mailbox.ts'
 import type { Sink } from '../operators/internal/sink.ts'
 import type { Bus } from '../ports/bus.ts'
+import { runTask } from '../ports/environment.ts'
 import type { Channel } from '../ports/mailbox.ts'
 import { type NodeServices, servicesOf } from '../ports/node-services.ts'
 import { Mesh, type MeshParts } from './association/mesh.ts'
@@ -119,13 +120,17 @@ export class Flow {
    */
   closing(): Observable<never> {
     return new Observable((subscriber) => {
+      const { environment } = this.mesh
+      const flush = (): void => {
+        this.#end()
+        this.#rendezvous.whenFound(() => this.mesh.whenFlushed(() => subscriber.complete()))
+      }
       // Later than the application's own reactions to `node.closing`, such as `until`.
-      this.mesh.environment.microtask(() =>
-        this.providers.close(() => {
-          this.#end()
-          this.#rendezvous.whenFound(() => this.mesh.whenFlushed(() => subscriber.complete()))
-        }),
-      )
+      environment.microtask(() => {
+        // The last reply to a caller on this node arrives in a later task.
+        const { hasCallsToDrain } = this.providers
+        this.providers.close(hasCallsToDrain ? () => runTask(environment, flush) : flush)
+      })
       return () => {
         this.#end()
         this.#rendezvous.close()

@@ -1,5 +1,5 @@
 /** Traffic that must not hold up other traffic: downloads on a slow link, and loops of dead letters. */
-import { map, mergeMap, range, take } from 'rxjs'
+import { map, mergeMap, range, take, timer } from 'rxjs'
 import { expect, it } from 'vitest'
 import { SendWindow } from '../../src/flow/association/send-window.ts'
 import { createNode, handle, listen, observe, oneOf, publish, request, serve } from '../../src/index.ts'
@@ -62,3 +62,12 @@ it('lets the event loop turn while an async subscriber publishes dead letters', 
   expect(letters).toBeLessThan(100)
   await node.close()
 })
+
+it('answers its own caller before it closes', () =>
+  cluster((on, world) => {
+    on(1, (node) => handle(node, Work, () => timer(200), { offer: true }))
+    const reply = on(1, (node) => request(node, oneOf(), Work, 0))
+    world.as(1, (node) => void node.close())
+    world.run(500)
+    expect(reply.end).toBe('complete')
+  }))

@@ -177,7 +177,9 @@ export class Router implements RecordIndex {
       const message = `no provider of ${name} had a free slot ${within}: ${reasons.join('; ')}`
       return new ClusterError('OVERLOADED', message)
     }
-    const advice = name.startsWith('request') ? ': handle needs { offer: true }' : ''
+    const advice = name.startsWith('request')
+      ? ': handle needs { offer: true }, and must not be draining'
+      : ''
     return new ClusterError('NOT_SERVED', `no reachable node offered ${name} ${within}${advice}`)
   }
 
