@@ -10,6 +10,7 @@ const SCENARIOS = {
   copies: 'test/scenarios/store-scenario.ts#copiesScenario',
   leases: 'test/scenarios/store-scenario.ts#leasesScenario',
   flow: 'test/scenarios/flow/flow-scenario.ts#flowScenario',
+  handlers: 'test/scenarios/flow/handlers-scenario.ts#handlersScenario',
   delivery: 'test/scenarios/delivery/delivery-scenario.ts#deliveryScenario',
 }
 const NAMES = Object.keys(SCENARIOS).join(', ')

@@ -1,7 +1,8 @@
-/** More seeds: `npm run -s bench -- explore --scenario flow --seeds 2000`. */
+/** More seeds: `npm run -s bench -- explore --scenario flow --seeds 2000`, or `handlers`. */
 import { expect, it } from 'vitest'
 import { explore } from '../../src/testing.ts'
 import { flowScenario } from '../scenarios/flow/flow-scenario.ts'
+import { handlersScenario } from '../scenarios/flow/handlers-scenario.ts'
 import { withBus } from './simulated-bus.ts'
 
 it('streams, services, topics and presence hold under faults, beside a store', async () => {
@@ -13,6 +14,17 @@ it('they hold with lazy sessions and the directory on a bus', async () => {
   withBus()
   const seeds = Number(process.env['SEEDS'] ?? 8)
   const limits = { ...flowScenario.limits, connect: 'lazy', idleMs: 400 } as const
-  const found = await explore({ scenario: { ...flowScenario, limits }, seeds, shrink: false, progress: false })
+  const found = await explore({
+    scenario: { ...flowScenario, limits },
+    seeds,
+    shrink: false,
+    progress: false,
+  })
+  expect([found.failure?.violation, found.seeds]).toEqual([undefined, seeds])
+})
+
+it('calls end, keep their limits and take turns with slow, failing and fatal handlers', async () => {
+  const seeds = Number(process.env['SEEDS'] ?? 10)
+  const found = await explore({ scenario: handlersScenario, seeds, shrink: false, progress: false })
   expect([found.failure?.violation, found.seeds]).toEqual([undefined, seeds])
 })

@@ -13,13 +13,41 @@ export const FLOW_BUGS: Readonly<Record<string, readonly Edit[]>> = {
     ['flow/streams/calls', 'call.id <= lastOpened', 'call.id > lastOpened'],
   ],
   'a listener that is not told of a lost publisher': [
-    ['flow/topics/topics', 'loss.lastOpened !== undefined', 'loss.lastOpened === undefined'],
+    ['flow/topics/listeners', 'loss.lastOpened !== undefined', 'loss.lastOpened === undefined'],
   ],
   'presence that outlives a restart of its owner': [
     [
       'flow/directory/directory',
       "this.#setState(view, 'loading')",
       'this.#setState(view, view.state)',
+    ],
+  ],
+}
+
+/** Mistakes that show only with slow, busy or failing handlers. `handlersScenario` finds them. */
+export const HANDLER_BUGS: Readonly<Record<string, readonly Edit[]>> = {
+  'an idempotent call that never gives up': [
+    [
+      'flow/streams/calls',
+      'canMove && attempts.left <= 0',
+      'canMove && attempts.left <= -Infinity',
+    ],
+  ],
+  'a slot that is freed while its handler still runs': [
+    [
+      'flow/streams/served-stream',
+      'return () => this.#settle()',
+      'return this.#settle(), () => {}',
+    ],
+  ],
+  'a full provider that keeps no line of callers': [
+    ['flow/streams/providers', 'slots.concurrency < Infinity', 'slots.concurrency < 0'],
+  ],
+  'a closing node that leaves its streams silent': [
+    [
+      'flow/streams/served-stream',
+      'this.#abortion = reason',
+      "if (reason) return (this.#phase = 'ended'), this.#tearDown()",
     ],
   ],
 }
