@@ -42,6 +42,11 @@ const SCENARIOS = [
     'test/scenarios/flow/flow-scenario.ts#flowScenario',
     'test/scenarios/flow/planted-bugs.ts#FLOW_BUGS',
   ],
+  [
+    'handlers',
+    'test/scenarios/flow/handlers-scenario.ts#handlersScenario',
+    'test/scenarios/flow/planted-bugs.ts#HANDLER_BUGS',
+  ],
 ]
 
 export async function run({ seeds, runs, only }, log) {

@@ -107,7 +107,7 @@ export class Balancer {
       if (state !== 'away' && offer.reputation.ejectedAs !== 'failing') hasWorking = true
       if (state !== 'ready' || !offer.hasFreeSlot) continue
       const rank = this.#rankOf(offer, nowMs, tried)
-      const load = offer.load(nowMs)
+      const load = this.#loadOf(offer, nowMs)
       if (best && (rank - bestRank || load - bestLoad || offer.order - best.order) >= 0) continue
       ;[best, bestRank, bestLoad] = [offer, rank, load]
     }
@@ -121,10 +121,18 @@ export class Balancer {
   /** Notes the result of a call that `choose` has placed. */
   ended(offer: Offer, result: CallResult): void {
     if (this.offers.get(offer.pid) !== offer) return
-    // Otherwise an error of every third call could stay with one of three providers.
-    if (result.outcome === 'failed') offer.order -= 2 * this.#environment.random()
     if (this.offers.size === 1) this.#outliers.restore(offer.reputation)
     else this.#outliers.ended(offer.reputation, result, this.offers.size)
+  }
+
+  /**
+   * A provider whose failures are being compared gets its share of calls at random. In a fixed
+   * rotation, an error of every third call could stay with one of three providers.
+   */
+  #loadOf(offer: Offer, nowMs: number): number {
+    if (offer.reputation.failing === undefined) return offer.load(nowMs)
+    const draw = this.#environment.random()
+    return draw * this.offers.size < 1 ? offer.pending - draw : offer.load(nowMs) + draw
   }
 
   #rankOf({ reputation, turns, pid }: Offer, nowMs: number, tried?: ReadonlySet<Pid>): number {

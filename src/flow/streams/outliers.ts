@@ -25,11 +25,13 @@ interface Criterion {
   /** How many bad calls it needs, and how many of them one after another: a stall hits many. */
   readonly badCalls: number
   readonly rounds: number
+  /** How many standard errors it needs if the others are not at zero either. */
+  readonly errorsIfShared: number
 }
 
 const CRITERIA = {
-  failing: { excess: 0.3, badCalls: 5, rounds: 2 },
-  slow: { excess: Math.log(SLOW_FACTOR), badCalls: 5, rounds: 4 },
+  failing: { excess: 0.3, badCalls: 5, rounds: 2, errorsIfShared: 4.5 },
+  slow: { excess: Math.log(SLOW_FACTOR), badCalls: 5, rounds: 4, errorsIfShared: 3.7 },
 } as const satisfies Record<string, Criterion>
 
 type Fault = keyof typeof CRITERIA
@@ -200,7 +202,8 @@ class Comparison {
     // The variance of that difference, if calls were dealt to the providers at random.
     const variance = (totals.squares - before.squares - (sum * sum) / count) / (count - 1)
     const error = Math.sqrt(variance * (1 / own.count + 1 / others))
-    const isClear = excess >= Math.max(criterion.excess, STANDARD_ERRORS_MIN * error)
+    const errors = sum > own.sum ? criterion.errorsIfShared : STANDARD_ERRORS_MIN
+    const isClear = excess >= Math.max(criterion.excess, errors * error)
     if (isClear) {
       const isLasting = this.#badCalls >= criterion.badCalls && this.#rounds >= criterion.rounds
       return isLasting ? 'outlier' : undefined

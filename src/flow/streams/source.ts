@@ -54,7 +54,12 @@ export function sourceOf(
       subscriber.error(error)
       settled()
     }
-    void Promise.resolve(result).then(resolved, rejected)
+    try {
+      // Without a promise of our own, which a simulation would refuse.
+      void (result as unknown as PromiseLike<unknown>).then(resolved, rejected)
+    } catch (error) {
+      rejected(error)
+    }
   })
 }
 
