@@ -71,3 +71,11 @@ it('answers its own caller before it closes', () =>
     world.run(500)
     expect(reply.end).toBe('complete')
   }))
+
+it('frees the slot of a finished request whose caller has crashed', () =>
+  cluster((on, world) => {
+    on(1, (node) => handle(node, Work, () => timer(500), { offer: true, concurrency: 1 }))
+    on(2, (node) => request(node, oneOf(), Work, 0))
+    world.crash(2)
+    expect(on(3, (node) => request(node, oneOf(), Work, 0), 1_100).end).toBe('complete')
+  }))

@@ -55,7 +55,7 @@ export interface Service {
 interface Provider {
   readonly service: Service
   readonly subscriber: Subscriber<never>
-  /** The calls that hold a slot: those that are open, and those whose handler has not settled. */
+  /** The unfinished calls: those that are open, and those whose handler has not settled. */
   readonly streams: Set<ServedStream>
   /** Of the subscription. A local packet has the `AsyncLocalStorage` of its first caller. */
   readonly context: ReturnType<typeof currentContext>
@@ -333,6 +333,14 @@ export class Providers implements Feature {
     graceMs: number,
   ): ServedStream {
     const { service, streams } = provider
+    // A drain waits for the handler and for its reply, which may end in either order.
+    let left = 2
+    const ended = (): void => {
+      if (--left > 0) return
+      streams.delete(stream)
+      service.slots.onFreed?.()
+      if (this.#awaited.delete(stream)) this.#checkDrained()
+    }
     const stream: ServedStream = new ServedStream(caller, {
       id: request.msgId,
       graceMs,
@@ -344,11 +352,11 @@ export class Providers implements Feature {
         this.#counters.streamsServed--
         countIn(caller.counts, service.name, -1)
         provider.open--
+        ended()
       },
       onSettled: () => {
-        streams.delete(stream)
         freeSlot(service.slots)
-        if (this.#awaited.delete(stream)) this.#checkDrained()
+        ended()
       },
     })
     this.#counters.streamsServed++
@@ -379,7 +387,7 @@ export class Providers implements Feature {
     this.#draining.add(provider)
     this.#withdraw(provider)
     service.slots.onFreed = () => {
-      if (service.slots.running === 0) subscriber.complete()
+      if (service.slots.running + provider.streams.size === 0) subscriber.complete()
     }
     service.slots.onFreed()
   }

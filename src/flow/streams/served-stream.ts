@@ -61,7 +61,7 @@ export interface ServedSetup {
   /** In which the source is torn down. */
   readonly context: ReturnType<typeof currentContext>
   readonly onReleased: () => void
-  /** Called after `onReleased`, once the handler has ended, too. */
+  /** Called once the handler has ended: that of a request, even if its reply cannot leave yet. */
   readonly onSettled: () => void
 }
 
@@ -180,7 +180,7 @@ export class ServedStream implements Writer, Demand {
     if (phase === 'running') this.#tearDown()
     this.#resume()
     this.setup.onReleased()
-    this.#settle()
+    if (phase === 'running' || !this.setup.isRequest) this.#settle()
   }
 
   write(packet: PacketWriter): void {
@@ -332,6 +332,7 @@ export class ServedStream implements Writer, Demand {
     if (this.#phase !== 'running') return
     this.#phase = 'ending'
     this.#peer.association.schedule(this)
+    if (this.setup.isRequest) this.#settle()
   }
 
   #tearDown(): void {
