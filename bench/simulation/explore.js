@@ -7,6 +7,7 @@ const SCENARIOS = {
   replicas: 'test/scenarios/store-scenario.ts#storeScenario',
   members: 'test/scenarios/store-scenario.ts#membersScenario',
   store: 'test/scenarios/whole-store-scenario.ts#wholeStoreScenario',
+  mistakes: 'test/scenarios/store-scenario.ts#mistakesScenario',
   copies: 'test/scenarios/store-scenario.ts#copiesScenario',
   leases: 'test/scenarios/store-scenario.ts#leasesScenario',
   flow: 'test/scenarios/flow/flow-scenario.ts#flowScenario',

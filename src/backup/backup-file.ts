@@ -1,4 +1,5 @@
 /** Streams the keys of a store into a backup file, and out of it. */
+import { type ReplaceOptions, protectFormer } from './former-backup.ts'
 import {
   BackupChecksum,
   type BackupHeader,
@@ -40,8 +41,9 @@ export function writeBackup(
   path: string,
   group: string,
   pages: AsyncIterable<StoreAnswer> | Iterable<StoreAnswer>,
+  options?: ReplaceOptions,
 ): Promise<BackupSummary> {
-  return writeAtomically(path, async (file) => {
+  const write = async (file: FileHandle): Promise<BackupSummary> => {
     const summary = { group, revision: 0, keys: 0 }
     const checksum = new BackupChecksum()
     let lines = ''
@@ -62,7 +64,8 @@ export function writeBackup(
     await flush()
     await file.write(headerLine({ ...summary, sha256: checksum.finish(summary) }), 0)
     return summary
-  })
+  }
+  return writeAtomically(path, write, (real, summary) => protectFormer(real, summary, options))
 }
 
 /**

@@ -1,4 +1,5 @@
 /** The functions `backupReplica` and `restoreReplica`, for any state machine. */
+import { staleBackupError } from '../replication/stale-state.ts'
 import { A_STRING, checkArgument, checkOptions, invalidArgument } from '../model/check-arguments.ts'
 import { NEW_GROUP_RULES, type NewGroupOptions, foundGroup } from './found-group.ts'
 import type { ReadOptions, Replica, SnapshotSummary } from '../replication/replica.ts'
@@ -34,6 +35,7 @@ export async function backupReplica<State, Command, Result>(
   checkArgument('backupReplica', 'file', file, A_STRING)
   const capture = (_: unknown, index: number): ReplicaImage => {
     if (index === 0) throw new ClusterError('NOT_READY', 'the replica has no data yet')
+    if (options.mode === 'local' && replica.mayBeStale) throw staleBackupError()
     const { membership, parts } = replica.saveState()
     const last = { index, term: replica.status.value.term }
     return { group: replica.group, last, membership, parts: { [Symbol.iterator]: () => parts } }

@@ -11,7 +11,7 @@ import type { Pid } from '../model/pid.ts'
 import type { RecordedIdentity } from '../consensus/raft/membership.ts'
 import type { SavedState } from '../consensus/log/saved-state.ts'
 import type { Storage } from '../consensus/log/storage.ts'
-import { clockFloor } from './clock-floor.ts'
+import { floorAbove } from './clock-floor.ts'
 import { createFolder } from '../storage/node-files.ts'
 import { fileStorage } from '../storage/file-storage.ts'
 import { join, resolve } from 'node:path'
@@ -39,7 +39,7 @@ export const NEW_GROUP_RULES = {
       Array.isArray(value) &&
       value.length > 0 &&
       new Set(value).size === value.length &&
-      value.every((pid) => A_PID.accepts(pid)),
+      [...value].every((pid) => A_PID.accepts(pid)),
   },
 }
 
@@ -86,7 +86,7 @@ async function fill(folders: readonly NewFolder[], image: ReplicaImage): Promise
   }
   // Indexes are the tokens of `whileLeader`, and name leases and sessions.
   const last = {
-    index: Math.max(clockFloor(), image.last.index + 1),
+    index: floorAbove(image.last.index),
     term: image.last.term + TERM_GAP,
   }
   for await (const bytes of snapshotBytes({ id, last, membership }, image.parts)) {

@@ -23,7 +23,9 @@ import { writeBackup } from './backup-file.ts'
 const RULES = { acceptLoss: A_BOOLEAN, machine: oneOf('store', 'custom') }
 
 /** What a folder is turned into: a new group, or the file `backup`. */
-export type RecoverOptions = (NewGroupOptions | { readonly backup: string }) & {
+export type RecoverOptions = (
+  NewGroupOptions | { readonly backup: string; readonly force?: boolean | undefined }
+) & {
   /** Recovers the readable part of a damaged folder, instead of refusing it. */
   readonly acceptLoss?: boolean | undefined
   /** Whether `openStore` or `openReplica` wrote the folder. Needed only if its content fits both. */
@@ -61,7 +63,7 @@ export async function recoverReplica(
     'recoverReplica',
     options,
     'backup' in Object(options)
-      ? { required: { backup: A_STRING }, optional: RULES }
+      ? { required: { backup: A_STRING }, optional: { ...RULES, force: A_BOOLEAN } }
       : { required: { to: A_STRING }, optional: { ...RULES, ...NEW_GROUP_RULES } },
   )
   const content = await readFolder(folder)
@@ -91,7 +93,9 @@ export async function recoverReplica(
   if (machine === 'custom') await writeImage(options.backup, image)
   else {
     const { sorted, revision } = await storeOf(image)
-    await writeBackup(options.backup, image.group, [{ records: [...sorted.from('')], revision }])
+    await writeBackup(options.backup, image.group, [{ records: [...sorted.from('')], revision }], {
+      force: options.force,
+    })
   }
   return { ...report, machine, written: [options.backup] }
 }

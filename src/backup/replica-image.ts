@@ -2,6 +2,8 @@
  * The state of a group outside of any replica. Its file is a snapshot (see `snapshot-bytes.ts`)
  * whose first part is a label: a zero byte, and JSON with the file's version and the group.
  */
+import { originOf } from '../consensus/raft/origin.ts'
+import { protectFormer } from './former-backup.ts'
 import {
   SnapshotDecoder,
   SnapshotEncoder,
@@ -46,11 +48,14 @@ export function writeImage(path: string, { group, parts, ...head }: ReplicaImage
   const label = Buffer.from(
     String.fromCharCode(LABEL) + JSON.stringify({ version: VERSION, group }),
   )
-  return writeAtomically(path, async (file) => {
+  const { last, membership } = head
+  const mark = { group, revision: last.index, origin: originOf(membership, membership.founding) }
+  const write = async (file: FileHandle): Promise<number> => {
     for await (const bytes of snapshotBytes({ ...head, id: 1 }, [label], parts))
       await file.writeFile(bytes)
     return (await file.stat()).size
-  })
+  }
+  return writeAtomically(path, write, (real) => protectFormer(real, mark))
 }
 
 /** Verifies a file. A copy of a replica's own snapshot has no label, and so no group. */

@@ -1,4 +1,5 @@
 /** The function `restoreStore`. */
+import { SAVED_KEY_BYTES } from '../store/server/restore-room.ts'
 import { type BackupHeader, invalidBackup } from './backup-format.ts'
 import { type BackupOptions, StoreLink } from './store-link.ts'
 import type {
@@ -13,7 +14,7 @@ import { firstValueFrom, timeout } from 'rxjs'
 import { A_BOOLEAN } from '../model/check-arguments.ts'
 import type { FileHandle } from 'node:fs/promises'
 import type { Store } from '../store/client/store.ts'
-import { clockFloor } from './clock-floor.ts'
+import { floorAbove } from './clock-floor.ts'
 import { decodeValue } from '../store/state/stored-value.ts'
 import { lockKey } from '../store/state/store-record.ts'
 import { withInput } from './safe-files.ts'
@@ -39,6 +40,8 @@ interface Source {
   readonly file: FileHandle
   readonly path: string
   readonly header: BackupHeader
+  /** What its keys take in a snapshot. */
+  readonly bytes: number
 }
 
 /**
@@ -63,8 +66,9 @@ export async function restoreStore<Value, Input>(
 ): Promise<RestoreSummary> {
   const link = new StoreLink('restoreStore', store, file, options, { overwrite: A_BOOLEAN })
   return withInput(file, async (handle) => {
-    let keys = 0
-    const header = await readBackup(handle, file, (_, { keys: total }) => {
+    let [keys, bytes] = [0, 0]
+    const header = await readBackup(handle, file, ({ key, data }, { keys: total }) => {
+      bytes += SAVED_KEY_BYTES + key.length + data.length
       if (++keys % BATCH.keys === 0 || keys === total)
         link.report({ phase: 'verifying', keys, total })
     })
@@ -73,21 +77,32 @@ export async function restoreStore<Value, Input>(
       const advice = 'restore into a new group, or merge with --overwrite (overwrite: true)'
       throw new ClusterError('RESTORE_FAILED', `the store has keys: ${advice}`)
     }
+    if (records.length > 0 && header.group !== link.access.group) {
+      const source = `the backup is of the group ${JSON.stringify(header.group)}`
+      link.access.warn(
+        `${source}, and is merged into this store, which has keys: is --group right?`,
+      )
+    }
     const restore = link.access.version < 2 ? restorePlainly : restoreAtomically
     return {
       keys,
-      revision: Math.max(revision, await restore(link, { file: handle, path: file, header })),
+      revision: Math.max(
+        revision,
+        await restore(link, { file: handle, path: file, header, bytes }),
+      ),
     }
   })
 }
 
 async function restoreAtomically(link: StoreLink, source: Source): Promise<Revision> {
   const { access } = link
-  if (clockFloor() <= source.header.revision) {
-    access.warn("this machine's clock is behind the backup's revision, so tokens may be reused")
-  }
-  const floor = Math.max(clockFloor(), source.header.revision + 1)
-  const begin = access.upkeep({ type: 'restore-begin', floor, ttlMs: RESTORE_TTL_MS })
+  const floor = floorAbove(source.header.revision, access.warn)
+  const begin = access.upkeep({
+    type: 'restore-begin',
+    floor,
+    ttlMs: RESTORE_TTL_MS,
+    bytes: source.bytes,
+  })
   const lease = (await link.answer(begin)).result as LeaseId
   try {
     await sendBatches(link, source, BATCH, (batch) => ({
@@ -167,7 +182,14 @@ async function sendBatches(
 async function send(link: StoreLink, command: StoreCommand): Promise<Revision> {
   const isAbortable = command.type !== 'restore-commit'
   const { result } = await link.answer(link.access.upkeep(command), { isAbortable })
-  const { outcome, revision } = result as TransactResult
+  const { outcome, revision, noRoomAt } = result as TransactResult
+  if (noRoomAt !== undefined) {
+    const advice = "none of its keys were written. Each disk needs room for twice the store's size"
+    throw new ClusterError(
+      'RESTORE_FAILED',
+      `the backup does not fit on the disk of member ${noRoomAt}, so ${advice}`,
+    )
+  }
   if (outcome === 'full') {
     throw new ClusterError(
       'STORE_FULL',

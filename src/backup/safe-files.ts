@@ -1,6 +1,6 @@
 /** Writes files so that a failure leaves the former content, and reads pipes more than once. */
 import { type FileHandle, mkdtemp, open, realpath, rename, rm, stat } from 'node:fs/promises'
-import { createReadStream, createWriteStream } from 'node:fs'
+import { createReadStream, createWriteStream, existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { ClusterError } from '../model/cluster-error.ts'
 import type { Writable } from 'node:stream'
@@ -31,6 +31,7 @@ export function isStandardOutput(path: string): boolean {
 export async function writeAtomically<T>(
   path: string,
   write: (file: FileHandle) => Promise<T>,
+  beforeReplacing?: (path: string, result: T) => Promise<void>,
 ): Promise<T> {
   const send = (destination: () => Writable): Promise<T> =>
     withScratchFile(async (scratch) => {
@@ -42,8 +43,8 @@ export async function writeAtomically<T>(
     if (isStandardOutput(path)) return await send(() => process.stdout)
     // If the path is unusable, writing reports why.
     const found = await stat(path).catch(() => undefined)
-    if (found === undefined) return await replace(path, write)
-    if (found.isFile()) return await replace(await realpath(path), write)
+    if (found === undefined) return await replace(path, write, beforeReplacing)
+    if (found.isFile()) return await replace(await realpath(path), write, beforeReplacing)
     if (found.isDirectory())
       throw new ClusterError('STORAGE_FAILED', `cannot write ${path}: ${REASONS['EISDIR']}`)
     return await send(() => createWriteStream(path))
@@ -101,13 +102,18 @@ export function fileError(what: string, error: unknown): unknown {
   return new ClusterError('STORAGE_FAILED', `${what}: ${reason}`, { cause: error })
 }
 
-async function replace<T>(path: string, write: (file: FileHandle) => Promise<T>): Promise<T> {
+async function replace<T>(
+  path: string,
+  write: (file: FileHandle) => Promise<T>,
+  beforeReplacing?: (path: string, result: T) => Promise<void>,
+): Promise<T> {
   const partial = `${path}.${randomUUID().slice(0, 8)}.partial`
   const file = await open(partial, 'wx', 0o600)
   try {
     const result = await write(file)
     await file.sync()
     await file.close()
+    if (existsSync(path)) await beforeReplacing?.(path, result)
     await rename(partial, path)
     await syncFolder(dirname(path))
     return result
@@ -118,6 +124,11 @@ async function replace<T>(path: string, write: (file: FileHandle) => Promise<T>)
 }
 
 async function withScratchFile<T>(use: (path: string) => Promise<T>): Promise<T> {
-  const folder = await mkdtemp(join(tmpdir(), 'rx-cluster-'))
+  const folder = await mkdtemp(join(tmpdir(), 'rx-cluster-')).catch((error: unknown) => {
+    throw fileError(
+      `a pipe needs a temporary directory (set TMPDIR), but cannot write ${tmpdir()}`,
+      error,
+    )
+  })
   return use(join(folder, 'backup')).finally(() => rm(folder, { recursive: true }))
 }

@@ -4,7 +4,7 @@ import { STORE_VERSION, StoreState } from '../store/state/store-state.ts'
 import { ClusterError } from '../model/cluster-error.ts'
 import type { ReplicaImage } from './replica-image.ts'
 import type { StateMachine } from '../replication/state-machine.ts'
-import { clockFloor } from './clock-floor.ts'
+import { floorAbove } from './clock-floor.ts'
 import { encodeState } from '../replication/state-bytes.ts'
 import { isObject } from '../base/fields.ts'
 import { isPermanent } from './backup-file.ts'
@@ -58,11 +58,13 @@ export async function storeOf(image: ReplicaImage): Promise<StoreState> {
 /** Returns the image of a store without leases, locks and history, whose revision has jumped. */
 export async function renewedStore(image: ReplicaImage): Promise<ReplicaImage> {
   const state = await storeOf(image)
-  state.revision = Math.max(clockFloor(), state.revision + 1)
+  state.revision = floorAbove(state.revision)
+  // The new group raises the version once all of its members support a later one.
+  const version = Math.max(2, image.membership.version ?? 1)
   function* parts(): Generator<Uint8Array> {
-    for (const part of saveStore(state, STORE_VERSION)) yield encodeState(PART.state, part)
+    for (const part of saveStore(state, version)) yield encodeState(PART.state, part)
   }
-  return { ...image, membership: { ...image.membership, version: STORE_VERSION }, parts: parts() }
+  return { ...image, membership: { ...image.membership, version }, parts: parts() }
 }
 
 async function replay<State, Command, Result>(

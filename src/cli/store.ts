@@ -1,4 +1,6 @@
 /** `rx-cluster store`: reads and writes the store of a running cluster. */
+import { CommandError } from './errors.ts'
+import { compact } from './store/compact.ts'
 import { type StoreOptions, useNode, useStore, withStoreOptions } from './store/connection.ts'
 import { backup, restore } from './store/backup.ts'
 import { EMPTY, catchError, defer, expand, firstValueFrom, map, mergeMap, of, toArray } from 'rxjs'
@@ -7,7 +9,7 @@ import { Command } from 'commander'
 import { EXIT, EXIT_HELP } from './exit-codes.ts'
 import { PID_MAX, type Pid } from '../model/pid.ts'
 import type { StoreChange, StoreEntry } from '../store/state/store-command.ts'
-import { formatInteger, integerParser } from './numbers.ts'
+import { formatCount, formatInteger, integerParser } from './numbers.ts'
 import { folderCommands } from './store/folder-commands.ts'
 import { groupChannel } from '../ports/node-services.ts'
 import { request } from '../requests/request.ts'
@@ -42,12 +44,19 @@ export function storeCommand(): Command {
   const commands: readonly Command[] = [
     sub('get', 'print the value of a key').argument('<key>').action(get),
     sub('put', 'set a key').argument('<key>').argument('<value>', 'JSON, or a text').action(put),
-    sub('delete', 'remove a key').argument('<key>').action(remove),
+    sub('delete', 'remove a key')
+      .argument('<key>')
+      .option('--prefix', 'remove all keys that begin with <key>, in one step')
+      .option('--force', 'allow the empty prefix, which removes every key')
+      .action(remove),
     sub('list', 'print the keys that begin with a text').argument('[prefix]').action(list),
     sub('watch', 'print changes as they happen, until ^C').argument('[prefix]').action(watch),
     sub('status', 'check the health of the group, and name the next step')
       .option('--wait', 'wait up to --timeout until it is healthy')
       .action(status),
+    sub('compact', 'free disk space: each replica takes a snapshot and drops its log').action(
+      compact,
+    ),
     sub('locks', 'print who holds each lock, and who waits').action(locks),
     sub('members', 'print the state of every replica').action(members),
     sub('transfer', 'hand the leadership over')
@@ -56,6 +65,7 @@ export function storeCommand(): Command {
     sub('backup', 'save all keys to a file')
       .argument('<file>', 'a path, or - for the standard output')
       .option('--local', 'read any replica: needs no majority, but may miss the latest writes')
+      .option('--force', 'let an empty store replace a backup with keys')
       .action(backup),
     sub('restore', 'write the keys of a backup into an empty store')
       .argument('<file>', 'a path, or - for the standard input')
@@ -95,9 +105,20 @@ function put(config: string, key: string, text: string, options: StoreOptions): 
   })
 }
 
-function remove(config: string, key: string, options: StoreOptions): Promise<void> {
+function remove(
+  config: string,
+  key: string,
+  options: StoreOptions & { readonly prefix?: boolean; readonly force?: boolean },
+): Promise<void> {
+  if (options.prefix === true && key === '' && options.force !== true) {
+    throw new CommandError('the empty prefix removes every key: pass --force if that is intended')
+  }
   return useStore(config, options, async ({ store, first }) => {
-    printRevision(await first(store.delete(key), UNCERTAIN), options)
+    if (options.prefix !== true)
+      return printRevision(await first(store.delete(key), UNCERTAIN), options)
+    const done = await first(store.deletePrefix(key), UNCERTAIN)
+    const text = `${formatCount(done.deleted, 'key')} removed, revision ${done.revision}`
+    console.log(options.json === true ? jsonLine(done) : text)
   })
 }
 

@@ -26,6 +26,8 @@ export interface Files {
   remove(name: string, done: FilesCallback): void
   /** Makes durable which files the folder has, and their names. */
   syncFolder(done: FilesCallback): void
+  /** Gives the bytes that the disk has free; `Infinity` if that is unknown. Quotas are not counted. */
+  freeBytes?(done: FilesCallback<number>): void
   /** Ends the reservation. All files must be closed. */
   close(done: FilesCallback): void
 }

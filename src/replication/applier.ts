@@ -1,9 +1,11 @@
 /** Applies committed entries to the state machine, each command once. */
+import { initialState, migrated, migrates, missingFields } from './state-shape.ts'
 import { type Membership, membershipOf, versionOf } from '../consensus/raft/membership.ts'
 import { copyData } from './copy-data.ts'
 import {
   type Applied,
   type CommandPosition,
+  LEAN_SAVES,
   type StateMachine,
   declaredVersion,
 } from './state-machine.ts'
@@ -36,6 +38,8 @@ export interface ApplyHandler<Command, Result> {
   onNewCommand(header: CommandHeader, index: Index, outcome: CommandOutcome<Command, Result>): void
   /** An entry has an outcome, which may be that of an earlier copy of its command. */
   onCommand(header: CommandHeader, outcome: CommandOutcome<Command, Result>): void
+  /** After a snapshot or a version entry, the state lacks these fields of the initial one. */
+  onMissingFields?(fields: readonly string[]): void
 }
 
 /** What a session remembers of a command: its client sends the rest again. */
@@ -77,6 +81,8 @@ export class Applier<State, Command, Result> {
   readonly #isVersioned: boolean
   #membership = membershipOf([])
   #state: State
+  /** Whether the state is still the initial one, so that its version may be chosen. */
+  #isBlank = true
   #sessions = new Sessions()
   /** What a snapshot has brought so far. */
   #loading: Applier<State, Command, Result> | undefined
@@ -87,7 +93,7 @@ export class Applier<State, Command, Result> {
     codec: Codec,
     handler: ApplyHandler<Command, Result>,
   ) {
-    this.#state = machine.initial()
+    this.#state = initialState(machine, declaredVersion(machine) ?? 1)
     this.#machine = machine
     this.#isVersioned = declaredVersion(machine) !== undefined
     this.#codec = codec
@@ -107,11 +113,12 @@ export class Applier<State, Command, Result> {
     return this.#machine.hash?.(this.#state, ...this.#versionArgument(this.#membership))
   }
 
-  /** Applies the next block. */
+  /** Applies the next block. @throws ClusterError if `migrate` throws */
   apply(block: EntryBlock): void {
     const { bytes, term, first } = block
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
-    this.#membership = block.membership ?? this.#membership
+    if (block.membership !== undefined) this.#adopt(block.membership, first)
+    if (block.count > 0) this.#isBlank = false
     const [version] = this.#versionArgument(this.#membership)
     let index = first
     visitEntries(bytes, (kind, start, end) => {
@@ -132,9 +139,10 @@ export class Applier<State, Command, Result> {
    *
    * @throws Error at the call or at a part, for a value that cannot be encoded
    */
-  save(): Iterator<Uint8Array> {
+  save(isLean = false): Iterator<Uint8Array> {
     const sessions = this.#sessions.save()
-    const { save } = this.#machine
+    const lean = isLean ? LEAN_SAVES.get(this.#machine) : undefined
+    const save = (lean as StateMachine<State>['save']) ?? this.#machine.save
     return save === undefined
       ? encodeParts(sessions, [], encodeState(PART.state, this.#state))
       : encodeParts(sessions, save(this.#state, ...this.#versionArgument(this.#membership)))
@@ -143,7 +151,7 @@ export class Applier<State, Command, Result> {
   /** Begins a state that replaces the present one at `finishLoading`. */
   startLoading(membership: Membership): void {
     this.#loading = new Applier<State, Command, Result>(this.#machine, this.#codec, SILENT)
-    this.#loading.#membership = this.#loadedMembership = membership
+    this.#loading.#adopt((this.#loadedMembership = membership), 0)
   }
 
   load(part: Uint8Array): void {
@@ -155,6 +163,7 @@ export class Applier<State, Command, Result> {
       loading.#sessions.restore(value as SavedSession)
       return
     }
+    loading.#isBlank = false
     const { load } = this.#machine
     if (load === undefined) loading.#state = value as State
     else load(loading.#state, value, ...this.#versionArgument(loading.#membership))
@@ -166,6 +175,32 @@ export class Applier<State, Command, Result> {
     this.#sessions = this.#loading.#sessions
     this.#membership = this.#loadedMembership
     this.#loading = undefined
+    this.#isBlank = false
+    // An `initial` that ignores the version shows the fields that `migrate` is about to add.
+    const willMigrate =
+      migrates(this.#machine) && versionOf(this.#membership) < (this.#machine.version ?? 1)
+    if (!willMigrate) this.#checkFields()
+  }
+
+  /**
+   * @param index of the entry with the membership: 1 for the founding, and 0 for a marker that only
+   *   names the version of a snapshot
+   */
+  #adopt(membership: Membership, index: Index): void {
+    const [from, to] = [versionOf(this.#membership), versionOf(membership)]
+    this.#membership = membership
+    if (index <= 1) {
+      if (this.#isBlank && migrates(this.#machine)) this.#state = initialState(this.#machine, to)
+    } else if (to > from) {
+      this.#state = migrated(this.#machine, this.#state, from, to)
+      if (to === this.#machine.version) this.#checkFields()
+    }
+  }
+
+  #checkFields(): void {
+    if (this.#handler.onMissingFields === undefined) return
+    const fields = missingFields(this.#machine, this.#state, versionOf(this.#membership))
+    if (fields.length > 0) this.#handler.onMissingFields(fields)
   }
 
   /** The functions of a machine without a version may use a further parameter for something else. */

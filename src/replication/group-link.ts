@@ -1,13 +1,14 @@
 /**
  * Carries the packets and notes of one replica, within the message limits of both ends.
  *
- *     { raft, identity, message, version, limits? }    a packet
- *     { raft, note }                                   see `notes.ts`
- *     { raft, piece: [id, offset, size, bytes] }       part of the encoded form of either
+ *     { raft, identity, message, version, origin, limits? }    a packet
+ *     { raft, note }                                           see `notes.ts`
+ *     { raft, piece: [id, offset, size, bytes] }               part of the encoded form of either
  *
  * Blocks are sized to fit. Pieces are for a peer with lower limits, and for a log that was written
  * under higher ones. A peer whose packets lack `version` understands packets only.
  */
+import type { Origin } from '../consensus/raft/origin.ts'
 import {
   BLOCK_FRAME,
   FRAME_BYTES,
@@ -29,7 +30,12 @@ import { recordOf } from '../consensus/raft/identity.ts'
 
 /** What has arrived. */
 export type Arrival =
-  | { readonly type: 'packet'; readonly packet: Packet; readonly version: number | undefined }
+  | {
+      readonly type: 'packet'
+      readonly packet: Packet
+      readonly version: number | undefined
+      readonly origin?: Origin | undefined
+    }
   | { readonly type: 'note'; readonly note: Note }
   | { readonly type: 'invalid' }
 
@@ -56,6 +62,8 @@ export class GroupLink {
   readonly #about: Fields
   /** The limits towards each peer that understands notes and pieces. */
   readonly #peers = new Map<Pid, MessageLimits>()
+  /** The peers whose packets have an origin. They know the note `threw`. */
+  readonly #withOrigin = new Set<Pid>()
   readonly #assemblies = new Map<Pid, Assembly>()
   #lastId: number
 
@@ -84,15 +92,18 @@ export class GroupLink {
   send(to: Pid, message: RaftMessage): void {
     const packet = encodePacket({ raft: this.#group, identity: this.#raft.identity, message })
     const limits = this.#peers.get(to) ?? this.#limits
-    Object.assign(packet, this.#about)
+    Object.assign(packet, this.#about, { origin: this.#raft.origin })
     if (this.#surelyFits(message, limits)) this.#post(to, packet)
     else this.#sendMeasured(to, packet, limits)
   }
 
-  /** Sends a note, if the peer has shown that it understands notes. */
-  note(to: Pid, note: Note): void {
+  /** Sends a note, if the peer has shown that it understands it. Returns whether it was sent. */
+  note(to: Pid, note: Note): boolean {
     const limits = this.#peers.get(to)
-    if (limits !== undefined) this.#sendMeasured(to, { raft: this.#group, note }, limits)
+    if (limits === undefined || this.#raft.foreigners.has(to)) return false
+    if (note.type === 'threw' && !this.#withOrigin.has(to)) return false
+    this.#sendMeasured(to, { raft: this.#group, note }, limits)
+    return true
   }
 
   /** Sends a packet that says who this replica is, and changes nothing. */
@@ -115,7 +126,7 @@ export class GroupLink {
   }
 
   #decode(from: Pid, msg: Fields): Arrival {
-    const { note, version, limits } = msg
+    const { note, version, limits, origin } = msg
     if (isNote(note)) return { type: 'note', note }
     const packet = decodePacket(msg)
     if (packet === undefined) return INVALID
@@ -124,7 +135,12 @@ export class GroupLink {
       return { type: 'packet', packet, version: undefined }
     }
     this.#peers.set(from, Array.isArray(limits) ? this.#limitsWith(limits) : this.#limits)
-    return { type: 'packet', packet, version }
+    if (!Array.isArray(origin) || !origin.every(isCount)) {
+      this.#withOrigin.delete(from)
+      return { type: 'packet', packet, version }
+    }
+    this.#withOrigin.add(from)
+    return { type: 'packet', packet, version, origin }
   }
 
   #limitsWith([maxMessageBytes, maxMessageValues]: readonly unknown[]): MessageLimits {
@@ -154,9 +170,9 @@ export class GroupLink {
   /** Spares the frequent messages a second encoding. */
   #surelyFits(message: RaftMessage, limits: MessageLimits): boolean {
     if ('change' in message || 'voters' in message || 'members' in message) return false
-    const starts = this.#raft.identity.incarnations.length
-    let bytes = FRAME_BYTES + 3 * this.#group.length + 9 * starts
-    let values = FRAME_VALUES + starts
+    const numbers = this.#raft.identity.incarnations.length + this.#raft.origin.length
+    let bytes = FRAME_BYTES + 3 * this.#group.length + 9 * numbers
+    let values = FRAME_VALUES + numbers
     if ('bytes' in message) bytes += message.bytes.length
     if (message.type === 'append-request') {
       for (const block of message.blocks) bytes += BLOCK_FRAME.bytes + block.bytes.length

@@ -9,6 +9,8 @@ export type Note =
   /** From the leader: asks for the digest of the state at this entry. */
   | { readonly type: 'check'; readonly id: number; readonly index: Index }
   | { readonly type: 'digest'; readonly id: number; readonly index: Index; readonly digest: string }
+  /** `apply` threw for the commands at these entries. A reply names those where it did not. */
+  | { readonly type: 'threw'; readonly indexes: readonly Index[]; readonly isReply: boolean }
   /** Asks for bytes of the snapshot `id`, or else the start of one that has the entry `index`. */
   | { readonly type: 'fetch'; readonly id: number; readonly index: Index; readonly offset: number }
   /** The snapshot that was asked for is being written. */
@@ -29,7 +31,7 @@ export type NoteOf<Type extends Note['type']> = Extract<Note, { readonly type: T
 /** Returns whether a value is a valid note. */
 export function isNote(value: unknown): value is Note {
   if (!isObject(value)) return false
-  const { type, id, index, offset, size, bytes, digest } = value
+  const { type, id, index, offset, size, bytes, digest, indexes, isReply } = value
   switch (type) {
     case 'removed':
       return isCount(index)
@@ -37,6 +39,8 @@ export function isNote(value: unknown): value is Note {
       return [id, index].every(isCount)
     case 'digest':
       return [id, index].every(isCount) && typeof digest === 'string'
+    case 'threw':
+      return Array.isArray(indexes) && indexes.every(isCount) && typeof isReply === 'boolean'
     case 'fetch':
       return [id, index, offset].every(isCount)
     case 'chunk':

@@ -6,10 +6,12 @@
  *     proposals     ─► ├─► events ─► stepRaft ─► effects ─► ─┼─► storage ─► written ─► events
  *     timer         ─► ┘                                     └─► committed blocks ─► state
  */
+import { Compaction } from './compaction.ts'
+import { areForeign } from '../consensus/raft/origin.ts'
 import type { ReplicaStatus } from '../consensus/raft/status.ts'
 import type { SavedState } from '../consensus/log/saved-state.ts'
 import type { Proposal, Raft, RaftEffect, RaftEvent } from '../consensus/raft/raft-state.ts'
-import { type SnapshotDone, SnapshotWriter } from './snapshot-writer.ts'
+import { type SnapshotDone, SnapshotWriter, isOutOfSpace } from './snapshot-writer.ts'
 import { type DrivenState, StateUpdater } from './state-updater.ts'
 import { Subscription, asapScheduler, timer } from 'rxjs'
 import { GroupLink } from './group-link.ts'
@@ -21,11 +23,7 @@ import { nextTimerMs, stepRaft } from '../consensus/raft/raft.ts'
 import { ClusterError } from '../model/cluster-error.ts'
 import type { Envelope } from '../model/envelope.ts'
 import type { Index } from '../consensus/raft/raft-log.ts'
-import type {
-  ChangeOutcome,
-  MembershipChange,
-  RaftMessage,
-} from '../consensus/raft/raft-message.ts'
+import type { ChangeAnswer, MembershipChange, RaftMessage } from '../consensus/raft/raft-message.ts'
 import { type Membership, versionOf } from '../consensus/raft/membership.ts'
 import type { Links } from '../model/peer.ts'
 import type { Mailbox } from '../ports/mailbox.ts'
@@ -47,7 +45,6 @@ export interface ReplicaSetup {
   readonly storage: Storage
   readonly state: DrivenState
   readonly tuning: RaftTuning
-  /** See `SnapshotSource`. */
   readonly snapshotBytes: number
   readonly scheduler: SchedulerLike
   readonly random: Random
@@ -63,7 +60,10 @@ export interface RunningReplica {
   readonly storage: Storage
   readonly updater: StateUpdater
   readonly snapshots: SnapshotWriter
+  readonly compaction: Compaction
   readonly scheduler: SchedulerLike
+  /** Whether the last run has saved its commit index, as one does that closes. */
+  readonly wasClosed: boolean
   run(event: RaftEvent): void
 }
 
@@ -83,11 +83,13 @@ export interface ReplicaHandler {
   onIgnored(from: Pid, reason: MessageProblem): void
   /** Another membership is appended or committed. */
   onMembership(): void
-  onChangeAnswered(id: number, outcome: ChangeOutcome, voters: readonly Pid[]): void
+  onChangeAnswered(answer: Omit<ChangeAnswer, 'type'>): void
   /** The state is that of a snapshot: the results of the commands in it were not reported. */
   onRestored(): void
   /** There is no snapshot where one was due. */
   onSnapshotFailed(error: ClusterError): void
+  /** The state does not fit on the disk, however short the log is. */
+  onOutOfSpace(): void
   /** The storage or the state machine has ended, and the replica with it. */
   onFailed(error: ClusterError): void
 }
@@ -106,6 +108,9 @@ export class ReplicaDriver {
   #link: GroupLink | undefined
   #updater: StateUpdater | undefined
   #snapshots: SnapshotWriter | undefined
+  #compaction: Compaction | undefined
+  /** Whether it has reported that the leader's snapshot does not fit. */
+  #hasRefusedSnapshot = false
   #links: Links
   #timer: Subscription | undefined
   #timerAtMs = Infinity
@@ -141,6 +146,12 @@ export class ReplicaDriver {
         this.#run({ type: 'written', number })
       },
       fullChanged: (isFull) => this.#run({ type: 'disk', state: isFull ? 'full' : 'ready' }),
+      measured: (report) => {
+        if (!this.#isClosed) this.#compaction?.onMeasured(report)
+      },
+      skipped: (bytes) => {
+        if (!this.#isClosed) this.#compaction?.onGrown(bytes)
+      },
       failed: (error) => this.#onFailed(error),
     })
   }
@@ -176,9 +187,9 @@ export class ReplicaDriver {
     this.#run({ type: 'transfer', to })
   }
 
-  /** Takes a snapshot. */
-  snapshot(done: SnapshotDone): void {
-    if (this.#snapshots !== undefined) this.#snapshots.take(done)
+  /** Takes a snapshot. `compact` also removes the log that it contains. */
+  snapshot(how: 'take' | 'compact', done: SnapshotDone): void {
+    if (this.#compaction !== undefined) this.#compaction[how](done)
     else done(new ClusterError('SNAPSHOT_FAILED', 'the replica is opening its storage: try later'))
   }
 
@@ -209,7 +220,7 @@ export class ReplicaDriver {
     if (!this.#checkVersion(raft)) return
     this.#raft = raft
     observation.observer?.started(raft, group)
-    this.#openState(raft)
+    this.#openState(raft, saved.commitIndex !== undefined)
     this.#subscriptions.add(mailbox.links.subscribe((links) => this.#onLinks(links)))
     this.#subscriptions.add(
       mailbox.inbox.subscribe({
@@ -229,38 +240,49 @@ export class ReplicaDriver {
     this.#updater?.applyCommitted()
   }
 
-  #openState(raft: Raft): void {
+  #openState(raft: Raft, wasClosed: boolean): void {
     const { storage, scheduler, state, mailbox, group, limits } = this.#setup
     const link = new GroupLink(mailbox, group, raft, limits)
     this.#link = link
     const updater = new StateUpdater(raft, storage, scheduler, state, {
-      onApplied: (bytes) => this.#snapshots?.onApplied(bytes),
+      onApplied: (bytes) => this.#compaction?.onGrown(bytes),
       onAdvanced: () => this.#handler.onAdvanced(),
       onReadable: (ticket) => this.#handler.onReadable(ticket),
-      onRestored: () => this.#handler.onRestored(),
+      onRestored: () => {
+        this.#hasRefusedSnapshot = false
+        this.#compaction?.onRestored()
+        this.#handler.onRestored()
+      },
       onFailed: (error) => this.#onFailed(error),
     })
     this.#updater = updater
-    this.#snapshots = new SnapshotWriter({ ...this.#setup, raft, updater }, (outcome) => {
-      if (this.#isClosed) return
-      if (outcome instanceof ClusterError) this.#handler.onSnapshotFailed(outcome)
-      else this.#run({ type: 'snapshot-taken', snapshot: outcome })
+    const run = (event: RaftEvent): void => this.#run(event)
+    const snapshots = new SnapshotWriter({ ...this.#setup, raft, updater }, (outcome) => {
+      const isRepeated = compaction.isOutOfSpace && isOutOfSpace(outcome)
+      if (this.#isClosed || !compaction.onOutcome(outcome)) return
+      if (outcome instanceof ClusterError && !isRepeated) this.#handler.onSnapshotFailed(outcome)
+      if (isOutOfSpace(outcome)) this.#handler.onOutOfSpace()
     })
-    const parts = { raft, link, storage, updater, snapshots: this.#snapshots, scheduler }
-    this.#handler.onOpened({ ...parts, run: (event) => this.#run(event) })
+    const compaction = new Compaction({ ...this.#setup, raft, writer: snapshots, run })
+    this.#snapshots = snapshots
+    this.#compaction = compaction
+    const parts = { raft, link, storage, updater, snapshots, compaction, scheduler }
+    this.#handler.onOpened({ ...parts, wasClosed, run })
   }
 
   #onEnvelope(raft: Raft, { pid: from, msg }: Envelope): void {
     const arrival = this.#link?.receive(from, msg)
     if (arrival === undefined || this.#isClosed) return
     if (arrival.type === 'invalid') this.#handler.onIgnored(from, 'invalid')
-    else if (arrival.type === 'note') this.#handler.onNote(from, arrival.note)
-    else if (arrival.version === undefined && versionOf(raft.membership) > 1) {
+    else if (arrival.type === 'note') {
+      if (!raft.foreigners.has(from)) this.#handler.onNote(from, arrival.note)
+    } else if (arrival.version === undefined && versionOf(raft.membership) > 1) {
       this.#handler.onIgnored(from, 'conflict')
     } else {
       const { identity, message } = arrival.packet
-      this.#handler.onMessage(from, message)
-      this.#run({ type: 'message', from, identity, message, version: arrival.version })
+      const { version, origin } = arrival
+      if (!areForeign(raft.origin, origin ?? [])) this.#handler.onMessage(from, message)
+      this.#run({ type: 'message', from, identity, message, version, origin })
     }
   }
 
@@ -371,7 +393,7 @@ export class ReplicaDriver {
         this.#handler.onMembership()
         return
       case 'change-answered':
-        this.#handler.onChangeAnswered(effect.id, effect.outcome, effect.voters)
+        this.#handler.onChangeAnswered(effect)
         return
       case 'refused':
       // `Proposals` sends them again.
@@ -388,9 +410,18 @@ export class ReplicaDriver {
     }
     storage.writeSnapshot(offset, [bytes], (isWritten) => {
       this.#run({ type: 'snapshot-written', id, end: offset + bytes.length, isWritten })
+      if (!isWritten) this.#onSnapshotRefused()
       if (!isLast || !isWritten) return
       storage.finishSnapshot((snapshot) => this.#run({ type: 'snapshot-received', id, snapshot }))
     })
+  }
+
+  #onSnapshotRefused(): void {
+    if (this.#hasRefusedSnapshot || this.#isClosed) return
+    this.#hasRefusedSnapshot = true
+    this.#run({ type: 'compact' })
+    const message = `the leader's snapshot of ${this.#setup.group} cannot be stored: the disk is full`
+    this.#handler.onSnapshotFailed(new ClusterError('SNAPSHOT_FAILED', message))
   }
 
   #armTimer(raft: Raft, nowMs: number): void {

@@ -1,4 +1,5 @@
 /** Looks after a running replica: its standing, its state beside the others', and long waits. */
+import { FailureCheck } from './failure-check.ts'
 import { type Standing, StandingJudge, TICK_MS } from './standing.ts'
 import { type Subscription, interval } from 'rxjs'
 import type { Note } from './notes.ts'
@@ -30,9 +31,11 @@ export interface MonitorSetup {
 export class ReplicaMonitor {
   readonly judge: StandingJudge
   readonly check: StateCheck
+  readonly failures: FailureCheck
   readonly repair: StateRepair
   /** Its owner unsubscribes to stop it. */
   readonly ticks: Subscription
+  readonly #replica: RunningReplica
   readonly #setup: MonitorSetup
   #standing: Standing = 'starting'
   /** When nothing was in the way, and the warnings since. */
@@ -42,6 +45,7 @@ export class ReplicaMonitor {
 
   constructor(replica: RunningReplica, setup: MonitorSetup) {
     const { scheduler } = replica
+    this.#replica = replica
     this.#setup = setup
     this.#wellMs = scheduler.now()
     this.judge = new StandingJudge(replica)
@@ -55,6 +59,13 @@ export class ReplicaMonitor {
         if (setup.mayRepair && this.repair.start(majority)) setup.onRepair()
         this.update()
       },
+    })
+    this.failures = new FailureCheck(replica, (pid, index, message) => {
+      const reason =
+        message === undefined
+          ? `apply threw at replica ${pid}, but not here`
+          : `apply threw here (${message}), but not at replica ${pid}`
+      setup.onEvent({ type: 'state-mismatch', pid, index, reason })
     })
     this.ticks = interval(TICK_MS, scheduler).subscribe(() => this.#tick(scheduler.now()))
   }
@@ -70,15 +81,23 @@ export class ReplicaMonitor {
     if (this.#standing !== 'current') this.update()
   }
 
+  onRestored(): void {
+    this.check.onRestored()
+    this.failures.onRestored()
+  }
+
   onNote(from: Pid, note: Note): void {
     if (note.type === 'removed') this.judge.onRemoved(note.index)
     else if (note.type === 'check' || note.type === 'digest') this.check.onNote(from, note)
+    else if (note.type === 'threw') this.failures.onNote(from, note)
     else this.repair.onNote(from, note)
   }
 
   #tick(nowMs: number): void {
     this.judge.tick()
     this.repair.tick()
+    this.failures.tick()
+    this.#replica.compaction.check()
     if (this.#setup.isCompared()) this.check.tick()
     this.update()
     const obstacle = this.judge.obstacle(this.#setup.peers())

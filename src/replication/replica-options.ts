@@ -1,9 +1,12 @@
 /** Checks the options of a replica, and derives its tuning from them. */
+import { MEMBERS_MAX } from '../consensus/raft/packet.ts'
+import { describeValue } from '../base/describe-value.ts'
 import {
   A_FUNCTION,
   A_PID,
   A_SCHEDULER,
   A_STRING,
+  checkArgument,
   checkOptions,
   countFrom,
   invalidArgument,
@@ -12,7 +15,7 @@ import {
 } from '../model/check-arguments.ts'
 import { BLOCK_FRAME, type MessageLimits, roomOf } from './message-budget.ts'
 import { RAFT_TUNING, type RaftTuning } from '../consensus/raft/tuning.ts'
-import type { Pid } from '../model/pid.ts'
+import { type Pid, textPidAdvice } from '../model/pid.ts'
 import type { ReplicaOptions } from './replica.ts'
 import { declaredVersion } from './state-machine.ts'
 
@@ -52,13 +55,22 @@ export function checkReplicaOptions<S, C, R>(options: ReplicaOptions<S, C, R>, p
   if (typeof save !== typeof load) {
     throw invalidArgument('openReplica', ['machine: expected both save and load, or none of them'])
   }
+  if (options.machine.migrate !== undefined && declaredVersion(options.machine) !== undefined) {
+    checkArgument('openReplica', 'machine.migrate', options.machine.migrate, A_FUNCTION)
+  }
+  // It would not be the same name at the other replicas.
+  if (/\p{Surrogate}/u.test(options.group)) {
+    throw invalidArgument('openReplica', ['group: expected well-formed Unicode'])
+  }
   const problem = problemOfMembers(options.members, pid)
   if (problem !== undefined) throw invalidArgument('openReplica', [`members: ${problem}`])
 }
 
 function problemOfMembers(members: readonly unknown[], pid: Pid): string | undefined {
-  const invalid = members.find((member) => !A_PID.accepts(member))
-  if (invalid !== undefined) return `expected pids, got ${String(invalid)}`
+  if (members.length > MEMBERS_MAX) return `expected up to ${MEMBERS_MAX}, got ${members.length}`
+  const at = members.findIndex((member) => !A_PID.accepts(member))
+  if (at >= 0)
+    return `expected pids, got ${describeValue(members[at])}${textPidAdvice(members[at])}`
   const repeated = members.find((member, index) => members.indexOf(member) !== index)
   if (repeated !== undefined) return `${String(repeated)} is there twice`
   return members.includes(pid) ? undefined : `the pid of this node, ${pid}, is missing`

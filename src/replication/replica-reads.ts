@@ -13,6 +13,7 @@ export interface Read {
 export interface ReadSource {
   /** Whether a local read can be served. */
   hasState(): boolean
+  onLocalRead(): void
   /** Returns why a read that has to wait would never end. */
   refusal(): ClusterError | undefined
   /** Calls `serve` of the read once it is linearizable. */
@@ -35,6 +36,7 @@ export class ReplicaReads {
       const read: Read = {
         serve: () => {
           if (subscriber.closed) return
+          if (mode === 'local') this.#source.onLocalRead()
           try {
             subscriber.next(look())
             subscriber.complete()

@@ -13,6 +13,7 @@ export class ReplicaReports {
   readonly #mailbox: GroupMailbox
   readonly #group: string
   readonly #ignored = new Set<string>()
+  readonly #warned = new Set<string>()
   readonly #news: Subject<ReplicaNews>
   #last: ReplicaReport | undefined
 
@@ -35,6 +36,17 @@ export class ReplicaReports {
   warn(text: string): void {
     this.#news.next({ type: 'warning', group: this.#group, text })
     this.#print(text)
+  }
+
+  warnOnce(text: string): void {
+    if (!this.#warned.has(text)) this.warn(text)
+    this.#warned.add(text)
+  }
+
+  onMissingFields(fields: readonly string[]): void {
+    const names = `${fields.slice(0, 10).join(', ')}${fields.length > 10 ? ', …' : ''}`
+    const advice = 'replicas may differ unless a new version adds them in migrate'
+    this.warnOnce(`has a state that lacks fields of initial() (${names}): ${advice}`)
   }
 
   #print(text: string): void {
@@ -60,13 +72,14 @@ export class ReplicaReports {
 
 const ADVICE: Partial<Record<MessageProblem, string>> = {
   conflict: "whose release cannot read the group's log: upgrade it",
+  'other-group': 'whose folder is of another group with this name: see "rx-cluster store status"',
   'other-members': 'which names other members: give all founders the same list',
 }
 
 function warningOf(event: ReplicaEvent): string | undefined {
   switch (event.type) {
     case 'state-mismatch':
-      return `has another state than replica ${event.pid} at entry ${event.index}`
+      return `has another state than replica ${event.pid} at entry ${event.index}${event.reason ? `: ${event.reason}` : ''}`
     case 'state-repaired':
       return `has replaced its state by a snapshot of replica ${event.pid}`
     case 'snapshot-failed':

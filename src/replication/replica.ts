@@ -44,8 +44,9 @@ export interface ReplicaOptions<State, Command, Result> {
   /** Commands without a result; more are `OVERLOADED`. Default: 10,000. */
   readonly maxPending?: number | undefined
   /**
-   * Takes a snapshot of the state after this many bytes of commands, or as many as the last
-   * snapshot has, if that is larger. Default: 64 MiB. A restart applies the commands since then.
+   * Takes a snapshot of the state after this many bytes of log, or as many as the last snapshot
+   * has if that is more, and earlier if the disk runs short. Default: 64 MiB. A restart applies the
+   * commands since then.
    */
   readonly snapshotBytes?: number | undefined
   /** Default: `asyncScheduler`. */
@@ -60,8 +61,8 @@ export interface ReadOptions {
    * - `linearizable`: sees every command that was applied anywhere before the read. One round of
    *   messages serves all reads that wait.
    * - `lease`: the same without a round, as long as the clocks keep to `maxClockDrift`.
-   * - `local`: sees what this replica has applied. After a start it waits until the replica has a
-   *   committed state, from its own disk or from the leader.
+   * - `local`: sees what this replica has applied. After a crash it waits until the replica has
+   *   caught up. If no leader appears, a replica with a snapshot serves that, with a warning.
    *
    * Default: `linearizable`.
    */
@@ -85,8 +86,16 @@ export type ReplicaEvent =
   | { readonly type: 'message-ignored'; readonly pid: Pid; readonly reason: MessageProblem }
   /** There is no snapshot, for example of a state that cannot be encoded: the log grows on. */
   | { readonly type: 'snapshot-failed'; readonly error: ClusterError }
-  /** The `hash` of replica `pid` differs from this replica's at the entry `index`. */
-  | { readonly type: 'state-mismatch'; readonly pid: Pid; readonly index: Index }
+  /**
+   * The `hash` of replica `pid` differs from this replica's at the entry `index`. If there is a
+   * `reason`, `apply` threw for that entry at only one of the two.
+   */
+  | {
+      readonly type: 'state-mismatch'
+      readonly pid: Pid
+      readonly index: Index
+      readonly reason?: string
+    }
   /** This replica differed from the majority, and has taken the snapshot of replica `pid`. */
   | { readonly type: 'state-repaired'; readonly pid: Pid; readonly index: Index }
 
@@ -165,7 +174,7 @@ export interface Replica<State, Command, Result> extends AsyncDisposable {
    *
    * - `CHANGE_INVALID` with every problem: an unknown pid, no voter left, the key of another peer,
    * - `CHANGE_IN_PROGRESS` where another change has begun,
-   * - `CHANGE_FAILED` where a new replica does not catch up: it is no member,
+   * - `CHANGE_FAILED` if a new replica does not catch up, or has the folder of another group,
    * - `CLOSED` if the replica closes before.
    *
    * Source: thesis, sections 4.2 and 4.3.

@@ -1,4 +1,4 @@
-/** Writes the state of a replica to its disk: when it is asked, and when the log has grown. */
+/** Writes the state of a replica to its disk. `compaction.ts` decides when. */
 import type { DrivenState, StateUpdater } from './state-updater.ts'
 import type { SavedSnapshot } from '../consensus/log/saved-state.ts'
 import type { Raft } from '../consensus/raft/raft-state.ts'
@@ -12,8 +12,8 @@ import type { Storage } from '../consensus/log/storage.ts'
 const SLICE_MS = 5
 const SLICE_BYTES = 1_048_576
 const IDS = 2 ** 48
-/** A snapshot that is being sent may make the log this many times longer. */
-const SENDING_FACTOR = 4
+/** The `cause` of a snapshot that did not fit. */
+const NO_SPACE = Object.freeze({ code: 'ENOSPC' })
 
 /** Gets a snapshot that is durable, or why there is none. */
 export type SnapshotDone = (outcome: SavedSnapshot | ClusterError) => void
@@ -27,16 +27,17 @@ export interface SnapshotSource {
   readonly storage: Storage
   readonly scheduler: SchedulerLike
   readonly random: Random
-  /** The size of the entries after which a snapshot is due, unless the last one is larger. */
-  readonly snapshotBytes: number
+}
+
+/** Returns whether a snapshot has failed because it did not fit on the disk. */
+export function isOutOfSpace(outcome: SavedSnapshot | ClusterError): boolean {
+  return outcome instanceof ClusterError && outcome.cause === NO_SPACE
 }
 
 /** Takes the snapshots of one replica, one at a time. */
 export class SnapshotWriter {
   readonly #source: SnapshotSource
   readonly #done: SnapshotDone
-  /** The size of the entries that were applied since the last snapshot. */
-  #logBytes = 0
   /** Counts the snapshots: what is left of one that was given up has no effect. */
   #count = 0
   #isWriting = false
@@ -48,19 +49,19 @@ export class SnapshotWriter {
     this.#done = done
   }
 
-  /** Counts entries that were applied, and takes a snapshot if that is due. */
-  onApplied(bytes: number): void {
-    this.#logBytes += bytes
-    const { raft, snapshotBytes } = this.#source
-    const dueBytes = Math.max(snapshotBytes, raft.snapshot?.bytes ?? 0)
-    if (this.#logBytes < dueBytes || this.#isWriting || this.#problem() !== undefined) return
-    // The next snapshot replaces the file that a follower is being sent.
-    const isSending = [...raft.followers.values()].some(({ state }) => state === 'snapshot')
-    if (!isSending || this.#logBytes >= SENDING_FACTOR * dueBytes) this.#start()
+  get isWriting(): boolean {
+    return this.#isWriting
+  }
+
+  /** Whether `take` would begin a snapshot. */
+  get isReady(): boolean {
+    const { raft, updater } = this.#source
+    const isCurrent = raft.snapshot?.last.index === updater.appliedIndex
+    return !this.#isWriting && !isCurrent && this.#problem() === undefined
   }
 
   /** Takes a snapshot, or joins the one that is being written. */
-  take(done: SnapshotDone): void {
+  take(isLean: boolean, done: SnapshotDone): void {
     const { raft, updater } = this.#source
     const problem = this.#problem()
     if (problem !== undefined) {
@@ -72,7 +73,7 @@ export class SnapshotWriter {
       return
     }
     this.#waiting.push(done)
-    if (!this.#isWriting) this.#start()
+    if (!this.#isWriting) this.#start(isLean)
   }
 
   /** Gives up the snapshot that is being written: the disk takes that of a leader. */
@@ -89,7 +90,7 @@ export class SnapshotWriter {
     return updater.appliedIndex === 0 ? 'the replica has no state yet' : undefined
   }
 
-  #start(): void {
+  #start(isLean: boolean): void {
     const { group, raft, state, updater, storage, random } = this.#source
     const { log } = raft
     const index = updater.appliedIndex
@@ -98,7 +99,6 @@ export class SnapshotWriter {
     const encoder = new SnapshotEncoder(storage.checksum)
     const count = ++this.#count
     this.#isWriting = true
-    this.#logBytes = 0
     let parts: Iterator<Uint8Array>
     let offset = 0
     let pieces = [encoder.head({ id, last, membership: log.membershipAt(index) })]
@@ -118,13 +118,13 @@ export class SnapshotWriter {
         if (count !== this.#count) return
         offset += pieces.reduce((sum, { length }) => sum + length, 0)
         pieces = []
-        if (!isWritten) fail('the disk is full')
+        if (!isWritten) fail('the disk is full', NO_SPACE)
         else if (!isLast) writeSlice()
         else storage.finishSnapshot((snapshot) => this.#finish(count, snapshot, fail))
       })
     }
     try {
-      parts = state.save()
+      parts = state.save(isLean)
     } catch (error) {
       fail(error instanceof Error ? error.message : String(error), error)
       return

@@ -1,4 +1,5 @@
 /** Whether a replica keeps up with its group, and why not. */
+import { STALE_READS } from './stale-state.ts'
 import type { Index } from '../consensus/raft/raft-log.ts'
 import type { Peers } from '../model/peer.ts'
 import type { Pid } from '../model/pid.ts'
@@ -10,9 +11,11 @@ import { replicasOf } from '../consensus/raft/membership.ts'
  * - `starting`: it has not caught up with a leader since it was opened;
  * - `cut-off`: it has not heard from a leader for a while;
  * - `behind`: it lacks entries that were committed a while ago, or is being repaired;
- * - `excluded`: the group does not count its disk.
+ * - `excluded`: the group does not count its disk;
+ * - `foreign`: it has no leader, and the leader of another group of this name counts it as a member.
  */
-export type Standing = 'current' | 'starting' | 'cut-off' | 'behind' | 'removed' | 'excluded'
+export type Standing =
+  'current' | 'starting' | 'cut-off' | 'behind' | 'removed' | 'excluded' | 'foreign'
 
 /** How often `tick` must be called. */
 export const TICK_MS = 500
@@ -25,6 +28,8 @@ export class StandingJudge {
   readonly #openedMs: number
   /** What the disk knew to be committed. */
   readonly #savedIndex: Index
+  /** After a crash: the last entry of the log, which the last run may have applied. */
+  readonly #reachedIndex: Index
   /** The highest commit index that a leader has named. */
   #leaderCommit: Index = 0
   /** The commit index at each of the last ticks, oldest first. */
@@ -40,16 +45,32 @@ export class StandingJudge {
   constructor(replica: RunningReplica) {
     this.#replica = replica
     this.#openedMs = replica.scheduler.now()
-    this.#savedIndex = replica.raft.commitIndex
+    const { commitIndex, log, recovering } = replica.raft
+    this.#savedIndex = commitIndex
+    this.#reachedIndex = replica.wasClosed ? 0 : Math.max(log.last.index, recovering?.index ?? 0)
   }
 
-  /** Whether the state has all that the replica knew to be committed when it first knew anything. */
+  /** Whether local reads are served. After a crash they wait for a leader, if one is in sight. */
   get hasState(): boolean {
-    const { raft, updater, scheduler } = this.#replica
-    if (updater.appliedIndex >= (this.#savedIndex || this.#startIndex)) return true
+    const { raft, updater, scheduler, wasClosed } = this.#replica
+    if (this.#savedIndex > 0) {
+      if (updater.appliedIndex < this.#savedIndex) return false
+      return wasClosed || this.#hasCaughtUp || !this.#expectsLeader()
+    }
+    if (this.#hasCaughtUp) return true
     // No member has said that the group exists: its state is the initial one.
     const isUnfounded = raft.status.awaited.length > 0 && raft.term === 0 && !raft.isExcluded
     return isUnfounded && scheduler.now() >= this.#openedMs + raft.tuning.electionTimeoutMs
+  }
+
+  /** Whether the state may be older than one that this replica had before a crash. */
+  get mayBeStale(): boolean {
+    return !this.#hasCaughtUp && this.#replica.updater.appliedIndex < this.#reachedIndex
+  }
+
+  /** Whether the next start may serve local reads at once, from what is committed now. */
+  get knowsCommit(): boolean {
+    return this.#replica.wasClosed || (this.hasState && !this.mayBeStale)
   }
 
   get leaderCommit(): Index {
@@ -65,6 +86,7 @@ export class StandingJudge {
     if (isInformed && this.#startIndex === Infinity) {
       this.#startIndex = Math.max(commitIndex, this.#leaderCommit)
     }
+    if (this.#isForeign()) return 'foreign'
     if (this.#isRemoved()) return 'removed'
     if (raft.isExcluded) return 'excluded'
     if (updater.appliedIndex < this.#startIndex) return 'starting'
@@ -104,7 +126,11 @@ export class StandingJudge {
 
   /** Returns what the replica waits for, as the rest of a sentence; undefined if for nothing. */
   obstacle(peers: Peers): string | undefined {
-    const { pid, bootstrap, log, status, isExcluded } = this.#replica.raft
+    const { pid, bootstrap, log, status, isExcluded, claim, foreigners } = this.#replica.raft
+    if (this.#isForeign()) {
+      const advice = 'stop it, set the folder aside, and start it with an empty one'
+      return `has the folder of another group than the one that replica ${claim?.from} leads: ${advice}`
+    }
     if (this.#isRemoved()) return undefined
     const members = bootstrap?.members ?? replicasOf(log.membership)
     const strangers = members.filter((one) => one !== pid && !peers.has(one)).join(', ')
@@ -128,7 +154,26 @@ export class StandingJudge {
       return 'waits to be added to the group: call change({ add }) at a member'
     }
     const calls = this.hasState ? 'writes and linearizable reads' : 'writes and all reads'
-    return `has no leader: ${calls} wait until a majority of ${members.join(', ')} is connected`
+    const others = members.filter((one) => foreigners.has(one)).join(', ')
+    const cause = others === '' ? '' : `, and the folders of ${others} are of another group`
+    const stale = this.hasState && this.mayBeStale ? `; ${STALE_READS}` : ''
+    return `has no leader${cause}: ${calls} wait until a majority of ${members.join(', ')} is connected${stale}`
+  }
+
+  get #hasCaughtUp(): boolean {
+    return this.#replica.updater.appliedIndex >= this.#startIndex
+  }
+
+  /** Returns whether it has a leader that can bring it up to date, or an election may still end. */
+  #expectsLeader(): boolean {
+    const { raft, scheduler } = this.#replica
+    const canFollow = !raft.isExcluded && raft.disk === 'ready'
+    const sinceMs = Math.max(this.#openedMs, canFollow ? this.#contactMs : -Infinity)
+    return scheduler.now() < sinceMs + PATIENCE_MS + 3 * raft.tuning.electionTimeoutMs
+  }
+
+  #isForeign(): boolean {
+    return (this.#replica.raft.claim?.atMs ?? -Infinity) > this.#contactMs && this.#isCutOff()
   }
 
   get #contactMs(): number {

@@ -22,8 +22,18 @@ export interface StateMachine<State, Command = unknown, Result = unknown> {
    * `version` fails with `STORAGE_VERSION`. Declaring it also allows repairs: see `hash`.
    */
   readonly version?: number | undefined
-  /** Returns a new object: the state before the first command. */
-  readonly initial: () => State
+  /**
+   * Returns a new object: the state before the first command. A machine with `migrate` is given the
+   * version whose shape the state must have.
+   */
+  readonly initial: (version?: number) => State
+  /**
+   * Turns a state of the previous version into one of `version`. It runs at the version entry, once
+   * for each step, and must depend only on its arguments. Change the state, or return a new one.
+   *
+   * It needs `version`. If it throws, the replica fails with `COMMAND_FAILED`.
+   */
+  migrate?(state: State, version: number): State | void
   /**
    * Changes the state, and returns the result for the caller of `propose`.
    *
@@ -72,3 +82,6 @@ export function declaredVersion({ version }: { readonly version?: unknown }): nu
 
 /** Machines that copy the binaries that they keep of a command, and so get views of the log. */
 export const BORROWING_MACHINES = new WeakSet<object>()
+
+/** For machines that can leave something out of a snapshot if the disk is short: their `save` then. */
+export const LEAN_SAVES = new WeakMap<object, NonNullable<StateMachine<never>['save']>>()

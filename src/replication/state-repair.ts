@@ -88,13 +88,13 @@ export class StateRepair {
   }
 
   #serve(to: Pid, asked: NoteOf<'fetch'>): void {
-    const { raft, link, storage, updater, snapshots, scheduler } = this.#replica
+    const { raft, link, storage, updater, compaction, scheduler } = this.#replica
     if (updater.isPaused || !replicasOf(raft.log.membership).includes(to)) return
     const { snapshot } = raft
     if (snapshot === undefined || snapshot.last.index < asked.index) {
       if (updater.appliedIndex < asked.index || scheduler.now() < this.#unableUntilMs) return
       link.note(to, { type: 'wait' })
-      snapshots.take((outcome) => {
+      compaction.take((outcome) => {
         // The failure is an event of this replica. The other one gives up, and tries the next.
         if (outcome instanceof ClusterError) this.#unableUntilMs = scheduler.now() + 2 * SILENCE_MS
       })

@@ -20,13 +20,16 @@ const FETCH_BYTES_MAX = 2 * 1024 * 1024
 const SLICE_MS = 5
 /** What is loaded in one piece: it takes some milliseconds. */
 const LOAD_BYTES_MAX = 256 * 1024
+/** What the log adds to a block at most: its head, the head of a record, padding and a seal. */
+const STORED_BLOCK_BYTES = 208
 /** When to look for the snapshot that has replaced the one that was being loaded. */
 const REPLACED_MS = 10
 
 /** The state machine, as a replica drives it: see `Applier`. */
 export interface DrivenState {
+  /** @throws ClusterError if the state machine cannot go on */
   apply(block: EntryBlock): void
-  save(): Iterator<Uint8Array>
+  save(isLean: boolean): Iterator<Uint8Array>
   startLoading(membership: Membership): void
   load(part: Uint8Array): void
   finishLoading(): void
@@ -34,7 +37,7 @@ export interface DrivenState {
 
 /** Learns how far the state is. */
 export interface StateHandler {
-  /** Entries of this size were applied. */
+  /** Entries were applied that take at most this much of the disk. */
   onApplied(bytes: number): void
   /** `appliedIndex` has moved: by one block, or to a snapshot. */
   onAdvanced(): void
@@ -133,7 +136,7 @@ export class StateUpdater {
         this.#fetchCommitted()
         return
       }
-      this.#applyBlocks(blocks)
+      if (!this.#applyBlocks(blocks)) return
       if (this.#scheduler.now() < untilMs) continue
       this.#later(() => this.#continue(), 0)
       return
@@ -209,17 +212,25 @@ export class StateUpdater {
     })
   }
 
-  #applyBlocks(blocks: readonly EntryBlock[]): void {
+  /** @returns false if the state machine has failed */
+  #applyBlocks(blocks: readonly EntryBlock[]): boolean {
     let bytes = 0
     for (const block of blocks) {
       if (lastIndexOf(block) > this.#raft.commitIndex || this.#isPaused) break
-      this.#state.apply(block)
+      try {
+        this.#state.apply(block)
+      } catch (error) {
+        if (!(error instanceof ClusterError)) throw error
+        this.#handler.onFailed(error)
+        return false
+      }
       this.appliedIndex = lastIndexOf(block)
-      bytes += block.bytes.length
+      bytes += STORED_BLOCK_BYTES + block.bytes.length
       this.#handler.onAdvanced()
     }
     this.#serveReads()
     this.#handler.onApplied(bytes)
+    return true
   }
 
   #serveReads(): void {

@@ -1,23 +1,27 @@
 /** The storage port on a folder of files: one log for entries, truncations, terms and votes. */
 import type { EntryBlock, Index, LogPosition } from '../consensus/raft/raft-log.ts'
 import { type LogFolder, type OpenedLog, openLog } from './open-log.ts'
-import type { ReplicaName, Storage, StorageHandler } from '../consensus/log/storage.ts'
+import type { DiskUse, ReplicaName, Storage, StorageHandler } from '../consensus/log/storage.ts'
 import { type Steps, call, runSteps } from './steps.ts'
 import type { Checksum } from '../consensus/log/checksum.ts'
 import { ClusterError } from '../model/cluster-error.ts'
 import type { Files, FilesError } from '../ports/files.ts'
 import { LogReader } from './log-reader.ts'
-import { RETRY_MS, isShortage, lacksDescriptor } from './shortage.ts'
+import { RETRY_MS, isShortage, lacksDescriptor, lacksSpace } from './shortage.ts'
 import type { LogWrite, SavedSnapshot } from '../consensus/log/saved-state.ts'
 import { LogWriter } from './log-writer.ts'
 import type { OpenLog } from './log-writer.ts'
 import { SnapshotFile } from './snapshot-file.ts'
 import { type SavedIdentity, VERSIONED_FORMAT, writeIdentity } from './identity-file.ts'
+import { RESERVE_FILE, folderBytes, freeBytes, removeIfThere, withRoom } from './space.ts'
+import type { SegmentSupply } from './segment-supply.ts'
 import { StepsQueue } from './steps-queue.ts'
 import { readBlocks } from './format/read-blocks.ts'
 import { runTask } from '../ports/environment.ts'
 
 const SEGMENT_BYTES = 67_108_864
+/** The next snapshot is expected to be at most this much larger than the present one. */
+const SNAPSHOT_GROWTH = 1.25
 
 /** The options of a log. */
 export interface LogStorageOptions {
@@ -55,6 +59,7 @@ class LogStorage implements Storage {
   #log: OpenLog | undefined
   #writer: LogWriter | undefined
   #snapshot: SnapshotFile | undefined
+  #snapshotBytes = 0
   /** Writes that wait until the folder has the format that they need. */
   #held: LogWrite[] = []
   #committed: LogPosition | undefined
@@ -77,7 +82,11 @@ class LogStorage implements Storage {
         this.#log = log
         const { files, checksum } = this.#folder
         this.#snapshot = new SnapshotFile(files, checksum, saved.snapshot?.id)
+        this.#snapshotBytes = saved.snapshot?.bytes ?? 0
         this.#writer = new LogWriter(log, {
+          measured: (report) => handler.measured?.(report),
+          skipped: (bytes) => handler.skipped?.(bytes),
+          discardSnapshot: () => this.#discardSnapshot(),
           written: (number) => handler.written(number),
           fullChanged: (isFull) => handler.fullChanged(isFull),
           failed: (error) => this.#fail(error),
@@ -120,11 +129,28 @@ class LogStorage implements Storage {
     this.#queue(this.#logQueue, steps, () => undefined)
   }
 
+  plan(logBytes: number): void {
+    this.#later(() => this.#writer?.supply.plan(logBytes))
+  }
+
+  shrink(done: () => void): void {
+    this.#queue(this.#logQueue, () => this.#supply.shrink(), done)
+  }
+
+  leaveSegment(done: () => void): void {
+    this.#queue(this.#logQueue, () => (this.#writer as LogWriter).leaveSegment(), done)
+  }
+
+  measure(done: (use: DiskUse) => void): void {
+    this.#queue(this.#logQueue, () => this.#whenPossible(() => this.#measure()), done)
+  }
+
   writeSnapshot(
     offset: number,
     parts: readonly Uint8Array[],
     done: (isWritten: boolean) => void,
   ): void {
+    this.#writer?.supply.claim(SNAPSHOT_GROWTH * this.#snapshotBytes - offset)
     this.#queue(this.#snapshotQueue, () => this.#writeSnapshot(offset, parts), done)
   }
 
@@ -146,6 +172,20 @@ class LogStorage implements Storage {
 
   get #snapshotFile(): SnapshotFile {
     return this.#snapshot as SnapshotFile
+  }
+
+  get #supply(): SegmentSupply {
+    return (this.#writer as LogWriter).supply
+  }
+
+  *#measure(): Steps<DiskUse> {
+    const { files } = this.#folder
+    const smallLogBytes = 3 * this.#supply.smallestBytes
+    return {
+      folderBytes: yield* folderBytes(files),
+      freeBytes: yield* freeBytes(files),
+      smallLogBytes,
+    }
   }
 
   *#open(owner: ReplicaName, memoryBytesMax: number): Steps<OpenedLog> {
@@ -171,7 +211,8 @@ class LogStorage implements Storage {
     if (this.#identity === undefined || this.#identity.format === VERSIONED_FORMAT) return
     const { files, checksum } = this.#folder
     const next = { ...this.#identity, format: VERSIONED_FORMAT }
-    yield* this.#whenPossible(() => writeIdentity(files, next, checksum), isShortage)
+    const write = (): Steps<void> => writeIdentity(files, next, checksum)
+    yield* this.#whenPossible(() => withRoom(write, () => this.#supply.makeRoom()), isShortage)
     this.#identity = next
   }
 
@@ -202,16 +243,21 @@ class LogStorage implements Storage {
 
   /** Removes the segments that have no entry behind `index`. */
   *#removeSegments(index: Index): Steps<void> {
-    const first = this.#log?.index.compactTo(index)
+    const [log, writer] = [this.#log as OpenLog, this.#writer as LogWriter]
+    const isCovered = writer.last.index <= index
+    if (isCovered) log.index.clear()
+    // The last record stays: it has the term and the vote.
+    const first = isCovered ? writer.lastSegment : log.index.compactTo(index)
     if (first === undefined) return
     yield* this.#reader.close()
-    yield* (this.#writer as LogWriter).removeSegmentsBefore(first)
+    yield* writer.supply.removeBefore(first)
   }
 
   /** The next start reads the log from the entries behind the snapshot on. */
   *#finishSnapshot(): Steps<SavedSnapshot | undefined> {
     if (this.#snapshotFile.isVersioned) yield* this.#raiseFormat()
     const snapshot = yield* this.#snapshotFile.finish()
+    this.#snapshotBytes = snapshot?.bytes ?? this.#snapshotBytes
     const { files, checksum } = this.#folder
     const [identity, index] = [this.#identity, this.#log?.index]
     if (snapshot === undefined || identity === undefined || index === undefined) return snapshot
@@ -230,11 +276,22 @@ class LogStorage implements Storage {
 
   *#writeSnapshot(offset: number, parts: readonly Uint8Array[]): Steps<boolean> {
     try {
-      return yield* this.#snapshotFile.write(offset, parts)
+      const write = (): Steps<boolean> => this.#snapshotFile.write(offset, parts)
+      return yield* withRoom(write, () => this.#supply.makeRoom())
     } catch (error) {
-      if (isShortage(error as FilesError)) return false
-      throw error
+      if (!isShortage(error as FilesError)) throw error
+      yield* this.#snapshotFile.discard()
+      this.#supply.release()
+      return false
     }
+  }
+
+  /** Queues the removal of a snapshot that nothing writes to. The log tries again afterwards. */
+  #discardSnapshot(): void {
+    const discard = (): Steps<boolean> => this.#snapshotFile.discard()
+    this.#queue(this.#snapshotQueue, discard, (wasThere) => {
+      if (wasThere) this.#supply.release()
+    })
   }
 
   /** Closes what is open, once nothing runs any more. */
@@ -274,7 +331,11 @@ class LogStorage implements Storage {
     if (this.#committed === undefined || this.#identity === undefined || this.#hasFailed) return
     const { files, checksum } = this.#folder
     const committed = { ...this.#committed, incarnation: this.#identity.incarnations.at(-1) }
-    yield* writeIdentity(files, { ...this.#identity, committed }, checksum)
+    const next = { ...this.#identity, committed }
+    yield* withRoom(
+      () => writeIdentity(files, next, checksum),
+      () => removeIfThere(files, RESERVE_FILE),
+    )
   }
 
   #fail(error: FilesError): void {
@@ -302,6 +363,12 @@ function clusterErrorOf(error: FilesError): ClusterError {
   const { code, message } = error
   if (code === 'LOCKED') {
     return new ClusterError('STORAGE_LOCKED', `${message}: end it, or use another folder`)
+  }
+  if (lacksSpace(error)) {
+    const advice = 'free a few megabytes, and start the replica again'
+    return new ClusterError('STORAGE_FAILED', `the disk is full (${message}): ${advice}`, {
+      cause: error,
+    })
   }
   if (lacksDescriptor(error)) {
     return new ClusterError(

@@ -8,13 +8,14 @@
  */
 import type { Files, FilesError } from '../ports/files.ts'
 import { type LogFormat, encodeRecord } from './format/record.ts'
-import { RETRY_MS, isShortage } from './shortage.ts'
-import { type SegmentFile, SegmentSupply, type Segments } from './segments.ts'
+import { RETRY_MS, isShortage, lacksSpace } from './shortage.ts'
+import type { SegmentFile, Segments } from './segments.ts'
+import { SegmentSupply, type SupplyHandler } from './segment-supply.ts'
 import type { SchedulerLike, Subscription } from 'rxjs'
 import type { EncodedRecord } from './format/record.ts'
 import type { LogIndex } from './format/log-index.ts'
 import type { LogWrite } from '../consensus/log/saved-state.ts'
-import type { Steps } from './steps.ts'
+import { type Steps, call, runSteps } from './steps.ts'
 import { mergeWrites } from './format/merge-writes.ts'
 
 /** After this time without a write, an empty record proves that the last one is durable. */
@@ -45,7 +46,9 @@ export interface OpenLog {
 }
 
 /** Learns what becomes of the writes. */
-export interface LogWriterHandler {
+export interface LogWriterHandler extends Pick<SupplyHandler, 'measured' | 'discardSnapshot'> {
+  /** The rest of a segment stays unused, because a record did not fit. */
+  skipped(bytes: number): void
   written(number: number): void
   fullChanged(isFull: boolean): void
   /** Nothing is written any more. */
@@ -54,11 +57,15 @@ export interface LogWriterHandler {
 
 /** The end of a log. */
 export class LogWriter {
+  readonly supply: SegmentSupply
   readonly #log: OpenLog
   readonly #handler: LogWriterHandler
-  readonly #supply: SegmentSupply
   #segment: SegmentFile
   #offset: number
+  /** The segment of the last record that is durable. */
+  #lastSegment: number
+  /** While it is set, the next record begins a segment. It is called after that record. */
+  #onMoved: (() => void) | undefined
   #number: number
   #previous: number
   #state: LogState
@@ -74,12 +81,15 @@ export class LogWriter {
   constructor(log: OpenLog, handler: LogWriterHandler) {
     this.#log = log
     this.#handler = handler
-    const { files, scheduler, segmentBytes, segments, segment } = log
-    this.#supply = new SegmentSupply(files, scheduler, segmentBytes, segments, segment.segment, {
+    const { segment } = log
+    this.supply = new SegmentSupply(log, {
+      measured: (report) => handler.measured(report),
+      discardSnapshot: () => handler.discardSnapshot(),
       full: () => this.#setFull(true),
       failed: (error) => this.#fail(error),
     })
     this.#segment = segment
+    this.#lastSegment = segment.segment
     this.#offset = log.offset
     this.#number = log.number
     this.#previous = log.previous
@@ -99,9 +109,18 @@ export class LogWriter {
     this.#writeNext()
   }
 
-  /** Removes segments without needed entries. */
-  removeSegmentsBefore(first: number): Steps<void> {
-    return this.#supply.removeBefore(first)
+  get lastSegment(): number {
+    return this.#lastSegment
+  }
+
+  /** Goes on in a small segment if the present one is larger, and the disk has room. */
+  *leaveSegment(): Steps<void> {
+    if (this.#segment.bytes <= this.supply.smallestBytes || this.#offset === 0) return
+    if (!(yield* this.supply.prepareSmall()) || this.#isFull || this.#hasFailed) return
+    yield* call((done) => {
+      this.#onMoved = () => done(undefined)
+      this.#writeNext()
+    })
   }
 
   /** Finishes the writes. On a full disk they are given up. */
@@ -118,6 +137,8 @@ export class LogWriter {
       this.#writeRecord(write, write.number)
     } else if (this.#closed !== undefined) {
       this.#close()
+    } else if (this.#onMoved !== undefined) {
+      this.#seal()
     } else {
       this.#sealWhenIdle()
     }
@@ -126,6 +147,7 @@ export class LogWriter {
   /** @param number what is reported as written; undefined for a seal */
   #writeRecord(write: Omit<LogWrite, 'number'>, number: number | undefined): void {
     this.#isWriting = true
+    const mustMove = this.#onMoved !== undefined
     const record = encodeRecord(write, this.#number, this.#previous, this.#log.format)
     const onDurable = (): void => {
       if (this.#hasFailed) return
@@ -134,22 +156,26 @@ export class LogWriter {
       if (write.isRestart) this.#log.index.clear()
       this.#log.index.add({ segment, offset: this.#offset }, write.truncateFrom, write.blocks)
       this.#state = { term, votedFor, recovering, last }
+      this.#lastSegment = segment
       this.#offset += record.bytes
       this.#number++
       this.#previous = record.checksum
       this.#isSealed = number === undefined
       this.#isWriting = false
       this.#setFull(false)
+      if (mustMove) this.#endMove()
       // The disk has its next write before the replica works on this one.
       this.#writeNext()
       if (number !== undefined) this.#handler.written(number)
     }
     // A record that is larger than any segment begins one, and extends it.
-    if (this.#offset === 0 || this.#offset + record.bytes <= this.#segment.bytes) {
+    const restBytes = this.#segment.bytes - this.#offset
+    if (this.#offset === 0 || (record.bytes <= restBytes && !mustMove)) {
       this.#put(record, onDurable)
       return
     }
-    this.#supply.take((next) => {
+    if (restBytes > 0 && !mustMove) this.#handler.skipped(restBytes)
+    this.supply.take(record.bytes, (next) => {
       this.#segment.file.close(() => undefined)
       this.#segment = next
       this.#offset = 0
@@ -162,8 +188,13 @@ export class LogWriter {
     file.write(this.#offset, record.parts, (writeError) => {
       // Nothing is known to be lost before a sync fails, so the same bytes may be written again.
       if (writeError !== undefined && isShortage(writeError)) {
-        this.#setFull(true)
-        this.#retry = this.#log.scheduler.schedule(() => this.#put(record, onDurable), RETRY_MS)
+        const retry = (hasRoom: boolean): void => {
+          if (this.#hasFailed) return
+          if (hasRoom) return this.#put(record, onDurable)
+          this.#retry = this.#log.scheduler.schedule(() => this.#put(record, onDurable), RETRY_MS)
+          this.#setFull(true)
+        }
+        runSteps(this.#makeRoom(record, writeError), retry, (error) => this.#fail(error))
         return
       }
       if (writeError !== undefined) {
@@ -175,7 +206,21 @@ export class LogWriter {
         else this.#fail(syncError)
       })
     })
-    if (this.#offset + record.bytes > bytes / 2) this.#supply.prepare()
+    if (this.#offset + record.bytes > bytes / 2) this.supply.prepare()
+  }
+
+  *#makeRoom(record: EncodedRecord, error: FilesError): Steps<boolean> {
+    if (!lacksSpace(error)) return false
+    const { file, bytes } = this.#segment
+    // Half a record must not keep the space that a snapshot needs.
+    if (record.bytes > bytes) yield* call((done) => file.truncate(bytes, done))
+    return yield* this.supply.onRecordRefused()
+  }
+
+  #endMove(): void {
+    const onMoved = this.#onMoved
+    this.#onMoved = undefined
+    onMoved?.()
   }
 
   #sealWhenIdle(): void {
@@ -197,6 +242,7 @@ export class LogWriter {
   #setFull(isFull: boolean): void {
     if (this.#isFull === isFull) return
     this.#isFull = isFull
+    if (isFull) this.#endMove()
     this.#handler.fullChanged(isFull)
     if (isFull && this.#closed !== undefined) this.#close()
   }
@@ -204,6 +250,7 @@ export class LogWriter {
   #fail(error: FilesError): void {
     if (this.#hasFailed) return
     this.#hasFailed = true
+    this.#endMove()
     this.#handler.failed(error)
     if (this.#closed !== undefined) this.#close()
   }
@@ -219,6 +266,6 @@ export class LogWriter {
     this.#hasFailed = true
     this.#retry?.unsubscribe()
     this.#sealTimer?.unsubscribe()
-    this.#supply.close(() => this.#segment.file.close(() => done()))
+    this.supply.close(() => this.#segment.file.close(() => done()))
   }
 }

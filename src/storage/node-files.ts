@@ -68,6 +68,13 @@ class NodeFiles implements Files {
     fs.fsync(this.#descriptor, doneOf(done))
   }
 
+  freeBytes(done: FilesCallback<number>): void {
+    fs.statfs(this.#folder, (error, stats) => {
+      // Some file systems report no size at all.
+      done(undefined, error !== null || stats.blocks === 0 ? Infinity : stats.bavail * stats.bsize)
+    })
+  }
+
   close(done: FilesCallback): void {
     const unlock = this.#unlock ?? (() => Promise.resolve())
     this.#unlock = undefined
@@ -79,7 +86,7 @@ class NodeFiles implements Files {
   }
 
   async #lock(): Promise<boolean> {
-    await createFolder(this.#folder)
+    await createFolder(this.#folder, 0o700)
     const unlock = await lockFolder(this.#folder)
     if (unlock === undefined) return false
     try {
@@ -203,9 +210,15 @@ function partsAfter(parts: readonly Uint8Array[], written: number): readonly Uin
   return []
 }
 
-/** Creates a folder and those above it. Each new name is durable afterwards. */
-export async function createFolder(folder: string): Promise<void> {
-  const first = await fs.promises.mkdir(folder, { recursive: true })
+/**
+ * Creates a folder and those above it. Each new name is durable afterwards.
+ *
+ * @param mode of the folder itself, if it is new
+ */
+export async function createFolder(folder: string, mode = 0o777): Promise<void> {
+  const above = await fs.promises.mkdir(dirname(folder), { recursive: true })
+  const own = await fs.promises.mkdir(folder, { recursive: true, mode })
+  const first = above ?? own
   if (first === undefined) return
   for (let created = folder; created.length >= first.length; created = dirname(created)) {
     const parent = await fs.promises.open(dirname(created), 'r')

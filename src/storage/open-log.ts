@@ -1,4 +1,5 @@
 /** Opens the folder of a replica: checks whose it is, recovers the log, begins an incarnation. */
+import { RESERVE_FILE, removeIfThere, withRoom } from './space.ts'
 import type { Checksum } from '../consensus/log/checksum.ts'
 import { HEAD_BYTES } from './format/record.ts'
 import { type Environment, randomBytes } from '../ports/environment.ts'
@@ -10,7 +11,14 @@ import {
   writeIdentity,
 } from './identity-file.ts'
 import { type LastRecord, NO_CHECKPOINT, type RecoveredLog, recoverLog } from './format/recovery.ts'
-import { createSegment, openSegment, segmentName, segmentsOf } from './segments.ts'
+import {
+  NEW_SEGMENT_FILE,
+  smallestSegment,
+  createSegment,
+  openSegment,
+  segmentName,
+  segmentsOf,
+} from './segments.ts'
 import { NEW_SNAPSHOT_FILE, SNAPSHOT_FILE, checkSnapshot } from './snapshot-file.ts'
 import { type Steps, call } from './steps.ts'
 import { ClusterError } from '../model/cluster-error.ts'
@@ -67,7 +75,7 @@ export function* openLog(
     // The first segment comes before the identity: an identity without a log has lost it.
     if (hasLog) yield* call((done) => files.syncFolder(done))
     else {
-      const { file } = yield* createSegment(files, 0, segmentBytes)
+      const { file } = yield* createSegment(files, 0, smallestSegment(segmentBytes))
       yield* call((done) => file.close(done))
       endSegment = 1
     }
@@ -80,13 +88,24 @@ export function* openLog(
   const recovered = yield* reader.run(
     recoverLog({ firstSegment, endSegment, snapshot }, format, memoryBytesMax, identity.checkpoint),
   )
+  if (recovered.isSnapshotForeign) {
+    const advice =
+      "put this replica's own snapshot back, or replace the replica by one with an empty folder"
+    throw new ClusterError(
+      'STORAGE_FOREIGN',
+      `the file "snapshot" is of another group than the log: ${advice}`,
+    )
+  }
   const incarnations = nextIncarnations(identity, recovered, environment)
   const { checkpoint, term, votedFor, recovering, log, lastRecord, end } = recovered
   const segment = yield* openSegment(files, end.segment)
   const present = { ...identity, incarnations, checkpoint }
   try {
     if (lastRecord !== undefined) yield* makeDurable(segment.file, lastRecord)
-    yield* writeIdentity(files, present, checksum)
+    yield* withRoom(
+      () => writeIdentity(files, present, checksum),
+      () => removeIfThere(files, RESERVE_FILE),
+    )
   } catch (error) {
     yield* call((done) => segment.file.close(done))
     throw error
@@ -128,11 +147,11 @@ function savedCommit(
   return log.termAt(committed.index) === committed.term ? committed.index : undefined
 }
 
-/** Removes what a former process has left: old segments, and a snapshot that is not complete. */
+/** Removes what a former process has left: old segments, and files that are not complete. */
 function* removeRemains(files: Files, names: readonly string[]): Steps<void> {
   const remains = segmentsOf(names).old.map(segmentName)
-  if (names.includes(NEW_SNAPSHOT_FILE)) remains.push(NEW_SNAPSHOT_FILE)
-  for (const name of remains) yield* call((done) => files.remove(name, done))
+  remains.push(...[NEW_SNAPSHOT_FILE, NEW_SEGMENT_FILE].filter((name) => names.includes(name)))
+  for (const name of remains) yield* removeIfThere(files, name)
 }
 
 /** Returns the identity if this release reads its format. */

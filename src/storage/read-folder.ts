@@ -73,6 +73,12 @@ export async function readFolder(path: string): Promise<FolderContent> {
   const recovered = await read(
     recoverLog({ firstSegment, endSegment, snapshot }, format, 0, identity.checkpoint),
   )
+  if (recovered.isSnapshotForeign) {
+    throw new ClusterError(
+      'STORAGE_FOREIGN',
+      `${path} has a snapshot of another group than its log`,
+    )
+  }
 
   async function* blocks(): AsyncGenerator<EntryBlock> {
     let next: Index = (snapshot?.last.index ?? 0) + 1

@@ -9,7 +9,12 @@ export function lacksDescriptor({ code }: FilesError): boolean {
   return code === 'EMFILE' || code === 'ENFILE'
 }
 
+/** Returns whether the disk is full, or the quota is used up. */
+export function lacksSpace({ code }: FilesError): boolean {
+  return code === 'ENOSPC' || code === 'EDQUOT'
+}
+
 /** Returns whether a call may succeed later, and has changed nothing until then. */
 export function isShortage(error: FilesError): boolean {
-  return error.code === 'ENOSPC' || error.code === 'EDQUOT' || lacksDescriptor(error)
+  return lacksSpace(error) || lacksDescriptor(error)
 }

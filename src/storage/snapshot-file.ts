@@ -1,4 +1,5 @@
 /** The file `snapshot`: it is replaced as a whole, once the next one is durable. */
+import { removeIfThere } from './space.ts'
 import type { Files, OpenFile } from '../ports/files.ts'
 import { type Steps, call } from './steps.ts'
 import type { Checksum } from '../consensus/log/checksum.ts'
@@ -97,6 +98,15 @@ export class SnapshotFile {
     this.#present ??= yield* call<OpenFile>((done) => this.#files.open(SNAPSHOT_FILE, false, done))
     const file = this.#present
     return yield* call<Uint8Array>((done) => file.read(offset, bytes, done))
+  }
+
+  /** Removes the next snapshot. Returns whether there was one. */
+  *discard(): Steps<boolean> {
+    const file = this.#new
+    if (file === undefined) return false
+    this.#new = undefined
+    yield* call((done) => file.close(done))
+    return yield* removeIfThere(this.#files, NEW_SNAPSHOT_FILE)
   }
 
   /** Closes the files. */

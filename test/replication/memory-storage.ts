@@ -72,6 +72,10 @@ export function memoryStorage(disk: MemoryDisk): Storage {
     },
     // All entries stay.
     compact: () => undefined,
+    plan: () => undefined,
+    shrink: later,
+    leaveSegment: later,
+    measure: (done) => later(() => done({ folderBytes: 0, freeBytes: Infinity, smallLogBytes: 0 })),
     writeSnapshot: (offset, parts, done) => {
       written = new Uint8Array(Buffer.concat([written.subarray(0, offset), ...parts]))
       later(() => done(true))

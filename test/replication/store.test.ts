@@ -4,7 +4,13 @@
  */
 import { describe, expect, it } from 'vitest'
 import { explore } from '../../src/testing.ts'
-import { copiesScenario, leasesScenario, membersScenario, storeScenario } from '../scenarios/store-scenario.ts'
+import {
+  copiesScenario,
+  leasesScenario,
+  membersScenario,
+  mistakesScenario,
+  storeScenario,
+} from '../scenarios/store-scenario.ts'
 
 const SEEDS = Number(process.env['SEEDS'] ?? 16)
 
@@ -13,6 +19,7 @@ describe('a replicated map is linearizable and recovers', () => {
     ['where disks forget, and are replaced', storeScenario, SEEDS],
     ['where members are removed and added', membersScenario, SEEDS / 2],
     ['where a disk is replaced by an old copy', copiesScenario, SEEDS / 2],
+    ['where the operator makes mistakes', mistakesScenario, SEEDS / 2],
     ['where clocks differ, and reads trust a lease', leasesScenario, SEEDS / 2],
   ])('%s', { timeout: 3_600_000 }, async (_, scenario, count) => {
     const { failure, seeds } = await explore({ scenario, seeds: count, progress: false })

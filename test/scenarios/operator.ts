@@ -1,4 +1,5 @@
 /** What an operator does during a run: replaces lost disks, changes the members, hands over. */
+import { type FolderImage, restartOn } from './folders.ts'
 import type { ClusterNode } from '../../src/index.ts'
 import type { Pid } from '../../src/model/pid.ts'
 import type { Replica } from '../../src/raft.ts'
@@ -84,6 +85,43 @@ export class Operator {
       isDone = true
       for (const fault of [`crash ${pid}`, `disk ${pid} rewind`, `restart ${pid}`]) {
         this.#world.inject(fault)
+      }
+    })
+  }
+
+  /** Asks for changes with a pid that is none. */
+  mistype(untilMs: number): void {
+    this.#every(() => {
+      if (this.#world.nowMs >= untilMs || this.#random() < 0.8) return
+      const wrong = ['2', -1, 2 ** 32 + 1, null][Math.floor(this.#random() * 4)] as Pid
+      this.#present()
+        ?.change({ add: [{ pid: wrong, endpoint: 'tcp://node-2:7000' }] })
+        .subscribe({ error: () => undefined })
+    })
+  }
+
+  /**
+   * Starts a member on the folder of another group, and keeps asking the group to take it. From
+   * `untilMs` on the folder is empty.
+   */
+  useForeignFolder(pid: Pid, folder: FolderImage, untilMs: number): void {
+    let stage: 'own' | 'foreign' | 'empty' = 'own'
+    this.#every(() => {
+      const isLate = this.#world.nowMs >= untilMs
+      if (stage === 'own') {
+        if (isLate || this.#present(pid) === undefined || this.#random() < 0.5) return
+        stage = 'foreign'
+        restartOn(this.#world, pid, folder)
+      } else if (stage === 'foreign' && isLate) {
+        stage = 'empty'
+        restartOn(this.#world, pid)
+        this.#isBusy = false
+      } else if (stage === 'foreign' || this.forgetful.has(pid)) {
+        const isRemoval = stage === 'foreign' && this.#world.seed % 2 === 0
+        const ofMember = isRemoval ? { remove: [pid] } : { replace: [pid] }
+        this.#change(pid, (isMember) => (isMember ? ofMember : this.#addition(pid)))
+        // Only an empty folder ends the trouble.
+        if (stage === 'foreign') this.#losses++
       }
     })
   }

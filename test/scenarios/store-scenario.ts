@@ -16,6 +16,7 @@ import {
   merge,
   mergeMap,
   of,
+  take,
 } from 'rxjs'
 import type {
   KeyValueInput,
@@ -33,12 +34,14 @@ import {
   raftSafety,
   renderHistory,
   simStorage,
+  simulate,
 } from '../../src/testing.ts'
 import { type ClusterNode, isClusterError } from '../../src/index.ts'
 import type { Local } from '../../src/testing.ts'
 import type { Pid } from '../../src/model/pid.ts'
 import type { Replica } from '../../src/raft.ts'
 import { Operator, REPLICAS } from './operator.ts'
+import { copyFolder } from './folders.ts'
 import { openReplica } from '../../src/raft.ts'
 
 const KEYS = ['x', 'y']
@@ -167,6 +170,70 @@ export const copiesScenario: Scenario = {
   },
 }
 
+/**
+ * The operator mistypes pids, and starts a member on the folder of another group, which he tries to
+ * replace and to add. In the end the disks are small, and a client writes more than they hold.
+ */
+export const mistakesScenario: Scenario = {
+  ...storeScenario,
+  commands: (random, plan) => {
+    const { healedMs = UNTIL_MS } = plan
+    const args = { type: 'cas', key: 'padding', from: 0, to: 'x'.repeat(10_000) }
+    const padding = Array.from({ length: 100 }, (_, at) => {
+      return { atMs: healedMs + 5_000 + 40 * at, pid: 2, name: 'run', args }
+    })
+    return [...randomCommands(random, plan, OPERATIONS / 2), ...padding].sort(
+      (a, b) => a.atMs - b.atMs,
+    )
+  },
+  faults: {
+    kinds: [
+      ...[...DEFAULT_KINDS, ...DISK_KINDS].filter((kind) => !EXCLUDED_KINDS.has(kind)),
+      'disk-small',
+    ],
+    everyMs: 800,
+    durationMs: 1_500,
+  },
+  protocol: (node, local, commands) => {
+    // No snapshot is due before the disk is full.
+    const options = { snapshotBytes: 2 ** 26, isVersioned: !UNVERSIONED.has(node.pid) }
+    return replicate(node, local, commands, { electionTimeoutMs: ELECTION_MS, ...options })
+  },
+  checks: (world, { healedMs, untilMs }) => {
+    checkSafety(world, untilMs)
+    if (healedMs === undefined) return
+    const operator = new Operator(world, healedMs + RECOVERED_MS - 2_000)
+    operator.mistype(healedMs)
+    operator.useForeignFolder(3, TRIAL_FOLDERS[world.seed % TRIAL_FOLDERS.length]!, healedMs)
+    world.at(healedMs + 1, () => {
+      for (const pid of world.pids) world.inject(`disk ${pid} size 600000`)
+    })
+    checkRecovery(world, healedMs, operator.forgetful, false)
+  },
+}
+
+/** A group with node 5 never gets a version, and so no founding. */
+const UNVERSIONED = new Set([5])
+
+/** The folder of node 3 after trial runs of a group of the same name. */
+const TRIAL_FOLDERS = [
+  { isVersioned: false, writes: 3, snapshotBytes: 2 ** 26 },
+  { isVersioned: false, writes: 100, snapshotBytes: 2 ** 26 },
+  { isVersioned: true, writes: 100, snapshotBytes: SNAPSHOT_BYTES },
+].map(({ writes, ...options }) => {
+  const args = { type: 'write', key: 'x', value: -1 }
+  const commands = interval(20).pipe(
+    take(writes),
+    map(() => ({ name: 'run', args })),
+  )
+  const protocol = (node: ClusterNode, local: Local) =>
+    replicate(node, { ...local, restarts: 1 }, commands, { electionTimeoutMs: 200, ...options })
+  return simulate({ peers: 3, seed: 2 ** 30 + writes, protocol }, (world) => {
+    world.run(4_000)
+    return copyFolder(world, 3)
+  })
+})
+
 /** Clocks run fast and slow, and half of the reads trust the lease of the leader. */
 export const leasesScenario: Scenario = {
   ...storeScenario,
@@ -226,7 +293,15 @@ function replicate(
   node: ClusterNode,
   local: Local,
   commands: Observable<{ readonly name: string; readonly args?: unknown }>,
-  timing: { readonly electionTimeoutMs: number; readonly maxClockDrift: number | undefined },
+  {
+    isVersioned = true,
+    ...timing
+  }: {
+    readonly electionTimeoutMs: number
+    readonly maxClockDrift?: number | undefined
+    readonly snapshotBytes?: number
+    readonly isVersioned?: boolean
+  },
 ): Observable<Output> {
   const members = [node.pid, ...node.peers.value.keys()]
   const replica = openReplica(node, {
@@ -236,7 +311,7 @@ function replicate(
     machine: {
       initial: (): Store => new Map(),
       // The first restart of node 1 completes an upgrade.
-      version: local.restarts > 0 || local.pid > 1 ? 2 : 1,
+      version: isVersioned && (local.restarts > 0 || local.pid > 1) ? 2 : 1,
       apply,
       hash: (store: Store) =>
         [...store.values()].reduce((sum: number, one) => sum + Number(one), 0),

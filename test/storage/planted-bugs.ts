@@ -77,9 +77,16 @@ export const PLANTED_BUGS: Readonly<Record<string, readonly Edit[]>> = {
   ],
   'a segment used again before its new name is durable': [
     [
-      'storage/segments',
-      '    yield* call((done) => this.#files.syncFolder(done))\n    this.#end++',
-      '    this.#end++',
+      'storage/segment-supply',
+      '      yield* call((done) => this.#files.syncFolder(done))\n      this.#spareBytes.set',
+      '      this.#spareBytes.set',
+    ],
+  ],
+  'spares whose removal is not durable': [
+    [
+      'storage/segment-supply',
+      'the log.\n      yield* call((done) => this.#files.syncFolder(done))\n',
+      'the log.\n',
     ],
   ],
   'entries in front of a snapshot kept with those behind it': [

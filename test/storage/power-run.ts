@@ -119,6 +119,7 @@ class PowerRun {
     if (saved !== undefined) {
       this.#check(storage, saved)
       if (hasSyncError) this.#disk.fail()
+      if (this.#random() < 0.7) storage.plan(8_192)
       this.#write(storage)
     }
     calls.processDied()
@@ -229,7 +230,9 @@ class PowerRun {
     if (!isDone) return false
     this.#snapshots = [last.index]
     this.#versions = [later]
-    storage.compact(isOfLeader ? last.index : former)
+    const isThorough = this.#random() < 0.5
+    storage.compact(isOfLeader || isThorough ? last.index : former)
+    if (isThorough) storage.shrink(() => undefined)
     return !isOfLeader || this.#restart(storage, number + 1, later)
   }
 

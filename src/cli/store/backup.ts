@@ -15,13 +15,13 @@ const SIGNALS = ['SIGINT', 'SIGTERM'] as const
 export function backup(
   config: string,
   file: string,
-  options: StoreOptions & { readonly local?: boolean },
+  options: StoreOptions & { readonly local?: boolean; readonly force?: boolean },
 ): Promise<void> {
   const print = printerBeside(file)
   return useStore(config, options, async ({ store }) => {
     const read = options.local === true ? 'local' : undefined
     const saved = await supervise(options, (shared) =>
-      backupStore(store, file, { ...shared, read }),
+      backupStore(store, file, { ...shared, read, force: options.force }),
     )
     if (saved === undefined) return
     const text = `${formatCount(saved.keys, 'key')} saved, of revision ${saved.revision}`

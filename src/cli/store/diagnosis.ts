@@ -1,8 +1,10 @@
 /** Judges a survey: what is wrong with a group, and which changes are safe. */
+import { areForeign } from '../../consensus/raft/origin.ts'
 import type { Survey, Surveyed } from './survey.ts'
 import type { Pid } from '../../model/pid.ts'
 
 const NEARLY_FULL = 0.95
+const SET_ASIDE = 'stop it, set the folder aside, and start it with an empty folder'
 const WORKING = new Set<Surveyed['state']>(['current', 'behind', 'starting', 'joining'])
 
 /** Something that is wrong, and what to do about it. */
@@ -29,7 +31,9 @@ export function diagnose(survey: Survey, commandOf: CommandOf): Finding[] {
       ? voters.includes(pid) || learners.includes(pid)
       : (state === 'unreachable' && mayBeFounder(pid)) || state === 'failed',
   )
+  const foreign = foreignNodes(survey)
   const findings: Finding[] = members.flatMap((member) => {
+    if (foreign.includes(member)) return []
     const found = findingOf(member, ofGroup === undefined ? commandOf : undefined)
     const { pid } = member
     return found === undefined ? [] : [{ pid, problem: `node ${pid} ${found[0]}`, next: found[1] }]
@@ -39,7 +43,44 @@ export function diagnose(survey: Survey, commandOf: CommandOf): Finding[] {
     const problem = `the store has reached ${Math.floor((100 * bytes) / maxBytes)}% of its size limit`
     findings.push({ problem, next: 'delete keys, or raise maxStoreBytes at every replica' })
   }
-  return ofGroup === undefined ? findings : [ofGroup, ...findings]
+  const ofFolders = foreign.map(({ pid }): Finding => {
+    const action =
+      voters.includes(pid) && ofGroup === undefined ? `, then: ${commandOf('replace', pid)}` : ''
+    return {
+      pid,
+      problem: `node ${pid} has the folder of another group`,
+      next: `${SET_ASIDE}${action}`,
+    }
+  })
+  const split = splitOf(survey)
+  // Which of two serving groups is the right one, only the operator knows.
+  if (split !== undefined) return [split, ...findings]
+  return [...(ofGroup === undefined ? [] : [ofGroup]), ...ofFolders, ...findings]
+}
+
+/** Returns the nodes whose folder is of another founding than that of the group. */
+function foreignNodes({ nodes, leader, voters }: Survey): readonly Surveyed[] {
+  const { origin = [] } = leader ?? nodes.find((one) => `${one.voters}` === `${voters}`) ?? {}
+  return nodes.filter(
+    (one) =>
+      one.state === 'foreign' || (one.state !== 'removed' && areForeign(origin, one.origin ?? [])),
+  )
+}
+
+/** Returns a finding if several leaders each have a majority of their own. */
+function splitOf({ group, nodes }: Survey): Finding | undefined {
+  const serving = nodes.flatMap(({ pid, role, term, voters = [] }) => {
+    const own = nodes.filter(
+      (one) => one.leader === pid && one.term === term && voters.includes(one.pid),
+    )
+    const pids = own.map((one) => one.pid).join(', ')
+    return role === 'leader' && isMajority(own, voters) ? [`nodes ${pids} in term ${term}`] : []
+  })
+  if (serving.length < 2) return undefined
+  return {
+    problem: `${serving.length} groups serve under the name "${group}": ${serving.join('; ')}`,
+    next: 'stop the nodes of the wrong group, and set their folders aside; a recovered group has the higher term',
+  }
 }
 
 /** Returns why the group cannot commit, if it cannot. */
@@ -120,6 +161,11 @@ export function objectionTo(survey: Survey, action: MemberAction, pid: Pid): Obj
   if (outage !== undefined) return { reason: `${outage.problem}: ${outage.next}`, mayPass: true }
   const isMember = voters.includes(pid) || learners.includes(pid)
   const target = nodes.find((one) => one.pid === pid)
+  if (action !== 'remove' && foreignNodes(survey).some((one) => one === target)) {
+    return { reason: `node ${pid} has the folder of another group of this name: ${SET_ASIDE}` }
+  }
+  const split = splitOf(survey)
+  if (split !== undefined) return { reason: `${split.problem}: ${split.next}` }
   const isRunning = target?.role !== undefined && target.state !== 'failed'
   const missing = `node ${pid} has no running replica of "${group}"`
   const notRunning = `${missing}${target?.problem === undefined ? '' : ` (${target.problem})`}`

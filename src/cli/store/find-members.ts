@@ -1,4 +1,6 @@
 /** A config does not say which of its nodes have a replica of a store. */
+import { CommandError } from '../errors.ts'
+import { askReports } from '../../replication/admin/admin-requests.ts'
 import { ANSWER_MS, storeRequests } from '../../store/client/store-requests.ts'
 import { EMPTY, catchError, lastValueFrom, merge, takeWhile, toArray } from 'rxjs'
 import type { ClusterNode } from '../../node/cluster-node.ts'
@@ -31,5 +33,25 @@ export async function findMembers(
     ),
   )
   const found = new Set(replies.flatMap(({ pid, msg }) => [pid, ...(msg.status?.voters ?? [])]))
+  if (found.size === 0) await refuseOtherMachine(node, peers, group, options.timeoutMs)
   return found.size === 0 ? peers : peers.filter((pid) => found.has(pid))
+}
+
+/** A group of `openReplica` never answers the requests of a store. */
+async function refuseOtherMachine(
+  node: ClusterNode,
+  peers: readonly Pid[],
+  group: string,
+  timeoutMs: number,
+): Promise<void> {
+  const asked = peers.map((pid) =>
+    askReports(node, pid, timeoutMs / 4).pipe(catchError(() => EMPTY)),
+  )
+  const reports = (await lastValueFrom(merge(...asked).pipe(toArray()))).flat()
+  if (!reports.some((one) => one.group === group && !one.store)) return
+  const advice =
+    'save it with backupReplica, or stop a replica and run "store recover FOLDER --backup FILE"'
+  throw new CommandError(
+    `the group "${group}" has a state machine of its own, and is not a store: ${advice}`,
+  )
 }

@@ -32,6 +32,9 @@ export function folderCommands(): readonly Command[] {
           'group',
         ]),
       )
+      .addOption(
+        new Option('--force', 'let an empty store replace a backup with keys').conflicts('to'),
+      )
       .option('--accept-loss', 'recover the readable part of a damaged folder')
       .addOption(
         new Option('--machine <kind>', 'what the folder holds, if that is unclear').choices([

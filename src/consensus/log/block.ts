@@ -1,12 +1,20 @@
 /** Blocks from their bytes: those of a record, or of a message. */
+import { invariant } from '../raft/invariant.ts'
 import type { EntryBlock, Index, Term } from '../raft/raft-log.ts'
 import { ENTRY_KIND, encodeEntries, visitEntries } from './entries.ts'
 import { decodeMembership, encodeMembership } from './membership-bytes.ts'
 import type { Membership } from '../raft/membership.ts'
 
-/** Returns a block whose only entry changes the membership. */
+/**
+ * Returns a block whose only entry changes the membership.
+ *
+ * @throws InvariantViolation if other replicas would read another membership from it, or none
+ */
 export function membershipBlock(term: Term, first: Index, membership: Membership): EntryBlock {
   const payload = encodeMembership(membership)
+  const decoded = decodeMembership(payload)
+  const isSame = decoded !== undefined && rolesOf(decoded) === rolesOf(membership)
+  invariant(isSame, 'followers can decode every membership')
   const bytes = encodeEntries([{ kind: ENTRY_KIND.membership, payload }])
   return { term, first, count: 1, membership, bytes }
 }
@@ -30,4 +38,9 @@ export function decodeBlock(
   if (payload === undefined) return { term, first, count, bytes }
   const membership = count === 1 ? decodeMembership(payload) : undefined
   return membership === undefined ? undefined : { term, first, count, membership, bytes }
+}
+
+function rolesOf({ voters, outgoing, learners, learnersNext }: Membership): string {
+  const roles = [voters, outgoing, learners, learnersNext]
+  return JSON.stringify(roles.map((pids) => pids.toSorted((a, b) => a - b)))
 }

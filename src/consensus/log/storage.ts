@@ -43,6 +43,13 @@ export interface Storage extends ReplicaStorage {
   read(from: Index, bytesMax: number, done: (blocks: readonly EntryBlock[]) => void): void
   /** Forgets the entries up to `index`, which the snapshot contains; later ones stay. */
   compact(index: Index): void
+  /** Says how much the log grows between two snapshots. The storage sizes its files by that. */
+  plan(logBytes: number): void
+  /** Gives the space of forgotten entries back to the disk, after earlier calls of `compact`. */
+  shrink(done: () => void): void
+  /** Lets `compact` remove all entries so far, also those that share a large file with later ones. */
+  leaveSegment(done: () => void): void
+  measure(done: (use: DiskUse) => void): void
   /**
    * Writes bytes of a new snapshot behind those that were written. At offset 0 a new one begins,
    * and one that is not finished is given up. `done` gets whether they are written: a full disk
@@ -78,6 +85,27 @@ export interface StorageHandler {
    * durable then.
    */
   fullChanged(isFull: boolean): void
+  /** The storage has looked at the disk: at the start, and whenever its files grow or shrink. */
+  measured?(report: SpaceReport): void
+  /** The log has grown by so many bytes that hold no entry. */
+  skipped?(bytes: number): void
   /** The storage has ended: nothing is written any more, and what was not reported may be lost. */
   failed(error: ClusterError): void
+}
+
+/** How much room a storage has. */
+export interface SpaceReport {
+  /** What is left for a snapshot until the next report; `Infinity` if that is unknown. */
+  readonly roomBytes: number
+  /** A snapshot after fewer bytes of log than this would free nothing; 0 if the log is blocked. */
+  readonly stepBytes: number
+}
+
+/** What a storage takes of its disk. */
+export interface DiskUse {
+  readonly folderBytes: number
+  /** `Infinity` if that is unknown. */
+  readonly freeBytes: number
+  /** What the log needs at least, however often it is compacted. */
+  readonly smallLogBytes: number
 }

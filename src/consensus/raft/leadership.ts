@@ -8,7 +8,7 @@ import type { Progress } from './progress.ts'
 import type { Proposal, ProposalRefusal, Raft, RaftEffect } from './raft-state.ts'
 import type { ReplicaIdentity } from './identity.ts'
 import type { StepContext } from '../../protocol/step.ts'
-import { ENTRY_KIND, encodeEntries } from '../log/entries.ts'
+import { ENTRY_KIND, encodeEntries, visitEntries } from '../log/entries.ts'
 import { appendBlock, stallsAtMs } from './writes.ts'
 import { becomeFollower, setCommit, setLeader } from './roles.ts'
 import { countMatch, countSent, createProgress, probeAt, startReplicating } from './progress.ts'
@@ -49,6 +49,7 @@ export function createFollower(raft: Raft, pid: Pid, nowMs: number): void {
 }
 
 function appendProposal(raft: Raft, { count, bytes }: Proposal): void {
+  invariant(count > 0 && visitEntries(bytes) === count, 'followers can decode every block')
   appendOwn(raft, { term: raft.term, first: raft.log.last.index + 1, count, bytes })
 }
 

@@ -31,9 +31,9 @@ export interface Packet {
 /** Starts that a disk lists at most: see `ReplicaIdentity`. */
 const INCARNATIONS_MAX = 1_000
 /** Replicas of a group at most. */
-const MEMBERS_MAX = 1_000
+export const MEMBERS_MAX = 1_000
 /** The longest endpoint or key, in characters. */
-const TEXT_MAX = 1_000
+export const TEXT_MAX = 1_000
 const OUTCOMES: readonly ChangeOutcome[] = ['done', 'in-progress', 'no-voters', 'not-caught-up']
 
 /** Returns a packet as a value of null, numbers, strings, bytes, arrays and plain objects. */
@@ -111,10 +111,11 @@ function decodeMessage(fields: Fields): RaftMessage | undefined {
       return isCount(id) && change !== undefined ? { type, id, change } : undefined
     }
     case 'change-answer': {
-      const { voters } = fields
+      const { voters, foreign } = fields
       const outcome = OUTCOMES.find((one) => one === fields['outcome'])
       const isValid = isCount(id) && outcome !== undefined && isPidList(voters)
-      return isValid ? { type, id, outcome, voters } : undefined
+      if (!isValid) return undefined
+      return { type, id, outcome, voters, ...(isPidList(foreign) && { foreign }) }
     }
     case 'snapshot-part': {
       const { size, offset, bytes } = fields
@@ -143,6 +144,8 @@ function decodeMessage(fields: Fields): RaftMessage | undefined {
       const isValid = typeof hasLog === 'boolean' && isPidList(members) && isCount(replicaId)
       return isValid ? { type, hasLog, members, replicaId } : undefined
     }
+    case 'refusal':
+      return { type }
     case 'exclusion': {
       const { replicaId, incarnation } = fields
       const isValid = isCount(replicaId) && isCount(incarnation)

@@ -94,6 +94,11 @@ export class RaftLog {
     return (this.#changes.at(-1) as MembershipChange).index
   }
 
+  /** The memberships that its entries bring, without that of the base. */
+  get laterMemberships(): readonly Membership[] {
+    return this.#changes.slice(1).map(({ membership }) => membership)
+  }
+
   /** Returns the membership that is in force up to an entry of this log. */
   membershipAt(index: Index): Membership {
     const change = this.#changes.findLast((one) => one.index <= index)

@@ -21,6 +21,7 @@ export type RaftMessage =
   | ForwardedProposal
   | Introduction
   | Exclusion
+  | Refusal
 
 /** Asks for a vote (thesis, section 3.4), or whether there would be one (section 9.6). */
 export interface VoteRequest {
@@ -155,6 +156,8 @@ export interface ChangeAnswer {
   readonly outcome: ChangeOutcome
   /** The voters that there are. */
   readonly voters: readonly Pid[]
+  /** With `not-caught-up`: the replicas whose folder is of another founding. */
+  readonly foreign?: readonly Pid[]
 }
 
 /** Asks the leader for an index at which reads are linearizable (thesis, section 6.4). */
@@ -201,4 +204,9 @@ export interface Exclusion {
   /** The disk, and its latest incarnation: the receiver may have another one by now. */
   readonly replicaId: number
   readonly incarnation: number
+}
+
+/** Answers a message of another founding, so that its sender learns the origin: see `origin.ts`. */
+export interface Refusal {
+  readonly type: 'refusal'
 }

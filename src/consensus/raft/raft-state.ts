@@ -1,4 +1,5 @@
 /** The state of a replica, its events and its effects. */
+import { type Origin, updateOrigin } from './origin.ts'
 import type { EntryBlock, Index, LogPosition, RaftLog, Term } from './raft-log.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { ChangeOutcome, MembershipChange, RaftMessage } from './raft-message.ts'
@@ -55,6 +56,13 @@ export interface Raft {
   readonly versions: Map<Pid, number>
   /** Whether the group has said that it does not count this disk. */
   isExcluded: boolean
+  /** See `origin.ts`. It was derived from this membership. */
+  origin: Origin
+  originMembership: Membership | undefined
+  /** The replicas whose latest message was of another founding, and when it arrived. */
+  readonly foreigners: Map<Pid, number>
+  /** The latest attempt of another founding's leader to lead this replica. */
+  claim: { readonly from: Pid; readonly atMs: number } | undefined
   /** What is known of the others while there is no group; undefined afterwards. */
   bootstrap: Bootstrap | undefined
 
@@ -126,6 +134,7 @@ export interface RequestedChange {
   readonly from: Pid
   readonly id: number
   readonly change: MembershipChange
+  readonly askedMs: number
   /** Whether an entry has begun it: it is done when no change is in progress any more. */
   hasBegun: boolean
 }
@@ -215,6 +224,7 @@ export type RaftEvent =
       readonly message: RaftMessage
       /** The highest version of the state machine that the sender supports. Default: 1. */
       readonly version?: number | undefined
+      readonly origin?: Origin | undefined
     }
   /** `nextTimerMs` was reached. */
   | { readonly type: 'timer' }
@@ -227,6 +237,8 @@ export type RaftEvent =
   | { readonly type: 'disk'; readonly state: DiskState }
   /** A snapshot of this replica is durable. */
   | { readonly type: 'snapshot-taken'; readonly snapshot: SavedSnapshot }
+  /** Forgets all entries that the latest snapshot contains. */
+  | { readonly type: 'compact' }
   /** The bytes of a `read-snapshot` effect: none where there is a later snapshot by now. */
   | {
       readonly type: 'snapshot-read'
@@ -312,6 +324,7 @@ export type RaftEffect =
       readonly id: number
       readonly outcome: ChangeOutcome
       readonly voters: readonly Pid[]
+      readonly foreign?: readonly Pid[]
     }
   /** A message was ignored. */
   | { readonly type: 'ignored'; readonly from: Pid; readonly reason: IgnoreReason }
@@ -336,7 +349,7 @@ export function createRaft(
   const commitIndex = Math.max(log.base.index, snapshot?.last.index ?? 0, saved)
   const membership = log.membershipIndex <= commitIndex ? log.membership : NO_MEMBERS
   const { electionTimeoutMs, leaseClockDrift } = tuning
-  return {
+  const raft: Raft = {
     pid,
     identity,
     tuning,
@@ -353,6 +366,10 @@ export function createRaft(
     disk: 'ready',
     versions: new Map([[pid, tuning.version]]),
     isExcluded: false,
+    origin: EMPTY_LIST,
+    originMembership: undefined,
+    foreigners: new Map(),
+    claim: undefined,
     bootstrap: log.membership.voters.length > 0 ? undefined : createBootstrap(pid, members, nowMs),
     leaderSeenMs: -Infinity,
     electionAtMs: nowMs + firstElectionMs(tuning) * (1 + random()),
@@ -397,6 +414,8 @@ export function createRaft(
       learners: membership.learners,
     },
   }
+  updateOrigin(raft)
+  return raft
 }
 
 /**

@@ -9,6 +9,7 @@
  *        ├── a leader, a later term, a lost vote ───────────────┘                    │
  *        └── a later term, no quorum, a disk that takes no writes ───────────────────┘
  */
+import { checkOrigin, updateOrigin } from './origin.ts'
 import { advanceVersion } from './versions.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { Raft, RaftEffect, RaftEvent } from './raft-state.ts'
@@ -38,6 +39,7 @@ import { advanceTransfer, onTimeoutNow, resign, startTransfer } from './transfer
 import { checkExclusion, checkIdentity, onExclusion } from './exclusion.ts'
 import { emitWrite, noteWritten, stallsAtMs } from './writes.ts'
 import {
+  compactFully,
   onSnapshotAnswer,
   onSnapshotPart,
   onSnapshotRead,
@@ -81,6 +83,7 @@ export function stepRaft(
   }
   serveReads(raft, context.nowMs, effects)
   emitWrite(raft, context.nowMs, effects)
+  updateOrigin(raft)
   emitMembership(raft, effects)
   emitStatus(raft, effects)
   return effects
@@ -89,6 +92,8 @@ export function stepRaft(
 function apply(raft: Raft, event: RaftEvent, context: StepContext, effects: RaftEffect[]): void {
   switch (event.type) {
     case 'message':
+      if (!checkOrigin(raft, event.from, event.origin, event.message, context.nowMs, effects))
+        return
       raft.versions.set(event.from, event.version ?? 1)
       onMessage(raft, event.from, event.identity, event.message, context, effects)
       return
@@ -106,6 +111,9 @@ function apply(raft: Raft, event: RaftEvent, context: StepContext, effects: Raft
       return
     case 'snapshot-taken':
       onSnapshotTaken(raft, event.snapshot, effects)
+      return
+    case 'compact':
+      compactFully(raft, effects)
       return
     case 'snapshot-read':
       onSnapshotRead(raft, event, effects)
@@ -135,7 +143,7 @@ function apply(raft: Raft, event: RaftEvent, context: StepContext, effects: Raft
       startTransfer(raft, raft.pid, event.to, context.nowMs, effects)
       return
     case 'change':
-      onChangeRequest(raft, raft.pid, event.id, event.change, effects)
+      onChangeRequest(raft, raft.pid, event.id, event.change, context.nowMs, effects)
   }
 }
 
@@ -181,13 +189,11 @@ function onMessage(
       )
       return
     case 'change-request':
-      onChangeRequest(raft, from, message.id, message.change, effects)
+      onChangeRequest(raft, from, message.id, message.change, context.nowMs, effects)
       return
-    case 'change-answer': {
-      const { id, outcome, voters } = message
-      effects.push({ type: 'change-answered', id, outcome, voters })
+    case 'change-answer':
+      effects.push({ ...message, type: 'change-answered' })
       return
-    }
     case 'snapshot-part':
       onSnapshotPart(raft, from, message, context, effects)
       return
@@ -241,6 +247,7 @@ function onWritten(raft: Raft, number: number, context: StepContext, effects: Ra
  * that is gone may be lost.
  */
 function onPeerLost(raft: Raft, pid: Pid, context: StepContext): void {
+  raft.foreigners.delete(pid)
   const progress = raft.followers.get(pid)
   if (progress !== undefined) probeAt(progress, progress.match + 1)
   if (raft.leader !== pid || pid === raft.pid || raft.tuning.leaseClockDrift !== undefined) return

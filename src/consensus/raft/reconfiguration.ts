@@ -32,6 +32,7 @@ export function onChangeRequest(
   from: Pid,
   id: number,
   change: MembershipChange,
+  nowMs: number,
   effects: RaftEffect[],
 ): void {
   const { role, leader, pid, log } = raft
@@ -55,7 +56,7 @@ export function onChangeRequest(
   if (targetOf(membership, change).length === 0) answer(raft, { from, id }, 'no-voters', effects)
   else {
     const hasBegun = raft.change?.hasBegun ?? isChanging(membership)
-    raft.change = { from, id, change, hasBegun }
+    raft.change = { from, id, change, askedMs: raft.change?.askedMs ?? nowMs, hasBegun }
   }
 }
 
@@ -69,7 +70,7 @@ export function advanceChange(raft: Raft, nowMs: number, effects: RaftEffect[]):
   dropRemoved(raft, nowMs)
   const next = isChanging(membership)
     ? nextStep(raft, membership, nowMs, effects)
-    : firstStep(raft, membership, effects)
+    : firstStep(raft, membership, nowMs, effects)
   if (typeof next === 'object') appendMembership(raft, next, nowMs)
   else if (next !== undefined) end(raft, 'no-voters', effects)
 }
@@ -112,16 +113,24 @@ function targetOf({ voters }: Membership, change: MembershipChange): readonly Pi
 function firstStep(
   raft: Raft,
   membership: Membership,
+  nowMs: number,
   effects: RaftEffect[],
 ): Membership | string | undefined {
   if (raft.change === undefined) return undefined
-  const { change, hasBegun } = raft.change
+  const { change, askedMs, hasBegun } = raft.change
   if (hasBegun || isDone(membership, change)) {
     end(raft, 'done', effects)
     return undefined
   }
-  raft.change.hasBegun = true
   const { add, replace } = change
+  // A replacement that fails would cost the group a member.
+  const suspects = replace.map(({ pid }) => pid).filter((pid) => isHeardForeign(raft, pid, nowMs))
+  if (suspects.length > 0) {
+    const foreign = suspects.filter((pid) => isStillForeign(raft, pid, askedMs))
+    if (foreign.length > 0) end(raft, 'not-caught-up', effects, foreign)
+    return undefined
+  }
+  raft.change.hasBegun = true
   const target = targetOf(membership, change)
   const addresses = new Map([
     ...membership.addresses,
@@ -144,12 +153,24 @@ function nextStep(
   const { target, voters } = membership
   const joining = target.filter((pid) => !voters.includes(pid))
   const states = new Set(joining.map((pid) => catchUp(raft, raft.followers.get(pid), nowMs)))
-  if (states.has('failed')) {
-    end(raft, 'not-caught-up', effects)
+  const foreign = joining.filter((pid) =>
+    isStillForeign(raft, pid, raft.followers.get(pid)?.answeredMs),
+  )
+  if (states.has('failed') || foreign.length > 0) {
+    end(raft, 'not-caught-up', effects, foreign)
     const operations = joining.map(toRemoved)
     return settle(raft, changeAtOnce({ ...membership, target: [] }, operations), nowMs)
   }
   return states.has('behind') ? undefined : promote(membership)
+}
+
+function isHeardForeign({ foreigners, tuning }: Raft, pid: Pid, nowMs: number): boolean {
+  return nowMs < (foreigners.get(pid) ?? -Infinity) + tuning.electionTimeoutMs
+}
+
+/** An earlier message may be from the folder that the operator has just set aside. */
+function isStillForeign({ foreigners, tuning }: Raft, pid: Pid, sinceMs = Infinity): boolean {
+  return (foreigners.get(pid) ?? -Infinity) >= sinceMs + tuning.electionTimeoutMs
 }
 
 /** Lets the voters of the target count, and those that are not in it no more. */
@@ -213,9 +234,14 @@ function dropRemoved(raft: Raft, nowMs: number): void {
 }
 
 /** Answers the replica that has asked for the change. */
-function end(raft: Raft, outcome: ChangeOutcome, effects: RaftEffect[]): void {
+function end(
+  raft: Raft,
+  outcome: ChangeOutcome,
+  effects: RaftEffect[],
+  foreign?: readonly Pid[],
+): void {
   const { change } = raft
-  if (change !== undefined) answer(raft, change, outcome, effects)
+  if (change !== undefined) answer(raft, change, outcome, effects, foreign)
   raft.change = undefined
 }
 
@@ -224,13 +250,16 @@ function answer(
   { from, id }: Pick<RequestedChange, 'from' | 'id'>,
   outcome: ChangeOutcome,
   effects: RaftEffect[],
+  foreign: readonly Pid[] = [],
 ): void {
-  const { voters } = log.membership
-  if (from === pid) effects.push({ type: 'change-answered', id, outcome, voters })
-  else {
-    const message = { type: 'change-answer', id, outcome, voters } as const
-    effects.push({ type: 'send', to: from, message })
+  const fields = {
+    id,
+    outcome,
+    voters: log.membership.voters,
+    ...(foreign.length > 0 && { foreign }),
   }
+  if (from === pid) effects.push({ type: 'change-answered', ...fields })
+  else effects.push({ type: 'send', to: from, message: { type: 'change-answer', ...fields } })
 }
 
 function isSame(a: MembershipChange, b: MembershipChange): boolean {

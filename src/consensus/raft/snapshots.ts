@@ -32,6 +32,11 @@ export function onSnapshotTaken(raft: Raft, snapshot: SavedSnapshot, effects: Ra
   if (former > raft.log.base.index) compact(raft, former, effects)
 }
 
+/** Keeps no entries for followers that were away: they get the snapshot. */
+export function compactFully(raft: Raft, effects: RaftEffect[]): void {
+  if (raft.snapshot !== undefined) compact(raft, raft.snapshot.last.index, effects)
+}
+
 /** Forgets entries that a snapshot on the disk contains. */
 function compact({ log }: Raft, index: Index, effects: RaftEffect[]): void {
   log.compactTo(index)

@@ -26,10 +26,16 @@ export interface ReplicaStatus {
  * Why a message was ignored:
  *
  * - `other-disk`: the sender's disk is not the one that the group knows;
+ * - `other-group`: the sender's folder is of another group with the same name;
  * - `other-members`: the sender would found another group;
  * - `conflict`: the sender runs a release that cannot read the group's log;
  * - `snapshot-order`: a part of a snapshot that does not continue what has arrived;
  * - `snapshot-damaged`: a snapshot has arrived whose checksums are wrong.
  */
 export type IgnoreReason =
-  'other-disk' | 'other-members' | 'conflict' | 'snapshot-order' | 'snapshot-damaged'
+  | 'other-disk'
+  | 'other-group'
+  | 'other-members'
+  | 'conflict'
+  | 'snapshot-order'
+  | 'snapshot-damaged'

@@ -1,7 +1,7 @@
 /** The requests with which commands inspect and change the groups of another node. */
-import { EMPTY, type Observable, expand, map, of, reduce, takeUntil } from 'rxjs'
+import { EMPTY, type Observable, expand, map, of, reduce, takeUntil, toArray } from 'rxjs'
 import type { GroupMailbox, MemberChange } from '../replica.ts'
-import type { LockReport, ReplicaReport } from './report.ts'
+import type { CompactionReport, LockReport, ReplicaReport } from './report.ts'
 import { type Pid, isPid } from '../../model/pid.ts'
 import { groupChannel, servicesOf } from '../../ports/node-services.ts'
 import { replicaReports, replicasOfNode } from './node-replicas.ts'
@@ -20,6 +20,7 @@ type AdminRequest =
   | { readonly type: 'reports' }
   | { readonly type: 'locks'; readonly group: string; readonly after: string | undefined }
   | { readonly type: 'change'; readonly group: string; readonly change: MemberChange }
+  | { readonly type: 'compact'; readonly group: string }
 
 const ADMIN: RequestDefinition<TypeGuard<AdminRequest>, TypeGuard<readonly unknown[]>> = {
   name: `rx-cluster/store ${ADMIN_GROUP}`,
@@ -76,6 +77,24 @@ export function askChange(
   return ask(node, pid, { type: 'change', group, change }, Infinity)
 }
 
+/** Emits once a member has compacted its log, however long that takes. */
+export function askCompaction(
+  node: Mailbox,
+  pid: Pid,
+  group: string,
+): Observable<CompactionReport> {
+  return askOne(node, pid, { type: 'compact', group }, Infinity)
+}
+
+function askOne<T>(
+  node: Mailbox,
+  pid: Pid,
+  message: AdminRequest,
+  timeoutMs: number,
+): Observable<T> {
+  return ask<T>(node, pid, message, timeoutMs).pipe(map(([reply]) => reply as T))
+}
+
 function ask<T>(
   node: Mailbox,
   pid: Pid,
@@ -94,6 +113,7 @@ function answer(node: Mailbox, message: AdminRequest): Observable<readonly unkno
   if (message.type === 'change') {
     return replica.change(message.change).pipe(map(({ voters }) => voters))
   }
+  if (message.type === 'compact') return replica.disk.compact().pipe(toArray())
   if (replica.store !== undefined) return replica.store.locks(message.after)
   throw new ClusterError('INVALID_ARGUMENT', `${group} is not a store, and has no locks`)
 }
@@ -103,6 +123,7 @@ function isRequest(value: unknown): value is AdminRequest {
   const { type, group, after = '', change } = value
   if (type === 'reports') return true
   if (typeof group !== 'string') return false
+  if (type === 'compact') return true
   if (type === 'locks') return typeof after === 'string'
   if (type !== 'change' || !isObject(change)) return false
   // `change` checks the rest.

@@ -1,6 +1,6 @@
 /** The replicas of each node, for those who monitor it. */
 import type { GroupMembers, MemberChange, ReplicaEvent } from '../replica.ts'
-import type { LockReport, ReplicaReport, StoreReport } from './report.ts'
+import type { CompactionReport, LockReport, ReplicaReport, StoreReport } from './report.ts'
 import { type Observable, Subject } from 'rxjs'
 import { servicesOf } from '../../ports/node-services.ts'
 
@@ -8,6 +8,7 @@ import { servicesOf } from '../../ports/node-services.ts'
 export interface ManagedReplica {
   report(): ReplicaReport
   change(change: MemberChange): Observable<GroupMembers>
+  readonly disk: { compact(): Observable<CompactionReport> }
   readonly store: ManagedStore | undefined
 }
 

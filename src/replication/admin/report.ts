@@ -1,4 +1,5 @@
 /** What a replica tells operators: plain data for metrics, health checks and commands. */
+import type { Origin } from '../../consensus/raft/origin.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { ReplicaStatus } from '../../consensus/raft/status.ts'
 import type { Standing } from '../standing.ts'
@@ -13,6 +14,7 @@ export const REPLICA_STATES = [
   'recovering',
   'disk-full',
   'excluded',
+  'foreign',
   'removed',
   'failed',
 ] as const
@@ -29,6 +31,8 @@ export interface ReplicaReport extends Omit<ReplicaStatus, 'isExcluded' | 'isRec
   /** The state machine's version in force, and the highest that this code implements. */
   readonly version: number
   readonly supportedVersion: number
+  /** Tells its group from others of the same name: see `origin.ts`. */
+  readonly origin: Origin
   readonly leaderChanges: number
   readonly commitIndex: number
   readonly appliedIndex: number
@@ -72,8 +76,16 @@ export function stateOf(
   { isRecovering, voters }: ReplicaStatus,
   isDiskFull: boolean,
 ): ReplicaState {
-  if (standing === 'removed' || standing === 'excluded') return standing
+  if (standing === 'removed' || standing === 'excluded' || standing === 'foreign') return standing
   if (isDiskFull) return 'disk-full'
   if (isRecovering) return 'recovering'
   return standing === 'current' && !voters.includes(pid) ? 'joining' : standing
+}
+
+/** What the compaction of one replica has achieved. */
+export interface CompactionReport {
+  /** The size of its folder before and after. */
+  readonly bytesBefore: number
+  readonly bytes: number
+  readonly snapshotBytes: number
 }

@@ -17,6 +17,7 @@
  * says, and begins anew where a record does not continue the one before it: there the replica had
  * taken the snapshot of a leader.
  */
+import { areForeign, originOf } from '../../consensus/raft/origin.ts'
 import type { LogPosition, Term } from '../../consensus/raft/raft-log.ts'
 import type { LogFormat, RecordHead } from './record.ts'
 import { HEAD_BYTES, decodeHead, findHead } from './record.ts'
@@ -70,6 +71,8 @@ export interface RecoveredLog {
   readonly previous: number
   /** The last record, in the segment of `end`: nothing proves that it is durable. */
   readonly lastRecord: LastRecord | undefined
+  /** Whether the snapshot is of another founding than the log: the folder is unusable. */
+  readonly isSnapshotForeign: boolean
   /** Must be durable before anything is written. */
   readonly checkpoint: LogCheckpoint
 }
@@ -126,12 +129,31 @@ export function* recoverLog(
   }
   release(log, memoryBytesMax)
   const lost = yield* findLost(endSegment, end, latest, format)
+  const isSnapshotForeign = snapshot !== undefined && isForeign(snapshot.membership, log)
   if (!connect(log, index, snapshot)) {
     lost.isProven = true
     lost.acknowledged = newest(lost.acknowledged, latest?.last)
   }
   const found = judge(log, latest, lost, saved)
-  return { ...found, log, index, end, previous: latest?.checksum ?? 0, lastRecord }
+  return {
+    ...found,
+    log,
+    index,
+    end,
+    previous: latest?.checksum ?? 0,
+    lastRecord,
+    isSnapshotForeign,
+  }
+}
+
+/** Members change step by step, so some membership of the log shares a disk with its snapshot. */
+function isForeign(snapshot: Membership, { laterMemberships }: RaftLog): boolean {
+  const differs = (one: Membership): boolean => areForeign(originOf(snapshot, 0), originOf(one, 0))
+  const sharesFounding = (one: Membership): boolean => one.founding === (snapshot.founding ?? 0)
+  return (
+    laterMemberships.length > 0 &&
+    laterMemberships.every((one) => differs(one) && !sharesFounding(one))
+  )
 }
 
 /** Applies a record to the log. */

@@ -39,7 +39,7 @@ const OPTIONS = {
     members: {
       expected: 'an array of at least one pid',
       accepts: (value: unknown) =>
-        Array.isArray(value) && value.length > 0 && value.every((pid) => A_PID.accepts(pid)),
+        Array.isArray(value) && value.length > 0 && [...value].every((pid) => A_PID.accepts(pid)),
     },
   },
   optional: {

@@ -1,4 +1,5 @@
 /** Sends requests to the members of a group until one of them answers, and learns from replies. */
+import { STALE_READS } from '../../replication/stale-state.ts'
 import {
   ANSWER_MS,
   CHANGES_MS,
@@ -47,6 +48,7 @@ const STANDINGS: Readonly<Record<string, string>> = {
   starting: 'is starting, or waits for the other founders',
   'cut-off': 'has no leader',
   current: 'has not caught up',
+  foreign: 'has the folder of another group',
 }
 
 /** What a client of a group needs. */
@@ -82,6 +84,8 @@ export class GroupRequests {
   readonly #members: MemberList
   /** Members whose latest reply was not packed. */
   readonly #older = new Set<Pid>()
+  /** Members that have served this client from their snapshot, after a crash. */
+  readonly #rewound = new Set<Pid>()
   readonly #subscribers = new Set<Subscriber<MemberReply>>()
   readonly #attempts = new Set<Subscription>()
   #founding: number | undefined
@@ -203,15 +207,18 @@ export class GroupRequests {
       return true
     }
     this.#older.delete(pid)
-    const [standing, founding, version, voters, bytes, values, repairs = 0] = packed.member
+    const [standing, founding, version, voters, bytes, values, repairs = 0, isRewound] =
+      packed.member
     const isCurrent = standing === 'current'
     const isServed = value.type in packed
-    if (isServed) this.#founding ??= founding
+    // A member without a leader may have the folder of a former group.
+    const isInGroup = isServed && (isCurrent || standing === 'behind')
+    if (isInGroup) this.#founding ??= founding
     if (isCurrent && founding !== undefined && founding !== (this.#founding ?? founding)) {
       this.close(replacedError(this.#options.group))
       return false
     }
-    if (isServed) this.version = Math.max(this.version, version)
+    if (isInGroup) this.version = Math.max(this.version, version)
     this.limits = {
       maxMessageBytes: Math.min(bytes, this.limits.maxMessageBytes),
       maxMessageValues: Math.min(values, this.limits.maxMessageValues),
@@ -227,7 +234,12 @@ export class GroupRequests {
     this.#members.onFailure(pid, STANDINGS[standing] ?? `is ${standing}`, nowMs)
     // A stale member's local read is the last resort.
     const mayBeStale = value.type === 'read' && value.mode === 'local' && !isPinned
-    return isServed && !(mayBeStale && this.#members.hasAlternative(nowMs))
+    if (!isServed || (mayBeStale && this.#members.hasAlternative(nowMs))) return false
+    if (isRewound === true && !this.#rewound.has(pid)) {
+      this.#rewound.add(pid)
+      this.warn(`member ${pid} has not found a leader since its crash, so ${STALE_READS}`)
+    }
+    return true
   }
 
   #onOutage(sinceMs: number): void {

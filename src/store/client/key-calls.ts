@@ -12,6 +12,7 @@ import {
 import {
   EMPTY,
   Observable,
+  catchError,
   defer,
   expand,
   filter,
@@ -51,7 +52,7 @@ import {
 import { type Sliced, inSlices, joinSlices } from './change-slices.ts'
 import type { ChangeFeed } from './change-feed.ts'
 import type { ClientSetup } from './client-options.ts'
-import { ClusterError } from '../../model/cluster-error.ts'
+import { ClusterError, isClusterError } from '../../model/cluster-error.ts'
 import type { KeyTurns } from './key-turns.ts'
 import type { ListQuery } from '../state/store-query.ts'
 import type { WriteGate } from './write-gate.ts'
@@ -94,6 +95,31 @@ export class KeyCalls implements StoreView {
   delete(key: string, options?: unknown): Observable<Written> {
     if (isObject(options)) checkWriteOptions(this.#setup, 'delete', 'options', options, [])
     return this.#write('delete', { then: [{ delete: key }] })
+  }
+
+  deletePrefix(prefix: string): ReturnType<StoreView['deletePrefix']> {
+    const { access, gate, maxPending } = this.#setup
+    const command = {
+      type: 'delete-prefix',
+      prefix: fullPrefix('deletePrefix', this.#setup.prefix, prefix),
+    } as const
+    const unsupported = (): never => {
+      const advice = 'upgrade all members, and have all of them running once'
+      throw new ClusterError(
+        'NOT_READY',
+        `nothing was deleted, because the store is not at version 3 yet: ${advice}`,
+      )
+    }
+    return keepTrace(gate.pass(access.propose(command), maxPending)).pipe(
+      // A member of an earlier release throws at a command that it does not know.
+      catchError((error: unknown) =>
+        isClusterError(error, 'COMMAND_FAILED') ? unsupported() : throwError(() => error),
+      ),
+      map(({ result }) => {
+        const { revision, deleted = 0 } = (result as TransactResult | null) ?? unsupported()
+        return { revision, deleted }
+      }),
+    )
   }
 
   /** A JavaScript caller's `lease` is honoured in either object. */

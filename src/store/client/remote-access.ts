@@ -153,7 +153,7 @@ export class RemoteAccess implements StoreAccess {
       first(([{ packed }, at]) => packed?.read?.[at] !== null),
       map((answered) => {
         const [{ pid, packed }] = answered
-        const page = pageOf(answered)
+        const page = { ...pageOf(answered), mayBeStale: packed?.member[7] }
         const { records, revision, rest } = page
         if (query.pin !== undefined && packed === undefined) throw compactedError(query.pin)
         if (rest === undefined || packed === undefined) return page

@@ -15,6 +15,8 @@ export type ReadMode = NonNullable<ReadOptions['mode']>
 export interface Page extends StoreAnswer {
   /** Reads the next page. Errors with `REVISION_COMPACTED` if the revision is no longer pinned. */
   readonly more?: Observable<Page> | undefined
+  /** Of a listing: whether its replica may have had a later state before a crash. */
+  readonly mayBeStale?: boolean | undefined
 }
 
 /** The group behind a store. */

@@ -104,6 +104,7 @@ export interface PackedReply {
     maxMessageBytes: number,
     maxMessageValues: number,
     repairs?: number,
+    mayBeStale?: boolean,
   ]
   readonly propose?: BlockOutcome | undefined
   /** Answers the first queries: as many as fit. */

@@ -206,6 +206,17 @@ export interface StoreView<Value = unknown, Input = Value> extends Omit<
   ): Observable<Written & { readonly value: Input }> &
     PromiseLike<Written & { readonly value: Input }>
   /**
+   * Removes all keys that begin with `prefix`, in one step, and emits how many there were. The empty
+   * prefix matches every key. Locks stay.
+   *
+   * ```ts no-run
+   * store.deletePrefix('sessions/').subscribe(({ deleted }) => console.log(deleted))
+   * ```
+   *
+   * It errors as `delete` does, and with `NOT_READY` until every member's release supports it.
+   */
+  deletePrefix(prefix: string): Observable<Written & { readonly deleted: number }>
+  /**
    * Emits the values under a prefix as a map in key order, and a new map after changes. Each map is
    * a state that the store has had. It errors as `watchAll` does.
    *

@@ -33,7 +33,7 @@ const MISTAKES: readonly (readonly [RegExp, string])[] = [
     'for a condition, use cas, or transact({ if: [{ key, ifRevision }], then })',
   ],
   [/^(otherwise|or$|orElse|failure)/i, 'the other branch of transact is else'],
-  [/^(prefix|recurs|range)/i, 'a write affects one key'],
+  [/^(prefix|recurs|range)/i, 'a write affects one key: see deletePrefix'],
 ]
 
 const codec = messagePack()

@@ -97,7 +97,9 @@ export class LocalAccess implements StoreAccess {
   read(query: StoreQuery, mode: ReadMode): Observable<Page> {
     const look = (state: StoreState): Page => {
       const { revision, sorted } = state
-      if (query.type === 'list') return this.#page(sorted, revision, query)
+      if (query.type === 'list') {
+        return { ...this.#page(sorted, revision, query), mayBeStale: this.#replica.mayBeStale }
+      }
       return { records: state.find(query.key), revision }
     }
     return this.#replica.read(look, { mode })

@@ -4,7 +4,11 @@ import { type SavedPart, loadStore, saveStore } from '../state/store-snapshot.ts
 import { type StoreCommand, type StoreResult, isStoreCommand } from '../state/store-command.ts'
 import type { Observer } from 'rxjs'
 import type { OpenReplica } from '../../replication/live-replica.ts'
-import { BORROWING_MACHINES, type StateMachine } from '../../replication/state-machine.ts'
+import {
+  BORROWING_MACHINES,
+  LEAN_SAVES,
+  type StateMachine,
+} from '../../replication/state-machine.ts'
 import { invalidArgument } from '../../model/check-arguments.ts'
 import type { LockTable } from './lock-table.ts'
 
@@ -32,5 +36,6 @@ export function storeMachine(
     load: (state, part) => loadStore(state, part as SavedPart),
   }
   BORROWING_MACHINES.add(machine)
+  LEAN_SAVES.set(machine, (state: StoreState, version = 1) => saveStore(state, version, true))
   return machine
 }

@@ -42,6 +42,9 @@ const WRAPPER_BYTES = 32
 const RESULT_BYTES_MAX = 128
 const PACKED_VALUES = 2 ** 18
 
+/** The standings of a replica that serves nothing. */
+const OUTSIDE = new Set(['removed', 'excluded', 'foreign'])
+
 type DataRequest = Extract<StoreRequest, { readonly type: 'propose' | 'read' | 'changes' }>
 type Reply = Omit<StoreReply, 'leader'>
 
@@ -110,7 +113,7 @@ export class StoreServer {
   #canServe(request: DataRequest): boolean {
     const { standing, hasState, status } = this.#replica
     if (standing.value === 'current') return true
-    if (standing.value === 'removed' || standing.value === 'excluded') return false
+    if (OUTSIDE.has(standing.value)) return false
     if (request.type === 'read' && request.mode === 'local') return hasState
     // No member is ahead of a leader that is slow to apply.
     return standing.value === 'behind' && status.value.role === 'leader'
@@ -123,7 +126,7 @@ export class StoreServer {
   }
 
   #pack(content: Omit<PackedReply, 'member'>, bytesMax: number): Reply {
-    const { standing, founding, version, status, repairs } = this.#replica
+    const { standing, founding, version, status, repairs, mayBeStale } = this.#replica
     const { maxMessageBytes: bytes, maxMessageValues: values } = this.#limits
     const member = [
       standing.value,
@@ -133,6 +136,7 @@ export class StoreServer {
       bytes,
       values,
       repairs.value,
+      mayBeStale,
     ] as const
     const packed = packReply({ member, ...content })
     const needed = packed.length + WRAPPER_BYTES

@@ -1,4 +1,5 @@
-/** What replicas write into the log by themselves: limits, the time, and delayed revocations. */
+/** What replicas write into the log by themselves: limits, the time, and revocations. */
+import { restoreRefusals } from './restore-room.ts'
 import {
   EMPTY,
   type Observable,
@@ -98,5 +99,5 @@ export function storeUpkeep(
   const leading = whileLeader(replica, lead).pipe(
     retry({ delay: () => timer(CLOCK_MS, scheduler) }),
   )
-  return merge(leading, revocations)
+  return merge(leading, revocations, restoreRefusals(replica, commands).pipe(mergeMap(write)))
 }

@@ -20,6 +20,23 @@ const RECORD_BYTES = 100
 /** A record with this key stands for skipped revisions, up to its `created`. No watch matches it. */
 export const GAP_KEY = `${INTERNAL}gap`
 
+/**
+ * A change whose value a lean snapshot has left out. It counts and hashes as the change did, so the
+ * replica still agrees with the others, but no watch can get it.
+ */
+export class ForgottenChange extends StoreRecord {
+  readonly #hash: number
+
+  constructor(key: string, revision: Revision, bytes: number, hash: number) {
+    super(key, revision, 0, undefined, 0, bytes)
+    this.#hash = hash
+  }
+
+  override get hash(): number {
+    return this.#hash
+  }
+}
+
 /** Changes in the order of their revisions. Only the retained part may have gaps. */
 export class History {
   /** Σ hashes of the replicated part. */

@@ -77,7 +77,10 @@ export type StoreCommand =
   | { readonly type: 'grant'; readonly ttlMs: number }
   /** `leaving` is the holder's pid: the members revoke the lease once that node has closed. */
   | { readonly type: 'renew'; readonly lease: LeaseId; readonly leaving?: Pid | undefined }
-  | { readonly type: 'revoke'; readonly lease: LeaseId }
+  /** `noRoomAt`, from version 3 on: the lease is that of a restore which this member cannot store. */
+  | { readonly type: 'revoke'; readonly lease: LeaseId; readonly noRoomAt?: Pid | undefined }
+  /** From version 3 on. The empty prefix leaves out the store's own keys. */
+  | { readonly type: 'delete-prefix'; readonly prefix: string }
   /** Queues for a lock, with a lease of its own. */
   | { readonly type: 'lock'; readonly name: string; readonly ttlMs: number }
   /** The clock of the store goes on: see `leases.ts`. */
@@ -88,7 +91,13 @@ export type StoreCommand =
 /** From version 2 on: see `staged-restore.ts`. */
 export type RestoreCommand =
   /** Grants the lease of a restore, whose revisions start at `floor` or above. Ends any other. */
-  | { readonly type: 'restore-begin'; readonly floor: Revision; readonly ttlMs: number }
+  | {
+      readonly type: 'restore-begin'
+      readonly floor: Revision
+      readonly ttlMs: number
+      /** What its keys will take in a snapshot. Each member compares that with its disk. */
+      readonly bytes?: number | undefined
+    }
   | {
       readonly type: 'restore-keys'
       readonly lease: LeaseId
@@ -106,6 +115,10 @@ export interface TransactResult {
   readonly outcome: 'then' | 'else' | 'full' | 'no-lease'
   /** The revision of the store afterwards. */
   readonly revision: Revision
+  /** Of `delete-prefix`: how many keys it has removed. */
+  readonly deleted?: number
+  /** Of a restore that has lost its lease: the member whose disk is too small for it. */
+  readonly noRoomAt?: Pid
 }
 
 /**
@@ -136,6 +149,8 @@ export function isStoreCommand(value: unknown): value is StoreCommand {
       return isCount(value['floor']) && value['floor'] <= FLOOR_MAX && isTime(ttlMs)
     case 'restore-keys':
       return isCount(lease) && areEntries(value['keys'], value['values'])
+    case 'delete-prefix':
+      return typeof value['prefix'] === 'string'
     case 'lock':
       return typeof name === 'string' && isTime(ttlMs)
     case 'time':

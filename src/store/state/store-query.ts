@@ -1,9 +1,8 @@
 /** Reads entries and changes in pieces of a bounded size. */
 import { INTERNAL, type StoreRecord } from './store-record.ts'
-import { GAP_KEY } from './history.ts'
+import { ForgottenChange, GAP_KEY, type History } from './history.ts'
 import type { Revision } from './store-command.ts'
 import type { SortedEntries } from './entry-list.ts'
-import type { StoreState } from './store-state.ts'
 import { hasPrefix } from './prefix-index.ts'
 
 /** Asks for the entries with a prefix. */
@@ -65,7 +64,7 @@ export function readPage(
  * ends inside a command only if that command alone does not fit.
  */
 export function readChanges(
-  { history, revision }: Pick<StoreState, 'history' | 'revision'>,
+  { history, revision }: { readonly history: History; readonly revision: Revision },
   prefixes: readonly string[],
   first: Revision,
   fits: Fits,
@@ -77,6 +76,7 @@ export function readChanges(
     const record = history.at(next) as StoreRecord
     if (record.key === GAP_KEY) next = record.created - 1
     if (!prefixes.some((prefix) => hasPrefix(record.key, prefix))) continue
+    if (record instanceof ForgottenChange) return undefined
     if (fits(record)) {
       records.push(record)
       continue

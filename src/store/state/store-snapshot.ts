@@ -1,7 +1,9 @@
 /**
  * The parts of a store's snapshot. A group at version 1 saves decoded values, which every release
- * can load. From version 2 on, values stay encoded.
+ * can load. From version 2 on, values stay encoded. From version 3 on, a lean snapshot has the values
+ * of only the latest changes: the history of a small store is many times larger than its keys.
  */
+import { ForgottenChange } from './history.ts'
 import { CompactedKeys, type SavedCompactedKeys } from './compacted-keys.ts'
 import {
   type PackedRecords,
@@ -15,8 +17,12 @@ import {
 import type { LeaseId, Revision, StoreChange, StoreEntry, StoreLimits } from './store-command.ts'
 import { NotEncodableError } from '../../ports/codec.ts'
 import type { SavedLeases } from './leases.ts'
-import type { StoreState } from './store-state.ts'
+import type { RefusedRestore, StoreState } from './store-state.ts'
 import { inParts } from './entry-list.ts'
+
+/** A lean snapshot keeps the latest changes up to this size. */
+const LEAN_HISTORY_BYTES = 32 * 1024
+const FORGOTTEN_PER_PART = 2_000
 
 /** One part of a snapshot. */
 export type SavedPart =
@@ -25,6 +31,7 @@ export type SavedPart =
       readonly revision: Revision
       readonly limits: StoreLimits
       readonly compacted?: SavedCompactedKeys | undefined
+      readonly refused?: RefusedRestore | undefined
     }
   | { readonly type: 'leases'; readonly leases: SavedLeases }
   | { readonly type: 'entries'; readonly entries: readonly StoreEntry[] }
@@ -33,18 +40,31 @@ export type SavedPart =
       readonly changes: readonly StoreChange[]
       readonly begins?: readonly Revision[]
     }
+  /** Three numbers for each key: revision, bytes and hash. */
+  | {
+      readonly type: 'forgotten'
+      readonly keys: readonly string[]
+      readonly numbers: readonly number[]
+    }
   | { readonly type: 'restore'; readonly lease: LeaseId; readonly first: Revision }
   | { readonly type: PackedType; readonly records: PackedRecords }
 
 type PackedType = 'packed-entries' | 'packed-changes' | 'packed-restore'
 
 /** Returns the parts. Their getters defer the conversion until each part is written. */
-export function saveStore(state: StoreState, version: number): readonly SavedPart[] {
-  const { entries, changes, leases, staged, ...head } = state.image()
+export function saveStore(
+  state: StoreState,
+  version: number,
+  isLean = false,
+): readonly SavedPart[] {
+  const { entries, changes: all, leases, staged, refused, ...head } = state.image()
+  const cut = forgottenCount(all, isLean && version >= 3 ? LEAN_HISTORY_BYTES : Infinity)
+  const changes = all.slice(cut)
   return [
-    { type: 'head', ...head },
+    { type: 'head', ...head, ...(refused && { refused }) },
     { type: 'leases', leases },
     ...entries.parts().map(version < 2 ? plainEntries : packed('packed-entries')),
+    ...forgottenParts(all.slice(0, cut)),
     ...inParts(changes).map(version < 2 ? plainChanges : packed('packed-changes')),
     ...(staged ? [{ type: 'restore', lease: staged.lease, first: staged.first } as const] : []),
     ...inParts(staged?.records ?? []).map(packed('packed-restore')),
@@ -57,6 +77,7 @@ export function loadStore(state: StoreState, part: SavedPart): void {
     case 'head':
       state.revision = part.revision
       state.limits = part.limits
+      state.refused = part.refused
       state.history.compacted = part.compacted && new CompactedKeys(part.compacted)
       return
     case 'leases':
@@ -71,11 +92,33 @@ export function loadStore(state: StoreState, part: SavedPart): void {
       return unpackRecords(part.records).forEach((record) => state.set(record))
     case 'packed-changes':
       return unpackRecords(part.records).forEach((record) => state.history.add(record))
+    case 'forgotten':
+      return part.keys.forEach((key, at) => {
+        const [revision = 0, bytes = 0, hash = 0] = part.numbers.slice(3 * at, 3 * at + 3)
+        state.history.add(new ForgottenChange(key, revision, bytes, hash))
+      })
     case 'restore':
       return state.stage(part.lease, part.first)
     case 'packed-restore':
       return unpackRecords(part.records).forEach((record) => state.staged?.add(record))
   }
+}
+
+/** Returns how many of the oldest changes are saved without their values. */
+function forgottenCount(changes: readonly StoreRecord[], keptBytes: number): number {
+  let bytes = 0
+  const last = changes.findLastIndex(
+    (change) => change instanceof ForgottenChange || (bytes += change.bytes) > keptBytes,
+  )
+  return last + 1
+}
+
+function forgottenParts(changes: readonly StoreRecord[]): readonly SavedPart[] {
+  return Array.from({ length: Math.ceil(changes.length / FORGOTTEN_PER_PART) }, (_, at) => {
+    const some = changes.slice(at * FORGOTTEN_PER_PART, (at + 1) * FORGOTTEN_PER_PART)
+    const numbers = some.flatMap(({ revision, bytes, hash }) => [revision, bytes, hash])
+    return { type: 'forgotten', keys: some.map(({ key }) => key), numbers }
+  })
 }
 
 function packed(type: PackedType) {

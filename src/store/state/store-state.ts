@@ -1,4 +1,6 @@
 /** The state of a store: keys, leases, locks and a clock. The same commands give the same state. */
+import { type Pid, isPid } from '../../model/pid.ts'
+import { readPage } from './store-query.ts'
 import type {
   LeaseId,
   RestoreCommand,
@@ -24,8 +26,9 @@ import { hashNumber } from './digest.ts'
 /**
  * The latest version of `apply`. Version 2 takes encoded values and restores, deletes a lease's keys
  * in key order, and counts a key that a transaction writes twice only once towards the size limit.
+ * Version 3 deletes prefixes, says why a restore was dropped, and allows lean snapshots.
  */
-export const STORE_VERSION = 2
+export const STORE_VERSION = 3
 
 /** The whole replicated state at one moment. */
 export interface StoreImage {
@@ -36,6 +39,13 @@ export interface StoreImage {
   readonly changes: readonly StoreRecord[]
   readonly compacted: SavedCompactedKeys | undefined
   readonly staged: SavedRestore | undefined
+  readonly refused: RefusedRestore | undefined
+}
+
+/** The latest restore that did not fit on the disk of a member. */
+export interface RefusedRestore {
+  readonly lease: LeaseId
+  readonly pid: Pid
 }
 
 /** Until the first leader has written its own. */
@@ -52,6 +62,7 @@ export class StoreState {
   readonly history = new History()
   readonly leases = new Leases()
   staged: StagedRestore | undefined
+  refused: RefusedRestore | undefined
   #entries = new KeyTable()
   /** The version and the first revision of the command being applied. */
   #version = 1
@@ -75,6 +86,10 @@ export class StoreState {
   /** Σ bytes of the values and keys. */
   get bytes(): number {
     return this.#entries.bytes
+  }
+
+  get count(): number {
+    return this.#entries.count
   }
 
   get sorted(): SortedEntries<StoreRecord> {
@@ -103,9 +118,15 @@ export class StoreState {
         return this.#grant(index, command.ttlMs) ?? index
       case 'renew':
         return this.leases.renew(command.lease)
-      case 'revoke':
-        this.#end([command.lease])
+      case 'revoke': {
+        const { lease, noRoomAt: pid } = command
+        if (version >= 3 && isPid(pid) && lease === this.staged?.lease)
+          this.refused = { lease, pid }
+        this.#end([lease])
         return null
+      }
+      case 'delete-prefix':
+        return version < 3 ? null : this.#deletePrefix(command.prefix)
       case 'lock': {
         const refusal = this.#grant(index, command.ttlMs)
         if (refusal !== undefined) return refusal
@@ -138,6 +159,7 @@ export class StoreState {
       changes: this.history.save(),
       compacted: this.history.compacted?.save(),
       staged: this.staged?.save(),
+      refused: this.refused,
     }
   }
 
@@ -210,6 +232,13 @@ export class StoreState {
     this.#record(new StoreRecord(key, ++this.revision, this.#begin))
   }
 
+  #deletePrefix(prefix: string): TransactResult {
+    const query = { type: 'list', prefix, first: '', limit: Infinity } as const
+    const { records } = readPage(this.sorted, this.revision, query, () => true)
+    for (const { key } of records) this.#delete(key)
+    return { outcome: 'then', revision: this.revision, deleted: records.length }
+  }
+
   #record(change: StoreRecord): void {
     this.history.add(change)
     this.staged?.follow(change)
@@ -227,6 +256,9 @@ export class StoreState {
       this.leases.grant(index, command.ttlMs)
       this.stage(index, Math.max(command.floor, revision + 1))
       return index
+    }
+    if (this.refused?.lease === command.lease) {
+      return { outcome: 'no-lease', revision, noRoomAt: this.refused.pid }
     }
     if (staged?.lease !== command.lease) return { outcome: 'no-lease', revision }
     if (command.type === 'restore-keys') {

@@ -39,7 +39,7 @@ export const DISK_KINDS = [
 ] as const
 
 /** Every kind of fault that `chaos` generates. */
-export const CHAOS_KINDS = [...DEFAULT_KINDS, 'skew', ...DISK_KINDS] as const
+export const CHAOS_KINDS = [...DEFAULT_KINDS, 'skew', ...DISK_KINDS, 'disk-small'] as const
 
 /**
  * A kind of fault. A `partition` separates two groups of nodes, a `cut` two nodes that the others
@@ -57,6 +57,7 @@ export interface ChaosOptions extends FormerChaosOptions {
   /**
    * Default: `DEFAULT_KINDS`, which lack `skew`, because few protocols tolerate it, and the
    * `DISK_KINDS`. `disk-flip`, `disk-wipe` and `disk-rewind` hit less than half of the disks.
+   * `disk-small` is in neither list: it limits a disk to a size from 64 KiB to 1 MiB.
    */
   readonly kinds?: readonly ChaosKind[] | undefined
   /** Mean time between the starts of two faults, in milliseconds. Default: 2,000. */

@@ -158,6 +158,11 @@ function faultPair(kind: ChaosKind, random: Random, options: ChaosOptions): Faul
     case 'disk-wipe':
     case 'disk-rewind':
       return diskFaults(kind, randomItem(random, pids), () => randomDelay(random, options))
+    case 'disk-small': {
+      const disk = { type: 'disk', pid: randomItem(random, pids) } as const
+      const bytes = Math.round(2 ** (16 + 4 * random()))
+      return [[{ ...disk, action: 'size', bytes }], [{ ...disk, action: 'room' }]]
+    }
     case 'skew': {
       const pid = randomItem(random, pids)
       const rate = 1 + Math.round((2 * random() - 1) * (options.skew ?? 0.05) * 100) / 100
@@ -179,7 +184,7 @@ function powerFaults(random: Random, all: readonly Pid[]): FaultPair {
 }
 
 function diskFaults(
-  kind: Extract<ChaosKind, `disk-${string}`>,
+  kind: Exclude<Extract<ChaosKind, `disk-${string}`>, 'disk-small'>,
   pid: Pid,
   delay: () => Delay,
 ): FaultPair {

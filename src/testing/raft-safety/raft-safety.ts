@@ -31,28 +31,37 @@ const FORGETS = /^disk (\d+) (?:wipe|rewind)$/
 export function raftSafety(world: World): void {
   checkArgument('raftSafety', 'world', world, A_WORLD)
   const violations = new Subject<string>()
-  const groups = new Map<string, GroupChecks>()
-  const checksOf = (group: string): GroupChecks => {
-    const existing = groups.get(group)
-    if (existing !== undefined) return existing
-    const checks = new GroupChecks((violation) => violations.next(`${group}: ${violation}`))
-    groups.set(group, checks)
+  const groups: GroupChecks[] = []
+  const byReplica = new Map<string, GroupChecks>()
+  const checksOf = (group: string, raft: Raft): GroupChecks => {
+    const key = `${raft.pid} ${group}`
+    let checks = groups.find((one) => one.group === group && one.includes(raft))
+    if (checks === undefined) {
+      checks = new GroupChecks(group, (violation) => violations.next(`${group}: ${violation}`))
+      groups.push(checks)
+    }
+    byReplica.set(key, checks.add(raft))
     return checks
   }
   observation.observer = {
-    started: (raft, group) => checksOf(group).started(raft),
+    started: (raft, group) => checksOf(group, raft).started(raft),
     violated: (pid, group, rule) => violations.next(`${group}: ${pid} breaks the rule: ${rule}`),
     stepped: (raft, group, event, effects, nowMs) =>
-      checksOf(group).stepped(raft, event, effects, nowMs),
+      (byReplica.get(`${raft.pid} ${group}`) ?? checksOf(group, raft)).stepped(
+        raft,
+        event,
+        effects,
+        nowMs,
+      ),
     applied: (pid, group, header, index, outcome) =>
-      checksOf(group).onApplied(pid, header, index, outcome),
+      byReplica.get(`${pid} ${group}`)?.onApplied(pid, header, index, outcome),
   }
   world.check('raft safety', (trace) => {
     const forgotten = trace.pipe(
       filter((event) => event.type === 'fault'),
       tap(({ fault }) => {
         const pid = FORGETS.exec(fault)?.[1]
-        if (pid !== undefined) for (const { invariants } of groups.values()) invariants.forget(+pid)
+        if (pid !== undefined) for (const { invariants } of groups) invariants.forget(+pid)
       }),
       ignoreElements(),
     )
@@ -60,8 +69,9 @@ export function raftSafety(world: World): void {
   })
 }
 
-/** The checks of one group. */
+/** The checks of one group. A folder of another group with the same name gets its own. */
 class GroupChecks {
+  readonly group: string
   readonly invariants: RaftInvariants
   readonly #fail: (violation: string) => void
   /** The outcome of the command at each index, and its session and number. */
@@ -70,9 +80,24 @@ class GroupChecks {
   /** What the state of each replica contains. */
   readonly #appliedIndex = new Map<Pid, Index>()
 
-  constructor(fail: (violation: string) => void) {
+  readonly #disks = new Set<number>()
+
+  constructor(group: string, fail: (violation: string) => void) {
+    this.group = group
     this.#fail = fail
     this.invariants = new RaftInvariants(fail)
+  }
+
+  /** Returns whether a replica is empty, or has met a disk of this group. */
+  includes(raft: Raft): boolean {
+    return (
+      raft.log.membership.identities.size === 0 || disksOf(raft).some((id) => this.#disks.has(id))
+    )
+  }
+
+  add(raft: Raft): this {
+    for (const id of disksOf(raft)) this.#disks.add(id)
+    return this
   }
 
   started(raft: Raft): void {
@@ -107,6 +132,10 @@ class GroupChecks {
     }
     this.#commands.set(command, index)
   }
+}
+
+function disksOf({ identity, log }: Raft): readonly number[] {
+  return [identity, ...log.membership.identities.values()].map(({ replicaId }) => replicaId)
 }
 
 /** JSON has no bigint, and would write a key for every byte. */

@@ -1,4 +1,6 @@
 /** Runs a plan against a store and a plain map, and throws if they differ. */
+import { type FolderImage, copyFolder, folderBytes, restartOn } from '../../scenarios/folders.ts'
+import { replicaReports } from '../../../src/replication/admin/node-replicas.ts'
 import assert from 'node:assert/strict'
 import { NEVER, defer, finalize, forkJoin, map, mergeMap, range, startWith, toArray } from 'rxjs'
 import { CLIENTS, type Seen, type SimulatedGroup, withGroup } from '../simulated-group.ts'
@@ -212,7 +214,7 @@ class Run {
     this.watches = this.watches.filter((one) => one.pid !== pid)
   }
 
-  reopen({ at, snapshot, crash }: Step<'reopen'>) {
+  reopen({ at, snapshot, crash }: Omit<Step<'reopen'>, 'type' | 'other'>) {
     const { group } = this
     const pid = this.pid(at)
     this.leave(pid)
@@ -250,6 +252,85 @@ class Run {
     group.members = [...group.members.filter((one) => one !== pid), 4]
     const add = [group.world.node(pid).peers.value.get(4)!]
     group.call(group.members[0]!, (store) => store.replica.change({ add, remove: [pid] }))
+  }
+
+  /** The spare node comes with the folder of a trial group, and then a member does. */
+  foreign({ at, isLong }: Step<'foreign'>) {
+    const { group } = this
+    const folders = TRIAL_FOLDERS[isLong ? 'long' : 'short']
+    if (!group.members.includes(4)) {
+      restartOn(group.world, 4, folders.get(4))
+      group.open(4, [...group.members, 4])
+      const add = [group.world.node(1).peers.value.get(4)!]
+      assert.throws(
+        () => group.call(this.pid(at, group.members), (s) => s.replica.change({ add })),
+        {
+          code: 'CHANGE_FAILED',
+          message: /folder of another group/,
+        },
+      )
+      group.stores.delete(4)
+      restartOn(group.world, 4)
+    }
+    const pid = this.pid(at, group.members)
+    this.leave(pid)
+    group.world.run(100)
+    const own = copyFolder(group.world, pid)
+    this.restartOn(pid, folders.get(pid))
+    this.put(5, 'beside', 1)
+    group.until('a refusal', () => this.reportOf(pid).state === 'foreign')
+    this.restartOn(pid, own)
+    group.call(pid, (store) => store.get('none'))
+  }
+
+  /** A member comes back with an old copy of its folder, and is replaced. */
+  outdated({ at, key, value }: Step<'outdated'>) {
+    const { group } = this
+    const pid = this.pid(at, group.members)
+    this.leave(pid)
+    const old = copyFolder(group.world, pid)
+    this.reopen({ at: group.members.indexOf(pid), snapshot: false, crash: true })
+    this.put(pid, key, value)
+    group.world.run(500)
+    this.restartOn(pid, old)
+    group.until('an exclusion', () => this.reportOf(pid).state === 'excluded')
+    this.restartOn(pid)
+    const other = group.members.find((one) => one !== pid)!
+    group.call(other, (store) => store.replica.change({ replace: [pid] }))
+  }
+
+  mistype({ at, wrong }: Step<'mistype'>) {
+    const add = [{ pid: wrong as number, endpoint: 'tcp://node-2:7000' }]
+    const pid = this.pid(at, this.group.members)
+    assert.throws(() => this.group.call(pid, (store) => store.replica.change({ add })), {
+      code: 'CHANGE_INVALID',
+    })
+    this.put(pid, 'mistyped', 1)
+  }
+
+  /** Writes more than the disks have room for. The history is part of a snapshot: it must not grow. */
+  small({ at, isEveryDisk }: Step<'small'>) {
+    const { group } = this
+    const pids = isEveryDisk ? group.members : [this.pid(at, group.members)]
+    const { bytes } = group.call(pids[0]!, (store) => store.replica.snapshot())
+    const roomBytes = 3 * bytes + 100_000
+    for (const pid of pids) {
+      group.world.inject(`disk ${pid} size ${folderBytes(group.world, pid) + roomBytes}`)
+    }
+    const never = { if: [{ key: 'none', ifRevision: 1 }], then: [{ put: 'none', value: PADDING }] }
+    for (let written = 0; written < 2 * roomBytes + 400_000; written += PADDING.length) {
+      group.call(pids[0]!, (store) => store.transact(never))
+    }
+    group.world.heal()
+  }
+
+  restartOn(pid: number, folder?: FolderImage) {
+    restartOn(this.group.world, pid, folder)
+    this.group.open(pid)
+  }
+
+  reportOf(pid: number) {
+    return replicaReports(this.group.world.node(pid))[0]!
   }
 
   /** The application's envelopes share the nodes, and arrive once. */
@@ -290,6 +371,23 @@ class Run {
     })
     for (const state of states) assert.deepEqual(state, states[0], 'the states of replicas differ')
   }
+}
+
+const PADDING = new Uint8Array(12_000)
+const TRIAL_FOLDERS = { short: trialFolders(1), long: trialFolders(300) }
+
+/** The folders that nodes 1 to 4 have after a trial run as a group of the same name. */
+function trialFolders(writes: number) {
+  const folders = new Map<number, FolderImage>()
+  withGroup({ seed: 2 ** 30 + writes }, (group) => {
+    group.open(4, [1, 2, 3, 4])
+    const add = [group.world.node(1).peers.value.get(4)!]
+    group.call(1, (store) => store.replica.change({ add }))
+    for (let at = 0; at < writes; at++) group.call(1, (store) => store.put(`trial/${at}`, at))
+    group.world.run(500)
+    for (const pid of [1, 2, 3, 4]) folders.set(pid, copyFolder(group.world, pid))
+  })
+  return folders
 }
 
 const LONG = { ttlMs: 60_000 }

@@ -37,6 +37,10 @@ const anyStep = fc.oneof(
   step('reopen', { snapshot: fc.boolean(), crash: fc.boolean() }),
   step('partition', { key, value }),
   step('replace', {}),
+  step('foreign', { isLong: fc.boolean() }),
+  step('outdated', { key, value }),
+  step('mistype', { wrong: fc.constantFrom<unknown>('2', -1, 2 ** 32 + 1, 1.5, null, NaN) }),
+  step('small', { isEveryDisk: fc.boolean() }),
 )
 
 export const plans = fc.record({

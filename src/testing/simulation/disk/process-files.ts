@@ -77,6 +77,10 @@ export class ProcessFiles implements Files {
     this.#calls.add({ begin, end }, done)
   }
 
+  freeBytes(done: FilesCallback<number>): void {
+    this.#calls.add({ end: () => [undefined, this.#disk.freeBytes] }, done)
+  }
+
   close(done: FilesCallback): void {
     const end = (): CallResult => {
       if (this.#disk.lockedBy === this) this.#disk.lockedBy = undefined
@@ -111,12 +115,14 @@ class ProcessFile implements OpenFile {
 
   write(position: number, parts: readonly Uint8Array[], done: FilesCallback): void {
     const write = (): CallResult =>
-      this.#file.write(position, parts, this.#disk.isFull) ? DONE : this.#failed('ENOSPC', 'write')
+      this.#file.write(position, parts, this.#disk.freeBytes)
+        ? DONE
+        : this.#failed('ENOSPC', 'write')
     this.#add('write', write, done, () => {
       const index = Math.floor(this.#disk.random() * parts.length)
       const part = parts[index] ?? new Uint8Array()
       const half = part.subarray(0, Math.floor(this.#disk.random() * part.length))
-      this.#file.write(position, [...parts.slice(0, index), half], this.#disk.isFull)
+      this.#file.write(position, [...parts.slice(0, index), half], this.#disk.freeBytes)
     })
   }
 

@@ -27,6 +27,7 @@ export class SimDisk {
   /** The process that has reserved the folder. */
   lockedBy: object | undefined
   isFull = false
+  sizeBytes = Infinity
   readonly #clock: VirtualClock
   #sync = SYNC
   #isStalled = false
@@ -49,6 +50,20 @@ export class SimDisk {
     return (this.#durableFiles ??= new Map(
       [...this.folder.durable].map(([name, file]) => [name, file.durableBytes]),
     ))
+  }
+
+  get freeBytes(): number {
+    if (this.isFull) return 0
+    if (this.sizeBytes === Infinity) return Infinity
+    const { folder } = this
+    const sizes = folder.names.map((name) => folder.file(name)?.allocatedBytes ?? 0)
+    return Math.max(0, this.sizeBytes - sizes.reduce((sum, bytes) => sum + bytes, 0))
+  }
+
+  /** Ends `full` and `size`. */
+  room(): void {
+    this.isFull = false
+    this.sizeBytes = Infinity
   }
 
   /** Calls `end` when a sync that begins now ends, which is never while the disk is stalled. */
@@ -94,7 +109,7 @@ export class SimDisk {
   /** Ends all faults that end by themselves. */
   heal(): void {
     this.run()
-    this.isFull = false
+    this.room()
     this.#failsNextSync = false
   }
 

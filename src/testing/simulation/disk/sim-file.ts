@@ -66,6 +66,11 @@ export class SimFile {
     return this.#size
   }
 
+  /** The space that it takes on the disk. */
+  get allocatedBytes(): number {
+    return this.#cache.size * PAGE_BYTES
+  }
+
   /** What is durable. */
   get image(): FileImage {
     return { pages: new Map(this.#durable), size: this.#durableSize }
@@ -83,10 +88,11 @@ export class SimFile {
   /**
    * Writes the parts one behind the other.
    *
-   * @param isFull whether the disk has no room for a page that the file lacks
+   * @param freeBytes the room for pages that the file lacks
    * @returns false where such a page was missing; everything before it is written
    */
-  write(position: number, parts: readonly Uint8Array[], isFull: boolean): boolean {
+  write(position: number, parts: readonly Uint8Array[], freeBytes: number): boolean {
+    const bytesMax = this.allocatedBytes + freeBytes
     let at = position
     let hasRoom = true
     for (const part of parts) {
@@ -94,7 +100,7 @@ export class SimFile {
         const index = Math.floor(at / PAGE_BYTES)
         const offset = at % PAGE_BYTES
         const to = Math.min(part.length, from + PAGE_BYTES - offset)
-        hasRoom = !isFull || this.#cache.has(index)
+        hasRoom = this.#cache.has(index) || this.allocatedBytes + PAGE_BYTES <= bytesMax
         if (!hasRoom) break
         this.#writePage(index, offset, part.subarray(from, to))
         at += to - from

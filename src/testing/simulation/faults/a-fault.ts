@@ -19,8 +19,9 @@ const TYPES: Readonly<Record<Fault['type'], true>> = {
   skew: true,
 }
 
-const DISK_ACTIONS: Readonly<Record<DiskAction | 'slow', true>> = {
+const DISK_ACTIONS: Readonly<Record<DiskAction | 'slow' | 'size', true>> = {
   slow: true,
+  size: true,
   stall: true,
   run: true,
   full: true,
@@ -32,7 +33,7 @@ const DISK_ACTIONS: Readonly<Record<DiskAction | 'slow', true>> = {
 }
 
 /** Returns whether a word says what happens to a disk. */
-export function isDiskAction(word: unknown): word is DiskAction | 'slow' {
+export function isDiskAction(word: unknown): word is keyof typeof DISK_ACTIONS {
   return typeof word === 'string' && Object.hasOwn(DISK_ACTIONS, word)
 }
 

@@ -73,8 +73,10 @@ function applyDiskFault(
     case 'flip':
       return disk.flip(flippable(pid))
     case 'full':
-    case 'room':
-      disk.isFull = action === 'full'
+      disk.isFull = true
+      return
+    case 'size':
+      disk.sizeBytes = fault.bytes
       return
     case 'wipe':
     case 'rewind':

@@ -15,7 +15,7 @@ const WORDS = `
   pause 2            resume 2          crash 3          restart 3
   skew 2 x1.1 +500ms                    power-off 2
   disk 2 slow 5..50ms    disk 2 stall      disk 2 run        disk 2 full    disk 2 room
-  disk 2 fail            disk 2 flip       disk 2 wipe       disk 2 rewind
+  disk 2 fail            disk 2 flip       disk 2 wipe       disk 2 rewind  disk 2 size 500000 (bytes)
 where [path] is 1>2, 1-2, 1>*, *>2, or left out for all paths`
 
 const NUMBER = String.raw`(\d+(?:\.\d+)?)`
@@ -107,6 +107,10 @@ function parseDiskFault(pidText: string, args: readonly string[]): readonly Faul
   const pid = pidOf(pidText)
   const [action, delayText = '', ...rest] = args
   if (pid === undefined || !isDiskAction(action) || rest.length > 0) return undefined
+  if (action === 'size') {
+    const isSize = /^\d+$/.test(delayText)
+    return isSize ? [{ type: 'disk', pid, action, bytes: Number(delayText) }] : undefined
+  }
   if (action !== 'slow') return delayText === '' ? [{ type: 'disk', pid, action }] : undefined
   const delay = parseDelay(delayText)
   return delay === undefined ? undefined : [{ type: 'disk', pid, action, delay }]
@@ -197,6 +201,7 @@ export function renderFault(fault: Fault | FormerFault<Conditions>): string {
       return `skew ${fault.pid} x${fault.rate} ${sign}${fault.offsetMs}ms`
     }
     case 'disk': {
+      if (fault.action === 'size') return `disk ${fault.pid} size ${fault.bytes}`
       const delayText = fault.action === 'slow' ? ` ${renderDelay(fault.delay)}` : ''
       return `disk ${fault.pid} ${fault.action}${delayText}`
     }

@@ -35,8 +35,8 @@ export type Fault =
   /** Only nodes of the same group reach each other; a node in no group is isolated. */
   | { readonly type: 'partition'; readonly groups: readonly (readonly Pid[])[] }
   /**
-   * Ends the partition and all cuts, and restores the initial conditions. Slow, stalled and full
-   * disks are as at the start.
+   * Ends the partition and all cuts, and restores the initial conditions. Slow, stalled, small and
+   * full disks are as at the start.
    */
   | { readonly type: 'heal' }
   /**
@@ -66,6 +66,8 @@ export type Fault =
       readonly action: 'slow'
       readonly delay: Delay
     }
+  /** All files together take at most so many bytes, until `room`. */
+  | { readonly type: 'disk'; readonly pid: Pid; readonly action: 'size'; readonly bytes: number }
   /**
    * - `stall`: no sync ends; `run`: syncs end again, and take 1 ms.
    * - `full`: nothing can be allocated; `room`: it can again.

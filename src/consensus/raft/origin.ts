@@ -1,0 +1,73 @@
+/**
+ * Which founding a log comes from. Index and term identify an entry only within one founding, so
+ * replicas of different foundings must not compare logs, count votes or exclude each other.
+ *
+ * Two logs are of one founding if their committed founding numbers are equal. A group has that
+ * number only from its first version entry on, and a restarted replica may not know that the entry
+ * is committed. Then a disk that both logs name is the proof: a disk's id is random, and a group
+ * records only disks that are empty or its own. So a recorded member always has proof.
+ */
+import type { Raft, RaftEffect } from './raft-state.ts'
+import { EMPTY_LIST } from '../../base/list.ts'
+import type { Membership } from './membership.ts'
+import type { Pid } from '../../model/pid.ts'
+import type { RaftMessage } from './raft-message.ts'
+
+/** The committed founding number or 0, then the ids of disks. It is empty for an empty log. */
+export type Origin = readonly number[]
+
+/** @param replicaId the disk that has the membership, if any */
+export function originOf(
+  { identities }: Membership,
+  founding: number | undefined,
+  replicaId?: number,
+): Origin {
+  if (identities.size === 0) return EMPTY_LIST
+  const disks = new Set([...identities.values()].map((disk) => disk.replicaId))
+  return [founding ?? 0, ...(replicaId === undefined ? disks : disks.add(replicaId))]
+}
+
+/** Returns whether both logs have entries, and nothing proves that they are of one founding. */
+export function areForeign(a: Origin, b: Origin): boolean {
+  if (a.length === 0 || b.length === 0) return false
+  if (a[0] !== 0 && b[0] !== 0) return a[0] !== b[0]
+  return !a.some((disk, at) => at > 0 && b.includes(disk, 1))
+}
+
+/** Keeps `raft.origin` up to date. */
+export function updateOrigin(raft: Raft): void {
+  const { log, commitIndex, identity } = raft
+  const { membership } = log
+  // Each leader draws its own founding number until one of them is committed.
+  const { founding = 0 } =
+    log.membershipIndex <= commitIndex ? membership : log.membershipAt(commitIndex)
+  if (raft.originMembership === membership && (raft.origin[0] ?? 0) === founding) return
+  raft.originMembership = membership
+  raft.origin = originOf(membership, founding, identity.replicaId)
+}
+
+/**
+ * Returns whether a message may have an effect. If not, its sender gets a refusal.
+ *
+ * @param origin undefined if the sender runs a release that names none
+ */
+export function checkOrigin(
+  raft: Raft,
+  from: Pid,
+  origin: Origin | undefined,
+  { type }: RaftMessage,
+  nowMs: number,
+  effects: RaftEffect[],
+): boolean {
+  if (origin === undefined || !areForeign(raft.origin, origin)) {
+    if (raft.foreigners.size > 0) raft.foreigners.delete(from)
+    // Without an origin, only a recorded disk is known to speak for this group.
+    const isKnown = raft.bootstrap !== undefined || raft.log.membership.identities.has(from)
+    return type !== 'exclusion' || origin !== undefined || isKnown
+  }
+  raft.foreigners.set(from, nowMs)
+  if (type === 'append-request' || type === 'snapshot-part') raft.claim = { from, atMs: nowMs }
+  effects.push({ type: 'ignored', from, reason: 'other-group' })
+  if (type !== 'refusal') effects.push({ type: 'send', to: from, message: { type: 'refusal' } })
+  return false
+}

@@ -1,0 +1,101 @@
+/** The status of a replica, and what its operator sees of it. */
+import { type ReplicaReport, type ReplicaState, stateOf } from './admin/report.ts'
+import { BehaviorSubject } from 'rxjs'
+import type { ClusterError } from '../model/cluster-error.ts'
+import type { Pid } from '../model/pid.ts'
+import type { Raft } from '../consensus/raft/raft-state.ts'
+import type { ReplicaReports } from './replica-reports.ts'
+import type { ReplicaStatus } from '../consensus/raft/status.ts'
+import type { Standing } from './standing.ts'
+
+/** The parts of a report that others know. */
+export type ReportFigures = Omit<
+  ReplicaReport,
+  keyof ReplicaStatus | 'state' | 'leaderChanges' | 'commitIndex' | 'commitLag' | 'origin'
+> & { readonly leaderCommit: number }
+
+/** The replica that is described. */
+export interface ConditionSource {
+  readonly pid: Pid
+  readonly reports: ReplicaReports
+  /** Returns undefined until the storage is open. */
+  raft(): Raft | undefined
+  figures(): ReportFigures
+}
+
+/** Keeps the status and the standing of one replica, and announces changes to its node's log. */
+export class ReplicaCondition {
+  readonly status = new BehaviorSubject<ReplicaStatus>({
+    role: 'follower',
+    term: 0,
+    leader: undefined,
+    isRecovering: false,
+    isExcluded: false,
+    awaited: [],
+    voters: [],
+    learners: [],
+  })
+  readonly standing = new BehaviorSubject<Standing>('starting')
+  readonly #source: ConditionSource
+  /** Why it has failed, and its status until then. */
+  #failure: { readonly error: ClusterError; readonly status: ReplicaStatus } | undefined
+  #announcedState: ReplicaState = 'starting'
+  #leaderChanges = 0
+  /** The latest term in which it has known a leader. */
+  #ledTerm = -1
+
+  constructor(source: ConditionSource) {
+    this.#source = source
+  }
+
+  get hasFailed(): boolean {
+    return this.#failure !== undefined
+  }
+
+  report(): ReplicaReport {
+    const { error, status = this.status.value } = this.#failure ?? {}
+    const { isExcluded: _, isRecovering: __, ...shown } = status
+    const { commitIndex = 0, log, origin = [] } = this.#source.raft() ?? {}
+    const { group, problem, leaderCommit, ...figures } = this.#source.figures()
+    return {
+      group,
+      state: this.#state,
+      problem: error ? `has failed with ${error.code}: ${error.message}` : problem,
+      ...shown,
+      origin,
+      leaderChanges: this.#leaderChanges,
+      commitIndex,
+      commitLag: Math.max(commitIndex, log?.last.index ?? 0, leaderCommit) - commitIndex,
+      ...figures,
+    }
+  }
+
+  setStatus(status: ReplicaStatus): void {
+    if (status.leader !== undefined && status.term !== this.#ledTerm) {
+      this.#ledTerm = status.term
+      this.#leaderChanges++
+    }
+    this.status.next(status)
+  }
+
+  /** The status errors later, once the calls that wait have their errors. */
+  setFailure(error: ClusterError): void {
+    this.#failure = { error, status: { ...this.status.value, role: 'follower', leader: undefined } }
+    this.announce()
+  }
+
+  announce(): void {
+    this.#announcedState = this.#state
+    this.#source.reports.onReport(this.report())
+  }
+
+  announceNewState(): void {
+    if (this.#state !== this.#announcedState) this.announce()
+  }
+
+  get #state(): ReplicaState {
+    if (this.#failure !== undefined) return 'failed'
+    const isFull = this.#source.raft()?.disk === 'full'
+    return stateOf(this.#source.pid, this.standing.value, this.status.value, isFull)
+  }
+}

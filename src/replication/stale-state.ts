@@ -1,0 +1,15 @@
+/** What is said about a state that may be older than one which its replica had before a crash. */
+import { ClusterError } from '../model/cluster-error.ts'
+
+/** The end of a warning. */
+export const STALE_READS =
+  'local reads may be stale: they lack what was written since the last snapshot'
+
+/** Creates the error of a backup of such a state. */
+export function staleBackupError(): ClusterError {
+  const problem =
+    'the replica has found no leader since its crash, and may lack writes that it had applied'
+  const advice =
+    'bring a majority back, or stop the replica and save all of its folder with "store recover FOLDER --backup FILE" (recoverReplica)'
+  return new ClusterError('NOT_READY', `${problem}: ${advice}`)
+}
