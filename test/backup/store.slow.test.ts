@@ -166,7 +166,8 @@ it('saves one revision under writes and small messages, and keeps it if the next
     backupStore(remote, file, { onProgress: () => void remote.close() }),
   ).rejects.toMatchObject({ code: 'CLOSED' })
   expect(readFileSync(file, 'utf8')).toBe(saved)
-  expect(readdirSync(path()).sort()).toEqual(['a', 'file', 'link'])
+  // The first file was the backup of another group.
+  expect(readdirSync(path()).sort()).toEqual(['a', 'file', 'file.1000.kept', 'link'])
 })
 
 it('sends only transactions to a group at version 1, and warns', async () => {

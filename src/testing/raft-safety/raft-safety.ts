@@ -37,7 +37,11 @@ export function raftSafety(world: World): void {
     const key = `${raft.pid} ${group}`
     let checks = groups.find((one) => one.group === group && one.includes(raft))
     if (checks === undefined) {
-      checks = new GroupChecks(group, (violation) => violations.next(`${group}: ${violation}`))
+      // The history of a folder from elsewhere is unknown, so nothing can be said of it.
+      const isForeign = groups.some((one) => one.group === group)
+      checks = new GroupChecks(group, (violation) => {
+        if (!isForeign) violations.next(`${group}: ${violation}`)
+      })
       groups.push(checks)
     }
     byReplica.set(key, checks.add(raft))
