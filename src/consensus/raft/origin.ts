@@ -7,11 +7,10 @@
  * is committed. Then a disk that both logs name is the proof: a disk's id is random, and a group
  * records only disks that are empty or its own. So a recorded member always has proof.
  */
-import type { Raft, RaftEffect } from './raft-state.ts'
 import { EMPTY_LIST } from '../../base/list.ts'
 import type { Membership } from './membership.ts'
-import type { Pid } from '../../model/pid.ts'
-import type { RaftMessage } from './raft-message.ts'
+import type { RaftLog } from './raft-log.ts'
+import type { ReplicaIdentity } from './identity.ts'
 
 /** The committed founding number or 0, then the ids of disks. It is empty for an empty log. */
 export type Origin = readonly number[]
@@ -34,8 +33,16 @@ export function areForeign(a: Origin, b: Origin): boolean {
   return !a.some((disk, at) => at > 0 && b.includes(disk, 1))
 }
 
+interface OriginHolder {
+  readonly log: RaftLog
+  readonly commitIndex: number
+  readonly identity: ReplicaIdentity
+  origin: Origin
+  originMembership: Membership | undefined
+}
+
 /** Keeps `raft.origin` up to date. */
-export function updateOrigin(raft: Raft): void {
+export function updateOrigin(raft: OriginHolder): void {
   const { log, commitIndex, identity } = raft
   const { membership } = log
   // Each leader draws its own founding number until one of them is committed.
@@ -44,30 +51,4 @@ export function updateOrigin(raft: Raft): void {
   if (raft.originMembership === membership && (raft.origin[0] ?? 0) === founding) return
   raft.originMembership = membership
   raft.origin = originOf(membership, founding, identity.replicaId)
-}
-
-/**
- * Returns whether a message may have an effect. If not, its sender gets a refusal.
- *
- * @param origin undefined if the sender runs a release that names none
- */
-export function checkOrigin(
-  raft: Raft,
-  from: Pid,
-  origin: Origin | undefined,
-  { type }: RaftMessage,
-  nowMs: number,
-  effects: RaftEffect[],
-): boolean {
-  if (origin === undefined || !areForeign(raft.origin, origin)) {
-    if (raft.foreigners.size > 0) raft.foreigners.delete(from)
-    // Without an origin, only a recorded disk is known to speak for this group.
-    const isKnown = raft.bootstrap !== undefined || raft.log.membership.identities.has(from)
-    return type !== 'exclusion' || origin !== undefined || isKnown
-  }
-  raft.foreigners.set(from, nowMs)
-  if (type === 'append-request' || type === 'snapshot-part') raft.claim = { from, atMs: nowMs }
-  effects.push({ type: 'ignored', from, reason: 'other-group' })
-  if (type !== 'refusal') effects.push({ type: 'send', to: from, message: { type: 'refusal' } })
-  return false
 }

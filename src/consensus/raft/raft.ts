@@ -9,7 +9,8 @@
  *        ├── a leader, a later term, a lost vote ───────────────┘                    │
  *        └── a later term, no quorum, a disk that takes no writes ───────────────────┘
  */
-import { checkOrigin, updateOrigin } from './origin.ts'
+import { checkOrigin } from './check-origin.ts'
+import { updateOrigin } from './origin.ts'
 import { advanceVersion } from './versions.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { Raft, RaftEffect, RaftEvent } from './raft-state.ts'
