@@ -16,7 +16,7 @@ import { TRANSPORTS } from './upgrade/transports.js'
 /**
  * Each scenario gets a fresh cluster that runs the release, under writes, and is verified after.
  *
- * @type {Record<string, (cluster: StoreCluster, release: string) => Promise<void>>}
+ * @type {Record<string, (cluster: StoreCluster, release: string, opensFolder?: boolean) => Promise<void>>}
  */
 const SCENARIOS = {
   'replicas-first': async (cluster) => {
@@ -31,18 +31,26 @@ const SCENARIOS = {
   'client-first': async (cluster) => {
     for (const pid of [CLIENT, ...REPLICAS]) await cluster.restart(pid, THIS_BUILD, 'SIGKILL')
   },
-  rollback: async (cluster, release) => {
+  rollback: async (cluster, release, opensFolder) => {
     // While one member runs the release, the others can return to it, snapshots included.
     for (const pid of [1, 2]) await cluster.restart(pid, THIS_BUILD)
     await cluster.lead(1)
     await cluster.ask(1, 'snapshot')
+    await cluster.expectAnswer(1, 'deletePrefix', 'NOT_READY')
     await cluster.restart(1, release)
     await cluster.lead(1)
     for (const pid of [1, 3]) await cluster.restart(pid, THIS_BUILD)
     await cluster.awaitFormat(2)
+    await cluster.awaitVersion3(3)
     // From the version entry on, the release neither opens a folder nor joins with an empty one.
     await cluster.stop(3)
-    await cluster.expectRefusal(3, release)
+    await cluster.expectRefusal(3, release, { opensFolder })
+    if (opensFolder) {
+      // The attempt must not cost the folder.
+      cluster.start(3, THIS_BUILD)
+      await cluster.progress()
+      await cluster.stop(3)
+    }
     await cluster.expectNoJoin(3, release)
     cluster.start(3, THIS_BUILD)
     await cluster.expectAnswer(1, 'addThird', 'done')
@@ -62,7 +70,8 @@ async function upgradeUnderTraffic(cluster, release, transport) {
   }
 }
 
-const PARTS = [...Object.keys(SCENARIOS), ...Object.keys(TRANSPORTS), 'programs']
+const LATER_ROLLBACK = `rollback-${FLOW_RELEASE}`
+const PARTS = [...Object.keys(SCENARIOS), ...Object.keys(TRANSPORTS), LATER_ROLLBACK, 'programs']
 
 const HELP = `Usage: npm run -s check:upgrade -- [options]
 
@@ -70,9 +79,9 @@ Builds ${STORE_RELEASE} from the git history. Moves three store processes and a 
 to this one, one at a time, under writes and with keys. No acknowledged write may be lost, and no
 watch may have a gap. A rollback must work until all replicas are upgraded, and be refused after.
 
-Does the same from ${FLOW_RELEASE} on ZeroMQ, TLS and NATS, without the rollback. There every pair of
-replicas also exchanges requests, refusals, streams, topics, presence and NestJS calls. No process
-may report a malformed packet or message.
+Does the same from ${FLOW_RELEASE} on ZeroMQ, TLS and NATS, with the rollback on ZeroMQ only. During the
+upgrades, every pair of replicas also exchanges requests, refusals, streams, topics, presence and
+NestJS calls. No process may report a malformed packet or message.
 
 Then compiles and runs the examples of each release against this build.
 
@@ -125,6 +134,11 @@ await runCheck('check:upgrade', { keep, json }, async (check) => {
     await cluster.open(release)
     await SCENARIOS[name](cluster, release)
   })
-  await upgradeFrom(FLOW_RELEASE, Object.keys(TRANSPORTS), upgradeUnderTraffic)
+  const later = [...Object.keys(TRANSPORTS), LATER_ROLLBACK]
+  await upgradeFrom(FLOW_RELEASE, later, async (cluster, release, name) => {
+    if (name !== LATER_ROLLBACK) return upgradeUnderTraffic(cluster, release, name)
+    await cluster.open(release)
+    await SCENARIOS.rollback(cluster, release, true)
+  })
   if (parts.includes('programs')) for (const commit of RELEASES) await checkPrograms(check, commit)
 })

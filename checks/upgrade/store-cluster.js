@@ -170,17 +170,28 @@ export class StoreCluster {
     }
   }
 
+  /** @param {number} pid a replica of this build, which must reach version 3 of the store */
+  async awaitVersion3(pid) {
+    const deadline = performance.now() + TIMEOUT_MS
+    while ((await this.ask(pid, 'deletePrefix')) !== 'done') {
+      if (performance.now() > deadline) throw new StepFailure('timed out waiting for version 3')
+      await sleep(50)
+    }
+  }
+
   /**
    * The build must fail on the folder of a stopped replica, and leave it as it is.
    *
    * @param {number} pid
    * @param {string} build
+   * @param {{ opensFolder?: boolean }} [options] whether it knows the folder's format. It then
+   *   records its start in `identity` before it finds the version in the log.
    */
-  async expectRefusal(pid, build) {
+  async expectRefusal(pid, build, { opensFolder = false } = {}) {
     const folder = join(this.folder, `data/${pid}`)
     const contents = () =>
       readdirSync(folder)
-        .filter((name) => !name.startsWith('.'))
+        .filter((name) => !name.startsWith('.') && !(opensFolder && name === 'identity'))
         .map((name) => readFileSync(join(folder, name)))
     const before = contents()
     this.start(pid, build)

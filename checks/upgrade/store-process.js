@@ -84,6 +84,12 @@ const COMMANDS = {
   snapshot: () => firstValueFrom(store.replica.snapshot()),
   replaceThird: () => changeMembers({ replace: [3] }),
   addThird: () => changeMembers({ add: [node.peers.value.get(3)] }),
+  // No key has this prefix, so only the support for the command shows.
+  deletePrefix: () =>
+    firstValueFrom(store.deletePrefix('none/')).then(
+      () => 'done',
+      ({ code }) => code,
+    ),
   forgetTraffic: () => traffic.forget(),
   missingTraffic: () => traffic.missing(),
   stopWriting: () => {
