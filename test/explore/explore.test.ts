@@ -167,7 +167,7 @@ describe('chaos', () => {
       'restart',
       'skew',
       'power-off',
-      ...['slow', 'stall', 'run', 'full', 'room'].map((action) => `disk ${action}`),
+      ...['slow', 'stall', 'run', 'full', 'size', 'room'].map((action) => `disk ${action}`),
       ...['fail', 'flip', 'wipe', 'rewind'].map((action) => `disk ${action}`),
     ]
     expect([...types].toSorted()).toEqual(all.toSorted())
