@@ -1,6 +1,6 @@
 /** Three store processes and a client, each of any build, and what they have written and seen. */
 import { deepStrictEqual } from 'node:assert'
-import { mkdirSync, readFileSync, readdirSync, rmSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -212,6 +212,9 @@ export class StoreCluster {
     const wipe = () => rmSync(join(this.folder, `data/${pid}`), { recursive: true })
     wipe()
     this.start(pid, build, { isTooOld: true })
+    // A change also fails if the process is slow to start.
+    const identity = join(this.folder, `data/${pid}/identity`)
+    await this.#until(`process ${pid} to open its folder`, () => existsSync(identity))
     await this.expectAnswer(1, 'replaceThird', 'CHANGE_FAILED')
     deepStrictEqual(this.#running.get(pid).writes, 0)
     await this.stop(pid, 'SIGKILL')
