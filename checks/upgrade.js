@@ -51,7 +51,7 @@ const SCENARIOS = {
       await cluster.progress()
       await cluster.stop(3)
     }
-    await cluster.expectNoJoin(3, release)
+    await cluster.expectNoJoin(3, release, { opensFolder })
     cluster.start(3, THIS_BUILD)
     await cluster.expectAnswer(1, 'addThird', 'done')
     await cluster.progress()

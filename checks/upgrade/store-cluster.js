@@ -207,17 +207,23 @@ export class StoreCluster {
    *
    * @param {3} pid
    * @param {string} build
+   * @param {{ opensFolder?: boolean }} [options] whether it can read the log, and so stops by itself
    */
-  async expectNoJoin(pid, build) {
+  async expectNoJoin(pid, build, { opensFolder = false } = {}) {
     const wipe = () => rmSync(join(this.folder, `data/${pid}`), { recursive: true })
     wipe()
     this.start(pid, build, { isTooOld: true })
+    const state = this.#running.get(pid)
+    if (opensFolder) this.#running.delete(pid)
     // A change also fails if the process is slow to start.
     const identity = join(this.folder, `data/${pid}/identity`)
     await this.#until(`process ${pid} to open its folder`, () => existsSync(identity))
     await this.expectAnswer(1, 'replaceThird', 'CHANGE_FAILED')
-    deepStrictEqual(this.#running.get(pid).writes, 0)
-    await this.stop(pid, 'SIGKILL')
+    deepStrictEqual(state.writes, 0)
+    if (opensFolder) {
+      await this.#until(`process ${pid} to fail`, () => state.exit !== undefined)
+      deepStrictEqual(state.answers, ['STORAGE_VERSION'])
+    } else await this.stop(pid, 'SIGKILL')
     wipe()
   }
 
