@@ -53,6 +53,7 @@ const SCENARIOS = {
     }
     await cluster.expectNoJoin(3, release, { opensFolder })
     cluster.start(3, THIS_BUILD)
+    await cluster.awaitFolder(3)
     await cluster.expectAnswer(1, 'addThird', 'done')
     await cluster.progress()
   },

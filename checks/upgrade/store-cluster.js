@@ -161,6 +161,12 @@ export class StoreCluster {
     deepStrictEqual(await this.ask(pid, command), expected)
   }
 
+  /** @param {number} pid a replica with an empty folder: a change fails if it is slow to start */
+  async awaitFolder(pid) {
+    const identity = join(this.folder, `data/${pid}/identity`)
+    await this.#until(`process ${pid} to open its folder`, () => existsSync(identity))
+  }
+
   /** @param {number} format that the folders of all replicas must reach */
   async awaitFormat(format) {
     for (const pid of REPLICAS) {
@@ -215,9 +221,7 @@ export class StoreCluster {
     this.start(pid, build, { isTooOld: true })
     const state = this.#running.get(pid)
     if (opensFolder) this.#running.delete(pid)
-    // A change also fails if the process is slow to start.
-    const identity = join(this.folder, `data/${pid}/identity`)
-    await this.#until(`process ${pid} to open its folder`, () => existsSync(identity))
+    await this.awaitFolder(pid)
     await this.expectAnswer(1, 'replaceThird', 'CHANGE_FAILED')
     deepStrictEqual(state.writes, 0)
     if (opensFolder) {
