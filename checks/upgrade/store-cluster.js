@@ -1,6 +1,6 @@
 /** Three store processes and a client, each of any build, and what they have written and seen. */
 import { deepStrictEqual } from 'node:assert'
-import { mkdirSync, readFileSync, readdirSync, rmSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -161,6 +161,12 @@ export class StoreCluster {
     deepStrictEqual(await this.ask(pid, command), expected)
   }
 
+  /** @param {number} pid a replica with an empty folder: a change fails if it is slow to start */
+  async awaitFolder(pid) {
+    const identity = join(this.folder, `data/${pid}/identity`)
+    await this.#until(`process ${pid} to open its folder`, () => existsSync(identity))
+  }
+
   /** @param {number} format that the folders of all replicas must reach */
   async awaitFormat(format) {
     for (const pid of REPLICAS) {
@@ -170,17 +176,28 @@ export class StoreCluster {
     }
   }
 
+  /** @param {number} pid a replica of this build, which must reach version 3 of the store */
+  async awaitVersion3(pid) {
+    const deadline = performance.now() + TIMEOUT_MS
+    while ((await this.ask(pid, 'deletePrefix')) !== 'done') {
+      if (performance.now() > deadline) throw new StepFailure('timed out waiting for version 3')
+      await sleep(50)
+    }
+  }
+
   /**
    * The build must fail on the folder of a stopped replica, and leave it as it is.
    *
    * @param {number} pid
    * @param {string} build
+   * @param {{ opensFolder?: boolean }} [options] whether it knows the folder's format. It then
+   *   records its start in `identity` before it finds the version in the log.
    */
-  async expectRefusal(pid, build) {
+  async expectRefusal(pid, build, { opensFolder = false } = {}) {
     const folder = join(this.folder, `data/${pid}`)
     const contents = () =>
       readdirSync(folder)
-        .filter((name) => !name.startsWith('.'))
+        .filter((name) => !name.startsWith('.') && !(opensFolder && name === 'identity'))
         .map((name) => readFileSync(join(folder, name)))
     const before = contents()
     this.start(pid, build)
@@ -196,14 +213,21 @@ export class StoreCluster {
    *
    * @param {3} pid
    * @param {string} build
+   * @param {{ opensFolder?: boolean }} [options] whether it can read the log, and so stops by itself
    */
-  async expectNoJoin(pid, build) {
+  async expectNoJoin(pid, build, { opensFolder = false } = {}) {
     const wipe = () => rmSync(join(this.folder, `data/${pid}`), { recursive: true })
     wipe()
     this.start(pid, build, { isTooOld: true })
+    const state = this.#running.get(pid)
+    if (opensFolder) this.#running.delete(pid)
+    await this.awaitFolder(pid)
     await this.expectAnswer(1, 'replaceThird', 'CHANGE_FAILED')
-    deepStrictEqual(this.#running.get(pid).writes, 0)
-    await this.stop(pid, 'SIGKILL')
+    deepStrictEqual(state.writes, 0)
+    if (opensFolder) {
+      await this.#until(`process ${pid} to fail`, () => state.exit !== undefined)
+      deepStrictEqual(state.answers, ['STORAGE_VERSION'])
+    } else await this.stop(pid, 'SIGKILL')
     wipe()
   }
 
