@@ -94,7 +94,7 @@ export type ReplicaEvent =
       readonly type: 'state-mismatch'
       readonly pid: Pid
       readonly index: Index
-      readonly reason?: string
+      readonly reason?: string | undefined
     }
   /** This replica differed from the majority, and has taken the snapshot of replica `pid`. */
   | { readonly type: 'state-repaired'; readonly pid: Pid; readonly index: Index }
