@@ -39,7 +39,7 @@ export function medians(reached, digits = 0) {
  *   influence; `null` if one of the two is absent
  */
 export function ratio(ours, theirs) {
-  if (ours.length === 0 || theirs.length === 0) return null
+  if (ours.length === 0 || (theirs?.length ?? 0) === 0) return null
   return rounded(median(ours.map((value, round) => value / theirs[round])), 2)
 }
 
