@@ -113,3 +113,18 @@ it('a Standard Schema converts and types both directions', async () => {
   expectTypeOf(value).toBeString()
   expect(value).toBe('5')
 })
+
+it('reports the failure of a web stream once, and also that of its cancellation', async () => {
+  const errors: unknown[] = []
+  const source = (isBroken: unknown) =>
+    new ReadableStream<number>({
+      start: (values) => (isBroken ? values.error('broken') : values.enqueue(1)),
+      cancel: () => Promise.reject('not closed'),
+    })
+  serve(two, Numbers, ({ msg }) => source(msg), {
+    failed: ({ error }) => errors.push(error),
+  }).subscribe()
+  await expect(firstValueFrom(observe(one, 2, Numbers, true))).rejects.toThrow('broken')
+  expect(await firstValueFrom(observe(one, 2, Numbers, false))).toBe(1)
+  await expect.poll(() => errors, { timeout: 10_000 }).toEqual(['broken', 'not closed'])
+})

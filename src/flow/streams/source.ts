@@ -67,10 +67,16 @@ export function sourceOf(
 function iteratorOf(source: AsyncIterable<unknown>): AsyncIterator<unknown> {
   if (source instanceof ReadableStream) {
     const reader = source.getReader()
-    // A stream that has failed rejects again, with the error that its subscriber has got.
-    const close = (): Promise<void> =>
-      Promise.race([reader.closed.catch(() => {}), reader.cancel()])
-    return { next: () => reader.read(), return: async () => ({ done: true, value: await close() }) }
+    let hasFailed = false
+    const failed = (error: unknown): never => {
+      hasFailed = true
+      throw error
+    }
+    return {
+      next: () => reader.read().catch(failed),
+      // A stream that has failed would reject again, with the error that its subscriber has got.
+      return: async () => ({ done: true, value: hasFailed ? undefined : await reader.cancel() }),
+    }
   }
   const iterator = source[Symbol.asyncIterator]()
   if (!isNodeStream(source)) return iterator
