@@ -15,13 +15,17 @@ beforeEach(() => void (world = new World()))
 /** Opens a node on a host that can stop to send and receive, without closing anything. */
 function onHost(pid: number, settings: Settings = {}) {
   const inner = world.transport()
-  const host = { isSilent: false }
+  const host = { isSilent: false, endsAfterHello: false }
   const muted = <T extends object>(target: T): T =>
     new Proxy(target, {
       get: (object, key) => {
         const method: unknown = Reflect.get(object, key)
         if (typeof method !== 'function') return method
-        return (...args: unknown[]) => (host.isSilent ? undefined : method.apply(object, args))
+        return (...args: unknown[]) => {
+          if (host.isSilent) return undefined
+          if (key === 'send' && host.endsAfterHello) host.isSilent = true
+          return method.apply(object, args)
+        }
       },
     })
   const transport: Transport = {
@@ -215,7 +219,28 @@ describe('a superseded process', () => {
     expect(old.inbox).toHaveLength(10)
   })
 
-  it('returns if the newer one is silent, as after a late HELLO, and yields when that speaks', () => {
+  it.each([
+    ['eager', 1_000],
+    ['lazy', 20_000],
+  ] as const)(
+    'is not the live one, if %s, when the HELLO of a lost host is late',
+    (connect, ms) => {
+      const [{ one, inbox, dead }, live] = [withRoute(), onHost(2, { connect, idleMs: 600_000 })]
+      live.node.outbox.next({ pid: 1, msg: 'before' })
+      world.run(ms)
+      const states = statesOf(one)
+      const late = Object.assign(onHost(2, { bind: ELSEWHERE }), { endsAfterHello: true })
+      world.run(100)
+      live.node.outbox.next({ pid: 1, msg: 'after' })
+      one.outbox.next({ pid: 2, msg: 'answer' })
+      world.run(100)
+      expect(late.isSilent).toBe(true)
+      expect([...inbox, ...live.inbox].map(({ msg }) => msg)).toEqual(['before', 'after', 'answer'])
+      expect([states, dead]).toEqual([[], []])
+    },
+  )
+
+  it('returns if the newer one is silent, and yields when that speaks', () => {
     const [{ one, inbox }, live] = [withRoute(), onHost(2)]
     world.run(1_000)
     const late = onHost(2, { bind: ELSEWHERE })

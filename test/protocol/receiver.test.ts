@@ -134,10 +134,11 @@ describe('HELLO', () => {
     expect(step(receiver, frame(data(4, 1), 'c2'))).toEqual(['deliver 4+1 skip 0'])
   })
 
-  it('of a new process: supersedes the former one', () => {
+  it('of a new process: supersedes the former one when it offers again', () => {
     const receiver = createTestReceiver(1)
     step(receiver, frame(hello()))
     const other = hello({}, offer({ incarnation: '00000000000000a2' as Incarnation }))
+    expect(step(receiver, frame(other, 'c2'))).toEqual(['c2: refused 1 hello-required 77'])
     expect(step(receiver, frame(other, 'c2'))).toEqual([
       'c1: refused 1 superseded 0',
       'accepted-sender 1',
@@ -145,13 +146,22 @@ describe('HELLO', () => {
     ])
   })
 
-  it('of an ended process, that comes late: the running one offers again', () => {
+  it('of two new processes: each is asked again for the session that it would replace', () => {
     const receiver = createTestReceiver(1)
     step(receiver, frame(hello()))
-    step(
-      receiver,
-      frame(hello({}, offer({ incarnation: '00000000000000a2' as Incarnation })), 'c2'),
-    )
+    const isAccepted = (name: string) => {
+      const other = hello({}, offer({ incarnation: name.repeat(16) as Incarnation }))
+      return step(receiver, frame(other, name)).includes('accepted-sender 1')
+    }
+    expect([...'bcbcc'].map(isAccepted)).toEqual([false, false, true, false, true])
+  })
+
+  it('of a new process that ends: the former one offers again', () => {
+    const receiver = createTestReceiver(1)
+    step(receiver, frame(hello()))
+    const other = frame(hello({}, offer({ incarnation: '00000000000000a2' as Incarnation })), 'c2')
+    step(receiver, other)
+    step(receiver, other)
     const ended = step(receiver, { type: 'disconnected', connection: 'c2' })
     expect(ended).toEqual(['c1: refused 1 hello-required 0'])
     const [accepted] = step(receiver, frame({ type: 'join', nonce: 78, offers: [offer()] }))
@@ -464,7 +474,9 @@ describe('other events', () => {
   it('a superseded process is not called back when its pid is removed and added again', () => {
     const receiver = createTestReceiver(1)
     step(receiver, frame(hello(), 'former'))
-    step(receiver, frame(hello({}, offer({ incarnation: 'c'.repeat(16) as Incarnation })), 'next'))
+    const next = frame(hello({}, offer({ incarnation: 'c'.repeat(16) as Incarnation })), 'next')
+    step(receiver, next)
+    step(receiver, next)
     step(receiver, { type: 'remove-member', pid: 1 })
     const added = step(receiver, { type: 'add-member', pid: 1 })
     expect(added).toEqual(['next: refused 1 hello-required 0'])

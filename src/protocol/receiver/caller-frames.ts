@@ -34,11 +34,11 @@ import {
 import { EMPTY_LIST, append } from '../../base/list.ts'
 import { encodeFrame } from '../wire/encode-frame.ts'
 import { remember } from '../../base/remember.ts'
-import { describePidTaken } from '../../model/node-event.ts'
 import { onAskerFrame, onQuestion, possibleEndpoint } from './askers.ts'
 import { recallFormer, refuse, refuseSessions, reportRefusal } from './refuse.ts'
 import { UNOPENED } from './receiver-state.ts'
-import { CLAIM_MS, isSuperseded, predecessorsOf, silenceMsOf } from '../session/succession.ts'
+import { askAgain, checkClaims, refuseOlder, reportClaim } from './claims.ts'
+import { predecessorsOf } from '../session/succession.ts'
 import { splitClusterText } from '../wire/channel-text.ts'
 
 /** The oldest connection beyond this is forgotten, and has to send HELLO again. */
@@ -135,28 +135,6 @@ export function onCallerFrame(
       return
     default:
       effects.push({ type: 'bad-frame', detail: `unexpected ${frame.type} from a sender` })
-  }
-}
-
-/**
- * A superseded process still sends PING. Recalls it if the newer one is silent, and otherwise asks
- * that one for a sign of life: a caller answers a gap with PING, and a send reveals a closed socket.
- */
-function checkClaims(
-  receiver: Receiver,
-  connection: ConnectionId,
-  nowMs: number,
-  effects: ReceiverEffect[],
-): void {
-  for (const pid of receiver.handshakes.get(connection)?.pids ?? EMPTY_LIST) {
-    const session = receiver.sessions.get(pid)
-    if (session?.formerConnection !== connection) continue
-    const silenceMs = silenceMsOf(receiver, session, nowMs)
-    if (silenceMs >= CLAIM_MS) recallFormer(session, effects)
-    else if (silenceMs >= CLAIM_MS / 3) {
-      session.missingFrom = session.received + 1
-      scheduleReport(receiver, session)
-    }
   }
 }
 
@@ -332,6 +310,7 @@ function onOffers(
     if (!receiver.members.has(pid)) nonMembers = append(nonMembers, pid)
     else if (
       !refuseOlder(receiver, connection, nonce, offer, effects) &&
+      !askAgain(receiver, connection, nonce, offer, effects) &&
       admit(receiver, connection, nonce, offer, effects)
     ) {
       if (handshake?.pids.includes(pid) === false) handshake.pids = append(handshake.pids, pid)
@@ -379,50 +358,12 @@ function refuseNonMembers(
   }
 }
 
-/** Reports a pid that two processes have at different endpoints. */
-function reportClaim(
-  { handshakes }: Receiver,
-  pid: Pid,
-  connections: readonly ConnectionId[],
-  effects: ReceiverEffect[],
-): void {
-  const endpoints = connections.map((connection) => handshakes.get(connection)?.endpoint ?? '')
-  const [former, present] = endpoints
-  if (former === '' || present === '' || former === present) return
-  const detail = describePidTaken(pid, endpoints)
-  effects.push({ type: 'pid-taken', pid, endpoints, detail })
-}
-
 /**
  * Returns whether two offers of a pid may be of one process, which has one key. A thief of a former
  * key, who knows the incarnation, must not continue the session of the process with the next one.
  */
 function isSameKey(one: Uint8Array | undefined, other: Uint8Array | undefined): boolean {
   return one === undefined || other === undefined ? one === other : isEqual(one, other)
-}
-
-/** Refuses a process while a newer one of its pid is connected. @returns whether it did */
-function refuseOlder(
-  receiver: Receiver,
-  connection: ConnectionId,
-  nonce: number,
-  { pid, incarnation }: SessionOffer,
-  effects: ReceiverEffect[],
-): boolean {
-  const session = receiver.sessions.get(pid)
-  const handshake = receiver.handshakes.get(connection)
-  if (session === undefined || handshake === undefined) return false
-  if (!isSuperseded(receiver, pid, incarnation, handshake.heardMs)) return false
-  if (!handshake.pids.includes(pid)) handshake.pids = append(handshake.pids, pid)
-  session.formerConnection = connection
-  const detail = `a newer process runs node ${pid}`
-  refuseSessions(
-    receiver,
-    connection,
-    { nonce, pids: [pid], reason: 'superseded', detail },
-    effects,
-  )
-  return true
 }
 
 /** Accepts or refuses the offer of a member. The latest process and epoch of a pid wins. */

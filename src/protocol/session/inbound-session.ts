@@ -39,6 +39,8 @@ export interface InboundSession {
   formerConnection: ConnectionId | undefined
   /** The older processes of the pid, oldest first. */
   predecessors: readonly Incarnation[]
+  /** The connections of other processes that have offered the pid once, and were asked again. */
+  claimants: readonly ConnectionId[]
   /** The public key that its sender has proven on the connection; undefined without keys. */
   provenKey: Uint8Array | undefined
   /** Every entry up to this sequence number is delivered or rejected. */
@@ -137,6 +139,7 @@ export function createInboundSession({
     connection,
     formerConnection,
     predecessors: EMPTY_LIST,
+    claimants: EMPTY_LIST,
     provenKey,
     settled: 0,
     received: 0,

@@ -7,7 +7,7 @@ import type { Pid } from '../../model/pid.ts'
 import type { InboundSession, InboundSessions } from './inbound-session.ts'
 import { EMPTY_LIST } from '../../base/list.ts'
 
-/** After this silence a process loses its claim: its HELLO may have arrived after its death. */
+/** After this silence a process loses its claim: its host may be gone. */
 export const CLAIM_MS = 9_000
 /** More incarnations than can answer late, or run at the same time. */
 export const FORMER_INCARNATIONS_MAX = 8
