@@ -82,9 +82,9 @@ describe('the guard of the layers', () => {
     expect(problemsOf('src/protocol/a.ts', '', reExport)[0]).toContain(':2 protocol')
   })
 
-  it('reports an import within a layer, but for D-011', () => {
+  it('reports an import within a layer', () => {
     const importOfMemory = "import { MemoryNetwork } from '../memory/memory-network.ts'"
-    expect(problemsOf('src/transports/zmq/a.ts', importOfMemory)).toEqual([])
+    expect(problemsOf('src/transports/zmq/a.ts', importOfMemory)).toHaveLength(1)
     expect(problemsOf('src/codec/a.ts', "import { Config } from '../config/config.ts'")).toEqual([
       ':1 codec may not import config, of the same rank: move what both need down',
     ])

@@ -7,8 +7,6 @@ interface Layer {
   /** A folder imports itself and folders of a lower rank. */
   readonly rank: number
   readonly packages: readonly string[]
-  /** Folders of the same rank that it may import all the same. */
-  readonly exceptions?: readonly string[]
 }
 
 /** Every folder of `src`, lowest layer first. A folder that is not listed is a failure. */
@@ -39,11 +37,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   'transports/memory': { rank: 4, packages: ['rxjs'] },
   'transports/nats': { rank: 4, packages: ['rxjs', 'node:*', '@nats-io/transport-node'] },
   'transports/tls': { rank: 4, packages: ['rxjs', 'node:*'] },
-  'transports/zmq': {
-    rank: 4,
-    packages: ['rxjs', 'zeromq', 'node:*'],
-    exceptions: ['transports/memory'], // D-011
-  },
+  'transports/zmq': { rank: 4, packages: ['rxjs', 'zeromq', 'node:*'] },
   config: { rank: 4, packages: ['io-ts', 'fp-ts', 'node:fs/promises', 'node:path', 'node:url'] },
   operators: { rank: 4, packages: ['rxjs'] },
   flow: { rank: 5, packages: ['rxjs'] },
@@ -162,7 +156,7 @@ function importProblem(path: string, name: string, imported: Import): string | u
       : `only ${ADDON_IMPORTER} may import ${ADDON_LAYER}, and with import()`
   }
   const rank = LAYERS[target]?.rank ?? Infinity
-  if (rank < layer.rank || layer.exceptions?.includes(target) === true) return undefined
+  if (rank < layer.rank) return undefined
   const relation = rank === layer.rank ? 'of the same rank' : 'of a higher rank'
   return `${name} may not import ${target}, ${relation}: move what both need down`
 }

@@ -1,5 +1,5 @@
 /** Wrong arguments, new shapes of the state, crashes and idle time. */
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import fc from 'fast-check'
 import { folderBytes } from '../scenarios/folders.ts'
 import { list, simGroup } from './sim-group.ts'
@@ -28,6 +28,36 @@ it('a change with values of any type is refused at any member, and commits go on
     const storage = { open() {}, write() {}, read() {} }
     const options = { group: 'g', members: [1, undefined], storage, machine: list }
     expect(() => openReplica(world.node(1), options as never)).toThrow(/expected pids/)
+  })
+})
+
+it('an option of a wrong type is refused by name before the storage is opened', () => {
+  const wrong = fc.oneof(
+    fc.constantFrom(-1, NaN, true, 2n, Symbol()),
+    fc.object(),
+    fc.array(fc.string()),
+  )
+  const names = fc.constantFrom(
+    ...['group', 'members', 'storage', 'machine', 'electionTimeoutMs', 'heartbeatMs'],
+    ...['diskStallMs', 'maxClockDrift', 'maxPending', 'snapshotBytes', 'scheduler', 'random'],
+    ...['machine.apply', 'machine.initial', 'machine.migrate'],
+  )
+  simGroup({}, (_, world) => {
+    const storage = { open: vi.fn(), write() {}, read() {} }
+    const property = fc.property(names, wrong, (name, value) => {
+      const [option, field] = name.split('.')
+      const machine = { ...list, version: 2 }
+      const given = field === undefined ? value : { ...machine, [field]: value }
+      const options = { group: 'g', members: [1], storage, machine, [option!]: given }
+      expect(() => openReplica(world.node(1), options as never)).toThrow(
+        expect.objectContaining({
+          code: 'INVALID_ARGUMENT',
+          message: expect.stringContaining(option!),
+        }),
+      )
+    })
+    fc.assert(property, { seed: 1, numRuns: 500 })
+    expect(storage.open).not.toHaveBeenCalled()
   })
 })
 
