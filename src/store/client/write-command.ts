@@ -141,18 +141,18 @@ export function warnOncePerOption(warn: (problem: string) => void): WriteSetup['
 
 /** Returns a key with the prefix of its view. @throws ClusterError `INVALID_ARGUMENT` */
 export function fullKey(call: string, prefix: string, key: string): string {
-  const full = fullPrefix(call, prefix, key)
+  const full = fullPrefix(call, prefix, key, 'key')
   const bytes = Buffer.byteLength(full)
   if (bytes >= 1 && bytes <= KEY_BYTES_MAX) return full
   throw invalidArgument(call, [`key: expected 1 to ${KEY_BYTES_MAX} bytes, got ${bytes}`])
 }
 
 /** Like `fullKey`, for a text of any length. */
-export function fullPrefix(call: string, prefix: string, key: string): string {
-  checkArgument(call, 'key', key, A_STRING)
+export function fullPrefix(call: string, prefix: string, key: string, name = 'prefix'): string {
+  checkArgument(call, name, key, A_STRING)
   const full = prefix + key
   if (!full.startsWith(INTERNAL)) return full
-  throw invalidArgument(call, ['key: expected a first character other than \\0'])
+  throw invalidArgument(call, [`${name}: expected a first character other than \\0`])
 }
 
 /** The encoder and the schemas call the value a message. */
