@@ -16,6 +16,7 @@ export type {
   Conditions,
   Delay,
   DiskAction,
+  EnvelopeFault,
   Fault,
   TimedFault,
   Path,

@@ -1,8 +1,10 @@
 /** The operator `majority`. */
+import { defer, tap } from 'rxjs'
 import type { Observable, OperatorFunction } from 'rxjs'
 import { A_BOOLEAN, AN_OBSERVABLE, checkArgument, checkOptions } from '../model/check-arguments.ts'
 import type { Envelope } from '../model/envelope.ts'
 import type { Peers } from '../model/peer.ts'
+import { includesSelf } from './internal/own-peer.ts'
 import { quorum } from './quorum.ts'
 import type { Quorum } from './quorum.ts'
 
@@ -43,6 +45,9 @@ export interface MajorityOptions {
  * This node counts as one answer: it needs ⌊(peers + 1) / 2⌋ answers of peers, none in a cluster of
  * one. Only answers of peers count. It emits, completes and errors as `quorum` does.
  *
+ * With the peers of `withSelf`, this node is a voter like the others: it counts once its own answer
+ * has arrived, and that answer is among `answers`.
+ *
  * Two majorities of one cluster share a node, so they cannot decide differently (Thomas: "A
  * Majority Consensus Approach to Concurrency Control for Multiple Copy Databases", ACM TODS 4(2),
  * 1979). The size of the cluster is therefore fixed at subscription. With `follow`, majorities of
@@ -74,5 +79,11 @@ export function majority<E extends Pick<Envelope, 'pid'>>(
 ): OperatorFunction<E, Quorum<E>> {
   checkArgument('majority', 'peers', peers, AN_OBSERVABLE)
   checkOptions('majority', options, OPTIONS)
-  return quorum((peerCount) => Math.floor((peerCount + 1) / 2), { ...options, peers })
+  return (source) =>
+    defer(() => {
+      let hasSelf = false
+      const voters = peers.pipe(tap((current) => (hasSelf = includesSelf(current))))
+      const needed = (count: number): number => Math.floor((count + (hasSelf ? 2 : 1)) / 2)
+      return source.pipe(quorum(needed, { ...options, peers: voters }))
+    })
 }

@@ -71,8 +71,8 @@ type Voters = ReadonlySet<Pid> | 'anyone'
  * Q = {"answers":["a","c"],"missing":[4]}
  * ```
  *
- * It emits once and completes. This node is not a voter: `quorum(3)` waits for three others, unlike
- * `majority`, which counts this node. With 0 needed it emits at once, without subscribing to the
+ * It emits once and completes. Only answers count: `quorum(3)` waits for three others, unless this
+ * node answers itself through `withSelf`. With 0 needed it emits at once, without subscribing to the
  * source. Errors of the source and of `peers` pass through.
  *
  * The result errors with `QUORUM_UNREACHABLE` if the source completes too early. It errors at once

@@ -1,6 +1,6 @@
 /** The causal history of a violation: the events that happened before it (Lamport, 1978). */
 import type { Incarnation } from '../../model/envelope.ts'
-import type { NodeTraceEvent, TraceEvent } from '../../recording/trace-event.ts'
+import type { NodeTraceEvent, TraceEvent, TraceEventOf } from '../../recording/trace-event.ts'
 import type { Pid } from '../../model/pid.ts'
 import { outputName } from './run-plan.ts'
 
@@ -12,10 +12,13 @@ export interface CausalHistory {
   readonly timers: number
 }
 
+/** The envelope that a fault has hit. */
+export type HitEnvelope = NonNullable<TraceEventOf<'fault'>['envelope']>
+
 /** A trace event with the keys that relate it to other events. */
 export interface AnnotatedEvent {
   readonly event: TraceEvent
-  /** Of `sent` and `received`: identifies the message, with the same text at both ends. */
+  /** Of `sent`, `received` and a fault on an envelope: identifies the message. */
   readonly messageKey?: string
   /** Of `output`: its name in `PlanRunOptions.hiddenOutputs`. */
   readonly outputName?: string
@@ -35,6 +38,9 @@ export function annotate(trace: readonly TraceEvent[]): readonly AnnotatedEvent[
     outputCounts.set(key, count + 1)
     return count
   }
+  // The trace has no `started` for incarnations that began before it.
+  const keyOf = ({ from, incarnation, to, msgId }: HitEnvelope): string =>
+    `${from} ${knownIncarnations.has(incarnation) ? incarnation : ''} ${to} ${msgId}`
   const annotatedEvents: AnnotatedEvent[] = []
   for (const event of trace) {
     if (event.type === 'violated') break
@@ -51,13 +57,14 @@ export function annotate(trace: readonly TraceEvent[]): readonly AnnotatedEvent[
         annotatedEvents.push({ event, messageKey })
         break
       }
-      case 'received': {
-        // The trace has no `started` for incarnations that began before it.
-        const incarnation = knownIncarnations.has(event.incarnation) ? event.incarnation : ''
-        const messageKey = `${event.from} ${incarnation} ${event.pid} ${event.msgId}`
-        annotatedEvents.push({ event, messageKey })
+      case 'received':
+        annotatedEvents.push({ event, messageKey: keyOf({ ...event, to: event.pid }) })
         break
-      }
+      case 'fault':
+        annotatedEvents.push(
+          event.envelope ? { event, messageKey: keyOf(event.envelope) } : { event },
+        )
+        break
       case 'output': {
         const restarts = startCounts.get(event.pid) ?? 0
         const index = nextIndex(`${event.pid} ${restarts}`)
@@ -104,6 +111,7 @@ export function causalHistoryOf(
     if (event.type === 'violated') continue
     if (event.type === 'fault') {
       faults++
+      if (event.envelope !== undefined) awaitedKeys.add(messageKey)
       events.push(event)
       continue
     }

@@ -8,6 +8,7 @@ import {
   invalidArgument,
   numberFrom,
 } from '../../model/check-arguments.ts'
+import { ENVELOPE_KINDS } from './tactics.ts'
 import { checkFaultOptions } from './chaos-options.ts'
 import type { Plan } from './plan.ts'
 import type { Scenario } from './scenario.ts'
@@ -35,6 +36,12 @@ const FAULTS: Rule = {
   expected: 'options for faults, or false',
   accepts: (value) => value === false || isRecord(value),
 }
+const ENVELOPE_FAULTS: Rule = {
+  expected: `true, false, or a list of ${ENVELOPE_KINDS.join(', ')}`,
+  accepts: (value) =>
+    typeof value === 'boolean' ||
+    (Array.isArray(value) && value.every((kind) => ENVELOPE_KINDS.includes(kind))),
+}
 
 /**
  * Checks a scenario.
@@ -54,6 +61,7 @@ export function checkScenario(call: string, scenario: Scenario): void {
       conditions: ANYTHING,
       recoveryMs: MS,
       faults: FAULTS,
+      envelopeFaults: ENVELOPE_FAULTS,
       flippable: A_FUNCTION,
       commands: A_FUNCTION,
       checks: A_FUNCTION,

@@ -1,6 +1,7 @@
 /** `explore`: runs a scenario under many seeds, and shrinks the first failure. */
-import { type ExploreFailure, failureAt } from './failure.ts'
+import { type ExploreFailure, failureAt, missedFailure } from './failure.ts'
 import { NO_RESULTS, type SeedResults, mergeResults, trySeeds } from './try-seeds.ts'
+import { coverageOf } from './coverage.ts'
 import { cpus } from 'node:os'
 import {
   A_FUNCTION,
@@ -53,11 +54,20 @@ export interface Exploration extends FormerExploration {
   /** Smallest number of trace events of a seed. */
   readonly minEvents: number
   readonly minFaults: number
+  /**
+   * In how many seeds each situation came up: `contention` (the rounds of two nodes overlapped),
+   * `restart`, `output`, what became of each message, such as `accept dropped`, and each check of
+   * `world.sometimes`. A search says nothing about a situation that it has not seen.
+   */
+  readonly coverage: Readonly<Record<string, number>>
   /** Number of threads. */
   readonly cores: number
   /** Elapsed real time, without shrinking. */
   readonly seconds: number
-  /** The failure of the lowest seed that fails, whatever the number of cores. */
+  /**
+   * The failure of the lowest seed that fails, whatever the number of cores. If none fails, a check of
+   * `world.sometimes` that has held in no seed, with the first seed as an example.
+   */
   readonly failure?: ExploreFailure | undefined
 }
 
@@ -126,8 +136,14 @@ export async function explore(options: ExploreOptions): Promise<Exploration> {
   const results = workerResults ?? (await runInThisThread(scenario, range, reporter))
   const seconds = (performance.now() - startMs) / 1_000
   const { failedSeed, ...counts } = results
-  const summary = { ...counts, cores: workerResults === undefined ? 1 : workers, seconds }
-  if (failedSeed === undefined) return aliased(summary, EXPLORATION_NAMES)
+  const coverage = coverageOf(counts.coverage)
+  const summary = { ...counts, coverage, cores: workerResults === undefined ? 1 : workers, seconds }
+  if (failedSeed === undefined) {
+    const [missed] = [...counts.coverage.checks].find(([, count]) => count === 0) ?? []
+    if (missed === undefined) return aliased(summary, EXPLORATION_NAMES)
+    const failure = missedFailure(scenario, firstSeed, missed, summary)
+    return aliased({ ...summary, failure }, EXPLORATION_NAMES)
+  }
   reporter.log(`explore: seed ${failedSeed} fails; shrinking it`)
   const failure = failureAt(scenario, failedSeed, options.shrink)
   return aliased({ ...summary, failure }, EXPLORATION_NAMES)

@@ -6,7 +6,8 @@ import type { Scenario } from './scenario.ts'
 import { ClusterError } from '../../model/cluster-error.ts'
 import { checkPlan, checkScenario } from './check-scenario.ts'
 import { SimulationError } from '../simulation/checks/simulation-error.ts'
-import { renderDelay } from '../simulation/faults/fault-syntax.ts'
+import { renderDelay } from '../simulation/faults/fault-parts.ts'
+import { checkNames } from './check-names.ts'
 import { renderFailure } from './render-failure.ts'
 import { generatePlan } from './generate-plan.ts'
 import { parsePlan, renderPlan } from './plan.ts'
@@ -66,7 +67,7 @@ export function failureAt(
   seed: number,
   options: ShrinkOptions | false = {},
 ): ExploreFailure {
-  const generated = generatePlan(scenario, seed)
+  const generated = completePlan(scenario, generatePlan(scenario, seed))
   const firstRun = runPlan(scenario, generated, { keepTrace: true })
   if (firstRun.violation === undefined) {
     throw new ClusterError(
@@ -113,6 +114,45 @@ export function failureAt(
   }
 }
 
+/** Returns a generated plan with the faults that the search aims at its run. */
+function completePlan(scenario: Scenario, plan: Plan): Plan {
+  return scenario.envelopeFaults ? runPlan(scenario, plan, { aims: [] }).plan : plan
+}
+
+/** Returns the failure of a check of `sometimes` that has held in no seed. `seed` is the example. */
+export function missedFailure(
+  scenario: Scenario,
+  seed: number,
+  check: string,
+  { seeds, coverage }: { readonly seeds: number; readonly coverage: object },
+): ExploreFailure {
+  const run = runPlan(scenario, generatePlan(scenario, seed), { keepTrace: true, aims: [] })
+  const { plan, trace } = run
+  const violation = {
+    atMs: plan.untilMs,
+    check,
+    detail: `did not happen in ${plural(seeds, 'seed')}`,
+  }
+  const size = fullSize(run, violation)
+  const text = [
+    `${check}: ${violation.detail}; the number of seeds with each situation:`,
+    ...Object.entries(coverage).map(([name, count]) => `${String(count).padStart(7)} ${name}`),
+  ].join('\n')
+  return {
+    seed,
+    plan,
+    violation,
+    trace,
+    found: size,
+    shrunk: size,
+    whole: size,
+    runs: 0,
+    marbles: renderFailure(plan, violation, unshrunk(run, violation).history),
+    replay: formatReplayCall(plan),
+    toString: () => text,
+  }
+}
+
 /** The failure as found: its history is the whole trace up to the violation. */
 function unshrunk(run: PlanRun, violation: Violation): ShrinkResult {
   const history = causalHistoryOf(annotate(run.trace), () => false)
@@ -126,7 +166,8 @@ function unshrunk(run: PlanRun, violation: Violation): ShrinkResult {
  * @param scenario the scenario in which the failure was found
  * @returns the run, if every check holds: the bug is fixed
  * @throws SimulationError if a check does not hold; ClusterError
- *   `PLAN_INVALID` for a line that is not a plan
+ *   `PLAN_INVALID` for a line that is not a plan, `FAULT_INVALID` for a fault that names a message
+ *   which the scenario does not send
  */
 export function replay(line: string, scenario: Scenario): PlanRun {
   scenario = currentScenario(scenario)
@@ -135,6 +176,7 @@ export function replay(line: string, scenario: Scenario): PlanRun {
   checkPlan(plan)
   const run = runPlan(scenario, plan, { keepTrace: true })
   if (run.violation !== undefined) throw new SimulationError(run.violation, plan.seed)
+  checkNames(scenario, run)
   return run
 }
 

@@ -1,5 +1,5 @@
 /** Generates the plan of a seed. */
-import type { Plan } from './plan.ts'
+import type { Plan, PlanCommand } from './plan.ts'
 import type { Scenario } from './scenario.ts'
 import { chaos } from './chaos.ts'
 import type { Delay } from '../simulation/faults/fault.ts'
@@ -51,7 +51,24 @@ export function generatePlan(scenario: Scenario, seed: number): Plan {
     faults: generated,
     commands: [],
   }
-  return { ...plan, commands: scenario.commands?.(random, plan) ?? [] }
+  const commands = scenario.commands?.(random, plan) ?? []
+  return { ...plan, commands: scenario.envelopeFaults ? crowded(random, commands) : commands }
+}
+
+const CROWDED_GAP_MS_MAX = 12
+
+/** Moves some commands up to those before them, so that their rounds overlap. Keeps their order. */
+function crowded(random: Random, commands: readonly PlanCommand[]): readonly PlanCommand[] {
+  const share = [0, 0.3, 0.6, 0.9][Math.floor(random() * 4)] as number
+  let previousMs: number | undefined
+  return commands
+    .toSorted((a, b) => a.atMs - b.atMs)
+    .map((command) => {
+      const gapMs = Math.floor(CROWDED_GAP_MS_MAX ** random()) - 1
+      const isMoved = previousMs !== undefined && random() < share
+      previousMs = isMoved ? Math.min(command.atMs, Number(previousMs) + gapMs) : command.atMs
+      return { ...command, atMs: previousMs }
+    })
 }
 
 /** Minimum time with faults in a small plan, in milliseconds. */

@@ -4,12 +4,8 @@ import type { Delay, TimedFault } from '../simulation/faults/fault.ts'
 import { A_STRING, type Rule, checkArgument } from '../../model/check-arguments.ts'
 import { ClusterError } from '../../model/cluster-error.ts'
 import { isRecord } from '../../config/strict-object.ts'
-import {
-  parseDelay,
-  parseFault,
-  renderDelay,
-  renderFault,
-} from '../simulation/faults/fault-syntax.ts'
+import { parseDelay, renderDelay } from '../simulation/faults/fault-parts.ts'
+import { parseFault, renderFault } from '../simulation/faults/fault-syntax.ts'
 
 /** A command to a process, as a client or an operator would send it. */
 export interface PlanCommand {

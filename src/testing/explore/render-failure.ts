@@ -3,9 +3,10 @@ import type { CausalHistory } from './causal-history.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { Plan } from './plan.ts'
 import { type TimelineMark, renderTimeline } from '../marbles/timeline.ts'
-import type { ReceivedEvent, SentEvent, TraceEvent } from '../../recording/trace-event.ts'
+import type { ReceivedEvent, SentEvent, TraceEvent, TraceEventOf } from '../../recording/trace-event.ts'
 import type { Violation } from '../simulation/world.ts'
 import { parseFault } from '../simulation/faults/fault-syntax.ts'
+import { fateOf } from '../simulation/envelopes/message-name.ts'
 import { contentText } from '../../codec/json-envelope.ts'
 import { toJson } from '../../codec/json-message.ts'
 import { truncate } from '../../base/describe-value.ts'
@@ -24,6 +25,8 @@ const TEXT_LENGTH_MAX = 80
  *   milliseconds without an event. Blanks only align the lanes.
  * - A letter is defined below the lanes. That of a message stands in the lanes of its sender and
  *   its receivers; that of a fault in the lane of the network and of the node that it affects.
+ * - A message that a fault hits also stands in the lane of the network, and its definition says what
+ *   became of it.
  * - `*` is a timer, and `#` the violation.
  */
 export function renderFailure(plan: Plan, violation: Violation, history: CausalHistory): string {
@@ -60,6 +63,10 @@ function marksOf(plan: Plan, { events }: CausalHistory): readonly TimelineMark[]
   const marks: TimelineMark[] = [...commandMarks]
   for (const event of events) {
     const atMs = Math.floor(event.atMs)
+    if (event.type === 'fault' && event.envelope !== undefined) {
+      marks.push({ atMs, lane: NETWORK, meaning: messages.hitText(event) })
+      continue
+    }
     if (event.type === 'fault') {
       const meaning = event.fault
       const lanes = [NETWORK, ...pidsOf(meaning).map(laneName)]
@@ -86,29 +93,42 @@ function marksOf(plan: Plan, { events }: CausalHistory): readonly TimelineMark[]
 
 /** Returns the pids of the nodes that a fault affects; none for a fault of the network. */
 function pidsOf(text: string): readonly Pid[] {
-  return parseFault(text).flatMap((fault) => ('pid' in fault ? [fault.pid] : []))
+  return parseFault(text).flatMap((fault) => ('pid' in fault ? (fault.pid ?? []) : []))
 }
 
 /** One message, to one or more peers. */
 interface Message {
   readonly firstEvent: SentEvent
   readonly to: Pid[]
+  /** The receivers whose envelope a fault has hit, by what became of it. */
+  readonly fates: Map<string, Pid[]>
 }
 
 /** Finds the message of an event: sender and receiver must render the same text. */
 class MessageIndex {
+  /** The message of each send, and of each fault on an envelope. */
   readonly #sent = new Map<TraceEvent, Message>()
   /** The key contains the message, because a restarted process uses the same `msgId` again. */
   readonly #byRoute = new Map<string, Message>()
 
   constructor(events: readonly TraceEvent[]) {
     let current: Message | undefined
+    const latest = new Map<string, Message>()
     for (const event of events) {
+      if (event.type === 'fault' && event.envelope !== undefined) {
+        const { from, to, msgId } = event.envelope
+        const message = latest.get(`${from}>${to} ${msgId}`)
+        if (message === undefined) continue
+        const fate = fateOf(event.fault)
+        message.fates.set(fate, [...(message.fates.get(fate) ?? []), to])
+        this.#sent.set(event, message)
+      }
       if (event.type !== 'sent') continue
       if (current === undefined || !isSameMessage(current.firstEvent, event))
-        current = { firstEvent: event, to: [] }
+        current = { firstEvent: event, to: [], fates: new Map() }
       current.to.push(event.to)
       this.#sent.set(event, current)
+      latest.set(`${event.pid}>${event.to} ${event.msgId}`, current)
       this.#byRoute.set(routeKey(event.pid, event.to, event), current)
     }
   }
@@ -118,12 +138,17 @@ class MessageIndex {
   }
 
   sentText(event: SentEvent): string {
-    return messageText(event.pid, this.#sent.get(event)?.to ?? [event.to], event)
+    return describeMessage(this.#sent.get(event) as Message)
+  }
+
+  hitText(event: TraceEventOf<'fault'>): string {
+    const message = this.#sent.get(event)
+    return message === undefined ? event.fault : describeMessage(message)
   }
 
   receivedText(event: ReceivedEvent): string {
     const message = this.#byRoute.get(routeKey(event.from, event.pid, event))
-    return messageText(event.from, message?.to ?? [event.pid], event)
+    return message ? describeMessage(message) : messageText(event.from, [event.pid], event)
   }
 }
 
@@ -131,6 +156,12 @@ type MessageEvent = SentEvent | ReceivedEvent
 
 function routeKey(from: Pid, to: Pid, event: MessageEvent): string {
   return `${from}>${to} ${event.msgId} ${messageTextOf(event)}`
+}
+
+function describeMessage({ firstEvent, to, fates }: Message): string {
+  const notes = [...fates].map(([fate, pids]) => (to.length > 1 ? `${fate} for ${pids.join(', ')}` : fate))
+  const text = messageText(firstEvent.pid, to, firstEvent)
+  return notes.length === 0 ? text : `${text} (${notes.join('; ')})`
 }
 
 function messageText(from: Pid, to: readonly Pid[], event: MessageEvent): string {

@@ -1,14 +1,17 @@
 /** Runs a plan in a simulation, up to its end or its first violation. */
 import { type Observable, Subject, filter, isObservable, takeUntil } from 'rxjs'
 import type { PlanCommand, Plan } from './plan.ts'
+import type { RunCoverage } from './coverage.ts'
 import { DamagedDisks } from './damaged-disks.ts'
-import type { Fault } from '../simulation/faults/fault.ts'
+import type { Fault, TimedFault } from '../simulation/faults/fault.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { Protocol, Violation, World } from '../simulation/world.ts'
 import type { Scenario } from './scenario.ts'
 import type { TraceEvent } from '../../recording/trace-event.ts'
 import { SimulationError } from '../simulation/checks/simulation-error.ts'
-import { simulate } from '../simulation/simulate.ts'
+import { SimWorld } from '../simulation/sim-world.ts'
+import { runWorld } from '../simulation/simulate.ts'
+import { Adversary } from './adversary.ts'
 
 /** The result of running a plan. */
 export interface PlanRun {
@@ -23,6 +26,12 @@ export interface PlanRun {
 /** Options of `runPlan`. */
 export interface PlanRunOptions {
   readonly keepTrace?: boolean
+  /**
+   * If the scenario has `envelopeFaults`, further faults are aimed at the run and added to this list.
+   * The plan of the result includes them, and gives the same run without this option.
+   */
+  readonly aims?: TimedFault[]
+  readonly coverage?: RunCoverage
   /** Names of outputs that are hidden from the checks; see `outputName`. */
   readonly hiddenOutputs?: ReadonlySet<string>
 }
@@ -40,8 +49,10 @@ export function runPlan(scenario: Scenario, plan: Plan, options: PlanRunOptions 
   const trace: TraceEvent[] = []
   let events = 0
   let faults = 0
-  const commandBus = new CommandBus()
-  const body = (world: World): void => {
+  const commandBus = new CommandBus((pid) => options.coverage?.commanded(pid))
+  const { aims } = options
+  const body = (world: SimWorld): void => {
+    options.coverage?.observe(world)
     world.trace.subscribe((event) => {
       events++
       if (event.type === 'fault') faults++
@@ -51,9 +62,14 @@ export function runPlan(scenario: Scenario, plan: Plan, options: PlanRunOptions 
     const extendTo = (atMs: number): void => void (endMs = Math.max(endMs, atMs))
     scenario.checks?.(trackDeadlines(world, extendTo), plan)
     const injector = new FaultInjector(world, commandBus)
+    world.search = injector
+    if (aims !== undefined && scenario.envelopeFaults)
+      new Adversary(world, scenario, plan, aims).start()
     const inTime = ({ atMs }: { readonly atMs: number }): boolean => atMs <= plan.untilMs
     for (const { atMs, fault } of plan.faults.filter(inTime)) {
-      world.at(atMs, () => injector.inject(fault))
+      // What a protocol sends to itself at its start is already under way.
+      if (atMs === 0 && fault.type === 'envelope') injector.inject(fault)
+      else world.at(atMs, () => injector.inject(fault))
     }
     for (const command of plan.commands.filter(inTime)) {
       world.at(command.atMs, () => commandBus.send(world, command))
@@ -67,21 +83,22 @@ export function runPlan(scenario: Scenario, plan: Plan, options: PlanRunOptions 
   }
   let violation: Violation | undefined
   try {
-    simulate(
-      {
+    runWorld(
+      new SimWorld({
         seed: plan.seed,
         peers: plan.peers,
         protocol: withCommands(scenario, commandBus, options.hiddenOutputs),
         ...(limits === undefined ? {} : { limits }),
         ...(flippable === undefined ? {} : { flippable }),
         conditions,
-      },
+      }),
       body,
     )
   } catch (error) {
     if (!(error instanceof SimulationError)) throw error
     violation = error.violation
   }
+  if (aims !== undefined) plan = { ...plan, faults: [...plan.faults, ...aims] }
   return { plan, violation, trace, events, faults }
 }
 
@@ -132,6 +149,11 @@ class CommandBus {
   readonly ended = new Subject<void>()
   readonly #subjects = new Map<Pid, Subject<PlanCommand>>()
   readonly #queued = new Map<Pid, PlanCommand[]>()
+  readonly #onCommand: (pid: Pid) => void
+
+  constructor(onCommand: (pid: Pid) => void) {
+    this.#onCommand = onCommand
+  }
 
   commandsFor(pid: Pid): Observable<PlanCommand> {
     const subject = new Subject<PlanCommand>()
@@ -144,6 +166,7 @@ class CommandBus {
     const queued = this.#queued.get(pid)
     if (queued !== undefined) queued.push(command)
     else if (pid <= world.pids.length && world.alive(pid)) {
+      this.#onCommand(pid)
       world.as(pid, () => this.#subjects.get(pid)?.next(command))
     }
   }
@@ -169,7 +192,7 @@ class CommandBus {
 
 /** Skips faults that make no sense in the current state: any subset of a plan must run. */
 class FaultInjector {
-  readonly #world: World
+  readonly #world: SimWorld
   readonly #commandBus: CommandBus
   readonly #skewed = new Set<Pid>()
   readonly #damagedDisks: DamagedDisks
@@ -177,7 +200,7 @@ class FaultInjector {
   readonly #failedDisks = new Set<Pid>()
   #isFaulty = false
 
-  constructor(world: World, commandBus: CommandBus) {
+  constructor(world: SimWorld, commandBus: CommandBus) {
     this.#world = world
     this.#commandBus = commandBus
     this.#damagedDisks = new DamagedDisks(world.pids.length)
@@ -224,6 +247,10 @@ class FaultInjector {
         this.#isFaulty ||= ['slow', 'stall', 'full'].includes(fault.action)
         world.inject(fault)
         return
+      case 'envelope':
+        this.#isFaulty ||= fault.probability !== undefined
+        world.inject(fault)
+        return
       default:
         this.#isFaulty ||= fault.type !== 'reset'
         world.inject(fault)
@@ -232,7 +259,7 @@ class FaultInjector {
 
   /**
    * Heals the network and the disks, resumes and restarts all processes, and resets their clocks. A
-   * process whose disk has failed is restarted, too.
+   * process whose disk has failed is restarted, too. Delayed envelopes arrive.
    */
   healAll(): void {
     this.inject({ type: 'heal' })
@@ -242,5 +269,6 @@ class FaultInjector {
       this.inject({ type: 'restart', pid })
       if (this.#skewed.has(pid)) this.inject({ type: 'skew', pid, rate: 1, offsetMs: 0 })
     }
+    this.#world.envelopes.stop()
   }
 }

@@ -33,6 +33,15 @@ export interface Scenario extends FormerScenario {
   readonly recoveryMs?: number | undefined
   /** Which faults are generated. Default: all kinds but `skew`. `false`: none. */
   readonly faults?: Omit<ChaosOptions, 'peers' | 'untilMs'> | false | undefined
+  /**
+   * Also drops, duplicates, delays and reorders the protocol's envelopes, which sessions otherwise
+   * deliver once and in order. These faults are aimed at the protocol's rounds, as are further restarts
+   * and pauses of the kinds that `faults` allows. Some seeds also move commands closer together.
+   *
+   * A list allows only some of them; `self` includes what a node sends to itself. Default: false.
+   */
+  readonly envelopeFaults?:
+    boolean | readonly ('drop' | 'duplicate' | 'delay' | 'reorder' | 'self')[] | undefined
   /** Generates the commands to processes; their times should be before `plan.healedMs`. */
   readonly commands?: ((random: Random, plan: Plan) => readonly PlanCommand[]) | undefined
   /**

@@ -6,7 +6,7 @@ import {
   causalHistoryOf,
 } from './causal-history.ts'
 import type { Plan } from './plan.ts'
-import { type PlanRun, runPlan } from './run-plan.ts'
+import { type PlanRun, type PlanRunOptions, runPlan } from './run-plan.ts'
 import type { Scenario } from './scenario.ts'
 import type { Violation } from '../simulation/world.ts'
 import { ddmin } from './ddmin.ts'
@@ -167,7 +167,7 @@ class Shrinker {
     if (this.#runsLeft <= 0) return undefined
     this.#runsLeft--
     this.#runs++
-    const run = this.#tryRun(plan, hidden)
+    const run = this.#tryRun(plan, { keepTrace: true, ...(hidden && { hiddenOutputs: hidden }) })
     const violation = run?.violation
     let failing: FailingRun | undefined
     if (run !== undefined && violation?.check === this.#check) {
@@ -189,13 +189,20 @@ class Shrinker {
     return failing
   }
 
+  /** Runs a plan with the faults that the search aims at it. */
+  #runAimed(plan: Plan): FailingRun | undefined {
+    if (this.#runsLeft <= 0) return undefined
+    const run = this.#tryRun(plan, { aims: [] })
+    if (run?.violation?.check === this.#check) return this.#run(run.plan)
+    this.#runsLeft--
+    this.#runs++
+    return undefined
+  }
+
   /** Returns undefined if the run throws: a check may, for a smaller plan or hidden outputs. */
-  #tryRun(plan: Plan, hidden: ReadonlySet<string> | undefined): PlanRun | undefined {
+  #tryRun(plan: Plan, options: PlanRunOptions): PlanRun | undefined {
     try {
-      return runPlan(this.#scenario, plan, {
-        keepTrace: true,
-        ...(hidden === undefined ? {} : { hiddenOutputs: hidden }),
-      })
+      return runPlan(this.#scenario, plan, options)
     } catch {
       return undefined
     }
@@ -205,7 +212,8 @@ class Shrinker {
   #starts(original: FailingRun): readonly FailingRun[] {
     const starts = [original]
     for (let seed = 1; seed <= this.#smallPlans; seed++) {
-      const failing = this.#run(generateSmallPlan(this.#scenario, seed))
+      const plan = generateSmallPlan(this.#scenario, seed)
+      const failing = this.#scenario.envelopeFaults ? this.#runAimed(plan) : this.#run(plan)
       if (failing !== undefined) starts.push(failing)
     }
     return starts.toSorted((a, b) => cost(a) - cost(b)).slice(0, STARTS_MAX)

@@ -80,14 +80,17 @@ function renumberFault(fault: Fault, renumber: (pid: Pid) => Pid | undefined): F
       )
       return groups.every((group) => group.length > 0) ? { ...fault, groups } : undefined
     }
+    case 'envelope':
     case 'shape': {
-      const { from, to } = fault.path
+      const { from, to } = fault.path ?? {}
       const path = {
         ...(from === undefined ? {} : { from: renumber(from) }),
         ...(to === undefined ? {} : { to: renumber(to) }),
       }
       if (Object.values(path).includes(undefined)) return undefined
-      return { ...fault, path: path as { from?: Pid; to?: Pid } }
+      if (fault.type === 'shape' || fault.pid === undefined) return { ...fault, path }
+      const pid = renumber(fault.pid)
+      return pid === undefined ? undefined : { ...fault, path, pid }
     }
     case 'cut':
     case 'restore':

@@ -2,7 +2,9 @@
 import type { Scenario } from './scenario.ts'
 import { ClusterError } from '../../model/cluster-error.ts'
 import { checkPlan } from './check-scenario.ts'
+import { NO_COUNTS, RunCoverage, type SeedCounts, addCounts } from './coverage.ts'
 import { generatePlan } from './generate-plan.ts'
+import type { TimedFault } from '../simulation/faults/fault.ts'
 import { renderPlan } from './plan.ts'
 import { runPlan } from './run-plan.ts'
 
@@ -14,6 +16,7 @@ export interface SeedResults {
   /** Smallest number of trace events of a seed. */
   readonly minEvents: number
   readonly minFaults: number
+  readonly coverage: SeedCounts
   /** The lowest seed that failed. */
   readonly failedSeed?: number
 }
@@ -25,6 +28,7 @@ export const NO_RESULTS: SeedResults = {
   faults: 0,
   minEvents: Infinity,
   minFaults: Infinity,
+  coverage: NO_COUNTS,
 }
 
 /**
@@ -36,14 +40,17 @@ export const NO_RESULTS: SeedResults = {
 export function trySeeds(scenario: Scenario, firstSeed: number, seeds: number): SeedResults {
   let results = NO_RESULTS
   for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
-    const plan = generatePlan(scenario, seed)
+    let plan = generatePlan(scenario, seed)
+    const aims: TimedFault[] = []
     try {
       checkPlan(plan)
-      const { violation, events, faults } = runPlan(scenario, plan)
+      const coverage = new RunCoverage()
+      const { violation, events, faults } = runPlan(scenario, plan, { aims, coverage })
       const failedSeed = violation === undefined ? {} : { failedSeed: seed }
       const result = { seeds: 1, events, faults, minEvents: events, minFaults: faults }
-      results = mergeResults(results, { ...result, ...failedSeed })
+      results = mergeResults(results, { ...result, coverage: coverage.counts, ...failedSeed })
     } catch (error) {
+      plan = { ...plan, faults: [...plan.faults, ...aims] }
       const message = error instanceof Error ? error.message : String(error)
       const code = error instanceof ClusterError ? error.code : 'CHECK_FAILED'
       throw new ClusterError(code, `${message} (with ${renderPlan(plan)})`, { cause: error })
@@ -62,6 +69,7 @@ export function mergeResults(a: SeedResults, b: SeedResults): SeedResults {
     faults: a.faults + b.faults,
     minEvents: Math.min(a.minEvents, b.minEvents),
     minFaults: Math.min(a.minFaults, b.minFaults),
+    coverage: addCounts(a.coverage, b.coverage),
     ...(failedSeed === Infinity ? {} : { failedSeed }),
   }
 }

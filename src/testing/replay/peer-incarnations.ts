@@ -18,7 +18,8 @@ export interface PeerIncarnation {
  * it did not go down, it starts right before its own first message. A peer that sent nothing gets a
  * synthetic incarnation.
  */
-export function peerIncarnationsOf({ peers, events }: Recording): readonly PeerIncarnation[] {
+export function peerIncarnationsOf(recording: Recording): readonly PeerIncarnation[] {
+  const { peers, events } = recording
   const incarnations: PeerIncarnation[] = []
   const current = new Map<Pid, Incarnation>()
   const downSince = new Map<Pid, number>()
@@ -29,7 +30,7 @@ export function peerIncarnationsOf({ peers, events }: Recording): readonly PeerI
       if (event.state === 'down' && !downSince.has(event.peer)) downSince.set(event.peer, index)
     } else if (event.type === 'peers') {
       for (const { pid } of event.peers) knownPids.add(pid)
-    } else if (event.type === 'received') {
+    } else if (event.type === 'received' && event.from !== recording.pid) {
       const { from: pid, incarnation } = event
       const previous = current.get(pid)
       if (previous !== incarnation) {

@@ -104,7 +104,10 @@ export function replayRecording(
     }
     world.stop()
   })
-  const inbox = compare(events, world.trace, isReceived, (event) => {
+  // What the node sends to itself is the protocol's doing, so it is compared among the sends.
+  const isFromPeer = (event: NodeTraceEvent): event is ReceivedEvent =>
+    isReceived(event) && event.from !== recording.pid
+  const inbox = compare(events, world.trace, isFromPeer, (event) => {
     const { atMs, from, incarnation } = event
     return `${atMs} ${from} ${incarnation} ${event.msgId} ${messageKey(event)}`
   })

@@ -1,10 +1,11 @@
 /** The world behind `simulate`: runs the clock, applies faults and evaluates checks. */
-import { Observable, Subject } from 'rxjs'
+import { Observable, Subject, filter, take } from 'rxjs'
 import type { DiskRange } from './disk/sim-disk.ts'
 import type { Expectation } from './checks/expectations.ts'
 import type { Conditions, Fault, TimedFault } from './faults/fault.ts'
 import type { Local, SimulationOptions, Violation, World } from './world.ts'
 import { IDEAL_CONDITIONS, NetworkConditions } from './network/conditions.ts'
+import { EnvelopeFaults } from './envelopes/envelope-faults.ts'
 import { Checks } from './checks/checks.ts'
 import { ExpectedLanes } from './checks/expected-lanes.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'
@@ -24,6 +25,7 @@ import { defined } from '../../base/defined.ts'
 import { describeValue } from '../../base/describe-value.ts'
 import {
   AN_OBSERVABLE,
+  A_BOOLEAN,
   A_FUNCTION,
   A_STRING,
   checkArgument,
@@ -46,6 +48,12 @@ const CLOSE_TIMEOUT_MS = 20_000
 /** Virtual time is finite: waiting without an end would never return. */
 const MILLISECONDS = numberFrom({ min: 0, max: Number.MAX_SAFE_INTEGER })
 
+/** A search judges `sometimes` over all its runs, and its plans may have faults that hit nothing. */
+export interface Search {
+  /** Applies a fault that an envelope has set off, unless it cannot happen now. */
+  inject(fault: Fault): void
+}
+
 /** Implements `World`, and starts and ends the simulation. */
 export class SimWorld implements World {
   readonly seed: number
@@ -56,6 +64,11 @@ export class SimWorld implements World {
   readonly conditions: NetworkConditions
   readonly network: SimNetwork
   readonly cluster: SimCluster
+  readonly envelopes: EnvelopeFaults
+  /** Whether each check of `sometimes` has held. */
+  readonly happened = new Map<string, boolean>()
+  /** Set if this run is one of many in a search. */
+  search: Search | undefined
   readonly time: VirtualTime
   readonly #initialConditions: Conditions
   #nondeterminism: Error | undefined
@@ -92,6 +105,12 @@ export class SimWorld implements World {
       (error) => (this.#nondeterminism ??= error),
     )
     const trace = this.#trace
+    this.envelopes = new EnvelopeFaults({
+      clock: this.clock,
+      seed,
+      trace: (event) => trace.next(event),
+      injectIfPossible: (fault) => this.#injectIfPossible(fault),
+    })
     this.cluster = new SimCluster(this, this.pids, options, seed, {
       get traced() {
         return trace.observed
@@ -202,7 +221,9 @@ export class SimWorld implements World {
     for (const one of faults) checkFault(one, this.pids)
     for (const one of faults) {
       const event = { atMs: this.nowMs, type: 'fault', fault: renderFault(one) } as const
-      if (this.#trace.observed) this.#trace.next(event)
+      // A fault for one envelope is traced when it hits.
+      const isArmed = one.type === 'envelope' && one.probability === undefined
+      if (this.#trace.observed && !isArmed) this.#trace.next(event)
       applyFault(this, one)
     }
   }
@@ -246,8 +267,20 @@ export class SimWorld implements World {
     this.at(this.nowMs + withinMs, () => undefined)
   }
 
-  expectInbox(pid: Pid, from?: Pid): Expectation {
-    return this.#expectations.expectInbox(pid, from)
+  sometimes(name: string, happens: (event: TraceEvent) => boolean): void {
+    checkArgument('sometimes', 'name', name, A_STRING)
+    checkArgument('sometimes', 'happens', happens, A_FUNCTION)
+    if (!this.happened.has(name)) this.happened.set(name, false)
+    const holds = (event: TraceEvent): boolean => {
+      const result = happens(event)
+      if (result) checkArgument('sometimes', `the result of "${name}"`, result, A_BOOLEAN)
+      return result
+    }
+    this.trace.pipe(filter(holds), take(1)).subscribe(() => this.happened.set(name, true))
+  }
+
+  expectInbox(pid: Pid, from?: Pid, channel?: string): Expectation {
+    return this.#expectations.expectInbox(pid, from, channel)
   }
 
   expectOutput(pid: Pid): Expectation {
@@ -282,6 +315,7 @@ export class SimWorld implements World {
   end(): void {
     const untilMs = Math.max(this.#checks.deadlineMs, this.#expectations.untilMs)
     if (untilMs > this.nowMs) this.run(untilMs - this.nowMs)
+    if (this.search === undefined) this.#checkAllHappened()
     this.#expectations.evaluate()
     this.cluster.audit()
     const instances: [Pid, NodeInstance][] = [...this.cluster.instances]
@@ -291,6 +325,7 @@ export class SimWorld implements World {
         void node.close()
       })
     }
+    this.envelopes.stop()
     applyFault(this, { type: 'heal' })
     for (const pid of this.pids) this.cluster.resume(pid)
     this.runUntil(() => this.cluster.closed, CLOSE_TIMEOUT_MS)
@@ -298,6 +333,22 @@ export class SimWorld implements World {
     for (const [pid, instance] of instances) this.cluster.checkAccounted(pid, instance)
     // RxJS throws the errors of subscribers in a timer.
     this.run(0)
+  }
+
+  #checkAllHappened(): void {
+    // RxJS throws the error of a condition in a timer.
+    if (this.happened.size > 0) this.run(0)
+    this.envelopes.checkAllHit()
+    for (const [check, hasHappened] of this.happened) {
+      const violation = { atMs: this.nowMs, check, detail: 'did not happen' }
+      if (!hasHappened) throw new SimulationError(violation, this.seed)
+    }
+  }
+
+  #injectIfPossible(fault: Fault): void {
+    if (this.search !== undefined) return this.search.inject(fault)
+    const isAlive = 'pid' in fault && this.cluster.instances.has(fault.pid as Pid)
+    if (fault.type === 'restart' ? !isAlive : isAlive) this.inject(fault)
   }
 
   /** Schedules the faults of the options, counted from now. */

@@ -36,12 +36,17 @@ const A_BODY: Rule = {
  * @throws ClusterError `INVALID_ARGUMENT` for an option that is unknown or out of range;
  *   SimulationError (`CHECK_FAILED`) if a check fails; ClusterError `NONDETERMINISTIC` for a
  *   real timer, a Promise or another source of time or randomness, `FAULT_INVALID` for a fault that
- *   cannot be parsed, or names a node that does not exist; any error that `body`, a check or a
+ *   cannot be parsed, or names a node or an envelope that does not exist; any error that `body`, a check or a
  *   subscriber throws, with the moment and the seed in its message
  */
 export function simulate<T = void>(options: SimulationOptions, body: (world: World) => T): T {
   const world = new SimWorld(options)
   checkArgument('simulate', 'body', body, A_BODY)
+  return runWorld(world, body)
+}
+
+/** Starts a world, runs `body`, and ends the world. */
+export function runWorld<T>(world: SimWorld, body: (world: SimWorld) => T): T {
   try {
     return inVirtualTime(world.time, () => {
       world.start()

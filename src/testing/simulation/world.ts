@@ -153,6 +153,11 @@ export interface World extends Expectations, FormerWorld {
   always(name: string, holds: (world: World) => boolean | string): void
   /** Fails unless `holds` returns true at some time within `withinMs`. */
   eventually(name: string, withinMs: number, holds: (world: World) => boolean): void
+  /**
+   * Fails unless `happens` returns true for some event of the trace. In `explore`, one seed is enough,
+   * and `coverage` counts the seeds. Use it to show that a search reaches the cases that matter.
+   */
+  sometimes(name: string, happens: (event: TraceEvent) => boolean): void
   /** Adds a check over the trace: each value that the Observable emits is a violation. */
   check(name: string, violations: (trace: Observable<TraceEvent>) => Observable<string>): void
 }

@@ -15,7 +15,10 @@ import type { VirtualClock } from '../time/virtual-clock.ts'
 import type { VirtualScheduler } from '../time/virtual-scheduler.ts'
 import { checkPeersOf } from '../check-options.ts'
 import { environmentOf, protocolScheduler, runProtocol } from './run-protocol.ts'
-import { openNode } from '../../../node/open-node.ts'
+import type { EnvelopeFaults } from '../envelopes/envelope-faults.ts'
+import { SimGates } from '../envelopes/sim-gates.ts'
+import { nodeConfig } from '../../../config/node-config.ts'
+import { openConfigured } from '../../../node/open-configured.ts'
 import { simConfig } from './sim-config.ts'
 import { simTransport } from '../network/sim-transport.ts'
 
@@ -42,6 +45,7 @@ export class SimCluster {
   readonly #clock: VirtualClock
   readonly #microtasks: MicrotaskQueue
   readonly #network: SimNetwork
+  readonly #gates: SimGates
   readonly #sink: TraceSink
   readonly #options: SimulationOptions
   readonly #seed: number
@@ -56,6 +60,7 @@ export class SimCluster {
       readonly clock: VirtualClock
       readonly microtasks: MicrotaskQueue
       readonly network: SimNetwork
+      readonly envelopes: EnvelopeFaults
     },
     pids: readonly Pid[],
     options: SimulationOptions,
@@ -65,6 +70,7 @@ export class SimCluster {
     this.#clock = world.clock
     this.#microtasks = world.microtasks
     this.#network = world.network
+    this.#gates = new SimGates(world.envelopes)
     this.#sink = sink
     this.#options = options
     this.#seed = seed
@@ -189,7 +195,9 @@ export class SimCluster {
     const environment = environmentOf(process)
     const probe = new SimProbe(pid, this.#clock, this.#deliveryCheck, this.#sink)
     const { admit } = this.#options
-    const node = openNode(this.#configOf(pid), pid, { environment, transport, probe, admit })
+    const config = nodeConfig(this.#configOf(pid), pid, {})
+    const gate = this.#gates.of(process, probe)
+    const node = openConfigured(config, environment, transport, { probe, gate, admit })
     const { incarnation } = node
     probe.incarnation = incarnation
     const running = new Subscription()

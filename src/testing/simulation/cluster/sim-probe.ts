@@ -81,7 +81,7 @@ export class SimProbe implements Probe {
   }
 
   received(envelope: Envelope, _bytes: unknown, channel?: string): void {
-    const { pid: from, incarnation, msgId, msg } = envelope
+    const { pid: from, incarnation, msgId } = envelope
     const pid = this.#pid
     this.#reportAnomaly(
       this.#deliveryCheck.on(channel).delivered(incarnation, pid, msgId, this.incarnation),
@@ -89,9 +89,14 @@ export class SimProbe implements Probe {
       from,
       pid,
     )
+  }
+
+  /** Traces an envelope that has passed the faults on envelopes, which come after `received`. */
+  admitted(envelope: Envelope, channel: string | undefined): void {
     if (!this.#sink.traced) return
+    const { pid: from, incarnation, msgId, msg } = envelope
     const { nowMs: atMs } = this.#clock
-    const event = { atMs, pid, type: 'received', from, incarnation, msgId } as const
+    const event = { atMs, pid: this.#pid, type: 'received', from, incarnation, msgId } as const
     this.#sink.trace({ ...event, ...optionalFields(envelope), ...channelField(channel), msg })
   }
 

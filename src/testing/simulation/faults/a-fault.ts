@@ -4,6 +4,7 @@ import type { Rule } from '../../../model/check-arguments.ts'
 import { isRecord } from '../../../config/strict-object.ts'
 
 const TYPES: Readonly<Record<Fault['type'], true>> = {
+  envelope: true,
   partition: true,
   heal: true,
   cut: true,
@@ -46,6 +47,7 @@ export const A_FAULT: Rule = {
     const { type, groups, path, conditions, action, delay } = fault
     if (typeof type !== 'string' || !Object.hasOwn(TYPES, type)) return false
     if (type === 'partition') return Array.isArray(groups) && groups.every(Array.isArray)
+    if (type === 'envelope') return [path, delay].every((one) => one === undefined || isRecord(one))
     if (type === 'disk') return isDiskAction(action) && (action !== 'slow' || isRecord(delay))
     return type !== 'shape' || (isRecord(path) && isRecord(conditions))
   },

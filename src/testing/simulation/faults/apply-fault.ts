@@ -1,5 +1,6 @@
 /** Applies a fault to a simulated cluster. */
 import type { DiskRange } from '../disk/sim-disk.ts'
+import type { EnvelopeFaults } from '../envelopes/envelope-faults.ts'
 import type { Fault } from './fault.ts'
 import type { NodeInstance, SimCluster } from '../cluster/sim-cluster.ts'
 import type { Pid } from '../../../model/pid.ts'
@@ -12,6 +13,7 @@ export interface FaultTarget {
   readonly conditions: NetworkConditions
   readonly network: SimNetwork
   readonly cluster: SimCluster
+  readonly envelopes: EnvelopeFaults
   /** Returns which bytes of a disk may be flipped; undefined: those that the disk selects. */
   flippable(pid: Pid): readonly DiskRange[] | undefined
 }
@@ -26,12 +28,15 @@ export interface FaultTarget {
 export function applyFault(target: FaultTarget, fault: Fault): void {
   const { conditions, network, cluster } = target
   switch (fault.type) {
+    case 'envelope':
+      return target.envelopes.add(fault)
     case 'partition':
       conditions.partition(fault.groups)
       return network.conditionsChanged()
     case 'heal':
       conditions.heal()
       cluster.disks.heal()
+      target.envelopes.heal()
       return network.conditionsChanged()
     case 'cut':
     case 'restore':

@@ -1,5 +1,5 @@
 /** Checks a fault: its nodes exist, its groups do not overlap, its numbers are in range. */
-import type { Conditions, Delay, Fault } from './fault.ts'
+import type { Conditions, Delay, EnvelopeFault, Fault } from './fault.ts'
 import { A_FAULT } from './a-fault.ts'
 import { ClusterError } from '../../../model/cluster-error.ts'
 import type { OptionalFields } from '../../../base/defined.ts'
@@ -7,6 +7,7 @@ import { closestName } from '../../../base/closest-name.ts'
 import { describeValue } from '../../../base/describe-value.ts'
 import { isRecord } from '../../../config/strict-object.ts'
 import { type Pid, isPid, textPidAdvice } from '../../../model/pid.ts'
+import { isMessageName } from '../envelopes/message-name.ts'
 import { renderFault } from './fault-syntax.ts'
 
 /** Creates a `FAULT_INVALID` error. @param at where the fault is, in front of the message */
@@ -45,6 +46,8 @@ function problemOf(fault: Fault, pids: readonly Pid[]): string | undefined {
     case 'restore':
     case 'reset':
       return fault.from === fault.to ? 'a path leads from one node to another' : undefined
+    case 'envelope':
+      return envelopeProblem(fault)
     case 'shape':
       return conditionsProblem(fault.conditions)
     case 'skew':
@@ -58,6 +61,26 @@ function problemOf(fault: Fault, pids: readonly Pid[]): string | undefined {
     default:
       return undefined
   }
+}
+
+const ENVELOPE_FIELDS = ['type', 'action', 'name', 'path', 'nth', 'probability', 'delay', 'pid']
+const ENVELOPE_ACTIONS = ['drop', 'duplicate', 'delay', 'reorder']
+const PROCESS_ACTIONS = ['crash', 'power-off', 'pause']
+
+function envelopeProblem(fault: EnvelopeFault): string | undefined {
+  const { action, name, nth, probability, delay, pid } = fault
+  const unknown = Object.keys(fault).find((key) => !ENVELOPE_FIELDS.includes(key))
+  if (unknown !== undefined) return `${unknown}: expected one of ${ENVELOPE_FIELDS.join(', ')}`
+  if (!(pid === undefined ? ENVELOPE_ACTIONS : PROCESS_ACTIONS).includes(action))
+    return `expected ${ENVELOPE_ACTIONS.join(', ')}; or with a pid, ${PROCESS_ACTIONS.join(', ')}`
+  if (name !== undefined && !isMessageName(name)) return 'name: expected one word'
+  if (nth !== undefined && probability !== undefined) return 'expected nth or probability, not both'
+  if (nth !== undefined && !(Number.isInteger(nth) && nth >= 1)) return 'envelopes count from 1'
+  if (probability !== undefined && !isNumber(probability, 0, 1))
+    return 'expected a probability from 0% to 100%'
+  if (delay === undefined)
+    return action === 'delay' && probability !== 0 ? 'add a time, such as 50ms' : undefined
+  return action === 'drop' ? 'a drop takes no time' : conditionsProblem({ delay })
 }
 
 /** Says that there is no such node, and which there are. */
@@ -76,6 +99,8 @@ function pidsOf(fault: Fault): readonly Pid[] {
     case 'restore':
     case 'reset':
       return [fault.from, fault.to]
+    case 'envelope':
+      return [fault.path?.from, fault.path?.to, fault.pid].filter((pid) => pid !== undefined)
     case 'shape':
       return [fault.path.from, fault.path.to].filter((pid) => pid !== undefined)
     default:

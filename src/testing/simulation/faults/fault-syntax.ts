@@ -1,9 +1,18 @@
 /** The text form of faults, in network lanes and in `world.inject`. */
 import { type OptionalFields, defined } from '../../../base/defined.ts'
-import type { Conditions, Delay, Fault, Path } from './fault.ts'
+import type { Conditions, Fault, Path } from './fault.ts'
 import { A_FAULT, isDiskAction } from './a-fault.ts'
 import { A_STRING, checkArgument } from '../../../model/check-arguments.ts'
 import { ClusterError } from '../../../model/cluster-error.ts'
+import { parseEnvelopeFault, renderEnvelopeFault } from './envelope-syntax.ts'
+import {
+  NUMBER,
+  parseDelay,
+  parsePath,
+  renderDelay,
+  renderPath,
+  renderPercent,
+} from './fault-parts.ts'
 import type { Pid } from '../../../model/pid.ts'
 import { type FormerFault, currentFault } from '../../../deprecated/hooks/simulation.ts'
 
@@ -16,13 +25,12 @@ const WORDS = `
   skew 2 x1.1 +500ms                    power-off 2
   disk 2 slow 5..50ms    disk 2 stall      disk 2 run        disk 2 full    disk 2 room
   disk 2 fail            disk 2 flip       disk 2 wipe       disk 2 rewind  disk 2 size 500000 (bytes)
-where [path] is 1>2, 1-2, 1>*, *>2, or left out for all paths`
+where [path] is 1>2, 1-2, 1>*, *>2, or left out for all paths; or, for the envelopes of a protocol:
+  drop next accept 1>2        drop 2nd accept *>2           drop 30% of envelopes
+  delay next accept 1>2 50ms  duplicate next envelope 1>2   reorder 10% of accept
+  crash 2 for 5ms after next promise 2>1, and likewise power-off and pause`
 
-const NUMBER = String.raw`(\d+(?:\.\d+)?)`
 const PERCENT = new RegExp(`^${NUMBER}%$`)
-const FIXED = new RegExp(`^${NUMBER}ms$`)
-const UNIFORM = new RegExp(String.raw`^${NUMBER}\.\.${NUMBER}ms$`)
-const EXPONENTIAL = new RegExp(`^~${NUMBER}ms$`)
 const PAIR = /^(\d+)([->])(\d+)$/
 const PATH = /^(\d+|\*)([->])(\d+|\*)$/
 const RATE = new RegExp(`^x${NUMBER}$`)
@@ -37,6 +45,8 @@ const OFFSET = /^([+-]\d+(?:\.\d+)?)ms$/
 export function parseFault(text: string): readonly Fault[] {
   checkArgument('parseFault', 'text', text, A_STRING)
   const words = text.trim().split(/\s+/)
+  const ofEnvelopes = parseEnvelopeFault(words.join(' '))
+  if (ofEnvelopes !== undefined) return [ofEnvelopes]
   const faults = parseWords(words[0] ?? '', words.slice(1))
   if (faults !== undefined) return faults
   throw new ClusterError('FAULT_INVALID', `"${text}" is not a fault; write one of:${WORDS}`)
@@ -129,13 +139,6 @@ function parseShape(type: string, value: string, pathText = '*>*'): readonly Fau
   return arrow === '-' ? [shapeFault(from, to), shapeFault(to, from)] : [shapeFault(from, to)]
 }
 
-function parsePath(from: string, to: string): Path {
-  return {
-    ...(from === '*' ? {} : { from: Number(from) }),
-    ...(to === '*' ? {} : { to: Number(to) }),
-  }
-}
-
 function conditionsOf(type: string, value: string): Partial<Conditions> | undefined {
   switch (type) {
     case 'drop':
@@ -155,17 +158,6 @@ function conditionsOf(type: string, value: string): Partial<Conditions> | undefi
     default:
       return undefined
   }
-}
-
-/** Parses the delay of a path: `5ms`, `1..100ms` or `~20ms`; undefined if it is none of these. */
-export function parseDelay(text: string): Delay | undefined {
-  const fixed = FIXED.exec(text)?.[1]
-  if (fixed !== undefined) return { kind: 'fixed', ms: Number(fixed) }
-  const mean = EXPONENTIAL.exec(text)?.[1]
-  if (mean !== undefined) return { kind: 'exponential', meanMs: Number(mean) }
-  const [, from, to] = UNIFORM.exec(text) ?? []
-  if (Number(from) <= Number(to)) return { kind: 'uniform', fromMs: Number(from), toMs: Number(to) }
-  return undefined
 }
 
 function pidOf(text: string): Pid | undefined {
@@ -205,29 +197,19 @@ export function renderFault(fault: Fault | FormerFault<Conditions>): string {
       const delayText = fault.action === 'slow' ? ` ${renderDelay(fault.delay)}` : ''
       return `disk ${fault.pid} ${fault.action}${delayText}`
     }
+    case 'envelope':
+      return renderEnvelopeFault(fault)
     case 'shape':
       return renderShape(fault.path, fault.conditions)
   }
 }
 
-function renderShape({ from, to }: Path, conditions: OptionalFields<Conditions>): string {
-  const pathText = from === undefined && to === undefined ? '' : ` ${from ?? '*'}>${to ?? '*'}`
+function renderShape(path: Path, conditions: OptionalFields<Conditions>): string {
+  const pathText = renderPath(path)
   const words = Object.entries(defined(conditions)).map(([word, value]) => {
     if (typeof value !== 'number') return `delay ${renderDelay(value)}${pathText}`
-    if (word !== 'bandwidth') return `${word} ${Number((value * 100).toFixed(9))}%${pathText}`
+    if (word !== 'bandwidth') return `${word} ${renderPercent(value)}${pathText}`
     return `bandwidth ${value === Infinity ? 'unlimited' : value}${pathText}`
   })
   return words.join('; ')
-}
-
-/** Writes a delay so that `parseDelay` reads it back. */
-export function renderDelay(delay: Delay): string {
-  switch (delay.kind) {
-    case 'fixed':
-      return `${delay.ms}ms`
-    case 'uniform':
-      return `${delay.fromMs}..${delay.toMs}ms`
-    case 'exponential':
-      return `~${delay.meanMs}ms`
-  }
 }

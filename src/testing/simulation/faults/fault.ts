@@ -30,13 +30,40 @@ export interface Path {
 /** What happens to a disk, besides that its syncs become slow. */
 export type DiskAction = 'stall' | 'run' | 'full' | 'room' | 'fail' | 'flip' | 'wipe' | 'rewind'
 
+/**
+ * A fault that a protocol sees, because it hits envelopes after their session has delivered them:
+ * `drop next accept 1>2`, `delay 30% of envelopes 1..50ms`, `crash 2 for 5ms after next promise 2>1`.
+ */
+export interface EnvelopeFault {
+  readonly type: 'envelope'
+  /**
+   * - `drop` loses the envelope, and `duplicate` delivers it again after `delay` (default: at once).
+   * - `delay` holds it for `delay`, while later envelopes overtake it.
+   * - `reorder` holds it until the next one on its path has arrived, or for `delay` (default: 100 ms).
+   * - `crash`, `power-off` and `pause` hit the process `pid` just after the envelope has arrived. The
+   *   process restarts or resumes after `delay`, if that is given.
+   */
+  readonly action: 'drop' | 'duplicate' | 'delay' | 'reorder' | 'crash' | 'power-off' | 'pause'
+  /** The name of the message, usually its `type`. Default: any message. */
+  readonly name?: string | undefined
+  /** Default: all paths. What a node sends to itself matches only if both ends name that node. */
+  readonly path?: Path | undefined
+  /** Hits the nth such envelope from now on. Default: 1, unless `probability` is given. */
+  readonly nth?: number | undefined
+  /** Hits each such envelope with this probability, until `heal`. */
+  readonly probability?: number | undefined
+  readonly delay?: Delay | undefined
+  readonly pid?: Pid | undefined
+}
+
 /** A change of the network, a process or a disk, for the worse or back to normal. */
 export type Fault =
+  | EnvelopeFault
   /** Only nodes of the same group reach each other; a node in no group is isolated. */
   | { readonly type: 'partition'; readonly groups: readonly (readonly Pid[])[] }
   /**
    * Ends the partition and all cuts, and restores the initial conditions. Slow, stalled, small and
-   * full disks are as at the start.
+   * full disks are as at the start. Faults on envelopes that have a probability end.
    */
   | { readonly type: 'heal' }
   /**

@@ -95,6 +95,11 @@ export class VirtualClock {
     return this.#size
   }
 
+  /** Returns whether a task is due at exactly this time. Takes time in proportion to all tasks. */
+  hasTaskAt(atMs: number): boolean {
+    return this.#moments.subarray(0, this.#size).includes(atMs)
+  }
+
   /** Schedules work. @param atMs a past time means now; `Infinity` means never */
   at(atMs: number, work: Work): Timer {
     return this.schedule(atMs, new CallbackTask(work))

@@ -1,0 +1,80 @@
+/** What `explore` checks of the consensus examples. Each scenario takes the protocol to try. */
+import { type Leadership, type Scenario, type World, oneLeaderPerTerm } from 'rx-cluster/testing'
+import * as rx from 'rxjs'
+import type { election } from './election.ts'
+import type { paxos } from './paxos.ts'
+import type { twoPhaseCommit } from './two-phase-commit.ts'
+
+const BASE = { peers: 3, minPeers: 3, untilMs: 6_000, recoveryMs: 3_000, envelopeFaults: true }
+
+/** Checks that all outputs of all nodes are the same. */
+function checkAgreement(world: World): void {
+  world.check('agreement', (trace) =>
+    trace.pipe(
+      rx.mergeMap((event) => (event.type === 'output' ? [event.value] : [])),
+      rx.distinct(),
+      rx.pairwise(),
+      rx.map((values) => `both ${values.join(' and ')}`),
+    ),
+  )
+}
+
+/** Six proposals, at random times and nodes. */
+export const paxosScenario = (protocol: typeof paxos): Scenario => ({
+  ...BASE,
+  commands: (random) =>
+    [...'abcdef'].map((name) => ({
+      atMs: random() * 3_000,
+      pid: 1 + Math.floor(random() * 3),
+      name,
+    })),
+  protocol: (node, { disk }, commands) =>
+    protocol(node, disk, commands.pipe(rx.map(({ name }) => name))),
+  checks: (world) => {
+    checkAgreement(world)
+    world.sometimes('a promise carries a vote', (event) => {
+      return event.type === 'received' && Boolean((event.msg as { vote?: object }).vote)
+    })
+  },
+})
+
+/** One transaction, which is begun twice, as by a client that retries. */
+export const commitScenario = (protocol: typeof twoPhaseCommit): Scenario => ({
+  ...BASE,
+  commands: (random) => [1, 2].map(() => ({ atMs: random() * 2_000, pid: 1, name: 'begin' })),
+  protocol: (node, { disk, random }, commands) =>
+    protocol(node, disk, { begin: commands, canCommit: () => random() < 0.85 }),
+  checks: (world, { healedMs }) => {
+    checkAgreement(world)
+    const [agreed, informed] = [new Set<number>(), new Set<number>()]
+    let isCommitted = false
+    world.trace.subscribe((event) => {
+      if (event.type === 'sent' && event.msg === 'yes') agreed.add(event.pid)
+      if (event.type === 'output') informed.add(event.pid)
+      isCommitted ||= event.type === 'output' && event.value === 'commit'
+    })
+    world.always(
+      'a commit needs every vote',
+      () => !isCommitted || agreed.size === world.pids.length,
+    )
+    world.sometimes('a commit', () => isCommitted)
+    if (healedMs === undefined) return
+    const allInformed = () => [...agreed].every((pid) => informed.has(pid))
+    world.at(healedMs, () => world.eventually('no node stays blocked', 3_000, allInformed))
+  },
+})
+
+/** Elections need no commands: timeouts start them. */
+export const electionScenario = (protocol: typeof election): Scenario => ({
+  ...BASE,
+  protocol: (node, { disk }) => protocol(node, disk),
+  checks: (world) => {
+    world.check(
+      'one leader per term',
+      oneLeaderPerTerm((value) => value as Leadership),
+    )
+    world.sometimes('a later term has a leader', (event) => {
+      return event.type === 'output' && (event.value as Leadership).term > 1
+    })
+  },
+})

@@ -1,0 +1,57 @@
+/** The loopback of a hand-made mailbox, which has no node to carry its envelopes. */
+import { Observable, Subject, asapScheduler, shareReplay } from 'rxjs'
+import type { Envelope, Incarnation, MsgId, OutgoingEnvelope } from '../../model/envelope.ts'
+import { type Receipt, optionalFields } from '../../model/envelope.ts'
+import type { Loopback } from '../../ports/loopback.ts'
+import type { Mailbox, Receipts } from '../../ports/mailbox.ts'
+
+const INCARNATION = '0'.repeat(16) as Incarnation
+/** Far above the ids that the mailbox itself is likely to assign. */
+const FIRST_MSG_ID = 2 ** 52
+
+/** Emits a structured clone of each envelope, in a microtask. */
+export class PlainLoopback implements Loopback {
+  readonly inbox = new Subject<Envelope>()
+  readonly #pid: Mailbox['pid']
+  #nextMsgId = FIRST_MSG_ID
+
+  constructor({ pid }: Pick<Mailbox, 'pid'>) {
+    this.#pid = pid
+  }
+
+  send(envelope: OutgoingEnvelope): MsgId | undefined {
+    const receipts = this.deliver(envelope)
+    receipts?.subscribe()
+    return receipts?.msgId
+  }
+
+  deliver(outgoing: OutgoingEnvelope): Receipts | undefined {
+    const pid = this.#pid
+    const { msgId = this.#nextMsgId++, msg } = outgoing
+    const envelope = cloneOf({
+      pid,
+      incarnation: INCARNATION,
+      msgId,
+      ...optionalFields(outgoing),
+      msg,
+    })
+    if (envelope === undefined) return undefined
+    const receipts = new Observable<Receipt>((subscriber) =>
+      asapScheduler.schedule(() => {
+        subscriber.next({ pid, msgId })
+        this.inbox.next(envelope)
+        subscriber.complete()
+      }),
+    )
+    return Object.assign(receipts.pipe(shareReplay(1)), { msgId })
+  }
+}
+
+/** Returns undefined if the message cannot be copied: the mailbox then reports the envelope. */
+function cloneOf(envelope: Envelope): Envelope | undefined {
+  try {
+    return structuredClone(envelope)
+  } catch {
+    return undefined
+  }
+}

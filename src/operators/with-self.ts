@@ -1,0 +1,170 @@
+/** The function `withSelf`. */
+import { EMPTY, Observable, catchError, concat, defer, map, merge, throwError } from 'rxjs'
+import { checkArgument } from '../model/check-arguments.ts'
+import type { Envelope, OutgoingEnvelope } from '../model/envelope.ts'
+import type { Link } from '../model/peer.ts'
+import { BROADCAST, type Pid } from '../model/pid.ts'
+import { LOOPBACKS, type Loopback } from '../ports/loopback.ts'
+import type { Channel, Mailbox, Receipts } from '../ports/mailbox.ts'
+import { A_MAILBOX } from './internal/mailbox-rules.ts'
+import { ownPeer } from './internal/own-peer.ts'
+import { PlainLoopback } from './internal/plain-loopback.ts'
+import { rawMailboxOf, setRawMailbox } from './internal/raw-mailbox.ts'
+
+const UP: Link = Object.freeze({ state: 'up', sinceMs: 0 })
+const RESULTS = new WeakMap<object, Mailbox>()
+/** The outboxes that reach their own node already. */
+const OUTBOXES = new WeakSet<object>()
+
+/**
+ * Returns a mailbox in which the node is one of its own peers, as in the papers that send "to all".
+ *
+ * ```ts usage
+ * const all = withSelf(node)
+ * all.inbox.pipe(decodeMessage(Vote), majority(all.peers)).subscribe(console.log)
+ * all.outbox.next({ pid: -1, msg: { type: 'vote', term: 1 } }) // BROADCAST
+ * ```
+ *
+ * ```marbles
+ * # a broadcast reaches the peers and this node, pid 1
+ * withSelf
+ * source -a--b-
+ * a = to all: "prepare"
+ * b = to 1: "promise"
+ * ----
+ * result -A--B-
+ * outbox -a----
+ * A = 1: "prepare"
+ * B = 1: "promise"
+ * ```
+ *
+ * Broadcasts and envelopes to the node's own pid arrive in its inbox: later, in order, and as copies.
+ * `peers` and `links` include the node, so `quorum` and `majority` count its answer once, like any
+ * other. The outbox of the node itself still makes such an envelope a dead letter, so send replies
+ * through the result, too.
+ *
+ * The inbox is that of the node: all its subscribers see these envelopes, and a pause holds them.
+ * Beyond `bufSize` or `bufBytes` of them, the newest is a dead letter. `stats()` counts only those.
+ * Each channel needs a `withSelf` of its own.
+ *
+ * @param mailbox a node, a channel, the result of `typed`, or any other mailbox
+ * @returns a mailbox; the same one for the same argument
+ * @throws ClusterError `INVALID_ARGUMENT` for an argument that is not valid
+ * @example
+ * ```ts
+ * import { BROADCAST, createNode, withSelf } from 'rx-cluster'
+ * import { firstValueFrom } from 'rxjs'
+ *
+ * const node = await createNode({ cluster: 'one', peers: [{ pid: 1, endpoint: 'inproc://one' }] }, 1)
+ * const all = withSelf(node)
+ * all.outbox.next({ pid: BROADCAST, msg: 'prepare' })
+ * const { pid, msg } = await firstValueFrom(all.inbox)
+ * console.log(pid, msg) // 1 prepare
+ * await node.close()
+ * ```
+ */
+export function withSelf<In, Out>(mailbox: Mailbox<In, Out>): Mailbox<In, Out> {
+  checkArgument('withSelf', 'mailbox', mailbox, A_MAILBOX)
+  if (OUTBOXES.has(mailbox.outbox)) return mailbox
+  let result = RESULTS.get(mailbox)
+  if (result === undefined) {
+    result = includeSelf(mailbox as Mailbox)
+    RESULTS.set(mailbox, result)
+    OUTBOXES.add(result.outbox)
+    const raw = rawMailboxOf(mailbox)
+    if (raw !== mailbox) setRawMailbox(result, withSelf(raw))
+  }
+  return result as Mailbox<In, Out>
+}
+
+function includeSelf(mailbox: Mailbox): Mailbox {
+  const { pid, outbox, closed } = mailbox
+  const { name } = mailbox as Partial<Channel>
+  const loopback = LOOPBACKS.get(outbox) ?? new PlainLoopback(mailbox)
+  return {
+    ...(name === undefined ? {} : { name }),
+    pid,
+    closed,
+    peers: withEntry(mailbox.peers, pid, ownPeer(pid)),
+    links: withEntry(mailbox.links, pid, UP),
+    outbox: {
+      next: (envelope) => send(mailbox, loopback, envelope),
+      error: (error) => outbox.error(error),
+      complete: () => outbox.complete(),
+    },
+    deliver: (envelope) => deliver(mailbox, loopback, envelope),
+    ...(mailbox.channel === undefined ? {} : { channel: mailbox.channel.bind(mailbox) }),
+    ...(loopback instanceof PlainLoopback
+      ? { inbox: mergeInto(mailbox.inbox, loopback.inbox) }
+      : receivingSideOf(mailbox)),
+  }
+}
+
+function receivingSideOf(
+  mailbox: Mailbox,
+): Pick<Mailbox, 'inbox' | 'consumeReplies' | 'ignoreReplies'> {
+  const { inbox, consumeReplies, ignoreReplies } = mailbox
+  return {
+    inbox,
+    ...(consumeReplies === undefined ? {} : { consumeReplies: consumeReplies.bind(mailbox) }),
+    ...(ignoreReplies === undefined ? {} : { ignoreReplies: ignoreReplies.bind(mailbox) }),
+  }
+}
+
+function send({ pid, outbox }: Mailbox, loopback: Loopback, envelope: OutgoingEnvelope): void {
+  const own = ownCopy(pid, envelope)
+  const msgId = own && loopback.send(own)
+  if (msgId === undefined) outbox.next(envelope)
+  else if (envelope.pid === BROADCAST) outbox.next({ ...envelope, msgId })
+}
+
+function deliver(mailbox: Mailbox, loopback: Loopback, envelope: OutgoingEnvelope): Receipts {
+  const own = ownCopy(mailbox.pid, envelope)
+  const ofSelf = own && loopback.deliver(own)
+  if (ofSelf === undefined) return mailbox.deliver(envelope)
+  if (envelope.pid !== BROADCAST) return ofSelf
+  const { msgId } = ofSelf
+  const ofPeers = mailbox.deliver({ ...envelope, msgId })
+  // As among peers, a receiver that fails must not cancel the others.
+  const all = defer(() => {
+    const errors: Observable<never>[] = []
+    const postponeError = catchError((error) => (errors.push(throwError(() => error)), EMPTY))
+    const settled = [ofSelf, ofPeers].map((receipts) => receipts.pipe(postponeError) as Receipts)
+    return concat(
+      merge(...settled),
+      defer(() => errors[0] ?? EMPTY),
+    )
+  })
+  return Object.assign(all, { msgId })
+}
+
+/** Returns what this node gets of an envelope, if anything. */
+function ownCopy(pid: Pid, envelope: OutgoingEnvelope): OutgoingEnvelope | undefined {
+  // The outbox reports a value that is not an envelope.
+  if (envelope?.pid === pid) return envelope
+  // Only the peers can be handed the buffers.
+  return envelope?.pid === BROADCAST ? { ...envelope, transfer: undefined } : undefined
+}
+
+/** Ends when `inbox` does. */
+function mergeInto(inbox: Observable<Envelope>, own: Observable<Envelope>): Observable<Envelope> {
+  return new Observable((subscriber) => {
+    subscriber.add(own.subscribe((envelope) => subscriber.next(envelope)))
+    return inbox.subscribe(subscriber)
+  })
+}
+
+type Current<T> = Observable<ReadonlyMap<Pid, T>> & { readonly value: ReadonlyMap<Pid, T> }
+
+/** Adds an entry to each map. The same map gives the same result, so identity still means no change. */
+function withEntry<T>(source: Current<T>, pid: Pid, entry: T): Current<T> {
+  const results = new WeakMap<object, ReadonlyMap<Pid, T>>()
+  const extend = (others: ReadonlyMap<Pid, T>): ReadonlyMap<Pid, T> => {
+    if (!results.has(others)) results.set(others, new Map([[pid, entry], ...others]))
+    return results.get(others) as ReadonlyMap<Pid, T>
+  }
+  const extended = new Observable<ReadonlyMap<Pid, T>>((subscriber) =>
+    source.pipe(map(extend)).subscribe(subscriber),
+  )
+  return Object.defineProperty(extended, 'value', { get: () => extend(source.value) }) as Current<T>
+}

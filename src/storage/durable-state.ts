@@ -1,0 +1,251 @@
+/** The function `durableState`. */
+import { AsyncSubject, Observable, type Subscriber, of, takeUntil } from 'rxjs'
+import { fromJson, toJson } from '../codec/json-message.ts'
+import { messagePack } from '../codec/message-pack.ts'
+import {
+  AN_OBSERVABLE,
+  A_PID,
+  type Rule,
+  anyOf,
+  checkArgument,
+  checkOptions,
+  invalidArgument,
+  withMethods,
+} from '../model/check-arguments.ts'
+import { isChannelName } from '../model/channel.ts'
+import { closedForGood } from '../model/closed-error.ts'
+import { ClusterError } from '../model/cluster-error.ts'
+import { NotEncodableError } from '../ports/codec.ts'
+import type { Environment } from '../ports/environment.ts'
+import type { Files, FilesError } from '../ports/files.ts'
+import type { Mailbox } from '../ports/mailbox.ts'
+import { servicesOf } from '../ports/node-services.ts'
+import { systemEnvironment } from '../ports/system.ts'
+import { type StateOwner, VALUE_BYTES_MAX } from './state-file.ts'
+import { readState, stateFileOf, writeState } from './state-file.ts'
+import { StateFolder } from './state-folder.ts'
+import type { Steps } from './steps.ts'
+
+const A_NODE: Rule = {
+  expected: 'a node, or a mailbox with pid and closed',
+  accepts: (value) => {
+    const { pid, closed } = (value ?? {}) as Partial<Mailbox>
+    return A_PID.accepts(pid) && AN_OBSERVABLE.accepts(closed)
+  },
+}
+const A_DISK = anyOf(
+  { expected: 'the path of a folder', accepts: (path) => typeof path === 'string' && path !== '' },
+  withMethods('local.disk of a simulation', 'lock', 'rename', 'syncFolder'),
+)
+const A_NAME: Rule = {
+  expected: 'up to 64 of the characters a-z, 0-9, ".", "_" and "-", without a leading "."',
+  accepts: (name) => isChannelName(name) && !name.startsWith('.'),
+}
+
+/** Where a state is kept: the path of a folder, or `local.disk` in a simulation. */
+export type Disk = string | Files
+
+/** A small value that survives restarts. */
+export interface DurableState<T> {
+  /** The value of the last `save`, even if it is not durable yet; before that, the value on disk. */
+  readonly value: T
+  /**
+   * Replaces `value` at once, and starts to write it. The result emits the value and completes once
+   * that value or a later one is durable. Results emit in the order of the calls.
+   *
+   * Saving an equal value writes nothing, but waits for earlier writes. Do that before an answer
+   * that only reads `value`.
+   *
+   * @param value anything that a message can hold, up to 1 MB as JSON
+   * @throws ClusterError `INVALID_ARGUMENT` for any other value, which changes nothing; `CLOSED`
+   *   after the subscription of `durableState` has ended
+   */
+  save(value: T): Observable<T>
+}
+
+/** Options of `durableState`. */
+export interface DurableStateOptions {
+  /** Tells apart the states in one folder. The file is `NAME.state`. Default: `protocol`. */
+  readonly name?: string | undefined
+}
+
+/**
+ * Opens a small value that survives restarts and power failures, such as a term or a promise.
+ *
+ * ```ts
+ * durableState(node, `data/${node.pid}`, { term: 0 }).pipe(
+ *   switchMap((state) => state.save({ term: state.value.term + 1 })),
+ *   broadcast(),
+ * ).subscribe(node.outbox)
+ * ```
+ *
+ * The result emits the state once it is read, and keeps it open until it is unsubscribed or the node
+ * closes. It errors with `STORAGE_LOCKED`, `STORAGE_FOREIGN`, `STORAGE_VERSION`, `STORAGE_CORRUPT` or
+ * `STORAGE_FAILED`. A write that fails ends the result too, so a protocol cannot go on without it.
+ *
+ * @param mailbox the node that owns the state
+ * @param disk the path of a folder, which is created if it is missing; in a simulation, `local.disk`
+ * @param initial the value if nothing has been saved yet
+ * @throws ClusterError `INVALID_ARGUMENT`
+ */
+export function durableState<T>(
+  mailbox: Pick<Mailbox, 'pid' | 'closed'>,
+  disk: Disk,
+  initial: T,
+  options: DurableStateOptions = {},
+): Observable<DurableState<T>> {
+  checkArgument('durableState', 'mailbox', mailbox, A_NODE)
+  checkArgument('durableState', 'disk', disk, A_DISK)
+  checkOptions('durableState', options, { optional: { name: A_NAME } })
+  const json = jsonOf('durableState', 'initial', initial)
+  const services = servicesOf(mailbox)
+  const owner = { cluster: services?.cluster, pid: mailbox.pid, name: options.name ?? 'protocol' }
+  const { warn } = services ?? systemEnvironment
+  return new Observable<DurableState<T>>((subscriber) => {
+    const state = new OpenState(StateFolder.of(disk), owner, json, subscriber, warn)
+    return () => state.close()
+  }).pipe(takeUntil(mailbox.closed))
+}
+
+/** One subscription of a state. A write covers all saves that were made before it began. */
+class OpenState<T> {
+  readonly #folder: StateFolder
+  readonly #owner: StateOwner
+  readonly #path: string
+  readonly #subscriber: Subscriber<DurableState<T>>
+  /** Reports errors that come after the end of the subscription. */
+  readonly #warn: Environment['warn']
+  #value: T
+  #json: string
+  #durableJson: string
+  /** Saves whose results have not emitted yet. */
+  #unreported = 0
+  /** The results of the saves that the next write will cover. */
+  #waiting: AsyncSubject<T>[] = []
+  #isReserved = false
+  #failure: ClusterError | undefined
+
+  constructor(
+    folder: StateFolder,
+    owner: StateOwner,
+    initialJson: string,
+    subscriber: Subscriber<DurableState<T>>,
+    warn: Environment['warn'],
+  ) {
+    this.#warn = warn
+    this.#folder = folder
+    this.#owner = owner
+    this.#path = folder.pathOf(stateFileOf(owner))
+    this.#subscriber = subscriber
+    this.#json = this.#durableJson = initialJson
+    this.#value = valueOf(initialJson)
+    const state = Object.defineProperty({ save: (value: T) => this.#save(value) }, 'value', {
+      get: () => this.#value,
+      enumerable: true,
+    })
+    folder.queue.run(
+      () => this.#open(),
+      () => subscriber.next(state as DurableState<T>),
+      (error) => subscriber.error(this.#errorOf('open', error)),
+    )
+  }
+
+  /** Releases the file after the pending writes. */
+  close(): void {
+    this.#folder.queue.run(
+      () => this.#release(),
+      () => undefined,
+      (error) => this.#warn?.(this.#errorOf('close', error).message),
+    )
+  }
+
+  *#open(): Steps<void> {
+    yield* this.#folder.reserve(stateFileOf(this.#owner))
+    this.#isReserved = true
+    const json = yield* readState(this.#folder.files, this.#owner, this.#path)
+    if (json === undefined) return
+    this.#json = this.#durableJson = json
+    this.#value = valueOf(json)
+  }
+
+  *#release(): Steps<void> {
+    if (this.#isReserved) yield* this.#folder.release(stateFileOf(this.#owner))
+  }
+
+  #save(value: T): Observable<T> {
+    if (this.#subscriber.closed) {
+      const advice = 'stay subscribed to durableState while you use the state'
+      throw this.#failure ?? closedForGood(`cannot save ${this.#path}, which is closed: ${advice}`)
+    }
+    this.#json = jsonOf('save', 'value', value)
+    const copy = (this.#value = valueOf<T>(this.#json))
+    if (this.#unreported === 0 && this.#json === this.#durableJson) return of(copy)
+    const saved = new AsyncSubject<T>()
+    saved.next(copy)
+    this.#unreported++
+    if (this.#waiting.push(saved) === 1) this.#queueWrite(this.#waiting)
+    return saved.asObservable()
+  }
+
+  #queueWrite(results: readonly AsyncSubject<T>[]): void {
+    this.#folder.queue.run(
+      () => this.#write(),
+      () => {
+        for (const saved of results) {
+          saved.complete()
+          this.#unreported--
+        }
+      },
+      (error) => {
+        this.#failure ??= this.#errorOf('write', error)
+        if (this.#subscriber.closed) this.#warn?.(this.#failure.message)
+        this.#subscriber.error(this.#failure)
+        for (const saved of results) saved.error(this.#failure)
+      },
+    )
+  }
+
+  *#write(): Steps<void> {
+    this.#waiting = []
+    // After a failed sync, a later success says nothing.
+    if (this.#failure !== undefined) throw this.#failure
+    const json = this.#json
+    if (json === this.#durableJson) return
+    yield* writeState(this.#folder.files, this.#owner, json)
+    this.#durableJson = json
+  }
+
+  #errorOf(verb: string, error: FilesError): ClusterError {
+    if (error instanceof ClusterError) return error
+    const isLocked = error.code === 'LOCKED'
+    const advice = isLocked
+      ? 'give each process and each replica its own folder, and each state its own name'
+      : 'check the path and the disk, and start again'
+    const message = `cannot ${verb} ${this.#path} (${error.message}): ${advice}`
+    return new ClusterError(isLocked ? 'STORAGE_LOCKED' : 'STORAGE_FAILED', message, {
+      cause: error,
+    })
+  }
+}
+
+/** JSON alone would turn a `Map` into `{}`, so the codec of messages judges the value first. */
+let codec: ReturnType<typeof messagePack> | undefined
+
+function jsonOf(call: string, name: string, value: unknown): string {
+  try {
+    ;(codec ??= messagePack()).encode(value, 0)
+  } catch (error) {
+    if (!(error instanceof NotEncodableError)) throw error
+    const problem = error.message.replace(/^msg/, name).replace('cannot carry', 'cannot save')
+    throw invalidArgument(call, [problem])
+  }
+  const json = JSON.stringify(toJson(value))
+  const bytes = Buffer.byteLength(json)
+  if (bytes <= VALUE_BYTES_MAX) return json
+  const limit = `the limit is ${VALUE_BYTES_MAX}: keep larger data in a store`
+  throw invalidArgument(call, [`${name}: ${bytes} bytes as JSON, and ${limit}`])
+}
+
+function valueOf<T>(json: string): T {
+  return fromJson(JSON.parse(json)) as T
+}

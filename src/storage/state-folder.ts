@@ -1,0 +1,54 @@
+/** The folder of the durable states of a process, which share its lock. */
+import { join, resolve } from 'node:path'
+import type { Files, FilesError } from '../ports/files.ts'
+import { nodeFiles } from './node-files.ts'
+import { StepsQueue } from './steps-queue.ts'
+import { type Steps, call } from './steps.ts'
+
+const BY_PATH = new Map<string, StateFolder>()
+const BY_FILES = new WeakMap<Files, StateFolder>()
+
+/** All work waits in one queue, so a state that is opened again sees the last write of the former. */
+export class StateFolder {
+  readonly files: Files
+  readonly queue = new StepsQueue()
+  readonly #path: string
+  /** The files that are in use. The folder is locked while there is one. */
+  readonly #reserved = new Set<string>()
+
+  private constructor(files: Files, path: string) {
+    this.files = files
+    this.#path = path
+  }
+
+  /** Returns the same object for the same folder. */
+  static of(disk: string | Files): StateFolder {
+    if (typeof disk !== 'string') {
+      if (!BY_FILES.has(disk)) BY_FILES.set(disk, new StateFolder(disk, ''))
+      return BY_FILES.get(disk) as StateFolder
+    }
+    const path = resolve(disk)
+    if (!BY_PATH.has(path)) BY_PATH.set(path, new StateFolder(nodeFiles(path), path))
+    return BY_PATH.get(path) as StateFolder
+  }
+
+  /** Returns the path of a file, for messages. */
+  pathOf(file: string): string {
+    return join(this.#path, file)
+  }
+
+  /** Reserves a file, or throws the code `LOCKED`. */
+  *reserve(file: string): Steps<void> {
+    if (this.#reserved.has(file)) {
+      const message = 'another subscription of this process has it open'
+      throw { code: 'LOCKED', message } satisfies FilesError
+    }
+    if (this.#reserved.size === 0) yield* call((done) => this.files.lock(done))
+    this.#reserved.add(file)
+  }
+
+  *release(file: string): Steps<void> {
+    this.#reserved.delete(file)
+    if (this.#reserved.size === 0) yield* call((done) => this.files.close(done))
+  }
+}

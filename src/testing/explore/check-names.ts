@@ -1,0 +1,35 @@
+/** Checks the names of messages in a plan, so that a renamed message does not make a test pass. */
+import type { TraceEvent } from '../../recording/trace-event.ts'
+import { messageName } from '../simulation/envelopes/message-name.ts'
+import { invalidFault } from '../simulation/faults/check-fault.ts'
+import { generatePlan } from './generate-plan.ts'
+import { type PlanRun, runPlan } from './run-plan.ts'
+import type { Scenario } from './scenario.ts'
+
+const OTHER_SEEDS = 50
+const LISTED_MAX = 20
+
+/**
+ * A fix may rightly keep a message out of this run, so a name is wrong only if other seeds of the
+ * scenario do not send it either.
+ *
+ * @throws ClusterError `FAULT_INVALID`
+ */
+export function checkNames(scenario: Scenario, { plan, trace }: PlanRun): void {
+  const names = new Set(namesIn(trace))
+  let seed = 1
+  for (const { fault } of plan.faults) {
+    if (fault.type !== 'envelope' || fault.name === undefined) continue
+    for (; !names.has(fault.name) && seed <= OTHER_SEEDS; seed++) {
+      const other = runPlan(scenario, generatePlan(scenario, seed), { keepTrace: true, aims: [] })
+      for (const name of namesIn(other.trace)) names.add(name)
+    }
+    if (names.has(fault.name)) continue
+    const sent = [...names].slice(0, LISTED_MAX).join(', ') || 'nothing'
+    throw invalidFault(fault, `the scenario sends no such message; it sends ${sent}`)
+  }
+}
+
+function namesIn(trace: readonly TraceEvent[]): readonly string[] {
+  return trace.flatMap((event) => (event.type === 'sent' ? messageName(event) : []))
+}

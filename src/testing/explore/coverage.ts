@@ -1,0 +1,115 @@
+/** Coverage: in how many seeds of a search each situation came up. */
+import { isLibraryChannel } from '../../model/channel.ts'
+import type { MsgId } from '../../model/envelope.ts'
+import type { Pid } from '../../model/pid.ts'
+import type { ReceivedEvent, TraceEvent } from '../../recording/trace-event.ts'
+import { fateOf, messageName } from '../simulation/envelopes/message-name.ts'
+import type { SimWorld } from '../simulation/sim-world.ts'
+
+/** Numbers of seeds, by the name of a situation or of a check of `sometimes`. */
+export interface SeedCounts {
+  readonly situations: ReadonlyMap<string, number>
+  readonly checks: ReadonlyMap<string, number>
+}
+
+/** The counts before any seed was run. */
+export const NO_COUNTS: SeedCounts = { situations: new Map(), checks: new Map() }
+
+/** Reported even if no seed has them. */
+const ALWAYS_LISTED = ['contention', 'restart', 'output']
+/** Messages that are words may each have a name of their own. */
+const SITUATIONS_MAX = 200
+
+/** Adds the counts of two sets of seeds. */
+export function addCounts(a: SeedCounts, b: SeedCounts): SeedCounts {
+  return {
+    situations: sum(a.situations, b.situations, SITUATIONS_MAX),
+    checks: sum(a.checks, b.checks, Infinity),
+  }
+}
+
+function sum(
+  a: ReadonlyMap<string, number>,
+  b: ReadonlyMap<string, number>,
+  sizeMax: number,
+): ReadonlyMap<string, number> {
+  const result = new Map(a)
+  for (const [name, count] of b) {
+    if (result.size < sizeMax || result.has(name) || ALWAYS_LISTED.includes(name))
+      result.set(name, (result.get(name) ?? 0) + count)
+  }
+  return result
+}
+
+/** Returns the counts as `explore` reports them, in an order that does not depend on the threads. */
+export function coverageOf({ situations, checks }: SeedCounts): Readonly<Record<string, number>> {
+  const entriesOf = (counts: ReadonlyMap<string, number>): (readonly [string, number])[] =>
+    [...counts].toSorted(([a], [b]) => (a < b ? -1 : 1))
+  return Object.fromEntries([
+    ...ALWAYS_LISTED.map((name) => [name, 0] as const),
+    ...entriesOf(checks),
+    ...entriesOf(situations).filter(([name]) => !checks.has(name)),
+  ])
+}
+
+/** The node whose command or timer has led to an envelope, and when the envelope was sent. */
+interface Cause {
+  readonly origin: Pid
+  readonly sentMs: number
+}
+
+/** Notes the situations of one run. */
+export class RunCoverage {
+  readonly #situations = new Set<string>()
+  #checks: ReadonlyMap<string, boolean> = new Map()
+  /** In whose round each node acts now; absent: its own. */
+  readonly #origins = new Map<Pid, Pid>()
+  readonly #causes = new Map<Pid, Map<MsgId, Cause>>()
+  /** When an envelope of each node's round was last received. */
+  readonly #activeMs = new Map<Pid, number>()
+
+  observe(world: SimWorld): void {
+    this.#checks = world.happened
+    world.trace.subscribe((event) => this.#note(event))
+  }
+
+  /** A node begins a round of its own. */
+  commanded(pid: Pid): void {
+    this.#origins.delete(pid)
+  }
+
+  get counts(): SeedCounts {
+    return {
+      situations: new Map([...this.#situations].map((name) => [name, 1])),
+      checks: new Map([...this.#checks].map(([name, holds]) => [name, Number(holds)])),
+    }
+  }
+
+  #note(event: TraceEvent): void {
+    if (event.type === 'output') this.#situations.add('output')
+    else if (event.type === 'timer') this.commanded(event.pid)
+    else if (event.type === 'started') {
+      // The trace begins when all processes run.
+      this.#situations.add('restart')
+      this.commanded(event.pid)
+    } else if (event.type === 'fault' && event.envelope !== undefined) {
+      const [, , name] = event.fault.split(' ')
+      this.#situations.add(`${name} ${fateOf(event.fault)}`)
+    } else if (event.type === 'sent' && !this.#situations.has('contention')) {
+      const { pid, msgId, atMs: sentMs } = event
+      const causes = this.#causes.get(pid) ?? new Map<MsgId, Cause>()
+      this.#causes.set(pid, causes.set(msgId, { origin: this.#origins.get(pid) ?? pid, sentMs }))
+    } else if (event.type === 'received' && !isLibraryChannel(event.channel)) this.#received(event)
+  }
+
+  #received(event: ReceivedEvent): void {
+    this.#situations.add(`${messageName(event)} received`)
+    const cause = this.#causes.get(event.from)?.get(event.msgId)
+    if (cause === undefined || this.#situations.has('contention')) return
+    this.#origins.set(event.pid, cause.origin)
+    for (const [origin, activeMs] of this.#activeMs) {
+      if (origin !== cause.origin && activeMs > cause.sentMs) this.#situations.add('contention')
+    }
+    this.#activeMs.set(cause.origin, event.atMs)
+  }
+}

@@ -1,0 +1,43 @@
+/** The name of a message, by which faults and the coverage of a search refer to it. */
+import type { Envelope } from '../../../model/envelope.ts'
+
+/** Fields that say what kind of message it is, in the order in which they are tried. */
+const TAGS = ['type', 'kind', 'request', 'tag', '_tag', 'op', 'cmd', 'action', 'method', 't']
+const FATES: Readonly<Record<string, string>> = {
+  drop: 'dropped',
+  duplicate: 'duplicated',
+  delay: 'delayed',
+  reorder: 'reordered',
+}
+const KEYS_MAX = 4
+const WORD = /^[\p{L}\p{N}_.:,/@$-]{1,64}$/u
+/** In a fault, these words stand for any message. */
+export const ANY_MESSAGE = /^envelopes?$/
+
+/** Returns whether a fault can name a message by this text. */
+export function isMessageName(text: unknown): text is string {
+  return typeof text === 'string' && WORD.test(text) && !ANY_MESSAGE.test(text)
+}
+
+/**
+ * Returns the name of a message: the message itself if it is a word, its tag (`type`, `kind`, …), the
+ * first item of an array, or else its first keys, as in `term,leads`.
+ */
+export function messageName({ msg, error }: Pick<Envelope, 'msg' | 'error'>): string {
+  if (error !== undefined) return 'error'
+  return candidatesOf(msg).find(isMessageName) ?? 'message'
+}
+
+function candidatesOf(msg: unknown): readonly unknown[] {
+  if (typeof msg !== 'object' || msg === null || ArrayBuffer.isView(msg)) return [msg]
+  if (Array.isArray(msg)) return [msg[0]]
+  const fields = msg as Readonly<Record<string, unknown>>
+  for (const tag of TAGS) if (isMessageName(fields[tag])) return [fields[tag]]
+  return [Object.keys(msg).slice(0, KEYS_MAX).join(',')]
+}
+
+/** Says what a fault has done to an envelope: `dropped` for `drop next accept 1>2`. */
+export function fateOf(fault: string): string {
+  const [action = ''] = fault.split(' ')
+  return FATES[action] ?? action
+}

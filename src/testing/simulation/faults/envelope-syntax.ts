@@ -1,0 +1,51 @@
+/** The text form of faults on envelopes: `drop next accept 1>2`, `delay 30% of envelopes 1..50ms`. */
+import { defined } from '../../../base/defined.ts'
+import { ANY_MESSAGE, isMessageName } from '../envelopes/message-name.ts'
+import type { EnvelopeFault } from './fault.ts'
+import { parseDelay, parsePath, renderDelay, renderPath, renderPercent } from './fault-parts.ts'
+
+const SELECTOR = String.raw`(?:next|(?<nth>\d+)(?:st|nd|rd|th)|(?<percent>\d+(?:\.\d+)?)% of) (?<name>\S+)`
+const PATH = String.raw`(?: (?<from>\d+|\*)>(?<to>\d+|\*))?`
+const OF_ENVELOPE = new RegExp(
+  String.raw`^(?<action>drop|duplicate|delay|reorder) ${SELECTOR}${PATH}(?: (?:by )?(?<delay>\S+))?$`,
+)
+const OF_PROCESS = new RegExp(
+  String.raw`^(?<action>crash|power-off|pause) (?<pid>\d+)(?: for (?<delay>\S+))? after ${SELECTOR}${PATH}$`,
+)
+
+/** Parses a fault whose words are separated by one blank; undefined if it is not one on envelopes. */
+export function parseEnvelopeFault(text: string): EnvelopeFault | undefined {
+  const groups = (OF_ENVELOPE.exec(text) ?? OF_PROCESS.exec(text))?.groups
+  if (groups === undefined) return undefined
+  const { action, pid, nth, percent, name = '', from = '*', to = '*' } = groups
+  const delay = groups['delay'] === undefined ? undefined : parseDelay(groups['delay'])
+  if (groups['delay'] !== undefined && delay === undefined) return undefined
+  if (!isMessageName(name) && !ANY_MESSAGE.test(name)) return undefined
+  return defined({
+    type: 'envelope',
+    action,
+    name: ANY_MESSAGE.test(name) ? undefined : name,
+    path: parsePath(from, to),
+    nth: nth && Number(nth),
+    probability: percent && Number(percent) / 100,
+    delay,
+    pid: pid && Number(pid),
+  }) as EnvelopeFault
+}
+
+/** Writes a fault so that `parseEnvelopeFault` reads it back. */
+export function renderEnvelopeFault(fault: EnvelopeFault): string {
+  const { action, name, path = {}, nth = 1, probability, delay, pid } = fault
+  const selector =
+    probability === undefined
+      ? `${nth === 1 ? 'next' : ordinal(nth)} ${name ?? 'envelope'}`
+      : `${renderPercent(probability)} of ${name ?? 'envelopes'}`
+  const target = `${selector}${renderPath(path)}`
+  if (pid === undefined) return `${action} ${target}${delay ? ` ${renderDelay(delay)}` : ''}`
+  return `${action} ${pid}${delay ? ` for ${renderDelay(delay)}` : ''} after ${target}`
+}
+
+function ordinal(count: number): string {
+  const isTeen = Math.floor(count / 10) % 10 === 1
+  return `${count}${(isTeen ? undefined : ['th', 'st', 'nd', 'rd'][count % 10]) ?? 'th'}`
+}

@@ -1,0 +1,49 @@
+/** The text form of what several kinds of faults have: delays, paths and probabilities. */
+import type { Delay, Path } from './fault.ts'
+
+/** The pattern of a number, as one group. */
+export const NUMBER = String.raw`(\d+(?:\.\d+)?)`
+const FIXED = new RegExp(`^${NUMBER}ms$`)
+const UNIFORM = new RegExp(String.raw`^${NUMBER}\.\.${NUMBER}ms$`)
+const EXPONENTIAL = new RegExp(`^~${NUMBER}ms$`)
+
+/** Parses the delay of a path: `5ms`, `1..100ms` or `~20ms`; undefined if it is none of these. */
+export function parseDelay(text: string): Delay | undefined {
+  const fixed = FIXED.exec(text)?.[1]
+  if (fixed !== undefined) return { kind: 'fixed', ms: Number(fixed) }
+  const mean = EXPONENTIAL.exec(text)?.[1]
+  if (mean !== undefined) return { kind: 'exponential', meanMs: Number(mean) }
+  const [, from, to] = UNIFORM.exec(text) ?? []
+  if (Number(from) <= Number(to)) return { kind: 'uniform', fromMs: Number(from), toMs: Number(to) }
+  return undefined
+}
+
+/** Writes a delay so that `parseDelay` reads it back. */
+export function renderDelay(delay: Delay): string {
+  switch (delay.kind) {
+    case 'fixed':
+      return `${delay.ms}ms`
+    case 'uniform':
+      return `${delay.fromMs}..${delay.toMs}ms`
+    case 'exponential':
+      return `~${delay.meanMs}ms`
+  }
+}
+
+/** Parses the ends of a path, each a pid or `*`. */
+export function parsePath(from: string, to: string): Path {
+  return {
+    ...(from === '*' ? {} : { from: Number(from) }),
+    ...(to === '*' ? {} : { to: Number(to) }),
+  }
+}
+
+/** Writes a path with a blank before it; nothing for all paths. */
+export function renderPath({ from, to }: Path): string {
+  return from === undefined && to === undefined ? '' : ` ${from ?? '*'}>${to ?? '*'}`
+}
+
+/** Writes a probability as a percentage. */
+export function renderPercent(probability: number): string {
+  return `${Number((probability * 100).toFixed(9))}%`
+}

@@ -1,0 +1,96 @@
+/** Textbook bugs, as edits of the consensus examples. */
+import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { resolve } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { transformSync } from 'rolldown/utils'
+import type { Scenario } from 'rx-cluster/testing'
+
+type Edit = readonly [find: string, replacement: string]
+export type Example = 'paxos' | 'two-phase-commit' | 'election'
+
+/** Lets a process start with a part of its state lost. */
+const forgets = (fields: string): Edit => [
+  'rx.switchMap((state) => roles(',
+  `rx.tap((state) => state.save({ ...state.value, ${fields} })), rx.switchMap((state) => roles(`,
+]
+
+export const CONSENSUS_BUGS: Readonly<Record<Example, Readonly<Record<string, Edit>>>> = {
+  paxos: {
+    'a proposer ignores earlier votes': ['[0]?.value ?? own', '.slice(0, 0)[0]?.value ?? own'],
+    'a restart forgets the promise': forgets('promised: 0'),
+    'an accept does not raise the promise': ['save({ promised: ballot, vote:', 'save({ vote:'],
+    'a restart reuses a ballot': forgets('round: 0'),
+    'a restart forgets the vote': forgets('vote: null'),
+    'a proposer adopts the oldest vote': ['b.ballot - a.ballot', 'a.ballot - b.ballot'],
+    'answers to another ballot count': [' && msg.ballot === ask.ballot', ''],
+    'an acceptor accepts below its promise': [
+      'if (ballot < state',
+      "if (msg.type === 'prepare' && ballot < state",
+    ],
+    'two proposers share a ballot': ['round * 100 + all.pid', 'round'],
+    'an acceptor answers before its vote is durable': ['return accepted.pipe(', 'return rx.of(0).pipe('],
+  },
+  'two-phase-commit': {
+    'a repeated yes counts twice': [
+      'quorum(all.peers.value.size)',
+      'rx.skip(all.peers.value.size - 1), rx.take(1)',
+    ],
+    'a restart forgets the decision': forgets('decision: undefined'),
+    'a restart forgets the vote': forgets('vote: undefined'),
+    'a participant in doubt aborts after a timeout': [
+      'rx.tap(remind), rx.ignoreElements()',
+      "rx.map(() => 'abort')",
+    ],
+    'the decision is sent before it is durable': [
+      'return state.save({ ...state.value, [key]: settled }).pipe(',
+      "const saved = state.save({ ...state.value, [key]: settled })\nreturn (key === 'decision' ? rx.of(0) : saved).pipe(",
+    ],
+    'an unknown transaction is presumed committed': ["'decision', 'abort'", "'decision', 'commit'"],
+  },
+  election: {
+    'a restart forgets the vote': forgets('votedFor: null'),
+    'a restart forgets the term': forgets('term: 0'),
+    'a vote is sent before it is durable': [
+      'state.save({ term, votedFor: pid }).pipe(',
+      'rx.of(state.save({ term, votedFor: pid })).pipe(',
+    ],
+    'votes of an earlier term count': [
+      'msg.term >= state.value.term',
+      "(type === 'vote' || msg.term >= state.value.term)",
+    ],
+    'a repeated vote counts twice': ['majority(all.peers)', 'rx.skip(1), rx.take(1)'],
+    'a heartbeat clears the vote': [
+      'term > state.value.term && state.save(',
+      'state.save(',
+    ],
+  },
+}
+
+const SCENARIOS = {
+  paxos: ['paxosScenario', 'paxos'],
+  'two-phase-commit': ['commitScenario', 'twoPhaseCommit'],
+  election: ['electionScenario', 'election'],
+} as const
+
+/** Returns the scenario of an example, with a bug if one is named. Run it from the root folder. */
+export async function consensusScenario(example: Example, bug?: string): Promise<Scenario> {
+  const [scenario, protocol] = SCENARIOS[example]
+  const edit = bug === undefined ? undefined : CONSENSUS_BUGS[example][bug]
+  const scenarios = await importExample('consensus-scenarios')
+  return scenarios[scenario]((await importExample(example, edit, bug))[protocol])
+}
+
+function importExample(name: string, edit?: Edit, bug = '') {
+  let source = readFileSync(`examples/${name}.ts`, 'utf8')
+  if (edit !== undefined) {
+    if (source.split(edit[0]).length !== 2) throw new Error(`${name}.ts has not once: ${edit[0]}`)
+    source = source.replace(edit[0], () => edit[1])
+  }
+  // Below the root, where imports find the packages.
+  mkdirSync('.built/consensus', { recursive: true })
+  const file = resolve('.built/consensus', `${name} ${bug}`.trim().replaceAll(' ', '-') + '.js')
+  // Another test may be importing the same file.
+  writeFileSync(`${file}.${process.pid}`, transformSync(`${name}.ts`, source).code)
+  renameSync(`${file}.${process.pid}`, file)
+  return import(/* @vite-ignore */ pathToFileURL(file).href)
+}
