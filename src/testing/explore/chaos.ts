@@ -235,19 +235,23 @@ function randomDelay(random: Random, { delayMs = 100 }: ChaosOptions): Delay {
   return { kind: 'exponential', meanMs: Math.max(1, Math.ceil(maxMs / 4)) }
 }
 
+/** Returns the pids in a random order. */
+export function shuffled(random: Random, pids: readonly Pid[]): readonly Pid[] {
+  const result = [...pids]
+  for (let last = result.length - 1; last > 0; last--) {
+    const other = Math.floor(random() * (last + 1))
+    const pid = result[last] as Pid
+    result[last] = result[other] as Pid
+    result[other] = pid
+  }
+  return result
+}
+
 /** Splits the pids into two random groups; with two pids or more, neither is empty. */
 function randomSplit(random: Random, pids: readonly Pid[]): readonly (readonly Pid[])[] {
-  const shuffled = [...pids]
-  for (let last = shuffled.length - 1; last > 0; last--) {
-    const other = Math.floor(random() * (last + 1))
-    const pid = shuffled[last] as Pid
-    shuffled[last] = shuffled[other] as Pid
-    shuffled[other] = pid
-  }
+  const order = shuffled(random, pids)
   const size = 1 + Math.floor(random() * (pids.length - 1))
-  return [shuffled.slice(0, size), shuffled.slice(size)].map((group) =>
-    group.toSorted((a, b) => a - b),
-  )
+  return [order.slice(0, size), order.slice(size)].map((group) => group.toSorted((a, b) => a - b))
 }
 
 function randomPair(random: Random, pids: readonly Pid[]): [Pid, Pid] {

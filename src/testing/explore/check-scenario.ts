@@ -8,7 +8,7 @@ import {
   invalidArgument,
   numberFrom,
 } from '../../model/check-arguments.ts'
-import { ENVELOPE_KINDS } from './tactics.ts'
+import { ENVELOPE_KINDS } from './aim/tactics.ts'
 import { checkFaultOptions } from './chaos-options.ts'
 import type { Plan } from './plan.ts'
 import type { Scenario } from './scenario.ts'

@@ -1,6 +1,7 @@
 /** Generates the plan of a seed. */
-import type { Plan, PlanCommand } from './plan.ts'
+import type { Plan } from './plan.ts'
 import type { Scenario } from './scenario.ts'
+import { arrangePlan } from './aim/arrange-plan.ts'
 import { chaos } from './chaos.ts'
 import type { Delay } from '../simulation/faults/fault.ts'
 import { type Random, seededRandom } from '../../base/seeded-random.ts'
@@ -35,8 +36,10 @@ export function generatePlan(scenario: Scenario, seed: number): Plan {
   const [min, max] = peerRange(scenario)
   const peers = min + Math.floor(random() * (max - min + 1))
   const healedMs = Math.max(0, untilMs - (scenario.recoveryMs ?? Math.ceil(untilMs / 3)))
-  const delay =
-    conditions?.delay === undefined ? baseDelay(seededRandom(seed + DELAY_SEED_OFFSET)) : undefined
+  const delayRandom = seededRandom(seed + DELAY_SEED_OFFSET)
+  // Faults on envelopes bring their own delays, and are aimed best on a steady network.
+  const isSteady = Boolean(scenario.envelopeFaults) && delayRandom() < 0.7
+  const delay = conditions?.delay === undefined && !isSteady ? baseDelay(delayRandom) : undefined
   const normal = { ...conditions, ...(delay === undefined ? {} : { delay }) }
   const generated =
     faults === false
@@ -51,24 +54,8 @@ export function generatePlan(scenario: Scenario, seed: number): Plan {
     faults: generated,
     commands: [],
   }
-  const commands = scenario.commands?.(random, plan) ?? []
-  return { ...plan, commands: scenario.envelopeFaults ? crowded(random, commands) : commands }
-}
-
-const CROWDED_GAP_MS_MAX = 12
-
-/** Moves some commands up to those before them, so that their rounds overlap. Keeps their order. */
-function crowded(random: Random, commands: readonly PlanCommand[]): readonly PlanCommand[] {
-  const share = [0, 0.3, 0.6, 0.9][Math.floor(random() * 4)] as number
-  let previousMs: number | undefined
-  return commands
-    .toSorted((a, b) => a.atMs - b.atMs)
-    .map((command) => {
-      const gapMs = Math.floor(CROWDED_GAP_MS_MAX ** random()) - 1
-      const isMoved = previousMs !== undefined && random() < share
-      previousMs = isMoved ? Math.min(command.atMs, Number(previousMs) + gapMs) : command.atMs
-      return { ...command, atMs: previousMs }
-    })
+  const commanded = { ...plan, commands: scenario.commands?.(random, plan) ?? [] }
+  return scenario.envelopeFaults ? arrangePlan(scenario, commanded) : commanded
 }
 
 /** Minimum time with faults in a small plan, in milliseconds. */
@@ -89,7 +76,11 @@ export function generateSmallPlan(scenario: Scenario, seed: number): Plan {
     seed,
   )
   // A scenario with fixed commands may address nodes that only its full size has.
-  return { ...plan, commands: plan.commands.filter(({ pid }) => pid <= peerCount) }
+  return {
+    ...plan,
+    faults: plan.faults.filter(({ fault }) => !('pid' in fault) || Number(fault.pid) <= peerCount),
+    commands: plan.commands.filter(({ pid }) => pid <= peerCount),
+  }
 }
 
 function peerRange({ peers }: Scenario): readonly [number, number] {

@@ -3,10 +3,16 @@ import type { CausalHistory } from './causal-history.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { Plan } from './plan.ts'
 import { type TimelineMark, renderTimeline } from '../marbles/timeline.ts'
-import type { ReceivedEvent, SentEvent, TraceEvent, TraceEventOf } from '../../recording/trace-event.ts'
+import type {
+  ReceivedEvent,
+  SentEvent,
+  TraceEvent,
+  TraceEventOf,
+} from '../../recording/trace-event.ts'
 import type { Violation } from '../simulation/world.ts'
 import { parseFault } from '../simulation/faults/fault-syntax.ts'
 import { fateOf } from '../simulation/envelopes/message-name.ts'
+import { hasEnvelopeFaults } from './smaller-plans.ts'
 import { contentText } from '../../codec/json-envelope.ts'
 import { toJson } from '../../codec/json-message.ts'
 import { truncate } from '../../base/describe-value.ts'
@@ -44,7 +50,7 @@ export function renderFailure(plan: Plan, violation: Violation, history: CausalH
     ...(omitted === 0
       ? []
       : [`… ${omitted} moments before ${firstMs} ms are not drawn`, `from ${firstMs}ms on:`]),
-    ...renderTimeline([...shown, end], { lanes, fromMs, columns: COLUMNS }),
+    ...renderTimeline([...shown, end], { lanes, fromMs, columns: COLUMNS, keepsLetters: true }),
     ...(shown.some(({ sign }) => sign === '*') ? ['* = a timer fires'] : []),
     `# = ${truncated(violation.detail)}`,
   ].join('\n')
@@ -56,6 +62,7 @@ function laneName(pid: Pid): string {
 
 function marksOf(plan: Plan, { events }: CausalHistory): readonly TimelineMark[] {
   const messages = new MessageIndex(events)
+  if (hasEnvelopeFaults(plan)) messages.mergeAnswers()
   const commandMarks = plan.commands.map(({ atMs, pid, name, args }) => {
     const meaning = `command ${name}${args === undefined ? '' : ` ${textOf(args)}`}`
     return { atMs: Math.floor(atMs), lane: laneName(pid), meaning }
@@ -100,6 +107,8 @@ function pidsOf(text: string): readonly Pid[] {
 interface Message {
   readonly firstEvent: SentEvent
   readonly to: Pid[]
+  /** Its sender, and others that have sent the same to its only receiver. */
+  from: Pid[]
   /** The receivers whose envelope a fault has hit, by what became of it. */
   readonly fates: Map<string, Pid[]>
 }
@@ -125,11 +134,24 @@ class MessageIndex {
       }
       if (event.type !== 'sent') continue
       if (current === undefined || !isSameMessage(current.firstEvent, event))
-        current = { firstEvent: event, to: [], fates: new Map() }
+        current = { firstEvent: event, from: [event.pid], to: [], fates: new Map() }
       current.to.push(event.to)
       this.#sent.set(event, current)
       latest.set(`${event.pid}>${event.to} ${event.msgId}`, current)
       this.#byRoute.set(routeKey(event.pid, event.to, event), current)
+    }
+  }
+
+  /** Gives one letter to the same answer of several nodes: a quorum would fill the legend. */
+  mergeAnswers(): void {
+    const senders = new Map<string, Pid[]>()
+    for (const message of new Set(this.#sent.values())) {
+      const { firstEvent, to, fates } = message
+      if (to.length > 1 || fates.size > 0) continue
+      const key = `${firstEvent.to} ${messageTextOf(firstEvent)}`
+      message.from = senders.get(key) ?? []
+      senders.set(key, message.from)
+      if (!message.from.includes(firstEvent.pid)) message.from.push(firstEvent.pid)
     }
   }
 
@@ -148,7 +170,7 @@ class MessageIndex {
 
   receivedText(event: ReceivedEvent): string {
     const message = this.#byRoute.get(routeKey(event.from, event.pid, event))
-    return message ? describeMessage(message) : messageText(event.from, [event.pid], event)
+    return message ? describeMessage(message) : messageText([event.from], [event.pid], event)
   }
 }
 
@@ -158,14 +180,20 @@ function routeKey(from: Pid, to: Pid, event: MessageEvent): string {
   return `${from}>${to} ${event.msgId} ${messageTextOf(event)}`
 }
 
-function describeMessage({ firstEvent, to, fates }: Message): string {
-  const notes = [...fates].map(([fate, pids]) => (to.length > 1 ? `${fate} for ${pids.join(', ')}` : fate))
-  const text = messageText(firstEvent.pid, to, firstEvent)
+function describeMessage({ firstEvent, from, to, fates }: Message): string {
+  const notes = [...fates].map(([fate, pids]) =>
+    to.length > 1 ? `${fate} for ${listOf(pids)}` : fate,
+  )
+  const text = messageText(from, to, firstEvent)
   return notes.length === 0 ? text : `${text} (${notes.join('; ')})`
 }
 
-function messageText(from: Pid, to: readonly Pid[], event: MessageEvent): string {
-  return `${from} to ${to.join(', ')}: ${messageTextOf(event)}`
+function messageText(from: readonly Pid[], to: readonly Pid[], event: MessageEvent): string {
+  return `${listOf(from)} to ${listOf(to)}: ${messageTextOf(event)}`
+}
+
+function listOf(pids: readonly Pid[]): string {
+  return pids.toSorted((a, b) => a - b).join(', ')
 }
 
 function isSameMessage(a: SentEvent, b: SentEvent): boolean {

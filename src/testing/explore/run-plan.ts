@@ -11,7 +11,7 @@ import type { TraceEvent } from '../../recording/trace-event.ts'
 import { SimulationError } from '../simulation/checks/simulation-error.ts'
 import { SimWorld } from '../simulation/sim-world.ts'
 import { runWorld } from '../simulation/simulate.ts'
-import { Adversary } from './adversary.ts'
+import { aimAt } from './aim/adversary.ts'
 
 /** The result of running a plan. */
 export interface PlanRun {
@@ -63,8 +63,7 @@ export function runPlan(scenario: Scenario, plan: Plan, options: PlanRunOptions 
     scenario.checks?.(trackDeadlines(world, extendTo), plan)
     const injector = new FaultInjector(world, commandBus)
     world.search = injector
-    if (aims !== undefined && scenario.envelopeFaults)
-      new Adversary(world, scenario, plan, aims).start()
+    if (aims !== undefined && scenario.envelopeFaults) aimAt(world, scenario, plan, aims)
     const inTime = ({ atMs }: { readonly atMs: number }): boolean => atMs <= plan.untilMs
     for (const { atMs, fault } of plan.faults.filter(inTime)) {
       // What a protocol sends to itself at its start is already under way.

@@ -16,7 +16,10 @@ import {
   compressTime,
   earlierRounds,
   fewerPeers,
+  hasEnvelopeFaults,
+  plainerEnvelopeFaults,
   planEventsOf,
+  timeOf,
   roundTimes,
   simplifyFaults,
   withPlanEvents,
@@ -157,7 +160,8 @@ class Shrinker {
   /** Removes what is left to remove, then rounds the times. */
   #polish(best: FailingRun): FailingRun {
     this.#runsLeft += Math.min(POLISH_RUNS_MAX, this.#budget)
-    return this.#improve(this.#improve(this.#fewerEvents(best), compressTime), roundTimes)
+    const plainer = this.#improve(this.#fewerEvents(best), plainerEnvelopeFaults)
+    return this.#improve(this.#improve(plainer, compressTime), roundTimes)
   }
 
   /** Runs a plan. Returns undefined if the check does not fail, or the budget is spent. */
@@ -222,7 +226,11 @@ class Shrinker {
   #fewerEvents(best: FailingRun): FailingRun {
     const { plan } = best.run
     let smallest = best
-    ddmin(planEventsOf(plan), (subset) => {
+    // A round goes away only together with the faults on its envelopes.
+    const events = hasEnvelopeFaults(plan)
+      ? planEventsOf(plan).toSorted((a, b) => timeOf(a) - timeOf(b))
+      : planEventsOf(plan)
+    ddmin(events, (subset) => {
       const failing = this.#run(withPlanEvents(plan, subset))
       if (failing !== undefined) smallest = failing
       return failing !== undefined

@@ -154,9 +154,35 @@ export function* earlierRounds(plan: Plan, trace: readonly TraceEvent[]): Iterab
 /** Number of rounds of each process that are tried as the one before an event. */
 const FIRST_ROUNDS = 3
 
+/** Returns whether a plan has faults on envelopes. */
+export function hasEnvelopeFaults({ faults }: Plan): boolean {
+  return faults.some(({ fault }) => fault.type === 'envelope')
+}
+
+/** Yields plans in which one fault on an envelope has a shorter or rounder delay, or is armed at 0. */
+export function* plainerEnvelopeFaults(plan: Plan): Iterable<Plan> {
+  for (const [index, { atMs, fault }] of plan.faults.entries()) {
+    if (fault.type !== 'envelope') continue
+    const replaced = (timed: TimedFault): Plan => ({
+      ...plan,
+      faults: plan.faults.with(index, timed),
+    })
+    if (atMs > 0) yield replaced({ atMs: 0, fault })
+    if (fault.delay?.kind !== 'fixed') continue
+    const { ms } = fault.delay
+    const shorter = new Set([...ROUND_DELAYS_MS, Math.floor(ms / 10) * 10, Math.floor(ms)])
+    for (const other of [...shorter].filter((one) => one > 0 && one < ms).concat(Math.ceil(ms))) {
+      if (other !== ms)
+        yield replaced({ atMs, fault: { ...fault, delay: { kind: 'fixed', ms: other } } })
+    }
+  }
+}
+
+const ROUND_DELAYS_MS = [1, 5, 20, 100, 500]
+
 /** Yields plans in which one time is rounded. */
 export function* roundTimes(plan: Plan): Iterable<Plan> {
-  for (const unitMs of [1_000, 100, 10]) {
+  for (const unitMs of [1_000, 100, 10, ...(hasEnvelopeFaults(plan) ? [1] : [])]) {
     for (const atMs of timesOf(plan)) {
       const roundedMs = Math.round(atMs / unitMs) * unitMs
       if (roundedMs !== atMs)
@@ -183,6 +209,7 @@ export function* simplifyFaults(plan: Plan): Iterable<Plan> {
 
 function* simplerVariants(fault: Fault): Iterable<Fault> {
   if (fault.type === 'power-off') yield { type: 'crash', pid: fault.pid }
+  if (fault.type === 'envelope' && fault.action === 'power-off') yield { ...fault, action: 'crash' }
   if (fault.type === 'disk' && fault.action === 'slow' && fault.delay.kind !== 'fixed')
     yield { ...fault, delay: fixedDelay(fault.delay) }
   if (fault.type !== 'shape') return

@@ -24,15 +24,22 @@ export interface TimelineLayout {
   readonly fromMs: number
   /** The maximum width; a longer timeline continues in a further segment. Default: unlimited. */
   readonly columns?: number
+  /** Whether a further segment keeps the letters while they last, and lists only its new ones. */
+  readonly keepsLetters?: boolean
 }
 
 /** A part of a timeline that fits the width, with its own legend. */
 class TimelineSegment {
   readonly fromMs: number
   readonly lines: Map<string, string>
-  readonly #letters = new Map<string, string>()
+  readonly #letters: Map<string, string>
+  /** How many letters an earlier legend has listed. */
+  readonly #inherited: number
 
-  constructor(lanes: readonly string[], fromMs: number) {
+  /** @param previous the segment whose letters stay valid */
+  constructor(lanes: readonly string[], fromMs: number, previous?: TimelineSegment) {
+    this.#letters = new Map(previous && previous.#letters)
+    this.#inherited = this.#letters.size
     this.fromMs = fromMs
     this.lines = new Map(lanes.map((lane) => [lane, '']))
   }
@@ -42,7 +49,9 @@ class TimelineSegment {
   }
 
   get legend(): readonly string[] {
-    return [...this.#letters].map(([meaning, letter]) => `${letter} = ${meaning}`)
+    return [...this.#letters]
+      .slice(this.#inherited)
+      .map(([meaning, letter]) => `${letter} = ${meaning}`)
   }
 
   /** Returns whether there are enough free letters for the marks. */
@@ -109,7 +118,12 @@ export function renderTimeline(
         (segment.width > 0 &&
           (columnsLeft < momentWidth(part, lanes) || !segment.hasLettersFor(part)))
       ) {
-        segment = new TimelineSegment(lanes, offset > 0 ? atMs : nextMs)
+        const keeps = layout.keepsLetters === true && segment.hasLettersFor(part)
+        segment = new TimelineSegment(
+          lanes,
+          offset > 0 ? atMs : nextMs,
+          keeps ? segment : undefined,
+        )
         segments.push(segment)
       }
       segment.assignLetters(part)

@@ -1,7 +1,7 @@
 /** Applies faults to the envelopes of the application, between a session and its inbox. */
 import { type Random, seededRandom } from '../../../base/seeded-random.ts'
 import { fromJson, toJson } from '../../../codec/json-message.ts'
-import type { Envelope } from '../../../model/envelope.ts'
+import type { Envelope, MsgId } from '../../../model/envelope.ts'
 import type { Pid } from '../../../model/pid.ts'
 import type { TraceEvent } from '../../../recording/trace-event.ts'
 import { invalidFault } from '../faults/check-fault.ts'
@@ -26,11 +26,12 @@ export interface Arrival {
   readonly release: (envelope: Envelope) => void
 }
 
-/** The sender, the receiver and the name of an arriving message. */
+/** What faults know of an arriving envelope. */
 export interface Route {
   readonly from: Pid
   readonly to: Pid
   readonly name: string
+  readonly msgId: MsgId
 }
 
 /** What the faults act on. */
@@ -109,11 +110,8 @@ export class EnvelopeFaults {
   admit(arrival: Arrival): boolean {
     if (this.#phase === 'stopped' || (this.#phase === 'unused' && this.aim === undefined))
       return true
-    const route = {
-      from: arrival.envelope.pid,
-      to: arrival.to,
-      name: messageName(arrival.envelope),
-    }
+    const { envelope, to } = arrival
+    const route = { from: envelope.pid, to, name: messageName(envelope), msgId: envelope.msgId }
     const faults = [...this.#hits(route), ...(this.aim?.(route) ?? [])]
     const withholding =
       faults.find(({ action }) => action === 'drop') ??

@@ -1,0 +1,283 @@
+/** Aims faults at a run while it goes on, by the tactics of its seed. It never reads a message. */
+import type { Random } from '../../../base/seeded-random.ts'
+import type { Pid } from '../../../model/pid.ts'
+import type { Route } from '../../simulation/envelopes/envelope-faults.ts'
+import type { EnvelopeFault, TimedFault } from '../../simulation/faults/fault.ts'
+import type { SimWorld } from '../../simulation/sim-world.ts'
+import { shuffled } from '../chaos.ts'
+import type { Plan } from '../plan.ts'
+import type { Scenario } from '../scenario.ts'
+import { AimedFaults, type Hit } from './aimed-faults.ts'
+import { rivalsOf, startMsOf, stepMsOf } from './arrange-plan.ts'
+import { type Send, Sends } from './sends.ts'
+import { type Release, type Tactics, allowedKinds, crashKindOf, tacticsOf } from './tactics.ts'
+
+/** A longer plan takes too long to shrink. */
+const FAULTS_MAX = 500
+/** A round is over when nothing has arrived for this many network delays. */
+const QUIET_STEPS = 6
+const ISOLATED_STEPS_MIN = 60
+const CALM_SENDS = 6
+const HOLD_MS_MAX = 1_000
+
+/** An envelope, or a copy, that waits for its moment. */
+interface Hold {
+  readonly hit: Hit
+  readonly route: Route
+  readonly release: Release
+  dueMs: number
+}
+
+/** What a seed does to the messages of one name. */
+interface NameTactics {
+  count: number
+  readonly withhold: number
+  readonly strike: number
+}
+
+/** What happens to the envelopes of a send to several nodes. */
+interface SendFate {
+  /** The receivers that get it; default: all. */
+  readonly reached?: readonly Pid[]
+  readonly isStalled?: boolean
+  /** The sender ends as soon as this receiver has it. */
+  readonly endsAt?: Pid | undefined
+}
+
+/** One arriving envelope. */
+interface Turn {
+  readonly route: Route
+  /** Draws whether a fault happens; less often for a frequent message. */
+  chance(probability: number): boolean
+  add(action: EnvelopeFault['action'], ms?: number, pid?: Pid): Hit
+}
+
+/** Aims faults at the envelopes of a world. @param faults receives them, as a plan would have them */
+export function aimAt(world: SimWorld, scenario: Scenario, plan: Plan, faults: TimedFault[]): void {
+  const sends = new Sends()
+  const adversary = new Adversary(world, scenario, plan, new AimedFaults(world, faults))
+  world.trace.subscribe((event) => sends.note(event))
+  world.envelopes.aim = (route) => adversary.faultsFor(route, sends.of(route))
+}
+
+class Adversary {
+  readonly #world: SimWorld
+  readonly #faults: AimedFaults
+  readonly #tactics: Tactics
+  readonly #random: Random
+  readonly #allowed: ReadonlySet<string>
+  readonly #startMs: number
+  readonly #endMs: number
+  readonly #stepMs: number
+  readonly #quietMs: number
+  /** The side of each node but the bridge; empty without a bridge. */
+  readonly #sides = new Map<Pid, number>()
+  readonly #names = new Map<string, NameTactics>()
+  readonly #fates = new Map<Send, SendFate>()
+  /** Whom the last send of each node has missed, until the node gets an answer. */
+  readonly #unanswered = new Map<Pid, readonly Pid[]>()
+  /** When each node was last left out of a majority, and when it last got an answer. */
+  readonly #missedMs = new Map<Pid, number>()
+  readonly #answeredMs = new Map<Pid, number>()
+  #calmSends = 0
+  /** Until when the answers to a node are held. */
+  readonly #stalledUntilMs = new Map<Pid, number>()
+  #isolated: { readonly pid: Pid; readonly untilMs: number; readonly hears: boolean } | undefined
+  #holds: Hold[] = []
+
+  constructor(world: SimWorld, scenario: Scenario, plan: Plan, faults: AimedFaults) {
+    const { tactics, random } = tacticsOf(plan.seed)
+    this.#world = world
+    this.#faults = faults
+    this.#tactics = tactics
+    this.#random = random
+    this.#allowed = allowedKinds(scenario)
+    this.#startMs = startMsOf(plan, tactics)
+    this.#endMs = plan.healedMs ?? plan.untilMs
+    this.#stepMs = stepMsOf(scenario, plan)
+    this.#quietMs = QUIET_STEPS * this.#stepMs
+    if (!tactics.hasBridge) return
+    // The rivals come first, so they are on different sides. The last node is the bridge.
+    const rivals = rivalsOf(plan.commands, this.#startMs).flatMap(
+      (at) => plan.commands[at]?.pid ?? [],
+    )
+    const pids = [
+      ...new Set([...(rivals.length === 2 ? rivals : []), ...shuffled(random, world.pids)]),
+    ]
+    for (const [index, pid] of pids.slice(0, -1).entries()) this.#sides.set(pid, index % 2)
+  }
+
+  faultsFor(route: Route, send: Send | undefined): readonly EnvelopeFault[] {
+    const add = this.#faults.arrived(route)
+    if (this.#world.nowMs < this.#startMs || this.#faults.count >= FAULTS_MAX) return []
+    const ofName = this.#tacticsFor(route.name)
+    const damping = Math.min(1, this.#tactics.patience / ++ofName.count)
+    const hits: Hit[] = []
+    const turn: Turn = {
+      route,
+      chance: (probability) => probability > 0 && this.#random() < probability * damping,
+      add: (...fault) => hits[hits.push(add(...fault)) - 1] as Hit,
+    }
+    const { from, to } = route
+    if (send === undefined) this.#noteAnswer(to)
+    const fate = send && this.#fateOf(send, turn)
+    const isMissed = fate?.reached ? !fate.reached.includes(to) : this.#isIsolated(route)
+    const isAnswerStalled = !send && this.#world.nowMs < (this.#stalledUntilMs.get(to) ?? 0)
+    if (!this.#canHit(from, to)) this.#releaseHolds(route)
+    else if (isMissed || this.#isAcrossBridge(route) || turn.chance(ofName.withhold))
+      this.#withhold(turn)
+    else if (fate?.isStalled || isAnswerStalled) this.#hold(turn, 'delay', 'after-round')
+    else this.#letPass(turn)
+    if (fate?.endsAt === to) this.#strike(turn, from)
+    else if (from !== to && turn.chance(ofName.strike))
+      this.#strike(turn, this.#random() < this.#tactics.strikesSender ? from : to)
+    return hits.map(({ fault }) => fault)
+  }
+
+  #tacticsFor(name: string): NameTactics {
+    const { names, withhold, strike } = this.#tactics
+    const draw = (probability: number): number => (this.#random() < names ? probability : 0)
+    const tactics = this.#names.get(name) ?? {
+      count: 0,
+      withhold: draw(withhold),
+      strike: draw(strike),
+    }
+    this.#names.set(name, tactics)
+    return tactics
+  }
+
+  #canHit(from: Pid, to: Pid): boolean {
+    return from !== to || (this.#tactics.hitsSelf && this.#allowed.has('self'))
+  }
+
+  /** Decides about a send when its first envelope arrives. */
+  #fateOf(send: Send, turn: Turn): SendFate {
+    const fate = this.#fates.get(send) ?? this.#drawFate(send, turn)
+    this.#fates.set(send, fate)
+    return fate
+  }
+
+  #drawFate({ from, receivers }: Send, { chance }: Turn): SendFate {
+    const { cut, stall, isolate, interrupt } = this.#tactics
+    const { nowMs, pids } = this.#world
+    const random = this.#random
+    if (nowMs < (this.#isolated?.untilMs ?? 0)) return {}
+    const targets = shuffled(random, receivers).filter((to) => this.#canHit(from, to))
+    const peers = targets.filter((to) => to !== from)
+    const some = (min: number): readonly Pid[] =>
+      peers.slice(0, min + Math.floor(random() * (peers.length - min + (random() < 0.5 ? 1 : 0))))
+    if (chance(isolate)) {
+      const untilMs = nowMs + this.#logUniform(ISOLATED_STEPS_MIN * this.#stepMs, this.#endMs)
+      this.#isolated = { pid: from, untilMs, hears: random() < 0.3 }
+      return { reached: [from, ...some(0)] }
+    }
+    if (chance(interrupt)) {
+      const reached = some(1)
+      return { reached: random() < 0.5 ? [from, ...reached] : reached, endsAt: reached[0] }
+    }
+    // The rounds after a stall should mostly get through.
+    if (chance(--this.#calmSends >= 0 ? stall / 8 : stall)) {
+      this.#calmSends = CALM_SENDS
+      // To hold the first send of a round would only begin the round later.
+      const followsAnswer = nowMs - (this.#answeredMs.get(from) ?? -Infinity) < this.#quietMs
+      if (followsAnswer) return { isStalled: true }
+      this.#stalledUntilMs.set(from, nowMs + this.#quietMs)
+      return {}
+    }
+    if (!chance(cut)) return {}
+    // Mostly miss those who know the most, so that successive majorities overlap as little as they can.
+    const sinceMissed = (pid: Pid): number => this.#missedMs.get(pid) ?? -1
+    const order =
+      random() < 0.85 ? targets.toSorted((a, b) => sinceMissed(a) - sinceMissed(b)) : targets
+    const missed = order.slice(0, Math.max(1, Math.floor((pids.length - 1) / 2)))
+    this.#unanswered.set(from, missed)
+    return { reached: receivers.filter((to) => !missed.includes(to)) }
+  }
+
+  /** Only a send that is answered makes a majority: an announcement does not. */
+  #noteAnswer(to: Pid): void {
+    const { nowMs } = this.#world
+    this.#answeredMs.set(to, nowMs)
+    for (const pid of this.#unanswered.get(to) ?? []) this.#missedMs.set(pid, nowMs)
+    this.#unanswered.delete(to)
+  }
+
+  #isAcrossBridge({ from, to }: Route): boolean {
+    const sides = this.#sides
+    return sides.has(from) && sides.has(to) && sides.get(from) !== sides.get(to)
+  }
+
+  #isIsolated({ from, to }: Route): boolean {
+    const { pid, hears, untilMs = 0 } = this.#isolated ?? {}
+    return this.#world.nowMs < untilMs && from !== to && (from === pid || (to === pid && !hears))
+  }
+
+  #withhold(turn: Turn): void {
+    const canHold = this.#allowed.has('delay') || this.#allowed.has('reorder')
+    if (this.#allowed.has('drop') && (!canHold || this.#random() < this.#tactics.drop))
+      turn.add('drop')
+    else this.#hold(turn, 'delay', this.#tactics.release)
+  }
+
+  #letPass(turn: Turn): void {
+    const { jitter, duplicate, repeat } = this.#tactics
+    const isOvertaken = this.#releaseHolds(turn.route)
+    const lateMs = Math.ceil(this.#random() * jitter * this.#stepMs) || Number(isOvertaken)
+    if (lateMs > 0 && this.#allowed.has('delay')) turn.add('delay', lateMs)
+    if (turn.chance(duplicate)) this.#hold(turn, 'duplicate', repeat)
+  }
+
+  #hold({ route, add }: Turn, action: 'delay' | 'duplicate', release: Release): void {
+    const canDelay = this.#allowed.has('delay')
+    const swaps =
+      action === 'delay' &&
+      this.#allowed.has('reorder') &&
+      (!canDelay || (release === 'timed' && this.#random() < 0.1))
+    if (swaps) return void add('reorder')
+    if (!this.#allowed.has(action)) return
+    // A late copy is out of order.
+    if (release === 'at-once' || (!canDelay && !this.#allowed.has('reorder')))
+      return void add(action)
+    if (release === 'timed') {
+      const isolatedMs = (this.#isolated?.untilMs ?? 0) - this.#world.nowMs
+      return void add(action, Math.ceil(Math.max(0, isolatedMs) + this.#logUniform(2, HOLD_MS_MAX)))
+    }
+    const hit = add(action, Math.ceil(this.#endMs - this.#world.nowMs))
+    this.#holds.push({ hit, route, release, dueMs: Infinity })
+  }
+
+  /** Lets held envelopes follow one that passes. @returns whether any is to arrive ahead of it */
+  #releaseHolds({ to, name }: Route): boolean {
+    const { nowMs } = this.#world
+    const quietMs = this.#quietMs
+    let isOvertaken = false
+    this.#holds = this.#holds.filter((hold) => {
+      const { hit, route, release } = hold
+      if (hold.dueMs <= nowMs + 0.001) return false
+      // What arrives soon after an envelope belongs to the same round.
+      if (nowMs - hit.sinceMs < (release === 'after-round' ? quietMs / 2 : quietMs)) return true
+      if (release === 'after-round') {
+        hold.dueMs = this.#faults.release(hit, quietMs)
+        return true
+      }
+      if (route.to !== to || route.name !== name) return true
+      this.#faults.release(hit, 0.1)
+      isOvertaken = true
+      return false
+    })
+    return isOvertaken
+  }
+
+  #strike({ add }: Turn, pid: Pid): void {
+    if (this.#tactics.strikesBridgeOnly && this.#sides.has(pid)) return
+    const crash = crashKindOf(this.#allowed)
+    const isLong = crash === undefined || this.#random() < this.#tactics.outage
+    const pauses = isLong && this.#allowed.has('pause') && (!crash || this.#random() < 0.5)
+    const ms = isLong ? Math.ceil(this.#logUniform(20, this.#endMs)) : 1
+    if (pauses || crash) add(pauses ? 'pause' : (crash as 'crash'), ms, pid)
+  }
+
+  #logUniform(min: number, max: number): number {
+    return min * (Math.max(min, max) / min) ** this.#random()
+  }
+}

@@ -1,0 +1,79 @@
+/** Writes down the faults that are aimed at a run, so that a plan repeats the run without aiming. */
+import { defined } from '../../../base/defined.ts'
+import type { Pid } from '../../../model/pid.ts'
+import type { Route } from '../../simulation/envelopes/envelope-faults.ts'
+import type { EnvelopeFault, TimedFault } from '../../simulation/faults/fault.ts'
+import type { SimWorld } from '../../simulation/sim-world.ts'
+import { toMicros } from '../../simulation/time/micros.ts'
+
+/** A fault is armed this early if it can be, so that it still hits when shrinking shifts the run. */
+const LEAD_MS = 50
+
+/** A fault that has hit an envelope. */
+export interface Hit {
+  readonly fault: EnvelopeFault
+  readonly sinceMs: number
+  /** Its place in the list of faults. */
+  readonly index: number
+}
+
+/** The faults of one run. */
+export class AimedFaults {
+  readonly #world: SimWorld
+  readonly #faults: TimedFault[]
+  /** The times of all arrivals, by route. */
+  readonly #arrivals = new Map<string, number[]>()
+
+  /** @param faults receives the faults */
+  constructor(world: SimWorld, faults: TimedFault[]) {
+    this.#world = world
+    this.#faults = faults
+  }
+
+  get count(): number {
+    return this.#faults.length
+  }
+
+  /** Call it for every envelope. @returns a function that adds a fault for this envelope */
+  arrived({
+    from,
+    to,
+    name,
+  }: Route): (action: EnvelopeFault['action'], ms?: number, pid?: Pid) => Hit {
+    const { nowMs } = this.#world
+    const key = `${name} ${from} ${to}`
+    const arrivals = this.#arrivals.get(key) ?? []
+    this.#arrivals.set(key, arrivals)
+    const afterPreviousMs = Math.floor(arrivals.at(-1) ?? -1) + 1
+    arrivals.push(nowMs)
+    return (action, ms, pid) => {
+      const atMs = Math.min(
+        Math.floor(nowMs),
+        Math.max(afterPreviousMs, Math.floor(nowMs) - LEAD_MS),
+      )
+      const nth = arrivals.length - 1 - arrivals.findLastIndex((arrivedMs) => arrivedMs < atMs)
+      const delay = ms === undefined ? undefined : ({ kind: 'fixed', ms } as const)
+      const details = defined({ nth: nth === 1 ? undefined : nth, delay, pid })
+      const fault: EnvelopeFault = {
+        type: 'envelope',
+        action,
+        name,
+        path: { from, to },
+        ...details,
+      }
+      return { fault, sinceMs: nowMs, index: this.#faults.push({ atMs, fault }) - 1 }
+    }
+  }
+
+  /** Lets a held envelope arrive after about `inMs`, instead of when it was due. @returns when */
+  release({ fault, sinceMs, index }: Hit, inMs: number): number {
+    const { nowMs, clock, envelopes } = this.#world
+    let ms = Math.ceil((nowMs - sinceMs + inMs) * 10) / 10
+    // A replay sets this timer earlier, which would change its order among tasks of the same moment.
+    while (clock.hasTaskAt(toMicros(sinceMs + ms))) ms = toMicros(ms + 0.001)
+    envelopes.reschedule(fault, ms)
+    const { atMs } = this.#faults[index] as TimedFault
+    this.#faults[index] = { atMs, fault: { ...fault, delay: { kind: 'fixed', ms } } }
+    return sinceMs + ms
+  }
+}

@@ -1,0 +1,40 @@
+/** Finds the envelopes that belong to one send: a broadcast, or a loop over the peers. */
+import type { Pid } from '../../../model/pid.ts'
+import type { TraceEvent } from '../../../recording/trace-event.ts'
+import type { Route } from '../../simulation/envelopes/envelope-faults.ts'
+import { messageName } from '../../simulation/envelopes/message-name.ts'
+
+/** Messages of one name that a node has sent in a row, each to another receiver. */
+export interface Send {
+  readonly from: Pid
+  readonly name: string
+  readonly atMs: number
+  readonly receivers: Pid[]
+}
+
+/** Follows the trace. */
+export class Sends {
+  readonly #byEnvelope = new Map<string, Send>()
+  #current: Send | undefined
+
+  note(event: TraceEvent): void {
+    if (event.type !== 'sent') return void (this.#current = undefined)
+    const { pid: from, to, msgId, atMs } = event
+    const name = messageName(event)
+    const last = this.#current
+    const continues =
+      last?.from === from &&
+      last.name === name &&
+      last.atMs === atMs &&
+      !last.receivers.includes(to)
+    const send = (this.#current = continues ? last : { from, name, atMs, receivers: [] as Pid[] })
+    send.receivers.push(to)
+    this.#byEnvelope.set(`${from} ${to} ${msgId}`, send)
+  }
+
+  /** Returns the send of an arriving envelope, if it went to several nodes. */
+  of({ from, to, msgId }: Route): Send | undefined {
+    const send = this.#byEnvelope.get(`${from} ${to} ${msgId}`)
+    return send !== undefined && send.receivers.length > 1 ? send : undefined
+  }
+}
