@@ -1,5 +1,6 @@
 /** Explores a scenario of the tests under many seeds, on all cores. */
 import { compile, compiled } from './compiled.js'
+import { loadTesting } from '../runner/adapters.js'
 import { cpus } from 'node:os'
 
 const SCENARIOS = {
@@ -14,10 +15,15 @@ const SCENARIOS = {
   handlers: 'test/scenarios/flow/handlers-scenario.ts#handlersScenario',
   delivery: 'test/scenarios/delivery/delivery-scenario.ts#deliveryScenario',
 }
+/** The examples import the built package, and so does the `explore` that runs them. */
+const EXAMPLES = 'test/scenarios/consensus/examples.ts'
+SCENARIOS.paxos = `${EXAMPLES}#paxosScenario`
+SCENARIOS.commit = `${EXAMPLES}#commitScenario`
+SCENARIOS.votes = `${EXAMPLES}#electionScenario`
 const NAMES = Object.keys(SCENARIOS).join(', ')
 
 export const about =
-  'an election of five nodes, a replicated log, or the delivery of envelopes, under faults'
+  'a consensus protocol, a replicated log, or the delivery of envelopes, under faults'
 
 /** Compiles the sources once more, and takes a minute. */
 export const onlyByName = true
@@ -35,7 +41,7 @@ export async function run({ scenario, seeds, first, cores }, log) {
   if (file === '') throw new Error(`--scenario ${name}: not one of ${NAMES}`)
   compile()
   // Of the same copy of the library as the scenario.
-  const { explore } = await import(compiled('src/testing.ts'))
+  const { explore } = await (file === EXAMPLES ? loadTesting() : import(compiled('src/testing.ts')))
   const url = new URL(`#${exported}`, compiled(file))
   const options = { scenario: url, seeds, firstSeed: first, cores, progress: log }
   const { failure, ...found } = await explore(options)
@@ -54,12 +60,13 @@ export async function run({ scenario, seeds, first, cores }, log) {
     faultsPerSeed: Math.round((found.faults / found.seeds) * 10) / 10,
     minFaults: found.minFaults,
     eventsPerSecond: Math.round(found.events / found.seconds),
+    coverage: found.coverage,
     failed: failure?.seed ?? null,
   }
 }
 
 export function lines(result) {
-  const { scenario, seeds, cores, seconds, failed } = result
+  const { scenario, seeds, cores, seconds, coverage, failed } = result
   const goal = (text) => (scenario === 'election' ? ` (goal: ${text})` : '')
   const rate = result.eventsPerSecond.toLocaleString('en-US')
   const { eventsPerSeed, minEvents, faultsPerSeed, minFaults } = result
@@ -69,6 +76,7 @@ export function lines(result) {
   return [
     `  ${scenario}: ${seeds} seeds on ${cores} cores in ${seconds} s${goal('1,000 in 90')}, ${rate} trace events/s`,
     `  a seed has ${eventsPerSeed} trace events, at least ${minEvents}${goal('5,000')}${faults}${goal('5')}`,
+    `  ${coverage.contention} seeds had contention, and ${coverage.restart} a restart`,
     `  ${failed === null ? 'every check held under every seed' : `seed ${failed} fails`}`,
   ]
 }

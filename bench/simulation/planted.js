@@ -52,7 +52,8 @@ const SCENARIOS = [
 export async function run({ seeds, runs, only }, log) {
   compile()
   const bugs = []
-  const all = [...(await bugsOfProtocols()), ...(await bugsOfLibrary()), ...(await bugsOfLogs())]
+  const groups = [bugsOfProtocols, bugsOfExamples, bugsOfLibrary, bugsOfLogs]
+  const all = (await Promise.all(groups.map((group) => group()))).flat()
   for (const { protocol, bug, find } of all) {
     if (!`${protocol}: ${bug}`.includes(only)) continue
     const startMs = performance.now()
@@ -87,14 +88,44 @@ async function bugsOfProtocols() {
     BUGS[protocol].map((bug) => ({
       protocol,
       bug,
-      find: (seeds, runs) =>
-        exploreFor(plantedScenario(protocol), {
+      find: async (seeds, runs) =>
+        exploreFor(await passesIn(plantedScenario(protocol)), {
           explore,
           scenario: plantedScenario(protocol, bug),
           seeds,
           shrink: { runs },
         }),
     })),
+  )
+}
+
+/** Each search of a consensus example begins at one of these seeds. */
+const FIRST_SEEDS = [1, 10_001, 20_001, 30_001, 40_001]
+
+/** The consensus examples. `seed` is the median number of seeds that five searches need. */
+async function bugsOfExamples() {
+  const { explore, renderPlan, replay } = await loadTesting()
+  const { CONSENSUS_BUGS, consensusScenario } = await import(
+    compiled('test/scenarios/consensus/planted-bugs.ts')
+  )
+  const find = (example, bug) => async (seeds, runs) => {
+    const scenario = await consensusScenario(example, bug)
+    const needed = []
+    for (const firstSeed of FIRST_SEEDS) {
+      const result = await explore({ scenario, seeds, firstSeed, shrink: false, progress: false })
+      needed.push(result.failure === undefined ? Infinity : result.seeds)
+    }
+    if (median(needed) === Infinity) return undefined
+    const firstSeed = FIRST_SEEDS[needed.indexOf(median(needed))] + median(needed) - 1
+    const correct = await consensusScenario(example)
+    const passes = ({ plan }) => errorOf(() => replay(renderPlan(plan), correct)) === undefined
+    const found = await exploreFor(passes, { explore, scenario, firstSeed, seeds: 1, shrink: { runs } })
+    const lines = found.text.trimEnd().split('\n').length
+    const text = `after ${needed.join(', ')} seeds, in ${lines} lines\n${found.text}`
+    return { ...found, seed: median(needed), needed, lines, text }
+  }
+  return Object.entries(CONSENSUS_BUGS).flatMap(([example, bugs]) =>
+    Object.keys(bugs).map((bug) => ({ protocol: `example ${example}`, bug, find: find(example, bug) })),
   )
 }
 
@@ -112,7 +143,8 @@ async function bugsOfLibrary() {
       const scenario = new URL(`#${name}`, url(file))
       // A run takes 100 times as long as one of a small protocol.
       const shrink = { runs: Math.ceil(runs / 10), small: 20, seeds: 10 }
-      return exploreFor(correct, { explore, scenario, seeds, shrink }).finally(remove)
+      const passes = await passesIn(correct)
+      return exploreFor(passes, { explore, scenario, seeds, shrink }).finally(remove)
     }
     for (const [bug, edits] of Object.entries(planted[group])) {
       bugs.push({ protocol, bug, find: find(edits) })
@@ -121,10 +153,15 @@ async function bugsOfLibrary() {
   return bugs
 }
 
-/** @param correct the scenario without the bug */
-async function exploreFor(correct, { explore, scenario, seeds, shrink }) {
+/** Returns a function that says whether the plan of a failure passes in a scenario without the bug. */
+async function passesIn(correct) {
   const { runPlan } = await import(compiled('src/testing/explore/run-plan.ts'))
-  const { failure } = await explore({ scenario, seeds, shrink, progress: false })
+  return ({ plan }) => runPlan(correct, plan).violation === undefined
+}
+
+/** @param passes returns whether the plan of a failure passes without the bug */
+async function exploreFor(passes, { explore, ...options }) {
+  const { failure } = await explore({ ...options, progress: false })
   if (failure === undefined) return undefined
   return {
     seed: failure.seed,
@@ -133,7 +170,7 @@ async function exploreFor(correct, { explore, scenario, seeds, shrink }) {
     after: failure.shrunk,
     whole: failure.whole,
     // The same plan must pass without the bug: then the bug was found, not a fault of the plan.
-    bugOnly: runPlan(correct, failure.plan).violation === undefined,
+    bugOnly: passes(failure),
     replay: failure.replay,
     text: `${failure}\n`,
   }

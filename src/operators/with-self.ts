@@ -29,13 +29,13 @@ const OUTBOXES = new WeakSet<object>()
  * # a broadcast reaches the peers and this node, pid 1
  * withSelf
  * source -a--b-
- * a = to all: "prepare"
- * b = to 1: "promise"
+ * a = to all as a: "prepare"
+ * b = to 1 as b: "promise"
  * ----
  * result -A--B-
  * outbox -a----
- * A = 1: "prepare"
- * B = 1: "promise"
+ * A = 1 as a: "prepare"
+ * B = 1 as b: "promise"
  * ```
  *
  * Broadcasts and envelopes to the node's own pid arrive in its inbox: later, in order, and as copies.

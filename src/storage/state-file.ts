@@ -1,8 +1,8 @@
 /**
  * The file of a durable state: its owner and its value as JSON, and the CRC-32 of that line.
  *
- *     {"format":1,"cluster":"orders","pid":1,"name":"paxos","value":{"promised":7}}
- *     8c03a5f1
+ *     {"format":1,"cluster":"orders","pid":1,"name":"protocol","value":{"starts":2}}
+ *     229c9d40
  */
 import { crc32 } from 'node:zlib'
 import { ClusterError } from '../model/cluster-error.ts'

@@ -26,7 +26,7 @@ describe.each(FILES)('examples/%s', (name) => {
 
   it('imports only published packages and other examples', () => {
     const specifiers = [...text.matchAll(/ from '([^']+)'/g)].map(([, specifier]) => specifier)
-    const allowed = /^(?:rx-cluster(?:\/raft)?|rxjs|io-ts|node:[\w/]+|\.\/[\w-]+\.ts)$/
+    const allowed = /^(?:rx-cluster(?:\/raft|\/testing)?|rxjs|io-ts|node:[\w/]+|\.\/[\w-]+\.ts)$/
     expect(specifiers.filter((specifier) => !allowed.test(specifier ?? ''))).toEqual([])
   })
 })
@@ -44,6 +44,7 @@ describe('npm run example', () => {
     expect(names).toEqual([
       'changing-members',
       'chat',
+      'consensus',
       'fenced-lock',
       'hello',
       'leader-election',
@@ -103,6 +104,19 @@ describe('npm run example', () => {
     expect(lines.filter((line) => line.endsWith('%'))).toEqual(['1 %', '2 %', '3 %'])
     expect(lines).toContainEqual(expect.stringMatching(/^[1-9]\d* jobs during 2 restarts, and 0 lost$/))
     expect(lines).toContainEqual(expect.stringMatching(/^[1-9]\d* quick, [1-9]\d* slow and [1-9]/))
+  })
+
+  it('consensus: three processes agree, and are bound by that after they were killed', async () => {
+    const lines = await linesOf(55_000, 'examples/.built/examples/consensus.js')
+    const [commit1, commit2, terms1, terms2, paxos1, paxos2] = lines.map((line) =>
+      JSON.parse(line.slice(line.indexOf('['))),
+    )
+    expect([...commit1, ...commit2]).toEqual(Array(6).fill(commit1[0]))
+    expect(commit1[0]).toMatch(/^(commit|abort)$/)
+    expect([...paxos1, ...paxos2]).toEqual(Array(6).fill(paxos1[0]))
+    expect(paxos1[0]).toMatch(/^first wish/)
+    const [before, after] = [terms1, terms2].map((all) => all.map(({ term }: { term: number }) => term))
+    expect(Math.min(...after)).toBeGreaterThan(Math.max(...before))
   })
 
   it('quorum: three of five nodes are enough, two are not', async () => {

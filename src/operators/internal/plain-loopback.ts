@@ -5,7 +5,7 @@ import { type Receipt, optionalFields } from '../../model/envelope.ts'
 import type { Loopback } from '../../ports/loopback.ts'
 import type { Mailbox, Receipts } from '../../ports/mailbox.ts'
 
-const INCARNATION = '0'.repeat(16) as Incarnation
+const INCARNATION = '1'.padStart(16, '0') as Incarnation
 /** Far above the ids that the mailbox itself is likely to assign. */
 const FIRST_MSG_ID = 2 ** 52
 

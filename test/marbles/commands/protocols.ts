@@ -21,6 +21,7 @@ import {
 } from '../../../src/index.ts'
 import type { Protocol } from '../../../src/testing/simulation/world.ts'
 import { elect } from '../../../examples/elect.ts'
+import { CONSENSUS_PROTOCOLS } from './consensus.ts'
 import { counter } from './counter.ts'
 import { notes } from './notes.ts'
 import * as t from 'io-ts'
@@ -93,4 +94,5 @@ export const PROTOCOLS: Readonly<Record<string, Protocol<unknown>>> = {
   suspicion,
   notes,
   ...FLOW_PROTOCOLS,
+  ...CONSENSUS_PROTOCOLS,
 }

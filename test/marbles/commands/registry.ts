@@ -1,5 +1,6 @@
 /** The commands that marble tests of this repository can use. */
 import { REPLY_COMMANDS } from './answers.ts'
+import { WITH_SELF } from './consensus.ts'
 import { DISCOVERY_COMMANDS } from './discovery.ts'
 import { PROTOCOLS } from './protocols.ts'
 import { ENVELOPE_COMMANDS } from './envelopes.ts'
@@ -15,5 +16,6 @@ export const COMMANDS: readonly (MarbleCommand | MarbleRunner)[] = [
   ...WORK_COMMANDS,
   ...REPLY_COMMANDS,
   ...DISCOVERY_COMMANDS,
+  WITH_SELF,
   clusterCommand(PROTOCOLS),
 ]

@@ -158,7 +158,7 @@ class Adversary {
   }
 
   #drawFate({ from, receivers }: Send, { chance }: Turn): SendFate {
-    const { cut, stall, isolate, interrupt } = this.#tactics
+    const { cut, stall, trickle, isolate, interrupt } = this.#tactics
     const { nowMs, pids } = this.#world
     const random = this.#random
     if (nowMs < (this.#isolated?.untilMs ?? 0)) return {}
@@ -175,11 +175,18 @@ class Adversary {
       const reached = some(1)
       return { reached: random() < 0.5 ? [from, ...reached] : reached, endsAt: reached[0] }
     }
-    // The rounds after a stall should mostly get through.
-    if (chance(--this.#calmSends >= 0 ? stall / 8 : stall)) {
+    const minority = Math.max(1, Math.floor((pids.length - 1) / 2))
+    const followsAnswer = nowMs - (this.#answeredMs.get(from) ?? -Infinity) < this.#quietMs
+    // The rounds after a stall or a trickle should mostly get through.
+    const rarity = --this.#calmSends >= 0 ? 8 : 1
+    if (chance(trickle / (followsAnswer ? rarity : 3 * rarity))) {
+      this.#calmSends = CALM_SENDS
+      const unreached = targets.slice(random() < 0.7 ? minority : 1)
+      return { reached: receivers.filter((to) => !unreached.includes(to)) }
+    }
+    if (chance(stall / rarity)) {
       this.#calmSends = CALM_SENDS
       // To hold the first send of a round would only begin the round later.
-      const followsAnswer = nowMs - (this.#answeredMs.get(from) ?? -Infinity) < this.#quietMs
       if (followsAnswer) return { isStalled: true }
       this.#stalledUntilMs.set(from, nowMs + this.#quietMs)
       return {}
@@ -189,7 +196,7 @@ class Adversary {
     const sinceMissed = (pid: Pid): number => this.#missedMs.get(pid) ?? -1
     const order =
       random() < 0.85 ? targets.toSorted((a, b) => sinceMissed(a) - sinceMissed(b)) : targets
-    const missed = order.slice(0, Math.max(1, Math.floor((pids.length - 1) / 2)))
+    const missed = order.slice(0, minority)
     this.#unanswered.set(from, missed)
     return { reached: receivers.filter((to) => !missed.includes(to)) }
   }

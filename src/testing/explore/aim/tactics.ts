@@ -28,6 +28,8 @@ export interface Tactics {
   readonly cut: number
   /** A send to several nodes, or the answers to it, wait until another round has passed. */
   readonly stall: number
+  /** A send to several nodes reaches a minority, and the rest is withheld. */
+  readonly trickle: number
   /** A node is cut off in the middle of a send, for a while. */
   readonly isolate: number
   /** A process ends in the middle of a send, which only some receivers get. */
@@ -70,7 +72,7 @@ type OneOf = <T>(...items: readonly T[]) => T
 const STYLES: readonly (readonly [number, (oneOf: OneOf) => Partial<Tactics>])[] = [
   // Two majorities share one node, which restarts whenever it has answered, or whose answers repeat.
   [
-    0.26,
+    0.24,
     (oneOf) => ({
       hasBridge: true,
       hasRivals: true,
@@ -86,7 +88,7 @@ const STYLES: readonly (readonly [number, (oneOf: OneOf) => Partial<Tactics>])[]
   ],
   // A round stops halfway, and goes on after a rival round with another majority.
   [
-    0.26,
+    0.22,
     (oneOf) => ({
       cut: 1,
       stall: oneOf(0.4, 0.6),
@@ -95,9 +97,11 @@ const STYLES: readonly (readonly [number, (oneOf: OneOf) => Partial<Tactics>])[]
       gap: 40,
     }),
   ],
+  // A minority knows something that later majorities see or miss.
+  [0.12, (oneOf) => ({ trickle: oneOf(0.3, 0.6), cut: 1, drop: oneOf(0.7, 1) })],
   // Old messages come again, in a later round or to a later process.
   [
-    0.15,
+    0.14,
     (oneOf) => ({
       cut: oneOf(0, 0, 0, 1),
       duplicate: 1,
@@ -108,7 +112,7 @@ const STYLES: readonly (readonly [number, (oneOf: OneOf) => Partial<Tactics>])[]
   ],
   // A node is lost with its work half done, and comes back when the others have gone on.
   [
-    0.18,
+    0.15,
     (oneOf) => ({
       ...oneOf({ isolate: oneOf(0.1, 0.3, 0.6) }, { interrupt: oneOf(0.3, 0.6) }),
       outage: oneOf(0, 0.5),
@@ -119,7 +123,7 @@ const STYLES: readonly (readonly [number, (oneOf: OneOf) => Partial<Tactics>])[]
   ],
   // A little of everything.
   [
-    0.15,
+    0.13,
     (oneOf) => ({
       cut: oneOf(0, 0, 0.5, 1),
       stall: oneOf(0, 0, 0.2),
@@ -148,6 +152,7 @@ export function tacticsOf(seed: number): { readonly tactics: Tactics; readonly r
     hasBridge: false,
     cut: 0,
     stall: 0,
+    trickle: 0,
     isolate: 0,
     interrupt: 0,
     withhold: 0,

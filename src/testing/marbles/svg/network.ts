@@ -40,6 +40,8 @@ interface FaultText {
 /** The name of the lane that faults are drawn on. */
 export const NETWORK_LANE = 'network'
 
+/** The type of a fault that waits for one envelope. It is drawn where it is injected. */
+const ONE_ENVELOPE = 'one envelope'
 const SHAPE_TYPES = ['drop', 'duplicate', 'reorder', 'delay', 'bandwidth']
 const STYLES: Readonly<Record<string, FaultSpan['style']>> = {
   partition: 'cut',
@@ -50,6 +52,7 @@ const STYLES: Readonly<Record<string, FaultSpan['style']>> = {
   pause: 'dead',
   ...Object.fromEntries(SHAPE_TYPES.map((type) => [type, 'slow' as const])),
   skew: 'slow',
+  [ONE_ENVELOPE]: 'cut',
   ...Object.fromEntries(
     ['slow', 'stall', 'full', 'fail'].map((action) => [`disk ${action}`, 'slow' as const]),
   ),
@@ -93,7 +96,7 @@ export function faultSpans(
     if (END_TYPES.has(fault.type)) return []
     const style = STYLES[fault.type] ?? 'other'
     const span = { text: fault.text, style, fromFrame: fault.frame, pids: pidsOf(fault) }
-    if (MOMENTARY_TYPES.has(fault.type))
+    if (MOMENTARY_TYPES.has(fault.type) || fault.type === ONE_ENVELOPE)
       return [{ ...span, toFrame: fault.frame, isOpenEnded: false }]
     const end = texts.slice(at + 1).find((later) => isEndedBy(fault, later))
     if (end === undefined) return [{ ...span, toFrame: lastFrame, isOpenEnded: true }]
@@ -122,6 +125,10 @@ function pidsOf({ type, args }: FaultText): readonly number[] {
 
 function parseFaultText(frame: number, text: string): FaultText {
   const [type = '', ...args] = text.split(' ')
+  if (/ (?:next|\d+(?:st|nd|rd|th)) /.test(text))
+    return { frame, text, type: ONE_ENVELOPE, args: '' }
+  // Its process is down only for moments, so no lane is shaded.
+  if (args.includes('after')) return { frame, text, type: 'delay', args: text }
   if (type !== 'disk') return { frame, text, type, args: args.join(' ') }
   const [pid = '', action = ''] = args
   return { frame, text, type: `disk ${action}`, args: pid }

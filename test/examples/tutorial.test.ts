@@ -1,0 +1,45 @@
+/** Follows the consensus tutorial with the packed package, and compares each output with the page. */
+import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, it, onTestFinished } from 'vitest'
+// @ts-ignore The harness is JavaScript without declarations.
+import { freePorts } from '../../harness/ports.js'
+import { absolute } from '../docs/documents.ts'
+import { fencesOf } from '../docs/fences.ts'
+import { createPackedProject } from '../docs/packed-project.ts'
+
+it('the consensus tutorial prints what it shows', { timeout: 240_000 }, async () => {
+  const fences = fencesOf(readFileSync(absolute('docs/tutorial/first-consensus.md'), 'utf8'))
+  const blocks = (language: string) => fences.filter(({ info }) => info === language).map(({ body }) => `${body}\n`)
+  const [paxos = '', draw = '', explore = '', main = ''] = blocks('js')
+  const [drawn, failure, passed] = blocks('text')
+  const cwd = createPackedProject()
+  const children: ChildProcess[] = []
+  onTestFinished(() => {
+    for (const child of children) child.kill('SIGKILL')
+    rmSync(cwd, { recursive: true, maxRetries: 5 })
+  })
+  const save = (name: string, text: string) => writeFileSync(join(cwd, name), text)
+  const run = (name: string) => execFileSync(process.execPath, [name], { cwd, encoding: 'utf8' })
+  save('draw.mjs', draw)
+  save('explore.mjs', explore)
+  save('main.mjs', main.replace('7100 + pid', `[${await freePorts(3)}][pid - 1]`))
+
+  save('paxos.mjs', paxos.replace(blocks('diff')[0]!.slice(1), ''))
+  expect([run('draw.mjs'), run('explore.mjs')]).toEqual([drawn, failure])
+  save('paxos.mjs', paxos)
+  expect([run('draw.mjs'), run('explore.mjs')]).toEqual([drawn, passed])
+
+  const chosen = async (...wishes: string[]) => {
+    const started = wishes.map((wish, at) => spawn(process.execPath, ['main.mjs', `${at + 1}`, wish], { cwd }))
+    children.push(...started)
+    const lines = await Promise.all(started.map(async ({ stdout }) => `${await once(stdout, 'data')}`))
+    await Promise.all(started.map((child) => (child.kill('SIGKILL'), once(child, 'exit'))))
+    return lines
+  }
+  const first = await chosen('tea', 'coffee')
+  expect(first[0]).toMatch(/^chosen: (tea|coffee)\n$/)
+  expect([...first, ...(await chosen('water', 'juice', 'milk'))]).toEqual(Array(5).fill(first[0]))
+})

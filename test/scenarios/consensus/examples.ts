@@ -1,0 +1,9 @@
+/** The scenarios of the consensus examples as they are, for worker threads. */
+import * as scenarios from '../../../examples/consensus-scenarios.ts'
+import { election } from '../../../examples/election.ts'
+import { paxos } from '../../../examples/paxos.ts'
+import { twoPhaseCommit } from '../../../examples/two-phase-commit.ts'
+
+export const paxosScenario = scenarios.paxosScenario(paxos)
+export const commitScenario = scenarios.commitScenario(twoPhaseCommit)
+export const electionScenario = scenarios.electionScenario(election)
