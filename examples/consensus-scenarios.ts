@@ -60,7 +60,8 @@ export const commitScenario = (protocol: typeof twoPhaseCommit): Scenario => ({
     world.sometimes('a commit', () => isCommitted)
     if (healedMs === undefined) return
     const allInformed = () => [...agreed].every((pid) => informed.has(pid))
-    world.at(healedMs, () => world.eventually('no node stays blocked', 3_000, allInformed))
+    // A link that lost a frame while it was connecting tries again after 5 s.
+    world.at(healedMs, () => world.eventually('no node stays blocked', 10_000, allInformed))
   },
 })
 

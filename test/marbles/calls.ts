@@ -28,6 +28,7 @@ const WRITERS: Readonly<Record<string, Write>> = {
   },
   broadcast: () => 'broadcast()',
   cluster: clusterText,
+  withSelf: () => 'withSelf(node)',
   decodeMessage: ({ args }, test) =>
     `decodeMessage(${SCHEMAS[args[0] ?? ''] ?? args[0]}${secondOf(sinksOf(test, 'rejected'))})`,
   dedupe: ({ args }) => `dedupe(${args.join(', ')})`,

@@ -182,7 +182,7 @@ const ROUND_DELAYS_MS = [1, 5, 20, 100, 500]
 
 /** Yields plans in which one time is rounded. */
 export function* roundTimes(plan: Plan): Iterable<Plan> {
-  for (const unitMs of [1_000, 100, 10, ...(hasEnvelopeFaults(plan) ? [1] : [])]) {
+  for (const unitMs of [1_000, 100, 10]) {
     for (const atMs of timesOf(plan)) {
       const roundedMs = Math.round(atMs / unitMs) * unitMs
       if (roundedMs !== atMs)

@@ -1,4 +1,4 @@
-/** Aims faults at a run while it goes on, by the tactics of its seed. It never reads a message. */
+/** Aims faults at a run while it goes on, by the tactics of its seed. Of a message it reads only the name. */
 import type { Random } from '../../../base/seeded-random.ts'
 import type { Pid } from '../../../model/pid.ts'
 import type { Route } from '../../simulation/envelopes/envelope-faults.ts'
@@ -17,7 +17,9 @@ const FAULTS_MAX = 500
 /** A round is over when nothing has arrived for this many network delays. */
 const QUIET_STEPS = 6
 const ISOLATED_STEPS_MIN = 60
+/** For so many sends after a stall or a trickle, another one is rare. */
 const CALM_SENDS = 6
+const RESTART_MS = 1
 const HOLD_MS_MAX = 1_000
 
 /** An envelope, or a copy, that waits for its moment. */
@@ -123,14 +125,15 @@ class Adversary {
     const fate = send && this.#fateOf(send, turn)
     const isMissed = fate?.reached ? !fate.reached.includes(to) : this.#isIsolated(route)
     const isAnswerStalled = !send && this.#world.nowMs < (this.#stalledUntilMs.get(to) ?? 0)
+    const isStruck = from !== to && turn.chance(ofName.strike)
+    const victim = fate?.endsAt === to ? from : isStruck ? this.#victimOf(route) : undefined
     if (!this.#canHit(from, to)) this.#releaseHolds(route)
     else if (isMissed || this.#isAcrossBridge(route) || turn.chance(ofName.withhold))
       this.#withhold(turn)
     else if (fate?.isStalled || isAnswerStalled) this.#hold(turn, 'delay', 'after-round')
-    else this.#letPass(turn)
-    if (fate?.endsAt === to) this.#strike(turn, from)
-    else if (from !== to && turn.chance(ofName.strike))
-      this.#strike(turn, this.#random() < this.#tactics.strikesSender ? from : to)
+    // A receiver that is hit mostly gets the envelope afterwards, as a new process.
+    else this.#letPass(turn, victim === to && this.#random() < 0.75 ? RESTART_MS + 2 : 0)
+    if (victim !== undefined) this.#strike(turn, victim)
     return hits.map(({ fault }) => fault)
   }
 
@@ -181,8 +184,8 @@ class Adversary {
     const rarity = --this.#calmSends >= 0 ? 8 : 1
     if (chance(trickle / (followsAnswer ? rarity : 3 * rarity))) {
       this.#calmSends = CALM_SENDS
-      const unreached = targets.slice(random() < 0.7 ? minority : 1)
-      return { reached: receivers.filter((to) => !unreached.includes(to)) }
+      const unreached = new Set(targets.slice(random() < 0.7 ? minority : 1))
+      return { reached: receivers.filter((to) => !unreached.has(to)) }
     }
     if (chance(stall / rarity)) {
       this.#calmSends = CALM_SENDS
@@ -226,10 +229,11 @@ class Adversary {
     else this.#hold(turn, 'delay', this.#tactics.release)
   }
 
-  #letPass(turn: Turn): void {
+  #letPass(turn: Turn, minMs: number): void {
     const { jitter, duplicate, repeat } = this.#tactics
     const isOvertaken = this.#releaseHolds(turn.route)
-    const lateMs = Math.ceil(this.#random() * jitter * this.#stepMs) || Number(isOvertaken)
+    const jitterMs = Math.ceil(this.#random() * jitter * this.#stepMs)
+    const lateMs = Math.max(minMs, jitterMs, Number(isOvertaken))
     if (lateMs > 0 && this.#allowed.has('delay')) turn.add('delay', lateMs)
     if (turn.chance(duplicate)) this.#hold(turn, 'duplicate', repeat)
   }
@@ -275,12 +279,17 @@ class Adversary {
     return isOvertaken
   }
 
+  #victimOf({ from, to }: Route): Pid | undefined {
+    const { strikesSender, strikesBridgeOnly } = this.#tactics
+    const pid = this.#random() < strikesSender ? from : to
+    return strikesBridgeOnly && this.#sides.has(pid) ? undefined : pid
+  }
+
   #strike({ add }: Turn, pid: Pid): void {
-    if (this.#tactics.strikesBridgeOnly && this.#sides.has(pid)) return
     const crash = crashKindOf(this.#allowed)
     const isLong = crash === undefined || this.#random() < this.#tactics.outage
     const pauses = isLong && this.#allowed.has('pause') && (!crash || this.#random() < 0.5)
-    const ms = isLong ? Math.ceil(this.#logUniform(20, this.#endMs)) : 1
+    const ms = isLong ? Math.ceil(this.#logUniform(20, this.#endMs)) : RESTART_MS
     if (pauses || crash) add(pauses ? 'pause' : (crash as 'crash'), ms, pid)
   }
 

@@ -11,7 +11,10 @@ const RESTART_LEAD_MS = 10
 /** Moves commands closer together, in their order, and restarts processes just before some. */
 export function arrangePlan(scenario: Scenario, plan: Plan): Plan {
   const { tactics, random } = tacticsOf(plan.seed)
-  const sorted = plan.commands.toSorted((a, b) => a.atMs - b.atMs)
+  // Whole milliseconds keep the line of a shrunk plan readable.
+  const sorted = plan.commands
+    .map((command) => ({ ...command, atMs: Math.ceil(command.atMs) }))
+    .toSorted((a, b) => a.atMs - b.atMs)
   const [first, second] = rivalsOf(sorted, startMsOf(plan, tactics))
   const gapMs = tactics.gap * stepMsOf(scenario, plan)
   // Commands that come after the faults have ended may be there to check the result.
@@ -26,7 +29,7 @@ export function arrangePlan(scenario: Scenario, plan: Plan): Plan {
   })
   const type = crashKindOf(allowedKinds(scenario))
   const restarts = commands.filter(isMovable).flatMap((command): readonly TimedFault[] => {
-    const atMs = Math.floor(command.atMs) - RESTART_LEAD_MS
+    const atMs = command.atMs - RESTART_LEAD_MS
     if (type === undefined || atMs < 0 || random() >= tactics.amnesia) return []
     const all = Array.from({ length: plan.peers }, (_, index): Pid => index + 1)
     return (random() < 0.7 ? [command.pid] : all).flatMap((pid) => [
