@@ -7,6 +7,7 @@ import * as t from 'io-ts'
 /** A candidate sends `ask`, and gets a `vote`. A leader repeats `lead`. */
 const Message = t.type({ type: t.keyof({ ask: 0, vote: 0, lead: 0 }), term: t.number })
 type Message = t.TypeOf<typeof Message>
+type All = Mailbox<Message, Message>
 type State = { term: number; votedFor: Pid | null }
 const HEARTBEAT_MS = 100
 const TIMEOUT_MS = 300
@@ -19,7 +20,7 @@ export const election = (node: Mailbox, disk: Disk) =>
     rx.takeUntil(node.closed),
   )
 
-function roles(all: Mailbox<Message>, state: DurableState<State>) {
+function roles(all: All, state: DurableState<State>) {
   const send = (pid: Pid, msg: Message) => all.outbox.next({ pid, msg, ttlMs: TIMEOUT_MS })
   const on = (type: Message['type']) =>
     all.inbox.pipe(

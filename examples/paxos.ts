@@ -11,6 +11,7 @@ const Message = t.union([
   t.type({ type: t.keyof({ accept: 0, chosen: 0 }), ...Vote.props }),
 ])
 type Message = t.TypeOf<typeof Message>
+type All = Mailbox<Message, Message>
 type State = { round: number; promised: number; vote: t.TypeOf<typeof Vote> | null }
 
 /** Proposes each of `values`, and emits the chosen value. Every node that learns one gets the same. */
@@ -20,7 +21,7 @@ export const paxos = (node: Mailbox, disk: Disk, values: rx.Observable<string>) 
     rx.takeUntil(node.closed),
   )
 
-function roles(all: Mailbox<Message>, state: DurableState<State>, values: rx.Observable<string>) {
+function roles(all: All, state: DurableState<State>, values: rx.Observable<string>) {
   const send = (pid: Pid, msg: Message) => all.outbox.next({ pid, msg })
   const save = (change: Partial<State>) => state.save({ ...state.value, ...change })
 
@@ -41,8 +42,8 @@ function roles(all: Mailbox<Message>, state: DurableState<State>, values: rx.Obs
   // The proposer asks all nodes, and waits for the answers of a majority.
   const phase = (ask: Message, type: Message['type']) => {
     send(BROADCAST, ask)
-    const isAnswer = ({ msg }: { msg: Message }) => msg.type === type && msg.ballot === ask.ballot
-    return all.inbox.pipe(rx.filter(isAnswer), majority(all.peers), rx.timeout(300))
+    const isAnswer = (msg: Message) => msg.type === type && msg.ballot === ask.ballot
+    return all.inbox.pipe(rx.filter(({ msg }) => isAnswer(msg)), majority(all.peers), rx.timeout(300))
   }
   const accept = (ballot: number, value: string) =>
     phase({ type: 'accept', ballot, value }, 'accepted').pipe(

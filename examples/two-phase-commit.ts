@@ -6,6 +6,7 @@ import * as t from 'io-ts'
 
 const Message = t.keyof({ prepare: 0, yes: 0, no: 0, commit: 0, abort: 0 })
 type Message = t.TypeOf<typeof Message>
+type All = Mailbox<Message, Message>
 /** The vote of this participant, and the decision of the coordinator. */
 type State = { vote?: Message; decision?: Message }
 /** The coordinator starts when `begin` emits there. Each node votes as `canCommit` says. */
@@ -20,7 +21,7 @@ export const twoPhaseCommit = (node: Mailbox, disk: Disk, transaction: Transacti
     rx.takeUntil(node.closed),
   )
 
-function roles(all: Mailbox<Message>, state: DurableState<State>, { begin, canCommit }: Transaction) {
+function roles(all: All, state: DurableState<State>, { begin, canCommit }: Transaction) {
   const on = (...names: Message[]) => all.inbox.pipe(rx.filter(({ msg }) => names.includes(msg)))
   const send = (pid: Pid) => (msg: Message) => all.outbox.next({ pid, msg, ttlMs: TIMEOUT_MS })
   // The first vote and the first decision stand. Emits that one when it is on the disk.
