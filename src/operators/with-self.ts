@@ -22,7 +22,7 @@ const OUTBOXES = new WeakSet<object>()
  * ```ts usage
  * const all = withSelf(node)
  * all.inbox.pipe(decodeMessage(Vote), majority(all.peers)).subscribe(console.log)
- * all.outbox.next({ pid: -1, msg: { type: 'vote', term: 1 } }) // BROADCAST
+ * of({ type: 'vote', term: 1 }).pipe(broadcast()).subscribe(all.outbox)
  * ```
  *
  * ```marbles
@@ -114,8 +114,11 @@ function receivingSideOf(
 function send({ pid, outbox }: Mailbox, loopback: Loopback, envelope: OutgoingEnvelope): void {
   const own = ownCopy(pid, envelope)
   const msgId = own && loopback.send(own)
-  if (msgId === undefined) outbox.next(envelope)
-  else if (envelope.pid === BROADCAST) outbox.next({ ...envelope, msgId })
+  if (own === undefined) return outbox.next(envelope)
+  // The outbox reports an invalid envelope, once for each receiver.
+  if (msgId === undefined) outbox.next({ ...own, pid })
+  if (envelope.pid === BROADCAST)
+    outbox.next(msgId === undefined ? envelope : { ...envelope, msgId })
 }
 
 function deliver(mailbox: Mailbox, loopback: Loopback, envelope: OutgoingEnvelope): Receipts {

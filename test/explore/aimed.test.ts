@@ -36,13 +36,13 @@ describe('aimed faults', () => {
   })
 
   it.each([
-    ['paxos', 'a restart forgets the promise', 1],
-    ['paxos', 'an accept does not raise the promise', 1],
-    ['paxos', 'a restart reuses a ballot', 1],
-    ['election', 'a vote is sent before it is durable', 1],
-  ] as const)('find in %s that %s', async (example, bug, firstSeed) => {
+    ['paxos', 'a restart forgets the promise'],
+    ['paxos', 'an accept does not raise the promise'],
+    ['paxos', 'a restart reuses a ballot'],
+    ['election', 'a vote is sent before it is durable'],
+  ] as const)('find in %s that %s', async (example, bug) => {
     const scenario = await consensusScenario(example, bug)
-    const { failure } = await explore({ scenario, firstSeed, seeds: 200, shrink: false, progress: false })
+    const { failure } = await explore({ scenario, seeds: 200, shrink: false, progress: false })
     const line = renderPlan(failure!.plan)
     expect(() => replay(line, scenario)).toThrow(failure!.violation.check)
     expect(replay(line, await consensusScenario(example)).violation).toBeUndefined()
@@ -61,6 +61,15 @@ describe('aimed faults', () => {
 })
 
 describe('coverage', () => {
+  it('counts the faults that a scenario injects, and refuses one that meets no envelope', async () => {
+    const search = (fault: string) => {
+      const checks: Scenario['checks'] = (world) => world.inject(fault)
+      return explore({ scenario: { ...commitScenario, envelopeFaults: false, faults: false, checks }, seeds: 2 })
+    }
+    expect((await search('drop next prepare 1>2')).coverage['prepare dropped']).toBe(2)
+    await expect(search('drop next prepar 1>2')).rejects.toThrow(/in any seed.*messages were prepare/)
+  })
+
   it('tells a search with contention and restarts from one without', async () => {
     const busy = await explore({ scenario: paxosScenario, seeds: 16, progress: false })
     const commands = () => [1, 2, 3].map((pid) => ({ atMs: 500 * pid, pid, name: 'x' }))

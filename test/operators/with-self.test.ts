@@ -74,6 +74,12 @@ describe('withSelf', () => {
     expect(seen).toEqual(['self', 'not-encodable', 'invalid', 'peer-restarted', 'queue-full'])
   })
 
+  it('reports an invalid broadcast of a node without peers', () => {
+    const send = (node: ClusterNode) => withSelf(node).outbox.next({ pid: BROADCAST, msg: new Map() })
+    const seen = emitted((node) => after(node.deadLetters.pipe(reasons), () => send(node)), { peers: 1 })
+    expect(seen).toEqual(['not-encodable'])
+  })
+
   it('holds its envelopes during a pause, and makes them dead letters at a close', () => {
     const seen = emitted((node) =>
       after(rx.merge(node.inbox.pipe(messages), node.deadLetters.pipe(reasons), rx.timer(5)), () => {

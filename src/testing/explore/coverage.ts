@@ -1,19 +1,24 @@
 /** Coverage: in how many seeds of a search each situation came up. */
 import { isLibraryChannel } from '../../model/channel.ts'
+import { ClusterError } from '../../model/cluster-error.ts'
 import type { MsgId } from '../../model/envelope.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { ReceivedEvent, TraceEvent } from '../../recording/trace-event.ts'
 import { fateOf, messageName } from '../simulation/envelopes/message-name.ts'
+import { renderFault } from '../simulation/faults/fault-syntax.ts'
+import type { EnvelopeFault } from '../simulation/faults/fault.ts'
 import type { SimWorld } from '../simulation/sim-world.ts'
 
 /** Numbers of seeds, by the name of a situation or of a check of `sometimes`. */
 export interface SeedCounts {
   readonly situations: ReadonlyMap<string, number>
   readonly checks: ReadonlyMap<string, number>
+  /** The seeds in which each fault that the scenario injects itself has met an envelope. */
+  readonly faults: ReadonlyMap<string, number>
 }
 
 /** The counts before any seed was run. */
-export const NO_COUNTS: SeedCounts = { situations: new Map(), checks: new Map() }
+export const NO_COUNTS: SeedCounts = { situations: new Map(), checks: new Map(), faults: new Map() }
 
 /** Reported even if no seed has them. */
 const ALWAYS_LISTED = ['contention', 'restart', 'output']
@@ -25,6 +30,7 @@ export function addCounts(a: SeedCounts, b: SeedCounts): SeedCounts {
   return {
     situations: sum(a.situations, b.situations, SITUATIONS_MAX),
     checks: sum(a.checks, b.checks, Infinity),
+    faults: sum(a.faults, b.faults, Infinity),
   }
 }
 
@@ -52,6 +58,22 @@ export function coverageOf({ situations, checks }: SeedCounts): Readonly<Record<
   ])
 }
 
+/**
+ * Checks the faults that a scenario injects itself, after a search without a failure.
+ *
+ * @throws ClusterError `FAULT_INVALID` for one that has met no envelope in any seed
+ */
+export function checkFaultsMet({ faults, situations }: SeedCounts): void {
+  const [fault] = [...faults].find(([, seeds]) => seeds === 0) ?? []
+  if (fault === undefined) return
+  const names = [...situations.keys()].flatMap((key) => /^(\S+) received$/.exec(key)?.[1] ?? [])
+  const advice = `check its name, path and time; the messages were ${names.join(', ') || 'none'}`
+  throw new ClusterError(
+    'FAULT_INVALID',
+    `"${fault}": no such envelope arrived in any seed: ${advice}`,
+  )
+}
+
 /** The node whose command or timer has led to an envelope, and when the envelope was sent. */
 interface Cause {
   readonly origin: Pid
@@ -62,6 +84,7 @@ interface Cause {
 export class RunCoverage {
   readonly #situations = new Set<string>()
   #checks: ReadonlyMap<string, boolean> = new Map()
+  #faults: ReadonlyMap<EnvelopeFault, boolean> = new Map()
   /** In whose round each node acts now; absent: its own. */
   readonly #origins = new Map<Pid, Pid>()
   readonly #causes = new Map<Pid, Map<MsgId, Cause>>()
@@ -70,6 +93,7 @@ export class RunCoverage {
 
   observe(world: SimWorld): void {
     this.#checks = world.happened
+    this.#faults = world.envelopes.met
     world.trace.subscribe((event) => this.#note(event))
   }
 
@@ -82,6 +106,7 @@ export class RunCoverage {
     return {
       situations: new Map([...this.#situations].map((name) => [name, 1])),
       checks: new Map([...this.#checks].map(([name, holds]) => [name, Number(holds)])),
+      faults: new Map([...this.#faults].map(([fault, met]) => [renderFault(fault), Number(met)])),
     }
   }
 

@@ -1,7 +1,7 @@
 /** `explore`: runs a scenario under many seeds, and shrinks the first failure. */
 import { type ExploreFailure, failureAt, missedFailure } from './failure.ts'
 import { NO_RESULTS, type SeedResults, mergeResults, trySeeds } from './try-seeds.ts'
-import { coverageOf } from './coverage.ts'
+import { checkFaultsMet, coverageOf } from './coverage.ts'
 import { cpus } from 'node:os'
 import {
   A_FUNCTION,
@@ -116,7 +116,7 @@ const SLOW_RANGE_MS = 30_000
  * @throws ClusterError `INVALID_ARGUMENT` for an option, or a member of the scenario, that is
  *   unknown or out of range, and for a module that cannot be imported; `CHECK_FAILED` for a run
  *   that throws anything but a violation, with its moment, seed and plan, and for a thread that
- *   dies, with its seeds
+ *   dies, with its seeds; `FAULT_INVALID` for a fault of the scenario that meets no envelope
  */
 export async function explore(options: ExploreOptions): Promise<Exploration> {
   checkOptions('explore', options, { required: { scenario: A_SCENARIO }, optional: OPTION_RULES })
@@ -139,6 +139,7 @@ export async function explore(options: ExploreOptions): Promise<Exploration> {
   const coverage = coverageOf(counts.coverage)
   const summary = { ...counts, coverage, cores: workerResults === undefined ? 1 : workers, seconds }
   if (failedSeed === undefined) {
+    checkFaultsMet(counts.coverage)
     const [missed] = [...counts.coverage.checks].find(([, count]) => count === 0) ?? []
     if (missed === undefined) return aliased(summary, EXPLORATION_NAMES)
     const failure = missedFailure(scenario, firstSeed, missed, summary)

@@ -55,14 +55,14 @@ interface Held {
 export class EnvelopeFaults {
   /** Returns further faults for an arriving envelope: the search aims them. */
   aim: ((route: Route) => readonly EnvelopeFault[]) | undefined
+  /** Whether each fault that names an envelope has met one. */
+  readonly met = new Map<EnvelopeFault, boolean>()
   readonly #host: EnvelopeHost
   readonly #random: Random
   /** Faults that hit once, and how many envelopes each still waits for. */
   #armed: { readonly fault: EnvelopeFault; left: number }[] = []
   /** Faults with a probability, by their text without it. */
   readonly #standing = new Map<string, EnvelopeFault>()
-  /** Faults with a probability and a name, until such a message arrives. */
-  readonly #unseen = new Set<EnvelopeFault>()
   readonly #held = new Set<Held>()
   /** What has arrived since the first fault, for the error of a fault that hits nothing. */
   readonly #seen = new Map<string, Set<string>>()
@@ -74,6 +74,9 @@ export class EnvelopeFaults {
   }
 
   add(fault: EnvelopeFault): void {
+    const { probability, name } = fault
+    if (probability === undefined || (probability > 0 && name !== undefined))
+      this.met.set(fault, false)
     if (this.#phase === 'stopped') return
     this.#phase = 'used'
     if (fault.probability === undefined) {
@@ -83,7 +86,6 @@ export class EnvelopeFaults {
     const key = renderFault({ ...fault, probability: 0, delay: undefined })
     if (fault.probability === 0) this.#standing.delete(key)
     else this.#standing.set(key, fault)
-    if (fault.probability > 0 && fault.name !== undefined) this.#unseen.add(fault)
   }
 
   /** Ends the faults that have a probability. */
@@ -127,7 +129,7 @@ export class EnvelopeFaults {
 
   /** @throws ClusterError `FAULT_INVALID` for a fault whose envelope has never arrived */
   checkAllHit(): void {
-    const [fault] = [...this.#armed.map((armed) => armed.fault), ...this.#unseen]
+    const [fault] = [...this.met].find(([, hasMet]) => !hasMet) ?? []
     if (fault === undefined) return
     const seen = [...this.#seen].map(([name, paths]) => `${name} (${listOf([...paths].sort())})`)
     const arrived =
@@ -141,8 +143,12 @@ export class EnvelopeFaults {
     if (this.#phase === 'unused') return []
     const paths = this.#seen.get(route.name) ?? new Set()
     this.#seen.set(route.name, paths.add(`${route.from}>${route.to}`))
-    for (const fault of this.#unseen) if (matches(fault, route)) this.#unseen.delete(fault)
+    for (const [fault, hasMet] of this.met) {
+      if (!hasMet && fault.probability !== undefined && matches(fault, route))
+        this.met.set(fault, true)
+    }
     const due = this.#armed.filter((armed) => matches(armed.fault, route) && --armed.left === 0)
+    for (const { fault } of due) this.met.set(fault, true)
     if (due.length > 0) this.#armed = this.#armed.filter(({ left }) => left > 0)
     const drawn = [...this.#standing.values()].filter(
       (fault) => matches(fault, route) && this.#random() < (fault.probability ?? 0),
