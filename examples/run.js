@@ -8,7 +8,15 @@ const BUILT = new URL('.built/', HERE)
 const path = (url) => fileURLToPath(url)
 
 /** Modules that the examples share. */
-const SHARED = new Set(['elect', 'local-config', 'register'])
+const SHARED = new Set([
+  'consensus-scenarios',
+  'elect',
+  'election',
+  'local-config',
+  'paxos',
+  'register',
+  'two-phase-commit',
+])
 
 function examples() {
   return readdirSync(HERE)

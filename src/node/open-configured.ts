@@ -21,6 +21,7 @@ import { NodeEvents } from './node-events.ts'
 import { Outbox } from './sending/outbox.ts'
 import { type Pause, createPause } from './subjects/pause.ts'
 import type { Pid } from '../model/pid.ts'
+import { type GateFactory, LOOPBACKS } from '../ports/loopback.ts'
 import type { Probe } from '../ports/probe.ts'
 import type { Channel, ReadyOptions, Receipts, ReplyConsumer } from '../ports/mailbox.ts'
 import { ReplyConsumers } from './receiving/reply-consumers.ts'
@@ -52,6 +53,7 @@ const A_MSG_ID: Rule = { expected: 'a msgId', accepts: isMsgId }
 
 interface Setup {
   readonly probe?: Probe | undefined
+  readonly gate?: GateFactory | undefined
   readonly admit?: Admit | undefined
   /** Dials only once it is bound, so that a duplicate does not supersede the running process. */
   readonly bindsFirst?: boolean
@@ -104,7 +106,7 @@ class OpenNode implements ClusterNode {
     environment: Environment,
     config: NodeConfig,
     transport: Transport,
-    { probe: userProbe, admit, bindsFirst }: Setup,
+    { probe: userProbe, gate, admit, bindsFirst }: Setup,
   ) {
     const pool = LinkPool.of(transport)
     const shortage = pool.descriptorShortage(endpointsOf(config.peers), config)
@@ -140,6 +142,7 @@ class OpenNode implements ClusterNode {
       rates: new SenderRates(config),
       lastServed: new LastServed(),
       probe,
+      gate,
       watchers: new Map<Pid, number>(),
     }
     const channels: Channels = new Channels(shared, (envelope, name) =>
@@ -150,6 +153,7 @@ class OpenNode implements ClusterNode {
       this.#complete(),
     )
     this.#services = {
+      cluster,
       limits: config,
       watchers: shared.watchers,
       measureRoundTrips: () => main.dispatcher.outboxes.forEach((one) => one.measureRoundTrip()),
@@ -321,13 +325,15 @@ class OpenNode implements ClusterNode {
     return channel
   }
 
-  #createOutbox(owner: object, { dispatcher }: Pipeline, channel?: string): Outbox {
-    return new Outbox(
+  #createOutbox(owner: object, { dispatcher, loopback }: Pipeline, channel?: string): Outbox {
+    const outbox = new Outbox(
       owner,
       dispatcher,
       { report: (event) => this.#events.report({ ...event, ...channelField(channel) }) },
       () => this.#environment.warn?.(lateEnvelope(this.pid)),
     )
+    LOOPBACKS.set(outbox, loopback)
+    return outbox
   }
 
   #complete(): void {

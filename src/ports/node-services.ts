@@ -13,6 +13,7 @@ export type GroupTraffic = 'raft' | 'store'
 
 /** The services of one node. The same object stands for the node and all of its channels. */
 export interface NodeServices {
+  readonly cluster: string
   readonly limits: Limits
   readonly watchers: Watchers
   /** Times the next batch to each peer. Steady traffic has no PING, and its ACKs are delayed. */

@@ -74,7 +74,20 @@ export type ReceivedEvent = TraceEventOf<'received'>
 export type TraceEvent =
   | NodeTraceEvent
   /** A fault, as a network lane would write it. */
-  | { readonly atMs: number; readonly type: 'fault'; readonly fault: string }
+  | {
+      readonly atMs: number
+      readonly type: 'fault'
+      readonly fault: string
+      /** The envelope that the fault has dropped, duplicated or delayed. */
+      readonly envelope?:
+        | {
+            readonly from: Pid
+            readonly to: Pid
+            readonly incarnation: Incarnation
+            readonly msgId: MsgId
+          }
+        | undefined
+    }
   /** A check does not hold. */
   | {
       readonly atMs: number

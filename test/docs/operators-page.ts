@@ -12,7 +12,7 @@ export const GROUPS: Readonly<Record<string, readonly string[]>> = {
   Send: ['broadcast', 'toPeer', 'heartbeat'],
   Receive: ['fromPeer', 'groupByPeer', 'decodeMessage', 'dedupe', 'boundedMergeMap'],
   'Request and reply': ['request', 'replyWith', 'handle', 'retryBackoff'],
-  'Decide together': ['quorum', 'majority'],
+  'Decide together': ['withSelf', 'quorum', 'majority'],
   'Detect failures': ['detectFailures'],
 }
 

@@ -149,6 +149,7 @@ export class Channels {
   /** Closes all links and the binding. */
   close(onClosed: () => void): void {
     this.#phase = 'closed'
+    for (const { loopback } of this.#all()) loopback.flush()
     this.lazy?.close()
     for (const { dispatcher } of this.#all()) dispatcher.stop()
     for (const { dispatcher } of this.#all()) dispatcher.close()

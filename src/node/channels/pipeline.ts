@@ -16,6 +16,7 @@ import type { Codec } from '../../ports/codec.ts'
 import type { Environment } from '../../ports/environment.ts'
 import type { Watchers } from '../../ports/node-services.ts'
 import { type TapPoint, tapPointOf } from '../../ports/tap.ts'
+import type { GateFactory } from '../../ports/loopback.ts'
 import type { Probe } from '../../ports/probe.ts'
 import { type Receiver, createReceiver } from '../../protocol/receiver/receiver-state.ts'
 import { NodeCounters } from '../counters.ts'
@@ -30,6 +31,7 @@ import { ReceiverDriver } from '../receiving/receiver-driver.ts'
 import type { ReplyConsumers } from '../receiving/reply-consumers.ts'
 import type { SenderRates } from '../receiving/sender-rates.ts'
 import { Dispatcher, type IdlePeers } from '../sending/dispatcher.ts'
+import { NodeLoopback } from '../sending/node-loopback.ts'
 
 /** What all pipelines of a node share. */
 export interface SharedParts {
@@ -47,6 +49,7 @@ export interface SharedParts {
   readonly rates: SenderRates
   readonly lastServed: LastServed
   readonly probe: Probe | undefined
+  readonly gate?: GateFactory | undefined
   readonly watchers: Watchers
   readonly lazy?: IdlePeers | undefined
 }
@@ -72,6 +75,7 @@ export class Pipeline {
   readonly dispatcher: Dispatcher
   readonly receiver: ReceiverDriver
   readonly inbox: Inbox
+  readonly loopback: NodeLoopback
   readonly tapPoints: readonly TapPoint[]
 
   constructor(shared: SharedParts, { config, channel, divert, onLink }: PipelineSetup) {
@@ -114,6 +118,16 @@ export class Pipeline {
       rates: isLibraryChannel(name) ? undefined : shared.rates,
       divert,
       onFull: () => environment.warn?.(unreadInbox(config.pid, name)),
+    })
+    const { dispatcher, inbox } = this
+    inbox.gate = shared.gate?.(name, (local) => inbox.add([local]))
+    const { incarnation } = shared
+    this.loopback = new NodeLoopback({
+      environment,
+      incarnation,
+      limits: config,
+      dispatcher,
+      inbox,
     })
     this.tapPoints = [this.dispatcher, this.inbox].map((part) => tapPointOf(part, name))
   }

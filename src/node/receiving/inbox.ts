@@ -17,6 +17,8 @@ import { OrderedSubject } from '../subjects/ordered-subject.ts'
 import { LARGE_BYTES } from './time-slice.ts'
 import { PendingBatch } from './pending-batch.ts'
 import type { Pid } from '../../model/pid.ts'
+import type { InboxGate, LocalEnvelope } from '../../ports/loopback.ts'
+import { RingQueue } from '../../base/ring-queue.ts'
 import type { Probe } from '../../ports/probe.ts'
 import type { ReplyConsumer } from '../../ports/mailbox.ts'
 import { type SenderRate, type SenderRateLimits, SenderRates } from './sender-rates.ts'
@@ -78,7 +80,12 @@ export class Inbox implements BatchConsumer {
   readonly #counters: NodeCounters
   readonly #events: Pick<Subject<NodeEvent>, 'next'>
   probe: Probe | undefined
+  /** Set in a simulation. */
+  gate: InboxGate | undefined
   readonly #pending: FairQueue
+  /** They take turns with the batches of peers. */
+  #local: RingQueue<LocalEnvelope> | undefined
+  #isLocalTurn = false
   readonly #divert: InboxParts['divert']
   readonly #rates: SenderRates
   /** The batches whose bytes are in memory of the transport. */
@@ -150,7 +157,15 @@ export class Inbox implements BatchConsumer {
         if (--slice.untilRead <= 0) slice.readClock()
         continue
       }
+      const hasLocal = this.#local !== undefined && this.#local.length > 0
+      if (hasLocal && (this.#isLocalTurn = !this.#isLocalTurn)) {
+        const local = this.#local?.shift() as LocalEnvelope
+        if (local.take()) this.#route(local.envelope, local.bytes)
+        if (--slice.untilRead <= 0) slice.readClock()
+        continue
+      }
       const pending = this.#pending.next()
+      if (pending === undefined && hasLocal) continue
       if (pending === undefined) break
       if (pending.remaining > 0 && ignoresRejections(pending.session)) {
         return this.#discard(pending.session)
@@ -183,6 +198,12 @@ export class Inbox implements BatchConsumer {
   /** Emits an envelope that arrived on another channel; drops it while nothing is emitted. */
   offer(envelope: Envelope): void {
     if (!this.#isBuffering && !this.#isPaused()) this.#emit(envelope)
+  }
+
+  /** Takes envelopes that no session carries, as soon as the inbox is not paused. */
+  add(envelopes: readonly LocalEnvelope[]): void {
+    for (const local of envelopes) (this.#local ??= new RingQueue()).push(local)
+    this.#receiver.takePending()
   }
 
   /** Stops taking. @returns resumes; works once */
@@ -221,6 +242,7 @@ export class Inbox implements BatchConsumer {
 
   complete(): void {
     this.#pending.clear()
+    for (const local of this.#local?.drain() ?? []) local.abandon?.()
     if (this.#buffered.length > 0) this.#countUnobserved(this.#buffered.clear())
     this.#replyConsumers.close()
     this.#subject.complete()
@@ -289,6 +311,7 @@ export class Inbox implements BatchConsumer {
     cursor.readHeaders()
     const envelope = this.#decode(session, cursor)
     if (envelope === undefined) return false
+    if (this.gate?.(envelope) === false) return true
     for (const consumer of consumers) consumer.reply(envelope)
     return true
   }
@@ -375,10 +398,14 @@ export class Inbox implements BatchConsumer {
   #takeEntry(pending: PendingBatch, sequence: number): void {
     const { session, cursor } = pending
     const envelope = this.#decode(session, cursor, pending, sequence)
-    if (envelope === undefined) return
-    if (cursor.re !== undefined && this.#giveReply(envelope)) return
+    if (envelope === undefined || this.gate?.(envelope) === false) return
+    this.#route(envelope, cursor.envelopeBytes)
+  }
+
+  #route(envelope: Envelope, bytes: number): void {
+    if (envelope.re !== undefined && this.#giveReply(envelope)) return
     if (this.#divert?.(envelope) === true) return
-    if (this.#isBuffering) this.#buffered.push(envelope, cursor.envelopeBytes)
+    if (this.#isBuffering) this.#buffered.push(envelope, bytes)
     else this.#emit(envelope)
   }
 

@@ -280,6 +280,33 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     return Object.assign(all, { msgId })
   }
 
+  /** Encodes an envelope for `sendToSelf`. @returns undefined if it is invalid */
+  encode(envelope: OutgoingEnvelope): EncodedEnvelope | undefined {
+    const encoded = this.#encoder.encode(envelope, this.#config.ttlMs)
+    return 'reason' in encoded ? undefined : encoded
+  }
+
+  /** Returns the entry of an envelope for this node's own inbox, and its decoded copy. */
+  sendToSelf(
+    encoded: EncodedEnvelope,
+    waiter: Delivery | undefined,
+  ): { readonly entry: Entry; readonly copy: OutgoingEnvelope } {
+    this.#replyConsumers.ended.delete(encoded.msgId)
+    const entry = this.#createEntry(encoded, waiter)
+    if (this.probe !== undefined) this.#notifyProbe(this.probe, this.pid, entry)
+    return { entry, copy: this.#encoder.decode(this.pid, entry) }
+  }
+
+  /** Reports an entry of `sendToSelf` as dead. */
+  giveUpOwn(entry: Entry, reason: DeadReason): void {
+    this.#countDead(undefined)
+    this.#reportDead(this.pid, { entry, reason, outcome: 'not-delivered' })
+  }
+
+  get isStopped(): boolean {
+    return this.#stopped
+  }
+
   sendDelivery(delivery: Delivery): Entry | undefined {
     const entry = this.#createEntry(delivery.encoded, delivery)
     return this.#send(delivery.pid, entry) ? entry : undefined

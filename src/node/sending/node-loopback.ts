@@ -1,0 +1,96 @@
+/** Carries the envelopes of `withSelf` from an outbox to the inbox beside it. */
+import type { DeadReason } from '../../model/dead-letter.ts'
+import type { Envelope, Incarnation, MsgId, OutgoingEnvelope } from '../../model/envelope.ts'
+import { optionalFields } from '../../model/envelope.ts'
+import type { Limits } from '../../model/limits.ts'
+import { type Environment, runTask } from '../../ports/environment.ts'
+import type { LocalEnvelope, Loopback } from '../../ports/loopback.ts'
+import type { Receipts } from '../../ports/mailbox.ts'
+import type { Entry } from '../../protocol/session/entries.ts'
+import { sizeOf, wholeBody } from '../../protocol/wire/entry.ts'
+import type { Inbox } from '../receiving/inbox.ts'
+import { Delivery, type DeliveryQueue } from './delivery.ts'
+import type { Dispatcher } from './dispatcher.ts'
+import type { EncodedEnvelope } from './envelope-encoder.ts'
+
+interface LoopbackParts {
+  readonly environment: Environment
+  readonly incarnation: Incarnation
+  readonly limits: Pick<Limits, 'bufSize' | 'bufBytes'>
+  readonly dispatcher: Dispatcher
+  readonly inbox: Inbox
+}
+
+/** Encodes and decodes each envelope as if it went to a peer, and hands it over in a later task. */
+export class NodeLoopback implements Loopback, DeliveryQueue {
+  readonly #parts: LoopbackParts
+  #batch: LocalEnvelope[] = []
+  /** What the inbox has not taken yet. */
+  #count = 0
+  #bytes = 0
+
+  constructor(parts: LoopbackParts) {
+    this.#parts = parts
+  }
+
+  send(envelope: OutgoingEnvelope): MsgId | undefined {
+    const encoded = this.#parts.dispatcher.encode(envelope)
+    if (encoded !== undefined) this.#enqueue(encoded, undefined)
+    return encoded?.msgId
+  }
+
+  deliver(envelope: OutgoingEnvelope): Receipts | undefined {
+    const { dispatcher } = this.#parts
+    const encoded = dispatcher.encode(envelope)
+    return encoded && new Delivery(encoded, dispatcher.pid, this).receipts
+  }
+
+  sendDelivery(delivery: Delivery): Entry | undefined {
+    return this.#enqueue(delivery.encoded, delivery)
+  }
+
+  cancelDelivery(): boolean {
+    return false
+  }
+
+  #enqueue(encoded: EncodedEnvelope, delivery: Delivery | undefined): Entry | undefined {
+    const { environment, incarnation, dispatcher, inbox } = this.#parts
+    const { entry, copy } = dispatcher.sendToSelf(encoded, delivery)
+    const reason = this.#refusal(entry)
+    if (reason !== undefined) return void dispatcher.giveUpOwn(entry, reason)
+    const { pid, msg } = copy
+    const { msgId } = encoded
+    const envelope: Envelope = { pid, incarnation, msgId, ...optionalFields(copy), msg }
+    const bytes = sizeOf(entry)
+    this.#count++
+    this.#bytes += bytes
+    const take = (): boolean => {
+      this.#count--
+      this.#bytes -= bytes
+      inbox.probe?.received(envelope, () => wholeBody(entry))
+      delivery?.delivered()
+      return inbox.gate?.(envelope) !== false
+    }
+    const abandon = (): void => dispatcher.giveUpOwn(entry, 'closed')
+    if (this.#batch.push({ envelope, bytes, take, abandon }) === 1) {
+      // Not a microtask: a node that keeps answering itself would never read its sockets.
+      runTask(environment, () => this.flush())
+    }
+    return entry
+  }
+
+  /** Hands the waiting envelopes to the inbox. */
+  flush(): void {
+    const batch = this.#batch
+    this.#batch = []
+    if (batch.length > 0) this.#parts.inbox.add(batch)
+  }
+
+  #refusal(entry: Entry): DeadReason | undefined {
+    const { incarnation, limits, dispatcher } = this.#parts
+    if (dispatcher.isStopped) return 'closed'
+    if ((entry.toIncarnation ?? incarnation) !== incarnation) return 'peer-restarted'
+    const isFull = this.#count >= limits.bufSize || this.#bytes >= limits.bufBytes
+    return isFull ? 'queue-full' : undefined
+  }
+}
