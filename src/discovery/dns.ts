@@ -73,7 +73,10 @@ export interface DnsOptions extends SteadyOptions {
 /** CoreDNS caches for 30 s, so a short absence can last that long, or twice behind a second cache. */
 const GRACE_MS = 90_000
 
-const A_NAME: Rule = {
+/** Accepts resolvers. */
+export const A_RESOLVER: Rule = withMethods('an object with srv and addresses', 'srv', 'addresses')
+/** Accepts names to look up. */
+export const A_NAME: Rule = {
   expected: 'a host name',
   accepts: (value) => typeof value === 'string' && /^[^\s:/]+$/.test(value),
 }
@@ -89,7 +92,7 @@ const OPTIONS = {
     port: integerFrom({ min: 1, max: PORT_MAX }),
     pid: anyOf(oneOf('ordinal', 'ipv4'), A_FUNCTION),
     everyMs: numberFrom({ min: 1 }),
-    resolver: withMethods('an object with srv and addresses', 'srv', 'addresses'),
+    resolver: A_RESOLVER,
     random: A_FUNCTION,
     scheduler: A_SCHEDULER,
   },

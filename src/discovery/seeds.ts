@@ -20,6 +20,7 @@ import type { Random } from '../base/seeded-random.ts'
 import type { Seed } from '../node/admission/ask-members.ts'
 import { SourceReports } from './source-reports.ts'
 import { backOffDelayMs } from '../base/back-off.ts'
+import { shuffled } from './shuffled.ts'
 import { delayOf } from '../ports/long-timer.ts'
 
 /** The part of a node that asks other members. */
@@ -201,13 +202,7 @@ class Rounds {
     return [...byEndpoint.values()]
   }
 
-  /** Fisher and Yates. */
   #shuffled<T>(items: readonly T[]): readonly T[] {
-    const shuffled = [...items]
-    for (let last = shuffled.length - 1; last > 0; last--) {
-      const index = Math.floor(this.#options.random() * (last + 1))
-      ;[shuffled[last], shuffled[index]] = [shuffled[index] as T, shuffled[last] as T]
-    }
-    return shuffled
+    return shuffled(items, this.#options.random)
   }
 }

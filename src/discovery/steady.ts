@@ -2,7 +2,8 @@
 import { type Observable, defer, distinctUntilChanged, filter, map } from 'rxjs'
 import type { MonoTypeOperatorFunction, SchedulerLike } from 'rxjs'
 import { A_SCHEDULER, checkOptions, countFrom, numberFrom } from '../model/check-arguments.ts'
-import type { Links, Peer, Peers } from '../model/peer.ts'
+import type { DiscoveringNode } from '../ports/discovering-node.ts'
+import type { Peer, Peers } from '../model/peer.ts'
 import { PeerSource, observedBy } from './peer-source.ts'
 import type { Pid } from '../model/pid.ts'
 import { defaultScheduler } from '../ports/system.ts'
@@ -69,8 +70,7 @@ export const STEADY_OPTIONS = {
  */
 export function steady(options: SteadyOptions = {}): MonoTypeOperatorFunction<Peers> {
   checkOptions('steady', options, { optional: STEADY_OPTIONS })
-  return (source) =>
-    new PeerSource((node) => keepSteady(observedBy(source, node), node?.links, options))
+  return (source) => new PeerSource((node) => keepSteady(observedBy(source, node), node, options))
 }
 
 interface Kept {
@@ -82,7 +82,7 @@ interface Kept {
 
 function keepSteady(
   answers: Observable<Peers>,
-  links: { readonly value: Links } | undefined,
+  node: DiscoveringNode | undefined,
   { missing = 3, graceMs = 15_000, scheduler = defaultScheduler }: SteadyOptions,
 ): Observable<Peers> {
   const steadied = defer(() => {
@@ -90,7 +90,7 @@ function keepSteady(
     const hasLeft = (pid: Pid, { missed, lastSeenMs }: Kept): boolean =>
       missed >= missing &&
       scheduler.now() - lastSeenMs >= graceMs &&
-      links?.value.get(pid)?.state !== 'up'
+      node?.links.value.get(pid)?.state !== 'up'
 
     const take = (answer: Peers): ReadonlyMap<Pid, Kept> => {
       const next = new Map<Pid, Kept>()
@@ -110,6 +110,7 @@ function keepSteady(
       filter((answer) => answer.size > 0),
       map((answer) => {
         kept = take(answer)
+        node?.found(answer.keys())
         return frozenMap([...kept].map(([pid, { peer }]) => [pid, peer] as const))
       }),
     )

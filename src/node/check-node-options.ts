@@ -57,16 +57,17 @@ const TLS_RULES: OptionRules = {
   },
 }
 
+/** The rules of the options of `createNode`. */
+export const NODE_RULES: Readonly<Record<string, Rule>> = {
+  ...COMMON_RULES,
+  secretKeyFile: PATH,
+  clusterSecretFile: PATH,
+  tls: AN_OBJECT,
+  transport: TRANSPORT,
+}
+
 const RULES: Readonly<Record<'createNode' | 'openNode', OptionRules>> = {
-  createNode: {
-    optional: {
-      ...COMMON_RULES,
-      secretKeyFile: PATH,
-      clusterSecretFile: PATH,
-      tls: AN_OBJECT,
-      transport: TRANSPORT,
-    },
-  },
+  createNode: { optional: NODE_RULES },
   openNode: {
     required: { transport: TRANSPORT },
     optional: {

@@ -27,7 +27,8 @@ import { transportOf } from '../model/endpoint.ts'
 /** Node opens all files of the transport at once, and never again one that it could not open. */
 const DESCRIPTORS_TO_LOAD = 32
 
-interface Lease {
+/** A transport that a node uses. */
+export interface Lease {
   readonly transport: Transport
   /** Called when the node no longer needs it. */
   readonly release?: () => void
@@ -108,7 +109,7 @@ export async function createNode(
 }
 
 /** Loads only the transport that the node's scheme selects. */
-async function loadTransport(config: NodeConfig, options: NodeOptions): Promise<Lease> {
+export async function loadTransport(config: NodeConfig, options: NodeOptions): Promise<Lease> {
   const { tls, environment = systemEnvironment } = options
   const warn = (message: string): void => environment.warn?.(message)
   switch (transportOf(config.bind)) {

@@ -58,14 +58,15 @@ export class LinkStates {
     this.published = new ReadOnlySubject(this.#subject)
   }
 
-  set(pid: Pid, state: LinkState, reason?: string): void {
+  set(pid: Pid, state: LinkState, reason?: string, goodbye: boolean = false): void {
     const links = this.#clients?.has(pid) === true ? this.#clients : this.#links
     const previous = links.get(pid)
     // Opening a lazy session must not make the node unready.
     if (previous?.state === 'idle' && state === 'connecting' && reason === undefined) return
     const sameState = previous?.state === state
-    if (sameState && previous.reason === reason) return
-    links.set(pid, this.#link(state, sameState ? previous.sinceMs : this.#nowMs(), reason))
+    if (sameState && previous.reason === reason && (previous.goodbye === true) === goodbye) return
+    const link = this.#link(state, sameState ? previous.sinceMs : this.#nowMs(), reason)
+    links.set(pid, goodbye ? Object.freeze({ ...link, goodbye }) : link)
     if (links === this.#links)
       this.#up += Number(isUsable(state)) - Number(isUsable(previous?.state))
     else if (!isConnected(state) && !isConnected(previous?.state)) return
@@ -80,7 +81,7 @@ export class LinkStates {
     const former = this.#links.get(pid) ?? this.#clients?.get(pid)
     if (former !== undefined) this.remove(pid)
     if (occasional) links.set(pid, former ?? this.#link('down', this.#nowMs(), undefined))
-    else this.set(pid, former?.state ?? this.#initial, former?.reason)
+    else this.set(pid, former?.state ?? this.#initial, former?.reason, former?.goodbye)
   }
 
   /** Removes the state of a former peer. */

@@ -1,7 +1,7 @@
 /** Creates the parts of a node and connects them. */
 import { AsyncSubject, type Observable, ReplaySubject, takeUntil, throwIfEmpty } from 'rxjs'
 import type { Admit } from '../model/admission.ts'
-import { Admissions } from './admission/admissions.ts'
+import { type AdmissionParts, Admissions } from './admission/admissions.ts'
 import type { NodeConfig } from '../config/config.ts'
 import type { Envelope, Incarnation, MsgId, OutgoingEnvelope } from '../model/envelope.ts'
 import { isMsgId } from '../model/envelope.ts'
@@ -10,7 +10,7 @@ import { PeersSubject, endpointsOf } from './peers-subject.ts'
 import { type Recorder, createRecorder } from '../recording/recorder.ts'
 import { A_PID, type Rule, checkArgument } from '../model/check-arguments.ts'
 import type { ClusterError } from '../model/cluster-error.ts'
-import { type AskerParts, type Seed, askMembers } from './admission/ask-members.ts'
+import { type AskerParts, type Seed, askAsStranger, askMembers } from './admission/ask-members.ts'
 import type { ClusterNode } from './cluster-node.ts'
 import type { DeadLetter } from '../model/dead-letter.ts'
 import { OPERATIONS, traceDelivery } from '../ports/diagnostics.ts'
@@ -47,6 +47,7 @@ import { aliased } from '../deprecated/hooks/names.ts'
 import { Flow, provideFlow } from '../flow/flow.ts'
 import { openFlowChannel } from './channels/flow-channel.ts'
 import { inSubscriberContext } from '../ports/subscriber-context.ts'
+import { provideInternals } from './node-internals.ts'
 import { closedForGood } from '../model/closed-error.ts'
 
 const A_MSG_ID: Rule = { expected: 'a msgId', accepts: isMsgId }
@@ -57,6 +58,13 @@ interface Setup {
   readonly admit?: Admit | undefined
   /** Dials only once it is bound, so that a duplicate does not supersede the running process. */
   readonly bindsFirst?: boolean
+  /** Present for a node of `joinCluster`. */
+  readonly joining?: {
+    readonly onAsker: AdmissionParts['onAsker']
+    readonly hasChosenPid: boolean
+    /** Whether it tries another port if this one is in use. */
+    readonly hasOtherPorts: boolean
+  }
 }
 
 /**
@@ -106,7 +114,7 @@ class OpenNode implements ClusterNode {
     environment: Environment,
     config: NodeConfig,
     transport: Transport,
-    { probe: userProbe, gate, admit, bindsFirst }: Setup,
+    { probe: userProbe, gate, admit, bindsFirst, joining }: Setup,
   ) {
     const pool = LinkPool.of(transport)
     const shortage = pool.descriptorShortage(endpointsOf(config.peers), config)
@@ -124,6 +132,7 @@ class OpenNode implements ClusterNode {
       transport,
       endpoint: config.bind,
       options: bindOptionsOf(config),
+      failsFast: joining?.hasOtherPorts,
       events,
       bound: this.#bound,
       receiverOf: (name) => channels.receiverOf(name),
@@ -133,7 +142,7 @@ class OpenNode implements ClusterNode {
       environment,
       config,
       incarnation,
-      admitsOthers: admit !== undefined,
+      admitsOthers: admit !== undefined || joining !== undefined,
       pool,
       listener,
       codec,
@@ -156,6 +165,8 @@ class OpenNode implements ClusterNode {
       cluster,
       limits: config,
       watchers: shared.watchers,
+      hasChosenPid: joining?.hasChosenPid === true,
+      isDiscovered: (peer) => this.peers.isDiscovered(peer),
       measureRoundTrips: () => main.dispatcher.outboxes.forEach((one) => one.measureRoundTrip()),
       tapPoints: () => [main, ...channels.open.values()].flatMap(({ tapPoints }) => tapPoints),
       warn: (message) => environment.warn?.(message),
@@ -200,9 +211,25 @@ class OpenNode implements ClusterNode {
     const { peers } = this
     const { monotonicMs } = environment
     this.#asker = { config, environment, transport, incarnation, peers: () => peers.current }
+    provideInternals(this, {
+      peers,
+      events,
+      ask: (endpoint) => askAsStranger(this.#asker, endpoint),
+      hasCalled: (peer) => main.dispatcher.outboxes.get(peer)?.hasCalled === true,
+    })
+    const onAsker = joining?.onAsker
     main.receiver.start(
       main.inbox,
-      new Admissions({ config, admit, peers, links: this.links, events, monotonicMs }),
+      new Admissions({
+        config,
+        admit,
+        onAsker,
+        peers,
+        links: this.links,
+        events,
+        monotonicMs,
+        isClosing: () => this.isClosing,
+      }),
     )
     // The caller learns of a failure from `bound()`.
     if (bindsFirst)
@@ -306,7 +333,7 @@ class OpenNode implements ClusterNode {
       bus: this.#asker.transport.bus?.({ cluster: this.cluster, pid: this.pid }),
       openChannel: (handler) => openFlowChannel(this.#channels, this.#events, handler),
     }))
-    this.#shutdown.hasHandlers = () => flow.providers.hasCallsToDrain
+    this.#shutdown.hasHandlers = () => flow.providers.hasCallsToDrain || flow.jobs.isBusy
     if (this.isClosing) flow.closing().subscribe().unsubscribe()
     else this.#shutdown.hold(flow.closing())
     return flow

@@ -45,7 +45,7 @@ const CLOSING = 'the node is closing'
 type PeersChange =
   | { readonly type: 'replace'; readonly peers: Peers }
   | { readonly type: 'add'; readonly peer: Peer }
-  | { readonly type: 'remove'; readonly pid: Pid }
+  | { readonly type: 'remove' | 'forget'; readonly pid: Pid }
 
 /**
  * All peers of a node, without itself. A change with any problem is rejected before any effect.
@@ -60,6 +60,8 @@ export class PeersSubject extends LazySubject<Peers> {
   #index: PeerIndex | undefined
   /** What `removePeer` has removed and was not added since: `admit` cannot undo that. */
   readonly #removed = new Set<Pid>()
+  /** The peers that a source or `admit` has brought. */
+  readonly #discovered = new Set<Pid>()
   /** Whether the last emitted map is out of date. */
   #changed = false
 
@@ -86,6 +88,7 @@ export class PeersSubject extends LazySubject<Peers> {
       links: this.#parts.channels.main.linkStates.published,
       closing: this.#parts.shutdown.started,
       report: (event) => this.#reportDiscovery(event),
+      found: (pids) => this.found(pids),
       usable: (peers) => this.#usable(peers),
     }
   }
@@ -103,6 +106,17 @@ export class PeersSubject extends LazySubject<Peers> {
   /** Returns whether `removePeer` has removed a pid that was not added since. */
   wasRemoved(pid: Pid): boolean {
     return this.#removed.has(pid)
+  }
+
+  /** Notes that these pids are about to be added by a discovery. Present peers keep their origin. */
+  found(pids: Iterable<Pid>): void {
+    const { current } = this
+    const { members } = this.#parts.rules
+    for (const pid of pids) if (!current.has(pid) && !members.has(pid)) this.#discovered.add(pid)
+  }
+
+  isDiscovered(pid: Pid): boolean {
+    return this.#discovered.has(pid)
   }
 
   /**
@@ -151,6 +165,11 @@ export class PeersSubject extends LazySubject<Peers> {
   /** Removes a peer. The pid of no peer changes nothing. */
   removePeer(pid: Pid): void {
     this.#queue.run({ type: 'remove', pid })
+  }
+
+  /** Removes a peer that may be admitted again. It works while the node closes, too. */
+  forget(pid: Pid): void {
+    this.#queue.run({ type: 'forget', pid })
   }
 
   override complete(): void {
@@ -203,6 +222,7 @@ export class PeersSubject extends LazySubject<Peers> {
       if (shutdown.isStarted) throw invalidPeers([CLOSING])
       this.#reconcile(change.peers)
       for (const pid of this.#removed) if (change.peers.has(pid)) this.#removed.delete(pid)
+      for (const pid of this.#discovered) if (!change.peers.has(pid)) this.#discovered.delete(pid)
       this.#index = undefined
       this.#emit(change.peers)
       return
@@ -223,7 +243,8 @@ export class PeersSubject extends LazySubject<Peers> {
       if (!index.peers.has(pid)) return
       rules.keys?.removePeer(pid)
       channels.removePeer(pid)
-      this.#removed.add(pid)
+      if (change.type === 'remove') this.#removed.add(pid)
+      this.#discovered.delete(pid)
       index.delete(pid)
     }
     this.#changed = true

@@ -30,10 +30,13 @@ export interface AdmissionParts {
   readonly config: NodeConfig
   /** The option of the application; without it only peers are answered. */
   readonly admit: Admit | undefined
+  /** Replaces `admit` in a node of `joinCluster`. @returns why the asker is refused, if it is */
+  readonly onAsker?: ((asker: Peer) => string | undefined) | undefined
   readonly peers: PeersSubject
   readonly links: { readonly value: Links }
   readonly events: Pick<Subject<NodeEvent>, 'next'>
   readonly monotonicMs: () => number
+  readonly isClosing: () => boolean
 }
 
 /** Answers proven nodes. */
@@ -48,17 +51,20 @@ export class Admissions {
   }
 
   mayAdmit(pid: Pid): boolean {
-    return this.#parts.admit !== undefined && !this.#parts.peers.wasRemoved(pid)
+    const { admit, onAsker, peers } = this.#parts
+    return (admit ?? onAsker) !== undefined && !peers.wasRemoved(pid)
   }
 
   /**
-   * Returns the members, or why the node is refused; undefined where it asks too often.
+   * Returns the members, or why the node is refused; undefined if it gets no answer.
    *
    * A refusal does not count: non-members, which can claim any pid, would use up the answers to
    * those that may join.
    */
   answer(asker: WireMember): readonly WireMember[] | string | undefined {
     if (!this.#limit.allows(asker.pid)) return undefined
+    // A node that joins then waits until this one has closed, and does not overlap with its jobs.
+    if (this.#parts.onAsker !== undefined && this.#parts.isClosing()) return undefined
     const answer = this.#decide(asker)
     if (typeof answer !== 'string') this.#limit.count(asker.pid)
     return answer
@@ -70,7 +76,8 @@ export class Admissions {
    */
   #decide(asker: WireMember): readonly WireMember[] | string {
     const { pid, endpoint } = asker
-    const { config } = this.#parts
+    const { config, onAsker } = this.#parts
+    if (onAsker !== undefined) return onAsker({ pid, endpoint }) ?? this.#members()
     // A name of this node is in its list of seeds.
     if (pid === config.pid && endpoint === config.members.get(pid)?.endpoint) return this.#members()
     const present = this.#parts.peers.current.get(pid)
@@ -95,7 +102,10 @@ export class Admissions {
       // The application need not know what makes a peer impossible.
       peers.checkPeer(peer)
       const admission = this.#ask(admit, peer)
-      if (admission === 'add') peers.addPeer(peer)
+      if (admission === 'add') {
+        peers.found([peer.pid])
+        peers.addPeer(peer)
+      }
       return admission === 'refuse' ? 'the application refuses it' : undefined
     } catch (error) {
       if (error instanceof ClusterError) return error.message
@@ -121,10 +131,12 @@ export class Admissions {
 
   /** This node first, then its peers, but for those that are gone. */
   #members(): readonly WireMember[] {
-    const { config, peers, links, monotonicMs } = this.#parts
+    const { config, peers, links, monotonicMs, onAsker } = this.#parts
     const isGone = ({ pid }: Peer): boolean => {
       const link = links.value.get(pid)
-      return link?.state === 'down' && monotonicMs() - link.sinceMs > GONE_MS
+      if (link?.state !== 'down') return false
+      // A node that joins waits for every member that is named.
+      return onAsker !== undefined || monotonicMs() - link.sinceMs > GONE_MS
     }
     const self = config.members.get(config.pid)
     const members: WireMember[] = []

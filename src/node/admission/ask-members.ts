@@ -30,6 +30,14 @@ const SLICE = 128
 /** Where a node listens whose pid need not be known. A `Peer` is one. */
 export type Seed = Pick<Peer, 'endpoint' | 'publicKey'>
 
+/** What a listener has answered. */
+export interface Answer {
+  /** The listener itself, then its peers. */
+  readonly members: readonly WireMember[]
+  /** The incarnation of the listener, which only a node with keys names. */
+  readonly incarnation: Incarnation | undefined
+}
+
 /** The node that asks. */
 export interface AskerParts {
   readonly config: NodeConfig
@@ -56,8 +64,18 @@ export function askMembers(parts: AskerParts, seed: Seed): Observable<Peers> {
   const problems = seedProblems(seed, config)
   if (problems.length > 0) throw invalidArgument('askMembers', problems)
   return defer(() => askInTurn(parts, seed, securitiesOf(config, seed))).pipe(
-    concatMap((members) => peersOf(parts, members)),
+    concatMap(({ members }) => peersOf(parts, members)),
   )
+}
+
+/**
+ * Asks a listener that admits others, with one connection: the key of all nodes suffices there.
+ * The answer is not checked.
+ *
+ * @returns errors with `NOT_ADMITTED` or `NO_ANSWER`
+ */
+export function askAsStranger(parts: AskerParts, endpoint: string): Observable<Answer> {
+  return askOnce(parts, { endpoint }, securitiesOf(parts.config, { endpoint }).at(-1))
 }
 
 /**
@@ -80,7 +98,7 @@ function askInTurn(
   parts: AskerParts,
   seed: Seed,
   [security, ...others]: readonly (ConnectionSecurity | undefined)[],
-): Observable<readonly WireMember[]> {
+): Observable<Answer> {
   return askOnce(parts, seed, security).pipe(
     catchError((error: ClusterError) => {
       const { code } = (error.cause ?? {}) as Partial<KeyRefusal>
@@ -95,11 +113,12 @@ function askOnce(
   { config, environment, transport, incarnation }: AskerParts,
   { endpoint, pid: to }: Seed & { readonly pid?: Pid },
   security: ConnectionSecurity | undefined,
-): Observable<readonly WireMember[]> {
+): Observable<Answer> {
   return new Observable((subscriber) => {
     const { cluster, pid, keys } = config
     const own = { cluster, pid, incarnation, keys, listenerKey: security?.serverKey }
     let asking = createAsking({ ...own, endpoint: config.members.get(pid)?.endpoint ?? '' })
+    let listener: Incarnation | undefined
     const fail = (code: 'NOT_ADMITTED' | 'NO_ANSWER', reason: string, cause?: unknown): void => {
       const message = `node ${pid} got no members from ${endpoint}: ${reason}`
       subscriber.error(new ClusterError(code, message, { cause }))
@@ -108,11 +127,13 @@ function askOnce(
       const { monotonicMs, random } = environment
       const [next, effects] = stepAsking(asking, event, { nowMs: monotonicMs(), random })
       asking = next
+      if (event.type === 'frame' && event.frame.type === 'challenge')
+        listener = event.frame.incarnation
       for (const effect of effects) {
         if (effect.type === 'send') connection.send(effect.frame)
         else if (effect.type === 'refused') fail('NOT_ADMITTED', effect.detail)
         else {
-          subscriber.next(effect.members)
+          subscriber.next({ members: effect.members, incarnation: listener })
           subscriber.complete()
         }
       }

@@ -26,7 +26,6 @@ import type { Subject } from 'rxjs'
 import type { TransportOptions } from '../../ports/transport.ts'
 import { EMPTY_LIST, append } from '../../base/list.ts'
 import { failAll } from '../../protocol/session/settlement.ts'
-import { PEER_HAS_CLOSED } from '../../protocol/link/answers.ts'
 import { FEATURE } from '../../protocol/wire/features.ts'
 import { FORMER_INCARNATIONS_MAX, addPredecessor } from '../../protocol/session/succession.ts'
 
@@ -71,6 +70,8 @@ export class PeerOutbox implements SessionObserver {
   #receiver: Incarnation | undefined
   /** Whether an occasional client has not come yet, or has said goodbye. */
   #isAbsent = true
+  /** Whether the peer has connected to this node. */
+  hasCalled = false
 
   /** @param known the incarnation that the peer had while it was idle */
   constructor(parts: PeerOutboxParts, peer: Peer, known?: Incarnation) {
@@ -142,6 +143,12 @@ export class PeerOutbox implements SessionObserver {
     return { state: this.#session.reportedState, reason: this.#session.reportedReason }
   }
 
+  /** Whether the latest process of the peer has closed its node. */
+  get saidGoodbye(): boolean {
+    const isOfLatest = this.#receiver !== undefined && this.#receiver === this.#incarnation
+    return this.#link?.saidBye === true && isOfLatest
+  }
+
   /** Lets the link of a channel connect to the process that the main link has reached. */
   follow(main: PeerOutbox | undefined): void {
     const incarnation = main?.lacksChannels === false ? main.connectedTo : undefined
@@ -180,6 +187,7 @@ export class PeerOutbox implements SessionObserver {
   /** Notes which incarnation of the peer has connected to this node. */
   senderAccepted(incarnation: Incarnation): void {
     const isNew = incarnation !== this.#incarnation
+    this.hasCalled = true
     this.#isAbsent = false
     // A new link has no back-off, and no attempt that began while the client's host was off.
     if (this.#isOnDemand && isNew) this.#detach(true)
@@ -279,7 +287,7 @@ export class PeerOutbox implements SessionObserver {
     const event = { type: 'link', pid, state, ...(reason === undefined ? {} : { reason }) } as const
     if (!this.#peer.occasional) return this.#parts.events.next(event)
     if (!this.#isAbsent) this.#parts.events.next({ ...event, occasional: true })
-    if (reason === PEER_HAS_CLOSED && this.#receiver === this.#incarnation) {
+    if (this.saidGoodbye) {
       this.#isAbsent = true
       this.#stopDialing()
     }

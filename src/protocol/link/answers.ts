@@ -28,9 +28,6 @@ import { sendPing } from './timers.ts'
 import { backOffDelayMs } from '../../base/back-off.ts'
 import { awaitsMainLink, describeRestart } from './handshake.ts'
 
-/** The reason of a link that is down after BYE. */
-export const PEER_HAS_CLOSED = 'the peer has closed'
-
 /** A REFUSED frame that ends a session, unlike `hello-required`. */
 type Refusal = RefusedFrame & { readonly reason: RefusalReason }
 
@@ -215,6 +212,7 @@ function markOpen(link: Link): void {
   link.earlyDialAtMs = -Infinity
   link.failedSinceOpen = false
   link.failure = undefined
+  link.saidBye = false
 }
 
 function onReceiverRestarted(
@@ -443,5 +441,6 @@ function onBye(link: Link, frame: ByeFrame, context: StepContext, effects: LinkE
     requeue(session)
     resetSequence(session, undefined)
   }
-  disconnect(link, PEER_HAS_CLOSED, context, effects)
+  link.saidBye = true
+  disconnect(link, 'the peer has closed', context, effects)
 }

@@ -45,7 +45,9 @@ export interface Link {
   failedSinceOpen: boolean
   /** Why the last of them ended; undefined where the receiver has refused the sessions. */
   failure: string | undefined
-  /** Connections that failed since then, for the back-off. */
+  /** Whether the listener has sent BYE, and none has answered a handshake since. */
+  saidBye: boolean
+  /** Connections that failed since a receiver last answered, for the back-off. */
   attempts: number
   redialAtMs: number
   /** Whether the peer has called since the last attempt began: the next needs no back-off. */
@@ -200,6 +202,7 @@ export function createLink(
     phase: 'disconnected',
     failedSinceOpen: false,
     failure: undefined,
+    saidBye: false,
     attempts: 0,
     isPeerWaiting: false,
     earlyDialAtMs: nowMs,

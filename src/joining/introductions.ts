@@ -1,0 +1,175 @@
+/** Asks other processes for their members, and answers those that ask. */
+import {
+  EMPTY,
+  type Observable,
+  Subject,
+  Subscription,
+  catchError,
+  defer,
+  finalize,
+  from,
+  map,
+  mergeMap,
+  of,
+  retry,
+  share,
+  throwError,
+  timer,
+} from 'rxjs'
+import { endpointError } from '../model/endpoint.ts'
+import type { ClusterError } from '../model/cluster-error.ts'
+import type { Incarnation } from '../model/envelope.ts'
+import type { Peer } from '../model/peer.ts'
+import type { Pid } from '../model/pid.ts'
+import type { Answer } from '../node/admission/ask-members.ts'
+import type { ClusterNode } from '../node/cluster-node.ts'
+import { internalsOf } from '../node/node-internals.ts'
+import type { Environment } from '../ports/environment.ts'
+import { isClient, isPermanent } from './pids.ts'
+import type { Roster } from './roster.ts'
+
+/** A process that stops, or is overloaded, ends a handshake as one with another secret does. */
+const REFUSAL_RETRIES = 3
+const REFUSAL_RETRY_MS = 300
+/** An attempt that fails sooner has met a closed port, and not a silent host. */
+const CLOSED_PORT_MS = 1_000
+/** How many of the members in one answer are asked at once. */
+const NAMED_AT_ONCE = 8
+
+/** What has come of asking one endpoint. */
+export type Outcome = { readonly endpoint: string } & (
+  | { readonly type: 'answered'; readonly pid: Pid }
+  /** `contested`: the listener has this node's pid, or knows it at another endpoint. */
+  | { readonly type: 'closed' | 'silent' | 'refused' | 'contested'; readonly reason: string }
+)
+
+/** Another live process with the pid of this node. */
+export interface Twin {
+  readonly endpoint: string
+  readonly incarnation: Incarnation | undefined
+}
+
+/** Makes a node and the processes that it hears of peers of each other. */
+export class Introductions {
+  /** Emits whenever a twin has answered. */
+  readonly twins: Subject<Twin> = new Subject()
+  /** Owns the questions that no caller waits for. */
+  readonly running: Subscription = new Subscription()
+  /** Whether `joinCluster` has returned the node. */
+  hasJoined = false
+  readonly #node: ClusterNode
+  readonly #endpoint: string
+  readonly #roster: Roster
+  readonly #environment: Environment
+  readonly #asking = new Map<string, Observable<Outcome>>()
+  #following = 0
+
+  constructor(node: ClusterNode, endpoint: string, roster: Roster, environment: Environment) {
+    this.#node = node
+    this.#endpoint = endpoint
+    this.#roster = roster
+    this.#environment = environment
+  }
+
+  /** Whether every member that an answer has named has been asked. */
+  get isIdle(): boolean {
+    return this.#following === 0
+  }
+
+  /** Takes the question of another process. @returns why it is refused, if so */
+  onAsker(asker: Peer): string | undefined {
+    const { pid } = this.#node
+    if (asker.pid === pid) {
+      // Only the one that would give way asks back, or the two would never stop.
+      if (asker.endpoint < this.#endpoint) this.#follow([asker])
+    } else if (isPermanent(pid) && !this.hasJoined) {
+      // A session would supersede a running process with this pid. The asker's answer names that.
+      this.#follow([asker])
+    } else if (!isClient(pid) || !isClient(asker.pid)) return this.#roster.add(asker)
+    return undefined
+  }
+
+  /** Asks an endpoint, and then the unknown members that it names. Emits once, and never errors. */
+  ask(endpoint: string): Observable<Outcome> {
+    return defer(() => {
+      const asking =
+        this.#asking.get(endpoint) ??
+        this.#askNow(endpoint).pipe(
+          finalize(() => this.#asking.delete(endpoint)),
+          share(),
+        )
+      this.#asking.set(endpoint, asking)
+      return asking
+    })
+  }
+
+  #askNow(endpoint: string): Observable<Outcome> {
+    const { monotonicMs, scheduler } = this.#environment
+    const startMs = monotonicMs()
+    const delay = (error: ClusterError): Observable<unknown> =>
+      isRefusal(error) ? timer(REFUSAL_RETRY_MS, scheduler) : throwError(() => error)
+    return internalsOf(this.#node)
+      .ask(endpoint)
+      .pipe(
+        retry({ count: REFUSAL_RETRIES, delay }),
+        map((answer) => this.#onAnswer(endpoint, answer)),
+        catchError((error: ClusterError) => {
+          const unreached = monotonicMs() - startMs < CLOSED_PORT_MS ? 'closed' : 'silent'
+          const type = isRefusal(error) ? 'refused' : unreached
+          return of<Outcome>({ type, endpoint, reason: reasonOf(error, endpoint) })
+        }),
+      )
+  }
+
+  #onAnswer(endpoint: string, { members, incarnation }: Answer): Outcome {
+    const { pid } = this.#node
+    const [listener, ...others] = members
+    if (listener === undefined) return { type: 'refused', endpoint, reason: 'it names no member' }
+    if (listener.pid === pid) {
+      const isSameProcess = (incarnation ?? this.#node.incarnation) === this.#node.incarnation
+      if (isSameProcess && listener.endpoint === this.#endpoint) {
+        return { type: 'answered', endpoint, pid }
+      }
+      this.twins.next({ endpoint: listener.endpoint, incarnation })
+      return { type: 'contested', endpoint, reason: `it has pid ${pid} too` }
+    }
+    const rival = others.find((one) => one.pid === pid && one.endpoint !== this.#endpoint)
+    if (rival !== undefined) {
+      this.#follow([rival])
+      return { type: 'contested', endpoint, reason: `it knows pid ${pid} at ${rival.endpoint}` }
+    }
+    const problem = isClient(listener.pid) ? undefined : this.#roster.add(listener)
+    if (problem !== undefined) return { type: 'refused', endpoint, reason: problem }
+    this.#follow(others)
+    return { type: 'answered', endpoint, pid: listener.pid }
+  }
+
+  /** Hearsay alone adds no peer: members that ask each other would never forget one. */
+  #follow(named: readonly Peer[]): void {
+    const { peers } = internalsOf(this.#node)
+    const isNews = ({ pid, endpoint }: Peer): boolean =>
+      endpoint !== this.#endpoint &&
+      endpointError(endpoint, 'connect') === undefined &&
+      !peers.wasRemoved(pid) &&
+      !this.#roster.isPresent(pid)
+    this.#following++
+    const asked = from(named).pipe(
+      mergeMap((peer) => (isNews(peer) ? this.ask(peer.endpoint) : EMPTY), NAMED_AT_ONCE),
+      finalize(() => this.#following--),
+    )
+    if (!this.running.closed) this.running.add(asked.subscribe())
+  }
+}
+
+function isRefusal(error: ClusterError): boolean {
+  return error.code === 'NOT_ADMITTED' || ['EPIPE', 'EPROTO'].includes(causeCodeOf(error))
+}
+
+function causeCodeOf({ cause }: ClusterError): string {
+  return String((cause as { readonly code?: string } | undefined)?.code)
+}
+
+function reasonOf(error: ClusterError, endpoint: string): string {
+  if (causeCodeOf(error) !== 'EPIPE') return error.message.split(`${endpoint}: `).at(-1) as string
+  return 'it ends the handshake, so it has another secret or cluster name, or is another program'
+}

@@ -1,0 +1,101 @@
+/** The creation function `joinCluster`. */
+import { catchError, firstValueFrom, of } from 'rxjs'
+import { SECRET_VARIABLES, givenSources, readSecrets, requireOne } from '../keys/read-secrets.ts'
+import { ClusterError } from '../model/cluster-error.ts'
+import { formatEndpoint, isLoopback } from '../model/endpoint.ts'
+import type { ClusterNode } from '../node/cluster-node.ts'
+import { loadTransport } from '../node/create-node.ts'
+import { systemEnvironment } from '../ports/system.ts'
+import { type JoinOptions, type JoinSettings, joinSettings } from './join-options.ts'
+import { hostOf, lookUp } from './look-up.ts'
+import { type MemberPlan, memberConfig, openMember } from './open-member.ts'
+import { ownAddress } from './own-address.ts'
+import { LOOPBACK } from './pids.ts'
+
+const SECRET_VARIABLE = 'RX_CLUSTER_SECRET'
+
+/**
+ * Opens a node that chooses its own port and pid, and joins the other processes of a cluster. It
+ * resolves once the node can call them. The first process starts alone.
+ *
+ * ```ts no-run
+ * import { joinCluster } from 'rx-cluster'
+ *
+ * const node = await joinCluster({ cluster: 'chat', dns: process.env['CLUSTER_DNS'] })
+ * process.once('SIGTERM', () => void node.close())
+ * ```
+ *
+ * Without `dns` and `seeds`, it joins the processes of this host on loopback, and says so in a
+ * warning. A peer is forgotten when it closes, or `graceMs` after its link has gone down. A later
+ * process may get the same pid, so the node cannot have a replica unless you pass `pid`.
+ *
+ * @returns rejects with a `ClusterError`: `KEYS_MISSING` without a secret between machines,
+ *   `NOT_ADMITTED` if the listed members turn the node away or another process has its `pid`,
+ *   `ADDRESS_IN_USE` if no port is free, `NOT_READY` if no member can connect back or `minPeers` are
+ *   missing for a minute, `DISCOVERY_FAILED` if it cannot choose an address, or as `createNode` does
+ * @see {@link onOneNode} runs a job on one of the nodes.
+ */
+export function joinCluster(options: JoinOptions): Promise<ClusterNode> {
+  return join(options, false)
+}
+
+/** Joins a running cluster as an occasional client, as the commands do. */
+export function joinAsClient(options: JoinOptions): Promise<ClusterNode> {
+  return join(options, true)
+}
+
+async function join(options: JoinOptions, isClient: boolean): Promise<ClusterNode> {
+  const settings = joinSettings(options)
+  const { shared, dns, seeds, host, endpoint } = settings
+  const clusterSecret = await secretOf(settings, process.env)
+  if (clusterSecret === undefined && shared.insecure !== true) requireLoopback(settings)
+  const isLocal = dns === undefined && seeds.length === 0
+  const address = isLocal && !endpoint ? (host ?? LOOPBACK) : await addressOf(settings, process.env)
+  const plan: MemberPlan = { settings, host: hostOf(address), clusterSecret, isClient }
+  const config = memberConfig(plan)
+  const { transport = (await loadTransport(config, shared)).transport } = shared
+  const node = await firstValueFrom(openMember(plan, transport))
+  if (isLocal && host === undefined && endpoint === undefined && !isClient) {
+    const { environment = systemEnvironment } = shared
+    const joined = `node ${node.pid} has joined ${node.cluster} on this host only`
+    const advice = `pass dns or seeds to reach other machines, or host: '${LOOPBACK}' to confirm it`
+    environment.warn?.(`${joined}: ${advice}`)
+  }
+  return node
+}
+
+async function secretOf(
+  { secrets }: JoinSettings,
+  variables: NodeJS.ProcessEnv,
+): Promise<string | undefined> {
+  if (givenSources(secrets).length > 0) return (await readSecrets(secrets, {})).clusterSecret
+  const clusterSecret = variables[SECRET_VARIABLE] || undefined
+  const clusterSecretFile = variables[SECRET_VARIABLES.clusterSecretFile] || undefined
+  if (clusterSecret !== undefined && clusterSecretFile !== undefined) {
+    requireOne([SECRET_VARIABLE, SECRET_VARIABLES.clusterSecretFile])
+  }
+  return (await readSecrets({ clusterSecret, clusterSecretFile }, {})).clusterSecret
+}
+
+/** @throws ClusterError `KEYS_MISSING` if the cluster may reach beyond this machine */
+function requireLoopback({ cluster, dns, seeds, host = LOOPBACK, endpoint }: JoinSettings): void {
+  const isOnLoopback = [`tcp://${hostOf(host)}:1`, ...seeds.map(formatEndpoint)].every(isLoopback)
+  if (dns === undefined && endpoint === undefined && isOnLoopback) return
+  const variables = `${SECRET_VARIABLE} to it, or ${SECRET_VARIABLES.clusterSecretFile} to its file`
+  const advice = `create one with "rx-cluster keygen --shared", and set ${variables}`
+  throw new ClusterError(
+    'KEYS_MISSING',
+    `joining ${cluster} between machines needs a secret: ${advice}`,
+  )
+}
+
+async function addressOf(settings: JoinSettings, { POD_IP }: NodeJS.ProcessEnv): Promise<string> {
+  const { host, endpoint, dns, seeds, shared } = settings
+  if (host !== undefined) return host
+  if (endpoint !== undefined) return endpoint.host.startsWith('[') ? '::' : '*'
+  if (POD_IP) return POD_IP
+  const { scheduler } = shared.environment ?? systemEnvironment
+  // The node looks the name up again, and reports a failure then.
+  const listed = dns === undefined ? of([]) : lookUp(dns, settings, scheduler)
+  return ownAddress([...(await firstValueFrom(listed.pipe(catchError(() => of([]))))), ...seeds])
+}

@@ -1,0 +1,165 @@
+/** The options of `joinCluster`, and their checks. */
+import { isIP } from 'node:net'
+import { type DnsResolver, systemResolver } from '../discovery/dns-resolver.ts'
+import { A_NAME, A_RESOLVER } from '../discovery/dns.ts'
+import {
+  A_STRING,
+  type Rule,
+  checkOptions,
+  integerFrom,
+  invalidArgument,
+  numberFrom,
+} from '../model/check-arguments.ts'
+import { type HostEndpoint, PORT_MAX, endpointError, parseHostEndpoint } from '../model/endpoint.ts'
+import type { Pid } from '../model/pid.ts'
+import { NODE_RULES } from '../node/check-node-options.ts'
+import type { NodeOptions } from '../node/node-options.ts'
+import type { LimitOptions } from '../model/limits.ts'
+import { PERMANENT_PID_MAX } from './pids.ts'
+
+/** The options of `createNode` that `joinCluster` takes too. */
+export interface SharedOptions
+  extends
+    Omit<LimitOptions, 'connect' | 'idleMs'>,
+    Pick<NodeOptions, 'insecure' | 'hardened' | 'transport' | 'environment'> {}
+
+/** Options of `joinCluster`. Without `dns` and `seeds`, it joins the processes of this host. */
+export interface JoinOptions extends SharedOptions {
+  /** The name of the cluster. Nodes with different names refuse each other. */
+  readonly cluster: string
+  /**
+   * The full DNS name that lists the addresses of the members, such as a headless Service. A name
+   * such as `_cluster._tcp.orders.service.consul` is looked up as SRV records, with their ports.
+   */
+  readonly dns?: string | undefined
+  /** The endpoints of some members, such as `tcp://10.0.0.1:7200`. It may include this node. */
+  readonly seeds?: readonly string[] | undefined
+  /**
+   * The secret that `rx-cluster keygen --shared` writes. It is required between machines. Default:
+   * `$RX_CLUSTER_SECRET`, or the content of the file `$RX_CLUSTER_SECRET_FILE`.
+   */
+  readonly clusterSecret?: string | undefined
+  /** The file that holds the secret. Other users may not read it. */
+  readonly clusterSecretFile?: string | URL | undefined
+  /**
+   * The IP address to listen on. Default: 127.0.0.1 without `dns` and `seeds`. Otherwise `$POD_IP`,
+   * or the address by which this machine reaches the members.
+   */
+  readonly host?: string | undefined
+  /** The first port to try, which must be the same on all nodes. Default: 7200. */
+  readonly port?: number | undefined
+  /** How many ports to try, which limits the processes of one host. Default: 64. */
+  readonly portCount?: number | undefined
+  /**
+   * Where the others reach this node behind a port mapping, such as `tcp://203.0.113.5:31000`. The
+   * node then listens on exactly `port`, by default on every address.
+   */
+  readonly endpoint?: string | undefined
+  /**
+   * Makes this node a permanent member, with a pid from 0 to 999. It may have replicas, and its
+   * peers keep it while it is away. Default: the node chooses a pid.
+   */
+  readonly pid?: Pid | undefined
+  /**
+   * Waits for up to a minute until this many peers are connected. With this option, even if it is
+   * 0, a refusal is a warning instead of an error.
+   */
+  readonly minPeers?: number | undefined
+  /** How long a peer is kept after its link has gone down, in milliseconds. Default: 15,000. */
+  readonly graceMs?: number | undefined
+  /** Looks `dns` up. Default: the name servers of the system, without /etc/hosts. */
+  readonly resolver?: DnsResolver | undefined
+}
+
+/** The options of joining, checked and with their defaults. */
+export interface JoinSettings {
+  readonly cluster: string
+  readonly dns: string | undefined
+  readonly seeds: readonly HostEndpoint[]
+  readonly host: string | undefined
+  readonly port: number
+  readonly portCount: number
+  readonly endpoint: HostEndpoint | undefined
+  readonly pid: Pid | undefined
+  readonly minPeers: number | undefined
+  readonly graceMs: number
+  readonly resolver: DnsResolver
+  readonly secrets: Pick<JoinOptions, 'clusterSecret' | 'clusterSecretFile'>
+  readonly shared: SharedOptions
+}
+
+/** The default of the option `port`. */
+export const JOIN_PORT = 7200
+const PORT_COUNT = 64
+const GRACE_MS = 15_000
+
+const AN_ENDPOINT: Rule = {
+  expected: 'an endpoint such as "tcp://10.0.0.1:7200"',
+  accepts: (value) =>
+    typeof value === 'string' &&
+    value.startsWith('tcp://') &&
+    endpointError(value, 'connect') === undefined,
+}
+const SOME_SEEDS: Rule = {
+  expected: 'an array of endpoints such as "tcp://10.0.0.1:7200"',
+  accepts: (value) => Array.isArray(value) && value.every(orEmpty(AN_ENDPOINT).accepts),
+}
+const AN_ADDRESS: Rule = {
+  expected: 'an IP address of this machine',
+  accepts: (value) => typeof value === 'string' && isIP(value) !== 0,
+}
+const NOT_SHARED = new Set(['admit', 'connect', 'idleMs', 'secretKey', 'secretKeyFile', 'tls'])
+const RULES = {
+  required: { cluster: A_STRING },
+  optional: {
+    ...Object.fromEntries(Object.entries(NODE_RULES).filter(([key]) => !NOT_SHARED.has(key))),
+    dns: orEmpty(A_NAME),
+    seeds: SOME_SEEDS,
+    host: orEmpty(AN_ADDRESS),
+    port: integerFrom({ min: 1, max: PORT_MAX }),
+    portCount: integerFrom({ min: 1, max: 1_024 }),
+    endpoint: orEmpty(AN_ENDPOINT),
+    pid: integerFrom({ min: 0, max: PERMANENT_PID_MAX }),
+    minPeers: integerFrom({ min: 0 }),
+    graceMs: numberFrom({ min: 0 }),
+    resolver: A_RESOLVER,
+  },
+}
+
+/** @throws ClusterError `INVALID_ARGUMENT` */
+export function joinSettings(options: JoinOptions): JoinSettings {
+  checkOptions('joinCluster', options, RULES)
+  const { cluster, dns, seeds = [], host, endpoint, pid, minPeers, ...others } = options
+  const {
+    port = JOIN_PORT,
+    portCount,
+    graceMs = GRACE_MS,
+    resolver = systemResolver,
+    ...rest
+  } = others
+  const { clusterSecret, clusterSecretFile, ...shared } = rest
+  if (endpoint && portCount !== undefined) {
+    const issue = 'portCount: expected none beside endpoint, which leads to one port'
+    throw invalidArgument('joinCluster', [issue])
+  }
+  return {
+    cluster,
+    dns: dns || undefined,
+    seeds: seeds.flatMap((seed) => parseHostEndpoint(seed) ?? []),
+    host: host || undefined,
+    port,
+    portCount: endpoint ? 1 : Math.min(portCount ?? PORT_COUNT, PORT_MAX + 1 - port),
+    endpoint: parseHostEndpoint(endpoint ?? ''),
+    pid,
+    minPeers,
+    graceMs,
+    resolver,
+    secrets: { clusterSecret, clusterSecretFile },
+    shared,
+  }
+}
+
+/** An empty variable counts as unset. */
+function orEmpty(rule: Rule): Rule {
+  return { ...rule, accepts: (value) => value === '' || rule.accepts(value) }
+}

@@ -1,0 +1,51 @@
+/** Turns the option `dns` into endpoints. */
+import { isIPv6 } from 'node:net'
+import { type Observable, type SchedulerLike, catchError, defer, first, map, timeout } from 'rxjs'
+import { messageOf } from '../base/thrown-text.ts'
+import { ClusterError } from '../model/cluster-error.ts'
+import type { HostEndpoint } from '../model/endpoint.ts'
+import type { JoinSettings } from './join-options.ts'
+
+const TIMEOUT_MS = 2_000
+
+/** Returns whether a name has SRV records, which name a process instead of a host. */
+export function isService(name: string): boolean {
+  return name.startsWith('_')
+}
+
+/** Returns an IP address or a name as it stands in an endpoint. */
+export function hostOf(address: string): string {
+  return isIPv6(address) && !address.includes('%') ? new URL(`tcp://[${address}]`).host : address
+}
+
+/** Emits the endpoints that a name lists, at least one. Errors with `DISCOVERY_FAILED`. */
+export function lookUp(
+  name: string,
+  { resolver, port }: JoinSettings,
+  scheduler: SchedulerLike,
+): Observable<readonly HostEndpoint[]> {
+  const records = isService(name)
+    ? defer(() => resolver.srv(name))
+    : defer(() => resolver.addresses(name)).pipe(
+        map((addresses) => addresses.map((address) => ({ name: address, port }))),
+      )
+  return records.pipe(
+    first(),
+    timeout({ first: TIMEOUT_MS, scheduler, with: () => fail('no name server has answered') }),
+    // The target "." means that there is no such service. Node.js reports it as "".
+    map((found) => found.filter((one) => one.name !== '' && one.name !== '.')),
+    map((found) => (found.length > 0 ? found : fail('it has no records'))),
+    map((found) =>
+      found.map((one): HostEndpoint => ({ scheme: 'tcp', host: hostOf(one.name), port: one.port })),
+    ),
+    catchError((cause: unknown) => {
+      const advice = 'pass the full name, which must list a process before that is ready'
+      const message = `cannot look up the members at ${name} (${messageOf(cause)}): ${advice}`
+      throw new ClusterError('DISCOVERY_FAILED', message, { cause })
+    }),
+  )
+}
+
+function fail(reason: string): never {
+  throw new Error(reason)
+}

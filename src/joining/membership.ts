@@ -1,0 +1,272 @@
+/** Takes a node that listens into the cluster, and keeps it there. */
+import {
+  EMPTY,
+  type Observable,
+  concat,
+  defer,
+  filter,
+  first,
+  ignoreElements,
+  last,
+  map,
+  mergeMap,
+  take,
+  takeUntil,
+  tap,
+  timer,
+} from 'rxjs'
+import { shuffled } from '../discovery/shuffled.ts'
+import { SourceReports } from '../discovery/source-reports.ts'
+import { synced } from '../flow/one-of.ts'
+import { ClusterError } from '../model/cluster-error.ts'
+import { type HostEndpoint, formatEndpoint } from '../model/endpoint.ts'
+import type { Peer } from '../model/peer.ts'
+import type { ClusterNode } from '../node/cluster-node.ts'
+import { internalsOf } from '../node/node-internals.ts'
+import { discoveringNodeOf } from '../ports/discovering-node.ts'
+import type { Environment } from '../ports/environment.ts'
+import { Introductions, type Twin } from './introductions.ts'
+import type { JoinSettings } from './join-options.ts'
+import { isClient } from './pids.ts'
+import { Roster } from './roster.ts'
+import { type Failure, type Round, Search } from './search.ts'
+
+const POLL_MS = 20
+/** A stale address in DNS may never answer. Once a member has, the others get this long. */
+const STRAGGLERS_MS = 500
+/** How long the links to all members may take, once one member is connected. */
+const LINKS_MS = 5_000
+const WARN_MS = 3_000
+/** Processes that start together find each other within this time. */
+const ALONE_MS = 2_000
+const TIMEOUT_MS = 60_000
+/** CoreDNS caches for 30 s, and the next look-up comes within 5 s. */
+const STALE_DNS_MS = 35_000
+const CLIENT_TIMEOUT_MS = 8_000
+/** Many routers do not pass a connection to a mapped port back inside. */
+const OWN_ENDPOINT_MS = 1_000
+/** A twin that is still joining has given way by then. */
+const TWIN_MS = 3_000
+const ASKED_AGAIN_MAX = 3
+const FAILURES_NAMED_MAX = 3
+
+/** The cause of the error of a node that has found another process with its pid. */
+export class PidTaken extends Error {}
+
+/** The place of one node in the cluster, until the node closes. */
+export class Membership {
+  readonly #node: ClusterNode
+  readonly #own: HostEndpoint
+  readonly #settings: JoinSettings
+  readonly #environment: Environment
+  readonly #roster: Roster
+  readonly #introductions: Introductions
+  readonly #search: Search
+  readonly #reports: Readonly<Record<'refusals' | 'waits', SourceReports>>
+  readonly #startMs: number
+  #round: Round | undefined
+  /** When the node first had a member among its peers. */
+  #metMs: number | undefined
+  #twin: (Twin & { readonly sinceMs: number }) | undefined
+
+  constructor(node: ClusterNode, own: HostEndpoint, settings: JoinSettings, env: Environment) {
+    const roster = new Roster(node)
+    const introductions = new Introductions(node, formatEndpoint(own), roster, env)
+    const reports = (): SourceReports => new SourceReports(discoveringNodeOf(node.peers))
+    this.#node = node
+    this.#own = own
+    this.#settings = settings
+    this.#environment = env
+    this.#roster = roster
+    this.#introductions = introductions
+    this.#search = new Search({ node, own, settings, environment: env, roster, introductions })
+    this.#reports = { refusals: reports(), waits: reports() }
+    this.#startMs = env.monotonicMs()
+  }
+
+  /** Takes the question of another process. @returns why it is refused, if so */
+  onAsker(asker: Peer): string | undefined {
+    return this.#introductions.onAsker(asker)
+  }
+
+  /** Starts, and emits once the node can call the members and knows their services. */
+  join(): Observable<void> {
+    this.#start()
+    const { scheduler, random } = this.#environment
+    const ready = timer(0, POLL_MS, scheduler).pipe(first(() => this.#isReady()))
+    // Members that were joining too may have learnt of others since their first answer.
+    const askedAgain = defer(() => shuffled(this.#roster.members, random)).pipe(
+      filter(({ pid }) => this.#roster.isPresent(pid)),
+      take(ASKED_AGAIN_MAX),
+      mergeMap(({ endpoint }) => this.#introductions.ask(endpoint)),
+      takeUntil(timer(STRAGGLERS_MS, scheduler)),
+    )
+    return concat(ready, askedAgain, ready, synced(this.#node)).pipe(
+      last(),
+      map(() => {
+        this.#refuseTwin()
+        this.#introductions.hasJoined = true
+      }),
+    )
+  }
+
+  #start(): void {
+    const [roster, introductions, search] = [this.#roster, this.#introductions, this.#search]
+    const { running } = introductions
+    const { scheduler } = this.#environment
+    const forgetting = roster.start(this.#environment, this.#settings.graceMs)
+    this.#node.closed.subscribe(() => forgetting.unsubscribe())
+    this.#node.closing.subscribe(() => running.unsubscribe())
+    running.add(introductions.twins.subscribe((twin) => this.#onTwin(twin)))
+    running.add(roster.lost.subscribe(({ endpoint }) => search.keepAsking(endpoint)))
+    const check = ({ pid, endpoint }: Peer): Observable<unknown> =>
+      introductions
+        .ask(endpoint)
+        .pipe(tap(({ type }) => type === 'closed' && roster.portClosed(pid)))
+    running.add(roster.doubted.pipe(mergeMap(check)).subscribe())
+    // Binding proves nothing about a mapped port: it may lead to another process.
+    const ownEndpoint = this.#settings.endpoint
+      ? introductions.ask(formatEndpoint(this.#own))
+      : EMPTY
+    const checked = ownEndpoint.pipe(takeUntil(timer(OWN_ENDPOINT_MS, scheduler)), ignoreElements())
+    const rounds = defer(() => (this.#twin === undefined ? search.rounds() : EMPTY))
+    running.add(concat(checked, rounds).subscribe((round) => this.#onRound(round)))
+  }
+
+  #onRound(round: Round): void {
+    // The own host is scanned only once, and a node that is still joining needs that result.
+    const before = this.#introductions.hasJoined ? [] : (this.#round?.scanned ?? [])
+    this.#round = { ...round, scanned: [...before, ...round.scanned] }
+    const { refusals, waits } = this.#reports
+    const refused = refusalsAmong([...round.listed, ...round.scanned])
+    if (refused.length > 0 && this.#fatalRefusal() === undefined) {
+      refusals.failed(this.#turnedAway(refused), 'refused')
+    }
+    if (this.#roster.members.length > 0) this.#metMs ??= this.#nowMs()
+    const isLate = this.#nowMs() - this.#startMs >= ALONE_MS
+    if (this.#metMs !== undefined || !isLate || !this.#introductions.hasJoined) return
+    if (round.listed.length === refusalsAmong(round.listed).length) return
+    const message = `node ${this.#node.pid} runs alone: ${describeFailures(round.listed)}`
+    waits.failed(new ClusterError('NO_ANSWER', message), 'alone')
+  }
+
+  /** @throws ClusterError if the node cannot join */
+  #isReady(): boolean {
+    this.#refuseTwin()
+    const refusal = this.#fatalRefusal()
+    if (refusal !== undefined) throw refusal
+    const nowMs = this.#nowMs()
+    if (this.#roster.members.length > 0) this.#metMs ??= nowMs
+    const sinceMetMs = nowMs - (this.#metMs ?? nowMs)
+    if (this.#round === undefined && sinceMetMs < STRAGGLERS_MS) return false
+    const { hasCalled } = internalsOf(this.#node)
+    const links = [...this.#node.links.value].filter(([, one]) => !one.occasional && !one.goodbye)
+    const connected = links.filter(([pid, { state }]) => state === 'up' && hasCalled(pid)).length
+    const obstacle = this.#obstacle(links.length, connected)
+    if (obstacle === undefined) {
+      return (this.#introductions.isIdle && connected === links.length) || sinceMetMs >= LINKS_MS
+    }
+    const { pid, cluster } = this.#node
+    const waitedMs = nowMs - this.#startMs
+    if (waitedMs >= (isClient(pid) ? CLIENT_TIMEOUT_MS : TIMEOUT_MS)) {
+      throw new ClusterError('NOT_READY', `node ${pid} could not join ${cluster}: ${obstacle}`)
+    }
+    if (waitedMs < WARN_MS) return false
+    const waiting = new ClusterError(
+      'NOT_READY',
+      `node ${pid} waits to join ${cluster}: ${obstacle}`,
+    )
+    this.#reports.waits.failed(waiting, 'waiting')
+    return false
+  }
+
+  /** Returns what keeps the node from starting, if anything. */
+  #obstacle(members: number, connected: number): string | undefined {
+    const { listed = [], scanned = [], isDnsStale = false } = this.#round ?? {}
+    const contested = [...listed, ...scanned].filter(({ type }) => type === 'contested')
+    const { minPeers, dns } = this.#settings
+    if (members === 0 && contested.length > 0) return describeFailures(contested)
+    if (members > 0 && connected === 0) {
+      const problem = `no member has connected to ${formatEndpoint(this.#own)}`
+      return `${problem}. Open that port, or correct the option host or endpoint`
+    }
+    const mayBeCached = isDnsStale && this.#nowMs() - this.#startMs < STALE_DNS_MS
+    if (members === 0 && mayBeCached && minPeers === undefined) {
+      return `${dns} does not list ${this.#own.host} yet, and none of its addresses answers`
+    }
+    if (connected >= (minPeers ?? 0)) return undefined
+    const failures = listed.length === 0 ? '' : `; ${describeFailures(listed)}`
+    return `it has ${connected} of ${minPeers} peers (minPeers)${failures}`
+  }
+
+  /** Returns the error of a node that is still joining, and that only meets refusals. */
+  #fatalRefusal(): ClusterError | undefined {
+    if (this.#introductions.hasJoined || this.#round === undefined) return undefined
+    if (this.#roster.members.length > 0 || this.#settings.minPeers !== undefined) return undefined
+    const { listed, scanned } = this.#round
+    const { pid, cluster } = this.#node
+    const refused = refusalsAmong(isClient(pid) ? [...listed, ...scanned] : listed)
+    if (refused.length > 0) return this.#turnedAway(refused)
+    if (!isClient(pid) || !this.#introductions.isIdle) return undefined
+    const { port, portCount } = this.#settings
+    const ports = `no member listens on ports ${port} to ${port + portCount - 1} of this host`
+    const reason = listed.length > 0 ? describeFailures(listed) : ports
+    return new ClusterError('NO_ANSWER', `cannot reach the cluster ${cluster}: ${reason}`)
+  }
+
+  #turnedAway(refused: readonly Failure[]): ClusterError {
+    const { pid, cluster } = this.#node
+    const advice = 'Give all members the same name and secret, and other clusters another port'
+    const message = `node ${pid} of ${cluster} was turned away: ${describeFailures(refused)}`
+    return new ClusterError('NOT_ADMITTED', `${message}. ${advice}`)
+  }
+
+  /** @throws ClusterError if another process has the pid of this node */
+  #refuseTwin(): void {
+    if (this.#twin === undefined) return
+    const { endpoint } = this.#twin
+    if (endpoint === formatEndpoint(this.#own)) {
+      const advice = 'give each process an endpoint of its own'
+      throw new ClusterError(
+        'ADDRESS_IN_USE',
+        `another process has joined at ${endpoint}: ${advice}`,
+      )
+    }
+    const problem = `the process at ${endpoint} has pid ${this.#node.pid} already`
+    const message = `${problem}: stop that process, or give this one another pid`
+    throw new ClusterError('NOT_ADMITTED', message, { cause: new PidTaken() })
+  }
+
+  /** Two that have joined apart cannot change their pids. The one that sorts last closes. */
+  #onTwin(twin: Twin): void {
+    const node = this.#node
+    const own = formatEndpoint(this.#own)
+    const isNew =
+      this.#twin?.endpoint !== twin.endpoint || this.#twin.incarnation !== twin.incarnation
+    if (isNew) this.#twin = { ...twin, sinceMs: this.#nowMs() }
+    if (!this.#introductions.hasJoined) return
+    if (isNew) this.#reports.waits.pidTaken(node.pid, [own, twin.endpoint])
+    if (`${own} ${node.incarnation}` < `${twin.endpoint} ${twin.incarnation}`) return
+    this.#search.keepAsking(twin.endpoint)
+    if (this.#nowMs() - (this.#twin?.sinceMs ?? Infinity) < TWIN_MS) return
+    const problem = `node ${node.pid} closes, because the process at ${twin.endpoint} has its pid`
+    this.#environment.warn?.(`${problem}: restart this process, with another pid if you pass one`)
+    void node.close()
+  }
+
+  #nowMs(): number {
+    return this.#environment.monotonicMs()
+  }
+}
+
+function refusalsAmong(failures: readonly Failure[]): readonly Failure[] {
+  return failures.filter(({ type }) => type === 'refused')
+}
+
+function describeFailures(failures: readonly Failure[]): string {
+  const named = failures
+    .slice(0, FAILURES_NAMED_MAX)
+    .map(({ endpoint, reason }) => (reason.includes(endpoint) ? reason : `${endpoint} (${reason})`))
+  const others = failures.length - named.length
+  return `${named.join(', ')}${others > 0 ? ` and ${others} more` : ''}`
+}
