@@ -7,6 +7,7 @@ import { PID_MAX } from '../model/pid.ts'
 import { runDashboard, stateChanges } from './dashboard/run-dashboard.ts'
 import type { NodeView } from './dashboard/view.ts'
 import { EXIT_HELP } from './exit-codes.ts'
+import { JOIN_HELP } from './join-target.ts'
 import { integerParser } from './numbers.ts'
 import type { ClientOptions } from './open-client.ts'
 
@@ -17,9 +18,12 @@ address contains a token that changes at every start.
 A node opts in with serveDashboard(node).subscribe() from 'rx-cluster/dashboard', or with
 "up --dashboard".
 
+${JOIN_HELP}
+
 Examples:
   rx-cluster up cluster.json 1 --dashboard
   rx-cluster dashboard cluster.json
+  rx-cluster dashboard join:chat
 ${EXIT_HELP}`
 
 interface DashboardOptions extends ClientOptions {
@@ -32,7 +36,7 @@ export function dashboardCommand(): Command {
   const pid = 'pid of this command in the config (default: the last free occasional client)'
   return new Command('dashboard')
     .description('show a running cluster in a browser')
-    .argument('<config>', 'path of a JSON file')
+    .argument('<config>', 'path of a JSON file, or join:<cluster>')
     .option('--port <port>', 'port of the page, or 0 for any', integerParser(0, PORT_MAX), 7700)
     .option('--as <pid>', pid, integerParser(0, PID_MAX))
     .option('--json', 'print one JSON object per line')

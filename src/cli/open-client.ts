@@ -7,6 +7,7 @@ import type { Peer } from '../model/peer.ts'
 import type { Pid } from '../model/pid.ts'
 import { UsageError } from './errors.ts'
 import { createNode } from '../node/create-node.ts'
+import { type ClientIdentity, isJoinTarget, openJoinedClient } from './join-target.ts'
 import { keyFileOf } from './key-files.ts'
 import { readConfig } from '../config/read-config.ts'
 import { hostname } from 'node:os'
@@ -15,13 +16,9 @@ import { once } from 'node:events'
 import { parseEndpoint } from '../model/endpoint.ts'
 
 /** Who a command is. */
-export interface ClientOptions {
-  readonly as?: Pid
+export interface ClientOptions extends ClientIdentity {
   /** For a command that runs long: leaves the first clients to the others. */
   readonly prefersLast?: boolean
-  readonly insecure?: boolean
-  readonly key?: string
-  readonly secret?: string
 }
 
 /** Failures after which another client may work, with their advice; the most telling first. */
@@ -33,11 +30,13 @@ const UNAVAILABLE: ReadonlyMap<ErrorCode, string> = new Map([
 ])
 
 /**
- * Opens the node of `--as`, or else the first occasional client that is free on this host.
+ * Opens the node of `--as`, or else the first occasional client that is free on this host. If
+ * `config` is a `join:` target, joins that cluster instead.
  *
  * @throws UsageError if the config has none; ClusterError as `createNode` does
  */
 export async function openClient(config: string, options: ClientOptions): Promise<ClusterNode> {
+  if (isJoinTarget(config)) return openJoinedClient(config, options)
   const clients = [...(await readConfig(config)).members.values()].filter((one) => one.occasional)
   const open = async (pid: Pid): Promise<ClusterNode> => {
     const { insecure, key, secret } = options

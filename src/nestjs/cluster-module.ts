@@ -1,6 +1,8 @@
 /** The class `ClusterModule` and its injection tokens. */
 import type { DynamicModule, FactoryProvider, ModuleMetadata } from '@nestjs/common'
 import type { ConfigInput } from '../config/config-input.ts'
+import { joinCluster } from '../joining/join-cluster.ts'
+import type { JoinOptions } from '../joining/join-options.ts'
 import {
   AN_OBJECT,
   A_BOOLEAN,
@@ -34,11 +36,18 @@ export interface ClusterModuleOptions {
     ((node: ClusterNode) => Pick<Store, 'close'> | Promise<Pick<Store, 'close'>>) | undefined
 }
 
+/** The options of `joinCluster`, and a store. */
+export interface ClusterModuleJoinOptions extends Pick<ClusterModuleOptions, 'store'> {
+  readonly join: JoinOptions
+}
+
 /** Computes the options from other providers. */
 export interface ClusterModuleAsyncOptions {
   readonly imports?: ModuleMetadata['imports'] | undefined
   readonly inject?: FactoryProvider['inject'] | undefined
-  readonly useFactory: FactoryProvider<ClusterModuleOptions>['useFactory']
+  readonly useFactory: FactoryProvider<
+    ClusterModuleOptions | ClusterModuleJoinOptions
+  >['useFactory']
 }
 
 const AN_ARRAY: Rule = { expected: 'an array', accepts: Array.isArray }
@@ -46,24 +55,26 @@ const OPTIONS = {
   required: { config: anyOf(A_STRING, AN_OBJECT), pid: A_PID },
   optional: { options: AN_OBJECT, store: A_FUNCTION },
 }
+const JOIN_OPTIONS = { required: { join: AN_OBJECT }, optional: { store: A_FUNCTION } }
 const ASYNC_OPTIONS = {
   required: { useFactory: A_FUNCTION },
   optional: { imports: AN_ARRAY, inject: AN_ARRAY },
 }
-const TESTING_OPTIONS = { optional: { store: anyOf(A_BOOLEAN, AN_OBJECT) } }
+const TESTING_OPTIONS = { optional: { store: anyOf(A_BOOLEAN, AN_OBJECT), cluster: A_STRING } }
 
 /**
  * A global module that provides a node and a store. At shutdown it drains the node's servers before
  * the application's hooks, and closes the store and the node after them.
  *
+ *     imports: [ClusterModule.forRoot({ join: { cluster: 'shop', dns: process.env.CLUSTER_DNS } })]
  *     imports: [ClusterModule.forRoot({ config: 'cluster.json', pid: 1 })]
  *
- * The application fails to start with the errors of `createNode`.
+ * The application fails to start with the errors of `joinCluster` or `createNode`.
  */
 // oxlint-disable-next-line typescript/no-extraneous-class -- Nest identifies a module by a class
 export class ClusterModule {
   /** Opens the node when the application is created. */
-  static forRoot(options: ClusterModuleOptions): DynamicModule {
+  static forRoot(options: ClusterModuleOptions | ClusterModuleJoinOptions): DynamicModule {
     // Checked only then: a test that replaces this module need not set its variables.
     return moduleOf(() => open('ClusterModule.forRoot', options), options?.store !== undefined)
   }
@@ -78,19 +89,31 @@ export class ClusterModule {
   /**
    * Provides a node on the memory transport, without ports or native code. With `store`, which is
    * true or options such as `schema`, it also provides an empty store in a temporary folder.
+   *
+   * Applications that pass the same `cluster` can call each other, and share the store.
    */
   static forTesting(
-    options: { readonly store?: boolean | ClientOptions | undefined } = {},
+    options: {
+      readonly store?: boolean | ClientOptions | undefined
+      readonly cluster?: string | undefined
+    } = {},
   ): DynamicModule {
     checkOptions('ClusterModule.forTesting', options, TESTING_OPTIONS)
-    const { store = false } = options
-    return moduleOf(() => OwnedNode.inMemory(store), store !== false)
+    const { store = false, cluster } = options
+    return moduleOf(() => OwnedNode.inMemory(store, cluster), store !== false)
   }
 }
 
-async function open(call: string, given: ClusterModuleOptions): Promise<OwnedNode> {
+async function open(
+  call: string,
+  given: ClusterModuleOptions | ClusterModuleJoinOptions,
+): Promise<OwnedNode> {
+  if (AN_OBJECT.accepts(given) && 'join' in given) {
+    checkOptions(call, given, JOIN_OPTIONS)
+    return new OwnedNode(await joinCluster(given.join)).withStore(given.store)
+  }
   checkOptions(call, given, OPTIONS)
-  const { config, pid, options, store } = given
+  const { config, pid, options, store } = given as ClusterModuleOptions
   return new OwnedNode(await createNode(config, pid, options)).withStore(store)
 }
 

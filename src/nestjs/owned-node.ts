@@ -2,14 +2,16 @@
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { Logger } from '@nestjs/common'
+import type { NodeEvent } from '../model/node-event.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
-import { openNode } from '../node/open-node.ts'
-import { systemEnvironment } from '../ports/system.ts'
+import { internalsOf } from '../node/node-internals.ts'
 import { fileStorage } from '../storage/file-storage.ts'
+import { connectStore } from '../store/client/connect-store.ts'
 import type { ClientOptions, Store } from '../store/client/store.ts'
 import { openStore } from '../store/server/open-store.ts'
-import { memoryTransport } from '../transports/memory/memory-transport.ts'
 import { usersOf } from './node-users.ts'
+import { TestingCluster } from './testing-cluster.ts'
 
 type AnyStore = Pick<Store, 'close'>
 
@@ -21,24 +23,21 @@ export class OwnedNode {
 
   constructor(node: ClusterNode) {
     this.node = node
+    // The events complete with the node.
+    internalsOf(node).events.subscribe(logPidConflict)
   }
 
-  /** Opens a cluster of one node that has no sockets. */
-  static async inMemory(store: boolean | ClientOptions): Promise<OwnedNode> {
-    const config = { cluster: 'testing', peers: [{ pid: 1, endpoint: 'inproc://testing' }] }
-    const owned = new OwnedNode(
-      openNode(config, 1, { transport: memoryTransport(systemEnvironment) }),
-    )
+  /** Opens a node that has no sockets. @param name of its cluster; without one it stays alone */
+  static async inMemory(store: boolean | ClientOptions, name?: string): Promise<OwnedNode> {
+    const cluster = TestingCluster.named(name)
+    const owned = new OwnedNode(cluster.open())
     if (store === false) return owned
     return owned.withStore(async (node) => {
+      const member = cluster.replicaFor(node)
+      const options = { ...(store !== true && store), group: 'testing', members: [member] }
+      if (member !== node.pid) return connectStore(node, options)
       owned.#folder = await mkdtemp(join(tmpdir(), 'rx-cluster-'))
-      const storage = fileStorage(owned.#folder)
-      return openStore(node, {
-        ...(store !== true && store),
-        group: 'testing',
-        members: [1],
-        storage,
-      })
+      return openStore(node, { ...options, storage: fileStorage(owned.#folder) })
     })
   }
 
@@ -62,4 +61,12 @@ export class OwnedNode {
       if (this.#folder !== undefined) await rm(this.#folder, { recursive: true, force: true })
     }
   }
+}
+
+/** Calls would otherwise just stop reaching one of two instances with one pid. */
+function logPidConflict(event: NodeEvent): void {
+  const isSuperseded = event.type === 'refused-by-peer' && event.reason === 'superseded'
+  if (!isSuperseded && event.type !== 'pid-taken') return
+  const advice = 'give each instance a pid of its own, or let the option join choose one'
+  new Logger('ClusterModule').error(`${event.detail}: ${advice}`)
 }

@@ -1,0 +1,62 @@
+/** The argument `join:…`, by which a command reaches a cluster that has no config. */
+import { existsSync } from 'node:fs'
+import { isIP } from 'node:net'
+import { joinAsClient } from '../joining/join-cluster.ts'
+import { JOIN_PORT, type JoinOptions } from '../joining/join-options.ts'
+import type { Pid } from '../model/pid.ts'
+import type { ClusterNode } from '../node/cluster-node.ts'
+import { UsageError } from './errors.ts'
+
+/** Explains the argument in the help of a command. */
+export const JOIN_HELP = `For a cluster of joinCluster, pass one of these instead of a config, and the secret in
+$RX_CLUSTER_SECRET or with --secret. The members must be able to connect to this machine.
+  join:chat                   the processes of this host
+  join:chat@chat.internal     the members that a DNS name lists
+  join:chat@10.0.0.1          the members that the process at an IP address knows
+Append :<port> if the first port is not ${JOIN_PORT}.`
+
+/** The options by which a command says who it is. */
+export interface ClientIdentity {
+  readonly as?: Pid
+  readonly insecure?: boolean
+  readonly key?: string
+  readonly secret?: string
+}
+
+/** Returns whether the argument in the place of a config names a cluster to join. */
+export function isJoinTarget(config: string): boolean {
+  return config.startsWith('join:') && !existsSync(config)
+}
+
+/** @throws UsageError for a target or an option that is not valid; else as `joinCluster` does */
+export async function openJoinedClient(
+  target: string,
+  options: ClientIdentity,
+): Promise<ClusterNode> {
+  const { as, key, secret, insecure } = options
+  if (as !== undefined || key !== undefined) {
+    throw new UsageError(
+      `--as and --key need a config: with ${target}, the command chooses its pid`,
+    )
+  }
+  const node = await joinAsClient({ ...parseTarget(target), insecure, clusterSecretFile: secret })
+  // Discards the application's broadcasts, which would otherwise back up at their senders.
+  node.inbox.subscribe()
+  return node
+}
+
+function parseTarget(target: string): JoinOptions {
+  const [, cluster, host, digits] =
+    /^join:([^@:]+)(?:@(\[.+\]|[^:/]+))?(?::(\d+))?$/.exec(target) ?? []
+  if (cluster === undefined) {
+    throw new UsageError(
+      `expected join:<cluster>[@<DNS name or IP address>][:<port>], got ${target}`,
+    )
+  }
+  const port = digits === undefined ? JOIN_PORT : Number(digits)
+  if (host === undefined) return { cluster, port }
+  const isAddress = isIP(host) !== 0 || host.startsWith('[')
+  return isAddress
+    ? { cluster, port, seeds: [`tcp://${host}:${port}`] }
+    : { cluster, port, dns: host }
+}
