@@ -105,8 +105,8 @@ const SOME_SEEDS: Rule = {
   accepts: (value) => Array.isArray(value) && value.every(orEmpty(AN_ENDPOINT).accepts),
 }
 const AN_ADDRESS: Rule = {
-  expected: 'an IP address of this machine',
-  accepts: (value) => typeof value === 'string' && isIP(value) !== 0,
+  expected: 'an IP address of this machine that others can connect to',
+  accepts: (value) => typeof value === 'string' && isIP(value) !== 0 && /[^0.:]/.test(value),
 }
 const NOT_SHARED = new Set(['admit', 'connect', 'idleMs', 'secretKey', 'secretKeyFile', 'tls'])
 const RULES = {

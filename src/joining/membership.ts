@@ -37,6 +37,8 @@ const STRAGGLERS_MS = 500
 /** How long the links to all members may take, once one member is connected. */
 const LINKS_MS = 5_000
 const WARN_MS = 3_000
+/** Handshakes take seconds on a machine that starts many processes at once. */
+const CONNECT_WARN_MS = 10_000
 /** Processes that start together find each other within this time. */
 const ALONE_MS = 2_000
 const TIMEOUT_MS = 60_000
@@ -171,12 +173,13 @@ export class Membership {
     if (waitedMs >= (isClient(pid) ? CLIENT_TIMEOUT_MS : TIMEOUT_MS)) {
       throw new ClusterError('NOT_READY', `node ${pid} could not join ${cluster}: ${obstacle}`)
     }
-    if (waitedMs < WARN_MS) return false
+    const isConnecting = links.length > 0 && connected === 0
+    if (isConnecting ? sinceMetMs < CONNECT_WARN_MS : waitedMs < WARN_MS) return false
     const waiting = new ClusterError(
       'NOT_READY',
       `node ${pid} waits to join ${cluster}: ${obstacle}`,
     )
-    this.#reports.waits.failed(waiting, 'waiting')
+    this.#reports.waits.failed(waiting, isConnecting ? 'connecting' : 'waiting')
     return false
   }
 
@@ -191,7 +194,7 @@ export class Membership {
       return `${problem}. Open that port, or correct the option host or endpoint`
     }
     const mayBeCached = isDnsStale && this.#nowMs() - this.#startMs < STALE_DNS_MS
-    if (members === 0 && mayBeCached && minPeers === undefined) {
+    if (members === 0 && listed.length > 0 && mayBeCached && minPeers === undefined) {
       return `${dns} does not list ${this.#own.host} yet, and none of its addresses answers`
     }
     if (connected >= (minPeers ?? 0)) return undefined

@@ -156,14 +156,15 @@ export class Search {
   }
 
   #unknownAmong(listed: readonly HostEndpoint[]): readonly string[] {
-    const { node, own, roster } = this.#parts
+    const { node, own, roster, environment } = this.#parts
     const endpoints = new Set(listed.map(formatEndpoint))
     const isKnown = (pid: Pid): boolean => pid === node.pid || roster.isPresent(pid)
     this.#aliases = new Map(
       [...this.#aliases].filter(([endpoint, pid]) => endpoints.has(endpoint) && isKnown(pid)),
     )
-    const known = [formatEndpoint(own), ...this.#aliases.keys()]
-    for (const endpoint of known) endpoints.delete(endpoint)
+    // One is asked again, because it may be a load balancer that leads to other members too.
+    const aliases = shuffled([...this.#aliases.keys()], environment.random).slice(1)
+    for (const endpoint of [formatEndpoint(own), ...aliases]) endpoints.delete(endpoint)
     for (const { endpoint } of roster.members) endpoints.delete(endpoint)
     return [...endpoints]
   }

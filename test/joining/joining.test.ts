@@ -76,6 +76,17 @@ describe('joining', () => {
       expect(pods.join(3).node.peers.value.size).toBe(0)
     }))
 
+  it('forms one cluster through a load balancer that first leads each process to itself', () =>
+    deploy((pods, world) => {
+      const { network } = world
+      const listenerAt = network.listenerAt.bind(network)
+      let behind = 0
+      network.listenerAt = (endpoint) => listenerAt(endpoint === at(9) ? at(behind) : endpoint)
+      pods.listed = [9]
+      for (behind of [1, 2]) expect(pods.join(behind).tookMs).toBeLessThan(200)
+      expect(world.runUntil(() => pods.areOneCluster(), 6_000)).toBe(true)
+    }))
+
   it('takes the ports of SRV records', () =>
     deploy((pods) => {
       const resolver = { srv: () => [[{ name: 'node-1', port: 31_000 }]], addresses: () => NEVER }
@@ -140,7 +151,7 @@ describe('leaving', () => {
       expect(pods.close(first, second)).toBeLessThan(100)
     }))
 
-  it('leaves no peers, timers or delay behind after many replacements', () =>
+  it('leaves no peers or delay behind after many replacements', () =>
     deploy((pods, world) => {
       const [{ node }] = pods.joinAll([1], { main: serves })
       for (let host = 2; host <= 30; host++) {
@@ -356,7 +367,7 @@ describe('bad input', () => {
       pods.joinAll([1])
       const hidden = pods.start(2, { endpoint: at(9), portCount: undefined })
       const message = expect.stringContaining(`no member has connected to ${at(9)}`)
-      world.run(5_000)
+      world.run(12_000)
       expect(hidden.warnings).toEqual([message])
       world.run(60_000)
       expect(hidden.error).toMatchObject({ code: 'NOT_READY', message })
