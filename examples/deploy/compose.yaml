@@ -1,10 +1,10 @@
-# Instances that find each other by the addresses of their service name.
+# Replicas that find each other by the addresses of their service name.
 #
 #   rx-cluster keygen --shared --out cluster.secret
 #   sudo chown 1000 cluster.secret
 #   docker compose up --scale orders=3
 #
-# The image has express.js, open-node.js, package.json and node_modules in its working directory.
+# The image has express.js, package.json and node_modules in its working directory.
 services:
   orders:
     image: registry.example/orders:1

@@ -1,15 +1,15 @@
 /** The same service as `fastify.js`, behind Express. */
-import { BROADCAST, metricsText } from 'rx-cluster'
+import { BROADCAST, health, joinCluster, metricsText } from 'rx-cluster'
 import { Subject, takeUntil } from 'rxjs'
 import express from 'express'
-import { httpHost, knowsPeers, openNode, readiness } from './open-node.js'
 
 /** A client that reads slower is disconnected, and can connect again. */
 const UNREAD_BYTES_MAX = 1_000_000
 /** How long requests may take to finish after SIGTERM. */
 const HTTP_DRAIN_MS = 3_000
 
-const node = await openNode()
+const { CLUSTER_DNS: dns, CLUSTER_HOST: host, CLUSTER_PORT = 7200, HOST, PORT = 8080 } = process.env
+const node = await joinCluster({ cluster: 'orders', dns, host, port: Number(CLUSTER_PORT) })
 // Discards events until a client listens: they would otherwise back up at their senders.
 node.inbox.subscribe()
 const app = express()
@@ -23,7 +23,6 @@ app.use((request, response, next) => {
 })
 
 app.post('/events', express.json(), (request, response) => {
-  if (!knowsPeers(node)) return void response.sendStatus(503)
   node.outbox.next({ pid: BROADCAST, msg: request.body })
   response.sendStatus(202)
 })
@@ -44,11 +43,18 @@ app.get('/metrics', (request, response) => {
   response.type('text/plain; version=0.0.4').send(metricsText(node, { peers: true }))
 })
 app.get('/livez', (request, response) => response.sendStatus(200))
-app.get('/readyz', (request, response) => response.sendStatus(readiness(node).ready ? 200 : 503))
+app.get('/readyz', (request, response) => {
+  // A replica without state needs no majority: it is ready however many others there are.
+  const state = health(node, { min: 0 })
+  response.status(state.ready ? 200 : 503).json(state)
+})
 
-const server = app.listen(8080, httpHost())
+const server = app.listen(Number(PORT), HOST)
+// Tells pm2 or cluster.js that this process can replace another.
+server.once('listening', () => process.send?.('ready'))
 
-process.once('SIGTERM', () => {
+function stop() {
+  if (isDraining) return
   isDraining = true
   draining.next()
   // A connection that has sent no request is not idle, and would keep the server open.
@@ -57,6 +63,10 @@ process.once('SIGTERM', () => {
     await node.close()
     const { sent, delivered, dead } = node.stats()
     console.log(JSON.stringify({ type: 'closed', pid: node.pid, sent, delivered, dead }))
+    process.exit()
   })
   server.closeIdleConnections()
-})
+}
+
+// pm2 sends SIGINT.
+process.once('SIGTERM', stop).once('SIGINT', stop)

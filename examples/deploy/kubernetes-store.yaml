@@ -5,7 +5,7 @@
 #   kubectl apply -f kubernetes-store.yaml
 #   kubectl exec store-0 -- node_modules/.bin/rx-cluster store status /etc/store/cluster.json --wait
 #
-# The image has store.js, open-node.js, package.json and node_modules in its working directory.
+# The image has store.js, package.json and node_modules in its working directory.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -1,10 +1,13 @@
 /** One replica of a store, with probes and metrics. Other nodes use it with `connectStore`. */
 import { createServer } from 'node:http'
-import { health, logTo, metricsText } from 'rx-cluster'
+import { createNode, health, logTo, metricsText } from 'rx-cluster'
+import { configFile, ordinalPid } from 'rx-cluster/discovery'
 import { fileStorage, openStore } from 'rx-cluster/raft'
-import { httpHost, openNode } from './open-node.js'
 
-const node = await openNode()
+// A replica owns a folder, so its pid is fixed. That of a pod is its ordinal plus 1.
+const { CLUSTER_CONFIG = 'cluster.json', CLUSTER_PID, HOST } = process.env
+const node = await createNode(CLUSTER_CONFIG, CLUSTER_PID ? Number(CLUSTER_PID) : ordinalPid())
+configFile(CLUSTER_CONFIG).subscribe(node.peers)
 // Discards the broadcasts of the store's clients, which would otherwise back up at their senders.
 node.inbox.subscribe()
 logTo(node, { info: console.info, warn: console.warn, error: console.error })
@@ -25,7 +28,7 @@ const server = createServer(({ url }, response) => {
     response.statusCode = url === '/livez' || state.ready ? 200 : 503
     response.setHeader('content-type', 'application/json').end(JSON.stringify(state))
   } else response.writeHead(404).end()
-}).listen(8080, httpHost())
+}).listen(8080, HOST)
 
 /** @param {number} exitCode */
 async function stop(exitCode) {

@@ -3,10 +3,12 @@ import { type Ended, Instance, USER } from './instance.ts'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { chmod, chown, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { Agent, type IncomingMessage, get, request } from 'node:http'
-import { BROADCAST, createNode } from '../../src/index.ts'
+import { BROADCAST, createNode, health, joinCluster } from '../../src/index.ts'
 import { DEFAULT_LIMITS } from '../../src/model/limits.ts'
-import { NameServer } from './name-server.ts'
+import { NameServer } from '../../harness/name-server.js'
 import { command } from '../cli/command.ts'
+import { firstValueFrom } from 'rxjs'
+import { freePortRange } from '../../harness/port-range.js'
 import { join } from 'node:path'
 import { once } from 'node:events'
 import { parse, parseAllDocuments } from 'yaml'
@@ -19,7 +21,10 @@ const POST_EVERY_MS = 10
 /** Set it to 30000 to run with the cache time of CoreDNS. */
 const DNS_CACHE_MS = Number(process.env['DNS_CACHE_MS'] ?? 1_000)
 
+const SECRET = { RX_CLUSTER_SECRET: `rxcs1_${'A'.repeat(43)}` }
+
 let folder: string
+let joining: { CLUSTER_PORT: string }
 let nameServer: NameServer
 let nameServerAddress: string
 const running: Instance[] = []
@@ -29,6 +34,7 @@ const network = `127.${Math.ceil(Math.random() * 250)}.${Math.ceil(Math.random()
 beforeEach(async () => {
   folder = await mkdtemp(join(tmpdir(), 'rx-cluster-deploy-'))
   await chmod(folder, 0o755)
+  joining = { CLUSTER_PORT: `${await freePortRange(64)}` }
   nameServer = new NameServer()
   nameServer.cacheMs = DNS_CACHE_MS
   nameServerAddress = await nameServer.start()
@@ -51,12 +57,9 @@ const read = (name: string): Promise<string> => readFile(new URL(name, FILES), '
 class Traffic {
   readonly #posted = new Map<Instance, number>()
   readonly #posting: readonly Promise<void>[]
-  readonly #phase: string
   #stopped = false
 
-  /** @param phase separates its events from earlier ones, which may still wait for an instance */
-  constructor(instances: readonly Instance[], phase = '') {
-    this.#phase = phase
+  constructor(instances: readonly Instance[]) {
     this.#posting = instances.map((instance) => this.#post(instance))
   }
 
@@ -73,130 +76,91 @@ class Traffic {
 
   async #post(instance: Instance): Promise<void> {
     for (let index = 0; !this.#stopped; index++) {
-      expect(await instance.post({ phase: this.#phase, index })).toBe(true)
+      expect([await instance.post({ index }), await instance.isOk('/readyz')]).toEqual([true, true])
       this.#posted.set(instance, index + 1)
       await sleep(POST_EVERY_MS)
     }
   }
 }
 
-interface Container {
-  readonly command: readonly string[]
-  readonly env: readonly { name: string; value?: string; valueFrom?: object }[]
-  readonly readinessProbe: { httpGet: { path: string } }
-  readonly livenessProbe: { httpGet: { path: string } }
-  readonly volumeMounts: readonly { mountPath: string }[]
-}
-
 describe('kubernetes.yaml', () => {
   it(
-    'restarts all, and scales from 3 to 5 to 3, without a loss',
+    'replaces all pods, and scales from 2 to 4 to 1, while the others stay ready and lose nothing',
     { timeout: 120_000 + 10 * DNS_CACHE_MS },
     async () => {
       const documents = parseAllDocuments(await read('kubernetes.yaml'), { version: '1.1' }).map(
         (one) => one.toJSON(),
       )
-      const [service, set] = ['Service', 'StatefulSet'].map((kind) =>
-        documents.find((one) => one.kind === kind),
-      )
-      const { template, replicas, serviceName } = set.spec
-      const { containers, volumes, terminationGracePeriodSeconds } = template.spec
-      const [container] = containers as readonly [Container]
+      const [service, deployment, scaler] = [
+        'Service',
+        'Deployment',
+        'HorizontalPodAutoscaler',
+      ].map((kind) => documents.find((one) => one.kind === kind))
+      const { template } = deployment.spec
+      const { containers, terminationGracePeriodSeconds, securityContext } = template.spec
+      const [container] = containers
       const graceMs = terminationGracePeriodSeconds * 1_000
       expect(graceMs).toBeGreaterThan(DEFAULT_LIMITS.closeTimeoutMs)
       expect(service.spec).toMatchObject({ clusterIP: 'None', publishNotReadyAddresses: true })
-      expect([serviceName, service.metadata.name]).toEqual(['orders', 'orders'])
-      const { runAsUser, fsGroup } = template.spec.securityContext
-      expect(runAsUser).toBe(1_000)
-      expect(set.spec.minReadySeconds).toBeGreaterThan(30)
+      expect(scaler.spec.scaleTargetRef.name).toBe(deployment.metadata.name)
+      expect(securityContext.runAsUser).toBe(1_000)
       expect(documents.find((one) => one.metadata.name === 'orders-http').spec).toEqual({
         selector: template.metadata.labels,
         ports: [{ name: 'http', port: 8080 }],
       })
 
-      const secret = join(folder, 'cluster.secret')
-      expect((await command('keygen', '--shared', '--out', secret)).code).toBe(0)
-      await chmod(secret, volumes[0].secret.defaultMode)
-      if (USER) await chown(secret, 0, fsGroup)
-      const mount = container.volumeMounts[0]?.mountPath ?? ''
-      const domain = 'orders.shop.svc.cluster.local'
-      const moved = new Set<number>()
-      const hostOf = (ordinal: number): string =>
-        `${network}.${ordinal + (moved.has(ordinal) ? 11 : 1)}`
-      const setReplicas = (count: number): void => {
-        const names = Array.from({ length: count }, (_, ordinal) => `orders-${ordinal}.${domain}`)
-        nameServer.services.set(`_cluster._tcp.${domain}`, names)
-        for (const [ordinal, name] of names.entries()) {
-          nameServer.addresses.set(name, [hostOf(ordinal)])
-        }
-      }
-      const pod = (ordinal: number): Instance => {
-        const variables = container.env.map(({ name, value }) => {
-          const filled = name === 'POD_NAME' ? `orders-${ordinal}` : (value ?? hostOf(ordinal))
-          return [name, filled.replace(mount, folder).replace('$(POD_NAMESPACE)', 'shop')]
+      const secretFile = join(folder, 'cluster.secret')
+      expect((await command('keygen', '--shared', '--out', secretFile)).code).toBe(0)
+      const secret = await readFile(secretFile, 'utf8')
+      const hosts = new Map<Instance, string>()
+      const list = () =>
+        nameServer.addresses.set(`${service.metadata.name}.shop.svc.cluster.local`, [
+          ...hosts.values(),
+        ])
+      const add = async (count: number): Promise<Instance[]> => {
+        const added = Array.from({ length: count }, () => {
+          const host = `${network}.${running.length + 1}`
+          const variables = container.env.map(({ name, value, valueFrom }) => [
+            name,
+            value?.replace('$(POD_NAMESPACE)', 'shop') ?? (valueFrom.secretKeyRef ? secret : host),
+          ])
+          const env = {
+            ...Object.fromEntries(variables),
+            ...joining,
+            NAME_SERVER: nameServerAddress,
+          }
+          const pod = start(container.command, host, env)
+          hosts.set(pod, host)
+          return pod
         })
-        const env = { ...Object.fromEntries(variables), NAME_SERVER: nameServerAddress }
-        return start(container.command, hostOf(ordinal), env)
+        list()
+        await Promise.all(added.map((one) => one.ready(container.readinessProbe.httpGet.path)))
+        return added
       }
-      const { path } = container.readinessProbe.httpGet
       const terminate = async (...ending: readonly Instance[]): Promise<void> => {
+        for (const one of ending) hosts.delete(one)
+        list()
         for (const ended of await Promise.all(ending.map((one) => one.terminate()))) {
-          expect(ended).toMatchObject({ code: 0, dead: 0 } satisfies Partial<Ended>)
-          expect(ended.delivered).toBe(ended.sent)
+          expect(ended).toMatchObject({ code: 0 } satisfies Partial<Ended>)
           expect(ended.milliseconds).toBeLessThan(graceMs)
         }
       }
 
-      setReplicas(replicas)
-      const pods = [0, 1, 2].map(pod)
-      expect(replicas).toBe(pods.length)
-      await Promise.all(pods.map((one) => one.ready(path)))
-      expect(await pods[0]?.isOk(container.livenessProbe.httpGet.path)).toBe(true)
-
-      // A rolling restart: one pod after the other, while the others have traffic.
-      for (const [ordinal, former] of pods.entries()) {
-        const others = pods.filter((one) => one !== former)
-        const traffic = new Traffic(others)
-        await terminate(former)
-        moved.add(ordinal)
-        setReplicas(replicas)
-        const restarted = pod(ordinal)
-        pods[ordinal] = restarted
-        await restarted.ready(path)
-        // What minReadySeconds waits for.
-        await Promise.all(pods.map((one) => one.connected(2)))
-        await traffic.stop()
-      }
-
-      const seen = pods.map((): Map<number, number[]> => new Map([1, 2, 3].map((pid) => [pid, []])))
-      await Promise.all(
-        pods.map((one, index) =>
-          one.events(({ pid, msg }) => {
-            if (msg.phase === 'scaling') seen[index]?.get(pid)?.push(msg.index)
-          }),
-        ),
-      )
-      const traffic = new Traffic(pods, 'scaling')
-      setReplicas(5)
-      const added = [3, 4].map(pod)
-      await Promise.all(added.map((one) => one.ready(path)))
-      // What one of them sends to the other would otherwise still wait when both end.
-      await Promise.all(added.map((one) => one.connected(4)))
-      const trafficOfAdded = new Traffic(added)
-      await sleep(500)
-      setReplicas(3)
-      await trafficOfAdded.stop()
-      await terminate(...added)
+      const old = await add(scaler.spec.minReplicas)
+      expect(await old[0]?.isOk(container.livenessProbe.httpGet.path)).toBe(true)
+      const [sender, receiver] = (await add(2)) as [Instance, Instance]
+      await Promise.all([sender, receiver].map((one) => one.connected(3)))
+      const seen: number[] = []
+      await receiver.events(({ msg }) => seen.push(msg.index))
+      const traffic = new Traffic([sender])
+      await terminate(...old)
+      await terminate(...(await add(2)))
       await traffic.stop()
-
-      const posted = pods.map((one) => Array.from({ length: traffic.to(one) }, (_, index) => index))
-      const expected = pods.map((_, at) => posted.map((all, from) => (from === at ? [] : all)))
-      const seenBy = (): number[][][] => seen.map((ofPeers) => [...ofPeers.values()])
-      await expect.poll(seenBy, { timeout: 20_000 }).toEqual(expected)
-      for (const one of pods) {
-        const dead = await one.metric('rx_cluster_peer_dead_total')
-        expect([1, 2, 3].map((pid) => dead.get(pid) ?? 0)).toEqual([0, 0, 0])
-      }
+      const posted = Array.from({ length: traffic.to(sender) }, (_, index) => index)
+      await expect.poll(() => seen, { timeout: 20_000 }).toEqual(posted)
+      await terminate(sender)
+      const health = async () => (await fetch(receiver.url('/readyz'))).json()
+      await expect.poll(health, { timeout: 10_000 }).toMatchObject({ ready: true, peers: 0 })
     },
   )
 })
@@ -212,11 +176,13 @@ it('compose.yaml: instances find each other by the name of the service', async (
   nameServer.addresses.set('orders', hosts)
   const variables = {
     ...environment,
+    ...joining,
     RX_CLUSTER_SECRET_FILE: secret,
     NAME_SERVER: nameServerAddress,
   }
   const [one, two] = hosts.map((host) => start(line, host, variables)) as [Instance, Instance]
   await Promise.all([one.ready(), two.ready()])
+  await one.connected(1)
   const event = new Promise(
     (resolve) => void two.events(resolve).then(() => one.post({ index: 0 })),
   )
@@ -227,8 +193,13 @@ it('compose.yaml: instances find each other by the name of the service', async (
   expect(await ended).toMatchObject({ code: 0, sent: 2, delivered: 2, dead: 0 })
 })
 
-it('is not ready before discovery answers, and closes despite an unused connection', async () => {
-  const variables = { CLUSTER_DNS: 'nowhere.test', NAME_SERVER: nameServerAddress }
+it('names a DNS name that does not resolve, and closes despite an unused connection', async () => {
+  const variables = {
+    ...joining,
+    ...SECRET,
+    CLUSTER_DNS: 'nowhere.test',
+    NAME_SERVER: nameServerAddress,
+  }
   await Promise.all(
     ['express.js', 'fastify.js'].map(async (file, index) => {
       const host = `${network}.${150 + index}`
@@ -236,8 +207,7 @@ it('is not ready before discovery answers, and closes despite an unused connecti
       await one.ready('/livez')
       const unused = connect(8080, host).on('error', () => undefined)
       await once(unused, 'connect')
-      expect((await fetch(one.url('/readyz'))).status).toBe(503)
-      expect(await one.post({ index })).toBe(false)
+      expect(one.output).toContain('cannot look up the members at nowhere.test')
       expect(await one.terminate()).toMatchObject({ code: 0, sent: 0 })
       unused.destroy()
     }),
@@ -246,23 +216,37 @@ it('is not ready before discovery answers, and closes despite an unused connecti
 
 it('takes more broadcasts than its inbox buffers, though no client has listened yet', async () => {
   const hostOf = (pid: number): string => `${network}.${170 + pid}`
-  const peers = [1, 2, 3, 4].map((pid) => ({ pid, endpoint: `tcp://${hostOf(pid)}:7000` }))
+  const peers = [1, 2].map((pid) => ({ pid, endpoint: `tcp://${hostOf(pid)}:7000` }))
   const config = join(folder, 'cluster.json')
   await writeFile(config, JSON.stringify({ peers, bufSize: 10 }))
-  const STORE_DIR = join(folder, 'replica')
-  await mkdir(STORE_DIR)
-  await chmod(STORE_DIR, 0o777)
-  await Promise.all(
-    ['express.js', 'fastify.js', 'store.js'].map((file, index) => {
-      const variables = { CLUSTER_CONFIG: config, CLUSTER_PID: `${index + 1}`, STORE_DIR }
-      return start(['node', file], hostOf(index + 1), variables).ready('/livez')
-    }),
-  )
-  const sender = await createNode({ peers }, 4)
-  for (let msg = 0; msg < 100; msg++) sender.outbox.next({ pid: BROADCAST, msg })
-  await sender.close()
-  expect(sender.stats()).toMatchObject({ delivered: 300, dead: 0 })
+  const variables = { CLUSTER_CONFIG: config, CLUSTER_PID: '1', STORE_DIR: await replicaFolder(1) }
+  await Promise.all([
+    start(['node', 'store.js'], hostOf(1), variables).ready('/livez'),
+    ...['express.js', 'fastify.js'].map((file, index) =>
+      start(['node', file], hostOf(index + 3), { ...joining, CLUSTER_HOST: hostOf(0) }).ready(),
+    ),
+  ])
+  const port = Number(joining.CLUSTER_PORT)
+  const count = DEFAULT_LIMITS.bufSize + 100
+  const patient = { bufSize: count, closeTimeoutMs: 30_000 }
+  const senders = [
+    await createNode({ peers, ...patient }, 2),
+    await joinCluster({ cluster: 'orders', host: hostOf(0), port, minPeers: 2, ...patient }),
+  ]
+  for (const sender of senders) {
+    const delivered = count * sender.peers.value.size
+    for (let msg = 0; msg < count; msg++) sender.outbox.next({ pid: BROADCAST, msg })
+    await sender.close()
+    expect(sender.stats()).toMatchObject({ delivered, dead: 0 })
+  }
 })
+
+async function replicaFolder(pid: number): Promise<string> {
+  const path = join(folder, 'orders', `${pid}`)
+  await mkdir(path, { recursive: true })
+  await chmod(path, 0o777)
+  return path
+}
 
 it('starts in a pod with an IPv6 address', async ({ skip }) => {
   skip(
@@ -270,16 +254,46 @@ it('starts in a pod with an IPv6 address', async ({ skip }) => {
       .flat()
       .some((one) => one?.address === '::1'),
   )
-  const variables = {
-    CLUSTER_DNS: '_a._tcp.test',
-    POD_NAME: 'orders-0',
-    POD_IP: '::1',
-    NAME_SERVER: nameServerAddress,
-  }
-  const one = start(['node', 'express.js'], `${network}.160`, variables)
-  await one.ready('/livez')
-  expect(await one.terminate()).toMatchObject({ code: 0, pid: 1 })
+  nameServer.addresses.set('orders.test', ['::1'])
+  const variables = { CLUSTER_DNS: 'orders.test', POD_IP: '::1', NAME_SERVER: nameServerAddress }
+  const pods = [160, 161].map((last) =>
+    start(['node', 'express.js'], `${network}.${last}`, { ...variables, ...joining, ...SECRET }),
+  )
+  for (const one of pods) await one.ready().then(() => one.connected(1))
 })
+
+it('cluster.js: workers join each other, through a reload and a kill', async () => {
+  const host = `${network}.165`
+  const primary = start(['node', 'cluster.js'], host, {
+    ...joining,
+    CLUSTER_HOST: host,
+    WORKERS: '2',
+  })
+  await primary.ready()
+  await using watcher = await joinCluster({
+    cluster: 'orders',
+    host,
+    port: Number(joining.CLUSTER_PORT),
+  })
+  const incarnations = new Set<string>()
+  await firstValueFrom(watcher.ready({ count: 2 }))
+  watcher.events.subscribe(
+    (event) => event.type === 'accepted-by-peer' && incarnations.add(event.incarnation),
+  )
+  const state = () => [
+    incarnations.size,
+    health(watcher).up,
+    primary.output.match(/"closed"/g)?.length,
+  ]
+  primary.child.kill('SIGHUP')
+  await expect.poll(state, { timeout: 50_000 }).toEqual([2, 2, 2])
+  const { pid } = primary.child
+  const workers = (await readFile(`/proc/${pid}/task/${pid}/children`, 'utf8')).trim().split(' ')
+  // The youngest: an old one may still be exiting.
+  process.kill(Number(workers.at(-1)), 'SIGKILL')
+  await expect.poll(state, { timeout: 50_000 }).toEqual([3, 2, 2])
+  expect(await primary.terminate()).toMatchObject({ code: 0 })
+}, 150_000)
 
 /**
  * Begins a request, and ends it once the instance drains. Then asks again on the same connection,
@@ -330,18 +344,20 @@ it('orders@.service: one instance per machine, with its own key, and a config th
       const [name = '', value = ''] = variable.split('=')
       const path = value
         .replaceAll('%i', `${pid}`)
+        .replace('%S', folder)
         .replace('%d/node.key', `${folder}/node-${pid}.key`)
       return [name, path.replace('/etc/orders', folder)]
     })
-    return start(line, `${network}.${200 + pid}`, Object.fromEntries(filled))
+    return start(line, `${network}.${200 + pid}`, {
+      ...Object.fromEntries(filled),
+      STORE_MEMBERS: '1,2',
+    })
   }
+  await Promise.all([1, 2].map(replicaFolder))
   const [one, two] = [instance(1), instance(2)]
   await Promise.all([one.ready(), two.ready()])
   expect(valuesOf('ExecReload')).toEqual(['/bin/kill -HUP $MAINPID'])
   one.child.kill('SIGHUP')
-  const event = new Promise(
-    (resolve) => void two.events(resolve).then(() => one.post({ index: 7 })),
-  )
-  expect(await event).toMatchObject({ pid: 1, msg: { index: 7 } })
-  expect(await one.terminate()).toMatchObject({ code: 0, dead: 0 })
+  await one.connected(1)
+  expect(await one.terminate()).toMatchObject({ code: 0, pid: 1 })
 })

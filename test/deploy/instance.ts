@@ -8,7 +8,7 @@ import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 
 const FOLDER = fileURLToPath(new URL('../../examples/deploy/', import.meta.url))
-const PRELOAD = new URL('use-name-server.mjs', import.meta.url).href
+const PRELOAD = new URL('../../harness/use-name-server.js', import.meta.url).href
 const POLL_MS = 50
 
 /** The user of the recipes. Undefined if the tests are unprivileged themselves. */
@@ -16,7 +16,7 @@ export const USER = process.getuid?.() === 0 ? serviceUser() : undefined
 
 function serviceUser() {
   const user = { uid: 1_000, gid: 1_000 }
-  const check = ['--check', `${FOLDER}open-node.js`]
+  const check = ['--check', `${FOLDER}express.js`]
   if (spawnSync(process.execPath, check, user).status === 0) return user
   console.warn('The recipes run as root: no other user can read Node.js or this checkout.')
   return undefined
@@ -35,7 +35,7 @@ export interface Ended {
 /** An event as the clients of an instance get it. */
 export interface PostedEvent {
   readonly pid: number
-  readonly msg: { readonly phase?: string; readonly index: number }
+  readonly msg: { readonly index: number }
 }
 
 /** A running instance. */
@@ -53,6 +53,10 @@ export class Instance {
     this.child = spawn(process.execPath, [...imports, ...args], { cwd: FOLDER, env, ...USER })
     this.child.stdout?.on('data', (text: Buffer) => (this.#output += text.toString()))
     this.child.stderr?.on('data', (text: Buffer) => (this.#output += text.toString()))
+  }
+
+  get output(): string {
+    return this.#output
   }
 
   url(path: string): string {
@@ -79,13 +83,6 @@ export class Instance {
       ({ ok }) => ok,
       () => false,
     )
-  }
-
-  /** Returns the values of a metric, by the peer that they are of. */
-  async metric(name: string): Promise<ReadonlyMap<number, number>> {
-    const text = await (await fetch(this.url('/metrics'))).text()
-    const lines = text.matchAll(new RegExp(`^${name}\\{.*peer="(\\d+)".*\\} (\\S+)$`, 'gm'))
-    return new Map([...lines].map(([, peer, value]) => [Number(peer), Number(value)]))
   }
 
   /** Reads its events until it closes. @returns when it reads */

@@ -1,25 +1,25 @@
 /** A DNS server on loopback, whose records a test changes. */
-import { type Answer, decode, encode } from 'dns-packet'
-import { type Socket, createSocket } from 'node:dgram'
+import { decode, encode } from 'dns-packet'
+import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 
 const SERVFAIL = 2
 const NXDOMAIN = 3
 
 /** Answers queries for A, AAAA and SRV records. Like CoreDNS, it caches empty answers too. */
-export class NameServer implements AsyncDisposable {
-  /** Addresses by host name. */
-  readonly addresses = new Map<string, readonly string[]>()
-  /** Host names by the name of a service; all listen at port 7000. */
-  readonly services = new Map<string, readonly string[]>()
-  /** Record types that get SERVFAIL. */
-  readonly failing = new Set<string>()
+export class NameServer {
+  /** Addresses by host name. @type {Map<string, readonly string[]>} */
+  addresses = new Map()
+  /** Host names by the name of a service; all listen at port 7000. @type {Map<string, readonly string[]>} */
+  services = new Map()
+  /** Record types that get SERVFAIL. @type {Set<string>} */
+  failing = new Set()
   cacheMs = 1_000
-  readonly #cache = new Map<string, { atMs: number; answers: readonly Answer[] }>()
-  readonly #socket: Socket = createSocket('udp4')
+  #cache = new Map()
+  #socket = createSocket('udp4')
 
-  /** Listens. @returns its address, as `dns.setServers` takes it */
-  async start(): Promise<string> {
+  /** Listens. @returns {Promise<string>} its address, as `dns.setServers` takes it */
+  async start() {
     this.#socket.on('message', (message, { port, address }) => {
       const { id, questions = [] } = decode(message)
       const answers = questions.flatMap(({ name, type }) => this.#cached(name, type))
@@ -35,7 +35,7 @@ export class NameServer implements AsyncDisposable {
     return `127.0.0.1:${this.#socket.address().port}`
   }
 
-  #cached(name: string, type: string): readonly Answer[] {
+  #cached(name, type) {
     const atMs = performance.now()
     const cached = this.#cache.get(`${type} ${name}`)
     if (cached !== undefined && atMs - cached.atMs < this.cacheMs) return cached.answers
@@ -44,7 +44,7 @@ export class NameServer implements AsyncDisposable {
     return answers
   }
 
-  #answers(name: string, type: string): readonly Answer[] {
+  #answers(name, type) {
     if (type === 'A' || type === 'AAAA') {
       const addresses = this.addresses.get(name) ?? []
       return addresses
@@ -56,7 +56,7 @@ export class NameServer implements AsyncDisposable {
     return targets.map((target) => ({ type, name, ttl: 600, data: { port: 7000, target } }))
   }
 
-  async [Symbol.asyncDispose](): Promise<void> {
+  async [Symbol.asyncDispose]() {
     this.#socket.close()
     await once(this.#socket, 'close')
   }
