@@ -1,0 +1,42 @@
+/** One replica of the benchmark `replicas`. */
+import { setServers } from 'node:dns'
+import { firstValueFrom } from 'rxjs'
+import { joinCluster, synced } from '../../dist/index.js'
+import { nowMs, serve } from '../runner/worker-pool.js'
+
+const loaded = process.cpuUsage()
+let node
+let replaced = 0
+
+serve(
+  {
+    async join({ nameServer, options }) {
+      setServers([nameServer])
+      node = await joinCluster(options)
+    },
+    /** @param {number} count the other replicas */
+    async meet(count) {
+      await firstValueFrom(node.ready({ count }))
+      await firstValueFrom(synced(node))
+      const { user, system } = process.cpuUsage(loaded)
+      return { loadMs: (loaded.user + loaded.system) / 1_000, joinMs: (user + system) / 1_000 }
+    },
+    /** Joins and closes, each time at another address and so with another pid. */
+    async comeAndGo({ count, options }) {
+      for (const end = replaced + count; replaced < end; replaced++) {
+        const host = `127.251.${Math.floor(replaced / 250) % 250}.${(replaced % 250) + 1}`
+        await (await joinCluster({ ...options, host })).close()
+      }
+    },
+    measure() {
+      globalThis.gc()
+      return { peers: node.peers.value.size, heapUsed: process.memoryUsage().heapUsed }
+    },
+    async close() {
+      const startMs = nowMs()
+      await node.close()
+      return nowMs() - startMs
+    },
+  },
+  () => [node?.links.value.size, replaced],
+)

@@ -1,0 +1,116 @@
+/** A service of identical replicas is scaled, replaced and killed under steady load. */
+import { randomBytes } from 'node:crypto'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { fileURLToPath } from 'node:url'
+import { freePortRange } from '../harness/port-range.js'
+import { Load } from './deploys/load.js'
+import { Pm2, findPm2 } from './deploys/pm2.js'
+import { Pods } from './deploys/pods.js'
+import { withHarness } from './run-harness.js'
+import { withDirectory } from './temp-dir.js'
+
+const SERVICE = fileURLToPath(new URL('deploys/service.js', import.meta.url))
+/** The ports that joinCluster may try. */
+const PORT_COUNT = 64
+const SETTLE_MS = 60_000
+const STEADY_MS = 1_500
+const PROBLEMS_SHOWN_MAX = 20
+/** Of a cluster on one host, a stale DNS cache, a busy machine, and messages to a killed process. */
+const EXPECTED_WARNINGS =
+  /on this host only|waits to join|is closing, and waits|letter \(peer-timeout|--trace-warnings/
+
+/**
+ * @typedef {object} Setup
+ * @property {string} service
+ * @property {NodeJS.ProcessEnv} env
+ * @property {number} cacheMs
+ * @property {(line: string) => void} onLine
+ * @property {(id: number) => Promise<void>} untilListening
+ */
+
+export const about = 'identical replicas scale, are replaced and killed, as pods and under pm2'
+
+export const options = {
+  under: { default: 'both', choices: ['both', 'pods', 'pm2'], about: 'what runs the replicas' },
+  cache: { default: 30, about: 'seconds for which the name server caches' },
+  replacements: { default: 3, about: 'how often all replicas are replaced' },
+}
+
+export const variants = [{}]
+
+export function absence() {
+  return process.platform === 'linux' ? undefined : 'it needs the loopback addresses of Linux'
+}
+
+/** @param {{ under: string, cache: number, replacements: number }} settings */
+export async function run(settings) {
+  const runs = []
+  for (const under of settings.under === 'both' ? ['pods', 'pm2'] : [settings.under]) {
+    const result = await withDirectory((directory) => runUnder(under, directory, settings))
+    console.error(`  ${JSON.stringify({ under, ...result, problems: undefined })}`)
+    runs.push({ under, ...result })
+  }
+  const problems = runs.flatMap((one) => one.problems.map((text) => `${one.under}: ${text}`))
+  const total = (key) => runs.reduce((sum, one) => sum + (one[key] ?? 0), 0)
+  const figures = { messages: total('messages'), lost: total('lost') }
+  return { ok: problems.length === 0, problems, ...figures, runs }
+}
+
+async function runUnder(under, directory, { cache, replacements }) {
+  let program
+  try {
+    program = under === 'pm2' ? await findPm2(directory) : undefined
+  } catch (error) {
+    const skipped = `pm2 is not on the PATH, and cannot be installed: ${error.message.split('\n')[0]}`
+    return { skipped, problems: [] }
+  }
+  const env = {
+    ...process.env,
+    CLUSTER_DNS: '',
+    CLUSTER_PORT: `${await freePortRange(PORT_COUNT)}`,
+    RX_CLUSTER_SECRET: `rxcs1_${randomBytes(32).toString('base64url')}`,
+    RX_CLUSTER_SECRET_FILE: '',
+  }
+  const load = new Load()
+  const until = async (what, holds) => {
+    for (const endMs = Date.now() + SETTLE_MS; !(await holds()); await sleep(100)) {
+      if (Date.now() > endMs) throw new Error([`${under}: ${what}`, ...load.unexpected].join('\n'))
+    }
+  }
+  const setup = {
+    service: SERVICE,
+    env,
+    cacheMs: cache * 1_000,
+    onLine: (line) => EXPECTED_WARNINGS.test(line) || load.onLine(line),
+    untilListening: (id) => until('a replica does not start', () => load.replicas.has(id)),
+  }
+  const replicas = program === undefined ? new Pods(setup) : new Pm2(setup, program, directory)
+  const step = async (name, count, change) => {
+    const startMs = Date.now()
+    await change()
+    await until(`the replicas do not agree after ${name}`, () => load.isSettled(count))
+    console.error(`  ${under}: ${name}, ${((Date.now() - startMs) / 1_000).toFixed(1)} s`)
+    await sleep(STEADY_MS)
+  }
+  try {
+    await withHarness(600, async () => {
+      for (const count of [2, 6, 1, 4]) {
+        await step(`scaling to ${count}`, count, () => replicas.scale(count))
+      }
+      for (let round = 1; round <= replacements; round++) {
+        await step(`replacement ${round}`, 4, () => replicas.replace())
+      }
+      await step('the kill', 4, () => {
+        const { cronReplica } = load
+        load.kill(cronReplica)
+        return replicas.killed(cronReplica.id)
+      })
+    })
+    await load.stop()
+    const { problems, ...figures } = load.audit()
+    return { ...figures, problems: problems.slice(0, PROBLEMS_SHOWN_MAX) }
+  } finally {
+    await load.stop()
+    await replicas.end()
+  }
+}
