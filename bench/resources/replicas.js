@@ -18,11 +18,12 @@ export const about = 'identical replicas form one cluster, and replacements leav
 
 export const options = {
   replicas: { default: 50, min: 2, about: 'processes that start together, up to 250' },
+  hardened: { default: false, about: 'harden the nodes, as between machines' },
   replacements: { default: 1_000, about: 'nodes that join one replica and close' },
 }
 
-/** @param {{ replicas: number, replacements: number }} settings @param {(line: string) => void} log */
-export async function run({ replicas, replacements }, log) {
+/** @param {{ replicas: number, replacements: number, hardened: boolean }} settings @param {(line: string) => void} log */
+export async function run({ replicas, replacements, hardened }, log) {
   const nameServer = new NameServer()
   const shared = {
     nameServer: await nameServer.start(),
@@ -31,8 +32,7 @@ export async function run({ replicas, replacements }, log) {
       dns: NAME,
       port: await freePortRange(PORT_COUNT),
       clusterSecret: `rxcs1_${randomBytes(32).toString('base64url')}`,
-      // As it is by default between machines.
-      hardened: true,
+      hardened,
     },
   }
   const hosts = Array.from({ length: replicas }, (_, index) => `127.250.0.${index + 1}`)
@@ -41,7 +41,7 @@ export async function run({ replicas, replacements }, log) {
     const start = await withPool((pool) => startTogether(pool, shared, hosts))
     log(`${replicas} replicas formed one cluster in ${start.seconds} s`)
     const churn = await withPool((pool) => replace(pool, shared, hosts[0], replacements))
-    return { name: 'replicas', replicas, ...start, replacements, ...churn }
+    return { name: 'replicas', replicas, hardened, ...start, replacements, ...churn }
   } finally {
     await nameServer[Symbol.asyncDispose]()
   }

@@ -7,9 +7,7 @@ import {
   catchError,
   defer,
   finalize,
-  from,
   map,
-  mergeMap,
   of,
   retry,
   share,
@@ -25,6 +23,7 @@ import type { Answer } from '../node/admission/ask-members.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
 import { internalsOf } from '../node/node-internals.ts'
 import type { Environment } from '../ports/environment.ts'
+import { AskQueue } from './ask-queue.ts'
 import { isClient, isPermanent } from './pids.ts'
 import type { Roster } from './roster.ts'
 
@@ -33,8 +32,6 @@ const REFUSAL_RETRIES = 3
 const REFUSAL_RETRY_MS = 300
 /** An attempt that fails sooner has met a closed port, and not a silent host. */
 const CLOSED_PORT_MS = 1_000
-/** How many of the members in one answer are asked at once. */
-const NAMED_AT_ONCE = 8
 
 /** What has come of asking one endpoint. */
 export type Outcome = { readonly endpoint: string } & (
@@ -62,18 +59,19 @@ export class Introductions {
   readonly #roster: Roster
   readonly #environment: Environment
   readonly #asking = new Map<string, Observable<Outcome>>()
-  #following = 0
+  readonly #named = new AskQueue((peer) => (this.#isNews(peer) ? this.ask(peer.endpoint) : EMPTY))
 
   constructor(node: ClusterNode, endpoint: string, roster: Roster, environment: Environment) {
     this.#node = node
     this.#endpoint = endpoint
     this.#roster = roster
     this.#environment = environment
+    this.running.add(this.#named.running)
   }
 
   /** Whether every member that an answer has named has been asked. */
   get isIdle(): boolean {
-    return this.#following === 0
+    return this.#named.isEmpty
   }
 
   /** Takes the question of another process. @returns why it is refused, if so */
@@ -146,18 +144,12 @@ export class Introductions {
 
   /** Hearsay alone adds no peer: members that ask each other would never forget one. */
   #follow(named: readonly Peer[]): void {
-    const { peers } = internalsOf(this.#node)
-    const isNews = ({ pid, endpoint }: Peer): boolean =>
-      endpoint !== this.#endpoint &&
-      endpointError(endpoint, 'connect') === undefined &&
-      !peers.wasRemoved(pid) &&
-      !this.#roster.isPresent(pid)
-    this.#following++
-    const asked = from(named).pipe(
-      mergeMap((peer) => (isNews(peer) ? this.ask(peer.endpoint) : EMPTY), NAMED_AT_ONCE),
-      finalize(() => this.#following--),
-    )
-    if (!this.running.closed) this.running.add(asked.subscribe())
+    for (const peer of named) if (this.#isNews(peer)) this.#named.add(peer)
+  }
+
+  #isNews({ pid, endpoint }: Peer): boolean {
+    if (this.#roster.isPresent(pid) || internalsOf(this.#node).peers.wasRemoved(pid)) return false
+    return endpoint !== this.#endpoint && endpointError(endpoint, 'connect') === undefined
   }
 }
 

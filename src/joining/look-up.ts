@@ -6,7 +6,7 @@ import { ClusterError } from '../model/cluster-error.ts'
 import type { HostEndpoint } from '../model/endpoint.ts'
 import type { JoinSettings } from './join-options.ts'
 
-const TIMEOUT_MS = 2_000
+const TIMEOUT_MS = 3_000
 
 /** Returns whether a name has SRV records, which name a process instead of a host. */
 export function isService(name: string): boolean {

@@ -25,6 +25,7 @@ import type { ClusterNode } from '../node/cluster-node.ts'
 import { internalsOf } from '../node/node-internals.ts'
 import { discoveringNodeOf } from '../ports/discovering-node.ts'
 import type { Environment } from '../ports/environment.ts'
+import { AskQueue } from './ask-queue.ts'
 import { Introductions, type Twin } from './introductions.ts'
 import type { JoinSettings } from './join-options.ts'
 import { isClient } from './pids.ts'
@@ -121,11 +122,15 @@ export class Membership {
     this.#node.closing.subscribe(() => running.unsubscribe())
     running.add(introductions.twins.subscribe((twin) => this.#onTwin(twin)))
     running.add(roster.lost.subscribe(({ endpoint }) => search.keepAsking(endpoint)))
-    const check = ({ pid, endpoint }: Peer): Observable<unknown> =>
-      introductions
-        .ask(endpoint)
-        .pipe(tap(({ type }) => type === 'closed' && roster.portClosed(pid)))
-    running.add(roster.doubted.pipe(mergeMap(check)).subscribe())
+    const doubts = new AskQueue(({ pid, endpoint }) =>
+      roster.isPresent(pid) || !roster.peers.has(pid)
+        ? EMPTY
+        : introductions
+            .ask(endpoint)
+            .pipe(tap(({ type }) => type === 'closed' && roster.portClosed(pid))),
+    )
+    running.add(doubts.running)
+    running.add(roster.doubted.subscribe((peer) => doubts.add(peer)))
     // Binding proves nothing about a mapped port: it may lead to another process.
     const ownEndpoint = this.#settings.endpoint
       ? introductions.ask(formatEndpoint(this.#own))

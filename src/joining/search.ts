@@ -33,6 +33,7 @@ import type { ClusterNode } from '../node/cluster-node.ts'
 import { discoveringNodeOf } from '../ports/discovering-node.ts'
 import type { Environment } from '../ports/environment.ts'
 import { delayOf } from '../ports/long-timer.ts'
+import { ASKS_AT_ONCE } from './ask-queue.ts'
 import type { Introductions, Outcome } from './introductions.ts'
 import type { JoinSettings } from './join-options.ts'
 import { isService, lookUp } from './look-up.ts'
@@ -42,13 +43,15 @@ const FIRST_WAIT_MS = 250
 const WAIT_MS_MAX = 5_000
 const JITTER = 0.4
 /** Of the listed endpoints, one round asks this many. Their answers name the others. */
-const LISTED_MAX = 16
+const LISTED_MAX = 8
+/** One more than in a queue, because stale addresses may not answer at all. */
+const LISTED_AT_ONCE = ASKS_AT_ONCE + 1
 /** One round scans the ports of this many other hosts. */
 const SCANNED_HOSTS_MAX = 3
 const SCAN_DELAY_MS = 15_000
 /** So few members may all be new, and know no others. */
 const FEW_MEMBERS = 4
-const PORTS_AT_ONCE = 32
+const PORTS_AT_ONCE = 16
 /** A partition may outlast the grace period, and no seed may be left to end it. */
 const LOST_MAX = 32
 const LOST_PER_ROUND = 3
@@ -112,11 +115,11 @@ export class Search {
   }
 
   #round(): Observable<Round> {
-    const { introductions, environment } = this.#parts
+    const { environment } = this.#parts
     const onOtherHosts = this.#listed().pipe(
       concatMap((all) => {
         const unknown = shuffled(this.#unknownAmong(all), environment.random).slice(0, LISTED_MAX)
-        return merge(...unknown.map((endpoint) => introductions.ask(endpoint)))
+        return from(unknown).pipe(mergeMap((one) => this.#askIfUnknown(one), LISTED_AT_ONCE))
       }),
       tap((outcome) => {
         if (outcome.type === 'answered') this.#aliases.set(outcome.endpoint, outcome.pid)
@@ -204,9 +207,8 @@ export class Search {
   }
 
   #scan(firsts: readonly string[]): Observable<readonly Failure[]> {
-    const { introductions } = this.#parts
     return from(firsts.flatMap((first) => this.#rangeFrom(first))).pipe(
-      mergeMap((one) => (this.#isKnown(one) ? EMPTY : introductions.ask(one)), PORTS_AT_ONCE),
+      mergeMap((one) => this.#askIfUnknown(one), PORTS_AT_ONCE),
       failures(),
     )
   }
@@ -219,6 +221,10 @@ export class Search {
     return ports
       .filter((port) => port <= PORT_MAX)
       .map((port) => formatEndpoint({ ...parsed, port }))
+  }
+
+  #askIfUnknown(endpoint: string): Observable<Outcome> {
+    return this.#isKnown(endpoint) ? EMPTY : this.#parts.introductions.ask(endpoint)
   }
 
   #isKnown(endpoint: string): boolean {

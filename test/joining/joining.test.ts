@@ -338,7 +338,7 @@ describe('bad input', () => {
       const { lookUp } = pods
       pods.lookUp = failing
       const alone = pods.join(2)
-      expect(alone.tookMs).toBeLessThan(3_000)
+      expect(alone.tookMs).toBeLessThan(4_000)
       expect(alone.warnings).toEqual([expect.stringContaining(`shop.test (${reason})`)])
       pods.lookUp = lookUp
       expect(world.runUntil(() => pods.areOneCluster(), 8_000)).toBe(true)
