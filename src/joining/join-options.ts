@@ -17,14 +17,11 @@ import type { NodeOptions } from '../node/node-options.ts'
 import type { LimitOptions } from '../model/limits.ts'
 import { PERMANENT_PID_MAX } from './pids.ts'
 
-/** The options of `createNode` that `joinCluster` takes too. */
-export interface SharedOptions
+/** Options of `joinCluster`. Without `dns` and `seeds`, it joins the processes of this host. */
+export interface JoinOptions
   extends
     Omit<LimitOptions, 'connect' | 'idleMs'>,
-    Pick<NodeOptions, 'insecure' | 'hardened' | 'transport' | 'environment'> {}
-
-/** Options of `joinCluster`. Without `dns` and `seeds`, it joins the processes of this host. */
-export interface JoinOptions extends SharedOptions {
+    Pick<NodeOptions, 'insecure' | 'hardened' | 'transport' | 'environment'> {
   /** The name of the cluster. Nodes with different names refuse each other. */
   readonly cluster: string
   /**
@@ -85,7 +82,11 @@ export interface JoinSettings {
   readonly graceMs: number
   readonly resolver: DnsResolver
   readonly secrets: Pick<JoinOptions, 'clusterSecret' | 'clusterSecretFile'>
-  readonly shared: SharedOptions
+  /** Those that `createNode` takes too. */
+  readonly shared: Pick<
+    JoinOptions,
+    keyof JoinOptions & Exclude<keyof NodeOptions, `clusterSecret${string}`>
+  >
 }
 
 /** The default of the option `port`. */

@@ -47,5 +47,5 @@ export function lookUp(
 }
 
 function fail(reason: string): never {
-  throw new Error(reason)
+  throw new ClusterError('DISCOVERY_FAILED', reason)
 }
