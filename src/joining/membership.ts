@@ -141,11 +141,10 @@ export class Membership {
   }
 
   #onRound(round: Round): void {
-    // The own host is scanned only once, and a node that is still joining needs that result.
-    const before = this.#introductions.hasJoined ? [] : (this.#round?.scanned ?? [])
-    this.#round = { ...round, scanned: [...before, ...round.scanned] }
+    // This host is scanned only in the first round, whose result the join still needs.
+    this.#round = { ...round, neighbours: (this.#round ?? round).neighbours }
     const { refusals, waits } = this.#reports
-    const refused = refusalsAmong([...round.listed, ...round.scanned])
+    const refused = refusalsAmong([...round.listed, ...round.neighbours])
     if (refused.length > 0 && this.#fatalRefusal() === undefined) {
       refusals.failed(this.#turnedAway(refused), 'refused')
     }
@@ -190,8 +189,8 @@ export class Membership {
 
   /** Returns what keeps the node from starting, if anything. */
   #obstacle(members: number, connected: number): string | undefined {
-    const { listed = [], scanned = [], isDnsStale = false } = this.#round ?? {}
-    const contested = [...listed, ...scanned].filter(({ type }) => type === 'contested')
+    const { listed = [], neighbours = [], isDnsStale = false } = this.#round ?? {}
+    const contested = [...listed, ...neighbours].filter(({ type }) => type === 'contested')
     const { minPeers, dns } = this.#settings
     if (members === 0 && contested.length > 0) return describeFailures(contested)
     if (members > 0 && connected === 0) {
@@ -211,9 +210,9 @@ export class Membership {
   #fatalRefusal(): ClusterError | undefined {
     if (this.#introductions.hasJoined || this.#round === undefined) return undefined
     if (this.#roster.members.length > 0 || this.#settings.minPeers !== undefined) return undefined
-    const { listed, scanned } = this.#round
+    const { listed, neighbours } = this.#round
     const { pid, cluster } = this.#node
-    const refused = refusalsAmong(isClient(pid) ? [...listed, ...scanned] : listed)
+    const refused = refusalsAmong(isClient(pid) ? [...listed, ...neighbours] : listed)
     if (refused.length > 0) return this.#turnedAway(refused)
     if (!isClient(pid) || !this.#introductions.isIdle) return undefined
     const { port, portCount } = this.#settings

@@ -62,10 +62,10 @@ export type Failure = Exclude<Outcome, { readonly type: 'answered' }>
 
 /** What one round has found. */
 export interface Round {
-  /** The failures at the endpoints of `dns` and `seeds`. */
+  /** The failures at the endpoints of `dns` and `seeds`, and at other open ports of their hosts. */
   readonly listed: readonly Failure[]
-  /** The failures at other open ports, where processes of any kind may listen. */
-  readonly scanned: readonly Failure[]
+  /** The failures at the open ports of this host, where other clusters may run. */
+  readonly neighbours: readonly Failure[]
   /** Whether DNS lists addresses, but not this node's: newer members may be missing too. */
   readonly isDnsStale: boolean
 }
@@ -129,8 +129,11 @@ export class Search {
     )
     return forkJoin([this.#scanOwnHost(), onOtherHosts]).pipe(
       map(([neighbours, [listed, scanned]]) => {
-        const others = [...neighbours, ...scanned].filter(({ type }) => type !== 'closed')
-        return { listed, scanned: others, isDnsStale: this.#isDnsStale }
+        return {
+          listed: [...listed, ...scanned.filter(({ type }) => type !== 'closed')],
+          neighbours: neighbours.filter(({ type }) => type !== 'closed'),
+          isDnsStale: this.#isDnsStale,
+        }
       }),
     )
   }

@@ -318,6 +318,12 @@ describe('bad input', () => {
     }),
   )
 
+  it('fails with a wrong secret if the member is not on the first port', () =>
+    deploy((pods) => {
+      pods.close(pods.joinAll([1, 1])[0])
+      expect(pods.join(2, { clusterSecret: secretOf(2) }).error?.code).toBe('NOT_ADMITTED')
+    }))
+
   it('joins despite a stale address that another cluster has now, and names it', () =>
     deploy((pods, world) => {
       const stranger = pods.join(1, { cluster: 'other', dns: undefined })
