@@ -33,6 +33,7 @@ const NAMES = [
   'resources/idle',
   'resources/churn',
   'resources/peers',
+  'resources/replicas',
   'codec/codec',
   'codec/decode',
   'raft/raft',

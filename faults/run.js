@@ -37,11 +37,12 @@ const NAMES = [
   'nats-clients',
   'hosts',
   'neighbours',
+  'deploys',
   'baseline',
 ]
 
 /** They test CURVE keys, NATS or bare ZeroMQ, use no sockets, or choose their transport. */
-const WITHOUT_TLS = ['fuzz', 'rotation', 'nats', 'nats-clients', 'hosts', 'baseline']
+const WITHOUT_TLS = ['fuzz', 'rotation', 'nats', 'nats-clients', 'hosts', 'deploys', 'baseline']
 /** No scenario has a higher one. */
 const LAST_PID = 20
 

@@ -1,6 +1,8 @@
 /** The public API of `rx-cluster`. Only re-exports: importing it loads no native addon. */
 export { createNode } from './node/create-node.ts'
 export { openNode } from './node/open-node.ts'
+export { joinCluster } from './joining/join-cluster.ts'
+export type { JoinOptions } from './joining/join-options.ts'
 export type { NodeOptions, OpenNodeOptions } from './node/node-options.ts'
 export type { ClusterNode } from './node/cluster-node.ts'
 export type { Seed } from './node/admission/ask-members.ts'
@@ -134,6 +136,7 @@ export {
 export * from './flow/observe.ts'
 export type { ObserveOptions } from './flow/stream-call.ts'
 export * from './flow/one-of.ts'
+export * from './flow/presence/on-one-node.ts'
 export * from './flow/publish.ts'
 export * from './flow/serve.ts'
 export * from './flow/track.ts'

@@ -6,6 +6,7 @@ export {
   CLUSTER_STORE,
   ClusterModule,
   type ClusterModuleAsyncOptions,
+  type ClusterModuleJoinOptions,
   type ClusterModuleOptions,
 } from './nestjs/cluster-module.ts'
 export { ClusterServer, type ClusterServerOptions } from './nestjs/cluster-server.ts'

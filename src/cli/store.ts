@@ -14,6 +14,7 @@ import { folderCommands } from './store/folder-commands.ts'
 import { groupChannel } from '../ports/node-services.ts'
 import { request } from '../requests/request.ts'
 import { type MemberStatus, storeRequests } from '../store/client/store-requests.ts'
+import { JOIN_HELP } from './join-target.ts'
 import { describeJsonError } from '../config/json-error.ts'
 import { escapeLines, escapeText, jsonLine } from '../base/escape-text.ts'
 import { hideSecrets } from '../base/secret-text.ts'
@@ -37,6 +38,8 @@ Examples:
 
 The command joins the cluster as an occasional client of the config, which "init" writes. Without
 one, pass a pid that no other process uses: --as 9.
+
+${JOIN_HELP}
 ${EXIT_HELP}`
 
 /** Creates the command `store`. */
@@ -80,7 +83,9 @@ export function storeCommand(): Command {
 }
 
 function sub(name: string, description: string): Command {
-  return new Command(name).description(description).argument('<config>', 'path of a JSON file')
+  return new Command(name)
+    .description(description)
+    .argument('<config>', 'path of a JSON file, or join:<cluster>')
 }
 
 function get(config: string, key: string, options: StoreOptions): Promise<void> {

@@ -17,6 +17,7 @@ import type { TopicDefinition } from './definitions.ts'
 import { Directory } from './directory/directory.ts'
 import { allToAll } from './fabric.ts'
 import { Presences } from './presence/presences.ts'
+import { RunningJobs } from './presence/running-jobs.ts'
 import { Calls } from './streams/calls.ts'
 import { Providers } from './streams/providers.ts'
 import { Listeners } from './topics/listeners.ts'
@@ -43,6 +44,7 @@ export class Flow {
   readonly providers: Providers
   readonly calls: Calls
   readonly presences: Presences
+  readonly jobs: RunningJobs = new RunningJobs()
   readonly #topics: TopicCarrier
   readonly #fanOut: TopicCarrier
   readonly #rendezvous: Rendezvous
@@ -121,10 +123,11 @@ export class Flow {
   closing(): Observable<never> {
     return new Observable((subscriber) => {
       const { environment } = this.mesh
-      const flush = (): void => {
-        this.#end()
-        this.#rendezvous.whenFound(() => this.mesh.whenFlushed(() => subscriber.complete()))
-      }
+      const flush = (): void =>
+        this.jobs.whenIdle(() => {
+          this.#end()
+          this.#rendezvous.whenFound(() => this.mesh.whenFlushed(() => subscriber.complete()))
+        })
       // Later than the application's own reactions to `node.closing`, such as `until`.
       environment.microtask(() => {
         // The last reply to a caller on this node arrives in a later task.
@@ -136,6 +139,7 @@ export class Flow {
         this.#rendezvous.close()
         this.directory.close()
         this.providers.warnOfUndrained()
+        this.jobs.abandon(environment)
         this.mesh.close((association) => this.providers.lastOpened(association))
         this.providers.complete()
       }

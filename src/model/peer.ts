@@ -63,6 +63,8 @@ export interface Link {
    * the latest reason, and changes while the state lasts.
    */
   readonly reason?: string | undefined
+  /** True if the link is `down` because the peer has closed its node, until the peer is back. */
+  readonly goodbye?: boolean | undefined
   /** True for the link to an occasional client. */
   readonly occasional?: boolean | undefined
 }

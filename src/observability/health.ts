@@ -9,6 +9,7 @@ import {
 import type { ClusterNode } from '../node/cluster-node.ts'
 import { replicaReports } from '../replication/admin/node-replicas.ts'
 import { isUsable } from '../model/peer.ts'
+import { servicesOf } from '../ports/node-services.ts'
 
 const A_LINKED_NODE = withMethods('a node', 'close')
 const OPTIONS = { optional: { min: integerFrom({ min: 0 }), replicas: A_BOOLEAN } }
@@ -37,7 +38,7 @@ export interface Health {
   /** How many links are up. */
   readonly up: number
   readonly min: number
-  /** How many peers the node has, without occasional clients. */
+  /** How many peers the node has, without occasional clients and discovered peers that closed. */
   readonly peers: number
   /** The node's replicas of stores and state machines; absent if it has none. */
   readonly replicas?: readonly {
@@ -74,7 +75,10 @@ export function health(
   checkArgument('health', 'node', node, A_LINKED_NODE)
   checkOptions('health', options, OPTIONS)
   const { isClosing } = node
-  const links = [...node.links.value.values()].filter(({ occasional }) => !occasional)
+  const services = servicesOf(node.links)
+  const links = [...node.links.value]
+    .filter(([pid, link]) => !link.occasional && !(link.goodbye && services?.isDiscovered(pid)))
+    .map(([, link]) => link)
   const { min = Math.floor((links.length + 1) / 2) } = options
   const up = links.filter(({ state }) => isUsable(state)).length
   const replicas = replicaReports(node).map(({ group, state, role, leader, problem }) => {

@@ -3,6 +3,7 @@ import type { Observable } from 'rxjs'
 import type { ClusterError } from '../model/cluster-error.ts'
 import type { Links, Peers } from '../model/peer.ts'
 import type { NodeEvent } from '../model/node-event.ts'
+import type { Pid } from '../model/pid.ts'
 
 /** An event of a source of peers. */
 export type DiscoveryEvent = Extract<NodeEvent, { readonly type: 'discovery-failed' | 'pid-taken' }>
@@ -23,6 +24,8 @@ export interface DiscoveringNode {
   readonly closing: Observable<unknown>
   /** Emits an event of the node; warns where nothing subscribes to its events. */
   report(event: DiscoveryEvent): void
+  /** Notes that a source is about to emit these peers. */
+  found(pids: Iterable<Pid>): void
   /** Returns those peers that the node can have. */
   usable(peers: Peers): UsablePeers
 }

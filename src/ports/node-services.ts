@@ -16,6 +16,10 @@ export interface NodeServices {
   readonly cluster: string
   readonly limits: Limits
   readonly watchers: Watchers
+  /** Whether `joinCluster` has chosen the pid, which a later process may get too. */
+  readonly hasChosenPid: boolean
+  /** Returns whether DNS, a seed or `admit` has brought a peer, and the config does not list it. */
+  isDiscovered(pid: Pid): boolean
   /** Times the next batch to each peer. Steady traffic has no PING, and its ACKs are delayed. */
   measureRoundTrips(): void
   /** Returns the tap points of the node and of the channels that are open now. */

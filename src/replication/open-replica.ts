@@ -43,6 +43,11 @@ export function openReplica<State, Command = unknown, Result = unknown>(
   options: ReplicaOptions<State, Command, Result>,
 ): Replica<State, Command, Result> {
   checkArgument('openReplica', 'mailbox', mailbox, A_MAILBOX)
+  if (servicesOf(mailbox)?.hasChosenPid) {
+    const problem = `joinCluster has chosen pid ${mailbox.pid}, which a later process may get too`
+    const advice = 'pass pid to make the node a permanent member, or use connectStore'
+    throw invalidArgument('openReplica', [`mailbox: ${problem}: ${advice}`])
+  }
   checkReplicaOptions(options, mailbox.pid)
   const { group } = options
   const node = servicesOf(mailbox) ?? mailbox

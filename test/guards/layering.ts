@@ -52,7 +52,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   dashboard: { rank: 9, packages: ['rxjs', 'node:util'] },
   observability: { rank: 9, packages: ['rxjs'] },
   nestjs: {
-    rank: 10,
+    rank: 11,
     packages: ['rxjs', 'node:*', '@nestjs/common', '@nestjs/core', '@nestjs/microservices'],
   },
   otel: { rank: 10, packages: ['rxjs', 'node:diagnostics_channel', '@opentelemetry/api'] },
@@ -73,8 +73,12 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     rank: 9,
     packages: ['rxjs', 'node:dns', 'node:fs', 'node:net', 'node:os', 'node:path', 'node:url'],
   },
+  joining: {
+    rank: 10,
+    packages: ['rxjs', 'node:crypto', 'node:dgram', 'node:events', 'node:net', 'node:os'],
+  },
   'deprecated/exports': { rank: 10, packages: ['rxjs'] },
-  cli: { rank: 10, packages: ['rxjs', 'commander', 'node:*'] },
+  cli: { rank: 11, packages: ['rxjs', 'commander', 'node:*'] },
 }
 
 /** The files at the top of `src`: they only re-export. */

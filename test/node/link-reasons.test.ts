@@ -96,6 +96,7 @@ describe('the reason of a link', () => {
       state: 'down',
       sinceMs: down[0]?.sinceMs,
       reason: `no listener at ${endpointOf(2)}`,
+      goodbye: true,
     })
     expect(down[0]?.sinceMs).toBeGreaterThanOrEqual(1_000)
     expect(down[0]?.sinceMs).toBeLessThan(2_000)

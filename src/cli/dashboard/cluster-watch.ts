@@ -6,6 +6,7 @@ import type { Pid } from '../../model/pid.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'
 import type { ClusterView, DeadLetterView, Measures, NodeView, Point } from './view.ts'
 import { roundTrips } from './watch-node.ts'
+import { hasJoined, watchMembers } from '../watch-members.ts'
 import { watchNodes } from './watch-nodes.ts'
 
 const POINTS_MAX = 180
@@ -30,7 +31,7 @@ export class ClusterWatch {
 
   /** Watches while it is subscribed to, and emits every report. */
   run(): Observable<NodeView> {
-    const reports = watchNodes(this.#client)
+    const reports = hasJoined(this.#client) ? watchMembers(this.#client) : watchNodes(this.#client)
     const ticks = interval(STATUS_MS).pipe(tap(() => this.#tick()))
     return merge(reports.pipe(tap((node) => this.#update(node))), ticks.pipe(ignoreElements()))
   }

@@ -26,7 +26,7 @@ export function memberCommand(): Command {
   for (const [action, description] of ACTIONS) {
     const command = new Command(action)
       .description(description)
-      .argument('<config>', 'path of a JSON file')
+      .argument('<config>', 'path of a JSON file, or join:<cluster>')
       .argument('<pid>', 'the node of that replica', integerParser(0, PID_MAX))
       .action((config: string, pid: Pid, options: StoreOptions) =>
         useNode(config, options, (node) => changeMember(node, action, pid, options)),

@@ -39,7 +39,8 @@ export class Channels {
       config: shared.config,
       divert,
       onLink: (pid, state, reason) => {
-        this.main.linkStates.set(pid, state, reason)
+        const goodbye = this.main.dispatcher.outboxes.get(pid)?.saidGoodbye
+        this.main.linkStates.set(pid, state, reason, goodbye)
         for (const channel of this.#open.values()) channel.follow(pid)
         this.main.dispatcher.checkDrained()
       },

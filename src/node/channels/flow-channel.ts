@@ -1,7 +1,6 @@
 /** The channel `rx/flow`, as streams, topics and presence use it. */
 import { FLOW_CHANNEL } from '../../model/channel.ts'
 import type { FlowChannel, FlowHandler, FlowLink } from '../../ports/flow-port.ts'
-import { PEER_HAS_CLOSED } from '../../protocol/link/answers.ts'
 import type { NodeEvents } from '../node-events.ts'
 import type { PeerOutbox } from '../sending/peer-outbox.ts'
 import type { Channels } from './channels.ts'
@@ -67,7 +66,7 @@ export function openFlowChannel(
 function stateOf(own: PeerOutbox, main: PeerOutbox): FlowLink['state'] {
   if (main.lacksChannels) return 'unsupported'
   if (own.link.state === 'up') return 'up'
-  if (own.link.reason === PEER_HAS_CLOSED && main.link.state !== 'up') return 'closed'
+  if (own.saidGoodbye && main.link.state !== 'up') return 'closed'
   if (main.link.state === 'connecting') return 'connecting'
   if (main.link.state !== 'up' || own.link.state === 'unresponsive') return 'away'
   return own.isUnopened ? 'unopened' : 'connecting'

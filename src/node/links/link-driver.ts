@@ -143,6 +143,10 @@ export class LinkDriver implements ConnectionHandler {
     return this.#link.channel
   }
 
+  get saidBye(): boolean {
+    return this.#link.saidBye
+  }
+
   /** Returns whether it connects to the same node of the same cluster with the same options. */
   matches({ cluster, channel, to, endpoint, keyed, options }: LinkTarget): boolean {
     const link = this.#link

@@ -28,6 +28,8 @@ export interface ListenerParts {
   readonly transport: Transport
   readonly endpoint: string
   readonly options: BindOptions
+  /** Whether an address in use fails at once, because the node has others to try. */
+  readonly failsFast?: boolean | undefined
   readonly events: Pick<Subject<NodeEvent>, 'next'>
   /** Emits the endpoint and completes, or errors if binding fails. */
   readonly bound: Pick<Subject<string>, 'next' | 'complete' | 'error'>
@@ -133,11 +135,11 @@ export class Listener {
   #onBindFailed(cause: Error & { readonly code?: string | undefined }): void {
     this.#binding = undefined
     const inUse = cause.code === 'EADDRINUSE'
-    const { environment, endpoint, events, bound } = this.#parts
+    const { environment, endpoint, events, bound, failsFast } = this.#parts
     const { scheduler, monotonicMs } = environment
     if (this.#onClosed !== undefined) {
       this.#onClosed()
-    } else if (inUse && monotonicMs() - this.#startedMs < BIND_RETRY_MAX_MS) {
+    } else if (inUse && !failsFast && monotonicMs() - this.#startedMs < BIND_RETRY_MAX_MS) {
       scheduler.schedule(() => {
         if (this.#onClosed === undefined) this.bind()
       }, BIND_RETRY_MS)
