@@ -1,7 +1,9 @@
 /** `rx-cluster/testing`: simulated clusters, exploration of faults, marble tests, and replay. */
 export { simulate } from './testing/simulation/simulate.ts'
+export { simulateAsync } from './testing/simulation/async/simulate-async.ts'
 export { SimulationError } from './testing/simulation/checks/simulation-error.ts'
 export type {
+  AsyncWorld,
   Local,
   Protocol,
   SimulationOptions,
@@ -58,7 +60,12 @@ export { renderSvg } from './testing/marbles/svg/document.ts'
 export type { MarbleOutputs, MarbleRunner, MarbleCommand } from './testing/marbles/command.ts'
 
 export { explore, type Exploration, type ExploreOptions } from './testing/explore/explore.ts'
-export { type ExploreFailure, replay, type FailureSize } from './testing/explore/failure.ts'
+export {
+  type ExploreFailure,
+  replay,
+  replayAsync,
+  type FailureSize,
+} from './testing/explore/failure.ts'
 export type { Scenario } from './testing/explore/scenario.ts'
 export { parsePlan, type Plan, renderPlan } from './testing/explore/plan.ts'
 export type { PlanCommand } from './testing/explore/plan.ts'

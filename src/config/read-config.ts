@@ -23,7 +23,13 @@ const FILE_BYTES_MAX = 2 ** 20
 export async function readConfig(path: string | URL): Promise<Config> {
   const name = path instanceof URL ? path.href : path
   if (/^\s*[{[]/.test(name)) throw looksLikeJson(name)
-  const text = await readText(path, name)
+  return decodeConfigFile(path, await readFile(path, name))
+}
+
+/** Decodes the content of a config file. @throws as `readConfig` rejects */
+export function decodeConfigFile(path: string | URL, bytes: Uint8Array): Config {
+  const name = path instanceof URL ? path.href : path
+  const text = textOf(bytes, name)
   try {
     return resolvePaths(decodeConfig(parse(name, text)), path)
   } catch (error) {
@@ -35,7 +41,7 @@ export async function readConfig(path: string | URL): Promise<Config> {
 
 /** Reads a config as it is written, for commands that edit it. */
 export async function readConfigJson(path: string): Promise<unknown> {
-  return parse(path, await readText(path, path))
+  return parse(path, textOf(await readFile(path, path), path))
 }
 
 function looksLikeJson(text: string): ClusterError {
@@ -52,8 +58,8 @@ function looksLikeSecret(name: string): ClusterError {
   return new ClusterError('CONFIG_UNREADABLE', message)
 }
 
-async function readText(path: string | URL, name: string): Promise<string> {
-  const bytes = await readBytes(path).catch((cause: unknown) => {
+function readFile(path: string | URL, name: string): Promise<Uint8Array> {
+  return readBytes(path).catch((cause: unknown) => {
     if (looksSecret(name)) throw looksLikeSecret(name)
     const reason = cause instanceof Error ? cause.message : String(cause)
     const isMissing = (cause as NodeJS.ErrnoException).code === 'ENOENT'
@@ -61,6 +67,9 @@ async function readText(path: string | URL, name: string): Promise<string> {
     const message = `cannot read the config ${name}: ${reason}: check its path, ${other}`
     throw new ClusterError('CONFIG_UNREADABLE', message, { cause })
   })
+}
+
+function textOf(bytes: Uint8Array, name: string): string {
   if (bytes.length > FILE_BYTES_MAX) {
     const message = `cannot read the config ${name}: it is larger than 1 MiB`
     throw new ClusterError('CONFIG_UNREADABLE', message)

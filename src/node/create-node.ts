@@ -12,6 +12,7 @@ import { nodeConfig } from '../config/node-config.ts'
 import type { NodeOptions } from './node-options.ts'
 import { openConfigured } from './open-configured.ts'
 import { requireDescriptors } from '../ports/free-descriptors.ts'
+import { standInFor } from '../ports/stand-ins.ts'
 import { systemEnvironment } from '../ports/system.ts'
 import { readConfig } from '../config/read-config.ts'
 import { readSecrets } from '../keys/read-secrets.ts'
@@ -76,6 +77,8 @@ export async function createNode(
 ): Promise<ClusterNode> {
   const options = currentNodeOptions<NodeOptions>(given)
   checkNodeOptions('createNode', options)
+  const simulated = standInFor<(...args: unknown[]) => Promise<ClusterNode>>('createNode')
+  if (simulated !== undefined) return simulated(config, options)
   const { transport, environment = systemEnvironment, admit, tls, ...overrides } = options
   const { secretKey, secretKeyFile, clusterSecret, clusterSecretFile, ...settings } = overrides
   const sources = { secretKey, secretKeyFile, clusterSecret, clusterSecretFile }

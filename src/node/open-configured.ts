@@ -52,7 +52,8 @@ import { closedForGood } from '../model/closed-error.ts'
 
 const A_MSG_ID: Rule = { expected: 'a msgId', accepts: isMsgId }
 
-interface Setup {
+/** What a node is opened with, besides its config. */
+export interface Setup {
   readonly probe?: Probe | undefined
   readonly gate?: GateFactory | undefined
   readonly admit?: Admit | undefined

@@ -6,7 +6,12 @@ import type { Pid } from '../model/pid.ts'
 
 /** An event of one node. */
 export type NodeTraceEvent = { readonly atMs: number; readonly pid: Pid } & (
-  | { readonly type: 'started'; readonly incarnation: Incarnation }
+  | {
+      readonly type: 'started'
+      readonly incarnation: Incarnation
+      /** In an async simulation: the process has not restarted, but opened another node. */
+      readonly isReopened?: true | undefined
+    }
   | { readonly type: 'crashed' | 'paused' | 'resumed' | 'closed' }
   /** An envelope entered the queue of its receiver; a broadcast does so once for each. */
   | {

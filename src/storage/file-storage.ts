@@ -4,6 +4,7 @@ import type { ReplicaStorage } from '../consensus/log/storage.ts'
 import { crc32 } from 'node:zlib'
 import { logStorage } from './log-storage.ts'
 import { nodeFiles } from './node-files.ts'
+import { standInFor } from '../ports/stand-ins.ts'
 import { systemEnvironment } from '../ports/system.ts'
 
 /**
@@ -20,5 +21,6 @@ import { systemEnvironment } from '../ports/system.ts'
  */
 export function fileStorage(folder: string): ReplicaStorage {
   checkArgument('fileStorage', 'folder', folder, A_STRING)
-  return logStorage(nodeFiles(folder), systemEnvironment, crc32)
+  const simulated = standInFor<typeof fileStorage>('fileStorage')
+  return simulated?.(folder) ?? logStorage(nodeFiles(folder), systemEnvironment, crc32)
 }

@@ -1,6 +1,7 @@
 /** The folder of the durable states of a process, which share its lock. */
 import { join, resolve } from 'node:path'
 import type { Files, FilesError } from '../ports/files.ts'
+import { standInFor } from '../ports/stand-ins.ts'
 import { nodeFiles } from './node-files.ts'
 import { StepsQueue } from './steps-queue.ts'
 import { type Steps, call } from './steps.ts'
@@ -27,6 +28,8 @@ export class StateFolder {
       if (!BY_FILES.has(disk)) BY_FILES.set(disk, new StateFolder(disk, ''))
       return BY_FILES.get(disk) as StateFolder
     }
+    const simulated = standInFor<typeof nodeFiles>('folderFiles')
+    if (simulated !== undefined) return StateFolder.of(simulated(disk))
     const path = resolve(disk)
     if (!BY_PATH.has(path)) BY_PATH.set(path, new StateFolder(nodeFiles(path), path))
     return BY_PATH.get(path) as StateFolder

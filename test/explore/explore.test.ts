@@ -22,6 +22,7 @@ import { SimulationError } from '../../src/testing/simulation/checks/simulation-
 import { CHAOS_KINDS } from '../../src/testing/explore/chaos-options.ts'
 import { chaos } from '../../src/testing/explore/chaos.ts'
 import { annotate, causalHistoryOf } from '../../src/testing/explore/causal-history.ts'
+import { finishNow } from '../../src/testing/explore/runs.ts'
 import { ddmin } from '../../src/testing/explore/ddmin.ts'
 import { execFile } from 'node:child_process'
 import { filter, map } from 'rxjs'
@@ -380,14 +381,14 @@ describe('ddmin', () => {
     const list = Array.from({ length: 40 }, (_, index) => index)
     for (const needed of [[], [0], [39], [3, 4], [0, 39], [1, 13, 14, 30]]) {
       const fails = (part: readonly number[]): boolean => needed.every((one) => part.includes(one))
-      expect(ddmin(list, fails)).toEqual(needed)
+      expect(finishNow(ddmin(list, fails))).toEqual(needed)
     }
   })
 
   it('keeps no item that can be removed, even if items depend on each other', () => {
     const fails = (part: readonly number[]): boolean =>
       part.length % 2 === 0 && part.includes(5) && part.length > 3
-    const left = ddmin([1, 2, 3, 4, 5, 6, 7, 8], fails)
+    const left = finishNow(ddmin([1, 2, 3, 4, 5, 6, 7, 8], fails))
     expect(fails(left)).toBe(true)
     for (const one of left) expect(fails(left.filter((other) => other !== one))).toBe(false)
   })
@@ -536,10 +537,10 @@ describe('explore', () => {
     const { violation } = runPlan(scenario, plan)
     if (violation === undefined) throw new Error('two runs of one plan differ')
     const options = { runs: 30, seeds: 5, small: 10 }
-    const shrunk = shrink(scenario, plan, violation, options)
+    const shrunk = finishNow(shrink(scenario, plan, violation, options))
     expect(shrunk.violation.check).toBe(violation.check)
     expect(shrunk.runs).toBeLessThanOrEqual(30 + 1 + 30)
-    expect(shrink(scenario, plan, violation, options).plan).toEqual(shrunk.plan)
+    expect(finishNow(shrink(scenario, plan, violation, options)).plan).toEqual(shrunk.plan)
   })
 
   it('names the plan if anything but a violation is thrown', async () => {

@@ -5,6 +5,7 @@ import type { Scenario } from '../../src/testing/explore/scenario.ts'
 import { outputs } from '../scenarios/planted/outputs.ts'
 import { parsePlan } from '../../src/testing/explore/plan.ts'
 import { runPlan } from '../../src/testing/explore/run-plan.ts'
+import { finishNow } from '../../src/testing/explore/runs.ts'
 import { shrink } from '../../src/testing/explore/shrink.ts'
 
 /** A lease is renewed every `everyMs`; a crash within 3 ms of the renewal, from the second on, fails. */
@@ -39,7 +40,7 @@ describe('a failure that needs a periodic timer', () => {
     const { violation } = runPlan(scenario, plan, { keepTrace: true })
     expect(violation).toBeDefined()
     const options = { runs: 60, seeds: 0, small: 0 }
-    const { plan: shrunk, history } = shrink(scenario, plan, violation!, options)
+    const { plan: shrunk, history } = finishNow(shrink(scenario, plan, violation!, options))
     expect(shrunk.faults[0]?.atMs).toBeLessThan(3 * everyMs)
     expect(history.timers).toBeLessThanOrEqual(3)
   })

@@ -48,6 +48,7 @@ export function annotate(trace: readonly TraceEvent[]): readonly AnnotatedEvent[
       case 'started':
         incarnations.set(event.pid, event.incarnation)
         knownIncarnations.add(event.incarnation)
+        if (event.isReopened) break
         startCounts.set(event.pid, (startCounts.get(event.pid) ?? 0) + 1)
         annotatedEvents.push({ event })
         break

@@ -3,7 +3,8 @@ import type { TraceEvent } from '../../recording/trace-event.ts'
 import { messageName } from '../simulation/envelopes/message-name.ts'
 import { invalidFault } from '../simulation/faults/check-fault.ts'
 import { generatePlan } from './generate-plan.ts'
-import { type PlanRun, runPlan } from './run-plan.ts'
+import { type PlanRun, planRun } from './run-plan.ts'
+import type { Runs } from './runs.ts'
 import type { Scenario } from './scenario.ts'
 
 const OTHER_SEEDS = 50
@@ -15,13 +16,16 @@ const LISTED_MAX = 20
  *
  * @throws ClusterError `FAULT_INVALID`
  */
-export function checkNames(scenario: Scenario, { plan, trace }: PlanRun): void {
+export function* checkNames(scenario: Scenario, { plan, trace }: PlanRun): Runs<void> {
   const names = new Set(namesIn(trace))
   let seed = 1
   for (const { fault } of plan.faults) {
     if (fault.type !== 'envelope' || fault.name === undefined) continue
     for (; !names.has(fault.name) && seed <= OTHER_SEEDS; seed++) {
-      const other = runPlan(scenario, generatePlan(scenario, seed), { keepTrace: true, aims: [] })
+      const other = yield* planRun(scenario, generatePlan(scenario, seed), {
+        keepTrace: true,
+        aims: [],
+      })
       for (const name of namesIn(other.trace)) names.add(name)
     }
     if (names.has(fault.name)) continue

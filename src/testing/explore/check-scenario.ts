@@ -1,5 +1,6 @@
 /** Checks a scenario, so that a misspelt name does not make a test pass. */
 import {
+  A_BOOLEAN,
   A_FUNCTION,
   type Rule,
   checkArgument,
@@ -56,6 +57,7 @@ export function checkScenario(call: string, scenario: Scenario): void {
   checkOptions(name, scenario, {
     required: { peers: PEERS, protocol: A_FUNCTION, untilMs: numberFrom({ min: 1, max: MS_MAX }) },
     optional: {
+      async: A_BOOLEAN,
       minPeers: COUNT,
       limits: ANYTHING,
       conditions: ANYTHING,

@@ -113,7 +113,7 @@ export class RunCoverage {
   #note(event: TraceEvent): void {
     if (event.type === 'output') this.#situations.add('output')
     else if (event.type === 'timer') this.commanded(event.pid)
-    else if (event.type === 'started') {
+    else if (event.type === 'started' && !event.isReopened) {
       // The trace begins when all processes run.
       this.#situations.add('restart')
       this.commanded(event.pid)

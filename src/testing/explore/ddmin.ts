@@ -1,4 +1,5 @@
 /** Removes items from a list for as long as it still fails (delta debugging). */
+import type { Runs } from './runs.ts'
 
 /**
  * Removes items from a list while `fails` stays true: ddmin of Zeller and Hildebrandt (2002). If
@@ -7,11 +8,11 @@
  * @param list must fail as a whole, which is not checked
  * @param fails returns whether a subset of the list, in its order, still fails
  */
-export function ddmin<T>(
+export function* ddmin<T>(
   list: readonly T[],
-  fails: (subset: readonly T[]) => boolean,
-): readonly T[] {
-  if (list.length === 0 || fails([])) return []
+  fails: (subset: readonly T[]) => boolean | Runs<boolean>,
+): Runs<readonly T[]> {
+  if (list.length === 0 || (yield* verdict(fails([])))) return []
   let remaining = list
   let granularity = 2
   while (remaining.length >= 2) {
@@ -19,7 +20,7 @@ export function ddmin<T>(
     let smaller: readonly T[] | undefined
     for (let start = 0; start < remaining.length && smaller === undefined; start += chunkSize) {
       const complement = [...remaining.slice(0, start), ...remaining.slice(start + chunkSize)]
-      if (complement.length > 0 && fails(complement)) smaller = complement
+      if (complement.length > 0 && (yield* verdict(fails(complement)))) smaller = complement
     }
     if (smaller !== undefined) {
       remaining = smaller
@@ -30,4 +31,8 @@ export function ddmin<T>(
     }
   }
   return remaining
+}
+
+function* verdict(fails: boolean | Runs<boolean>): Runs<boolean> {
+  return typeof fails === 'boolean' ? fails : yield* fails
 }

@@ -4,6 +4,7 @@ import { parentPort, workerData } from 'node:worker_threads'
 import { ClusterError } from '../../model/cluster-error.ts'
 import type { Scenario } from './scenario.ts'
 import { loadScenario } from './load-scenario.ts'
+import { finish } from './runs.ts'
 import { trySeeds } from './try-seeds.ts'
 
 let loading: Promise<Scenario> | undefined
@@ -15,7 +16,7 @@ async function runSeeds({ firstSeed, seeds }: SeedRange): Promise<WorkerReply> {
     loading ??= loadScenario(new URL(String(workerData)))
     const scenario = await loading
     scenarioLoaded = true
-    return { results: trySeeds(scenario, firstSeed, seeds) }
+    return { results: await finish(trySeeds(scenario, firstSeed, seeds)) }
   } catch (error) {
     const code = error instanceof ClusterError ? error.code : 'CHECK_FAILED'
     const { message, cause } = error instanceof Error ? error : new Error(String(error))

@@ -12,6 +12,8 @@ import {
   oneOf,
 } from '../../model/check-arguments.ts'
 import { A_SEED } from '../simulation/check-options.ts'
+import { checkRepeatable } from './check-repeatable.ts'
+import { finish } from './runs.ts'
 import { checkScenario } from './check-scenario.ts'
 import { isRecord } from '../../config/strict-object.ts'
 import { libraryModule } from '../library-folder.ts'
@@ -116,7 +118,8 @@ const SLOW_RANGE_MS = 30_000
  * @throws ClusterError `INVALID_ARGUMENT` for an option, or a member of the scenario, that is
  *   unknown or out of range, and for a module that cannot be imported; `CHECK_FAILED` for a run
  *   that throws anything but a violation, with its moment, seed and plan, and for a thread that
- *   dies, with its seeds; `FAULT_INVALID` for a fault of the scenario that meets no envelope
+ *   dies, with its seeds; `FAULT_INVALID` for a fault of the scenario that meets no envelope;
+ *   `NONDETERMINISTIC` if the first seed of an async scenario gives another trace when it runs again
  */
 export async function explore(options: ExploreOptions): Promise<Exploration> {
   checkOptions('explore', options, { required: { scenario: A_SCENARIO }, optional: OPTION_RULES })
@@ -125,6 +128,7 @@ export async function explore(options: ExploreOptions): Promise<Exploration> {
     checkOptions('explore: shrink', options.shrink, { optional: SHRINK_RULES })
   const scenario = await loadScenario(options.scenario)
   checkScenario('explore', scenario)
+  if (scenario.async === true) await finish(checkRepeatable(scenario, firstSeed))
   const reporter = new ProgressReporter(seeds, options.progress)
   const startMs = performance.now()
   const range = { firstSeed, seeds, chunkSize: CHUNK_SIZE }
@@ -142,11 +146,11 @@ export async function explore(options: ExploreOptions): Promise<Exploration> {
     checkFaultsMet(counts.coverage)
     const [missed] = [...counts.coverage.checks].find(([, count]) => count === 0) ?? []
     if (missed === undefined) return aliased(summary, EXPLORATION_NAMES)
-    const failure = missedFailure(scenario, firstSeed, missed, summary)
+    const failure = await finish(missedFailure(scenario, firstSeed, missed, summary))
     return aliased({ ...summary, failure }, EXPLORATION_NAMES)
   }
   reporter.log(`explore: seed ${failedSeed} fails; shrinking it`)
-  const failure = failureAt(scenario, failedSeed, options.shrink)
+  const failure = await finish(failureAt(scenario, failedSeed, options.shrink))
   return aliased({ ...summary, failure }, EXPLORATION_NAMES)
 }
 
@@ -192,7 +196,10 @@ async function runInThisThread(
   let results = NO_RESULTS
   while (results.seeds < seeds && results.failedSeed === undefined) {
     const count = Math.min(chunkSize, seeds - results.seeds)
-    results = mergeResults(results, trySeeds(scenario, firstSeed + results.seeds, count))
+    results = mergeResults(
+      results,
+      await finish(trySeeds(scenario, firstSeed + results.seeds, count)),
+    )
     reporter.update(results)
     // Yield between chunks: a test runner pings its threads.
     await new Promise((resolve) => setImmediate(resolve))

@@ -2,7 +2,9 @@
 import type { TraceEvent } from '../../recording/trace-event.ts'
 import type { Violation } from '../simulation/world.ts'
 import type { Plan } from './plan.ts'
+import { type Runs, finish, finishNow } from './runs.ts'
 import type { Scenario } from './scenario.ts'
+import { invalidArgument } from '../../model/check-arguments.ts'
 import { ClusterError } from '../../model/cluster-error.ts'
 import { checkPlan, checkScenario } from './check-scenario.ts'
 import { SimulationError } from '../simulation/checks/simulation-error.ts'
@@ -11,7 +13,7 @@ import { checkNames } from './check-names.ts'
 import { renderFailure } from './render-failure.ts'
 import { generatePlan } from './generate-plan.ts'
 import { parsePlan, renderPlan } from './plan.ts'
-import { type PlanRun, runPlan } from './run-plan.ts'
+import { type PlanRun, planRun } from './run-plan.ts'
 import { type ShrinkOptions, type ShrinkResult, shrink } from './shrink.ts'
 import { type CausalHistory, annotate, causalHistoryOf } from './causal-history.ts'
 import { truncateAtViolation } from './smaller-plans.ts'
@@ -62,13 +64,13 @@ export interface ExploreFailure {
  *
  * @throws ClusterError `NONDETERMINISTIC` if it does not fail again
  */
-export function failureAt(
+export function* failureAt(
   scenario: Scenario,
   seed: number,
   options: ShrinkOptions | false = {},
-): ExploreFailure {
-  const generated = completePlan(scenario, generatePlan(scenario, seed))
-  const firstRun = runPlan(scenario, generated, { keepTrace: true })
+): Runs<ExploreFailure> {
+  const generated = yield* completePlan(scenario, generatePlan(scenario, seed))
+  const firstRun = yield* planRun(scenario, generated, { keepTrace: true })
   if (firstRun.violation === undefined) {
     throw new ClusterError(
       'NONDETERMINISTIC',
@@ -79,12 +81,12 @@ export function failureAt(
   const shrunk =
     options === false
       ? unshrunk(firstRun, firstRun.violation)
-      : shrink(scenario, generated, firstRun.violation, options)
+      : yield* shrink(scenario, generated, firstRun.violation, options)
   const { plan, history, violation, runs, run } = shrunk
   const found = fullSize(firstRun, firstRun.violation)
   const whole = fullSize(run, violation)
   const size = sizeOf(plan, history)
-  const replayCall = formatReplayCall(plan)
+  const replayCall = formatReplayCall(plan, scenario)
   const marbles = renderFailure(plan, violation, history)
   const shrinkNote =
     options === false ? 'as found' : `shrunk from ${found.events} events to ${size.events}`
@@ -115,18 +117,18 @@ export function failureAt(
 }
 
 /** Returns a generated plan with the faults that the search aims at its run. */
-function completePlan(scenario: Scenario, plan: Plan): Plan {
-  return scenario.envelopeFaults ? runPlan(scenario, plan, { aims: [] }).plan : plan
+function* completePlan(scenario: Scenario, plan: Plan): Runs<Plan> {
+  return scenario.envelopeFaults ? (yield* planRun(scenario, plan, { aims: [] })).plan : plan
 }
 
 /** Returns the failure of a check of `sometimes` that has held in no seed. `seed` is the example. */
-export function missedFailure(
+export function* missedFailure(
   scenario: Scenario,
   seed: number,
   check: string,
   { seeds, coverage }: { readonly seeds: number; readonly coverage: object },
-): ExploreFailure {
-  const run = runPlan(scenario, generatePlan(scenario, seed), { keepTrace: true, aims: [] })
+): Runs<ExploreFailure> {
+  const run = yield* planRun(scenario, generatePlan(scenario, seed), { keepTrace: true, aims: [] })
   const { plan, trace } = run
   const violation = {
     atMs: plan.untilMs,
@@ -148,7 +150,7 @@ export function missedFailure(
     whole: size,
     runs: 0,
     marbles: renderFailure(plan, violation, unshrunk(run, violation).history),
-    replay: formatReplayCall(plan),
+    replay: formatReplayCall(plan, scenario),
     toString: () => text,
   }
 }
@@ -170,19 +172,36 @@ function unshrunk(run: PlanRun, violation: Violation): ShrinkResult {
  *   which the scenario does not send
  */
 export function replay(line: string, scenario: Scenario): PlanRun {
+  if (scenario?.async === true)
+    throw invalidArgument('replay', [
+      'the scenario is async: use await replayAsync(line, scenario)',
+    ])
+  return finishNow(replayed('replay', line, scenario))
+}
+
+/**
+ * Runs the plan of a failure again, as `replay` does, for a scenario with `async: true`.
+ *
+ * @returns resolves with the run if every check holds, and otherwise rejects as `replay` throws
+ */
+export function replayAsync(line: string, scenario: Scenario): Promise<PlanRun> {
+  return finish(replayed('replayAsync', line, scenario))
+}
+
+function* replayed(call: string, line: string, scenario: Scenario): Runs<PlanRun> {
   scenario = currentScenario(scenario)
-  checkScenario('replay', scenario)
+  checkScenario(call, scenario)
   const plan = parsePlan(line)
   checkPlan(plan)
-  const run = runPlan(scenario, plan, { keepTrace: true })
+  const run = yield* planRun(scenario, plan, { keepTrace: true })
   if (run.violation !== undefined) throw new SimulationError(run.violation, plan.seed)
-  checkNames(scenario, run)
+  yield* checkNames(scenario, run)
   return run
 }
 
-function formatReplayCall(plan: Plan): string {
+function formatReplayCall(plan: Plan, { async }: Scenario): string {
   const line = renderPlan(plan).replaceAll('\\', '\\\\').replaceAll("'", "\\'")
-  return `replay('${line}', scenario)`
+  return `${async === true ? 'await replayAsync' : 'replay'}('${line}', scenario)`
 }
 
 function plural(count: number, noun: string): string {

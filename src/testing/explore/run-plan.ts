@@ -10,6 +10,10 @@ import type { Scenario } from './scenario.ts'
 import type { TraceEvent } from '../../recording/trace-event.ts'
 import { SimulationError } from '../simulation/checks/simulation-error.ts'
 import { SimWorld } from '../simulation/sim-world.ts'
+import { AsyncSimWorld } from '../simulation/async/async-world.ts'
+import { runAsyncWorld } from '../simulation/async/simulate-async.ts'
+import { withoutPromise } from '../simulation/cluster/run-protocol.ts'
+import { type Runs, finishNow } from './runs.ts'
 import { runWorld } from '../simulation/simulate.ts'
 import { aimAt } from './aim/adversary.ts'
 
@@ -41,8 +45,17 @@ export function outputName(pid: Pid, restarts: number, index: number): string {
   return `${pid} ${restarts} ${index}`
 }
 
-/** Runs a plan to its end, or to the first check that does not hold. */
+/** Runs a plan of a synchronous scenario. */
 export function runPlan(scenario: Scenario, plan: Plan, options: PlanRunOptions = {}): PlanRun {
+  return finishNow(planRun(scenario, plan, options))
+}
+
+/** Runs a plan to its end, or to the first check that does not hold. */
+export function* planRun(
+  scenario: Scenario,
+  plan: Plan,
+  options: PlanRunOptions = {},
+): Runs<PlanRun> {
   const { limits, flippable } = scenario
   const { delay } = plan
   const conditions = { ...scenario.conditions, ...(delay === undefined ? {} : { delay }) }
@@ -51,14 +64,14 @@ export function runPlan(scenario: Scenario, plan: Plan, options: PlanRunOptions 
   let faults = 0
   const commandBus = new CommandBus((pid) => options.coverage?.commanded(pid))
   const { aims } = options
-  const body = (world: SimWorld): void => {
+  let endMs = plan.untilMs
+  const prepare = (world: SimWorld): void => {
     options.coverage?.observe(world)
     world.trace.subscribe((event) => {
       events++
       if (event.type === 'fault') faults++
       if (options.keepTrace === true) trace.push(event)
     })
-    let endMs = plan.untilMs
     const extendTo = (atMs: number): void => void (endMs = Math.max(endMs, atMs))
     scenario.checks?.(trackDeadlines(world, extendTo), plan)
     const injector = new FaultInjector(world, commandBus)
@@ -75,6 +88,13 @@ export function runPlan(scenario: Scenario, plan: Plan, options: PlanRunOptions 
     }
     const { healedMs } = plan
     if (healedMs !== undefined) world.at(healedMs, () => injector.healAll())
+  }
+  const asyncBody = (world: AsyncSimWorld): Promise<void> => {
+    prepare(world)
+    return world.sleep(plan.untilMs)
+  }
+  const body = (world: SimWorld): void => {
+    prepare(world)
     world.run(plan.untilMs)
     // Deadlines of `eventually` may end after the plan: the processes still have to run.
     world.run(Math.max(0, endMs - plan.untilMs))
@@ -82,17 +102,16 @@ export function runPlan(scenario: Scenario, plan: Plan, options: PlanRunOptions 
   }
   let violation: Violation | undefined
   try {
-    runWorld(
-      new SimWorld({
-        seed: plan.seed,
-        peers: plan.peers,
-        protocol: withCommands(scenario, commandBus, options.hiddenOutputs),
-        ...(limits === undefined ? {} : { limits }),
-        ...(flippable === undefined ? {} : { flippable }),
-        conditions,
-      }),
-      body,
-    )
+    const setup = {
+      seed: plan.seed,
+      peers: plan.peers,
+      protocol: withCommands(scenario, commandBus, options.hiddenOutputs),
+      ...(limits === undefined ? {} : { limits }),
+      ...(flippable === undefined ? {} : { flippable }),
+      conditions,
+    }
+    if (scenario.async === true) yield runAsyncWorld(new AsyncSimWorld(setup), asyncBody)
+    else runWorld(new SimWorld(setup), body)
   } catch (error) {
     if (!(error instanceof SimulationError)) throw error
     violation = error.violation
@@ -108,7 +127,7 @@ function withCommands(
   hiddenOutputs: ReadonlySet<string> | undefined,
 ): Protocol {
   return (node, local) => {
-    const result = scenario.protocol(node, local, commandBus.commandsFor(local.pid))
+    const result = withoutPromise(scenario.protocol(node, local, commandBus.commandsFor(local.pid)))
     if (!isObservable(result)) {
       commandBus.ended.subscribe(() => result?.unsubscribe())
       return result

@@ -16,6 +16,11 @@ export interface Scenario extends FormerScenario {
   /** Minimum number of nodes when a failure is shrunk. Default: 2. */
   readonly minPeers?: number | undefined
   readonly protocol: Protocol<PlanCommand>
+  /**
+   * Runs the scenario as `simulateAsync` does, so it may use promises and timers. A command that
+   * arrives before the protocol has subscribed is lost. Default: false.
+   */
+  readonly async?: boolean | undefined
   readonly limits?: OptionalFields<Limits & FormerLimits> | undefined
   /**
    * Network conditions at the start and after a heal. Default: no loss, and a delay that each seed

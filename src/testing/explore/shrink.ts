@@ -6,7 +6,8 @@ import {
   causalHistoryOf,
 } from './causal-history.ts'
 import type { Plan } from './plan.ts'
-import { type PlanRun, type PlanRunOptions, runPlan } from './run-plan.ts'
+import { type PlanRun, type PlanRunOptions, planRun } from './run-plan.ts'
+import type { Runs } from './runs.ts'
 import type { Scenario } from './scenario.ts'
 import type { Violation } from '../simulation/world.ts'
 import { ddmin } from './ddmin.ts'
@@ -54,7 +55,7 @@ export function shrink(
   plan: Plan,
   violation: Violation,
   options: ShrinkOptions = {},
-): ShrinkResult {
+): Runs<ShrinkResult> {
   const shrinker = new Shrinker(scenario, violation.check, options)
   return shrinker.shrink(plan)
 }
@@ -98,25 +99,25 @@ class Shrinker {
     this.#runsLeft = runs
   }
 
-  shrink(plan: Plan): ShrinkResult {
-    const original = this.#run(plan)
+  *shrink(plan: Plan): Runs<ShrinkResult> {
+    const original = yield* this.#run(plan)
     if (original === undefined)
       throw new Error('cannot shrink a plan under which the check does not fail')
-    this.#patterns = this.#neededPatterns(original)
-    const starts = this.#starts(original)
+    this.#patterns = yield* this.#neededPatterns(original)
+    const starts = yield* this.#starts(original)
     let budget = this.#runsLeft
     let best: FailingRun | undefined
     for (const [index, start] of starts.entries()) {
       // Each start gets its share of the budget, plus what earlier ones did not use.
       const budgetShare = Math.max(1, Math.floor(budget / (starts.length - index)))
       this.#runsLeft = budgetShare
-      const candidate = this.#search(this.#minimize(start))
+      const candidate = yield* this.#search(yield* this.#minimize(start))
       if (best === undefined || cost(candidate) < cost(best)) best = candidate
       budget -= budgetShare - this.#runsLeft
     }
-    const polished = this.#polish(best as FailingRun)
+    const polished = yield* this.#polish(best as FailingRun)
     // The history of the outputs that the check needs, and of no others.
-    const roots = this.#neededOutputs(polished)
+    const roots = yield* this.#neededOutputs(polished)
     const { run, violation } = polished
     return {
       plan: run.plan,
@@ -128,28 +129,28 @@ class Shrinker {
   }
 
   /** Applies each reduction until none helps. */
-  #minimize(start: FailingRun): FailingRun {
-    let best = this.#fewerEvents(start)
+  *#minimize(start: FailingRun): Runs<FailingRun> {
+    let best = yield* this.#fewerEvents(start)
     for (let improved = true; improved && this.#runsLeft > 0;) {
       const previous = best
-      best = this.#fewerPeers(best)
-      best = this.#improve(best, compressTime)
-      best = this.#improve(best, (plan, { trace }) => earlierRounds(plan, trace))
-      best = this.#otherSeed(best)
-      best = this.#fewerEvents(best)
-      best = this.#improve(best, simplifyFaults)
+      best = yield* this.#fewerPeers(best)
+      best = yield* this.#improve(best, compressTime)
+      best = yield* this.#improve(best, (plan, { trace }) => earlierRounds(plan, trace))
+      best = yield* this.#otherSeed(best)
+      best = yield* this.#fewerEvents(best)
+      best = yield* this.#improve(best, simplifyFaults)
       improved = cost(best) < cost(previous)
     }
     return best
   }
 
   /** Random search: accepts every mutation that does not cost more. */
-  #search(start: FailingRun): FailingRun {
+  *#search(start: FailingRun): Runs<FailingRun> {
     const random = seededRandom(start.run.plan.seed)
     const minPeers = this.#scenario.minPeers ?? 2
     let best = start
     for (let steps = 0; this.#runsLeft > 0 && steps < IDLE_STEPS_MAX + cost(best); steps++) {
-      const failing = this.#run(mutatePlan(random, best.run.plan, minPeers))
+      const failing = yield* this.#run(mutatePlan(random, best.run.plan, minPeers))
       if (failing === undefined || cost(failing) > cost(best)) continue
       if (cost(failing) < cost(best)) steps = 0
       best = failing
@@ -158,20 +159,23 @@ class Shrinker {
   }
 
   /** Removes what is left to remove, then rounds the times. */
-  #polish(best: FailingRun): FailingRun {
+  *#polish(best: FailingRun): Runs<FailingRun> {
     this.#runsLeft += Math.min(POLISH_RUNS_MAX, this.#budget)
-    const plainer = this.#improve(this.#fewerEvents(best), plainerEnvelopeFaults)
-    return this.#improve(this.#improve(plainer, compressTime), roundTimes)
+    const plainer = yield* this.#improve(yield* this.#fewerEvents(best), plainerEnvelopeFaults)
+    return yield* this.#improve(yield* this.#improve(plainer, compressTime), roundTimes)
   }
 
   /** Runs a plan. Returns undefined if the check does not fail, or the budget is spent. */
-  #run(plan: Plan, hidden?: ReadonlySet<string>): FailingRun | undefined {
+  *#run(plan: Plan, hidden?: ReadonlySet<string>): Runs<FailingRun | undefined> {
     const key = hidden === undefined ? renderPlan(plan) : undefined
     if (key !== undefined && this.#cache.has(key)) return this.#cache.get(key)
     if (this.#runsLeft <= 0) return undefined
     this.#runsLeft--
     this.#runs++
-    const run = this.#tryRun(plan, { keepTrace: true, ...(hidden && { hiddenOutputs: hidden }) })
+    const run = yield* this.#tryRun(plan, {
+      keepTrace: true,
+      ...(hidden && { hiddenOutputs: hidden }),
+    })
     const violation = run?.violation
     let failing: FailingRun | undefined
     if (run !== undefined && violation?.check === this.#check) {
@@ -194,105 +198,116 @@ class Shrinker {
   }
 
   /** Runs a plan with the faults that the search aims at it. */
-  #runAimed(plan: Plan): FailingRun | undefined {
+  *#runAimed(plan: Plan): Runs<FailingRun | undefined> {
     if (this.#runsLeft <= 0) return undefined
-    const run = this.#tryRun(plan, { aims: [] })
-    if (run?.violation?.check === this.#check) return this.#run(run.plan)
+    const run = yield* this.#tryRun(plan, { aims: [] })
+    if (run?.violation?.check === this.#check) return yield* this.#run(run.plan)
     this.#runsLeft--
     this.#runs++
     return undefined
   }
 
   /** Returns undefined if the run throws: a check may, for a smaller plan or hidden outputs. */
-  #tryRun(plan: Plan, options: PlanRunOptions): PlanRun | undefined {
+  *#tryRun(plan: Plan, options: PlanRunOptions): Runs<PlanRun | undefined> {
     try {
-      return runPlan(this.#scenario, plan, options)
+      return yield* planRun(this.#scenario, plan, options)
     } catch {
       return undefined
     }
   }
 
   /** Returns the cheapest failures to start from: small plans often fail as they are generated. */
-  #starts(original: FailingRun): readonly FailingRun[] {
+  *#starts(original: FailingRun): Runs<readonly FailingRun[]> {
     const starts = [original]
     for (let seed = 1; seed <= this.#smallPlans; seed++) {
       const plan = generateSmallPlan(this.#scenario, seed)
-      const failing = this.#scenario.envelopeFaults ? this.#runAimed(plan) : this.#run(plan)
+      const failing = this.#scenario.envelopeFaults
+        ? yield* this.#runAimed(plan)
+        : yield* this.#run(plan)
       if (failing !== undefined) starts.push(failing)
     }
     return starts.toSorted((a, b) => cost(a) - cost(b)).slice(0, STARTS_MAX)
   }
 
-  #fewerEvents(best: FailingRun): FailingRun {
+  *#fewerEvents(best: FailingRun): Runs<FailingRun> {
     const { plan } = best.run
     let smallest = best
     // A round goes away only together with the faults on its envelopes.
     const events = hasEnvelopeFaults(plan)
       ? planEventsOf(plan).toSorted((a, b) => timeOf(a) - timeOf(b))
       : planEventsOf(plan)
-    ddmin(events, (subset) => {
-      const failing = this.#run(withPlanEvents(plan, subset))
+    const run = (subset: typeof events): Runs<FailingRun | undefined> =>
+      this.#run(withPlanEvents(plan, subset))
+    yield* ddmin(events, function* (subset) {
+      const failing = yield* run(subset)
       if (failing !== undefined) smallest = failing
       return failing !== undefined
     })
     return smallest
   }
 
-  #fewerPeers(best: FailingRun): FailingRun {
+  *#fewerPeers(best: FailingRun): Runs<FailingRun> {
     const { peers } = best.run.plan
     if (peers <= (this.#scenario.minPeers ?? 2)) return best
     for (const plan of fewerPeers(best.run.plan)) {
-      const failing = this.#run(plan)
-      if (failing !== undefined) return this.#fewerPeers(this.#fewerEvents(failing))
+      const failing = yield* this.#run(plan)
+      if (failing !== undefined) return yield* this.#fewerPeers(yield* this.#fewerEvents(failing))
     }
     return best
   }
 
   /** Takes the first candidate that does not cost more, and repeats with its candidates. */
-  #improve(best: FailingRun, candidates: (plan: Plan, run: PlanRun) => Iterable<Plan>): FailingRun {
+  *#improve(
+    best: FailingRun,
+    candidates: (plan: Plan, run: PlanRun) => Iterable<Plan>,
+  ): Runs<FailingRun> {
     for (const plan of candidates(best.run.plan, best.run)) {
       if (this.#runsLeft <= 0) return best
-      const failing = this.#run(plan)
+      const failing = yield* this.#run(plan)
       if (failing !== undefined && cost(failing) <= cost(best)) {
-        return this.#improve(failing, candidates)
+        return yield* this.#improve(failing, candidates)
       }
     }
     return best
   }
 
-  #otherSeed(best: FailingRun): FailingRun {
+  *#otherSeed(best: FailingRun): Runs<FailingRun> {
     let cheapest = best
     for (let seed = 1; seed <= this.#seeds; seed++) {
-      const failing = this.#run({ ...best.run.plan, seed })
+      const failing = yield* this.#run({ ...best.run.plan, seed })
       if (failing !== undefined && cost(failing) < cost(cheapest)) cheapest = failing
     }
     return cheapest
   }
 
   /** Returns the patterns of outputs that the check needs to fail; none if it misses outputs. */
-  #neededPatterns({ run, annotatedEvents }: FailingRun): ReadonlySet<string> {
+  *#neededPatterns({ run, annotatedEvents }: FailingRun): Runs<ReadonlySet<string>> {
     const patterns = [...new Set(annotatedEvents.flatMap(({ pattern }) => pattern ?? []))]
-    const needed = ddmin(patterns, (subset) => {
+    const needed = yield* ddmin(patterns, (subset) => {
       const visible = new Set(subset)
       const hidden = annotatedEvents.flatMap(({ outputName, pattern = '' }) =>
         outputName === undefined || visible.has(pattern) ? [] : [outputName],
       )
-      return this.#run(run.plan, new Set(hidden)) !== undefined
+      return this.#failsWithout(run.plan, new Set(hidden))
     })
     return new Set(needed)
   }
 
   /** Returns the outputs that the check needs to fail; none if it misses outputs. */
-  #neededOutputs(best: FailingRun): ReadonlySet<string> {
+  *#neededOutputs(best: FailingRun): Runs<ReadonlySet<string>> {
     const outputNames = best.annotatedEvents.flatMap(({ outputName }) =>
       outputName === undefined ? [] : [outputName],
     )
-    const needed = ddmin(outputNames, (subset) => {
+    const needed = yield* ddmin(outputNames, (subset) => {
       const visible = new Set(subset)
       const hidden = new Set(outputNames.filter((name) => !visible.has(name)))
-      return this.#run(best.run.plan, hidden) !== undefined
+      return this.#failsWithout(best.run.plan, hidden)
     })
     return new Set(needed)
+  }
+
+  *#failsWithout(plan: Plan, hidden: ReadonlySet<string>): Runs<boolean> {
+    return (yield* this.#run(plan, hidden)) !== undefined
   }
 
   #historyOf({ annotatedEvents }: FailingRun, roots: ReadonlySet<string>): CausalHistory {

@@ -1,4 +1,5 @@
 /** Runs seeds one after the other, up to the first that fails. */
+import type { Runs } from './runs.ts'
 import type { Scenario } from './scenario.ts'
 import { ClusterError } from '../../model/cluster-error.ts'
 import { checkPlan } from './check-scenario.ts'
@@ -6,7 +7,7 @@ import { NO_COUNTS, RunCoverage, type SeedCounts, addCounts } from './coverage.t
 import { generatePlan } from './generate-plan.ts'
 import type { TimedFault } from '../simulation/faults/fault.ts'
 import { renderPlan } from './plan.ts'
-import { runPlan } from './run-plan.ts'
+import { type PlanRun, type PlanRunOptions, planRun } from './run-plan.ts'
 
 /** The result of running some seeds. */
 export interface SeedResults {
@@ -37,27 +38,31 @@ export const NO_RESULTS: SeedResults = {
  * @throws ClusterError that names the plan, if a run throws anything but a violation, which is then
  *   its cause
  */
-export function trySeeds(scenario: Scenario, firstSeed: number, seeds: number): SeedResults {
+export function* trySeeds(scenario: Scenario, firstSeed: number, seeds: number): Runs<SeedResults> {
   let results = NO_RESULTS
   for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
-    let plan = generatePlan(scenario, seed)
-    const aims: TimedFault[] = []
-    try {
-      checkPlan(plan)
-      const coverage = new RunCoverage()
-      const { violation, events, faults } = runPlan(scenario, plan, { aims, coverage })
-      const failedSeed = violation === undefined ? {} : { failedSeed: seed }
-      const result = { seeds: 1, events, faults, minEvents: events, minFaults: faults }
-      results = mergeResults(results, { ...result, coverage: coverage.counts, ...failedSeed })
-    } catch (error) {
-      plan = { ...plan, faults: [...plan.faults, ...aims] }
-      const message = error instanceof Error ? error.message : String(error)
-      const code = error instanceof ClusterError ? error.code : 'CHECK_FAILED'
-      throw new ClusterError(code, `${message} (with ${renderPlan(plan)})`, { cause: error })
-    }
-    if (results.failedSeed !== undefined) return results
+    const coverage = new RunCoverage()
+    const { violation, events, faults } = yield* seedRun(scenario, seed, { coverage })
+    const result = { seeds: 1, events, faults, minEvents: events, minFaults: faults }
+    results = mergeResults(results, { ...result, coverage: coverage.counts })
+    if (violation !== undefined) return { ...results, failedSeed: seed }
   }
   return results
+}
+
+/** Runs the plan of a seed. @throws as `trySeeds` does */
+export function* seedRun(scenario: Scenario, seed: number, options: PlanRunOptions): Runs<PlanRun> {
+  const plan = generatePlan(scenario, seed)
+  const aims: TimedFault[] = []
+  try {
+    checkPlan(plan)
+    return yield* planRun(scenario, plan, { ...options, aims })
+  } catch (error) {
+    const line = renderPlan({ ...plan, faults: [...plan.faults, ...aims] })
+    const message = error instanceof Error ? error.message : String(error)
+    const code = error instanceof ClusterError ? error.code : 'CHECK_FAILED'
+    throw new ClusterError(code, `${message} (with ${line})`, { cause: error })
+  }
 }
 
 /** Adds two results; the lower failed seed counts. */

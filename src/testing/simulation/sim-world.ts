@@ -28,6 +28,7 @@ import {
   A_BOOLEAN,
   A_FUNCTION,
   A_STRING,
+  type Rule,
   checkArgument,
   invalidArgument,
   numberFrom,
@@ -46,7 +47,7 @@ const AUDIT_INTERVAL_MS = 5_000
 const CLOSE_TIMEOUT_MS = 20_000
 
 /** Virtual time is finite: waiting without an end would never return. */
-const MILLISECONDS = numberFrom({ min: 0, max: Number.MAX_SAFE_INTEGER })
+export const MILLISECONDS: Rule = numberFrom({ min: 0, max: Number.MAX_SAFE_INTEGER })
 
 /** A search judges `sometimes` over all its runs, and its plans may have faults that hit nothing. */
 export interface Search {
@@ -71,7 +72,7 @@ export class SimWorld implements World {
   search: Search | undefined
   readonly time: VirtualTime
   readonly #initialConditions: Conditions
-  #nondeterminism: Error | undefined
+  #failure: { readonly error: unknown } | undefined
   readonly #livelock = new LivelockDetector()
   readonly #options: SimulationOptions
   readonly #faults: readonly TimedFault[]
@@ -102,7 +103,7 @@ export class SimWorld implements World {
     this.time = worldTime(
       { clock: this.clock, microtasks: this.microtasks, timer },
       seed,
-      (error) => (this.#nondeterminism ??= error),
+      (error) => this.fail(error),
     )
     const trace = this.#trace
     this.envelopes = new EnvelopeFaults({
@@ -307,17 +308,38 @@ export class SimWorld implements World {
     this.#checks.check(name, found)
   }
 
+  /** Ends the run with an error, after the current event. */
+  protected fail(error: unknown): void {
+    this.#failure ??= { error }
+  }
+
+  /** Fails a check. */
+  protected violate(check: string, detail: string): void {
+    this.#checks.fail(check, detail)
+  }
+
+  /** When the pending checks and expectations will be decided. */
+  protected get settledMs(): number {
+    return Math.max(this.#checks.deadlineMs, this.#expectations.untilMs)
+  }
+
+  /** Evaluates what is only known at the end. */
+  protected conclude(): void {
+    if (this.search === undefined) this.#checkAllHappened()
+    this.#expectations.evaluate()
+    this.cluster.audit()
+  }
+
   /**
    * Waits for pending checks and expectations, then closes every node and checks again.
    *
    * @throws SimulationError
    */
   end(): void {
-    const untilMs = Math.max(this.#checks.deadlineMs, this.#expectations.untilMs)
-    if (untilMs > this.nowMs) this.run(untilMs - this.nowMs)
-    if (this.search === undefined) this.#checkAllHappened()
-    this.#expectations.evaluate()
-    this.cluster.audit()
+    if (this.settledMs > this.nowMs) this.run(this.settledMs - this.nowMs)
+    // RxJS throws the error of a condition in a timer.
+    if (this.search === undefined && this.happened.size > 0) this.run(0)
+    this.conclude()
     const instances: [Pid, NodeInstance][] = [...this.cluster.instances]
     for (const [, { process, node, running }] of instances) {
       process.runAs(() => {
@@ -336,8 +358,6 @@ export class SimWorld implements World {
   }
 
   #checkAllHappened(): void {
-    // RxJS throws the error of a condition in a timer.
-    if (this.happened.size > 0) this.run(0)
     this.envelopes.checkAllHit()
     for (const [check, hasHappened] of this.happened) {
       const violation = { atMs: this.nowMs, check, detail: 'did not happen' }
@@ -360,8 +380,13 @@ export class SimWorld implements World {
   /** Completes an event: drains its microtasks and evaluates the checks. */
   #finishEvent(): void {
     this.microtasks.drain()
+    this.checkEvent()
+  }
+
+  /** Evaluates the checks after an event, and throws the first failure. */
+  protected checkEvent(): void {
     this.#livelock.onEvent(this.nowMs)
-    if (this.#nondeterminism !== undefined) throw this.#nondeterminism
+    if (this.#failure !== undefined) throw this.#failure.error
     this.#checks.evaluate()
     const violation = this.#checks.violation
     if (violation === undefined) return

@@ -66,6 +66,6 @@ export function runWorld<T>(world: SimWorld, body: (world: SimWorld) => T): T {
 function rejectAsyncBody(promise: Promise<unknown>): never {
   // The error below reports it, so a rejection must not also end the process.
   promise.catch(() => undefined)
-  const advice = 'remove `async` and `await`, and let time pass with world.run(ms)'
+  const advice = 'use simulateAsync, or remove `async` and let time pass with world.run(ms)'
   throw new ClusterError('NONDETERMINISTIC', `the body of simulate must not be async: ${advice}`)
 }

@@ -37,7 +37,8 @@ export interface Local extends FormerLocal {
  * Runs on every process, and again after each restart.
  *
  * The values of the Observable that it returns are in the trace as `output`. The Observable or
- * Subscription is unsubscribed when the process ends.
+ * Subscription is unsubscribed when the process ends. In an async simulation, the protocol may be
+ * async and resolve with either.
  *
  * With a `Command` type it also gets an Observable of the commands for its node, from a plan of
  * `explore` or from the lane `commandN` of a marble test.
@@ -46,7 +47,7 @@ export type Protocol<Command = never> = (
   node: ClusterNode,
   local: Local,
   ...commands: [Command] extends [never] ? [] : [commands: Observable<Command>]
-) => Observable<unknown> | Subscription | undefined | void
+) => Observable<unknown> | Subscription | Promise<unknown> | undefined | void
 
 /** Configures a simulated cluster. */
 export interface SimulationOptions extends FormerSimulationOptions {
@@ -160,4 +161,13 @@ export interface World extends Expectations, FormerWorld {
   sometimes(name: string, happens: (event: TraceEvent) => boolean): void
   /** Adds a check over the trace: each value that the Observable emits is a violation. */
   check(name: string, violations: (trace: Observable<TraceEvent>) => Observable<string>): void
+}
+
+/**
+ * The world of `simulateAsync`. After the body's first `await`, `run`, `runUntil` and `awaitLinks`
+ * throw: use `sleep`.
+ */
+export interface AsyncWorld extends World {
+  /** Resolves after `ms` of virtual time. Within a process, it is a timer of that process. */
+  sleep(ms: number): Promise<void>
 }

@@ -4,6 +4,7 @@ import type { Peer } from '../../../src/model/peer.ts'
 import type { Pid } from '../../../src/model/pid.ts'
 import type { Raft } from '../../../src/consensus/raft/raft-state.ts'
 import { type Random, seededRandom } from '../../../src/base/seeded-random.ts'
+import { finishNow } from '../../../src/testing/explore/runs.ts'
 import { ddmin } from '../../../src/testing/explore/ddmin.ts'
 import type { RaftTuning } from '../../../src/consensus/raft/tuning.ts'
 
@@ -99,9 +100,11 @@ export function shrinkRun(core: RaftCore, seed: number, runsMax: number) {
     }),
   )
   let runs = 0
-  const left = ddmin(all, (subset) => {
-    return ++runs <= runsMax && fails(() => replayRun(core, seed, subset))
-  })
+  const left = finishNow(
+    ddmin(all, (subset) => {
+      return ++runs <= runsMax && fails(() => replayRun(core, seed, subset))
+    }),
+  )
   return { all, left }
 }
 

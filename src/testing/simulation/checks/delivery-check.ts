@@ -115,13 +115,19 @@ class Pair {
 
 /** Follows every envelope of a cluster from its outbox to an inbox or a dead letter. */
 export class DeliveryCheck {
-  readonly #isResent: boolean
+  #isResent: boolean
   readonly #pairs = new Map<Incarnation, Map<number, Pair>>()
   readonly #channels = new Map<string, DeliveryCheck>()
 
   /** @param isResent whether a restarted receiver gets unacknowledged envelopes again */
   constructor(isResent: boolean) {
     this.#isResent = isResent
+  }
+
+  /** From now on a restarted receiver may get unacknowledged envelopes again. */
+  allowResending(): void {
+    this.#isResent = true
+    for (const check of this.#channels.values()) check.allowResending()
   }
 
   /** Returns the check of a channel: there is no order between channels. */

@@ -1,10 +1,12 @@
 /** Runs a protocol in a simulated process, with the environment of that process. */
-import { Subscription, isObservable } from 'rxjs'
+import { EMPTY, Observable, Subscription, from, isObservable, mergeMap } from 'rxjs'
+import { isPromise } from 'node:util/types'
 import type { ClusterNode } from '../../../node/cluster-node.ts'
 import type { Environment } from '../../../ports/environment.ts'
 import type { Local, Protocol } from '../world.ts'
 import type { SimProcess } from './sim-process.ts'
 import { checkArgument, withMethods } from '../../../model/check-arguments.ts'
+import { simulation } from '../../../ports/stand-ins.ts'
 import { runWork } from '../time/virtual-clock.ts'
 import { VirtualScheduler } from '../time/virtual-scheduler.ts'
 
@@ -58,6 +60,21 @@ export function localOf(process: SimProcess, scheduler: VirtualScheduler): Local
   }
 }
 
+/**
+ * Turns the promise of an async protocol into an Observable: of its outputs if it resolves with
+ * them, or one that owns its Subscription. Other values, such as the application, are no outputs.
+ */
+export function withoutPromise<Result>(
+  result: Result | Promise<unknown>,
+): Result | Observable<unknown> {
+  if (!isPromise(result) || simulation.standIns === undefined) return result as Result
+  const outputsOf = (value: unknown): Observable<unknown> => {
+    if (isObservable(value)) return value
+    return A_SUBSCRIPTION.accepts(value) ? new Observable(() => value as Subscription) : EMPTY
+  }
+  return from(result).pipe(mergeMap(outputsOf))
+}
+
 /** Runs a protocol; call it as its process. Unsubscribing ends the protocol. */
 export function runProtocol(
   protocol: Protocol,
@@ -71,7 +88,7 @@ export function runProtocol(
     observer.failed(cause instanceof Error ? `${cause.name}: ${cause.message}` : String(cause))
   }
   try {
-    const result = protocol(node, localOf(process, scheduler))
+    const result = withoutPromise(protocol(node, localOf(process, scheduler)))
     const next = (value: unknown): void => observer.output(value)
     if (isObservable(result)) running.add(result.subscribe({ next, error }))
     else if (result !== undefined) {

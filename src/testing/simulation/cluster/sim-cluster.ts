@@ -3,7 +3,7 @@ import type { NodeTraceEvent } from '../../../recording/trace-event.ts'
 import type { SimulationOptions } from '../world.ts'
 import { Subscription } from 'rxjs'
 import type { ClusterNode } from '../../../node/cluster-node.ts'
-import type { Config } from '../../../config/config.ts'
+import type { Config, NodeConfig } from '../../../config/config.ts'
 import { DeliveryCheck } from '../checks/delivery-check.ts'
 import type { Pid } from '../../../model/pid.ts'
 import { SimDisks } from '../disk/sim-disk.ts'
@@ -18,14 +18,16 @@ import { environmentOf, protocolScheduler, runProtocol } from './run-protocol.ts
 import type { EnvelopeFaults } from '../envelopes/envelope-faults.ts'
 import { SimGates } from '../envelopes/sim-gates.ts'
 import { nodeConfig } from '../../../config/node-config.ts'
-import { openConfigured } from '../../../node/open-configured.ts'
+import { type Setup, openConfigured } from '../../../node/open-configured.ts'
 import { simConfig } from './sim-config.ts'
 import { simTransport } from '../network/sim-transport.ts'
 
 /** A running process with its node; a restart creates another one. */
 export interface NodeInstance {
   readonly process: SimProcess
+  /** In an async simulation, the application may replace it with a node of its own. */
   readonly node: ClusterNode
+  readonly config: NodeConfig
   /** The scheduler of the protocol, which traces its timers. */
   readonly scheduler: VirtualScheduler
   readonly probe: SimProbe
@@ -41,13 +43,13 @@ export interface NodeInstance {
 export class SimCluster {
   readonly instances = new Map<Pid, NodeInstance>()
   readonly disks: SimDisks
+  readonly options: SimulationOptions
   readonly #open = new Set<ClusterNode>()
   readonly #clock: VirtualClock
   readonly #microtasks: MicrotaskQueue
   readonly #network: SimNetwork
   readonly #gates: SimGates
   readonly #sink: TraceSink
-  readonly #options: SimulationOptions
   readonly #seed: number
   readonly #config: Config
   readonly #deliveryCheck: DeliveryCheck
@@ -72,7 +74,7 @@ export class SimCluster {
     this.#network = world.network
     this.#gates = new SimGates(world.envelopes)
     this.#sink = sink
-    this.#options = options
+    this.options = options
     this.#seed = seed
     this.disks = new SimDisks(world.clock, seed)
     this.#config = simConfig(pids, options)
@@ -191,33 +193,59 @@ export class SimCluster {
   #boot(process: SimProcess): void {
     const { pid } = process
     const scheduler = protocolScheduler(process, () => this.timer(pid))
-    const transport = simTransport(this.#network, process)
-    const environment = environmentOf(process)
-    const probe = new SimProbe(pid, this.#clock, this.#deliveryCheck, this.#sink)
-    const { admit } = this.#options
-    const config = nodeConfig(this.#configOf(pid), pid, {})
-    const gate = this.#gates.of(process, probe)
-    const node = openConfigured(config, environment, transport, { probe, gate, admit })
-    const { incarnation } = node
-    probe.incarnation = incarnation
-    const running = new Subscription()
+    const config = nodeConfig(this.configOf(pid), pid, {})
     const instance: NodeInstance = {
       process,
-      node,
       scheduler,
-      probe,
-      running,
-      phase: 'open',
+      ...this.#openNode(process, config, { admit: this.options.admit }),
+      running: new Subscription(),
       restartsOnceClosed: false,
     }
+    this.instances.set(pid, instance)
+    this.#observe(instance, {})
+    if (this.#protocolsStarted) this.#runProtocol(instance)
+  }
+
+  /** Closes the node of a process without a trace, so that `reopen` can give it another one. */
+  retire({ node, probe }: NodeInstance): Promise<void> {
+    probe.onEvent = () => undefined
+    this.#open.delete(node)
+    return node.close()
+  }
+
+  /** Gives a running process another node, after its former one has closed. */
+  reopen(instance: NodeInstance, config: NodeConfig, setup: Setup): ClusterNode {
+    if (config.onRestart === 'resend') this.#deliveryCheck.allowResending()
+    Object.assign(instance, this.#openNode(instance.process, config, setup))
+    this.#observe(instance, { isReopened: true })
+    return instance.node
+  }
+
+  #openNode(
+    process: SimProcess,
+    config: NodeConfig,
+    setup: Setup,
+  ): Pick<NodeInstance, 'node' | 'config' | 'probe' | 'phase'> {
+    const transport = simTransport(this.#network, process)
+    const environment = environmentOf(process)
+    const probe = new SimProbe(process.pid, this.#clock, this.#deliveryCheck, this.#sink)
+    const gate = this.#gates.of(process, probe)
+    const node = openConfigured(config, environment, transport, { ...setup, probe, gate })
+    probe.incarnation = node.incarnation
+    return { node, config, probe, phase: 'open' }
+  }
+
+  /** Follows the node that an instance has just opened. */
+  #observe(instance: NodeInstance, started: { readonly isReopened?: true }): void {
+    const { node, probe } = instance
+    const { pid, incarnation } = node
     const close = node.close.bind(node)
     node.close = () => {
-      if (instance.phase === 'open') instance.phase = 'closing'
+      if (instance.node === node && instance.phase === 'open') instance.phase = 'closing'
       return close()
     }
-    this.instances.set(pid, instance)
     this.#open.add(node)
-    this.#emit({ atMs: this.#clock.nowMs, pid, type: 'started', incarnation })
+    this.#emit({ atMs: this.#clock.nowMs, pid, type: 'started', incarnation, ...started })
     // Not a subscription of `node.events`: it would hide errors that nothing else sees.
     probe.onEvent = (event) => {
       if (event.type === 'link' && event.channel === undefined) {
@@ -238,18 +266,21 @@ export class SimCluster {
       const peers = [...current.values()]
       this.#emit({ atMs: this.#clock.nowMs, pid, type: 'peers', peers })
     })
-    if (this.#protocolsStarted) this.#runProtocol(instance)
   }
 
   #runProtocol({ node, process, scheduler, running }: NodeInstance): void {
-    const { protocol } = this.#options
+    const { protocol } = this.options
     if (protocol === undefined) return
     const { pid } = process
+    // The continuations of an async process can outlast it, until the end of the event.
+    const isMuted = (): boolean => !process.alive && this.#microtasks.native !== undefined
     const observer = {
       output: (value: unknown) => {
+        if (isMuted()) return
         this.#emit({ atMs: this.#clock.nowMs, pid, type: 'output', value })
       },
       failed: (error: string) => {
+        if (isMuted()) return
         this.#emit({ atMs: this.#clock.nowMs, pid, type: 'failed', error })
         this.#sink.violated('no errors', `the protocol of ${pid} failed: ${error}`)
       },
@@ -258,12 +289,12 @@ export class SimCluster {
   }
 
   /** Returns the config of a node: `peersOf` may give each node other peers. */
-  #configOf(pid: Pid): Config {
-    const { peersOf } = this.#options
+  configOf(pid: Pid): Config {
+    const { peersOf } = this.options
     if (peersOf === undefined) return this.#config
     const peers = peersOf(pid)
     checkPeersOf(pid, peers, [...this.#config.members.keys()])
-    return simConfig([pid, ...peers], this.#options)
+    return simConfig([pid, ...peers], this.options)
   }
 
   #emit(event: NodeTraceEvent): void {

@@ -49,6 +49,8 @@ class ProcessTimer extends ScheduledTask {
 export class SimProcess implements TimedProcess {
   readonly pid: Pid
   readonly restarts: number
+  /** When it started, on its monotonic clock. */
+  readonly startedMs: number
   readonly random: Random
   readonly storage: Map<string, unknown>
   readonly #clock: VirtualClock
@@ -84,7 +86,7 @@ export class SimProcess implements TimedProcess {
     this.random = seededRandom(identity.seed * 1_000_003 + identity.pid * 1_009 + identity.restarts)
     this.storage = storage
     this.#disks = disks
-    this.#localMs = clock.nowMs
+    this.startedMs = this.#localMs = clock.nowMs
     this.#worldMs = clock.nowMs
   }
 
@@ -128,6 +130,9 @@ export class SimProcess implements TimedProcess {
     microtasks.process = this
     try {
       runWork(work)
+    } catch (error) {
+      if (microtasks.native === undefined) throw error
+      microtasks.native.onThrown(this, error)
     } finally {
       microtasks.process = previous
     }

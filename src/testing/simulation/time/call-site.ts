@@ -1,5 +1,7 @@
 /** Finds the line of user code that called a function of Node.js. */
 import { LIBRARY_FOLDER } from '../../library-folder.ts'
+import { describeValue } from '../../../base/describe-value.ts'
+import { isNativeError } from 'node:util/types'
 import { fileURLToPath } from 'node:url'
 
 const FRAMES_MAX = 40
@@ -30,6 +32,14 @@ export function stackLines(below: Below = stackLines): readonly string[] {
 /** Returns the innermost line outside Node.js, its builtins and RxJS; undefined without one. */
 export function userLine(lines: readonly string[]): string | undefined {
   return lines.find((line) => !isNode(line) && !line.includes('/rxjs/'))?.trim()
+}
+
+/** Returns a thrown value as text, with the file and line of the application that created it. */
+export function describeThrown(thrown: unknown): string {
+  if (!isNativeError(thrown)) return describeValue(thrown)
+  const lines = (thrown.stack ?? '').split('\n').filter((line) => /^\s+at /.test(line))
+  const place = /[^/\\(]+:\d+(?=:\d+\)?$)/.exec(userLine(lines.filter((one) => !isOwn(one))) ?? '')
+  return `${thrown.name}: ${thrown.message}${place === null ? '' : ` (${place[0]})`}`
 }
 
 /** Whether a line of a stack is in this library. */

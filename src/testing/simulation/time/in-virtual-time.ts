@@ -1,5 +1,5 @@
 /** Runs synchronous code in virtual time: RxJS, `Date` and `Math.random` follow it. */
-import { type RxTime, withRxTime } from './rx-time.ts'
+import { type RxTime, useRxTime } from './rx-time.ts'
 import { Replacements } from './replacements.ts'
 import { detectNondeterminism } from './nondeterminism.ts'
 import { refuseCalls } from './refused-calls.ts'
@@ -28,24 +28,30 @@ export interface VirtualTime extends RxTime {
  * before (`const { random } = Math`) stay real.
  */
 export function inVirtualTime<T>(time: VirtualTime, body: () => T): T {
-  const onNondeterminism = (error: Error): void => time.onNondeterminism(error)
   const replacements = new Replacements()
-  const stopDetecting = detectNondeterminism(onNondeterminism)
-  const wallMs = (): number => time.wallMs()
-  const originMs = time.wallMs() - time.nowMs()
+  const stopDetecting = detectNondeterminism((error) => time.onNondeterminism(error))
   try {
-    // For a reference to `Date` that was taken before.
-    replacements.replace(Date, 'now', () => () => Math.floor(wallMs()))
-    replacements.replace(globalThis, 'Date', (real) => virtualDate(real as DateConstructor, wallMs))
-    replacements.replace(performance, 'now', () => () => time.nowMs())
-    replacements.replace(performance, 'timeOrigin', () => originMs)
-    replacements.replace(Math, 'random', () => () => time.random())
-    virtualDateTimeFormat(replacements, wallMs)
-    refuseCalls(replacements, onNondeterminism)
-    return withRxTime(time, body)
+    useVirtualTime(time, replacements)
+    syncBuiltinESMExports()
+    return body()
   } finally {
     stopDetecting()
     replacements.restore()
     syncBuiltinESMExports()
   }
+}
+
+/** Replaces the globals. Named imports follow at `syncBuiltinESMExports`. */
+export function useVirtualTime(time: VirtualTime, replacements: Replacements): void {
+  const wallMs = (): number => time.wallMs()
+  const originMs = time.wallMs() - time.nowMs()
+  // For a reference to `Date` that was taken before.
+  replacements.replace(Date, 'now', () => () => Math.floor(wallMs()))
+  replacements.replace(globalThis, 'Date', (real) => virtualDate(real as DateConstructor, wallMs))
+  replacements.replace(performance, 'now', () => () => time.nowMs())
+  replacements.replace(performance, 'timeOrigin', () => originMs)
+  replacements.replace(Math, 'random', () => () => time.random())
+  virtualDateTimeFormat(replacements, wallMs)
+  refuseCalls(replacements, (error) => time.onNondeterminism(error))
+  useRxTime(time, replacements)
 }

@@ -8,6 +8,8 @@ import { type Timer, type Work, runWork } from './virtual-clock.ts'
 export interface TimedProcess {
   readonly pid: Pid
   readonly random: Random
+  readonly alive: boolean
+  readonly paused: boolean
   /** Its monotonic clock, in milliseconds. */
   readonly nowMs: number
   /** Its wall clock, in milliseconds since the start of the simulation. */
@@ -18,10 +20,20 @@ export interface TimedProcess {
   microtask(work: Work): void
 }
 
+/** The microtask queue of Node.js, in an async simulation. */
+export interface NativeQueue {
+  /** Whether it may have work. */
+  readonly isPending: boolean
+  enqueue(work: () => void): void
+  /** Receives an exception that would end a real process. */
+  onThrown(process: TimedProcess, error: unknown): void
+}
+
 /** Runs microtasks, and knows which process runs now. */
 export class MicrotaskQueue {
   /** The process that runs now; undefined while the test itself runs. */
   process: TimedProcess | undefined
+  native: NativeQueue | undefined
   /** Pairs of a process and its work, in one flat array because there are many. */
   #queue: (TimedProcess | Work | undefined)[] = []
 
@@ -30,7 +42,9 @@ export class MicrotaskQueue {
 
   /** Queues `work` to run after the current event, as `process` or as the test itself. */
   enqueue(work: Work, process?: TimedProcess): void {
-    this.#queue.push(process, work)
+    // Behind the continuations that are pending, as in production.
+    if (this.native?.isPending === true) this.native.enqueue(bound(work, process))
+    else this.#queue.push(process, work)
   }
 
   /**
@@ -58,4 +72,8 @@ export class MicrotaskQueue {
       }
     }
   }
+}
+
+function bound(work: Work, process: TimedProcess | undefined): () => void {
+  return () => (process === undefined ? runWork(work) : process.run(work))
 }

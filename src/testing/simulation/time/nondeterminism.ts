@@ -14,7 +14,7 @@ interface NondeterminismSource {
 
 const PROMISE: NondeterminismSource = {
   what: () => 'a Promise was created',
-  instead: 'subscribe to an Observable where you would await',
+  instead: 'use simulateAsync, or async: true in a scenario',
 }
 const TIMER: NondeterminismSource = {
   what: (name) => `${name} was called`,

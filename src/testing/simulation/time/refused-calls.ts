@@ -1,5 +1,4 @@
 /** Refuses functions of Node.js that return real time or random numbers, or read the machine. */
-import { syncBuiltinESMExports } from 'node:module'
 import type { ClusterError } from '../../../model/cluster-error.ts'
 import {
   type Below,
@@ -24,7 +23,7 @@ interface RefusedCalls {
 const RANDOM = 'use Math.random() or the random of the process, which follow from the seed'
 const CLOCK = 'use performance.now() or Date.now(), which are virtual'
 const MACHINE = 'read it before the simulation starts'
-const OUTSIDE = 'do it before the simulation starts, or use the storage of the process'
+const OUTSIDE = 'do it before the simulation starts, or replace it with a fake'
 const CHANNEL = 'use a Subject of RxJS, with observeOn(asapScheduler) where it must be asynchronous'
 const TIMER = 'use timer() or timeout() of RxJS, or the scheduler of the protocol'
 
@@ -143,7 +142,6 @@ export function refuseCalls(
       )
     }
   }
-  syncBuiltinESMExports()
 }
 
 /** Returns a function that checks its caller before it does what `original` does. */

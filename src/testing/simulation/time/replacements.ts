@@ -44,6 +44,24 @@ export class Replacements {
     })
   }
 
+  /** Lets `call` decide whether and how a method is called. Does nothing for other properties. */
+  around(
+    object: object,
+    key: string,
+    call: (original: () => unknown, args: unknown[]) => unknown,
+  ): void {
+    const apply = (target: () => unknown, self: unknown, args: unknown[]): unknown =>
+      call(() => Reflect.apply(target, self, args), args)
+    this.replace(object, key, (current) =>
+      typeof current === 'function' ? new Proxy(current as () => unknown, { apply }) : current,
+    )
+  }
+
+  /** Adds work to `restore`. */
+  onRestore(restore: () => void): void {
+    this.#restores.push(restore)
+  }
+
   /** Restores everything, in reverse order. */
   restore(): void {
     for (const restore of this.#restores.splice(0).toReversed()) restore()

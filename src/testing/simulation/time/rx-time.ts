@@ -1,6 +1,7 @@
 /** Makes RxJS's own time virtual, so that its operators need no scheduler. */
 import { type Provider, type Providers, rxProviders } from './rx-providers.ts'
-import { type BatchingScheduler, soleAction, withoutBatching } from './unbatched-schedulers.ts'
+import { type BatchingScheduler, soleAction, stopBatching } from './unbatched-schedulers.ts'
+import { Replacements } from './replacements.ts'
 import { animationFrameScheduler, asapScheduler } from 'rxjs'
 
 /** The time that RxJS's providers return. */
@@ -9,8 +10,8 @@ export interface RxTime {
   nowMs(): number
   /** The wall clock, in milliseconds since 1970. */
   wallMs(): number
-  /** Runs `work` after a delay, as the process that runs now. */
-  after(delayMs: number, work: () => void): { cancel(): void }
+  /** Runs `work` after a delay, as the process that runs now, unless `isWanted` says no then. */
+  after(delayMs: number, work: () => void, isWanted?: () => boolean): { cancel(): void }
   /** Runs `work` after the current event. */
   microtask(work: () => void): void
 }
@@ -35,16 +36,22 @@ let cachedProviders: Providers | undefined
  * @throws ClusterError `RXJS_UNSUPPORTED` if this version of RxJS has no such providers
  */
 export function withRxTime<T>(time: RxTime, body: () => T): T {
-  const providers = (cachedProviders ??= rxProviders())
-  const previous = Object.values(providers).map((one: Provider) => [one, one.delegate] as const)
-  for (const [name, delegate] of Object.entries(delegates(time, providers))) {
-    providers[name as keyof Providers].delegate = delegate
-  }
+  const replacements = new Replacements()
   try {
-    return withoutBatching(SCHEDULERS, body)
+    useRxTime(time, replacements)
+    return body()
   } finally {
-    for (const [provider, delegate] of previous) provider.delegate = delegate
+    replacements.restore()
   }
+}
+
+/** Makes RxJS use `time` until `replacements` are restored. */
+export function useRxTime(time: RxTime, replacements: Replacements): void {
+  const providers = (cachedProviders ??= rxProviders())
+  for (const [name, delegate] of Object.entries(delegates(time, providers))) {
+    replacements.replace(providers[name as keyof Providers], 'delegate', () => delegate)
+  }
+  stopBatching(SCHEDULERS, replacements)
 }
 
 /** The handle of a virtual timer, which RxJS passes back to clear it. */

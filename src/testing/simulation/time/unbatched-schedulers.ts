@@ -4,6 +4,7 @@
  * They run all actions in one batch, as the process that scheduled the first one. In a simulation
  * that may be another process, which is paused or dead, so each action must run by itself.
  */
+import type { Replacements } from './replacements.ts'
 
 /** The members that are used here; not all of them are public. */
 export interface BatchingScheduler {
@@ -14,26 +15,13 @@ export interface BatchingScheduler {
 
 const NOOP = (): void => {}
 
-/** Runs `body` while these schedulers do not batch. Earlier actions stay queued meanwhile. */
-export function withoutBatching<T>(schedulers: readonly BatchingScheduler[], body: () => T): T {
-  const previous = schedulers.map((scheduler) => {
-    const ownDescriptor = Object.getOwnPropertyDescriptor(scheduler, '_scheduled')
-    Object.defineProperty(scheduler, '_scheduled', {
-      configurable: true,
-      enumerable: true,
-      get: () => undefined,
-      set: NOOP,
-    })
-    return [scheduler, ownDescriptor] as const
-  })
-  try {
-    return body()
-  } finally {
-    for (const [scheduler, ownDescriptor] of previous) {
-      if (ownDescriptor === undefined) Reflect.deleteProperty(scheduler, '_scheduled')
-      else Object.defineProperty(scheduler, '_scheduled', ownDescriptor)
-    }
-  }
+/** Keeps these schedulers from batching. Earlier actions stay queued meanwhile. */
+export function stopBatching(
+  schedulers: readonly BatchingScheduler[],
+  replacements: Replacements,
+): void {
+  const unset = { configurable: true, enumerable: true, get: () => undefined, set: NOOP }
+  for (const scheduler of schedulers) replacements.define(scheduler, '_scheduled', unset)
 }
 
 /**

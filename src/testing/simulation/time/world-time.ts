@@ -32,10 +32,12 @@ export function worldTime(
     nowMs: () => microtasks.process?.nowMs ?? clock.nowMs,
     wallMs: () => epochMs + (microtasks.process?.wallMs ?? clock.nowMs),
     random: () => (microtasks.process?.random ?? random)(),
-    after(delayMs, work) {
+    after(delayMs, work, isWanted) {
       const process = microtasks.process
-      if (process === undefined) return clock.at(clock.nowMs + delayMs, work)
+      if (process === undefined)
+        return clock.at(clock.nowMs + delayMs, () => isWanted?.() === false || work())
       return process.at(process.nowMs + delayMs, () => {
+        if (isWanted?.() === false) return
         timer(process.pid)
         work()
       })

@@ -1,0 +1,206 @@
+/** The world behind `simulateAsync`: time passes while the body waits. */
+import { checkArgument, invalidArgument } from '../../../model/check-arguments.ts'
+import { ClusterError } from '../../../model/cluster-error.ts'
+import type { Pid } from '../../../model/pid.ts'
+import type { ClusterNode } from '../../../node/cluster-node.ts'
+import { simulation } from '../../../ports/stand-ins.ts'
+import type { SimProcess } from '../cluster/sim-process.ts'
+import type { Fault } from '../faults/fault.ts'
+import { MILLISECONDS, SimWorld } from '../sim-world.ts'
+import { describeThrown } from '../time/call-site.ts'
+import { type VirtualTime, useVirtualTime } from '../time/in-virtual-time.ts'
+import type { TimedProcess } from '../time/microtask-queue.ts'
+import type { Replacements } from '../time/replacements.ts'
+import type { AsyncWorld, Local } from '../world.ts'
+import { AdoptedTimers, inThisContext } from './adopt-timers.ts'
+import { guardTicks, printOutside, useRealTimers } from './async-globals.ts'
+import { NativeTasks } from './native-tasks.ts'
+import { runQueuesNow } from './node-internals.ts'
+import { EXITED, isolateProcesses } from './process-calls.ts'
+import { refuseIo } from './refused-io.ts'
+import { seedRandomSources, useProcessClocks } from './seeded-sources.ts'
+import { standInsOf } from './stand-ins.ts'
+
+/** For how long a body may wait for anything but its own timers, in virtual milliseconds. */
+const PATIENCE_MS = 600_000
+
+/** Yields whenever Node.js has to run its ticks and microtasks. */
+export type Pauses<T> = Generator<void, T, void>
+
+/** Implements `AsyncWorld`. */
+export class AsyncSimWorld extends SimWorld implements AsyncWorld {
+  readonly tasks: NativeTasks = new NativeTasks(this.microtasks, {
+    onTimer: (type, resource) => this.#timers.adopt(type, resource),
+    onTestRan: () => this.#awaitTest(0),
+    onError: (owner, error, kind) => this.#onError(owner, error, kind),
+    onNondeterminism: (error) => this.fail(error),
+  })
+  readonly #timers = new AdoptedTimers(
+    { ...this.time, after: (...timer) => this.#after(...timer) },
+    this.tasks,
+  )
+  /** Whether the body has not awaited yet, so that it can let time pass within a call. */
+  #mayBlock = true
+  /** Whether an event of the clock is running, and not a continuation or the start of the body. */
+  #isInEvent = false
+  /** The last moment at which the test has run, or at which one of its timers is due. */
+  #testMs = 0
+
+  /** Makes the timers, clocks, random sources and I/O of Node.js those of this world. */
+  takeOver(replacements: Replacements): void {
+    const { tasks, microtasks, cluster } = this
+    const fail = (error: unknown): void => this.fail(error)
+    const time: VirtualTime = {
+      ...this.time,
+      after: (delayMs, work) => this.#after(delayMs, inThisContext(work)),
+      microtask: (work) => this.time.microtask(inThisContext(work)),
+    }
+    const current = (): SimProcess | undefined => microtasks.process as SimProcess | undefined
+    printOutside(replacements, tasks)
+    useRealTimers(replacements)
+    useVirtualTime(time, replacements)
+    guardTicks(replacements, tasks)
+    refuseIo(replacements, () => tasks.owner === 'outside', fail)
+    seedRandomSources(replacements, () =>
+      tasks.owner === 'outside' ? '' : `${this.seed} ${current()?.pid} ${current()?.restarts}`,
+    )
+    useProcessClocks(replacements, time.nowMs, () => time.nowMs() - (current()?.startedMs ?? 0))
+    isolateProcesses(replacements, tasks, {
+      fail,
+      crash: (process) => {
+        tasks.stopping.add(process)
+        if (process.alive) cluster.crash(process.pid)
+      },
+    })
+    simulation.standIns = standInsOf(this)
+    replacements.onRestore(() => {
+      simulation.standIns = undefined
+      this.#timers.release()
+    })
+    tasks.start(replacements)
+  }
+
+  /** Starts the processes, and lets time pass until the body and the pending checks have ended. */
+  *live<T>(body: (world: this) => T | PromiseLike<T>): Pauses<T> {
+    this.start()
+    let result: { readonly value: T } | undefined
+    Promise.resolve(body(this)).then(
+      (value) => (result = { value }),
+      (error: unknown) => this.fail(error),
+    )
+    this.#mayBlock = false
+    const hasResult = (): boolean => result !== undefined
+    while (!(yield* this.#passTime(this.#testMs + PATIENCE_MS, hasResult))) {
+      if (this.nowMs >= this.#testMs + PATIENCE_MS) throw unfinishedError()
+    }
+    yield* this.#passTime(Math.max(this.nowMs, this.settledMs))
+    // The nodes stay open: closing them would fail the calls of an application that cannot be stopped.
+    this.conclude()
+    this.checkEvent()
+    return (result as { readonly value: T }).value
+  }
+
+  sleep(ms: number): Promise<void> {
+    checkArgument('sleep', 'ms', ms, MILLISECONDS)
+    // A fake that waits for its caller follows the pauses and the crash of that process.
+    return new Promise((resolve) => this.#after(ms, resolve))
+  }
+
+  override run(ms: number): void {
+    this.#block('run', () => super.run(ms))
+  }
+
+  override runUntil(condition: () => boolean, withinMs: number): boolean {
+    return this.#block('runUntil', () => super.runUntil(condition, withinMs))
+  }
+
+  override awaitLinks(withinMs?: number): void {
+    this.#block('awaitLinks', () => super.awaitLinks(withinMs))
+  }
+
+  override as<T>(pid: Pid, work: (node: ClusterNode, local: Local) => T): T {
+    try {
+      return super.as(pid, work)
+    } catch (error) {
+      if (error !== EXITED) throw error
+      return undefined as T
+    }
+  }
+
+  override inject(fault: Fault | string): void {
+    // A body can await between a call and a fault; a plan or a process cannot.
+    const mayWait = !this.#isInEvent && this.tasks.owner === 'test'
+    if (!mayWait) this.#allowStopping()
+    super.inject(fault)
+  }
+
+  protected override checkEvent(): void {
+    const { tasks } = this
+    if (this.#mayBlock && tasks.isPending) {
+      this.#mayBlock = false
+      if (!runQueuesNow()) throw waitError('run', 'with this version of Node.js')
+      this.#mayBlock = true
+      tasks.onEmpty()
+    }
+    if (tasks.stopping.size > 0) tasks.stopping.clear()
+    super.checkEvent()
+  }
+
+  #block<T>(call: string, passTime: () => T): T {
+    if (!this.#mayBlock) throw waitError(call, 'after an await')
+    this.#isInEvent = true
+    try {
+      return passTime()
+    } finally {
+      this.#isInEvent = false
+    }
+  }
+
+  #allowStopping(): void {
+    for (const { process } of this.cluster.instances.values())
+      if (!process.paused) this.tasks.stopping.add(process)
+  }
+
+  *#passTime(untilMs: number, isDone: () => boolean = () => false): Pauses<boolean> {
+    const { clock, microtasks, tasks } = this
+    for (;;) {
+      microtasks.drain()
+      this.#isInEvent = false
+      if (tasks.isPending) yield
+      this.checkEvent()
+      if (isDone()) return true
+      this.#isInEvent = true
+      if (clock.step(untilMs)) continue
+      clock.advanceTo(untilMs)
+      this.checkEvent()
+      return isDone()
+    }
+  }
+
+  #after(delayMs: number, work: () => void, isWanted?: () => boolean): { cancel(): void } {
+    if (this.microtasks.process === undefined) this.#awaitTest(delayMs)
+    return this.time.after(delayMs, work, isWanted)
+  }
+
+  #awaitTest(delayMs: number): void {
+    if (delayMs < Infinity) this.#testMs = Math.max(this.#testMs, this.nowMs + delayMs)
+  }
+
+  #onError(owner: TimedProcess | 'test', error: unknown, kind: 'rejection' | 'exception'): void {
+    if (error === EXITED || (owner !== 'test' && !owner.alive)) return
+    if (owner === 'test' && kind === 'exception') return this.fail(error)
+    const check = kind === 'rejection' ? 'no unhandled rejections' : 'no uncaught exceptions'
+    const name = owner === 'test' ? 'the test' : `process ${owner.pid}`
+    this.violate(check, `in ${name}: ${describeThrown(error)}`)
+  }
+}
+
+function waitError(call: string, when: string): ClusterError {
+  return invalidArgument(call, [`not possible ${when}: use await world.sleep(ms)`])
+}
+
+function unfinishedError(): ClusterError {
+  const found = `the body has waited for ${PATIENCE_MS / 60_000} minutes of virtual time`
+  const advice = 'does it await a crashed process, or something real? world.sleep can wait longer'
+  return new ClusterError('CHECK_FAILED', `${found}: ${advice}`)
+}

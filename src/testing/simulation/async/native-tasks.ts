@@ -1,0 +1,155 @@
+/** Runs the promises and ticks of Node.js as part of the simulated process that created them. */
+import asyncHooks, { createHook, executionAsyncResource } from 'node:async_hooks'
+import { writeSync } from 'node:fs'
+import { runtime } from '../../../ports/runtime.ts'
+import type { MicrotaskQueue, NativeQueue, TimedProcess } from '../time/microtask-queue.ts'
+import type { Replacements } from '../time/replacements.ts'
+import { nondeterminismError } from '../time/nondeterminism.ts'
+import type { QueueObserver } from './node-queues.ts'
+import { ioError } from './refused-io.ts'
+
+/** `outside` is what the console does, which is no part of the run. */
+export type Owner = TimedProcess | 'test' | 'outside'
+
+const OWNER = Symbol('owner')
+type Owned = { [OWNER]?: Owner }
+
+/** The resources that wait for the machine. `gzipSync` creates a `ZLIB`, and the console the others. */
+const OF_THE_MACHINE = new Set(Object.keys(asyncHooks.asyncWrapProviders ?? {}))
+for (const type of ['ZLIB', 'SIGNALWRAP', 'TTYWRAP', 'PIPEWRAP']) OF_THE_MACHINE.delete(type)
+
+const CONTINUATIONS_MAX = 1_000_000
+
+/** Receives what the tasks of a run cause. */
+export interface TaskObserver {
+  onTimer(type: 'Timeout' | 'Immediate', resource: object): void
+  /** Code of the test has continued. */
+  onTestRan(): void
+  /** An error that would end a real process. */
+  onError(owner: TimedProcess | 'test', error: unknown, kind: 'rejection' | 'exception'): void
+  /** Something that a simulation cannot replay. */
+  onNondeterminism(error: Error): void
+}
+
+/** Knows who owns each promise and tick, and makes that owner current while it runs. */
+export class NativeTasks implements NativeQueue, QueueObserver {
+  isPending = false
+  /**
+   * Processes that were stopped during this event. Their pending continuations cannot be cancelled,
+   * so they still run, as if the fault had come just after them.
+   */
+  readonly stopping = new Set<TimedProcess>()
+  readonly #microtasks: MicrotaskQueue
+  readonly #observer: TaskObserver
+  readonly #previous: Owner[] = []
+  #lastLeft: Owner = 'test'
+  #isOutside = false
+  #isUnowned = false
+  #continuations = 0
+
+  constructor(microtasks: MicrotaskQueue, observer: TaskObserver) {
+    this.#microtasks = microtasks
+    this.#observer = observer
+  }
+
+  get owner(): Owner {
+    return this.#isOutside ? 'outside' : (this.#microtasks.process ?? 'test')
+  }
+
+  set owner(owner: Owner) {
+    this.#isOutside = owner === 'outside'
+    this.#microtasks.process = typeof owner === 'string' ? undefined : owner
+  }
+
+  /** Follows all tasks until `replacements` are restored. */
+  start(replacements: Replacements): void {
+    const hook = createHook({
+      init: (_id, type, _trigger, resource) => this.#onCreated(type, resource),
+      promiseResolve: () => void (this.isPending ||= !this.#isUnowned),
+      before: () => this.#enter((executionAsyncResource() as Owned)[OWNER]),
+      after: () => {
+        this.#lastLeft = this.owner
+        this.owner = this.#previous.pop() ?? 'test'
+      },
+    })
+    this.#microtasks.native = this
+    hook.enable()
+    replacements.onRestore(() => hook.disable())
+  }
+
+  /** Call it when the queues of Node.js are empty. */
+  onEmpty(): void {
+    this.isPending = false
+    this.#continuations = 0
+  }
+
+  as<T>(owner: Owner, work: () => T): T {
+    const previous = this.owner
+    this.owner = owner
+    try {
+      return work()
+    } finally {
+      this.owner = previous
+    }
+  }
+
+  readonly unowned = (work: () => void): void => {
+    this.#isUnowned = true
+    work()
+    this.#isUnowned = false
+  }
+
+  enqueue(work: () => void): void {
+    this.unowned(() => runtime.queueMicrotask(work))
+  }
+
+  onThrown(process: TimedProcess, error: unknown): void {
+    this.#observer.onError(process, error, 'exception')
+  }
+
+  onUncaught(error: unknown): void {
+    // Node.js has left a microtask before it reports its exception.
+    this.#report(this.#previous.length === 0 ? this.#lastLeft : this.owner, error, 'exception')
+  }
+
+  onRejected(reason: unknown, promise: object): void {
+    this.#report((promise as Owned)[OWNER] ?? 'test', reason, 'rejection')
+  }
+
+  #report(owner: Owner, error: unknown, kind: 'rejection' | 'exception'): void {
+    this.#observer.onError(owner === 'outside' ? 'test' : owner, error, kind)
+  }
+
+  #onCreated(type: string, resource: object): void {
+    if (this.#isUnowned) return
+    if (type === 'PROMISE' || type === 'TickObject' || type === 'Microtask') {
+      ;(resource as Owned)[OWNER] = this.owner
+      this.isPending = true
+    } else if (this.#isOutside) return
+    else if (type === 'Timeout' || type === 'Immediate') this.#observer.onTimer(type, resource)
+    else if (OF_THE_MACHINE.has(type))
+      this.#observer.onNondeterminism(ioError(`I/O (${type}) was started`))
+  }
+
+  #enter(owner: Owner | undefined): void {
+    this.#previous.push(this.owner)
+    // An `AsyncResource` runs as its caller.
+    if (owner === undefined) return
+    this.owner = owner
+    if (++this.#continuations === CONTINUATIONS_MAX) {
+      const found = `${CONTINUATIONS_MAX} continuations have run at one moment of virtual time`
+      writeSync(2, `rx-cluster: ${found}: look for a loop that awaits nothing that takes time\n`)
+    }
+    if (owner === 'test') this.#observer.onTestRan()
+    else if (owner !== 'outside' && (owner.paused || !owner.alive) && !this.stopping.has(owner))
+      this.#observer.onNondeterminism(wokenError(owner))
+  }
+}
+
+function wokenError({ pid, alive }: TimedProcess): Error {
+  return nondeterminismError(
+    `process ${pid} continued after its ${alive ? 'pause' : 'crash'},`,
+    'because a promise that it awaited was settled',
+    'share no promise between processes, and await world.sleep(0) between a call and a fault',
+  )
+}

@@ -1,0 +1,78 @@
+/** Gives each simulated process its own `process.exit`, signals and listeners. */
+import { EventEmitter } from 'node:events'
+import { ClusterError } from '../../../model/cluster-error.ts'
+import type { TimedProcess } from '../time/microtask-queue.ts'
+import type { Replacements } from '../time/replacements.ts'
+import type { NativeTasks } from './native-tasks.ts'
+import { realProcess } from './node-queues.ts'
+import { ioError } from './refused-io.ts'
+
+/** Unwinds the caller of `process.exit`, which must not return. */
+export const EXITED: Error = Object.freeze(new Error('the simulated process has exited'))
+
+const LISTENER_CALLS = `on once addListener prependListener prependOnceListener off removeListener
+  removeAllListeners listeners rawListeners listenerCount`.split(/\s+/)
+
+/** What the calls of a process can cause. */
+export interface ProcessHost {
+  crash(process: TimedProcess): void
+  fail(error: Error): void
+}
+
+/** Replaces the calls of `process` that would reach the test's own process. */
+export function isolateProcesses(
+  replacements: Replacements,
+  tasks: NativeTasks,
+  host: ProcessHost,
+): void {
+  const emitters = new Map<TimedProcess | 'test', EventEmitter>()
+  const emitterOf = (owner: TimedProcess | 'test'): EventEmitter => {
+    if (!emitters.has(owner)) emitters.set(owner, new EventEmitter())
+    return emitters.get(owner) as EventEmitter
+  }
+  const refuse = (error: Error): never => {
+    host.fail(error)
+    throw error
+  }
+  const caller = (call: string): TimedProcess => {
+    const { owner } = tasks
+    if (typeof owner !== 'string') return owner
+    const advice = 'call it as a simulated process, within world.as(pid, …)'
+    return refuse(new ClusterError('INVALID_ARGUMENT', `the test called ${call}: ${advice}`))
+  }
+  const exit = (code: unknown = 0): never => {
+    const owner = caller('process.exit')
+    const listeners = emitterOf(owner).rawListeners('exit')
+    emitterOf(owner).removeAllListeners('exit')
+    for (const listener of listeners) listener.call(process, code)
+    host.crash(owner)
+    throw EXITED
+  }
+  const abort = (): never => {
+    host.crash(caller('process.abort'))
+    throw EXITED
+  }
+  const kill = (pid: number, signal: string | number = 'SIGTERM'): true => {
+    if (pid !== process.pid) return refuse(ioError('process.kill was called for a real process'))
+    const owner = caller('process.kill')
+    if (signal === 0) return true
+    owner.at(owner.nowMs, () => {
+      const isHandled = signal !== 'SIGKILL' && emitterOf(owner).emit(String(signal), signal)
+      if (!isHandled) host.crash(owner)
+    })
+    return true
+  }
+  for (const object of new Set([process, realProcess])) {
+    for (const [key, call] of Object.entries({ exit, abort, kill }))
+      replacements.replace(object, key, () => call)
+    for (const key of LISTENER_CALLS) {
+      replacements.around(object, key, (original, args) => {
+        const { owner } = tasks
+        if (owner === 'outside') return original()
+        const emitter = emitterOf(owner)
+        const result: unknown = Reflect.apply(Reflect.get(emitter, key) as never, emitter, args)
+        return result === emitter ? object : result
+      })
+    }
+  }
+}

@@ -1,0 +1,100 @@
+/** The random sources and clocks of Node.js that only an async simulation provides. */
+import { crc32 } from 'node:zlib'
+import { type Random, seededRandom } from '../../../base/seeded-random.ts'
+import type { Below } from '../time/call-site.ts'
+import type { Replacements } from '../time/replacements.ts'
+
+type Done = (error: null, value: unknown) => void
+
+/**
+ * Replaces `Math.random` and the random functions of `crypto`.
+ *
+ * Each process and calling file has its own sequence. A package that draws ahead and keeps the
+ * numbers between runs, as that of NestJS does, then cannot shift the numbers of other code.
+ *
+ * @param ownerName names the seed and the current process
+ */
+export function seedRandomSources(replacements: Replacements, ownerName: () => string): void {
+  const sequences = new Map<string, Random>()
+  const seeded = (object: object, key: string, draw: (random: Random, ...args: any[]) => unknown) =>
+    replacements.replace(object, key, () => {
+      const replaced = (...args: unknown[]): unknown => {
+        const name = `${ownerName()} ${callerName(replaced)}`
+        if (!sequences.has(name)) sequences.set(name, seededRandom(crc32(name)))
+        const done = typeof args.at(-1) === 'function' ? (args.pop() as Done) : undefined
+        const value = draw(sequences.get(name) as Random, ...(key === 'random' ? [] : args))
+        return done === undefined || key === 'random' ? value : process.nextTick(done, null, value)
+      }
+      return replaced
+    })
+  const crypto = process.getBuiltinModule('node:crypto')
+  const webCrypto = Object.getPrototypeOf(globalThis.crypto) as object
+  seeded(Math, 'random', (random) => random())
+  for (const object of [crypto, webCrypto]) seeded(object, 'randomUUID', uuid)
+  seeded(webCrypto, 'getRandomValues', fill)
+  for (const key of ['randomFill', 'randomFillSync']) seeded(crypto, key, fill)
+  seeded(crypto, 'randomBytes', (random, size: number) => fill(random, Buffer.alloc(size)))
+  seeded(crypto, 'randomInt', integer)
+}
+
+function fill<Target extends ArrayBufferView | ArrayBuffer>(
+  random: Random,
+  target: Target,
+  offset = 0,
+  size = Infinity,
+): Target {
+  const view: ArrayBufferView = ArrayBuffer.isView(target) ? target : new Uint8Array(target)
+  const unit = (view as Partial<Uint8Array>).BYTES_PER_ELEMENT ?? 1
+  const bytes = new Uint8Array(view.buffer, view.byteOffset, view.byteLength)
+  const end = Math.min(bytes.length, (offset + size) * unit)
+  for (let at = offset * unit; at < end; at++) bytes[at] = random() * 256
+  return target
+}
+
+function uuid(random: Random): string {
+  const digit = (): string => Math.floor(random() * 16).toString(16)
+  return '########-####-4###-8###-############'.replaceAll('#', digit)
+}
+
+function integer(random: Random, first: number, second?: number): number {
+  const [min, max] = second === undefined ? [0, first] : [first, second]
+  if (!(Number.isSafeInteger(min) && Number.isSafeInteger(max) && min < max))
+    throw new RangeError(`randomInt: expected integers with min below max, got ${min} and ${max}`)
+  return min + Math.floor(random() * (max - min))
+}
+
+/** Returns the caller's file without folder and extension, which differ between builds. */
+function callerName(below: Below): string {
+  const { prepareStackTrace, stackTraceLimit } = Error
+  Error.prepareStackTrace = (_, [site]) => site?.getFileName() ?? ''
+  Error.stackTraceLimit = 1
+  const captured = { stack: '' }
+  Error.captureStackTrace(captured, below)
+  const file = captured.stack
+  Object.assign(Error, { prepareStackTrace, stackTraceLimit })
+  return /([^/\\.]*)[^/\\]*$/.exec(file)?.[1] ?? ''
+}
+
+/** Replaces `process.hrtime`, `process.uptime` and `AbortSignal.timeout`. */
+export function useProcessClocks(
+  replacements: Replacements,
+  nowMs: () => number,
+  uptimeMs: () => number,
+): void {
+  const bigint = (): bigint => BigInt(Math.round(nowMs() * 1e6))
+  const hrtime = ([seconds, nanos]: readonly [number, number] = [0, 0]): number[] => {
+    const elapsed = bigint() - BigInt(seconds) * 1_000_000_000n - BigInt(nanos)
+    return [Number(elapsed / 1_000_000_000n), Number(elapsed % 1_000_000_000n)]
+  }
+  replacements.replace(process, 'hrtime', () => Object.assign(hrtime, { bigint }))
+  replacements.replace(process, 'uptime', () => () => uptimeMs() / 1_000)
+  replacements.replace(AbortSignal, 'timeout', () => abortAfter)
+}
+
+/** Node.js keeps its own signal until it aborts, and with its listeners the whole simulation. */
+function abortAfter(ms: number): AbortSignal {
+  const controller = new AbortController()
+  const text = 'The operation was aborted due to timeout'
+  setTimeout(() => controller.abort(new DOMException(text, 'TimeoutError')), ms)
+  return controller.signal
+}

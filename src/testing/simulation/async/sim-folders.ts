@@ -1,0 +1,54 @@
+/** Gives each path that an application uses its own folder on the simulated disk of its process. */
+import { resolve } from 'node:path'
+import type { Pid } from '../../../model/pid.ts'
+import type { Files } from '../../../ports/files.ts'
+import type { SimProcess } from '../cluster/sim-process.ts'
+
+/** The first path of a disk is its own folder, which `flip` damages; others are `1/`, `2/`, … in it. */
+export class SimFolders {
+  readonly #paths = new Map<Pid, string[]>()
+  readonly #files = new WeakMap<SimProcess, Files[]>()
+
+  of(process: SimProcess, folder: string): Files {
+    const paths = this.#paths.get(process.pid) ?? []
+    const path = resolve(folder)
+    if (!paths.includes(path)) this.#paths.set(process.pid, [...paths, path])
+    const index = paths.includes(path) ? paths.indexOf(path) : paths.length
+    const files = this.#files.get(process) ?? []
+    this.#files.set(process, files)
+    return (files[index] ??= subfolder(process, index === 0 ? '' : `${index}/`))
+  }
+}
+
+function subfolder(process: SimProcess, prefix: string): Files {
+  const { disk } = process
+  const isOwn = (name: string): boolean =>
+    name.startsWith(prefix) && !name.includes('/', prefix.length)
+  // A disk has one process at a time, so the lock needs no more than this flag.
+  let isLocked = false
+  return {
+    lock(done) {
+      if (prefix === '') return disk.lock(done)
+      const error = isLocked ? { code: 'LOCKED', message: 'the folder is in use' } : undefined
+      isLocked = true
+      process.microtask(() => done(error))
+    },
+    close(done) {
+      if (prefix === '') return disk.close(done)
+      isLocked = false
+      process.microtask(() => done(undefined))
+    },
+    list: (done) =>
+      disk.list((error, names) =>
+        done(
+          error,
+          names?.filter(isOwn).map((name) => name.slice(prefix.length)),
+        ),
+      ),
+    open: (name, create, done) => disk.open(prefix + name, create, done),
+    rename: (from, to, done) => disk.rename(prefix + from, prefix + to, done),
+    remove: (name, done) => disk.remove(prefix + name, done),
+    syncFolder: (done) => disk.syncFolder(done),
+    freeBytes: (done) => disk.freeBytes?.(done),
+  }
+}

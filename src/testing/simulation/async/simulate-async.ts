@@ -1,0 +1,130 @@
+/** `simulateAsync`: the same simulation, for code with promises and the timers of Node.js. */
+import { syncBuiltinESMExports } from 'node:module'
+import { type Rule, A_FUNCTION, checkArgument } from '../../../model/check-arguments.ts'
+import { ClusterError } from '../../../model/cluster-error.ts'
+import { runtime } from '../../../ports/runtime.ts'
+import { simulation } from '../../../ports/stand-ins.ts'
+import { observation } from '../../../replication/replica-observer.ts'
+import { checkSimulationOptions } from '../check-options.ts'
+import { withMoment } from '../checks/with-moment.ts'
+import { Replacements } from '../time/replacements.ts'
+import type { AsyncWorld, SimulationOptions } from '../world.ts'
+import { AsyncSimWorld, type Pauses } from './async-world.ts'
+import { hasReadableTimers } from './node-internals.ts'
+import { warnsOfEachRejection, watchEventLoop, watchQueues } from './node-queues.ts'
+
+const A_BODY: Rule = {
+  ...A_FUNCTION,
+  expected: 'a function such as (world) => world.sleep(1_000)',
+}
+
+/** The end of the last run that was asked for. Runs take turns, because they replace globals. */
+let lastRun: Promise<unknown> = Promise.resolve()
+let isProbed = false
+
+/**
+ * Simulates a cluster as `simulate` does, for async code. Promises, timers, clocks and random
+ * sources belong to the simulated process that uses them, and time passes while `body` waits.
+ *
+ * ```ts
+ * await simulateAsync({ peers: 3, protocol: () => main() }, async (world) => {
+ *   await world.sleep(3_000)
+ *   world.crash(1)
+ *   await world.sleep(10_000)
+ * })
+ * ```
+ *
+ * `createNode`, `joinCluster` and `fileStorage` use the simulated network and disk. Other I/O needs
+ * a fake, and the code must keep no state in modules, which all processes and runs share.
+ *
+ * @returns resolves with the result of `body`. Rejects with a `SimulationError` if a check fails or
+ *   a process has an unhandled error, with `NONDETERMINISTIC` for real I/O, and otherwise with what
+ *   `simulate` would throw
+ */
+export async function simulateAsync<T = void>(
+  options: SimulationOptions,
+  body: (world: AsyncWorld) => T | PromiseLike<T>,
+): Promise<T> {
+  checkSimulationOptions('simulateAsync', options)
+  checkArgument('simulateAsync', 'body', body, A_BODY)
+  return runAsyncWorld(new AsyncSimWorld(options), body)
+}
+
+/** Runs a world after the earlier ones, in a task of its own. */
+export function runAsyncWorld<T>(
+  world: AsyncSimWorld,
+  body: (world: AsyncSimWorld) => T | PromiseLike<T>,
+): Promise<T> {
+  if (simulation.standIns !== undefined)
+    throw new ClusterError('INVALID_ARGUMENT', 'an async simulation cannot run within another one')
+  requireSupport()
+  const run = (): Promise<T> =>
+    new Promise((resolve, reject) => {
+      runtime.setImmediate(() => drive(world, world.live(body), resolve, reject))
+    })
+  const result = lastRun.then(run)
+  // Without the result, which may hold the whole world. The caller gets the error.
+  lastRun = result.then(nothing, nothing)
+  return result
+}
+
+function nothing(): void {}
+
+/** Runs the whole life of a world without a turn of the event loop. */
+function drive<T>(
+  world: AsyncSimWorld,
+  life: Pauses<T>,
+  resolve: (value: T) => void,
+  reject: (error: unknown) => void,
+): void {
+  const { tasks } = world
+  const replacements = new Replacements()
+  let settle: (() => void) | undefined
+  const fail = (error: unknown): void =>
+    void (settle = () => reject(withMoment(error, world.nowMs, world.seed)))
+  const end = (): void => {
+    replacements.restore()
+    syncBuiltinESMExports()
+    observation.observer = undefined
+    settle?.()
+  }
+  const step = (): void => {
+    tasks.onEmpty()
+    if (settle !== undefined) return end()
+    try {
+      const { done, value } = life.next()
+      if (done === true) settle = () => resolve(value)
+    } catch (error) {
+      fail(error)
+    }
+    // Also at the end: a pending continuation must not run in real time.
+    awaitEmptyQueues()
+  }
+  const awaitEmptyQueues = watchQueues(replacements, tasks, step)
+  watchEventLoop(replacements, tasks, () => {
+    fail(unsupported('this runtime does not report unhandled rejections', 'use Node.js'))
+    end()
+  })
+  try {
+    world.takeOver(replacements)
+    syncBuiltinESMExports()
+  } catch (error) {
+    fail(error)
+  }
+  step()
+}
+
+function requireSupport(): void {
+  if (isProbed) return
+  if (!hasReadableTimers()) {
+    const found = `the timers of this runtime (${process.version}) cannot be read`
+    throw unsupported(found, 'use Node.js 20 to 26, or a later release of rx-cluster')
+  }
+  if (warnsOfEachRejection())
+    throw unsupported('it would print a warning per event', 'remove --unhandled-rejections=warn')
+  isProbed = true
+}
+
+function unsupported(found: string, advice: string): ClusterError {
+  return new ClusterError('NONDETERMINISTIC', `cannot simulate async code: ${found}; ${advice}`)
+}

@@ -1,0 +1,120 @@
+/** What `createNode`, `joinCluster` and `fileStorage` do in a simulated process. */
+import { existsSync, readFileSync } from 'node:fs'
+import { firstValueFrom } from 'rxjs'
+import { defined } from '../../../base/defined.ts'
+import type { Config, NodeConfig } from '../../../config/config.ts'
+import { decodeConfig } from '../../../config/decode-config.ts'
+import { nodeConfig } from '../../../config/node-config.ts'
+import { decodeConfigFile } from '../../../config/read-config.ts'
+import { invalidArgument } from '../../../model/check-arguments.ts'
+import { ClusterError } from '../../../model/cluster-error.ts'
+import { DEFAULT_LIMITS, type Limits } from '../../../model/limits.ts'
+import type { ClusterNode } from '../../../node/cluster-node.ts'
+import type { NodeOptions } from '../../../node/node-options.ts'
+import type { StandIns } from '../../../ports/stand-ins.ts'
+import { localOf } from '../cluster/run-protocol.ts'
+import type { NodeInstance } from '../cluster/sim-cluster.ts'
+import { simStorage } from '../disk/sim-storage.ts'
+import type { SimWorld } from '../sim-world.ts'
+import { EXITED } from './process-calls.ts'
+import { SimFolders } from './sim-folders.ts'
+
+const LIMITS = Object.keys(DEFAULT_LIMITS) as readonly (keyof Limits)[]
+
+/** The options that describe a real network, real time or real files. */
+const REFUSED = [
+  'transport',
+  'environment',
+  'tls',
+  'secretKey',
+  'secretKeyFile',
+  'clusterSecretFile',
+]
+
+/** Returns the functions of a world. */
+export function standInsOf(world: SimWorld): StandIns {
+  const folders = new SimFolders()
+  const nodes = new AppNodes(world)
+  return {
+    createNode: (config: unknown, options: NodeOptions) => nodes.create(config, options),
+    joinCluster: () => undefined,
+    folderFiles: (folder: string) => folders.of(callerOf(world, 'durableState').process, folder),
+    fileStorage: (folder: string) => {
+      const { process, scheduler } = callerOf(world, 'fileStorage')
+      return simStorage({ ...localOf(process, scheduler), disk: folders.of(process, folder) })
+    },
+  }
+}
+
+/** Opens the nodes that applications ask for. A process has one node at a time. */
+class AppNodes {
+  readonly #world: SimWorld
+  /** The nodes that an application has got, unlike those that a process starts with. */
+  readonly #taken = new WeakSet<ClusterNode>()
+
+  constructor(world: SimWorld) {
+    this.#world = world
+  }
+
+  async create(given: unknown, options: NodeOptions): Promise<ClusterNode> {
+    const { cluster } = this.#world
+    const instance = this.#take('createNode', options)
+    const { pid } = instance.process
+    const { admit, ...overrides } = options
+    const base = withSettings(cluster.configOf(pid), configOf(given))
+    const config = nodeConfig(base, pid, { ...overrides, ...defined(cluster.options.limits) })
+    if (instance.phase !== 'open' || admit !== undefined || !isSame(config, instance.config)) {
+      await cluster.retire(instance)
+      cluster.reopen(instance, config, { admit: admit ?? cluster.options.admit })
+    }
+    this.#taken.add(instance.node)
+    await firstValueFrom(instance.node.bound())
+    return instance.node
+  }
+
+  #take(call: string, options: object): NodeInstance {
+    const instance = callerOf(this.#world, call)
+    const refused = REFUSED.filter((key) => Reflect.get(options, key) !== undefined)
+    if (Reflect.get(options, 'hardened')) refused.push('hardened')
+    const issues = refused.map((key) => `${key}: cannot be simulated, so leave it out of the test`)
+    if (issues.length > 0) throw invalidArgument(call, issues)
+    if (instance.phase !== 'closed' && this.#taken.has(instance.node)) {
+      const found = `simulated process ${instance.process.pid} has a node already`
+      throw new ClusterError('ADDRESS_IN_USE', `${found}: use that node, or close it first`)
+    }
+    this.#taken.add(instance.node)
+    return instance
+  }
+}
+
+function callerOf({ microtasks: { process }, cluster }: SimWorld, call: string): NodeInstance {
+  if (process === undefined) {
+    const advice = 'call it in the protocol, or within world.as(pid, …)'
+    throw invalidArgument(call, [`the test is not a simulated process: ${advice}`])
+  }
+  if (!process.alive) throw EXITED
+  return cluster.instances.get(process.pid) as NodeInstance
+}
+
+/** A file that only a deployment has may be missing: the simulation provides the peers. */
+function configOf(given: unknown): Config | undefined {
+  if (typeof given !== 'string' && !(given instanceof URL)) return decodeConfig(given)
+  return existsSync(given) ? decodeConfigFile(given, readFileSync(given)) : undefined
+}
+
+/** Adds the settings of the application's config, and its occasional clients. */
+function withSettings(simulated: Config, own: Config | undefined): Config {
+  if (own === undefined) return simulated
+  const members = [...simulated.members].map(([pid, member]) => {
+    const isOccasional = own.members.get(pid)?.occasional === true
+    return [pid, isOccasional ? { ...member, occasional: true } : member] as const
+  })
+  const limits = Object.fromEntries(LIMITS.map((key) => [key, own[key]]))
+  return { ...simulated, ...limits, members: new Map(members) }
+}
+
+function isSame(wanted: NodeConfig, present: NodeConfig): boolean {
+  const hasClients = [...wanted.members.values()].some(({ occasional }) => occasional === true)
+  if (hasClients || wanted.keys !== undefined) return false
+  return LIMITS.every((key) => wanted[key] === present[key])
+}
