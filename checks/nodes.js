@@ -13,6 +13,7 @@ const MAJORS = ['20', '22', '24', '26']
 /** By name: the folders of `test/`. */
 const SUITES = {
   simulation: ['simulation', 'explore', 'replay'],
+  async: ['docs/async-code'],
   marbles: ['marbles'],
   contract: ['contract'],
   contexts: ['ports'],

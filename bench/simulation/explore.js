@@ -13,6 +13,10 @@ const SCENARIOS = {
   leases: 'test/scenarios/store-scenario.ts#leasesScenario',
   flow: 'test/scenarios/flow/flow-scenario.ts#flowScenario',
   handlers: 'test/scenarios/flow/handlers-scenario.ts#handlersScenario',
+  'async-calls': 'test/scenarios/async/calls.ts#callsScenario',
+  'async-locks': 'test/scenarios/async/locks.ts#locksScenario',
+  'async-one-node': 'test/scenarios/async/one-node.ts#oneNodeScenario',
+  'async-nest': 'test/scenarios/async/nest.ts#nestScenario',
   delivery: 'test/scenarios/delivery/delivery-scenario.ts#deliveryScenario',
 }
 /** The examples import the built package, and so does the `explore` that runs them. */

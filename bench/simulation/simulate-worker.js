@@ -1,7 +1,7 @@
 /** One scenario of `simulate.js`, alone in its process: prints one line of JSON. */
 import { library, loadTesting, loadVirtualClock, rxjs } from '../runner/adapters.js'
 
-const { simulate } = await loadTesting()
+const { simulate, simulateAsync } = await loadTesting()
 const VirtualClock = await loadVirtualClock()
 
 const WARM_EVENTS = 200_000
@@ -11,6 +11,8 @@ const UNLIMITED = 2 ** 31 - 1
 // A simulation refuses to have them called by their names.
 const monotonicNs = process.hrtime.bigint
 const cpuUsage = process.cpuUsage
+
+const isNumber = (value) => typeof value === 'number'
 
 const scenarios = {
   /** `pending` timers that reschedule themselves: the heap keeps that size. */
@@ -65,6 +67,36 @@ const scenarios = {
     return figure
   },
 
+  /** Requests in turn: the time of one, with subscriptions or with async code at both ends. */
+  async requests({ requests, isAsync }) {
+    const Next = library.defineRequest({ name: 'next', request: isNumber, reply: isNumber })
+    const answer = ({ msg }) => msg + 1
+    const protocol = (node) =>
+      library.handle(node, Next, isAsync ? async (envelope) => answer(envelope) : answer)
+    const call = (node, n) => library.request(node, 2, Next, n)
+    const options = { peers: 2, connected: true, protocol }
+    const run = (count) => {
+      if (isAsync) {
+        const caller = async (node) => {
+          for (let n = 0; n < count;) n = (await rxjs.firstValueFrom(call(node, n))).msg
+        }
+        return simulateAsync(options, (world) => world.as(1, caller))
+      }
+      return simulate(options, (world) => {
+        let last = 0
+        const caller = (node) =>
+          call(node, last).subscribe(({ msg }) => (last = msg) < count && caller(node))
+        world.as(1, caller)
+        if (!world.runUntil(() => last === count, 10 * count)) throw new Error('no reply')
+      })
+    }
+    await run(requests / 2)
+    const start = cpuUsage()
+    await run(requests)
+    const { user, system } = cpuUsage(start)
+    return (user + system) / requests
+  },
+
   /** Every node sends one envelope to every other. */
   broadcast({ nodes }) {
     let received = 0
@@ -114,7 +146,7 @@ const scenarios = {
 
 const [name, settings, clock] = process.argv.slice(2)
 const isCpuTime = clock === 'cpu'
-console.log(JSON.stringify(scenarios[name](JSON.parse(settings))))
+console.log(JSON.stringify(await scenarios[name](JSON.parse(settings))))
 
 /** Delays in milliseconds, the same sequence in every run. */
 function delays() {

@@ -13,6 +13,7 @@ export const options = {
   pending: { default: 5_000, about: 'timers that are pending all the time' },
   events: { default: 3_000_000, about: 'bare events per run' },
   deliveries: { default: 400_000, about: 'envelopes from one simulated node to another' },
+  requests: { default: 40_000, about: 'requests in turn, with subscriptions and with async code' },
   nodes: { default: 300, min: 2, about: 'simulated nodes of which each broadcasts once' },
   connected: { default: 100, min: 2, about: 'simulated nodes with the option `connected`' },
   ring: { default: 1_000, min: 3, about: 'simulated nodes in a ring' },
@@ -60,7 +61,7 @@ export async function measure({ pending, events, deliveries, nodes, connected, r
 
 /** Each run has a process of its own. */
 export async function run(
-  { pending, events, deliveries, nodes, connected, ring, rounds, runs, seeds, bugSeeds },
+  { pending, events, deliveries, requests, nodes, connected, ring, rounds, runs, seeds, bugSeeds },
   log,
 ) {
   const scenario = (name, settings) => {
@@ -76,6 +77,7 @@ export async function run(
     )
     return { ...all[0], seconds, megabytes }
   }
+  const microseconds = (isAsync) => figure('requests', { requests, isAsync })
   return {
     name: 'simulate',
     pending,
@@ -83,6 +85,7 @@ export async function run(
     eventsPerSecond: figure('clock', { pending, events }),
     rxjsEventsPerSecond: figure('rxjs', { pending, events }),
     deliveriesPerSecond: figure('deliveries', { deliveries }),
+    asyncVsSync: Number((microseconds(true) / microseconds(false)).toFixed(2)),
     broadcast: { nodes, ...whole('broadcast', { nodes }) },
     connected: { nodes: connected, ...whole('connected', { nodes: connected }) },
     ring: { nodes: ring, rounds, ...whole('ring', { nodes: ring, rounds }) },
@@ -105,6 +108,7 @@ export function lines({
   eventsPerSecond,
   rxjsEventsPerSecond,
   deliveriesPerSecond,
+  asyncVsSync,
   broadcast,
   connected,
   ring,
@@ -114,6 +118,7 @@ export function lines({
     goalLine('eventsPerSecond', eventsPerSecond, '>= 1000000'),
     goalLine('  RxJS’s scheduler', rxjsEventsPerSecond),
     goalLine('deliveriesPerSecond', deliveriesPerSecond, '>= 200000'),
+    goalLine('async event, × CPU', asyncVsSync, '<= 3'),
     goalLine(`broadcast, s`, broadcast.seconds, '<= 5'),
     goalLine(`broadcast, MB`, broadcast.megabytes, '<= 1000'),
     goalLine(`connected, s`, connected.seconds, '<= 2'),

@@ -69,7 +69,7 @@ describe('npm run bench', () => {
   })
 
   it('simulate: counts events, deliveries and hops', async ({ expect: own }) => {
-    const few = ['--pending', '50', '--events', '20000', '--deliveries', '2000']
+    const few = ['--pending', '50', '--events', '20000', '--deliveries', '2000', '--requests', '200']
     const small = [
       '--nodes',
       '6',
@@ -88,6 +88,7 @@ describe('npm run bench', () => {
       name: 'simulate',
       eventsPerSecond: aNumber,
       rxjsEventsPerSecond: aNumber,
+      asyncVsSync: aNumber,
       deliveriesPerSecond: aNumber,
       broadcast: { nodes: 6, deliveries: 30, seconds: aNumber, megabytes: aNumber },
       connected: { nodes: 5, seconds: aNumber, megabytes: aNumber },

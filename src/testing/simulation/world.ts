@@ -29,6 +29,8 @@ export interface Local extends FormerLocal {
   random(): number
   /** Values that survive every fault, for protocols that need no files. */
   readonly storage: Map<string, unknown>
+  /** One map for all processes of a run, which survives every fault: the data of a fake database. */
+  readonly shared: Map<unknown, unknown>
   /** The folder of the process on a simulated disk, whose faults docs/reference/simulation.md lists. */
   readonly disk: Files
 }

@@ -45,7 +45,7 @@ export function protocolScheduler(process: SimProcess, onFired: () => void): Vir
 
 /** Returns the environment for the protocol of a process. */
 export function localOf(process: SimProcess, scheduler: VirtualScheduler): Local {
-  const { pid, restarts, storage, random } = process
+  const { pid, restarts, storage, shared, random } = process
   return {
     pid,
     restarts,
@@ -54,6 +54,7 @@ export function localOf(process: SimProcess, scheduler: VirtualScheduler): Local
     scheduler,
     random,
     storage,
+    shared,
     get disk() {
       return process.disk
     },

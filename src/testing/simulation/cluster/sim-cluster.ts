@@ -55,6 +55,7 @@ export class SimCluster {
   readonly #deliveryCheck: DeliveryCheck
   #protocolsStarted: boolean
   readonly #startCounts = new Map<Pid, number>()
+  readonly #shared = new Map<unknown, unknown>()
   readonly #storages = new Map<Pid, Map<string, unknown>>()
 
   constructor(
@@ -94,7 +95,14 @@ export class SimCluster {
     const storage = this.#storages.get(pid) ?? new Map<string, unknown>()
     this.#storages.set(pid, storage)
     const identity = { pid, restarts, seed: this.#seed }
-    const process = new SimProcess(this.#clock, this.#microtasks, identity, storage, this.disks)
+    const process = new SimProcess(
+      this.#clock,
+      this.#microtasks,
+      identity,
+      storage,
+      this.disks,
+      this.#shared,
+    )
     process.runAs(() => this.#boot(process))
   }
 

@@ -53,6 +53,7 @@ export class SimProcess implements TimedProcess {
   readonly startedMs: number
   readonly random: Random
   readonly storage: Map<string, unknown>
+  readonly shared: Map<unknown, unknown>
   readonly #clock: VirtualClock
   readonly #microtasks: MicrotaskQueue
   readonly #disks: SimDisks
@@ -78,6 +79,7 @@ export class SimProcess implements TimedProcess {
     identity: { readonly pid: Pid; readonly restarts: number; readonly seed: number },
     storage = new Map<string, unknown>(),
     disks = new SimDisks(clock, identity.seed),
+    shared = new Map<unknown, unknown>(),
   ) {
     this.#clock = clock
     this.#microtasks = microtasks
@@ -85,6 +87,7 @@ export class SimProcess implements TimedProcess {
     this.restarts = identity.restarts
     this.random = seededRandom(identity.seed * 1_000_003 + identity.pid * 1_009 + identity.restarts)
     this.storage = storage
+    this.shared = shared
     this.#disks = disks
     this.startedMs = this.#localMs = clock.nowMs
     this.#worldMs = clock.nowMs
