@@ -11,7 +11,7 @@ export const scenario = {
   faults: false,
   async protocol() {
     await sleep(5)
-    if (Math.random() < 0.02) throw new Error('unlucky')
+    if (Math.random() < 0.004) throw new Error('unlucky')
   },
 }
 
@@ -19,7 +19,7 @@ const programs = {
   async threads() {
     for (const threads of [1, 2]) {
       const url = new URL('#scenario', import.meta.url)
-      const { cores, failure } = await explore({ scenario: url, cores: threads, shrink: false, progress: false })
+      const { cores, failure } = await explore({ scenario: url, firstSeed: 6, cores: threads, shrink: false, progress: false })
       console.log(cores, failure.seed)
     }
   },
