@@ -24,7 +24,7 @@ import type { ClusterNode } from '../node/cluster-node.ts'
 import { internalsOf } from '../node/node-internals.ts'
 import type { Environment } from '../ports/environment.ts'
 import { AskQueue } from './ask-queue.ts'
-import { isClient, isPermanent } from './pids.ts'
+import { isClient } from './pids.ts'
 import type { Roster } from './roster.ts'
 
 /** A process that stops, or is overloaded, ends a handshake as one with another secret does. */
@@ -80,7 +80,7 @@ export class Introductions {
     if (asker.pid === pid) {
       // Only the one that would give way asks back, or the two would never stop.
       if (asker.endpoint < this.#endpoint) this.#follow([asker])
-    } else if (isPermanent(pid) && !this.hasJoined) {
+    } else if (this.#roster.isPermanent(pid) && !this.hasJoined) {
       // A session would supersede a running process with this pid. The asker's answer names that.
       this.#follow([asker])
     } else if (!isClient(pid) || !isClient(asker.pid)) return this.#roster.add(asker)

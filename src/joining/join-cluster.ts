@@ -5,8 +5,11 @@ import { ClusterError } from '../model/cluster-error.ts'
 import { formatEndpoint, isLoopback } from '../model/endpoint.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
 import { loadTransport } from '../node/create-node.ts'
+import type { SimulatedHost } from '../node/simulated-host.ts'
+import { standInFor } from '../ports/stand-ins.ts'
 import { systemEnvironment } from '../ports/system.ts'
 import { type JoinOptions, type JoinSettings, joinSettings } from './join-options.ts'
+import { joinSimulated } from './join-simulated.ts'
 import { hostOf, lookUp } from './look-up.ts'
 import { type MemberPlan, memberConfig, openMember } from './open-member.ts'
 import { ownAddress } from './own-address.ts'
@@ -46,6 +49,9 @@ export function joinAsClient(options: JoinOptions): Promise<ClusterNode> {
 
 async function join(options: JoinOptions, isClient: boolean): Promise<ClusterNode> {
   const settings = joinSettings(options)
+  const simulated = standInFor<(options: JoinOptions) => Promise<SimulatedHost>>('joinCluster')
+  if (simulated !== undefined)
+    return firstValueFrom(joinSimulated(settings, await simulated(options)))
   const { shared, dns, seeds, host, endpoint } = settings
   const clusterSecret = await secretOf(settings, process.env)
   if (clusterSecret === undefined && shared.insecure !== true) requireLoopback(settings)

@@ -15,7 +15,7 @@ import type { Pid } from '../model/pid.ts'
 import { NODE_RULES } from '../node/check-node-options.ts'
 import type { NodeOptions } from '../node/node-options.ts'
 import type { LimitOptions } from '../model/limits.ts'
-import { PERMANENT_PID_MAX } from './pids.ts'
+import { PERMANENT_PID_MAX, isPermanent } from './pids.ts'
 
 /** Options of `joinCluster`. Without `dns` and `seeds`, it joins the processes of this host. */
 export interface JoinOptions
@@ -78,6 +78,8 @@ export interface JoinSettings {
   readonly portCount: number
   readonly endpoint: HostEndpoint | undefined
   readonly pid: Pid | undefined
+  /** Whether a peer is kept while it is away. */
+  readonly isPermanent: (pid: Pid) => boolean
   readonly minPeers: number | undefined
   readonly graceMs: number
   readonly resolver: DnsResolver
@@ -152,6 +154,7 @@ export function joinSettings(options: JoinOptions): JoinSettings {
     portCount: endpoint ? 1 : Math.min(portCount ?? PORT_COUNT, PORT_MAX + 1 - port),
     endpoint: parseHostEndpoint(endpoint ?? ''),
     pid,
+    isPermanent,
     minPeers,
     graceMs,
     resolver,

@@ -73,7 +73,7 @@ export class Membership {
   #twin: (Twin & { readonly sinceMs: number }) | undefined
 
   constructor(node: ClusterNode, own: HostEndpoint, settings: JoinSettings, env: Environment) {
-    const roster = new Roster(node)
+    const roster = new Roster(node, settings.isPermanent)
     const introductions = new Introductions(node, formatEndpoint(own), roster, env)
     const reports = (): SourceReports => new SourceReports(discoveringNodeOf(node.peers))
     this.#node = node

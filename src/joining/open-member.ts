@@ -30,10 +30,14 @@ export interface MemberPlan {
 }
 
 /** Emits the node once it has joined. A node that fails is closed before the error. */
-export function openMember(plan: MemberPlan, transport: Transport): Observable<ClusterNode> {
+export function openMember(
+  plan: MemberPlan,
+  transport: Transport,
+  openNode = openConfigured,
+): Observable<ClusterNode> {
   const { port, portCount, pid } = plan.settings
   const open = (slot: number, attempt: number): Observable<ClusterNode> =>
-    defer(() => openAt(plan, transport, slot, attempt)).pipe(
+    defer(() => openAt(plan, transport, memberConfig(plan, slot, attempt), slot, openNode)).pipe(
       catchError((error: ClusterError) => {
         if (error.cause instanceof PidTaken && pid === undefined) return open(slot, attempt + 1)
         if (!isClusterError(error, 'ADDRESS_IN_USE') || portCount === 1) throw error
@@ -73,17 +77,17 @@ function addressesOf(
 function openAt(
   plan: MemberPlan,
   transport: Transport,
+  config: NodeConfig,
   slot: number,
-  attempt: number,
+  openNode: typeof openConfigured,
 ): Observable<ClusterNode> {
   const { settings } = plan
   const { environment = systemEnvironment } = settings.shared
-  const config = memberConfig(plan, slot, attempt)
   checkTransport(config, transport)
-  const node = openConfigured(config, environment, transport, {
+  const node = openNode(config, environment, transport, {
     joining: {
       onAsker: (asker) => membership.onAsker(asker),
-      hasChosenPid: settings.pid === undefined,
+      hasChosenPid: !settings.isPermanent(config.pid),
       hasOtherPorts: settings.portCount > 1,
     },
   })

@@ -7,7 +7,7 @@ import type { ClusterNode } from '../node/cluster-node.ts'
 import { internalsOf } from '../node/node-internals.ts'
 import type { PeersSubject } from '../node/peers-subject.ts'
 import type { Environment } from '../ports/environment.ts'
-import { isClient, isPermanent } from './pids.ts'
+import { isClient } from './pids.ts'
 
 const TICK_MS = 1_000
 /** A peer whose link is down is asked at each of the first ticks, and then at every so many. */
@@ -19,6 +19,7 @@ export class Roster {
   readonly doubted: Subject<Peer> = new Subject()
   /** Emits a peer that is forgotten without a goodbye: it may be behind a partition. */
   readonly lost: Subject<Peer> = new Subject()
+  readonly isPermanent: (pid: Pid) => boolean
   readonly #node: ClusterNode
   readonly #peers: PeersSubject
   /** Counting ticks, unlike a clock, does not blame the peers for a stall of this process. */
@@ -26,7 +27,8 @@ export class Roster {
   /** The peers whose link has never been up, and whether it has failed yet. */
   readonly #unreached = new Map<Pid, 'connecting' | 'failed'>()
 
-  constructor(node: ClusterNode) {
+  constructor(node: ClusterNode, isPermanent: (pid: Pid) => boolean) {
+    this.isPermanent = isPermanent
     this.#node = node
     this.#peers = internalsOf(node).peers
   }
@@ -70,7 +72,7 @@ export class Roster {
       peers.found([pid])
       peers.addPeer({ pid, endpoint, occasional: isClient(pid) })
       this.#absentTicks.delete(pid)
-      if (!isPermanent(pid) && !isClient(pid)) this.#unreached.set(pid, 'connecting')
+      if (!this.isPermanent(pid) && !isClient(pid)) this.#unreached.set(pid, 'connecting')
       return undefined
     } catch (error) {
       if (error instanceof ClusterError) return error.message
@@ -86,7 +88,7 @@ export class Roster {
   readonly #onLink = ({ goodbye, state }: Link, pid: Pid): void => {
     const peer = this.peers.get(pid)
     if (peer === undefined) return
-    if (goodbye && !isPermanent(pid)) this.#forget(pid)
+    if (goodbye && !this.isPermanent(pid)) this.#forget(pid)
     else if (state === 'up') this.#reset(pid)
     else if (state === 'down' && this.#unreached.get(pid) === 'connecting') {
       this.#unreached.set(pid, 'failed')
@@ -105,7 +107,7 @@ export class Roster {
       if (state !== 'down') continue
       const ticks = (this.#absentTicks.get(pid) ?? 0) + 1
       this.#absentTicks.set(pid, ticks)
-      if ((ticks - 1) * TICK_MS >= graceMs && !isPermanent(pid)) {
+      if ((ticks - 1) * TICK_MS >= graceMs && !this.isPermanent(pid)) {
         this.#forget(pid)
         if (!occasional) this.lost.next(peer)
       } else if (!occasional && (ticks < EAGER_TICKS || ticks % EAGER_TICKS === 0)) {

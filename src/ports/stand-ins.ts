@@ -3,7 +3,7 @@
 /** `folderFiles` opens the folder of a durable state. */
 export type StandInName = 'createNode' | 'joinCluster' | 'fileStorage' | 'folderFiles'
 
-/** Each has the signature of the function that it replaces, whose types lie in higher layers. */
+/** The callers state their signatures, whose types lie in higher layers. */
 export type StandIns = Readonly<Record<StandInName, (...args: never[]) => unknown>>
 
 /** Set while an async simulation runs. */

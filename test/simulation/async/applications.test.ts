@@ -8,6 +8,7 @@ import { expect, it, onTestFinished, vi } from 'vitest'
 import { type ClusterNode, createNode, durableState, joinCluster } from '../../../src/index.ts'
 import { fileStorage, openStore } from '../../../src/raft.ts'
 import { type AsyncWorld, simulateAsync } from '../../../src/testing.ts'
+import { secretOf } from '../../joining/deployment.ts'
 import { inProcess } from './in-process.ts'
 
 const typesOf = (world: AsyncWorld, wanted = ['crashed', 'closed', 'output']) => {
@@ -63,7 +64,7 @@ it('applies admit and the cluster secret', async () => {
     expect([...world.node(1).peers.value.keys()]).toEqual([2])
   })
   const protocol = ({ pid }: ClusterNode) =>
-    createNode('absent.json', pid, { clusterSecret: (pid === 3 ? 'b' : 'a').repeat(40) })
+    createNode('absent.json', pid, { clusterSecret: secretOf(pid === 3 ? 2 : 1) })
   await simulateAsync({ peers: 3, protocol }, async (world) => {
     await world.sleep(3_000)
     expect([...world.node(1).links.value.values()].map(({ state }) => state)).toEqual(['up', 'down'])

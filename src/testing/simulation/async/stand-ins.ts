@@ -12,7 +12,11 @@ import { DEFAULT_LIMITS, type Limits } from '../../../model/limits.ts'
 import type { ClusterNode } from '../../../node/cluster-node.ts'
 import type { NodeOptions } from '../../../node/node-options.ts'
 import type { StandIns } from '../../../ports/stand-ins.ts'
-import { localOf } from '../cluster/run-protocol.ts'
+import type { Pid } from '../../../model/pid.ts'
+import type { SimulatedHost } from '../../../node/simulated-host.ts'
+import { SIM_PORT, simHost } from '../cluster/sim-config.ts'
+import { simTransport } from '../network/sim-transport.ts'
+import { environmentOf, localOf } from '../cluster/run-protocol.ts'
 import type { NodeInstance } from '../cluster/sim-cluster.ts'
 import { simStorage } from '../disk/sim-storage.ts'
 import type { SimWorld } from '../sim-world.ts'
@@ -37,7 +41,7 @@ export function standInsOf(world: SimWorld): StandIns {
   const nodes = new AppNodes(world)
   return {
     createNode: (config: unknown, options: NodeOptions) => nodes.create(config, options),
-    joinCluster: () => undefined,
+    joinCluster: (options: object) => nodes.hostFor(options),
     folderFiles: (folder: string) => folders.of(callerOf(world, 'durableState').process, folder),
     fileStorage: (folder: string) => {
       const { process, scheduler } = callerOf(world, 'fileStorage')
@@ -51,6 +55,7 @@ class AppNodes {
   readonly #world: SimWorld
   /** The nodes that an application has got, unlike those that a process starts with. */
   readonly #taken = new WeakSet<ClusterNode>()
+  readonly #permanentPids = new Set<Pid>()
 
   constructor(world: SimWorld) {
     this.#world = world
@@ -58,11 +63,16 @@ class AppNodes {
 
   async create(given: unknown, options: NodeOptions): Promise<ClusterNode> {
     const { cluster } = this.#world
-    const instance = this.#take('createNode', options)
+    const instance = this.#check('createNode', options)
     const { pid } = instance.process
     const { admit, ...overrides } = options
     const base = withSettings(cluster.configOf(pid), configOf(given))
-    const config = nodeConfig(base, pid, { ...overrides, ...defined(cluster.options.limits) })
+    const config = nodeConfig(base, pid, {
+      ...overrides,
+      ...defined(cluster.options.limits),
+      insecure: true,
+    })
+    this.#taken.add(instance.node)
     if (instance.phase !== 'open' || admit !== undefined || !isSame(config, instance.config)) {
       await cluster.retire(instance)
       cluster.reopen(instance, config, { admit: admit ?? cluster.options.admit })
@@ -72,7 +82,29 @@ class AppNodes {
     return instance.node
   }
 
-  #take(call: string, options: object): NodeInstance {
+  async hostFor(options: object): Promise<SimulatedHost> {
+    const { cluster, network, pids } = this.#world
+    const instance = this.#check('joinCluster', options)
+    const { process } = instance
+    this.#taken.add(instance.node)
+    await cluster.retire(instance)
+    return {
+      pid: process.pid,
+      host: simHost(process.pid),
+      port: SIM_PORT,
+      hosts: pids.map(simHost),
+      permanentPids: this.#permanentPids,
+      limits: defined(cluster.options.limits),
+      environment: environmentOf(process),
+      transport: simTransport(network, process),
+      open: (config, setup) => {
+        this.#taken.add(cluster.reopen(instance, config, setup))
+        return instance.node
+      },
+    }
+  }
+
+  #check(call: string, options: object): NodeInstance {
     const instance = callerOf(this.#world, call)
     const refused = REFUSED.filter((key) => Reflect.get(options, key) !== undefined)
     if (Reflect.get(options, 'hardened')) refused.push('hardened')
@@ -82,7 +114,6 @@ class AppNodes {
       const found = `simulated process ${instance.process.pid} has a node already`
       throw new ClusterError('ADDRESS_IN_USE', `${found}: use that node, or close it first`)
     }
-    this.#taken.add(instance.node)
     return instance
   }
 }

@@ -5,14 +5,18 @@ import type { Pid } from '../../../model/pid.ts'
 import type { SimulationOptions } from '../world.ts'
 import { defined } from '../../../base/defined.ts'
 
-function simEndpoint(pid: Pid): string {
-  return `tcp://node-${pid}:7000`
+/** Every simulated process listens on this port. */
+export const SIM_PORT = 7000
+
+/** Returns the host of a simulated process. */
+export function simHost(pid: Pid): string {
+  return `node-${pid}`
 }
 
 /** Returns a config whose members are `pids`. */
 export function simConfig(pids: readonly Pid[], { limits }: SimulationOptions): Config {
   const members = pids.map((pid): [Pid, Member] => {
-    const endpoint = simEndpoint(pid)
+    const endpoint = `tcp://${simHost(pid)}:${SIM_PORT}`
     return [pid, { pid, endpoint, bind: endpoint }]
   })
   return {
