@@ -11,28 +11,38 @@ const { text } = documents().find(({ path }) => path.endsWith('simulate-async-co
 const blocks = (language: string) =>
   fencesOf(text).flatMap(({ info, body }) => (info === language ? body : []))
 
-it('finds the double charge that the page shows, and passes with its fix', { timeout: 180_000 }, () => {
-  const cwd = createPackedProject(['vitest'])
-  onTestFinished(() => rmSync(cwd, { recursive: true }))
-  const write = (edit: (code: string) => string) => {
-    for (const code of blocks('js')) {
-      const file = /^\/\/ (\S+\.js)\n/.exec(code)?.[1]
-      if (file !== undefined) writeFileSync(join(cwd, file), edit(code))
+it(
+  'finds the double charge that the page shows, and passes with its fix',
+  { timeout: 180_000 },
+  () => {
+    const cwd = createPackedProject(['vitest'])
+    onTestFinished(() => rmSync(cwd, { recursive: true }))
+    const write = (edit: (code: string) => string) => {
+      for (const code of blocks('js')) {
+        const file = /^\/\/ (\S+\.js)\n/.exec(code)?.[1]
+        if (file !== undefined) writeFileSync(join(cwd, file), edit(code))
+      }
     }
-  }
-  const run = (...args: string[]) => {
-    const env = { PATH: process.env['PATH'], NO_COLOR: '1' }
-    const { status, stdout, stderr } = spawnSync(process.execPath, args, { cwd, env, encoding: 'utf8' })
-    return { status, output: stdout + stderr }
-  }
-  writeFileSync(join(cwd, 'package.json'), '{ "type": "module" }')
-  write((code) => code)
-  const { output } = run('node_modules/vitest/vitest.mjs', 'run')
-  expect(output).toContain(blocks('text')[0])
-  expect(output).toContain('2 failed')
-  const fix = blocks('js').at(-1)!
-  write((code) =>
-    code.replace(/if \(await db\.has[^]*?return 'paid'\n/, `${fix}\n`).replace("'vitest'", "'node:test'"),
-  )
-  expect(run('--test')).toMatchObject({ status: 0, output: expect.stringContaining('pass 2') })
-})
+    const run = (...args: string[]) => {
+      const env = { PATH: process.env['PATH'], NO_COLOR: '1' }
+      const { status, stdout, stderr } = spawnSync(process.execPath, args, {
+        cwd,
+        env,
+        encoding: 'utf8',
+      })
+      return { status, output: stdout + stderr }
+    }
+    writeFileSync(join(cwd, 'package.json'), '{ "type": "module" }')
+    write((code) => code)
+    const { output } = run('node_modules/vitest/vitest.mjs', 'run')
+    expect(output).toContain(blocks('text')[0])
+    expect(output).toContain('2 failed')
+    const fix = blocks('js').at(-1)!
+    write((code) =>
+      code
+        .replace(/if \(await db\.has[^]*?return 'paid'\n/, `${fix}\n`)
+        .replace("'vitest'", "'node:test'"),
+    )
+    expect(run('--test')).toMatchObject({ status: 0, output: expect.stringContaining('pass 2') })
+  },
+)

@@ -33,11 +33,18 @@ it('shrinks, draws and replays an unhandled rejection', async () => {
   const scenario = scenarioWith()
   const { failure } = await explore({ scenario, shrink: { runs: 30, small: 5 }, progress: false })
   expect(failure!.violation.check).toBe('no unhandled rejections')
-  expect(failure!.marbles).toMatch(/= restart \d[^]*# = in process \d: Error: the second start fails/)
+  expect(failure!.marbles).toMatch(
+    /= restart \d[^]*# = in process \d: Error: the second start fails/,
+  )
   expect(failure!.replay).toMatch(/^await replayAsync\(/)
   const line = renderPlan(failure!.plan)
   await expect(replayAsync(line, scenario)).rejects.toThrow('the second start fails')
-  await expect(replayAsync(line, scenarioWith(() => {}))).resolves.toMatchObject({ violation: undefined })
+  await expect(
+    replayAsync(
+      line,
+      scenarioWith(() => {}),
+    ),
+  ).resolves.toMatchObject({ violation: undefined })
   expect(() => replay(line, scenario)).toThrow('use await replayAsync')
 })
 
@@ -66,7 +73,9 @@ it('keeps no world after its run', () => {
 })
 
 it('works with strict rejections, and names a runtime or a flag that it cannot work with', () => {
-  expect(runProgram(['--unhandled-rejections=strict'], 'reject')).toMatch(/^no unhandled rejections/)
+  expect(runProgram(['--unhandled-rejections=strict'], 'reject')).toMatch(
+    /^no unhandled rejections/,
+  )
   expect(runProgram(['--unhandled-rejections=warn'], 'reject')).toContain('remove --unhandled-')
   expect(runProgram([], 'reject', 'other timers')).toContain('timers of this runtime')
 })

@@ -19,7 +19,13 @@ const programs = {
   async threads() {
     for (const threads of [1, 2]) {
       const url = new URL('#scenario', import.meta.url)
-      const { cores, failure } = await explore({ scenario: url, firstSeed: 6, cores: threads, shrink: false, progress: false })
+      const { cores, failure } = await explore({
+        scenario: url,
+        firstSeed: 6,
+        cores: threads,
+        shrink: false,
+        progress: false,
+      })
       console.log(cores, failure.seed)
     }
   },
@@ -33,10 +39,14 @@ const programs = {
     const body = (world) => world.sleep(100).then(() => new WeakRef(world))
     const worlds = []
     // V8 may keep the objects of the latest runs for its optimizer.
-    for (let seed = 0; seed < 65; seed++) worlds.push(await simulateAsync({ peers: 2, seed, protocol }, body))
+    for (let seed = 0; seed < 65; seed++)
+      worlds.push(await simulateAsync({ peers: 2, seed, protocol }, body))
     await sleep(10)
     globalThis.gc()
-    console.log(worlds.slice(0, 60).filter((world) => world.deref()).length, 'of 60 worlds are left')
+    console.log(
+      worlds.slice(0, 60).filter((world) => world.deref()).length,
+      'of 60 worlds are left',
+    )
   },
   async reject(otherTimers) {
     const rename = (_id, type, _trigger, timer) => type === 'Timeout' && (timer['_repeat'] = 0)

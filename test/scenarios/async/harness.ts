@@ -57,9 +57,13 @@ export function asyncScenario({ peers, names, main, judge }: Setup): Scenario {
         if (value?.exits) world.at(world.nowMs + 200, () => world.alive(pid) || world.restart(pid))
         return value?.bug ?? own?.(event)
       }
-      world.check('invariants', (trace) => trace.pipe(mergeMap((event) => [onEvent(event) ?? []].flat())))
+      world.check('invariants', (trace) =>
+        trace.pipe(mergeMap((event) => [onEvent(event) ?? []].flat())),
+      )
       if (plan.healedMs === undefined) return
-      world.at(plan.untilMs, () => world.eventually('all work ends', SETTLE_MS, () => open.size === 0))
+      world.at(plan.untilMs, () =>
+        world.eventually('all work ends', SETTLE_MS, () => open.size === 0),
+      )
     },
   }
 }

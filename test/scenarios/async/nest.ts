@@ -41,9 +41,12 @@ export const nestScenario = asyncScenario({
     return {
       close: () => app.close(),
       commands: {
-        send: async (ms) => expectEqual('the reply', await firstValueFrom(client.send('echo', ms)), ms),
+        send: async (ms) =>
+          expectEqual('the reply', await firstValueFrom(client.send('echo', ms)), ms),
         giveUp: (ms) =>
-          lastValueFrom(client.send('echo', ms).pipe(takeUntil(timer(ms / 2))), { defaultValue: 0 }),
+          lastValueFrom(client.send('echo', ms).pipe(takeUntil(timer(ms / 2))), {
+            defaultValue: 0,
+          }),
         emit: (ms) => {
           const id = `${local.pid}.${local.restarts}.${count++}`
           return lastValueFrom(client.emit('noted', { id, ms }), { defaultValue: 0 })

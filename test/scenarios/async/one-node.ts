@@ -20,7 +20,9 @@ export const oneNodeScenario = asyncScenario({
     const running = new Set<number>()
     let hasFaults = false
     if (plan.healedMs !== undefined)
-      world.at(plan.untilMs, () => world.eventually('one job runs', 60_000, () => running.size === 1))
+      world.at(plan.untilMs, () =>
+        world.eventually('one job runs', 60_000, () => running.size === 1),
+      )
     return ({ type, pid, value }) => {
       hasFaults ||= type === 'fault' && plan.faults.some(({ atMs }) => atMs <= world.nowMs)
       if (type === 'crashed' || value?.isRunning === false) running.delete(pid)

@@ -34,7 +34,9 @@ it('gives createNode the node of its process, once', async () => {
     const second = await open()
     expect([second === first, second === world.node(2)]).toEqual([false, true])
     await world.as(2, () => firstValueFrom(second.ready()))
-    await expect(createNode('absent.json', 1)).rejects.toThrow('the test is not a simulated process')
+    await expect(createNode('absent.json', 1)).rejects.toThrow(
+      'the test is not a simulated process',
+    )
   })
 })
 
@@ -67,7 +69,10 @@ it('applies admit and the cluster secret', async () => {
     createNode('absent.json', pid, { clusterSecret: secretOf(pid === 3 ? 2 : 1) })
   await simulateAsync({ peers: 3, protocol }, async (world) => {
     await world.sleep(3_000)
-    expect([...world.node(1).links.value.values()].map(({ state }) => state)).toEqual(['up', 'down'])
+    expect([...world.node(1).links.value.values()].map(({ state }) => state)).toEqual([
+      'up',
+      'down',
+    ])
   })
 })
 
@@ -158,11 +163,14 @@ it('delivers a signal to its process alone, which ends if it has no listener', a
 
 it('owns the Subscription that a protocol resolves with', async () => {
   const ended = vi.fn()
-  await simulateAsync({ peers: 1, protocol: async () => new Subscription(ended) }, async (world) => {
-    await world.as(1, (node) => node.close())
-    await world.sleep(0)
-    expect(ended).not.toHaveBeenCalled()
-    world.restart(1)
-    expect(ended).toHaveBeenCalledOnce()
-  })
+  await simulateAsync(
+    { peers: 1, protocol: async () => new Subscription(ended) },
+    async (world) => {
+      await world.as(1, (node) => node.close())
+      await world.sleep(0)
+      expect(ended).not.toHaveBeenCalled()
+      world.restart(1)
+      expect(ended).toHaveBeenCalledOnce()
+    },
+  )
 })

@@ -1,4 +1,5 @@
 /** What fails an async simulation, and what the error says. */
+import { generateKeyPairSync, pbkdf2Sync, scrypt, scryptSync, sign } from 'node:crypto'
 import { once } from 'node:events'
 import fs from 'node:fs'
 import { readFile } from 'node:fs/promises'
@@ -12,7 +13,7 @@ import { type AsyncWorld, simulate, simulateAsync } from '../../../src/testing.t
 import { inProcess } from './in-process.ts'
 
 const FILE = new URL(import.meta.url)
-const saved = { readFile, queueMicrotask, nextTick: process.nextTick }
+const saved = { scrypt, readFile, queueMicrotask, nextTick: process.nextTick }
 const boom = () => {
   throw new Error('boom')
 }
@@ -24,6 +25,7 @@ it.each<[string, () => unknown]>([
   ['I/O (FSREQCALLBACK) was started', () => fs.stat(FILE, () => {})],
   ['fs.readFileSync was called', () => fs.readFileSync(FILE)],
   ['server.listen was called', () => net.createServer().listen(0, '127.0.0.1')],
+  ['I/O (SCRYPTREQUEST) was started', () => saved.scrypt('a', 'b', 8, () => {})],
   ['zlib.end was called', () => promisify(zlib.gzip)('a')],
   ['I/O (HASHREQUEST) was started', () => crypto.subtle.digest('SHA-256', new Uint8Array(1))],
 ])('names the line where %s', async (what, work) => {
@@ -54,6 +56,13 @@ it('refuses a connection, a fetch and a write to an open socket before they send
 
 it('allows synchronous work of the same modules', async () => {
   expect(await inProcess(() => `${zlib.gunzipSync(zlib.gzipSync('a'))}`)).toBe('a')
+  const { privateKey } = generateKeyPairSync('ed25519')
+  const compute = () => [
+    scryptSync('a', 'b', 8),
+    pbkdf2Sync('a', 'b', 1, 8, 'sha256'),
+    sign(null, Buffer.of(1), privateKey),
+  ]
+  expect(await inProcess(compute)).toEqual(compute())
 })
 
 it.each<[string, () => unknown]>([

@@ -14,31 +14,46 @@ import { inProcess } from './in-process.ts'
 const savedSleep = promisify(setTimeout)
 afterEach(() => void vi.useRealTimers())
 
-it.each([false, true])('runs every kind of timer in virtual time (fake timers: %s)', async (fake) => {
-  if (fake) vi.useFakeTimers()
-  const moments = await inProcess(async () => {
-    const seen: unknown[] = []
-    const mark = () => void seen.push(performance.now())
-    await savedSleep(10).then(mark)
-    await timers.setImmediate().then(mark)
-    const interval = setInterval(mark, 5)
-    await sleep(12)
-    clearInterval(interval)
-    await once(AbortSignal.timeout(100), 'abort').then(mark)
-    const refreshed = setTimeout(mark, 50)
-    await sleep(30)
-    refreshed.refresh()
-    await sleep(100)
-    refreshed.refresh()
-    clearTimeout(Number(setTimeout(() => seen.push('cleared'), 1)))
-    clearImmediate(setImmediate(() => seen.push('cleared')))
-    await sleep(60)
-    setTimeout((...args) => seen.push(args), 0, 'a', 'b')
-    await sleep(1)
-    return [...seen, process.uptime(), process.hrtime(), process.hrtime.bigint()]
-  })
-  expect(moments).toEqual([10, 10, 15, 20, 122, 202, 302, ['a', 'b'], 0.313, [0, 313e6], 313_000_000n])
-})
+it.each([false, true])(
+  'runs every kind of timer in virtual time (fake timers: %s)',
+  async (fake) => {
+    if (fake) vi.useFakeTimers()
+    const moments = await inProcess(async () => {
+      const seen: unknown[] = []
+      const mark = () => void seen.push(performance.now())
+      await savedSleep(10).then(mark)
+      await timers.setImmediate().then(mark)
+      const interval = setInterval(mark, 5)
+      await sleep(12)
+      clearInterval(interval)
+      await once(AbortSignal.timeout(100), 'abort').then(mark)
+      const refreshed = setTimeout(mark, 50)
+      await sleep(30)
+      refreshed.refresh()
+      await sleep(100)
+      refreshed.refresh()
+      clearTimeout(Number(setTimeout(() => seen.push('cleared'), 1)))
+      clearImmediate(setImmediate(() => seen.push('cleared')))
+      await sleep(60)
+      setTimeout((...args) => seen.push(args), 0, 'a', 'b')
+      await sleep(1)
+      return [...seen, process.uptime(), process.hrtime(), process.hrtime.bigint()]
+    })
+    expect(moments).toEqual([
+      10,
+      10,
+      15,
+      20,
+      122,
+      202,
+      302,
+      ['a', 'b'],
+      0.313,
+      [0, 313e6],
+      313_000_000n,
+    ])
+  },
+)
 
 it('keeps the order of ticks, promises and immediates', async () => {
   const order = () =>
@@ -102,7 +117,9 @@ it('runs the streams of Node.js', async () => {
     seen.push(performance.now())
     setTimeout(done, 5)
   }
-  await inProcess(() => pipeline(Readable.from([1, 2, 3]), new Writable({ objectMode: true, write })))
+  await inProcess(() =>
+    pipeline(Readable.from([1, 2, 3]), new Writable({ objectMode: true, write })),
+  )
   expect(seen).toEqual([0, 5, 10])
 })
 

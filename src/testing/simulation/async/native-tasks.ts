@@ -1,22 +1,18 @@
 /** Runs the promises and ticks of Node.js as part of the simulated process that created them. */
-import asyncHooks, { createHook, executionAsyncResource } from 'node:async_hooks'
+import { createHook, executionAsyncResource } from 'node:async_hooks'
 import { writeSync } from 'node:fs'
 import { runtime } from '../../../ports/runtime.ts'
 import type { MicrotaskQueue, NativeQueue, TimedProcess } from '../time/microtask-queue.ts'
 import type { Replacements } from '../time/replacements.ts'
 import { nondeterminismError } from '../time/nondeterminism.ts'
 import type { QueueObserver } from './node-queues.ts'
-import { ioError } from './refused-io.ts'
+import { ioError, isIo } from './refused-io.ts'
 
 /** `outside` is what the console does, which is no part of the run. */
 export type Owner = TimedProcess | 'test' | 'outside'
 
 const OWNER = Symbol('owner')
 type Owned = { [OWNER]?: Owner }
-
-/** The resources that wait for the machine. `gzipSync` creates a `ZLIB`, and the console the others. */
-const OF_THE_MACHINE = new Set(Object.keys(asyncHooks.asyncWrapProviders ?? {}))
-for (const type of ['ZLIB', 'SIGNALWRAP', 'TTYWRAP', 'PIPEWRAP']) OF_THE_MACHINE.delete(type)
 
 const CONTINUATIONS_MAX = 1_000_000
 
@@ -127,8 +123,7 @@ export class NativeTasks implements NativeQueue, QueueObserver {
       this.isPending = true
     } else if (this.#isOutside) return
     else if (type === 'Timeout' || type === 'Immediate') this.#observer.onTimer(type, resource)
-    else if (OF_THE_MACHINE.has(type))
-      this.#observer.onNondeterminism(ioError(`I/O (${type}) was started`))
+    else if (isIo(type)) this.#observer.onNondeterminism(ioError(`I/O (${type}) was started`))
   }
 
   #enter(owner: Owner | undefined): void {

@@ -1,8 +1,23 @@
 /** Refuses I/O before it starts, because a write to a socket or a file cannot be taken back. */
+import asyncHooks from 'node:async_hooks'
 import type { ClusterError } from '../../../model/cluster-error.ts'
 import { isOwn, stackLines, userLine } from '../time/call-site.ts'
 import { nondeterminismError } from '../time/nondeterminism.ts'
 import type { Replacements } from '../time/replacements.ts'
+
+/** The resources that wait for the machine. `gzipSync` creates a `ZLIB`, and the console the others. */
+const OF_THE_MACHINE = new Set(Object.keys(asyncHooks.asyncWrapProviders ?? {}))
+for (const type of ['ZLIB', 'SIGNALWRAP', 'TTYWRAP', 'PIPEWRAP']) OF_THE_MACHINE.delete(type)
+
+/** `crypto` creates these for its synchronous functions too, which give the same result each time. */
+const COMPUTATION = /^(?!RANDOM|KEY).*REQUEST$/
+const SYNCHRONOUS = /(Sync|OneShot|diffieHellman)\b.*node:internal\/crypto/
+
+/** Returns whether the resource that is being created waits for the machine, or reads it. */
+export function isIo(type: string): boolean {
+  if (!OF_THE_MACHINE.has(type)) return false
+  return !COMPUTATION.test(type) || !stackLines().some((line) => SYNCHRONOUS.test(line))
+}
 
 /** Returns the error for real I/O, with the line of the application that has started it. */
 export function ioError(what: string): ClusterError {
@@ -32,12 +47,14 @@ export function refuseIo(
     ['server', Server.prototype, ['listen']],
     ['dgram', process.getBuiltinModule('node:dgram').Socket.prototype, ['bind', 'send']],
     ['zlib', zlibStream, ['write', 'end']],
+    ['crypto', process.getBuiltinModule('node:crypto'), ['sign', 'verify', 'diffieHellman']],
     ['fs.promises', promises, Object.keys(promises)],
   ]
   for (const [name, object, keys] of refused) {
     for (const key of keys) {
-      replacements.around(object, key, (original) => {
-        if (isAllowed()) return original()
+      replacements.around(object, key, (original, args) => {
+        const isSynchronous = name === 'crypto' && typeof args.at(-1) !== 'function'
+        if (isSynchronous || isAllowed()) return original()
         const error = ioError(`${name}.${key} was called`)
         report(error)
         throw error
