@@ -1,10 +1,12 @@
 /** Runs a protocol in a simulated process, with the environment of that process. */
-import { Subscription, isObservable } from 'rxjs'
+import { EMPTY, Observable, Subscription, from, isObservable, mergeMap } from 'rxjs'
+import { isPromise } from 'node:util/types'
 import type { ClusterNode } from '../../../node/cluster-node.ts'
 import type { Environment } from '../../../ports/environment.ts'
 import type { Local, Protocol } from '../world.ts'
 import type { SimProcess } from './sim-process.ts'
 import { checkArgument, withMethods } from '../../../model/check-arguments.ts'
+import { simulation } from '../../../ports/stand-ins.ts'
 import { runWork } from '../time/virtual-clock.ts'
 import { VirtualScheduler } from '../time/virtual-scheduler.ts'
 
@@ -43,7 +45,7 @@ export function protocolScheduler(process: SimProcess, onFired: () => void): Vir
 
 /** Returns the environment for the protocol of a process. */
 export function localOf(process: SimProcess, scheduler: VirtualScheduler): Local {
-  const { pid, restarts, storage, random } = process
+  const { pid, restarts, storage, shared, random } = process
   return {
     pid,
     restarts,
@@ -52,10 +54,26 @@ export function localOf(process: SimProcess, scheduler: VirtualScheduler): Local
     scheduler,
     random,
     storage,
+    shared,
     get disk() {
       return process.disk
     },
   }
+}
+
+/**
+ * Turns the promise of an async protocol into an Observable: of its outputs if it resolves with
+ * them, or one that owns its Subscription. Other values, such as the application, are no outputs.
+ */
+export function withoutPromise<Result>(
+  result: Result | Promise<unknown>,
+): Result | Observable<unknown> {
+  if (!isPromise(result) || simulation.standIns === undefined) return result as Result
+  const outputsOf = (value: unknown): Observable<unknown> => {
+    if (isObservable(value)) return value
+    return A_SUBSCRIPTION.accepts(value) ? new Observable(() => value as Subscription) : EMPTY
+  }
+  return from(result).pipe(mergeMap(outputsOf))
 }
 
 /** Runs a protocol; call it as its process. Unsubscribing ends the protocol. */
@@ -71,7 +89,7 @@ export function runProtocol(
     observer.failed(cause instanceof Error ? `${cause.name}: ${cause.message}` : String(cause))
   }
   try {
-    const result = protocol(node, localOf(process, scheduler))
+    const result = withoutPromise(protocol(node, localOf(process, scheduler)))
     const next = (value: unknown): void => observer.output(value)
     if (isObservable(result)) running.add(result.subscribe({ next, error }))
     else if (result !== undefined) {

@@ -49,8 +49,11 @@ class ProcessTimer extends ScheduledTask {
 export class SimProcess implements TimedProcess {
   readonly pid: Pid
   readonly restarts: number
+  /** When it started, on its monotonic clock. */
+  readonly startedMs: number
   readonly random: Random
   readonly storage: Map<string, unknown>
+  readonly shared: Map<unknown, unknown>
   readonly #clock: VirtualClock
   readonly #microtasks: MicrotaskQueue
   readonly #disks: SimDisks
@@ -76,6 +79,7 @@ export class SimProcess implements TimedProcess {
     identity: { readonly pid: Pid; readonly restarts: number; readonly seed: number },
     storage = new Map<string, unknown>(),
     disks = new SimDisks(clock, identity.seed),
+    shared = new Map<unknown, unknown>(),
   ) {
     this.#clock = clock
     this.#microtasks = microtasks
@@ -83,8 +87,9 @@ export class SimProcess implements TimedProcess {
     this.restarts = identity.restarts
     this.random = seededRandom(identity.seed * 1_000_003 + identity.pid * 1_009 + identity.restarts)
     this.storage = storage
+    this.shared = shared
     this.#disks = disks
-    this.#localMs = clock.nowMs
+    this.startedMs = this.#localMs = clock.nowMs
     this.#worldMs = clock.nowMs
   }
 
@@ -128,6 +133,9 @@ export class SimProcess implements TimedProcess {
     microtasks.process = this
     try {
       runWork(work)
+    } catch (error) {
+      if (microtasks.native === undefined) throw error
+      microtasks.native.onThrown(this, error)
     } finally {
       microtasks.process = previous
     }
