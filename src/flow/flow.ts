@@ -12,6 +12,7 @@ import type { Channel } from '../ports/mailbox.ts'
 import { type NodeServices, servicesOf } from '../ports/node-services.ts'
 import { Mesh, type MeshParts } from './association/mesh.ts'
 import { busFabric } from './bus/bus-fabric.ts'
+import { CallMeters } from './call-meters.ts'
 import { FlowCounters } from './counters.ts'
 import type { TopicDefinition } from './definitions.ts'
 import { Directory } from './directory/directory.ts'
@@ -45,6 +46,7 @@ export class Flow {
   readonly calls: Calls
   readonly presences: Presences
   readonly jobs: RunningJobs = new RunningJobs()
+  readonly meters: CallMeters
   readonly #topics: TopicCarrier
   readonly #fanOut: TopicCarrier
   readonly #rendezvous: Rendezvous
@@ -56,6 +58,7 @@ export class Flow {
 
   constructor(parts: FlowParts) {
     const counters = this.#counters
+    this.meters = new CallMeters(() => parts.environment.monotonicMs())
     const mesh = (this.mesh = new Mesh(parts, parts.bus !== undefined))
     const fabric = parts.bus ? busFabric(mesh, parts.bus, counters) : allToAll(mesh, counters)
     const directory = (this.directory = new Directory(mesh, fabric.lookup))

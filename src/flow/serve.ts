@@ -111,11 +111,14 @@ export function serve<Request extends AnySchema, Value extends AnySchema>(
         flow.mesh.environment.warn?.(`the clean-up of ${name} failed: ${messageOf(error)}`)
     }
     const onLateError = (error: unknown): void => stream.onFailed?.(error, true)
-    return traceHandler(node, envelope, () =>
-      sourceOf(handler(envelope, stream.context), stream, onLateError),
-    )
+    const values = (): Observable<unknown> =>
+      sourceOf(handler(envelope, stream.context), stream, onLateError)
+    return traceHandler(node, envelope, values, definition.name)
   }
   const buffering = { bufSize, bufBytes, overflow }
   const service = { name, isRequest: false, offer: true, buffering, until, run }
-  return defer(() => flow.providers.provide({ ...service, slots: { concurrency, running: 0 } }))
+  return defer(() => {
+    const meter = flow.meters.of('provider', 'stream', definition.name)
+    return flow.providers.provide({ ...service, meter, slots: { concurrency, running: 0 } })
+  })
 }

@@ -1,4 +1,4 @@
-/** Opens a stream, for `observe`, `iterate` and the protocols on top of them. */
+/** Opens a stream, for `observe` and `iterate`. */
 import { Observable } from 'rxjs'
 import { A_PID, anyOf, checkArgument, invalidArgument } from '../model/check-arguments.ts'
 import type { EnvelopeHeaders } from '../model/envelope.ts'
@@ -8,9 +8,10 @@ import { traceCall } from '../operators/internal/trace-calls.ts'
 import type { OneOf } from '../ports/flow-port.ts'
 import type { AnySchema, OutputOf } from '../ports/schema.ts'
 import { GRACE_MS } from './association/association.ts'
+import { isLibraryCall } from './call-meters.ts'
 import { type StreamDefinition, checkDefinition, decoderOf } from './definitions.ts'
 import { flowOf } from './flow.ts'
-import { ATTEMPTS_MAX, type CallPolicy } from './streams/call.ts'
+import { ATTEMPTS_MAX } from './streams/call.ts'
 import { relayValveOf } from './streams/relay.ts'
 import type { OpenValve, Valve } from './streams/valve.ts'
 
@@ -35,6 +36,9 @@ export interface ObserveOptions {
   readonly headers?: EnvelopeHeaders | undefined
 }
 
+/** The defaults of `demand` and `demandBytes`. */
+export const [DEMAND, DEMAND_BYTES] = [1_024, 2 ** 20]
+
 const A_TARGET = anyOf(A_PID, { expected: 'oneOf()', accepts: isOneOf })
 
 /** @param call the name of the function, for errors */
@@ -45,13 +49,12 @@ export function streamOf<Value extends AnySchema>(
   definition: StreamDefinition<AnySchema, Value>,
   value: unknown,
   options: ObserveOptions,
-  policy?: CallPolicy,
 ): Observable<OutputOf<Value>> {
-  const { calls } = flowOf(call, node)
+  const { calls, meters } = flowOf(call, node)
   checkArgument(call, 'target', target, A_TARGET)
   checkDefinition(call, definition, 'stream')
   const { timeoutMs = 5_000, graceMs = GRACE_MS, idempotent = false, followKey } = options
-  const { demand = 1_024, demandBytes = 2 ** 20, maxAttempts = ATTEMPTS_MAX } = options
+  const { demand = DEMAND, demandBytes = DEMAND_BYTES, maxAttempts = ATTEMPTS_MAX } = options
   if (followKey === true && (typeof target === 'number' || target.key === undefined)) {
     throw invalidArgument(call, ['followKey: needs the target oneOf({ key })'])
   }
@@ -59,6 +62,9 @@ export function streamOf<Value extends AnySchema>(
   const decode = decoderOf(definition.value)
   const traced = { target, name: definition.name, value, headers: options.headers }
   return new Observable<unknown>((subscriber) => {
+    const meter = isLibraryCall(definition.name)
+      ? undefined
+      : meters.of('caller', 'stream', definition.name)
     const valve = (options.valve as OpenValve | undefined) ?? relayValveOf(subscriber)
     traceCall(node, traced, (headers) =>
       calls.call({
@@ -76,7 +82,8 @@ export function streamOf<Value extends AnySchema>(
         valve,
         followKey,
         channel: undefined,
-        policy,
+        policy: undefined,
+        meter,
       }),
     ).subscribe(subscriber)
   }) as Observable<OutputOf<Value>>

@@ -60,8 +60,36 @@ export interface Stats extends Counters {
   readonly channels?: ReadonlyMap<string, Stats> | undefined
   /** Absent until the node uses streams, services, topics or presence. */
   readonly flow?: FlowStats | undefined
+  /** The calls that the node makes and serves, by name. Absent until it has a call or a handler. */
+  readonly calls?: readonly CallStats[] | undefined
   /** Absent unless the node uses TLS. */
   readonly certificate?: CertificateStats | undefined
+}
+
+/** The calls of one definition or NestJS pattern that a node has made, or has served. */
+export interface CallStats {
+  readonly side: 'caller' | 'provider'
+  /** In NestJS, `send` is a request and `emit` is an event. */
+  readonly kind: 'request' | 'stream' | 'event'
+  /** The name of the definition, or `service/pattern`. Names beyond 256 per side are `_OTHER`. */
+  readonly name: string
+  /** Calls that have not ended and are not waiting. */
+  readonly running: number
+  /** At a caller, calls that wait for a provider. At a provider, calls that wait to start. */
+  readonly waiting: number
+  readonly succeeded: number
+  readonly failed: number
+  /** Calls that were given up before their end, for example by unsubscribing. */
+  readonly cancelled: number
+  /** The failed calls by error code. Codes beyond the first eight are `_OTHER`. */
+  readonly errors: ReadonlyMap<string, number>
+  /** The total duration of the calls that have ended, in milliseconds. */
+  readonly durationMs: number
+  /**
+   * A histogram of their durations. Each key is the upper bound of a bucket in milliseconds, up to
+   * `Infinity`. A call counts in one bucket only.
+   */
+  readonly durations: ReadonlyMap<number, number>
 }
 
 /** The certificate that a node presents. Times are in milliseconds since 1970. */

@@ -1,18 +1,21 @@
 /** What a metric is, and what it is read from. */
-import type { LinkState } from '../model/peer.ts'
+import type { Link } from '../model/peer.ts'
 import type { ReplicaReport } from '../replication/admin/report.ts'
 import type { Stats } from '../model/stats.ts'
 
 /** One value of a metric, and the labels that distinguish it. */
 export interface Sample {
   readonly labels?: Readonly<Record<string, string>>
+  /** The part of a histogram. */
+  readonly suffix?: '_bucket' | '_sum' | '_count'
   readonly value: number
 }
 
 /** The counters and link states of one moment. */
 export interface Snapshot {
   readonly stats: Stats
-  readonly linkStates: readonly LinkState[]
+  /** Without those to occasional clients. */
+  readonly links: readonly Link[]
   readonly replicas: readonly ReplicaReport[]
 }
 
@@ -20,7 +23,7 @@ export interface Snapshot {
 export interface Metric {
   readonly name: string
   /** A counter only grows while the process lives. */
-  readonly type: 'counter' | 'gauge'
+  readonly type: 'counter' | 'gauge' | 'histogram'
   readonly unit?: 's'
   readonly help: string
   readonly read: (snapshot: Snapshot) => readonly Sample[]

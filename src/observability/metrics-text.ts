@@ -43,7 +43,10 @@ export function metricsText(node: MeasuredNode, options: MetricsOptions = {}): s
     const name = prometheusName(metric)
     const samples = metric
       .read(snapshot)
-      .map(({ labels, value }) => `${name}${labelsText({ ...ownLabels, ...labels })} ${value}\n`)
+      .map(
+        ({ labels, suffix = '', value }) =>
+          `${name}${suffix}${labelsText({ ...ownLabels, ...labels })} ${value}\n`,
+      )
     return `# HELP ${name} ${metric.help}\n# TYPE ${name} ${metric.type}\n${samples.join('')}`
   })
   return families.join('')

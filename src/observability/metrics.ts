@@ -1,7 +1,9 @@
 /** The metrics of a node: one table for the text of Prometheus and for OpenTelemetry. */
 import type { ClusterNode } from '../node/cluster-node.ts'
 import type { LinkState } from '../model/peer.ts'
+import { CALL_METRICS } from './call-metrics.ts'
 import { deadLetterSamples } from './dead-letter-samples.ts'
+import { isSuperseded } from '../model/superseded.ts'
 import type { FlowStats, PeerStats, Stats } from '../model/stats.ts'
 import type { Metric, Sample, Snapshot } from './metric.ts'
 import { REPLICA_METRICS } from './replica-metrics.ts'
@@ -42,11 +44,17 @@ export const NODE_METRICS: readonly Metric[] = [
     name: 'rx_cluster.links',
     type: 'gauge',
     help: 'Links to peers by state',
-    read: ({ linkStates }) =>
-      [...new Set([...LINK_STATES, ...linkStates])].map((state) => ({
+    read: ({ links }) =>
+      [...new Set([...LINK_STATES, ...links.map(({ state }) => state)])].map((state) => ({
         labels: { state },
-        value: linkStates.filter((one) => one === state).length,
+        value: links.filter((one) => one.state === state).length,
       })),
+  },
+  {
+    name: 'rx_cluster.superseded',
+    type: 'gauge',
+    help: 'Whether a peer refuses this process, because a newer one has its pid',
+    read: ({ links }) => [{ value: +links.some(({ reason }) => isSuperseded(reason)) }],
   },
   present('pauses', 'Calls of pause that are not resumed yet', ({ pauses }) => pauses),
   total('transfers.copied', 'Buffers of transfer that were copied', ({ copied }) => copied),
@@ -113,9 +121,8 @@ export const PEER_METRICS: readonly Metric[] = [
 
 /** Returns the metrics that `peers` asks for. */
 export function metricsFor(peers: boolean): readonly Metric[] {
-  const metrics = peers
-    ? [...NODE_METRICS, ...FLOW_METRICS, ...REPLICA_METRICS, ...PEER_METRICS]
-    : [...NODE_METRICS, ...FLOW_METRICS, ...REPLICA_METRICS]
+  const always = [...NODE_METRICS, ...CALL_METRICS, ...FLOW_METRICS, ...REPLICA_METRICS]
+  const metrics = peers ? [...always, ...PEER_METRICS] : always
   return metrics.map((metric) => (BY_CHANNEL.test(metric.name) ? withChannels(metric) : metric))
 }
 
@@ -135,11 +142,7 @@ function withChannels(metric: Metric): Metric {
 /** Reads everything at one moment, so that the values fit each other. */
 export function takeSnapshot(node: MeasuredNode): Snapshot {
   const links = [...node.links.value.values()].filter(({ occasional }) => !occasional)
-  return {
-    stats: node.stats(),
-    linkStates: links.map(({ state }) => state),
-    replicas: replicaReports(node),
-  }
+  return { stats: node.stats(), links, replicas: replicaReports(node) }
 }
 
 /** Returns the labels that every value of a node has: a process may run several nodes. */

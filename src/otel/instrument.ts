@@ -6,6 +6,7 @@ import {
   checkArgument,
   checkOptions,
   invalidArgument,
+  oneOf,
   withMethods,
 } from '../model/check-arguments.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
@@ -19,6 +20,7 @@ const OPTIONS = {
     tracer: withMethods('a tracer', 'startSpan'),
     meter: withMethods('a meter', 'createObservableCounter', 'addBatchObservableCallback'),
     peers: A_BOOLEAN,
+    spanNames: oneOf('call', 'cluster'),
   },
 }
 
@@ -30,6 +32,11 @@ export interface InstrumentOptions {
   readonly meter?: Meter | undefined
   /** Adds the metrics of each peer, with its pid as an attribute. Default: false. */
   readonly peers?: boolean | undefined
+  /**
+   * With `call`, the spans of a call are named after its definition or NestJS pattern, such as
+   * `price`. With `cluster`, they are `request <cluster>` and `process <cluster>`. Default: `cluster`.
+   */
+  readonly spanNames?: 'call' | 'cluster' | undefined
 }
 
 const instrumented = new WeakSet<object>()
@@ -42,15 +49,15 @@ const instrumented = new WeakSet<object>()
  * import { instrument } from 'rx-cluster/otel'
  *
  * const node = await createNode('cluster.json', 1)
- * instrument(node)
+ * instrument(node, { spanNames: 'call' })
  * ```
  *
  * A `request`, the handler that replies to it, and what this handler sends on are one trace, also
  * across processes. The context travels in the headers of the envelope, whether it is sampled or
  * not. It needs a context manager and a propagator: an SDK registers both.
  *
- * Metrics are read at each collection, and cost nothing in between. An error of OpenTelemetry never
- * reaches the node: the process warns once.
+ * The duration of each call is recorded when it ends. All other metrics are read at each collection.
+ * An error of OpenTelemetry never reaches the node: the process warns once.
  *
  * @param node the node
  * @param options the tracer and the meter, if they are not the global ones
@@ -72,7 +79,8 @@ export function instrument(node: ClusterNode, options: InstrumentOptions = {}): 
   const instrumentation = new Subscription(() => instrumented.delete(node))
   // First, because a meter of the application may throw.
   if (meter !== undefined) instrumentation.add(observeMetrics(node, meter, peers))
-  if (tracer !== undefined) instrumentation.add(traceNode(node, tracer))
+  if (tracer !== undefined)
+    instrumentation.add(traceNode(node, tracer, options.spanNames === 'call'))
   instrumented.add(node)
   return instrumentation
 }

@@ -25,10 +25,19 @@ export const ATTRIBUTE = {
   serverPort: 'server.port',
   /** The code of a `ClusterError`, or the name of another error. */
   errorType: 'error.type',
+  /** For a call that has a name, by the conventions for RPC. */
+  rpcSystem: 'rpc.system.name',
+  rpcMethod: 'rpc.method',
   /** The pid of this node, and that of the other one. */
   node: 'messaging.rx_cluster.node',
   peer: 'messaging.rx_cluster.peer',
 } as const
 
-/** The value of `messaging.system`. */
+/** The histograms of calls, by the conventions for RPC. */
+export const CALL_DURATION = {
+  caller: 'rpc.client.call.duration',
+  provider: 'rpc.server.call.duration',
+} as const
+
+/** The value of `messaging.system` and `rpc.system.name`. */
 export const SYSTEM = 'rx_cluster'

@@ -1,19 +1,22 @@
 /** Gives the metrics of a node to a meter of OpenTelemetry. */
 import type { BatchObservableResult, Meter, Observable } from '@opentelemetry/api'
 import { type MeasuredNode, labelsOf, metricsFor, takeSnapshot } from '../observability/metrics.ts'
+import { recordDurations } from './record-durations.ts'
 import type { Metric } from '../observability/metric.ts'
 
 /**
- * Creates an observable instrument for each metric. All are read from one snapshot at each
- * collection, and nothing happens in between.
+ * Creates an observable instrument for each counter and gauge. All are read from one snapshot at
+ * each collection.
  *
  * @returns stops it
  */
 export function observeMetrics(node: MeasuredNode, meter: Meter, peers: boolean): () => void {
-  const instruments = metricsFor(peers).map((metric) => ({
-    metric,
-    instrument: createInstrument(meter, metric),
-  }))
+  const instruments = metricsFor(peers)
+    .filter(({ type }) => type !== 'histogram')
+    .map((metric) => ({
+      metric,
+      instrument: createInstrument(meter, metric),
+    }))
   const ownLabels = labelsOf(node)
   const observe = (result: BatchObservableResult): void => {
     const snapshot = takeSnapshot(node)
@@ -25,7 +28,11 @@ export function observeMetrics(node: MeasuredNode, meter: Meter, peers: boolean)
   }
   const observables = instruments.map(({ instrument }) => instrument)
   meter.addBatchObservableCallback(observe, observables)
-  return () => meter.removeBatchObservableCallback(observe, observables)
+  const stopRecording = recordDurations(node, meter)
+  return () => {
+    stopRecording()
+    meter.removeBatchObservableCallback(observe, observables)
+  }
 }
 
 function createInstrument(meter: Meter, { name, type, unit, help }: Metric): Observable {

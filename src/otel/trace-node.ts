@@ -17,7 +17,7 @@ import { parseHostEndpoint } from '../model/endpoint.ts'
 import { BROADCAST } from '../model/pid.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
 import { CHANNELS, OPERATIONS } from '../ports/diagnostics.ts'
-import { systemEnvironment } from '../ports/system.ts'
+import { guarded } from './guarded.ts'
 import { ATTRIBUTE, OPERATION, SYSTEM } from './names.ts'
 import { extractContext, hasContext, injectContext, validSpanOf } from './trace-context.ts'
 import { servicesOf } from '../ports/node-services.ts'
@@ -29,6 +29,7 @@ type TracedNode = Pick<ClusterNode, 'cluster' | 'pid' | 'peers'>
 interface NodeTracer {
   readonly node: TracedNode
   readonly tracer: Tracer
+  readonly namesCalls: boolean
 }
 
 /** One subscription of the channels serves all nodes of a process. */
@@ -37,12 +38,11 @@ const nodeTracers = new Map<object, NodeTracer>()
 const openSpans = new WeakMap<object, Span>()
 /** The contexts of requests, by the headers that these give to their deliveries. */
 const requestContexts = new WeakMap<EnvelopeHeaders, Context>()
-let hasWarned = false
 
 /** Makes spans of what a node sends and replies to. @returns stops it */
-export function traceNode(node: TracedNode, tracer: Tracer): () => void {
+export function traceNode(node: TracedNode, tracer: Tracer, namesCalls: boolean): () => void {
   if (nodeTracers.size === 0) subscribe()
-  nodeTracers.set(keyOf(node), { node, tracer })
+  nodeTracers.set(keyOf(node), { node, tracer, namesCalls })
   return () => {
     if (nodeTracers.delete(keyOf(node)) && nodeTracers.size === 0) unsubscribe()
   }
@@ -60,7 +60,7 @@ const startRequest = guarded((message: OperationMessage): void => {
   const { envelope } = message
   const parent = contexts.active()
   if (isUpkeep(envelope.msg, parent)) return
-  const span = startSpan(found, 'request', SpanKind.CLIENT, envelope.pid, parent)
+  const span = startSpan(found, 'request', SpanKind.CLIENT, envelope.pid, parent, message.name)
   openSpans.set(message, span)
   if (hasContext(envelope.headers)) return
   const context = trace.setSpan(parent, span)
@@ -113,7 +113,9 @@ const startReply = guarded((message: OperationMessage<Envelope>): void => {
   let context = extractContext(headers)
   const sender = validSpanOf(context)
   if (sender !== undefined) {
-    const span = startSpan(found, 'process', SpanKind.CONSUMER, pid, context, [{ context: sender }])
+    const span = startSpan(found, 'process', SpanKind.CONSUMER, pid, context, message.name, [
+      { context: sender },
+    ])
     span.setAttribute(ATTRIBUTE.messageId, `${msgId}`)
     openSpans.set(message, span)
     context = trace.setSpan(context, span)
@@ -142,11 +144,12 @@ const end = guarded((message: OperationMessage<object>): void => {
 })
 
 function startSpan(
-  { node, tracer }: NodeTracer,
+  { node, tracer, namesCalls }: NodeTracer,
   operation: keyof typeof OPERATION,
   kind: SpanKind,
   peer: number,
   parent: Context,
+  called?: string,
   links: readonly { readonly context: ReturnType<Span['spanContext']> }[] = [],
 ): Span {
   const { name, type } = OPERATION[operation]
@@ -158,9 +161,12 @@ function startSpan(
     ...(peer === BROADCAST ? {} : { [ATTRIBUTE.peer]: peer }),
     ...(type === undefined ? {} : { [ATTRIBUTE.operationType]: type }),
     ...(kind === SpanKind.CONSUMER ? {} : addressOf(node, peer)),
+    ...(called === undefined
+      ? {}
+      : { [ATTRIBUTE.rpcSystem]: SYSTEM, [ATTRIBUTE.rpcMethod]: called }),
   }
   return tracer.startSpan(
-    `${name} ${node.cluster}`,
+    namesCalls && called !== undefined ? called : `${name} ${node.cluster}`,
     { kind, attributes, links: [...links] },
     parent,
   )
@@ -170,21 +176,6 @@ function addressOf({ peers }: TracedNode, pid: number): Attributes {
   const endpoint = parseHostEndpoint(peers.value.get(pid)?.endpoint ?? '')
   if (endpoint === undefined) return {}
   return { [ATTRIBUTE.serverAddress]: endpoint.host, [ATTRIBUTE.serverPort]: endpoint.port }
-}
-
-/**
- * An error of a subscriber would end the process. Errors of a tracer or an exporter must not: the
- * process warns once.
- */
-function guarded<T>(subscriber: (message: T) => void): (message: T) => void {
-  return (message) => {
-    try {
-      subscriber(message)
-    } catch (error) {
-      if (!hasWarned) systemEnvironment.warn?.(`a span is lost: OpenTelemetry throws ${error}`)
-      hasWarned = true
-    }
-  }
 }
 
 const SUBSCRIPTIONS = [

@@ -1,5 +1,6 @@
 /** One subscription of `handle`: takes requests from the inbox and from `oneOf`, and drains both. */
 import { AsyncSubject, type Observable, type Subscriber, take, tap } from 'rxjs'
+import { isLibraryCall } from '../flow/call-meters.ts'
 import { channelOf, findFlow } from '../flow/flow.ts'
 import type { Service } from '../flow/streams/providers.ts'
 import { DEFAULT_BUFFERING, type ServedStream } from '../flow/streams/served-stream.ts'
@@ -48,12 +49,24 @@ export class HandlerRun {
     this.#subscriber = subscriber
     this.#slots = { concurrency: setup.concurrency ?? Infinity, running: 0 }
     const { mailbox, failed, transfer } = setup
+    const { name } = setup.definition
+    const meters = isLibraryCall(name) ? undefined : findFlow(mailbox)?.meters
+    const meter = meters?.of('provider', 'request', name)
     const onEnded = (call: ReplyCall): void => {
       this.#calls.delete(call)
       freeSlot(this.#slots)
       this.#checkDone()
     }
-    this.#replier = { mailbox, subscriber, failed, transfer, sendsUndefined: true, onEnded }
+    this.#replier = {
+      mailbox,
+      subscriber,
+      failed,
+      transfer,
+      sendsUndefined: true,
+      name,
+      meter,
+      onEnded,
+    }
   }
 
   start(): void {
@@ -101,6 +114,7 @@ export class HandlerRun {
       isRequest: true,
       offer,
       channel: channelOf(mailbox),
+      meter: this.#replier.meter,
       slots: this.#slots,
       buffering: DEFAULT_BUFFERING,
       until: this.#draining,
@@ -140,7 +154,10 @@ export class HandlerRun {
     }
     let request: Envelope | Error | undefined
     try {
-      return (request = this.#decode(envelope, value))
+      request = this.#decode(envelope, value)
+      const { meter } = this.#replier
+      if (request instanceof Error) meter?.fail(meter.start(), request)
+      return request
     } finally {
       if (request === undefined || request instanceof Error) freeSlot(slots)
     }
@@ -163,12 +180,13 @@ export class HandlerRun {
   }
 
   #replies(request: Envelope, stream: ServedStream): Observable<unknown> {
-    const { mailbox, project } = this.#setup
-    return traceHandler(mailbox, request, () => {
+    const { mailbox, project, definition } = this.#setup
+    const replies = (): Observable<unknown> => {
       const result = project(request, this.#index++, stream.context)
       if (!isInput(result) || Array.isArray(result)) return toReplies(result)
       return sourceOf(result, stream, (error) => this.#onFailed(request, error))
-    })
+    }
+    return traceHandler(mailbox, request, replies, definition.name)
   }
 
   #onFailed(envelope: Envelope, error: unknown): void {

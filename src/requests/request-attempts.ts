@@ -27,8 +27,8 @@ export interface AttemptOptions {
   /** How long one attempt waits for the reply. */
   readonly timeoutMs: number
   readonly scheduler: SchedulerLike
-  /** What replies at the peer, for messages. */
-  readonly handler: string
+  /** The name of its definition, for messages. */
+  readonly name: string | undefined
 }
 
 /**
@@ -193,7 +193,8 @@ export class RequestAttempts implements Requester, PeerWatcher, TimeoutObserver 
   #timeoutError(): ClusterError {
     if (this.#state === 'in-doubt' && this.#doubt !== undefined) return this.#doubt
     const { pid } = this.#outgoing
-    const { timeoutMs, handler } = this.#options
+    const { timeoutMs, name } = this.#options
+    const handler = name === undefined ? 'handler' : `handle() of ${JSON.stringify(name)}`
     const link = this.#mailbox.links.value.get(pid)
     const wasDelivered = this.#state === 'delivered'
     const isAway = link?.state !== 'up' && link?.state !== 'unresponsive'

@@ -1,5 +1,5 @@
 /** The creation function `request`. */
-import { defer, map, Observable, throwError } from 'rxjs'
+import { catchError, defer, Observable, throwError } from 'rxjs'
 import type { MonoTypeOperatorFunction, SchedulerLike, Subscriber } from 'rxjs'
 import type { Random } from '../base/seeded-random.ts'
 import {
@@ -16,7 +16,7 @@ import {
   countFrom,
   numberFrom,
 } from '../model/check-arguments.ts'
-import { ClusterError } from '../model/cluster-error.ts'
+import { ClusterError, isClusterError } from '../model/cluster-error.ts'
 import type { Envelope, EnvelopeHeaders, OutgoingEnvelope } from '../model/envelope.ts'
 import { BROADCAST } from '../model/pid.ts'
 import type { Pid } from '../model/pid.ts'
@@ -33,7 +33,9 @@ import { retryBackoff } from '../operators/retry-backoff.ts'
 import type { RetryBackoffOptions } from '../operators/retry-backoff.ts'
 import { type FormerTiming, withTiming } from '../deprecated/hooks/operators.ts'
 import type { OneOf } from '../ports/flow-port.ts'
-import { channelOf, findFlow } from '../flow/flow.ts'
+import { type CallMeter, isLibraryCall } from '../flow/call-meters.ts'
+import { definedReply } from './defined-reply.ts'
+import { type Flow, channelOf, findFlow } from '../flow/flow.ts'
 import { ATTEMPTS_MAX } from '../flow/streams/call.ts'
 import { serviceRequest } from './service-request.ts'
 import { A_TEXT, SOME_HEADERS, isOneOf } from '../operators/internal/service-rules.ts'
@@ -220,40 +222,48 @@ export function request(
   ]
   checkArgument('request', 'definition', definition, A_REQUEST)
   checkOptions('request', options, DEFINED_OPTIONS)
-  return sendDefined(raw, target, definition.name, value, options).pipe(
-    map((envelope) => decodeReply(definition, envelope)),
-  )
+  const { name } = definition
+  const isCounted = !isLibraryCall(name)
+  const isRemote = typeof target === 'number' && target !== (raw as Partial<Mailbox>).pid
+  const flow = isRemote && !isCounted ? undefined : findFlow(raw)
+  const meter = isCounted ? flow?.meters.of('caller', 'request', name) : undefined
+  const replies =
+    typeof target === 'number' && (isRemote || flow === undefined)
+      ? sendToInbox(raw, target, name, value, options)
+      : sendToService(raw, flow, target, name, value, options, meter)
+  return definedReply(replies, definition, meter)
 }
 
-function sendDefined(
-  mailbox: RequestMailbox & Partial<Pick<Mailbox, 'pid'>>,
-  target: Pid | OneOf,
+function sendToInbox(
+  mailbox: RequestMailbox,
+  pid: Pid,
   name: string,
   value: unknown,
   options: DefinedRequestOptions,
 ): Observable<Envelope> {
+  const { headers } = options
+  const outgoing = { pid, msg: { request: name, value } }
+  return send(mailbox, headers === undefined ? outgoing : { headers, ...outgoing }, options, name)
+}
+
+/** Sends a request to `oneOf`, or to the own pid. */
+function sendToService(
+  mailbox: RequestMailbox,
+  flow: Flow | undefined,
+  target: Pid | OneOf,
+  name: string,
+  value: unknown,
+  options: DefinedRequestOptions,
+  meter: CallMeter | undefined,
+): Observable<Envelope> {
+  if (flow === undefined) throw invalidArgument('request', ['mailbox: oneOf needs a node'])
   const { headers, timeoutMs = TIMEOUT_MS, idempotent = false } = options
-  const toInbox = (pid: Pid): Observable<Envelope> => {
-    const outgoing = { pid, msg: { request: name, value } }
-    const handler = `handle() of ${JSON.stringify(name)}`
-    return send(
-      mailbox,
-      headers === undefined ? outgoing : { headers, ...outgoing },
-      options,
-      handler,
-    )
-  }
   const isPid = typeof target === 'number'
-  const flow = isPid && target !== mailbox.pid ? undefined : findFlow(mailbox)
-  if (flow === undefined) {
-    if (isPid) return toInbox(target)
-    throw invalidArgument('request', ['mailbox: oneOf needs a node'])
-  }
   const { retry = 0 } = options
   const retries = typeof retry === 'number' ? retry : retry.count
   const { maxAttempts = Math.max(ATTEMPTS_MAX, retries + 1) } = options
   const channel = isPid ? channelOf(mailbox) : undefined
-  const call = { target, name, value, headers, timeoutMs, idempotent, maxAttempts, channel }
+  const call = { target, name, value, headers, timeoutMs, idempotent, maxAttempts, channel, meter }
   const toService = serviceRequest(mailbox, flow, call, retryOf(options))
   if (!isPid) {
     checkArgument('request', 'definition.name', name, A_TEXT)
@@ -261,7 +271,28 @@ function sendDefined(
     return toService
   }
   const isHandled = (): boolean => flow.providers.handles(`request ${name}`, channel as string)
-  return defer(() => (isHandled() ? toService : toInbox(target)))
+  // The outbox refuses the own pid, with a dead letter.
+  const refused = (): Observable<Envelope> =>
+    sendToInbox(mailbox, target, name, value, options).pipe(
+      catchError((error: unknown) => {
+        throw isClusterError(error, 'NOT_DELIVERED')
+          ? unhandledError(target, name, channel, error)
+          : error
+      }),
+    )
+  return defer(() => (isHandled() ? toService : refused()))
+}
+
+function unhandledError(
+  pid: Pid,
+  name: string,
+  channel: string | undefined,
+  { cause }: ClusterError,
+): ClusterError {
+  const where = channel ? ` on the channel ${JSON.stringify(channel)}` : ''
+  const problem = `node ${pid} sent the request ${JSON.stringify(name)} to itself, but has no handler for it${where}`
+  const advice = 'subscribe to handle() first, or send the request to another node'
+  return new ClusterError('NOT_DELIVERED', `${problem}: ${advice}`, { cause })
 }
 
 function retryOf<T>(options: RequestOptions): MonoTypeOperatorFunction<T> | undefined {
@@ -271,21 +302,12 @@ function retryOf<T>(options: RequestOptions): MonoTypeOperatorFunction<T> | unde
   return retryBackoff({ random, scheduler, ...backoff })
 }
 
-function decodeReply({ name, decodeReply: decode }: RequestDefinition, reply: Envelope): Envelope {
-  const decoded = decode(reply.msg)
-  if ('value' in decoded) return { ...reply, msg: decoded.value }
-  const { issues } = decoded
-  const what = `the reply of peer ${reply.pid} to ${name}`
-  const message = `${what} does not match its schema: ${issues[0]}`
-  throw new ClusterError('REPLY_INVALID', message, { issues })
-}
-
-/** @param handler what replies at the peer, for messages */
+/** @param name that of the definition, if the request has one */
 function send(
   mailbox: RequestMailbox,
   outgoing: OutgoingEnvelope,
   options: RequestOptions = {},
-  handler = 'handler',
+  name?: string,
 ): Observable<Envelope> {
   const { timeoutMs = TIMEOUT_MS, scheduler = defaultScheduler } = options
   const retryOperator = retryOf<never>(options)
@@ -299,7 +321,7 @@ function send(
         ),
     )
   }
-  const attemptOptions = { timeoutMs, scheduler, handler }
+  const attemptOptions = { timeoutMs, scheduler, name }
   const replyTo = (envelope: OutgoingEnvelope, subscriber: Subscriber<Envelope>): void => {
     const attempts = new RequestAttempts(subscriber, mailbox, envelope, attemptOptions)
     subscriber.add(attempts)
@@ -310,7 +332,7 @@ function send(
   }
   return new Observable((subscriber) => {
     if (!OPERATIONS.request.hasSubscribers) return replyTo(outgoing, subscriber)
-    const operation = { mailbox, envelope: outgoing }
+    const operation = { mailbox, envelope: outgoing, name }
     const replies = (envelope: OutgoingEnvelope): Observable<Envelope> =>
       new Observable((traced) => replyTo(envelope, traced))
     traceSubscriptions(OPERATIONS.request, operation, replies).subscribe(subscriber)

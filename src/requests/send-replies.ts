@@ -4,6 +4,7 @@ import { reply } from '../model/envelope.ts'
 import type { Envelope, OutgoingEnvelope } from '../model/envelope.ts'
 import { OPERATIONS } from '../ports/diagnostics.ts'
 import type { Mailbox } from '../ports/mailbox.ts'
+import type { CallMeter } from '../flow/call-meters.ts'
 import { traceHandler } from '../operators/internal/trace-calls.ts'
 import { replyErrorOf } from '../flow/streams/handler-error.ts'
 import type { FailedReply } from '../operators/internal/reply-error.ts'
@@ -25,6 +26,9 @@ export interface Replier extends SendRepliesOptions<unknown, unknown> {
   /** Gets each reply after it was sent. Nothing is sent once it is closed. */
   readonly subscriber: Subscriber<OutgoingEnvelope>
   readonly sendsUndefined: boolean
+  /** Only `handle` has a name, and counts its calls. */
+  readonly name?: string
+  readonly meter?: CallMeter | undefined
   onEnded(call: ReplyCall): void
 }
 
@@ -33,18 +37,28 @@ export class ReplyCall {
   hasEnded = false
   readonly #replier: Replier
   readonly #request: Envelope
+  readonly #startMs: number
+  /** Undefined once the call is counted. */
+  #meter: CallMeter | undefined
   #subscription: Subscription | undefined
 
   constructor(replier: Replier, request: Envelope) {
     this.#replier = replier
     this.#request = request
+    this.#meter = replier.meter
+    this.#startMs = replier.meter?.start() ?? 0
   }
 
   /** Values, arrays and promises need no subscription, which would double the cost of a request. */
   run(handler: () => unknown): void {
     try {
       const result = OPERATIONS.reply.hasSubscribers
-        ? traceHandler(this.#replier.mailbox, this.#request, () => toReplies(handler()))
+        ? traceHandler(
+            this.#replier.mailbox,
+            this.#request,
+            () => toReplies(handler()),
+            this.#replier.name,
+          )
         : handler()
       if (Array.isArray(result)) this.#sendAll(result)
       else if (result instanceof Promise) {
@@ -61,6 +75,7 @@ export class ReplyCall {
 
   unsubscribe(): void {
     this.hasEnded = true
+    this.#takeMeter()?.cancel(this.#startMs)
     this.#subscription?.unsubscribe()
   }
 
@@ -99,6 +114,7 @@ export class ReplyCall {
   #fail(error: unknown): void {
     if (!this.#isOpen) return
     const { mailbox, subscriber, failed } = this.#replier
+    this.#takeMeter()?.fail(this.#startMs, error)
     emitOrFail(subscriber, mailbox.outbox, errorReply(this.#request, error))
     emitOrFail(subscriber, failed, { envelope: this.#request, error })
     this.#end()
@@ -107,7 +123,14 @@ export class ReplyCall {
   #end(): void {
     if (this.hasEnded) return
     this.hasEnded = true
+    this.#takeMeter()?.succeed(this.#startMs)
     this.#replier.onEnded(this)
+  }
+
+  #takeMeter(): CallMeter | undefined {
+    const meter = this.#meter
+    this.#meter = undefined
+    return meter
   }
 }
 

@@ -1,6 +1,7 @@
 /** Requests to `oneOf`, or to the own node. They travel as streams of one value. */
 import { type MonoTypeOperatorFunction, type Observable, catchError, defer, map, of } from 'rxjs'
 import { GRACE_MS } from '../flow/association/association.ts'
+import type { CallMeter } from '../flow/call-meters.ts'
 import type { Flow } from '../flow/flow.ts'
 import type { Attempts } from '../flow/streams/call.ts'
 import { isClusterError } from '../model/cluster-error.ts'
@@ -15,6 +16,7 @@ export interface ServiceRequest extends FlowRequest {
   readonly maxAttempts: number
   /** For the own pid: the channel of the handler. */
   readonly channel: string | undefined
+  readonly meter: CallMeter | undefined
 }
 
 /** Sends a request. @param retry applies only to errors after which another run is safe */
@@ -24,7 +26,7 @@ export function serviceRequest(
   request: ServiceRequest,
   retry: MonoTypeOperatorFunction<Envelope | Error> | undefined,
 ): Observable<Envelope> {
-  const { target, value, timeoutMs, idempotent, maxAttempts, channel } = request
+  const { target, value, timeoutMs, idempotent, maxAttempts, channel, meter } = request
   const attempt = (shared?: Attempts): Observable<Envelope> =>
     traceCall(mailbox, request, (headers) =>
       calls.call({
@@ -43,6 +45,7 @@ export function serviceRequest(
         followKey: undefined,
         channel,
         policy: undefined,
+        meter,
       }),
     ) as Observable<Envelope>
   if (retry === undefined) return attempt()

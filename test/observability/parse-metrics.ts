@@ -18,13 +18,13 @@ export function parseMetrics(text: string): readonly Value[] {
     .split('\n')
     .flatMap((line) => {
       if (line.startsWith('# HELP ')) return []
-      const [, declared] = /^# TYPE (\w+) (?:counter|gauge)$/.exec(line) ?? []
+      const [, declared] = /^# TYPE (\w+) (?:counter|gauge|histogram)$/.exec(line) ?? []
       if (declared !== undefined) {
         family = declared
         return []
       }
       const [, name, labels = '', value] = SAMPLE.exec(line) ?? []
-      if (name === undefined || name !== family) throw new Error(`malformed: ${line}`)
+      if (name === undefined || name.replace(/(?<=_seconds)_(bucket|sum|count)$/, '') !== family) throw new Error(`malformed: ${line}`)
       const pairs = [...labels.matchAll(/([a-z_]+)="((?:[^"\\]|\\.)*)"/g)]
       const entries = pairs.map(([, key = '', content = '']) => [key, content])
       return [{ name, labels: Object.fromEntries(entries), value: Number(value) }]

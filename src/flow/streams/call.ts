@@ -9,6 +9,7 @@ import { currentContext } from '../../ports/subscriber-context.ts'
 import type { Association } from '../association/association.ts'
 import { type Bytes, type CellCodec, CellQueue } from '../association/cells.ts'
 import { MESSAGE, tryDecode } from '../association/packet.ts'
+import type { CallMeter } from '../call-meters.ts'
 import type { Pace, PacedQueue } from '../pace.ts'
 import type { Offer } from './balancer.ts'
 import type { OpenValve } from './valve.ts'
@@ -39,6 +40,8 @@ export interface CallSetup extends FlowRequest {
   /** For a request to the own pid: the channel of its handler, or '' for the node. */
   readonly channel?: string | undefined
   readonly policy?: CallPolicy | undefined
+  /** A stream is counted here. Other calls have several attempts, which only note their waiting. */
+  readonly meter: CallMeter | undefined
 }
 
 /** How the calls of a protocol on top of streams differ from those of `observe`. */
@@ -80,6 +83,8 @@ export class Call {
   received = 0
   /** Whether a value was a failure, by the policy. */
   hasFailed = false
+  /** The error that its subscriber has got, or `null` after completion. */
+  ending: ClusterError | null | undefined
   /** Of the subscription. A packet or a valve may have the `AsyncLocalStorage` of another caller. */
   readonly context = currentContext()
   readonly #parts: CallParts
@@ -95,6 +100,7 @@ export class Call {
   #end: { readonly error: ClusterError | undefined } | undefined
   /** Whether it is emitting, or waits for time to do so. */
   #isBusy = false
+  #isWaiting = false
   /** The argument of `#emitCell`, which saves a closure per value. */
   #cell: Bytes | undefined
 
@@ -113,7 +119,20 @@ export class Call {
     if (setup.valve !== undefined) subscriber.add(() => setup.valve?.waiting.delete(this.#onValve))
   }
 
+  /** Notes whether it waits for a provider. */
+  setWaiting(isWaiting: boolean): void {
+    if (isWaiting !== this.#isWaiting) this.setup.meter?.wait(isWaiting ? 1 : -1)
+    this.#isWaiting = isWaiting
+  }
+
+  /** Gives the subscriber an error at once. */
+  fail(error: ClusterError): void {
+    this.ending = error
+    this.subscriber.error(error)
+  }
+
   open(association: Association, id: number): void {
+    this.setWaiting(false)
     const { name, demand, demandBytes, graceMs, headers, channel } = this.setup
     const fields = [MESSAGE.open, id, demand, demandBytes, name, graceMs, headers]
     this.association = this.#provider = association
@@ -163,6 +182,7 @@ export class Call {
   /** Ends the stream after the values that have arrived. */
   end(error?: ClusterError): void {
     this.#end = { error }
+    this.setWaiting(false)
     this.timer?.unsubscribe()
     this.#drain(this.received === 0 || this.setup.decode === undefined)
   }
@@ -210,7 +230,8 @@ export class Call {
     if (this.#backlog?.length) return this.#drain(false)
     if (this.#end === undefined || subscriber.closed) return
     const { error } = this.#end
-    this.context.runInAsyncScope(() => (error ? subscriber.error(error) : subscriber.complete()))
+    this.ending = null
+    this.context.runInAsyncScope(() => (error ? this.fail(error) : subscriber.complete()))
     this.#parts.pace.spend()
   }
 
@@ -228,7 +249,7 @@ export class Call {
     if (subscriber.closed) return
     const msg = tryDecode(this.#parts.codec, cell)
     if (msg instanceof Error) {
-      return subscriber.error(this.invalid(`has an undecodable value: ${msg.message}`))
+      return this.fail(this.invalid(`has an undecodable value: ${msg.message}`))
     }
     if (this.setup.decode === undefined) {
       const { pid, incarnation } = this.#provider as Association
@@ -238,7 +259,7 @@ export class Call {
     if (!('value' in decoded)) {
       const { issues } = decoded
       this.hasFailed = true
-      return subscriber.error(this.invalid(`does not match its schema: ${issues[0]}`, issues))
+      return this.fail(this.invalid(`does not match its schema: ${issues[0]}`, issues))
     }
     subscriber.next(decoded.value)
     this.#consume(cell.end - cell.start)

@@ -65,10 +65,19 @@ export class Calls implements Feature, CallSender {
   /** @param setup for one subscription */
   call(setup: CallSetup): Observable<unknown> {
     return new Observable((subscriber) => {
-      if (this.#isClosed) return this.#refuseLate(subscriber)
-      const { codec, limits, pace } = this.#mesh
-      const request = codec.tryEncode(setup.value, limits)
-      if ('reason' in request) throw notSent(setup.name, request.reason, request.detail)
+      const meter = setup.meter?.kind === 'stream' ? setup.meter : undefined
+      const startMs = meter?.start() ?? 0
+      const request = this.#isClosed
+        ? undefined
+        : this.#mesh.codec.tryEncode(setup.value, this.#mesh.limits)
+      if (request === undefined || 'reason' in request) {
+        const error = request
+          ? notSent(setup.name, request.reason, request.detail)
+          : this.#closedError()
+        meter?.fail(startMs, error)
+        return request ? subscriber.error(error) : this.#refuseLate(subscriber, error)
+      }
+      const { codec, pace } = this.#mesh
       this.#parts ??= { codec, pace, deferred: new PacedQueue(pace) }
       const call = new Call(setup, subscriber, request, this.#parts)
       this.#counters.streamsObserved = this.#all.add(call).size
@@ -76,6 +85,10 @@ export class Calls implements Feature, CallSender {
         this.#all.delete(call)
         this.#counters.streamsObserved = this.#all.size
         call.timer?.unsubscribe()
+        call.setWaiting(false)
+        if (call.ending === undefined) meter?.cancel(startMs)
+        else if (call.ending === null) meter?.succeed(startMs)
+        else meter?.fail(startMs, call.ending)
         this.#cancel(call, call.hasFailed ? 'failed' : call.received > 0 ? 'done' : 'cancelled')
       })
       if (!subscriber.closed) this.#route(call)
@@ -86,9 +99,7 @@ export class Calls implements Feature, CallSender {
     this.#isClosed = true
     this.router.close()
     this.#probeTimer?.unsubscribe()
-    for (const { subscriber, context } of this.#all) {
-      context.runInAsyncScope(() => subscriber.error(this.#closedError()))
-    }
+    for (const call of this.#all) call.context.runInAsyncScope(() => call.fail(this.#closedError()))
   }
 
   hasRoom(association: Association, service: string): boolean {
@@ -176,9 +187,9 @@ export class Calls implements Feature, CallSender {
     this.#sent.delete(association)
   }
 
-  #refuseLate(subscriber: Subscriber<unknown>): void {
+  #refuseLate(subscriber: Subscriber<unknown>, error: ClusterError): void {
     const { environment, pid } = this.#mesh
-    const fail = (): void => subscriber.error(this.#closedError())
+    const fail = (): void => subscriber.error(error)
     if (++this.#lateCalls <= LATE_CALLS_MAX) return fail()
     runTask(environment, fail)
     if (this.#lateCalls > LATE_CALLS_MAX + 1) return
@@ -205,6 +216,7 @@ export class Calls implements Feature, CallSender {
     if (type === PART && values.length === 1) return this.#onPart(call, values, first === true)
     if (type === END && first === call.received && second === undefined) {
       if (call.setup.decode === undefined && first === 0) return 'has completed without a reply'
+      if (call.hasFailed) call.setup.meter?.onFailedAnswer(pid, call.id, undefined)
       this.#release(call, call.hasFailed ? 'failed' : 'done')
       call.end()
     } else if (type === ABORT && typeof first === 'string') {
@@ -214,6 +226,7 @@ export class Calls implements Feature, CallSender {
       const rest = values.length > 0 && tryDecode(this.#mesh.codec, values[0])
       const error = toReplyError({ ...(isObject(rest) && rest), code: second, message: third })
       if (second === 'REQUEST_INVALID') this.#noteTried(call, pid)
+      call.setup.meter?.onFailedAnswer(pid, call.id, error)
       this.#release(call, 'failed')
       this.#fail(call, remoteError(pid, error))
     } else if (type === REFUSE && call.received === 0) {
@@ -290,6 +303,7 @@ export class Calls implements Feature, CallSender {
   #route(call: Call): void {
     const { scheduler } = this.#mesh.environment
     call.timer ??= scheduleAfter(scheduler, () => this.#onTimeout(call), call.setup.timeoutMs)
+    call.setWaiting(true)
     this.router.route(call)
   }
 

@@ -9,6 +9,7 @@ import { type Association, type Feature, patienceMs } from '../association/assoc
 import { describeAbsence } from '../association/flow-peer.ts'
 import type { Mesh } from '../association/mesh.ts'
 import { MESSAGE, type Message, isHeaders, tryDecode } from '../association/packet.ts'
+import type { CallMeter } from '../call-meters.ts'
 import type { FlowCounters } from '../counters.ts'
 import type { Directory } from '../directory/directory.ts'
 import { type Buffering, type ServedPeer, ServedStream } from './served-stream.ts'
@@ -41,6 +42,8 @@ export interface Service {
   readonly waitsIfBusy?: boolean
   /** For a request: the channel that it is handled on, or '' for the node. */
   readonly channel?: string
+  /** Counts its calls, unless they are the library's, or `run` counts them. */
+  readonly meter?: CallMeter | undefined
   readonly slots: CallSlots
   readonly buffering: Buffering
   readonly until: Observable<unknown> | undefined
@@ -285,8 +288,12 @@ export class Providers implements Feature {
     stream.demand(limit, byteLimit)
     if (provider.service.defersAccept === true) this.#deferAccept(stream)
     else if (!provider.service.isRequest) stream.accept()
+    const { meter } = provider.service
+    meter?.wait(1)
     caller.starts.push(() => {
       if (!stream.isRunning) return true
+      stream.isStarted = true
+      meter?.wait(-1)
       // The handler may end its own call, before it has returned its promise.
       const started = stream.hold()
       provider.context.runInAsyncScope(() => stream.start(valuesOf(provider, request, stream)))
@@ -333,6 +340,8 @@ export class Providers implements Feature {
     graceMs: number,
   ): ServedStream {
     const { service, streams } = provider
+    const { meter } = service
+    const startMs = meter?.start() ?? 0
     // A drain waits for the handler and for its reply, which may end in either order.
     let left = 2
     const ended = (): void => {
@@ -355,6 +364,7 @@ export class Providers implements Feature {
         ended()
       },
       onSettled: () => {
+        if (meter !== undefined) countEnd(meter, startMs, stream, request)
         freeSlot(service.slots)
         ended()
       },
@@ -409,6 +419,21 @@ export class Providers implements Feature {
     if (onDrained === undefined || this.#draining.size + this.#awaited.size > 0) return
     this.#onDrained = undefined
     onDrained()
+  }
+}
+
+function countEnd(
+  meter: CallMeter,
+  startMs: number,
+  { isStarted, outcome }: ServedStream,
+  { pid, msgId }: Envelope,
+): void {
+  if (!isStarted) meter.wait(-1)
+  if (outcome === 'succeeded') meter.succeed(startMs)
+  else if (outcome === 'cancelled') meter.cancel(startMs)
+  else {
+    meter.fail(startMs, outcome.error)
+    meter.onFailedAnswer(pid, msgId, outcome.error)
   }
 }
 

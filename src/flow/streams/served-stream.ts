@@ -68,9 +68,13 @@ export interface ServedSetup {
 /** Its end follows its last value, also if that is an error. */
 export class ServedStream implements Writer, Demand {
   isQueued = false
+  /** Whether its handler has been called. */
+  isStarted = false
   pull: (() => void) | undefined
   /** `isLate`: the stream has ended, so its subscriber does not learn of the error. */
   onFailed: ((error: unknown, isLate: boolean) => void) | undefined
+  /** Stays `cancelled` unless its source ends by itself. */
+  outcome: 'cancelled' | 'succeeded' | { readonly error: unknown } = 'cancelled'
   readonly context = new CallContext()
   readonly setup: ServedSetup
   readonly #peer: ServedPeer
@@ -143,7 +147,10 @@ export class ServedStream implements Writer, Demand {
     source.pipe(takeUntil(this.#stop)).subscribe({
       next: (value) => this.#next(value),
       error: (error: unknown) => this.#fail(error),
-      complete: () => this.#end(),
+      complete: () => {
+        if (this.#phase === 'running') this.outcome = 'succeeded'
+        this.#end()
+      },
     })
   }
 
@@ -323,6 +330,7 @@ export class ServedStream implements Writer, Demand {
 
   #fail(error: unknown): void {
     if (this.#phase !== 'running') return
+    this.outcome = { error }
     this.#error = replyErrorOf(error, this.#peer.association.carrier.limits)
     this.#end()
     this.onFailed?.(error, false)

@@ -1,0 +1,19 @@
+/** Keeps the errors of OpenTelemetry away from the node. */
+import { systemEnvironment } from '../ports/system.ts'
+
+let hasWarned = false
+
+/** An error of a tracer, a meter or an exporter must not end the process, which warns once. */
+export function guarded<Args extends unknown[]>(
+  work: (...args: Args) => void,
+  lost: string = 'a span',
+): (...args: Args) => void {
+  return (...args) => {
+    try {
+      work(...args)
+    } catch (error) {
+      if (!hasWarned) systemEnvironment.warn?.(`${lost} is lost: OpenTelemetry throws ${error}`)
+      hasWarned = true
+    }
+  }
+}
