@@ -45,12 +45,17 @@ export interface Health {
     readonly group: string
     /** Whether it is a voter that keeps up with a leader: `state` is `current`. */
     readonly ready: boolean
-    /** `current`, or what is wrong: `starting`, `cut-off`, `excluded`, `failed` and others. */
+    /** `current`, or what is wrong: `starting`, `cut-off`, `diverged`, `failed` and others. */
     readonly state: string
     readonly role: string
     readonly leader: number | undefined
     /** Why it has failed, or what it waits for, for people. */
     readonly problem: string | undefined
+    /**
+     * What needs attention but does not affect `ready`; absent if there is nothing. The types are
+     * `state-mismatch`, `snapshot-failed` and `disk-nearly-full`.
+     */
+    readonly warnings?: readonly { readonly type: string; readonly problem: string }[]
   }[]
 }
 
@@ -81,8 +86,9 @@ export function health(
     .map(([, link]) => link)
   const { min = Math.floor((links.length + 1) / 2) } = options
   const up = links.filter(({ state }) => isUsable(state)).length
-  const replicas = replicaReports(node).map(({ group, state, role, leader, problem }) => {
-    return { group, ready: state === 'current', state, role, leader, problem }
+  const replicas = replicaReports(node).map(({ group, state, role, leader, problem, warnings }) => {
+    const replica = { group, ready: state === 'current', state, role, leader, problem }
+    return warnings.length === 0 ? replica : { ...replica, warnings }
   })
   const areReady = options.replicas === false || replicas.every(({ ready }) => ready)
   const ready = up >= min && areReady && !isClosing

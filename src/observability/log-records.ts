@@ -58,6 +58,8 @@ const STATE_LEVELS: Partial<Record<ReplicaState, LogLevel>> = {
   current: 'info',
   starting: 'info',
   joining: 'info',
+  stalled: 'error',
+  diverged: 'error',
   'disk-full': 'error',
   excluded: 'error',
   failed: 'error',
@@ -116,7 +118,7 @@ function levelAndText(event: NodeEvent): readonly [LogLevel, string] {
     case 'link-failed':
       return ['error', 'no file descriptors for a link']
     case 'refused-by-peer':
-      return ['warn', 'refused by peer']
+      return [event.reason === 'superseded' ? 'error' : 'warn', 'refused by peer']
     case 'refused-peer':
       return ['warn', 'refused a peer']
     case 'bad-frame':

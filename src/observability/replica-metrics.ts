@@ -1,6 +1,7 @@
 /** The metrics of a node's replicas, with the label `group`. */
 import {
   REPLICA_STATES,
+  REPLICA_WARNINGS,
   type ReplicaReport,
   type StoreReport,
 } from '../replication/admin/report.ts'
@@ -11,6 +12,20 @@ const ROLES = ['leader', 'follower', 'pre-candidate', 'candidate']
 /** They have no values at a node without replicas. */
 export const REPLICA_METRICS: readonly Metric[] = [
   oneOf('state', REPLICA_STATES),
+  {
+    name: 'rx_cluster.replica.warning',
+    type: 'gauge',
+    help: '1 for each warning that holds, 0 for the others',
+    read: ({ replicas }) =>
+      replicas.flatMap(({ group, warnings }) =>
+        REPLICA_WARNINGS.map((warning) => {
+          return {
+            labels: { group, warning },
+            value: +warnings.some(({ type }) => type === warning),
+          }
+        }),
+      ),
+  },
   oneOf('role', ROLES),
   gauge('replica.has_leader', 'Whether it knows a leader', (one) => +(one.leader !== undefined)),
   counter('replica.leader_changes', 'Leaders that it has seen', (one) => one.leaderChanges),
@@ -39,10 +54,19 @@ export const REPLICA_METRICS: readonly Metric[] = [
     ),
     unit: 's',
   },
+  gauge('replica.disk_free_bytes', 'Free space on its disk', (one) => one.freeBytes),
   ofStore('revision', 'The latest revision', 'revision'),
   ofStore('size_bytes', 'Size of all keys and values', 'bytes'),
   ofStore('limit_bytes', 'The size at which writes are refused', 'maxBytes'),
   ofStore('leases', 'Leases, including those of locks', 'leases'),
+  {
+    ...gauge(
+      'store.lock_blocked',
+      'The longest time that a holder has kept others waiting',
+      ({ store }) => store && store.lockBlockedMs / 1_000,
+    ),
+    unit: 's',
+  },
   ofStore('watchers', 'Watches of this node', 'watchers'),
   ofStore('watching_clients', 'Other nodes that watch through this replica', 'watchingClients'),
 ]

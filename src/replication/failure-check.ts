@@ -3,6 +3,9 @@
  *
  * A replica names the entries at which it threw. One that has applied such an entry without an error
  * reports that, and replies. A group in which nothing throws sends nothing.
+ *
+ * Both repeat their notes while they differ. The difference is over once a connected peer no longer
+ * confirms it, because that peer has replayed its log with other code or has loaded a snapshot.
  */
 import type { Index } from '../consensus/raft/raft-log.ts'
 import type { NoteOf } from './notes.ts'
@@ -13,6 +16,17 @@ import { replicasOf } from '../consensus/raft/membership.ts'
 /** How many failures are remembered, and how many one note names. */
 const KEPT_MAX = 10_000
 const NOTE_MAX = 2_000
+/** In ticks: how often a difference is confirmed, and how long it holds without that. */
+const CONFIRM_TICKS = 4
+const EXPIRY_TICKS = 16
+
+/** An entry for which `apply` threw at only one of this replica and a peer. */
+interface Difference {
+  readonly index: Index
+  readonly threwHere: boolean
+  /** Ticks without a confirmation, while the peer was reachable. */
+  silentTicks: number
+}
 
 /** Gets a command that threw at one of this replica and `pid`; `message` if it was at this one. */
 export type FailureHandler = (pid: Pid, index: Index, message: string | undefined) => void
@@ -29,11 +43,20 @@ export class FailureCheck {
   readonly #told = new Map<Pid, Index>()
   /** Failures of peers at entries that this replica has not applied yet. */
   readonly #pending = new Map<Pid, readonly Index[]>()
-  readonly #differing = new Set<Pid>()
+  readonly #differing = new Map<Pid, Difference>()
 
   constructor(replica: RunningReplica, onDifference: FailureHandler) {
     this.#replica = replica
     this.#onDifference = onDifference
+  }
+
+  differs(pid: Pid): boolean {
+    return this.#differing.has(pid)
+  }
+
+  /** The state of a peer has the same hash at an entry. */
+  onMatch(pid: Pid, index: Index): void {
+    if (index >= (this.#differing.get(pid)?.index ?? Infinity)) this.#differing.delete(pid)
   }
 
   onThrew(index: Index, message: string): void {
@@ -57,6 +80,7 @@ export class FailureCheck {
   tick(): void {
     const { raft, link } = this.#replica
     for (const pid of [...this.#pending.keys()]) this.#compare(pid, [])
+    for (const [pid, difference] of this.#differing) this.#confirm(pid, difference)
     if (this.#latest === 0) return
     for (const pid of replicasOf(raft.log.membership)) {
       const told = this.#told.get(pid) ?? 0
@@ -70,8 +94,22 @@ export class FailureCheck {
   onNote(from: Pid, { indexes, isReply }: NoteOf<'threw'>): void {
     if (!replicasOf(this.#replica.raft.log.membership).includes(from)) return
     const [index = 0] = indexes
-    if (!isReply) this.#compare(from, indexes)
+    const known = this.#differing.get(from)
+    if (known?.index === index && known.threwHere === isReply) {
+      known.silentTicks = 0
+      if (!isReply)
+        this.#replica.link.note(from, { type: 'threw', indexes: [index], isReply: true })
+    } else if (!isReply) this.#compare(from, indexes)
     else if (this.#failures.has(index)) this.#report(from, index)
+  }
+
+  #confirm(pid: Pid, difference: Difference): void {
+    const { link } = this.#replica
+    if (!link.reaches(pid)) return
+    if (++difference.silentTicks > EXPIRY_TICKS) this.#differing.delete(pid)
+    else if (difference.threwHere && difference.silentTicks % CONFIRM_TICKS === 0) {
+      link.note(pid, { type: 'threw', indexes: [difference.index], isReply: false })
+    } else if (difference.silentTicks % CONFIRM_TICKS === 0) link.greet(pid)
   }
 
   #compare(pid: Pid, more: readonly Index[]): void {
@@ -91,7 +129,7 @@ export class FailureCheck {
 
   #report(pid: Pid, index: Index): void {
     if (this.#differing.has(pid)) return
-    this.#differing.add(pid)
+    this.#differing.set(pid, { index, threwHere: this.#failures.has(index), silentTicks: 0 })
     this.#onDifference(pid, index, this.#failures.get(index))
   }
 }

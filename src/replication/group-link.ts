@@ -106,6 +106,10 @@ export class GroupLink {
     return true
   }
 
+  reaches(pid: Pid): boolean {
+    return this.#mailbox.links.value.get(pid)?.state === 'up'
+  }
+
   /** Sends a packet that says who this replica is, and changes nothing. */
   greet(to: Pid): void {
     if (!this.#mailbox.links.value.has(to)) return

@@ -152,6 +152,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     this.#condition = new ReplicaCondition({
       ...{ pid, reports },
       raft: () => this.#raft,
+      problems: () => this.#monitor?.problems,
       figures: () => this.#figures(),
     })
     this.#life = new ReplicaLife({
@@ -333,7 +334,10 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
         this.#commands.proposer.proposals.onMissed()
         this.#commands.onLeader(this.status.value.leader !== undefined)
       },
-      onSnapshotFailed: (error) => this.#reports.emit({ type: 'snapshot-failed', error }),
+      onSnapshotFailed: (error) => {
+        this.#monitor?.problems.onSnapshotFailed(error)
+        this.#reports.emit({ type: 'snapshot-failed', error })
+      },
       onOutOfSpace: () => this.disk.outOfSpace.next(),
       onFailed: (error) => this.#onFailed(error),
     }
@@ -372,6 +376,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
       onStanding: (standing) => this.#onStanding(standing),
       onEvent: (event) => this.#reports.emit(event),
       warn: (text) => this.#reports.warn(text),
+      log: (text) => this.#reports.log(text),
     })
     this.#life.subscriptions.add(this.#monitor.ticks)
   }

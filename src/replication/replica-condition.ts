@@ -4,6 +4,7 @@ import { BehaviorSubject } from 'rxjs'
 import type { ClusterError } from '../model/cluster-error.ts'
 import type { Pid } from '../model/pid.ts'
 import type { Raft } from '../consensus/raft/raft-state.ts'
+import type { ReplicaProblems } from './replica-problems.ts'
 import type { ReplicaReports } from './replica-reports.ts'
 import type { ReplicaStatus } from '../consensus/raft/status.ts'
 import type { Standing } from './standing.ts'
@@ -11,7 +12,15 @@ import type { Standing } from './standing.ts'
 /** The parts of a report that others know. */
 export type ReportFigures = Omit<
   ReplicaReport,
-  keyof ReplicaStatus | 'state' | 'leaderChanges' | 'commitIndex' | 'commitLag' | 'origin'
+  | keyof ReplicaStatus
+  | 'state'
+  | 'leaderChanges'
+  | 'commitIndex'
+  | 'commitLag'
+  | 'origin'
+  | 'warnings'
+  | 'differsFrom'
+  | 'freeBytes'
 > & { readonly leaderCommit: number }
 
 /** The replica that is described. */
@@ -20,6 +29,8 @@ export interface ConditionSource {
   readonly reports: ReplicaReports
   /** Returns undefined until the storage is open. */
   raft(): Raft | undefined
+  /** Returns undefined unless the replica runs. */
+  problems(): ReplicaProblems | undefined
   figures(): ReportFigures
 }
 
@@ -57,10 +68,17 @@ export class ReplicaCondition {
     const { isExcluded: _, isRecovering: __, ...shown } = status
     const { commitIndex = 0, log, origin = [] } = this.#source.raft() ?? {}
     const { group, problem, leaderCommit, ...figures } = this.#source.figures()
+    const problems = this.#source.problems()
+    const state = this.#state
     return {
       group,
-      state: this.#state,
-      problem: error ? `has failed with ${error.code}: ${error.message}` : problem,
+      state,
+      problem: error
+        ? `has failed with ${error.code}: ${error.message}`
+        : (problems?.describe(state) ?? problem),
+      warnings: problems?.warnings() ?? [],
+      differsFrom: problems?.differsFrom ?? [],
+      freeBytes: problems?.freeBytes,
       ...shown,
       origin,
       leaderChanges: this.#leaderChanges,
@@ -95,7 +113,12 @@ export class ReplicaCondition {
 
   get #state(): ReplicaState {
     if (this.#failure !== undefined) return 'failed'
-    const isFull = this.#source.raft()?.disk === 'full'
-    return stateOf(this.#source.pid, this.standing.value, this.status.value, isFull)
+    const isDiskFull = this.#source.raft()?.disk === 'full'
+    const { isDiverged = false, isStalled = false } = this.#source.problems() ?? {}
+    return stateOf(this.#source.pid, this.standing.value, this.status.value, {
+      isDiskFull,
+      isDiverged,
+      isStalled,
+    })
   }
 }

@@ -7,6 +7,7 @@ import type { Peers } from '../model/peer.ts'
 import type { Pid } from '../model/pid.ts'
 import type { ReplicaEvent } from './replica.ts'
 import type { RunningReplica } from './replica-driver.ts'
+import { ReplicaProblems } from './replica-problems.ts'
 import { StateCheck } from './state-check.ts'
 import { StateRepair } from './state-repair.ts'
 import { messageOf } from '../base/thrown-text.ts'
@@ -25,6 +26,8 @@ export interface MonitorSetup {
   onEvent(event: ReplicaEvent): void
   /** Takes the rest of a sentence about the replica. */
   warn(text: string): void
+  /** As `warn`, without a process warning. */
+  log(text: string): void
 }
 
 /** The periodic work of one replica. */
@@ -33,6 +36,7 @@ export class ReplicaMonitor {
   readonly check: StateCheck
   readonly failures: FailureCheck
   readonly repair: StateRepair
+  readonly problems: ReplicaProblems
   /** Its owner unsubscribes to stop it. */
   readonly ticks: Subscription
   readonly #replica: RunningReplica
@@ -55,6 +59,7 @@ export class ReplicaMonitor {
     this.check = new StateCheck(replica, {
       digest: () => this.#digest(),
       onMismatch: (pid, index) => setup.onEvent({ type: 'state-mismatch', pid, index }),
+      onMatch: (pid, index) => this.failures.onMatch(pid, index),
       onOutvoted: (majority) => {
         if (setup.mayRepair && this.repair.start(majority)) setup.onRepair()
         this.update()
@@ -66,6 +71,10 @@ export class ReplicaMonitor {
           ? `apply threw at replica ${pid}, but not here`
           : `apply threw here (${message}), but not at replica ${pid}`
       setup.onEvent({ type: 'state-mismatch', pid, index, reason })
+    })
+    this.problems = new ReplicaProblems(replica, {
+      differs: (pid) => this.check.differs(pid) || this.failures.differs(pid),
+      log: setup.log,
     })
     this.ticks = interval(TICK_MS, scheduler).subscribe(() => this.#tick(scheduler.now()))
   }
@@ -97,6 +106,7 @@ export class ReplicaMonitor {
     this.judge.tick()
     this.repair.tick()
     this.failures.tick()
+    this.problems.tick(this.#standing)
     this.#replica.compaction.check()
     if (this.#setup.isCompared()) this.check.tick()
     this.update()

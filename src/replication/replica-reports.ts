@@ -34,8 +34,13 @@ export class ReplicaReports {
 
   /** @param text the rest of a sentence about the replica */
   warn(text: string): void {
-    this.#news.next({ type: 'warning', group: this.#group, text })
+    this.log(text)
     this.#print(text)
+  }
+
+  /** Tells only the node's log. */
+  log(text: string): void {
+    this.#news.next({ type: 'warning', group: this.#group, text })
   }
 
   warnOnce(text: string): void {

@@ -22,6 +22,7 @@ export interface CheckHandler {
   digest(): string | undefined
   /** The state of `pid` has begun to differ from that of this replica. */
   onMismatch(pid: Pid, index: Index): void
+  onMatch(pid: Pid, index: Index): void
   /** A majority agrees on another state. */
   onOutvoted(majority: readonly Pid[]): void
 }
@@ -45,6 +46,11 @@ export class StateCheck {
   constructor(replica: RunningReplica, handler: CheckHandler) {
     this.#replica = replica
     this.#handler = handler
+  }
+
+  /** Returns whether the latest comparison with a replica has found a difference. */
+  differs(pid: Pid): boolean {
+    return this.#differing.has(pid)
   }
 
   /** As the leader, begins a round if one is due. */
@@ -108,8 +114,10 @@ export class StateCheck {
     const own = digests.get(raft.pid)
     if (own === undefined) return
     for (const [pid, digest] of digests) {
-      if (digest === own) this.#differing.delete(pid)
-      else if (!this.#differing.has(pid)) {
+      if (digest === own) {
+        this.#differing.delete(pid)
+        this.#handler.onMatch(pid, index)
+      } else if (!this.#differing.has(pid)) {
         this.#differing.add(pid)
         this.#handler.onMismatch(pid, index)
       }

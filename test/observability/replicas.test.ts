@@ -129,6 +129,7 @@ it('lists more locks than fit into a message, and relearns their nodes after a s
     group.world.run(500)
     group.open(1)
     group.world.run(4_000)
-    expect(locks()).toEqual(listed)
+    const ages = { heldMs: expect.any(Number), blockedMs: expect.any(Number) }
+    expect(locks()).toEqual(listed.map((lock) => ({ ...lock, ...ages })))
   })
 })

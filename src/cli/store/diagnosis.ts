@@ -1,11 +1,21 @@
 /** Judges a survey: what is wrong with a group, and which changes are safe. */
 import { areForeign } from '../../consensus/raft/origin.ts'
+import { WARNING_ADVICE } from '../../replication/admin/advice.ts'
 import type { Survey, Surveyed } from './survey.ts'
 import type { Pid } from '../../model/pid.ts'
 
 const NEARLY_FULL = 0.95
 const SET_ASIDE = 'stop it, set the folder aside, and start it with an empty folder'
-const WORKING = new Set<Surveyed['state']>(['current', 'behind', 'starting', 'joining'])
+const UNDECIDED =
+  'check that all members run the same build and that apply is deterministic; no majority says which state is right'
+const WORKING = new Set<Surveyed['state']>([
+  'current',
+  'behind',
+  'starting',
+  'joining',
+  'diverged',
+  'stalled',
+])
 
 /** Something that is wrong, and what to do about it. */
 export interface Finding {
@@ -34,10 +44,11 @@ export function diagnose(survey: Survey, commandOf: CommandOf): Finding[] {
   const foreign = foreignNodes(survey)
   const findings: Finding[] = members.flatMap((member) => {
     if (foreign.includes(member)) return []
-    const found = findingOf(member, ofGroup === undefined ? commandOf : undefined)
+    const found = findingOf(member, survey, ofGroup === undefined ? commandOf : undefined)
     const { pid } = member
     return found === undefined ? [] : [{ pid, problem: `node ${pid} ${found[0]}`, next: found[1] }]
   })
+  findings.push(...undecidedMismatch(members))
   const { bytes = 0, maxBytes = Infinity } = leader?.store ?? {}
   if (bytes >= NEARLY_FULL * maxBytes) {
     const problem = `the store has reached ${Math.floor((100 * bytes) / maxBytes)}% of its size limit`
@@ -56,6 +67,30 @@ export function diagnose(survey: Survey, commandOf: CommandOf): Finding[] {
   // Which of two serving groups is the right one, only the operator knows.
   if (split !== undefined) return [split, ...findings]
   return [...(ofGroup === undefined ? [] : [ofGroup]), ...ofFolders, ...findings]
+}
+
+/** Returns what needs attention although the replicas serve correctly. */
+export function warningsOf({ nodes }: Survey): Finding[] {
+  return nodes.flatMap(({ pid, warnings = [] }) =>
+    warnings
+      // A mismatch is a finding about the replica that is wrong.
+      .filter(({ type }) => type !== 'state-mismatch')
+      .map(({ type, problem }) => {
+        const next = WARNING_ADVICE[type] ?? 'see its log'
+        return { pid, problem: `node ${pid} ${problem}`, next }
+      }),
+  )
+}
+
+/** Returns a finding if two members differ and neither knows that it is the wrong one. */
+function undecidedMismatch(members: readonly Surveyed[]): Finding[] {
+  const serving = members.filter(({ state }) => state === 'current')
+  for (const { pid, differsFrom = [] } of serving) {
+    const other = serving.find((one) => differsFrom.includes(one.pid))
+    if (other === undefined) continue
+    return [{ problem: `nodes ${pid} and ${other.pid} have different states`, next: UNDECIDED }]
+  }
+  return []
 }
 
 /** Returns the nodes whose folder is of another founding than that of the group. */
@@ -86,7 +121,14 @@ function splitOf({ group, nodes }: Survey): Finding | undefined {
 /** Returns why the group cannot commit, if it cannot. */
 export function outageOf(survey: Survey): Finding | undefined {
   const { group, leader, voters, nodes, otherGroups } = survey
-  if (leader !== undefined && isMajority(workingOf(survey, voters), voters)) return undefined
+  if (leader !== undefined && isMajority(workingOf(survey, voters), voters)) {
+    if (leader.state !== 'stalled') return undefined
+    return {
+      pid: leader.pid,
+      problem: `the leader, node ${leader.pid}, ${leader.problem}`,
+      next: 'check the disks and logs of the followers; if they are well, restart the leader',
+    }
+  }
   if (nodes.every(({ role }) => role === undefined)) {
     const next =
       otherGroups.length > 0
@@ -121,6 +163,7 @@ export function outageOf(survey: Survey): Finding | undefined {
 /** @param commandOf undefined while the group cannot change its members */
 function findingOf(
   { pid, state, problem }: Surveyed,
+  { nodes, voters }: Survey,
   commandOf: CommandOf | undefined,
 ): readonly [problem: string, next: string] | undefined {
   const orRemove = commandOf ? `; if it is gone for good: ${commandOf('remove', pid)}` : ''
@@ -138,6 +181,15 @@ function findingOf(
       ]
     case 'failed':
       return [`has a replica that ${problem}`, 'fix the cause and restart it']
+    case 'diverged': {
+      const agreeing = nodes.filter((one) => voters.includes(one.pid) && one.state !== 'diverged')
+      if (!isMajority(agreeing, voters)) return [`${problem}`, UNDECIDED]
+      const replace = commandOf ? `, then: ${commandOf('replace', pid)}` : ''
+      return [
+        `${problem}`,
+        `give it the same build as the others; if it still differs, ${SET_ASIDE}${replace}`,
+      ]
+    }
     case 'disk-full':
       return ['cannot write to its disk', 'free disk space or file descriptors there']
     case 'cut-off':

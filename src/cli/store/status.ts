@@ -1,5 +1,5 @@
 /** `rx-cluster store status`: whether a group is healthy, and what to do if it is not. */
-import { type CommandOf, diagnose } from './diagnosis.ts'
+import { type CommandOf, type Finding, diagnose, warningsOf } from './diagnosis.ts'
 import { type Column, printTable } from '../table.ts'
 import { type StoreOptions, useNode } from './connection.ts'
 import { type Surveyed, surveyUntil } from './survey.ts'
@@ -38,6 +38,7 @@ export function status(
     )
     const { group, leader, voters, learners } = survey
     const problems = diagnose(survey, commandOf)
+    const warnings = warningsOf(survey)
     const healthy = problems.length === 0
     const replicas = survey.nodes
       .map((one): Row => {
@@ -49,7 +50,7 @@ export function status(
     if (!healthy) process.exitCode = EXIT.failed
     if (options.json === true) {
       const head = { group, healthy, leader: leader?.pid ?? null, voters, learners }
-      return console.log(jsonLine({ ...head, problems, replicas }))
+      return console.log(jsonLine({ ...head, problems, warnings, replicas }))
     }
     const verdict = paint(
       healthy ? 'success' : 'problem',
@@ -59,11 +60,14 @@ export function status(
     const lead = leader && `: node ${leader.pid} leads ${formatCount(voters.length, 'voter')}`
     console.log(`Group ${jsonLine(group)} is ${verdict}${lead ?? ''}.\n`)
     printTable(COLUMNS, replicas)
-    for (const { problem, next } of problems) {
-      const mark = paint('problem', '!', process.stdout)
-      console.log(`\n${mark} ${escapeText(problem)}\n  next: ${escapeText(next)}`)
-    }
+    for (const finding of problems) printFinding('!', finding)
+    for (const finding of warnings) printFinding('warning:', finding)
   })
+}
+
+function printFinding(mark: string, { problem, next }: Finding): void {
+  const painted = paint('problem', mark, process.stdout)
+  console.log(`\n${painted} ${escapeText(problem)}\n  next: ${escapeText(next)}`)
 }
 
 function versionText({ version, supportedVersion = 0 }: Row): string | number | undefined {

@@ -10,6 +10,8 @@ export const REPLICA_STATES = [
   'starting',
   'joining',
   'behind',
+  'stalled',
+  'diverged',
   'cut-off',
   'recovering',
   'disk-full',
@@ -22,12 +24,26 @@ export const REPLICA_STATES = [
 /** The condition of a replica. */
 export type ReplicaState = (typeof REPLICA_STATES)[number]
 
+/** What needs attention at a replica that may still serve correctly. */
+export const REPLICA_WARNINGS = ['state-mismatch', 'snapshot-failed', 'disk-nearly-full'] as const
+
+/** A warning that holds now. `problem` is the rest of a sentence about the replica. */
+export interface ReplicaWarning {
+  readonly type: (typeof REPLICA_WARNINGS)[number]
+  readonly problem: string
+}
+
 /** One replica at one moment. Indexes and lags count log entries. */
 export interface ReplicaReport extends Omit<ReplicaStatus, 'isExcluded' | 'isRecovering'> {
   readonly group: string
   readonly state: ReplicaState
   /** Why it has failed, or what it waits for, as the rest of a sentence about the replica. */
   readonly problem: string | undefined
+  readonly warnings: readonly ReplicaWarning[]
+  /** The members whose state is known to differ from its own. */
+  readonly differsFrom: readonly Pid[]
+  /** Undefined if the free space of its disk is unknown. */
+  readonly freeBytes: number | undefined
   /** The state machine's version in force, and the highest that this code implements. */
   readonly version: number
   readonly supportedVersion: number
@@ -51,6 +67,8 @@ export interface StoreReport {
   readonly bytes: number
   readonly maxBytes: number
   readonly leases: number
+  /** The longest time for which one holder has kept others waiting, without singletons. */
+  readonly lockBlockedMs: number
   /** Watches of this replica's own handle. */
   readonly watchers: number
   /** Other nodes that have watched through this replica lately. */
@@ -64,6 +82,10 @@ export interface LockReport {
   readonly token: number
   readonly lease: number
   readonly ttlMs: number
+  /** How long the holder has had it, as far as this replica has seen. d40fa77c does not say. */
+  readonly heldMs?: number
+  /** How long the holder has kept others waiting; 0 for a singleton. */
+  readonly blockedMs?: number
   readonly waiting: number
   /** The first few of those that wait, in order. */
   readonly next: readonly (Pid | null)[]
@@ -74,11 +96,13 @@ export function stateOf(
   pid: Pid,
   standing: Standing,
   { isRecovering, voters }: ReplicaStatus,
-  isDiskFull: boolean,
+  { isDiskFull, isDiverged, isStalled }: Record<'isDiskFull' | 'isDiverged' | 'isStalled', boolean>,
 ): ReplicaState {
   if (standing === 'removed' || standing === 'excluded' || standing === 'foreign') return standing
+  if (isDiverged) return 'diverged'
   if (isDiskFull) return 'disk-full'
   if (isRecovering) return 'recovering'
+  if (isStalled) return 'stalled'
   return standing === 'current' && !voters.includes(pid) ? 'joining' : standing
 }
 

@@ -1,0 +1,9 @@
+/** What to do about the warnings of a replica, for `store status` and the dashboard. */
+import type { ReplicaWarning } from './report.ts'
+
+/** A later release may report a type that is missing here. */
+export const WARNING_ADVICE: Readonly<Partial<Record<ReplicaWarning['type'], string>>> = {
+  'snapshot-failed':
+    'fix the cause, then run "store compact": the log grows until a snapshot succeeds',
+  'disk-nearly-full': 'free disk space there, or run "store compact"',
+}

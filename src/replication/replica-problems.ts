@@ -1,0 +1,123 @@
+/** The problems of a replica that hold now. Each ends by itself once its cause is gone. */
+import { replicasOf } from '../consensus/raft/membership.ts'
+import { voteResult } from '../consensus/raft/quorum.ts'
+import type { ClusterError } from '../model/cluster-error.ts'
+import type { Pid } from '../model/pid.ts'
+import type { ReplicaState, ReplicaWarning } from './admin/report.ts'
+import type { RunningReplica } from './replica-driver.ts'
+import { type Standing, TICK_MS } from './standing.ts'
+
+/** A commit may wait this long, or three election timeouts if that is longer. */
+const STALL_MS = 5_000
+const MEASURE_TICKS = 4
+/** A disk is nearly full below this share of its size, unless that is more than this many bytes. */
+const SPARE = { share: 0.1, bytesMax: 2 ** 30 } as const
+
+/** What the problems are learned from, and reported to. */
+export interface ProblemsSetup {
+  /** Returns whether the state of a replica is known to differ from this one's. */
+  differs(pid: Pid): boolean
+  /** Takes the rest of a sentence about the replica. */
+  log(text: string): void
+}
+
+/** Watches one replica. */
+export class ReplicaProblems {
+  /** Undefined if it is unknown. */
+  freeBytes: number | undefined
+  readonly #replica: RunningReplica
+  readonly #setup: ProblemsSetup
+  #commitIndex = 0
+  /** Ticks, not time: a process that was suspended has not been waiting. */
+  #stalledTicks = 0
+  #ticksToMeasure = 0
+  #isNearlyFull = false
+  /** The latest failure, and the snapshot that the replica had then. */
+  #failedSnapshot: { readonly message: string; readonly id: number | undefined } | undefined
+
+  constructor(replica: RunningReplica, setup: ProblemsSetup) {
+    this.#replica = replica
+    this.#setup = setup
+  }
+
+  /** Only members count: a difference ends when its replica is removed. */
+  get differsFrom(): readonly Pid[] {
+    return replicasOf(this.#replica.raft.log.membership).filter(this.#setup.differs)
+  }
+
+  /** Whether no majority can have the state of this replica. */
+  get isDiverged(): boolean {
+    const { membership } = this.#replica.raft.log
+    return voteResult(membership, (pid) => !this.#setup.differs(pid)) === 'lost'
+  }
+
+  /** Whether it has a leader, and entries that are not being committed. */
+  get isStalled(): boolean {
+    const { tuning, commitIndex } = this.#replica.raft
+    const limitMs = Math.max(STALL_MS, 3 * tuning.electionTimeoutMs)
+    return commitIndex === this.#commitIndex && this.#stalledTicks * TICK_MS >= limitMs
+  }
+
+  /** Returns why the replica is in a state, as the rest of a sentence. */
+  describe(state: ReplicaState): string | undefined {
+    if (state === 'diverged') return this.#mismatch()
+    if (state === 'disk-full') return 'cannot write: it lacks disk space or file descriptors'
+    if (state !== 'stalled') return undefined
+    const seconds = Math.floor((this.#stalledTicks * TICK_MS) / 1_000)
+    return `has committed nothing for ${seconds} s, although entries are waiting`
+  }
+
+  warnings(): ReplicaWarning[] {
+    const warnings: ReplicaWarning[] = []
+    if (this.differsFrom.length > 0 && !this.isDiverged) {
+      warnings.push({ type: 'state-mismatch', problem: this.#mismatch() })
+    }
+    const failed = this.#failedSnapshot
+    if (failed !== undefined && failed.id === this.#replica.raft.snapshot?.id) {
+      warnings.push({
+        type: 'snapshot-failed',
+        problem: `cannot save a snapshot (${failed.message})`,
+      })
+    }
+    if (this.#isNearlyFull) warnings.push({ type: 'disk-nearly-full', problem: this.#shortage() })
+    return warnings
+  }
+
+  onSnapshotFailed({ message }: ClusterError): void {
+    this.#failedSnapshot = { message, id: this.#replica.raft.snapshot?.id }
+  }
+
+  tick(standing: Standing): void {
+    const { raft, storage } = this.#replica
+    const { commitIndex, log, role, leader } = raft
+    // A follower that is catching up has a state that says more.
+    const isLed = role === 'leader' || (leader !== undefined && standing === 'current')
+    const isWaiting = isLed && log.last.index > commitIndex && commitIndex === this.#commitIndex
+    this.#stalledTicks = isWaiting ? this.#stalledTicks + 1 : 0
+    this.#commitIndex = commitIndex
+    if (this.#ticksToMeasure-- > 0) return
+    // One question at a time: a disk that hangs must not use up the threads of the process.
+    this.#ticksToMeasure = Infinity
+    storage.space?.((freeBytes, totalBytes) => this.#onMeasured(freeBytes, totalBytes))
+  }
+
+  #onMeasured(freeBytes: number, totalBytes: number): void {
+    const snapshotBytes = this.#replica.raft.snapshot?.bytes ?? 0
+    const spareBytes = Math.min(SPARE.share * totalBytes, SPARE.bytesMax)
+    const wasNearlyFull = this.#isNearlyFull
+    this.#ticksToMeasure = MEASURE_TICKS - 1
+    this.freeBytes = freeBytes === Infinity ? undefined : freeBytes
+    this.#isNearlyFull = freeBytes < Math.max(spareBytes, snapshotBytes)
+    if (this.#isNearlyFull && !wasNearlyFull) this.#setup.log(this.#shortage())
+  }
+
+  #mismatch(): string {
+    const pids = this.differsFrom
+    return `has a state that differs from ${pids.length > 1 ? 'replicas' : 'replica'} ${pids.join(', ')}`
+  }
+
+  #shortage(): string {
+    const mebibytes = ((this.freeBytes ?? 0) / 2 ** 20).toFixed(1)
+    return `has a nearly full disk: ${mebibytes} MiB are free`
+  }
+}
