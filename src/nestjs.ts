@@ -1,6 +1,7 @@
 /** `rx-cluster/nestjs`: a transport for NestJS microservices, and a module that owns a node. */
 export { ClusterClient, type ClusterClientOptions } from './nestjs/cluster-client.ts'
 export { ClusterContext } from './nestjs/cluster-context.ts'
+export { ClusterHealthIndicator } from './nestjs/cluster-health-indicator.ts'
 export {
   CLUSTER_NODE,
   CLUSTER_STORE,

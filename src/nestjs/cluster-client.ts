@@ -16,20 +16,32 @@ import {
 } from 'rxjs'
 import { promiseOf } from '../base/promise-of.ts'
 import { messageOf } from '../base/thrown-text.ts'
-import { type ObserveOptions, streamOf } from '../flow/stream-call.ts'
+import type { CallMeter } from '../flow/call-meters.ts'
+import { type Flow, flowOf } from '../flow/flow.ts'
 import type { CallPolicy } from '../flow/streams/call.ts'
 import { oneOf, synced } from '../flow/one-of.ts'
 import { publish } from '../flow/publish.ts'
 import { A_BOOLEAN, checkOptions, integerFrom, invalidArgument } from '../model/check-arguments.ts'
 import { ClusterError } from '../model/cluster-error.ts'
+import type { EnvelopeHeaders } from '../model/envelope.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
 import { TIMER_MS_MAX } from '../ports/long-timer.ts'
 import { currentContext } from '../ports/subscriber-context.ts'
 import { defaultScheduler } from '../ports/system.ts'
+import type { FailOperation } from '../ports/diagnostics.ts'
+import { traceCall } from '../operators/internal/trace-calls.ts'
+import { logToNest } from './log-to-nest.ts'
 import { EventWindow } from './event-window.ts'
 import { usersOf } from './node-users.ts'
-import { endsWithError, replyReader } from './replies.ts'
-import { type Packet, SERVICE_RULES, type Service, defineService } from './service.ts'
+import { callerError, endsWithError, replyReader } from './replies.ts'
+import {
+  type Packet,
+  SERVICE_RULES,
+  type Service,
+  type Timing,
+  callSetup,
+  defineService,
+} from './service.ts'
 import { closedForGood } from '../model/closed-error.ts'
 
 /** Options of `ClusterClient`. */
@@ -71,7 +83,7 @@ export class ClusterClient extends ClientProxy {
   readonly #options: ClusterClientOptions
   readonly #service: Service
   readonly #target = oneOf()
-  readonly #timing: ObserveOptions & { readonly timeoutMs: number }
+  readonly #timing: Timing
   readonly #policy: CallPolicy
   readonly #calls = new Set<(packet: WritePacket) => void>()
   readonly #events = new EventWindow()
@@ -91,6 +103,7 @@ export class ClusterClient extends ClientProxy {
     // A handler that blocks its event loop cannot accept its call, and may take any time.
     const outlastsTimeout = options.timeoutMs === undefined
     this.#policy = { waitsIfBusy: true, outlastsTimeout, isFailure: endsWithError }
+    logToNest(options.node)
   }
 
   /** Resolves at once: each call waits for an instance by itself. */
@@ -139,19 +152,46 @@ export class ClusterClient extends ClientProxy {
   protected publish(packet: ReadPacket, callback: (packet: WritePacket) => void): () => void {
     // One value of the stream holds many replies.
     const context = currentContext()
-    const onReply = (reply: WritePacket): void => context.runInAsyncScope(() => callback(reply))
-    const call = this.#call(textOf(packet)).subscribe(replyReader(onReply))
+    const pattern = routeOf(packet)
+    const text = textOf(pattern, packet)
+    const meter = this.#meterOf('request', pattern)
+    const startMs = meter.start()
+    let answeredMs: number | undefined
+    let failure: Error | undefined
+    let failSpan: FailOperation | undefined
+    const onReply = (reply: WritePacket): void => {
+      answeredMs ??= meter.nowMs()
+      if (reply.err !== undefined) {
+        failure = callerError(reply.err)
+        failSpan?.(failure)
+      }
+      context.runInAsyncScope(() => callback(reply))
+    }
+    const replies = this.#call(pattern, text, meter, (fail) => (failSpan = fail))
+    const call = replies.subscribe(replyReader(onReply))
     this.#calls.add(onReply)
     return () => {
-      this.#calls.delete(onReply)
+      if (!this.#calls.delete(onReply)) return
       call.unsubscribe()
+      if (failure !== undefined) meter.fail(startMs, failure, answeredMs)
+      else if (answeredMs !== undefined) meter.succeed(startMs, answeredMs)
+      else meter.cancel(startMs)
     }
   }
 
   protected async dispatchEvent<T>(packet: ReadPacket): Promise<T> {
-    const text = textOf(packet, true)
-    if (this.#options.fanOut === true) await this.#fanOut(text)
-    else await promiseOf(this.#events.send(this.#call(text)))
+    const pattern = routeOf(packet)
+    const text = textOf(pattern, packet, true)
+    const meter = this.#meterOf('event', pattern)
+    const startMs = meter.start()
+    try {
+      if (this.#options.fanOut === true) await this.#fanOut(text)
+      else await promiseOf(this.#events.send(this.#call(pattern, text, meter), meter))
+    } catch (error) {
+      meter.fail(startMs, error)
+      throw error
+    }
+    meter.succeed(startMs)
     return undefined as T
   }
 
@@ -169,10 +209,36 @@ export class ClusterClient extends ClientProxy {
       })
   }
 
-  #call(text: string): Observable<string> {
-    const { node } = this.#options
-    const { stream } = this.#service
-    return streamOf('ClusterClient', node, this.#target, stream, text, this.#timing, this.#policy)
+  get #flow(): Flow {
+    return flowOf('ClusterClient', this.#options.node)
+  }
+
+  #meterOf(kind: 'request' | 'event', pattern: string): CallMeter {
+    return this.#flow.meters.of('caller', kind, `${this.#options.service}/${pattern}`)
+  }
+
+  /** @param onTraced gets what marks the span as failed, because an exception arrives as a value */
+  #call(
+    pattern: string,
+    value: string,
+    meter: CallMeter,
+    onTraced?: (fail: FailOperation | undefined) => void,
+  ): Observable<string> {
+    const { node, service } = this.#options
+    const request = {
+      target: this.#target,
+      name: this.#service.stream.name,
+      value,
+      headers: undefined,
+    }
+    const call = (
+      headers: EnvelopeHeaders | undefined,
+      fail?: FailOperation,
+    ): Observable<unknown> => {
+      onTraced?.(fail)
+      return this.#flow.calls.call(callSetup(request, headers, this.#timing, this.#policy, meter))
+    }
+    return traceCall(node, request, call, `${service}/${pattern}`) as Observable<string>
   }
 
   async #fanOut(text: string): Promise<void> {
@@ -188,7 +254,10 @@ export class ClusterClient extends ClientProxy {
   }
 }
 
-function textOf({ pattern, data, metadata }: ReadPacket, isEvent?: true): string {
-  const route = typeof pattern === 'string' ? pattern : JSON.stringify(pattern)
-  return JSON.stringify({ pattern: route, data, metadata, isEvent } satisfies Packet)
+function routeOf({ pattern }: ReadPacket): string {
+  return typeof pattern === 'string' ? pattern : JSON.stringify(pattern)
+}
+
+function textOf(pattern: string, { data, metadata }: ReadPacket, isEvent?: true): string {
+  return JSON.stringify({ pattern, data, metadata, isEvent } satisfies Packet)
 }

@@ -19,11 +19,13 @@ import {
   first,
   isObservable,
   merge,
+  of,
   takeUntil,
   timer,
 } from 'rxjs'
 import { promiseOf } from '../base/promise-of.ts'
 import { messageOf } from '../base/thrown-text.ts'
+import { type CallMeter, OTHER } from '../flow/call-meters.ts'
 import { flowOf } from '../flow/flow.ts'
 import { observe } from '../flow/observe.ts'
 import { oneOf } from '../flow/one-of.ts'
@@ -36,6 +38,7 @@ import type { ClusterNode } from '../node/cluster-node.ts'
 import { CallContext } from '../operators/internal/handler-context.ts'
 import { invalidRequest } from '../operators/internal/reply-error.ts'
 import { traceHandler } from '../operators/internal/trace-calls.ts'
+import type { FailOperation } from '../ports/diagnostics.ts'
 import type { HandlerContext } from '../ports/flow-port.ts'
 import { TIMER_MS_MAX } from '../ports/long-timer.ts'
 import { defaultScheduler } from '../ports/system.ts'
@@ -43,9 +46,11 @@ import { untilCancelled } from './cancellation.ts'
 import { ClusterContext } from './cluster-context.ts'
 import { EventQueues } from './event-queues.ts'
 import { handOverEvents } from './hand-over-events.ts'
+import { HandledCall } from './handled-call.ts'
+import { logToNest } from './log-to-nest.ts'
 import { usersOf } from './node-users.ts'
-import { INTERNAL_ERROR, ReplyWriter, type Results } from './replies.ts'
-import { type Packet, SERVICE_RULES, defineService, parsePacket } from './service.ts'
+import { INTERNAL_ERROR, ReplyWriter } from './replies.ts'
+import { PING, type Packet, SERVICE_RULES, defineService, parsePacket } from './service.ts'
 
 /** Options of `ClusterServer`. */
 export interface ClusterServerOptions {
@@ -104,6 +109,7 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
     checkOptions('ClusterServer', options, OPTIONS)
     this.#options = options
     this.#queues = new EventQueues(options.maxConcurrentEvents ?? 1_000)
+    logToNest(options.node)
   }
 
   /** Offers the service, and calls back once the reachable peers know of it. */
@@ -124,7 +130,7 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
       until,
       run: (request, served) => {
         served.onFailed = this.#log
-        return traceHandler(node, request, () => this.#onCall(request, served.context))
+        return this.#onCall(request, served.context)
       },
     })
     const events = listen(node, topic, '>', {
@@ -134,14 +140,18 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
       },
     })
     const serving = merge(calls, events.pipe(takeUntil(until))).subscribe({
-      next: ({ pid, msg }) => {
-        const packet = parsePacket(msg)
-        if (packet === undefined) this.#log(`node ${pid} has sent a malformed event`)
-        else this.#onEvent(pid, msg, packet)
+      next: (event) => {
+        const packet = parsePacket(event.msg)
+        if (packet === undefined) this.#log(`node ${event.pid} has sent a malformed event`)
+        else this.#onEvent(event, packet)
       },
       error: callback,
     })
     if (serving.closed) return
+    // A counter that first appears with a failure shows no increase.
+    for (const [pattern, handler] of this.messageHandlers) {
+      this.#meterOf(handler.isEventHandler ? 'event' : 'request', this.#nameOf(pattern, handler))
+    }
     this.#serving = serving
     this.#closed = undefined
     usersOf(node).servers.add(this)
@@ -192,34 +202,67 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
     usersOf(node).servers.delete(this)
   }
 
-  #onCall({ pid, msg }: Envelope, call: HandlerContext): Observable<string> {
-    const packet = parsePacket(msg)
+  #onCall(request: Envelope, served: HandlerContext): Observable<string> {
+    const { node } = this.#options
+    const packet = parsePacket(request.msg)
     if (packet === undefined) throw invalidRequest(['expected JSON with a pattern'])
-    return new Observable((subscriber) => {
-      if (packet.isEvent === true) {
-        return this.#onEvent(pid, msg as string, packet, () => subscriber.complete())
-      }
-      const { pattern, data, metadata } = packet
-      const replies = new ReplyWriter(subscriber, this.#log)
-      const handler = this.#handlerOf(pattern)
-      if (handler === null) return replies.error(NO_HANDLER)
-      const context = new ClusterContext([pid, pattern, metadata, call])
-      void this.#run(handler, data, context, replies, subscriber)
-    })
+    const { pattern, data, metadata, isEvent } = packet
+    if (isEvent === true) {
+      return new Observable((subscriber) =>
+        this.#onEvent(request, packet, () => subscriber.complete()),
+      )
+    }
+    const handler = this.#handlerOf(pattern)
+    if (handler === null && pattern === PING) return of('[{}]')
+    const name = this.#nameOf(pattern, handler)
+    const answer = (failSpan?: FailOperation): Observable<string> =>
+      new Observable((subscriber) => {
+        const call = new HandledCall(this.#meterOf('request', name), request)
+        const replies = new ReplyWriter(subscriber, (error) => {
+          this.#log(error)
+          call.fail(error)
+        })
+        call.start(replies, subscriber, failSpan)
+        if (handler === null) {
+          call.error(NO_HANDLER, 'NOT_SERVED')
+          return call.end()
+        }
+        const context = new ClusterContext([request.pid, pattern, metadata, served])
+        void this.#run(handler, data, context, call, subscriber)
+      })
+    return traceHandler(node, request, answer, name)
   }
 
   /** An event outlives its sender, also while it waits. */
-  #onEvent(pid: Pid, text: string, packet: Packet, confirm?: () => void): void {
+  #onEvent(request: Envelope, packet: Packet, confirm?: () => void): void {
     const { service } = this.#options
+    const { pid } = request
     const handler = this.#handlerOf(packet.pattern)
+    const call = new HandledCall(this.#meterOf('event', this.#nameOf(packet.pattern, handler)))
     if (handler === null) {
-      this.#log(`${service} has no handler for ${packet.pattern}`)
+      const problem = `${service} has no handler for ${packet.pattern}`
+      this.#log(problem)
+      call.fail(problem, 'NOT_SERVED')
+      call.end()
       return confirm?.()
     }
-    const run = (onEnded: () => void): void => this.#runEvent(handler, pid, packet, onEnded)
-    if (confirm !== undefined) return void this.#queues.add(`${pid}`, { text, run, confirm })
-    const isDropped = !this.#queues.add(`${pid} to all`, { text, run })
-    if (isDropped) this.#onDropped(pid)
+    const text = request.msg as string
+    const run = (onEnded: () => void): void =>
+      this.#runEvent(handler, request, packet, call, onEnded)
+    if (confirm !== undefined) return void this.#queues.add(`${pid}`, { text, call, run, confirm })
+    if (this.#queues.add(`${pid} to all`, { text, call, run })) return
+    call.fail(`${service} has dropped a fan-out event`, 'OVERLOADED')
+    call.end()
+    this.#onDropped(pid)
+  }
+
+  /** Unknown patterns share one name, because a caller can invent any number of them. */
+  #nameOf(pattern: string, handler: MessageHandler | null): string {
+    return `${this.#options.service}/${handler === null ? OTHER : pattern}`
+  }
+
+  #meterOf(kind: 'request' | 'event', name: string): CallMeter {
+    return flowOf('ClusterServer', this.#options.node).meters.of('provider', kind, name)
   }
 
   /** Logs once a second at most, because a burst would flood the log. */
@@ -232,16 +275,29 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
     }, DROP_REPORT_MS)
   }
 
-  #runEvent(handler: MessageHandler, pid: Pid, packet: Packet, onEnded: () => void): void {
-    const { pattern, data, metadata } = packet
-    const call = new CallContext()
-    const event: Subscription = new Subscription(() => this.#events.delete(event) && call.abort())
+  #runEvent(
+    handler: MessageHandler,
+    request: Envelope,
+    { pattern, data, metadata }: Packet,
+    call: HandledCall,
+    onEnded: () => void,
+  ): void {
+    const served = new CallContext()
+    const event: Subscription = new Subscription(() => this.#events.delete(event) && served.abort())
     this.#events.add(event)
     // Errors have been through Nest's exception filters, which log them.
     const end = (): void => void this.#events.delete(event)
-    const context = new ClusterContext([pid, pattern, metadata, call])
+    const context = new ClusterContext([request.pid, pattern, metadata, served])
     const results = { next: () => {}, resolve: end, error: end, complete: end }
-    void this.#run(handler, data, context, results, event, onEnded)
+    const run = (failSpan?: FailOperation): Observable<never> =>
+      new Observable((span) => {
+        call.start(results, event, failSpan)
+        void this.#run(handler, data, context, call, event, () => {
+          span.complete()
+          onEnded()
+        })
+      })
+    traceHandler(this.#options.node, request, run, this.#nameOf(pattern, handler)).subscribe()
   }
 
   #handlerOf(pattern: string): MessageHandler | null {
@@ -253,7 +309,7 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
     handler: MessageHandler,
     data: unknown,
     context: ClusterContext,
-    results: Results,
+    results: HandledCall,
     owner: Subscription,
     onEnded?: () => void,
   ): Promise<void> {
@@ -262,6 +318,7 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
     const end = (): void => {
       if (hasEnded) return
       hasEnded = true
+      results.end()
       this.#running.next(this.#running.value - 1)
       try {
         this.onProcessingEndHook?.(this.transportId, context)
@@ -272,6 +329,7 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
     }
     const fail = (error: unknown): void => {
       this.#log(error)
+      results.fail(error)
       results.error(INTERNAL_ERROR)
       end()
     }

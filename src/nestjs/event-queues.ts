@@ -1,6 +1,7 @@
 /** Limits the event handlers that run at once, and keeps the other events in order. */
 import { BehaviorSubject, type Observable } from 'rxjs'
 import { RingQueue } from '../base/ring-queue.ts'
+import type { HandledCall } from './handled-call.ts'
 import { type Context, contextForOneRun } from '../ports/subscriber-context.ts'
 
 /** As a socket's buffer does, a queue takes this much before its sender has to wait. */
@@ -11,6 +12,7 @@ const EVENT_BYTES = 512
 /** An event that has arrived. */
 export interface ArrivedEvent {
   readonly text: string
+  readonly call: HandledCall
   /** Runs the handler, and calls back when it has ended. */
   readonly run: (onEnded: () => void) => void
   /** Tells the sender that the event is taken. A fan-out event has no confirmation. */
@@ -62,15 +64,22 @@ export class EventQueues {
     for (const queue of this.#queues.values()) {
       if (queue.waiting.at(0)?.confirm === undefined) continue
       const event = this.#shift(queue)
-      return [event, (isGone) => (isGone ? this.#count(-1) : this.#push(event))]
+      return [event, (isGone) => (isGone ? this.#drop(event) : this.#push(event))]
     }
     return undefined
   }
 
   /** Drops the waiting events. Settle those that are given out first. */
   clear(): void {
-    for (const queue of this.#queues.values()) while (queue.waiting.length > 0) this.#shift(queue)
+    for (const queue of this.#queues.values()) {
+      while (queue.waiting.length > 0) this.#shift(queue).call.end()
+    }
     this.#size.next(0)
+  }
+
+  #drop({ call }: WaitingEvent): void {
+    call.end()
+    this.#count(-1)
   }
 
   #push(event: WaitingEvent): void {

@@ -1,6 +1,7 @@
 /** Limits the events in flight, so that the end of a long burst does not time out while it waits. */
 import { Observable, type Subscriber, retry, throwError, timer } from 'rxjs'
 import { RingQueue } from '../base/ring-queue.ts'
+import type { CallMeter } from '../flow/call-meters.ts'
 import { isClusterError } from '../model/cluster-error.ts'
 import { type Context, contextForOneRun } from '../ports/subscriber-context.ts'
 import { defaultScheduler } from '../ports/system.ts'
@@ -19,14 +20,17 @@ const whileOverloaded = retry({
 
 /** Sends the events of one client in order. */
 export class EventWindow {
-  readonly #waiting = new RingQueue<readonly [Observable<unknown>, Subscriber<never>, Context]>()
+  readonly #waiting = new RingQueue<
+    readonly [Observable<unknown>, Subscriber<never>, Context, CallMeter]
+  >()
   #inFlight = 0
   #isSending = false
 
   /** Subscribes to `event` in its turn, and ends as it does. An event cannot be withdrawn. */
-  send(event: Observable<unknown>): Observable<never> {
+  send(event: Observable<unknown>, meter: CallMeter): Observable<never> {
     return new Observable((subscriber) => {
-      this.#waiting.push([event, subscriber, contextForOneRun()])
+      meter.wait(1)
+      this.#waiting.push([event, subscriber, contextForOneRun(), meter])
       this.#sendMore()
     })
   }
@@ -38,7 +42,8 @@ export class EventWindow {
       const next = this.#waiting.shift()
       if (next === undefined) break
       // Its turn comes in the context of another event, with that one's trace.
-      const [event, subscriber, context] = next
+      const [event, subscriber, context, meter] = next
+      meter.wait(-1)
       context.runInAsyncScope(() => this.#start(event, subscriber))
     }
     this.#isSending = false
@@ -50,7 +55,10 @@ export class EventWindow {
       subscriber.error(cause)
       // No instance takes events: without this, the backlog would grow for as long as that lasts.
       if (isClusterError(cause, 'NOT_SERVED')) {
-        for (const [, waiting] of this.#waiting.drain()) waiting.error(cause)
+        for (const [, waiting, , meter] of this.#waiting.drain()) {
+          meter.wait(-1)
+          waiting.error(cause)
+        }
       }
     }
     event

@@ -4,6 +4,8 @@
  */
 import type { WritePacket } from '@nestjs/microservices'
 import type { Observer } from 'rxjs'
+import { messageOf } from '../base/thrown-text.ts'
+import { ClusterError } from '../model/cluster-error.ts'
 import { runtime } from '../ports/runtime.ts'
 import type { Bytes } from '../flow/association/cells.ts'
 
@@ -22,14 +24,15 @@ export interface Results extends Observer<unknown> {
 /** Batches the values of one tick. */
 export class ReplyWriter implements Results {
   readonly #batches: Observer<string>
-  readonly #log: (error: unknown) => void
+  readonly #onUnwritable: (error: unknown) => void
   #items = ''
   #endsWithUndefined = false
   #isScheduled = false
 
-  constructor(batches: Observer<string>, log: (error: unknown) => void) {
+  /** @param onUnwritable gets the error for a value that JSON cannot hold */
+  constructor(batches: Observer<string>, onUnwritable: (error: unknown) => void) {
     this.#batches = batches
-    this.#log = log
+    this.#onUnwritable = onUnwritable
   }
 
   next(value: unknown): void {
@@ -69,7 +72,7 @@ export class ReplyWriter implements Results {
     try {
       return JSON.stringify(value) ?? ''
     } catch (error) {
-      this.#log(error)
+      this.#onUnwritable(error)
       this.error(INTERNAL_ERROR)
       return ''
     }
@@ -91,6 +94,11 @@ export class ReplyWriter implements Results {
 export function endsWithError({ memory, end }: Bytes): boolean {
   const tail = String.fromCharCode(...memory.subarray(end - 3, end))
   return tail.endsWith('}]') && tail !== '{}]'
+}
+
+/** Returns what metrics and spans record for a failed call. A handler's exception is any value. */
+export function callerError(err: unknown): ClusterError {
+  return err instanceof ClusterError ? err : new ClusterError('REMOTE_ERROR', messageOf(err))
 }
 
 /** Returns an observer that passes batches to the callback of a `ClientProxy`. */

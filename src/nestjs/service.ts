@@ -3,7 +3,12 @@
  * is answered at once. Payloads are JSON, so they are converted exactly as over Nest's TCP transport.
  */
 import { isObject } from '../base/fields.ts'
-import type { StreamDefinition, TopicDefinition } from '../flow/definitions.ts'
+import type { CallMeter } from '../flow/call-meters.ts'
+import { type StreamDefinition, type TopicDefinition, decoderOf } from '../flow/definitions.ts'
+import { ATTEMPTS_MAX, type CallPolicy, type CallSetup } from '../flow/streams/call.ts'
+import { DEMAND, DEMAND_BYTES } from '../flow/stream-call.ts'
+import type { EnvelopeHeaders } from '../model/envelope.ts'
+import type { FlowRequest } from '../ports/flow-port.ts'
 import { type Rule, withMethods } from '../model/check-arguments.ts'
 import { A_TEXT } from '../operators/internal/service-rules.ts'
 import { ClientProxy } from '@nestjs/microservices'
@@ -22,6 +27,12 @@ export interface Service {
   readonly stream: StreamDefinition<typeof isText, typeof isText>
   readonly topic: TopicDefinition<typeof isText>
 }
+
+/** How long a call waits for an instance, and how long it survives the loss of its connection. */
+export type Timing = Pick<CallSetup, 'timeoutMs' | 'graceMs'>
+
+/** The pattern of a health check. No handler has it, so an instance of any release answers. */
+export const PING = 'rx-cluster/ping'
 
 const PREFIX = 'nestjs/'
 
@@ -44,6 +55,34 @@ export function defineService(service: string): Service {
   return {
     stream: { kind: 'stream', name, request: isText, value: isText },
     topic: { kind: 'topic', name, value: isText },
+  }
+}
+
+/** Returns a call of a service's stream. */
+export function callSetup(
+  { target, name, value }: Omit<FlowRequest, 'headers'>,
+  headers: EnvelopeHeaders | undefined,
+  { timeoutMs, graceMs }: Timing,
+  policy?: CallPolicy,
+  meter?: CallMeter,
+): CallSetup {
+  return {
+    target,
+    name: `stream ${name}`,
+    value,
+    headers,
+    timeoutMs,
+    idempotent: false,
+    attempts: { left: ATTEMPTS_MAX },
+    decode: decoderOf(isText),
+    demand: DEMAND,
+    demandBytes: DEMAND_BYTES,
+    graceMs,
+    valve: undefined,
+    followKey: undefined,
+    channel: undefined,
+    policy,
+    meter,
   }
 }
 

@@ -1,6 +1,7 @@
 /** Writes what happens to a node to the logger of an application. */
 import { Subscription } from 'rxjs'
-import type { SchedulerLike } from 'rxjs'
+import type { Observable, SchedulerLike } from 'rxjs'
+import type { NodeEvent } from '../model/node-event.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
 import {
   A_SCHEDULER,
@@ -72,20 +73,31 @@ export function logTo(
   checkArgument('logTo', 'node', node, A_NODE)
   checkArgument('logTo', 'logger', logger, A_LOGGER)
   checkOptions('logTo', options, OPTIONS)
-  const { repeatMs = 10_000, scheduler = defaultScheduler } = options
   const { cluster, pid } = node
+  const write = ({ level, text, fields }: LogRecord): void =>
+    logger[level]?.({ cluster, node: pid, ...fields }, text)
+  return logRecords(node, node.events, write, options)
+}
+
+/** Gives the records of a node to `write`, with their repetitions bounded, until it has closed. */
+export function logRecords(
+  node: Pick<ClusterNode, 'pid' | 'deadLetters'>,
+  events: Observable<NodeEvent>,
+  write: (record: LogRecord) => void,
+  { repeatMs = 10_000, scheduler = defaultScheduler }: LogOptions = {},
+): Subscription {
   let hasFailed = false
-  const write = ({ level, text, fields }: LogRecord): void => {
+  const tryWrite = (record: LogRecord): void => {
     try {
-      logger[level]?.({ cluster, node: pid, ...fields }, text)
+      write(record)
     } catch (error) {
-      if (!hasFailed) systemEnvironment.warn?.(loggerFailed(pid, error))
+      if (!hasFailed) systemEnvironment.warn?.(loggerFailed(node.pid, error))
       hasFailed = true
     }
   }
-  const limit = new RepeatLimit(write, repeatMs, scheduler)
+  const limit = new RepeatLimit(tryWrite, repeatMs, scheduler)
   const log = new Subscription(() => limit.end())
-  log.add(node.events.subscribe((event) => limit.add(recordOfEvent(event))))
+  log.add(events.subscribe((event) => limit.add(recordOfEvent(event))))
   log.add(replicasOfNode(node).news.subscribe((news) => limit.add(recordOfReplica(news))))
   log.add(
     node.deadLetters.subscribe({

@@ -1,0 +1,78 @@
+/** Counts and traces the outcome of one message or event, which Nest passes on as a value. */
+import type { Subscription } from 'rxjs'
+import { messageOf } from '../base/thrown-text.ts'
+import { type CallMeter, codeOf } from '../flow/call-meters.ts'
+import type { Envelope } from '../model/envelope.ts'
+import type { FailOperation } from '../ports/diagnostics.ts'
+import type { Results } from './replies.ts'
+
+/** It waits from its creation until `start`. Its duration ends with the handler's first result. */
+export class HandledCall implements Results {
+  readonly #meter: CallMeter
+  readonly #request: Envelope | undefined
+  readonly #startMs: number
+  #answeredMs: number | undefined
+  #failure: { readonly code: string; readonly message: string } | undefined
+  #results: Results | undefined
+  #owner: Subscription | undefined
+  #failSpan: FailOperation | undefined
+
+  /** @param request set if the sender gets the results */
+  constructor(meter: CallMeter, request?: Envelope) {
+    this.#meter = meter
+    this.#request = request
+    this.#startMs = meter.start()
+    meter.wait(1)
+  }
+
+  /** @param owner closed if the call is cancelled: what the handler does then is not counted */
+  start(results: Results, owner: Subscription, failSpan: FailOperation | undefined): void {
+    this.#results = results
+    this.#owner = owner
+    this.#failSpan = failSpan
+    this.#meter.wait(-1)
+  }
+
+  next(value: unknown): void {
+    this.#onAnswer()
+    this.#results?.next(value)
+  }
+
+  resolve(value: unknown): void {
+    this.#onAnswer()
+    this.#results?.resolve(value)
+  }
+
+  complete(): void {
+    this.#onAnswer()
+    this.#results?.complete()
+  }
+
+  error(error: unknown, code?: string): void {
+    this.fail(error, code)
+    this.#results?.error(error)
+  }
+
+  /** Notes why the call has failed. The first reason counts. */
+  fail(error: unknown, code: string = codeOf(error)): void {
+    if (this.#failure !== undefined || this.#owner?.closed === true) return
+    this.#onAnswer()
+    const failure = (this.#failure = { code, message: messageOf(error) })
+    this.#failSpan?.(failure)
+    const request = this.#request
+    if (request !== undefined) this.#meter.onFailedAnswer(request.pid, request.msgId, failure)
+  }
+
+  /** Call it once: when the handler has ended, or will never start. */
+  end(): void {
+    const meter = this.#meter
+    if (this.#results === undefined) meter.wait(-1)
+    if (this.#failure !== undefined) meter.fail(this.#startMs, this.#failure, this.#answeredMs)
+    else if (this.#answeredMs !== undefined) meter.succeed(this.#startMs, this.#answeredMs)
+    else meter.cancel(this.#startMs)
+  }
+
+  #onAnswer(): void {
+    if (this.#owner?.closed !== true) this.#answeredMs ??= this.#meter.nowMs()
+  }
+}

@@ -1,0 +1,38 @@
+/** Writes the warnings and errors of a node to Nest's logger. */
+import { Logger } from '@nestjs/common'
+import { filter, fromEvent, share, tap } from 'rxjs'
+import { messageOf } from '../base/thrown-text.ts'
+import type { ClusterNode } from '../node/cluster-node.ts'
+import type { LogRecord } from '../observability/log-records.ts'
+import { logRecords } from '../observability/log-to.ts'
+import { watchEvents } from '../ports/watch-events.ts'
+
+/** The log has these as records of the replica already. */
+const OF_REPLICA = /^node \d+: the replica of /
+
+const logger = new Logger('ClusterNode')
+const logged = new WeakSet<object>()
+/** A process warning names no node object, so all nodes share one listener. */
+const processWarnings = fromEvent<Error>(process, 'warning').pipe(
+  filter(({ name, message }) => name === 'ClusterWarning' && !OF_REPLICA.test(message)),
+  tap(({ message }) => logger.warn(message)),
+  share(),
+)
+
+/** Logs until the node has closed. Further calls for the same node have no effect. */
+export function logToNest(node: ClusterNode): void {
+  if (logged.has(node)) return
+  logged.add(node)
+  const write = (record: LogRecord): void => {
+    const { level } = record
+    if (level === 'warn' || level === 'error') logger[level](`node ${node.pid}: ${lineOf(record)}`)
+  }
+  logRecords(node, watchEvents(node), write).add(processWarnings.subscribe())
+}
+
+function lineOf({ text, fields }: LogRecord): string {
+  const details = Object.entries(fields)
+    .filter(([, value]) => value !== undefined)
+    .map(([name, value]) => `${name}: ${messageOf(value)}`)
+  return details.length === 0 ? text : `${text} (${details.join(', ')})`
+}
