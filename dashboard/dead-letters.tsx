@@ -2,14 +2,20 @@
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
 import type { ClusterView, DeadLetterView } from '../src/cli/dashboard/view.ts'
-import { amount, clock, sum } from './format.ts'
-import { groupBy } from './model.ts'
+import { amount, clock, sum } from '../src/cli/dashboard/format.ts'
+import { groupBy } from '../src/cli/dashboard/model.ts'
+import { useChoice } from './choices.ts'
 import { Badge, Panel, Scroll } from './parts.tsx'
+import { Filter, matches } from './table.tsx'
 
 export function DeadLetters({ view }: { readonly view: ClusterView }): VNode {
   // New dead letters must not push away the one that is being read.
   const [held, setHeld] = useState<readonly DeadLetterView[] | undefined>(undefined)
+  const [filter] = useChoice('letters.filter')
   const letters = held ?? view.deadLetters
+  const shown = letters.filter(({ from, to, reason, channel }) =>
+    matches(filter, [from, to, reason, channel]),
+  )
   const onToggle = (): void =>
     setHeld(document.querySelector('.letter[open]') ? letters : undefined)
   const counts = view.nodes.flatMap(({ status }) => status?.deadCounts ?? [])
@@ -24,6 +30,7 @@ export function DeadLetters({ view }: { readonly view: ClusterView }): VNode {
     <Panel
       title="Dead letters"
       note={held ? 'Paused while one is open' : 'Totals and latest samples'}
+      tools={<Filter name="letters" />}
     >
       <p class="badges">
         {[...groupBy(counts, ({ reason }) => reason)].map(([reason, all]) => (
@@ -33,7 +40,7 @@ export function DeadLetters({ view }: { readonly view: ClusterView }): VNode {
         ))}
       </p>
       <Scroll>
-        {letters.map(({ id, atMs, from, to, reason, outcome, channel, detail, content }) => (
+        {shown.map(({ id, atMs, from, to, reason, outcome, channel, detail, content }) => (
           <details key={id} class="letter" onToggle={onToggle}>
             <summary>
               <span class="muted">{clock(atMs)}</span>{' '}

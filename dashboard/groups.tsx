@@ -1,13 +1,23 @@
 /** The leader, lag and locks of each group. */
 import type { VNode } from 'preact'
 import type { LockList } from '../src/dashboard/protocol.ts'
-import { amount } from './format.ts'
-import type { Group } from './model.ts'
-import { Badge, Panel, Scroll, Table } from './parts.tsx'
+import { duration } from '../src/cli/dashboard/format.ts'
+import type { Group, Member } from '../src/cli/dashboard/model.ts'
+import type { LockReport } from '../src/replication/admin/report.ts'
+import { Badge, Panel, Scroll } from './parts.tsx'
+import { type Column, Filter, Table, measure } from './table.tsx'
+
+const LOCK_COLUMNS: readonly Column<LockReport>[] = [
+  { title: 'Lock', value: ({ name }) => name },
+  { title: 'Holder', value: ({ holder }) => holder ?? '?' },
+  measure('Token', ({ token }) => token, String),
+  measure('Held for', ({ heldMs }) => heldMs, duration),
+  measure('Waiting', ({ waiting }) => waiting),
+]
 
 export function Groups({ groups }: { readonly groups: readonly Group[] }): VNode {
   return (
-    <Panel title="Groups" note="Lag in log entries">
+    <Panel title="Groups" note="Lag in log entries" tools={<Filter name="groups" />}>
       {groups.length === 0 ? (
         <p class="empty">No node reports a replica.</p>
       ) : (
@@ -22,6 +32,24 @@ export function Groups({ groups }: { readonly groups: readonly Group[] }): VNode
 }
 
 function Replicas({ name, leader, members, pids }: Group): VNode {
+  const memberOf = (pid: number): Member | undefined => members.find((one) => one.pid === pid)
+  const columns: Column<number>[] = [
+    { title: 'Node', value: (pid) => pid },
+    {
+      title: 'Role',
+      value: (pid) => memberOf(pid)?.role,
+      show: (pid) => (pid === leader?.pid ? <b>leader</b> : (memberOf(pid)?.role ?? '–')),
+    },
+    {
+      title: 'State',
+      value: (pid) => memberOf(pid)?.state ?? 'no report',
+      show: (pid) => <State member={memberOf(pid)} />,
+    },
+    measure('Lag', (pid) => {
+      const member = memberOf(pid)
+      return member && Math.max(member.lag, (leader?.earlierCommitIndex ?? 0) - member.appliedIndex)
+    }),
+  ]
   return (
     <article>
       <h3>
@@ -34,46 +62,38 @@ function Replicas({ name, leader, members, pids }: Group): VNode {
           <Badge tone="bad">no leader reports</Badge>
         )}
       </h3>
-      <Table texts={['Node', 'Role', 'State']} numbers={['Lag']}>
-        {pids.map((pid) => {
-          const member = members.find((one) => one.pid === pid)
-          const tone = member === undefined ? 'quiet' : member.state === 'current' ? 'good' : 'warn'
-          return (
-            <tr>
-              <th scope="row">{pid}</th>
-              <td>{pid === leader?.pid ? <b>leader</b> : (member?.role ?? '–')}</td>
-              <td>
-                <Badge tone={tone}>{member?.state ?? 'no report'}</Badge> {member?.problem}
-              </td>
-              <td class="number">
-                {amount(
-                  member &&
-                    Math.max(member.lag, (leader?.earlierCommitIndex ?? 0) - member.appliedIndex),
-                )}
-              </td>
-            </tr>
-          )
-        })}
-      </Table>
+      <Table name="groups" columns={columns} rows={pids} keyOf={(pid) => pid} />
       {leader?.locks && <Locks {...leader.locks} />}
     </article>
   )
 }
 
-function Locks({ first, hasMore }: LockList): VNode {
+function State({ member }: { readonly member: Member | undefined }): VNode {
+  if (member === undefined) return <Badge tone="quiet">no report</Badge>
+  const { state, problem, warnings = [] } = member
+  return (
+    <p class="badges">
+      <Badge tone={state === 'current' ? 'good' : 'warn'}>{state}</Badge>
+      {warnings.map(({ type }) => (
+        <Badge tone="warn">{type}</Badge>
+      ))}
+      {problem}
+    </p>
+  )
+}
+
+function Locks({ first, hasMore, blocking = [] }: LockList): VNode {
   if (first.length === 0) return <p class="muted">No lock is held.</p>
+  const locks = [...new Map([...blocking, ...first].map((lock) => [lock.name, lock])).values()]
   return (
     <>
-      <Table texts={['Lock']} numbers={['Holder', 'Token', 'Waiting']}>
-        {first.map(({ name, holder, token, waiting }) => (
-          <tr>
-            <th scope="row">{name}</th>
-            {[holder ?? '?', token, waiting].map((value) => (
-              <td class="number">{value}</td>
-            ))}
-          </tr>
-        ))}
-      </Table>
+      <Table
+        name="locks"
+        filter="groups"
+        columns={LOCK_COLUMNS}
+        rows={locks}
+        keyOf={({ name }) => name}
+      />
       {hasMore && (
         <p class="muted">
           There are more: run <code>rx-cluster store locks</code>.

@@ -2,8 +2,8 @@
 import type { VNode } from 'preact'
 import type { Marble } from '../src/cli/dashboard/view.ts'
 import type { LinkStatus } from '../src/dashboard/protocol.ts'
-import { amount } from './format.ts'
-import { hasFailed } from './model.ts'
+import { amount } from '../src/cli/dashboard/format.ts'
+import { hasFailed } from '../src/cli/dashboard/model.ts'
 
 /** The time that a lane shows. */
 export const WINDOW_MS = 10_000
@@ -62,7 +62,7 @@ export function Lane({ peer, link, marbles, nowMs, selected, select }: LaneProps
           {marbles.map((marble) => (
             <button
               key={marble.id}
-              class={`marble ${marble.type} ${marble.re === undefined ? '' : 'reply'} ${marble.isError ? 'bad' : ''}`}
+              class={`marble ${marble.type} ${marble.re === undefined ? '' : 'reply'} ${marble.isError ? 'failed' : ''}`}
               style={{ left: place(marble) }}
               title={titleOf(marble)}
               aria-current={marble === selected}

@@ -2,14 +2,16 @@
 import type { VNode } from 'preact'
 import { useMemo } from 'preact/hooks'
 import type { NodeView } from '../src/cli/dashboard/view.ts'
-import { type Cell, type LinkKind, hasFailed } from './model.ts'
+import { type Cell, type LinkKind, hasFailed } from '../src/cli/dashboard/model.ts'
 import { Panel } from './parts.tsx'
 
-const WIDTH_PX_MAX = 600
+const WIDTH_PX_MAX = 560
 const DIGIT_PX = 8
 /** Longer pids, such as those from IPv4 addresses, are turned so that columns stay narrow. */
 const UPRIGHT_DIGITS_MAX = 3
-const LABELLED_MAX = 20
+const SPACED_MAX = 20
+/** Below this size of a cell, a label would overlap the next one. */
+const LABEL_PX = 10
 const CUTS_MAX = 100
 const LEGEND: readonly (readonly [LinkKind, string])[] = [
   ['up', 'Up'],
@@ -26,16 +28,17 @@ interface LinksProps {
 }
 
 export function Links({ nodes, matrix }: LinksProps): VNode {
-  const isDense = nodes.length > LABELLED_MAX
+  const isDense = nodes.length > SPACED_MAX
   const digits = String(nodes.at(-1)?.pid ?? 0).length
   // The panel's share of `.overview`, less the margins and the labels.
-  const roomPx = (innerWidth < 1_000 ? 1 : 0.55) * innerWidth - 120 - digits * DIGIT_PX
+  const roomPx = (innerWidth < 1_000 ? 1 : 0.45) * innerWidth - 120 - digits * DIGIT_PX
   const fitPx = Math.floor(Math.min(roomPx, WIDTH_PX_MAX) / nodes.length)
   const size = Math.max(3, Math.min(nodes.length < 5 ? 42 : 32, fitPx))
-  const step = isDense ? 5 * Math.ceil(8 / size) : 1
+  const step = size >= LABEL_PX ? 1 : 5 * Math.ceil(8 / size)
+  const isTurned = digits > UPRIGHT_DIGITS_MAX || (step === 1 && digits * DIGIT_PX > size + 2)
   const label = ({ pid, state }: NodeView, index: number, scope: 'col' | 'row'): VNode => (
     <th scope={scope} aria-label={`Node ${pid}`} class={hasFailed(state) ? 'bad' : 'muted'}>
-      {(index === 0 || (index + 1) % step === 0) && <span>{pid}</span>}
+      {(index === 0 || (index + 1) % step === 0 || hasFailed(state)) && <span>{pid}</span>}
     </th>
   )
   const cuts = matrix.flat().filter(({ isCut }) => isCut)
@@ -43,7 +46,7 @@ export function Links({ nodes, matrix }: LinksProps): VNode {
   return (
     <Panel title="Links" note="How each row sees each column">
       <div
-        class={`links ${isDense ? 'dense' : ''} ${digits > UPRIGHT_DIGITS_MAX ? 'turned' : ''}`}
+        class={`links ${isDense ? 'dense' : ''} ${isTurned ? 'turned' : ''}`}
         style={{ '--label': `${digits * DIGIT_PX + 10}px` }}
       >
         <table class="matrix" style={{ '--cell': `${size}px` }}>

@@ -3,10 +3,11 @@ import type { VNode } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { Marble, MarbleBatch, NodeView } from '../src/cli/dashboard/view.ts'
 import { isGroupChannel } from '../src/model/channel.ts'
+import { useChoice } from './choices.ts'
 import { Downloads } from './downloads.tsx'
-import { clock, plural } from './format.ts'
+import { clock, plural } from '../src/cli/dashboard/format.ts'
 import { Lane, WINDOW_MS, titleOf } from './lanes.tsx'
-import { groupBy } from './model.ts'
+import { groupBy } from '../src/cli/dashboard/model.ts'
 import { Panel } from './parts.tsx'
 
 const LANES_MAX = 8
@@ -20,7 +21,8 @@ export function Messages({ node, source }: MessagesProps): VNode {
   const live = useMarbles(source)
   const [paused, setPaused] = useState<MarbleBatch | undefined>(undefined)
   const [selected, setSelected] = useState<Marble | undefined>(undefined)
-  const [showsGroups, setShowsGroups] = useState(false)
+  const [traffic, setTraffic] = useChoice('messages')
+  const showsGroups = traffic === 'all'
   const [page, setPage] = useState(0)
   const shown = paused ?? live
   const marbles = shown.marbles.filter(({ channel }) => showsGroups || !isGroupChannel(channel))
@@ -47,7 +49,7 @@ export function Messages({ node, source }: MessagesProps): VNode {
         <input
           type="checkbox"
           checked={showsGroups}
-          onChange={() => setShowsGroups(!showsGroups)}
+          onChange={() => setTraffic(showsGroups ? '' : 'all')}
         />
         Raft and store traffic
       </label>
@@ -97,6 +99,10 @@ export function Messages({ node, source }: MessagesProps): VNode {
                 Reply
               </li>
               <li>
+                <i class="marble failed" />
+                Error reply
+              </li>
+              <li>
                 <i class="marble dead" />
                 Dead letter
               </li>
@@ -122,7 +128,7 @@ export function Messages({ node, source }: MessagesProps): VNode {
         </div>
         <aside aria-label="Selected message" aria-live="polite" tabIndex={0}>
           {selected ? (
-            <Message marble={selected} />
+            <Message marble={selected} allowsPayloads={node.status?.allowsPayloads === true} />
           ) : (
             <p class="empty">
               Click a marble to see its message, or Tab to a lane and use ← and →.
@@ -153,19 +159,27 @@ function useMarbles(source: EventSource): MarbleBatch {
   return all
 }
 
-function Message({ marble }: { readonly marble: Marble }): VNode {
-  const { atMs, msgId, re, channel, bytes, headers, text, reason } = marble
+function Message({
+  marble,
+  allowsPayloads,
+}: {
+  readonly marble: Marble
+  readonly allowsPayloads: boolean
+}): VNode {
+  const { atMs, msgId, re, channel, bytes, headers, text, reason, call } = marble
   const facts = [
     clock(atMs),
     channel,
-    `msgId ${msgId}`,
+    call === undefined ? `msgId ${msgId}` : `call ${msgId} of ${call}`,
     re !== undefined && `re ${re}`,
     bytes && plural(bytes, 'byte'),
   ]
   const absence =
-    bytes === undefined
-      ? 'This node does not allow payloads. Allow them with serveDashboard(node, { payloads: true }) or up --dashboard-payloads.'
-      : 'This message is too large to sample.'
+    call !== undefined && allowsPayloads
+      ? 'The node that ran the handler shows the error.'
+      : bytes === undefined
+        ? 'This node does not allow payloads. Allow them with serveDashboard(node, { payloads: true }) or up --dashboard-payloads.'
+        : 'This message is too large to sample.'
   return (
     <>
       <h3>{titleOf(marble)}</h3>

@@ -1,13 +1,13 @@
 /** One line for each node. */
 import type { VNode } from 'preact'
-import type { ClusterView, NodeView } from '../src/cli/dashboard/view.ts'
-import { amount, sum } from './format.ts'
-import { hasFailed } from './model.ts'
-import { Badge, Panel, Scroll, Table } from './parts.tsx'
+import { amount, duration, sum } from '../src/cli/dashboard/format.ts'
+import { hasFailed } from '../src/cli/dashboard/model.ts'
+import type { ClusterView, NodeView, Problem } from '../src/cli/dashboard/view.ts'
+import { Badge, Choice, Panel, Scroll } from './parts.tsx'
+import { type Column, Filter, Table, measure } from './table.tsx'
 
-const NUMBERS = ['Sent/s', 'Received/s', 'In flight', 'Round trip', 'Dead letters']
 /** In a longer list, problems come first so that they need no scrolling. */
-const IN_ORDER_MAX = 8
+const IN_ORDER_MAX = 6
 
 interface NodesProps {
   readonly view: ClusterView
@@ -15,48 +15,97 @@ interface NodesProps {
   readonly choose: (pid: number) => void
 }
 
-export function Nodes({ view: { nodes }, chosen, choose }: NodesProps): VNode {
-  const rank = ({ state }: NodeView): number => (hasFailed(state) ? 0 : state === 'up' ? 2 : 1)
+export function Nodes({ view: { nodes, problems }, chosen, choose }: NodesProps): VNode {
+  const marksOf = ({ pid }: NodeView): (readonly [string, Problem['tone']])[] => [
+    ...new Map(
+      problems.flatMap(({ pids, mark, tone }) =>
+        mark && pids.includes(pid) ? [[mark, tone] as const] : [],
+      ),
+    ),
+  ]
+  const rank = (node: NodeView): number =>
+    hasFailed(node.state) ? 0 : marksOf(node).length > 0 ? 1 : node.state === 'up' ? 3 : 2
   const rows = nodes.length > IN_ORDER_MAX ? nodes.toSorted((a, b) => rank(a) - rank(b)) : nodes
+  const columns: Column<NodeView>[] = [
+    {
+      title: 'Node',
+      value: ({ pid }) => pid,
+      show: ({ pid }) => (
+        <Choice
+          group="node"
+          label={`Node ${pid}`}
+          isChosen={pid === chosen}
+          choose={() => choose(pid)}
+        >
+          {pid}
+        </Choice>
+      ),
+    },
+    {
+      title: 'State',
+      value: (node) => [...marksOf(node).map(([mark]) => mark), node.state].join(' '),
+      show: (node) => {
+        const { state } = node
+        const marks = marksOf(node)
+        const tone = state === 'up' ? 'good' : hasFailed(state) ? 'bad' : 'quiet'
+        const badges =
+          state === 'up' && marks.length > 0 ? marks : [[state, tone] as const, ...marks]
+        return (
+          <p class="badges">
+            {badges.map(([text, own]) => (
+              <Badge tone={own}>{text}</Badge>
+            ))}
+          </p>
+        )
+      },
+    },
+    {
+      title: 'Host',
+      value: ({ status }) =>
+        status?.process && `${status.process.name ?? ''} ${status.process.host}`,
+      show: ({ status }) => {
+        const { name, host = '–' } = status?.process ?? {}
+        return name === undefined ? (
+          host
+        ) : (
+          <>
+            {name} <span class="muted">{host}</span>
+          </>
+        )
+      },
+    },
+    { title: 'Release', value: ({ status }) => status?.process?.release ?? 'earlier' },
+    measure('Uptime', ({ status }) => status?.process?.uptimeMs, duration),
+    measure(
+      'Memory',
+      ({ status }) => status?.process?.rssBytes,
+      (bytes) => (bytes ? `${Math.round(bytes / 2 ** 20)} MiB` : '–'),
+    ),
+    measure('Loop delay', ({ status }) => status?.process?.delayMs, duration),
+    measure('Sent/s', ({ measures }) => measures?.sent),
+    measure('Received/s', ({ measures }) => measures?.received),
+    measure('In flight', ({ status }) => status?.inFlight),
+    measure(
+      'Round trip',
+      ({ measures }) => measures?.medianMs,
+      (ms) => amount(ms, ' ms'),
+    ),
+    measure(
+      'Dead letters',
+      ({ status }) => status && sum(status.deadCounts.map(({ count }) => count)),
+    ),
+  ]
   return (
-    <Panel title="Nodes" note="Choose one to see its messages">
+    <Panel title="Nodes" note="Choose one to see its messages" tools={<Filter name="nodes" />}>
       <Scroll>
-        <Table texts={['Node', 'State']} numbers={NUMBERS}>
-          {rows.map(({ pid, state, problem, status, measures }) => (
-            <tr key={pid} class={pid === chosen ? 'chosen' : ''}>
-              <th scope="row">
-                <label>
-                  <input
-                    type="radio"
-                    name="node"
-                    aria-label={`Node ${pid}`}
-                    checked={pid === chosen}
-                    onChange={() => choose(pid)}
-                  />
-                  {pid}
-                </label>
-              </th>
-              <td>
-                <Badge tone={state === 'up' ? 'good' : hasFailed(state) ? 'bad' : 'quiet'}>
-                  {state}
-                </Badge>
-              </td>
-              {status === undefined ? (
-                <td colSpan={NUMBERS.length} class="muted">
-                  {problem}
-                </td>
-              ) : (
-                [
-                  amount(measures?.sent),
-                  amount(measures?.received),
-                  amount(status.inFlight),
-                  amount(measures?.medianMs, ' ms'),
-                  amount(sum(status.deadCounts.map(({ count }) => count))),
-                ].map((text) => <td class="number">{text}</td>)
-              )}
-            </tr>
-          ))}
-        </Table>
+        <Table
+          name="nodes"
+          columns={columns}
+          rows={rows}
+          keyOf={({ pid }) => pid}
+          isChosen={({ pid }) => pid === chosen}
+          noteOf={({ status, problem = '' }) => (status === undefined ? problem : undefined)}
+        />
       </Scroll>
     </Panel>
   )

@@ -1,43 +1,52 @@
 /** The dashboard's page. Everything that comes from the cluster is rendered as text. */
 import { type VNode, render } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import type { ClusterView, NodeView } from '../src/cli/dashboard/view.ts'
+import type { ClusterView } from '../src/cli/dashboard/view.ts'
+import { isPid } from '../src/model/pid.ts'
+import { useChoice } from './choices.ts'
 import { DeadLetters } from './dead-letters.tsx'
-import { plural } from './format.ts'
+import { plural } from '../src/cli/dashboard/format.ts'
 import { Groups } from './groups.tsx'
 import { Links } from './links.tsx'
 import { Messages } from './messages.tsx'
-import { type Cell, type Group, groupsOf, hasFailed, matrixOf } from './model.ts'
+import { groupsOf, hasFailed, matrixOf } from '../src/cli/dashboard/model.ts'
 import { Nodes } from './nodes.tsx'
 import { Badge } from './parts.tsx'
-import { Services } from './services.tsx'
+import { Problems } from './problems.tsx'
+import { Calls, Services } from './services.tsx'
 import { Traffic } from './traffic.tsx'
 
 const LOST =
   'The dashboard command does not answer, so this page is out of date. If you have restarted it, open the new address.'
 
 function Page(): VNode {
-  const [chosen, choose] = useState<number | undefined>(undefined)
+  const [pid, choose] = useChoice('node')
+  const [service] = useChoice('service')
+  const chosen = /^\d+$/.test(pid) && isPid(Number(pid)) ? Number(pid) : undefined
   const [feed, setFeed] = useState<{ view: ClusterView; source: EventSource } | undefined>(
     undefined,
   )
   const [isLost, setIsLost] = useState(false)
   useEffect(() => {
-    const source = new EventSource(chosen === undefined ? 'events' : `events?node=${chosen}`)
+    const query = new URLSearchParams({
+      ...(chosen !== undefined && { node: pid }),
+      ...(service && { service }),
+    })
+    const source = new EventSource(query.size === 0 ? 'events' : `events?${query}`)
     source.addEventListener('error', () => setIsLost(true))
     source.addEventListener('cluster', ({ data }: MessageEvent<string>) => {
       const view = JSON.parse(data) as ClusterView
-      document.title = `${view.name} · rx-cluster`
+      const { length } = view.problems
+      document.title = `${length > 0 ? `(${length}) ` : ''}${view.name} · rx-cluster`
       setFeed({ view, source })
       setIsLost(false)
     })
     return () => source.close()
-  }, [chosen])
+  }, [chosen, service])
   if (feed === undefined) return <p class="empty">{isLost ? LOST : 'Connecting…'}</p>
   const { view, source } = feed
   const { nodes } = view
-  const [matrix, groups] = [matrixOf(nodes), groupsOf(nodes)]
-  const node = nodes.find(({ pid }) => pid === view.chosen)
+  const node = nodes.find((one) => one.pid === view.chosen)
   return (
     <>
       <header>
@@ -48,22 +57,26 @@ function Page(): VNode {
             {LOST}
           </p>
         ) : (
-          <Summary nodes={nodes} cells={matrix.flat()} groups={groups} />
+          <Summary view={view} />
         )}
         <p class="about muted">
           rx-cluster · read-only · <a href="LICENSES.txt">licences</a>
         </p>
       </header>
       <main class={isLost ? 'stale' : ''}>
+        <Problems view={view} />
+        <Nodes view={view} chosen={chosen ?? view.chosen} choose={(one) => choose(`${one}`)} />
         <div class="overview">
-          <Links nodes={nodes} matrix={matrix} />
-          <Nodes view={view} chosen={chosen ?? view.chosen} choose={choose} />
+          <Links nodes={nodes} matrix={matrixOf(nodes)} />
+          <Services view={view} />
         </div>
+        {view.service && (
+          <Calls service={view.service} times={view.history.map(({ atMs }) => atMs)} />
+        )}
         {node && <Messages key={node.pid} node={node} source={source} />}
         <Traffic view={view} />
-        <div class="thirds">
-          <Groups groups={groups} />
-          <Services nodes={nodes} />
+        <div class="halves">
+          <Groups groups={groupsOf(nodes)} />
           <DeadLetters view={view} />
         </div>
       </main>
@@ -71,20 +84,15 @@ function Page(): VNode {
   )
 }
 
-interface SummaryProps {
-  readonly nodes: readonly NodeView[]
-  readonly cells: readonly Cell[]
-  readonly groups: readonly Group[]
-}
-
-function Summary({ nodes, cells, groups }: SummaryProps): VNode {
+function Summary({ view: { nodes, problems } }: { readonly view: ClusterView }): VNode {
   const up = nodes.filter(({ state }) => state === 'up').length
   const down = nodes.filter(({ state }) => hasFailed(state)).length
+  const errors = problems.filter(({ tone }) => tone === 'bad').length
   const facts = [
-    ['good', up, 'node', 'up'],
+    ['bad', errors, 'error', ''],
+    ['warn', problems.length - errors, 'warning', ''],
+    [problems.length > 0 ? 'quiet' : 'good', up, 'node', 'up'],
     ['bad', down, 'node', 'down'],
-    ['warn', cells.filter(({ isCut }) => isCut).length, 'link', 'failing'],
-    ['warn', groups.filter(({ leader }) => !leader).length, 'group', 'with no leader reporting'],
     ['quiet', nodes.length - up - down, 'node', 'not reporting'],
   ] as const
   return (

@@ -30,29 +30,20 @@ export function Badge({ tone, children }: Parent & { readonly tone: Tone }): VNo
   return <span class={`badge ${tone}`}>{children}</span>
 }
 
-interface TableProps extends Parent {
-  readonly texts: readonly string[]
-  /** The columns after those of `texts`, which are aligned to the right. */
-  readonly numbers: readonly string[]
+interface ChoiceProps extends Parent {
+  readonly group: string
+  readonly label: string
+  readonly isChosen: boolean
+  readonly choose: () => void
 }
 
-export function Table({ texts, numbers, children }: TableProps): VNode {
+/** The first cell of a row that can be chosen. */
+export function Choice({ group, label, isChosen, choose, children }: ChoiceProps): VNode {
   return (
-    <table class="list">
-      <thead>
-        <tr>
-          {texts.map((name) => (
-            <th scope="col">{name}</th>
-          ))}
-          {numbers.map((name) => (
-            <th scope="col" class="number">
-              {name}
-            </th>
-          ))}
-        </tr>
-      </thead>
-      <tbody>{children}</tbody>
-    </table>
+    <label>
+      <input type="radio" name={group} aria-label={label} checked={isChosen} onChange={choose} />
+      {children}
+    </label>
   )
 }
 

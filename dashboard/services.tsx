@@ -1,33 +1,152 @@
-/** The streams and requests that nodes serve. */
+/** The calls of each service: rate, errors and duration, in all and for each node. */
 import type { VNode } from 'preact'
-import type { NodeView } from '../src/cli/dashboard/view.ts'
-import { amount, ranges, sum } from './format.ts'
-import { groupBy } from './model.ts'
-import { Panel, Scroll, Table } from './parts.tsx'
+import { duration, percent, ranges } from '../src/cli/dashboard/format.ts'
+import type {
+  CallMeasures,
+  CallPoint,
+  ChosenService,
+  ClusterView,
+  ServiceView,
+} from '../src/cli/dashboard/view.ts'
+import { Chart } from './chart.tsx'
+import { useChoice } from './choices.ts'
+import { Choice, Panel, Scroll } from './parts.tsx'
+import { type Column, Filter, Table, measure } from './table.tsx'
 
-export function Services({ nodes }: { readonly nodes: readonly NodeView[] }): VNode {
-  const all = nodes.flatMap(
-    ({ pid, status }) => status?.services.map(([name, running]) => ({ pid, name, running })) ?? [],
+const COLOURS = 8
+const SIDES = { provider: 'At providers', caller: 'At callers' } as const
+const MEASURES: readonly Column<CallMeasures>[] = [
+  measure('Calls/s', ({ perSecond }) => perSecond),
+  measure(
+    'Errors',
+    ({ failedPercent }) => failedPercent,
+    (value) => <span class={value ? 'bad' : ''}>{percent(value)}</span>,
+  ),
+  measure('p50', ({ p50Ms }) => p50Ms, duration),
+  measure('p99', ({ p99Ms }) => p99Ms, duration),
+  measure('Running', ({ running }) => running),
+  measure('Waiting', ({ waiting }) => waiting),
+]
+const CHARTS: readonly (readonly [string, keyof CallPoint])[] = [
+  ['Calls per second', 'perSecond'],
+  ['Errors (%)', 'failedPercent'],
+  ['p50 (ms)', 'p50Ms'],
+  ['p99 (ms)', 'p99Ms'],
+]
+
+export function Services({
+  view: { services, service, problems },
+}: {
+  readonly view: ClusterView
+}): VNode {
+  const [wanted, choose] = useChoice('service')
+  const chosen = wanted || (service?.key ?? '')
+  const side = chosen.startsWith('caller') ? 'caller' : 'provider'
+  const rank = ({ key }: ServiceView): number =>
+    Number(!problems.some((one) => one.service === key))
+  const rows = services
+    .filter((one) => one.side === side)
+    .sort((a, b) => rank(a) - rank(b) || a.name.localeCompare(b.name))
+  const columns: Column<ServiceView>[] = [
+    {
+      title: 'Name',
+      value: ({ name }) => name,
+      show: ({ key, name }) => (
+        <Choice group="service" label={name} isChosen={key === chosen} choose={() => choose(key)}>
+          {name}
+        </Choice>
+      ),
+    },
+    { title: 'Kind', value: ({ kind }) => kind },
+    { title: 'Nodes', value: ({ pids }) => ranges(pids) },
+    ...MEASURES,
+  ]
+  const tools = (
+    <>
+      {Object.entries(SIDES).map(([one, label]) => (
+        <button aria-pressed={one === side} onClick={() => choose(chosen.replace(/^\w*/, one))}>
+          {label}
+        </button>
+      ))}
+      <Filter name="services" />
+    </>
   )
-  const services = [...groupBy(all, ({ name }) => name)].sort(([a], [b]) => a.localeCompare(b))
   return (
-    <Panel title="Streams and services">
-      {all.length === 0 ? (
-        <p class="empty">No node reports a stream or a handler.</p>
+    <Panel title="Streams and services" note="Last 10 s" tools={tools}>
+      {rows.length === 0 ? (
+        <p class="empty">
+          No node reports {side === 'caller' ? 'a call' : 'a stream or a handler'}.
+        </p>
       ) : (
         <Scroll>
-          <Table texts={['Name', 'Kind', 'Nodes']} numbers={['Running']}>
-            {services.map(([name, providers]) => (
-              <tr>
-                <th scope="row">{name.slice(name.indexOf(' ') + 1)}</th>
-                <td>{name.split(' ')[0]}</td>
-                <td>{ranges(providers.map(({ pid }) => pid))}</td>
-                <td class="number">{amount(sum(providers.map(({ running }) => running)))}</td>
-              </tr>
-            ))}
-          </Table>
+          <Table
+            name="services"
+            columns={columns}
+            rows={rows}
+            keyOf={({ key }) => key}
+            isChosen={({ key }) => key === chosen}
+          />
         </Scroll>
       )}
+    </Panel>
+  )
+}
+
+type NodeRow = ChosenService['nodes'][number]
+
+export function Calls({
+  service,
+  times,
+}: {
+  readonly service: ChosenService
+  readonly times: readonly number[]
+}): VNode {
+  const { key, nodes } = service
+  const [side, , ...name] = key.split(' ')
+  const colourOf = (node: NodeRow): string => `line-${nodes.indexOf(node) % COLOURS}`
+  const columns: Column<NodeRow>[] = [
+    {
+      title: 'Node',
+      value: ({ pid }) => pid,
+      show: (node) => (
+        <>
+          <i class="swatch" style={{ background: `var(--${colourOf(node)})` }} />
+          {node.pid}
+        </>
+      ),
+    },
+    ...MEASURES,
+    { title: 'Error codes', value: ({ codes }) => codes.join(', ') || undefined },
+  ]
+  const worstFirst = nodes.toSorted((a, b) => (b.failedPercent ?? 0) - (a.failedPercent ?? 0))
+  const histories = nodes.map(
+    (node) => [node, new Map(node.history.map((one) => [one.atMs, one]))] as const,
+  )
+  return (
+    <Panel
+      title={`Calls of ${name.join(' ')}`}
+      note={`For each ${side}`}
+      tools={<Filter name="calls" />}
+    >
+      <div class="calls">
+        <Scroll>
+          <Table name="calls" columns={columns} rows={worstFirst} keyOf={({ pid }) => pid} />
+        </Scroll>
+        <div class="quarters">
+          {CHARTS.map(([title, field]) => (
+            <Chart
+              title={title}
+              times={times}
+              showsHighest
+              series={histories.map(([node, points]) => ({
+                label: `node ${node.pid}`,
+                colour: colourOf(node),
+                values: times.map((atMs) => points.get(atMs)?.[field] ?? null),
+              }))}
+            />
+          ))}
+        </div>
+      </div>
     </Panel>
   )
 }

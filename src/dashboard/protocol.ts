@@ -5,13 +5,16 @@ import type { DeadReason, Outcome } from '../model/dead-letter.ts'
 import type { EnvelopeHeaders } from '../model/envelope.ts'
 import type { LinkState, Peer } from '../model/peer.ts'
 import type { Pid } from '../model/pid.ts'
-import type { DeadLetterCount } from '../model/stats.ts'
-import type { LockReport, ReplicaReport } from '../replication/admin/report.ts'
+import type { CallStats, DeadLetterCount } from '../model/stats.ts'
+import type { LockReport, ReplicaReport, ReplicaWarning } from '../replication/admin/report.ts'
 
 /** How often a node reports its status. */
 export const STATUS_MS = 1_000
 /** How often it samples its envelopes. */
 export const SAMPLE_MS = 250
+
+/** A queue is a backlog if its envelopes have waited for this many statuses. */
+export const BACKLOG_REPORTS = 3
 
 /** A tuple, because a cluster has one for each pair of nodes. */
 export type LinkStatus = readonly [
@@ -21,6 +24,30 @@ export type LinkStatus = readonly [
   roundTripMs: number | null,
   reason: string | null,
 ]
+
+/** The envelopes that wait for a slow peer. The channel is null for the node's own inbox. */
+export type Backlog = readonly [pid: Pid, channel: string | null, count: number]
+
+/** The process of a node. */
+export interface ProcessStatus {
+  readonly name: string | undefined
+  readonly host: string
+  readonly release: string
+  readonly uptimeMs: number
+  readonly rssBytes: number
+  /** The longest delay of its event loop since the previous status. */
+  readonly delayMs: number
+}
+
+/** The calls of one name since the previous status. `lastError` is a payload. */
+export interface CallReport extends Pick<
+  CallStats,
+  'side' | 'kind' | 'name' | 'running' | 'waiting' | 'durationMs'
+> {
+  readonly durations: readonly (readonly [upperMs: number, count: number])[]
+  readonly errors: readonly (readonly [code: string, count: number])[]
+  readonly lastError?: string | undefined
+}
 
 /** A sampled dead letter. `detail` and `content` are payloads. */
 export interface DeadSample {
@@ -36,6 +63,8 @@ export interface DeadSample {
 export interface LockList {
   readonly first: readonly LockReport[]
   readonly hasMore: boolean
+  /** The few that have kept others waiting for the longest time. */
+  readonly blocking?: readonly LockReport[]
 }
 
 /** A replica. `problem` is a payload, since it can quote a command. Only a leader has `locks`. */
@@ -48,6 +77,11 @@ export interface ReplicaSummary extends Pick<
   /** As of the previous status, and so older than the latest status of any other member. */
   readonly earlierCommitIndex: number
   readonly locks: LockList | undefined
+  readonly warnings?: readonly {
+    readonly type: ReplicaWarning['type']
+    readonly problem?: string
+  }[]
+  readonly differsFrom?: readonly Pid[]
 }
 
 /** One node at one moment. Counters cover all channels since its start, without dashboards. */
@@ -66,11 +100,29 @@ export interface NodeStatus {
   /** Since the previous status. */
   readonly deadLetters: readonly DeadSample[]
   readonly replicas: readonly ReplicaSummary[]
-  /** Names are `stream ticks` or `request price`. */
+  /** Names are `stream ticks`, `request price` or, in NestJS, `event orders/created`. */
   readonly services: readonly (readonly [name: string, running: number])[]
+  /** The time since the previous status. */
+  readonly periodMs?: number
+  readonly process?: ProcessStatus
+  readonly calls?: readonly CallReport[]
+  readonly backlogs?: readonly Backlog[]
+  /** Dead letters that are a loss: neither expired nor cancelled, nor messages of a group. */
+  readonly lost?: number
+  /** Messages of topics that publishers have dropped for it. */
+  readonly missed?: number
+  /** The pids that a second process has claimed since the previous status, and where if known. */
+  readonly claims?: readonly (readonly [pid: Pid, endpoints: readonly string[]])[]
+  readonly certificate?:
+    | {
+        readonly expiresAtMs: number
+        readonly caExpiresAtMs: number
+        readonly hasReloadFailed: boolean
+      }
+    | undefined
 }
 
-/** A sampled envelope. `headers` and `body` are payloads. */
+/** A sampled envelope, or the error of a call inside one. `headers`, `body` and `error` are payloads. */
 export interface EnvelopeSample {
   readonly type: 'sent' | 'received' | 'dead'
   /** How long before it was reported: the clocks of machines differ. */
@@ -80,6 +132,9 @@ export interface EnvelopeSample {
   readonly msgId: number
   readonly re?: number | undefined
   readonly isError?: boolean
+  /** For the error of a call: its name and error code. `msgId` is then the id of the call. */
+  readonly call?: string
+  readonly error?: string | undefined
   readonly reason?: DeadReason
   readonly headers?: EnvelopeHeaders | undefined
   /** The encoded size. A message with a size and no `body` was too large to sample. */

@@ -1,10 +1,14 @@
 /** Samples the envelopes of a node at a cost that does not grow with its traffic. */
-import { type Observable, defer, finalize, mergeMap, timer } from 'rxjs'
+import { type Observable, defer, finalize, map, merge, mergeMap, repeat, take, timer } from 'rxjs'
+import { messageOf } from '../base/thrown-text.ts'
+import { codeOf } from '../flow/call-meters.ts'
+import { FLOW_CHANNEL } from '../model/channel.ts'
 import type { DeadReason } from '../model/dead-letter.ts'
 import type { Envelope, EnvelopeHeaders, MsgId } from '../model/envelope.ts'
 import type { Pid } from '../model/pid.ts'
 import type { Probe, SentHeader } from '../ports/probe.ts'
 import type { TapPoint } from '../ports/tap.ts'
+import { shorten } from './preview.ts'
 import { type EnvelopeSample, SAMPLE_MS } from './protocol.ts'
 import type { WatchedNode } from './watched-node.ts'
 
@@ -14,13 +18,15 @@ const PER_PEER_MAX = 2
 const BYTES_PER_PERIOD = 256 * 1024
 /** After a very large message, a tap rests for up to this many periods. */
 const REST_MAX = 8
+const FAILURES_MAX = 4
+const TEXT_MAX = 1_000
 const BODY_BYTES_MAX = 16 * 1024
 
 type Fields = Omit<EnvelopeSample, 'ageMs' | 'channel'>
 
 /** Taps a node while it is subscribed to. A node has room for one subscription: share it. */
 export function sampleEnvelopes(watched: WatchedNode): Observable<EnvelopeSample> {
-  return defer(() => {
+  const envelopes = defer(() => {
     const samplers = new Map<TapPoint, Sampler>()
     return timer(0, SAMPLE_MS, watched.environment.scheduler).pipe(
       mergeMap(() =>
@@ -33,6 +39,26 @@ export function sampleEnvelopes(watched: WatchedNode): Observable<EnvelopeSample
       finalize(() => samplers.forEach((_, point) => point.set(undefined))),
     )
   })
+  return merge(envelopes, sampleFailures(watched))
+}
+
+/** The error of a stream or of a call to `oneOf` travels in a packet that looks like any other. */
+function sampleFailures({
+  flow,
+  environment,
+  allowsPayloads,
+}: WatchedNode): Observable<EnvelopeSample> {
+  return flow.meters.failedAnswers.pipe(
+    take(FAILURES_MAX),
+    repeat({ delay: () => timer(SAMPLE_MS, environment.scheduler) }),
+    map(({ meter: { side, name }, peer, id, error }) => ({
+      ...{ peer, msgId: id, channel: FLOW_CHANNEL, ageMs: 0, isError: true },
+      type: side === 'provider' ? 'sent' : 'received',
+      call: shorten(error === undefined ? name : `${name} (${codeOf(error)})`, TEXT_MAX),
+      error:
+        allowsPayloads && error !== undefined ? shorten(messageOf(error), TEXT_MAX) : undefined,
+    })),
+  )
 }
 
 /** Removes itself from its tap point once the budget of a period is spent. */
@@ -41,7 +67,8 @@ class Sampler implements Probe {
   readonly #point: TapPoint
   readonly #samples: (readonly [atMs: number, fields: Fields])[] = []
   readonly #kept = new Map<Pid, number>()
-  readonly #keptDead = new Map<Pid, number>()
+  /** Dead letters and error replies, which other envelopes must not crowd out. */
+  readonly #keptFailed = new Map<Pid, number>()
   #looks = 0
   #bytes = 0
 
@@ -53,7 +80,7 @@ class Sampler implements Probe {
   /** Renews the budget, and returns the samples of the period that has ended. */
   nextPeriod(): EnvelopeSample[] {
     this.#kept.clear()
-    this.#keptDead.clear()
+    this.#keptFailed.clear()
     this.#looks = 0
     this.#bytes = Math.max(0, Math.min(this.#bytes, REST_MAX * BYTES_PER_PERIOD) - BYTES_PER_PERIOD)
     if (this.#bytes < BYTES_PER_PERIOD) this.#point.set(this)
@@ -63,19 +90,19 @@ class Sampler implements Probe {
   }
 
   sent(peer: Pid, header: SentHeader, _decode: unknown, bytes: () => Uint8Array): void {
-    if (!this.#wants(peer, this.#kept)) return
     const { msgId, re, isError, headers } = header
+    if (!this.#wants(peer, isError ? this.#keptFailed : this.#kept)) return
     this.#keep({ type: 'sent', peer, msgId, re, isError, ...this.#payload(headers, bytes) })
   }
 
   received({ pid: peer, msgId, re, error, headers }: Envelope, bytes: () => Uint8Array): void {
-    if (!this.#wants(peer, this.#kept)) return
     const isError = error !== undefined
+    if (!this.#wants(peer, isError ? this.#keptFailed : this.#kept)) return
     this.#keep({ type: 'received', peer, msgId, re, isError, ...this.#payload(headers, bytes) })
   }
 
   dead(peer: Pid, msgId: MsgId, reason: DeadReason): void {
-    if (this.#wants(peer, this.#keptDead)) this.#keep({ type: 'dead', peer, msgId, reason })
+    if (this.#wants(peer, this.#keptFailed)) this.#keep({ type: 'dead', peer, msgId, reason })
   }
 
   #wants(peer: Pid, kept: Map<Pid, number>): boolean {

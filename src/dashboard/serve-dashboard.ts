@@ -7,6 +7,7 @@ import { sourceOf } from '../flow/streams/source.ts'
 import { A_BOOLEAN, checkArgument, checkOptions, withMethods } from '../model/check-arguments.ts'
 import { ClusterError } from '../model/cluster-error.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
+import { A_TEXT } from '../operators/internal/service-rules.ts'
 import { type NodeServices, servicesOf } from '../ports/node-services.ts'
 import { isFlowWith } from '../recording/recorder.ts'
 import { renderRecording } from '../recording/recording-text.ts'
@@ -18,10 +19,12 @@ import type { WatchedNode } from './watched-node.ts'
 /** Options of `serveDashboard`. */
 export interface DashboardOptions {
   /**
-   * Lets messages, headers, the contents of dead letters and the node's recording leave the node.
-   * Any peer can then read them. Default: false.
+   * Lets messages, headers, error messages, the contents of dead letters and the node's recording
+   * leave the node. Any peer can then read them. Default: false.
    */
   readonly payloads?: boolean | undefined
+  /** Shown beside the node's host, such as `orders 2.4`. Up to 255 bytes. Default: none. */
+  readonly name?: string | undefined
 }
 
 const DASHBOARDS_MAX = 8
@@ -44,7 +47,7 @@ export function serveDashboard(
   options: DashboardOptions = {},
 ): Observable<never> {
   checkArgument('serveDashboard', 'node', node, withMethods('a node', 'stats', 'recording'))
-  checkOptions('serveDashboard', options, { optional: { payloads: A_BOOLEAN } })
+  checkOptions('serveDashboard', options, { optional: { payloads: A_BOOLEAN, name: A_TEXT } })
   const flow = flowOf('serveDashboard', node)
   const watched: WatchedNode = {
     node,
@@ -52,6 +55,7 @@ export function serveDashboard(
     services: servicesOf(node) as NodeServices,
     environment: flow.mesh.environment,
     allowsPayloads: options.payloads ?? false,
+    name: options.name,
   }
   const envelopes = sampleEnvelopes(watched).pipe(share())
   return merge(

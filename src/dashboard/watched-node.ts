@@ -11,4 +11,5 @@ export interface WatchedNode {
   readonly flow: Flow
   readonly environment: Environment
   readonly allowsPayloads: boolean
+  readonly name: string | undefined
 }

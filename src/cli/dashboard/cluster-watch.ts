@@ -1,16 +1,23 @@
 /** Keeps the latest reports of all nodes, and a short history. */
 import { type Observable, Subject, ignoreElements, interval, merge, tap } from 'rxjs'
-import { STATUS_MS } from '../../dashboard/protocol.ts'
+import { type NodeStatus, STATUS_MS } from '../../dashboard/protocol.ts'
 import { regularPids } from '../../model/peer.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'
-import type { ClusterView, DeadLetterView, Measures, NodeView, Point } from './view.ts'
+import type { ClusterView, DeadLetterView, Measures, NodeView, Point, Problem } from './view.ts'
+import { callProblems } from './call-problems.ts'
+import { clusterProblems } from './problems.ts'
+import { ServiceWatch } from './service-watch.ts'
 import { roundTrips } from './watch-node.ts'
 import { hasJoined, watchMembers } from '../watch-members.ts'
 import { watchNodes } from './watch-nodes.ts'
 
 const POINTS_MAX = 180
 const DEAD_LETTERS_MAX = 50
+/** Rates and problems are those of this time. */
+const RECENT_MS = 10_000
+/** A second claim of a pid is an event, and is shown for this long. */
+const CLAIM_MS = 60_000
 
 /** The state that all browsers share. */
 export class ClusterWatch {
@@ -22,6 +29,13 @@ export class ClusterWatch {
   readonly #nodes = new Map<Pid, NodeView>()
   readonly #histories = new Map<Pid | 'all', readonly Point[]>()
   readonly #deadLetters: DeadLetterView[] = []
+  readonly #recent = new Map<Pid, readonly NodeStatus[]>()
+  readonly #claims = new Map<
+    Pid,
+    { readonly endpoints: readonly string[]; readonly atMs: number }
+  >()
+  readonly #services = new ServiceWatch()
+  #problems: readonly Problem[] = []
   #lastId = 0
 
   constructor(client: ClusterNode) {
@@ -36,10 +50,19 @@ export class ClusterWatch {
     return merge(reports.pipe(tap((node) => this.#update(node))), ticks.pipe(ignoreElements()))
   }
 
-  view(chosen: Pid): ClusterView {
+  /** @param wanted the key of a service. Default: one that has a problem, or the first provided one */
+  view(chosen: Pid, wanted: string | null = null): ClusterView {
+    const { services } = this.#services
+    const provided = services
+      .filter(({ side }) => side === 'provider')
+      .sort((a, b) => a.name.localeCompare(b.name))
+    const key = wanted ?? this.#problems.find(({ service }) => service)?.service ?? provided[0]?.key
     return {
       name: this.#client.cluster,
-      nodes: [...this.#nodes.values()].sort((a, b) => a.pid - b.pid),
+      problems: this.#problems,
+      nodes: this.#sortedNodes(),
+      services,
+      service: key === undefined ? undefined : this.#services.detailsOf(key),
       deadLetters: this.#deadLetters,
       history: this.#histories.get('all') ?? [],
       chosen,
@@ -47,14 +70,33 @@ export class ClusterWatch {
     }
   }
 
+  #sortedNodes(): NodeView[] {
+    return [...this.#nodes.values()].sort((a, b) => a.pid - b.pid)
+  }
+
   #update(node: NodeView): void {
     const { pid, status } = node
+    if (status === undefined) this.#recent.delete(pid)
+    else {
+      const isRecent = ({ atMs }: NodeStatus): boolean =>
+        atMs > status.atMs - RECENT_MS + STATUS_MS / 2
+      this.#recent.set(pid, [...(this.#recent.get(pid) ?? []).filter(isRecent), status])
+    }
+    for (const [claimed, endpoints] of status?.claims ?? []) {
+      this.#claims.set(claimed, { endpoints, atMs: Date.now() })
+    }
     if (node.state === 'removed') {
       this.#nodes.delete(pid)
       this.#histories.delete(pid)
       return
     }
-    const shown = status && { ...status, deadLetters: [], peers: undefined }
+    const shown = status && {
+      ...status,
+      deadLetters: [],
+      services: [],
+      calls: [],
+      peers: undefined,
+    }
     this.#nodes.set(pid, shown ? { ...node, status: shown } : node)
     for (const sample of status?.deadLetters ?? []) {
       this.#deadLetters.unshift({ ...sample, id: ++this.#lastId, atMs: Date.now(), from: pid })
@@ -70,7 +112,19 @@ export class ClusterWatch {
     }
     for (const { pid, measures } of this.#nodes.values()) add(pid, measures)
     add('all', totalOf([...this.#nodes.values()]))
+    this.#services.tick(this.#recent, atMs, atMs - POINTS_MAX * STATUS_MS)
+    this.#problems = this.#findProblems(atMs)
     this.ticks.next()
+  }
+
+  #findProblems(nowMs: number): Problem[] {
+    for (const [pid, { atMs }] of this.#claims)
+      if (atMs < nowMs - CLAIM_MS) this.#claims.delete(pid)
+    const claims = new Map([...this.#claims].map(([pid, { endpoints }]) => [pid, endpoints]))
+    return [
+      ...clusterProblems({ nodes: this.#sortedNodes(), recent: this.#recent, claims, nowMs }),
+      ...callProblems(this.#services.calls),
+    ].sort((a, b) => Number(b.tone === 'bad') - Number(a.tone === 'bad'))
   }
 }
 

@@ -24,8 +24,8 @@ const cells = new CellCodec(DEFAULT_LIMITS)
 /** The node is tapped only while a browser is subscribed. */
 export function marblesOf(client: ClusterNode, pid: Pid): Observable<MarbleBatch> {
   let lastId = 0
-  const toMarble = ({ ageMs, body, ...fields }: EnvelopeSample): Marble => {
-    const text = body && textOf(body, fields.channel)
+  const toMarble = ({ ageMs, body, error, ...fields }: EnvelopeSample): Marble => {
+    const text = body ? textOf(body, fields.channel) : error
     return { ...fields, id: ++lastId, atMs: Math.round(Date.now() - ageMs), text }
   }
   return observe(client, pid, ENVELOPES, null).pipe(

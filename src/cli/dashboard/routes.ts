@@ -40,7 +40,7 @@ export function dashboardRoutes(client: ClusterNode, watch: ClusterWatch): Route
       if (client.peers.value.has(pid)) lanes.set(pid, marbles)
       const views = watch.ticks.pipe(
         startWith(undefined),
-        map(() => ['cluster', watch.view(pid)] as const),
+        map(() => ['cluster', watch.view(pid, query.get('service'))] as const),
       )
       sendEvents(response, merge(views, marbles.pipe(map((one) => ['marbles', one] as const))))
     } else if (path === 'recording') sendRecording(client, pid, response, (text) => text)

@@ -1,5 +1,10 @@
 /** What the command sends to its page. Times are in milliseconds since 1970, by its own clock. */
-import type { DeadSample, EnvelopeSample, NodeStatus } from '../../dashboard/protocol.ts'
+import type {
+  CallReport,
+  DeadSample,
+  EnvelopeSample,
+  NodeStatus,
+} from '../../dashboard/protocol.ts'
 import type { Pid } from '../../model/pid.ts'
 
 /** A node as the dashboard sees it. Only one that is `up` has a status. */
@@ -41,10 +46,57 @@ export interface Point extends Partial<Measures> {
   readonly atMs: number
 }
 
+export type CallName = Pick<CallReport, 'side' | 'kind' | 'name'>
+
+/** Calls over the last 10 s. Shares and percentiles are null if no call has ended. */
+export interface CallMeasures {
+  readonly perSecond: number
+  readonly failedPercent: number | null
+  readonly p50Ms: number | null
+  readonly p99Ms: number | null
+  readonly running: number
+  readonly waiting: number
+}
+
+export interface CallPoint extends Omit<CallMeasures, 'running' | 'waiting'> {
+  readonly atMs: number
+}
+
+/** The calls of one name on one side, over all nodes. */
+export interface ServiceView extends CallName, CallMeasures {
+  readonly key: string
+  readonly pids: readonly Pid[]
+}
+
+export interface ChosenService {
+  readonly key: string
+  readonly nodes: readonly (CallMeasures & {
+    readonly pid: Pid
+    readonly codes: readonly string[]
+    readonly history: readonly CallPoint[]
+  })[]
+}
+
+/** Something that is wrong now. */
+export interface Problem {
+  readonly tone: 'bad' | 'warn'
+  readonly text: string
+  readonly next?: string | undefined
+  /** The nodes that have it, and the words for their rows. */
+  readonly pids: readonly Pid[]
+  readonly mark?: string | undefined
+  /** The key of the service that it concerns. */
+  readonly service?: string
+}
+
 /** The event `cluster`. Each is complete, so a slow browser can skip any of them. */
 export interface ClusterView {
   readonly name: string
+  /** The gravest first. */
+  readonly problems: readonly Problem[]
   readonly nodes: readonly NodeView[]
+  readonly services: readonly ServiceView[]
+  readonly service: ChosenService | undefined
   /** Newest first. */
   readonly deadLetters: readonly DeadLetterView[]
   readonly history: readonly Point[]
@@ -52,7 +104,7 @@ export interface ClusterView {
   readonly chosenHistory: readonly Point[]
 }
 
-export interface Marble extends Omit<EnvelopeSample, 'ageMs' | 'body'> {
+export interface Marble extends Omit<EnvelopeSample, 'ageMs' | 'body' | 'error'> {
   readonly id: number
   readonly atMs: number
   readonly text: string | undefined

@@ -28,3 +28,28 @@ export function ranges(pids: readonly number[]): string {
 export function sum(values: readonly number[]): number {
   return values.reduce((total, value) => total + value, 0)
 }
+
+/** Formats ascending pids as `node 2` or `nodes 1–3, 7`. */
+export function nodesText(pids: readonly number[]): string {
+  return `${new Set(pids).size === 1 ? 'node' : 'nodes'} ${ranges(pids.toSorted((a, b) => a - b))}`
+}
+
+const UNITS: readonly (readonly [ms: number, unit: string])[] = [
+  [86_400_000, 'd'],
+  [3_600_000, 'h'],
+  [60_000, 'min'],
+  [1_000, 's'],
+]
+
+/** Formats milliseconds in the largest unit that they fill, such as `0.42 ms` or `3.1 s`. */
+export function duration(ms: number | null | undefined): string {
+  if (ms === null || ms === undefined) return '–'
+  const [size, unit] = UNITS.find(([one]) => ms >= one) ?? [1, 'ms']
+  const value = ms / size
+  return `${value < 10 ? Number(value.toFixed(value < 1 ? 2 : 1)) : Math.round(value)} ${unit}`
+}
+
+export function percent(value: number | null | undefined): string {
+  if (value === null || value === undefined) return '–'
+  return value > 0 && value < 1 ? '<1%' : `${Math.round(value)}%`
+}

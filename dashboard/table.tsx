@@ -1,0 +1,138 @@
+/** Tables that sort and filter. */
+import type { ComponentChildren, VNode } from 'preact'
+import { amount } from '../src/cli/dashboard/format.ts'
+import { useChoice } from './choices.ts'
+
+type Value = string | number | null | undefined
+
+export interface Column<Row> {
+  readonly title: string
+  /** What is sorted by. */
+  readonly value: (row: Row) => Value
+  /** Default: the value. */
+  readonly show?: (row: Row) => ComponentChildren
+  /** A measure is aligned to the right, sorts from the highest, and is not searched. */
+  readonly isMeasure?: boolean
+}
+
+export function measure<Row>(
+  title: string,
+  value: (row: Row) => number | null | undefined,
+  format: (value: number | null | undefined, row: Row) => ComponentChildren = (one) => amount(one),
+): Column<Row> {
+  return { title, value, isMeasure: true, show: (row) => format(value(row), row) }
+}
+
+interface TableProps<Row> {
+  /** Names its order in the address. */
+  readonly name: string
+  /** The name of its `Filter`. Default: `name`. */
+  readonly filter?: string
+  readonly columns: readonly Column<Row>[]
+  /** In the order that holds until the reader chooses one. */
+  readonly rows: readonly Row[]
+  readonly keyOf: (row: Row) => string | number
+  readonly isChosen?: (row: Row) => boolean
+  /** Returns a text that takes the place of all but the first two cells. */
+  readonly noteOf?: (row: Row) => string | undefined
+}
+
+export function Table<Row>(props: TableProps<Row>): VNode {
+  const { name, columns, keyOf, isChosen, noteOf } = props
+  const [order, setOrder] = useChoice(`${name}.sort`)
+  const [filter] = useChoice(`${props.filter ?? name}.filter`)
+  const sorted = columns.find(({ title }) => order === title || order === `-${title}`)
+  const isDescending = order.startsWith('-')
+  const texts = columns.filter(({ isMeasure }) => !isMeasure)
+  const rows = props.rows.filter((row) =>
+    matches(
+      filter,
+      texts.map(({ value }) => value(row)),
+    ),
+  )
+  if (sorted) rows.sort((a, b) => compare(sorted.value(a), sorted.value(b), isDescending))
+  /** A third click restores the usual order. */
+  const sortBy = ({ title, isMeasure }: Column<Row>): void => {
+    const steps = isMeasure ? [`-${title}`, title, ''] : [title, `-${title}`, '']
+    setOrder(steps[(steps.indexOf(order) + 1) % steps.length] ?? '')
+  }
+  return (
+    <table class="list">
+      <thead>
+        <tr>
+          {columns.map((column) => (
+            <th
+              scope="col"
+              class={column.isMeasure ? 'number' : ''}
+              aria-sort={column !== sorted ? undefined : isDescending ? 'descending' : 'ascending'}
+            >
+              <button onClick={() => sortBy(column)}>{column.title}</button>
+            </th>
+          ))}
+        </tr>
+      </thead>
+      <tbody>
+        {rows.map((row) => {
+          const note = noteOf?.(row)
+          return (
+            <tr key={keyOf(row)} class={isChosen?.(row) ? 'chosen' : ''}>
+              {columns
+                .slice(0, note === undefined ? undefined : 2)
+                .map(({ value, show, isMeasure }, index) => {
+                  const content = show ? show(row) : (value(row) ?? '–')
+                  if (index === 0) return <th scope="row">{content}</th>
+                  return <td class={isMeasure ? 'number' : ''}>{content}</td>
+                })}
+              {note !== undefined && (
+                <td colSpan={columns.length - 2} class="muted">
+                  {note}
+                </td>
+              )}
+            </tr>
+          )
+        })}
+        {rows.length === 0 && (
+          <tr>
+            <td colSpan={columns.length} class="muted">
+              Nothing matches “{filter}”.
+            </td>
+          </tr>
+        )}
+      </tbody>
+    </table>
+  )
+}
+
+export function Filter({ name }: { readonly name: string }): VNode {
+  const [text, setText] = useChoice(`${name}.filter`)
+  return (
+    <input
+      type="search"
+      placeholder="Filter"
+      aria-label={`Filter ${name}`}
+      value={text}
+      onInput={({ currentTarget }) => setText(currentTarget.value)}
+    />
+  )
+}
+
+/** Returns whether each word of a filter occurs in one of the values. */
+export function matches(filter: string, values: readonly Value[]): boolean {
+  const text = values.join(' ').toLowerCase()
+  return filter
+    .toLowerCase()
+    .split(' ')
+    .every((word) => text.includes(word))
+}
+
+/** Missing values come last in both directions. */
+function compare(a: Value, b: Value, isDescending: boolean): number {
+  if (a === null || a === undefined || b === null || b === undefined) {
+    return Number(a === null || a === undefined) - Number(b === null || b === undefined)
+  }
+  const order =
+    typeof a === 'number' && typeof b === 'number'
+      ? a - b
+      : `${a}`.localeCompare(`${b}`, 'en', { numeric: true })
+  return isDescending ? -order : order
+}

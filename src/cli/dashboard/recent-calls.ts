@@ -1,0 +1,108 @@
+/** Turns the call reports of the last seconds into rates, error shares and percentiles. */
+import type { CallReport, NodeStatus } from '../../dashboard/protocol.ts'
+import { DURATION_BOUNDS_MS } from '../../flow/call-meters.ts'
+import type { Pid } from '../../model/pid.ts'
+import { sum } from './format.ts'
+import type { CallMeasures, CallName } from './view.ts'
+
+/** The calls of one name on one side of one node. */
+export interface NodeCalls extends CallName {
+  readonly pid: Pid
+  readonly perSecond: number
+  readonly running: number
+  readonly waiting: number
+  readonly ended: number
+  readonly durationMs: number
+  readonly durations: ReadonlyMap<number, number>
+  readonly errors: ReadonlyMap<string, number>
+  readonly lastError: string | undefined
+  /** For how many of the latest statuses in a row calls have been running, or waiting. */
+  readonly runningFor: number
+  readonly waitingFor: number
+}
+
+export function keyOf({ side, kind, name }: CallName): string {
+  return `${side} ${kind} ${name}`
+}
+
+/** @param statuses the recent ones of a node, oldest first */
+export function callsOf(pid: Pid, statuses: readonly NodeStatus[]): NodeCalls[] {
+  const latest = statuses.at(-1)
+  const seconds = Math.max(1, sum(statuses.map(({ periodMs = 0 }) => periodMs)) / 1_000)
+  const byKey = new Map<string, (CallReport | undefined)[]>()
+  const add = (report: CallReport, index: number): void => {
+    const reports = byKey.get(keyOf(report)) ?? Array.from(statuses, () => undefined)
+    reports[index] = report
+    byKey.set(keyOf(report), reports)
+  }
+  for (const report of latest ? offeredBy(latest) : []) add(report, statuses.length - 1)
+  for (const [index, { calls = [] }] of statuses.entries()) for (const one of calls) add(one, index)
+  return [...byKey.values()].map((sparse) => {
+    const reports = sparse.filter((one) => one !== undefined)
+    const { side, kind, name } = reports[0] as CallReport
+    const { running = 0, waiting = 0 } = sparse.at(-1) ?? {}
+    const durations = totals(reports.flatMap((one) => one.durations))
+    const ended = sum([...durations.values()])
+    const streak = (key: 'running' | 'waiting'): number =>
+      sparse.length - 1 - sparse.findLastIndex((one) => !one?.[key])
+    return {
+      ...{ pid, side, kind, name, running, waiting, ended, durations },
+      perSecond: ended / seconds,
+      durationMs: sum(reports.map((one) => one.durationMs)),
+      errors: totals(reports.flatMap((one) => one.errors)),
+      lastError: reports.findLast((one) => one.lastError !== undefined)?.lastError,
+      runningFor: streak('running'),
+      waitingFor: streak('waiting'),
+    }
+  })
+}
+
+/** Combines the calls of several nodes. */
+export function measuresOf(all: readonly NodeCalls[]): CallMeasures {
+  const total = (key: 'perSecond' | 'running' | 'waiting' | 'ended'): number =>
+    sum(all.map((one) => one[key]))
+  const durations = totals(all.flatMap((one) => [...one.durations]))
+  const failed = sum(all.flatMap(({ errors }) => [...errors.values()]))
+  const ended = total('ended')
+  return {
+    perSecond: total('perSecond'),
+    running: total('running'),
+    waiting: total('waiting'),
+    failedPercent: ended === 0 ? null : (100 * failed) / ended,
+    p50Ms: quantile(durations, 0.5 * ended),
+    p99Ms: quantile(durations, 0.99 * ended),
+  }
+}
+
+/** Adds up the counts of equal keys. */
+export function totals<Key>(counts: readonly (readonly [Key, number])[]): Map<Key, number> {
+  const all = new Map<Key, number>()
+  for (const [key, count] of counts) all.set(key, (all.get(key) ?? 0) + count)
+  return all
+}
+
+/** Interpolates within a bucket, as Prometheus does. */
+function quantile(durations: ReadonlyMap<number, number>, rank: number): number | null {
+  let below = 0
+  for (const [upperMs, count] of [...durations].sort(([a], [b]) => a - b)) {
+    if (below + count >= rank) {
+      const lowerMs = DURATION_BOUNDS_MS.findLast((ms) => ms < upperMs) ?? 0
+      return upperMs === Infinity
+        ? lowerMs
+        : lowerMs + ((upperMs - lowerMs) * (rank - below)) / count
+    }
+    below += count
+  }
+  return null
+}
+
+/** Lists the handlers that are idle, and those of a release that does not count calls. */
+function offeredBy({ services, calls }: NodeStatus): CallReport[] {
+  return services.flatMap(([service, running]) => {
+    const [, kind, name] = /^(request|stream|event) (.*)$/s.exec(service) ?? []
+    if (name === undefined) return []
+    const idle = { waiting: 0, durationMs: 0, durations: [], errors: [] }
+    const side = 'provider'
+    return { ...idle, side, kind: kind as CallName['kind'], name, running: calls ? 0 : running }
+  })
+}

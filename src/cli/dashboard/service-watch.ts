@@ -1,0 +1,54 @@
+/** The calls of all nodes by service, and their history. */
+import type { NodeStatus } from '../../dashboard/protocol.ts'
+import type { Pid } from '../../model/pid.ts'
+import { groupBy } from './model.ts'
+import { type NodeCalls, callsOf, keyOf, measuresOf } from './recent-calls.ts'
+import type { CallPoint, ChosenService, ServiceView } from './view.ts'
+
+/** Its owner calls `tick` once a second. */
+export class ServiceWatch {
+  /** The calls of the last seconds, by the key of their service. */
+  calls: ReadonlyMap<string, readonly NodeCalls[]> = new Map()
+  services: readonly ServiceView[] = []
+  /** By key and node. A second without calls has no point. */
+  readonly #histories = new Map<string, Map<Pid, CallPoint[]>>()
+
+  /** @param oldestMs earlier points are dropped */
+  tick(recent: ReadonlyMap<Pid, readonly NodeStatus[]>, atMs: number, oldestMs: number): void {
+    const all = [...recent].sort(([a], [b]) => a - b).flatMap(([pid, one]) => callsOf(pid, one))
+    this.calls = groupBy(all, keyOf)
+    this.services = [...this.calls].map(([key, calls]) => {
+      const { side, kind, name } = calls[0] as NodeCalls
+      return { key, side, kind, name, pids: calls.map(({ pid }) => pid), ...measuresOf(calls) }
+    })
+    for (const calls of all.filter(({ ended }) => ended > 0)) {
+      const { perSecond, failedPercent, p50Ms, p99Ms } = measuresOf([calls])
+      const nodes = this.#histories.get(keyOf(calls)) ?? new Map<Pid, CallPoint[]>()
+      const points = nodes.get(calls.pid) ?? []
+      points.push({ atMs, perSecond, failedPercent, p50Ms, p99Ms })
+      this.#histories.set(keyOf(calls), nodes.set(calls.pid, points))
+    }
+    for (const [key, nodes] of this.#histories) {
+      for (const [pid, points] of nodes) {
+        while ((points[0]?.atMs ?? Infinity) < oldestMs) points.shift()
+        if (points.length === 0) nodes.delete(pid)
+      }
+      if (nodes.size === 0) this.#histories.delete(key)
+    }
+  }
+
+  /** Returns undefined for a service that no node has reported lately. */
+  detailsOf(key: string): ChosenService | undefined {
+    const [calls = [], histories] = [this.calls.get(key), this.#histories.get(key)]
+    const pids = new Set([...calls.map(({ pid }) => pid), ...(histories?.keys() ?? [])])
+    if (pids.size === 0) return undefined
+    const nodes = [...pids]
+      .sort((a, b) => a - b)
+      .map((pid) => {
+        const own = calls.filter((one) => one.pid === pid)
+        const codes = own.flatMap(({ errors }) => [...errors.keys()])
+        return { pid, ...measuresOf(own), codes, history: histories?.get(pid) ?? [] }
+      })
+    return { key, nodes }
+  }
+}

@@ -1,0 +1,42 @@
+/** Reports what the calls of a node have done since the previous status. */
+import type { CallMeter, CallMeters } from '../flow/call-meters.ts'
+import type { CallStats } from '../model/stats.ts'
+import type { CallReport } from './protocol.ts'
+
+/** The first report has no ended calls: it only sets the starting point. */
+export class CallReports {
+  readonly #meters: CallMeters
+  readonly #allowsPayloads: boolean
+  readonly #before: Map<CallMeter, CallStats>
+
+  constructor(meters: CallMeters, allowsPayloads: boolean) {
+    this.#meters = meters
+    this.#allowsPayloads = allowsPayloads
+    this.#before = new Map(meters.list.map((meter) => [meter, meter.stats()]))
+  }
+
+  /** Leaves out the names that have had no call since the previous report. */
+  next(): CallReport[] {
+    return this.#meters.list.flatMap((meter) => {
+      const [before, now] = [this.#before.get(meter), meter.stats()]
+      this.#before.set(meter, now)
+      const { side, kind, name, running, waiting } = now
+      const durations = increases(before?.durations, now.durations)
+      if (durations.length + running + waiting === 0) return []
+      const errors = increases(before?.errors, now.errors)
+      const durationMs = now.durationMs - (before?.durationMs ?? 0)
+      const isShown = this.#allowsPayloads && errors.length > 0
+      const lastError = isShown ? meter.lastError?.toWellFormed() : undefined
+      return { side, kind, name, running, waiting, durationMs, durations, errors, lastError }
+    })
+  }
+}
+
+function increases<Key>(
+  before: ReadonlyMap<Key, number> | undefined,
+  now: ReadonlyMap<Key, number>,
+): [Key, number][] {
+  return [...now]
+    .map(([key, count]): [Key, number] => [key, count - (before?.get(key) ?? 0)])
+    .filter(([, increase]) => increase > 0)
+}
