@@ -16,9 +16,27 @@ groups:
       - alert: PeerDown
         expr: rx_cluster_links{state="down"} > 0
         for: 2m
-      - alert: ReceiverTooSlow
-        expr: rx_cluster_envelopes_queued > 500
+      - alert: PeerUnresponsive
+        expr: rx_cluster_links{state="unresponsive"} > 0
+        for: 30s
+      - alert: DuplicatePid
+        expr: rx_cluster_superseded == 1
         for: 1m
+        annotations:
+          summary: 'Two processes run as node {{ $labels.pid }}: stop one, or give it its own pid'
+      # Fires at the sender. The second half finds envelopes that take over 2 s to be acknowledged.
+      - alert: ReceiverTooSlow
+        expr: |
+          rx_cluster_envelopes_queued > 500
+          or (
+            rx_cluster_envelopes_unacknowledged > 100
+            and rx_cluster_envelopes_unacknowledged > 2 * rate(rx_cluster_envelopes_delivered_total[5m])
+          )
+        for: 1m
+      - alert: ListenerTooSlow
+        expr: rate(rx_cluster_topic_messages_missed_total[5m]) > 0
+        annotations:
+          summary: 'Publishers drop messages for node {{ $labels.pid }}, which does not keep up'
       - alert: InboxStopped
         expr: rx_cluster_pauses > 0
         for: 5m
@@ -35,6 +53,34 @@ groups:
       - alert: CertificateReloadFails
         expr: rx_cluster_certificate_reload_failed == 1
         for: 5m
+  # Adjust the thresholds to your services, and exclude those that are slow by design.
+  - name: rx-cluster-calls
+    rules:
+      - alert: CallsFail
+        expr: |
+          sum without (outcome) (rate(rx_cluster_calls_total{outcome="failed"}[5m]))
+          / sum without (outcome) (rate(rx_cluster_calls_total[5m])) > 0.05
+        for: 5m
+        annotations:
+          summary: 'Calls of {{ $labels.name }} fail at the {{ $labels.side }} on node {{ $labels.pid }}'
+      # Over a tenth of the calls take more than a second. Prometheus 3 stores le="1" as "1.0".
+      - alert: CallsSlow
+        expr: |
+          sum without (le) (rate(rx_cluster_call_duration_seconds_bucket{side="provider", kind!="stream", le=~"1|1.0"}[5m]))
+          / rate(rx_cluster_call_duration_seconds_count[5m]) < 0.9
+          or sum without (le, error_type) (
+            rate({__name__=~"rpc_server_call_duration(_seconds)?_bucket", rpc_system_name="rx_cluster", kind!="stream", le=~"1|1.0"}[5m])
+          ) / sum without (error_type) (rate({__name__=~"rpc_server_call_duration(_seconds)?_count"}[5m])) < 0.9
+        for: 5m
+        annotations:
+          summary: 'Calls of {{ or $labels.name $labels.rpc_method }} are slow on node {{ $labels.pid }}'
+      - alert: CallsStuck
+        expr: |
+          rx_cluster_calls_running{side="provider", kind!="stream"} > 0
+          and sum without (outcome) (rate(rx_cluster_calls_total[5m])) == 0
+        for: 5m
+        annotations:
+          summary: 'Calls of {{ $labels.name }} run on node {{ $labels.pid }}, and none ends'
   - name: rx-cluster-replicas
     rules:
       - alert: GroupHasNoLeader
@@ -53,10 +99,25 @@ groups:
         annotations:
           summary: 'Group {{ $labels.group }} lacks a voter: run rx-cluster store status'
       - alert: ReplicaNeedsRepair
-        expr: rx_cluster_replica_state{state=~"excluded|failed|disk-full"} == 1
+        expr: rx_cluster_replica_state{state=~"excluded|foreign|failed|disk-full|stalled"} == 1
         for: 1m
         annotations:
           summary: 'Replica {{ $labels.pid }} is {{ $labels.state }}: run rx-cluster store status'
+      # A repair ends the state, so a faulty build may have it only for moments.
+      - alert: ReplicaDiverged
+        expr: max_over_time(rx_cluster_replica_state{state="diverged"}[10m]) == 1
+        annotations:
+          summary: 'Replica {{ $labels.pid }} differs from its group: run rx-cluster store status'
+      - alert: ReplicaWarns
+        expr: rx_cluster_replica_warning == 1
+        for: 2m
+        annotations:
+          summary: 'Replica {{ $labels.pid }} warns of {{ $labels.warning }}: run rx-cluster store status'
+      - alert: LockStuck
+        expr: |
+          max by (cluster, group) (rx_cluster_store_lock_blocked_seconds or rx_cluster_store_lock_blocked) > 300
+        annotations:
+          summary: 'One holder keeps others waiting for a lock of {{ $labels.group }}: run rx-cluster store locks'
       # A rolling restart of five members can cause five.
       - alert: FrequentLeaderChanges
         expr: max by (cluster, group) (increase(rx_cluster_replica_leader_changes_total[15m])) > 6

@@ -1,0 +1,129 @@
+/** A process of `visible`: a service, a consumer, two replicas, and a caller of all of them. */
+import { appendFileSync, statfsSync } from 'node:fs'
+import { join } from 'node:path'
+import {
+  EMPTY,
+  NEVER,
+  catchError,
+  exhaustMap,
+  interval,
+  map,
+  merge,
+  mergeMap,
+  retry,
+  takeUntil,
+  timer,
+} from 'rxjs'
+import { serveDashboard } from '../../dist/dashboard.js'
+import * as rx from '../../dist/index.js'
+import { fileStorage, openReplica, openStore } from '../../dist/raft.js'
+import { disconnect, serveCommands, settings } from '../child-commands.js'
+
+const MEMBERS = [1, 2, 3]
+const isNumber = (value) => typeof value === 'number'
+const Price = rx.defineRequest({ name: 'price', request: isNumber, reply: isNumber })
+const Ticks = rx.defineStream({ name: 'ticks', request: isNumber, value: isNumber })
+
+const { pid, config, folder } = settings
+const node = await rx.createNode(config, pid)
+const planted = new Set()
+const untilClosing = takeUntil(node.closing)
+const machine = {
+  initial: () => ({ total: 0 }),
+  apply: (state, by) => (state.total += planted.has('diverging') ? by - 1 : by),
+  hash: ({ total }) => total,
+}
+const on = (group) => ({ group, members: MEMBERS, storage: fileStorage(join(folder, group)) })
+// A twin has no folder.
+const store = folder && openStore(node, on('stock'))
+const replica = folder && openReplica(node, { ...on('total'), machine })
+
+/** @param {{ msg: number }} request */
+function price({ msg }) {
+  if (planted.has('failing') && msg % 2 === 0) {
+    throw Object.assign(new Error('the database does not answer'), { code: 'NO_DATABASE' })
+  }
+  return timer(planted.has('slow') ? 3_000 : Math.random() * 20).pipe(map(() => msg))
+}
+
+/** @param {number} ms */
+function block(ms) {
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms)
+}
+
+/** Repeats a call. The metrics count its errors. @type {(ms: number, flatten: any, call: (count: number) => any) => any} */
+const every = (ms, flatten, call) =>
+  interval(ms).pipe(flatten((count) => call(count).pipe(catchError(() => EMPTY))))
+
+function load() {
+  const send = () => {
+    if (node.links.value.get(3)?.state !== 'up') return
+    for (let count = 0; count < 20; count++) node.outbox.next({ pid: 3, msg: count, ttlMs: 20_000 })
+  }
+  const invoice = () => (planted.has('holding') ? NEVER : timer(20))
+  merge(
+    every(25, mergeMap, (count) =>
+      rx.request(node, rx.oneOf({ key: `${count}` }), Price, count, { retry: 2 }),
+    ),
+    every(100, exhaustMap, (count) => store.put(`item/${count % 10}`, count)),
+    every(200, exhaustMap, () => replica.propose(5)),
+    every(300, exhaustMap, () => store.withLock('invoice', invoice)),
+    store.singleton('report', () => NEVER),
+    rx.observe(node, rx.oneOf(), Ticks, 0).pipe(retry({ delay: 100 })),
+    pid === 1 ? interval(100).pipe(map(send)) : EMPTY,
+  )
+    .pipe(untilClosing)
+    .subscribe()
+}
+
+/** Takes the space of the disk as fast as the replicas free it. @param {{ leftBytes: number }} details */
+function fill({ leftBytes }) {
+  const take = () => {
+    const { bavail, bsize } = statfsSync(folder)
+    try {
+      appendFileSync(join(folder, 'filler'), Buffer.alloc(Math.max(0, bavail * bsize - leftBytes)))
+    } catch (error) {
+      if (error.code !== 'ENOSPC') throw error
+    }
+  }
+  take()
+  if (leftBytes > 0) return
+  interval(10).subscribe(take)
+  // The log has taken some space in advance.
+  every(50, mergeMap, (count) =>
+    store.put(`large/${count % 40}`, new Uint8Array(100_000)),
+  ).subscribe()
+}
+
+merge(
+  serveDashboard(node, { name: 'shop' }),
+  rx.handle(node, Price, price, { offer: true, until: node.closing }),
+  rx.serve(node, Ticks, () => interval(200)),
+  node.deadLetters,
+  replica?.events ?? EMPTY,
+  node.inbox.pipe(
+    rx.boundedMergeMap(() => (planted.has('consuming') ? timer(100) : EMPTY), {
+      concurrency: 1,
+      bufSize: 100,
+      overflow: { pause: node },
+    }),
+  ),
+  interval(500).pipe(
+    untilClosing,
+    map(() => planted.has('blocked') && block(2_000)),
+  ),
+).subscribe()
+
+serveCommands({
+  load,
+  fill,
+  plant: ({ problem }) => void planted.add(problem),
+  move: (peer) => node.addPeer(peer),
+  metrics: () => rx.metricsText(node),
+  isReady: () => rx.health(node).ready,
+  report: () => rx.health(node),
+  close: async () => {
+    await node.close()
+    disconnect()
+  },
+})
