@@ -62,7 +62,7 @@ export async function run({ problem }) {
 async function runOne(name, directory) {
   const problem = PROBLEMS[name]
   const cluster = new WatchedCluster(directory, problem?.needs)
-  const { scrapes, problems, ...seen } = await withHarness(150, async (harness) => {
+  const { scrapes, problems, ...seen } = await withHarness(300, async (harness) => {
     await cluster.start(harness)
     await untilWell(cluster)
     const found = await (problem === undefined ? restartAll(cluster) : plant(cluster, problem))

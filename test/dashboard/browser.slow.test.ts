@@ -10,6 +10,7 @@ import { type Browser, type Page, chromium } from 'playwright-core'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 // @ts-ignore The harness is JavaScript without declarations.
 import { freePorts } from '../../harness/ports.js'
+import { RELEASE } from '../../src/dashboard/release.ts'
 import { parseRecording } from '../../src/index.ts'
 import { RunningCommand, command, directory } from '../cli/command.ts'
 import { ROOT } from '../guards/sources.ts'
@@ -73,6 +74,7 @@ describe.skipIf(executablePath === '')('the dashboard', () => {
 
   it('names a one-way failure, and a node that has not opted in', async () => {
     await textOf('Links').toContain('4 → 1: down one way')
+    await textOf('Problems').toContain('from node 4 to node 1 is down, although the opposite')
     expect(await page.getByTitle('4 → 1').getAttribute('class')).toContain('one-way')
     await textOf('Nodes').toMatch(/5\s+not opted in\s+call serveDashboard/)
     await dashboard.line((line) => line.includes('"pid":5,"state":"not opted in"'))
@@ -125,15 +127,30 @@ describe.skipIf(executablePath === '')('the dashboard', () => {
     expect(await (await fetch(`${url}test?node=4`)).text()).toContain('does not allow payloads')
   })
 
+  it('sorts and filters a table, and keeps that and the chosen node after a reload', async () => {
+    const pids = () => expect.poll(() => panel('Nodes').locator('tbody th').allInnerTexts(), PATIENCE)
+    await panel('Nodes').getByRole('button', { name: 'Node', exact: true }).dblclick()
+    await page.getByLabel('Filter nodes').fill(RELEASE)
+    await page.reload()
+    await pids().toEqual(['4', '3', '2', '1'])
+    await textOf('Nodes').toMatch(/\d+ MiB/)
+    await textOf('Groups').toMatch(/Held for[^]*\d (s|min)/)
+    await panel('Messages of node 4').waitFor()
+    await page.getByLabel('Filter nodes').fill('')
+    await pids().toHaveLength(5)
+  })
+
   it.each([
     { count: 20, firstPid: 167_772_161, width: 1_366 },
+    { count: 30, firstPid: 1, width: 1_024 },
+    { count: 30, firstPid: 167_772_161, width: 1_366 },
     { count: 100, firstPid: 167_772_161, width: 1_366 },
     { count: 100, firstPid: 1, width: 1_024 },
   ])('fits $count nodes from pid $firstPid into $width px', async ({ count, firstPid, width }) => {
-    const services = [[`stream ${'billing.'.repeat(12)}`, 0]]
-    const status = { links: [], replicas: [], deadCounts: [], services }
+    const services = [{ side: 'provider', kind: 'stream', name: 'billing.'.repeat(12), pids: [1] }]
+    const status = { links: [], replicas: [], deadCounts: [] }
     const nodes = Array.from({ length: count }, (_, n) => ({ pid: firstPid + n, status }))
-    const view = { nodes, deadLetters: [], history: [], chosenHistory: [] }
+    const view = { nodes, services, problems: [], deadLetters: [], history: [], chosenHistory: [] }
     const body = `event: cluster\ndata: ${JSON.stringify(view)}\n\n`
     await using other = await browser.newPage({ viewport: { width, height: 900 } })
     await other.route('**/events', (one) => one.fulfill({ contentType: 'text/event-stream', body }))
@@ -145,6 +162,7 @@ describe.skipIf(executablePath === '')('the dashboard', () => {
       expect(box.x).toBeGreaterThanOrEqual(frame.x)
       expect(box.x + box.width).toBeLessThanOrEqual(frame.x + frame.width)
     }
+    if (count <= 30) expect(await other.locator('.matrix [scope=col] span').count()).toBe(count)
     const lines = `const range = new Range()
       range.selectNodeContents(document.querySelector('[aria-label^=Streams] td'))
       range.getClientRects().length`

@@ -39,7 +39,9 @@ export function callProblems(services: ReadonlyMap<string, readonly NodeCalls[]>
         .get(keyOf({ ...first, side: 'provider' }))
         ?.some((one) => fails(one))
       const failing = all.filter((one) => fails(one, isExplained ? 'REMOTE_ERROR' : undefined))
-      const waiting = all.filter(({ waitingFor }) => waitingFor >= STUCK_STATUSES)
+      const waiting = all.filter(
+        (one) => one.waitingFor >= STUCK_STATUSES && !failing.includes(one),
+      )
       return [
         ...found(
           'bad',

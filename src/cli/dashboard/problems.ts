@@ -12,7 +12,7 @@ import type { NodeView, Problem } from './view.ts'
 const BLOCKED_MS = 500
 const LOCK_BLOCKED_MS = 10_000
 const CERTIFICATE_MS = 14 * 86_400_000
-const RUN_STATUS = 'Run “rx-cluster store status” for the next step.'
+const RUN_STATUS = 'Run "rx-cluster store status" for the next step.'
 /** The states that pass by themselves. */
 const PASSING = new Set<string>(['starting', 'joining', 'behind', 'recovering', 'removed'])
 const REPLICA_TEXTS: Readonly<Record<string, string>> = {

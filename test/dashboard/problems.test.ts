@@ -1,0 +1,139 @@
+/** The sentences of the dashboard, in a simulation. Node 3 is the dashboard. */
+import { readFileSync } from 'node:fs'
+import { NEVER, catchError, EMPTY, interval, mergeMap, of, throwError, timer } from 'rxjs'
+import { expect, it } from 'vitest'
+import { ClusterWatch } from '../../src/cli/dashboard/cluster-watch.ts'
+import { clusterProblems } from '../../src/cli/dashboard/problems.ts'
+import { serveDashboard } from '../../src/dashboard.ts'
+import { ENVELOPES, type NodeStatus } from '../../src/dashboard/protocol.ts'
+import { RELEASE } from '../../src/dashboard/release.ts'
+import * as rx from '../../src/index.ts'
+import type { World } from '../../src/testing.ts'
+import { type On, Work, cluster } from '../flow/cluster.ts'
+
+const fail = () => throwError(() => Object.assign(new Error('secret'), { code: 'DOWN' }))
+
+function watched(
+  body: (on: On, after: (ms: number) => string[], watch: ClusterWatch, world: World) => void,
+  payloads = false,
+) {
+  cluster((on, world) => {
+    for (const pid of [1, 2]) on(pid, (node) => serveDashboard(node, { payloads, name: 'shop' }))
+    const watch = world.as(3, (node) => new ClusterWatch(node))
+    on(3, () => watch.run(), 2_000)
+    body(on, (ms) => (world.run(ms), watch.view(1).problems.map(({ text }) => text)), watch, world)
+  })
+}
+
+const calling =
+  (target: number | ReturnType<typeof rx.oneOf>, options = {}) =>
+  (node: rx.ClusterNode) =>
+    interval(100).pipe(
+      mergeMap((count) =>
+        rx.request(node, target, Work, count, options).pipe(catchError(() => EMPTY)),
+      ),
+    )
+
+it.each([false, true])('names a failing handler until it recovers; payloads: %s', (payloads) => {
+  watched((on, after, watch, world) => {
+    let wire = ''
+    world.trace.subscribe((event) => {
+      if (event.type === 'sent' && event.to === 3)
+        wire += Buffer.from((event.msg as Uint8Array[])[4]!).toString()
+    })
+    let isBroken = true
+    on(2, (node) =>
+      rx.handle(node, Work, ({ msg }) => (isBroken && msg % 2 ? fail() : timer(40)), {
+        offer: true,
+      }),
+    )
+    const samples = on(3, (node) => rx.observe(node, 2, ENVELOPES, null))
+    on(1, calling(rx.oneOf({ key: 'a' })))
+    expect(after(15_000)).toEqual([
+      `50% of the calls of work fail on node 2, with DOWN${payloads ? ': “secret”' : '.'}`,
+    ])
+    const { service, nodes } = watch.view(1)
+    expect(service).toMatchObject({
+      key: 'provider request work',
+      nodes: [{ pid: 2, perSecond: 10, failedPercent: 50, p99Ms: 49.5 }],
+    })
+    expect(service!.nodes[0]!.history.length).toBeGreaterThan(10)
+    expect(nodes[0]?.status?.process).toMatchObject({ name: 'shop', release: RELEASE, delayMs: 0 })
+    expect(samples.values).toContainEqual(
+      expect.objectContaining({ type: 'sent', peer: 1, isError: true, call: 'work (DOWN)' }),
+    )
+    expect(wire.includes('secret')).toBe(payloads)
+    isBroken = false
+    expect(after(12_000)).toEqual([])
+  }, payloads)
+})
+
+it.each([
+  [
+    'is slow',
+    () => timer(3_000),
+    {},
+    /^Calls of work are slow on node 2: 100% take over 1 s, and the mean is 3 s/,
+  ],
+  ['never ends', () => NEVER, { timeoutMs: Infinity }, /^No call of work has ended on node 2 /],
+  [
+    'is absent',
+    undefined,
+    { timeoutMs: 50 },
+    /^100% of the calls from node 1 to work fail, with NOT_SERVED/,
+  ],
+])('names a handler that %s', (_, work, options, sentence) => {
+  watched((on, after) => {
+    if (work !== undefined) on(2, (node) => rx.handle(node, Work, work, { offer: true }))
+    on(1, calling(rx.oneOf(), options))
+    expect(after(12_000)).toEqual([expect.stringMatching(sentence)])
+  })
+})
+
+it('marks a slow consumer, and not its sender', () => {
+  watched((on, after, watch, world) => {
+    on(2, (node) => node.inbox)
+    on(1, (node) => interval(10).pipe(mergeMap((msg) => of(node.outbox.next({ pid: 2, msg })))))
+    expect(after(5_000)).toEqual([])
+    const pause = world.as(2, (node) => node.pause())
+    expect(after(6_000)).toEqual([
+      expect.stringMatching(/^Node 2 is a slow consumer: .* from node 1 waits for its inbox/),
+    ])
+    expect(watch.view(1).problems).toMatchObject([{ pids: [2], mark: 'slow consumer' }])
+    world.as(2, () => pause.unsubscribe())
+    expect(after(3_000)).toEqual([])
+    world.crash(2)
+    expect(after(3_000)).toEqual([expect.stringMatching(/^Node 2 is down/)])
+  })
+})
+
+const replica = (fields: object) => ({
+  replicas: [{ group: 'g', role: 'leader', state: 'current', voters: [1], ...fields }],
+})
+const lock = { name: 'a', holder: 1, heldMs: 90_000, blockedMs: 60_000, waiting: 2 }
+
+it.each([
+  [replica({ state: 'stalled' }), 'replica of g on node 1 commits nothing'],
+  [replica({ state: 'diverged' }), 'has diverged'],
+  [replica({ state: 'foreign' }), 'has the folder of another group'],
+  [replica({ state: 'cut-off', role: 'follower' }), 'The group g has no leader'],
+  [replica({ warnings: [{ type: 'snapshot-failed' }] }), 'cannot save a snapshot'],
+  [replica({ locks: { blocking: [lock] } }), 'Node 1 has held the lock a of g for 1.5 min'],
+  [{ process: { delayMs: 2_000 } }, 'event loop of node 1 was blocked for 2 s'],
+  [{ links: [[2, 'down', 0, null, 'superseded: a newer process runs node 1']] }, 'Two processes'],
+  [
+    { certificate: { expiresAtMs: 9e12, caExpiresAtMs: 7_200_000 } },
+    'CA certificate of node 1 expires in 2 h',
+  ],
+])('has one sentence for %j', (fields, sentence) => {
+  const status = { links: [], replicas: [], ...fields } as unknown as NodeStatus
+  const evidence = { recent: new Map([[1, [status]]]), claims: new Map(), nowMs: 0 }
+  const problems = clusterProblems({ ...evidence, nodes: [{ pid: 1, state: 'up', status }] })
+  expect(problems.map(({ text }) => text)).toEqual([expect.stringContaining(sentence)])
+})
+
+it('reports the version of the package as its release', () => {
+  expect(RELEASE).toBe(
+    JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8')).version,
+  )
+})

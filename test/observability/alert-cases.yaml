@@ -1,0 +1,50 @@
+# Cases for `promtool test rules`. Series have one value per minute.
+rule_files: [../../examples/deploy/alerts.yaml]
+tests:
+  - name: each problem fires its alert, and its healthy twin on node 2 fires none
+    interval: 1m
+    input_series:
+      - { series: 'rx_cluster_superseded{pid="1"}', values: '1x15' }
+      - { series: 'rx_cluster_links{pid="1",state="unresponsive"}', values: '1x15' }
+      - { series: 'rx_cluster_topic_messages_missed_total{pid="1"}', values: '0+5x15' }
+      - { series: 'rx_cluster_envelopes_unacknowledged{pid="1"}', values: '900x15' }
+      - { series: 'rx_cluster_envelopes_delivered_total{pid="1"}', values: '0+600x15' }
+      - { series: 'rx_cluster_envelopes_unacknowledged{pid="2"}', values: '900x15' }
+      - { series: 'rx_cluster_envelopes_delivered_total{pid="2"}', values: '0+600000x15' }
+      - { series: 'rx_cluster_calls_total{pid="1",name="a",outcome="failed"}', values: '0+10x15' }
+      - { series: 'rx_cluster_calls_total{pid="1",name="a",outcome="succeeded"}', values: '0+90x15' }
+      - { series: 'rx_cluster_calls_total{pid="2",name="a",outcome="failed"}', values: '0+1x15' }
+      - { series: 'rx_cluster_calls_total{pid="2",name="a",outcome="cancelled"}', values: '0+99x15' }
+      - { series: 'rx_cluster_calls_total{pid="1",side="provider",kind="request",outcome="failed"}', values: '0x15' }
+      - { series: 'rx_cluster_calls_running{pid="1",side="provider",kind="request"}', values: '3x15' }
+      - { series: 'rx_cluster_calls_total{pid="2",side="provider",kind="stream",outcome="failed"}', values: '0x15' }
+      - { series: 'rx_cluster_calls_running{pid="2",side="provider",kind="stream"}', values: '3x15' }
+      - { series: 'rx_cluster_call_duration_seconds_bucket{pid="1",side="provider",le="1.0"}', values: '0+80x15' }
+      - { series: 'rx_cluster_call_duration_seconds_count{pid="1",side="provider"}', values: '0+100x15' }
+      - { series: 'rx_cluster_call_duration_seconds_bucket{pid="2",side="provider",le="1"}', values: '0+95x15' }
+      - { series: 'rx_cluster_call_duration_seconds_count{pid="2",side="provider"}', values: '0+100x15' }
+      - { series: 'rpc_server_call_duration_bucket{pid="3",rpc_system_name="rx_cluster",le="1"}', values: '0+80x15' }
+      - { series: 'rpc_server_call_duration_count{pid="3",rpc_system_name="rx_cluster"}', values: '0+100x15' }
+      - { series: 'rx_cluster_replica_state{pid="1",state="diverged"}', values: '0x10 1 0x4' }
+      - { series: 'rx_cluster_replica_state{pid="1",state="foreign"}', values: '1x15' }
+      - { series: 'rx_cluster_replica_state{pid="3",state="stalled"}', values: '1x15' }
+      - { series: 'rx_cluster_replica_warning{pid="1",warning="snapshot-failed"}', values: '1x15' }
+      - { series: 'rx_cluster_replica_warning{pid="2",warning="snapshot-failed"}', values: '0x15' }
+      - { series: 'rx_cluster_store_lock_blocked_seconds{pid="1",group="s"}', values: '0+60x15' }
+    promql_expr_test:
+      - expr: count by (alertname, pid) (ALERTS{alertstate="firing"})
+        eval_time: 14m
+        exp_samples:
+          - { labels: '{alertname="DuplicatePid",pid="1"}', value: 1 }
+          - { labels: '{alertname="PeerUnresponsive",pid="1"}', value: 1 }
+          - { labels: '{alertname="ListenerTooSlow",pid="1"}', value: 1 }
+          - { labels: '{alertname="ReceiverTooSlow",pid="1"}', value: 1 }
+          - { labels: '{alertname="CallsFail",pid="1"}', value: 1 }
+          - { labels: '{alertname="CallsStuck",pid="1"}', value: 1 }
+          - { labels: '{alertname="CallsSlow",pid="1"}', value: 1 }
+          - { labels: '{alertname="CallsSlow",pid="3"}', value: 1 }
+          - { labels: '{alertname="ReplicaDiverged",pid="1"}', value: 1 }
+          - { labels: '{alertname="ReplicaNeedsRepair",pid="1"}', value: 1 }
+          - { labels: '{alertname="ReplicaNeedsRepair",pid="3"}', value: 1 }
+          - { labels: '{alertname="ReplicaWarns",pid="1"}', value: 1 }
+          - { labels: '{alertname="LockStuck"}', value: 1 }
