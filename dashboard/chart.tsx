@@ -20,16 +20,17 @@ interface ChartProps {
   readonly series: readonly Series[]
   /** Whether the caption names only the highest line, instead of all. */
   readonly showsHighest?: boolean
+  readonly format?: (value: number | null | undefined) => string
 }
 
-export function Chart({ title, times, series, showsHighest }: ChartProps): VNode {
+export function Chart({ title, times, series, showsHighest, format = amount }: ChartProps): VNode {
   const element = useRef<HTMLDivElement>(null)
   const plot = useRef<Plot | null>(null)
   const [hovered, setHovered] = useState(-1)
   const colours = series.map(({ colour }) => colour)
   useEffect(() => {
     const parent = element.current as HTMLDivElement
-    const created = (plot.current = new Plot(optionsOf(colours, setHovered), [], parent))
+    const created = (plot.current = new Plot(optionsOf(colours, format, setHovered), [], parent))
     const observer = new ResizeObserver(() =>
       created.setSize({ width: parent.clientWidth, height: HEIGHT_PX }),
     )
@@ -52,7 +53,7 @@ export function Chart({ title, times, series, showsHighest }: ChartProps): VNode
         <h3>{title}</h3>
         {(showsHighest ? highest.slice(0, 1) : present).map(({ label, colour, value }) => (
           <span class="muted">
-            <b style={{ color: `var(--${colour})` }}>{amount(value)}</b> {label}
+            <b style={{ color: `var(--${colour})` }}>{format(value)}</b> {label}
           </span>
         ))}
       </figcaption>
@@ -61,7 +62,11 @@ export function Chart({ title, times, series, showsHighest }: ChartProps): VNode
   )
 }
 
-function optionsOf(colours: readonly string[], onHover: (index: number) => void): Plot.Options {
+function optionsOf(
+  colours: readonly string[],
+  format: (value: number) => string,
+  onHover: (index: number) => void,
+): Plot.Options {
   // Read at each redraw, to follow a change between light and dark.
   const colour =
     (name: string, alpha = '') =>
@@ -88,10 +93,10 @@ function optionsOf(colours: readonly string[], onHover: (index: number) => void)
       { ...axis, size: 22, space: 80, grid: { show: false }, values: (_, all) => all.map(clock) },
       {
         ...axis,
-        size: 42,
+        size: 54,
         space: 24,
         grid: { stroke: colour('line'), width: 1 },
-        values: (_, all) => all.map((value) => amount(value)),
+        values: (_, all) => all.map((value) => format(value)),
       },
     ],
     series: [

@@ -35,7 +35,7 @@ export function Links({ nodes, matrix }: LinksProps): VNode {
   const fitPx = Math.floor(Math.min(roomPx, WIDTH_PX_MAX) / nodes.length)
   const size = Math.max(3, Math.min(nodes.length < 5 ? 42 : 32, fitPx))
   const step = size >= LABEL_PX ? 1 : 5 * Math.ceil(8 / size)
-  const isTurned = digits > UPRIGHT_DIGITS_MAX || (step === 1 && digits * DIGIT_PX > size + 2)
+  const isTurned = digits > UPRIGHT_DIGITS_MAX || (step === 1 && digits * DIGIT_PX > size - 2)
   const label = ({ pid, state }: NodeView, index: number, scope: 'col' | 'row'): VNode => (
     <th scope={scope} aria-label={`Node ${pid}`} class={hasFailed(state) ? 'bad' : 'muted'}>
       {(index === 0 || (index + 1) % step === 0 || hasFailed(state)) && <span>{pid}</span>}

@@ -29,7 +29,9 @@ export function Messages({ node, source }: MessagesProps): VNode {
   const lanes = groupBy(marbles, ({ peer }) => peer)
   const links = new Map(node.status?.links.map((link) => [link[0], link]))
   const peers = [...new Set([...links.keys(), ...lanes.keys()])].sort((a, b) => a - b)
-  if (peers.length > LANES_MAX) peers.sort((a, b) => Number(lanes.has(b)) - Number(lanes.has(a)))
+  const rank = (peer: number): number =>
+    !lanes.has(peer) ? 2 : lanes.get(peer)?.some(({ isError }) => isError) ? 0 : 1
+  if (peers.length > LANES_MAX) peers.sort((a, b) => rank(a) - rank(b))
   const first = page * LANES_MAX < peers.length ? page * LANES_MAX : 0
   const end = Math.min(first + LANES_MAX, peers.length)
   const select = (marble: Marble): void => {
@@ -121,7 +123,7 @@ export function Messages({ node, source }: MessagesProps): VNode {
                 Next
               </button>
               <span class="muted">
-                {first + 1}–{end} of {peers.length} peers, active ones first
+                {first + 1}–{end} of {peers.length} peers, failing and active ones first
               </span>
             </p>
           )}

@@ -1,9 +1,8 @@
 /** The calls of each service: rate, errors and duration, in all and for each node. */
 import type { VNode } from 'preact'
-import { duration, percent, ranges } from '../src/cli/dashboard/format.ts'
+import { amount, duration, percent, ranges } from '../src/cli/dashboard/format.ts'
 import type {
   CallMeasures,
-  CallPoint,
   ChosenService,
   ClusterView,
   ServiceView,
@@ -27,12 +26,12 @@ const MEASURES: readonly Column<CallMeasures>[] = [
   measure('Running', ({ running }) => running),
   measure('Waiting', ({ waiting }) => waiting),
 ]
-const CHARTS: readonly (readonly [string, keyof CallPoint])[] = [
-  ['Calls per second', 'perSecond'],
-  ['Errors (%)', 'failedPercent'],
-  ['p50 (ms)', 'p50Ms'],
-  ['p99 (ms)', 'p99Ms'],
-]
+const CHARTS = [
+  ['Calls per second', 'perSecond', amount],
+  ['Errors', 'failedPercent', percent],
+  ['p50', 'p50Ms', duration],
+  ['p99', 'p99Ms', duration],
+] as const
 
 export function Services({
   view: { services, service, problems },
@@ -118,7 +117,10 @@ export function Calls({
     ...MEASURES,
     { title: 'Error codes', value: ({ codes }) => codes.join(', ') || undefined },
   ]
-  const worstFirst = nodes.toSorted((a, b) => (b.failedPercent ?? 0) - (a.failedPercent ?? 0))
+  const isSlow = ({ p99Ms }: NodeRow): number => Number((p99Ms ?? 0) > 1_000)
+  const worstFirst = nodes.toSorted(
+    (a, b) => (b.failedPercent ?? 0) - (a.failedPercent ?? 0) || isSlow(b) - isSlow(a),
+  )
   const histories = nodes.map(
     (node) => [node, new Map(node.history.map((one) => [one.atMs, one]))] as const,
   )
@@ -133,11 +135,12 @@ export function Calls({
           <Table name="calls" columns={columns} rows={worstFirst} keyOf={({ pid }) => pid} />
         </Scroll>
         <div class="quarters">
-          {CHARTS.map(([title, field]) => (
+          {CHARTS.map(([title, field, format]) => (
             <Chart
               title={title}
               times={times}
               showsHighest
+              format={format}
               series={histories.map(([node, points]) => ({
                 label: `node ${node.pid}`,
                 colour: colourOf(node),

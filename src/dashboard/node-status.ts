@@ -153,6 +153,7 @@ function servicesOf({ flow }: WatchedNode): NodeStatus['services'] {
   return flow.providers.services.flatMap(({ name, meter, slots }): NodeStatus['services'] => {
     if (meter !== undefined) return [[name, slots.running]]
     const [, service] = /^stream nestjs\/(.*)/s.exec(name) ?? []
+    if (service === undefined) return []
     return flow.meters.list
       .filter((one) => one.side === 'provider' && one.name.startsWith(`${service}/`))
       .map((one) => [`${one.kind} ${one.name}`, one.stats().running])

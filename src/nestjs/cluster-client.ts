@@ -89,6 +89,7 @@ export class ClusterClient extends ClientProxy {
   readonly #events = new EventWindow()
   /** Its share of the node's `events`. */
   readonly #emitted = new Set<Promise<unknown>>()
+  #usedFlow: Flow | undefined
   #isConnected = false
   #synced: Promise<void> | undefined
 
@@ -210,7 +211,7 @@ export class ClusterClient extends ClientProxy {
   }
 
   get #flow(): Flow {
-    return flowOf('ClusterClient', this.#options.node)
+    return (this.#usedFlow ??= flowOf('ClusterClient', this.#options.node))
   }
 
   #meterOf(kind: 'request' | 'event', pattern: string): CallMeter {

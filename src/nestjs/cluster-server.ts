@@ -25,7 +25,7 @@ import {
 } from 'rxjs'
 import { promiseOf } from '../base/promise-of.ts'
 import { messageOf } from '../base/thrown-text.ts'
-import { type CallMeter, OTHER } from '../flow/call-meters.ts'
+import { type CallMeter, type CallMeters, OTHER } from '../flow/call-meters.ts'
 import { flowOf } from '../flow/flow.ts'
 import { observe } from '../flow/observe.ts'
 import { oneOf } from '../flow/one-of.ts'
@@ -100,6 +100,7 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
   readonly #drain = new Subject<void>()
   readonly #log = (error: unknown): void => this.logger.error(error)
   #serving = Subscription.EMPTY
+  #meters: CallMeters | undefined
   #dropped = 0
   #closed: Promise<void> | undefined
 
@@ -262,7 +263,8 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
   }
 
   #meterOf(kind: 'request' | 'event', name: string): CallMeter {
-    return flowOf('ClusterServer', this.#options.node).meters.of('provider', kind, name)
+    this.#meters ??= flowOf('ClusterServer', this.#options.node).meters
+    return this.#meters.of('provider', kind, name)
   }
 
   /** Logs once a second at most, because a burst would flood the log. */

@@ -12,6 +12,7 @@ export function definedReply(
   meter: CallMeter | undefined,
 ): Observable<Envelope> {
   return new Observable((subscriber) => {
+    if (subscriber.closed) return undefined
     const reader = new ReplyReader(subscriber, definition, meter)
     subscriber.add(replies.subscribe(reader))
     return reader
