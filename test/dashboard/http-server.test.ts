@@ -4,7 +4,7 @@ import { text } from 'node:stream/consumers'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { Subject } from 'rxjs'
 import { expect, it, onTestFinished } from 'vitest'
-import { listen, sendEvents, sendText } from '../../src/cli/dashboard/http-server.ts'
+import { listen, sendEvents, sendText } from '../../src/dashboard/server/http-server.ts'
 
 it('needs the token, a loopback Host and GET, and names a taken port', async () => {
   const server = await listen(0, (path, _, response) => sendText(response, 200, path))

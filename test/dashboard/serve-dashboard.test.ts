@@ -1,9 +1,9 @@
 /** The node's side, in a simulation. Node 3 is the dashboard, and watches node 1. */
 import { ignoreElements, interval, merge, mergeMap, of, tap } from 'rxjs'
 import { expect, it } from 'vitest'
-import { watchNode } from '../../src/cli/dashboard/watch-node.ts'
-import { marblesOf } from '../../src/cli/dashboard/marbles.ts'
-import { watchNodes } from '../../src/cli/dashboard/watch-nodes.ts'
+import { watchNode } from '../../src/dashboard/server/watch-node.ts'
+import { marblesOf } from '../../src/dashboard/server/marbles.ts'
+import { watchNodes } from '../../src/dashboard/server/watch-nodes.ts'
 import { serveDashboard } from '../../src/dashboard.ts'
 import { ENVELOPES, RECORDING, STATUS } from '../../src/dashboard/protocol.ts'
 import * as rx from '../../src/index.ts'

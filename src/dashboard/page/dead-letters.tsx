@@ -1,10 +1,10 @@
 /** Dead letters: totals by reason, and the latest samples. */
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
-import type { ClusterView, DeadLetterView } from '../src/cli/dashboard/view.ts'
-import { amount, clock, sum } from '../src/cli/dashboard/format.ts'
-import { groupBy } from '../src/cli/dashboard/model.ts'
-import { useChoice } from './choices.ts'
+import type { ClusterView, DeadLetterView } from '../server/view.ts'
+import { amount, clock, sum } from '../server/format.ts'
+import { groupBy } from '../server/model.ts'
+import { useChoice } from './choices.tsx'
 import { Badge, Panel, Scroll } from './parts.tsx'
 import { Filter, matches } from './table.tsx'
 

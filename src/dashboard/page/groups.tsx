@@ -1,9 +1,9 @@
 /** The leader, lag and locks of each group. */
 import type { VNode } from 'preact'
-import type { LockList } from '../src/dashboard/protocol.ts'
-import { duration } from '../src/cli/dashboard/format.ts'
-import type { Group, Member } from '../src/cli/dashboard/model.ts'
-import type { LockReport } from '../src/replication/admin/report.ts'
+import type { LockList } from '../protocol.ts'
+import { duration } from '../server/format.ts'
+import type { Group, Member } from '../server/model.ts'
+import type { LockReport } from '../../replication/admin/report.ts'
 import { Badge, Panel, Scroll } from './parts.tsx'
 import { type Column, Filter, Table, measure } from './table.tsx'
 

@@ -1,14 +1,9 @@
 /** The calls of each service: rate, errors and duration, in all and for each node. */
 import type { VNode } from 'preact'
-import { amount, duration, percent, ranges } from '../src/cli/dashboard/format.ts'
-import type {
-  CallMeasures,
-  ChosenService,
-  ClusterView,
-  ServiceView,
-} from '../src/cli/dashboard/view.ts'
+import { amount, duration, percent, ranges } from '../server/format.ts'
+import type { CallMeasures, ChosenService, ClusterView, ServiceView } from '../server/view.ts'
 import { Chart } from './chart.tsx'
-import { useChoice } from './choices.ts'
+import { useChoice } from './choices.tsx'
 import { Choice, Panel, Scroll } from './parts.tsx'
 import { type Column, Filter, Table, measure } from './table.tsx'
 

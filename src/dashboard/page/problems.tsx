@@ -1,8 +1,8 @@
 /** What is wrong, in sentences. */
 import type { VNode } from 'preact'
-import { nodesText } from '../src/cli/dashboard/format.ts'
-import type { ClusterView } from '../src/cli/dashboard/view.ts'
-import { useChoice } from './choices.ts'
+import { nodesText } from '../server/format.ts'
+import type { ClusterView } from '../server/view.ts'
+import { useChoice } from './choices.tsx'
 import { Scroll } from './parts.tsx'
 
 export function Problems({ view: { problems, nodes } }: { readonly view: ClusterView }): VNode {

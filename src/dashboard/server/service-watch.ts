@@ -1,5 +1,5 @@
 /** The calls of all nodes by service, and their history. */
-import type { NodeStatus } from '../../dashboard/protocol.ts'
+import type { NodeStatus } from '../protocol.ts'
 import type { Pid } from '../../model/pid.ts'
 import { groupBy } from './model.ts'
 import { type NodeCalls, callsOf, keyOf, measuresOf } from './recent-calls.ts'

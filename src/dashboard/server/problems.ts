@@ -1,5 +1,5 @@
 /** Says what is wrong with the nodes, links and groups of a cluster. */
-import { BACKLOG_REPORTS, type NodeStatus, STATUS_MS } from '../../dashboard/protocol.ts'
+import { BACKLOG_REPORTS, type NodeStatus, STATUS_MS } from '../protocol.ts'
 import { FLOW_CHANNEL } from '../../model/channel.ts'
 import type { Pid } from '../../model/pid.ts'
 import { isSuperseded } from '../../model/superseded.ts'

@@ -1,8 +1,8 @@
 /** Who sees whom. */
 import type { VNode } from 'preact'
 import { useMemo } from 'preact/hooks'
-import type { NodeView } from '../src/cli/dashboard/view.ts'
-import { type Cell, type LinkKind, hasFailed } from '../src/cli/dashboard/model.ts'
+import type { NodeView } from '../server/view.ts'
+import { type Cell, type LinkKind, hasFailed } from '../server/model.ts'
 import { Panel } from './parts.tsx'
 
 const WIDTH_PX_MAX = 560

@@ -1,7 +1,7 @@
 /** Saves a node's recording, alone or inside a test. */
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
-import type { NodeView } from '../src/cli/dashboard/view.ts'
+import type { NodeView } from '../server/view.ts'
 
 export function Downloads({ node: { pid, status } }: { readonly node: NodeView }): VNode | null {
   const [note, setNote] = useState('')

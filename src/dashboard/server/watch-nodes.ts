@@ -1,7 +1,7 @@
 /** Follows the nodes of the config, and every node that one of them knows. */
 import { Observable, Subscription, interval } from 'rxjs'
 import { messageOf } from '../../base/thrown-text.ts'
-import { STATUS_MS } from '../../dashboard/protocol.ts'
+import { STATUS_MS } from '../protocol.ts'
 import { type Peer, regularPids } from '../../model/peer.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'

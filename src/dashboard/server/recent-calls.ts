@@ -1,5 +1,5 @@
 /** Turns the call reports of the last seconds into rates, error shares and percentiles. */
-import type { CallReport, NodeStatus } from '../../dashboard/protocol.ts'
+import type { CallReport, NodeStatus } from '../protocol.ts'
 import { DURATION_BOUNDS_MS } from '../../flow/call-meters.ts'
 import type { Pid } from '../../model/pid.ts'
 import { sum } from './format.ts'

@@ -11,12 +11,12 @@ import {
   skipWhile,
   takeUntil,
 } from 'rxjs'
-import { UsageError } from '../errors.ts'
-import { type ClientOptions, openClient } from '../open-client.ts'
-import { ClusterWatch } from './cluster-watch.ts'
-import { type HttpServer, listen } from './http-server.ts'
-import { dashboardRoutes } from './routes.ts'
-import type { NodeView } from './view.ts'
+import { UsageError } from './errors.ts'
+import { type ClientOptions, openClient } from './open-client.ts'
+import { ClusterWatch } from '../dashboard/server/cluster-watch.ts'
+import { type HttpServer, listen } from '../dashboard/server/http-server.ts'
+import { dashboardRoutes } from '../dashboard/server/routes.ts'
+import type { NodeView } from '../dashboard/server/view.ts'
 
 /**
  * @param work runs while the page is served. It gets the address, and must subscribe to the

@@ -1,10 +1,5 @@
 /** What the command sends to its page. Times are in milliseconds since 1970, by its own clock. */
-import type {
-  CallReport,
-  DeadSample,
-  EnvelopeSample,
-  NodeStatus,
-} from '../../dashboard/protocol.ts'
+import type { CallReport, DeadSample, EnvelopeSample, NodeStatus } from '../protocol.ts'
 import type { Pid } from '../../model/pid.ts'
 
 /** A node as the dashboard sees it. Only one that is `up` has a status. */

@@ -1,13 +1,13 @@
 /** The live messages of the chosen node. */
 import type { VNode } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
-import type { Marble, MarbleBatch, NodeView } from '../src/cli/dashboard/view.ts'
-import { isGroupChannel } from '../src/model/channel.ts'
-import { useChoice } from './choices.ts'
+import type { Marble, MarbleBatch, NodeView } from '../server/view.ts'
+import { isGroupChannel } from '../../model/channel.ts'
+import { useChoice } from './choices.tsx'
 import { Downloads } from './downloads.tsx'
-import { clock, plural } from '../src/cli/dashboard/format.ts'
+import { clock, plural } from '../server/format.ts'
 import { Lane, WINDOW_MS, titleOf } from './lanes.tsx'
-import { groupBy } from '../src/cli/dashboard/model.ts'
+import { groupBy } from '../server/model.ts'
 import { Panel } from './parts.tsx'
 
 const LANES_MAX = 8

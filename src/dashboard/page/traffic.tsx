@@ -1,8 +1,8 @@
 /** Rates, queues and round trips over time. */
 import type { VNode } from 'preact'
-import type { ClusterView, Measures } from '../src/cli/dashboard/view.ts'
+import type { ClusterView, Measures } from '../server/view.ts'
 import { Chart } from './chart.tsx'
-import { useChoice } from './choices.ts'
+import { useChoice } from './choices.tsx'
 import { Panel } from './parts.tsx'
 
 /** The title of each chart, and its measures by label. */

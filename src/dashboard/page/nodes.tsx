@@ -1,8 +1,8 @@
 /** One line for each node. */
 import type { VNode } from 'preact'
-import { amount, duration, sum } from '../src/cli/dashboard/format.ts'
-import { hasFailed } from '../src/cli/dashboard/model.ts'
-import type { ClusterView, NodeView, Problem } from '../src/cli/dashboard/view.ts'
+import { amount, duration, sum } from '../server/format.ts'
+import { hasFailed } from '../server/model.ts'
+import type { ClusterView, NodeView, Problem } from '../server/view.ts'
 import { Badge, Choice, Panel, Scroll } from './parts.tsx'
 import { type Column, Filter, Table, measure } from './table.tsx'
 

@@ -1,9 +1,9 @@
 /** Marble lanes: one per peer, with sent envelopes above the line and received ones below. */
 import type { VNode } from 'preact'
-import type { Marble } from '../src/cli/dashboard/view.ts'
-import type { LinkStatus } from '../src/dashboard/protocol.ts'
-import { amount } from '../src/cli/dashboard/format.ts'
-import { hasFailed } from '../src/cli/dashboard/model.ts'
+import type { Marble } from '../server/view.ts'
+import type { LinkStatus } from '../protocol.ts'
+import { amount } from '../server/format.ts'
+import { hasFailed } from '../server/model.ts'
 
 /** The time that a lane shows. */
 export const WINDOW_MS = 10_000

@@ -6,7 +6,7 @@ import { build } from 'rolldown'
 
 const LIBRARIES = ['preact', 'uplot']
 const here = import.meta.dirname
-const out = join(here, '../dist/cli/dashboard/page')
+const out = join(here, '../../../dist/dashboard/page')
 const { resolve } = createRequire(import.meta.url)
 const read = (/** @type {string[]} */ ...path) => readFileSync(join(...path), 'utf8')
 const folderOf = (/** @type {string} */ name) => dirname(resolve(`${name}/package.json`))

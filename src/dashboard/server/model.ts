@@ -1,6 +1,6 @@
 /** Combines the reports of single nodes into links and groups. */
 import type { NodeView } from './view.ts'
-import type { ReplicaSummary } from '../../dashboard/protocol.ts'
+import type { ReplicaSummary } from '../protocol.ts'
 
 export type LinkKind = 'up' | 'idle' | 'connecting' | 'down' | 'one-way' | 'unknown' | 'none'
 

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import type { ServerResponse } from 'node:http'
 import { fromEvent, map, merge, startWith, takeUntil, toArray } from 'rxjs'
 import { messageOf } from '../../base/thrown-text.ts'
-import { RECORDING } from '../../dashboard/protocol.ts'
+import { RECORDING } from '../protocol.ts'
 import { observe } from '../../flow/observe.ts'
 import { type Pid, isPid } from '../../model/pid.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'
@@ -12,7 +12,7 @@ import { type Route, sendEvents, sendText } from './http-server.ts'
 import { marblesOf } from './marbles.ts'
 import { replayTest } from './replay-test.ts'
 
-/** What `dashboard/build.js` writes. */
+/** What `page/build.js` writes. */
 const FILES = {
   'index.html': 'text/html',
   'page.js': 'text/javascript',
@@ -25,7 +25,7 @@ const FILES = {
 export function dashboardRoutes(client: ClusterNode, watch: ClusterWatch): Route {
   const files = new Map(
     Object.entries(FILES).map(([name, type]) => {
-      return [name, { type, body: readFileSync(new URL(`page/${name}`, import.meta.url)) }]
+      return [name, { type, body: readFileSync(new URL(`../page/${name}`, import.meta.url)) }]
     }),
   )
   const lanes = new Map<Pid, ReturnType<typeof marblesOf>>()

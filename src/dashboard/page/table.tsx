@@ -1,7 +1,7 @@
 /** Tables that sort and filter. */
 import type { ComponentChildren, VNode } from 'preact'
-import { amount } from '../src/cli/dashboard/format.ts'
-import { useChoice } from './choices.ts'
+import { amount } from '../server/format.ts'
+import { useChoice } from './choices.tsx'
 
 type Value = string | number | null | undefined
 

@@ -12,7 +12,7 @@ import {
   switchMap,
 } from 'rxjs'
 import { messageOf, textProperty } from '../../base/thrown-text.ts'
-import { type NodeStatus, STATUS, STATUS_MS } from '../../dashboard/protocol.ts'
+import { type NodeStatus, STATUS, STATUS_MS } from '../protocol.ts'
 import { observe } from '../../flow/observe.ts'
 import { ClusterError, isClusterError } from '../../model/cluster-error.ts'
 import type { Pid } from '../../model/pid.ts'

@@ -1,6 +1,6 @@
 /** Keeps the latest reports of all nodes, and a short history. */
 import { type Observable, Subject, ignoreElements, interval, merge, tap } from 'rxjs'
-import { type NodeStatus, STATUS_MS } from '../../dashboard/protocol.ts'
+import { type NodeStatus, STATUS_MS } from '../protocol.ts'
 import { regularPids } from '../../model/peer.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'
