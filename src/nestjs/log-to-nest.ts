@@ -32,7 +32,11 @@ export function logToNest(node: ClusterNode): void {
 
 function lineOf({ text, fields }: LogRecord): string {
   const details = Object.entries(fields)
-    .filter(([, value]) => value !== undefined)
-    .map(([name, value]) => `${name}: ${messageOf(value)}`)
+    // The text has the state of a link already.
+    .filter(([name, value]) => value !== undefined && name !== 'state')
+    .map(
+      ([name, value]) =>
+        `${name}: ${typeof value === 'number' ? Math.round(value) : messageOf(value)}`,
+    )
   return details.length === 0 ? text : `${text} (${details.join(', ')})`
 }

@@ -4,7 +4,10 @@ import { NestFactory } from '@nestjs/core'
 import { type Observable, lastValueFrom, materialize, map, toArray } from 'rxjs'
 
 export const logged: string[] = []
-const log = (message: unknown) => void logged.push(String(message))
+/** What the node logs depends on the machine: a busy one stalls. */
+export const loggedByNodes: string[] = []
+const log = (message: unknown, ...rest: unknown[]) =>
+  void (rest.at(-1) === 'ClusterNode' ? loggedByNodes : logged).push(String(message))
 export const QUIET = { logger: { log() {}, warn: log, error: log }, abortOnError: false }
 
 export function moduleOf(metadata: ModuleMetadata) {

@@ -8,6 +8,9 @@ import { NEVER, startWith } from 'rxjs'
 
 const { config, pid } = JSON.parse(process.argv[2])
 
+/** Instances come and go in these tests. */
+const warnUnlessOfLinks = (message) => message.includes('link down') || console.warn(message)
+
 class Work {
   isOpen = true
   async work() {
@@ -32,7 +35,7 @@ const app = await NestFactory.createMicroservice(
   // oxlint-disable-next-line typescript/no-extraneous-class
   { module: class App {}, imports, controllers: [Work] },
   {
-    logger: ['error', 'warn'],
+    logger: { log() {}, error: console.error, warn: warnUnlessOfLinks },
     inject: [CLUSTER_NODE],
     useFactory: (node) => ({ strategy: new ClusterServer({ node, service: 'work' }) }),
   },

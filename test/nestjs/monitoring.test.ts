@@ -12,7 +12,7 @@ import {
 } from 'rx-cluster/nestjs'
 import { NEVER, Subject, firstValueFrom, throwError } from 'rxjs'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
-import { QUIET, logged, moduleOf, outcomeOf } from './applications.ts'
+import { QUIET, loggedByNodes as logged, moduleOf, outcomeOf } from './applications.ts'
 
 let nodes: ClusterNode[]
 let transport: ReturnType<typeof memoryTransport>
@@ -134,7 +134,10 @@ it('injects the indicator, which reports the readiness of the node', async () =>
   expect(await indicator.readyCheck('node', { min: 1 })).toMatchObject({ node: { status: 'down' } })
   app.get<ClusterNode>(CLUSTER_NODE).outbox.next({ pid: 7, msg: 'secret' })
   await app.close()
-  expect(logged).toEqual([expect.stringMatching(/^node 1: dead letter \(peer: 7, .*unknown-pid/)])
+  expect(logged).toContainEqual(
+    expect.stringMatching(/^node 1: dead letter \(peer: 7, .*unknown-pid/),
+  )
+  expect(logged.join()).not.toContain('secret')
 })
 
 it('logs a duplicate pid and process warnings once, and leaves errors thrown', async () => {

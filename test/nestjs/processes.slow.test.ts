@@ -4,12 +4,16 @@ import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symli
 import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
+import { Logger } from '@nestjs/common'
 import { createNode } from 'rx-cluster'
 import { ClusterClient } from 'rx-cluster/nestjs'
 import { firstValueFrom, tap } from 'rxjs'
 import { expect, it, onTestFinished, vi } from 'vitest'
 // @ts-ignore The harness is JavaScript without declarations.
 import { freePorts } from '../../harness/ports.js'
+import { QUIET } from './applications.ts'
+
+Logger.overrideLogger(QUIET.logger)
 import { outcomeOf } from './applications.ts'
 
 it('fails no call in a rolling restart, and only its own when an instance is killed', async () => {

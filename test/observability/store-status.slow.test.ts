@@ -20,7 +20,10 @@ it('names a foreign folder with exit code 1, and a nearly full disk with 0', asy
   })
   const open = (pid: number, folder: string, changes = {}) => {
     const storage = Object.assign(fileStorage(join(files.path, `${folder}-${pid}`)), changes)
-    return openStore(nodes[pid - 1]!, { group: 'store', members, storage })
+    const store = openStore(nodes[pid - 1]!, { group: 'store', members, storage })
+    // Unobserved events would be printed as warnings.
+    store.replica.events.subscribe()
+    return store
   }
   const status = () => commandHere('store', 'status', join(files.path, 'c.json'), '--as', '4')
   for (const folder of ['former', 'present']) {

@@ -6,6 +6,7 @@ import { type Cell, type LinkKind, hasFailed } from '../server/model.ts'
 import { Panel } from './parts.tsx'
 
 const WIDTH_PX_MAX = 560
+const SPACING_PX = 2
 const DIGIT_PX = 8
 /** Longer pids, such as those from IPv4 addresses, are turned so that columns stay narrow. */
 const UPRIGHT_DIGITS_MAX = 3
@@ -32,7 +33,8 @@ export function Links({ nodes, matrix }: LinksProps): VNode {
   const digits = String(nodes.at(-1)?.pid ?? 0).length
   // The panel's share of `.overview`, less the margins and the labels.
   const roomPx = (innerWidth < 1_000 ? 1 : 0.45) * innerWidth - 120 - digits * DIGIT_PX
-  const fitPx = Math.floor(Math.min(roomPx, WIDTH_PX_MAX) / nodes.length)
+  const fitPx =
+    Math.floor(Math.min(roomPx, WIDTH_PX_MAX) / nodes.length) - (isDense ? 0 : SPACING_PX)
   const size = Math.max(3, Math.min(nodes.length < 5 ? 42 : 32, fitPx))
   const step = size >= LABEL_PX ? 1 : 5 * Math.ceil(8 / size)
   const isTurned = digits > UPRIGHT_DIGITS_MAX || (step === 1 && digits * DIGIT_PX > size - 2)
