@@ -11,10 +11,9 @@ import { firstValueFrom, tap } from 'rxjs'
 import { expect, it, onTestFinished, vi } from 'vitest'
 // @ts-ignore The harness is JavaScript without declarations.
 import { freePorts } from '../../harness/ports.js'
-import { QUIET } from './applications.ts'
+import { QUIET, outcomeOf } from './applications.ts'
 
 Logger.overrideLogger(QUIET.logger)
-import { outcomeOf } from './applications.ts'
 
 it('fails no call in a rolling restart, and only its own when an instance is killed', async () => {
   const ports: number[] = await freePorts(3)
