@@ -42,7 +42,7 @@ export const PROBLEMS = {
   'blocked-loop': {
     plant: atNode3('blocked'),
     isInMetrics: above(1, 'event_loop_lag_seconds_total', 'pid="3"'),
-    sentence: /event loop of node 3 was blocked/,
+    sentence: /event loop of node 3 was blocked|Node 3 .* its event loop is blocked/,
     alert: 'ProcessStalls',
   },
   'slow-consumer': {

@@ -132,6 +132,15 @@ it.each([
   expect(problems.map(({ text }) => text)).toEqual([expect.stringContaining(sentence)])
 })
 
+it('names a node whose reports fail, but not one that has not opted in', () => {
+  const nodes = [
+    { pid: 1, state: 'no data', problem: 'no answer' },
+    { pid: 2, state: 'not opted in' },
+  ] as const
+  const problems = clusterProblems({ nodes, recent: new Map(), claims: new Map(), nowMs: 0 })
+  expect(problems.map(({ text }) => text)).toEqual(['Node 1 does not report: no answer.'])
+})
+
 it('reports the version of the package as its release', () => {
   expect(RELEASE).toBe(
     JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8')).version,

@@ -10,7 +10,7 @@ import type { NodeView, Problem } from './view.ts'
 
 /** As long as the stalls that a node reports as `event-loop-lag`. */
 const BLOCKED_MS = 500
-const LOCK_BLOCKED_MS = 10_000
+const LOCK_BLOCKED_MS = 8_000
 const CERTIFICATE_MS = 14 * 86_400_000
 const RUN_STATUS = 'Run "rx-cluster store status" for the next step.'
 /** The states that pass by themselves. */
@@ -68,9 +68,11 @@ function duplicatePids({ nodes, claims }: Evidence): Problem[] {
 }
 
 function absence({ pid, state, problem }: NodeView, nodes: readonly NodeView[]): Problem[] {
-  if (!hasFailed(state)) return []
   const pids = [pid]
   const cause = problem === undefined ? '.' : `: ${problem}.`
+  if (state === 'no data')
+    return [{ tone: 'warn', pids, text: `Node ${pid} does not report${cause}` }]
+  if (!hasFailed(state)) return []
   if (state === 'unresponsive') {
     const text = `Node ${pid} is connected but does not answer: its event loop is blocked, or it is frozen or cut off.`
     return [{ tone: 'bad', pids, text }]
