@@ -56,10 +56,13 @@ groups:
   # Adjust the thresholds to your services, and exclude those that are slow by design.
   - name: rx-cluster-calls
     rules:
+      # The window is shorter than `for`, so one burst does not fire. Every deploy ends some streams.
       - alert: CallsFail
         expr: |
-          sum without (outcome) (rate(rx_cluster_calls_total{outcome="failed"}[5m]))
-          / sum without (outcome) (rate(rx_cluster_calls_total[5m])) > 0.05
+          sum without (code) (
+            rate(rx_cluster_call_errors_total[2m])
+            unless rx_cluster_call_errors_total{kind="stream", code="PEER_DOWN"}
+          ) / sum without (outcome) (rate(rx_cluster_calls_total[2m])) > 0.05
         for: 5m
         annotations:
           summary: 'Calls of {{ $labels.name }} fail at the {{ $labels.side }} on node {{ $labels.pid }}'

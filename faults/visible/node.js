@@ -69,7 +69,7 @@ function load() {
     every(200, exhaustMap, () => replica.propose(5)),
     every(300, exhaustMap, () => store.withLock('invoice', invoice)),
     store.singleton('report', () => NEVER),
-    rx.observe(node, rx.oneOf(), Ticks, 0).pipe(retry({ delay: 100 })),
+    rx.observe(node, (pid % MEMBERS.length) + 1, Ticks, 0).pipe(retry({ delay: 100 })),
     pid === 1 ? interval(100).pipe(map(send)) : EMPTY,
   )
     .pipe(untilClosing)

@@ -11,6 +11,13 @@ tests:
       - { series: 'rx_cluster_envelopes_delivered_total{pid="1"}', values: '0+600x15' }
       - { series: 'rx_cluster_envelopes_unacknowledged{pid="2"}', values: '900x15' }
       - { series: 'rx_cluster_envelopes_delivered_total{pid="2"}', values: '0+600000x15' }
+      - { series: 'rx_cluster_call_errors_total{pid="1",name="a",code="X"}', values: '0+10x15' }
+      - { series: 'rx_cluster_call_errors_total{pid="2",name="a",code="X"}', values: '0+1x15' }
+      # A long deploy ends streams, and a short one fails a burst of calls.
+      - { series: 'rx_cluster_call_errors_total{pid="2",kind="stream",code="PEER_DOWN"}', values: '0+1x15' }
+      - { series: 'rx_cluster_calls_total{pid="2",kind="stream",outcome="failed"}', values: '0+1x15' }
+      - { series: 'rx_cluster_call_errors_total{pid="2",name="b",code="X"}', values: '0x8 1 2 2x4' }
+      - { series: 'rx_cluster_calls_total{pid="2",name="b",outcome="failed"}', values: '0x8 1 2 2x4' }
       - { series: 'rx_cluster_calls_total{pid="1",name="a",outcome="failed"}', values: '0+10x15' }
       - { series: 'rx_cluster_calls_total{pid="1",name="a",outcome="succeeded"}', values: '0+90x15' }
       - { series: 'rx_cluster_calls_total{pid="2",name="a",outcome="failed"}', values: '0+1x15' }
