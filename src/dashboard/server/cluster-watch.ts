@@ -9,7 +9,7 @@ import { callProblems } from './call-problems.ts'
 import { clusterProblems } from './problems.ts'
 import { ServiceWatch } from './service-watch.ts'
 import { roundTrips } from './watch-node.ts'
-import { hasJoined, watchMembers } from '../watch-members.ts'
+import { hasJoined, watchMembers } from './watch-members.ts'
 import { watchNodes } from './watch-nodes.ts'
 
 const POINTS_MAX = 180
