@@ -23,6 +23,7 @@ export type { Link, Links, LinkState, Peer, Peers } from './model/peer.ts'
 export type { DeadLetter, DeadReason, Outcome } from './model/dead-letter.ts'
 export type { NodeEvent, RefusalReason } from './model/node-event.ts'
 export type {
+  CallStats,
   CertificateStats,
   Counters,
   DeadLetterCount,

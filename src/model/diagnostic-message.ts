@@ -25,6 +25,8 @@ export interface OperationMessage<E = OutgoingEnvelope> {
   readonly mailbox: object
   /** What is sent, or the request that is replied to. */
   readonly envelope: E
+  /** What is called: the name of a definition, or `service/pattern` in NestJS. Otherwise absent. */
+  readonly name?: string | undefined
   /** A subscriber of `start` can set it, to replace the headers of what is sent. */
   headers?: EnvelopeHeaders | undefined
   /**

@@ -10,6 +10,7 @@ import { fileStorage } from '../storage/file-storage.ts'
 import { connectStore } from '../store/client/connect-store.ts'
 import type { ClientOptions, Store } from '../store/client/store.ts'
 import { openStore } from '../store/server/open-store.ts'
+import { logToNest } from './log-to-nest.ts'
 import { usersOf } from './node-users.ts'
 import { TestingCluster } from './testing-cluster.ts'
 
@@ -25,6 +26,7 @@ export class OwnedNode {
     this.node = node
     // The events complete with the node.
     internalsOf(node).events.subscribe(logPidConflict)
+    logToNest(node)
   }
 
   /** Opens a node that has no sockets. @param name of its cluster; without one it stays alone */

@@ -293,6 +293,8 @@ class OpenNode implements ClusterNode {
     const stats = aliased(main, { unheard: 'unobserved' })
     const certificate = this.#asker.transport.certificate?.()
     if (certificate !== undefined) Object.assign(stats, { certificate })
+    const calls = this.#flow?.meters.stats()
+    if (calls !== undefined) Object.assign(stats, { calls })
     const open = [...this.#channels.open]
     if (open.length === 0) return stats
     const channels = new Map(open.map(([name, channel]) => [name, channel.stats()]))

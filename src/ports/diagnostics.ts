@@ -49,6 +49,9 @@ export function publishEvent(mailbox: object, event: NodeEvent): void {
   if (events.hasSubscribers) events.publish({ mailbox, event })
 }
 
+/** Marks an operation as failed although its source goes on, or completes. */
+export type FailOperation = (error: unknown) => void
+
 /**
  * Returns a source that publishes each subscription as an operation: `start` before it and `end`
  * after it; when it ends, `error` if it failed, then `asyncStart` and `asyncEnd`.
@@ -57,13 +60,14 @@ export function publishEvent(mailbox: object, event: NodeEvent): void {
  */
 export function traceSubscriptions<E extends object, T>(
   channels: Operations<E>,
-  { mailbox, envelope }: Pick<OperationMessage<E>, 'mailbox' | 'envelope'>,
-  source: (envelope: E) => Observable<T>,
+  { mailbox, envelope, name }: Pick<OperationMessage<E>, 'mailbox' | 'envelope' | 'name'>,
+  source: (envelope: E, fail: FailOperation) => Observable<T>,
 ): Observable<T> {
   const traced = new Observable<T>((subscriber) => {
-    const message: OperationMessage<E> = { mailbox, envelope }
+    const message: OperationMessage<E> = { mailbox, envelope, ...(name && { name }) }
     const subscribe = (): void => {
-      source(withHeaders(message)).pipe(publishEnd(channels, message)).subscribe(subscriber)
+      const fail: FailOperation = (error) => publishError(channels, message, error)
+      source(withHeaders(message), fail).pipe(publishEnd(channels, message)).subscribe(subscriber)
     }
     channels.start.runStores(message, () => {
       if (message.run === undefined) subscribe()
@@ -98,15 +102,22 @@ function publishEnd<E extends object, T>(
   message: OperationMessage<E>,
 ): MonoTypeOperatorFunction<T> {
   return tap({
-    error: (error: unknown) => {
-      message.error = error
-      channels.error.publish(message)
-    },
+    error: (error: unknown) => publishError(channels, message, error),
     finalize: () => {
       channels.asyncStart.publish(message)
       channels.asyncEnd.publish(message)
     },
   })
+}
+
+function publishError<E>(
+  channels: Operations<E>,
+  message: OperationMessage<E>,
+  error: unknown,
+): void {
+  if ('error' in message) return
+  message.error = error
+  channels.error.publish(message)
 }
 
 /** Returns the envelope of a message, with the headers that a subscriber has set. */

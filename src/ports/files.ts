@@ -28,6 +28,8 @@ export interface Files {
   syncFolder(done: FilesCallback): void
   /** Gives the bytes that the disk has free; `Infinity` if that is unknown. Quotas are not counted. */
   freeBytes?(done: FilesCallback<number>): void
+  /** @internal Gives the size of the disk and what is free of it; `Infinity` if that is unknown. */
+  space?(done: (freeBytes: number, totalBytes: number) => void): void
   /** Ends the reservation. All files must be closed. */
   close(done: FilesCallback): void
 }

@@ -145,6 +145,10 @@ class LogStorage implements Storage {
     this.#queue(this.#logQueue, () => this.#whenPossible(() => this.#measure()), done)
   }
 
+  space(done: (freeBytes: number, totalBytes: number) => void): void {
+    this.#folder.files.space?.(done)
+  }
+
   writeSnapshot(
     offset: number,
     parts: readonly Uint8Array[],

@@ -68,11 +68,16 @@ class NodeFiles implements Files {
     fs.fsync(this.#descriptor, doneOf(done))
   }
 
-  freeBytes(done: FilesCallback<number>): void {
+  space(done: (freeBytes: number, totalBytes: number) => void): void {
     fs.statfs(this.#folder, (error, stats) => {
       // Some file systems report no size at all.
-      done(undefined, error !== null || stats.blocks === 0 ? Infinity : stats.bavail * stats.bsize)
+      if (error !== null || stats.blocks === 0) done(Infinity, Infinity)
+      else done(stats.bavail * stats.bsize, stats.blocks * stats.bsize)
     })
+  }
+
+  freeBytes(done: FilesCallback<number>): void {
+    this.space((freeBytes) => done(undefined, freeBytes))
   }
 
   close(done: FilesCallback): void {

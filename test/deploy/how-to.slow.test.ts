@@ -101,7 +101,7 @@ describe.runIf(process.platform === 'linux')('operating a group', { timeout: 180
     expect(await store('locks')).toMatchObject({ code: 4, err: expect.stringContaining('of its own') })
     await second.close()
     expect(JSON.parse((await store('locks', '--json')).out)).toMatchObject({ holder: 2, token })
-    expect((await store('locks')).out).toMatch(/^report\\n +2 +\d+ +60,000 ms +-$/m)
+    expect((await store('locks')).out).toMatch(/^report\\n +2 +\d+ +\d+ s +60,000 ms +-$/m)
     expect(await store('status', '--group', 'leger')).toMatchObject({
       code: 1,
       out: expect.stringContaining('one of: store, ledger'),

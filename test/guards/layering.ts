@@ -49,7 +49,8 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   store: { rank: 8, packages: ['rxjs'] },
   node: { rank: 8, packages: ['rxjs'] },
   backup: { rank: 9, packages: ['rxjs', 'node:*'] },
-  dashboard: { rank: 9, packages: ['rxjs', 'node:util'] },
+  'dashboard/server': { rank: 10, packages: ['rxjs', 'node:*'] },
+  dashboard: { rank: 9, packages: ['rxjs', 'node:os', 'node:util'] },
   observability: { rank: 9, packages: ['rxjs'] },
   nestjs: {
     rank: 11,

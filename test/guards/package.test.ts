@@ -65,12 +65,13 @@ describe('the tarball', () => {
   })
 
   it('holds what is built from src, no more and no less: `npm run build` when this fails', () => {
-    const built = filesIn('src').flatMap((path) => {
+    const sources = filesIn('src').filter((path) => !path.startsWith('src/dashboard/page/'))
+    const built = sources.flatMap((path) => {
       const name = path.replace(/^src/, 'dist').replace(/\.ts$/, '')
       return [`${name}.d.ts`, `${name}.js`]
     })
     const page = ['LICENSES.txt', 'icon.svg', 'index.html', 'page.css', 'page.js']
-    built.push(...page.map((name) => `dist/cli/dashboard/page/${name}`))
+    built.push(...page.map((name) => `dist/dashboard/page/${name}`))
     expect(packed.filter((path) => path.startsWith('dist/')).toSorted()).toEqual(built.toSorted())
   })
 
@@ -109,7 +110,7 @@ describe('the tarball', () => {
   })
 
   it('is imported by a bundle of CommonJS, which has no import.meta.url', () => {
-    const library = filesIn('src').filter((path) => !path.startsWith('src/cli/'))
+    const library = filesIn('src').filter((path) => !/^src\/(cli|dashboard\/(server|page))\//.test(path))
     const readers = library.filter((path) =>
       /^(?! *\/?\*).*import\.meta\.url(?!\))/m.test(read(path)),
     )

@@ -18,6 +18,7 @@ const AMBIENT: Record<string, string> = {
 /** Files that may use them. */
 const AMBIENT_ALLOWED = [
   'src/cli/',
+  'src/dashboard/server/',
   'src/transports/nats/',
   'src/transports/net/',
   'src/transports/tls/',

@@ -15,7 +15,7 @@ function run(tool: string, ...args: string[]): Promise<string> {
 
 describe('the toolchain', () => {
   it('tsc accepts the page of the dashboard', async () => {
-    expect(await run('tsc', '-p', 'dashboard')).toBe('')
+    expect(await run('tsc', '-p', 'src/dashboard/page')).toBe('')
   })
 
   it('tsc accepts src, test and examples', { timeout: 60_000 }, async () => {

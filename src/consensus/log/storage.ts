@@ -50,6 +50,8 @@ export interface Storage extends ReplicaStorage {
   /** Lets `compact` remove all entries so far, also those that share a large file with later ones. */
   leaveSegment(done: () => void): void
   measure(done: (use: DiskUse) => void): void
+  /** Gives the size of the disk and what is free of it. A simulated disk never answers. */
+  space?(done: (freeBytes: number, totalBytes: number) => void): void
   /**
    * Writes bytes of a new snapshot behind those that were written. At offset 0 a new one begins,
    * and one that is not finished is given up. `done` gets whether they are written: a full disk

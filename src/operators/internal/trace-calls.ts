@@ -2,7 +2,7 @@
 import { type Observable, defer } from 'rxjs'
 import type { Envelope, EnvelopeHeaders } from '../../model/envelope.ts'
 import { BROADCAST } from '../../model/pid.ts'
-import { OPERATIONS, traceSubscriptions } from '../../ports/diagnostics.ts'
+import { type FailOperation, OPERATIONS, traceSubscriptions } from '../../ports/diagnostics.ts'
 import type { FlowRequest } from '../../ports/flow-port.ts'
 import { rawMailboxOf } from './raw-mailbox.ts'
 import { plainHeaders } from './service-rules.ts'
@@ -11,14 +11,17 @@ import { plainHeaders } from './service-rules.ts'
 export function traceCall<T>(
   mailbox: object,
   { target, name, value, headers }: Pick<FlowRequest, 'target' | 'name' | 'value' | 'headers'>,
-  call: (headers: EnvelopeHeaders | undefined) => Observable<T>,
+  call: (headers: EnvelopeHeaders | undefined, fail?: FailOperation) => Observable<T>,
+  called: string = name,
 ): Observable<T> {
   return defer(() => {
     if (!OPERATIONS.request.hasSubscribers) return call(plainHeaders(headers))
     const pid = typeof target === 'number' ? target : BROADCAST
     const envelope = { pid, msg: { request: name, value }, headers }
-    return traceSubscriptions(OPERATIONS.request, { mailbox, envelope }, (traced) =>
-      call(plainHeaders(traced.headers)),
+    return traceSubscriptions(
+      OPERATIONS.request,
+      { mailbox, envelope, name: called },
+      (traced, fail) => call(plainHeaders(traced.headers), fail),
     )
   })
 }
@@ -27,10 +30,10 @@ export function traceCall<T>(
 export function traceHandler<T>(
   mailbox: object,
   envelope: Envelope,
-  handler: () => Observable<T>,
+  handler: (fail?: FailOperation) => Observable<T>,
+  name?: string,
 ): Observable<T> {
-  const values = defer(handler)
-  if (!OPERATIONS.reply.hasSubscribers) return values
-  const operation = { mailbox: rawMailboxOf(mailbox), envelope }
-  return traceSubscriptions(OPERATIONS.reply, operation, () => values)
+  if (!OPERATIONS.reply.hasSubscribers) return defer(handler)
+  const operation = { mailbox: rawMailboxOf(mailbox), envelope, name }
+  return traceSubscriptions(OPERATIONS.reply, operation, (_, fail) => defer(() => handler(fail)))
 }

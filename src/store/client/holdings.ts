@@ -72,40 +72,48 @@ export class Holdings {
   }
 
   lock(name: string, ttlMs: number): Observable<HeldLock> {
-    return this.#lock(name, ttlMs, (lock, holding, observer) => {
+    return this.#lock({ type: 'lock', name, ttlMs }, (lock, holding, observer) => {
       holding.isBare = true
       observer.next(lock)
     })
   }
 
   /** Runs a job under a lock, and ends with it. */
-  job<T>(name: string, ttlMs: number, job: (lock: JobLock) => ObservableInput<T>): Observable<T> {
-    return this.#lock(name, ttlMs, (lock, holding, observer) => {
-      const controller = new AbortController()
-      const { signal } = controller
-      const values = defer(() => {
-        // The job may unsubscribe, or close the store, before it returns its promise.
-        this.#running.set(holding, name)
-        let promise: Promise<T> | undefined
-        try {
-          // Not enumerable, so that the lock can be sent or stored.
-          const result = job(Object.defineProperty(lock, 'signal', { value: signal }) as JobLock)
-          if (!isObservable(result) && isPromiseLike(result)) promise = Promise.resolve(result)
-          return from(promise ?? result)
-        } finally {
-          if (promise === undefined) this.#onSettled(holding)
-          else void this.#await(promise, name, signal).then(() => this.#onSettled(holding))
-        }
-      })
-      holding.work.add(() => controller.abort())
-      // An observer of its own: stopping the job must not unsubscribe the subscriber.
-      const stopped = new Observable<void>((stop) => holding.work.add(() => stop.next()))
-      values.pipe(takeUntil(stopped)).subscribe({
-        next: (value) => observer.next(value),
-        error: (error) => signal.aborted || observer.error(error),
-        complete: () => signal.aborted || observer.complete(),
-      })
-    })
+  job<T>(
+    name: string,
+    ttlMs: number,
+    job: (lock: JobLock) => ObservableInput<T>,
+    isSingleton = false,
+  ): Observable<T> {
+    return this.#lock(
+      { type: 'lock', name, ttlMs, ...(isSingleton && { isSingleton }) },
+      (lock, holding, observer) => {
+        const controller = new AbortController()
+        const { signal } = controller
+        const values = defer(() => {
+          // The job may unsubscribe, or close the store, before it returns its promise.
+          this.#running.set(holding, name)
+          let promise: Promise<T> | undefined
+          try {
+            // Not enumerable, so that the lock can be sent or stored.
+            const result = job(Object.defineProperty(lock, 'signal', { value: signal }) as JobLock)
+            if (!isObservable(result) && isPromiseLike(result)) promise = Promise.resolve(result)
+            return from(promise ?? result)
+          } finally {
+            if (promise === undefined) this.#onSettled(holding)
+            else void this.#await(promise, name, signal).then(() => this.#onSettled(holding))
+          }
+        })
+        holding.work.add(() => controller.abort())
+        // An observer of its own: stopping the job must not unsubscribe the subscriber.
+        const stopped = new Observable<void>((stop) => holding.work.add(() => stop.next()))
+        values.pipe(takeUntil(stopped)).subscribe({
+          next: (value) => observer.next(value),
+          error: (error) => signal.aborted || observer.error(error),
+          complete: () => signal.aborted || observer.complete(),
+        })
+      },
+    )
   }
 
   /** Ends all present and future subscriptions with an error. */
@@ -155,13 +163,12 @@ export class Holdings {
   }
 
   #lock<T>(
-    name: string,
-    ttlMs: number,
+    begin: Extract<Grant, { readonly type: 'lock' }>,
     use: (lock: HeldLock, holding: Holding, observer: Observer<T>) => void,
   ): Observable<T> {
-    return this.#hold({ type: 'lock', name, ttlMs }, (lease, holding, observer) => {
+    return this.#hold(begin, (lease, holding, observer) => {
       const next = (token: number): void => use({ lease, token }, holding, observer)
-      const tokens = inSubscriberContext(this.#waiters.tokenOf(name, lease))
+      const tokens = inSubscriberContext(this.#waiters.tokenOf(begin.name, lease))
       holding.work.add(tokens.subscribe({ next, error: holding.fail }))
     })
   }
@@ -178,11 +185,13 @@ export class Holdings {
         this.#stop(holding)
         context.runInAsyncScope(() => subscriber.error(error))
       }
+      // A singleton keeps its lock for good, which monitoring must not take for a stuck one.
+      const signature = { ...this.#signature, ...('isSingleton' in begin && { isSingleton: true }) }
       const holder = new LeaseHolder({
         begin,
         scheduler: this.#scheduler,
         propose: (command) =>
-          this.#propose(begin.type === 'lock' ? { ...command, ...this.#signature } : command),
+          this.#propose(begin.type === 'lock' ? { ...command, ...signature } : command),
         onGranted: (lease) => context.runInAsyncScope(() => use(lease, holding, subscriber)),
         onError: fail,
         onReleased: (error) => this.#onReleased(holding, error),

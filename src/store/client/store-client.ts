@@ -144,7 +144,7 @@ export class StoreClient extends KeyCalls implements Store {
   #job<T>(call: string, name: string, job: Job<T>, options: JobOptions): Observable<T> {
     fullKey(call, '', name)
     checkOptions(call, options, { optional: TTL_OPTIONS })
-    return this.#holdings.job(name, options.ttlMs ?? JOB_TTL_MS, job)
+    return this.#holdings.job(name, options.ttlMs ?? JOB_TTL_MS, job, call === 'singleton')
   }
 
   #announceClosing(): void {

@@ -2,6 +2,7 @@
 import type { LeaseId, StoreCommand } from '../state/store-command.ts'
 import { type Pid, isPid } from '../../model/pid.ts'
 import type { LockReport } from '../../replication/admin/report.ts'
+import { LockAges } from '../../replication/admin/lock-ages.ts'
 import type { MessageLimits } from '../../replication/message-budget.ts'
 import type { StoreState } from '../state/store-state.ts'
 import { lockKey } from '../state/store-record.ts'
@@ -16,6 +17,7 @@ const LOCK_VALUES = 32
  * members of every release must agree on, so after a snapshot the next renewal supplies it.
  */
 export class LockTable {
+  readonly ages = new LockAges()
   readonly #owners = new Map<LeaseId, Pid>()
   readonly #pageSize: number
 
@@ -24,15 +26,18 @@ export class LockTable {
     this.#pageSize = Math.max(1, Math.floor(fitting))
   }
 
-  onCommand(command: StoreCommand, index: number): void {
+  onCommand(command: StoreCommand, index: number, { leases }: StoreState): void {
+    if (command.type === 'time') this.ages.update(leases)
     if (command.type !== 'lock' && command.type !== 'renew') return
     const lease = command.type === 'lock' ? index : command.lease
     if ('pid' in command && isPid(command.pid)) this.#owners.set(lease, command.pid)
+    if ('isSingleton' in command) this.ages.singletons.add(lease)
   }
 
   /** Forgets the leases that have ended. */
   sweep({ leases }: StoreState): void {
     for (const lease of this.#owners.keys()) if (!leases.has(lease)) this.#owners.delete(lease)
+    this.ages.sweep(leases)
   }
 
   page(state: StoreState, after: string | undefined): LockReport[] {
@@ -49,6 +54,7 @@ export class LockTable {
         token: state.find(lockKey(name))[0]?.revision ?? 0,
         lease,
         ttlMs: ttls.get(lease) ?? 0,
+        ...this.ages.of(state.leases, name),
         waiting: waiting.length,
         next: waiting.slice(0, NEXT_MAX).map(ownerOf),
       }))

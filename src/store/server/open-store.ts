@@ -116,6 +116,7 @@ export function openStore(mailbox: GroupMailbox, options: StoreOptions): Replica
       bytes: replica.state.bytes,
       maxBytes: replica.state.limits.maxBytes,
       leases: replica.state.leases.size,
+      lockBlockedMs: locks.ages.longestBlockedMs(replica.state.leases),
       watchers: StoreClient.watchersOf(client),
       watchingClients: server.countWatching(),
     }),

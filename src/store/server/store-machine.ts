@@ -28,7 +28,7 @@ export function storeMachine(
         throw invalidArgument('propose', ['command: expected one of a store'])
       }
       commands.next(command)
-      locks?.onCommand(command, index)
+      locks?.onCommand(command, index, state)
       return state.apply(command, index, version)
     },
     hash: (state) => state.hash,

@@ -110,6 +110,11 @@ export class Leases {
     return waiting === undefined
   }
 
+  /** The leases that hold or wait for each lock, in their order. */
+  get queues(): ReadonlyMap<string, readonly LeaseId[]> {
+    return this.#locks
+  }
+
   holderOf(name: string): LeaseId | undefined {
     return this.#locks.get(name)?.[0]
   }
