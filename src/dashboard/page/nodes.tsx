@@ -1,0 +1,112 @@
+/** One line for each node. */
+import type { VNode } from 'preact'
+import { amount, duration, sum } from '../server/format.ts'
+import { hasFailed } from '../server/model.ts'
+import type { ClusterView, NodeView, Problem } from '../server/view.ts'
+import { Badge, Choice, Panel, Scroll } from './parts.tsx'
+import { type Column, Filter, Table, measure } from './table.tsx'
+
+/** In a longer list, problems come first so that they need no scrolling. */
+const IN_ORDER_MAX = 6
+
+interface NodesProps {
+  readonly view: ClusterView
+  readonly chosen: number
+  readonly choose: (pid: number) => void
+}
+
+export function Nodes({ view: { nodes, problems }, chosen, choose }: NodesProps): VNode {
+  const marksOf = ({ pid }: NodeView): (readonly [string, Problem['tone']])[] => [
+    ...new Map(
+      problems.flatMap(({ pids, mark, tone }) =>
+        mark && pids.includes(pid) ? [[mark, tone] as const] : [],
+      ),
+    ),
+  ]
+  const rank = (node: NodeView): number =>
+    hasFailed(node.state) ? 0 : marksOf(node).length > 0 ? 1 : node.state === 'up' ? 3 : 2
+  const rows = nodes.length > IN_ORDER_MAX ? nodes.toSorted((a, b) => rank(a) - rank(b)) : nodes
+  const columns: Column<NodeView>[] = [
+    {
+      title: 'Node',
+      value: ({ pid }) => pid,
+      show: ({ pid }) => (
+        <Choice
+          group="node"
+          label={`Node ${pid}`}
+          isChosen={pid === chosen}
+          choose={() => choose(pid)}
+        >
+          {pid}
+        </Choice>
+      ),
+    },
+    {
+      title: 'State',
+      value: (node) => [...marksOf(node).map(([mark]) => mark), node.state].join(' '),
+      show: (node) => {
+        const { state } = node
+        const marks = marksOf(node)
+        const tone = state === 'up' ? 'good' : hasFailed(state) ? 'bad' : 'quiet'
+        const badges =
+          state === 'up' && marks.length > 0 ? marks : [[state, tone] as const, ...marks]
+        return (
+          <p class="badges">
+            {badges.map(([text, own]) => (
+              <Badge tone={own}>{text}</Badge>
+            ))}
+          </p>
+        )
+      },
+    },
+    {
+      title: 'Host',
+      value: ({ status }) =>
+        status?.process && `${status.process.name ?? ''} ${status.process.host}`,
+      show: ({ status }) => {
+        const { name, host = '–' } = status?.process ?? {}
+        return name === undefined ? (
+          host
+        ) : (
+          <>
+            {name} <span class="muted">{host}</span>
+          </>
+        )
+      },
+    },
+    { title: 'Release', value: ({ status }) => status?.process?.release ?? 'earlier' },
+    measure('Uptime', ({ status }) => status?.process?.uptimeMs, duration),
+    measure(
+      'Memory',
+      ({ status }) => status?.process?.rssBytes,
+      (bytes) => (bytes ? `${Math.round(bytes / 2 ** 20)} MiB` : '–'),
+    ),
+    measure('Loop delay', ({ status }) => status?.process?.delayMs, duration),
+    measure('Sent/s', ({ measures }) => measures?.sent),
+    measure('Received/s', ({ measures }) => measures?.received),
+    measure('In flight', ({ status }) => status?.inFlight),
+    measure(
+      'Round trip',
+      ({ measures }) => measures?.medianMs,
+      (ms) => amount(ms, ' ms'),
+    ),
+    measure(
+      'Dead letters',
+      ({ status }) => status && sum(status.deadCounts.map(({ count }) => count)),
+    ),
+  ]
+  return (
+    <Panel title="Nodes" note="Choose one to see its messages" tools={<Filter name="nodes" />}>
+      <Scroll>
+        <Table
+          name="nodes"
+          columns={columns}
+          rows={rows}
+          keyOf={({ pid }) => pid}
+          isChosen={({ pid }) => pid === chosen}
+          noteOf={({ status, problem = '' }) => (status === undefined ? problem : undefined)}
+        />
+      </Scroll>
+    </Panel>
+  )
+}

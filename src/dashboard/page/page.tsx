@@ -1,0 +1,112 @@
+/** The dashboard's page. Everything that comes from the cluster is rendered as text. */
+import { type VNode, render } from 'preact'
+import { useEffect, useState } from 'preact/hooks'
+import type { ClusterView } from '../server/view.ts'
+import { isPid } from '../../model/pid.ts'
+import { useChoice } from './choices.tsx'
+import { DeadLetters } from './dead-letters.tsx'
+import { plural } from '../server/format.ts'
+import { Groups } from './groups.tsx'
+import { Links } from './links.tsx'
+import { Messages } from './messages.tsx'
+import { groupsOf, hasFailed, matrixOf } from '../server/model.ts'
+import { Nodes } from './nodes.tsx'
+import { Badge } from './parts.tsx'
+import { Problems } from './problems.tsx'
+import { Calls, Services } from './services.tsx'
+import { Traffic } from './traffic.tsx'
+
+const LOST =
+  'The dashboard command does not answer, so this page is out of date. If you have restarted it, open the new address.'
+
+function Page(): VNode {
+  const [pid, choose] = useChoice('node')
+  const [service] = useChoice('service')
+  const chosen = /^\d+$/.test(pid) && isPid(Number(pid)) ? Number(pid) : undefined
+  const [feed, setFeed] = useState<{ view: ClusterView; source: EventSource } | undefined>(
+    undefined,
+  )
+  const [isLost, setIsLost] = useState(false)
+  useEffect(() => {
+    const query = new URLSearchParams({
+      ...(chosen !== undefined && { node: pid }),
+      ...(service && { service }),
+    })
+    const source = new EventSource(query.size === 0 ? 'events' : `events?${query}`)
+    source.addEventListener('error', () => setIsLost(true))
+    source.addEventListener('cluster', ({ data }: MessageEvent<string>) => {
+      const view = JSON.parse(data) as ClusterView
+      const { length } = view.problems
+      document.title = `${length > 0 ? `(${length}) ` : ''}${view.name} · rx-cluster`
+      setFeed({ view, source })
+      setIsLost(false)
+    })
+    return () => source.close()
+  }, [chosen, service])
+  if (feed === undefined) return <p class="empty">{isLost ? LOST : 'Connecting…'}</p>
+  const { view, source } = feed
+  const { nodes } = view
+  const node = nodes.find((one) => one.pid === view.chosen)
+  return (
+    <>
+      <header>
+        <img src="icon.svg" alt="" width={24} height={24} />
+        <h1>{view.name}</h1>
+        {isLost ? (
+          <p role="alert" class="bad">
+            {LOST}
+          </p>
+        ) : (
+          <Summary view={view} />
+        )}
+        <p class="about muted">
+          rx-cluster · read-only · <a href="LICENSES.txt">licences</a>
+        </p>
+      </header>
+      <main class={isLost ? 'stale' : ''}>
+        <Problems view={view} />
+        <Nodes view={view} chosen={chosen ?? view.chosen} choose={(one) => choose(`${one}`)} />
+        <div class="overview">
+          <Links nodes={nodes} matrix={matrixOf(nodes)} />
+          <Services view={view} />
+        </div>
+        {view.service && (
+          <Calls service={view.service} times={view.history.map(({ atMs }) => atMs)} />
+        )}
+        {node && <Messages key={node.pid} node={node} source={source} />}
+        <Traffic view={view} />
+        <div class="halves">
+          <Groups groups={groupsOf(nodes)} />
+          <DeadLetters view={view} />
+        </div>
+      </main>
+    </>
+  )
+}
+
+function Summary({ view: { nodes, problems } }: { readonly view: ClusterView }): VNode {
+  const up = nodes.filter(({ state }) => state === 'up').length
+  const down = nodes.filter(({ state }) => hasFailed(state)).length
+  const errors = problems.filter(({ tone }) => tone === 'bad').length
+  const facts = [
+    ['bad', errors, 'error', ''],
+    ['warn', problems.length - errors, 'warning', ''],
+    [problems.length > 0 ? 'quiet' : 'good', up, 'node', 'up'],
+    ['bad', down, 'node', 'down'],
+    ['quiet', nodes.length - up - down, 'node', 'not reporting'],
+  ] as const
+  return (
+    <p class="badges" role="status">
+      {facts.map(
+        ([tone, count, noun, rest]) =>
+          count > 0 && (
+            <Badge tone={tone}>
+              {plural(count, noun)} {rest}
+            </Badge>
+          ),
+      )}
+    </p>
+  )
+}
+
+render(<Page />, document.body)

@@ -1,0 +1,138 @@
+/** Keeps the latest reports of all nodes, and a short history. */
+import { type Observable, Subject, ignoreElements, interval, merge, tap } from 'rxjs'
+import { type NodeStatus, STATUS_MS } from '../protocol.ts'
+import { regularPids } from '../../model/peer.ts'
+import type { Pid } from '../../model/pid.ts'
+import type { ClusterNode } from '../../node/cluster-node.ts'
+import type { ClusterView, DeadLetterView, Measures, NodeView, Point, Problem } from './view.ts'
+import { callProblems } from './call-problems.ts'
+import { clusterProblems } from './problems.ts'
+import { ServiceWatch } from './service-watch.ts'
+import { roundTrips } from './watch-node.ts'
+import { hasJoined, watchMembers } from './watch-members.ts'
+import { watchNodes } from './watch-nodes.ts'
+
+const POINTS_MAX = 180
+const DEAD_LETTERS_MAX = 50
+/** Rates and problems are those of this time. */
+const RECENT_MS = 10_000
+/** A second claim of a pid is an event, and is shown for this long. */
+const CLAIM_MS = 60_000
+
+/** The state that all browsers share. */
+export class ClusterWatch {
+  /** The nodes of the config. */
+  readonly pids: readonly Pid[]
+  /** Emits once a second while `run` is subscribed to. */
+  readonly ticks = new Subject<void>()
+  readonly #client: ClusterNode
+  readonly #nodes = new Map<Pid, NodeView>()
+  readonly #histories = new Map<Pid | 'all', readonly Point[]>()
+  readonly #deadLetters: DeadLetterView[] = []
+  readonly #recent = new Map<Pid, readonly NodeStatus[]>()
+  readonly #claims = new Map<
+    Pid,
+    { readonly endpoints: readonly string[]; readonly atMs: number }
+  >()
+  readonly #services = new ServiceWatch()
+  #problems: readonly Problem[] = []
+  #lastId = 0
+
+  constructor(client: ClusterNode) {
+    this.#client = client
+    this.pids = regularPids(client.peers.value).sort((a, b) => a - b)
+  }
+
+  /** Watches while it is subscribed to, and emits every report. */
+  run(): Observable<NodeView> {
+    const reports = hasJoined(this.#client) ? watchMembers(this.#client) : watchNodes(this.#client)
+    const ticks = interval(STATUS_MS).pipe(tap(() => this.#tick()))
+    return merge(reports.pipe(tap((node) => this.#update(node))), ticks.pipe(ignoreElements()))
+  }
+
+  /** @param wanted the key of a service. Default: one that has a problem, or the first provided one */
+  view(chosen: Pid, wanted: string | null = null): ClusterView {
+    const { services } = this.#services
+    const provided = services
+      .filter(({ side }) => side === 'provider')
+      .sort((a, b) => a.name.localeCompare(b.name))
+    const key = wanted ?? this.#problems.find(({ service }) => service)?.service ?? provided[0]?.key
+    return {
+      name: this.#client.cluster,
+      problems: this.#problems,
+      nodes: this.#sortedNodes(),
+      services,
+      service: key === undefined ? undefined : this.#services.detailsOf(key),
+      deadLetters: this.#deadLetters,
+      history: this.#histories.get('all') ?? [],
+      chosen,
+      chosenHistory: this.#histories.get(chosen) ?? [],
+    }
+  }
+
+  #sortedNodes(): NodeView[] {
+    return [...this.#nodes.values()].sort((a, b) => a.pid - b.pid)
+  }
+
+  #update(node: NodeView): void {
+    const { pid, status } = node
+    if (status === undefined) this.#recent.delete(pid)
+    else {
+      const isRecent = ({ atMs }: NodeStatus): boolean =>
+        atMs > status.atMs - RECENT_MS + STATUS_MS / 2
+      this.#recent.set(pid, [...(this.#recent.get(pid) ?? []).filter(isRecent), status])
+    }
+    for (const [claimed, endpoints] of status?.claims ?? []) {
+      this.#claims.set(claimed, { endpoints, atMs: Date.now() })
+    }
+    if (node.state === 'removed') {
+      this.#nodes.delete(pid)
+      this.#histories.delete(pid)
+      return
+    }
+    const shown = status && {
+      ...status,
+      deadLetters: [],
+      services: [],
+      calls: [],
+      peers: undefined,
+    }
+    this.#nodes.set(pid, shown ? { ...node, status: shown } : node)
+    for (const sample of status?.deadLetters ?? []) {
+      this.#deadLetters.unshift({ ...sample, id: ++this.#lastId, atMs: Date.now(), from: pid })
+    }
+    this.#deadLetters.splice(DEAD_LETTERS_MAX)
+  }
+
+  #tick(): void {
+    const atMs = Date.now()
+    const add = (key: Pid | 'all', measures: Measures | undefined): void => {
+      const points = [...(this.#histories.get(key) ?? []), { atMs, ...measures }]
+      this.#histories.set(key, points.slice(-POINTS_MAX))
+    }
+    for (const { pid, measures } of this.#nodes.values()) add(pid, measures)
+    add('all', totalOf([...this.#nodes.values()]))
+    this.#services.tick(this.#recent, atMs, atMs - POINTS_MAX * STATUS_MS)
+    this.#problems = this.#findProblems(atMs)
+    this.ticks.next()
+  }
+
+  #findProblems(nowMs: number): Problem[] {
+    for (const [pid, { atMs }] of this.#claims)
+      if (atMs < nowMs - CLAIM_MS) this.#claims.delete(pid)
+    const claims = new Map([...this.#claims].map(([pid, { endpoints }]) => [pid, endpoints]))
+    return [
+      ...clusterProblems({ nodes: this.#sortedNodes(), recent: this.#recent, claims, nowMs }),
+      ...callProblems(this.#services.calls),
+    ].sort((a, b) => Number(b.tone === 'bad') - Number(a.tone === 'bad'))
+  }
+}
+
+function totalOf(nodes: readonly NodeView[]): Measures | undefined {
+  const all = nodes.flatMap(({ measures }) => measures ?? [])
+  if (all.length === 0) return undefined
+  const total = (key: 'sent' | 'received' | 'inFlight'): number =>
+    all.reduce((sum, one) => sum + one[key], 0)
+  const times = roundTrips(nodes.flatMap(({ status }) => status ?? []))
+  return { sent: total('sent'), received: total('received'), inFlight: total('inFlight'), ...times }
+}
