@@ -5,6 +5,7 @@ import { messageOf } from '../base/thrown-text.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
 import type { LogRecord } from '../observability/log-records.ts'
 import { logRecords } from '../observability/log-to.ts'
+import { simulation } from '../ports/stand-ins.ts'
 import { watchEvents } from '../ports/watch-events.ts'
 
 /** The log has these as records of the replica already. */
@@ -27,7 +28,9 @@ export function logToNest(node: ClusterNode): void {
     const { level } = record
     if (level === 'warn' || level === 'error') logger[level](`node ${node.pid}: ${lineOf(record)}`)
   }
-  logRecords(node, watchEvents(node), write).add(processWarnings.subscribe())
+  const logging = logRecords(node, watchEvents(node), write)
+  // A simulated node may never close, and the shared listener would keep its whole run.
+  if (simulation.standIns === undefined) logging.add(processWarnings.subscribe())
 }
 
 function lineOf({ text, fields }: LogRecord): string {

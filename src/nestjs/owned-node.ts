@@ -2,10 +2,7 @@
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { Logger } from '@nestjs/common'
-import type { NodeEvent } from '../model/node-event.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
-import { internalsOf } from '../node/node-internals.ts'
 import { fileStorage } from '../storage/file-storage.ts'
 import { connectStore } from '../store/client/connect-store.ts'
 import type { ClientOptions, Store } from '../store/client/store.ts'
@@ -24,8 +21,6 @@ export class OwnedNode {
 
   constructor(node: ClusterNode) {
     this.node = node
-    // The events complete with the node.
-    internalsOf(node).events.subscribe(logPidConflict)
     logToNest(node)
   }
 
@@ -63,12 +58,4 @@ export class OwnedNode {
       if (this.#folder !== undefined) await rm(this.#folder, { recursive: true, force: true })
     }
   }
-}
-
-/** Calls would otherwise just stop reaching one of two instances with one pid. */
-function logPidConflict(event: NodeEvent): void {
-  const isSuperseded = event.type === 'refused-by-peer' && event.reason === 'superseded'
-  if (!isSuperseded && event.type !== 'pid-taken') return
-  const advice = 'give each instance a pid of its own, or let the option join choose one'
-  new Logger('ClusterModule').error(`${event.detail}: ${advice}`)
 }

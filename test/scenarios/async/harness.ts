@@ -3,7 +3,25 @@ import { type Observable, Subject, mergeMap } from 'rxjs'
 import type { Plan, PlanCommand, Scenario, World } from '../../../src/testing.ts'
 import type { Local } from '../../../src/testing.ts'
 
-export type Output = Readonly<Record<string, any>>
+export interface Output {
+  readonly begin?: string
+  readonly end?: string
+  readonly what?: string
+  readonly bug?: string
+  readonly exits?: boolean
+  readonly entered?: number
+  readonly left?: number
+  readonly counted?: number
+  readonly noted?: string
+  readonly isRunning?: boolean
+}
+
+/** What the checks read of a trace event. */
+interface Seen {
+  readonly type: string
+  readonly pid: number
+  readonly value?: Output
+}
 
 export interface App {
   readonly commands: Readonly<Record<string, (ms: number) => Promise<unknown>>>
@@ -24,7 +42,7 @@ interface Setup {
   readonly names: readonly string[]
   main(tools: Tools): Promise<App>
   /** Returns what is wrong with an event, if anything. */
-  judge?(world: World, plan: Plan): (event: any) => string | undefined
+  judge?(world: World, plan: Plan): (event: Seen) => string | undefined
 }
 
 const HEALED_MS = 6_000
@@ -47,18 +65,18 @@ export function asyncScenario({ peers, names, main, judge }: Setup): Scenario {
       })),
     protocol: (_, local, commands) => run(main, local, commands),
     checks(world, plan) {
-      const open = new Map<string, Output>()
+      const open = new Map<string, number>()
       const own = judge?.(world, plan)
-      const onEvent = (event: any): string | undefined => {
+      const onEvent = (event: Seen): string | undefined => {
         const { type, pid, value } = event
-        if (type === 'crashed') for (const [id, of] of open) if (of['pid'] === pid) open.delete(id)
-        if (value?.begin) open.set(value.begin, { pid, what: value.what })
+        if (type === 'crashed') for (const [id, of] of open) if (of === pid) open.delete(id)
+        if (value?.begin) open.set(value.begin, pid)
         if (value?.end) open.delete(value.end)
         if (value?.exits) world.at(world.nowMs + 200, () => world.alive(pid) || world.restart(pid))
         return value?.bug ?? own?.(event)
       }
       world.check('invariants', (trace) =>
-        trace.pipe(mergeMap((event) => [onEvent(event) ?? []].flat())),
+        trace.pipe(mergeMap((event) => [onEvent(event as Seen) ?? []].flat())),
       )
       if (plan.healedMs === undefined) return
       world.at(plan.untilMs, () =>
@@ -81,8 +99,8 @@ function run(main: Setup['main'], local: Local, commands: Observable<PlanCommand
     const end = begin(what)
     try {
       await work()
-    } catch (error: any) {
-      if (error?.code === undefined) output({ bug: `${what}: ${error?.message ?? error}` })
+    } catch (error) {
+      if (!('code' in Object(error))) output({ bug: `${what}: ${String(error)}` })
     }
     end()
   }

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Subscription, firstValueFrom, of } from 'rxjs'
 import { expect, it, onTestFinished, vi } from 'vitest'
+import type { DurableState } from '../../../src/index.ts'
 import { type ClusterNode, createNode, durableState, joinCluster } from '../../../src/index.ts'
 import { fileStorage, openStore } from '../../../src/raft.ts'
 import { type AsyncWorld, simulateAsync } from '../../../src/testing.ts'
@@ -105,7 +106,9 @@ it('keeps each folder apart, through a power failure', async () => {
   await simulateAsync({ peers: 1 }, async (world) => {
     const count = () =>
       world.as(1, async (node) => {
-        const state = await new Promise<any>((next) => durableState(node, 'c', 0).subscribe(next))
+        const state = await new Promise<DurableState<number>>((next) =>
+          durableState(node, 'c', 0).subscribe(next),
+        )
         return [
           (await open(node, 'a').update('key', (value = 0) => Number(value) + 1)).value,
           (await open(node, 'b').update('key', (value = 0) => Number(value) + 10)).value,

@@ -8,6 +8,7 @@
  * `process._tickCallback`, only for `world.run` at the start of a body: no public API runs the
  * pending microtasks within a synchronous call.
  */
+/* oxlint-disable no-underscore-dangle -- the names are those of Node.js */
 import { createHook } from 'node:async_hooks'
 import { clearImmediate, clearInterval, setInterval } from 'node:timers'
 import { runtime } from '../../../ports/runtime.ts'

@@ -4,6 +4,7 @@ import { type Random, seededRandom } from '../../../base/seeded-random.ts'
 import type { Below } from '../time/call-site.ts'
 import type { Replacements } from '../time/replacements.ts'
 
+type Draw = (random: Random, ...args: never[]) => unknown
 type Done = (error: null, value: unknown) => void
 
 /**
@@ -16,14 +17,17 @@ type Done = (error: null, value: unknown) => void
  */
 export function seedRandomSources(replacements: Replacements, ownerName: () => string): void {
   const sequences = new Map<string, Random>()
-  const seeded = (object: object, key: string, draw: (random: Random, ...args: any[]) => unknown) =>
+  const seeded = (object: object, key: string, draw: Draw): void =>
     replacements.replace(object, key, () => {
       const replaced = (...args: unknown[]): unknown => {
         const name = `${ownerName()} ${callerName(replaced)}`
         if (!sequences.has(name)) sequences.set(name, seededRandom(crc32(name)))
+        const random = sequences.get(name) as Random
+        // `Math.random` takes no callback, and may be passed to `map` or `then`.
+        if (object === Math) return draw(random)
         const done = typeof args.at(-1) === 'function' ? (args.pop() as Done) : undefined
-        const value = draw(sequences.get(name) as Random, ...(key === 'random' ? [] : args))
-        return done === undefined || key === 'random' ? value : process.nextTick(done, null, value)
+        const value = draw(random, ...(args as never[]))
+        return done === undefined ? value : process.nextTick(done, null, value)
       }
       return replaced
     })
