@@ -3,6 +3,8 @@ export { simulate } from './testing/simulation/simulate.ts'
 export { simulateAsync } from './testing/simulation/async/simulate-async.ts'
 export { SimulationError } from './testing/simulation/checks/simulation-error.ts'
 export type {
+  AsyncProtocol,
+  AsyncSimulationOptions,
   AsyncWorld,
   Local,
   Protocol,

@@ -4,7 +4,7 @@ import type { PlanCommand, Plan } from './plan.ts'
 import type { Conditions } from '../simulation/faults/fault.ts'
 import type { Limits } from '../../model/limits.ts'
 import type { OptionalFields } from '../../base/defined.ts'
-import type { Protocol, SimulationOptions, World } from '../simulation/world.ts'
+import type { AsyncProtocol, SimulationOptions, World } from '../simulation/world.ts'
 import type { Random } from '../../base/seeded-random.ts'
 import type { FormerScenario } from '../../deprecated/hooks/simulation.ts'
 import type { FormerLimits } from '../../deprecated/hooks/names.ts'
@@ -15,7 +15,7 @@ export interface Scenario extends FormerScenario {
   readonly peers: number | readonly [min: number, max: number]
   /** Minimum number of nodes when a failure is shrunk. Default: 2. */
   readonly minPeers?: number | undefined
-  readonly protocol: Protocol<PlanCommand>
+  readonly protocol: AsyncProtocol<PlanCommand>
   /**
    * Runs the scenario as `simulateAsync` does, so it may use promises and timers. A command that
    * arrives before the protocol has subscribed is lost. Default: false.

@@ -39,8 +39,7 @@ export interface Local extends FormerLocal {
  * Runs on every process, and again after each restart.
  *
  * The values of the Observable that it returns are in the trace as `output`. The Observable or
- * Subscription is unsubscribed when the process ends. In an async simulation, the protocol may be
- * async and resolve with either.
+ * Subscription is unsubscribed when the process ends.
  *
  * With a `Command` type it also gets an Observable of the commands for its node, from a plan of
  * `explore` or from the lane `commandN` of a marble test.
@@ -49,7 +48,12 @@ export type Protocol<Command = never> = (
   node: ClusterNode,
   local: Local,
   ...commands: [Command] extends [never] ? [] : [commands: Observable<Command>]
-) => Observable<unknown> | Subscription | Promise<unknown> | undefined | void
+) => Observable<unknown> | Subscription | undefined | void
+
+/** A protocol that may be async. It may then resolve with its Observable or Subscription. */
+export type AsyncProtocol<Command = never> = (
+  ...args: Parameters<Protocol<Command>>
+) => ReturnType<Protocol> | Promise<unknown>
 
 /** Configures a simulated cluster. */
 export interface SimulationOptions extends FormerSimulationOptions {
@@ -172,4 +176,9 @@ export interface World extends Expectations, FormerWorld {
 export interface AsyncWorld extends World {
   /** Resolves after `ms` of virtual time. Within a process, it is a timer of that process. */
   sleep(ms: number): Promise<void>
+}
+
+/** The options of `simulate`, with a protocol that may be async. */
+export interface AsyncSimulationOptions extends Omit<SimulationOptions, 'protocol'> {
+  readonly protocol?: AsyncProtocol | undefined
 }

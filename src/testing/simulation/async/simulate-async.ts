@@ -8,7 +8,7 @@ import { observation } from '../../../replication/replica-observer.ts'
 import { checkSimulationOptions } from '../check-options.ts'
 import { withMoment } from '../checks/with-moment.ts'
 import { Replacements } from '../time/replacements.ts'
-import type { AsyncWorld, SimulationOptions } from '../world.ts'
+import type { AsyncSimulationOptions, AsyncWorld, SimulationOptions } from '../world.ts'
 import { AsyncSimWorld, type Pauses } from './async-world.ts'
 import { hasReadableTimers } from './node-internals.ts'
 import { warnsOfEachRejection, watchEventLoop, watchQueues } from './node-queues.ts'
@@ -42,12 +42,14 @@ let isProbed = false
  *   `simulate` would throw
  */
 export async function simulateAsync<T = void>(
-  options: SimulationOptions,
+  options: AsyncSimulationOptions,
   body: (world: AsyncWorld) => T | PromiseLike<T>,
 ): Promise<T> {
-  checkSimulationOptions('simulateAsync', options)
+  // The engine turns the promise of a protocol into an Observable.
+  const setup = options as SimulationOptions
+  checkSimulationOptions('simulateAsync', setup)
   checkArgument('simulateAsync', 'body', body, A_BODY)
-  return runAsyncWorld(new AsyncSimWorld(options), body)
+  return runAsyncWorld(new AsyncSimWorld(setup), body)
 }
 
 /** Runs a world after the earlier ones, in a task of its own. */
