@@ -11,6 +11,8 @@ import { watchEvents } from '../ports/watch-events.ts'
 /** The log has these as records of the replica already. */
 const OF_REPLICA = /^node \d+: the replica of /
 
+const PID_ADVICE = 'give each instance a pid of its own, or let the option join choose one'
+
 const logger = new Logger('ClusterNode')
 const logged = new WeakSet<object>()
 /** A process warning names no node object, so all nodes share one listener. */
@@ -25,8 +27,10 @@ export function logToNest(node: ClusterNode): void {
   if (logged.has(node)) return
   logged.add(node)
   const write = (record: LogRecord): void => {
-    const { level } = record
-    if (level === 'warn' || level === 'error') logger[level](`node ${node.pid}: ${lineOf(record)}`)
+    const { level, fields } = record
+    if (level !== 'warn' && level !== 'error') return
+    const advice = fields.reason === 'superseded' ? `: ${PID_ADVICE}` : ''
+    logger[level](`node ${node.pid}: ${lineOf(record)}${advice}`)
   }
   const logging = logRecords(node, watchEvents(node), write)
   // A simulated node may never close, and the shared listener would keep its whole run.

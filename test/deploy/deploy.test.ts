@@ -5,9 +5,11 @@ import { chmod, chown, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/p
 import { Agent, type IncomingMessage, get, request } from 'node:http'
 import { BROADCAST, createNode, health, joinCluster } from '../../src/index.ts'
 import { DEFAULT_LIMITS } from '../../src/model/limits.ts'
+// @ts-ignore The harness is JavaScript without declarations.
 import { NameServer } from '../../harness/name-server.js'
 import { command } from '../cli/command.ts'
 import { firstValueFrom } from 'rxjs'
+// @ts-ignore The harness is JavaScript without declarations.
 import { freePortRange } from '../../harness/port-range.js'
 import { join } from 'node:path'
 import { once } from 'node:events'
@@ -120,7 +122,7 @@ describe('kubernetes.yaml', () => {
       const add = async (count: number): Promise<Instance[]> => {
         const added = Array.from({ length: count }, () => {
           const host = `${network}.${running.length + 1}`
-          const variables = container.env.map(({ name, value, valueFrom }) => [
+          const variables = container.env.map(({ name, value, valueFrom }: EnvVariable) => [
             name,
             value?.replace('$(POD_NAMESPACE)', 'shop') ?? (valueFrom.secretKeyRef ? secret : host),
           ])
@@ -361,3 +363,9 @@ it('orders@.service: one instance per machine, with its own key, and a config th
   await one.connected(1)
   expect(await one.terminate()).toMatchObject({ code: 0, pid: 1 })
 })
+
+interface EnvVariable {
+  name: string
+  value?: string
+  valueFrom: { secretKeyRef?: object }
+}

@@ -114,6 +114,7 @@ describe('a member that lies', () => {
       closing: NEVER,
       report: (event) => events.push(event),
       usable: (candidates) => ({ peers: candidates }),
+      found: () => {},
     }
     const node = { askMembers: (one: Seed) => of(toMap(answer(one))), peers: subject, links }
     const options = { scheduler, random: () => 0, everyMs: 1_000 }

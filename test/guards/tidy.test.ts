@@ -38,6 +38,7 @@ const AMBIENT_ALLOWED = [
   'src/testing/simulation/time/rx-time.ts',
   'src/testing/simulation/time/nondeterminism.ts',
   'src/testing/simulation/time/refused-calls.ts',
+  'src/testing/simulation/async/',
   // Worker threads answer with promises, and progress is reported in real time.
   'src/testing/explore/load-scenario.ts',
   'src/testing/explore/worker-pool.ts',
@@ -62,6 +63,7 @@ const PLAIN_ERRORS_ALLOWED = new Set([
   'src/protocol/wire/value-cache.ts',
   'src/testing/replay/replay-world.ts',
   'src/testing/explore/shrink.ts',
+  'src/testing/explore/runs.ts',
   'src/keys/key-text.ts',
   'src/transports/zmq/sockets.ts',
 ])

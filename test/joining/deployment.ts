@@ -77,9 +77,9 @@ export class Deployment {
   }
 
   /** Lists these hosts in DNS, and joins one process on each. */
-  joinAll(hosts: number[], options?: Options): Replica[] {
+  joinAll<Hosts extends number[]>(hosts: [...Hosts], options?: Options) {
     this.listed = hosts
-    return hosts.map((host) => this.join(host, options))
+    return hosts.map((host) => this.join(host, options)) as { [At in keyof Hosts]: Replica }
   }
 
   /** @returns how long it took */

@@ -13,7 +13,7 @@ import {
 import { choosePid } from '../../src/joining/pids.ts'
 import { connectStore, openStore } from '../../src/raft.ts'
 import { simStorage } from '../../src/testing.ts'
-import { at, deploy, secretOf } from './deployment.ts'
+import { type Replica, at, deploy, secretOf } from './deployment.ts'
 
 const Who = defineRequest({ name: 'who', request: t.null, reply: t.number })
 const serves = (node: ClusterNode) => handle(node, Who, () => node.pid, { offer: true }).subscribe()
@@ -247,7 +247,7 @@ describe('pids', () => {
       pods.listed = [1, 3]
       const [, first, , second] = [1, 2, 3, 4].map((host) =>
         pods.join(host, host % 2 ? {} : { pid: 7 }),
-      )
+      ) as [Replica, Replica, Replica, Replica]
       world.heal()
       expect(world.runUntil(() => second.node.isClosing, 20_000)).toBe(true)
       expect(second.warnings).toContainEqual(
@@ -277,11 +277,11 @@ describe('pids', () => {
       const group = { group: 'locks', members: [1, 2, 3] }
       pods.listed = [1, 2, 3]
       for (const pid of group.members) {
-        const main = (node, { local }) => openStore(node, { ...group, storage: simStorage(local) })
+        const main = (node: ClusterNode, { local }: Replica) => openStore(node, { ...group, storage: simStorage(local) })
         pods.join(pid, { pid, main })
       }
       const holders: number[] = []
-      const main = (node: ClusterNode, { local }) => {
+      const main = (node: ClusterNode, { local }: Replica) => {
         expect(() => openStore(node, { ...group, storage: simStorage(local) })).toThrow(
           /has chosen pid .* permanent member/,
         )

@@ -6,6 +6,7 @@ import { networkInterfaces } from 'node:os'
 import { join as joinPath } from 'node:path'
 import { firstValueFrom, of } from 'rxjs'
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest'
+// @ts-ignore The harness is JavaScript without declarations.
 import { freePortRange } from '../../harness/port-range.js'
 import { openClient } from '../../src/cli/open-client.ts'
 import { ClusterWatch } from '../../src/dashboard/server/cluster-watch.ts'
@@ -107,10 +108,10 @@ it('joins behind port mappings', async () => {
       }),
     )
   }
-  expect([...nodes[1].peers.value.values()]).toEqual([
-    { pid: nodes[0].pid, endpoint: endpoints[0] },
+  expect([...nodes[1]!.peers.value.values()]).toEqual([
+    { pid: nodes[0]!.pid, endpoint: endpoints[0] },
   ])
-  expect(health(nodes[1]).up).toBe(1)
+  expect(health(nodes[1]!).up).toBe(1)
 })
 
 it.each([

@@ -184,6 +184,7 @@ it('non-members that ask without end, with its pid too, keep no node out that ma
     links: node.links,
     events: new Subject(),
     monotonicMs: () => 0,
+    isClosing: () => false,
   })
   const ask = (pid: Pid, endpoint: string) => admissions.answer({ pid, endpoint, publicKeys: [] })
   for (let pid = 3; pid < 300; pid++) expect(ask(pid, endpointOf(2))).toContain('refuses it')

@@ -5,7 +5,7 @@ import type { RunCoverage } from './coverage.ts'
 import { DamagedDisks } from './damaged-disks.ts'
 import type { Fault, TimedFault } from '../simulation/faults/fault.ts'
 import type { Pid } from '../../model/pid.ts'
-import type { Protocol, Violation, World } from '../simulation/world.ts'
+import type { AsyncProtocol, Protocol, Violation, World } from '../simulation/world.ts'
 import type { Scenario } from './scenario.ts'
 import type { TraceEvent } from '../../recording/trace-event.ts'
 import { SimulationError } from '../simulation/checks/simulation-error.ts'
@@ -127,7 +127,13 @@ function withCommands(
   hiddenOutputs: ReadonlySet<string> | undefined,
 ): Protocol {
   return (node, local) => {
-    const result = withoutPromise(scenario.protocol(node, local, commandBus.commandsFor(local.pid)))
+    const result = withoutPromise(
+      scenario.protocol(
+        node,
+        local as Parameters<AsyncProtocol>[1],
+        commandBus.commandsFor(local.pid),
+      ),
+    )
     if (!isObservable(result)) {
       commandBus.ended.subscribe(() => result?.unsubscribe())
       return result

@@ -29,8 +29,6 @@ export interface Local extends FormerLocal {
   random(): number
   /** Values that survive every fault, for protocols that need no files. */
   readonly storage: Map<string, unknown>
-  /** One map for all processes of a run, which survives every fault: the data of a fake database. */
-  readonly shared: Map<unknown, unknown>
   /** The folder of the process on a simulated disk, whose faults docs/reference/simulation.md lists. */
   readonly disk: Files
 }
@@ -52,7 +50,12 @@ export type Protocol<Command = never> = (
 
 /** A protocol that may be async. It may then resolve with its Observable or Subscription. */
 export type AsyncProtocol<Command = never> = (
-  ...args: Parameters<Protocol<Command>>
+  node: ClusterNode,
+  local: Local & {
+    /** One map for all processes of a run, which survives every fault: the data of a fake database. */
+    readonly shared: Map<unknown, unknown>
+  },
+  ...commands: [Command] extends [never] ? [] : [commands: Observable<Command>]
 ) => ReturnType<Protocol> | Promise<unknown>
 
 /** Configures a simulated cluster. */

@@ -87,6 +87,7 @@ function observed(context: MarbleContext, source: Observable<Peers>) {
     report: (event) =>
       events.next(event.type === 'discovery-failed' ? event.error.message : event.detail),
     usable: (peers) => ({ peers }),
+    found: () => {},
   }
   const result = observedBy(source, node).pipe(map((peers) => [...peers.keys()]))
   return { result, lanes: { events } }

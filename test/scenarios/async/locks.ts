@@ -13,8 +13,8 @@ export const locksScenario = asyncScenario({
   async main({ local, output }) {
     const node = await createNode('cluster.json', local.pid)
     const store = GROUP.members.includes(node.pid)
-      ? openStore<number>(node, { ...GROUP, storage: fileStorage('data') })
-      : connectStore<number>(node, GROUP)
+      ? openStore(node, { ...GROUP, storage: fileStorage('data') })
+      : connectStore(node, GROUP)
     const locked = (ms: number) =>
       store.withLock(
         'lock',
@@ -33,8 +33,8 @@ export const locksScenario = asyncScenario({
         giveUp: (ms) =>
           lastValueFrom(locked(ms).pipe(takeUntil(timer(ms / 2))), { defaultValue: 0 }),
         update: async (ms) => {
-          const { value } = await store.update('count', (count = 0) => sleep(ms / 10, count + 1))
-          output({ counted: value })
+          const { value } = await store.update('count', (count = 0) => sleep(ms / 10, Number(count) + 1))
+          output({ counted: Number(value) })
         },
       },
     }

@@ -144,7 +144,7 @@ it('rejects wrong arguments, and simulate still refuses promises', async () => {
   await expect(simulateAsync({ pers: 1 } as never, () => {})).rejects.toThrow(/^simulateAsync: /)
   await expect(simulateAsync({ peers: 1 }, 1 as never)).rejects.toThrow('body: expected')
   expect(() => simulate({ peers: 1 }, async () => {})).toThrow('use simulateAsync')
-  expect(() => simulate({ peers: 1, protocol: async () => {} }, () => {})).toThrow(
+  expect(() => simulate({ peers: 1, protocol: (async () => {}) as never }, () => {})).toThrow(
     /a Promise was created .* use simulateAsync/,
   )
 })

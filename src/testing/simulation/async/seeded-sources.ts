@@ -1,6 +1,7 @@
 /** The random sources and clocks of Node.js that only an async simulation provides. */
 import { crc32 } from 'node:zlib'
 import { type Random, seededRandom } from '../../../base/seeded-random.ts'
+import { invalidArgument } from '../../../model/check-arguments.ts'
 import type { Below } from '../time/call-site.ts'
 import type { Replacements } from '../time/replacements.ts'
 
@@ -63,7 +64,9 @@ function uuid(random: Random): string {
 function integer(random: Random, first: number, second?: number): number {
   const [min, max] = second === undefined ? [0, first] : [first, second]
   if (!(Number.isSafeInteger(min) && Number.isSafeInteger(max) && min < max))
-    throw new RangeError(`randomInt: expected integers with min below max, got ${min} and ${max}`)
+    throw invalidArgument('randomInt', [
+      `expected integers with min below max, got ${min} and ${max}`,
+    ])
   return min + Math.floor(random() * (max - min))
 }
 

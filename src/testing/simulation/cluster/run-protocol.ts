@@ -3,7 +3,7 @@ import { EMPTY, Observable, Subscription, from, isObservable, mergeMap } from 'r
 import { isPromise } from 'node:util/types'
 import type { ClusterNode } from '../../../node/cluster-node.ts'
 import type { Environment } from '../../../ports/environment.ts'
-import type { Local, Protocol } from '../world.ts'
+import type { AsyncProtocol, Protocol } from '../world.ts'
 import type { SimProcess } from './sim-process.ts'
 import { checkArgument, withMethods } from '../../../model/check-arguments.ts'
 import { simulation } from '../../../ports/stand-ins.ts'
@@ -44,7 +44,10 @@ export function protocolScheduler(process: SimProcess, onFired: () => void): Vir
 }
 
 /** Returns the environment for the protocol of a process. */
-export function localOf(process: SimProcess, scheduler: VirtualScheduler): Local {
+export function localOf(
+  process: SimProcess,
+  scheduler: VirtualScheduler,
+): Parameters<AsyncProtocol>[1] {
   const { pid, restarts, storage, shared, random } = process
   return {
     pid,

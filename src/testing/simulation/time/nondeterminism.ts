@@ -14,7 +14,8 @@ interface NondeterminismSource {
 
 const PROMISE: NondeterminismSource = {
   what: () => 'a Promise was created',
-  instead: 'use simulateAsync, or async: true in a scenario',
+  instead:
+    'subscribe to an Observable where you would await, or use simulateAsync (async: true in a scenario)',
 }
 const TIMER: NondeterminismSource = {
   what: (name) => `${name} was called`,
