@@ -24,7 +24,8 @@ const processWarnings = fromEvent<Error>(process, 'warning').pipe(
 
 /** Logs until the node has closed. Further calls for the same node have no effect. */
 export function logToNest(node: ClusterNode): void {
-  if (logged.has(node)) return
+  // A simulated node may never close, and the listeners of this process would keep its whole run.
+  if (logged.has(node) || simulation.standIns !== undefined) return
   logged.add(node)
   const write = (record: LogRecord): void => {
     const { level, fields } = record
@@ -32,9 +33,7 @@ export function logToNest(node: ClusterNode): void {
     const advice = fields.reason === 'superseded' ? `: ${PID_ADVICE}` : ''
     logger[level](`node ${node.pid}: ${lineOf(record)}${advice}`)
   }
-  const logging = logRecords(node, watchEvents(node), write)
-  // A simulated node may never close, and the shared listener would keep its whole run.
-  if (simulation.standIns === undefined) logging.add(processWarnings.subscribe())
+  logRecords(node, watchEvents(node), write).add(processWarnings.subscribe())
 }
 
 function lineOf({ text, fields }: LogRecord): string {

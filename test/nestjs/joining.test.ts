@@ -12,7 +12,7 @@ import {
 import type { Store } from 'rx-cluster/raft'
 import { firstValueFrom } from 'rxjs'
 import { expect, it, onTestFinished } from 'vitest'
-import { QUIET, logged, moduleOf, start } from './applications.ts'
+import { QUIET, loggedByNodes, moduleOf, start } from './applications.ts'
 
 async function serve(cluster: DynamicModule, answer: string) {
   class Orders {
@@ -86,7 +86,7 @@ it('logs that two instances have one pid', async () => {
   await list()
   await serve(instance(2, 'new'), 'new')
   await expect
-    .poll(() => logged, { timeout: 20_000 })
+    .poll(() => loggedByNodes, { timeout: 20_000 })
     .toContainEqual(expect.stringMatching(/newer process runs node 2\): give each instance a pid/))
 })
 
