@@ -15,9 +15,10 @@ const PORT_COUNT = 64
 const SETTLE_MS = 60_000
 const STEADY_MS = 1_500
 const PROBLEMS_SHOWN_MAX = 20
-/** Of a cluster on one host, a stale DNS cache, a busy machine, and messages to a killed process. */
-const EXPECTED_WARNINGS =
-  /on this host only|waits to join|is closing, and waits|letter \(peer-timeout|--trace-warnings/
+/** Of a cluster on one host, a stale DNS cache, and a busy machine. */
+const EXPECTED_WARNINGS = /on this host only|waits to join|is closing, and waits|--trace-warnings/
+/** Of messages to the killed process. Under pm2, its successor gets the same port and pid. */
+const WARNINGS_OF_THE_KILL = /letter \(peer-(timeout|restarted)/
 
 /**
  * @typedef {object} Setup
@@ -77,11 +78,14 @@ async function runUnder(under, directory, { cache, replacements }) {
       if (Date.now() > endMs) throw new Error([`${under}: ${what}`, ...load.unexpected].join('\n'))
     }
   }
+  let hasKilled = false
+  const isExpected = (line) =>
+    EXPECTED_WARNINGS.test(line) || (hasKilled && WARNINGS_OF_THE_KILL.test(line))
   const setup = {
     service: SERVICE,
     env,
     cacheMs: cache * 1_000,
-    onLine: (line) => EXPECTED_WARNINGS.test(line) || load.onLine(line),
+    onLine: (line) => isExpected(line) || load.onLine(line),
     untilListening: (id) => until('a replica does not start', () => load.replicas.has(id)),
   }
   const replicas = program === undefined ? new Pods(setup) : new Pm2(setup, program, directory)
@@ -102,6 +106,7 @@ async function runUnder(under, directory, { cache, replacements }) {
       }
       await step('the kill', 4, () => {
         const { cronReplica } = load
+        hasKilled = true
         load.kill(cronReplica)
         return replicas.killed(cronReplica.id)
       })
