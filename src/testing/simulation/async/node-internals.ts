@@ -19,12 +19,12 @@ type Callback = (...args: unknown[]) => void
 interface TimeoutFields {
   _idleTimeout: number
   _repeat: number | null
-  _onTimeout: Callback | null
+  _onTimeout: Callback | null | undefined
   _timerArgs: unknown[] | undefined
 }
 
 interface ImmediateFields {
-  _onImmediate: Callback | null
+  _onImmediate: Callback | null | undefined
   _argv: unknown[] | undefined
 }
 
@@ -49,7 +49,7 @@ function timeoutOf(timer: TimeoutFields): NativeTimer {
   return {
     delayMs: Math.trunc(timer._idleTimeout),
     repeats: timer._repeat !== null,
-    isCleared: () => timer._onTimeout === null,
+    isCleared: () => typeof timer._onTimeout !== 'function',
     call: () => callback?.apply(timer, args),
     release: () => {
       const current = timer._onTimeout
@@ -64,7 +64,7 @@ function immediateOf(timer: ImmediateFields): NativeTimer {
   return {
     delayMs: 0,
     repeats: false,
-    isCleared: () => timer._onImmediate === null,
+    isCleared: () => typeof timer._onImmediate !== 'function',
     call: () => callback?.apply(timer, args),
     release: () => clearImmediate(timer as never),
   }
