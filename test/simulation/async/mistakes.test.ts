@@ -26,7 +26,7 @@ it.each<[string, () => unknown]>([
   ['fs.readFileSync was called', () => fs.readFileSync(FILE)],
   ['server.listen was called', () => net.createServer().listen(0, '127.0.0.1')],
   ['I/O (SCRYPTREQUEST) was started', () => saved.scrypt('a', 'b', 8, () => {})],
-  ['zlib.end was called', () => promisify(zlib.gzip)('a')],
+  ['I/O (ZLIB) was started', () => promisify(zlib.gzip)('a')],
   ['I/O (HASHREQUEST) was started', () => crypto.subtle.digest('SHA-256', new Uint8Array(1))],
 ])('names the line where %s', async (what, work) => {
   const error = await thenWait(work).catch((thrown) => thrown)

@@ -5,13 +5,13 @@ import { isOwn, stackLines, userLine } from '../time/call-site.ts'
 import { nondeterminismError } from '../time/nondeterminism.ts'
 import type { Replacements } from '../time/replacements.ts'
 
-/** The resources that wait for the machine. `gzipSync` creates a `ZLIB`, and the console the others. */
+/** The resources that wait for the machine. The console creates those that are left out. */
 const OF_THE_MACHINE = new Set(Object.keys(asyncHooks.asyncWrapProviders ?? {}))
-for (const type of ['ZLIB', 'SIGNALWRAP', 'TTYWRAP', 'PIPEWRAP']) OF_THE_MACHINE.delete(type)
+for (const type of ['SIGNALWRAP', 'TTYWRAP', 'PIPEWRAP']) OF_THE_MACHINE.delete(type)
 
-/** `crypto` creates these for its synchronous functions too, which give the same result each time. */
-const COMPUTATION = /^(?!RANDOM|KEY).*REQUEST$/
-const SYNCHRONOUS = /(Sync|OneShot|diffieHellman)\b.*node:internal\/crypto/
+/** Synchronous functions of `crypto` and `zlib` create these too, and give the same result each time. */
+const COMPUTATION = /^(?!RANDOM|KEY).*REQUEST$|^ZLIB$/
+const SYNCHRONOUS = /(Sync|OneShot|diffieHellman)\b.*node:(internal\/crypto|zlib)/
 
 /** Returns whether the resource that is being created waits for the machine, or reads it. */
 export function isIo(type: string): boolean {
