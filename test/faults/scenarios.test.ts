@@ -23,17 +23,6 @@ describe('real processes under faults', { concurrent: true, timeout: 60_000 }, (
     expect(result).toMatchObject({ ...NOTHING_WRONG, messages: 20_000, dead: 0, unknown: 0 })
   })
 
-  it('100,000 hostile frames: decoders throw their own errors only, and nothing grows', async ({
-    expect,
-  }) => {
-    const result = await runFaults('fuzz', '--frames', '100000')
-    expect(result).toMatchObject({ ok: true, throws: 0, untouched: true })
-    // Enough of the frames are valid, and the nodes go on.
-    for (const figure of ['valid', 'messages', 'delivered']) {
-      expect(result[figure]).toBeGreaterThan(1_000)
-    }
-  })
-
   it('3 restarts: each envelope is delivered or dead, and its outcome is true', async ({
     expect,
   }) => {
@@ -60,5 +49,19 @@ describe('real processes under faults', { concurrent: true, timeout: 60_000 }, (
     const result = await runFaults('descriptors', '--times', '3')
     expect(result).toMatchObject({ ok: true })
     expect(result['refusals']).toHaveProperty('DESCRIPTORS_EXHAUSTED')
+  })
+})
+
+// It computes while the others wait, so beside them it would take three times as long.
+describe('a real process under hostile input', { timeout: 60_000 }, () => {
+  it('100,000 hostile frames: decoders throw their own errors only, and nothing grows', async ({
+    expect,
+  }) => {
+    const result = await runFaults('fuzz', '--frames', '100000')
+    expect(result).toMatchObject({ ok: true, throws: 0, untouched: true })
+    // Enough of the frames are valid, and the nodes go on.
+    for (const figure of ['valid', 'messages', 'delivered']) {
+      expect(result[figure]).toBeGreaterThan(1_000)
+    }
   })
 })
