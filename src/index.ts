@@ -120,11 +120,11 @@ export * from './storage/durable-state.ts'
 export type { RequestDefinition } from './requests/request-definition.ts'
 export * from './requests/define-request.ts'
 export * from './typed/typed.ts'
-export type { Decode, Decoded } from './operators/internal/decode-with.ts'
-export type { FailedReply } from './operators/internal/reply-error.ts'
-export type { ReplyOf } from './operators/internal/to-replies.ts'
+export type { Decode, Decoded } from './messaging/decode-with.ts'
+export type { FailedReply } from './messaging/reply-error.ts'
+export type { ReplyOf } from './messaging/to-replies.ts'
 export type { Random } from './base/seeded-random.ts'
-export type { Sink } from './operators/internal/sink.ts'
+export type { Sink } from './messaging/sink.ts'
 
 export {
   type PresenceDefinition,
@@ -153,7 +153,7 @@ export {
 export { MemoryNetwork } from './transports/memory/memory-network.ts'
 export type { ScheduleTask } from './transports/memory/task-queue.ts'
 
-export * from './deprecated/exports/default-limits.ts'
-export * from './deprecated/exports/operators.ts'
-export type * from './deprecated/exports/types.ts'
-export type { NodeConfig } from './deprecated/hooks/node.ts'
+export * from './deprecated/default-limits.ts'
+export * from './deprecated/operators.ts'
+export type * from './deprecated/types.ts'
+export type { NodeConfig } from './compat/node.ts'

@@ -111,5 +111,5 @@ export { replayRecording } from './testing/replay/replay-recording.ts'
 export type { Replay, ReplayOptions } from './testing/replay/replay-recording.ts'
 export type { Differences } from './testing/replay/differences.ts'
 
-export * from './deprecated/exports/stanzas.ts'
-export type * from './deprecated/exports/testing-types.ts'
+export * from './deprecated/stanzas.ts'
+export type * from './deprecated/testing-types.ts'

@@ -2,7 +2,7 @@
 import type { Hardening } from '../model/hardening.ts'
 import type { LimitOptions } from '../model/limits.ts'
 import type { Pid } from '../model/pid.ts'
-import type { FormerLimits } from '../deprecated/hooks/names.ts'
+import type { FormerLimits } from '../compat/names.ts'
 import type { NatsConfig } from '../model/nats.ts'
 import type { TlsConfig } from '../model/tls.ts'
 

@@ -11,7 +11,7 @@ import { ClusterError } from '../model/cluster-error.ts'
 import { DEFAULT_LIMITS } from '../model/limits.ts'
 import { frozenMap } from '../base/frozen-map.ts'
 import { isLeft } from 'fp-ts/lib/Either.js'
-import { currentLimits } from '../deprecated/hooks/names.ts'
+import { currentLimits } from '../compat/names.ts'
 import { schemeProblems } from './scheme-problems.ts'
 
 /** Names the whole file in messages. */

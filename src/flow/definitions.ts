@@ -1,9 +1,9 @@
 /** The definitions of streams, topics and presences, which both ends share. */
 import { type Rule, checkOptions, invalidArgument, oneOf } from '../model/check-arguments.ts'
 import { describeValue } from '../base/describe-value.ts'
-import { A_SCHEMA, type Decode, decodeWith } from '../operators/internal/decode-with.ts'
+import { A_SCHEMA, type Decode, decodeWith } from '../messaging/decode-with.ts'
 import type { AnySchema } from '../ports/schema.ts'
-import { A_TEXT } from '../operators/internal/service-rules.ts'
+import { A_TEXT } from '../messaging/service-rules.ts'
 
 /** A kind of stream: see `defineStream`. */
 export interface StreamDefinition<

@@ -10,7 +10,7 @@ import {
   withMethods,
 } from '../model/check-arguments.ts'
 import type { Pid } from '../model/pid.ts'
-import { SOME_HEADERS } from '../operators/internal/service-rules.ts'
+import { SOME_HEADERS } from '../messaging/service-rules.ts'
 import type { OneOf } from '../ports/flow-port.ts'
 import { TIMER_MS_MAX } from '../ports/long-timer.ts'
 import type { Mailbox } from '../ports/mailbox.ts'

@@ -2,7 +2,7 @@
 import { A_FUNCTION, type Rule, anyOf, checkArgument } from '../model/check-arguments.ts'
 import type { EnvelopeHeaders } from '../model/envelope.ts'
 import { BROADCAST } from '../model/pid.ts'
-import { SOME_HEADERS, plainHeaders } from '../operators/internal/service-rules.ts'
+import { SOME_HEADERS, plainHeaders } from '../messaging/service-rules.ts'
 import { CHANNELS, publishSend } from '../ports/diagnostics.ts'
 
 /** Options of `publish` and `track`. */

@@ -4,7 +4,7 @@ import { A_SINK, checkArgument, checkOptions } from '../model/check-arguments.ts
 import type { EnvelopeHeaders, Incarnation } from '../model/envelope.ts'
 import type { Pid } from '../model/pid.ts'
 import type { RejectedMessage } from '../operators/decode-message.ts'
-import { type Sink, emitOrFail } from '../operators/internal/sink.ts'
+import { type Sink, emitOrFail } from '../messaging/sink.ts'
 import type { Mailbox } from '../ports/mailbox.ts'
 import type { AnySchema, InputOf, OutputOf } from '../ports/schema.ts'
 import { currentContext } from '../ports/subscriber-context.ts'
@@ -16,7 +16,7 @@ import { flowOf } from './flow.ts'
 import { PUBLISH_RULES, type PublishOptions, headersOf } from './outgoing-headers.ts'
 import type { RecordChange } from './presence/presences.ts'
 import { notSent } from './streams/router.ts'
-import { A_TEXT } from '../operators/internal/service-rules.ts'
+import { A_TEXT } from '../messaging/service-rules.ts'
 
 /** One subscription of `track`. A key may have several, as a user may have several devices. */
 export interface PresenceEntry<T = unknown> {

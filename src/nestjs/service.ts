@@ -10,7 +10,7 @@ import { DEMAND, DEMAND_BYTES } from '../flow/stream-call.ts'
 import type { EnvelopeHeaders } from '../model/envelope.ts'
 import type { FlowRequest } from '../ports/flow-port.ts'
 import { type Rule, withMethods } from '../model/check-arguments.ts'
-import { A_TEXT } from '../operators/internal/service-rules.ts'
+import { A_TEXT } from '../messaging/service-rules.ts'
 import { ClientProxy } from '@nestjs/microservices'
 import { ClusterError } from '../model/cluster-error.ts'
 

@@ -11,7 +11,7 @@ import type { Seed } from './admission/ask-members.ts'
 import type { Stats } from '../model/stats.ts'
 import type { Channel, Mailbox, ReadyOptions, Receipts, ReplyConsumer } from '../ports/mailbox.ts'
 import type { ChannelLimits } from '../model/channel.ts'
-import type { FormerNode, FormerResume, FormerStats } from '../deprecated/hooks/node.ts'
+import type { FormerNode, FormerResume, FormerStats } from '../compat/node.ts'
 
 /** A node of a cluster: an inbox, an outbox and peers, all of them streams. */
 export interface ClusterNode extends Mailbox, AsyncDisposable, FormerNode {

@@ -5,7 +5,7 @@ import type { Hardening } from '../model/hardening.ts'
 import type { LimitOptions } from '../model/limits.ts'
 import type { Probe } from '../ports/probe.ts'
 import type { Transport } from '../ports/transport.ts'
-import type { FormerLimits } from '../deprecated/hooks/names.ts'
+import type { FormerLimits } from '../compat/names.ts'
 import type { TlsOptions } from '../model/tls.ts'
 
 /**

@@ -16,7 +16,7 @@ import {
   currentNodeOptions,
   currentProbe,
   isFormerOpen,
-} from '../deprecated/hooks/node.ts'
+} from '../compat/node.ts'
 import { checkTransport } from './check-transport.ts'
 
 /**

@@ -11,9 +11,9 @@ import {
   integerFrom,
 } from '../model/check-arguments.ts'
 import { ClusterError } from '../model/cluster-error.ts'
-import { emitTo } from './internal/sink.ts'
-import type { Sink } from './internal/sink.ts'
-import { AN_OVERFLOW } from './internal/service-rules.ts'
+import { emitTo } from '../messaging/sink.ts'
+import type { Sink } from '../messaging/sink.ts'
+import { AN_OVERFLOW } from '../messaging/service-rules.ts'
 import { type Context, contextForOneRun } from '../ports/subscriber-context.ts'
 
 const OPTIONS = {

@@ -1,9 +1,9 @@
 /** The operator `decodeMessage`. */
 import { filter, map } from 'rxjs'
 import type { OperatorFunction } from 'rxjs'
-import { emitTo } from './internal/sink.ts'
-import type { Sink } from './internal/sink.ts'
-import { decodeWith } from './internal/decode-with.ts'
+import { emitTo } from '../messaging/sink.ts'
+import type { Sink } from '../messaging/sink.ts'
+import { decodeWith } from '../messaging/decode-with.ts'
 import { A_SINK, checkOptions } from '../model/check-arguments.ts'
 import type { Envelope } from '../model/envelope.ts'
 import type { AnySchema, OutputOf } from '../ports/schema.ts'

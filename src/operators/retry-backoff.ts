@@ -13,7 +13,7 @@ import {
 import { isClosedForGood } from '../model/closed-error.ts'
 import { delayOf } from '../ports/long-timer.ts'
 import { defaultScheduler, systemRandom } from '../ports/system.ts'
-import { type FormerTiming, withTiming } from '../deprecated/hooks/operators.ts'
+import { type FormerTiming, withTiming } from '../compat/operators.ts'
 
 const OPTIONS = {
   required: { count: countFrom({ min: 0 }), baseMs: numberFrom({ min: 0 }) },

@@ -6,10 +6,10 @@ import type { Link } from '../model/peer.ts'
 import { BROADCAST, type Pid } from '../model/pid.ts'
 import { LOOPBACKS, type Loopback } from '../ports/loopback.ts'
 import type { Channel, Mailbox, Receipts } from '../ports/mailbox.ts'
-import { A_MAILBOX } from './internal/mailbox-rules.ts'
+import { A_MAILBOX } from '../messaging/mailbox-rules.ts'
 import { ownPeer } from './internal/own-peer.ts'
 import { PlainLoopback } from './internal/plain-loopback.ts'
-import { rawMailboxOf, setRawMailbox } from './internal/raw-mailbox.ts'
+import { rawMailboxOf, setRawMailbox } from '../messaging/raw-mailbox.ts'
 
 const UP: Link = Object.freeze({ state: 'up', sinceMs: 0 })
 const RESULTS = new WeakMap<object, Mailbox>()

@@ -1,7 +1,7 @@
 /** The creation function `openReplica`. */
 import type { GroupMailbox, Replica, ReplicaOptions } from './replica.ts'
 import { checkArgument, invalidArgument } from '../model/check-arguments.ts'
-import { A_MAILBOX } from '../operators/internal/mailbox-rules.ts'
+import { A_MAILBOX } from '../messaging/mailbox-rules.ts'
 import { OpenReplica } from './live-replica.ts'
 import { checkReplicaOptions } from './replica-options.ts'
 import { servicesOf } from '../ports/node-services.ts'

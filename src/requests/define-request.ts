@@ -1,5 +1,5 @@
 /** The function `defineRequest`. */
-import { A_SCHEMA, decodeWith } from '../operators/internal/decode-with.ts'
+import { A_SCHEMA, decodeWith } from '../messaging/decode-with.ts'
 import type { RequestDefinition } from './request-definition.ts'
 import { checkArgument, checkOptions } from '../model/check-arguments.ts'
 import type { AnySchema } from '../ports/schema.ts'

@@ -17,12 +17,12 @@ import { servicesOf } from '../ports/node-services.ts'
 import type { AnySchema, InputOf, OutputOf } from '../ports/schema.ts'
 import type { RejectedMessage } from '../operators/decode-message.ts'
 import { HandlerRun, type HandlerSetup } from './handler-run.ts'
-import { A_HANDLING_MAILBOX } from '../operators/internal/mailbox-rules.ts'
-import { rawMailboxOf } from '../operators/internal/raw-mailbox.ts'
+import { A_HANDLING_MAILBOX } from '../messaging/mailbox-rules.ts'
+import { rawMailboxOf } from '../messaging/raw-mailbox.ts'
 import { A_DEFINITION, type RequestDefinition } from './request-definition.ts'
-import type { FailedReply } from '../operators/internal/reply-error.ts'
-import { A_TEXT } from '../operators/internal/service-rules.ts'
-import type { Sink } from '../operators/internal/sink.ts'
+import type { FailedReply } from '../messaging/reply-error.ts'
+import { A_TEXT } from '../messaging/service-rules.ts'
+import type { Sink } from '../messaging/sink.ts'
 
 /**
  * What a handler returns: a reply, or an Observable, a promise, an array or another iterable of

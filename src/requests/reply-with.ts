@@ -4,12 +4,12 @@ import type { OperatorFunction } from 'rxjs'
 import { A_FUNCTION, A_SINK, checkArgument, checkOptions } from '../model/check-arguments.ts'
 import type { Envelope, OutgoingEnvelope } from '../model/envelope.ts'
 import type { Mailbox } from '../ports/mailbox.ts'
-import { A_REPLYING_MAILBOX } from '../operators/internal/mailbox-rules.ts'
+import { A_REPLYING_MAILBOX } from '../messaging/mailbox-rules.ts'
 import { type Replier, ReplyCall } from './send-replies.ts'
-import type { FailedReply } from '../operators/internal/reply-error.ts'
-import type { ReplyOf } from '../operators/internal/to-replies.ts'
-import type { Sink } from '../operators/internal/sink.ts'
-import { type FormerFailures, currentReplyOptions } from '../deprecated/hooks/operators.ts'
+import type { FailedReply } from '../messaging/reply-error.ts'
+import type { ReplyOf } from '../messaging/to-replies.ts'
+import type { Sink } from '../messaging/sink.ts'
+import { type FormerFailures, currentReplyOptions } from '../compat/operators.ts'
 
 const OPTIONS = { optional: { failed: A_SINK, transfer: A_FUNCTION } }
 

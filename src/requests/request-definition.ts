@@ -1,5 +1,5 @@
 /** The type of a request definition: its name, its schemas and their decoders. */
-import type { Decode } from '../operators/internal/decode-with.ts'
+import type { Decode } from '../messaging/decode-with.ts'
 import { withMethods } from '../model/check-arguments.ts'
 import type { AnySchema, OutputOf } from '../ports/schema.ts'
 

@@ -5,12 +5,12 @@ import type { Envelope, OutgoingEnvelope } from '../model/envelope.ts'
 import { OPERATIONS } from '../ports/diagnostics.ts'
 import type { Mailbox } from '../ports/mailbox.ts'
 import type { CallMeter } from '../flow/call-meters.ts'
-import { traceHandler } from '../operators/internal/trace-calls.ts'
+import { traceHandler } from '../messaging/trace-calls.ts'
 import { replyErrorOf } from '../flow/streams/handler-error.ts'
-import type { FailedReply } from '../operators/internal/reply-error.ts'
-import { emitOrFail } from '../operators/internal/sink.ts'
-import type { Sink } from '../operators/internal/sink.ts'
-import { isInput, toReplies } from '../operators/internal/to-replies.ts'
+import type { FailedReply } from '../messaging/reply-error.ts'
+import { emitOrFail } from '../messaging/sink.ts'
+import type { Sink } from '../messaging/sink.ts'
+import { isInput, toReplies } from '../messaging/to-replies.ts'
 
 /** What `replyWith` and `handle` have in common. */
 export interface SendRepliesOptions<T, Reply> {

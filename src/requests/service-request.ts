@@ -6,7 +6,7 @@ import type { Flow } from '../flow/flow.ts'
 import type { Attempts } from '../flow/streams/call.ts'
 import { isClusterError } from '../model/cluster-error.ts'
 import type { Envelope, ReplyError } from '../model/envelope.ts'
-import { traceCall } from '../operators/internal/trace-calls.ts'
+import { traceCall } from '../messaging/trace-calls.ts'
 import type { FlowRequest } from '../ports/flow-port.ts'
 
 /** A request, with its options. */

@@ -7,7 +7,7 @@ import { reply } from '../../src/model/envelope.ts'
 import type { Envelope, OutgoingEnvelope } from '../../src/model/envelope.ts'
 import { boundedMergeMap } from '../../src/operators/bounded-merge-map.ts'
 import { replyWith } from '../../src/requests/reply-with.ts'
-import type { FailedReply } from '../../src/operators/internal/reply-error.ts'
+import type { FailedReply } from '../../src/messaging/reply-error.ts'
 import { operatorContract } from './operator-contract.ts'
 import {
   FAILURE,

@@ -3,7 +3,7 @@ import { isCount } from '../../base/fields.ts'
 import { LENGTH_BYTES, copyOf } from '../association/cells.ts'
 import { MESSAGE, type Message, type PacketWriter, isHeaders } from '../association/packet.ts'
 import { type Content, KINDS, RECORD_BYTES_MAX } from './record.ts'
-import { TEXT_BYTES_MAX } from '../../operators/internal/service-rules.ts'
+import { TEXT_BYTES_MAX } from '../../messaging/service-rules.ts'
 
 /** Adds a record to a packet, or without content its removal. */
 export function writeRecord(packet: PacketWriter, ref: number, one: Content | undefined): void {

@@ -14,7 +14,7 @@ import {
 } from 'rxjs'
 import { messageOf } from '../../base/thrown-text.ts'
 import { A_FUNCTION, checkArgument } from '../../model/check-arguments.ts'
-import { A_TEXT } from '../../operators/internal/service-rules.ts'
+import { A_TEXT } from '../../messaging/service-rules.ts'
 import type { Mailbox } from '../../ports/mailbox.ts'
 import { type NodeServices, servicesOf } from '../../ports/node-services.ts'
 import { currentContext } from '../../ports/subscriber-context.ts'

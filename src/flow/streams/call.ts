@@ -2,7 +2,7 @@
 import type { Subscriber, Unsubscribable } from 'rxjs'
 import { ClusterError } from '../../model/cluster-error.ts'
 import type { Pid } from '../../model/pid.ts'
-import type { Decode } from '../../operators/internal/decode-with.ts'
+import type { Decode } from '../../messaging/decode-with.ts'
 import type { EncodedMessage } from '../../ports/codec.ts'
 import type { FlowRequest } from '../../ports/flow-port.ts'
 import { currentContext } from '../../ports/subscriber-context.ts'

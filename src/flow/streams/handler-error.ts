@@ -4,7 +4,7 @@ import { ClusterError, isClusterError } from '../../model/cluster-error.ts'
 import { type ReplyError, isReplyError } from '../../model/envelope.ts'
 import { DEFAULT_LIMITS } from '../../model/limits.ts'
 import type { Pid } from '../../model/pid.ts'
-import { isRefusal } from '../../operators/internal/reply-error.ts'
+import { isRefusal } from '../../messaging/reply-error.ts'
 import type { MessageLimits } from '../../ports/flow-port.ts'
 import { CellCodec } from '../association/cells.ts'
 

@@ -2,7 +2,7 @@
 import { type Observable, Subject, type Unsubscribable, takeUntil } from 'rxjs'
 import type { ReplyError } from '../../model/envelope.ts'
 import type { Pausable } from '../../operators/bounded-merge-map.ts'
-import { CallContext } from '../../operators/internal/handler-context.ts'
+import { CallContext } from '../../messaging/handler-context.ts'
 import { type Association, PEER_BYTES_MAX, type Writer } from '../association/association.ts'
 import { type Bytes, type CellCodec, CellQueue, copyOf } from '../association/cells.ts'
 import {

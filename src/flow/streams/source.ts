@@ -1,7 +1,7 @@
 /** Reads what a handler has returned: pulls iterators on demand, and subscribes to the rest. */
 import { Observable, type Observer, type Subscriber, isObservable } from 'rxjs'
 import { isObject } from '../../base/fields.ts'
-import { isNodeStream, toReplies } from '../../operators/internal/to-replies.ts'
+import { isNodeStream, toReplies } from '../../messaging/to-replies.ts'
 import { currentContext } from '../../ports/subscriber-context.ts'
 import type { Pace } from '../pace.ts'
 import { relayed } from './relay.ts'

@@ -1,6 +1,6 @@
 /** Subjects and patterns, as in NATS: dotted tokens, `*` for one of them, and `>` for the rest. */
 import type { Rule } from '../../model/check-arguments.ts'
-import { A_TEXT, TEXT_BYTES_MAX } from '../../operators/internal/service-rules.ts'
+import { A_TEXT, TEXT_BYTES_MAX } from '../../messaging/service-rules.ts'
 
 const SUBJECT = /^[^\s.*>]+(?:\.[^\s.*>]+){0,15}$/
 const PATTERN = /^(?:(?:[^\s.*>]+|\*)\.){0,15}(?:[^\s.*>]+|[*>])$/

@@ -6,7 +6,7 @@ import { EMPTY_LIST, append } from '../../base/list.ts'
 import { type HardeningSettings, hardeningOf } from '../../model/hardening.ts'
 import type { OutboundSession } from '../../protocol/session/outbound-session.ts'
 import type { Transport } from '../../ports/transport.ts'
-import { formerBudget } from '../../deprecated/hooks/node.ts'
+import { formerBudget } from '../../compat/node.ts'
 import type { Limits } from '../../model/limits.ts'
 
 /** Up to this many new links are opened without a check of the budget. */

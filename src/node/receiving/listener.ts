@@ -8,7 +8,7 @@ import type { BindOptions, Binding, ConnectionId, Frame, Transport } from '../..
 import { HANDSHAKES_MAX } from '../../protocol/receiver/caller-frames.ts'
 import { channelOfHello } from '../../protocol/wire/decode-frame.ts'
 import type { ReceiverDriver } from './receiver-driver.ts'
-import { withGone } from '../../deprecated/hooks/node.ts'
+import { withGone } from '../../compat/node.ts'
 import type { Pid } from '../../model/pid.ts'
 import { transportOf } from '../../model/endpoint.ts'
 

@@ -1,7 +1,7 @@
 /** Creates a Subscription for a pause of the inbox: unsubscribing ends the pause. */
 /// <reference lib="esnext.disposable" preserve="true" />
 import type { Subscription } from 'rxjs'
-import { type FormerResume, callableSubscription } from '../../deprecated/hooks/node.ts'
+import { type FormerResume, callableSubscription } from '../../compat/node.ts'
 
 /** Resumes when it is unsubscribed, or at the end of the block of a `using` declaration. */
 export type Pause = Subscription & Disposable & FormerResume

@@ -1,5 +1,5 @@
 /** The options that every store has, with or without a replica. */
-import { A_SCHEMA, type Decode, decodeWith } from '../../operators/internal/decode-with.ts'
+import { A_SCHEMA, type Decode, decodeWith } from '../../messaging/decode-with.ts'
 import type { ClientOptions } from './store.ts'
 import type { SchedulerLike } from 'rxjs'
 import { countFrom } from '../../model/check-arguments.ts'

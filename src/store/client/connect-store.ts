@@ -10,7 +10,7 @@ import {
   checkOptions,
   countFrom,
 } from '../../model/check-arguments.ts'
-import { A_MAILBOX } from '../../operators/internal/mailbox-rules.ts'
+import { A_MAILBOX } from '../../messaging/mailbox-rules.ts'
 import type { Mailbox } from '../../ports/mailbox.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { Random } from '../../base/seeded-random.ts'

@@ -38,7 +38,7 @@ import type {
 } from './store.ts'
 import { type ReadMode, type StoreAccess, repairedError, retryAfter } from './store-access.ts'
 import type { Revision, StoreChange, StoreEntry, TransactResult } from '../state/store-command.ts'
-import { type Sink, emitTo } from '../../operators/internal/sink.ts'
+import { type Sink, emitTo } from '../../messaging/sink.ts'
 import { type StoreRecord, entryOf } from '../state/store-record.ts'
 import { awaitable, isPromiseLike } from './awaitable.ts'
 import {

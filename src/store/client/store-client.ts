@@ -6,7 +6,7 @@ import {
   checkOptions,
   numberFrom,
 } from '../../model/check-arguments.ts'
-import { A_SCHEMA, decodeWith } from '../../operators/internal/decode-with.ts'
+import { A_SCHEMA, decodeWith } from '../../messaging/decode-with.ts'
 import {
   AsyncSubject,
   type Observable,

@@ -9,7 +9,7 @@
 import { type Fields, isCount, isObject } from '../../base/fields.ts'
 import type { StoreQuery } from '../state/store-query.ts'
 import type { BlockOutcome } from '../../replication/relayed-commands.ts'
-import type { Decode } from '../../operators/internal/decode-with.ts'
+import type { Decode } from '../../messaging/decode-with.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { Proposal } from '../../consensus/raft/raft-state.ts'
 import type { ReadMode } from './store-access.ts'

@@ -2,7 +2,7 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 import type { Observable, ObservableInput, SchedulerLike } from 'rxjs'
 import type { AnySchema, InputOf, OutputOf } from '../../ports/schema.ts'
-import type { Sink } from '../../operators/internal/sink.ts'
+import type { Sink } from '../../messaging/sink.ts'
 import type { Revision, StoreChange, StoreEntry } from '../state/store-command.ts'
 import type { ReadOptions, Replica, ReplicaOptions } from '../../replication/replica.ts'
 

@@ -27,7 +27,7 @@ import { servicesOf } from '../../ports/node-services.ts'
 import { storeUpkeep } from './store-upkeep.ts'
 import { warnerOf } from '../client/store-access.ts'
 import { LockTable } from './lock-table.ts'
-import { A_MAILBOX } from '../../operators/internal/mailbox-rules.ts'
+import { A_MAILBOX } from '../../messaging/mailbox-rules.ts'
 
 /** How often unused pins and retained changes are dropped. */
 const SWEEP_MS = 5_000

@@ -9,7 +9,7 @@ import {
 import type { Conditions } from '../simulation/faults/fault.ts'
 import type { OptionalFields } from '../../base/defined.ts'
 import { checkLimitsAndConditions } from '../simulation/check-options.ts'
-import type { FormerChaosOptions } from '../../deprecated/hooks/simulation.ts'
+import type { FormerChaosOptions } from '../../compat/simulation.ts'
 
 /** The kinds of faults that `chaos` generates by default: those that every protocol meets. */
 export const DEFAULT_KINDS = [

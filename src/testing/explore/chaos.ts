@@ -18,7 +18,7 @@ import type {
 import { DamagedDisks } from './damaged-disks.ts'
 import { defined } from '../../base/defined.ts'
 import type { Pid } from '../../model/pid.ts'
-import { currentChaosOptions } from '../../deprecated/hooks/simulation.ts'
+import { currentChaosOptions } from '../../compat/simulation.ts'
 
 const QUICK_RESTART_MS = 30
 const CRASHES: ReadonlySet<ChaosKind> = new Set(['crash', 'blackout', 'power-off'])

@@ -21,8 +21,8 @@ import { WorkerPool, type ChunkedSeedRange, ScenarioLoadError } from './worker-p
 import { loadScenario } from './load-scenario.ts'
 import type { Scenario } from './scenario.ts'
 import type { ShrinkOptions } from './shrink.ts'
-import { EXPLORATION_NAMES, type FormerExploration } from '../../deprecated/hooks/simulation.ts'
-import { aliased } from '../../deprecated/hooks/names.ts'
+import { EXPLORATION_NAMES, type FormerExploration } from '../../compat/simulation.ts'
+import { aliased } from '../../compat/names.ts'
 
 /** What `explore` runs. */
 export interface ExploreOptions {

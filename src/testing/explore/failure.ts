@@ -17,7 +17,7 @@ import { type PlanRun, planRun } from './run-plan.ts'
 import { type ShrinkOptions, type ShrinkResult, shrink } from './shrink.ts'
 import { type CausalHistory, annotate, causalHistoryOf } from './causal-history.ts'
 import { truncateAtViolation } from './smaller-plans.ts'
-import { currentScenario } from '../../deprecated/hooks/simulation.ts'
+import { currentScenario } from '../../compat/simulation.ts'
 
 /** Number of events of a failure, by kind. */
 export interface FailureSize {

@@ -1,7 +1,7 @@
 /** Returns the scenario that is passed to `explore`, or imports it from a module. */
 import type { Scenario } from './scenario.ts'
 import { invalidScenario } from './check-scenario.ts'
-import { currentScenario } from '../../deprecated/hooks/simulation.ts'
+import { currentScenario } from '../../compat/simulation.ts'
 
 /**
  * Returns the scenario itself, or imports the export of a module that a URL names.

@@ -6,8 +6,8 @@ import type { Limits } from '../../model/limits.ts'
 import type { OptionalFields } from '../../base/defined.ts'
 import type { AsyncProtocol, SimulationOptions, World } from '../simulation/world.ts'
 import type { Random } from '../../base/seeded-random.ts'
-import type { FormerScenario } from '../../deprecated/hooks/simulation.ts'
-import type { FormerLimits } from '../../deprecated/hooks/names.ts'
+import type { FormerScenario } from '../../compat/simulation.ts'
+import type { FormerLimits } from '../../compat/names.ts'
 
 /** What `explore` runs under many plans. */
 export interface Scenario extends FormerScenario {

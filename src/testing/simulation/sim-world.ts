@@ -39,7 +39,7 @@ import { parseFault, renderFault } from './faults/fault-syntax.ts'
 import { parseNetwork } from './faults/parse-network.ts'
 import { worldTime } from './time/world-time.ts'
 import { seededRandom } from '../../base/seeded-random.ts'
-import { currentFault, currentSimulationOptions } from '../../deprecated/hooks/simulation.ts'
+import { currentFault, currentSimulationOptions } from '../../compat/simulation.ts'
 
 /** The interval of the accounting check, in virtual milliseconds. */
 const AUDIT_INTERVAL_MS = 5_000

@@ -15,8 +15,8 @@ import type {
   FormerLocal,
   FormerSimulationOptions,
   FormerWorld,
-} from '../../deprecated/hooks/simulation.ts'
-import type { FormerLimits } from '../../deprecated/hooks/names.ts'
+} from '../../compat/simulation.ts'
+import type { FormerLimits } from '../../compat/names.ts'
 
 /** The environment of a simulated process, besides its node. */
 export interface Local extends FormerLocal {

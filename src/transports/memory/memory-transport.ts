@@ -5,8 +5,8 @@ import { MemoryBinding } from './memory-binding.ts'
 import { MemoryConnection } from './memory-connection.ts'
 import { MemoryNetwork } from './memory-network.ts'
 import { type ScheduleTask, TaskQueue } from './task-queue.ts'
-import { type FormerMemoryOptions, currentHandler } from '../../deprecated/hooks/node.ts'
-import { has } from '../../deprecated/hooks/names.ts'
+import { type FormerMemoryOptions, currentHandler } from '../../compat/node.ts'
+import { has } from '../../compat/names.ts'
 
 const MICROTASK = withMethods('an object with microtask', 'microtask')
 

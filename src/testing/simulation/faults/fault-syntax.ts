@@ -14,7 +14,7 @@ import {
   renderPercent,
 } from './fault-parts.ts'
 import type { Pid } from '../../../model/pid.ts'
-import { type FormerFault, currentFault } from '../../../deprecated/hooks/simulation.ts'
+import { type FormerFault, currentFault } from '../../../compat/simulation.ts'
 
 const WORDS = `
   partition 1,2|3    heal    reset 1-2

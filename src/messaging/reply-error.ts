@@ -1,5 +1,5 @@
 /** The failures of handlers, as their own node sees them. */
-import type { Envelope } from '../../model/envelope.ts'
+import type { Envelope } from '../model/envelope.ts'
 
 /** Not a code: a handler that has run may throw any code. */
 const REFUSALS = new WeakSet<object>()

@@ -1,6 +1,6 @@
 /** Former positional arguments of operators that kept their names. */
 import type { SchedulerLike } from 'rxjs'
-import type { Random } from '../../base/seeded-random.ts'
+import type { Random } from '../base/seeded-random.ts'
 import { has } from './names.ts'
 
 /** @deprecated Use the options `random` and `scheduler`. */

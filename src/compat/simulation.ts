@@ -1,5 +1,5 @@
 /** Former names in the options and results of simulations. */
-import type { Pid } from '../../model/pid.ts'
+import type { Pid } from '../model/pid.ts'
 import { type FormerValue, currentLimits, has, renamed } from './names.ts'
 
 export interface FormerLocal {

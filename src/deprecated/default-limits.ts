@@ -1,6 +1,6 @@
 /** The default limits, readable under their former names too. */
-import { DEFAULT_LIMITS as CURRENT, type Limits } from '../../model/limits.ts'
-import { type FormerLimits, type FormerValue, LIMIT_NAMES, aliased } from '../hooks/names.ts'
+import { DEFAULT_LIMITS as CURRENT, type Limits } from '../model/limits.ts'
+import { type FormerLimits, type FormerValue, LIMIT_NAMES, aliased } from '../compat/names.ts'
 
 /** The limits of a config that sets none. */
 export const DEFAULT_LIMITS: Limits & { [Name in keyof FormerLimits]: FormerValue } = aliased(

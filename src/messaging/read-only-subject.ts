@@ -1,6 +1,6 @@
 /** A view of a BehaviorSubject that can be read and subscribed to, and nothing else. */
 import { type BehaviorSubject, Observable } from 'rxjs'
-import { inSubscriberContext } from '../../ports/subscriber-context.ts'
+import { inSubscriberContext } from '../ports/subscriber-context.ts'
 
 /** Emits the current value and all later ones, and has the current `value`. */
 export class ReadOnlySubject<T> extends Observable<T> {

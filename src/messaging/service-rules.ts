@@ -1,8 +1,8 @@
 /** The rules of arguments that operators share with streams. */
-import type { EnvelopeHeaders } from '../../model/envelope.ts'
-import { type Rule, anyOf, oneOf, withMethods } from '../../model/check-arguments.ts'
-import type { OneOf } from '../../ports/flow-port.ts'
-import { encodeHeaders } from '../../protocol/wire/headers.ts'
+import type { EnvelopeHeaders } from '../model/envelope.ts'
+import { type Rule, anyOf, oneOf, withMethods } from '../model/check-arguments.ts'
+import type { OneOf } from '../ports/flow-port.ts'
+import { encodeHeaders } from '../protocol/wire/headers.ts'
 
 /** Returns whether a value is what `oneOf` returns. */
 export function isOneOf(value: unknown): value is OneOf {

@@ -1,9 +1,9 @@
 /** Publishes calls and their handlers on the diagnostics channels. */
 import { type Observable, defer } from 'rxjs'
-import type { Envelope, EnvelopeHeaders } from '../../model/envelope.ts'
-import { BROADCAST } from '../../model/pid.ts'
-import { type FailOperation, OPERATIONS, traceSubscriptions } from '../../ports/diagnostics.ts'
-import type { FlowRequest } from '../../ports/flow-port.ts'
+import type { Envelope, EnvelopeHeaders } from '../model/envelope.ts'
+import { BROADCAST } from '../model/pid.ts'
+import { type FailOperation, OPERATIONS, traceSubscriptions } from '../ports/diagnostics.ts'
+import type { FlowRequest } from '../ports/flow-port.ts'
 import { rawMailboxOf } from './raw-mailbox.ts'
 import { plainHeaders } from './service-rules.ts'
 

@@ -7,19 +7,19 @@ import type {
   OperatorFunction,
   SchedulerLike,
 } from 'rxjs'
-import { AN_OBJECT, checkArgument, withMethods } from '../../model/check-arguments.ts'
-import type { Envelope } from '../../model/envelope.ts'
-import type { Peers } from '../../model/peer.ts'
-import type { Pid } from '../../model/pid.ts'
-import { type Pausable, boundedMergeMap } from '../../operators/bounded-merge-map.ts'
-import { type RejectedMessage, decodeMessage } from '../../operators/decode-message.ts'
+import { AN_OBJECT, checkArgument, withMethods } from '../model/check-arguments.ts'
+import type { Envelope } from '../model/envelope.ts'
+import type { Peers } from '../model/peer.ts'
+import type { Pid } from '../model/pid.ts'
+import { type Pausable, boundedMergeMap } from '../operators/bounded-merge-map.ts'
+import { type RejectedMessage, decodeMessage } from '../operators/decode-message.ts'
 import {
   type FailureDetectorOptions,
   type Suspicion,
   detectFailures,
-} from '../../operators/detect-failures.ts'
-import { groupByPeer } from '../../operators/group-by-peer.ts'
-import type { Decoder } from '../../ports/schema.ts'
+} from '../operators/detect-failures.ts'
+import { groupByPeer } from '../operators/group-by-peer.ts'
+import type { Decoder } from '../ports/schema.ts'
 
 /** @deprecated Use `overflow: { pause: node }`. */
 export interface PushBack {

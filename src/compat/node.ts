@@ -1,13 +1,13 @@
 /** Former arguments of `createNode`, `openNode` and `memoryTransport`, and the former pause. */
 import { Subscription } from 'rxjs'
-import type { Envelope, MsgId } from '../../model/envelope.ts'
-import { DEFAULT_LIMITS, type LimitOptions } from '../../model/limits.ts'
-import type { Peer, Peers } from '../../model/peer.ts'
-import type { Pid } from '../../model/pid.ts'
-import type { Environment } from '../../ports/environment.ts'
-import type { Probe } from '../../ports/probe.ts'
-import type { BindingHandler, DescriptorBudget, Transport } from '../../ports/transport.ts'
-import { defined } from '../../base/defined.ts'
+import type { Envelope, MsgId } from '../model/envelope.ts'
+import { DEFAULT_LIMITS, type LimitOptions } from '../model/limits.ts'
+import type { Peer, Peers } from '../model/peer.ts'
+import type { Pid } from '../model/pid.ts'
+import type { Environment } from '../ports/environment.ts'
+import type { Probe } from '../ports/probe.ts'
+import type { BindingHandler, DescriptorBudget, Transport } from '../ports/transport.ts'
+import { defined } from '../base/defined.ts'
 import { type FormerLimits, type FormerValue, currentLimits, has } from './names.ts'
 
 export interface FormerEnvironment extends Pick<Environment, 'scheduler' | 'monotonicMs'> {

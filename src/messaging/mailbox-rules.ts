@@ -1,5 +1,5 @@
 /** The rules of mailboxes as arguments. They allocate nothing: a request checks its mailbox. */
-import type { Rule } from '../../model/check-arguments.ts'
+import type { Rule } from '../model/check-arguments.ts'
 
 type Parts = Readonly<Partial<Record<'inbox' | 'outbox' | 'peers' | 'links' | 'deliver', unknown>>>
 

@@ -1,5 +1,5 @@
 /** The context of one call of a handler. */
-import type { HandlerContext } from '../../ports/flow-port.ts'
+import type { HandlerContext } from '../ports/flow-port.ts'
 
 /** Creates its signal at the first read: that costs more than a small request, and few read it. */
 export class CallContext implements HandlerContext {

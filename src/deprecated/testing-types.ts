@@ -1,20 +1,20 @@
 /** The former types of `rx-cluster/testing`. */
-import type { ExploreFailure, FailureSize } from '../../testing/explore/failure.ts'
-import type { PlanCommand } from '../../testing/explore/plan.ts'
-import type { PlanRun } from '../../testing/explore/run-plan.ts'
-import type { MarbleOutputs } from '../../testing/marbles/command.ts'
-import type { MarbleContext } from '../../testing/marbles/context.ts'
-import type { MarbleDrawing, MarbleMark, MarbleSign } from '../../testing/marbles/drawing.ts'
+import type { ExploreFailure, FailureSize } from '../testing/explore/failure.ts'
+import type { PlanCommand } from '../testing/explore/plan.ts'
+import type { PlanRun } from '../testing/explore/run-plan.ts'
+import type { MarbleOutputs } from '../testing/marbles/command.ts'
+import type { MarbleContext } from '../testing/marbles/context.ts'
+import type { MarbleDrawing, MarbleMark, MarbleSign } from '../testing/marbles/drawing.ts'
 import type {
   MarbleCall,
   MarbleFailure,
   MarbleLane,
   MarblePart,
-} from '../../testing/marbles/marble-test.ts'
-import type { MarbleNotation, MarbleReference } from '../../testing/marbles/notation.ts'
-import type { MarbleComparison } from '../../testing/marbles/rewrite.ts'
-import type { Path } from '../../testing/simulation/faults/fault.ts'
-import type { Protocol } from '../../testing/simulation/world.ts'
+} from '../testing/marbles/marble-test.ts'
+import type { MarbleNotation, MarbleReference } from '../testing/marbles/notation.ts'
+import type { MarbleComparison } from '../testing/marbles/rewrite.ts'
+import type { Path } from '../testing/simulation/faults/fault.ts'
+import type { Protocol } from '../testing/simulation/world.ts'
 
 /** @deprecated Use `Path`. */
 export type Way = Path

@@ -1,12 +1,12 @@
 /** Decodes messages with a schema of any kind. */
-import { formatIssues } from '../../base/decode-issues.ts'
-import { describeValue } from '../../base/describe-value.ts'
-import { messageOf } from '../../base/thrown-text.ts'
-import { ClusterError } from '../../model/cluster-error.ts'
-import { A_FUNCTION, anyOf, checkArgument, withMethods } from '../../model/check-arguments.ts'
-import type { Rule } from '../../model/check-arguments.ts'
-import type { AnySchema, DecodeResult, OutputOf, StandardSchema } from '../../ports/schema.ts'
-import { systemEnvironment } from '../../ports/system.ts'
+import { formatIssues } from '../base/decode-issues.ts'
+import { describeValue } from '../base/describe-value.ts'
+import { messageOf } from '../base/thrown-text.ts'
+import { ClusterError } from '../model/cluster-error.ts'
+import { A_FUNCTION, anyOf, checkArgument, withMethods } from '../model/check-arguments.ts'
+import type { Rule } from '../model/check-arguments.ts'
+import type { AnySchema, DecodeResult, OutputOf, StandardSchema } from '../ports/schema.ts'
+import { systemEnvironment } from '../ports/system.ts'
 
 /** More issues than this are counted, not listed. */
 const ISSUES_MAX = 20

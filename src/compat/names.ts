@@ -1,5 +1,5 @@
 /** Former names of properties: accepted in arguments, and readable on results. */
-import { DEFAULT_LIMITS } from '../../model/limits.ts'
+import { DEFAULT_LIMITS } from '../model/limits.ts'
 
 /** Maps former names to current ones. */
 type Names = Readonly<Record<string, string>>

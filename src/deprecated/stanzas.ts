@@ -1,11 +1,11 @@
 /** The former functions for marble tests. */
-import { isRecord } from '../../config/strict-object.ts'
-import { type Rule, checkArgument } from '../../model/check-arguments.ts'
-import { MarbleTestError } from '../../testing/marbles/marble-test.ts'
-import { parseMarbleTests } from '../../testing/marbles/parse.ts'
-import { compareMarbleTest, rewriteMarbleTests } from '../../testing/marbles/rewrite.ts'
-import { renderSvg } from '../../testing/marbles/svg/document.ts'
-import { clusterCommand } from '../../testing/simulation/cluster-command/cluster-command.ts'
+import { isRecord } from '../config/strict-object.ts'
+import { type Rule, checkArgument } from '../model/check-arguments.ts'
+import { MarbleTestError } from '../testing/marbles/marble-test.ts'
+import { parseMarbleTests } from '../testing/marbles/parse.ts'
+import { compareMarbleTest, rewriteMarbleTests } from '../testing/marbles/rewrite.ts'
+import { renderSvg } from '../testing/marbles/svg/document.ts'
+import { clusterCommand } from '../testing/simulation/cluster-command/cluster-command.ts'
 import {
   commandOf,
   currentClusterWords,
