@@ -62,6 +62,8 @@ class LogStorage implements Storage {
   #snapshotBytes = 0
   /** Writes that wait until the folder has the format that they need. */
   #held: LogWrite[] = []
+  /** The end of a snapshot that is ahead of the log on the disk, which is compacted as it follows. */
+  #coveredIndex: Index | undefined
   #committed: LogPosition | undefined
   #closed: (() => void) | undefined
 
@@ -87,7 +89,10 @@ class LogStorage implements Storage {
           measured: (report) => handler.measured?.(report),
           skipped: (bytes) => handler.skipped?.(bytes),
           discardSnapshot: () => this.#discardSnapshot(),
-          written: (number) => handler.written(number),
+          written: (number) => {
+            if (this.#coveredIndex !== undefined) this.compact(this.#coveredIndex)
+            handler.written(number)
+          },
           fullChanged: (isFull) => handler.fullChanged(isFull),
           failed: (error) => this.#fail(error),
         })
@@ -159,7 +164,13 @@ class LogStorage implements Storage {
   }
 
   finishSnapshot(done: (snapshot: SavedSnapshot | undefined) => void): void {
-    this.#queue(this.#snapshotQueue, () => this.#finishSnapshot(), done)
+    const finished = (snapshot: SavedSnapshot | undefined): void => {
+      const release = this.#supply.finishClaim()
+      done(snapshot)
+      // After the compaction that `done` has asked for, so that the reserve is the last resort.
+      this.#queue(this.#logQueue, function* () {}, release)
+    }
+    this.#queue(this.#snapshotQueue, () => this.#finishSnapshot(), finished)
   }
 
   readSnapshot(id: number, offset: number, bytes: number, done: (bytes: Uint8Array) => void): void {
@@ -249,6 +260,7 @@ class LogStorage implements Storage {
   *#removeSegments(index: Index): Steps<void> {
     const [log, writer] = [this.#log as OpenLog, this.#writer as LogWriter]
     const isCovered = writer.last.index <= index
+    this.#coveredIndex = writer.last.index < index ? index : undefined
     if (isCovered) log.index.clear()
     // The last record stays: it has the term and the vote.
     const first = isCovered ? writer.lastSegment : log.index.compactTo(index)

@@ -16,7 +16,7 @@ import type { EncodedRecord } from './format/record.ts'
 import type { LogIndex } from './format/log-index.ts'
 import type { LogWrite } from '../consensus/log/saved-state.ts'
 import { type Steps, call, runSteps } from './steps.ts'
-import { mergeWrites } from './format/merge-writes.ts'
+import { countWithin, mergeWrites } from './format/merge-writes.ts'
 
 /** After this time without a write, an empty record proves that the last one is durable. */
 const SEAL_MS = 50
@@ -132,8 +132,8 @@ export class LogWriter {
   #writeNext(): void {
     if (this.#isWriting || this.#hasFailed) return
     if (this.#waiting.length > 0) {
-      const write = mergeWrites(this.#waiting)
-      this.#waiting = []
+      const count = countWithin(this.#waiting, this.supply.batchBytes)
+      const write = mergeWrites(this.#waiting.splice(0, count))
       this.#writeRecord(write, write.number)
     } else if (this.#closed !== undefined) {
       this.#close()
@@ -185,6 +185,8 @@ export class LogWriter {
 
   #put(record: EncodedRecord, onDurable: () => void): void {
     const { file, bytes } = this.#segment
+    // A record that extends its segment gets the room first.
+    const isOversized = record.bytes > bytes
     file.write(this.#offset, record.parts, (writeError) => {
       // Nothing is known to be lost before a sync fails, so the same bytes may be written again.
       if (writeError !== undefined && isShortage(writeError)) {
@@ -201,12 +203,13 @@ export class LogWriter {
         this.#fail(writeError)
         return
       }
+      if (isOversized) this.supply.prepare()
       file.sync((syncError) => {
         if (syncError === undefined) onDurable()
         else this.#fail(syncError)
       })
     })
-    if (this.#offset + record.bytes > bytes / 2) this.supply.prepare()
+    if (!isOversized && this.#offset + record.bytes > bytes / 2) this.supply.prepare()
   }
 
   *#makeRoom(record: EncodedRecord, error: FilesError): Steps<boolean> {

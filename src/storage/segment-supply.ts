@@ -72,6 +72,8 @@ export class SegmentSupply {
   #freeBytes = Infinity
   /** What a snapshot that is being written may still need, and until when that is believed. */
   #claim = { bytes: 0, untilMs: -Infinity }
+  /** The log has waited for one snapshot, and does not wait for the next one too. */
+  #hasTurn = false
   #isPreparing = false
   #attempts = 0
   #retry: Subscription | undefined
@@ -92,6 +94,11 @@ export class SegmentSupply {
     return this.#bytesMin
   }
 
+  /** Up to this size, writes are merged: one record must not need more than a small disk has. */
+  get batchBytes(): number {
+    return Math.max(this.#bytesMin / 2, this.#freeBytes / SEGMENTS_PER_SNAPSHOT)
+  }
+
   /** See `Storage.plan`. */
   plan(logBytes: number): void {
     const isFirst = this.#plannedBytes === undefined
@@ -103,6 +110,16 @@ export class SegmentSupply {
   claim(bytes: number): void {
     const untilMs = this.#scheduler.now() + 2 * RETRY_MS
     this.#claim = { bytes: Math.max(bytes, 2 * this.#bytesMin), untilMs }
+  }
+
+  /** A snapshot is complete. Returns what ends its claim, but not that of a later one. */
+  finishClaim(): () => void {
+    const claim = this.#claim
+    this.#hasTurn = this.#waiting !== undefined
+    return () => {
+      if (this.#claim === claim) this.release()
+      else if (this.#hasTurn) this.#tryNow()
+    }
   }
 
   /** Ends the claim, and lets a log that waits try again. */
@@ -190,7 +207,8 @@ export class SegmentSupply {
   }
 
   #mayTake(bytes: number): boolean {
-    return bytes <= 0 || !this.#isClaimed || this.#freeBytes - bytes >= this.#claim.bytes
+    if (bytes <= 0 || this.#hasTurn || !this.#isClaimed) return true
+    return this.#freeBytes - bytes >= this.#claim.bytes
   }
 
   *#prepare(): Steps<void> {
@@ -340,6 +358,7 @@ export class SegmentSupply {
     if (waiting === undefined || next === undefined) return
     if (!this.#mayTake(waiting.bytes - next.bytes)) return this.#retryLater()
     this.#waiting = undefined
+    this.#hasTurn = false
     this.#next = undefined
     this.#present = next.segment
     this.#spareBytes.delete(next.segment)

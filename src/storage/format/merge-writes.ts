@@ -30,3 +30,13 @@ export function mergeWrites(writes: readonly LogWrite[]): LogWrite {
   }
   return { ...latest, isRestart, truncateFrom, previousTerm, blocks }
 }
+
+/** Returns how many of the first writes have at most `bytesMax` of entries together; at least 1. */
+export function countWithin(writes: readonly LogWrite[], bytesMax: number): number {
+  let sum = 0
+  const excess = writes.findIndex(({ blocks }) => {
+    for (const { bytes } of blocks) sum += bytes.length
+    return sum > bytesMax
+  })
+  return excess < 0 ? writes.length : Math.max(1, excess)
+}

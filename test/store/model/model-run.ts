@@ -59,6 +59,7 @@ class Run {
   readonly model = new Model()
   watches: { pid: number; isCurrent(): boolean; check(): void }[] = []
   leases: { pid: number; held: Seen<Lease> }[] = []
+  wasSmall = false
   readonly group: SimulatedGroup
   readonly plan: Plan
 
@@ -313,6 +314,7 @@ class Run {
     const { group } = this
     const pids = isEveryDisk ? group.members : [this.pid(at, group.members)]
     const { bytes } = group.call(pids[0]!, (store) => store.replica.snapshot())
+    this.wasSmall = true
     const roomBytes = 3 * bytes + 100_000
     for (const pid of pids) {
       group.world.inject(`disk ${pid} size ${folderBytes(group.world, pid) + roomBytes}`)
@@ -344,6 +346,25 @@ class Run {
     inbox.stop()
   }
 
+  /** All changes. A snapshot that was taken on a small disk has only the latest ones. */
+  history(pid: number) {
+    const watch = (from: number) => {
+      const seen = this.group.record(pid, (store) => store.watch('', { from }))
+      this.group.world.run(1_000)
+      return seen
+    }
+    let expected = this.model.changes.map(({ text }) => text)
+    let seen = watch(1)
+    if (seen.error?.code === 'REVISION_COMPACTED' && this.wasSmall) {
+      assert.deepEqual(seen.values, [])
+      expected = expected.slice(-LEAN_CHANGES)
+      seen = watch(Number.parseInt(expected[0]!))
+    }
+    assert.ifError(seen.error)
+    assert.deepEqual(seen.values.map(changeOf), expected)
+    return seen.values
+  }
+
   finish() {
     const { group, model } = this
     while (this.leases.length > 0) this.release()
@@ -355,24 +376,25 @@ class Run {
     group.world.run(6_000)
     assert.ok(!group.call(group.leader, (store) => store.get('orphan')), 'a lease has not expired')
     model.endLease(lease)
-    const histories = group.members.map((pid) => group.record(pid, (s) => s.watch('', { from: 1 })))
-    group.world.run(1_000)
-    for (const { values } of histories) {
-      assert.deepEqual(values, histories[0]!.values, 'the histories of replicas differ')
+    const histories = group.members.map((pid) => this.history(pid))
+    const longest = histories.reduce((a, b) => (a.length >= b.length ? a : b))
+    for (const values of histories) {
+      assert.deepEqual(values, longest.slice(-values.length), 'the histories of replicas differ')
     }
-    assert.deepEqual(
-      histories[0]!.values.map(changeOf),
-      model.changes.map(({ text }) => text),
-    )
     for (const watch of this.watches) watch.check()
     const states = group.members.map((pid) => {
       const { state } = group.stores.get(pid)!.replica as unknown as Internals
-      return completeState(state)
+      return completeState(
+        state,
+        histories.map(({ length }) => length),
+      )
     })
     for (const state of states) assert.deepEqual(state, states[0], 'the states of replicas differ')
   }
 }
 
+/** A lean snapshot keeps 32 KiB of changes, and a plan's largest value has 3 kB. */
+const LEAN_CHANGES = 10
 const PADDING = new Uint8Array(12_000)
 const TRIAL_FOLDERS = { short: trialFolders(1), long: trialFolders(300) }
 
@@ -394,10 +416,18 @@ const LONG = { ttlMs: 60_000 }
 
 type Internals = { state: StoreState }
 
-/** Everything in a snapshot, however it is cut into parts. */
-function completeState(state: StoreState) {
-  const { entries, ...rest } = state.image()
-  return { ...rest, entries: [...entries.from('')].map((entry) => ({ ...entry, begin: 0 })) }
+/** Everything in a snapshot, however it is cut into parts. Forgotten values leave their hash. */
+function completeState(state: StoreState, historyLengths: number[]) {
+  const { entries, changes: all, ...rest } = state.image()
+  const changes = all.map((change, at) => {
+    const { key, revision, bytes, hash } = change
+    return all.length - at > Math.min(...historyLengths) ? { key, revision, bytes, hash } : change
+  })
+  return {
+    ...rest,
+    changes,
+    entries: [...entries.from('')].map((entry) => ({ ...entry, begin: 0 })),
+  }
 }
 
 export function runPlan(plan: Plan) {
