@@ -1,4 +1,5 @@
 /** Opens the folder of a replica: checks whose it is, recovers the log, begins an incarnation. */
+import { INCARNATIONS_MAX, INCARNATION_STEP, startsOf } from '../consensus/raft/identity.ts'
 import { RESERVE_FILE, removeIfThere, withRoom } from './space.ts'
 import type { Checksum } from '../consensus/log/checksum.ts'
 import { HEAD_BYTES } from './format/record.ts'
@@ -51,9 +52,6 @@ export interface OpenedLog {
  * one may be truncated, and then an earlier one counts again.
  */
 const EARLIER_INCARNATIONS = 8
-const INCARNATIONS_MAX = 1_000
-/** An incarnation counts up by this, plus a random part. */
-const RANDOM_PART = 2 ** 32
 
 /** Opens a log that is reserved for this process. */
 export function* openLog(
@@ -242,7 +240,7 @@ function nextIncarnations(
   const recorded = log.membership.identities.get(pid)?.incarnation ?? 0
   const position = incarnations.indexOf(recorded)
   const kept = incarnations.slice(Math.max(0, position - EARLIER_INCARNATIONS))
-  const count = Math.floor((incarnations.at(-1) ?? 0) / RANDOM_PART) + 1
-  const next = count * RANDOM_PART + randomNumber(environment, 4)
+  const count = startsOf(incarnations.at(-1) ?? 0) + 1
+  const next = count * INCARNATION_STEP + randomNumber(environment, 4)
   return [...kept, next].slice(-INCARNATIONS_MAX)
 }

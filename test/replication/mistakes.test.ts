@@ -4,7 +4,10 @@ import fc from 'fast-check'
 import { folderBytes } from '../scenarios/folders.ts'
 import { list, simGroup } from './sim-group.ts'
 import { openReplica } from '../../src/raft.ts'
+import { replicaReports } from '../../src/replication/admin/node-replicas.ts'
 import { withGroup } from '../store/simulated-group.ts'
+
+const PADDING = new Uint8Array(12_000)
 
 it('a change with values of any type is refused at any member, and commits go on', () => {
   const wrong = fc.oneof(fc.constantFrom('2', -1, 2 ** 32 + 1, undefined), fc.object(), fc.string())
@@ -118,3 +121,55 @@ it('a prefix is deleted in one step, and a store outlives disks smaller than its
     expect(group.call(1, (store) => store.list('')).map(({ key }) => key)).toEqual(['b'])
   })
 })
+
+it.each([
+  ['replaced', 1],
+  ['restarted', 12],
+])('a member that was away follows and elects members that were %s meanwhile', (how, times) => {
+  simGroup({ peers: 5 }, (group, world) => {
+    group.add(1, 'a')
+    world.crash(5)
+    for (let round = 0; round < times; round++) {
+      for (const pid of [1, 2, 3, 4]) {
+        world.inject(
+          `crash ${pid}; ${how === 'replaced' ? `disk ${pid} wipe; ` : ''}restart ${pid}`,
+        )
+        if (how === 'replaced') group.call(1 + (pid % 4), (one) => one.change({ replace: [pid] }))
+        expect(group.items(pid)).toEqual(['a'])
+      }
+    }
+    // Its vote is needed.
+    world.inject('crash 3; crash 4')
+    group.restart(1, 2)
+    world.restart(5)
+    group.add(1, 'b')
+    expect(group.items(5)).toEqual(['a', 'b'])
+  })
+})
+
+it.each([5_000, 2 ** 26])(
+  'a follower on a small disk neither waits for its own snapshots nor merges writes beyond the room, with snapshotBytes %i',
+  (snapshotBytes) => {
+    withGroup({ store: { snapshotBytes } }, (group) => {
+      const { world } = group
+      const pid = group.members.find((one) => one !== group.leader)!
+      group.call(pid, (store) => store.replica.snapshot())
+      world.inject(`disk ${pid} size ${folderBytes(world, pid) + 100_000}`)
+      const never = { if: [{ key: 'k', ifRevision: 1 }], then: [{ put: 'k', value: PADDING }] }
+      const write = () => group.call(pid, (store) => store.transact(never))
+      const startMs = world.nowMs
+      for (let at = 0; at < 30; at++) write()
+      world.run(100)
+      expect(world.nowMs - startMs).toBeLessThan(1_000)
+      expect(replicaReports(world.node(pid))[0]).toMatchObject({ pendingSyncMs: 0 })
+      world.inject(`disk ${pid} stall`)
+      for (let at = 0; at < 60; at++) write()
+      world.inject(`disk ${pid} run`)
+      world.run(5_000)
+      expect(replicaReports(world.node(pid))[0]).toMatchObject({
+        state: 'current',
+        pendingSyncMs: 0,
+      })
+    })
+  },
+)

@@ -1,10 +1,10 @@
 /** Keeps replicas out whose disk has forgotten what it promised: see `identity.ts`. */
 import type { Exclusion, RaftMessage } from './raft-message.ts'
 import type { Pid } from '../../model/pid.ts'
-import type { Raft, RaftEffect } from './raft-state.ts'
-import type { ReplicaIdentity } from './identity.ts'
+import type { Received, Raft, RaftEffect } from './raft-state.ts'
 import type { StepContext } from '../../protocol/step.ts'
 import { becomeFollower } from './roles.ts'
+import { isAsNew } from './raft-log.ts'
 import { continues, recordOf } from './identity.ts'
 
 /**
@@ -13,9 +13,7 @@ import { continues, recordOf } from './identity.ts'
  */
 export function checkIdentity(
   raft: Raft,
-  from: Pid,
-  identity: ReplicaIdentity,
-  message: RaftMessage,
+  { from, identity, origin, message }: Received,
   effects: RaftEffect[],
 ): boolean {
   const { bootstrap, log } = raft
@@ -27,13 +25,27 @@ export function checkIdentity(
   const recorded = log.membership.identities.get(from)
   if (recorded === undefined) return !isLate(raft, from, message)
   if (continues(identity, recorded)) return true
+  // The sender's log has another disk in place of the recorded one, so one of the logs is behind.
+  const isReplaced = origin?.includes(recorded.replicaId, 1) === false && origin.length > 0
+  if (isReplaced && isAhead(raft, from, message)) return true
   effects.push({ type: 'ignored', from, reason: 'other-disk' })
+  const isAnswer = message.type === 'vote-answer' || message.type === 'introduction'
   // Two replicas that exclude each other would answer for ever.
-  if (message.type !== 'exclusion') {
+  if (message.type !== 'exclusion' && !(isReplaced && isAnswer)) {
     const exclusion = { type: 'exclusion', ...recordOf(identity) } as const
     effects.push({ type: 'send', to: from, message: exclusion })
   }
   return false
+}
+
+/**
+ * Returns whether the sender knows more than this replica, which has missed its replacement. A disk
+ * that was replaced can neither lead a later term nor have a newer log.
+ */
+function isAhead({ term, leader, log }: Raft, from: Pid, message: RaftMessage): boolean {
+  if (message.type === 'vote-request') return !isAsNew(log.last, message.last)
+  const isLeading = message.type === 'append-request' || message.type === 'snapshot-part'
+  return isLeading ? message.term >= term : from === leader
 }
 
 /**

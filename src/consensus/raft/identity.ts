@@ -16,6 +16,11 @@ import type { Membership, RecordedIdentity } from './membership.ts'
 import { membershipOf, replicasOf } from './membership.ts'
 import type { Pid } from '../../model/pid.ts'
 
+/** An incarnation counts up by this, plus a random part. */
+export const INCARNATION_STEP = 2 ** 32
+/** The most incarnations that a disk remembers. */
+export const INCARNATIONS_MAX = 1_000
+
 /** The disk of a replica as it introduces itself with each message. */
 export interface ReplicaIdentity {
   /** A random number that the disk got when it was first used. */
@@ -34,10 +39,17 @@ export function recordOf({ replicaId, incarnations }: ReplicaIdentity): Recorded
 
 /** Returns whether a disk is the recorded one, and has not lost its later incarnations. */
 export function continues(identity: ReplicaIdentity, recorded: RecordedIdentity): boolean {
-  return (
-    identity.replicaId === recorded.replicaId &&
-    identity.incarnations.includes(recorded.incarnation)
-  )
+  const { replicaId, incarnations } = identity
+  if (replicaId !== recorded.replicaId) return false
+  if (incarnations.includes(recorded.incarnation)) return true
+  // A disk forgets early incarnations once its log has recorded later ones: this log is behind.
+  const isLater = startsOf(incarnations[0] ?? 0) > startsOf(recorded.incarnation)
+  return isLater && incarnations.length < INCARNATIONS_MAX
+}
+
+/** Returns how often a disk had been started at an incarnation. */
+export function startsOf(incarnation: number): number {
+  return Math.floor(incarnation / INCARNATION_STEP)
 }
 
 /**

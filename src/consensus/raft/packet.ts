@@ -14,7 +14,7 @@ import type {
 import type { EntryBlock, LogPosition } from './raft-log.ts'
 import type { Peer } from '../../model/peer.ts'
 import type { Pid } from '../../model/pid.ts'
-import type { ReplicaIdentity } from './identity.ts'
+import { INCARNATIONS_MAX, type ReplicaIdentity } from './identity.ts'
 import { ENTRY_KIND, visitEntries } from '../log/entries.ts'
 import { decodeBlock } from '../log/block.ts'
 import { isPid } from '../../model/pid.ts'
@@ -28,8 +28,6 @@ export interface Packet {
   readonly message: RaftMessage
 }
 
-/** Starts that a disk lists at most: see `ReplicaIdentity`. */
-const INCARNATIONS_MAX = 1_000
 /** Replicas of a group at most. */
 export const MEMBERS_MAX = 1_000
 /** The longest endpoint or key, in characters. */

@@ -436,3 +436,6 @@ function createBootstrap(pid: Pid, members: readonly Pid[], nowMs: number): Boot
     introduceAtMs: nowMs,
   }
 }
+
+/** A message, and what its packet says of the sender. */
+export type Received = Extract<RaftEvent, { readonly type: 'message' }>

@@ -13,9 +13,7 @@ import { checkOrigin } from './check-origin.ts'
 import { updateOrigin } from './origin.ts'
 import { advanceVersion } from './versions.ts'
 import type { Pid } from '../../model/pid.ts'
-import type { Raft, RaftEffect, RaftEvent } from './raft-state.ts'
-import type { RaftMessage } from './raft-message.ts'
-import type { ReplicaIdentity } from './identity.ts'
+import type { Received, Raft, RaftEffect, RaftEvent } from './raft-state.ts'
 import type { StepContext } from '../../protocol/step.ts'
 import { addRead, onReadAnswer, onReadRequest, serveReads } from './read-index.ts'
 import {
@@ -96,7 +94,7 @@ function apply(raft: Raft, event: RaftEvent, context: StepContext, effects: Raft
       if (!checkOrigin(raft, event.from, event.origin, event.message, context.nowMs, effects))
         return
       raft.versions.set(event.from, event.version ?? 1)
-      onMessage(raft, event.from, event.identity, event.message, context, effects)
+      onMessage(raft, event, context, effects)
       return
     case 'timer':
       onTimer(raft, context, effects)
@@ -148,15 +146,9 @@ function apply(raft: Raft, event: RaftEvent, context: StepContext, effects: Raft
   }
 }
 
-function onMessage(
-  raft: Raft,
-  from: Pid,
-  identity: ReplicaIdentity,
-  message: RaftMessage,
-  context: StepContext,
-  effects: RaftEffect[],
-): void {
-  if (!checkIdentity(raft, from, identity, message, effects)) return
+function onMessage(raft: Raft, event: Received, context: StepContext, effects: RaftEffect[]): void {
+  if (!checkIdentity(raft, event, effects)) return
+  const { from, identity, message } = event
   recordIdentity(raft, from, identity, context.nowMs)
   switch (message.type) {
     case 'introduction':
