@@ -3,7 +3,7 @@ import type { NodeConfig } from '../../config/config.ts'
 import { GROUP_CHANNELS } from '../../model/channel.ts'
 import type { Link, Peers } from '../../model/peer.ts'
 import type { Pid } from '../../model/pid.ts'
-import { describeLackOfChannels } from '../sending/dispatcher.ts'
+import { describeLackOfChannels } from '../sending/rerouting.ts'
 import type { PeerOutbox } from '../sending/peer-outbox.ts'
 import { Pipeline, type PipelineSetup, type SharedParts } from './pipeline.ts'
 

@@ -8,7 +8,7 @@ import type { Unsubscribable } from 'rxjs'
 import { IDLE_MS } from '../../model/limits.ts'
 import type { Peer, Peers } from '../../model/peer.ts'
 import type { Pid } from '../../model/pid.ts'
-import type { IdlePeers } from '../sending/dispatcher.ts'
+import type { IdlePeers } from '../sending/idle-peers.ts'
 import type { ChannelPipeline } from './channel-pipeline.ts'
 import type { Pipeline, SharedParts } from './pipeline.ts'
 

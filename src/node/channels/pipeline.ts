@@ -30,7 +30,8 @@ import type { Listener } from '../receiving/listener.ts'
 import { ReceiverDriver } from '../receiving/receiver-driver.ts'
 import type { ReplyConsumers } from '../receiving/reply-consumers.ts'
 import type { SenderRates } from '../receiving/sender-rates.ts'
-import { Dispatcher, type IdlePeers } from '../sending/dispatcher.ts'
+import { Dispatcher } from '../sending/dispatcher.ts'
+import type { IdlePeers } from '../sending/idle-peers.ts'
 import { NodeLoopback } from '../sending/node-loopback.ts'
 
 /** What all pipelines of a node share. */

@@ -17,7 +17,6 @@ import {
 import type { Incarnation, OutgoingEnvelope } from '../../model/envelope.ts'
 import { type Peer, type Peers, describeLink } from '../../model/peer.ts'
 import { PeerOutbox, type PeerOutboxParts, type SettlementHandler } from './peer-outbox.ts'
-import { COUNTED_VALUES_MIN } from '../../protocol/session/entries.ts'
 import { BROADCAST } from '../../model/pid.ts'
 import { ClusterError } from '../../model/cluster-error.ts'
 import { CoarseClock } from './coarse-clock.ts'
@@ -42,27 +41,12 @@ import { SharedBuffers } from './shared-buffers.ts'
 import { isErrorReply, readEntryHeader, wholeBody } from '../../protocol/wire/entry.ts'
 import { connectOptionsOf } from '../transport-options.ts'
 import { reconcile } from '../reconcile.ts'
-import { GROUP_CHANNELS, channelField, isLibraryChannel } from '../../model/channel.ts'
+import { channelField, isLibraryChannel } from '../../model/channel.ts'
 import { replaceInvalidReply, replaceOversizedReply } from './unsent-replies.ts'
-
-/** Envelopes with a smaller `ttlMs` expire by the exact time instead of the coarse clock. */
-const EXACT_CLOCK_BELOW_MS = 10_000
-
-/** How long a broadcast waits for an occasional client that has stopped reading. */
-const OFFER_MS = 10_000
-/** Entries for occasional clients whose loss is no dead letter. */
-const OFFERED = new WeakSet<Entry>()
-/** The library's entries on the main link, with the channel that their dead letters name. */
-const REROUTED = new WeakMap<Entry, string | undefined>()
-
-/** The peers of a lazy node, of which only those in use have an outbox. */
-export interface IdlePeers {
-  readonly members: Peers
-  /** Gives a member its outboxes, unless it has them. */
-  wake(pid: Pid): void
-  /** Returns whether anything waits for a peer, or holds its connection. */
-  isInUse(pid: Pid): boolean
-}
+import { EntryFactory } from './entry-factory.ts'
+import { IdleIncarnations, type IdlePeers } from './idle-peers.ts'
+import { OccasionalClients } from './occasional-clients.ts'
+import { describeLackOfChannels, reroute, reroutedFrom } from './rerouting.ts'
 
 /** What a dispatcher uses. */
 export interface DispatcherParts {
@@ -94,22 +78,19 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
   readonly #environment: Environment
   readonly #encoder: EnvelopeEncoder
   readonly #buffers: SharedBuffers
-  readonly #clock: CoarseClock
+  readonly #entries: EntryFactory
   readonly #counters: NodeCounters
   readonly #deadLetters: DispatcherParts['deadLetters']
   probe: Probe | undefined
-  readonly #watchers: Watchers | undefined
   readonly #replyConsumers: ReplyConsumers
   readonly #shared: PeerOutboxParts
   readonly #peers = new Map<Pid, PeerOutbox>()
   readonly #main: Dispatcher | undefined
   readonly #inbound: InboundSessions
   readonly #lazy: IdlePeers | undefined
-  /** The last incarnation of each idle peer, by which its restart is noticed. */
-  readonly #idleIncarnations = new Map<Pid, Incarnation | undefined>()
+  readonly #idleIncarnations = new IdleIncarnations()
+  readonly #clients: OccasionalClients
   readonly #isOfLibrary: boolean
-  /** Whether an envelope had a shorter time than usual: such a sender expects that some expire. */
-  #expectsExpiry = false
   #stopped = false
   #holdsDials = false
   #undrained: PeerOutbox[] = []
@@ -126,11 +107,18 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     // One series of `msgId`s per node: a reply finds its request on any channel.
     this.#encoder = main === undefined ? new EnvelopeEncoder(codec, config) : main.#encoder
     this.#buffers = main === undefined ? new SharedBuffers(codec) : main.#buffers
-    this.#clock = new CoarseClock(environment)
+    const clock = new CoarseClock(environment)
+    this.#entries = new EntryFactory(environment, clock, config.ttlMs)
+    this.#clients = new OccasionalClients({
+      outboxes: this.#peers,
+      mainOutboxes: (main ?? this).#peers,
+      isOfLibrary: this.#isOfLibrary,
+      watchers: parts.watchers,
+      clock,
+    })
     this.#counters = counters
     this.#deadLetters = parts.deadLetters
     this.probe = parts.probe
-    this.#watchers = parts.watchers
     this.#replyConsumers = parts.replyConsumers
     this.#shared = {
       environment,
@@ -223,34 +211,14 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
       return
     }
     this.#replyConsumers.ended.delete(encoded.msgId)
-    const entry = this.#createEntry(encoded, undefined)
+    const entry = this.#entries.create(encoded, undefined)
     if (encoded.pid !== BROADCAST) this.#send(encoded.pid, entry)
     else {
       for (const pid of [...this.pids]) {
-        if (this.#isOccasional(pid)) this.#offer(pid, entry)
-        else this.#send(pid, entry)
+        const own = this.#clients.has(pid) ? this.#clients.offer(pid, entry) : entry
+        if (own !== undefined) this.#send(pid, own)
       }
     }
-  }
-
-  /** Passes a broadcast to the process of an occasional client, if one is connected. */
-  #offer(pid: Pid, entry: Entry): void {
-    if (this.#watchers?.has(pid) === true) return
-    const [own, main] = [this.#peers.get(pid), (this.#main ?? this).#peers.get(pid)]
-    const toIncarnation = main?.connectedTo
-    if (toIncarnation === undefined || main?.link.state !== 'up' || own?.isUnopened) return
-    const expiresAtMs = Math.min(entry.expiresAtMs, Math.ceil(this.#clock.nowMs() + OFFER_MS))
-    const copy = { toIncarnation, ...entry, expiresAtMs }
-    OFFERED.add(copy)
-    this.#send(pid, copy)
-  }
-
-  #isOccasional(pid: Pid): boolean {
-    return this.#peers.get(pid)?.peer.occasional === true
-  }
-
-  #regular(pids: Iterable<Pid>): Pid[] {
-    return [...pids].filter((pid) => !this.#isOccasional(pid))
   }
 
   /**
@@ -273,7 +241,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     const { pid, msgId } = encoded
     this.#replyConsumers.ended.delete(msgId)
     if (pid !== BROADCAST) return new Delivery(encoded, pid, this).receipts as Receipts
-    const pids = this.#regular(receivers)
+    const pids = this.#clients.others(receivers)
     const receipts = pids.map((receiver) => new Delivery(encoded, receiver, this).receipts)
     const [only] = receipts
     const all = receipts.length === 1 && only !== undefined ? only : mergeReceipts(receipts)
@@ -292,7 +260,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     waiter: Delivery | undefined,
   ): { readonly entry: Entry; readonly copy: OutgoingEnvelope } {
     this.#replyConsumers.ended.delete(encoded.msgId)
-    const entry = this.#createEntry(encoded, waiter)
+    const entry = this.#entries.create(encoded, waiter)
     if (this.probe !== undefined) this.#notifyProbe(this.probe, this.pid, entry)
     return { entry, copy: this.#encoder.decode(this.pid, entry) }
   }
@@ -308,7 +276,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
   }
 
   sendDelivery(delivery: Delivery): Entry | undefined {
-    const entry = this.#createEntry(delivery.encoded, delivery)
+    const entry = this.#entries.create(delivery.encoded, delivery)
     return this.#send(delivery.pid, entry) ? entry : undefined
   }
 
@@ -380,9 +348,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     const outbox = this.#peers.get(pid)
     if (outbox !== undefined) return outbox.senderAccepted(incarnation)
     if (this.#main !== undefined || this.#lazy === undefined) return
-    const known = this.#idleIncarnations.get(pid) ?? incarnation
-    this.#idleIncarnations.set(pid, incarnation)
-    if (known !== incarnation)
+    if (this.#idleIncarnations.hasRestarted(pid, incarnation))
       this.#shared.events.next({ type: 'peer-restarted', pid, incarnation })
   }
 
@@ -438,30 +404,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     if (outbox.inFlight === 0) return true
     const state = (this.#main ?? this).outboxes.get(outbox.pid)?.link.state
     if (this.#isOfLibrary && state !== 'up') return true
-    if (!outbox.peer.occasional) return false
-    return state === 'down' || state === 'unresponsive' || outbox.isUnopened
-  }
-
-  #createEntry(
-    { entry: body, binaries, ttlMs, toIncarnation }: EncodedEnvelope,
-    waiter: Delivery | undefined,
-  ): Entry {
-    const { memory, start, end, values } = body
-    const isLongLived = ttlMs >= EXACT_CLOCK_BELOW_MS
-    const nowMs = isLongLived ? this.#clock.nowMs() : this.#environment.monotonicMs()
-    if (!isLongLived && ttlMs < this.#config.ttlMs) this.#expectsExpiry = true
-    // V8 stores a small integer in the entry itself, and a fraction in an object of its own.
-    const expiresAtMs = Math.ceil(nowMs + ttlMs)
-    // Few entries have further fields, each of which would cost every queued envelope 8 bytes. No
-    // spread: it takes longer than all the rest.
-    if (values >= COUNTED_VALUES_MIN || binaries !== undefined) {
-      const entry = { memory, start, end, expiresAtMs, waiter, values }
-      const counted = binaries === undefined ? entry : Object.assign(entry, { binaries })
-      return toIncarnation === undefined ? counted : Object.assign(counted, { toIncarnation })
-    }
-    return toIncarnation === undefined
-      ? { memory, start, end, expiresAtMs, waiter }
-      : { memory, start, end, expiresAtMs, waiter, toIncarnation }
+    return outbox.peer.occasional === true && this.#clients.isGone(outbox)
   }
 
   /** @returns whether the entry is in the queue of the peer */
@@ -476,7 +419,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
       this.#reportDead(pid, { entry, reason, outcome: 'not-delivered' })
       return false
     }
-    if (outbox.peer.occasional && !this.#isOfLibrary) (this.#main ?? this).#peers.get(pid)?.attach()
+    if (outbox.peer.occasional) this.#clients.dial(pid)
     if (this.#main === undefined) return this.#enqueue(outbox, entry)
     if (this.#main.#peers.get(pid)?.lacksChannels === true) {
       this.#countDead(outbox)
@@ -500,18 +443,11 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
   #withoutChannel(pid: Pid, dead: DeadEntry): boolean {
     const main = this.#main as Dispatcher
     const outbox = main.#peers.get(pid)
-    const mayTakeMain = GROUP_CHANNELS.includes(this.#shared.channel ?? '')
-    if (!mayTakeMain || outbox === undefined || dead.outcome === 'unknown') {
-      this.#reportDead(pid, { ...dead, detail: describeLackOfChannels(pid) })
-      return false
-    }
-    const counters = this.#counters.of(pid)
-    counters.sent--
-    counters.dead--
-    REROUTED.set(dead.entry, this.#shared.channel)
-    // The peer's application sees the entry, and what it answers must not reach this inbox.
-    this.#replyConsumers.ended.add(readEntryHeader(dead.entry).msgId)
-    return main.#enqueue(outbox, dead.entry)
+    const name = this.#shared.channel ?? ''
+    const from = { name, counters: this.#counters, replyConsumers: this.#replyConsumers }
+    if (outbox !== undefined && reroute(from, pid, dead)) return main.#enqueue(outbox, dead.entry)
+    this.#reportDead(pid, { ...dead, detail: describeLackOfChannels(pid) })
+    return false
   }
 
   #notifyProbe(probe: Probe, pid: Pid, entry: Entry): void {
@@ -542,7 +478,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
    * @param isKnown whether its sender gets an error
    */
   #rejectInvalid(value: unknown, invalid: InvalidEnvelope, isKnown: boolean): void {
-    const pids = invalid.pid === BROADCAST ? this.#regular(this.pids) : [invalid.pid]
+    const pids = invalid.pid === BROADCAST ? this.#clients.others(this.pids) : [invalid.pid]
     for (const pid of pids) this.#rejectInvalidFor(pid, value, invalid, isKnown)
   }
 
@@ -574,13 +510,13 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     const { entry, reason, outcome, detail } = dead
     this.probe?.dead(pid, readEntryHeader(entry).msgId, reason, outcome)
     if (this.onSettled !== undefined) return this.onSettled(pid, true)
-    if (OFFERED.has(entry) || (this.#isOfLibrary && this.#isOccasional(pid))) return
+    if (this.#clients.mayLose(pid, entry)) return
     // Decoding is costly.
-    const isOfLibrary = this.#isOfLibrary || REROUTED.has(entry)
-    const isExpected = isOfLibrary || (reason === 'expired' && this.#expectsExpiry)
+    const isOfLibrary = this.#isOfLibrary || reroutedFrom(entry) !== undefined
+    const isExpected = isOfLibrary || (reason === 'expired' && this.#entries.expectsExpiry)
     if (!this.#deadLetters.count(dead, isExpected || entry.waiter !== undefined)) return
     const envelope = this.#encoder.decode(pid, entry)
-    const deadLetter = { envelope, reason, outcome, ...channelField(REROUTED.get(entry)) }
+    const deadLetter = { envelope, reason, outcome, ...channelField(reroutedFrom(entry)) }
     this.#deadLetters.next(detail === undefined ? deadLetter : { ...deadLetter, detail })
   }
 
@@ -609,16 +545,10 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     const dead = outbox.close(reason)
     this.#peers.delete(pid)
     this.#counters.remove(pid)
-    if (this.#isOfLibrary && outbox.peer.occasional)
-      for (const { entry } of dead) OFFERED.add(entry)
+    if (outbox.peer.occasional) this.#clients.onRemoved(dead)
     for (const one of dead) this.#reportDead(pid, one)
     this.checkDrained()
   }
-}
-
-/** Says why a peer gets nothing on a channel. */
-export function describeLackOfChannels(pid: Pid): string {
-  return `peer ${pid} runs an implementation without channels`
 }
 
 function localNodeOf(
