@@ -1,13 +1,14 @@
 /**
  * Carries the bytes of one connection between the peer and a socket of libzmq.
  *
- *     peer ◄── outer ──► relay ◄── inner, on loopback ──► DEALER
+ *     peer ◄── outer ──► relay ◄── inner, on this host ──► DEALER
  *
  * The relay listens and the DEALER connects, once: no other process can reach libzmq. The bytes
  * stay encrypted.
  */
-import { type AddressInfo, type Socket, createServer } from 'node:net'
+import { type Socket, createServer } from 'node:net'
 import type { Frame } from '../../../ports/transport.ts'
+import { listenPrivately } from './inner-address.ts'
 import { ReceiveWindow, type WindowLimits } from './receive-window.ts'
 import { TickTimer } from '../../net/tick-timer.ts'
 import type { ZmqTuning } from '../sockets.ts'
@@ -48,6 +49,7 @@ export class Relay {
   /** Any byte counts: libzmq counts whole parts, which a busy event loop passes slowly. */
   readonly #silenceTimer: TickTimer
   #inner: Socket | undefined
+  #removeSocket: (() => void) | undefined
   #isClosing = false
   #fullTimer: TickTimer | undefined
   #closeTimer: TickTimer | undefined
@@ -71,17 +73,15 @@ export class Relay {
    *
    * @throws Error of the system, such as `EMFILE`
    */
-  listen(): Promise<string | undefined> {
+  async listen(): Promise<string | undefined> {
     const server = this.#server
-    return new Promise((resolve, reject) => {
-      server.on('error', reject)
-      server.once('connection', (inner) => this.#join(inner))
-      void this.closed.then(() => resolve(undefined))
-      server.listen({ host: '127.0.0.1', port: 0, exclusive: true }, () => {
-        if (this.#outer.destroyed) server.close()
-        else resolve(`tcp://127.0.0.1:${(server.address() as AddressInfo).port}`)
-      })
-    })
+    server.once('connection', (inner) => this.#join(inner))
+    const { endpoint, remove } = await listenPrivately(server)
+    server.on('error', ({ message }) => this.#fail(`cannot be relayed: ${message}`))
+    this.#removeSocket = remove
+    if (!this.#outer.destroyed) return endpoint
+    this.#stopListening()
+    return undefined
   }
 
   /** Notes that libzmq has handed out a frame. */
@@ -117,13 +117,22 @@ export class Relay {
     this.#closeTimer = new TickTimer(lingerMs, TICKS, () => this.#outer.destroy())
   }
 
+  #stopListening(): void {
+    if (this.#server.listening) this.#server.close()
+    this.#removeSocket?.()
+    this.#removeSocket = undefined
+  }
+
   #join(inner: Socket): void {
     const outer = this.#outer
-    this.#server.close()
+    this.#stopListening()
     this.#inner = ignoreErrors(inner)
     inner.on('drain', () => this.#resume())
     // With a reset where possible: TIME_WAIT would keep a port of the machine for a minute.
-    inner.once('end', () => (inner.writableEnded ? inner.destroy() : inner.resetAndDestroy()))
+    const isTcp = inner.localPort !== undefined
+    inner.once('end', () =>
+      isTcp && !inner.writableEnded ? inner.resetAndDestroy() : inner.destroy(),
+    )
     inner.once('close', () => {
       outer.end()
       this.close(END_MS_MAX)
@@ -173,7 +182,7 @@ export class Relay {
 
   async #waitUntilClosed(): Promise<void> {
     await closeOf(this.#outer)
-    this.#server.close()
+    this.#stopListening()
     this.#endInner()
     this.#isClosing = true
     for (const timer of [this.#silenceTimer, this.#fullTimer, this.#closeTimer]) timer?.cancel()
