@@ -11,6 +11,8 @@ export const ends = {
   hardened: rxCluster(openRxCluster),
   tls: rxCluster(openOverTls),
   'over nats': rxCluster(openOverNats),
+  'tls, to a pid': defined(openOverTls, false),
+  'tls, to oneOf': defined(openOverTls, true),
 
   /** Unary calls with protocol buffers. */
   grpc: {
@@ -110,6 +112,35 @@ function rxCluster(open) {
         (msg) => rxjs.firstValueFrom(node.deliver({ pid: 2, msg })),
       )
       return { ...rest, rate }
+    },
+  }
+}
+
+/**
+ * `request` and `handle` with a definition, for small objects and large ones.
+ *
+ * @param {typeof openRxCluster} open
+ * @param {boolean} isBalanced whether calls go to `oneOf()` instead of a pid
+ */
+function defined(open, isBalanced) {
+  const isAny = () => true
+  const definition = { name: 'echo', request: isAny, reply: isAny }
+  return {
+    far: async (world) => {
+      const { library } = await import('../runner/adapters.js')
+      const { node, ...rest } = await open(2, world)
+      const answer = ({ msg }) => (ArrayBuffer.isView(msg) ? checkLarge(msg) : msg)
+      const Echo = library.defineRequest(definition)
+      library.handle(node, Echo, answer, { offer: isBalanced }).subscribe()
+      return rest
+    },
+    near: async (world) => {
+      const { library, rxjs } = await import('../runner/adapters.js')
+      const { node, ...rest } = await open(1, world)
+      const [Echo, target] = [library.defineRequest(definition), isBalanced ? library.oneOf() : 2]
+      const ask = async (msg) =>
+        (await rxjs.firstValueFrom(library.request(node, target, Echo, msg))).msg
+      return { ...rest, rate: rateOf(ask, ask) }
     },
   }
 }

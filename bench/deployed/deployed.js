@@ -19,8 +19,28 @@ const LOADS = {
   large: { pending: 8, isLarge: true, warmUp: 0.3, unit: LARGE_BYTES / 1e6 },
 }
 
+/** The contenders by which builds are compared. */
+const OWN = ['hardened', 'tls', 'tls, to oneOf']
+
 export const about =
   'rx-cluster over hardened ZeroMQ, TLS and NATS, beside gRPC and NATS with mutual TLS'
+
+export const figures = Object.fromEntries(
+  OWN.flatMap((name) => Object.keys(LOADS).map((load) => [`${name}: ${load}`, 'higher'])),
+)
+
+/** @param {{ ms: number }} settings @returns {Promise<Record<string, number>>} */
+export function measure({ ms }) {
+  return withWorld(async (world) => {
+    const all = {}
+    for (const name of OWN) {
+      for (const [load, rate] of Object.entries(await measureLoads(name, world, ms))) {
+        all[`${name}: ${load}`] = rate
+      }
+    }
+    return all
+  })
+}
 
 export const options = {
   runs: { default: 3, about: 'how often each contender is measured, in turns' },
@@ -40,7 +60,8 @@ export async function run({ runs, ms, only }, log) {
   )
   const figuresOf = (name, load) => reached[name]?.map((figures) => figures[load]) ?? []
   const byLoad = (of) => Object.fromEntries(Object.keys(LOADS).map((load) => [load, of(load)]))
-  const beside = (other) => byLoad((load) => ratio(figuresOf('tls', load), figuresOf(other, load)))
+  const beside = (other, ours = 'tls') =>
+    byLoad((load) => ratio(figuresOf(ours, load), figuresOf(other, load)))
   return {
     name: 'deployed',
     ...byLoad((load) =>
@@ -49,6 +70,8 @@ export async function run({ runs, ms, only }, log) {
     tlsVsHardened: beside('hardened'),
     tlsVsGrpc: beside('grpc'),
     tlsVsNats: beside('nats.js'),
+    hardenedVsNats: beside('nats.js', 'hardened'),
+    oneOfVsPid: beside('tls, to a pid', 'tls, to oneOf'),
     absent,
   }
 }
@@ -57,17 +80,19 @@ export async function run({ runs, ms, only }, log) {
  * @param {Awaited<ReturnType<typeof run>>} result
  * @returns {string[]}
  */
-export function lines({ serial, pipelined, large, absent, tlsVsHardened, tlsVsGrpc, tlsVsNats }) {
-  const cells = (ratios) => Object.values(ratios).map((value) => value?.toFixed(2) ?? '-')
+export function lines({ serial, pipelined, large, absent, ...ratios }) {
+  const cells = (byLoad) => Object.values(byLoad).map((value) => value?.toFixed(2) ?? '-')
   const rates = Object.keys(serial).map((name) => [
     name,
     [serial[name], pipelined[name], large[name]],
   ])
   const rows = {
     ...Object.fromEntries(rates),
-    'tls / hardened': cells(tlsVsHardened),
-    'tls / grpc': cells(tlsVsGrpc),
-    'tls / nats.js': cells(tlsVsNats),
+    'tls / hardened': cells(ratios.tlsVsHardened),
+    'tls / grpc': cells(ratios.tlsVsGrpc),
+    'tls / nats.js': cells(ratios.tlsVsNats),
+    'hardened / nats.js': cells(ratios.hardenedVsNats),
+    'oneOf / pid': cells(ratios.oneOfVsPid),
   }
   return table(['serial/s', '64 pending/s', '1 MiB, MB/s'], rows, absent)
 }

@@ -11,7 +11,7 @@ export interface CachedKey {
   readonly isInherited: boolean
 }
 
-const SLOT_COUNT = 1024
+export const SLOT_COUNT = 1024
 const KEY_BYTES_MAX = 31
 const NO_BYTES = new Uint8Array()
 
@@ -50,7 +50,8 @@ export function uncached(key: string): CachedKey {
   return { bytes: NO_BYTES, key, index: arrayIndexOf(key), isInherited: key in Object.prototype }
 }
 
-function slotIndex(source: Uint8Array, start: number, end: number): number {
+/** Returns a hash below 1,024 of a few of the bytes. */
+export function slotIndex(source: Uint8Array, start: number, end: number): number {
   if (start === end) return 0
   const first = source[start] as number
   const middle = source[(start + end) >>> 1] as number

@@ -2,6 +2,7 @@
 import { isUtf8 } from 'node:buffer'
 import { noteLargeBuffer } from '../base/large-buffers.ts'
 import { NotDecodableError, type SeparateBinaries } from '../ports/codec.ts'
+import { RECENT_BYTES_MAX, keepText, recentText } from './recent-texts.ts'
 
 /** From this length on, a call into Node.js is faster than a loop: V8 does not flatten it. */
 const NATIVE_READ_LENGTH_MIN = 12
@@ -146,7 +147,13 @@ export class MessageReader {
   /** Decodes `length` bytes of UTF-8. */
   text(length: number): string {
     const start = this.skip(length)
-    if (length >= NATIVE_READ_LENGTH_MIN) return this.#decode(start)
+    if (length > RECENT_BYTES_MAX) return this.#decode(start)
+    const { memory, offset } = this
+    return recentText(memory, start, offset) ?? keepText(memory, start, offset, this.#short(start))
+  }
+
+  #short(start: number): string {
+    if (this.offset - start >= NATIVE_READ_LENGTH_MIN) return this.#decode(start)
     let text = ''
     for (let index = start; index < this.offset; index++) {
       const byte = this.memory[index] as number

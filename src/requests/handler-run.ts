@@ -14,6 +14,7 @@ import { invalidRequest, refusal } from '../messaging/reply-error.ts'
 import { type Sink, emitOrFail } from '../messaging/sink.ts'
 import { isInput, toReplies } from '../messaging/to-replies.ts'
 import { traceHandler } from '../messaging/trace-calls.ts'
+import { OPERATIONS } from '../ports/diagnostics.ts'
 import type { HandlerContext } from '../ports/flow-port.ts'
 import type { Mailbox } from '../ports/mailbox.ts'
 import type { RequestDefinition } from './request-definition.ts'
@@ -97,16 +98,7 @@ export class HandlerRun {
     const run: Service['run'] = (raw, stream) => {
       const request = this.#decode(raw, raw.msg)
       if (request instanceof Error) throw refusal(request)
-      let sent: OutgoingEnvelope | undefined
-      return this.#replies(request, stream).pipe(
-        take(1),
-        tap({
-          next: (msg) => (sent = reply(request, msg)),
-          error: (error: unknown) => this.#onFailed(request, error),
-          // After the reply is queued, since the subscriber may unsubscribe at it.
-          finalize: () => sent && this.#subscriber.next(sent),
-        }),
-      )
+      return this.#answer(request, stream)
     }
     this.#isProviding = true
     const service: Service = {
@@ -179,14 +171,69 @@ export class HandlerRun {
     if (this.#subscriber.closed) this.#abortAll()
   }
 
-  #replies(request: Envelope, stream: ServedStream): Observable<unknown> {
+  /** Most handlers return a value or a promise, which need no subscriptions. */
+  #answer(request: Envelope, stream: ServedStream): Observable<unknown> | undefined {
     const { mailbox, project, definition } = this.#setup
-    const replies = (): Observable<unknown> => {
-      const result = project(request, this.#index++, stream.context)
-      if (!isInput(result) || Array.isArray(result)) return toReplies(result)
-      return sourceOf(result, stream, (error) => this.#onFailed(request, error))
+    if (OPERATIONS.reply.hasSubscribers) {
+      const replies = (): Observable<unknown> =>
+        this.#repliesOf(project(request, this.#index++, stream.context), request, stream)
+      return this.#firstOf(traceHandler(mailbox, request, replies, definition.name), request)
     }
-    return traceHandler(mailbox, request, replies, definition.name)
+    try {
+      const result = project(request, this.#index++, stream.context)
+      if (result instanceof Promise) this.#await(result, request, stream)
+      else if (!isInput(result)) this.#reply(result, request, stream)
+      else return this.#firstOf(this.#repliesOf(result, request, stream), request)
+    } catch (error) {
+      this.#fail(error, request, stream)
+    }
+    return undefined
+  }
+
+  #await(result: Promise<unknown>, request: Envelope, stream: ServedStream): void {
+    const settled = stream.hold()
+    const onValue = (value: unknown): void => {
+      this.#reply(value, request, stream)
+      settled()
+    }
+    const onError = (error: unknown): void => {
+      this.#fail(error, request, stream)
+      settled()
+    }
+    try {
+      void result.then(onValue, onError)
+    } catch (error) {
+      onError(error)
+    }
+  }
+
+  #reply(value: unknown, request: Envelope, stream: ServedStream): void {
+    if (!stream.isRunning) return
+    stream.reply(value)
+    this.#subscriber.next(reply(request, value))
+  }
+
+  #fail(error: unknown, request: Envelope, stream: ServedStream): void {
+    if (stream.isRunning) this.#onFailed(request, error)
+    stream.fail(error)
+  }
+
+  #repliesOf(result: unknown, request: Envelope, stream: ServedStream): Observable<unknown> {
+    if (!isInput(result) || Array.isArray(result)) return toReplies(result)
+    return sourceOf(result, stream, (error) => this.#onFailed(request, error))
+  }
+
+  #firstOf(replies: Observable<unknown>, request: Envelope): Observable<unknown> {
+    let sent: OutgoingEnvelope | undefined
+    return replies.pipe(
+      take(1),
+      tap({
+        next: (msg) => (sent = reply(request, msg)),
+        error: (error: unknown) => this.#onFailed(request, error),
+        // After the reply is queued, since the subscriber may unsubscribe at it.
+        finalize: () => sent && this.#subscriber.next(sent),
+      }),
+    )
   }
 
   #onFailed(envelope: Envelope, error: unknown): void {

@@ -13,12 +13,19 @@ const LARGE_BYTES = 32 * 1024
 /** More than a packet has: a peer must not cause millions of objects with one envelope. */
 const CELLS_MAX = 512
 const CHUNK_BYTES_MIN = 256
+const ONE_CELL: Room = { count: 1, bytes: 0 }
 
 /** A range of bytes: one cell with its length, or several. */
 export interface Bytes {
   readonly memory: Uint8Array
   readonly start: number
   readonly end: number
+}
+
+/** How much may be added to something. The last cell may exceed the bytes. */
+export interface Room {
+  readonly count: number
+  readonly bytes: number
 }
 
 /** Why a value cannot travel. */
@@ -97,9 +104,9 @@ export function writeLength(memory: Uint8Array, start: number, end: number): voi
 }
 
 function endOfCell(memory: Uint8Array, start: number): number {
-  let length = 0
-  for (let at = start; at < start + LENGTH_BYTES; at++) length = length * 256 + (memory[at] ?? 0)
-  return start + LENGTH_BYTES + length
+  const high = ((memory[start] ?? 0) << 8) | (memory[start + 1] ?? 0)
+  const low = ((memory[start + 2] ?? 0) << 8) | (memory[start + 3] ?? 0)
+  return start + LENGTH_BYTES + high * 0x1_0000 + low
 }
 
 /** Returns the cells that fill a range; undefined if their lengths do not add up. */
@@ -142,33 +149,59 @@ export class CellQueue {
     const size = end - start
     this.length++
     this.bytes += size
-    if (size >= LARGE_BYTES) {
+    if (size >= LARGE_BYTES) this.#chunks.push({ memory, start, end, capacity: 0 })
+    else this.#copyIn(cell)
+  }
+
+  /**
+   * Adds a cell whose bytes never change, without a copy. Cells that follow each other in memory
+   * stay there, shared by all queues. Only the last of them may keep much unused memory alive.
+   */
+  share(cell: Bytes): void {
+    const { memory, start, end } = cell
+    const last = this.#chunks.at(this.#chunks.length - 1)
+    if (last?.memory === memory && last.end === start) last.end = end
+    else {
+      const isSparse = last?.capacity === 0 && 2 * (last.end - last.start) < last.memory.length
+      if (isSparse && last.end - last.start < LARGE_BYTES) this.#copyIn(this.#chunks.pop() as Chunk)
       this.#chunks.push({ memory, start, end, capacity: 0 })
-      return
     }
-    let last = this.#chunks.at(this.#chunks.length - 1)
-    if (last === undefined || last.end + size > last.capacity) {
-      const capacity = Math.min(LARGE_BYTES, Math.max(CHUNK_BYTES_MIN, 2 * this.bytes))
-      last = { memory: Buffer.allocUnsafe(capacity), start: 0, end: 0, capacity }
-      this.#chunks.push(last)
-    }
-    last.end = copyTo(last.memory, last.end, cell)
+    this.length++
+    this.bytes += end - start
+  }
+
+  /** Removes as many of the first cells as follow each other in memory and fit; at least one. */
+  shiftRun(room: Room): Bytes & { readonly count: number } {
+    const first = this.#chunks.at(0) as Chunk
+    const { memory, start } = first
+    let [end, count] = [start, 0]
+    do end = endOfCell(memory, end)
+    while (++count < room.count && end < first.end && end - start < room.bytes)
+    first.start = end
+    if (end === first.end) this.#chunks.shift()
+    this.length -= count
+    this.bytes -= end - start
+    return { memory, start, end, count }
   }
 
   /** Removes the first cell. The queue must not be empty. */
   shift(): Bytes {
-    const first = this.#chunks.at(0) as Chunk
-    const { memory, start } = first
-    const end = (first.start = endOfCell(memory, start))
-    if (end === first.end) this.#chunks.shift()
-    this.length--
-    this.bytes -= end - start
-    return { memory, start, end }
+    return this.shiftRun(ONE_CELL)
   }
 
   clear(): void {
     this.#chunks.drain()
     this.length = 0
     this.bytes = 0
+  }
+
+  #copyIn(cells: Bytes): void {
+    let last = this.#chunks.at(this.#chunks.length - 1)
+    if (last === undefined || last.end + cells.end - cells.start > last.capacity) {
+      const capacity = Math.min(LARGE_BYTES, Math.max(CHUNK_BYTES_MIN, 2 * this.bytes))
+      last = { memory: Buffer.allocUnsafe(capacity), start: 0, end: 0, capacity }
+      this.#chunks.push(last)
+    }
+    last.end = copyTo(last.memory, last.end, cells)
   }
 }

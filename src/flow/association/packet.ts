@@ -9,6 +9,7 @@ import {
   type Bytes,
   type CellCodec,
   LENGTH_BYTES,
+  type Room,
   copyTo,
   splitCells,
   writeLength,
@@ -89,6 +90,11 @@ export class PacketWriter {
     return this.#length >= PACKET_BYTES || this.#count > PACKET_VALUES
   }
 
+  /** How many more values and bytes it takes until it is full. */
+  get room(): Room {
+    return { count: PACKET_VALUES + 1 - this.#count, bytes: PACKET_BYTES - this.#length }
+  }
+
   /** Its messages and values. */
   get count(): number {
     return this.#count
@@ -108,8 +114,8 @@ export class PacketWriter {
     if (value !== undefined) this.value(value)
   }
 
-  /** Adds a value to the last message. */
-  value(cell: Bytes): void {
+  /** Adds a value to the last message, or several that follow each other. */
+  value(cell: Bytes, count = 1): void {
     const needed = this.#length + cell.end - cell.start
     if (needed > this.#memory.length) {
       const larger = Buffer.allocUnsafeSlow(needed + PACKET_BYTES)
@@ -117,7 +123,7 @@ export class PacketWriter {
       this.#memory = larger
     }
     this.#length = copyTo(this.#memory, this.#length, cell)
-    this.#count++
+    this.#count += count
     writeLength(this.#memory, this.#messageAt, this.#length)
   }
 
@@ -140,7 +146,9 @@ export class PacketWriter {
 }
 
 /** Returns the messages of a packet; undefined if it is malformed. */
-export function readPacket(memory: Uint8Array, codec: CellCodec): Message[] | undefined {
+export function readPacket(packet: Uint8Array, codec: CellCodec): Message[] | undefined {
+  // The codec would otherwise create this view for each cell.
+  const memory = Buffer.from(packet.buffer, packet.byteOffset, packet.length)
   const cells = splitCells({ memory, start: 0, end: memory.length })
   if (cells === undefined) return undefined
   const messages: Message[] = []

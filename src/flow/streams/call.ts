@@ -172,6 +172,8 @@ export class Call {
       this.request = undefined
       isDirect &&= this.#mayEmit
       if (isDirect) isDirect = this.#emit(cell)
+      // A reply waits only for the end of its packet.
+      else if (this.setup.decode === undefined) (this.#backlog ??= new CellQueue()).share(cell)
       else (this.#backlog ??= new CellQueue()).push(cell)
     }
     this.#isBusy = wasBusy

@@ -7,7 +7,6 @@ import { toReplyError } from '../../model/envelope.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { EncodedMessage } from '../../ports/codec.ts'
 import { runTask } from '../../ports/environment.ts'
-import { scheduleAfter } from '../../ports/long-timer.ts'
 import {
   type Association,
   type Feature,
@@ -23,6 +22,7 @@ import type { FlowCounters } from '../counters.ts'
 import type { Directory } from '../directory/directory.ts'
 import { PacedQueue } from '../pace.ts'
 import { Call, type CallParts, type CallSetup } from './call.ts'
+import { Deadlines } from './deadlines.ts'
 import { remoteError } from './handler-error.ts'
 import { type Providers, streamsMaxOf } from './providers.ts'
 import { type CallSender, type Outcome, Router, notSent } from './router.ts'
@@ -49,6 +49,7 @@ export class Calls implements Feature, CallSender {
   readonly #counters: FlowCounters
   readonly #all = new Set<Call>()
   readonly #sent = new Map<Association, Sent>()
+  readonly #deadlines: Deadlines
   #parts: CallParts | undefined
   #probeTimer: Unsubscribable | undefined
   #lastId = 0
@@ -59,6 +60,7 @@ export class Calls implements Feature, CallSender {
     this.#mesh = mesh
     this.#providers = providers
     this.#counters = counters
+    this.#deadlines = new Deadlines(mesh.environment.scheduler)
     this.router = directory.indexes.offer = new Router(mesh, directory, this)
   }
 
@@ -99,6 +101,7 @@ export class Calls implements Feature, CallSender {
     this.#isClosed = true
     this.router.close()
     this.#probeTimer?.unsubscribe()
+    this.#deadlines.close()
     for (const call of this.#all) call.context.runInAsyncScope(() => call.fail(this.#closedError()))
   }
 
@@ -301,8 +304,7 @@ export class Calls implements Feature, CallSender {
   }
 
   #route(call: Call): void {
-    const { scheduler } = this.#mesh.environment
-    call.timer ??= scheduleAfter(scheduler, () => this.#onTimeout(call), call.setup.timeoutMs)
+    call.timer ??= this.#deadlines.after(call.setup.timeoutMs, () => this.#onTimeout(call))
     call.setWaiting(true)
     this.router.route(call)
   }

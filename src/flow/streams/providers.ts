@@ -1,5 +1,5 @@
 /** The services of a node: accepts or refuses streams, and drains them. */
-import { NEVER, Observable, type Subscriber, take, throwError } from 'rxjs'
+import { NEVER, Observable, type Subscriber, take } from 'rxjs'
 import { countIn } from '../../base/count-in.ts'
 import { isCount } from '../../base/fields.ts'
 import { invalidArgument } from '../../model/check-arguments.ts'
@@ -47,12 +47,15 @@ export interface Service {
   readonly slots: CallSlots
   readonly buffering: Buffering
   readonly until: Observable<unknown> | undefined
-  /** Returns the values of one call, or throws. An error within `guarded` ends the service. */
+  /**
+   * Returns the values of one call, or throws. An error within `guarded` ends the service.
+   * It returns undefined if it calls `reply` or `fail` of the stream itself.
+   */
   readonly run: (
     request: Envelope,
     stream: ServedStream,
     guarded: (work: () => void) => void,
-  ) => Observable<unknown>
+  ) => Observable<unknown> | undefined
 }
 
 interface Provider {
@@ -296,7 +299,7 @@ export class Providers implements Feature {
       meter?.wait(-1)
       // The handler may end its own call, before it has returned its promise.
       const started = stream.hold()
-      provider.context.runInAsyncScope(() => stream.start(valuesOf(provider, request, stream)))
+      provider.context.runInAsyncScope(() => runHandler(provider, request, stream))
       started()
       pace.spend()
       return true
@@ -444,15 +447,13 @@ function describeCancelled({ streams, open }: Provider): string {
     : `, and ${cancelled} of its handlers go on although their callers have left`
 }
 
-function valuesOf(
-  provider: Provider,
-  request: Envelope,
-  stream: ServedStream,
-): Observable<unknown> {
+function runHandler(provider: Provider, request: Envelope, stream: ServedStream): void {
   const guarded = (work: () => void): void => emitOrFail(provider.subscriber, work, undefined)
+  let values: Observable<unknown> | undefined
   try {
-    return provider.service.run(request, stream, guarded)
+    values = provider.service.run(request, stream, guarded)
   } catch (error) {
-    return throwError(() => error)
+    stream.fail(error)
   }
+  if (values !== undefined) stream.start(values)
 }

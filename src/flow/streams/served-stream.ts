@@ -79,7 +79,7 @@ export class ServedStream implements Writer, Demand {
   readonly setup: ServedSetup
   readonly #peer: ServedPeer
   readonly #queue = new CellQueue()
-  readonly #stop = new Subject<void>()
+  #stop: Subject<void> | undefined
   #phase: 'running' | 'ending' | 'ended' | 'released' = 'running'
   #error: ReplyError | undefined
   /** Why the provider has given up, if it has. */
@@ -144,14 +144,28 @@ export class ServedStream implements Writer, Demand {
 
   start(source: Observable<unknown>): void {
     // `takeUntil` also stops a source that emits before `subscribe` returns.
-    source.pipe(takeUntil(this.#stop)).subscribe({
+    const subscription = source.pipe(takeUntil((this.#stop = new Subject()))).subscribe({
       next: (value) => this.#next(value),
-      error: (error: unknown) => this.#fail(error),
-      complete: () => {
-        if (this.#phase === 'running') this.outcome = 'succeeded'
-        this.#end()
-      },
+      error: (error: unknown) => this.fail(error),
+      complete: () => this.#complete(),
     })
+    // The handler of a request may have ended its own call before it returned the source.
+    if (!this.isRunning) subscription.unsubscribe()
+  }
+
+  /** Sends the only value and the end, in place of `start`. */
+  reply(value: unknown): void {
+    this.#next(value)
+    this.#complete()
+  }
+
+  /** Ends the stream with the error of its handler. */
+  fail(error: unknown): void {
+    if (this.#phase !== 'running') return
+    this.outcome = { error }
+    this.#error = replyErrorOf(error, this.#peer.association.carrier.limits)
+    this.#end()
+    this.onFailed?.(error, false)
   }
 
   demand(limit: number, byteLimit: number): void {
@@ -276,7 +290,8 @@ export class ServedStream implements Writer, Demand {
       this.#giveUp(code, `a value was not sent: ${cell.reason} (${cell.detail})`)
       return
     }
-    this.#queue.push(cell)
+    if (this.setup.isRequest) this.#queue.share(cell)
+    else this.#queue.push(cell)
     this.#peer.bytes += cell.end - cell.start
     if (this.#canSend) association.schedule(this)
     if (this.#sent === 0 && !this.setup.isRequest && !this.isSmall) this.#acceptFirst()
@@ -324,16 +339,13 @@ export class ServedStream implements Writer, Demand {
   }
 
   #giveUp(code: string, message: string): void {
-    this.#fail(Object.assign(new Error(message), { code }))
+    this.fail(Object.assign(new Error(message), { code }))
     this.#tearDown()
   }
 
-  #fail(error: unknown): void {
-    if (this.#phase !== 'running') return
-    this.outcome = { error }
-    this.#error = replyErrorOf(error, this.#peer.association.carrier.limits)
+  #complete(): void {
+    if (this.#phase === 'running') this.outcome = 'succeeded'
     this.#end()
-    this.onFailed?.(error, false)
   }
 
   #end(): void {
@@ -347,7 +359,7 @@ export class ServedStream implements Writer, Demand {
     this.setup.context.runInAsyncScope(() => {
       // First, so that a generator's `finally` sees it.
       this.context.abort()
-      this.#stop.next()
+      this.#stop?.next()
     })
   }
 

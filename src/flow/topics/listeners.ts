@@ -39,6 +39,8 @@ export class Listeners implements Feature {
   readonly #cutOff = new Map<Pid, Incarnation>()
   /** By pid and not by association, so that messages and gaps keep their order. */
   readonly #backlogs = new Map<Pid, Backlog>()
+  /** Known to be valid. */
+  #lastSubject: string | undefined
 
   constructor(mesh: Mesh, directory: Directory, rendezvous: Rendezvous, counters: FlowCounters) {
     this.#mesh = mesh
@@ -153,8 +155,9 @@ export class Listeners implements Feature {
       for (const one of topic?.listeners.keys() ?? []) one.missed({ ...gap })
       return true
     }
-    if (typeof subject !== 'string' || !A_SUBJECT.accepts(subject) || !isHeaders(headers))
-      return false
+    if (typeof subject !== 'string' || !isHeaders(headers)) return false
+    if (subject !== this.#lastSubject && !A_SUBJECT.accepts(subject)) return false
+    this.#lastSubject = subject
     const msgId = ++this.#counters.heard
     const listeners = topic?.matching.match(subject) ?? []
     const canChange = headers !== undefined || (typeof msg === 'object' && msg !== null)

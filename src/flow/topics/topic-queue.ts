@@ -4,7 +4,14 @@ import { RingQueue } from '../../base/ring-queue.ts'
 import type { DeadLetter } from '../../model/dead-letter.ts'
 import type { EncodedMessage } from '../../ports/codec.ts'
 import type { Association, Loss, Writer } from '../association/association.ts'
-import { type Bytes, CellQueue, copyOf, excessOf, splitCells } from '../association/cells.ts'
+import {
+  type Bytes,
+  CellQueue,
+  type Room,
+  copyOf,
+  excessOf,
+  splitCells,
+} from '../association/cells.ts'
 import type { Mesh } from '../association/mesh.ts'
 import { MESSAGE, type PacketWriter } from '../association/packet.ts'
 
@@ -86,7 +93,8 @@ export class TopicQueue implements Writer {
       if (!this.#shares.has(topic)) this.#queueDropped(topic)
     packet.message([MESSAGE.publish])
     while (this.#queue.length > 0) {
-      packet.value(this.#dequeue())
+      const cells = this.#dequeue(packet.room)
+      packet.value(cells, cells.count)
       if (packet.isFull) break
     }
     this.#inFlight.push({ packet: this.#association.window.sent, cells: copyOf(packet.values) })
@@ -108,7 +116,7 @@ export class TopicQueue implements Writer {
     for (const { cells } of reason === 'closed' ? [] : this.#inFlight.drain()) {
       for (const cell of splitCells(cells) ?? []) report(cell, 'unknown')
     }
-    while (this.#queue.length > 0) report(this.#dequeue(), 'not-delivered')
+    while (this.#queue.length > 0) report(this.#dequeue({ count: 1, bytes: 0 }), 'not-delivered')
   }
 
   /** A topic may not take more than is still free, so a quiet one has room beside any bursts. */
@@ -131,16 +139,17 @@ export class TopicQueue implements Writer {
     }
     run.count++
     run.share.bytes += cell.end - cell.start
-    this.#queue.push(cell)
+    this.#queue.share(cell)
   }
 
-  #dequeue(): Bytes {
-    const cell = this.#queue.shift()
+  #dequeue({ count, bytes }: Room): Bytes & { readonly count: number } {
     const run = this.#runs.at(0) as Run
-    run.share.bytes -= cell.end - cell.start
-    if (--run.count === 0) this.#runs.shift()
+    const cells = this.#queue.shiftRun({ count: Math.min(count, run.count), bytes })
+    run.share.bytes -= cells.end - cells.start
+    run.count -= cells.count
+    if (run.count === 0) this.#runs.shift()
     if (run.share.bytes === 0) this.#shares.delete(run.share.topic)
-    return cell
+    return cells
   }
 
   /** Queues the count of one topic's dropped messages, in front of its next one. */

@@ -1,0 +1,12 @@
+import { expect, it } from 'vitest'
+import { messagePack } from '../../src/codec/message-pack.ts'
+
+const codec = messagePack()
+const decode = (...bytes: number[]) =>
+  codec.decode(Uint8Array.of(0xa0 | bytes.length, ...bytes), 0, 1 + bytes.length)
+
+it('a recent text is not mistaken for other bytes with the same hash', () => {
+  const texts = ['a1b2c', 'a2b1c', 'a1b2c', 'aébc', 'aèbc', '']
+  expect(texts.map((text) => decode(...Buffer.from(text)))).toEqual(texts)
+  expect(() => decode(...Buffer.from('aébc', 'latin1'))).toThrow('not UTF-8')
+})

@@ -1,0 +1,78 @@
+/** The queue of cells and the shared timer of calls, against plain models. */
+import fc from 'fast-check'
+import { VirtualTimeScheduler } from 'rxjs'
+import { expect, it } from 'vitest'
+import { type Bytes, CellCodec, CellQueue, splitCells } from '../../src/flow/association/cells.ts'
+import { Deadlines } from '../../src/flow/streams/deadlines.ts'
+import { DEFAULT_LIMITS } from '../../src/model/limits.ts'
+
+const codec = new CellCodec(DEFAULT_LIMITS)
+const valuesOf = (cells: Bytes) => splitCells(cells)!.map((cell) => codec.decode(cell))
+
+it('a queue returns shared and copied cells in order, in runs that fit', () => {
+  const length = fc.oneof(fc.nat(40), fc.nat(9_000), fc.constant(40_000))
+  const step = fc.record({ how: fc.constantFrom('share', 'push', 'skip', 'take'), length })
+  const property = fc.property(fc.array(step, { maxLength: 80, size: 'max' }), (steps) => {
+    const [queue, model] = [new CellQueue(), [] as string[]]
+    const take = (count: number, bytes: number) => {
+      const run = queue.shiftRun({ count, bytes })
+      expect(valuesOf(run)).toEqual(model.splice(0, run.count))
+      expect(run.count).toBeLessThanOrEqual(count)
+      expect(splitCells(run)!.at(-1)!.start - run.start).toBeLessThanOrEqual(bytes)
+    }
+    for (const [at, { how, length: size }] of steps.entries()) {
+      const text = `${at}`.padEnd(size, 'x')
+      if (how === 'skip') codec.encode(text)
+      else if (how !== 'take') {
+        queue[how](codec.encode(text))
+        model.push(text)
+      } else if (model.length > 0) take(1 + (at % 5), size)
+      expect(queue.length).toBe(model.length)
+    }
+    while (model.length > 0) take(100, 65_536)
+    expect(queue.bytes).toBe(0)
+  })
+  fc.assert(property, { seed: 1, numRuns: 100 })
+})
+
+it('a queue that gets few of the encoded cells does not keep their memory alive', () => {
+  const queue = new CellQueue()
+  for (let at = 0; at < 1_000; at++) {
+    queue.share(codec.encode(at))
+    codec.encode('x'.repeat(8_000))
+  }
+  const buffers = new Set<ArrayBufferLike>()
+  while (queue.length > 0) buffers.add(queue.shift().memory.buffer)
+  expect([...buffers].reduce((sum, { byteLength }) => sum + byteLength, 0)).toBeLessThan(200_000)
+})
+
+it('each deadline that is not cancelled fires once, at its time', () => {
+  const delayMs = fc.constantFrom(0, 1, 30, 50, 50, 50, 400, Infinity)
+  const call = fc.record({ startMs: fc.nat(200), delayMs, endsMs: fc.option(fc.nat(100)) })
+  const property = fc.property(fc.array(call, { maxLength: 30, size: 'max' }), (calls) => {
+    const scheduler = new VirtualTimeScheduler()
+    const deadlines = new Deadlines(scheduler)
+    const fired = calls.map(() => [] as number[])
+    for (const [at, { startMs, delayMs: ms, endsMs }] of calls.entries()) {
+      scheduler.schedule(() => {
+        const deadline = deadlines.after(ms, () => fired[at]!.push(scheduler.now()))
+        if (endsMs !== null) scheduler.schedule(() => deadline.unsubscribe(), endsMs + 0.5)
+      }, startMs)
+    }
+    scheduler.flush()
+    const expected = calls.map(({ startMs, delayMs: ms, endsMs }) =>
+      ms < (endsMs ?? Infinity) + 0.5 ? [startMs + ms] : [],
+    )
+    expect(fired).toEqual(expected)
+  })
+  fc.assert(property, { seed: 1, numRuns: 300 })
+})
+
+it('calls that end in time share one timer, which closing cancels', () => {
+  const scheduler = new VirtualTimeScheduler()
+  const deadlines = new Deadlines(scheduler)
+  for (let at = 0; at < 100; at++) deadlines.after(5_000, () => undefined).unsubscribe()
+  expect(scheduler.actions).toHaveLength(1)
+  deadlines.close()
+  expect(scheduler.actions).toHaveLength(0)
+})
