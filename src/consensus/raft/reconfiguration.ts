@@ -138,6 +138,8 @@ function firstStep(
   ])
   const begun = { ...membership, target, addresses }
   const added = add.filter(({ pid }) => !membership.voters.includes(pid))
+  // The leader may still know a replica from a change that failed, and would count that time too.
+  for (const { pid } of added) if (!membership.learners.includes(pid)) raft.followers.delete(pid)
   const operations = [...added, ...replace].map(({ pid }) => toLearner(pid))
   if (replace.length > 0) return enterJoint(begun, operations)
   return added.length > 0 ? changeAtOnce(begun, operations) : promote(begun)
