@@ -1,7 +1,7 @@
 /** `rx-cluster init`: writes the config of a new cluster, and says how to start its nodes. */
 import { Command } from 'commander'
 import { CommandError, replaceFile } from './errors.ts'
-import { createKeyFiles, keyFileOf } from './key-files.ts'
+import { createKeyFiles, keyFileOf, writeSecret } from './key-files.ts'
 import { integerParser } from './numbers.ts'
 import { isIP, isIPv6 } from 'node:net'
 import { isLoopback, parseHostEndpoint, PORT_MAX, transportOf } from '../model/endpoint.ts'
@@ -9,7 +9,7 @@ import { programName, quoted } from './invocation.ts'
 import { EXIT_HELP } from './exit-codes.ts'
 import type { ConfigInput, ListConfig, MemberConfig } from '../config/config-input.ts'
 import type { Pid } from '../model/pid.ts'
-import { access } from 'node:fs/promises'
+import { access, mkdir, rm } from 'node:fs/promises'
 import { basename, dirname, isAbsolute, join, relative } from 'node:path'
 import { decodeConfig } from '../config/decode-config.ts'
 import { readConfig, readConfigJson } from '../config/read-config.ts'
@@ -20,6 +20,7 @@ import {
   createCertificates,
 } from './certificate-files.ts'
 import { withPid } from '../keys/certificate-names.ts'
+import { generateClusterSecret } from '../keys/cluster-secret.ts'
 import { resolvePaths } from '../config/resolve-paths.ts'
 
 const LOCAL_HOST = '127.0.0.1'
@@ -31,31 +32,36 @@ const CLIENT_PIDS = [1000, 1001]
 /** Leaves the ports behind those of the nodes free for `--add`. */
 const CLIENT_PORT_OFFSET = 100
 
+const SECRET_FILE = 'cluster.secret'
+
 const HELP = `
 Examples:
   rx-cluster init
   rx-cluster init --nodes 5 --cluster orders --keys
   rx-cluster init cluster.json --hosts 10.0.0.1 10.0.0.2 10.0.0.3
+  rx-cluster init cluster.json --hosts 10.0.0.1 10.0.0.2 10.0.0.3 --tls --shared
   rx-cluster init cluster.json --hosts 10.0.0.4 --add
 
-Without --hosts, all nodes are on this machine, each with a port of its own. With --hosts, each host
-has one node. A host that is named twice has two, at consecutive ports. A node with a host name
-binds tcp://*, which is IPv4 only: for IPv6, change its "bind" to tcp://[::]:<port>.
+Without --hosts, all nodes run on this machine, each on its own port. With --hosts, each host runs
+one node; name a host twice to get two nodes on consecutive ports. A node with a host name binds
+tcp://*, which is IPv4 only. For IPv6, change its "bind" to tcp://[::]:<port>.
 
-Where other machines take part, every node gets a key: its links are encrypted. The config has the
-public keys, and --dir the secret ones. No file of a secret is overwritten, not even with --force.
+If the cluster spans machines, every node gets a key, which encrypts its links. The public keys go
+into the config, and the secret keys into --dir. With --shared, all nodes use one secret instead,
+<dir>/${SECRET_FILE}. An existing key or secret is never overwritten, even with --force.
 
-With --tls, nodes use mutual TLS instead of ZeroMQ. The openssl command writes a CA and a one-year
-certificate per node into --dir (default: keys, beside the config). Copy ca.key to no other machine.
+With --tls, nodes use TLS instead of ZeroMQ. Unless you add --shared, the openssl command writes a
+CA and a one-year certificate per node into --dir (default: keys, beside the config). Keep ca.key on
+this machine.
 
 A new config also has two occasional clients on the first host, pids 1000 and 1001. Commands such as
 "store status" join the cluster as one of them.
 
-With --add, the hosts join the nodes of a config that exists, with the next pids, and with keys
-where the others have some. Nodes that run with --watch connect to them at once.
+With --add, the hosts are added to an existing config. They get the next pids, and keys if the other
+nodes have keys. Nodes that run with --watch connect to them immediately.
 
-With --json, stdout is one JSON object with the fields config, cluster, nodes and next: the commands
-that start the nodes.
+With --json, stdout is one JSON object with the fields config, cluster, nodes and next. The field
+next lists the commands that start the nodes.
 ${EXIT_HELP}`
 
 interface InitOptions {
@@ -65,6 +71,7 @@ interface InitOptions {
   readonly cluster?: string
   readonly keys?: boolean
   readonly tls?: boolean
+  readonly shared?: boolean
   readonly dir: string
   readonly force?: boolean
   readonly add?: boolean
@@ -78,19 +85,20 @@ export function initCommand(): Command {
     .description('write the config of a new cluster')
     .argument('[config]', 'path of the new file', 'cluster.json')
     .option('--nodes <count>', `number of nodes (${NODES_DEFAULT})`, integerParser(1, NODES_MAX))
-    .option('--hosts <hosts...>', 'the machines of the nodes: names or addresses')
+    .option('--hosts <hosts...>', 'host names or addresses of the machines that run the nodes')
     .option(
       '--port <port>',
       `port of the first node (${PORT_DEFAULT}; with --add, as in the config)`,
       integerParser(1, PORT_MAX),
     )
-    .option('--cluster <name>', 'name of the cluster: nodes of another one are refused')
-    .option('--keys', 'create keys also where all nodes are on this machine')
-    .option('--tls', 'use tls:// endpoints, and create a CA and certificates')
-    .option('--dir <dir>', 'directory of the secret keys', 'keys')
-    .option('--force', 'replace a config that exists')
-    .option('--add', 'add the hosts to a config that exists')
-    .option('--no-clients', 'write no occasional clients for the command line')
+    .option('--cluster <name>', 'name of the cluster; nodes with different names refuse each other')
+    .option('--keys', 'generate keys even for a local cluster')
+    .option('--tls', 'use tls:// endpoints, with a new CA and certificates unless --shared is set')
+    .option('--shared', 'generate one secret for all nodes instead of keys or certificates')
+    .option('--dir <dir>', 'directory for the secret keys', 'keys')
+    .option('--force', 'replace an existing config')
+    .option('--add', 'add the hosts to an existing config')
+    .option('--no-clients', 'omit the occasional clients that commands use')
     .option('--json', 'print the result as one JSON object')
     .addHelpText('after', HELP)
     .action(async (path: string, options: InitOptions, command: Command) => {
@@ -101,13 +109,22 @@ export function initCommand(): Command {
         command.error('error: --add needs --hosts, the machines of the new nodes')
       }
       if (options.add === true && options.cluster !== undefined) {
-        command.error('error: --add and --cluster exclude each other: the config has its name')
+        command.error(
+          'error: --add and --cluster exclude each other: the config already names the cluster',
+        )
       }
       if (options.tls === true && options.keys === true) {
-        command.error('error: --tls and --keys exclude each other: TLS uses certificates')
+        command.error(
+          'error: --tls and --keys exclude each other: TLS uses certificates, or one secret with --shared',
+        )
+      }
+      if (options.shared === true && options.keys === true) {
+        command.error('error: --shared and --keys exclude each other: choose one kind of key')
       }
       const isBesideConfig =
-        options.tls === true && command.getOptionValueSource('dir') === 'default'
+        options.tls === true &&
+        options.shared !== true &&
+        command.getOptionValueSource('dir') === 'default'
       await init(
         path,
         isBesideConfig ? { ...options, dir: join(dirname(path), options.dir) } : options,
@@ -122,6 +139,7 @@ interface NewNode {
   readonly host: string
   readonly keyFile?: string
   readonly certFile?: string
+  readonly secretFile?: string
 }
 
 async function init(path: string, options: InitOptions): Promise<void> {
@@ -155,11 +173,12 @@ async function init(path: string, options: InitOptions): Promise<void> {
   if (tlsDir !== undefined && options.add === true && !(await exists(join(tlsDir, 'ca.crt')))) {
     throw new CommandError(`${tlsDir} has no ca.crt: run this where the cluster's CA is`)
   }
+  const secretFile = await secretFileOf(path, former, options)
   const isLocal = peers.every(({ endpoint }) => isLoopback(endpoint))
   const hasKeys =
     former.peers.length > 0
       ? former.peers.some(({ publicKey }) => publicKey !== undefined)
-      : !isTls && (options.keys === true || !isLocal)
+      : !isTls && secretFile === undefined && (options.keys === true || !isLocal)
   const write = (publicKeys?: ReadonlyMap<Pid, string>): Promise<void> => {
     const added = joining.map((peer) => ({ ...peer, publicKey: publicKeys?.get(peer.pid) }))
     const config = { ...former, cluster, peers: [...former.peers, ...added] }
@@ -167,16 +186,18 @@ async function init(path: string, options: InitOptions): Promise<void> {
   }
   const pids = joining.map(({ pid }) => pid)
   if (tlsDir !== undefined) await createCertificates(cluster, pids, tlsDir, write)
+  else if (secretFile !== undefined && options.add !== true) await createSecret(secretFile, write)
   else await (hasKeys ? createKeyFiles(pids, dir, write) : write())
   const nodes = peers.map(({ pid, endpoint }, index): NewNode => {
     const node = { pid, endpoint, host: hosts[index] ?? LOCAL_HOST }
     if (tlsDir !== undefined) return { ...node, ...certificateOf(tlsDir, pid) }
+    if (secretFile !== undefined) return { ...node, secretFile }
     return hasKeys ? { ...node, keyFile: keyFileOf(dir, pid) } : node
   })
   const start = nodes.flatMap((node) =>
     isLocal
       ? [upCommand(path, node)]
-      : isTls
+      : isTls && secretFile === undefined
         ? remoteWithTls(path, node, former)
         : remote(path, node),
   )
@@ -184,6 +205,10 @@ async function init(path: string, options: InitOptions): Promise<void> {
   if (json) console.log(jsonLine({ config: path, cluster, nodes, next }))
   else for (const line of summary(path, nodes, next, isLocal)) console.log(escapeText(line))
   if (json || isLocal || !hasClients) return
+  if (secretFile !== undefined) {
+    console.log(`\n${escapeText(`Run the store commands on ${hosts[0]}, with the same --secret.`)}`)
+    return
+  }
   const keys = CLIENT_PIDS.map((pid) =>
     isTls ? join(dir, `node-${pid}.*`) : keyFileOf(dir, pid),
   ).join(' and ')
@@ -193,13 +218,13 @@ async function init(path: string, options: InitOptions): Promise<void> {
 /** Returns the config that the new nodes join; one without peers where it is new. */
 async function formerConfig(
   path: string,
-  { cluster, tls, dir, add = false, force = false }: InitOptions,
+  { cluster, tls, shared, dir, add = false, force = false }: InitOptions,
 ): Promise<ListConfig> {
   if (add) {
     await readConfig(path)
     const config = (await readConfigJson(path)) as ConfigInput
     if ('peers' in config) return config
-    throw new CommandError(`${path} has no list of peers: its members need no entry`)
+    throw new CommandError(`${path} has no list of peers, so new nodes need no entry in it`)
   }
   if (!force && (await exists(path))) {
     const advice = 'add --hosts to it with --add, name another file, or replace it with --force'
@@ -208,7 +233,41 @@ async function formerConfig(
   const files = certificateFilesIn(
     isAbsolute(dir) && !isAbsolute(path) ? dir : relative(dirname(path), dir),
   )
-  return { ...(cluster !== undefined && { cluster }), ...(tls && { tls: files }), peers: [] }
+  return {
+    ...(cluster !== undefined && { cluster }),
+    ...(tls && !shared && { tls: files }),
+    peers: [],
+  }
+}
+
+/** Returns the file of the cluster secret, if the new nodes use one. */
+async function secretFileOf(
+  path: string,
+  { tls, peers }: ListConfig,
+  { shared = false, add = false, dir }: InitOptions,
+): Promise<string | undefined> {
+  const file = join(dir, SECRET_FILE)
+  if (!add) return shared ? file : undefined
+  const hasOwnKeys = tls !== undefined || peers.some(({ publicKey }) => publicKey !== undefined)
+  if (!hasOwnKeys && (await exists(file))) return file
+  if (!shared) return undefined
+  throw new CommandError(
+    hasOwnKeys
+      ? `${path} uses a key or certificate per node: leave out --shared`
+      : `${file} does not exist: pass the directory of the cluster's secret with --dir`,
+  )
+}
+
+/** Leaves no secret behind if `use` fails. */
+async function createSecret(file: string, use: () => Promise<void>): Promise<void> {
+  await mkdir(dirname(file), { recursive: true, mode: 0o700 })
+  await writeSecret(file, generateClusterSecret())
+  try {
+    await use()
+  } catch (error) {
+    await rm(file, { force: true })
+    throw error
+  }
 }
 
 function certificateOf(directory: string, pid: Pid): Pick<NewNode, 'certFile' | 'keyFile'> {
@@ -277,9 +336,15 @@ async function exists(path: string): Promise<boolean> {
 }
 
 /** The command that starts a node in the current directory. */
-function upCommand(path: string, { pid, keyFile, certFile }: NewNode): string {
-  const key = keyFile === undefined || certFile !== undefined ? '' : ` --key ${quoted(keyFile)}`
-  return `${programName()} up ${quoted(path)} ${pid}${key}`
+function upCommand(path: string, node: NewNode): string {
+  const key = keyOption(node).map(quoted)
+  return [programName(), 'up', quoted(path), node.pid, ...key].join(' ')
+}
+
+/** The option of `up` that names the node's secret, and its file. Certificates need none. */
+function keyOption({ keyFile, certFile, secretFile }: NewNode): readonly string[] {
+  if (secretFile !== undefined) return ['--secret', secretFile]
+  return keyFile === undefined || certFile !== undefined ? [] : ['--key', keyFile]
 }
 
 /** The commands that bring the new config to the other machines, whose nodes may run. */
@@ -296,12 +361,14 @@ function copies(
 }
 
 /** The commands that bring a node to its machine, and start it there. */
-function remote(path: string, { pid, host, keyFile = '' }: NewNode): readonly string[] {
-  const files = [basename(path), basename(keyFile)].map(quoted)
+function remote(path: string, node: NewNode): readonly string[] {
+  const { pid, host } = node
+  const key = keyOption(node)
   const target = isIPv6(host) ? `[${host}]` : host
+  const up = [basename(path), String(pid), ...key.map((word) => basename(word))]
   return [
-    `scp ${quoted(path)} ${quoted(keyFile)} ${quoted(`${target}:`)}`,
-    `ssh -t ${quoted(host)} npx rx-cluster up ${files[0]} ${pid} --key ${files[1]}`,
+    `scp ${[path, ...key.slice(1), `${target}:`].map(quoted).join(' ')}`,
+    `ssh -t ${quoted(host)} npx rx-cluster up ${up.map(quoted).join(' ')}`,
   ]
 }
 
@@ -329,16 +396,17 @@ function summary(
   next: readonly string[],
   isLocal: boolean,
 ): readonly string[] {
-  const { keyFile, certFile } = nodes[0] ?? {}
+  const { keyFile, certFile, secretFile } = nodes[0] ?? {}
   const secrets = certFile === undefined ? 'secret keys' : 'certificates and keys'
   const count = `${nodes.length} new ${nodes.length === 1 ? 'node' : 'nodes'}`
   return [
     `${path} has ${count}.`,
     ...(keyFile === undefined ? [] : [`Their ${secrets} are in ${dirname(keyFile)}.`]),
+    ...(secretFile === undefined ? [] : [`The cluster secret is in ${secretFile}.`]),
     '',
     isLocal
       ? 'Start each in a terminal of its own, and type a line into one of them:'
-      : 'Copy the config to every machine, with the key of its new node, and start that node:',
+      : `Copy the config to every machine, with ${secretFile === undefined ? 'the key of its new node' : 'the secret'}, and start that node:`,
     '',
     ...next.map((command) => `  ${command}`),
   ]

@@ -1,5 +1,6 @@
 /** The types of a decoded config: of the whole cluster, and of the part for one node. */
 import type { KeyRing } from '../keys/key-ring.ts'
+import type { PreSharedKeyOf } from '../keys/pre-shared-keys.ts'
 import type { Hardening } from '../model/hardening.ts'
 import type { Limits } from '../model/limits.ts'
 import type { Peer, Peers } from '../model/peer.ts'
@@ -52,4 +53,6 @@ export interface NodeConfig extends Limits {
   readonly nats?: NatsConfig | undefined
   /** The keys of the node and of its peers; undefined where the cluster has none. */
   readonly keys?: KeyRing | undefined
+  /** @internal Replaces `keys` for a `tls://` node that has the cluster secret. */
+  readonly preSharedKeyOf?: PreSharedKeyOf | undefined
 }

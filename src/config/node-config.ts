@@ -10,7 +10,7 @@ import { PID_RANGE, WITHOUT_KEYS, isSamePeer } from './check-peers.ts'
 import { type Pid, isPid, textPidAdvice } from '../model/pid.ts'
 import { frozenMap } from '../base/frozen-map.ts'
 import { isLoopback, provesPids } from '../model/endpoint.ts'
-import { nodeKeys, publicKeyOf } from './node-keys.ts'
+import { nodeKeys, publicKeyOf, tlsKeys } from './node-keys.ts'
 import type { Secrets } from '../keys/read-secrets.ts'
 
 const PIDS_LISTED_MAX = 20
@@ -46,13 +46,12 @@ export function nodeConfig(
   }
   const { secretKey, clusterSecret, ...settings } = overrides
   const peers = peersExcept(config, self)
+  const own = { ...config, ...defined(settings), pid, bind: self.bind, peers }
   if (provesPids(self.bind) && (secretKey ?? clusterSecret) !== undefined) {
-    const advice = 'pass no secret, and unset RX_CLUSTER_KEY_FILE and RX_CLUSTER_SECRET_FILE'
-    const message = `node ${pid} has a ZeroMQ key, which ${self.bind} cannot use: ${advice}`
-    throw new ClusterError('KEYS_CONFLICT', message)
+    const preSharedKeyOf = tlsKeys(config, self, { secretKey, clusterSecret })
+    return Object.freeze({ ...own, preSharedKeyOf })
   }
   const keys = nodeKeys(config, self, peers, { secretKey, clusterSecret })
-  const own = { ...config, ...defined(settings), pid, bind: self.bind, peers }
   if (keys !== undefined) return Object.freeze({ ...own, keys })
   if (!own.insecure && !provesPids(self.bind)) refuseExposure(self, peers)
   return Object.freeze(own)

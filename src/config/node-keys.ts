@@ -12,6 +12,9 @@ import { configuredKeys } from '../keys/configured-keys.ts'
 import { derivedKeys } from '../keys/derived-keys.ts'
 import { isClamped, keyPairOf } from '../keys/x25519.ts'
 import type { Pid } from '../model/pid.ts'
+import { type PreSharedKeyOf, preSharedKeys } from '../keys/pre-shared-keys.ts'
+import { transportOf } from '../model/endpoint.ts'
+import { refuseCertificates } from './tls-settings.ts'
 
 /** Returns whether a config lists public keys. */
 export function listsKeys({ members }: Pick<Config, 'members'>): boolean {
@@ -67,8 +70,31 @@ function fromClusterSecret(config: Config, { pid }: Member, text: string): KeyRi
     const message = `the config lists public keys, but a cluster secret is given: ${advice}`
     throw new ClusterError('KEYS_CONFLICT', message)
   }
+  return derivedKeys(derivation(secretOf(text), config.cluster), pid)
+}
+
+/**
+ * Returns the pre-shared keys of a node that is given a secret, and does not use ZeroMQ.
+ *
+ * @throws ClusterError `KEYS_CONFLICT`, `CLUSTER_SECRET_INVALID`
+ */
+export function tlsKeys(config: Config, { pid, bind }: Member, secrets: Secrets): PreSharedKeyOf {
+  requireOne(givenSources(secrets))
+  const isTls = transportOf(bind) === 'tls'
+  if (!isTls || secrets.clusterSecret === undefined) {
+    const advice = isTls
+      ? 'use a cluster secret or certificates, and unset RX_CLUSTER_KEY_FILE'
+      : 'pass no secret, and unset RX_CLUSTER_KEY_FILE and RX_CLUSTER_SECRET_FILE'
+    const message = `node ${pid} has a ZeroMQ key, which ${bind} cannot use: ${advice}`
+    throw new ClusterError('KEYS_CONFLICT', message)
+  }
+  refuseCertificates({ pid, tls: config.tls }, undefined, {})
+  return preSharedKeys(secretOf(secrets.clusterSecret), config.cluster)
+}
+
+function secretOf(text: string): Uint8Array {
   const secret = parseClusterSecret(text)
-  if (secret !== undefined) return derivedKeys(derivation(secret, config.cluster), pid)
+  if (secret !== undefined) return secret
   throw new ClusterError('CLUSTER_SECRET_INVALID', clusterSecretProblem('clusterSecret', text))
 }
 

@@ -23,7 +23,8 @@ export function schemeProblems({
   const isTls = transportOf(first) === 'tls'
   const isNats = transportOf(first) === 'nats'
   const withoutKeys =
-    (isTls && 'tls:// uses certificates') || (isNats && 'the NATS server proves pids')
+    (isTls && 'tls:// uses certificates or a cluster secret') ||
+    (isNats && 'the NATS server proves pids')
   const problems: string[] = []
   for (const [index, node] of (addressing === undefined ? nodes : nodes.slice(0, 1)).entries()) {
     const path = self === undefined ? `peers[${index}].` : ''

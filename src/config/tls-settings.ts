@@ -29,9 +29,12 @@ export function credentialSourceOf(
   const pathOf = (field: (typeof TLS_FILES)[number]): string => {
     const path = settings[field]
     if (path !== undefined) return resolve(withPid(path, pid))
+    const secret = 'pass the cluster secret (clusterSecretFile, --secret or RX_CLUSTER_SECRET_FILE)'
+    const files = `set tls.${field} in the config or the options, or ${VARIABLES[field]}`
     const message =
-      `node ${pid} has a tls:// endpoint, but no tls.${field}: set it in the config, the options ` +
-      `or ${VARIABLES[field]}; rx-cluster init --tls creates certificates`
+      Object.keys(settings).length === 0
+        ? `node ${pid} has a tls:// endpoint, but no secret or certificate: ${secret}, or set tls.certFile, tls.keyFile and tls.caFile`
+        : `node ${pid} has a tls:// endpoint, but one of its certificate files is not named: ${files}`
     throw new ClusterError('KEYS_MISSING', message)
   }
   const { identity } = settings
@@ -44,6 +47,23 @@ export function credentialSourceOf(
     identify: identifier(cluster, identity),
     expectedName: isPattern ? nameOfNode(cluster, pid, identity) : undefined,
   }
+}
+
+/** @throws ClusterError `KEYS_CONFLICT` if a node with the cluster secret would ignore a setting */
+export function refuseCertificates(
+  { pid, tls }: Pick<NodeConfig, 'pid' | 'tls'>,
+  options: TlsOptions | undefined,
+  variables: Readonly<Record<string, string | undefined>>,
+): void {
+  const [source] = [
+    ...(Object.keys(defined(tls ?? {})).length > 0 ? ['"tls" in the config'] : []),
+    ...(Object.keys(defined(options ?? {})).length > 0 ? ['the option tls'] : []),
+    ...Object.values(VARIABLES).filter((name) => variables[name]),
+  ]
+  if (source === undefined) return
+  const advice = `remove ${source}, or pass no secret and unset RX_CLUSTER_SECRET_FILE`
+  const message = `node ${pid} has both a cluster secret and certificates: ${advice}`
+  throw new ClusterError('KEYS_CONFLICT', message)
 }
 
 function fromVariables(variables: Readonly<Record<string, string | undefined>>): TlsOptions {

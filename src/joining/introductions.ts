@@ -14,7 +14,7 @@ import {
   throwError,
   timer,
 } from 'rxjs'
-import { endpointError } from '../model/endpoint.ts'
+import { endpointError, transportOf } from '../model/endpoint.ts'
 import type { ClusterError } from '../model/cluster-error.ts'
 import type { Incarnation } from '../model/envelope.ts'
 import type { Peer } from '../model/peer.ts'
@@ -54,6 +54,8 @@ export class Introductions {
   readonly running: Subscription = new Subscription()
   /** Whether `joinCluster` has returned the node. */
   hasJoined = false
+  /** How often a process with this node's pid and endpoint has asked it. */
+  #ownQuestions = 0
   readonly #node: ClusterNode
   readonly #endpoint: string
   readonly #roster: Roster
@@ -78,6 +80,7 @@ export class Introductions {
   onAsker(asker: Peer): string | undefined {
     const { pid } = this.#node
     if (asker.pid === pid) {
+      if (asker.endpoint === this.#endpoint) this.#ownQuestions++
       // Only the one that would give way asks back, or the two would never stop.
       if (asker.endpoint < this.#endpoint) this.#follow([asker])
     } else if (this.#roster.isPermanent(pid) && !this.hasJoined) {
@@ -104,13 +107,14 @@ export class Introductions {
   #askNow(endpoint: string): Observable<Outcome> {
     const { monotonicMs, scheduler } = this.#environment
     const startMs = monotonicMs()
+    const ownQuestions = this.#ownQuestions
     const delay = (error: ClusterError): Observable<unknown> =>
       isRefusal(error) ? timer(REFUSAL_RETRY_MS, scheduler) : throwError(() => error)
     return internalsOf(this.#node)
       .ask(endpoint)
       .pipe(
         retry({ count: REFUSAL_RETRIES, delay }),
-        map((answer) => this.#onAnswer(endpoint, answer)),
+        map((answer) => this.#onAnswer(endpoint, answer, this.#ownQuestions > ownQuestions)),
         catchError((error: ClusterError) => {
           const unreached = monotonicMs() - startMs < CLOSED_PORT_MS ? 'closed' : 'silent'
           const type = isRefusal(error) ? 'refused' : unreached
@@ -119,12 +123,14 @@ export class Introductions {
       )
   }
 
-  #onAnswer(endpoint: string, { members, incarnation }: Answer): Outcome {
+  /** @param wasAsked whether the question reached this node: only ZeroMQ keys name an incarnation */
+  #onAnswer(endpoint: string, { members, incarnation }: Answer, wasAsked: boolean): Outcome {
     const { pid } = this.#node
     const [listener, ...others] = members
     if (listener === undefined) return { type: 'refused', endpoint, reason: 'it names no member' }
     if (listener.pid === pid) {
-      const isSameProcess = (incarnation ?? this.#node.incarnation) === this.#node.incarnation
+      const isSameProcess =
+        incarnation === undefined ? wasAsked : incarnation === this.#node.incarnation
       if (isSameProcess && listener.endpoint === this.#endpoint) {
         return { type: 'answered', endpoint, pid }
       }
@@ -162,6 +168,7 @@ function causeCodeOf({ cause }: ClusterError): string {
 }
 
 function reasonOf(error: ClusterError, endpoint: string): string {
-  if (causeCodeOf(error) !== 'EPIPE') return error.message.split(`${endpoint}: `).at(-1) as string
-  return 'it ends the handshake, so it has another secret or cluster name, or is another program'
+  const isVague = causeCodeOf(error) === 'EPIPE' && transportOf(endpoint) === 'zmq'
+  if (!isVague) return error.message.split(`${endpoint}: `).at(-1) as string
+  return 'it ends the handshake, so it has another secret or cluster name, uses tls://, or is another program'
 }

@@ -54,7 +54,7 @@ async function join(options: JoinOptions, isClient: boolean): Promise<ClusterNod
     return firstValueFrom(joinSimulated(settings, await simulated(options)))
   const { shared, dns, seeds, host, endpoint } = settings
   const clusterSecret = await secretOf(settings, process.env)
-  if (clusterSecret === undefined && shared.insecure !== true) requireLoopback(settings)
+  if (clusterSecret === undefined) allowNoSecret(settings)
   const isLocal = dns === undefined && seeds.length === 0
   const address = isLocal && !endpoint ? (host ?? LOOPBACK) : await addressOf(settings, process.env)
   const plan: MemberPlan = { settings, host: hostOf(address), clusterSecret, isClient }
@@ -83,16 +83,16 @@ async function secretOf(
   return (await readSecrets({ clusterSecret, clusterSecretFile }, {})).clusterSecret
 }
 
-/** @throws ClusterError `KEYS_MISSING` if the cluster may reach beyond this machine */
-function requireLoopback({ cluster, dns, seeds, host = LOOPBACK, endpoint }: JoinSettings): void {
+/** @throws ClusterError `KEYS_MISSING` over TLS, and if the cluster may reach beyond this machine */
+function allowNoSecret(settings: JoinSettings): void {
+  const { cluster, scheme, dns, seeds, host = LOOPBACK, endpoint, shared } = settings
   const isOnLoopback = [`tcp://${hostOf(host)}:1`, ...seeds.map(formatEndpoint)].every(isLoopback)
-  if (dns === undefined && endpoint === undefined && isOnLoopback) return
+  const isLocal = dns === undefined && endpoint === undefined && isOnLoopback
+  if (scheme === 'tcp' && (isLocal || shared.insecure === true)) return
   const variables = `${SECRET_VARIABLE} to it, or ${SECRET_VARIABLES.clusterSecretFile} to its file`
   const advice = `create one with "rx-cluster keygen --shared", and set ${variables}`
-  throw new ClusterError(
-    'KEYS_MISSING',
-    `joining ${cluster} between machines needs a secret: ${advice}`,
-  )
+  const how = scheme === 'tls' ? 'over TLS' : 'between machines'
+  throw new ClusterError('KEYS_MISSING', `joining ${cluster} ${how} needs a secret: ${advice}`)
 }
 
 async function addressOf(settings: JoinSettings, { POD_IP }: NodeJS.ProcessEnv): Promise<string> {

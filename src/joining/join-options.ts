@@ -9,8 +9,15 @@ import {
   integerFrom,
   invalidArgument,
   numberFrom,
+  oneOf,
 } from '../model/check-arguments.ts'
-import { type HostEndpoint, PORT_MAX, endpointError, parseHostEndpoint } from '../model/endpoint.ts'
+import {
+  type HostEndpoint,
+  PORT_MAX,
+  endpointError,
+  formatEndpoint,
+  parseHostEndpoint,
+} from '../model/endpoint.ts'
 import type { Pid } from '../model/pid.ts'
 import { NODE_RULES } from '../node/check-node-options.ts'
 import type { NodeOptions } from '../node/node-options.ts'
@@ -38,6 +45,11 @@ export interface JoinOptions
   readonly clusterSecret?: string | undefined
   /** The file that holds the secret. Other users may not read it. */
   readonly clusterSecretFile?: string | URL | undefined
+  /**
+   * The transport: `tcp` for ZeroMQ, or `tls`, which is faster and always needs the secret. All
+   * members must use the same one. Default: the scheme of `seeds` or `endpoint`, otherwise `tcp`.
+   */
+  readonly scheme?: 'tcp' | 'tls' | undefined
   /**
    * The IP address to listen on. Default: 127.0.0.1 without `dns` and `seeds`. Otherwise `$POD_IP`,
    * or the address by which this machine reaches the members.
@@ -73,6 +85,7 @@ export interface JoinSettings {
   readonly cluster: string
   readonly dns: string | undefined
   readonly seeds: readonly HostEndpoint[]
+  readonly scheme: HostEndpoint['scheme']
   readonly host: string | undefined
   readonly port: number
   readonly portCount: number
@@ -100,7 +113,7 @@ const AN_ENDPOINT: Rule = {
   expected: 'an endpoint such as "tcp://10.0.0.1:7200"',
   accepts: (value) =>
     typeof value === 'string' &&
-    value.startsWith('tcp://') &&
+    /^(tcp|tls):/.test(value) &&
     endpointError(value, 'connect') === undefined,
 }
 const SOME_SEEDS: Rule = {
@@ -118,6 +131,7 @@ const RULES = {
     ...Object.fromEntries(Object.entries(NODE_RULES).filter(([key]) => !NOT_SHARED.has(key))),
     dns: orEmpty(A_NAME),
     seeds: SOME_SEEDS,
+    scheme: orEmpty(oneOf('tcp', 'tls')),
     host: orEmpty(AN_ADDRESS),
     port: integerFrom({ min: 1, max: PORT_MAX }),
     portCount: integerFrom({ min: 1, max: 1_024 }),
@@ -132,7 +146,7 @@ const RULES = {
 /** @throws ClusterError `INVALID_ARGUMENT` */
 export function joinSettings(options: JoinOptions): JoinSettings {
   checkOptions('joinCluster', options, RULES)
-  const { cluster, dns, seeds = [], host, endpoint, pid, minPeers, ...others } = options
+  const { cluster, dns, seeds = [], host, endpoint, pid, minPeers, scheme, ...others } = options
   const {
     port = JOIN_PORT,
     portCount,
@@ -149,6 +163,7 @@ export function joinSettings(options: JoinOptions): JoinSettings {
     cluster,
     dns: dns || undefined,
     seeds: seeds.flatMap((seed) => parseHostEndpoint(seed) ?? []),
+    scheme: schemeOf(scheme, [...seeds, endpoint ?? '']),
     host: host || undefined,
     port,
     portCount: endpoint ? 1 : Math.min(portCount ?? PORT_COUNT, PORT_MAX + 1 - port),
@@ -161,6 +176,18 @@ export function joinSettings(options: JoinOptions): JoinSettings {
     secrets: { clusterSecret, clusterSecretFile },
     shared,
   }
+}
+
+/** @throws ClusterError `INVALID_ARGUMENT` if the schemes differ */
+function schemeOf(given: JoinOptions['scheme'], texts: readonly string[]): HostEndpoint['scheme'] {
+  const endpoints = texts.flatMap((text) => parseHostEndpoint(text) ?? [])
+  const scheme = given || (endpoints[0]?.scheme ?? 'tcp')
+  const other = endpoints.find((endpoint) => endpoint.scheme !== scheme)
+  if (other === undefined) return scheme
+  const expected = `expected only ${scheme}:// endpoints, because a cluster cannot mix schemes`
+  throw invalidArgument('joinCluster', [
+    `seeds, endpoint: ${expected}, got ${formatEndpoint(other)}`,
+  ])
 }
 
 /** An empty variable counts as unset. */

@@ -13,6 +13,7 @@ export function joinSimulated(given: JoinSettings, host: SimulatedHost): Observa
   const settings: JoinSettings = {
     ...given,
     pid,
+    scheme: 'tcp',
     port,
     portCount: 1,
     endpoint: undefined,

@@ -21,7 +21,7 @@ export function hostOf(address: string): string {
 /** Emits the endpoints that a name lists, at least one. Errors with `DISCOVERY_FAILED`. */
 export function lookUp(
   name: string,
-  { resolver, port }: JoinSettings,
+  { resolver, scheme, port }: JoinSettings,
   scheduler: SchedulerLike,
 ): Observable<readonly HostEndpoint[]> {
   const records = isService(name)
@@ -36,7 +36,7 @@ export function lookUp(
     map((found) => found.filter((one) => one.name !== '' && one.name !== '.')),
     map((found) => (found.length > 0 ? found : fail('it has no records'))),
     map((found) =>
-      found.map((one): HostEndpoint => ({ scheme: 'tcp', host: hostOf(one.name), port: one.port })),
+      found.map((one): HostEndpoint => ({ scheme, host: hostOf(one.name), port: one.port })),
     ),
     catchError((cause: unknown) => {
       const advice = 'pass the full name, which must list a process before that is ready'

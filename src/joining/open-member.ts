@@ -70,7 +70,7 @@ function addressesOf(
 ): readonly [HostEndpoint, HostEndpoint] {
   // A client leaves the first port, which DNS leads to, to the members.
   const port = settings.port + (isClient ? settings.portCount - 1 - slot : slot)
-  const bind = { scheme: 'tcp', host, port } as const
+  const bind = { scheme: settings.scheme, host, port }
   return [bind, settings.endpoint ?? bind]
 }
 

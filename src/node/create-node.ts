@@ -18,7 +18,7 @@ import { readConfig } from '../config/read-config.ts'
 import { readSecrets } from '../keys/read-secrets.ts'
 import { type FormerOptions, currentNodeOptions } from '../compat/node.ts'
 import { checkTransport } from './check-transport.ts'
-import { credentialSourceOf } from '../config/tls-settings.ts'
+import { credentialSourceOf, refuseCertificates } from '../config/tls-settings.ts'
 import { natsAccessOf, requireServers } from '../config/nats-settings.ts'
 import { type OnDemand, isInproc, zmqOnDemand } from '../transports/net/on-demand.ts'
 import { memoryTransport } from '../transports/memory/memory-transport.ts'
@@ -126,10 +126,13 @@ export async function loadTransport(config: NodeConfig, options: NodeOptions): P
       return { transport: zeromq.transport }
     }
     case 'tls': {
+      const { preSharedKeyOf, pid } = config
+      if (preSharedKeyOf !== undefined) {
+        refuseCertificates(config, tls, process.env)
+        return { transport: (await importTls()).tlsSecretTransport(preSharedKeyOf, pid) }
+      }
       const source = credentialSourceOf(config, tls, process.env)
-      requireDescriptorsToLoad()
-      const { tlsTransport } = await import('../transports/tls/tls-transport.ts')
-      return { transport: await tlsTransport(source, warn) }
+      return { transport: await (await importTls()).tlsTransport(source, warn) }
     }
     case 'nats': {
       const access = natsAccessOf(config, process.env)
@@ -146,6 +149,11 @@ function requireDescriptorsToLoad(): void {
   } catch (cause) {
     throw new ClusterError('DESCRIPTORS_EXHAUSTED', (cause as Error).message, { cause })
   }
+}
+
+function importTls(): Promise<typeof import('../transports/tls/tls-transport.ts')> {
+  requireDescriptorsToLoad()
+  return import('../transports/tls/tls-transport.ts')
 }
 
 async function importZeromq(): Promise<Transport> {

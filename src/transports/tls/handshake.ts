@@ -6,6 +6,7 @@ import { type Chain, caProblem, quoteName, topOf } from '../../keys/chain-proble
 import { timeProblem, usageProblem } from '../../keys/chain-problems.ts'
 import type { Pid } from '../../model/pid.ts'
 import { ALPN_PROTOCOL } from '../net/framing.ts'
+import type { Authenticator } from './authenticator.ts'
 
 /** OpenSSL ignores fake timers, so this clock must too. */
 export const wallMs = Date.now
@@ -37,14 +38,20 @@ export const HANDSHAKE_OPTIONS = {
 /** Returns the pids that the other end has proven, or why it is refused: "has no certificate". */
 export function authenticate(socket: TLSSocket, identify: Identify): readonly Pid[] | string {
   const { raw, subjectaltname } = socket.getPeerCertificate() ?? {}
-  if (raw === undefined) return 'has no certificate'
+  if (raw === undefined) return 'has no certificate: it may use a cluster secret instead'
   if (!socket.authorized) return describeRefusal(chainOf(socket), String(socket.authorizationError))
-  if (socket.alpnProtocol !== ALPN_PROTOCOL) return `does not speak ${ALPN_PROTOCOL} (ALPN)`
+  const mismatch = alpnProblem(socket)
+  if (mismatch !== undefined) return mismatch
   const names = namesOf(subjectaltname)
   const pids = identify(names)
   if (typeof pids !== 'string' && pids.length > 0) return pids
   const problem = typeof pids === 'string' ? pids : 'which is no node of this cluster'
   return `has a certificate for ${describeNames(names)}, ${problem}`
+}
+
+/** Returns a refusal if the other end has not agreed on this protocol. */
+export function alpnProblem({ alpnProtocol }: TLSSocket): string | undefined {
+  return alpnProtocol === ALPN_PROTOCOL ? undefined : `does not speak ${ALPN_PROTOCOL} (ALPN)`
 }
 
 /** Names the certificate at fault, which may be a CA: of the peer, or in this node's `caFile`. */
@@ -73,9 +80,11 @@ function chainOf(socket: TLSSocket): Chain {
 }
 
 /** Describes an error of OpenSSL in a handshake; undefined for any other error. */
-export function describeTlsError(error: Error): string | undefined {
+export function describeTlsError(error: Error, { causes }: Authenticator): string | undefined {
   const [, reason] = /:SSL routines:[^:]*:([^:]+)/.exec(error.message) ?? []
   if (reason === undefined) return undefined
+  const [, cause] = causes.find(([pattern]) => pattern.test(reason)) ?? []
+  if (cause !== undefined) return `failed the TLS 1.3 handshake: ${cause} (${reason})`
   return /wrong version number|packet length too long|http request/.test(reason)
     ? 'does not speak TLS: it may be a ZeroMQ node, with tcp:// endpoints'
     : `failed the TLS 1.3 handshake: ${reason}`

@@ -1,9 +1,6 @@
 /** Runs the listener's TLS handshake on sockets that the acceptor's limits have let through. */
 import type { Socket } from 'node:net'
-import { type Server, type TLSSocket, createServer } from 'node:tls'
-import type { Credentials } from '../../keys/read-credentials.ts'
-import { contextOptionsOf } from '../../keys/trial-handshake.ts'
-import { HANDSHAKE_OPTIONS } from './handshake.ts'
+import type { Server, TLSSocket } from 'node:tls'
 
 type OnResult = (result: TLSSocket | Error) => void
 
@@ -12,8 +9,8 @@ export class ServerHandshakes {
   readonly #server: Server
   readonly #pending = new Map<string, OnResult>()
 
-  constructor(credentials: Credentials) {
-    this.#server = createServer({ ...contextOptionsOf(credentials), ...HANDSHAKE_OPTIONS })
+  constructor(server: Server) {
+    this.#server = server
     this.#server.on('secureConnection', (socket) => {
       const onResult = this.#pending.get(addressesOf(socket))
       if (onResult === undefined) socket.on('error', () => undefined).destroy()
@@ -23,10 +20,6 @@ export class ServerHandshakes {
       this.#pending.get(addressesOf(socket))?.(error)
       socket.destroy()
     })
-  }
-
-  use(credentials: Credentials): void {
-    this.#server.setSecureContext(contextOptionsOf(credentials))
   }
 
   /** A socket that is reset just closes, without a result. */

@@ -15,7 +15,7 @@ import { type TlsParts, parseTlsAddress } from './tls-parts.ts'
 
 const UNLIMITED: Hardening = { maxConnectionsPerAddress: 2 ** 31 }
 
-/** Accepts callers, and follows the certificate files while it is bound. */
+/** Accepts callers, and follows any certificate files while it is bound. */
 export class TlsBinding implements Binding {
   readonly #handler: BindingHandler
   readonly #acceptor: Acceptor<TlsCaller>
@@ -24,8 +24,8 @@ export class TlsBinding implements Binding {
   #isClosing = false
 
   constructor(parts: TlsParts, endpoint: string, options: BindOptions, handler: BindingHandler) {
-    const { current, reloads, distrusted } = parts.credentials
-    const handshakes = new ServerHandshakes(current)
+    const { authenticator } = parts
+    const handshakes = new ServerHandshakes(authenticator.createServer(this.#reloading))
     const shared = { ...parts, options, handshakes }
     this.#handler = handler
     this.#acceptor = new Acceptor(
@@ -37,8 +37,7 @@ export class TlsBinding implements Binding {
         limited: (detail) => this.#notify(() => handler.limited?.(detail)),
       },
     )
-    this.#reloading.add(reloads.subscribe((credentials) => handshakes.use(credentials)))
-    this.#reloading.add(distrusted.subscribe(() => this.#dismiss(() => true)))
+    this.#reloading.add(authenticator.distrusted.subscribe(() => this.#dismiss(() => true)))
     this.#started = this.#bind(endpoint, options).then(
       (bound) => this.#notify(() => handler.bound(bound)),
       (error: unknown) => {

@@ -9,7 +9,7 @@ import { HANDSHAKE_TICKS, INITIAL_WINDOW_BYTES, WasteBudget } from '../net/conne
 import { closeOf } from '../net/socket-end.ts'
 import { TickTimer } from '../net/tick-timer.ts'
 import { FramedSocket } from './framed-socket.ts'
-import { authenticate, describeTlsError } from './handshake.ts'
+import { describeTlsError } from './handshake.ts'
 import type { ServerHandshakes } from './server-handshakes.ts'
 import type { TlsParts } from './tls-parts.ts'
 
@@ -25,7 +25,7 @@ export interface CallerParts extends TlsParts {
   readonly handshakes: ServerHandshakes
 }
 
-/** An accepted connection. Nothing that it sends is parsed until its certificate is accepted. */
+/** An accepted connection. Nothing that it sends is parsed until it is authenticated. */
 export class TlsCaller implements Accepted {
   readonly address: string
   readonly closed: Promise<string | undefined>
@@ -62,7 +62,8 @@ export class TlsCaller implements Accepted {
   readonly start = (): void => {
     if (this.#socket.destroyed) return
     this.#parts.handshakes.start(this.#socket, (result) => {
-      if (result instanceof Error) this.#failure ??= describeTlsError(result)
+      if (result instanceof Error)
+        this.#failure ??= describeTlsError(result, this.#parts.authenticator)
       else this.#onSecure(result)
     })
   }
@@ -113,12 +114,9 @@ export class TlsCaller implements Accepted {
 
   /** @returns why it is refused, if so */
   #admit(socket: TLSSocket): string | undefined {
-    const { identify, options } = this.#parts
-    const pids = authenticate(socket, identify)
+    const { authenticator, options } = this.#parts
+    const pids = authenticator.checkCaller(socket, options)
     if (typeof pids === 'string') return pids
-    if (!pids.some((pid) => options.admitsPid?.(pid) ?? true)) {
-      return `has the certificate of node ${pids.join(', ')}, which is not among the peers`
-    }
     this.pids = pids
     return undefined
   }

@@ -15,7 +15,7 @@ import { closeOf } from '../net/socket-end.ts'
 import { type SystemError, systemError, toSystemError } from '../net/system-error.ts'
 import { TickTimer } from '../net/tick-timer.ts'
 import { FramedSocket } from './framed-socket.ts'
-import { HANDSHAKE_OPTIONS, authenticate, describeTlsError } from './handshake.ts'
+import { describeTlsError } from './handshake.ts'
 import { type TlsParts, parseTlsAddress } from './tls-parts.ts'
 
 const VERDICT_BYTES_MAX = 4_096
@@ -23,7 +23,7 @@ const VERDICT_BYTES_MAX = 4_096
 const QUEUES: DialQueues = { hostNames: new HostNames(), handshakeSlots: new HandshakeSlots(16) }
 
 /**
- * In TLS 1.3 the caller finishes its handshake before the listener has seen its certificate. So the
+ * In TLS 1.3 the caller finishes its handshake before the listener has checked its pid. So the
  * listener's first frame is a verdict: empty, or the reason of its refusal.
  */
 export class TlsConnection implements Connection {
@@ -77,13 +77,12 @@ export class TlsConnection implements Connection {
   }
 
   async #dial(endpoint: Endpoint, address: Endpoint): Promise<void> {
-    const { credentials, handshakeMs } = this.#parts
+    const { authenticator, handshakeMs } = this.#parts
     const socket = connect({
       ...netAddressOf(address),
-      ...HANDSHAKE_OPTIONS,
+      ...authenticator.dialOptions(this.#options),
       // RFC 6066 forbids the final dot of an absolute name.
       ...(hasHostName(endpoint) && { servername: endpoint.host.replace(/\.$/, '') }),
-      secureContext: credentials.context,
       // The pid identifies a node, not its host: `#onSecure` checks it.
       checkServerIdentity: () => undefined,
     })
@@ -93,7 +92,7 @@ export class TlsConnection implements Connection {
     this.#handshakeTimer = new TickTimer(handshakeMs, HANDSHAKE_TICKS, () =>
       this.#fail('ETIMEDOUT', `did not finish the TLS handshake within ${handshakeMs / 1_000} s`),
     )
-    const distrust = credentials.distrusted.subscribe(() =>
+    const distrust = authenticator.distrusted.subscribe(() =>
       this.#closeWith(`a CA was removed, so ${this.#endpoint} is authenticated again`),
     )
     await closeOf(socket)
@@ -102,15 +101,14 @@ export class TlsConnection implements Connection {
   }
 
   #onSecure(socket: TLSSocket): void {
-    const { identify, silenceMs } = this.#parts
-    const { to, maxPartBytes } = this.#options
-    const pids = authenticate(socket, identify)
-    if (typeof pids === 'string') return this.#fail('EPIPE', pids)
-    if (to !== undefined && !pids.includes(to)) {
-      return this.#fail(
-        'EPIPE',
-        `has the certificate of node ${pids.join(', ')}, not of node ${to}`,
-      )
+    const { authenticator, silenceMs } = this.#parts
+    const { maxPartBytes } = this.#options
+    const refusal = authenticator.checkListener(socket, this.#options)
+    if (refusal !== undefined) {
+      // Lets the handshake's last message leave, so that the listener can report the mismatch too.
+      this.#socket = undefined
+      runtime.setImmediate(() => socket.destroy())
+      return this.#fail('EPIPE', refusal)
     }
     this.#framed = new FramedSocket(
       socket,
@@ -137,7 +135,7 @@ export class TlsConnection implements Connection {
 
   #onError(error: SystemError): void {
     if (this.#isOpen) return
-    const failure = describeTlsError(error)
+    const failure = describeTlsError(error, this.#parts.authenticator)
     if (failure !== undefined) this.#fail('EPROTO', failure)
     else if (error.code === 'ECONNRESET' || error.code === 'EPIPE') {
       const causes = 'it is closing, has too many connections, or is a ZeroMQ node (tcp://)'

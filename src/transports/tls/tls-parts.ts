@@ -1,9 +1,8 @@
 /** What the bindings and connections of one TLS transport share. */
-import type { Identify } from '../../keys/certificate-names.ts'
 import type { Endpoint, EndpointUse } from '../../model/endpoint.ts'
 import { parseAddress } from '../net/address.ts'
 import { systemError } from '../net/system-error.ts'
-import type { LiveCredentials } from './live-credentials.ts'
+import type { Authenticator } from './authenticator.ts'
 
 /** The times of a transport, in milliseconds. */
 export interface TlsTuning {
@@ -16,12 +15,11 @@ export interface TlsTuning {
 }
 
 export interface TlsParts extends TlsTuning {
-  readonly credentials: LiveCredentials
-  readonly identify: Identify
+  readonly authenticator: Authenticator
 }
 
 /** @throws Error with the code `EINVAL` for another scheme, and for CURVE keys */
 export function parseTlsAddress(text: string, use: EndpointUse, security: unknown): Endpoint {
   if (security === undefined) return parseAddress(text, use, 'tls')
-  throw systemError('EINVAL', `${text}: TLS uses certificates, and cannot prove keys`)
+  throw systemError('EINVAL', `${text}: TLS authenticates by itself, and cannot prove keys`)
 }
