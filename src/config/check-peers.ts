@@ -58,7 +58,7 @@ export function checkPeers(peers: Peers, rules: PeerRules): readonly string[] {
     const path = formatPath('peers', [key])
     if (!isPid(key)) {
       const found = `${describeValue(key)}${textPidAdvice(key)}`
-      return [`${path}: expected as key ${PID_RANGE}, got ${found}`]
+      return [`${path}: expected the key to be ${PID_RANGE}, got ${found}`]
     }
     if (typeof peer !== 'object' || peer === null) {
       return [`${path}: expected { pid, endpoint }, got ${describeValue(peer)}`]
@@ -157,7 +157,9 @@ function listenerProblems(
   const mayBeRemote = rules.keys !== undefined || rules.insecure || provesPids(rules.bind)
   if (error === undefined && !mayBeRemote && !isLoopback(endpoint)) {
     const found = `got ${describeValue(endpoint)}, but there are no keys`
-    problems.push(`${path}.endpoint: expected one of this machine, ${found}: ${WITHOUT_KEYS}`)
+    problems.push(
+      `${path}.endpoint: expected an endpoint on this machine, ${found}: ${WITHOUT_KEYS}`,
+    )
   }
   if (typeof occasional !== 'boolean') {
     problems.push(`${path}.occasional: expected true or false, got ${describeValue(occasional)}`)
@@ -190,7 +192,8 @@ function describeKeyProblems(
   pidByKey: ReadonlyMap<string, Pid>,
 ): readonly string[] {
   if (keys === undefined || keys.isDerived) {
-    const reason = keys === undefined ? 'this node has no keys' : 'all keys are derived'
+    const reason =
+      keys === undefined ? 'this node has no keys' : 'all keys are derived from the cluster secret'
     return publicKey === undefined ? [] : [`: expected none, because ${reason}`]
   }
   const problems = publicKeyProblems(publicKey)
@@ -205,7 +208,7 @@ function describeKeyProblems(
     if (text === ownSecret) return [`: expected a public key, got ${OWN_SECRET_FOUND}`]
     const holder = ownKeys.has(text) ? self : pidByKey.get(text)
     if (holder !== undefined && holder !== pid) {
-      return [`: expected a key of its own, got that of pid ${holder}`]
+      return [`: expected a key of its own, got the key of pid ${holder}`]
     }
   }
   return []
@@ -276,7 +279,7 @@ function describeEndpointError(
   }
   const otherPid = others.get(normalized)
   if (otherPid === undefined || otherPid === pid) return undefined
-  const got = `got ${describeValue(endpoint)}, as of peer ${String(otherPid)}`
+  const got = `got ${describeValue(endpoint)}, which belongs to peer ${String(otherPid)}`
   return `expected an endpoint of its own, ${got}`
 }
 

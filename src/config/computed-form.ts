@@ -10,7 +10,7 @@ import { isRight } from 'fp-ts/lib/Either.js'
 
 /** `"1, 2"`, `"1,2,"` or `[1, 2]`: at least one pid, each once. */
 const PidList: t.Type<readonly Pid[], unknown> = new t.Type(
-  'pids between commas, such as "1,2"',
+  'comma-separated pids, such as "1,2"',
   (value): value is readonly Pid[] => Array.isArray(value) && value.every(isPid),
   (input, context) => {
     const items = pidItems(input)

@@ -6,18 +6,20 @@ import type { FormerLimits } from '../compat/names.ts'
 import type { NatsConfig } from '../model/nats.ts'
 import type { TlsConfig } from '../model/tls.ts'
 
-/** What every form of a config may have besides their members. */
+/** The settings that every form of config accepts. */
 export interface CommonConfig extends LimitOptions, FormerLimits {
-  /** The location of the JSON schema, for editors; it has no effect. */
+  /** The location of the JSON schema, for editors. Nodes ignore it. */
   readonly $schema?: string | undefined
-  /** Nodes of different clusters refuse each other. Default: `"default"`. */
+  /**
+   * The name of the cluster. Nodes with different names refuse each other. Default: `"default"`.
+   */
   readonly cluster?: string | undefined
   /** Allows nodes to bind and connect beyond this machine without keys. Default: false. */
   readonly insecure?: boolean | undefined
   /**
-   * Bounds what libzmq cannot: the connections of an address, the parts of a frame, unread frames.
-   * All bytes then pass the event loop, which costs latency and descriptors. Default: true for a
-   * node with keys that other machines can reach.
+   * Limits the connections per address, and the memory that each connection can use. Over ZeroMQ,
+   * this adds latency and doubles the file descriptors. Default: true if the node has keys or TLS
+   * and other machines can reach it.
    */
   readonly hardened?: boolean | Hardening | undefined
   /** The certificates for `tls://` endpoints. Paths are relative to the config file. */
@@ -26,16 +28,21 @@ export interface CommonConfig extends LimitOptions, FormerLimits {
   readonly nats?: NatsConfig | undefined
 }
 
-/** A process of the cluster, in a list of all. */
+/** One entry in the peer list. */
 export interface MemberConfig {
   readonly pid: Pid
-  /** Where its peers connect: `tcp://host:port`, `tls://…`, `nats://…`, `ipc://…` or `inproc://…`. */
+  /**
+   * The address that peers connect to: `tcp://host:port`, `tls://…`, `nats://…`, `ipc://…` or
+   * `inproc://…`.
+   */
   readonly endpoint: string
-  /** Where it binds; `tcp://*:7000` is every address of the machine. Default: `endpoint`. */
+  /**
+   * The address to listen on. `tcp://*:7000` listens on every IPv4 address. Default: `endpoint`.
+   */
   readonly bind?: string | undefined
   /**
-   * Its public key, as `rx-cluster keygen` prints it; several while it is rotated. Either every
-   * process has one, or none.
+   * The peer's public key, as printed by `rx-cluster keygen`, or a list of keys during a rotation.
+   * Set it for all peers or for none.
    */
   readonly publicKey?: string | readonly string[] | undefined
   /** Marks a client that is usually absent: see `Peer.occasional`. Default: false. */
@@ -44,29 +51,37 @@ export interface MemberConfig {
 
 /** A config that lists every process with its endpoint. */
 export interface ListConfig extends CommonConfig {
-  /** At least one; each pid and each endpoint once. */
+  /** The members, at least one. Pids and endpoints must be unique. */
   readonly peers: readonly MemberConfig[]
 }
 
-/** A config whose addresses follow from the pids: a handle, and behind it `startAddress + pid`. */
+/** A config that computes each address by appending `startAddress + pid` to a prefix. */
 export interface ComputedConfig extends CommonConfig {
-  /** Where a node binds, up to the number: `tcp://*:`. */
+  /** The prefix of the address that a node listens on, such as `tcp://*:`. */
   readonly selfHandle: string
-  /** The pids of the cluster, between commas: `1,2,3`. A file may also have an array. */
+  /** The cluster's pids, separated by commas: `1,2,3`. A config file may use an array instead. */
   readonly peersPid: string
-  /** Where its peers connect, up to the number: `tcp://127.0.0.1:`. */
+  /** The prefix of the addresses that peers connect to, such as `tcp://127.0.0.1:`. */
   readonly peersHandle: string
-  /** The number of pid 0. */
+  /** The number, usually a port, to which each pid is added. */
   readonly startAddress: number
 }
 
-/** A config of one node, which learns its peers while it runs: from a discovery, or `addPeer`. */
+/** The config of a single node, which gets its peers at runtime from discovery or `addPeer`. */
 export interface SelfConfig extends CommonConfig {
-  /** Where its peers connect: `tcp://host:port`, `tls://…`, `nats://…`, `ipc://…` or `inproc://…`. */
+  /**
+   * The address that peers connect to: `tcp://host:port`, `tls://…`, `nats://…`, `ipc://…` or
+   * `inproc://…`.
+   */
   readonly endpoint: string
-  /** Where it binds; `tcp://*:7000` is every address of the machine. Default: `endpoint`. */
+  /**
+   * The address to listen on. `tcp://*:7000` listens on every IPv4 address. Default: `endpoint`.
+   */
   readonly bind?: string | undefined
-  /** Its public keys, while they are rotated. Default: the one of its secret key. */
+  /**
+   * The node's public key, or a list of keys during a rotation. Default: derived from its secret
+   * key.
+   */
   readonly publicKey?: string | readonly string[] | undefined
 }
 

@@ -8,20 +8,20 @@ import type { Pid } from '../model/pid.ts'
 import type { NatsConfig } from '../model/nats.ts'
 import type { TlsConfig } from '../model/tls.ts'
 
-/** A process that the config names. */
+/** A node that is listed in the config. */
 export interface Member extends Peer {
-  /** Where it binds; its peers connect to `endpoint`. */
+  /** The address that the node listens on. Peers connect to `endpoint`. */
   readonly bind: string
 }
 
-/** A whole cluster, decoded from any form of the file. Always valid. */
+/** The validated config of a whole cluster, with all defaults filled in. */
 export interface Config extends Limits {
-  /** Nodes of different clusters refuse each other. */
+  /** The name of the cluster. Nodes with different names refuse each other. */
   readonly cluster: string
   readonly members: ReadonlyMap<Pid, Member>
-  /** The node itself, where the config names no members: any pid may have it. */
+  /** The node's own addresses, if the config lists no members. The node may then have any pid. */
   readonly self?: Omit<Member, 'pid'> | undefined
-  /** Present in the computed form. */
+  /** Present if the config computes its addresses from the pids. */
   readonly addressing?: ComputedAddresses | undefined
   /** Allows nodes to bind and connect beyond this machine without keys. */
   readonly insecure: boolean
@@ -30,7 +30,7 @@ export interface Config extends Limits {
   readonly nats?: NatsConfig | undefined
 }
 
-/** Computes the address of any pid: a handle, followed by `startAddress + pid`. */
+/** Gives the address of any pid: a prefix, followed by `startAddress + pid`. */
 export interface ComputedAddresses {
   readonly selfHandle: string
   readonly peersHandle: string

@@ -83,7 +83,8 @@ function keyErrors(items: readonly unknown[], context: t.Context): t.Errors {
     for (const key of publicKeyTexts({ publicKey: publicKey as string | readonly string[] })) {
       const first = indexByKey.get(key)
       if (first === undefined) indexByKey.set(key, index)
-      else report(index, `expected a key of its own, got that of ${formatPath('peers', [first])}`)
+      else
+        report(index, `expected a key of its own, got the key of ${formatPath('peers', [first])}`)
     }
   }
   return errors

@@ -108,7 +108,7 @@ function fromSecretKey(config: Config, self: Member, peers: Peers, text: string)
     const advice =
       config.addressing === undefined
         ? 'add the publicKey of every peer, as rx-cluster keygen --cluster does'
-        : 'use clusterSecretFile, the only kind of keys that fits computed addresses'
+        : 'use clusterSecretFile, because computed addresses work only with a cluster secret'
     const message = `node ${pid} has a secret key, but the config lists no public keys: ${advice}`
     throw new ClusterError('KEYS_MISSING', message)
   }
@@ -138,7 +138,7 @@ function mismatchError(config: Config, self: Member, publicKey: Uint8Array): Clu
   const other = [...config.members.values()].find((member) => publicKeyTexts(member).includes(text))
   const listed = publicKeysOf(self).map(fingerprint).join(' and ')
   const holder =
-    other === undefined ? 'which the config lists for no pid' : `that of pid ${other.pid}`
+    other === undefined ? 'which the config lists for no pid' : `the key of pid ${other.pid}`
   const message =
     `the secret key of node ${self.pid} does not belong to its public key in the config: ` +
     `it belongs to ${fingerprint(publicKey)}, ${holder}, and the config has ${listed}. ` +

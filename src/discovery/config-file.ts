@@ -43,33 +43,32 @@ const SETTLE_MS_MAX = 5_000
 /** Options of `configFile`. */
 export interface ConfigFileOptions {
   /**
-   * Emits when the file has to be read again. Default: on changes of its directory, on SIGHUP, and
-   * every 30 s.
+   * Triggers a reload with each value. Default: the file is reloaded when its directory changes, on
+   * SIGHUP, and every 30 s.
    */
   readonly changes?: Observable<unknown> | undefined
-  /** Schedules the waits. Default: `asyncScheduler`. */
+  /** The scheduler for timers. Default: `asyncScheduler`. */
   readonly scheduler?: SchedulerLike | undefined
 }
 
 /**
- * Emits the members that a config file names, and again when they change.
+ * Emits the members that a config file lists, and emits them again whenever they change.
  *
  * ```ts usage
  * configFile('/etc/orders/cluster.json').subscribe(node.peers)
  * ```
  *
- * The file has either form that names all members; the node itself may be among them. Changes of
- * limits have no effect on a running node. What a person has removed from the file leaves at once,
- * and what waits for it becomes dead letters.
+ * The file must have a peer list or computed addresses, and may include the node itself. Changes to
+ * other settings do not affect a running node. A peer that is deleted from the file is removed
+ * immediately, and its queued envelopes become dead letters.
  *
- * A file that cannot be read changes nothing: `events` emits one `discovery-failed` with every
- * issue in it. It is read 100 ms after a change, so that a half-written file counts only if it
- * stays so. While there is a subscription, SIGHUP does not end the process; pass `changes` to avoid
+ * The file is read 100 ms after a change. If it is unreadable or invalid, the peers stay as they
+ * are, and `node.events` emits one `discovery-failed` that lists the problems. While the Observable
+ * is subscribed, SIGHUP reloads the file instead of ending the process; pass `changes` to avoid
  * that.
  *
- * @param path the path or the `file:` URL of a JSON file
- * @returns an Observable that never ends; a subscription costs a watch of the directory
- * @throws ClusterError `INVALID_ARGUMENT` for an argument that is not valid
+ * @param path the path or `file:` URL of a JSON file
+ * @returns an Observable that never completes
  */
 export function configFile(path: string | URL, options: ConfigFileOptions = {}): Observable<Peers> {
   checkArgument('configFile', 'path', path, anyOf(A_STRING, A_FILE_URL))

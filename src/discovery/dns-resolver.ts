@@ -2,17 +2,19 @@
 import { promises as system } from 'node:dns'
 import { Observable, type ObservableInput, catchError, from, throwError } from 'rxjs'
 
-/** Where a name of an SRV record listens. */
+/** The target of an SRV record. */
 export interface SrvRecord {
   /** The host name of the target. */
   readonly name: string
   readonly port: number
 }
 
-/** Looks names up. Each answer is one value: a Promise, or an Observable in a simulation. */
+/**
+ * Resolves DNS names. Each method returns a Promise, or in a simulation an Observable of one value.
+ */
 export interface DnsResolver {
   srv(name: string): ObservableInput<readonly SrvRecord[]>
-  /** Gives the IPv4 addresses of a name, or its IPv6 addresses where it has no others. */
+  /** Returns the IPv4 addresses of a name, or its IPv6 addresses if it has no IPv4 address. */
   addresses(name: string): ObservableInput<readonly string[]>
 }
 

@@ -31,7 +31,7 @@ import { pidOfAddress } from './ipv4-pid.ts'
 import { pidOfHost } from './ordinal-pid.ts'
 import { poll } from './poll.ts'
 
-/** What a record says about one member. */
+/** The host and port of one member, from a DNS record. */
 export interface DnsRecord {
   /** The target of an SRV record, or an address. */
   readonly host: string
@@ -41,32 +41,34 @@ export interface DnsRecord {
 /** Options of `dns`. */
 export interface DnsOptions extends SteadyOptions {
   /**
-   * The service of the SRV records, such as `_orders._tcp`, or '' where the name has it already.
-   * Their targets become the hosts of the peers. Default: the addresses of the name are the peers.
+   * Looks up the SRV records of this service, such as `_orders._tcp`, and uses their targets as the
+   * peers. Pass `''` if the name already includes the service. Default: the name's address records
+   * are used.
    */
   readonly srv?: string | undefined
-  /** The scheme of the peers. Default: that of the node whose `peers` subscribe, or `tcp`. */
+  /** The scheme of the peers' endpoints. Default: the subscribing node's scheme, or `tcp`. */
   readonly scheme?: 'tcp' | 'tls' | undefined
-  /** The port of all peers. Default: the one of each SRV record. */
+  /** The port of all peers. It is required without `srv`. Default: the port in each SRV record. */
   readonly port?: number | undefined
   /**
-   * The pid of a record: `ordinal` takes it from a name such as `orders-0`, as `ordinalPid` does,
-   * and `ipv4` from an address, as `ipv4Pid` does. A function may return undefined for a record
-   * that is no member. Default: `ordinal` with `srv`, otherwise `ipv4`.
+   * How a record maps to a pid. `ordinal` takes it from a name such as `orders-0`, like
+   * `ordinalPid`. `ipv4` takes it from the address, like `ipv4Pid`. A function can return
+   * `undefined` to skip a record. Default: `ordinal` with `srv`, otherwise `ipv4`.
    */
   readonly pid?: 'ordinal' | 'ipv4' | ((record: DnsRecord) => Pid | undefined) | undefined
   /**
-   * How long a peer is kept after the last answer with it, in milliseconds. It should exceed the
-   * time of DNS caches plus a restart. Default: 90,000, or 15,000 where pids are IPv4 addresses.
+   * How long a peer is kept after it was last listed, in milliseconds. It should exceed the DNS
+   * cache time plus the time of a restart. Default: 90,000, or 15,000 if pids come from IPv4
+   * addresses.
    */
   readonly graceMs?: number | undefined
-  /** When to ask again, in milliseconds, give or take a fifth. Default: 5,000. */
+  /** The time between lookups, in milliseconds, with 20% jitter. Default: 5,000. */
   readonly everyMs?: number | undefined
-  /** Looks the name up. Default: by the DNS servers of the system, without /etc/hosts. */
+  /** Resolves the name. Default: the system's name servers; /etc/hosts is not read. */
   readonly resolver?: DnsResolver | undefined
-  /** Returns a number in [0, 1), one per wait. Default: `Math.random`. */
+  /** Returns a number in [0, 1), for the jitter. Default: `Math.random`. */
   readonly random?: Random | undefined
-  /** Schedules the look-ups. Default: `asyncScheduler`. */
+  /** The scheduler for timers. Default: `asyncScheduler`. */
   readonly scheduler?: SchedulerLike | undefined
 }
 
@@ -99,25 +101,22 @@ const OPTIONS = {
 }
 
 /**
- * Emits the peers that a name stands for, and looks it up again and again.
+ * Looks up a DNS name periodically, and emits the peers that it lists.
  *
  * ```ts usage
  * dns('orders.default.svc.cluster.local', { srv: '_cluster._tcp' }).subscribe(node.peers)
- * dns('orders.internal', { port: 7000 }).subscribe(node.peers)
  * ```
  *
- * An answer that fails, or that is empty, changes nothing: `events` emits `discovery-failed` once,
- * until the name can be looked up again. Peers leave as `steady` says. Records without a pid are
- * left out, and reported. The records hold no public keys, so beyond one machine the cluster needs
- * a `clusterSecret` or TLS.
+ * If a lookup fails or returns nothing, the peers stay as they are, and `node.events` emits
+ * `discovery-failed` once per outage. Records that map to no pid are skipped and reported. Peers
+ * are removed by the rules of `steady`. DNS carries no public keys, so a cluster that spans
+ * machines needs a cluster secret or TLS certificates.
  *
- * The source is RFC 2782 for SRV records, and the DNS specification of Kubernetes for those of a
- * headless Service.
+ * SRV records follow RFC 2782, and the Kubernetes DNS specification for a headless Service.
  *
- * @param name the host name; with `srv` the name that follows the service
- * @returns an Observable that never ends; a subscription costs a look-up every `everyMs`
- * @throws ClusterError `INVALID_ARGUMENT` for an argument that is not valid, and where neither
- *   `srv` nor `port` is given
+ * @param name the full host name; with `srv`, the part after the service
+ * @returns an Observable that never completes
+ * @throws ClusterError `INVALID_ARGUMENT` if neither `srv` nor `port` is given
  * @see {@link ordinalPid} and {@link ipv4Pid} give this process its own pid.
  */
 export function dns(name: string, options: DnsOptions): Observable<Peers> {
@@ -192,14 +191,17 @@ function peersOf(
     return []
   })
   if (issues.length === 0) reports.works()
-  else reports.failed(failure(name, `${issues.join(', ')}; the option pid can name them`, issues))
+  else
+    reports.failed(
+      failure(name, `${issues.join(', ')}; use the option pid to map them to pids`, issues),
+    )
   // Servers rotate their records. Of two that claim a pid, always the same one has to count.
   return peers.sort((a, b) => (a.endpoint < b.endpoint ? -1 : 1))
 }
 
 function failure(name: string, cause: unknown, issues?: readonly string[]): ClusterError {
   const reason = cause instanceof Error ? cause.message : String(cause)
-  return new ClusterError('DISCOVERY_FAILED', `the members of ${name} are unclear: ${reason}`, {
+  return new ClusterError('DISCOVERY_FAILED', `cannot discover the members of ${name}: ${reason}`, {
     cause,
     issues,
   })

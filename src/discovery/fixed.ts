@@ -6,16 +6,14 @@ import { checkArgument } from '../model/check-arguments.ts'
 import { frozenMap } from '../base/frozen-map.ts'
 
 /**
- * Emits a list of peers, and never completes.
+ * Emits a fixed set of peers once, and never completes. Use it to add known peers to discovered
+ * ones.
  *
  * ```ts usage
  * union(fixed(seedNodes), dns('orders.internal', { port: 7000 })).subscribe(node.peers)
  * ```
  *
- * @param peers a list, or a map from pid to peer, as `node.peers.value` is; the node itself may be
- *   among them
- * @returns an Observable; a subscription costs nothing
- * @throws ClusterError `INVALID_ARGUMENT` where `peers` is neither
+ * @param peers a list of peers, or a map such as `node.peers.value`; it may include the node itself
  */
 export function fixed(peers: Iterable<Peer> | Peers): Observable<Peers> {
   checkArgument('fixed', 'peers', peers, {

@@ -16,32 +16,32 @@ export function pidOfAddress(address: string): Pid | undefined {
 }
 
 /**
- * Returns the pid of this process by its IPv4 address, as `dns` gives it to peers without an
- * ordinal: the last three numbers of the address, so 10.0.1.2 is node 258.
+ * Derives a pid from the last three bytes of an IPv4 address, so 10.0.1.2 becomes node 258. `dns`
+ * uses the same rule for address records.
  *
  * ```ts usage
  * const node = await createNode({ cluster: 'orders', endpoint }, ipv4Pid())
  * ```
  *
- * All members must be in one network whose addresses begin with the same number. A member that gets
- * another address is another pid.
+ * The addresses of all members must share their first byte. If a member's address changes, so does
+ * its pid.
  *
- * @param address default: that of `ipv4Address`
- * @throws ClusterError `DISCOVERY_FAILED` where there is none, or several
+ * @param address default: the result of `ipv4Address()`
+ * @throws ClusterError `DISCOVERY_FAILED` if the address is not IPv4, or `ipv4Address` finds none
  */
 export function ipv4Pid(address: string = ipv4Address()): Pid {
   const pid = pidOfAddress(address)
   if (pid !== undefined) return pid
-  const message = `${address} is no IPv4 address of a machine: pass one, or set POD_IP`
+  const message = `${address} is not the IPv4 address of a machine: pass one, or set POD_IP`
   throw new ClusterError('DISCOVERY_FAILED', message)
 }
 
 /**
- * Returns the IPv4 address at which other machines reach this one: that of `POD_IP`, or the only
- * one besides loopback. A node without a config needs it for its `endpoint`. `POD_IP` is returned as
- * it is: in an IPv6 cluster, put it in brackets.
+ * Returns the address at which other machines reach this one, for use in a node's `endpoint`. This
+ * is `$POD_IP` if it is set, and otherwise the machine's only IPv4 address besides loopback.
+ * `$POD_IP` is returned unchanged, so put it in brackets in an IPv6 cluster.
  *
- * @throws ClusterError `DISCOVERY_FAILED` where there is none, or several
+ * @throws ClusterError `DISCOVERY_FAILED` if the machine has no such address, or several
  */
 export function ipv4Address(): string {
   if (process.env['POD_IP']) return process.env['POD_IP']
@@ -52,6 +52,6 @@ export function ipv4Address(): string {
   const [address] = addresses
   if (address !== undefined && addresses.length === 1) return address
   const found = addresses.length === 0 ? 'none' : addresses.join(', ')
-  const message = `which IPv4 address is that of this node? Found ${found}: pass one, or set POD_IP`
+  const message = `cannot choose this node's IPv4 address (found ${found}): pass one, or set POD_IP`
   throw new ClusterError('DISCOVERY_FAILED', message)
 }

@@ -27,11 +27,11 @@ export function pidOfHost(host: string): Pid | undefined {
  * const node = await createNode({ cluster: 'orders', endpoint }, ordinalPid())
  * ```
  *
- * It is read from `POD_INDEX` (the label `apps.kubernetes.io/pod-index`), `POD_NAME` or `HOSTNAME`,
- * whichever is set first, and otherwise from the name of the machine.
+ * The number is read from `POD_INDEX` (the label `apps.kubernetes.io/pod-index`), `POD_NAME` or `HOSTNAME`,
+ * whichever is set first, and otherwise from the host name.
  *
- * @param variables the variables of the environment
- * @throws ClusterError `DISCOVERY_FAILED` where none of them ends with a number
+ * @param variables the environment variables; default: `process.env`
+ * @throws ClusterError `DISCOVERY_FAILED` if the name does not end with a number
  */
 export function ordinalPid(variables: NodeJS.ProcessEnv = process.env): Pid {
   const { POD_INDEX: index, POD_NAME, HOSTNAME } = variables

@@ -23,7 +23,7 @@ import { backOffDelayMs } from '../base/back-off.ts'
 import { shuffled } from './shuffled.ts'
 import { delayOf } from '../ports/long-timer.ts'
 
-/** The part of a node that asks other members. */
+/** The members of a node that `seeds` uses. */
 export type AskingNode = Pick<ClusterNode, 'askMembers' | 'links' | 'peers'>
 
 /** Options of `seeds`. */
@@ -32,7 +32,7 @@ export interface SeedsOptions extends SteadyOptions {
   readonly fanout?: number | undefined
   /** The longest wait between two rounds, in milliseconds. Default: 5,000. */
   readonly everyMs?: number | undefined
-  /** Chooses whom to ask, and the waits. Default: `Math.random`. */
+  /** Returns a number in [0, 1), to choose members and vary the waits. Default: `Math.random`. */
   readonly random?: Random | undefined
 }
 
@@ -57,35 +57,32 @@ const OPTIONS = {
 }
 
 /**
- * Emits the members that some of them know, from the endpoint of one member on.
+ * Discovers the cluster by asking other members for their peers, starting from a few known
+ * endpoints.
  *
  * ```ts usage
  * const node = await createNode({ cluster: 'orders', endpoint }, 7, { admit: () => 'add' })
  * seeds(node, ['tcp://10.0.0.1:7000', 'tcp://10.0.0.2:7000']).subscribe(node.peers)
  * ```
  *
- * Each member needs the option `admit`, which decides who may join. The node asks some seeds and
- * some of its peers, and every peer whose link is not up: that one may not know this node yet. So
- * all members know each other soon after they know one seed, and the seed may go. The list of seeds
- * can be the same everywhere: a node that is one of them asks the others.
+ * Every member needs the option `admit`, which decides who may join. All nodes can use the same
+ * list of seeds, including the seeds themselves. In each round, the node asks a few random seeds
+ * and peers, and the peers whose link is not up. All members therefore soon know each other, and no
+ * longer depend on the seeds. The result also includes the node's existing peers, and those that
+ * `admit` adds.
  *
- * A member can neither move a peer that the node knows, which has to answer at its new address
- * itself, nor name more than 128 peers that cannot be reached.
+ * If no member answers, the peers stay as they are, and `node.events` emits `discovery-failed`
+ * once. An absent member is forgotten after `graceMs`, one day by default, so that the sides of a
+ * long partition can reunite.
  *
- * The peers that the node has already are members, too, and so are those that `admit` adds later.
- * Where no member answers nothing changes, and `events` emits `discovery-failed` once. A member
- * that does not come back is forgotten after `graceMs`, here a day. Until then the members of a
- * long partition find each other again.
+ * To limit the harm of wrong answers, a known peer must confirm a new address itself, and each
+ * member can introduce at most 128 unreachable peers. The rounds follow gossip protocols (Demers et
+ * al., "Epidemic Algorithms for Replicated Database Maintenance", 1987).
  *
- * The bounded question to a few random members is that of gossip protocols (Demers et al.,
- * "Epidemic Algorithms for Replicated Database Maintenance", 1987).
- *
- * @param node asks, and knows its links
- * @param endpoints of one or more members, or seeds with their `publicKey` in a cluster with a key
- *   per node
- * @returns an Observable that never ends; a round costs a connection to each member that is asked
- * @throws ClusterError `INVALID_ARGUMENT` for an argument that is not valid, or an endpoint that
- *   the node cannot connect to
+ * @param endpoints the endpoints of one or more members. If each node has its own key, pass `{
+ *   endpoint, publicKey }` objects.
+ * @returns an Observable that never completes
+ * @throws ClusterError `INVALID_ARGUMENT` if the list is empty, or the node cannot use an endpoint
  * @see {@link ClusterNode.askMembers}
  */
 export function seeds(

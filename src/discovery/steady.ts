@@ -12,11 +12,11 @@ import { samePeers } from './same-peers.ts'
 
 /** Options of `steady`. */
 export interface SteadyOptions {
-  /** After how many answers without it, one after another, a peer may have left. Default: 3. */
+  /** How many answers in a row must lack a peer before it can be removed. Default: 3. */
   readonly missing?: number | undefined
-  /** How long a peer is kept after the last answer with it, in milliseconds. Default: 15,000. */
+  /** How long a peer is kept after it was last listed, in milliseconds. Default: 15,000. */
   readonly graceMs?: number | undefined
-  /** Its clock counts `graceMs`. Default: `asyncScheduler`. */
+  /** The scheduler whose clock measures `graceMs`. Default: `asyncScheduler`. */
   readonly scheduler?: SchedulerLike | undefined
 }
 
@@ -28,8 +28,8 @@ export const STEADY_OPTIONS = {
 }
 
 /**
- * Adds peers readily, and removes them reluctantly: what a source forgets for a moment loses no
- * envelopes.
+ * Adds new peers immediately, but delays removals. A peer that a source briefly omits therefore
+ * loses no envelopes.
  *
  * ```ts usage
  * membersFromMyDatabase().pipe(steady()).subscribe(node.peers)
@@ -47,25 +47,14 @@ export const STEADY_OPTIONS = {
  * events ------------
  * ```
  *
- * A peer leaves when all of these hold: `missing` answers in a row lacked it, `graceMs` have passed
- * since the last one that had it, and its link is not up. `steady` knows the links where the peers
- * of a node subscribe to it. An empty answer changes nothing. A new endpoint of a pid counts at
- * once, and so does the departure of a peer whose endpoint another pid has now.
+ * A peer is removed once `missing` answers in a row have lacked it, `graceMs` has passed since it
+ * was last listed, and its link is not up. Links are checked only if `node.peers` is the subscriber.
+ * Empty answers are ignored. If a peer gets a new endpoint, or another pid takes over its endpoint,
+ * the change applies immediately.
  *
- * Each value of the source is an answer: it has to emit one also where nothing has changed. Emits
- * what has changed. `dns` and `seeds` are steady already.
+ * Each value of the source counts as one answer, so the source must emit even if nothing has
+ * changed. The result emits only when the peers change. `dns` and `seeds` already use `steady`.
  *
- * @returns an operator; a subscription costs a map of the peers
- * @throws ClusterError `INVALID_ARGUMENT` for an option that is not valid
- * @example
- * ```ts
- * import { steady } from 'rx-cluster/discovery'
- * import { of } from 'rxjs'
- *
- * const [one, two] = [1, 2].map((pid) => ({ pid, endpoint: `tcp://127.0.0.1:${7000 + pid}` }))
- * const answers = of(new Map([[1, one], [2, two]]), new Map([[1, one]]), new Map())
- * answers.pipe(steady()).subscribe((peers) => console.log([...peers.keys()])) // [ 1, 2 ]
- * ```
  * @see {@link dns}
  */
 export function steady(options: SteadyOptions = {}): MonoTypeOperatorFunction<Peers> {

@@ -7,17 +7,15 @@ import { SourceReports } from './source-reports.ts'
 import { mergerOf } from './merge-peers.ts'
 
 /**
- * Emits the peers of all sources together, as soon as one of them has any.
+ * Combines the peers of several sources. It emits as soon as any source has emitted.
  *
  * ```ts usage
  * union(configFile('cluster.json'), dns('orders.internal', { port: 7000 })).subscribe(node.peers)
  * ```
  *
- * Where two sources name other endpoints for one pid, the first source counts, and `events` emits
- * `pid-taken` with both. A peer leaves when no source has it any more.
+ * If two sources give different endpoints for one pid, the first source wins, and `node.events`
+ * emits `pid-taken`. A peer is removed when no source lists it any more.
  *
- * @returns an Observable; a subscription costs one of each source
- * @throws ClusterError `INVALID_ARGUMENT` for what is no Observable
  * @see {@link steady}
  */
 export function union(...sources: readonly Observable<Peers>[]): Observable<Peers> {

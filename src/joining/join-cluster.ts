@@ -28,14 +28,17 @@ const SECRET_VARIABLE = 'RX_CLUSTER_SECRET'
  * process.once('SIGTERM', () => void node.close())
  * ```
  *
- * Without `dns` and `seeds`, it joins the processes of this host on loopback, and says so in a
- * warning. A peer is forgotten when it closes, or `graceMs` after its link has gone down. A later
- * process may get the same pid, so the node cannot have a replica unless you pass `pid`.
+ * Without `dns` and `seeds`, the node joins only the processes on this host, and prints a warning.
+ * A peer is forgotten when it closes, or `graceMs` after its link goes down. A later process may
+ * get the same pid, so the node cannot host a Raft replica unless you pass `pid`.
  *
- * @returns rejects with a `ClusterError`: `KEYS_MISSING` without a secret between machines,
- *   `NOT_ADMITTED` if the listed members turn the node away or another process has its `pid`,
- *   `ADDRESS_IN_USE` if no port is free, `NOT_READY` if no member can connect back or `minPeers` are
- *   missing for a minute, `DISCOVERY_FAILED` if it cannot choose an address, or as `createNode` does
+ * @returns the node. The promise rejects with the errors of `createNode`, or with:
+ * - `KEYS_MISSING` if there is no secret, and the cluster spans machines or uses TLS.
+ * - `NOT_ADMITTED` if the members refuse the node, or another process has its `pid`.
+ * - `ADDRESS_IN_USE` if no port is free.
+ * - `NOT_READY` if, after a minute, no member has connected back or there are fewer than
+ * `minPeers`.
+ * - `DISCOVERY_FAILED` if the node cannot tell which of its addresses to use.
  * @see {@link onOneNode} runs a job on one of the nodes.
  */
 export function joinCluster(options: JoinOptions): Promise<ClusterNode> {

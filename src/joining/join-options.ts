@@ -24,7 +24,9 @@ import type { NodeOptions } from '../node/node-options.ts'
 import type { LimitOptions } from '../model/limits.ts'
 import { PERMANENT_PID_MAX, isPermanent } from './pids.ts'
 
-/** Options of `joinCluster`. Without `dns` and `seeds`, it joins the processes of this host. */
+/**
+ * Options of `joinCluster`. Without `dns` and `seeds`, the node joins the processes on this host.
+ */
 export interface JoinOptions
   extends
     Omit<LimitOptions, 'connect' | 'idleMs'>,
@@ -36,14 +38,16 @@ export interface JoinOptions
    * such as `_cluster._tcp.orders.service.consul` is looked up as SRV records, with their ports.
    */
   readonly dns?: string | undefined
-  /** The endpoints of some members, such as `tcp://10.0.0.1:7200`. It may include this node. */
+  /**
+   * The endpoints of some members, such as `tcp://10.0.0.1:7200`. The list may include this node.
+   */
   readonly seeds?: readonly string[] | undefined
   /**
-   * The secret that `rx-cluster keygen --shared` writes. It is required between machines. Default:
-   * `$RX_CLUSTER_SECRET`, or the content of the file `$RX_CLUSTER_SECRET_FILE`.
+   * The secret that `rx-cluster keygen --shared` writes. It is required between machines and with
+   * TLS. Default: `$RX_CLUSTER_SECRET`, or the content of the file `$RX_CLUSTER_SECRET_FILE`.
    */
   readonly clusterSecret?: string | undefined
-  /** The file that holds the secret. Other users may not read it. */
+  /** The file that holds the secret. It must not be readable by other users. */
   readonly clusterSecretFile?: string | URL | undefined
   /**
    * The transport: `tcp` for ZeroMQ, or `tls`, which is faster and always needs the secret. All
@@ -57,26 +61,27 @@ export interface JoinOptions
   readonly host?: string | undefined
   /** The first port to try, which must be the same on all nodes. Default: 7200. */
   readonly port?: number | undefined
-  /** How many ports to try, which limits the processes of one host. Default: 64. */
+  /** How many ports to try. This limits the number of processes per host. Default: 64. */
   readonly portCount?: number | undefined
   /**
-   * Where the others reach this node behind a port mapping, such as `tcp://203.0.113.5:31000`. The
-   * node then listens on exactly `port`, by default on every address.
+   * The address that other nodes connect to if this node is behind a port mapping, such as
+   * `tcp://203.0.113.5:31000`. The node then listens on exactly `port`, by default on every
+   * address.
    */
   readonly endpoint?: string | undefined
   /**
-   * Makes this node a permanent member, with a pid from 0 to 999. It may have replicas, and its
-   * peers keep it while it is away. Default: the node chooses a pid.
+   * Makes this node a permanent member, with a pid from 0 to 999. A permanent member can host Raft
+   * replicas, and its peers remember it while it is down. Default: the node chooses a pid.
    */
   readonly pid?: Pid | undefined
   /**
-   * Waits for up to a minute until this many peers are connected. With this option, even if it is
-   * 0, a refusal is a warning instead of an error.
+   * Waits for up to a minute until this many peers are connected. If this option is set, even to 0,
+   * a refusal by other members causes a warning instead of an error.
    */
   readonly minPeers?: number | undefined
   /** How long a peer is kept after its link has gone down, in milliseconds. Default: 15,000. */
   readonly graceMs?: number | undefined
-  /** Looks `dns` up. Default: the name servers of the system, without /etc/hosts. */
+  /** Resolves the name in `dns`. Default: the system's name servers; /etc/hosts is not read. */
   readonly resolver?: DnsResolver | undefined
 }
 
@@ -156,7 +161,7 @@ export function joinSettings(options: JoinOptions): JoinSettings {
   } = others
   const { clusterSecret, clusterSecretFile, ...shared } = rest
   if (endpoint && portCount !== undefined) {
-    const issue = 'portCount: expected none beside endpoint, which leads to one port'
+    const issue = 'portCount: expected none together with endpoint, which maps a single port'
     throw invalidArgument('joinCluster', [issue])
   }
   return {

@@ -39,7 +39,8 @@ export function lookUp(
       found.map((one): HostEndpoint => ({ scheme, host: hostOf(one.name), port: one.port })),
     ),
     catchError((cause: unknown) => {
-      const advice = 'pass the full name, which must list a process before that is ready'
+      const advice =
+        'pass the full name, and make sure that it lists processes before they are ready'
       const message = `cannot look up the members at ${name} (${messageOf(cause)}): ${advice}`
       throw new ClusterError('DISCOVERY_FAILED', message, { cause })
     }),

@@ -223,7 +223,8 @@ export class Membership {
 
   #turnedAway(refused: readonly Failure[]): ClusterError {
     const { pid, cluster } = this.#node
-    const advice = 'Give all members the same name and secret, and other clusters another port'
+    const advice =
+      'Give all members the same name and secret, and give other clusters a different port'
     const message = `node ${pid} of ${cluster} was turned away: ${describeFailures(refused)}`
     return new ClusterError('NOT_ADMITTED', `${message}. ${advice}`)
   }
@@ -257,7 +258,9 @@ export class Membership {
     this.#search.keepAsking(twin.endpoint)
     if (this.#nowMs() - (this.#twin?.sinceMs ?? Infinity) < TWIN_MS) return
     const problem = `node ${node.pid} closes, because the process at ${twin.endpoint} has its pid`
-    this.#environment.warn?.(`${problem}: restart this process, with another pid if you pass one`)
+    this.#environment.warn?.(
+      `${problem}: restart this process, and change its option pid if it has one`,
+    )
     void node.close()
   }
 

@@ -31,7 +31,7 @@ export async function ownAddress(members: readonly HostEndpoint[]): Promise<stri
   const ipv4 = own.filter(({ family }) => family === 'IPv4')
   const addresses = (ipv4.length > 0 ? ipv4 : own).map(({ address }) => address)
   if (addresses.length === 1) return addresses[0] as string
-  const found = `no member has a route, and this machine has ${addresses.join(', ') || 'none'}`
+  const found = `there is no route to any member, and this machine has ${addresses.join(', ') || 'none'}`
   const advice = 'check dns and seeds, or pass host or set POD_IP'
   throw new ClusterError('DISCOVERY_FAILED', `cannot choose an address, since ${found}: ${advice}`)
 }

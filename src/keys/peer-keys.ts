@@ -23,7 +23,8 @@ export function publicKeyProblems(publicKey: unknown): readonly PublicKeyProblem
   const items: readonly unknown[] = publicKey
   return items.flatMap((item, index) => {
     const first = items.indexOf(item)
-    if (first < index) return [{ index, problem: `expected each key once, got that of [${first}]` }]
+    if (first < index)
+      return [{ index, problem: `expected each key once, got the same key as [${first}]` }]
     return problemsOf(item, index)
   })
 }
@@ -36,7 +37,7 @@ function problemsOf(text: unknown, index?: number): readonly PublicKeyProblem[] 
 function describeNoKey(text: unknown): string {
   if (typeof text !== 'string') return describeValue(text)
   return text.length === KEY_CHARACTERS
-    ? `${KEY_CHARACTERS} characters that are none`
+    ? `${KEY_CHARACTERS} characters that are not a valid key`
     : `a text of ${text.length} characters`
 }
 

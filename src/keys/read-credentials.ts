@@ -88,7 +88,7 @@ function explain(
   const cross = trusted.find((ca) => ca.subject === top.subject && !isRoot(ca))
   if (cross !== undefined && code === 'UNABLE_TO_GET_ISSUER_CERT') {
     const found = `OpenSSL follows the cross-certificate of ${root} in ${caFile}`
-    return `${found}: move it behind the root, or add ${quoteName(cross.issuer)} there`
+    return `${found}: move it after the root, or add ${quoteName(cross.issuer)} there`
   }
   const fault = caProblem(chain, code, nowMs)
   if (fault !== undefined) return `the CA ${fault.name} of ${own} ${fault.problem}`
@@ -147,7 +147,7 @@ function nameProblem(
   const pids = identify(names)
   if (typeof pids === 'string') return `is for ${describeNames(names)}, ${pids}`
   if (pids.includes(pid)) return undefined
-  if (pids.length > 0) return `is that of node ${pids.join(', ')}, not of node ${pid}`
+  if (pids.length > 0) return `is the certificate of node ${pids.join(', ')}, not of node ${pid}`
   const issue = expectedName === undefined ? '' : `issue one for ${expectedName}, or `
   return `is for ${describeNames(names)}, not for node ${pid}: ${issue}map it with tls.identity`
 }

@@ -12,7 +12,7 @@ export interface TlsConfig {
   readonly caFile?: string | undefined
   /** The node's certificate, followed by any intermediate CAs. */
   readonly certFile?: string | undefined
-  /** The certificate's unencrypted private key. Other users may not read the file. */
+  /** The certificate's unencrypted private key. The file must not be readable by other users. */
   readonly keyFile?: string | undefined
   /**
    * Maps a certificate's URI and DNS names to pids: a pattern with `{pid}` or `{ordinal}`, or a
@@ -21,11 +21,12 @@ export interface TlsConfig {
   readonly identity?: string | Readonly<Record<string, Pid>> | undefined
 }
 
-/** The option `tls` of `createNode`. Each field overrides that of the config. */
+/** The `tls` option of `createNode`. Each field overrides the same field in the config. */
 export interface TlsOptions extends Omit<TlsConfig, 'identity'> {
   /**
-   * As in the config, or a function that is called with each URI and DNS name of a verified
-   * certificate. It returns undefined for a name that is no node of this cluster.
+   * Maps certificate names to pids. Besides the forms of the config, it can be a function, which is
+   * called with each URI and DNS name of a verified certificate. The function returns the pid, or
+   * `undefined` if the name does not belong to this cluster.
    */
   readonly identity?: TlsConfig['identity'] | ((name: string) => Pid | undefined)
 }

@@ -38,20 +38,27 @@ export interface Lease {
 let zeromq: OnDemand | undefined
 
 /**
- * Opens node `pid` of a cluster, and waits until it listens. Its peers need not be running yet.
+ * Opens one node of a cluster, and resolves once it is listening. Its peers need not be running
+ * yet.
  *
- * @param config the path or the `file:` URL of a JSON file, or an object with the same content
- * @param pid the pid of this node in the config
- * @param options limits that override those of the config, the secret of the node, the transport
- *   and the environment
- * @returns rejects with a `ClusterError`: `CONFIG_…` where the config is invalid,
- *   `PID_NOT_IN_CONFIG`, `INSECURE_BIND`, `INSECURE_CONNECT` or `INSECURE_ADMIT` without keys,
- *   `CERTIFICATE_INVALID` where peers would refuse its TLS certificate,
- *   `KEY_…`, `KEYS_…` or `CLUSTER_SECRET_INVALID` where a secret cannot be used, `ADDRESS_IN_USE`
- *   where another process listens at the address, `BIND_FAILED`, `INVALID_ARGUMENT` for a pid or an
- *   option that is not valid, `TRANSPORT_UNAVAILABLE` where ZeroMQ cannot be loaded or NATS cannot
- *   be reached, `NOT_ADMITTED` where NATS refuses the credentials,
- *   `DESCRIPTORS_EXHAUSTED` where this process may not open as many sockets as its peers need
+ * ```ts no-run
+ * import { createNode } from 'rx-cluster'
+ *
+ * const node = await createNode('cluster.json', 1)
+ * node.inbox.subscribe(({ pid, msg }) => console.log(pid, msg))
+ * ```
+ *
+ * @param config the path or `file:` URL of a JSON file, or an object with the same content
+ * @param pid this node's pid in the config
+ * @param options the node's secret, and settings that override the config
+ * @returns the node. The promise rejects with a `ClusterError`, whose code names the cause:
+ * - `CONFIG_…`, `PID_NOT_IN_CONFIG` or `INVALID_ARGUMENT` if the config or an argument is invalid.
+ * - `INSECURE_…` if the node would accept or contact other machines without keys.
+ * - `KEY_…`, `KEYS_…`, `CLUSTER_SECRET_INVALID` or `CERTIFICATE_INVALID` for unusable credentials.
+ * - `ADDRESS_IN_USE` or `BIND_FAILED` if the node cannot listen on its address.
+ * - `TRANSPORT_UNAVAILABLE` if ZeroMQ cannot be loaded or NATS cannot be reached.
+ * - `NOT_ADMITTED` if NATS refuses the credentials.
+ * - `DESCRIPTORS_EXHAUSTED` if the process cannot open enough sockets for its peers.
  */
 export function createNode(
   config: string | URL | ConfigInput,
@@ -91,7 +98,7 @@ export async function createNode(
   const ownConfig = nodeConfig(clusterConfig, pid, { ...settings, ...secrets })
   checkAdmit(ownConfig, admit)
   if (tls !== undefined && (transport !== undefined || transportOf(ownConfig.bind) !== 'tls')) {
-    const advice = 'it needs tls:// endpoints, and no option transport'
+    const advice = 'use tls:// endpoints, and do not pass the option transport'
     throw new ClusterError('KEYS_CONFLICT', `node ${pid} would ignore the option tls: ${advice}`)
   }
   const { transport: chosen, release }: Lease = transport
@@ -159,7 +166,7 @@ function importTls(): Promise<typeof import('../transports/tls/tls-transport.ts'
 async function importZeromq(): Promise<Transport> {
   const other = ['Bun', 'Deno'].find((name) => name.toLowerCase() in process.versions)
   if (other !== undefined) {
-    const found = `tcp:// and ipc:// do not work on ${other}, where ZeroMQ's addon ends the process`
+    const found = `tcp:// and ipc:// do not work on ${other}, because ZeroMQ's addon crashes it`
     const advice = `use Node.js, or ${other === 'Deno' ? 'tls://, ' : ''}nats:// or inproc://`
     throw new ClusterError('TRANSPORT_UNAVAILABLE', `${found}: ${advice}`)
   }
@@ -169,9 +176,9 @@ async function importZeromq(): Promise<Transport> {
     return zmqTransport()
   } catch (cause) {
     const { platform, arch } = process
-    const bundled = 'mark zeromq as external where this program is bundled, since its native addon'
+    const bundled = 'if this program is bundled, mark zeromq as external'
     const advice =
-      `${bundled} cannot be, and with pnpm add zeromq as a direct dependency; ` +
+      `${bundled}; with pnpm, add zeromq as a direct dependency; ` +
       `otherwise install zeromq again on this platform`
     const message = `ZeroMQ cannot be loaded on ${platform} ${arch}: ${advice}`
     throw new ClusterError('TRANSPORT_UNAVAILABLE', message, { cause })

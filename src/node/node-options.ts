@@ -8,10 +8,7 @@ import type { Transport } from '../ports/transport.ts'
 import type { FormerLimits } from '../compat/names.ts'
 import type { TlsOptions } from '../model/tls.ts'
 
-/**
- * Options of `createNode`: limits that override those of the config, the secret of the node, and
- * its ports.
- */
+/** Options of `createNode`. Limits that are set here override the config. */
 export interface NodeOptions extends LimitOptions, FormerLimits {
   /**
    * Lets the node bind and connect beyond this machine without keys: any process that reaches the
@@ -19,59 +16,60 @@ export interface NodeOptions extends LimitOptions, FormerLimits {
    */
   readonly insecure?: boolean | undefined
   /**
-   * Bounds what libzmq cannot: the connections of an address, the parts of a frame, unread frames.
-   * All bytes then pass the event loop, which costs latency and descriptors. Default: true for a
-   * node with keys that other machines can reach.
+   * Limits the connections per address, and the memory that each connection can use. Over ZeroMQ,
+   * this adds latency and doubles the file descriptors. Default: true if the node has keys or TLS
+   * and other machines can reach it.
    */
   readonly hardened?: boolean | Hardening | undefined
   /**
-   * The secret key of the node, as `rx-cluster keygen` writes it; the config has its `publicKey`.
-   * A node takes one of the secrets only.
+   * The node's secret key, as written by `rx-cluster keygen`. The config lists the matching
+   * `publicKey`. Pass either a secret key or a cluster secret, not both.
    */
   readonly secretKey?: string | undefined
   /**
-   * The secret of the cluster, as `rx-cluster keygen --shared` writes it: the keys of all pids are
-   * derived from it, and any holder can be any pid.
+   * The secret that all nodes share, as written by `rx-cluster keygen --shared`. It works with
+   * ZeroMQ and with TLS. Anyone who has it can act as any node.
    */
   readonly clusterSecret?: string | undefined
   /**
-   * The file that holds the secret key. Others may not read it, and the group may not write it.
-   * Default: that of the variable RX_CLUSTER_KEY_FILE, where no secret is given.
+   * The file that holds the secret key. It must not be readable by other users or writable by its
+   * group. Default: `$RX_CLUSTER_KEY_FILE`, if no secret is given.
    */
   readonly secretKeyFile?: string | URL | undefined
   /**
-   * The file that holds the secret of the cluster, with the same permissions. Default: that of the
-   * variable RX_CLUSTER_SECRET_FILE, where no secret is given.
+   * The file that holds the cluster secret. It must not be readable by other users or writable by
+   * its group. Default: `$RX_CLUSTER_SECRET_FILE`, if no secret is given.
    */
   readonly clusterSecretFile?: string | URL | undefined
   /**
-   * The certificates for `tls://` endpoints. Each field overrides its variable, such as
-   * RX_CLUSTER_TLS_CERT_FILE, which overrides the config.
+   * The certificates for `tls://` endpoints, if the node has no cluster secret. Each field
+   * overrides its environment variable, such as `RX_CLUSTER_TLS_CERT_FILE`, and the config.
    */
   readonly tls?: TlsOptions | undefined
   /**
-   * Decides about each process that asks this node for the members, with `askMembers`, and is no
-   * peer. Default: all are refused.
+   * Decides whether an unknown process may join. It is called when a process that is not a peer
+   * asks this node for the members, as `seeds` does. Default: all such processes are refused.
    *
    *     admit: ({ pid }) => (pid < 100 ? 'add' : 'refuse')
    *
-   * It must answer at once, and is not called for what `removePeer` has removed. With a key per
-   * node, processes with any key can connect while there is this option.
+   * The function must be synchronous. It is not called for pids that were removed with
+   * `removePeer`. If each node has its own key, setting this option lets processes with unknown
+   * keys connect.
    */
   readonly admit?: Admit | undefined
-  /** Moves the frames of the node. Default: TLS for `tls://` endpoints, otherwise ZeroMQ. */
+  /** A custom transport. Default: ZeroMQ, TLS or NATS, depending on the scheme of the endpoints. */
   readonly transport?: Transport | undefined
-  /** Time and random numbers. Default: those of the system. */
+  /** The source of time and random numbers. Default: the system clock and `Math.random`. */
   readonly environment?: Environment | undefined
 }
 
-/** Options of `openNode`, which reads no files and no variables. */
+/** Options of `openNode`, which reads neither files nor environment variables. */
 export interface OpenNodeOptions extends Omit<
   NodeOptions,
   'secretKeyFile' | 'clusterSecretFile' | 'tls'
 > {
-  /** Moves the frames of the node. Nodes of one process that share it share their links. */
+  /** The node's transport. Nodes that use the same transport object can share connections. */
   readonly transport: Transport
-  /** Is called for every envelope that the node sends, gives up and receives. */
+  /** Observes every envelope that the node sends, receives or gives up on. */
   readonly probe?: Probe | undefined
 }

@@ -385,5 +385,5 @@ class OpenNode implements ClusterNode {
 /** `deadLetters` and `events` have completed by then. */
 function lateEnvelope(pid: Pid): string {
   const advice = 'end the streams that feed its outbox, with takeUntil(node.closed)'
-  return `node ${pid} is closed, and sends no envelope any more: ${advice}`
+  return `node ${pid} is closed, and can no longer send envelopes: ${advice}`
 }

@@ -45,7 +45,7 @@ export function authenticate(socket: TLSSocket, identify: Identify): readonly Pi
   const names = namesOf(subjectaltname)
   const pids = identify(names)
   if (typeof pids !== 'string' && pids.length > 0) return pids
-  const problem = typeof pids === 'string' ? pids : 'which is no node of this cluster'
+  const problem = typeof pids === 'string' ? pids : 'which names no node of this cluster'
   return `has a certificate for ${describeNames(names)}, ${problem}`
 }
 
