@@ -101,8 +101,8 @@ function peerOf(member: Member): Peer {
 
 function insecureBindError(pid: Pid, bind: string): ClusterError {
   const message =
-    `node ${pid} would bind to ${bind} without keys, so any machine that can connect could ` +
-    `join: ${WITHOUT_KEYS}`
+    `node ${pid} would bind to ${bind}, but has no keys, so any machine that can connect ` +
+    `could join: ${WITHOUT_KEYS}`
   return new ClusterError('INSECURE_BIND', message)
 }
 
@@ -111,8 +111,8 @@ function insecureConnectError(pid: Pid, peers: readonly Peer[]): ClusterError {
   const rest = peers.length - listed.length
   const endpoints = `${listed.join(', ')}${rest > 0 ? ` and ${rest} more` : ''}`
   const message =
-    `node ${pid} would connect to ${endpoints} without keys, so any program that listens there ` +
-    `could pose as the peer: ${WITHOUT_KEYS}`
+    `node ${pid} would connect to ${endpoints}, but has no keys, so any program that listens ` +
+    `there could pose as the peer: ${WITHOUT_KEYS}`
   return new ClusterError('INSECURE_CONNECT', message)
 }
 

@@ -28,7 +28,10 @@ transportContract(
 it("runs the guide's program", async () => {
   const program = join(dirname(file), 'unix.mjs')
   const { body } = fencesOf(text).find(({ info }) => info === 'js')!
-  writeFileSync(program, body.replace('./unix-transport.mts', file).replace('/tmp', folder))
+  writeFileSync(
+    program,
+    body.replace('./unix-transport.mts', file).replace('ipc:///tmp', `ipc://${folder}`),
+  )
   const log = vi.spyOn(console, 'log').mockImplementation(() => undefined)
   onTestFinished(() => log.mockRestore())
   await import(/* @vite-ignore */ program)

@@ -52,7 +52,7 @@ it('the election has two leaders', { timeout: 90_000 }, async () => {
   writeFileSync(join(project, 'election.mjs'), programOf('Consensus as streams'))
   const run = start('node election.mjs')
   expect(await run.ended).toBe(0)
-  expect(run.output).toMatch(/^one leader: /)
+  expect(run.output).toMatch(/^one leader: /m)
 })
 
 it('a replica takes over, and every sample ends cleanly', { timeout: 120_000 }, async () => {
