@@ -54,7 +54,7 @@ interface Source {
  *
  * Revisions and new tokens continue above the backup's, the store's, and the time in microseconds.
  * With `overwrite`, the store may have keys: those of the backup are replaced, and the others stay.
- * A group that has members of 9a43740 gets plain transactions instead, with a warning.
+ * A group that has members of 0.2.0 gets plain transactions instead, with a warning.
  *
  * @throws ClusterError `BACKUP_INVALID`, `RESTORE_FAILED`, `STORE_FULL`, `NO_ANSWER`,
  *   `STORAGE_FAILED` if the file cannot be read, and `PROPOSAL_UNKNOWN` if the last step got no answer

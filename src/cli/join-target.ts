@@ -13,6 +13,7 @@ $RX_CLUSTER_SECRET or with --secret. The members must be able to connect to this
   join:chat                   the processes of this host
   join:chat@chat.internal     the members that a DNS name lists
   join:chat@10.0.0.1          the members that the process at an IP address knows
+If the members use TLS, write join+tls: instead of join:.
 Append :<port> if the first port is not ${JOIN_PORT}.`
 
 /** The options by which a command says who it is. */
@@ -25,7 +26,7 @@ export interface ClientIdentity {
 
 /** Returns whether the argument in the place of a config names a cluster to join. */
 export function isJoinTarget(config: string): boolean {
-  return config.startsWith('join:') && !existsSync(config)
+  return /^join(\+tls)?:/.test(config) && !existsSync(config)
 }
 
 /** @throws UsageError for a target or an option that is not valid; else as `joinCluster` does */
@@ -47,16 +48,17 @@ export async function openJoinedClient(
 
 function parseTarget(target: string): JoinOptions {
   const [, cluster, host, digits] =
-    /^join:([^@:]+)(?:@(\[.+\]|[^:/]+))?(?::(\d+))?$/.exec(target) ?? []
+    /^join(?:\+tls)?:([^@:]+)(?:@(\[.+\]|[^:/]+))?(?::(\d+))?$/.exec(target) ?? []
   if (cluster === undefined) {
     throw new UsageError(
       `expected join:<cluster>[@<DNS name or IP address>][:<port>], got ${target}`,
     )
   }
   const port = digits === undefined ? JOIN_PORT : Number(digits)
-  if (host === undefined) return { cluster, port }
+  const scheme = target.startsWith('join+tls:') ? 'tls' : 'tcp'
+  if (host === undefined) return { cluster, scheme, port }
   const isAddress = isIP(host) !== 0 || host.startsWith('[')
   return isAddress
-    ? { cluster, port, seeds: [`tcp://${host}:${port}`] }
-    : { cluster, port, dns: host }
+    ? { cluster, port, seeds: [`${scheme}://${host}:${port}`] }
+    : { cluster, scheme, port, dns: host }
 }

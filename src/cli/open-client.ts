@@ -26,7 +26,7 @@ const UNAVAILABLE: ReadonlyMap<ErrorCode, string> = new Map([
   ['ADDRESS_IN_USE', 'Each running command needs an occasional client of its own.'],
   ['BIND_FAILED', 'Run the command on the host of an occasional client, or add one for this host.'],
   ['KEY_MISMATCH', 'Pass the key of an occasional client with --key.'],
-  ['KEYS_MISSING', 'Pass the key of an occasional client with --key.'],
+  ['KEYS_MISSING', 'Pass the key of an occasional client with --key, or the secret with --secret.'],
 ])
 
 /**

@@ -7,7 +7,7 @@ import type { Transport } from '../ports/transport.ts'
 
 /** @throws ClusterError `KEYS_CONFLICT`, `INSECURE_CONNECT` */
 export function checkTransport(
-  { pid, bind, keys, insecure }: NodeConfig,
+  { pid, bind, keys, preSharedKeyOf, insecure }: NodeConfig,
   transport: Transport,
 ): void {
   const proves = transport.traits?.proves ?? 'keys'
@@ -17,6 +17,9 @@ export function checkTransport(
   }
   if (keys !== undefined && proves !== 'keys') {
     throw conflict('has keys', 'remove them, or use another transport')
+  }
+  if (preSharedKeyOf !== undefined && transport.name !== 'tls') {
+    throw conflict('has a cluster secret', 'remove the secret, or pass no transport')
   }
   const server = transport.traits?.plainServer
   if (server !== undefined && !insecure) throw plainServerError(server)

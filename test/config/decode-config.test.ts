@@ -50,11 +50,11 @@ describe('computed addresses', () => {
   it.each([
     [
       { ...COMPUTED_CONFIG, peersPid: '' },
-      'peersPid: expected pids between commas, such as "1,2", got ""',
+      'peersPid: expected comma-separated pids, such as "1,2", got ""',
     ],
     [
       { ...COMPUTED_CONFIG, peersPid: 12 },
-      'peersPid: expected pids between commas, such as "1,2", got 12',
+      'peersPid: expected comma-separated pids, such as "1,2", got 12',
     ],
     [
       { ...COMPUTED_CONFIG, peersPid: '1,2,,' },

@@ -60,13 +60,13 @@ describe('a list of peers with public keys', () => {
   it.each([
     ['a short text', secretKey(0).slice(1), 'publicKey', 'got a text of 39 characters'],
     ['a secret with a space behind it', `${secretKey(0)} `, 'publicKey', 'a text of 41'],
-    ['no Z85', `${secretKey(0).slice(1)}~`, 'publicKey', 'got 40 characters that are none'],
-    ['a point of small order', '0'.repeat(40), 'publicKey', 'got 40 characters that are none'],
+    ['no Z85', `${secretKey(0).slice(1)}~`, 'publicKey', 'got 40 characters that are not a valid key'],
+    ['a point of small order', '0'.repeat(40), 'publicKey', 'got 40 characters that are not a valid key'],
     ['a number', 5, 'publicKey', 'or a list of 1 to 8 of them, got 5'],
     ['null', null, 'publicKey', 'got null'],
     ['an empty list', [], 'publicKey', 'got an array of 0'],
     ['a list with a number', [publicKey(1), 7], 'publicKey[1]', 'got 7'],
-    ['a list with a key twice', [publicKey(1), publicKey(1)], 'publicKey[1]', 'that of [0]'],
+    ['a list with a key twice', [publicKey(1), publicKey(1)], 'publicKey[1]', 'same key as [0]'],
   ])('is refused with %s', (_, key, path, part) => {
     const [issue = '', ...others] = issuesOf(keyed(key, publicKey(2)))
     expect(others).toEqual([])
@@ -76,7 +76,7 @@ describe('a list of peers with public keys', () => {
 
   it('has no key twice, and each peer has one or none has', () => {
     expect(issuesOf(keyed(publicKey(1), [publicKey(2), publicKey(1)]))).toEqual([
-      'peers[1].publicKey: expected a key of its own, got that of peers[0]',
+      'peers[1].publicKey: expected a key of its own, got the key of peers[0]',
     ])
     expect(issuesOf(keyed(undefined, publicKey(2), undefined))).toEqual([
       'peers[0].publicKey: expected a public key, because peers[1] has one, got nothing',
@@ -208,7 +208,7 @@ describe('the keys of a node', () => {
       KEYED,
       { secretKey: secretKey(2) },
       'KEY_MISMATCH',
-      'that of pid 2, and the config has',
+      'the key of pid 2, and the config has',
     ],
     [
       'a key of no pid',
@@ -300,7 +300,7 @@ describe('without keys', () => {
     ])
     const [issue = '', ...others] = checkPeers(peers, { ...RULES, insecure: false })
     expect(others).toEqual([])
-    expect(issue).toContain('peers[2].endpoint: expected one of this machine, got "tcp://192.168')
+    expect(issue).toContain('peers[2].endpoint: expected an endpoint on this machine, got "tcp://192.168')
     expect(checkPeers(peers, RULES)).toEqual([])
   })
 })
@@ -326,10 +326,10 @@ describe('the keys of peers that are added', () => {
   it('are one for each peer, its own', () => {
     expect(problems([publicKey(2), [publicKey(3), publicKey(4)]])).toEqual([])
     expect(problems([publicKey(2), [publicKey(3), publicKey(2)]])).toEqual([
-      'peers[3].publicKey: expected a key of its own, got that of pid 2',
+      'peers[3].publicKey: expected a key of its own, got the key of pid 2',
     ])
     expect(problems([publicKey(1)])).toEqual([
-      'peers[2].publicKey: expected a key of its own, got that of pid 1',
+      'peers[2].publicKey: expected a key of its own, got the key of pid 1',
     ])
     expect(problems([undefined])[0]).toMatch(/^peers\[2\]\.publicKey: expected a public key .*got/)
     expect(problems([[publicKey(2), 'x']])[0]).toMatch(/^peers\[2\]\.publicKey\[1\]: expected/)
@@ -348,7 +348,7 @@ describe('the keys of peers that are added', () => {
   it('are none where all are derived, and where the node has none', () => {
     expect(problems([undefined], derived)).toEqual([])
     expect(problems([publicKey(2)], derived)).toEqual([
-      'peers[2].publicKey: expected none, because all keys are derived',
+      'peers[2].publicKey: expected none, because all keys are derived from the cluster secret',
     ])
     expect(problems([publicKey(2)], RULES)).toEqual([
       'peers[2].publicKey: expected none, because this node has no keys',

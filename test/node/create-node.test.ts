@@ -107,6 +107,6 @@ it('advises what to do where ZeroMQ cannot be loaded: a bundle, or another platf
   const failed = await fresh.createNode(configWith(`ipc://${directory}/1`), 1).catch(String)
   vi.doUnmock('../../src/transports/zmq/zmq-transport.ts')
   vi.resetModules()
-  expect(failed).toMatch(/\[TRANSPORT_UNAVAILABLE\].*mark zeromq as external where .* is bundled/)
+  expect(failed).toMatch(/\[TRANSPORT_UNAVAILABLE\].*is bundled, mark zeromq as external/)
   expect(failed).toMatch(/install zeromq again on this platform/)
 })

@@ -55,7 +55,11 @@ describe('a node does not start', async () => {
     ['KEY_FILE_UNREADABLE', 'ENOENT', { tls: { ...tls, caFile: 'missing.crt' } }],
     ['KEY_FILE_UNREADABLE', 'certificate file', { tls: { ...tls, certFile: 'missing.pem' } }],
     ['KEYS_MISSING', 'tls.certFile', {}],
-    ['KEYS_CONFLICT', 'ZeroMQ key', { tls, clusterSecret: generateClusterSecret() }],
+    [
+      'KEYS_CONFLICT',
+      'both a cluster secret and certificates',
+      { tls, clusterSecret: generateClusterSecret() },
+    ],
     ['KEYS_CONFLICT', '"memory" does not prove', { transport: memory }],
     ['INVALID_ARGUMENT', 'identity', { tls: { ...tls, identity: 'no number' } }],
   ])('with %s: %s', async (code, text, options) => {

@@ -41,7 +41,8 @@ export async function memberCertificates(config: Config): Promise<MemberCertific
 
 /** Describes them in lines of text. */
 export function certificateLines(certificates: readonly MemberCertificate[]): readonly string[] {
-  if (certificates.length === 0) return ['', 'Nodes use mutual TLS. No certificate was checked.']
+  if (certificates.length === 0)
+    return ['', 'Nodes use TLS, with certificates or a cluster secret. No certificate was checked.']
   return [
     '',
     'Nodes use mutual TLS. Certificates on this machine:',

@@ -82,7 +82,7 @@ export interface LockReport {
   readonly token: number
   readonly lease: number
   readonly ttlMs: number
-  /** How long the holder has had it, as far as this replica has seen. d40fa77c does not say. */
+  /** How long the holder has had it, as far as this replica has seen. 0.3.0 does not say. */
   readonly heldMs?: number
   /** How long the holder has kept others waiting; 0 for a singleton. */
   readonly blockedMs?: number
