@@ -1,4 +1,4 @@
-/** The public API of `rx-cluster`. Only re-exports: importing it loads no native addon. */
+/** The public API of `rx-cluster`. Importing it does not load any native addon. */
 export { createNode } from './node/create-node.ts'
 export { openNode } from './node/open-node.ts'
 export { joinCluster } from './joining/join-cluster.ts'

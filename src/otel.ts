@@ -1,2 +1,2 @@
-/** `rx-cluster/otel`: traces and metrics of a node for OpenTelemetry. */
+/** `rx-cluster/otel`: reports a node's traces and metrics to OpenTelemetry. */
 export { type InstrumentOptions, instrument } from './otel/instrument.ts'

@@ -1,4 +1,4 @@
-/** `rx-cluster/testing`: simulated clusters, exploration of faults, marble tests, and replay. */
+/** `rx-cluster/testing`: simulated clusters, fault exploration, marble tests, and replay. */
 export { simulate } from './testing/simulation/simulate.ts'
 export { simulateAsync } from './testing/simulation/async/simulate-async.ts'
 export { SimulationError } from './testing/simulation/checks/simulation-error.ts'

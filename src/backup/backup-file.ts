@@ -96,7 +96,7 @@ export async function readBackup(
       }
       const { key, value } = parseKey(line)
       // A doubled line could hide a missing one from the count.
-      if (key === previous) throw invalidBackup('the key is repeated')
+      if (key === previous) throw invalidBackup('the key appears twice')
       previous = key
       saved = { key: fullKey('put', '', key), data: encodeWritten('put', value, setup).data }
     } catch (error) {
@@ -110,9 +110,9 @@ export async function readBackup(
   }
   if (header === undefined) throw invalidBackup(`${path} is empty`)
   if (count !== header.keys) {
-    const cause = count < header.keys ? 'is cut off' : 'has extra lines'
+    const cause = count < header.keys ? 'is truncated' : 'has extra lines'
     throw invalidBackup(
-      `${path} ${cause}: its header counts ${header.keys} keys, but it has ${count}`,
+      `${path} ${cause}: its header lists a key count of ${header.keys}, but the file has ${count}`,
     )
   }
   if (header.sha256 !== undefined && header.sha256 !== checksum.finish(header)) {
@@ -127,5 +127,6 @@ export async function readBackup(
 async function refuseBinary(file: FileHandle, path: string): Promise<void> {
   const start = (await file.read(Buffer.alloc(4), 0, 4, 0)).buffer.toString('latin1')
   if (start.startsWith('\x1f\x8b')) throw invalidBackup(`${path} is compressed: gunzip it first`)
-  if (start === 'rxs1') throw invalidBackup(`${path} is a replica's snapshot: use restoreReplica`)
+  if (start === 'rxs1')
+    throw invalidBackup(`${path} is a replica snapshot, not a store backup: use restoreReplica`)
 }

@@ -19,10 +19,10 @@ const VERSION = 1
 const USUAL_START = /^\{"key":"([^"\\\p{Cc}]*)","value":/u
 const HEADER_FIELDS = ['version', 'group', 'revision', 'keys', 'sha256']
 
-/** What a backup of a store contains. */
+/** A summary of a store backup. */
 export interface BackupSummary {
   readonly group: string
-  /** The revision of the store that was saved. */
+  /** The store revision that the backup captures. */
   readonly revision: Revision
   readonly keys: number
 }
@@ -113,7 +113,7 @@ function parseObject(line: string, expected: string): Fields {
     value = JSON.parse(line)
   } catch {
     // The parser's message would quote values, which may be secret.
-    throw invalidBackup(`expected ${expected}, but the line is cut off or is not JSON`)
+    throw invalidBackup(`expected ${expected}, but the line is truncated or is not JSON`)
   }
   if (!isObject(value)) throw invalidBackup(`expected ${expected}`)
   const problem = inexactNumber(line)

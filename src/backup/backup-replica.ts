@@ -12,17 +12,17 @@ import { messageOf } from '../base/thrown-text.ts'
 import { withInput } from './safe-files.ts'
 
 /**
- * Saves the state of a replica at one log index to a file, while commands go on.
+ * Saves a replica's state at a single log index to a file, without blocking commands.
  *
  * ```ts usage
  * const { index, bytes } = await backupReplica(replica, 'counter.backup')
  * ```
  *
- * The file has mode 0600, and replaces an existing one only when it is complete and synced. Like
- * `read`, it waits for a majority unless `mode` is `local`.
+ * The file is created with mode 0600, and replaces an existing file only after it is complete and
+ * synced. Like `read`, the backup waits for a majority unless `mode` is `local`.
  *
  * @throws ClusterError `STORAGE_FAILED` if the file cannot be written, `SNAPSHOT_FAILED` if the
- *   state cannot be saved, and the errors of `read`
+ *   state cannot be saved, or any error that `read` can produce
  */
 export async function backupReplica<State, Command, Result>(
   replica: Replica<State, Command, Result>,
@@ -30,7 +30,7 @@ export async function backupReplica<State, Command, Result>(
   options: ReadOptions = {},
 ): Promise<SnapshotSummary> {
   if (!(replica instanceof OpenReplica)) {
-    throw invalidArgument('backupReplica', ['replica: expected the result of openReplica'])
+    throw invalidArgument('backupReplica', ['replica: expected a replica returned by openReplica'])
   }
   checkArgument('backupReplica', 'file', file, A_STRING)
   const capture = (_: unknown, index: number): ReplicaImage => {
@@ -52,17 +52,19 @@ export async function backupReplica<State, Command, Result>(
 }
 
 /**
- * Verifies a file of `backupReplica`, and writes the folders of a new group that starts with its
- * state. Indexes, and so the tokens of `whileLeader`, continue above the time in microseconds.
+ * Verifies a file written by `backupReplica`, and creates the folders for a new group that starts
+ * from the saved state. Log indexes, and therefore `whileLeader` tokens, resume above the current
+ * time in microseconds.
  *
  * ```ts usage
  * await restoreReplica('counter.backup', { to: 'restored', members: [1, 2, 3] })
  * ```
  *
- * A copy of the file `snapshot` from a replica's folder works too, with the option `group`.
+ * You can also pass a copy of the `snapshot` file from a replica's folder, if you set `group`.
  *
- * @returns the folders, in the order of the members
- * @throws ClusterError `BACKUP_INVALID`, `RESTORE_FAILED` if a folder exists, and `STORAGE_FAILED`
+ * @returns the new folders, in the same order as the members
+ * @throws ClusterError `BACKUP_INVALID`, `RESTORE_FAILED` if a folder already exists, or
+ *   `STORAGE_FAILED`
  */
 export async function restoreReplica(
   file: string,
@@ -73,7 +75,9 @@ export async function restoreReplica(
   return withInput(file, async (handle) => {
     const { group = options.group, last, membership } = await verifyImage(handle, file)
     if (group === undefined) {
-      throw invalidArgument('restoreReplica', [`group: expected a name, since ${file} has none`])
+      throw invalidArgument('restoreReplica', [
+        `group: expected a name, because ${file} does not contain one`,
+      ])
     }
     const image = (): ReplicaImage => ({ group, last, membership, parts: imageParts(handle, file) })
     // A backup that carries a log is of a custom machine, whatever its commands look like.

@@ -14,20 +14,21 @@ const ATTEMPTS = 3
 const RULES = { read: oneOf('linearizable', 'lease', 'local'), force: A_BOOLEAN }
 
 /**
- * Saves one revision of a store to a file while writes go on. Locks and leased keys are left out.
+ * Saves one revision of a store to a file without blocking writes. Locks and leased keys are not
+ * included.
  *
  * ```ts usage
  * const { keys, revision } = await backupStore(store, 'orders.jsonl')
  * ```
  *
- * The file has mode 0600, and replaces an existing one only when it is complete and synced.
- * `read: 'local'` needs no majority, but may miss the latest writes. A file that is newer, or of
- * another group, is kept under another name, with a warning.
+ * The file is created with mode 0600, and replaces an existing file only after it is complete and
+ * synced. If the existing file is newer or belongs to another group, it is kept under another name,
+ * with a warning. `read: 'local'` works without a majority, but may miss the latest writes.
  *
  * @throws ClusterError `NOT_READY` if a replica may be stale after a crash, or if an empty store
- *   would replace a backup with keys and `force` is not set;
- *   `STORAGE_FAILED` if the file cannot be written, `NO_ANSWER`, and
- *   `REVISION_COMPACTED` if the serving member is lost three times
+ *   would replace a backup that has keys and `force` is not set; `STORAGE_FAILED` if the file
+ *   cannot be written; `NO_ANSWER` if the group does not answer; `REVISION_COMPACTED` if the member
+ *   serving the backup is lost three times
  */
 export async function backupStore<Value, Input>(
   store: Store<Value, Input>,
@@ -45,10 +46,10 @@ export async function backupStore<Value, Input>(
       if (!isClusterError(error, 'REVISION_COMPACTED')) throw error
     }
   }
-  const cause = 'members keep failing, or it takes more than 10 minutes'
+  const cause = 'either members keep failing, or the backup takes more than 10 minutes'
   throw new ClusterError(
     'REVISION_COMPACTED',
-    `the backup lost its revision ${ATTEMPTS} times: ${cause}`,
+    `the backup was abandoned after it lost its revision ${ATTEMPTS} times: ${cause}`,
   )
 }
 
@@ -62,7 +63,7 @@ async function* pagesOf(link: StoreLink, mode: ReadMode = 'linearizable'): Async
     // A replica on a new disk must not replace a good backup with an empty one.
     throw new ClusterError(
       'NOT_READY',
-      'the replica that answered has no data: stop the empty replicas',
+      'the replica that answered has no data: stop any empty replicas and try again',
     )
   }
   if (mode === 'local' && page.mayBeStale === true) throw staleBackupError()

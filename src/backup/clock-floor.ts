@@ -18,13 +18,16 @@ export function floorAbove(highest: number, warn: (problem: string) => void = wa
   const now = systemDate()
   const floor = now.getTime() * 1_000
   if (floor > FLOOR_MAX) {
-    const problem = `this machine's clock shows the year ${now.getUTCFullYear()}`
+    const problem = `this machine's clock says that the year is ${now.getUTCFullYear()}`
     throw new ClusterError(
       'RESTORE_FAILED',
-      `${problem}, and revisions start at the time: set the clock`,
+      `${problem}, and revisions are derived from the current time: set the clock`,
     )
   }
   if (floor > highest) return floor
-  warn(`this machine's clock is behind the saved revisions or indexes, so tokens may be reused`)
+  warn(
+    "this machine's clock is behind the saved revisions or indexes, so fencing tokens may be " +
+      'reused',
+  )
   return Math.max(highest + 1, Math.min(FLOOR_MAX, highest + GAP))
 }

@@ -42,8 +42,11 @@ export async function protectFormer(
   if (former === undefined) return
   const losesKeys = next.keys === 0 && (former.keys ?? 0) > 0
   if (losesKeys && !force) {
-    const problem = `the store has no keys, but ${path} has ${former.keys}, so it was not replaced`
-    throw new ClusterError('NOT_READY', `${problem}: restore it, or pass --force (force: true)`)
+    const problem = `the store is empty, so ${path} (keys: ${former.keys}) was not replaced`
+    throw new ClusterError(
+      'NOT_READY',
+      `${problem}: restore that backup, or pass --force (force: true)`,
+    )
   }
   const isOther =
     former.group !== next.group ||
@@ -54,9 +57,9 @@ export async function protectFormer(
   for (let count = 2; existsSync(kept); count++) kept = `${path}.${former.revision}-${count}.kept`
   // Not every file system has links.
   await link(path, kept).catch(() => rename(path, kept))
-  const other = `is of another group (${JSON.stringify(former.group)})`
-  const why = isOther ? other : losesKeys ? 'has keys' : 'is newer than this backup'
-  warn(`the former ${path} ${why}, and is kept as ${kept}`)
+  const other = `belongs to another group (${JSON.stringify(former.group)})`
+  const why = isOther ? other : losesKeys ? 'contains keys' : 'is newer than this backup'
+  warn(`the existing ${path} ${why}, so it was kept as ${kept}`)
 }
 
 /** Returns undefined for a file that is no backup. */

@@ -20,13 +20,13 @@ import { randomInt } from 'node:crypto'
 /** More terms than the former group can have had since: its messages are all outdated. */
 const TERM_GAP = 1_000_000
 
-/** Describes a group whose folders are to be written. */
+/** Describes the new group that a restore or recovery creates. */
 export interface NewGroupOptions {
-  /** The directory that gets a folder for each member, named by its pid. */
+  /** The directory in which to create one folder per member, named after the member's pid. */
   readonly to: string
-  /** Default: the former voters. */
+  /** The pids of the new group's members. Default: the old group's voters. */
   readonly members?: readonly Pid[] | undefined
-  /** Default: the former name. */
+  /** The name of the new group. Default: the old group's name. */
   readonly group?: string | undefined
 }
 
@@ -34,7 +34,7 @@ export interface NewGroupOptions {
 export const NEW_GROUP_RULES = {
   group: A_STRING,
   members: {
-    expected: 'at least one pid, and none twice',
+    expected: 'at least one pid, without duplicates',
     accepts: (value: unknown) =>
       Array.isArray(value) &&
       value.length > 0 &&
@@ -55,7 +55,7 @@ export async function foundGroup(
     if (taken !== undefined) {
       throw new ClusterError(
         'RESTORE_FAILED',
-        `${join(to, taken)} exists already: choose another directory`,
+        `${join(to, taken)} already exists: choose another directory`,
       )
     }
     const partial = await mkdtemp(join(to, '.partial-'))

@@ -5,7 +5,7 @@ import type { Index, Term } from '../consensus/raft/raft-log.ts'
 import type { Pid } from '../model/pid.ts'
 import { versionOf } from '../consensus/raft/membership.ts'
 
-/** What the folder of a replica contains. */
+/** Describes the contents of a replica's folder. */
 export interface FolderReport {
   readonly group: string
   readonly pid: Pid
@@ -17,13 +17,15 @@ export interface FolderReport {
   readonly version: number
   readonly voters: readonly Pid[]
   readonly learners: readonly Pid[]
-  /** The last entry in the snapshot; 0 without one. */
+  /** The index of the last entry in the snapshot, or 0 if there is no snapshot. */
   readonly snapshotIndex: Index
-  /** The last readable entry. Of several folders, the highest term is newest, then the index. */
+  /**
+   * The last readable entry. To find the newest of several folders, compare terms, then indexes.
+   */
   readonly last: { readonly term: Term; readonly index: Index }
-  /** The entries that the folder has, but cannot prove to be committed. */
+  /** The range of entries that are in the folder but are not known to be committed. */
   readonly uncertain: { readonly first: Index; readonly last: Index } | null
-  /** Empty if the folder is intact. */
+  /** The problems that were found. Empty if the folder is intact. */
   readonly problems: readonly string[]
 }
 
@@ -34,8 +36,8 @@ export interface FolderReport {
  * const { last, problems } = await inspectReplica('data/3')
  * ```
  *
- * @throws ClusterError `STORAGE_LOCKED` if the replica runs, `STORAGE_CORRUPT` without an identity
- *   or a log, `STORAGE_VERSION` and `STORAGE_FAILED`
+ * @throws ClusterError `STORAGE_LOCKED` if the replica is running, `STORAGE_CORRUPT` if the
+ *   identity file or the log is missing, `STORAGE_VERSION`, or `STORAGE_FAILED`
  */
 export async function inspectReplica(folder: string): Promise<FolderReport> {
   checkArgument('inspectReplica', 'folder', folder, A_STRING)
@@ -65,7 +67,9 @@ export function reportOf({
   if (isSnapshotDamaged) problems.push('the snapshot is damaged')
   const reached = Math.max(recovering?.index ?? 0, closedAt)
   if (recovering !== undefined || reached > index) {
-    problems.push(`the log is readable up to entry ${index}, but had reached entry ${reached}`)
+    problems.push(
+      `the log is readable only up to entry ${index}, although it had reached entry ${reached}`,
+    )
   }
   return {
     ...{ group, pid, replicaId, format, version: versionOf(log.membership), voters, learners },

@@ -22,37 +22,44 @@ import { writeBackup } from './backup-file.ts'
 
 const RULES = { acceptLoss: A_BOOLEAN, machine: oneOf('store', 'custom') }
 
-/** What a folder is turned into: a new group, or the file `backup`. */
+/**
+ * Options for `recoverReplica`. Set `to` to create a new group, or `backup` to write a backup file.
+ */
 export type RecoverOptions = (
   NewGroupOptions | { readonly backup: string; readonly force?: boolean | undefined }
 ) & {
   /** Recovers the readable part of a damaged folder, instead of refusing it. */
   readonly acceptLoss?: boolean | undefined
-  /** Whether `openStore` or `openReplica` wrote the folder. Needed only if its content fits both. */
+  /**
+   * Whether `openStore` or `openReplica` wrote the folder. Only needed if this cannot be detected
+   * from the contents.
+   */
   readonly machine?: 'store' | 'custom' | undefined
 }
 
-/** The source of a recovery, and what was made of it. */
+/** Describes the recovered folder and the output of the recovery. */
 export interface RecoveryReport extends FolderReport {
   readonly machine: 'store' | 'custom'
-  /** The new folders, or the backup. */
+  /** The paths of the new folders, or the path of the backup file. */
   readonly written: readonly string[]
 }
 
 /**
- * Turns the folder of one stopped replica into a new group or a backup, after the majority is lost
- * for good. It only reads the source. Stop all members of the former group first.
+ * Creates a new group or a backup from the folder of one stopped replica, after the majority has
+ * been permanently lost. The source folder is not modified. Stop all members of the old group
+ * first.
  *
  * ```ts usage
  * const { written, uncertain } = await recoverReplica('data/3', { to: 'recovered' })
  * ```
  *
- * Every entry of the folder is kept, including the `uncertain` ones; writes that never reached it
- * are lost. Indexes, revisions and tokens continue above the time in microseconds. A store loses
- * its leases and locks. For any other machine, the new replicas replay the snapshot and the log.
+ * Every entry in the folder is kept, including the `uncertain` ones. Writes that never reached this
+ * replica are lost. Indexes, revisions and tokens resume above the current time in microseconds. A
+ * store loses its leases and locks. For any other state machine, the new replicas replay the
+ * snapshot and the log.
  *
- * @throws ClusterError `STORAGE_CORRUPT` for a damaged folder, `RESTORE_FAILED` if it is empty or a
- *   new folder exists already, and the errors of `inspectReplica`
+ * @throws ClusterError `STORAGE_CORRUPT` if the folder is damaged, `RESTORE_FAILED` if it is empty
+ *   or a new folder already exists, or any error that `inspectReplica` throws
  */
 export async function recoverReplica(
   folder: string,
@@ -148,6 +155,6 @@ async function checkOutside(folder: string, target: string): Promise<void> {
   // A pipe has no real path.
   const real = await realpath(existing).catch(() => existing)
   if ((real + sep).startsWith((await realpath(folder)) + sep)) {
-    throw invalidArgument('recoverReplica', [`${target}: expected a path outside of ${folder}`])
+    throw invalidArgument('recoverReplica', [`${target}: expected a path outside ${folder}`])
   }
 }

@@ -90,7 +90,7 @@ async function* allParts(
     yield* decoder.push(chunk)
     if (decoder.isDamaged) break
   }
-  if (decoder.head === undefined) throw invalidBackup(`${path} is not a file of backupReplica`)
+  if (decoder.head === undefined) throw invalidBackup(`${path} was not written by backupReplica`)
   if (decoder.isDamaged) throw invalidBackup(`${path} does not match its checksums: it is damaged`)
-  if (!decoder.isWhole) throw invalidBackup(`${path} is cut off`)
+  if (!decoder.isWhole) throw invalidBackup(`${path} is truncated`)
 }

@@ -45,19 +45,21 @@ interface Source {
 }
 
 /**
- * Verifies a backup, and writes its keys into a running store. They appear all at once, so an
+ * Verifies a backup, and writes its keys into a running store. The keys appear all at once, so an
  * interrupted restore changes nothing. Handles, leases and locks stay valid.
  *
  * ```ts usage
  * const { keys, revision } = await restoreStore(store, 'orders.jsonl')
  * ```
  *
- * Revisions and new tokens continue above the backup's, the store's, and the time in microseconds.
- * With `overwrite`, the store may have keys: those of the backup are replaced, and the others stay.
- * A group that has members of 0.2.0 gets plain transactions instead, with a warning.
+ * Revisions and new tokens resume above the backup's revision, the store's revision and the current
+ * time in microseconds. With `overwrite`, the store does not have to be empty: keys in the backup
+ * are replaced, and other keys are kept. If any member runs release 0.2.0, the restore uses
+ * ordinary transactions instead, and warns that it is not atomic.
  *
  * @throws ClusterError `BACKUP_INVALID`, `RESTORE_FAILED`, `STORE_FULL`, `NO_ANSWER`,
- *   `STORAGE_FAILED` if the file cannot be read, and `PROPOSAL_UNKNOWN` if the last step got no answer
+ *   `STORAGE_FAILED` if the file cannot be read, or `PROPOSAL_UNKNOWN` if the last step got no
+ *   answer
  */
 export async function restoreStore<Value, Input>(
   store: Store<Value, Input>,
@@ -75,12 +77,12 @@ export async function restoreStore<Value, Input>(
     const { records, revision } = await link.list('', 1)
     if (records.length > 0 && options.overwrite !== true) {
       const advice = 'restore into a new group, or merge with --overwrite (overwrite: true)'
-      throw new ClusterError('RESTORE_FAILED', `the store has keys: ${advice}`)
+      throw new ClusterError('RESTORE_FAILED', `the store is not empty: ${advice}`)
     }
     if (records.length > 0 && header.group !== link.access.group) {
-      const source = `the backup is of the group ${JSON.stringify(header.group)}`
+      const source = `the backup is from the group ${JSON.stringify(header.group)}`
       link.access.warn(
-        `${source}, and is merged into this store, which has keys: is --group right?`,
+        `${source}, but is being merged into this store, which already has keys: check --group`,
       )
     }
     const restore = link.access.version < 2 ? restorePlainly : restoreAtomically
@@ -122,15 +124,15 @@ async function restoreAtomically(link: StoreLink, source: Source): Promise<Revis
   return send(link, { type: 'restore-commit', lease }).catch((cause: unknown) => {
     if (!isClusterError(cause, 'NO_ANSWER')) throw cause
     const what =
-      'the group has not confirmed the restore, which takes effect completely or not at all'
+      'the group did not confirm the restore, which either takes effect completely or not at all'
     throw new ClusterError('PROPOSAL_UNKNOWN', `${what}: check the store`, { cause })
   })
 }
 
 function restorePlainly(link: StoreLink, source: Source): Promise<Revision> {
   link.access.warn(
-    'the group has members of an older release, so this restore is not atomic and does not raise ' +
-      'revisions and tokens. If it is interrupted, repeat it with --overwrite',
+    'some members of the group run an older release, so this restore is not atomic and ' +
+      'does not raise revisions and tokens. If it is interrupted, repeat it with --overwrite',
   )
   return sendBatches(link, source, PLAIN_BATCH, (batch) => ({
     type: 'transact',
@@ -193,11 +195,11 @@ async function send(link: StoreLink, command: StoreCommand): Promise<Revision> {
   if (outcome === 'full') {
     throw new ClusterError(
       'STORE_FULL',
-      'the backup does not fit: raise maxStoreBytes at every replica',
+      'the backup does not fit in the store: raise maxStoreBytes on every replica',
     )
   }
   if (outcome !== 'no-lease') return revision
-  const cause = `another restore has begun, or this one stalled for ${RESTORE_TTL_MS / 1_000} s`
+  const cause = `either another restore has started, or this one stalled for ${RESTORE_TTL_MS / 1_000} s`
   throw new ClusterError('RESTORE_FAILED', `${cause}; none of its keys were written`)
 }
 
@@ -208,7 +210,7 @@ async function warnOfLocks(link: StoreLink, { revision }: BackupHeader): Promise
   if (records.length === 0) return
   const names = records.map(({ key }) => JSON.stringify(key.slice(prefix.length))).join(', ')
   link.access.warn(
-    `held locks (${names}) keep their tokens: restart their holders if the backup ` +
-      `of revision ${revision} is from another group`,
+    `the locks that are currently held (${names}) keep their tokens: if the backup of ` +
+      `revision ${revision} is from another group, restart the lock holders`,
   )
 }

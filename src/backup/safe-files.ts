@@ -11,8 +11,8 @@ import { constants, tmpdir } from 'node:os'
 const REASONS: Readonly<Record<string, string>> = {
   ENOENT: 'no such file or directory',
   ENOSPC: 'the disk is full',
-  EDQUOT: 'the disk quota is used up',
-  EFBIG: 'it would exceed the limit on file sizes',
+  EDQUOT: 'the disk quota is exceeded',
+  EFBIG: 'it would exceed the file size limit',
   EACCES: 'permission denied',
   EISDIR: 'it is a directory',
   ENOTDIR: 'not a directory',
@@ -126,7 +126,7 @@ async function replace<T>(
 async function withScratchFile<T>(use: (path: string) => Promise<T>): Promise<T> {
   const folder = await mkdtemp(join(tmpdir(), 'rx-cluster-')).catch((error: unknown) => {
     throw fileError(
-      `a pipe needs a temporary directory (set TMPDIR), but cannot write ${tmpdir()}`,
+      `reading from a pipe needs a temporary directory (set TMPDIR), but cannot write ${tmpdir()}`,
       error,
     )
   })

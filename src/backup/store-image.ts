@@ -46,7 +46,8 @@ export async function storeOf(image: ReplicaImage): Promise<StoreState> {
   if (version > STORE_VERSION) {
     throw new ClusterError(
       'STORAGE_VERSION',
-      `the store has version ${version}: use the release that wrote it`,
+      `the store has version ${version}, which this release cannot read: use the release ` +
+        'that wrote it',
     )
   }
   const { revision, limits, sorted } = await replay(image, storeMachine({ next: () => undefined }))

@@ -21,19 +21,25 @@ const RULES = {
   onProgress: A_FUNCTION,
 }
 
-/** How far a backup or a restore is. */
+/** The progress of a backup or a restore. */
 export interface BackupProgress {
   readonly phase: 'saving' | 'verifying' | 'restoring'
   readonly keys: number
-  /** While saving, an estimate; undefined if the member is of an older release. */
+  /**
+   * The total number of keys. During a backup this is an estimate, and it is undefined if the
+   * serving member runs an older release.
+   */
   readonly total: number | undefined
 }
 
 /** The options that `backupStore` and `restoreStore` share. */
 export interface BackupOptions {
-  /** How long to wait for each answer of the group before `NO_ANSWER`. Default: 30,000. */
+  /**
+   * How long to wait for each answer from the group before failing with `NO_ANSWER`, in
+   * milliseconds. Default: 30,000.
+   */
   readonly timeoutMs?: number | undefined
-  /** Stops the work, which rejects with the signal's reason. */
+  /** Aborts the operation, which then rejects with the signal's reason. */
   readonly signal?: AbortSignal | undefined
   readonly onProgress?: ((progress: BackupProgress) => void) | undefined
 }
@@ -52,7 +58,7 @@ export class StoreLink {
     rules: Readonly<Record<string, Rule>>,
   ) {
     if (!(store instanceof StoreClient)) {
-      throw invalidArgument(call, ['store: expected the result of openStore or connectStore'])
+      throw invalidArgument(call, ['store: expected a store returned by openStore or connectStore'])
     }
     checkArgument(call, 'file', file, A_STRING)
     checkOptions(call, options, { optional: { ...RULES, ...rules } })
@@ -74,8 +80,11 @@ export class StoreLink {
       throw signal?.reason
     }
     const giveUp = (): never => {
-      const what = `no replica of the group "${this.access.group}" has answered within ${timeoutMs} ms`
-      throw new ClusterError('NO_ANSWER', `${what}: is the name right, and does a majority run?`)
+      const what = `no replica of the group "${this.access.group}" answered within ${timeoutMs} ms`
+      throw new ClusterError(
+        'NO_ANSWER',
+        `${what}: check the group name, and that a majority of its members is running`,
+      )
     }
     const aborted = signal === undefined ? EMPTY : fromEvent(signal, 'abort').pipe(map(abort))
     return firstValueFrom(merge(request, aborted).pipe(timeout({ first: timeoutMs, with: giveUp })))

@@ -1,6 +1,6 @@
 /** Removes the keys of an options object whose value is undefined. */
 
-/** Fields that may be left out or undefined. */
+/** Makes every field optional, and allows it to be `undefined`. */
 export type OptionalFields<T> = { readonly [K in keyof T]?: T[K] | undefined }
 
 /** What is left of a type where undefined counts as left out. */

@@ -1,6 +1,6 @@
 /** Seeded pseudo-random numbers. */
 
-/** Returns a uniform number in [0, 1), as `Math.random` does. */
+/** Returns a uniformly distributed number in [0, 1), like `Math.random`. */
 export type Random = () => number
 
 const MIXING_ROUNDS = 12

@@ -14,7 +14,7 @@ export function toText(value: unknown): string {
   try {
     return String(value)
   } catch {
-    return 'a value that has no text'
+    return 'a value that cannot be converted to a string'
   }
 }
 

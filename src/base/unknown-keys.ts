@@ -11,7 +11,7 @@ const SECRET_NAME = /secret/i
 /** A key that is not known. */
 export interface UnknownKey {
   readonly key: string
-  /** `expected no such key, got 5 (did you mean bufSize?)`. */
+  /** `unknown key, got 5 (did you mean bufSize?)`. */
   readonly problem: string
 }
 
@@ -32,6 +32,6 @@ export function unknownKeys(
       const found = SECRET_NAME.test(key) ? '' : `, got ${describeValue(value)}`
       const suggestion = index < SUGGESTIONS_MAX ? closestName(key, known) : undefined
       const hint = suggestion === undefined ? '' : ` (did you mean ${suggestion}?)`
-      return { key, problem: `expected no such ${noun}${found}${hint}` }
+      return { key, problem: `unknown ${noun}${found}${hint}` }
     })
 }

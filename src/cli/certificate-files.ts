@@ -62,12 +62,14 @@ export function orderOfCa(files: Issuer): CertificateOrder {
 /** Returns the valid certificate that belongs to the key of a CA: of several, the one that lasts longest. */
 export async function signerOf({ certFile, keyFile }: Issuer): Promise<X509Certificate> {
   if (!existsSync(keyFile)) {
-    throw new CommandError(`${keyFile} is missing: the CA's key signs new certificates`)
+    throw new CommandError(`${keyFile} is missing: the CA's key is needed to sign new certificates`)
   }
   const key = await readFile(keyFile)
     .then(createPrivateKey)
     .catch((cause: unknown) => {
-      throw new CommandError(`${keyFile} has no readable, unencrypted private key`, { cause })
+      throw new CommandError(`${keyFile} does not contain a readable, unencrypted private key`, {
+        cause,
+      })
     })
   const own = (await readCertificates(certFile, true))
     .map((block) => new X509Certificate(block))
@@ -78,10 +80,11 @@ export async function signerOf({ certFile, keyFile }: Issuer): Promise<X509Certi
   const [lapsed] = own
   if (lapsed === undefined) {
     throw new CommandError(
-      `no CA in ${certFile} belongs to ${keyFile}: append its certificate there`,
+      `no CA certificate in ${certFile} matches the key ${keyFile}: append the matching ` +
+        'certificate to that file',
     )
   }
-  const found = `the CA of ${keyFile} is valid only from ${lapsed.validFrom} to ${lapsed.validTo}`
+  const found = `the CA for ${keyFile} is only valid from ${lapsed.validFrom} to ${lapsed.validTo}`
   throw new CommandError(`${found}: check the clock, or replace the CA with keygen --new-ca`)
 }
 
@@ -128,7 +131,7 @@ export async function createCertificates(
   const taken = paths.find((path) => existsSync(path))
   if (taken !== undefined) {
     throw new CommandError(
-      `${taken} exists, and is not overwritten: remove it, or use another directory`,
+      `${taken} already exists and will not be overwritten: remove it, or use another directory`,
     )
   }
   await mkdir(directory, { recursive: true, mode: 0o700 })

@@ -12,5 +12,5 @@ export async function checkEncoding(args: readonly string[]): Promise<void> {
     const { problem } = decodeUtf8(Buffer.from(original, 'latin1'))
     if (problem !== undefined) throw new UsageError(`argument ${index + 1}, ${problem}`)
   }
-  console.error('Warning: an argument contains U+FFFD, which may stand for text that is not UTF-8')
+  console.error('Warning: an argument contains U+FFFD, so it may not have been valid UTF-8')
 }

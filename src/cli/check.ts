@@ -21,9 +21,9 @@ Example:
   rx-cluster check cluster.json
 
 With --json, stdout is one JSON object with the fields config, cluster, nodes (pid, endpoint, bind,
-fingerprints), exposed (the pids that other machines reach without keys), insecure, hardened (if
-set), certificates (with TLS), nats (with NATS) and limits; or with config and error
-(code, message, issues).
+fingerprints), exposed (the pids that other machines can reach without keys), insecure, hardened (if
+set), certificates (with TLS), nats (with NATS) and limits. If the config is invalid, the fields are
+config and error (code, message, issues).
 ${EXIT_HELP}`
 
 interface CheckOptions {
@@ -36,13 +36,13 @@ interface CheckOptions {
 export function checkCommand(): Command {
   return new Command('check')
     .description('validate a config, and print its members and limits')
-    .argument('<config>', 'path of a JSON file')
+    .argument('<config>', 'path to the JSON config file')
     .addHelpText('after', HELP)
     .option(
       '--key <file>',
-      'secret key of a node: which pid has it (default: $RX_CLUSTER_KEY_FILE)',
+      'secret key file; prints the pid it belongs to (default: $RX_CLUSTER_KEY_FILE)',
     )
-    .option('--secret <file>', 'secret of the cluster (default: $RX_CLUSTER_SECRET_FILE)')
+    .option('--secret <file>', 'cluster secret file (default: $RX_CLUSTER_SECRET_FILE)')
     .option('--json', 'print the result as one JSON object')
     .action(async (path: string, options: CheckOptions) => {
       try {

@@ -8,8 +8,8 @@ import { zshCompletion } from './completion/zsh.ts'
 const SCRIPTS = { bash: bashCompletion, zsh: zshCompletion, fish: fishCompletion }
 
 const HELP = `
-To complete with the Tab key, put one of these lines into the file that your shell reads at its
-start. Each needs rx-cluster in the PATH (npm i -g rx-cluster), or an alias of that name.
+To enable tab completion, add one of these lines to your shell's startup file. rx-cluster must be
+on the PATH (npm i -g rx-cluster), or be defined as an alias.
 
   ~/.bashrc                   eval "$(rx-cluster completion bash)"
   ~/.zshrc, after compinit    eval "$(rx-cluster completion zsh)"
@@ -18,7 +18,7 @@ start. Each needs rx-cluster in the PATH (npm i -g rx-cluster), or an alias of t
 /** Creates the command `completion`, for the program that it is added to. */
 export function completionCommand(): Command {
   return new Command('completion')
-    .description('print what a shell needs to complete commands')
+    .description('print a shell completion script')
     .addArgument(new Argument('<shell>', 'name of the shell').choices(Object.keys(SCRIPTS)))
     .addHelpText('after', HELP)
     .action((shell: keyof typeof SCRIPTS, _options: object, command: Command) => {

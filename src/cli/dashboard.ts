@@ -33,16 +33,21 @@ interface DashboardOptions extends ClientOptions {
 
 /** Creates the command `dashboard`. */
 export function dashboardCommand(): Command {
-  const pid = 'pid of this command in the config (default: the last free occasional client)'
+  const pid = 'pid that this command uses (default: the last free occasional client)'
   return new Command('dashboard')
     .description('show a running cluster in a browser')
-    .argument('<config>', 'path of a JSON file, or join:<cluster>')
-    .option('--port <port>', 'port of the page, or 0 for any', integerParser(0, PORT_MAX), 7700)
+    .argument('<config>', 'path to the JSON config file, or join:<cluster>')
+    .option(
+      '--port <port>',
+      'port to serve the page on, or 0 for any free port',
+      integerParser(0, PORT_MAX),
+      7700,
+    )
     .option('--as <pid>', pid, integerParser(0, PID_MAX))
     .option('--json', 'print one JSON object per line')
-    .option('--key <file>', 'secret key of that pid (default: $RX_CLUSTER_KEY_FILE)')
-    .option('--secret <file>', 'secret of the cluster (default: $RX_CLUSTER_SECRET_FILE)')
-    .option('--insecure', 'allow connections to other machines, without keys')
+    .option('--key <file>', 'secret key file for that pid (default: $RX_CLUSTER_KEY_FILE)')
+    .option('--secret <file>', 'cluster secret file (default: $RX_CLUSTER_SECRET_FILE)')
+    .option('--insecure', 'allow connections to other machines without keys')
     .addHelpText('after', HELP)
     .action(dashboard)
 }

@@ -44,7 +44,7 @@ export function exitCodeOf(error: unknown): number {
 export function describeError(error: unknown): string {
   if (error instanceof CommandError) return error.message
   if (lacksDescriptors(error)) {
-    return `too few file descriptors are allowed: run \`ulimit -n 1024\` first (${error.message})`
+    return `the file descriptor limit is too low: run \`ulimit -n 1024\` first (${error.message})`
   }
   if (!(error instanceof ClusterError)) {
     return error instanceof Error ? (error.stack ?? error.message) : String(error)
@@ -85,7 +85,7 @@ function writeProblem(path: string, error: unknown): string {
     case 'ENOENT':
       return `there is no directory ${dirname(path)}; create it first (mkdir -p ${dirname(path)})`
     case 'EISDIR':
-      return 'it is a directory; name a file'
+      return 'it is a directory; specify a file'
     case 'EACCES':
       return 'permission denied; choose another path'
     default:

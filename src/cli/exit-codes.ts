@@ -18,7 +18,7 @@ export const EXIT_HELP = `
 Exit codes:
   0         success
   1         the command ran, but something failed: a message was lost, or a process died
-  2         the command line is wrong
-  3         the config is wrong or has no such pid, or a key or the recording is wrong
-  4         the node cannot bind: the address is taken, or needs keys or "insecure": true
-  130, 143  ended by ^C or SIGTERM before it was done`
+  2         the command line is invalid
+  3         the config, a key or the recording is invalid, or the pid is not in the config
+  4         the node cannot bind: the address is in use, or needs keys or "insecure": true
+  130, 143  interrupted by ^C or SIGTERM`

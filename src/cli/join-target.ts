@@ -8,11 +8,11 @@ import type { ClusterNode } from '../node/cluster-node.ts'
 import { UsageError } from './errors.ts'
 
 /** Explains the argument in the help of a command. */
-export const JOIN_HELP = `For a cluster of joinCluster, pass one of these instead of a config, and the secret in
+export const JOIN_HELP = `If the cluster uses joinCluster, pass one of these targets instead of a config. Pass the secret in
 $RX_CLUSTER_SECRET or with --secret. The members must be able to connect to this machine.
-  join:chat                   the processes of this host
+  join:chat                   the processes on this host
   join:chat@chat.internal     the members that a DNS name lists
-  join:chat@10.0.0.1          the members that the process at an IP address knows
+  join:chat@10.0.0.1          the members known to the process at an IP address
 If the members use TLS, write join+tls: instead of join:.
 Append :<port> if the first port is not ${JOIN_PORT}.`
 
@@ -37,7 +37,7 @@ export async function openJoinedClient(
   const { as, key, secret, insecure } = options
   if (as !== undefined || key !== undefined) {
     throw new UsageError(
-      `--as and --key need a config: with ${target}, the command chooses its pid`,
+      `--as and --key need a config: with ${target}, the command chooses its own pid`,
     )
   }
   const node = await joinAsClient({ ...parseTarget(target), insecure, clusterSecretFile: secret })

@@ -24,7 +24,7 @@ export async function writeSecret(path: string, secret: string): Promise<void> {
       throw new CommandError(`cannot write ${path}: ${reason}`, { cause: error })
     }
     const kind = (await stat(path)).isDirectory() ? 'a directory' : 'a file'
-    const message = `${path} is ${kind} already, and is not overwritten: choose another path`
+    const message = `${path} already exists as ${kind} and will not be overwritten: choose another path`
     throw new CommandError(message, { cause: error })
   }
 }

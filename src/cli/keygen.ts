@@ -29,16 +29,17 @@ Examples:
   rx-cluster keygen --cluster cluster.json --dir keys --write
   rx-cluster keygen --shared --out orders.secret
 
-Without --cluster and --shared, it creates one pair: the public key goes to stdout, the secret key
-into a file. With --cluster, it creates a pair for every pid, and prints the config with the public
-keys. With --shared, it creates one secret, from which the keys of all pids follow. For a
-config with tls:// endpoints, --cluster creates the certificates that are missing. To replace its
-CA, use --new-ca, then renew the certificates, and then use --drop-old-ca.
+By default, keygen creates one key pair, prints the public key and writes the secret key to a file.
+With --cluster, it creates a key pair for every pid and prints the config with the public keys.
+With --shared, it creates one secret from which the keys of all pids are derived.
 
-With --json, stdout is one JSON object: with keyFile and publicKey of the pair; with secretFile,
-where --shared is given; or with nodes (pid, keyFile, publicKey) and the config with their keys.
+If the config has tls:// endpoints, --cluster creates any missing certificates. To replace the CA,
+run with --new-ca, renew the certificates, and then run with --drop-old-ca.
 
-Files of secrets have the mode 0600. No file of a secret is overwritten, and no secret is printed.
+With --json, stdout is one JSON object. Its fields are keyFile and publicKey by default, secretFile
+with --shared, and nodes (pid, keyFile, publicKey) and config with --cluster.
+
+Secret files are created with mode 0600 and are never overwritten. Secrets are never printed.
 ${EXIT_HELP}`
 
 interface KeygenOptions {
@@ -55,13 +56,13 @@ interface KeygenOptions {
 /** Creates the command `keygen`. */
 export function keygenCommand(): Command {
   return new Command('keygen')
-    .description('create keys: public ones are printed, secret ones are written to files')
-    .option('--out <file>', 'file of the secret (node.key, or cluster.secret with --shared)')
-    .option('--cluster <config>', 'create a pair for every pid of a config')
-    .option('--dir <dir>', 'directory of the secret keys, with --cluster (keys)')
-    .option('--write', 'write the public keys into the config, with --cluster')
-    .option('--new-ca', 'add a CA that signs from now on, with --cluster')
-    .option('--drop-old-ca', 'keep only the CA that signs, with --cluster')
+    .description('create keys; print the public ones and write the secret ones to files')
+    .option('--out <file>', 'output file (default: node.key, or cluster.secret with --shared)')
+    .option('--cluster <config>', 'create a key pair for every pid in a config')
+    .option('--dir <dir>', 'with --cluster: directory for the secret keys (default: keys)')
+    .option('--write', 'with --cluster: write the public keys into the config')
+    .option('--new-ca', 'with --cluster: add a new CA to sign future certificates')
+    .option('--drop-old-ca', 'with --cluster: remove all CAs except the current one')
     .option('--shared', 'create one secret for a whole cluster')
     .option('--json', 'print the result as one JSON object')
     .addHelpText('after', HELP)
@@ -82,14 +83,14 @@ export function keygenCommand(): Command {
 
 function conflictOf(options: KeygenOptions): string | undefined {
   const { out, cluster, dir, write, shared, newCa, dropOldCa } = options
-  if (newCa && dropOldCa) return '--new-ca and --drop-old-ca exclude each other'
+  if (newCa && dropOldCa) return '--new-ca and --drop-old-ca cannot be used together'
   if (cluster === undefined) {
     if (newCa ?? dropOldCa) return '--new-ca and --drop-old-ca need --cluster'
     if (dir !== undefined || write === true) return '--dir and --write need --cluster'
     return undefined
   }
-  if (shared === true) return '--cluster and --shared exclude each other'
-  return out === undefined ? undefined : '--cluster takes --dir instead of --out'
+  if (shared === true) return '--cluster and --shared cannot be used together'
+  return out === undefined ? undefined : 'use --dir instead of --out with --cluster'
 }
 
 /** What was created, without the secrets. */
@@ -112,7 +113,7 @@ async function createPair(path: string): Promise<Created> {
 
 async function createShared(path: string): Promise<Created> {
   await writeSecret(path, generateClusterSecret())
-  const note = `the secret of the cluster is in ${path}`
+  const note = `the cluster secret is in ${path}`
   return { result: { secretFile: path }, text: '', note }
 }
 
@@ -122,13 +123,16 @@ async function createAll(configPath: string, options: KeygenOptions): Promise<Cr
   const config = await readConfig(configPath)
   if (namedNodes(config).some(({ bind }) => transportOf(bind) === 'tls')) {
     if (options.dir === undefined) return updateCertificates(configPath, config, options)
-    throw new CommandError(`${configPath} names the directory of its certificates: leave out --dir`)
+    throw new CommandError(`${configPath} already specifies the certificate directory: omit --dir`)
   }
   if (options.newCa ?? options.dropOldCa) {
-    throw new CommandError(`${configPath} has no tls:// endpoints, and so no CA`)
+    throw new CommandError(`${configPath} has no tls:// endpoints, so it has no CA`)
   }
   if (namedNodes(config).some(({ bind }) => transportOf(bind) === 'nats')) {
-    throw new CommandError(`${configPath} uses NATS, which takes no keys: add users to the server`)
+    throw new CommandError(
+      `${configPath} uses NATS, which does not use these keys: add users to the NATS server ` +
+        'instead',
+    )
   }
   requireList(configPath, config)
   let text = ''
@@ -140,7 +144,7 @@ async function createAll(configPath: string, options: KeygenOptions): Promise<Cr
     })
     if (write) await replaceFile(configPath, text)
   })
-  const note = `the secret keys of ${config.members.size} nodes are in ${dir}`
+  const note = `the secret keys of the nodes are in ${dir}`
   return { result: { nodes, config: JSON.parse(text) }, text: write ? '' : text, note }
 }
 
@@ -152,7 +156,9 @@ async function updateCertificates(
   const directory = certificateDirectory(config.tls)
   if (directory === undefined || config.self !== undefined) {
     const tls = JSON.stringify(certificateFilesIn('keys'))
-    throw new CommandError(`${path} must name its members, and files such as "tls": ${tls}`)
+    throw new CommandError(
+      `${path} must list its members and its TLS files, for example "tls": ${tls}`,
+    )
   }
   const { caFile, certFile, keyFile } = certificateFilesIn(directory)
   const all = [...config.members.keys()].map((pid) => {
@@ -170,7 +176,8 @@ async function updateCertificates(
   const nodes = all.filter((node) => !existsSync(node.certFile))
   if (nodes.length === 0) {
     throw new CommandError(
-      `every node has a certificate in ${directory}: to renew one, remove it and its key`,
+      `every node already has a certificate in ${directory}: to renew a certificate, first ` +
+        'remove it and its key',
     )
   }
   const pids = nodes.map(({ pid }) => pid)
@@ -178,21 +185,25 @@ async function updateCertificates(
   return {
     result: { nodes },
     text: '',
-    note: `${directory} has new certificates for: ${pids.join(', ')}, from the CA ${await signerName()}`,
+    note:
+      `created certificates in ${directory} for these pids: ${pids.join(', ')}. They are ` +
+      `signed by the CA ${await signerName()}`,
   }
 }
 
 function requireList(path: string, config: Config): void {
   if (config.addressing !== undefined) {
-    throw new CommandError(`${path} has computed addresses: use keygen --shared`)
+    throw new CommandError(
+      `${path} uses computed addresses, so it cannot list a key per node: use keygen --shared`,
+    )
   }
   if (config.self !== undefined) {
-    const advice = 'use keygen --out FILE for its key'
-    throw new CommandError(`${path} names one node alone, and no list of peers: ${advice}`)
+    const advice = 'use keygen --out FILE to create its key'
+    throw new CommandError(`${path} describes a single node and has no peer list: ${advice}`)
   }
   if (!listsKeys(config)) return
   const advice = 'to replace the key of one pid, use keygen --out FILE'
-  throw new CommandError(`${path} has public keys already: ${advice}`)
+  throw new CommandError(`${path} already has public keys: ${advice}`)
 }
 
 function withPublicKeys(config: unknown, publicKeys: ReadonlyMap<number, string>): string {

@@ -23,7 +23,7 @@ export interface ClientOptions extends ClientIdentity {
 
 /** Failures after which another client may work, with their advice; the most telling first. */
 const UNAVAILABLE: ReadonlyMap<ErrorCode, string> = new Map([
-  ['ADDRESS_IN_USE', 'Each running command needs an occasional client of its own.'],
+  ['ADDRESS_IN_USE', 'Each running command needs its own occasional client.'],
   ['BIND_FAILED', 'Run the command on the host of an occasional client, or add one for this host.'],
   ['KEY_MISMATCH', 'Pass the key of an occasional client with --key.'],
   ['KEYS_MISSING', 'Pass the key of an occasional client with --key, or the secret with --secret.'],

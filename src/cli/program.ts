@@ -52,7 +52,7 @@ export async function runProgram(args: readonly string[]): Promise<number | unde
 async function createProgram(name = ''): Promise<Command> {
   const isOne = Object.hasOwn(COMMANDS, name) && name !== COMPLETION
   const program = new Command('rx-cluster')
-    .description('Reliable messages between processes, as RxJS streams over ZeroMQ.')
+    .description('Reliable messaging between processes as RxJS streams, over ZeroMQ, TLS or NATS.')
     .version(packageVersion(), '-V, --version', 'print the version')
     .configureOutput(OUTPUT)
     .exitOverride()
@@ -70,7 +70,7 @@ function setUp(command: Command, parent: string): void {
   command
     .exitOverride()
     .configureOutput(OUTPUT)
-    .showHelpAfterError(`(${name} --help shows how it is used)`)
+    .showHelpAfterError(`(${name} --help shows its usage)`)
   for (const one of command.commands) setUp(one, name)
 }
 

@@ -13,8 +13,8 @@ export async function addCa(directory: string): Promise<void> {
   const { certFile, keyFile } = issuerIn(directory)
   const oldKeyFile = oldKeyIn(directory)
   if (existsSync(oldKeyFile)) {
-    const advice = 'finish that with --drop-old-ca, or remove the file'
-    throw new CommandError(`${oldKeyFile} exists, so the CA is being replaced already: ${advice}`)
+    const advice = 'finish the replacement with --drop-old-ca, or remove the file'
+    throw new CommandError(`${oldKeyFile} exists, so the CA is already being replaced: ${advice}`)
   }
   const trusted = await readCertificates(certFile)
   const scratch = await mkdtemp(join(directory, 'new-ca-'))
@@ -40,7 +40,7 @@ export async function dropOldCas(
   for (const { certFile } of nodes.filter((node) => existsSync(node.certFile))) {
     const [own = ''] = await readCertificates(certFile)
     if (isIssuer(signer, new X509Certificate(own))) continue
-    throw new CommandError(`${certFile} is still from an old CA: renew the certificates first`)
+    throw new CommandError(`${certFile} was signed by an old CA: renew the certificates first`)
   }
   await replaceFile(issuer.certFile, String(signer))
   await rm(oldKeyIn(directory), { force: true })

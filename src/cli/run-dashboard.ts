@@ -33,7 +33,8 @@ export async function runDashboard(
     const watch = new ClusterWatch(client)
     if (watch.pids.length === 0)
       throw new UsageError(
-        `${config} lists no node to watch: add one, and the others are found through it`,
+        `${config} lists no node to watch: add at least one, and the dashboard will ` +
+          'discover the others',
       )
     server = await listen(options.port, dashboardRoutes(client, watch))
     const signals = merge(fromEvent(process, 'SIGINT'), fromEvent(process, 'SIGTERM'))

@@ -33,7 +33,7 @@ In the drawing, each character is one millisecond, and " 250ms " stands for 250 
 without an event. The lane "node 1" shows what node 1 sent and its dead letters; the lane
 "peer 2" shows what node 2 sent to it and the state of the link to node 2.
 
-To run a protocol on a recording again: replayRecording of rx-cluster/testing.
+To replay a recording against a protocol, use replayRecording from rx-cluster/testing.
 ${EXIT_HELP}`
 
 interface ShowOptions {
@@ -58,19 +58,19 @@ export function formerReplayCommand(): Command {
 
 function createCommand(name: string): Command {
   return new Command(name)
-    .description('draw the recording of a node as marbles')
-    .argument('<recording>', 'path of a recording')
-    .option('--json', 'print its events instead, one JSON object per line')
-    .option('--svg <file>', 'write a picture instead')
+    .description("draw a node's recording as a marble diagram")
+    .argument('<recording>', 'path to the recording')
+    .option('--json', 'print the events instead, one JSON object per line')
+    .option('--svg <file>', 'write an SVG picture instead')
     .option(
       '--last <n>',
-      'draw only the last n milliseconds that have an event',
+      'draw only the last n milliseconds that contain events',
       integerParser(1, LAST_MAX),
       LAST_DEFAULT,
     )
     .option(
       '--width <n>',
-      'characters per line (default: width of the terminal)',
+      'characters per line (default: the terminal width)',
       integerParser(COLUMNS_MIN, COLUMNS_MAX),
     )
     .addHelpText('after', HELP)
@@ -94,14 +94,14 @@ async function readRecording(path: string): Promise<Recording> {
   })
   const { text, problem } = decodeUtf8(bytes)
   if (text === undefined) {
-    throw new ClusterError('RECORDING_INVALID', `${path} is no recording`, { issues: [problem] })
+    throw new ClusterError('RECORDING_INVALID', `${path} is not a recording`, { issues: [problem] })
   }
   try {
     return parseRecording(text)
   } catch (error) {
     if (!(error instanceof ClusterError)) throw error
     const { code, issues } = error
-    throw new ClusterError(code, `${path} is no recording`, { issues, cause: error })
+    throw new ClusterError(code, `${path} is not a recording`, { issues, cause: error })
   }
 }
 

@@ -39,18 +39,19 @@ Examples:
   echo '{"pid":2,"msg":{"term":1}}' | rx-cluster up cluster.json 1 --json
   rx-cluster up cluster.json 1 --record node-1.jsonl; rx-cluster show node-1.jsonl
 
-Without --json, a line is sent to all peers, and "@2 hello" only to node 2.
+Without --json, each line is sent to all peers. A line such as "@2 hello" goes only to node 2.
 
 With --json, each line is one object:
-  in   {"pid":2,"msg":…}, optionally with msgId, re and ttlMs; pid -1 is all peers
+  in   {"pid":2,"msg":…}, optionally with msgId, re, ttlMs and headers; pid -1 means all peers
+       {"pid":2,"re":7,"error":{"code":"…","message":"…"}} sends an error reply
   out  {"type":"ready"|"envelope"|"link"|"dead-letter"|"error"|…}
-Values that JSON lacks are written as {"$bigint":"…"}, {"$bytes":"<base64>"},
+Values that JSON cannot represent are written as {"$bigint":"…"}, {"$bytes":"<base64>"},
 {"$date":"<ISO>"}, {"$undefined":true} and {"$number":"NaN"}.
 ${DISCOVERY_HELP}
 
-At the end of the input, on ^C and on SIGTERM, the node delivers what is queued, then closes. It
-prints what it waits for; meanwhile ^C ends it at once. With --stay, it runs on after the end of the
-input, until a signal: for systemd, nohup, and containers without a terminal.
+At the end of the input, or on ^C or SIGTERM, the node delivers its queued messages and then closes.
+It prints what it is waiting for, and a further ^C exits immediately. With --stay, the node keeps
+running after the input ends. Use --stay with systemd, nohup, or a container without a terminal.
 
 At the end of the input, the exit code is 1 if any line was refused or became a dead letter. After a
 signal, it is 1 only if queued messages could not be delivered.
@@ -69,24 +70,27 @@ interface UpOptions extends DiscoveryOptions {
 /** Creates the command `up`. */
 export function upCommand(): Command {
   const command = new Command('up')
-    .description('run one node: send the lines of stdin, print what arrives')
-    .argument('[config]', 'path of a JSON file')
+    .description('run one node, sending lines from stdin and printing what arrives')
+    .argument('[config]', 'path to the JSON config file')
     .argument('[pid]', 'pid of this node in the config', integerParser(0, PID_MAX))
     .option('--json', 'read and print one JSON object per line')
-    .option('--stay', 'run on when the input ends, until ^C or SIGTERM')
-    .option('--key <file>', 'secret key of the node (default: $RX_CLUSTER_KEY_FILE)')
-    .option('--secret <file>', 'secret of the cluster (default: $RX_CLUSTER_SECRET_FILE)')
+    .option('--stay', 'keep running after the input ends, until ^C or SIGTERM')
+    .option('--key <file>', 'secret key file of the node (default: $RX_CLUSTER_KEY_FILE)')
+    .option('--secret <file>', 'cluster secret file (default: $RX_CLUSTER_SECRET_FILE)')
     .option(
       '--metrics <host:port>',
       'serve /metrics, /livez and /readyz over HTTP',
       parseMetricsAddress,
     )
     .option('--dashboard', 'let "rx-cluster dashboard" watch this node')
-    .option('--dashboard-payloads', 'the same, including its messages and a recording')
-    .option('--insecure', 'allow connections to and from other machines, without keys')
+    .option(
+      '--dashboard-payloads',
+      'like --dashboard, but also expose message contents and a recording',
+    )
+    .option('--insecure', 'allow connections to and from other machines without keys')
     .option(
       '--record <file>',
-      `write the last ${formatInteger(RECORDED_EVENTS)} events to a file at the end`,
+      `write the last ${formatInteger(RECORDED_EVENTS)} events to a file on exit`,
     )
     .addHelpText('after', HELP)
     .action(up)

@@ -29,7 +29,7 @@ export interface FormerProbe extends Pick<Probe, 'dead' | 'received'> {
   ): void
 }
 
-/** @deprecated Pass `openNode` the config that `createNode` takes. */
+/** @deprecated Call `openNode` with the same config as `createNode`. */
 export interface NodeConfig extends LimitOptions, FormerLimits {
   readonly pid: Pid
   readonly cluster: string

@@ -3,7 +3,7 @@ import type { SchedulerLike } from 'rxjs'
 import type { Random } from '../base/seeded-random.ts'
 import { has } from './names.ts'
 
-/** @deprecated Use the options `random` and `scheduler`. */
+/** @deprecated Use the `random` and `scheduler` options. */
 export type FormerTiming = [random?: Random | undefined, scheduler?: SchedulerLike | undefined]
 
 export function withTiming<T>(options: T, random: unknown, scheduler: unknown): T {
@@ -13,7 +13,7 @@ export function withTiming<T>(options: T, random: unknown, scheduler: unknown): 
 }
 
 export interface FormerFailures<Failure> {
-  /** @deprecated Pass the observer as the option `failed`. */
+  /** @deprecated Pass the observer as the `failed` option. */
   readonly next?: ((failure: Failure) => void) | undefined
 }
 

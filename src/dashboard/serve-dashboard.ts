@@ -16,14 +16,16 @@ import { ENVELOPES, RECORDING, STATUS } from './protocol.ts'
 import { sampleEnvelopes } from './sample-envelopes.ts'
 import type { WatchedNode } from './watched-node.ts'
 
-/** Options of `serveDashboard`. */
+/** Options for `serveDashboard`. */
 export interface DashboardOptions {
   /**
-   * Lets messages, headers, error messages, the contents of dead letters and the node's recording
-   * leave the node. Any peer can then read them. Default: false.
+   * Exposes messages, headers, error messages, the contents of dead letters and the node's
+   * recording to the dashboard. Any peer can then read them. Default: false.
    */
   readonly payloads?: boolean | undefined
-  /** Shown beside the node's host, such as `orders 2.4`. Up to 255 bytes. Default: none. */
+  /**
+   * A label to show beside the node's host, such as `orders 2.4`. Up to 255 bytes. Default: none.
+   */
   readonly name?: string | undefined
 }
 
@@ -33,14 +35,13 @@ const PART_BYTES = 64 * 1024
 const LIVE: Buffering = { bufSize: 1_000, bufBytes: 2 ** 20, overflow: 'drop-oldest' }
 
 /**
- * Lets `rx-cluster dashboard` watch a node while it is subscribed to. The node collects nothing
- * until a dashboard connects.
+ * Lets `rx-cluster dashboard` watch a node for as long as the result is subscribed to. The node
+ * collects nothing until a dashboard connects.
  *
  *     serveDashboard(node).subscribe()
  *
- * @returns emits nothing, and completes when the node closes. Errors with `INVALID_ARGUMENT` if the
- *   node already serves the dashboard
- * @throws ClusterError `INVALID_ARGUMENT` for an argument that is not valid
+ * @returns an Observable that emits nothing and completes when the node closes. It errors with
+ *   `INVALID_ARGUMENT` if the node already serves the dashboard
  */
 export function serveDashboard(
   node: ClusterNode,
@@ -96,7 +97,9 @@ function provide(
 function* recordingParts({ node, services, allowsPayloads }: WatchedNode): Iterable<Uint8Array> {
   const recording = allowsPayloads ? node.recording() : undefined
   if (recording === undefined) {
-    const problem = allowsPayloads ? 'does not record: set recordEvents' : 'does not allow payloads'
+    const problem = allowsPayloads
+      ? 'is not recording: set recordEvents'
+      : 'does not allow payloads'
     throw new ClusterError('NOT_SERVED', `node ${node.pid} ${problem}`)
   }
   // A dashboard's first packets arrive before the recorder knows it as one.

@@ -2,7 +2,7 @@
 import { DEFAULT_LIMITS as CURRENT, type Limits } from '../model/limits.ts'
 import { type FormerLimits, type FormerValue, LIMIT_NAMES, aliased } from '../compat/names.ts'
 
-/** The limits of a config that sets none. */
+/** The limits that apply if the config does not set them. */
 export const DEFAULT_LIMITS: Limits & { [Name in keyof FormerLimits]: FormerValue } = aliased(
   CURRENT,
   LIMIT_NAMES,

@@ -33,7 +33,7 @@ const A_STANZA: Rule = {
     isRecord(value) && ['command', 'given', 'expected'].every((key) => isRecord(value[key])),
 }
 const A_PLACED_STANZA: Rule = {
-  expected: 'an element of what parseStanzas returns',
+  expected: 'an element of the array returned by parseStanzas',
   accepts: (value) =>
     isRecord(value) && A_STANZA.accepts(value['stanza']) && isRecord(value['place']),
 }

@@ -11,14 +11,14 @@ import { systemEnvironment } from '../ports/system.ts'
 /** More issues than this are counted, not listed. */
 const ISSUES_MAX = 20
 
-/** A decoded value, or the lines that say why it does not match. */
+/** A decoded value, or a list of reasons why the value does not match the schema. */
 export type Decoded<A> = { readonly value: A } | { readonly issues: readonly string[] }
 
 /** Decodes a value. */
 export type Decode<A> = (value: unknown) => Decoded<A>
 
 const A_STANDARD_SCHEMA: Rule = {
-  expected: 'a Standard Schema (of zod, valibot, arktype …)',
+  expected: 'a Standard Schema (from zod, valibot, arktype …)',
   accepts: (schema) => standardOf(schema) !== undefined,
 }
 
@@ -44,7 +44,9 @@ export function decodeWith<S extends AnySchema>(
 ): Decode<OutputOf<S>> {
   checkArgument(name, argument, schema, A_SCHEMA)
   const standard = standardOf(schema)
-  const asynchronous = `${name}: ${argument}: expected a synchronous schema, got an asynchronous one of ${standard?.vendor}: check what needs time behind it, with mergeMap`
+  const asynchronous =
+    `${name}: ${argument}: expected a synchronous schema, got an asynchronous ` +
+    `${standard?.vendor} schema: run asynchronous checks afterwards, in mergeMap`
   // zod also returns a promise when a synchronous check throws, as many do for undefined.
   if (standard !== undefined && standard.vendor !== 'zod') {
     if (decodeStandard(standard, undefined) === PROMISED)

@@ -40,7 +40,7 @@ export const TEXT_BYTES_MAX = 255
 
 /** Accepts names and keys. */
 export const A_TEXT: Rule = {
-  expected: `a text of 1 to ${TEXT_BYTES_MAX} bytes`,
+  expected: `a string of 1 to ${TEXT_BYTES_MAX} bytes`,
   accepts: (value) =>
     typeof value === 'string' &&
     value !== '' &&

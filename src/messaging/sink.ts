@@ -2,8 +2,8 @@
 import type { Observer } from 'rxjs'
 
 /**
- * Receives values: a Subject, an observer with `next`, or a function. One that throws ends the
- * stream of its operator with that error, as a function of `tap` does.
+ * A receiver of values: a Subject, an observer with `next`, or a function. If a sink throws, the
+ * operator's stream errors with that error, just as it would with `tap`.
  */
 export type Sink<T> = Pick<Observer<T>, 'next'> | ((value: T) => void)
 

@@ -3,8 +3,9 @@ import { finalize, from, of } from 'rxjs'
 import type { Observable, ObservableInput } from 'rxjs'
 
 /**
- * The type of the replies: a string, bytes and a map are one reply, although they are iterable; so
- * is any value that is no `ObservableInput`. Undefined is none.
+ * The type of the replies that a handler's result produces. A string, a byte array or a Map is a
+ * single reply even though it is iterable, as is any value that is not an `ObservableInput`.
+ * `undefined` produces no reply.
  */
 export type ReplyOf<Result> = Exclude<
   Result extends string | ArrayBufferView | ReadonlyMap<unknown, unknown>

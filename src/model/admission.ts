@@ -2,17 +2,17 @@
 import type { Peer } from './peer.ts'
 
 /**
- * The answer to a process that is no peer.
+ * How a node answers a process that is not one of its peers.
  *
- * - `refuse`: it learns nothing
- * - `list`: it gets the members, and stays no peer
- * - `add`: it becomes a peer, and gets the members
+ * - `refuse`: the process learns nothing
+ * - `list`: the process gets the member list, but does not become a peer
+ * - `add`: the process becomes a peer and gets the member list
  */
 export type Admission = 'refuse' | 'list' | 'add'
 
 /**
- * Decides about a process that asks for the members. Where each node has a key of its own, it holds
- * the `publicKey`, which may be any.
+ * Decides how to answer a process that asks for the member list. If each node has its own key, the
+ * process has proven that it owns `publicKey`, but that can be any key, so check it.
  */
 export type Admit = (peer: Peer) => Admission
 

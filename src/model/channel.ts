@@ -22,7 +22,7 @@ export const CHANNEL_LIMIT_KEYS = [
   'ttlMs',
 ] as const
 
-/** The limits of a channel, with the meanings that they have in a config. Default: the node's. */
+/** The limits of a channel. They mean the same as in a config, and default to the node's limits. */
 export type ChannelLimits = Pick<LimitOptions, (typeof CHANNEL_LIMIT_KEYS)[number]>
 
 /** Returns whether an application may give a channel this name. */

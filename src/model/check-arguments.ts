@@ -89,7 +89,7 @@ export const A_RECEIVER: Rule = anyOf(A_PID, {
 /** Accepts what can be subscribed to. */
 export const AN_OBSERVABLE: Rule = withMethods('an Observable', 'subscribe')
 /** Accepts schedulers of RxJS. */
-export const A_SCHEDULER: Rule = withMethods('a scheduler of RxJS', 'schedule', 'now')
+export const A_SCHEDULER: Rule = withMethods('an RxJS scheduler', 'schedule', 'now')
 /** Accepts sinks of operators. */
 export const A_SINK: Rule = anyOf(A_FUNCTION, withMethods('an observer with next', 'next'))
 

@@ -1,6 +1,6 @@
 /** The error class of the library. */
 
-/** Every `code` of a `ClusterError`. Codes are stable across versions. */
+/** All the values that a `ClusterError`'s `code` can have. Codes are stable across versions. */
 export const ERROR_CODES = [
   'INVALID_ARGUMENT',
   'CONFIG_UNREADABLE',
@@ -77,23 +77,29 @@ export type ErrorCode = (typeof ERROR_CODES)[number]
 /** Marks the errors of every copy of this package in a process, whose classes differ. */
 const IS_CLUSTER_ERROR = Symbol.for('rx-cluster.ClusterError')
 
-/** Details of a `ClusterError` besides its message. */
+/** Optional details for a `ClusterError`. */
 export interface ErrorDetails {
   /** The error that caused this one. */
   readonly cause?: unknown
-  /** Every problem, where there may be several. */
+  /** The individual problems, for errors that can have more than one. */
   readonly issues?: readonly string[] | undefined
 }
 
 /**
- * The only error that the library throws, rejects and errors with. Its message says what to do, and
- * `docs/reference/errors.md` has a section about its code. Its text and its stack begin with the code, as
- * those of Node.js do: `ClusterError [REQUEST_TIMEOUT]: no reply from peer 2 within 300 ms`.
+ * The only type of error that the library throws, rejects with or emits. The message says what to
+ * do, and `docs/reference/errors.md` describes each code. Any function that is called with an
+ * invalid argument fails with the code `INVALID_ARGUMENT`.
+ *
+ * As with Node.js errors, the string form and the stack trace begin with the code: `ClusterError
+ * [REQUEST_TIMEOUT]: no reply from peer 2 within 300 ms`.
  */
 export class ClusterError extends Error {
   declare readonly name: string
   readonly code: ErrorCode
-  /** Every problem, as `peers[0].pid: expected an integer, got "a"`; empty without a list. */
+  /**
+   * The individual problems, such as `peers[0].pid: expected an integer, got "a"`. Empty if the
+   * error has no such list.
+   */
   readonly issues: readonly string[]
 
   constructor(code: ErrorCode, message: string, details: ErrorDetails = {}) {
@@ -128,17 +134,18 @@ export function nameErrors(of: { readonly prototype: Error }, name: string): voi
 
 /**
  * A `ClusterError` with one of these codes. The class itself has no type parameter, because
- * TypeScript would take `any` for it after `instanceof`.
+ * TypeScript would infer it as `any` after `instanceof`.
  */
 export type ClusterErrorWith<Code extends ErrorCode> = ClusterError & { readonly code: Code }
 
 /**
- * Returns whether a value is a `ClusterError`, with one of these codes if any are given.
+ * Returns whether a value is a `ClusterError`. If codes are given, the error must also have one of
+ * them.
  *
  *     if (isClusterError(error, 'NOT_DELIVERED', 'CLOSED')) retry()
  *
- * Unlike `instanceof` it accepts the errors of another copy of this package in the same process,
- * such as that of a dependency.
+ * Unlike `instanceof`, this also recognizes errors from another copy of this package in the same
+ * process, such as a copy installed by a dependency.
  */
 export function isClusterError<Code extends ErrorCode = ErrorCode>(
   error: unknown,

@@ -1,17 +1,17 @@
 /** Dead letters: envelopes that will not be delivered, each with its reason. */
 import type { OutgoingEnvelope } from './envelope.ts'
 
-/** Why an envelope is dead. */
+/** The reason why an envelope became a dead letter. */
 export type DeadReason =
   /** The envelope is not an object, or its `pid`, `msgId`, `re` or `ttlMs` is invalid. */
   | 'invalid'
   /** The node has no such peer. */
   | 'unknown-pid'
-  /** Addressed to the node itself. */
+  /** The envelope is addressed to the sending node itself. */
   | 'self'
-  /** A value of the message cannot be encoded; `detail` names its path. */
+  /** A value in the message cannot be encoded. `detail` gives its path. */
   | 'not-encodable'
-  /** The message exceeds `maxMessageBytes` of the sender or the receiver. */
+  /** The message exceeds the sender's or the receiver's `maxMessageBytes`. */
   | 'too-large'
   /** The message has more keys and values than `maxMessageValues`; `detail` names the path. */
   | 'too-complex'
@@ -19,22 +19,27 @@ export type DeadReason =
   | 'queue-full'
   /** The envelope was queued for longer than its `ttlMs`. */
   | 'expired'
-  /** The last subscriber of its `deliver` unsubscribed before it was sent. */
+  /** The last subscriber to `deliver` unsubscribed before the envelope was sent. */
   | 'cancelled'
   /** The receiver was removed from `peers`. */
   | 'peer-removed'
-  /** The receiver returned as a new incarnation without having acknowledged it. */
+  /** The receiver restarted before it acknowledged the envelope. */
   | 'peer-restarted'
   /** The receiver was unreachable for `peerTimeoutMs`. */
   | 'peer-timeout'
-  /** It needs headers, error replies or channels, and the receiver's implementation lacks them. */
+  /**
+   * The envelope uses headers, an error reply or a channel, which the receiver does not support.
+   */
   | 'unsupported'
-  /** The receiver rejected it; `detail` says why. */
+  /** The receiver rejected the envelope. `detail` says why. */
   | 'rejected'
   /** This node was closed. */
   | 'closed'
 
-/** Whether a dead letter arrived: certainly not, or unknown because it was sent. */
+/**
+ * Whether a dead letter reached its receiver. `not-delivered` means that it certainly did not, and
+ * `unknown` means that it was sent and may have arrived.
+ */
 export type Outcome = 'not-delivered' | 'unknown'
 
 /** An envelope that will not be delivered. A broadcast yields one for each receiver. */
@@ -46,8 +51,8 @@ export interface DeadLetter {
   readonly envelope: OutgoingEnvelope
   readonly reason: DeadReason
   readonly outcome: Outcome
-  /** Details for people: the path of the value, the limit, the size. */
+  /** Human-readable details, such as the path of the offending value, or a size and its limit. */
   readonly detail?: string | undefined
-  /** The channel that it was sent on; absent for the node's own outbox. */
+  /** The channel that the envelope was sent on. Absent for the node's own outbox. */
   readonly channel?: string | undefined
 }

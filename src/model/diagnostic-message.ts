@@ -3,60 +3,68 @@ import type { DeadLetter } from './dead-letter.ts'
 import type { Envelope, EnvelopeHeaders, MsgId, OutgoingEnvelope } from './envelope.ts'
 import type { NodeEvent } from './node-event.ts'
 
-/** What the channel `rx-cluster:send` publishes: an envelope that enters an outbox. */
+/** Published on the `rx-cluster:send` diagnostics channel when an envelope enters an outbox. */
 export interface SendMessage {
-  /** The node. */
+  /** The node that published this message. */
   readonly mailbox: object
-  /** As the application has passed it: it may be invalid. */
+  /** The envelope exactly as the application passed it. It may be invalid. */
   readonly envelope: OutgoingEnvelope
-  /** A subscriber can set it, to replace the headers of the envelope. */
+  /** A subscriber can set this field to replace the envelope's headers. */
   headers?: EnvelopeHeaders | undefined
 }
 
 /**
- * What the tracing channels publish. All events of one operation have the same object, so that a
- * subscriber can find what it began.
+ * Published on the tracing channels. All events of one operation share the same object, so a
+ * subscriber can match the end of an operation to its start.
  *
- * An operation is one call of `deliver`, or one subscription of `request`. For the channel
- * `rx-cluster.reply` it is one request that `replyWith` or `handle` replies to.
+ * An operation is one call to `deliver` or one subscription to `request`. On the `rx-cluster.reply`
+ * channel, it is one request that `replyWith` or `handle` answers.
  */
 export interface OperationMessage<E = OutgoingEnvelope> {
-  /** The node, or what was passed to the operator in its place. */
+  /** The node, or the mailbox that was passed to the operator instead of a node. */
   readonly mailbox: object
-  /** What is sent, or the request that is replied to. */
+  /** The envelope being sent, or the request being answered. */
   readonly envelope: E
-  /** What is called: the name of a definition, or `service/pattern` in NestJS. Otherwise absent. */
+  /**
+   * The name of the request's definition, or `service/pattern` in NestJS. Absent for other
+   * operations.
+   */
   readonly name?: string | undefined
-  /** A subscriber of `start` can set it, to replace the headers of what is sent. */
+  /** A subscriber to `start` can set this field to replace the outgoing headers. */
   headers?: EnvelopeHeaders | undefined
   /**
-   * A subscriber of `start` can set it, to run the operation within a context of its own. The
-   * operation must run at once. Not for `rx-cluster.deliver`.
+   * A subscriber to `start` can set this field to run the operation in its own context. The
+   * function must run the operation synchronously. Not supported on `rx-cluster.deliver`.
    */
   run?: ((operation: () => void) => void) | undefined
-  /** The id that `deliver` has assigned, from the event `end` of `rx-cluster.deliver` on. */
+  /**
+   * The id that `deliver` assigned. Available from the `end` event of `rx-cluster.deliver` onwards.
+   */
   msgId?: MsgId | undefined
-  /** Why the operation failed, from the event `error` on. */
+  /** The error that the operation failed with. Available from the `error` event onwards. */
   error?: unknown
 }
 
-/** What the channel `rx-cluster:dead-letter` publishes. */
+/** Published on the `rx-cluster:dead-letter` diagnostics channel. */
 export interface DeadLetterMessage {
-  /** The node. */
+  /** The node that published this message. */
   readonly mailbox: object
   readonly deadLetter: DeadLetter
 }
 
-/** What the channel `rx-cluster:late-reply` publishes: a reply to a `request` that had ended. */
+/**
+ * Published on the `rx-cluster:late-reply` diagnostics channel when a reply arrives after its
+ * `request` has ended.
+ */
 export interface LateReplyMessage {
-  /** The node. */
+  /** The node that published this message. */
   readonly mailbox: object
   readonly envelope: Envelope
 }
 
-/** What the channels `rx-cluster:link` and `rx-cluster:event` publish. */
+/** Published on the `rx-cluster:link` and `rx-cluster:event` diagnostics channels. */
 export interface EventMessage {
-  /** The node. */
+  /** The node that published this message. */
   readonly mailbox: object
   readonly event: NodeEvent
 }

@@ -114,7 +114,7 @@ export function normalizeEndpoint(endpoint: string): string {
 /** Names what makes a text no endpoint, where one cause can be found. */
 function syntaxError(text: string, got: string): EndpointError {
   if (text !== text.trim() && parseEndpoint(text.trim()) !== undefined) {
-    return { expected: 'an endpoint without white space around it', got }
+    return { expected: 'an endpoint without leading or trailing whitespace', got }
   }
   if (text.startsWith('nats://')) {
     const name = 'a name of up to 100 letters, digits, "-", "_" and ".", such as "nats://node-1"'

@@ -19,7 +19,7 @@ const KEYS: Readonly<Record<keyof OutgoingEnvelope | keyof Envelope, true>> = {
 const KNOWN = Object.keys(KEYS)
 
 /**
- * Returns what is wrong with the keys of an envelope: `mgs: expected no such key, got "hi" (did you
+ * Returns what is wrong with the keys of an envelope: `mgs: unknown key, got "hi" (did you
  * mean msg?)`; undefined if all are known.
  */
 export function envelopeKeyProblem(envelope: object): string | undefined {
@@ -53,7 +53,7 @@ function describeUnknown(envelope: object): string | undefined {
     const problems = unknownKeys(envelope, KNOWN).map(
       ({ key, problem }) => `${formatPath('', [key])}: ${problem}`,
     )
-    if (problems.length > 0 && !('msg' in envelope)) problems.push('msg: there is none')
+    if (problems.length > 0 && !('msg' in envelope)) problems.push('msg: missing')
     return problems.length === 0 ? undefined : problems.join('; ')
   } catch {
     // A getter threw. Nothing else reads an unknown key, and the outbox must not throw.

@@ -2,77 +2,85 @@
 import { AN_OBJECT, checkArgument } from './check-arguments.ts'
 import type { Pid } from './pid.ts'
 
-/** Identifies a message for its sender: an integer from 0 to 2⁵³ − 1, opaque to the library. */
+/**
+ * The sender's id for a message: an integer from 0 to 2⁵³ − 1. The library does not interpret it.
+ */
 export type MsgId = number
 
 /**
- * Identifies one process lifetime of a node: 16 hex digits, random at each start. Only a node draws
- * one, and the brand keeps other texts out.
+ * Identifies one run of a node, as 16 hex digits chosen at random on each start. Only nodes create
+ * incarnations, and the brand prevents other strings from being used as one.
  */
 export type Incarnation = string & { readonly brand: 'Incarnation' }
 
 /**
- * Texts that travel with a message, such as the ids of a trace: at most 32, of 8 KiB in all. The
- * library never interprets them.
+ * Strings that travel with a message, such as trace ids. An envelope can have up to 32 headers,
+ * totalling 8 KiB. The library never interprets them.
  */
 export type EnvelopeHeaders = Readonly<Record<string, string>>
 
-/** An error of the handler of a request, as its requester gets it. */
+/** A request handler's error, as the caller receives it. */
 export interface ReplyError {
   readonly code: string
   readonly message: string
-  /** The property `data` of the error, also if other handlers have passed the error on. */
+  /** The error's `data` property. It is preserved if other handlers pass the error on. */
   readonly data?: unknown
   /**
-   * The original error, if `code` does not tell it: another handler has passed it on, or its code
-   * is a number.
+   * The original error, if `code` does not identify it. This happens if another handler passed the
+   * error on, or if the original code is a number.
    */
   readonly cause?: { readonly code: string | number; readonly message: string } | undefined
-  /** True if the request was refused, so that the handler has not run. */
+  /** True if the request was refused, which means that the handler did not run. */
   readonly refused?: true | undefined
 }
 
-/** An item of the inbox: a message and its sender. */
+/** An item in the inbox: a message and its sender. */
 export interface Envelope<T = unknown> {
-  /** The sender. */
+  /** The pid of the sender. */
   readonly pid: Pid
-  /** Differs between envelopes of one pid if and only if the sender has restarted. */
+  /** The sender's incarnation. It changes if, and only if, the sender restarts. */
   readonly incarnation: Incarnation
-  /** Unique within the incarnation, unless the application assigns ids of its own. */
+  /**
+   * The id of the message. It is unique within the sender's incarnation, unless the application
+   * assigns its own ids.
+   */
   readonly msgId: MsgId
   /** The `msgId` of the envelope that this one replies to. */
   readonly re?: MsgId | undefined
-  /** Absent where the sender gave none. */
+  /** The headers. Absent if the sender did not set any. */
   readonly headers?: EnvelopeHeaders | undefined
-  /** The error of the handler, in a reply of a handler that failed; `msg` is undefined then. */
+  /** The handler's error, if this is an error reply. In that case `msg` is undefined. */
   readonly error?: ReplyError | undefined
   readonly msg: T
 }
 
-/** An item of the outbox: a message and its receiver. */
+/** An item in the outbox: a message and its receiver. */
 export interface OutgoingEnvelope<T = unknown> {
-  /** The receiver, or `BROADCAST`. */
+  /** The pid of the receiver, or `BROADCAST`. */
   readonly pid: Pid
   readonly msg: T
-  /** Assigned from `startMsgId` upward if left out. */
+  /** The id of the message. If omitted, the node assigns one, counting up from `startMsgId`. */
   readonly msgId?: MsgId | undefined
   /** The `msgId` of the envelope that this one replies to. */
   readonly re?: MsgId | undefined
   readonly headers?: EnvelopeHeaders | undefined
-  /** Makes a reply an error reply: it is sent instead of `msg`. Only with `re`. */
+  /**
+   * Turns a reply into an error reply, which carries this error instead of `msg`. Requires `re`.
+   */
   readonly error?: ReplyError | undefined
   /**
-   * The buffers of `Uint8Array`s in `msg` that are handed over instead of copied, as `postMessage`
-   * does: their `byteLength` is 0 afterwards. One that cannot be detached is copied, as without
-   * `transfer`, and counted in `stats().copied`.
+   * The buffers of `Uint8Array`s in `msg` to transfer instead of copying, as with `postMessage`.
+   * Afterwards their `byteLength` is 0. A buffer that cannot be detached is copied as usual, and
+   * counted in `stats().copied`.
    */
   readonly transfer?: readonly ArrayBufferLike[] | undefined
   /**
-   * The only incarnation of the receiver that may get the envelope; `reply` sets it. Once it is
-   * gone, the envelope is a dead letter with reason `peer-restarted`, whatever `onRestart` says.
+   * The only incarnation of the receiver that may receive the envelope. `reply` sets this field. If
+   * that incarnation is gone, the envelope becomes a dead letter with the reason `peer-restarted`,
+   * regardless of `onRestart`.
    */
   readonly toIncarnation?: Incarnation | undefined
-  /** How long the envelope may wait to be sent, in milliseconds. Default: `ttlMs` of the config. */
+  /** How long the envelope may wait to be sent, in milliseconds. Default: the config's `ttlMs`. */
   readonly ttlMs?: number | undefined
 }
 
@@ -88,7 +96,7 @@ export function optionalFields({ re, headers, error }: OptionalFields): Optional
   }
 }
 
-/** Emitted by `deliver` when the inbox of the receiver has taken the envelope. */
+/** Emitted by `deliver` when the receiver's inbox has accepted the envelope. */
 export interface Receipt {
   readonly pid: Pid
   readonly msgId: MsgId
@@ -121,11 +129,13 @@ export function isMsgId(value: unknown): value is MsgId {
 }
 
 /**
- * Creates a reply to the sender of `envelope`, with its `msgId` as `re`.
+ * Creates a reply to the sender of `envelope`, with `re` set to the envelope's `msgId`.
  *
- * The reply is for the incarnation that has sent the envelope: a successor counts its `msgId`s from
- * the same number, and would take the reply for that of another request. It has no headers: those
- * of the request are its sender's. To pass them on, write `{ ...reply(envelope, msg), headers }`.
+ * The reply is addressed to the incarnation that sent the envelope. A restarted sender reuses the
+ * same `msgId`s, so it could otherwise mistake the reply for the answer to another request.
+ *
+ * The request's headers are not copied. To pass them on, write
+ * `{ ...reply(envelope, msg), headers }`.
  */
 export function reply<T>(
   envelope: Pick<Envelope, 'pid' | 'msgId'> & Partial<Pick<Envelope, 'incarnation'>>,

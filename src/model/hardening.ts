@@ -4,9 +4,9 @@ import { isLoopback, provesPids, transportOf } from './endpoint.ts'
 /** The limits of a hardened node. */
 export interface Hardening {
   /**
-   * How many connections one IP address may have open, and may open per second. Each process there
-   * needs one, and two while it restarts. Default: 64, or twice the members of the config if that
-   * is more.
+   * How many connections one IP address may have open, and how many it may open per second. Each
+   * process at that address needs one connection, or two while it restarts. Default: 64, or twice
+   * the number of members in the config if that is more.
    */
   readonly maxConnectionsPerAddress: number
 }

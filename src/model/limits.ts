@@ -1,57 +1,78 @@
 /** The limits of a node: queues, windows and timeouts. */
 
-/** Which envelope a full queue drops: the new one, or the oldest that is not sent yet. */
+/** Which envelope a full queue drops: the new one, or the oldest one that has not been sent yet. */
 export type Overflow = 'drop-newest' | 'drop-oldest'
 
-/** What happens to unacknowledged envelopes when their receiver returns as a new incarnation. */
+/** What happens to unacknowledged envelopes when their receiver restarts. */
 export type OnRestart = 'dead-letter' | 'resend'
 
-/** Every limit of a node. */
+/** All the limits of a node. */
 export interface Limits {
-  /** The first `msgId` that is assigned. */
+  /** The first `msgId` that the node assigns. */
   readonly startMsgId: number
-  /** Envelopes per peer queue, and in the inbox before its first subscription. */
+  /**
+   * The maximum number of envelopes in each peer's queue, and in the inbox before its first
+   * subscription.
+   */
   readonly bufSize: number
-  /** Bytes per peer queue. */
+  /** The maximum number of bytes in each peer's queue. */
   readonly bufBytes: number
   readonly overflow: Overflow
   /**
-   * Unacknowledged bytes per session, and bytes in the inbox before its first subscription. One
-   * envelope may exceed it if no other is outstanding.
+   * The maximum number of unacknowledged bytes per session, and of bytes in the inbox before its
+   * first subscription. A single envelope may exceed this limit if no other envelope is
+   * outstanding.
    */
   readonly windowBytes: number
-  /** The largest encoded message, in bytes. */
+  /** The maximum size of an encoded message, in bytes. */
   readonly maxMessageBytes: number
-  /** The keys and values of the largest message. What they take to decode blocks the event loop. */
+  /** The maximum number of keys and values in a message. Decoding them blocks the event loop. */
   readonly maxMessageValues: number
-  /** The messages per second that the inbox takes from each peer; further ones wait there. */
+  /**
+   * How many messages per second the inbox accepts from each peer. Further messages wait at the
+   * sender.
+   */
   readonly maxMessagesPerSecond: number
-  /** The same for the bytes of the messages and their headers. */
+  /** How many bytes of messages and headers per second the inbox accepts from each peer. */
   readonly maxBytesPerSecond: number
   readonly onRestart: OnRestart
   /** How long an envelope may wait to be sent, in milliseconds. */
   readonly ttlMs: number
-  /** How long a peer may be unreachable until its unacknowledged envelopes are dead letters. */
+  /**
+   * How long a peer may be unreachable before its unacknowledged envelopes become dead letters, in
+   * milliseconds.
+   */
   readonly peerTimeoutMs: number
   /** How long `close` waits for outgoing envelopes to be settled, in milliseconds. */
   readonly closeTimeoutMs: number
-  /** Events that the recording of a node holds; 0 records none. */
+  /** How many events the node's recording holds. 0 disables recording. */
   readonly recordEvents: number
-  /** Bytes of messages that the recording of a node holds. */
+  /** How many bytes of messages the node's recording holds. */
   readonly recordBytes: number
-  /** `lazy` opens a session at the first envelope, and ends it when idle. Default: `eager`. */
+  /**
+   * With `lazy`, a session opens when the first envelope is sent, and closes when it is idle.
+   * Default: `eager`.
+   */
   readonly connect?: 'eager' | 'lazy' | undefined
-  /** How long a lazy session stays open without use, in milliseconds. Default: 60,000. */
+  /** How long an idle lazy session stays open, in milliseconds. Default: 60,000. */
   readonly idleMs?: number | undefined
-  /** The open streams or requests of one service between two nodes. Default: 4,096. */
+  /**
+   * The maximum number of open streams or requests per service between two nodes. Default: 4,096.
+   */
   readonly maxStreams?: number | undefined
-  /** The listened patterns, offers, published topics and presence entries, each. Default: 10,000. */
+  /**
+   * The maximum number of subscribed patterns, offers, published topics and presence entries. The
+   * limit applies to each kind separately. Default: 10,000.
+   */
   readonly maxDirectoryEntries?: number | undefined
-  /** The bytes of one topic that may wait for one node. Default: 8 MiB, or `bufBytes` if less. */
+  /**
+   * How many bytes of one topic may be queued for one node. Default: 8 MiB, or `bufBytes` if that
+   * is less.
+   */
   readonly topicBufBytes?: number | undefined
 }
 
-/** Some limits of a node; the others have their defaults. `undefined` counts as left out. */
+/** Overrides for a node's limits. A limit that is omitted or `undefined` keeps its default. */
 export type LimitOptions = { readonly [K in keyof Limits]?: Limits[K] | undefined }
 
 /** The default of `idleMs`. */

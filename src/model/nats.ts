@@ -3,8 +3,8 @@ import { ClusterError } from './cluster-error.ts'
 import { PORT_MAX, isLoopback } from './endpoint.ts'
 
 /**
- * The servers and the credential of a node. In `user` and in paths, `{pid}` stands for the node's
- * pid and `{ordinal}` for the pid minus 1.
+ * A node's NATS servers and credentials. In `user` and in paths, `{pid}` stands for the node's pid
+ * and `{ordinal}` for the pid minus 1.
  *
  *     { servers: ['tls://nats-1:4222'], user: 'node-{pid}', passwordFile: 'node-{pid}.password' }
  */
@@ -12,15 +12,24 @@ export interface NatsConfig {
   /** All servers that the node may use: `nats://host:port`, or `tls://host:port` to require TLS. */
   readonly servers?: readonly string[] | undefined
   readonly user?: string | undefined
-  /** The user's password. Other users may not read the file. */
+  /** The file that contains the user's password. It must not be readable by other users. */
   readonly passwordFile?: string | undefined
-  /** A `.creds` file or an NKey seed, instead of a user. Other users may not read the file. */
+  /**
+   * A `.creds` file or an NKey seed file, used instead of `user`. It must not be readable by other
+   * users.
+   */
   readonly credsFile?: string | undefined
-  /** A token, instead of a user. It proves no pid. Other users may not read the file. */
+  /**
+   * The file that contains a token, used instead of `user`. A token does not authenticate the
+   * node's pid. The file must not be readable by other users.
+   */
   readonly tokenFile?: string | undefined
-  /** The CAs of the servers' certificates. Requires TLS. Default: the system's CAs. */
+  /**
+   * The file with the CAs that signed the servers' certificates. Requires TLS. Default: the
+   * system's CAs.
+   */
   readonly caFile?: string | undefined
-  /** A client certificate. Requires TLS and `keyFile`. */
+  /** The client certificate file. Requires TLS and `keyFile`. */
   readonly certFile?: string | undefined
   readonly keyFile?: string | undefined
 }
@@ -62,7 +71,8 @@ export function usesTls({ servers = [], caFile, certFile }: NatsConfig): boolean
 /** Returns the error for a remote server without TLS. */
 export function plainServerError(server: string): ClusterError {
   const message =
-    `the NATS server ${server} would be used without TLS, so that the network could read and forge ` +
-    'messages: enable TLS and write tls:// in nats.servers, or set "insecure": true on a trusted network'
+    `the NATS server ${server} would be used without TLS, so anyone on the network could ` +
+    'read and forge messages: enable TLS and write tls:// in nats.servers, or set ' +
+    '"insecure": true on a trusted network'
   return new ClusterError('INSECURE_CONNECT', message)
 }

@@ -8,13 +8,13 @@ import type { Pid } from './pid.ts'
 export type RefusalReason =
   | 'wrong-cluster'
   | 'wrong-version'
-  /** The sender is not in the receiver's `peers`. The sender tries again with back-off. */
+  /** The sender is not in the receiver's `peers`. The sender retries with backoff. */
   | 'not-a-member'
-  /** Another pid than the expected one listens at this endpoint. */
+  /** The node listening at this endpoint has a different pid than expected. */
   | 'wrong-pid'
   /** A newer process has the sender's pid. The sender tries again after 30 s. */
   | 'superseded'
-  /** The sender did not prove that it holds the key of its pid. */
+  /** The sender did not prove that it holds the key for its pid. */
   | 'not-proven'
   /** One of the two nodes has keys, and the other has none. */
   | 'key-required'
@@ -26,9 +26,9 @@ export function describePidTaken(pid: Pid, endpoints: readonly string[]): string
   return `several members claim pid ${pid}: at ${endpoints.join(' and at ')}`
 }
 
-/** An event of a node: a closed union for `switch (event.type)`. */
+/** An event emitted by a node. The union is closed, so `switch (event.type)` can be exhaustive. */
 export type NodeEvent = {
-  /** The channel that the event concerns; absent for the node itself. */
+  /** The channel that the event concerns. Absent if the event concerns the node itself. */
   readonly channel?: string | undefined
 } &
   /** The node listens. */
@@ -36,7 +36,9 @@ export type NodeEvent = {
     | { readonly type: 'bound'; readonly endpoint: string }
     /** The node cannot listen. `createNode` rejects with the same error. */
     | { readonly type: 'bind-failed'; readonly error: ClusterError }
-    /** The state of a link has changed, or the reason why it is `down` or `unresponsive`. */
+    /**
+     * The state of a link changed, or the reason why the link is `down` or `unresponsive` changed.
+     */
     | {
         readonly type: 'link'
         readonly pid: Pid
@@ -46,11 +48,11 @@ export type NodeEvent = {
         readonly occasional?: boolean | undefined
       }
     /**
-     * This process has no file descriptors for the link (`DESCRIPTORS_EXHAUSTED`). The node tries
-     * again; the next such event follows only after a success.
+     * This process has run out of file descriptors for the link (`DESCRIPTORS_EXHAUSTED`). The node
+     * keeps retrying, and does not repeat this event until an attempt has succeeded.
      */
     | { readonly type: 'link-failed'; readonly pid: Pid; readonly error: ClusterError }
-    /** A peer, in this incarnation, accepted a session from this node. */
+    /** This incarnation of the peer accepted a session from this node. */
     | { readonly type: 'accepted-by-peer'; readonly pid: Pid; readonly incarnation: Incarnation }
     /** A peer refused a session from this node. */
     | {
@@ -58,7 +60,9 @@ export type NodeEvent = {
         readonly pid: Pid
         readonly reason: RefusalReason
         readonly detail: string
-        /** For `wrong-pid`: the pid that listens at the endpoint of the peer. */
+        /**
+         * If the reason is `wrong-pid`, the pid that is actually listening at the peer's endpoint.
+         */
         readonly truePid?: Pid | undefined
       }
     /** This node refused a session from a peer. */
@@ -68,19 +72,22 @@ export type NodeEvent = {
         readonly reason: RefusalReason
         readonly detail: string
       }
-    /** A peer returned as a new process. Emitted once for each of its incarnations but the first. */
+    /** A peer restarted. Emitted once for each of its incarnations after the first. */
     | {
         readonly type: 'peer-restarted'
         readonly pid: Pid
         readonly incarnation: Incarnation
-        /** How many such events were left out before it, where a peer causes very many. */
+        /**
+         * If a peer causes very many of these events, says how many were suppressed before this
+         * one.
+         */
         readonly detail?: string | undefined
       }
-    /** An invalid frame was dropped. `pid` is present where the sender is known. */
+    /** An invalid frame was dropped. `pid` is present if the sender is known. */
     | { readonly type: 'bad-frame'; readonly pid?: Pid | undefined; readonly detail: string }
     /**
-     * The option `admit` has thrown, or returned no `Admission`: the process with this pid, which
-     * asked for the members, is refused.
+     * The `admit` callback threw, or did not return an `Admission`. The process with this pid,
+     * which had asked for the member list, was refused.
      */
     | {
         readonly type: 'admit-failed'
@@ -88,17 +95,18 @@ export type NodeEvent = {
         readonly detail: string
         readonly error: unknown
       }
-    /** `peers.next` or `peers.error` was refused, and changed nothing. */
+    /** A call to `peers.next` or `peers.error` was refused, and the peers are unchanged. */
     | { readonly type: 'peers-refused'; readonly error: ClusterError }
     /**
-     * A source of peers cannot be read, or names peers that the node cannot have: the peers are as
-     * before, or without those. Emitted once, until the source works again.
+     * A discovery source cannot be read, or lists peers that the node cannot use. The node keeps
+     * its current peers, or ignores the unusable ones. The event is not repeated until the source
+     * has recovered.
      */
     | { readonly type: 'discovery-failed'; readonly error: ClusterError }
     /**
-     * Two members claim one pid. Sources of peers name both endpoints, or a process has connected
-     * with the pid while the connection of the other one is open. The latter also happens once when a
-     * peer returns at another address from a machine that was lost.
+     * Two members claim the same pid. Either discovery lists two endpoints for the pid, or a
+     * process connected with the pid while another process's connection was still open. The second
+     * case also occurs once when a peer's machine is lost and the peer returns at another address.
      */
     | {
         readonly type: 'pid-taken'
@@ -106,11 +114,16 @@ export type NodeEvent = {
         readonly endpoints: readonly string[]
         readonly detail: string
       }
-    /** `outbox.error(error)` was called, by a stream that errored; the outbox stays open. */
+    /**
+     * A stream that feeds the outbox errored, which called `outbox.error`. The outbox stays open.
+     */
     | { readonly type: 'outbox-error'; readonly error: unknown }
-    /** The inbox emits without a subscriber: reported once until it has one again. */
+    /**
+     * The inbox emitted an envelope while it had no subscriber. The event is not repeated until the
+     * inbox has had a subscriber again.
+     */
     | { readonly type: 'inbox-unobserved' }
-    /** This process stalled for `lagMs`. All deadlines were extended by it. */
+    /** This process stalled for `lagMs`. All deadlines were extended by that amount. */
     | { readonly type: 'event-loop-lag'; readonly lagMs: number }
     | { readonly type: 'closed' }
   )

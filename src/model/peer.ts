@@ -4,16 +4,16 @@ import type { Pid } from './pid.ts'
 /** Another process, and the endpoint where it listens. */
 export interface Peer {
   readonly pid: Pid
-  /** `tcp://host:port`, `ipc://path` or `inproc://name`. */
+  /** The address of the peer, such as `tcp://host:port`, `ipc://path` or `inproc://name`. */
   readonly endpoint: string
   /**
-   * Its public key, 40 characters of Z85; several while it is rotated. In a cluster with keys every
-   * peer has one, but where all keys are derived from a `clusterSecret`.
+   * The peer's public key, as 40 Z85 characters, or several keys during a rotation. If the cluster
+   * uses keys, every peer needs one, unless the keys are derived from a `clusterSecret`.
    */
   readonly publicKey?: string | readonly string[] | undefined
   /**
-   * Marks a client that is usually absent, such as the command line. It does not count in `ready`,
-   * `health` or `majority`, and broadcasts do not queue for it. Default: false.
+   * Marks a client that is usually absent, such as the command line. `ready`, `health` and
+   * `majority` ignore the client, and broadcasts are not queued for it. Default: false.
    */
   readonly occasional?: boolean | undefined
 }
@@ -38,10 +38,11 @@ export type Peers = ReadonlyMap<Pid, Peer>
  * The state of the link to a peer.
  *
  * - `connecting`: not connected yet, and no attempt has failed yet
- * - `up`: the peer has accepted the session, and answers
- * - `unresponsive`: the socket is connected, but the peer's event loop does not answer
- * - `down`: refused, lost, or not a member; tried again with back-off
- * - `idle`: with `connect: 'lazy'` only: no session is open, and the next envelope opens one
+ * - `up`: the peer has accepted the session and is responding
+ * - `unresponsive`: the socket is connected, but the peer's event loop is not responding
+ * - `down`: the connection was refused or lost, or the peer does not list this node as a member;
+ *   the node retries with backoff
+ * - `idle`: no session is open, and the next envelope opens one (only with `connect: 'lazy'`)
  */
 export type LinkState = 'connecting' | 'up' | 'unresponsive' | 'down' | 'idle'
 
@@ -54,16 +55,20 @@ export function isUsable(state: LinkState | undefined): boolean {
 export interface Link {
   readonly state: LinkState
   /**
-   * When the state began, in whole milliseconds of the clock of the node's environment: of
-   * `performance.now()`, or of virtual time in a simulation.
+   * When the link entered this state, in whole milliseconds. The clock is `performance.now()`, or
+   * virtual time in a simulation.
    */
   readonly sinceMs: number
   /**
-   * Why the link is `down` or `unresponsive`, for people: `getaddrinfo ENOTFOUND orders-2`. It is
-   * the latest reason, and changes while the state lasts.
+   * A human-readable reason why the link is `down` or `unresponsive`, such as
+   * `getaddrinfo ENOTFOUND orders-2`. This is the latest reason, so it can change while the state
+   * stays the same.
    */
   readonly reason?: string | undefined
-  /** True if the link is `down` because the peer has closed its node, until the peer is back. */
+  /**
+   * True if the link is `down` because the peer closed its node. It stays true until the peer is
+   * back.
+   */
   readonly goodbye?: boolean | undefined
   /** True for the link to an occasional client. */
   readonly occasional?: boolean | undefined

@@ -1,9 +1,9 @@
 /** Pids: the ids of the processes of a cluster. */
 
-/** Identifies a process of a cluster: an integer from 0 to 2³¹ − 1, set by the config. */
+/** Identifies a process in a cluster: an integer from 0 to 2³¹ − 1, set in the config. */
 export type Pid = number
 
-/** The receiver of a broadcast: every peer of the node, not the node itself. */
+/** The pid that addresses a broadcast to every peer. The sending node does not receive it. */
 export const BROADCAST = -1
 
 /** The largest pid. The wire has 32 bits for it; the protocol reserves the values above. */

@@ -2,14 +2,14 @@
 import type { DeadReason, Outcome } from './dead-letter.ts'
 
 /**
- * Counts the envelopes for one receiver, or for all.
+ * Envelope counts for one receiver, or for all receivers.
  *
  * Invariant: `sent = delivered + dead + inFlight`.
  */
 export interface Counters {
   /** Envelopes that entered the outbox or `deliver`; a broadcast counts once for each receiver. */
   readonly sent: number
-  /** Envelopes that the receiver's inbox has taken, as acknowledged. */
+  /** Envelopes that the receiver's inbox has accepted and acknowledged. */
   readonly delivered: number
   /** Envelopes that `deadLetters` has emitted. */
   readonly dead: number
@@ -19,75 +19,92 @@ export interface Counters {
 
 /** The counters of one peer. */
 export interface PeerStats extends Counters {
-  /** Of those in flight, the envelopes that are not sent yet. */
+  /** In-flight envelopes that have not been sent yet. */
   readonly queued: number
-  /** Of those in flight, the envelopes that are sent. */
+  /** In-flight envelopes that have been sent but not yet acknowledged. */
   readonly unacknowledged: number
-  /** Envelopes from this peer that the inbox has taken. */
+  /** Envelopes from this peer that the inbox has accepted. */
   readonly received: number
-  /** The last round trip; undefined before the first. */
+  /** The latest round-trip time, in milliseconds. Undefined until the first measurement. */
   readonly roundTripMs: number | undefined
 }
 
-/** How many dead letters had one reason and one outcome. */
+/** The number of dead letters with a particular reason and outcome. */
 export interface DeadLetterCount {
   readonly reason: DeadReason
   readonly outcome: Outcome
   readonly count: number
 }
 
-/** The counters of a node: the totals, and each present peer. */
+/** A node's counters, in total and for each current peer. */
 export interface Stats extends Counters {
-  /** Envelopes that the inbox has taken. */
+  /** Envelopes that the inbox has accepted. */
   readonly received: number
-  /** Of the received ones, those that were emitted without a subscriber. */
+  /** Received envelopes that were emitted while the inbox had no subscriber. */
   readonly unobserved: number
-  /** Of the received ones, replies to a `request` that had ended: the inbox does not emit them. */
+  /** Replies that were received after their `request` had ended. The inbox does not emit them. */
   readonly lateReplies: number
-  /** Buffers of `transfer` that could not be handed over, and were copied. */
+  /** Buffers listed in `transfer` that could not be transferred and were copied instead. */
   readonly copied: number
-  /** Calls of `pause` that are not resumed yet. */
+  /** Calls to `pause` that have not been resumed yet. */
   readonly pauses: number
-  /** By how many milliseconds this process stalled, in all: the sum of `event-loop-lag`. */
+  /**
+   * The total time that this process has stalled, in milliseconds, summed over all `event-loop-lag`
+   * events.
+   */
   readonly lagMs: number
-  /** The dead letters by reason and outcome, without those that did not occur. */
+  /** Dead letter counts by reason and outcome. Combinations that have not occurred are omitted. */
   readonly deadLetters: readonly DeadLetterCount[]
   readonly peers: ReadonlyMap<number, PeerStats>
   /**
-   * The counters of each open channel, the library's included. They are not part of the node's
-   * own counters. Absent if there is no channel.
+   * The counters of each open channel, including the library's own channels. They are not included
+   * in the node's own counters. Absent if there is no channel.
    */
   readonly channels?: ReadonlyMap<string, Stats> | undefined
-  /** Absent until the node uses streams, services, topics or presence. */
+  /**
+   * Counters for streams, services, topics and presence. Absent until the node uses one of them.
+   */
   readonly flow?: FlowStats | undefined
-  /** The calls that the node makes and serves, by name. Absent until it has a call or a handler. */
+  /**
+   * Statistics for the calls that the node makes and serves, by name. Absent until the node makes a
+   * call or has a handler.
+   */
   readonly calls?: readonly CallStats[] | undefined
-  /** Absent unless the node uses TLS. */
+  /** The node's TLS certificate. Absent unless the node uses TLS. */
   readonly certificate?: CertificateStats | undefined
 }
 
-/** The calls of one definition or NestJS pattern that a node has made, or has served. */
+/** Statistics for the calls that a node has made or served for one definition or NestJS pattern. */
 export interface CallStats {
   readonly side: 'caller' | 'provider'
-  /** In NestJS, `send` is a request and `emit` is an event. */
+  /** The kind of call. In NestJS, `send` counts as a request and `emit` as an event. */
   readonly kind: 'request' | 'stream' | 'event'
-  /** The name of the definition, or `service/pattern`. Names beyond 256 per side are `_OTHER`. */
+  /**
+   * The name of the definition, or `service/pattern`. After 256 distinct names per side, further
+   * names are grouped under `_OTHER`.
+   */
   readonly name: string
   /** Calls that have not ended and are not waiting. */
   readonly running: number
-  /** At a caller, calls that wait for a provider. At a provider, calls that wait to start. */
+  /**
+   * On a caller, the calls that are waiting for a provider. On a provider, the calls that are
+   * waiting to start.
+   */
   readonly waiting: number
   readonly succeeded: number
   readonly failed: number
-  /** Calls that were given up before their end, for example by unsubscribing. */
+  /** Calls that were abandoned before they finished, for example by unsubscribing. */
   readonly cancelled: number
-  /** The failed calls by error code. Codes beyond the first eight are `_OTHER`. */
+  /**
+   * The failed calls by error code. After eight distinct codes, further codes are grouped under
+   * `_OTHER`.
+   */
   readonly errors: ReadonlyMap<string, number>
   /** The total duration of the calls that have ended, in milliseconds. */
   readonly durationMs: number
   /**
-   * A histogram of their durations. Each key is the upper bound of a bucket in milliseconds, up to
-   * `Infinity`. A call counts in one bucket only.
+   * A histogram of call durations. Each key is the upper bound of a bucket in milliseconds, up to
+   * `Infinity`. Each call is counted in exactly one bucket.
    */
   readonly durations: ReadonlyMap<number, number>
 }
@@ -95,9 +112,12 @@ export interface CallStats {
 /** The certificate that a node presents. Times are in milliseconds since 1970. */
 export interface CertificateStats {
   readonly expiresAtMs: number
-  /** The earliest expiry of the CAs above it. */
+  /** The earliest expiry time of the CAs in the certificate's chain. */
   readonly caExpiresAtMs: number
-  /** Why the present files cannot be used; the node keeps what it has loaded before. */
+  /**
+   * The reason why the current TLS files cannot be used. The node keeps using the files it loaded
+   * earlier.
+   */
   readonly reloadError?: string | undefined
 }
 
@@ -105,26 +125,31 @@ export interface CertificateStats {
 export interface FlowStats {
   /** The streams that this node is serving now. */
   readonly streamsServed: number
-  /** The streams that it is subscribed to now, including those that wait for a provider. */
+  /**
+   * The streams that this node is subscribed to now, including those still waiting for a provider.
+   */
   readonly streamsObserved: number
-  /** Streams that it has refused to serve. */
+  /** Streams that this node refused to serve. */
   readonly streamsRefused: number
-  /** Streams of its own subscribers that were refused, timed out, or failed at their provider. */
+  /** Streams observed by this node that were refused, timed out, or failed at the provider. */
   readonly streamsFailed: number
-  /** The providers that `oneOf` avoids now, because they fail or are slow while others are not. */
+  /**
+   * The providers that `oneOf` is currently avoiding, because they are failing or slow while others
+   * are healthy.
+   */
   readonly providersEjected?: number | undefined
   readonly valuesSent: number
   readonly valuesReceived: number
-  /** Values that an `overflow` policy of `serve` has dropped. */
+  /** Values dropped by the `overflow` policy of `serve`. */
   readonly valuesDropped: number
-  /** Messages of `publish`. */
+  /** Messages sent with `publish`. */
   readonly published: number
-  /** Of those, the ones that no node was listening to. */
+  /** Published messages that no node was listening to. */
   readonly unheard: number
-  /** Messages of topics that have arrived. */
+  /** Topic messages that this node has received. */
   readonly heard: number
-  /** Messages of topics that publishers have dropped for this node. */
+  /** Topic messages for this node that their publishers dropped. */
   readonly missed: number
-  /** The presence entries that it holds now, of all nodes. */
+  /** The presence entries that this node currently holds, from all nodes. */
   readonly presences: number
 }

@@ -44,17 +44,21 @@ import {
 } from './service.ts'
 import { closedForGood } from '../model/closed-error.ts'
 
-/** Options of `ClusterClient`. */
+/** Options for `ClusterClient`. */
 export interface ClusterClientOptions {
-  /** The client does not close it. */
+  /** The node to send calls from. The client does not close it. */
   readonly node: ClusterNode
-  /** The `service` of the servers. */
+  /** The name of the service to call, as passed to `ClusterServer`. */
   readonly service: string
-  /** Whether `emit` reaches every instance, at most once, instead of one. Default: false. */
+  /**
+   * If true, `emit` sends each event to every instance, at most once, instead of to a single
+   * instance. Default: false.
+   */
   readonly fanOut?: boolean | undefined
   /**
    * How long a call waits for an instance to accept it, in milliseconds. The handler may then take
-   * any time. Default: 5,000 to find an instance, and no limit while that is connected.
+   * as long as it needs. By default, a call waits 5,000 ms to find an instance, and then waits
+   * indefinitely while that instance stays connected.
    */
   readonly timeoutMs?: number | undefined
   /** How long a running call survives the loss of its connection, in milliseconds. Default: 0. */
@@ -75,8 +79,9 @@ const OPTIONS = {
  *     const math = new ClusterClient({ node, service: 'math' })
  *     const sum = await firstValueFrom(math.send('sum', [1, 2]))
  *
- * A handler's exception arrives as it does over TCP. Other failures are a `ClusterError`, as from
- * `observe`: `NOT_SERVED` if there is no instance, and `PEER_DOWN` if the chosen one is lost.
+ * A handler's exception reaches the caller just as it does with Nest's TCP transport. Other
+ * failures are reported as a `ClusterError`, with the same codes as `observe`: `NOT_SERVED` if
+ * there is no instance, and `PEER_DOWN` if the chosen instance is lost.
  */
 export class ClusterClient extends ClientProxy {
   readonly #logger = new Logger('ClusterClient')
@@ -93,7 +98,7 @@ export class ClusterClient extends ClientProxy {
   #isConnected = false
   #synced: Promise<void> | undefined
 
-  /** @throws ClusterError `INVALID_ARGUMENT` */
+  /** @throws ClusterError `INVALID_ARGUMENT` if an option is invalid */
   constructor(options: ClusterClientOptions) {
     super()
     checkOptions('ClusterClient', options, OPTIONS)
@@ -107,20 +112,23 @@ export class ClusterClient extends ClientProxy {
     logToNest(options.node)
   }
 
-  /** Resolves at once: each call waits for an instance by itself. */
+  /** Resolves immediately, because each call waits for an instance on its own. */
   async connect(): Promise<void> {
     if (this.#isConnected) return
     this.#isConnected = true
     this._status$.next('connected')
   }
 
-  /** Waits for its own events, and fails running calls with `CLOSED`. A later call reconnects. */
+  /**
+   * Waits for the events that this client has emitted, and fails running calls with `CLOSED`. A
+   * later call reconnects the client.
+   */
   async close(): Promise<void> {
     const { service } = this.#options
     const warning = this.#warnOfStall()
     await Promise.all(this.#emitted)
     warning.unsubscribe()
-    const err = new ClusterError('CLOSED', `the client of ${service} was closed`)
+    const err = new ClusterError('CLOSED', `the client for ${service} was closed`)
     for (const callback of this.#calls) callback({ err, isDisposed: true })
     this.#isConnected = false
     this._status$.next('disconnected')
@@ -140,9 +148,15 @@ export class ClusterClient extends ClientProxy {
     return result
   }
 
-  /** @throws ClusterError `INVALID_ARGUMENT`: there is no socket whose events it could report */
+  /**
+   * Not supported, because there is no socket to report events from.
+   *
+   * @throws ClusterError `INVALID_ARGUMENT` on every call
+   */
   override on(event: string, _callback: unknown): void {
-    throw invalidArgument('ClusterClient.on', [`no event ${event}: use status, or node.events`])
+    throw invalidArgument('ClusterClient.on', [
+      `there is no event ${event}: use status or node.events`,
+    ])
   }
 
   /** Returns the node. */
@@ -205,8 +219,10 @@ export class ClusterClient extends ClientProxy {
         first(([before, now]) => now >= before),
       )
       .subscribe(([, count]) => {
-        const client = `the client of ${this.#options.service}`
-        this.#logger.warn(`${client} cannot close until an instance takes its ${count} events`)
+        const client = `the client for ${this.#options.service}`
+        this.#logger.warn(
+          `${client} cannot close until an instance accepts its pending events (${count})`,
+        )
       })
   }
 

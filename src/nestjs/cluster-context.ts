@@ -4,7 +4,7 @@ import type { Pid } from '../model/pid.ts'
 import type { HandlerContext } from '../ports/flow-port.ts'
 
 /**
- * What `@Ctx()` injects into a handler of a `ClusterServer`.
+ * The context that `@Ctx()` injects into a `ClusterServer` handler.
  *
  *     download(@Payload() url: string, @Ctx() context: ClusterContext) {
  *       return fetch(url, { signal: context.getSignal() }).then((response) => response.text())
@@ -18,17 +18,19 @@ export class ClusterContext extends BaseRpcContext<
     return this.args[0]
   }
 
-  /** Returns the pattern, as JSON unless it is a string. */
+  /** Returns the message pattern. A pattern that is not a string is returned as JSON. */
   getPattern(): string {
     return this.args[1]
   }
 
-  /** Returns what the client's dispatch hook has attached (Nest 12). */
+  /** Returns the metadata that the client's dispatch hook attached (Nest 12). */
   getMetadata(): Record<string, string> | undefined {
     return this.args[2]
   }
 
-  /** Returns a signal that aborts if the caller of `send` leaves, or `gracePeriod` runs out. */
+  /**
+   * Returns a signal that is aborted if the caller of `send` unsubscribes or `gracePeriod` expires.
+   */
   getSignal(): AbortSignal {
     return this.args[3].signal
   }

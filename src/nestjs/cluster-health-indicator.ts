@@ -37,11 +37,11 @@ const TIMEOUT_MS = 2_000
 const STAGGER_MS = 50
 
 /**
- * Health checks for `@nestjs/terminus`. List this class among the providers of a module.
+ * Health checks for `@nestjs/terminus`. Add this class to a module's providers.
  *
  *     this.health.check([() => this.cluster.pingCheck('math', { service: 'math' })])
  *
- * A check resolves with the status `up` or `down`. It rejects only for an invalid argument.
+ * A check resolves with the status `up` or `down`. It rejects only if an argument is invalid.
  */
 export class ClusterHealthIndicator {
   readonly #node: ClusterNode
@@ -54,7 +54,7 @@ export class ClusterHealthIndicator {
 
   /**
    * Reports `up` if an instance of the service answers within `timeoutMs`, which defaults to 2,000.
-   * No handler runs.
+   * The check does not run any handler.
    */
   async pingCheck<Key extends string>(
     key: Key,
@@ -91,11 +91,11 @@ export class ClusterHealthIndicator {
           return calls.call(callSetup(request, undefined, { timeoutMs, graceMs: 0 }))
         }),
         catchError((error: unknown) => {
-          problem = `no instance of ${service} answers: ${messageOf(error)}`
+          problem = `no instance of ${service} is responding: ${messageOf(error)}`
           return EMPTY
         }),
       )
-    const silence = `no instance of ${service} has answered within ${timeoutMs} ms`
+    const silence = `no instance of ${service} answered within ${timeoutMs} ms`
     return providers(node, stream).pipe(
       take(1),
       switchMap((pids) => {

@@ -21,27 +21,27 @@ import type { ClientOptions, Store } from '../store/client/store.ts'
 import { drainModule } from './drain-module.ts'
 import { OwnedNode } from './owned-node.ts'
 
-/** Injects the node of `ClusterModule`: `@Inject(CLUSTER_NODE) node: ClusterNode`. */
+/** The injection token for `ClusterModule`'s node: `@Inject(CLUSTER_NODE) node: ClusterNode`. */
 export const CLUSTER_NODE = 'rx-cluster:node'
-/** Injects the store of `ClusterModule`: `@Inject(CLUSTER_STORE) store: Store`. */
+/** The injection token for `ClusterModule`'s store: `@Inject(CLUSTER_STORE) store: Store`. */
 export const CLUSTER_STORE = 'rx-cluster:store'
 
-/** The arguments of `createNode`, and a store. */
+/** The arguments for `createNode`, plus an optional store. */
 export interface ClusterModuleOptions {
   readonly config: string | URL | ConfigInput
   readonly pid: Pid
   readonly options?: NodeOptions | undefined
-  /** Returns the provider `CLUSTER_STORE`, from `openStore` or `connectStore`. */
+  /** Creates the store to provide as `CLUSTER_STORE`, using `openStore` or `connectStore`. */
   readonly store?:
     ((node: ClusterNode) => Pick<Store, 'close'> | Promise<Pick<Store, 'close'>>) | undefined
 }
 
-/** The options of `joinCluster`, and a store. */
+/** The options for `joinCluster`, plus an optional store. */
 export interface ClusterModuleJoinOptions extends Pick<ClusterModuleOptions, 'store'> {
   readonly join: JoinOptions
 }
 
-/** Computes the options from other providers. */
+/** Options for `forRootAsync`, which computes the module's options from other providers. */
 export interface ClusterModuleAsyncOptions {
   readonly imports?: ModuleMetadata['imports'] | undefined
   readonly inject?: FactoryProvider['inject'] | undefined
@@ -67,9 +67,9 @@ const TESTING_OPTIONS = { optional: { store: anyOf(A_BOOLEAN, AN_OBJECT), cluste
  * the application's hooks, and closes the store and the node after them.
  *
  *     imports: [ClusterModule.forRoot({ join: { cluster: 'shop', dns: process.env.CLUSTER_DNS } })]
- *     imports: [ClusterModule.forRoot({ config: 'cluster.json', pid: 1 })]
  *
- * The application fails to start with the errors of `joinCluster` or `createNode`.
+ * To use a config file instead, pass `config` and `pid`. If `joinCluster` or `createNode` fails,
+ * the application fails to start with that error.
  */
 // oxlint-disable-next-line typescript/no-extraneous-class -- Nest identifies a module by a class
 export class ClusterModule {
@@ -79,7 +79,10 @@ export class ClusterModule {
     return moduleOf(() => open('ClusterModule.forRoot', options), options?.store !== undefined)
   }
 
-  /** As `forRoot`. `CLUSTER_STORE` is undefined if the factory returns no `store`. */
+  /**
+   * Like `forRoot`, but gets the options from a factory. `CLUSTER_STORE` is undefined if the
+   * factory does not return a `store`.
+   */
   static forRootAsync(options: ClusterModuleAsyncOptions): DynamicModule {
     const call = 'ClusterModule.forRootAsync'
     checkOptions(call, options, ASYNC_OPTIONS)
@@ -87,8 +90,9 @@ export class ClusterModule {
   }
 
   /**
-   * Provides a node on the memory transport, without ports or native code. With `store`, which is
-   * true or options such as `schema`, it also provides an empty store in a temporary folder.
+   * Provides a node on the memory transport, without ports or native code. If `store` is true, or
+   * is an object of options such as `schema`, the module also provides an empty store in a
+   * temporary folder.
    *
    * Applications that pass the same `cluster` can call each other, and share the store.
    */

@@ -52,9 +52,9 @@ import { usersOf } from './node-users.ts'
 import { INTERNAL_ERROR, ReplyWriter } from './replies.ts'
 import { PING, type Packet, SERVICE_RULES, defineService, parsePacket } from './service.ts'
 
-/** Options of `ClusterServer`. */
+/** Options for `ClusterServer`. */
 export interface ClusterServerOptions {
-  /** The server does not close it. */
+  /** The node to serve on. The server does not close it. */
   readonly node: ClusterNode
   /** The name that all instances and their clients share, in place of a host and a port. */
   readonly service: string
@@ -89,7 +89,7 @@ const BUFFERING = { bufSize: 2 ** 30, bufBytes: 2 ** 30, overflow: 'error' } as 
  * `CLOSED` if it is closed.
  */
 export class ClusterServer extends Server implements CustomTransportStrategy {
-  /** It takes the handlers that are bound to TCP, and leaves those of Kafka or gRPC alone. */
+  /** The server takes the handlers that are bound to TCP, and ignores Kafka and gRPC handlers. */
   override transportId: Transport | symbol = Transport.TCP
   protected override readonly logger: Logger = new Logger('ClusterServer')
   readonly #options: ClusterServerOptions
@@ -104,7 +104,7 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
   #dropped = 0
   #closed: Promise<void> | undefined
 
-  /** @throws ClusterError `INVALID_ARGUMENT` */
+  /** @throws ClusterError `INVALID_ARGUMENT` if an option is invalid */
   constructor(options: ClusterServerOptions) {
     super()
     checkOptions('ClusterServer', options, OPTIONS)
@@ -113,7 +113,7 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
     logToNest(options.node)
   }
 
-  /** Offers the service, and calls back once the reachable peers know of it. */
+  /** Offers the service, and calls back once the reachable peers know about it. */
   listen(callback: (error?: unknown) => void): void {
     const { node, service } = this.#options
     if (node.isClosing) return callback(new ClusterError('CLOSED', `node ${node.pid} was closed`))
@@ -137,13 +137,13 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
     const events = listen(node, topic, '>', {
       ready,
       missed: ({ pid, reason }) => {
-        if (reason === 'dropped') this.#log(`node ${pid} has dropped events for ${service}`)
+        if (reason === 'dropped') this.#log(`node ${pid} dropped events for ${service}`)
       },
     })
     const serving = merge(calls, events.pipe(takeUntil(until))).subscribe({
       next: (event) => {
         const packet = parsePacket(event.msg)
-        if (packet === undefined) this.#log(`node ${event.pid} has sent a malformed event`)
+        if (packet === undefined) this.#log(`node ${event.pid} sent a malformed event`)
         else this.#onEvent(event, packet)
       },
       error: callback,
@@ -163,14 +163,23 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
       .subscribe(() => callback())
   }
 
-  /** Leaves new calls to other instances, and cancels what still runs after `gracePeriod`. */
+  /**
+   * Stops accepting calls, so that they go to other instances. Handlers that are still running
+   * after `gracePeriod` are cancelled.
+   */
   close(): Promise<void> {
     return (this.#closed ??= this.#close())
   }
 
-  /** @throws ClusterError `INVALID_ARGUMENT`: there is no socket whose events it could report */
+  /**
+   * Not supported, because there is no socket to report events from.
+   *
+   * @throws ClusterError `INVALID_ARGUMENT` on every call
+   */
   on(event: string, _callback: unknown): void {
-    throw invalidArgument('ClusterServer.on', [`no event ${event}: use status, or node.events`])
+    throw invalidArgument('ClusterServer.on', [
+      `there is no event ${event}: use status or node.events`,
+    ])
   }
 
   /** Returns the node. */
@@ -193,11 +202,15 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
     ).subscribe()
     await promiseOf(concat(sent, idle).pipe(takeUntil(expired)))
     const waiting = this.#queues.size.value
-    if (waiting > 0) this.#log(`${service} drops ${waiting} waiting events after ${gracePeriod} ms`)
+    if (waiting > 0)
+      this.#log(`${service} is dropping its waiting events (${waiting}) after ${gracePeriod} ms`)
     handOver.unsubscribe()
     this.#queues.clear()
     const left = this.#running.value
-    if (left > 0) this.logger.warn(`${service} cancels ${left} handlers after ${gracePeriod} ms`)
+    if (left > 0)
+      this.logger.warn(
+        `${service} is cancelling its running handlers (${left}) after ${gracePeriod} ms`,
+      )
     serving.unsubscribe()
     for (const event of this.#events) event.unsubscribe()
     usersOf(node).servers.delete(this)
@@ -252,7 +265,7 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
       this.#runEvent(handler, request, packet, call, onEnded)
     if (confirm !== undefined) return void this.#queues.add(`${pid}`, { text, call, run, confirm })
     if (this.#queues.add(`${pid} to all`, { text, call, run })) return
-    call.fail(`${service} has dropped a fan-out event`, 'OVERLOADED')
+    call.fail(`${service} dropped a fan-out event`, 'OVERLOADED')
     call.end()
     this.#onDropped(pid)
   }
@@ -271,7 +284,7 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
   #onDropped(pid: Pid): void {
     if (this.#dropped++ > 0) return
     defaultScheduler.schedule(() => {
-      const what = `${this.#options.service} has dropped ${this.#dropped} fan-out events`
+      const what = `${this.#options.service} dropped fan-out events (${this.#dropped})`
       this.#log(`${what}, the first from node ${pid}: raise maxConcurrentEvents, or emit fewer`)
       this.#dropped = 0
     }, DROP_REPORT_MS)

@@ -11,7 +11,7 @@ import { watchEvents } from '../ports/watch-events.ts'
 /** The log has these as records of the replica already. */
 const OF_REPLICA = /^node \d+: the replica of /
 
-const PID_ADVICE = 'give each instance a pid of its own, or let the option join choose one'
+const PID_ADVICE = 'give each instance its own pid, or let the join option choose one'
 
 const logger = new Logger('ClusterNode')
 const logged = new WeakSet<object>()

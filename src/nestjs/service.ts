@@ -38,7 +38,7 @@ const PREFIX = 'nestjs/'
 
 /** The required options of a server and a client. */
 export const SERVICE_RULES: Readonly<Record<string, Rule>> = {
-  node: withMethods('a node, such as the provider CLUSTER_NODE', 'deliver', 'bound'),
+  node: withMethods('a node, such as the CLUSTER_NODE provider', 'deliver', 'bound'),
   service: {
     expected: 'a name of 1 to 248 bytes',
     accepts: (value) => isText(value) && value !== '' && A_TEXT.accepts(PREFIX + value),

@@ -26,11 +26,11 @@ import type { TlsOptions } from '../model/tls.ts'
 const TRANSPORT = withMethods('a transport', 'bind', 'connect')
 const TEXT: Rule = { expected: 'text', accepts: (value) => typeof value === 'string' }
 const PATH: Rule = {
-  expected: 'the path or the file: URL of a file',
+  expected: 'a file path or a file: URL',
   accepts: (value) => typeof value === 'string' || value instanceof URL,
 }
 const NO_FILE: Rule = {
-  expected: 'no file, because openNode reads none',
+  expected: 'no file, because openNode does not read files',
   accepts: () => false,
   advice: () => ': pass secretKey or clusterSecret, or use createNode',
 }
@@ -106,8 +106,8 @@ export function checkAdmit(config: NodeConfig, admit: Admit | undefined): void {
   if (admit === undefined || config.keys !== undefined || config.insecure) return
   if (provesPids(config.bind)) return
   const message =
-    `node ${config.pid} adds those that ask it (the option admit, or a seed of --discover), but ` +
-    'there are no keys, so that any process could join with any pid: give all nodes one secret ' +
-    '(rx-cluster keygen --shared), or set "insecure": true'
+    `node ${config.pid} admits nodes that ask to join (through the admit option or a ` +
+    '--discover seed), but it has no keys, so any process could join with any pid: give ' +
+    'all nodes a shared secret (rx-cluster keygen --shared), or set "insecure": true'
   throw new ClusterError('INSECURE_ADMIT', message)
 }

@@ -12,7 +12,7 @@ export function checkTransport(
 ): void {
   const proves = transport.traits?.proves ?? 'keys'
   const conflict = (needs: string, advice: string): ClusterError => {
-    const found = `node ${pid} ${needs}, which the transport "${transport.name}" does not prove`
+    const found = `node ${pid} ${needs}, but the transport "${transport.name}" cannot verify them`
     return new ClusterError('KEYS_CONFLICT', `${found}: ${advice}`)
   }
   if (keys !== undefined && proves !== 'keys') {
@@ -24,7 +24,7 @@ export function checkTransport(
   const server = transport.traits?.plainServer
   if (server !== undefined && !insecure) throw plainServerError(server)
   if (provesPids(bind) && proves !== 'pids' && !insecure) {
-    const advice = 'use createNode without a transport, or in a test set "insecure": true'
-    throw conflict(`at ${bind} relies on the pids of its peers`, advice)
+    const advice = 'use createNode without a transport, or set "insecure": true in tests'
+    throw conflict(`at ${bind} relies on the pids that its peers claim`, advice)
   }
 }

@@ -13,152 +13,164 @@ import type { Channel, Mailbox, ReadyOptions, Receipts, ReplyConsumer } from '..
 import type { ChannelLimits } from '../model/channel.ts'
 import type { FormerNode, FormerResume, FormerStats } from '../compat/node.ts'
 
-/** A node of a cluster: an inbox, an outbox and peers, all of them streams. */
+/** A node in a cluster. Its inbox, outbox and peers are all streams. */
 export interface ClusterNode extends Mailbox, AsyncDisposable, FormerNode {
   /** The name of the cluster, from the config. */
   readonly cluster: string
   readonly pid: Pid
-  /** Identifies this process lifetime: random, chosen when the node opened. */
+  /** Identifies this run of the node. It is chosen at random when the node opens. */
   readonly incarnation: Incarnation
   /**
-   * Hot: the envelopes of all peers, in the order in which each sent them. `pid` is the sender.
+   * A hot stream of the envelopes from all peers, in the order in which each peer sent them. `pid`
+   * is the sender. The stream completes when the node closes.
    *
-   * Envelopes that arrive before the first subscription are buffered, up to `bufSize` of them or
-   * `windowBytes`; the senders keep further ones. They are emitted in the microtask after it:
-   * everything that subscribes in the same turn gets them, and a subscription after an `await` may
-   * miss them. Later, an envelope without a subscriber counts as received, and in
-   * `stats().unobserved`. Replies that a `request` waits for are not emitted. Completes with
-   * `close`.
+   * Envelopes that arrive before the first subscription are buffered, up to `bufSize` envelopes or
+   * `windowBytes`; the senders hold on to the rest. The buffer is emitted in the microtask after
+   * the first subscription. Everything that subscribes in the same turn receives it, but a
+   * subscription made after an `await` may miss it.
+   *
+   * From then on, an envelope that arrives while there is no subscriber counts as received, and is
+   * counted in `stats().unobserved`. Replies that a `request` is waiting for are not emitted.
    */
   readonly inbox: Observable<Envelope>
   /**
    * Sends each envelope to its `pid`, or to every peer for `BROADCAST`.
    *
-   * Encodes an envelope at once: later changes of the object have no effect. `complete()` has no
-   * effect, and `error(e)` becomes an event, or throws `e` where nothing subscribes to `events`.
-   * Only `close` ends the outbox.
+   * The envelope is encoded immediately, so later changes to the object have no effect. Only
+   * `close` ends the outbox: `complete()` does nothing, and `error(e)` emits an event, or throws
+   * `e` if nothing is subscribed to `events`.
    */
   readonly outbox: Subject<OutgoingEnvelope>
   /**
-   * All peers, without this node. `next(map)` opens and closes links; an entry for this node is
-   * left out. A map with any invalid peer changes nothing: it becomes an event, or an error of
-   * `next` where nothing is subscribed to `events`. A stream of maps can be subscribed with it.
+   * All peers, excluding this node. Call `next(map)`, or subscribe this subject to a stream of
+   * maps, to open and close links. An entry for this node is ignored. If any peer in the map is
+   * invalid, nothing changes and the node emits an event; if nothing is subscribed to `events`,
+   * `next` throws instead.
    */
   readonly peers: BehaviorSubject<Peers>
   /**
-   * The link to each peer: its state, since when, and why it is down. Emits changes, at most once
-   * per task of the event loop; `value` is the present map.
+   * The link to each peer, with its state, when it entered that state, and why it is down. Changes
+   * are emitted at most once per event loop task. `value` is the current map.
    */
   readonly links: Observable<Links> & { readonly value: Links }
-  /** Hot: every envelope that will not be delivered, and the reason. Completes last. */
+  /**
+   * A hot stream of every envelope that will not be delivered, with the reason. It completes after
+   * the node's other streams.
+   */
   readonly deadLetters: Observable<DeadLetter>
-  /** Hot: what happens to the node besides envelopes. */
+  /** A hot stream of node events, such as link changes and peer restarts. */
   readonly events: Observable<NodeEvent>
   /**
    * Adds a peer, or moves it to another address. Has no effect once the node is closing.
    *
-   * @throws ClusterError `PEER_ADDRESS_UNKNOWN` for a pid without an address in the config,
-   *   `PEER_INVALID` for a peer that cannot be added, `DESCRIPTORS_EXHAUSTED`. The peers have not
-   *   changed then.
+   * @throws ClusterError `PEER_ADDRESS_UNKNOWN` if the config has no address for the pid,
+   *   `PEER_INVALID` if the peer cannot be added, or `DESCRIPTORS_EXHAUSTED`. In each case the
+   *   peers are unchanged
    */
   addPeer(peer: Pid | Peer): void
   /**
-   * Removes a peer: its queued envelopes become dead letters, and its own envelopes are refused.
-   * The pid of no peer changes nothing.
+   * Removes a peer. Envelopes queued for the peer become dead letters, and envelopes from it are
+   * refused. Does nothing if the pid is not a peer.
    *
-   * @throws ClusterError `INVALID_ARGUMENT` for what is not a pid, such as text
+   * @throws ClusterError `INVALID_ARGUMENT` if the argument is not a pid, for example a string
    */
   removePeer(pid: Pid): void
   /**
-   * Asks the node that listens at an endpoint for the members of the cluster, at each subscription.
-   * Emits them as peers, without this node, and completes.
+   * Asks the node listening at an endpoint for the cluster's members. Each subscription opens one
+   * connection, emits the members (excluding this node) as peers, and completes.
    *
    *     node.askMembers({ endpoint: 'tcp://seed:7000' })
    *       .pipe(retryBackoff({ count: Infinity, baseMs: 100 }))
    *       .subscribe(node.peers)
    *
-   * It is answered if this node is a peer there, or as the option `admit` says there. With a key
-   * per node, the seed needs its `publicKey`; every `Peer` is a seed. A subscription takes one
-   * connection. Errors with `NOT_ADMITTED` where it is refused, with `NO_ANSWER` where nothing
-   * answers within 5 s, or with `CLOSED`.
+   * The seed answers if this node is one of its peers, or if its `admit` option allows it. If each
+   * node has its own key, `seed` must include `publicKey`. Errors with `NOT_ADMITTED` if the seed
+   * refuses, `NO_ANSWER` if it does not answer within 5 s, or `CLOSED`.
    *
-   * @throws ClusterError `INVALID_ARGUMENT` for a seed that this node cannot connect to
+   * @throws ClusterError `INVALID_ARGUMENT` if this node cannot use the seed's endpoint or key
    */
   askMembers(seed: Seed): Observable<Peers>
   /**
-   * Sends one envelope at the first subscription. Emits a receipt and completes when the inbox of
-   * the peer has taken it. Errors with `NOT_DELIVERED`, or with `DELIVERY_UNKNOWN` if it may have
-   * arrived.
+   * Sends one envelope on the first subscription. Emits a receipt and completes when the peer's
+   * inbox has accepted the envelope. Errors with `NOT_DELIVERED`, or with `DELIVERY_UNKNOWN` if the
+   * envelope may have arrived.
    *
-   * `deliver` itself fixes the `msgId`, which the result carries. So another subscription joins an
-   * envelope that is in flight, and a retry never duplicates it. Unsubscribing cancels an envelope
-   * that is still queued.
+   * The `msgId` is assigned when you call `deliver`, and is available on the result. A second
+   * subscription therefore joins the envelope that is already in flight, and a retry never
+   * duplicates it. Unsubscribing cancels the envelope if it is still queued.
    *
-   * For `BROADCAST` it emits one receipt per peer. Where one fails, the others still get it: the
-   * first error comes once every peer has an outcome.
+   * For `BROADCAST`, it emits one receipt per peer. If delivery to one peer fails, the other peers
+   * still get the envelope, and the first error is reported once every peer has an outcome.
    */
   deliver(envelope: OutgoingEnvelope): Receipts
   consumeReplies(pid: Pid, consumer: ReplyConsumer): () => void
   ignoreReplies(re: MsgId): void
   /**
-   * Emits once and completes when `count` peers are up at the same time. Default: all peers of that
-   * time. This node does not count.
+   * Emits once and completes when `count` peers are up at the same time. By default it waits for
+   * all current peers. This node is not counted.
    *
-   * Errors with `CLOSED`, or with `NOT_READY` after `timeoutMs`: its message names every peer that
-   * is not up, and why.
+   * Errors with `CLOSED`, or with `NOT_READY` after `timeoutMs`. The `NOT_READY` message lists each
+   * peer that is not up, and why.
    *
-   * @param options a number is the `count`
-   * @throws ClusterError `INVALID_ARGUMENT` for an option that is not valid
+   * @param options the options, or a number as shorthand for `count`
    */
   ready(options?: number | ReadyOptions): Observable<Links>
   /**
-   * Returns a channel: a mailbox with its own order, queues, credit and pause. Peers open it under
-   * the same name. It lives as long as the node, and the same name returns the same object.
+   * Returns a channel, which is a mailbox with its own ordering, queues and flow control, and can
+   * be paused on its own. Peers must open it under the same name. A channel lives as long as the
+   * node, and the same name always returns the same object.
    *
    *     const jobs = node.channel('jobs', { bufSize: 100 })
    *     handle(jobs, Resize, resize).subscribe()
-   *     using paused = jobs.pause() // node.inbox goes on
+   *     using paused = jobs.pause() // node.inbox is not paused
    *
    * A channel opens a connection to each peer that it sends to, so use it for a class of traffic
-   * and not per user or key. Envelopes for a peer that has not opened it wait for their `ttlMs`.
+   * and not per user or key. Envelopes for a peer that has not opened the channel wait until their
+   * `ttlMs` expires.
    *
    * @param name 1 to 64 of the characters a-z, 0-9, `.`, `_` and `-`
-   * @param limits default: those of the node
-   * @throws ClusterError `INVALID_ARGUMENT` for an invalid name, a seventeenth channel, or limits
-   *   that differ from those of the open channel; `DESCRIPTORS_EXHAUSTED`
+   * @param limits the channel's limits, which default to the node's
+   * @throws ClusterError `INVALID_ARGUMENT` if the name is invalid, 16 channels are already open,
+   *   or the channel is already open with different limits; `DESCRIPTORS_EXHAUSTED`
    */
   channel(name: string, limits?: ChannelLimits): Channel
-  /** Emits the endpoint where the node listens and completes, or errors with a `ClusterError`. */
+  /**
+   * Emits the endpoint that the node is listening on, and completes. Errors with a `ClusterError`
+   * if the node cannot listen.
+   */
   bound(): Observable<string>
   stats(): Stats & FormerStats
   /**
-   * Returns the recorded events, also after `close`; undefined where `recordEvents` is 0. Decodes
-   * every recorded message: do not call it often.
+   * Returns the recorded events, even after `close`, or undefined if `recordEvents` is 0. This
+   * decodes every recorded message, so do not call it often.
    */
   recording(): Recording | undefined
   /**
-   * Stops the inbox. Nothing is lost: senders wait, and the node still answers their links. Several
-   * pauses add up. Channels, replicas and stores go on.
+   * Pauses the inbox. Nothing is lost: senders wait, and their links stay up. If there are several
+   * pauses, the inbox resumes after all of them have ended. Channels, replicas and stores keep
+   * running.
    *
-   * @returns resumes when it is unsubscribed, or at the end of `using paused = node.pause()`
+   * @returns a subscription that ends the pause when it is unsubscribed, or at the end of the scope
+   *   of `using paused = node.pause()`
    */
   pause(): Subscription & Disposable & FormerResume
   /**
-   * Sends what is queued, for up to `closeTimeoutMs`, and closes the node. Every call returns the
-   * same promise.
+   * Sends the queued envelopes, waiting for up to `closeTimeoutMs`, and closes the node. Every call
+   * returns the same promise.
    *
-   * Later outgoing envelopes become dead letters (`closed`), and so do those unacknowledged
-   * at the deadline. Then inbox, links, peers and events complete, and last `deadLetters`. The
-   * promise resolves once the node's replicas have released their folders, too.
+   * Envelopes sent after this call become dead letters with the reason `closed`, as do envelopes
+   * that are still unacknowledged at the deadline. Then `inbox`, `links`, `peers` and `events`
+   * complete, followed by `deadLetters`. The promise also waits for the node's replicas to release
+   * their folders.
    */
   close(): Promise<void>
   /**
    * Emits once and completes when `close` is called, before any stream of the node or its stores
-   * ends; at once for a later subscriber.
+   * ends. A later subscriber is notified immediately.
    *
    *     store.watch('jobs/').pipe(takeUntil(node.closing)).subscribe(show)
    */
   readonly closing: Observable<void>
-  /** Whether `close` was called. */
+  /** Whether `close` has been called. */
   readonly isClosing: boolean
 }

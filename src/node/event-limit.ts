@@ -54,10 +54,10 @@ export class EventLimit {
     const { omitted } = limit
     if (omitted === 0) return event
     limit.omitted = 0
-    const count = `${omitted} before it were not emitted`
+    const count = `earlier events not emitted: ${omitted}`
     return {
       ...event,
-      detail: event.detail === undefined ? count : `${event.detail} (and ${count})`,
+      detail: event.detail === undefined ? count : `${event.detail} (${count})`,
     }
   }
 

@@ -113,7 +113,7 @@ export class LinkStates {
           subscriber.complete()
         },
         onClosed: () => {
-          const message = 'the node was closed before its peers were up'
+          const message = 'the node was closed before its peers came up'
           subscriber.error(closedForGood(message))
         },
       }
@@ -132,14 +132,15 @@ export class LinkStates {
   #notReady(count: number | undefined, timeoutMs: number): ClusterError {
     const missing = [...this.#links].filter(([, { state }]) => !isUsable(state))
     const issues = missing.map(([pid, link]) => `peer ${pid} is ${describeLink(link)}`)
-    const wanted = count === undefined ? 'all peers are' : `${count} peers are`
+    const tooFewUp = count === 1 ? 'no peer is up' : `fewer than ${count} peers are up`
+    const wanted = count === undefined ? 'not all peers are up' : tooFewUp
     const { size } = this.#links
     const tooFew = `the node has only ${size} ${size === 1 ? 'peer' : 'peers'}`
     const reasons = count !== undefined && count > size ? [tooFew] : []
     const named = [...reasons, ...issues.slice(0, PEERS_NAMED_MAX)].join(', ')
     const others = issues.length - PEERS_NAMED_MAX
-    const more = others > 0 ? ` and ${others} others are not up` : ''
-    const message = `not ${wanted} up after ${timeoutMs} ms: ${named}${more}`
+    const more = others > 0 ? ` and ${others} more` : ''
+    const message = `${wanted} after ${timeoutMs} ms: ${named}${more}`
     return new ClusterError('NOT_READY', message, { issues })
   }
 

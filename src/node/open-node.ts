@@ -20,15 +20,15 @@ import {
 import { checkTransport } from './check-transport.ts'
 
 /**
- * Opens node `pid` of a cluster synchronously, over any transport. It binds and dials from now on;
- * `bound()` reports when it listens.
+ * Opens node `pid` of a cluster synchronously, over any transport. The node starts binding and
+ * connecting in the background, and `bound()` emits when it is listening.
  *
- * @param config the content of a config file, or a `Config`
+ * @param config the contents of a config file, or a `Config`
  * @param pid the pid of this node in the config
  * @throws ClusterError `INVALID_ARGUMENT`, `CONFIG_INVALID`, `PID_NOT_IN_CONFIG`, `INSECURE_BIND`,
- *   `INSECURE_CONNECT`, `INSECURE_ADMIT`, `KEY_…`, `KEYS_…` and `CLUSTER_SECRET_INVALID` as from
- *   `createNode`, or `DESCRIPTORS_EXHAUSTED` where this process may not open as many sockets as its
- *   peers need
+ *   `INSECURE_CONNECT`, `INSECURE_ADMIT`, `KEY_…`, `KEYS_…` and `CLUSTER_SECRET_INVALID` in the
+ *   same cases as `createNode`, or `DESCRIPTORS_EXHAUSTED` if this process cannot open enough
+ *   sockets for its peers
  */
 export function openNode(
   config: ConfigInput | Config,

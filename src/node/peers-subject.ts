@@ -182,7 +182,7 @@ export class PeersSubject extends LazySubject<Peers> {
   }
 
   override error(error: unknown): void {
-    const message = 'peers.error() was called: the peers have not changed'
+    const message = 'peers.error() was called, so the peers were left unchanged'
     this.#reject(new ClusterError('PEER_INVALID', message, { cause: error }))
   }
 
@@ -259,7 +259,7 @@ export class PeersSubject extends LazySubject<Peers> {
     const shortage = channels.descriptorShortage(endpointsOf(peers))
     if (shortage !== undefined) return { peers: this.current, error: shortage }
     if (problems.length === 0) return { peers }
-    const message = `some discovered peers are left out: ${problems.join('; ')}`
+    const message = `some discovered peers were ignored: ${problems.join('; ')}`
     return { peers, error: new ClusterError('PEER_INVALID', message, { issues: problems }) }
   }
 
@@ -301,7 +301,7 @@ export function endpointsOf(peers: Peers): string[] {
 }
 
 function invalidPeers(issues: readonly string[]): ClusterError {
-  return new ClusterError('PEER_INVALID', `the peers have not changed: ${issues.join('; ')}`, {
+  return new ClusterError('PEER_INVALID', `the peers were left unchanged: ${issues.join('; ')}`, {
     issues,
   })
 }

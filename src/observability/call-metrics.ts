@@ -6,7 +6,7 @@ const OUTCOMES = ['succeeded', 'failed', 'cancelled'] as const
 
 /** They have no values at a node without calls and handlers. */
 export const CALL_METRICS: readonly Metric[] = [
-  ofCalls('counter', 'calls', 'Calls that have ended, by outcome', (calls) =>
+  ofCalls('counter', 'calls', 'Finished calls by outcome', (calls) =>
     OUTCOMES.map((outcome) => ({ labels: { outcome }, value: calls[outcome] })),
   ),
   ofCalls('counter', 'call.errors', 'Failed calls by error code', ({ errors }) =>

@@ -14,11 +14,11 @@ import { servicesOf } from '../ports/node-services.ts'
 const A_LINKED_NODE = withMethods('a node', 'close')
 const OPTIONS = { optional: { min: integerFrom({ min: 0 }), replicas: A_BOOLEAN } }
 
-/** Options of `health`. */
+/** Options for `health`. */
 export interface HealthOptions {
   /**
-   * How many links must be up for a node that is ready: an integer of at least 0. Default: as many
-   * as make a majority of the cluster, with this node.
+   * How many links must be up for the node to be ready: a non-negative integer. Default: enough to
+   * form a majority of the cluster together with this node.
    */
   readonly min?: number | undefined
   /** Whether every replica of the node must be ready too. Default: true. */
@@ -28,32 +28,44 @@ export interface HealthOptions {
 /** The health of a node. */
 export interface Health {
   /**
-   * Always true: the process answers. It never depends on peers, because an orchestrator restarts
-   * what is not live, and during a partition that would be every node.
+   * Always true, because the process is responding. Liveness never depends on peers: an
+   * orchestrator restarts anything that is not live, and during a partition it would restart every
+   * node.
    */
   readonly live: true
-  /** Whether at least `min` links are up, every replica is ready, and `close` was not called. */
+  /**
+   * Whether at least `min` links are up, every replica is ready, and `close` has not been called.
+   */
   readonly ready: boolean
   readonly isClosing: boolean
   /** How many links are up. */
   readonly up: number
   readonly min: number
-  /** How many peers the node has, without occasional clients and discovered peers that closed. */
+  /**
+   * How many peers the node has, excluding occasional clients and discovered peers that have
+   * closed.
+   */
   readonly peers: number
-  /** The node's replicas of stores and state machines; absent if it has none. */
+  /** The node's store and state machine replicas. Absent if the node has none. */
   readonly replicas?: readonly {
     readonly group: string
-    /** Whether it is a voter that keeps up with a leader: `state` is `current`. */
+    /**
+     * Whether the replica is a voter and is keeping up with a leader, that is, `state` is
+     * `current`.
+     */
     readonly ready: boolean
-    /** `current`, or what is wrong: `starting`, `cut-off`, `diverged`, `failed` and others. */
+    /**
+     * `current` if the replica is healthy. Otherwise a state such as `starting`, `cut-off`,
+     * `diverged` or `failed`.
+     */
     readonly state: string
     readonly role: string
     readonly leader: number | undefined
-    /** Why it has failed, or what it waits for, for people. */
+    /** A human-readable reason why the replica is not ready. */
     readonly problem: string | undefined
     /**
-     * What needs attention but does not affect `ready`; absent if there is nothing. The types are
-     * `state-mismatch`, `snapshot-failed` and `disk-nearly-full`.
+     * Problems that need attention but do not affect `ready`. Absent if there are none. The types
+     * are `state-mismatch`, `snapshot-failed` and `disk-nearly-full`.
      */
     readonly warnings?: readonly { readonly type: string; readonly problem: string }[]
   }[]
@@ -69,9 +81,8 @@ export interface Health {
  * const { live, ready, up, peers } = health(node)
  * ```
  *
- * @param node the node; one that is closing is live, and not ready
+ * @param node the node to check. A node that is closing is live but not ready
  * @param options how many links must be up, and whether replicas count
- * @throws ClusterError `INVALID_ARGUMENT` for an argument that is not valid
  */
 export function health(
   node: Pick<ClusterNode, 'links' | 'isClosing' | 'close'>,

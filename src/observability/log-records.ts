@@ -106,7 +106,7 @@ function levelAndText(event: NodeEvent): readonly [LogLevel, string] {
       if (event.occasional) return ['debug', `link ${event.state}`]
       return [event.state === 'up' ? 'info' : 'warn', `link ${event.state}`]
     case 'bound':
-      return ['info', 'node listens']
+      return ['info', 'node listening']
     case 'closed':
       return ['info', 'node closed']
     case 'accepted-by-peer':
@@ -124,13 +124,13 @@ function levelAndText(event: NodeEvent): readonly [LogLevel, string] {
     case 'bad-frame':
       return ['warn', 'dropped an invalid frame']
     case 'admit-failed':
-      return ['error', 'the option admit has failed']
+      return ['error', 'admit callback failed']
     case 'peers-refused':
-      return ['error', 'a change of the peers was refused']
+      return ['error', 'peer change refused']
     case 'discovery-failed':
-      return ['warn', 'a source of peers fails']
+      return ['warn', 'discovery failed']
     case 'pid-taken':
-      return ['error', 'several members claim one pid']
+      return ['error', 'several members claim the same pid']
     case 'outbox-error':
       return ['error', 'a stream that feeds the outbox has failed']
     case 'inbox-unobserved':

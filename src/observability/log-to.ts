@@ -27,7 +27,7 @@ const OPTIONS = {
   optional: { repeatMs: numberFrom({ min: 0, max: TIMER_MS_MAX }), scheduler: A_SCHEDULER },
 }
 
-/** A logger that takes the fields first, and the text second: pino, `console` and others. */
+/** A logger that takes the fields first and the message second, such as `console` or pino. */
 export interface Logger {
   debug?(fields: object, text: string): void
   info(fields: object, text: string): void
@@ -35,35 +35,34 @@ export interface Logger {
   error(fields: object, text: string): void
 }
 
-/** Options of `logTo`. */
+/** Options for `logTo`. */
 export interface LogOptions {
-  /** How long repetitions are counted instead of written, in milliseconds. Default: 10,000. */
+  /** How long repeated records are counted instead of written, in milliseconds. Default: 10,000. */
   readonly repeatMs?: number | undefined
-  /** Default: the time of the system. */
+  /** The scheduler that times `repeatMs`. Default: real time. */
   readonly scheduler?: SchedulerLike | undefined
 }
 
 /**
- * Writes the events and dead letters of a node, and the changes of its replicas, to a logger.
+ * Writes a node's events and dead letters, and changes in its replicas, to a logger.
  *
  * ```ts no-run
  * import { createNode, logTo } from 'rx-cluster'
  *
  * const node = await createNode('cluster.json', 1)
- * logTo(node, console) // or pino()
+ * logTo(node, console)
  * ```
  *
- * The fields have the name of the cluster, the pid of this node as `node` and the other one as
- * `peer`. An error is in `err`. Messages are not written. Of records that repeat, the first is
- * written at once, and after `repeatMs` the latest, with their number in `repeated`.
+ * Each record's fields include the cluster name, this node's pid as `node`, the other node's pid as
+ * `peer`, and any error as `err`. Message contents are never logged. If a record repeats, the first
+ * one is written immediately. The latest one is written after `repeatMs`, with the count in
+ * `repeated`.
  *
- * A logger that throws does not hurt the node: the process warns once.
+ * If the logger throws, the node is unaffected and the process emits one warning.
  *
- * @param node the node; the log ends when it has closed
- * @param logger gets the fields first, and the text second
- * @param options how repetitions are bounded
- * @returns unsubscribing ends the log; it costs a subscription of `events` and of `deadLetters`
- * @throws ClusterError `INVALID_ARGUMENT` for an argument that is not valid
+ * @param node the node to log. Logging stops when it has closed
+ * @param logger receives the fields first and the message second
+ * @returns a subscription; unsubscribe to stop logging
  */
 export function logTo(
   node: Pick<ClusterNode, 'cluster' | 'pid' | 'events' | 'deadLetters' | 'close'>,
@@ -110,5 +109,5 @@ export function logRecords(
 }
 
 function loggerFailed(pid: number, error: unknown): string {
-  return `the logger of node ${pid} throws, and its log has gaps: ${String(error)}`
+  return `the logger of node ${pid} threw an error, so its log has gaps: ${String(error)}`
 }

@@ -6,14 +6,14 @@ import type { Metric } from './metric.ts'
 const A_MEASURED_NODE = withMethods('a node', 'stats')
 const OPTIONS = { optional: { peers: A_BOOLEAN } }
 
-/** Options of `metricsText`. */
+/** Options for `metricsText`. */
 export interface MetricsOptions {
-  /** Adds the metrics of each peer: seven values per peer. Default: false. */
+  /** Adds seven metrics for each peer. Default: false. */
   readonly peers?: boolean | undefined
 }
 
 /**
- * Returns the metrics of a node in the text format 0.0.4 of Prometheus.
+ * Returns a node's metrics in the Prometheus text format, version 0.0.4.
  *
  * ```ts no-run
  * import { createServer } from 'node:http'
@@ -27,12 +27,12 @@ export interface MetricsOptions {
  * server.listen(9464, '127.0.0.1')
  * ```
  *
- * All values are of one moment: `sent = delivered + dead + queued + unacknowledged` holds in each
- * text. A call costs one `stats()`, and nothing is counted for it in between.
+ * All values are read at the same moment, so `sent = delivered + dead + queued +
+ * unacknowledged` always holds. Each call reads `stats()` once, and there is no overhead between
+ * calls.
  *
- * @param node the node; one that has closed has its last values
- * @param options whether each peer has metrics of its own
- * @throws ClusterError `INVALID_ARGUMENT` for an argument that is not valid
+ * @param node the node to measure. A closed node reports its last values
+ * @param options whether to include per-peer metrics
  */
 export function metricsText(node: MeasuredNode, options: MetricsOptions = {}): string {
   checkArgument('metricsText', 'node', node, A_MEASURED_NODE)

@@ -18,22 +18,26 @@ const LINK_STATES: readonly LinkState[] = ['connecting', 'up', 'unresponsive', '
 
 /** The metrics of a node as a whole: their number does not depend on that of its peers. */
 export const NODE_METRICS: readonly Metric[] = [
-  total('envelopes.sent', 'Envelopes for each receiver', ({ sent }) => sent),
+  total('envelopes.sent', 'Envelopes sent, counted once per receiver', ({ sent }) => sent),
   total('envelopes.delivered', 'Envelopes that were delivered', ({ delivered }) => delivered),
   total('envelopes.dead', 'Envelopes that became dead letters', ({ dead }) => dead),
-  present('envelopes.queued', 'Envelopes that are not sent yet', ({ peers }) =>
+  present('envelopes.queued', 'Envelopes waiting to be sent', ({ peers }) =>
     sumOf(peers, ({ queued }) => queued),
   ),
-  present('envelopes.unacknowledged', 'Envelopes that are sent and not settled', ({ peers }) =>
+  present('envelopes.unacknowledged', 'Envelopes sent but not yet settled', ({ peers }) =>
     sumOf(peers, ({ unacknowledged }) => unacknowledged),
   ),
-  total('envelopes.received', 'Envelopes that the inbox has taken', ({ received }) => received),
+  total('envelopes.received', 'Envelopes accepted by the inbox', ({ received }) => received),
   total(
     'envelopes.unobserved',
-    'Envelopes that the inbox emitted without a subscriber',
+    'Envelopes that the inbox emitted while it had no subscriber',
     ({ unobserved }) => unobserved,
   ),
-  total('late_replies', 'Replies to requests that had ended', ({ lateReplies }) => lateReplies),
+  total(
+    'late_replies',
+    'Replies that arrived after their request had ended',
+    ({ lateReplies }) => lateReplies,
+  ),
   {
     name: 'rx_cluster.dead_letters',
     type: 'counter',
@@ -53,13 +57,21 @@ export const NODE_METRICS: readonly Metric[] = [
   {
     name: 'rx_cluster.superseded',
     type: 'gauge',
-    help: 'Whether a peer refuses this process, because a newer one has its pid',
+    help: 'Whether a peer refuses this process because a newer process has its pid',
     read: ({ links }) => [{ value: +links.some(({ reason }) => isSuperseded(reason)) }],
   },
-  present('pauses', 'Calls of pause that are not resumed yet', ({ pauses }) => pauses),
-  total('transfers.copied', 'Buffers of transfer that were copied', ({ copied }) => copied),
+  present('pauses', 'Pauses that have not been resumed yet', ({ pauses }) => pauses),
+  total(
+    'transfers.copied',
+    'Buffers listed in transfer that had to be copied',
+    ({ copied }) => copied,
+  ),
   {
-    ...total('event_loop.lag', 'Time for which this process stalled', ({ lagMs }) => lagMs / 1_000),
+    ...total(
+      'event_loop.lag',
+      'Total time that this process was stalled',
+      ({ lagMs }) => lagMs / 1_000,
+    ),
     unit: 's',
   },
   {
@@ -75,7 +87,7 @@ export const NODE_METRICS: readonly Metric[] = [
   {
     name: 'rx_cluster.certificate.reload_failed',
     type: 'gauge',
-    help: 'Whether the last reload of the TLS files has failed',
+    help: 'Whether the last reload of the TLS files failed',
     read: ({ stats: { certificate: tls } }) =>
       tls ? [{ value: +(tls.reloadError !== undefined) }] : [],
   },
@@ -84,10 +96,15 @@ export const NODE_METRICS: readonly Metric[] = [
 /** The metrics of streams, topics and presence. They have no values until the first use. */
 export const FLOW_METRICS: readonly Metric[] = [
   ofFlow('gauge', 'streams.served', 'Streams that this node is serving', 'streamsServed'),
-  ofFlow('gauge', 'streams.observed', 'Streams that it is subscribed to', 'streamsObserved'),
-  ofFlow('counter', 'streams.refused', 'Streams that it has refused', 'streamsRefused'),
+  ofFlow('gauge', 'streams.observed', 'Streams that this node is subscribed to', 'streamsObserved'),
+  ofFlow('counter', 'streams.refused', 'Streams that this node refused', 'streamsRefused'),
   ofFlow('counter', 'streams.failed', 'Observed streams that have failed', 'streamsFailed'),
-  ofFlow('gauge', 'providers.ejected', 'Failing or slow providers it avoids', 'providersEjected'),
+  ofFlow(
+    'gauge',
+    'providers.ejected',
+    'Providers being avoided as failing or slow',
+    'providersEjected',
+  ),
   ofFlow('counter', 'stream_values.sent', 'Values sent on streams', 'valuesSent'),
   ofFlow('counter', 'stream_values.received', 'Values received on streams', 'valuesReceived'),
   ofFlow('counter', 'stream_values.dropped', 'Values dropped by overflow', 'valuesDropped'),
@@ -100,19 +117,29 @@ export const FLOW_METRICS: readonly Metric[] = [
 
 /** The metrics of each peer, with its pid as the label `peer`. */
 export const PEER_METRICS: readonly Metric[] = [
-  ofPeers('counter', 'peer.sent', 'Envelopes for this peer', ({ sent }) => sent),
-  ofPeers('counter', 'peer.delivered', 'Envelopes it has taken', ({ delivered }) => delivered),
+  ofPeers('counter', 'peer.sent', 'Envelopes sent to this peer', ({ sent }) => sent),
+  ofPeers(
+    'counter',
+    'peer.delivered',
+    'Envelopes accepted by this peer',
+    ({ delivered }) => delivered,
+  ),
   ofPeers('counter', 'peer.dead', 'Dead letters for this peer', ({ dead }) => dead),
   ofPeers('counter', 'peer.received', 'Envelopes from this peer', ({ received }) => received),
-  ofPeers('gauge', 'peer.queued', 'Envelopes not sent to it yet', ({ queued }) => queued),
+  ofPeers(
+    'gauge',
+    'peer.queued',
+    'Envelopes waiting to be sent to this peer',
+    ({ queued }) => queued,
+  ),
   ofPeers(
     'gauge',
     'peer.unacknowledged',
-    'Envelopes that are sent to it and not settled',
+    'Envelopes sent to this peer but not yet settled',
     ({ unacknowledged }) => unacknowledged,
   ),
   {
-    ...ofPeers('gauge', 'peer.round_trip', 'The last round trip', ({ roundTripMs }) =>
+    ...ofPeers('gauge', 'peer.round_trip', 'The latest round-trip time', ({ roundTripMs }) =>
       roundTripMs === undefined ? undefined : roundTripMs / 1_000,
     ),
     unit: 's',

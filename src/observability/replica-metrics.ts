@@ -15,7 +15,7 @@ export const REPLICA_METRICS: readonly Metric[] = [
   {
     name: 'rx_cluster.replica.warning',
     type: 'gauge',
-    help: '1 for each warning that holds, 0 for the others',
+    help: '1 for each active warning, 0 for the others',
     read: ({ replicas }) =>
       replicas.flatMap(({ group, warnings }) =>
         REPLICA_WARNINGS.map((warning) => {
@@ -27,21 +27,29 @@ export const REPLICA_METRICS: readonly Metric[] = [
       ),
   },
   oneOf('role', ROLES),
-  gauge('replica.has_leader', 'Whether it knows a leader', (one) => +(one.leader !== undefined)),
-  counter('replica.leader_changes', 'Leaders that it has seen', (one) => one.leaderChanges),
-  gauge('replica.term', 'Its term', (one) => one.term),
-  gauge('replica.voters', 'Voting members of its group', (one) => one.voters.length),
-  gauge('replica.version', 'The state machine version in force', (one) => one.version),
+  gauge(
+    'replica.has_leader',
+    'Whether the replica knows a leader',
+    (one) => +(one.leader !== undefined),
+  ),
+  counter(
+    'replica.leader_changes',
+    'Leaders that the replica has seen',
+    (one) => one.leaderChanges,
+  ),
+  gauge('replica.term', 'The current term', (one) => one.term),
+  gauge('replica.voters', 'Voting members of the group', (one) => one.voters.length),
+  gauge('replica.version', 'The active state machine version', (one) => one.version),
   gauge('replica.commit_index', 'The last committed entry', (one) => one.commitIndex),
-  gauge('replica.commit_lag', 'Known entries that it has not committed', (one) => one.commitLag),
-  gauge('replica.apply_lag', 'Committed entries that it has not applied', (one) =>
+  gauge('replica.commit_lag', 'Known entries not yet committed', (one) => one.commitLag),
+  gauge('replica.apply_lag', 'Committed entries not yet applied', (one) =>
     Math.max(0, one.commitIndex - one.appliedIndex),
   ),
-  counter('replica.syncs', 'Syncs of its log', (one) => one.syncs),
+  counter('replica.syncs', 'Log syncs to disk', (one) => one.syncs),
   {
     ...counter(
       'replica.sync_time',
-      'Time that writes waited for them',
+      'Time that writes spent waiting for log syncs',
       (one) => one.syncMs / 1_000,
     ),
     unit: 's',
@@ -54,20 +62,20 @@ export const REPLICA_METRICS: readonly Metric[] = [
     ),
     unit: 's',
   },
-  gauge('replica.disk_free_bytes', 'Free space on its disk', (one) => one.freeBytes),
+  gauge('replica.disk_free_bytes', "Free space on the replica's disk", (one) => one.freeBytes),
   ofStore('revision', 'The latest revision', 'revision'),
   ofStore('size_bytes', 'Size of all keys and values', 'bytes'),
   ofStore('limit_bytes', 'The size at which writes are refused', 'maxBytes'),
-  ofStore('leases', 'Leases, including those of locks', 'leases'),
+  ofStore('leases', 'Leases, including lock leases', 'leases'),
   {
     ...gauge(
       'store.lock_blocked',
-      'The longest time that a holder has kept others waiting',
+      'The longest time that a lock holder has kept others waiting',
       ({ store }) => store && store.lockBlockedMs / 1_000,
     ),
     unit: 's',
   },
-  ofStore('watchers', 'Watches of this node', 'watchers'),
+  ofStore('watchers', 'Watches opened by this node', 'watchers'),
   ofStore('watching_clients', 'Other nodes that watch through this replica', 'watchingClients'),
 ]
 

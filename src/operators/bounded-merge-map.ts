@@ -25,15 +25,15 @@ const OPTIONS = {
   },
 }
 
-/** A source that can be paused, as a node can. */
+/** A source that can be paused, such as a node. */
 export interface Pausable {
-  /** Pauses the source, until the result is unsubscribed. */
+  /** Pauses the source until the result is unsubscribed. */
   pause(): Unsubscribable
 }
 
-/** Options of `boundedMergeMap`. */
+/** Options for `boundedMergeMap`. */
 export interface BoundedMergeMapOptions<T> {
-  /** How many values can wait: an integer of at least 0. */
+  /** How many values can wait in the queue: a non-negative integer. */
   readonly bufSize: number
   /** How many inner Observables run at once: an integer of at least 1, or Infinity. Default: 1. */
   readonly concurrency?: number | undefined
@@ -43,8 +43,8 @@ export interface BoundedMergeMapOptions<T> {
    * - `drop-oldest`: drops the value that has waited longest
    * - `drop-newest`: drops the new value
    * - `error`: the result errors with `BUFFER_FULL`
-   * - `{ pause: node }`: a full queue pauses the node, and a queue that is half free resumes it. A
-   *   value that still arrives is a `BUFFER_FULL` error
+   * - `{ pause: node }`: pauses the node when the queue is full, and resumes it when the queue is
+   *   half empty. If a value still arrives at a full queue, the result errors with `BUFFER_FULL`
    */
   readonly overflow?:
     'drop-oldest' | 'drop-newest' | 'error' | { readonly pause: Pausable } | undefined
@@ -53,7 +53,7 @@ export interface BoundedMergeMapOptions<T> {
 }
 
 /**
- * Maps each value to an inner Observable, with a bounded queue in front.
+ * Maps each value to an inner Observable, and holds waiting values in a bounded queue.
  *
  * ```ts usage
  * node.inbox
@@ -62,7 +62,7 @@ export interface BoundedMergeMapOptions<T> {
  * ```
  *
  * ```marbles
- * # while a runs, one value can wait: c drops b
+ * # only one value can wait while a runs, so c replaces b
  * boundedMergeMap 1 drop-oldest concurrency=1 work=5ms
  * source  -abc---|
  * ----
@@ -70,36 +70,15 @@ export interface BoundedMergeMapOptions<T> {
  * dropped ---b---
  * ```
  *
- * It is `mergeMap` with a limit: up to `concurrency` inner Observables run, up to `bufSize` values
- * wait. After the source completes, the queued values still run; then the result completes. Errors
- * of the source or of an inner Observable pass through at once and discard the queue. A paused
- * source is resumed when the subscription ends. Each subscription has a queue of its own.
+ * This is `mergeMap` with limits: up to `concurrency` inner Observables run, and up to `bufSize`
+ * values wait. After the source completes, the queued values still run, and then the result
+ * completes. An error from the source or an inner Observable passes through immediately and
+ * discards the queue. A paused source is resumed when the subscription ends. Each subscription has
+ * its own queue.
  *
- * @param project returns the inner Observable, a promise or an array; it gets the index, counted
- *   from 0 in the order of starts
- * @param options the size of the queue, in values, and the overflow
- * @returns an operator; a subscription costs one subscription of the source, up to `concurrency`
- *   inner subscriptions, and a queue of up to `bufSize` values. It errors with `BUFFER_FULL` as
- *   `overflow` says
- * @throws ClusterError `INVALID_ARGUMENT` for an argument that is not valid
- * @example
- * ```ts
- * import { boundedMergeMap } from 'rx-cluster'
- * import { delay, from, of } from 'rxjs'
- *
- * const save = (id: number) => of(`saved ${id}`).pipe(delay(5))
- * // In a program, the source is node.inbox, and overflow may be { pause: node }.
- * from([1, 2, 3])
- *   .pipe(
- *     boundedMergeMap(save, {
- *       bufSize: 1,
- *       overflow: 'drop-newest',
- *       dropped: (id) => console.log('dropped', id), // dropped 3
- *     }),
- *   )
- *   .subscribe((line) => console.log(line)) // saved 1
- * // saved 2
- * ```
+ * @param project returns the inner Observable, a promise or an array. Its second argument is a
+ *   zero-based index, in the order in which values start
+ * @param options the queue size, the concurrency and the overflow policy
  */
 export function boundedMergeMap<T, O extends ObservableInput<unknown>>(
   project: (value: T, index: number) => O,
@@ -152,7 +131,8 @@ export function boundedMergeMap<T, O extends ObservableInput<unknown>>(
         } else {
           throw new ClusterError(
             'BUFFER_FULL',
-            `boundedMergeMap: ${bufSize} values wait; raise bufSize or concurrency, or drop values`,
+            `boundedMergeMap: the buffer is full (bufSize is ${bufSize}): raise bufSize or ` +
+              'concurrency, or drop values',
           )
         }
         startQueued()

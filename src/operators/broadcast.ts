@@ -5,7 +5,7 @@ import type { OutgoingEnvelope } from '../model/envelope.ts'
 import { BROADCAST } from '../model/pid.ts'
 
 /**
- * Puts each value into an envelope to all peers.
+ * Wraps each value in an envelope addressed to all peers.
  *
  * ```ts usage
  * of('hello')
@@ -25,20 +25,10 @@ import { BROADCAST } from '../model/pid.ts'
  * B = to all: "world"
  * ```
  *
- * The outbox chooses the receivers when the envelope enters it: the peers of that moment, without
- * this node. Without peers, the envelope has no receiver and causes no dead letter. Completion and
- * errors pass through.
+ * The receivers are the node's peers at the moment when the envelope enters the outbox, and do not
+ * include the node itself. If there are no peers, the envelope goes nowhere and does not become a
+ * dead letter. Completion and errors pass through.
  *
- * @returns an operator without state; a subscription costs one subscription of the source
- * @example
- * ```ts
- * import { broadcast } from 'rx-cluster'
- * import { of } from 'rxjs'
- *
- * // In a program, subscribe the outbox: of('hello').pipe(broadcast()).subscribe(node.outbox)
- * const outgoing = of('hello').pipe(broadcast())
- * outgoing.subscribe((envelope) => console.log(envelope)) // { pid: -1, msg: 'hello' }
- * ```
  * @see {@link toPeer} sends to one peer.
  */
 export function broadcast<T>(): OperatorFunction<T, OutgoingEnvelope<T>> {

@@ -14,20 +14,21 @@ const OPTIONS = { optional: { rejected: A_SINK } }
 export interface RejectedMessage {
   readonly envelope: Envelope
   /**
-   * One line per issue, with its path: `msg.term: expected number, got "a"`. Up to 20 lines, and
-   * one that counts the others.
+   * One line per issue, with its path: `msg.term: expected number, got "a"`. After 20 lines, a
+   * final line says how many more issues there are.
    */
   readonly issues: readonly string[]
 }
 
-/** Options of `decodeMessage`. */
+/** Options for `decodeMessage`. */
 export interface DecodeMessageOptions {
   /** Receives each envelope whose message does not match. Default: such envelopes are dropped. */
   readonly rejected?: Sink<RejectedMessage> | undefined
 }
 
 /**
- * Keeps the envelopes whose message matches a schema, with the decoded message.
+ * Keeps the envelopes whose message matches a schema, and replaces each message with its decoded
+ * value.
  *
  * ```ts usage
  * node.inbox
@@ -47,37 +48,20 @@ export interface DecodeMessageOptions {
  * R = {"pid":3,"issues":["msg.term: expected number, got \"a\""]}
  * ```
  *
- * Headers stay as they are. An error reply has no message: it goes to `rejected` undecoded, with
- * its code and text as the issue. (`request` takes the error replies that it waits for.)
+ * Headers are unchanged. An error reply has no message, so it goes to `rejected` undecoded, with
+ * its code and message as the issue. Error replies that a `request` is waiting for go to that
+ * request instead.
  *
- * A schema that throws, a decoder that returns no Either, or a type guard that returns no boolean
- * rejects that message; the result goes on. `rejected` is neither completed nor errored, so that
- * several operators can share it. Completion and errors of the source pass through. A schema that
- * turns out to be asynchronous for a message rejects it, and the process warns once.
+ * A message is also rejected if the schema throws, a decoder does not return an Either, or a type
+ * guard does not return a boolean; the stream continues. If a schema turns out to be asynchronous
+ * for a message, the message is rejected and the process emits one warning. `rejected` is never
+ * completed or errored, so several operators can share it. Completion and errors from the source
+ * pass through.
  *
- * @param schema an io-ts codec, or any object with such a `decode`; a synchronous Standard Schema,
- *   as those of zod, valibot and arktype; or a type guard, which cannot say what does not match
- * @param options the sink of rejected messages
- * @returns an operator without state; a subscription costs one subscription of the source, and one
- *   `decode` per envelope
- * @throws ClusterError `INVALID_ARGUMENT` for an argument that is not valid
- * @example
- * ```ts
- * import { decodeMessage, type Incarnation } from 'rx-cluster'
- * import { from, map } from 'rxjs'
- * import * as t from 'io-ts'
- *
- * const Vote = t.type({ type: t.literal('vote'), term: t.number })
- * // In a program, the source is node.inbox.
- * const incarnation = '7f' as Incarnation
- * const inbox = from([1, 'a']).pipe(
- *   map((term) => ({ pid: 2, incarnation, msgId: 1, msg: { type: 'vote', term } })),
- * )
- * const votes = decodeMessage(Vote, {
- *   rejected: ({ issues }) => console.log(issues[0]), // msg.term: expected number, got "a"
- * })
- * inbox.pipe(votes).subscribe(({ msg }) => console.log(msg.term)) // 1
- * ```
+ * @param schema an io-ts codec, or any object with a compatible `decode` method; a synchronous
+ *   Standard Schema, such as a zod, valibot or arktype schema; or a type guard, which cannot report
+ *   why a message does not match
+ * @param options the sink for rejected messages
  */
 export function decodeMessage<S extends AnySchema>(
   schema: S,

@@ -6,7 +6,7 @@ import { DedupeWindow } from './internal/dedupe-window.ts'
 import type { Envelope } from '../model/envelope.ts'
 
 /**
- * Drops envelopes that are among the last `window` distinct ones.
+ * Drops an envelope if it duplicates one of the last `window` distinct envelopes.
  *
  * ```ts usage
  * node.inbox
@@ -15,7 +15,7 @@ import type { Envelope } from '../model/envelope.ts'
  * ```
  *
  * ```marbles
- * # the second a is a duplicate; the third has left the window
+ * # the second a is a duplicate; the third passes because a has left the window
  * dedupe 3
  * source  -a-b-a-c-d-a-|
  * ----
@@ -23,24 +23,14 @@ import type { Envelope } from '../model/envelope.ts'
  * ```
  *
  * Two envelopes are the same if their `pid`, `incarnation` and `msgId` are equal; messages are not
- * compared. A duplicate does not extend the stay of the original in the window. Each subscription
- * has a window of its own. Completion and errors pass through.
+ * compared. A duplicate does not keep the original in the window any longer. Each subscription has
+ * its own window, which holds one short string per envelope. Completion and errors pass through.
  *
- * A node delivers each envelope once, so this is for senders that repeat a `msgId` themselves.
+ * A node delivers each envelope once, so you only need this operator if senders repeat a `msgId`
+ * themselves.
  *
- * @param window how many distinct envelopes are remembered, of all senders together: an integer of
- *   at least 1
- * @returns an operator; a subscription costs one subscription of the source and up to `window`
- *   short strings
- * @throws ClusterError `INVALID_ARGUMENT` for an argument that is not valid
- * @example
- * ```ts
- * import { dedupe } from 'rx-cluster'
- * import { from } from 'rxjs'
- *
- * const once = { pid: 2, incarnation: '7f', msgId: 1, msg: 'pay' }
- * from([once, once]).pipe(dedupe(1_000)).subscribe(({ msg }) => console.log(msg)) // pay
- * ```
+ * @param window how many distinct envelopes to remember across all senders: an integer of at least
+ *   1
  */
 export function dedupe<
   E extends Pick<Envelope, 'pid' | 'msgId'> & { readonly incarnation: string },

@@ -22,12 +22,12 @@ const OPTIONS = {
   },
 }
 
-/** Options of `detectFailures`. */
+/** Options for `detectFailures`. */
 export interface FailureDetectorOptions {
   /** How often every peer is assessed, in milliseconds, up to `Infinity`. Default: 1,000. */
   readonly everyMs?: number | undefined
   /**
-   * The φ from which a peer is a suspect. At 1, one suspicion in 10 is wrong; at 8, one in 100
+   * The φ at which a peer becomes a suspect. At 1, one suspicion in 10 is wrong; at 8, one in 100
    * million. Default: 8.
    */
   readonly threshold?: number | undefined
@@ -37,27 +37,28 @@ export interface FailureDetectorOptions {
    */
   readonly window?: number | undefined
   /**
-   * The lower limit of the standard deviation, in milliseconds, for heartbeats that are very
-   * regular. Default: 100.
+   * The minimum standard deviation, in milliseconds. It keeps very regular heartbeats from making
+   * the detector too sensitive. Default: 100.
    */
   readonly minStdDevMs?: number | undefined
-  /** A pause that is added to the expected interval, in milliseconds. Default: 0. */
+  /** Extra time added to the expected interval to tolerate pauses, in milliseconds. Default: 0. */
   readonly acceptablePauseMs?: number | undefined
   /**
-   * The expected interval until the second heartbeat of a peer, in milliseconds. Default: 1,000.
+   * The interval to expect until a peer's second heartbeat has arrived, in milliseconds. Default:
+   * 1,000.
    */
   readonly firstIntervalMs?: number | undefined
   /**
-   * Schedules the assessments and measures intervals. Its clock must not jump, as the wall clock of
-   * `asyncScheduler` can. Default: a monotonic scheduler.
+   * Schedules the assessments and measures intervals. Its clock must never jump, so avoid
+   * `asyncScheduler`, which uses the wall clock. Default: a monotonic scheduler.
    */
   readonly scheduler?: SchedulerLike | undefined
 }
 
-/** How likely a peer has failed. */
+/** An estimate of how likely it is that a peer has failed. */
 export interface Suspicion {
   readonly pid: Pid
-  /** −log10 of the probability that its next heartbeat is merely late. */
+  /** −log10 of the probability that the peer's next heartbeat is merely late. */
   readonly phi: number
   readonly verdict: 'alive' | 'suspect'
 }
@@ -93,7 +94,7 @@ const TURNS_BEFORE_SUSPICION = 4
  * ```
  *
  * ```marbles
- * # a peer is silent for 15 ms, where 5 ms are usual, and comes back
+ * # a peer with 5 ms heartbeats goes silent for 15 ms, then recovers
  * detectFailures everyMs=10 threshold=3 minStdDevMs=1 firstIntervalMs=5
  * source  a----a----a--------------a---|
  * a = 2: "beat"
@@ -106,40 +107,24 @@ const TURNS_BEFORE_SUSPICION = 4
  *
  * This is the φ accrual failure detector (Hayashibara, Défago, Yared, Katayama: "The φ Accrual
  * Failure Detector", SRDS 2004). φ is −log10 of the probability that a heartbeat arrives later than
- * now, with normally distributed intervals.
+ * now, assuming normally distributed intervals.
  *
- * Every envelope is a heartbeat of its sender. Every `everyMs` it emits one suspicion per peer that
- * has sent a heartbeat. A suspect that sends again is emitted at once. A first interval over the
- * threshold is an outage and is not recorded; a second one in a row is recorded.
+ * Every envelope counts as a heartbeat from its sender. Every `everyMs`, the operator emits one
+ * suspicion for each peer that has sent a heartbeat. If a suspect sends again, its new verdict is
+ * emitted immediately. A single interval over the threshold is treated as an outage and is not
+ * recorded, but a second one in a row is recorded.
  *
- * Silence counts only while this process runs. If it computes, collects garbage or is suspended, an
- * assessment comes late by more than `minStdDevMs`: that time does not count, and what arrived
- * meanwhile is read first. Heartbeats that waited out a gap arrive in one burst, which is not
- * recorded either.
+ * Silence only counts while this process is running. If computation, garbage collection or
+ * suspension delays an assessment by more than `minStdDevMs`, the delay is not counted, and
+ * envelopes that arrived in the meantime are read first. Heartbeats that were held up and arrive in
+ * one burst are not recorded either.
  *
- * It completes and errors with its source, and remembers every peer until then. To forget removed
- * peers: `groupByPeer(node.peers), mergeMap((group) => group.pipe(detectFailures()))`.
+ * The result completes and errors with its source. Until then it keeps up to `window` intervals for
+ * every peer. To forget removed peers, use `groupByPeer(node.peers), mergeMap((group) =>
+ * group.pipe(detectFailures()))`.
  *
  * @param options the threshold, and times in milliseconds
- * @returns an operator; a subscription costs one subscription of the source, one timer, and up to
- *   `window` numbers per peer
- * @throws ClusterError `INVALID_ARGUMENT` for an argument that is not valid
- * @example
- * ```ts
- * import { detectFailures } from 'rx-cluster'
- * import { concat, map, NEVER, of, take, takeLast, takeWhile, timer } from 'rxjs'
- *
- * // In a program, the source is node.inbox. This peer sends five heartbeats and falls silent.
- * const inbox = concat(timer(0, 20).pipe(take(5)), NEVER).pipe(map(() => ({ pid: 2 })))
- * inbox
- *   .pipe(
- *     detectFailures({ everyMs: 20, firstIntervalMs: 20, minStdDevMs: 5 }),
- *     takeWhile(({ verdict }) => verdict === 'alive', true),
- *     takeLast(1),
- *   )
- *   .subscribe(({ pid, verdict }) => console.log(pid, verdict)) // 2 suspect
- * ```
- * @see {@link heartbeat} makes the heartbeats.
+ * @see {@link heartbeat} produces the heartbeats.
  */
 export function detectFailures(
   options: FailureDetectorOptions = {},

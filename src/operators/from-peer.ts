@@ -6,7 +6,7 @@ import type { Envelope } from '../model/envelope.ts'
 import type { Pid } from '../model/pid.ts'
 
 /**
- * Keeps the envelopes of the given senders.
+ * Keeps the envelopes from the given senders.
  *
  * ```ts usage
  * node.inbox
@@ -15,7 +15,7 @@ import type { Pid } from '../model/pid.ts'
  * ```
  *
  * ```marbles
- * # envelopes of peers 2 and 4 pass, the one of peer 3 does not
+ * # envelopes from peers 2 and 4 pass, and the one from peer 3 is dropped
  * fromPeer 2 4
  * source  -a-b-c-|
  * a = 2: "hello"
@@ -25,21 +25,10 @@ import type { Pid } from '../model/pid.ts'
  * result  -a---c-|
  * ```
  *
- * Without a pid, it drops every envelope. Completion and errors pass through.
+ * If no pids are given, every envelope is dropped. Completion and errors pass through.
  *
  * @param pids the senders to keep
- * @returns an operator without state; a subscription costs one subscription of the source
- * @throws ClusterError `INVALID_ARGUMENT` for an argument that is not valid
- * @example
- * ```ts
- * import { fromPeer } from 'rx-cluster'
- * import { from } from 'rxjs'
- *
- * // In a program, the source is node.inbox.
- * const inbox = from([{ pid: 2, msg: 'a' }, { pid: 3, msg: 'b' }])
- * inbox.pipe(fromPeer(2)).subscribe(({ msg }) => console.log(msg)) // a
- * ```
- * @see {@link groupByPeer} gives each sender a stream of its own.
+ * @see {@link groupByPeer} gives each sender its own stream.
  */
 export function fromPeer<E extends Pick<Envelope, 'pid'>>(
   ...pids: readonly Pid[]

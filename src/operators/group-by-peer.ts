@@ -7,7 +7,7 @@ import type { Peers } from '../model/peer.ts'
 import type { Pid } from '../model/pid.ts'
 
 /**
- * Groups envelopes by sender, until that peer is removed.
+ * Groups envelopes by sender. A group completes when its peer is removed.
  *
  * ```ts usage
  * node.inbox
@@ -16,7 +16,7 @@ import type { Pid } from '../model/pid.ts'
  * ```
  *
  * ```marbles
- * # a group per sender; that of peer 2 ends when it is removed
+ * # each sender gets a group, and removing peer 2 ends its group
  * groupByPeer
  * source  -a-b-c----d-|
  * peers   p------q-----
@@ -34,33 +34,15 @@ import type { Pid } from '../model/pid.ts'
  * H = a stream of 3
  * ```
  *
- * A group begins with the first envelope of its sender and is hot: subscribe to it at once. A peer
- * that is added again gets a new group. Envelopes of non-members are dropped. Completion and errors
- * reach every open group. Errors of `peers` pass through, its completion changes nothing.
+ * A group starts with its sender's first envelope. Groups are hot, so subscribe to them
+ * immediately. A peer that is added again gets a new group. Envelopes from non-members are dropped.
+ * Completion and errors reach every open group. Errors from `peers` pass through, and its
+ * completion is ignored. The operator stays subscribed to the source and to `peers` as long as any
+ * group has a subscriber.
  *
- * @param peers the current peers, as of `node.peers`; it must emit on subscription, because
- *   envelopes before its first value are dropped
- * @returns an operator; a subscription costs one subscription of the source and one of `peers`.
- *   Both last until the subscribers of all groups have left, too
- * @throws ClusterError `INVALID_ARGUMENT` for an argument that is not valid
- * @example
- * ```ts
- * import { groupByPeer, type Peers } from 'rx-cluster'
- * import { BehaviorSubject, from, map, mergeMap, scan } from 'rxjs'
- *
- * // In a program: node.inbox.pipe(groupByPeer(node.peers))
- * const members = [2, 3].map((pid) => ({ pid, endpoint: `inproc://${pid}` }))
- * const peers = new BehaviorSubject<Peers>(new Map(members.map((peer) => [peer.pid, peer])))
- * const inbox = from([2, 3, 2].map((pid) => ({ pid, incarnation: '7f', msgId: 1, msg: 'vote' })))
- * const counts = inbox.pipe(
- *   groupByPeer(peers),
- *   mergeMap((group) => group.pipe(scan((n) => n + 1, 0), map((n) => `peer ${group.key}: ${n}`))),
- * )
- * counts.subscribe((line) => console.log(line)) // peer 2: 1
- * // peer 3: 1
- * // peer 2: 2
- * ```
- * @see {@link fromPeer} keeps the envelopes of known senders.
+ * @param peers the current peers, such as `node.peers`. It must emit on subscription, because
+ *   envelopes that arrive before its first value are dropped
+ * @see {@link fromPeer} keeps the envelopes from specific senders.
  */
 export function groupByPeer<E extends Pick<Envelope, 'pid'>>(
   peers: Observable<Peers>,

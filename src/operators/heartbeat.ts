@@ -6,7 +6,7 @@ import { everyInterval } from '../ports/long-timer.ts'
 import { defaultScheduler } from '../ports/system.ts'
 
 /**
- * Emits a value at once, and one more at every interval.
+ * Emits a value immediately, and then once per interval.
  *
  * ```ts usage
  * heartbeat(1_000, (index) => ({ type: 'beat', index }))
@@ -15,7 +15,7 @@ import { defaultScheduler } from '../ports/system.ts'
  * ```
  *
  * ```marbles
- * # a value at once and one every 3 ms, until the subscriber leaves
+ * # emits immediately and then every 3 ms, until the subscriber unsubscribes
  * heartbeat 3
  * subscribe ^-------!
  * ----
@@ -25,25 +25,13 @@ import { defaultScheduler } from '../ports/system.ts'
  * c = 2
  * ```
  *
- * It never completes: end it with `takeUntil` or by unsubscribing. It errors with what `project`
- * throws. Each subscription has a timer and a count of its own.
+ * The result never completes, so end it with `takeUntil` or by unsubscribing. If `project` throws,
+ * the result errors with that error. Each subscription has its own timer and index.
  *
  * @param everyMs the interval, in milliseconds, at least 1; with `Infinity` it emits once
- * @param project makes each value at the moment when it is emitted; gets the index, counted from 0
+ * @param project creates each value when it is due, given a zero-based index
  * @param scheduler schedules the emissions
- * @returns an Observable; a subscription costs one timer
- * @throws ClusterError `INVALID_ARGUMENT` for an argument that is not valid
- * @example
- * ```ts
- * import { broadcast, heartbeat } from 'rx-cluster'
- * import { take } from 'rxjs'
- *
- * const beats = heartbeat(10, (index) => ({ type: 'beat', index })).pipe(broadcast())
- * // In a program: beats.subscribe(node.outbox)
- * beats.pipe(take(2)).subscribe(({ msg }) => console.log(msg)) // { type: 'beat', index: 0 }
- * // { type: 'beat', index: 1 }
- * ```
- * @see {@link detectFailures} finds the peers whose heartbeats stopped.
+ * @see {@link detectFailures} finds the peers whose heartbeats have stopped.
  */
 export function heartbeat<T>(
   everyMs: number,

@@ -10,17 +10,17 @@ import type { Quorum } from './quorum.ts'
 
 const OPTIONS = { optional: { follow: A_BOOLEAN } }
 
-/** Options of `majority`. */
+/** Options for `majority`. */
 export interface MajorityOptions {
   /**
-   * Whether the majority is one of the current peers: added peers count, answers of removed peers
-   * do not. Default: false, the peers are those at subscription.
+   * Whether to track changes to the peers, so that added peers count and answers from removed peers
+   * do not. Default: false, which uses the peers at the time of subscription.
    */
   readonly follow?: boolean | undefined
 }
 
 /**
- * Collects answers from distinct peers until they and this node are a majority of the cluster.
+ * Collects answers from distinct peers until they and this node form a majority of the cluster.
  *
  * ```ts usage
  * node.inbox
@@ -29,7 +29,7 @@ export interface MajorityOptions {
  * ```
  *
  * ```marbles
- * # five nodes, this one included: two answers of peers are enough
+ * # in a cluster of five, answers from two peers are enough
  * majority
  * peers   p--------
  * source  -a-b-c---
@@ -42,36 +42,21 @@ export interface MajorityOptions {
  * M = {"answers":["a","c"],"missing":[4,5]}
  * ```
  *
- * This node counts as one answer: it needs ⌊(peers + 1) / 2⌋ answers of peers, none in a cluster of
- * one. Only answers of peers count. It emits, completes and errors as `quorum` does.
+ * This node counts as one answer, so the operator needs ⌊(peers + 1) / 2⌋ answers from peers, and
+ * none in a single-node cluster. Answers from other senders are ignored. The result emits,
+ * completes and errors like `quorum`.
  *
- * With the peers of `withSelf`, this node is a voter like the others: it counts once its own answer
- * has arrived, and that answer is among `answers`.
+ * If you pass the peers of a `withSelf` mailbox, this node votes like any other. It counts once its
+ * own answer has arrived, and that answer is included in `answers`.
  *
- * Two majorities of one cluster share a node, so they cannot decide differently (Thomas: "A
- * Majority Consensus Approach to Concurrency Control for Multiple Copy Databases", ACM TODS 4(2),
- * 1979). The size of the cluster is therefore fixed at subscription. With `follow`, majorities of
- * different clusters need not share a node.
+ * Any two majorities of the same cluster share a node, so they cannot decide differently (Thomas:
+ * "A Majority Consensus Approach to Concurrency Control for Multiple Copy Databases", ACM TODS
+ * 4(2), 1979). The size of the cluster is therefore fixed at subscription. With `follow`,
+ * majorities of different clusters need not share a node.
  *
- * @param peers the other nodes of the cluster, as of `node.peers`
- * @param options whether to follow changes of `peers`
- * @returns an operator; a subscription costs one subscription of the source, one of `peers`, and up
- *   to one stored answer per peer
- * @throws ClusterError `INVALID_ARGUMENT` for an argument that is not valid
- * @example
- * ```ts
- * import { majority, type Peers } from 'rx-cluster'
- * import { BehaviorSubject, from } from 'rxjs'
- *
- * // In a program: inbox.pipe(filter(isVote), majority(node.peers))
- * const members = [2, 3, 4, 5].map((pid) => ({ pid, endpoint: `inproc://${pid}` }))
- * const peers = new BehaviorSubject<Peers>(new Map(members.map((peer) => [peer.pid, peer])))
- * const votes = from([2, 3].map((pid) => ({ pid, msg: 'yes' })))
- * votes.pipe(majority(peers)).subscribe(({ answers, missing }) => {
- *   console.log(answers.map(({ pid }) => pid), missing) // [ 2, 3 ] [ 4, 5 ]
- * })
- * ```
- * @see {@link quorum} takes any number of answers and does not count this node.
+ * @param peers the other nodes of the cluster, such as `node.peers`
+ * @param options whether to track changes to `peers`
+ * @see {@link quorum} waits for any given number of answers and does not count this node.
  */
 export function majority<E extends Pick<Envelope, 'pid'>>(
   peers: Observable<Peers>,

@@ -29,21 +29,23 @@ const OPTIONS = {
   },
 }
 
-/** The answers that make a quorum. */
+/** The answers that form a quorum. */
 export interface Quorum<E> {
-  /** The first answer of each peer, in order of arrival. */
+  /** The first answer from each peer, in order of arrival. */
   readonly answers: readonly E[]
-  /** The peers without an answer; empty if no `peers` were given. */
+  /** The peers that have not answered. Empty if `peers` was not given. */
   readonly missing: readonly Pid[]
 }
 
-/** Options of `quorum`. */
+/** Options for `quorum`. */
 export interface QuorumOptions {
-  /** The peers whose answers count, except occasional clients. Default: every sender counts. */
+  /**
+   * The peers whose answers count. Occasional clients never count. Default: every sender counts.
+   */
   readonly peers?: Observable<Peers> | readonly Pid[] | undefined
   /**
-   * Whether to follow changes of `peers`: added peers count, answers of removed peers do not.
-   * Default: false, the peers are those at subscription.
+   * Whether to track changes to `peers`, so that added peers count and answers from removed peers
+   * do not. Default: false, which uses the peers at the time of subscription.
    */
   readonly follow?: boolean | undefined
 }
@@ -60,7 +62,7 @@ type Voters = ReadonlySet<Pid> | 'anyone'
  * ```
  *
  * ```marbles
- * # the second answer of peer 2 does not count
+ * # the second answer from peer 2 does not count
  * quorum 2 peers=2,3,4
  * source  -a-b-c---
  * a = 2: "yes"
@@ -71,34 +73,22 @@ type Voters = ReadonlySet<Pid> | 'anyone'
  * Q = {"answers":["a","c"],"missing":[4]}
  * ```
  *
- * It emits once and completes. Only answers count: `quorum(3)` waits for three others, unless this
- * node answers itself through `withSelf`. With 0 needed it emits at once, without subscribing to the
- * source. Errors of the source and of `peers` pass through.
+ * The result emits once and completes. Only answers count, so `quorum(3)` waits for three other
+ * nodes, unless this node answers itself through `withSelf`. If `needed` is 0, the result emits
+ * immediately without subscribing to the source. Errors from the source and from `peers` pass
+ * through.
  *
- * The result errors with `QUORUM_UNREACHABLE` if the source completes too early. It errors at once
- * if fewer peers exist than are needed, unless `follow` is set. The `issues` of that error name the
- * missing peers. To limit the time, end the source: `takeUntil(timer(500))`.
+ * The result errors with `QUORUM_UNREACHABLE` if the source completes too early. It errors
+ * immediately if there are fewer peers than needed, unless `follow` is set. The error's `issues`
+ * list the missing peers. To set a time limit, end the source with `takeUntil(timer(500))`.
  *
- * With R + W > N, every read of R nodes overlaps every write of W nodes (Gifford: "Weighted Voting
+ * If R + W > N, every read of R nodes overlaps every write of W nodes (Gifford: "Weighted Voting
  * for Replicated Data", SOSP 1979).
  *
- * @param needed how many answers: an integer of at least 0, or a function of the number of peers
+ * @param needed how many answers to wait for: a non-negative integer, or a function of the number
+ *   of peers
  * @param options the peers whose answers count
- * @returns an operator; a subscription costs one subscription of the source, one of `peers`, and up
- *   to one stored answer per peer
- * @throws ClusterError `INVALID_ARGUMENT` for an argument that is not valid
- * @example
- * ```ts
- * import { quorum } from 'rx-cluster'
- * import { from } from 'rxjs'
- *
- * // In a program, the source is node.inbox with a filter for the answers to one query.
- * const answers = from([2, 3, 3, 4].map((pid) => ({ pid, msg: 'yes' })))
- * answers.pipe(quorum(2, { peers: [2, 3, 4] })).subscribe(({ answers, missing }) => {
- *   console.log(answers.map(({ pid }) => pid), missing) // [ 2, 3 ] [ 4 ]
- * })
- * ```
- * @see {@link majority} is the quorum of more than half, this node included.
+ * @see {@link majority} waits for more than half of the cluster, counting this node.
  */
 export function quorum<E extends Pick<Envelope, 'pid'>>(
   needed: number | ((peers: number) => number),

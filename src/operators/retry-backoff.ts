@@ -25,27 +25,27 @@ const OPTIONS = {
   },
 }
 
-/** Options of `retryBackoff`. */
+/** Options for `retryBackoff`. */
 export interface RetryBackoffOptions {
-  /** How many retries: an integer of at least 0, or Infinity. */
+  /** The maximum number of retries: a non-negative integer, or Infinity. */
   readonly count: number
-  /** The longest first wait, in milliseconds; it doubles with each retry. */
+  /** The maximum delay before the first retry, in milliseconds. It doubles with each retry. */
   readonly baseMs: number
-  /** The upper limit of a wait, in milliseconds. Default: 30,000. */
+  /** The maximum delay before any retry, in milliseconds. Default: 30,000. */
   readonly maxMs?: number | undefined
   /**
-   * The random part of each wait, from 0 to 1: 0 waits the full time, 1 waits between nothing and
-   * the full time. Default: 1.
+   * The fraction of each delay that is random, from 0 to 1. With 0, the full delay is always used.
+   * With 1, the delay is anywhere between zero and the full delay. Default: 1.
    */
   readonly jitter?: number | undefined
-  /** Returns a number in [0, 1), one per wait. Default: `Math.random`. */
+  /** Returns a number in [0, 1). Called once per retry. Default: `Math.random`. */
   readonly random?: Random | undefined
-  /** Schedules the waits. Default: `asyncScheduler`. */
+  /** Schedules the retries. Default: `asyncScheduler`. */
   readonly scheduler?: SchedulerLike | undefined
 }
 
 /**
- * Subscribes again to a source that errors, with exponential back-off.
+ * Resubscribes to a source that errors, with exponential backoff.
  *
  * ```ts usage
  * node.deliver({ pid: 2, msg: 'pay' })
@@ -54,38 +54,23 @@ export interface RetryBackoffOptions {
  * ```
  *
  * ```marbles
- * # it waits 2 ms, then 4 ms, then the error passes through
+ * # retries after 2 ms and 4 ms, then passes the error on
  * retryBackoff count=2 baseMs=2 jitter=0
  * source  -a#
  * ----
  * result  -a---a-----a#
  * ```
  *
- * The wait before retry n is a random part of `min(maxMs, baseMs * 2 ** (n - 1))`. After `count`
- * retries the next error passes through. Values do not reset the count. Completion passes through.
- * Unsubscribing during a wait ends it. An error which says that the node has closed passes through
- * at once, because no retry could succeed.
+ * The delay before retry n is a random fraction of `min(maxMs, baseMs * 2 ** (n - 1))`. After
+ * `count` retries, the next error passes through. Emitted values do not reset the count, and
+ * completion passes through. Unsubscribing during a delay cancels the retry. An error caused by the
+ * node closing passes through immediately, because no retry could succeed.
  *
- * Jitter keeps the retries of many clients apart (Brooker: "Exponential Backoff and Jitter", AWS
- * Architecture Blog, 2015). The default is its "full jitter".
+ * Jitter spreads out the retries of many clients (Brooker: "Exponential Backoff and Jitter", AWS
+ * Architecture Blog, 2015). The default is that article's "full jitter".
  *
- * @param options the count, and waits in milliseconds
- * @returns an operator; a subscription costs one subscription of the source, or one timer while it
- *   waits
- * @throws ClusterError `INVALID_ARGUMENT` for an argument that is not valid
- * @example
- * ```ts
- * import { retryBackoff } from 'rx-cluster'
- * import { defer, of, throwError } from 'rxjs'
- *
- * let attempts = 0
- * const flaky = defer(() => (++attempts < 3 ? throwError(() => new Error('busy')) : of('done')))
- * // In a program, the source is node.deliver(envelope), for one.
- * flaky
- *   .pipe(retryBackoff({ count: 5, baseMs: 1, maxMs: 1_000 }))
- *   .subscribe((value) => console.log(value, attempts)) // done 3
- * ```
- * @see {@link request} has such retries as its option `retry`.
+ * @param options the number of retries, and the delays in milliseconds
+ * @see {@link request} offers the same backoff through its `retry` option.
  */
 export function retryBackoff<T>(
   options: RetryBackoffOptions,

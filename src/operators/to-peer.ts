@@ -6,7 +6,7 @@ import type { OutgoingEnvelope } from '../model/envelope.ts'
 import type { Pid } from '../model/pid.ts'
 
 /**
- * Puts each value into an envelope to one peer.
+ * Wraps each value in an envelope addressed to one peer.
  *
  * ```ts usage
  * of('hello')
@@ -26,21 +26,10 @@ import type { Pid } from '../model/pid.ts'
  * B = to 2: "world"
  * ```
  *
- * Peers come and go: an envelope to a pid that is no peer becomes a dead letter of the node.
+ * If the pid is not a peer when the envelope is sent, the envelope becomes a dead letter.
  * Completion and errors pass through.
  *
  * @param pid the receiver: an integer from 0 to 2³¹ − 1, or `BROADCAST`
- * @returns an operator without state; a subscription costs one subscription of the source
- * @throws ClusterError `INVALID_ARGUMENT` for an argument that is not valid
- * @example
- * ```ts
- * import { toPeer } from 'rx-cluster'
- * import { of } from 'rxjs'
- *
- * // In a program, subscribe the outbox: of('hello').pipe(toPeer(2)).subscribe(node.outbox)
- * const outgoing = of('hello').pipe(toPeer(2))
- * outgoing.subscribe((envelope) => console.log(envelope)) // { pid: 2, msg: 'hello' }
- * ```
  * @see {@link broadcast} sends to all peers.
  * @see {@link request} sends to one peer and waits for its reply.
  */

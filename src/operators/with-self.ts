@@ -17,7 +17,8 @@ const RESULTS = new WeakMap<object, Mailbox>()
 const OUTBOXES = new WeakSet<object>()
 
 /**
- * Returns a mailbox in which the node is one of its own peers, as in the papers that send "to all".
+ * Returns a mailbox in which the node is one of its own peers, for algorithms that send "to all"
+ * including the sender.
  *
  * ```ts usage
  * const all = withSelf(node)
@@ -26,7 +27,7 @@ const OUTBOXES = new WeakSet<object>()
  * ```
  *
  * ```marbles
- * # a broadcast reaches the peers and this node, pid 1
+ * # a broadcast reaches the peers and the sender itself, node 1
  * withSelf
  * source -a--b-
  * a = to all as a: "prepare"
@@ -38,30 +39,18 @@ const OUTBOXES = new WeakSet<object>()
  * B = 1 as b: "promise"
  * ```
  *
- * Broadcasts and envelopes to the node's own pid arrive in its inbox: later, in order, and as copies.
- * `peers` and `links` include the node, so `quorum` and `majority` count its answer once, like any
- * other. The outbox of the node itself still makes such an envelope a dead letter, so send replies
- * through the result, too.
+ * Broadcasts and envelopes to the node's own pid arrive in its inbox asynchronously, in order, and
+ * as copies. `peers` and `links` include the node, so `quorum` and `majority` count its answer
+ * once, like any other. The node's own outbox still treats an envelope to its own pid as a dead
+ * letter, so send replies through the returned mailbox too.
  *
- * The inbox is that of the node: all its subscribers see these envelopes, and a pause holds them.
- * Beyond `bufSize` or `bufBytes` of them, the newest is a dead letter. `stats()` counts only those.
- * Each channel needs a `withSelf` of its own.
+ * The mailbox shares the node's inbox, so all inbox subscribers see these envelopes, and pausing
+ * the node holds them back. If the waiting envelopes exceed `bufSize` or `bufBytes`, the newest
+ * becomes a dead letter. `stats()` counts those dead letters, but no other envelopes that the node
+ * sends to itself. Each channel needs its own `withSelf`.
  *
  * @param mailbox a node, a channel, the result of `typed`, or any other mailbox
- * @returns a mailbox; the same one for the same argument
- * @throws ClusterError `INVALID_ARGUMENT` for an argument that is not valid
- * @example
- * ```ts
- * import { BROADCAST, createNode, withSelf } from 'rx-cluster'
- * import { firstValueFrom } from 'rxjs'
- *
- * const node = await createNode({ cluster: 'one', peers: [{ pid: 1, endpoint: 'inproc://one' }] }, 1)
- * const all = withSelf(node)
- * all.outbox.next({ pid: BROADCAST, msg: 'prepare' })
- * const { pid, msg } = await firstValueFrom(all.inbox)
- * console.log(pid, msg) // 1 prepare
- * await node.close()
- * ```
+ * @returns a mailbox. Repeated calls with the same argument return the same mailbox
  */
 export function withSelf<In, Out>(mailbox: Mailbox<In, Out>): Mailbox<In, Out> {
   checkArgument('withSelf', 'mailbox', mailbox, A_MAILBOX)

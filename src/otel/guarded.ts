@@ -12,7 +12,8 @@ export function guarded<Args extends unknown[]>(
     try {
       work(...args)
     } catch (error) {
-      if (!hasWarned) systemEnvironment.warn?.(`${lost} is lost: OpenTelemetry throws ${error}`)
+      if (!hasWarned)
+        systemEnvironment.warn?.(`${lost} was lost because OpenTelemetry threw ${error}`)
       hasWarned = true
     }
   }

@@ -24,13 +24,16 @@ const OPTIONS = {
   },
 }
 
-/** Options of `instrument`: `tracer` alone means no metrics, and `meter` alone no spans. */
+/**
+ * Options for `instrument`. Pass only `tracer` to disable metrics, or only `meter` to disable
+ * spans.
+ */
 export interface InstrumentOptions {
-  /** Makes the spans. Default: that of the global provider, where there is no `meter` either. */
+  /** Creates the spans. Defaults to the global provider's tracer if `meter` is also omitted. */
   readonly tracer?: Tracer | undefined
-  /** Reads the metrics. Default: that of the global provider, where there is no `tracer` either. */
+  /** Records the metrics. Defaults to the global provider's meter if `tracer` is also omitted. */
   readonly meter?: Meter | undefined
-  /** Adds the metrics of each peer, with its pid as an attribute. Default: false. */
+  /** Adds per-peer metrics, with the peer's pid as an attribute. Default: false. */
   readonly peers?: boolean | undefined
   /**
    * With `call`, the spans of a call are named after its definition or NestJS pattern, such as
@@ -42,7 +45,7 @@ export interface InstrumentOptions {
 const instrumented = new WeakSet<object>()
 
 /**
- * Gives the traces and the metrics of a node to OpenTelemetry.
+ * Reports a node's traces and metrics to OpenTelemetry.
  *
  * ```ts no-run
  * import { createNode } from 'rx-cluster'
@@ -52,25 +55,25 @@ const instrumented = new WeakSet<object>()
  * instrument(node, { spanNames: 'call' })
  * ```
  *
- * A `request`, the handler that replies to it, and what this handler sends on are one trace, also
- * across processes. The context travels in the headers of the envelope, whether it is sampled or
- * not. It needs a context manager and a propagator: an SDK registers both.
+ * A `request`, the handler that answers it, and anything that the handler sends form one trace,
+ * even across processes. The context travels in the envelope's headers, whether or not the trace is
+ * sampled. Tracing needs a context manager and a propagator, which an OpenTelemetry SDK registers.
  *
- * The duration of each call is recorded when it ends. All other metrics are read at each collection.
- * An error of OpenTelemetry never reaches the node: the process warns once.
+ * The duration of each call is recorded when it ends. All other metrics are read at each
+ * collection. If OpenTelemetry throws, the node is unaffected and the process emits one warning.
  *
- * @param node the node
  * @param options the tracer and the meter, if they are not the global ones
- * @returns unsubscribing stops it; until then the last metrics of a closed node are still read
- * @throws ClusterError `INVALID_ARGUMENT` for an argument that is not valid, and for a node that is
- *   instrumented already
+ * @returns a subscription; unsubscribe to stop reporting. Until then, a closed node keeps reporting
+ *   its last metrics
+ * @throws ClusterError `INVALID_ARGUMENT` if an argument is invalid or the node is already
+ *   instrumented
  */
 export function instrument(node: ClusterNode, options: InstrumentOptions = {}): Subscription {
   checkArgument('instrument', 'node', node, A_NODE)
   checkOptions('instrument', options, OPTIONS)
   if (instrumented.has(node)) {
-    const advice = 'pass tracer and meter in one call, or unsubscribe the first one'
-    throw invalidArgument('instrument', [`node ${node.pid} is instrumented already: ${advice}`])
+    const advice = 'pass tracer and meter in one call, or unsubscribe from the earlier call'
+    throw invalidArgument('instrument', [`node ${node.pid} is already instrumented: ${advice}`])
   }
   const { peers = false } = options
   const isGlobal = options.tracer === undefined && options.meter === undefined

@@ -1,24 +1,39 @@
 /** The optional port of a transport whose server can pass one message to many nodes. */
 import type { Pid } from '../model/pid.ts'
 
-/** The callbacks of a subscription. Each is called from a task of its own. */
+/** The callbacks of a bus subscription. Each one is called in a separate task. */
 export interface BusHandler {
-  /** @param from proven as far as the transport proves pids @param bytes lent for the call */
+  /**
+   * Called for each message.
+   *
+   * @param from the publisher, authenticated to the extent that the transport authenticates pids
+   * @param bytes valid only during the call
+   */
   message(from: Pid, bytes: Uint8Array): void
-  /** The server has the subscription: at first, and again after each loss of the connection. */
+  /** Called when the server has registered the subscription, and again after each reconnection. */
   subscribed(): void
 }
 
 /**
- * Publish and subscribe for one node, at most once, and in each publisher's order across subjects.
- * A subject has tokens of `A-Z a-z 0-9 _ - %` between dots. A node receives its own messages too.
+ * Publish and subscribe for one node. Messages are delivered at most once, and in each publisher's
+ * order across all subjects. A subject consists of dot-separated tokens made of
+ * `A-Z a-z 0-9 _ - %`. A node also receives its own messages.
  */
 export interface Bus {
-  /** The size of the largest message; at least 16 KiB. */
+  /** The maximum message size in bytes, which is at least 16 KiB. */
   readonly maxBytes: number
-  /** Copies the bytes. @returns why they were not sent, if so: no connection, or a full buffer */
+  /**
+   * Publishes a copy of the bytes.
+   *
+   * @returns the reason if the message was not sent, such as a lost connection or a full buffer
+   */
   publish(subject: string, bytes: Uint8Array): string | undefined
-  /** @param pattern `*` stands for one token, a final `>` for one or more @returns unsubscribes */
+  /**
+   * Subscribes to the subjects that match a pattern.
+   *
+   * @param pattern `*` matches one token, and a final `>` matches one or more
+   * @returns a function that unsubscribes
+   */
   subscribe(pattern: string, handler: BusHandler): () => void
 }
 

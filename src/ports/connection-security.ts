@@ -6,21 +6,22 @@
  */
 import type { KeyPair } from './keys.ts'
 
-/** The keys of a binding, and the keys that it admits. */
+/** A binding's own keys, and the keys that it admits. */
 export interface BindingSecurity {
   readonly keys: KeyPair
-  /** Names the binding where connections are checked: cluster and pid. */
+  /** Identifies the binding, by cluster and pid, when connections are authenticated. */
   readonly domain: string
   /**
-   * Returns whether the holder of a public key may connect. It is called at each attempt, so that
-   * the list may change; connections that were admitted stay. An attempt is refused if it throws.
+   * Returns whether the holder of a public key may connect. It is called for each connection
+   * attempt, so the answer may change over time; connections that were already admitted stay open.
+   * If it throws, the attempt is refused.
    *
    * @param publicKey 32 bytes
    */
   admits(publicKey: Uint8Array): boolean
 }
 
-/** The keys of a connection, and the public key that the binding must prove. */
+/** A connection's own keys, and the public key that the listener must authenticate with. */
 export interface ConnectionSecurity {
   readonly keys: KeyPair
   readonly serverKey: Uint8Array
@@ -36,17 +37,17 @@ export function keyNotAdmitted(endpoint: string): KeyRefusal {
 
 /** The binding has no keys, and the connection has. */
 export function hasNoKeys(endpoint: string): KeyRefusal {
-  return refusal('EPROTO', `${endpoint} uses no keys, and this node does`)
+  return refusal('EPROTO', `${endpoint} does not use keys, but this node does`)
 }
 
 /** The binding has keys, and the connection has none. */
 export function requiresKeys(endpoint: string): KeyRefusal {
-  return refusal('EPROTO', `${endpoint} requires keys, and this node has none`)
+  return refusal('EPROTO', `${endpoint} requires keys, but this node has none`)
 }
 
 /** The binding has another key pair than the connection expects. */
 export function hasAnotherKey(endpoint: string): KeyRefusal {
-  return refusal('EPIPE', `${endpoint} has another public key than the one configured for it`)
+  return refusal('EPIPE', `${endpoint} has a different public key than the one configured for it`)
 }
 
 /** Returns why a binding and a connection refuse each other; undefined where they do not. */

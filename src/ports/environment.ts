@@ -1,24 +1,32 @@
 /** The environment port: time and randomness as arguments. */
 import type { SchedulerLike } from 'rxjs'
 
-/** Time and randomness: of the system in production, virtual and seeded in simulation. */
+/**
+ * The source of time and randomness. It uses the system's in production, and virtual time and
+ * seeded randomness in a simulation.
+ */
 export interface Environment {
   /** Runs delayed work. */
   readonly scheduler: SchedulerLike
-  /** Returns a uniform number in [0, 1). */
+  /** Returns a uniformly distributed number in [0, 1). */
   random(): number
-  /** Returns bytes that cannot be predicted. Default: made from `random`, for simulations. */
+  /**
+   * Returns unpredictable bytes. If omitted, the bytes are derived from `random`, which is only
+   * suitable for simulations.
+   */
   randomBytes?(count: number): Uint8Array
-  /** Returns milliseconds since any origin. The clock never goes back. */
+  /** Returns the milliseconds since an arbitrary origin. The clock never goes backwards. */
   monotonicMs(): number
-  /** Runs `work` after the current task, never at once: a microtask in production. */
+  /** Runs `work` after the current task, never synchronously. In production this is a microtask. */
   microtask(work: () => void): void
   /**
-   * Runs `work` in a later task, after the timers and sockets that are due. Default: by `scheduler`
-   * without a delay.
+   * Runs `work` in a later task, after the timers and sockets that are due. By default, `scheduler`
+   * is used with no delay.
    */
   task?(work: () => void): void
-  /** Warns of a mistake that no stream can report any more. Default: does nothing. */
+  /**
+   * Warns about a mistake that can no longer be reported through a stream. Default: does nothing.
+   */
   warn?(message: string): void
 }
 

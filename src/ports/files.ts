@@ -1,65 +1,72 @@
 /** The files port: the files of one folder, which survive the process. */
 
 /**
- * A folder of a disk: that of Node.js in production, a simulated one in a simulation.
+ * A folder on a disk. It is backed by the file system in production, and by a simulated disk in a
+ * simulation.
  *
- * What was written is in the cache of the operating system. It survives the end of the process, and
- * a power failure only after `sync`. New names, renames and removals survive a power failure only
- * after `syncFolder`.
+ * Written data goes to the operating system's cache. It survives the end of the process, but
+ * survives a power failure only after `sync`. New files, renames and removals survive a power
+ * failure only after `syncFolder`.
  *
- * Every callback is called once, in a later task, and never inside the call.
+ * Every callback is called exactly once, in a later task, and never synchronously.
  */
 export interface Files {
   /**
-   * Reserves the folder for this process, and creates it where it is missing. The reservation ends
-   * with `close`, or with the process, however that ends.
+   * Locks the folder for this process, and creates the folder if it is missing. The lock is
+   * released by `close`, or when the process ends for any reason.
    *
-   * Errors with the code `LOCKED` while another process has it.
+   * Fails with the code `LOCKED` if another process holds the lock.
    */
   lock(done: FilesCallback): void
-  /** Gives the names of all files, in no order. */
+  /** Lists the names of all files, in no particular order. */
   list(done: FilesCallback<readonly string[]>): void
-  /** Opens a file; creates it where `create` is true, and errors with `ENOENT` otherwise. */
+  /**
+   * Opens a file. If the file does not exist, it is created if `create` is true; otherwise the call
+   * fails with `ENOENT`.
+   */
   open(name: string, create: boolean, done: FilesCallback<OpenFile>): void
-  /** Renames a file; it replaces one that has the name. */
+  /** Renames a file, replacing any existing file with the new name. */
   rename(from: string, to: string, done: FilesCallback): void
   remove(name: string, done: FilesCallback): void
-  /** Makes durable which files the folder has, and their names. */
+  /** Makes file creations, renames and removals in the folder durable. */
   syncFolder(done: FilesCallback): void
-  /** Gives the bytes that the disk has free; `Infinity` if that is unknown. Quotas are not counted. */
+  /**
+   * Reports the free space on the disk in bytes, or `Infinity` if it is unknown. Quotas are
+   * ignored.
+   */
   freeBytes?(done: FilesCallback<number>): void
-  /** @internal Gives the size of the disk and what is free of it; `Infinity` if that is unknown. */
+  /** @internal Reports the free and total bytes of the disk, or `Infinity` if they are unknown. */
   space?(done: (freeBytes: number, totalBytes: number) => void): void
-  /** Ends the reservation. All files must be closed. */
+  /** Releases the lock. All files must be closed first. */
   close(done: FilesCallback): void
 }
 
-/** An open file. Calls take effect in their order; `read` gives what earlier calls have written. */
+/** An open file. Calls take effect in order, so `read` sees what earlier calls wrote. */
 export interface OpenFile {
-  /** Gives the size in bytes. */
+  /** Reports the size of the file in bytes. */
   size(done: FilesCallback<number>): void
-  /** Gives up to `bytes` bytes from `position` on; fewer at the end of the file. */
+  /** Reads `bytes` bytes starting at `position`, or fewer if the file ends first. */
   read(position: number, bytes: number, done: FilesCallback<Uint8Array>): void
   /**
-   * Writes the parts one behind the other. Their memory must not change before the callback.
-   * Errors with `ENOSPC` on a full disk.
+   * Writes the parts consecutively. Do not modify them until the callback is called. Fails with
+   * `ENOSPC` if the disk is full.
    */
   write(position: number, parts: readonly Uint8Array[], done: FilesCallback): void
   /**
-   * Makes durable what was written. After an error nothing is known of the earlier writes, and a
-   * later success says nothing about them: do not try again.
+   * Makes earlier writes durable. If it fails, the state of those writes is unknown, and a later
+   * successful sync says nothing about them, so do not retry.
    */
   sync(done: FilesCallback): void
   truncate(size: number, done: FilesCallback): void
   close(done: FilesCallback): void
 }
 
-/** Called with an error, or with the value. */
+/** Called with an error if the call failed, and with the value otherwise. */
 export type FilesCallback<Value = void> = (error: FilesError | undefined, value?: Value) => void
 
 /** Why a call failed. */
 export interface FilesError {
-  /** That of the system, such as `ENOSPC`, `EIO` or `ENOENT`; or `LOCKED`. */
+  /** A system error code such as `ENOSPC`, `EIO` or `ENOENT`, or the code `LOCKED`. */
   readonly code: string
   readonly message: string
 }

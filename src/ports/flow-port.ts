@@ -62,15 +62,18 @@ export interface FlowChannel {
   badMessage(pid: Pid, detail: string): void
 }
 
-/** Any node that offers a service: see `oneOf`. */
+/** A target that stands for any node that offers a service. Created by `oneOf`. */
 export interface OneOf {
   readonly type: 'one-of'
   readonly key: string | undefined
 }
 
-/** What a handler gets beside its request. */
+/** The context that a handler receives along with its request. */
 export interface HandlerContext {
-  /** Aborted if the call ends before the handler has: it was cancelled, or a node is gone. */
+  /**
+   * Aborted if the call ends before the handler finishes, because the call was cancelled or a node
+   * is gone.
+   */
   readonly signal: AbortSignal
 }
 

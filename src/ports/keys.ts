@@ -1,7 +1,7 @@
 /** The keys port: the key pair of a node, and the keys by which it knows its peers. */
 import type { Pid } from '../model/pid.ts'
 
-/** An X25519 key pair, which is also a CURVE key pair of ZeroMQ. Each key has 32 bytes. */
+/** An X25519 key pair, which is also a ZeroMQ CURVE key pair. Each key is 32 bytes long. */
 export interface KeyPair {
   readonly publicKey: Uint8Array
   readonly secretKey: Uint8Array

@@ -8,30 +8,30 @@ import type { ChannelLimits } from '../model/channel.ts'
 import type { DeadLetter } from '../model/dead-letter.ts'
 import type { Stats } from '../model/stats.ts'
 
-/** Waits for the replies to requests. */
+/** Receives the replies that pending requests are waiting for. */
 export interface ReplyConsumer {
-  /** Returns whether a request to this peer waits for this reply. */
+  /** Returns whether a request to this peer is waiting for this reply. */
   expects(pid: Pid, re: MsgId): boolean
-  /** Takes a reply that it expects. */
+  /** Receives a reply for which `expects` returned true. */
   reply(envelope: Envelope): void
   /**
-   * Called when a peer is connected again as a new process: no reply will come to what its former
-   * one has taken. What it had not taken is a dead letter, or goes to the new one.
+   * Called when a peer reconnects as a new process. Requests that the old process accepted will get
+   * no reply. Requests that it did not accept become dead letters, or are sent to the new process.
    */
   peerRestarted(pid: Pid): void
-  /** Called when the node closes: no reply will come. */
+  /** Called when the node closes. No more replies will arrive. */
   closed(): void
 }
 
 /**
  * The part of a node that operators and protocols use. A test can pass a plain object.
  *
- * `In` is the type of the messages in the inbox, `Out` that of the messages for the outbox. Those
- * of a node are unknown; `typed` makes a mailbox whose messages are decoded.
+ * `In` is the type of incoming messages, and `Out` is the type of outgoing messages. For a node,
+ * both are `unknown`. Use `typed` to get a mailbox whose messages are decoded.
  */
 export interface Mailbox<In = unknown, Out = unknown> {
   readonly pid: Pid
-  /** Hot: envelopes from peers. */
+  /** A hot stream of the envelopes from peers. */
   readonly inbox: Observable<Envelope<In>>
   /** Sends each envelope to its receiver. */
   readonly outbox: Observer<OutgoingEnvelope<Out>>
@@ -40,34 +40,37 @@ export interface Mailbox<In = unknown, Out = unknown> {
   /** The link to each peer, and its state. */
   readonly links: Observable<Links> & { readonly value: Links }
   /**
-   * Emits once and completes when the node has closed; so it does at once for a later subscriber.
-   * `takeUntil(mailbox.closed)` ends a stream with the node.
+   * Emits once and completes when the node has closed. A later subscriber is notified immediately.
+   * Use `takeUntil(mailbox.closed)` to end a stream when the node closes.
    */
   readonly closed: Observable<void>
   /**
-   * Lazy: sends at the first subscription. Emits a receipt and completes when the receiver's inbox
-   * has taken the envelope; errors when the envelope is a dead letter.
+   * Sends the envelope on the first subscription. Emits a receipt and completes when the receiver's
+   * inbox has accepted the envelope. Errors if the envelope becomes a dead letter.
    */
   deliver(envelope: OutgoingEnvelope<Out>): Receipts
   /**
-   * Gives the replies of a peer that `consumer` expects to it instead of the inbox: on arrival,
-   * also while the inbox is paused or buffers. So a reply can overtake earlier envelopes of that
-   * peer.
-   * `request` uses it; in a mailbox without it, `request` takes its replies from the inbox.
+   * Routes the replies that `consumer` expects from a peer to the consumer instead of the inbox.
+   * They are passed on as soon as they arrive, even while the inbox is paused or buffering, so a
+   * reply can overtake earlier envelopes from that peer. If a mailbox lacks this method, `request`
+   * reads its replies from the inbox.
    *
-   * @returns stops it; works once
+   * @returns a function that stops the routing. Only the first call has an effect
    */
   consumeReplies?(pid: Pid, consumer: ReplyConsumer): () => void
   /**
-   * Ends the wait for the replies to one `msgId`: those that no consumer expects are dropped from
-   * now on, and counted, until that `msgId` is sent again. `request` uses it when it ends.
+   * Stops waiting for replies to a `msgId`. Replies that no consumer expects are then dropped and
+   * counted, until that `msgId` is sent again. `request` calls this method when it ends.
    */
   ignoreReplies?(re: MsgId): void
-  /** Returns a channel of the node. Without it, a group uses this inbox and outbox. */
+  /**
+   * Returns one of the node's channels. If a mailbox lacks this method, a Raft group uses the
+   * mailbox's own inbox and outbox.
+   */
   channel?(name: string, limits?: ChannelLimits): Channel
 }
 
-/** Options of `ready`. */
+/** Options for `ready`. */
 export interface ReadyOptions {
   /** How many peers must be up: an integer of at least 0. Default: all of them. */
   readonly count?: number | undefined
@@ -75,27 +78,32 @@ export interface ReadyOptions {
   readonly timeoutMs?: number | undefined
 }
 
-/** A mailbox of a node with its own order, queues, credit and pause: see `node.channel`. */
+/**
+ * A separate mailbox on a node, with its own ordering, queues and flow control. Created by
+ * `node.channel`.
+ */
 export interface Channel extends Omit<Mailbox, 'channel'> {
   readonly name: string
   readonly outbox: Subject<OutgoingEnvelope>
-  /** Hot: the dead letters of this channel. The node's `deadLetters` emits them too. */
+  /** A hot stream of this channel's dead letters. The node's `deadLetters` emits them too. */
   readonly deadLetters: Observable<DeadLetter>
   consumeReplies(pid: Pid, consumer: ReplyConsumer): () => void
   ignoreReplies(re: MsgId): void
   /**
    * Connects the channel to all peers. Emits once and completes when `count` of them have opened
-   * it. Errors as `node.ready` does.
+   * it. Fails with the same errors as `node.ready`.
    */
   ready(options?: number | ReadyOptions): Observable<Links>
   /** Returns the counters of this channel. `lateReplies`, `copied` and `lagMs` are always 0. */
   stats(): Stats
-  /** Stops this channel's inbox until the result is unsubscribed or disposed. Nothing is lost. */
+  /** Pauses this channel's inbox until the result is unsubscribed or disposed. Nothing is lost. */
   pause(): Subscription & Disposable
 }
 
-/** The receipts of one envelope, whose id is known before the first subscription. */
+/** The receipts for one envelope. The envelope's id is available before the first subscription. */
 export interface Receipts extends Observable<Receipt> {
-  /** Undefined for an invalid envelope, or where the mailbox does not provide it. */
+  /**
+   * The envelope's id. Undefined if the envelope is invalid or the mailbox does not provide ids.
+   */
   readonly msgId?: MsgId | undefined
 }

@@ -1,8 +1,9 @@
 /** The schema port: what decodes messages. */
 
 /**
- * An object or function with the Standard Schema interface, version 1: zod, valibot, arktype and
- * others. It is copied here so that the types of this package import no other package.
+ * An object or function that implements version 1 of the Standard Schema interface, as zod, valibot
+ * and arktype schemas do. The interface is copied here so that this package's types do not depend
+ * on another package.
  *
  * @see https://standardschema.dev
  */
@@ -17,34 +18,36 @@ export interface StandardSchema<Input = unknown, Output = Input> {
   }
 }
 
-/** The result of a Standard Schema. */
+/** The result of validating a value with a Standard Schema. */
 export type StandardResult<Output> =
   | { readonly value: Output; readonly issues?: undefined }
   | { readonly issues: readonly StandardIssue[] }
 
-/** One problem of a value; the path is that of the property it is about. */
+/** One problem found in a value. `path` locates the property that it concerns. */
 export interface StandardIssue {
   readonly message: string
   readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined
 }
 
-/** Decodes a message: an io-ts codec, or any object with such a `decode`. */
+/**
+ * An object that decodes messages: an io-ts codec, or any object with a compatible `decode` method.
+ */
 export interface Decoder<A> {
   readonly decode: (input: unknown) => DecodeResult<A>
 }
 
-/** The result of a decoder: an Either of fp-ts. */
+/** The result of a decoder, in the form of an fp-ts Either. */
 export type DecodeResult<A> =
   { readonly _tag: 'Left'; readonly left: unknown } | { readonly _tag: 'Right'; readonly right: A }
 
-/** Returns whether a value has a type: a type guard of TypeScript. */
+/** A TypeScript type guard, which returns whether a value has a type. */
 export type TypeGuard<A> = (value: unknown) => value is A
 
 /** An io-ts codec, a Standard Schema, or a type guard. */
 export type Schema<Output = unknown> =
   Decoder<Output> | StandardSchema<unknown, Output> | TypeGuard<Output>
 
-/** Any schema, to infer its types from. */
+/** Any schema. Use it as a constraint when inferring a schema's types. */
 export type AnySchema =
   Decoder<unknown> | { readonly '~standard': StandardSchema['~standard'] } | TypeGuard<unknown>
 
@@ -59,7 +62,10 @@ export type OutputOf<S> = S extends {
       ? Output
       : never
 
-/** The type of the values that a schema accepts; of an io-ts codec, what `encode` returns. */
+/**
+ * The type of the values that a schema accepts. For an io-ts codec, this is the type that `encode`
+ * returns.
+ */
 export type InputOf<S> = S extends {
   readonly '~standard': { readonly types?: { readonly input: infer Input } | undefined }
 }

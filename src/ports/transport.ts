@@ -15,31 +15,41 @@ import type { Bus } from './bus.ts'
 
 /**
  * The parts of one frame. A part of 32 KiB or more belongs to the receiver and shares no memory. A
- * smaller one is lent: the receiver copies what it keeps after the callback.
+ * smaller part is only valid during the callback, so the receiver must copy anything it keeps.
  */
 export type Frame = readonly Uint8Array[]
 
-/** Identifies an accepted connection within its binding. Opaque. */
+/** An opaque id for an accepted connection, unique within its binding. */
 export type ConnectionId = string
 
 /** The callbacks of a binding. */
 export interface BindingHandler {
-  /** It listens, at this endpoint with the port that the system chose. At most once. */
+  /**
+   * Called at most once, when the binding is listening. `endpoint` includes the port that the
+   * system chose.
+   */
   bound(endpoint: string): void
   /**
-   * It cannot listen: `error.code` is `EADDRINUSE` for an endpoint in use. At most once, instead of
-   * `bound`.
+   * Called at most once, instead of `bound`, if the binding cannot listen. `error.code` is
+   * `EADDRINUSE` if the endpoint is in use.
    */
   failed(error: Error & { readonly code?: string | undefined }): void
-  /** A frame arrived on `connection`. */
+  /** Called when a frame arrives on `connection`. */
   frame(connection: ConnectionId, frame: Frame): void
   /**
-   * `connection` is closed. Some transports notice only at the next `send` to it, or never.
+   * Called when `connection` has closed. Some transports only notice this on the next `send`, or
+   * never.
    */
   disconnected(connection: ConnectionId): void
-  /** A limit of `hardening` has refused or closed a connection; `detail` is for people. */
+  /**
+   * Called when a `hardening` limit has refused or closed a connection. `detail` is a
+   * human-readable reason.
+   */
   limited?(detail: string): void
-  /** Everything is released. The last callback, once, after `close` or `failed`. */
+  /**
+   * Called once, after `close` or `failed`, when all resources are released. This is the last
+   * callback.
+   */
   closed(): void
 }
 
@@ -47,14 +57,20 @@ export interface BindingHandler {
 export interface Binding {
   /** Sends a frame. If `connection` is closed, drops the frame and calls `disconnected`. */
   send(connection: ConnectionId, frame: Frame): void
-  /** Counts a received frame that was of no use. A connection with many may be read slowly. */
+  /**
+   * Reports that a received frame was useless. The transport may read more slowly from a connection
+   * that sends many such frames.
+   */
   throttle?(connection: ConnectionId, frame: Frame): void
-  /** Returns the pids that the caller has proven. Required where `traits.proves` is `pids`. */
+  /**
+   * Returns the pids that the caller has authenticated as. Required if `traits.proves` is `pids`.
+   */
   provenPids?(connection: ConnectionId): readonly Pid[]
-  /** Closes the connections of a removed peer, after the frames that this task sends to them. */
+  /** Closes a removed peer's connections, after sending the frames queued for them in this task. */
   disconnect?(pid: Pid): void
   /**
-   * Stops listening. Frames already sent have `lingerMs` to leave. A second call has no effect.
+   * Stops listening. Frames that were already sent get up to `lingerMs` to be flushed. A second
+   * call has no effect.
    */
   close(lingerMs: number): void
 }
@@ -62,22 +78,28 @@ export interface Binding {
 /** The callbacks of a connection. */
 export interface ConnectionHandler {
   /**
-   * It has to wait until others are open, with `true`, and begins to connect, with `false`: its
-   * time limit begins then. A slow handshake that makes progress may repeat `false`.
+   * Called with `true` if the connection has to wait for others to open first, and with `false`
+   * when it starts connecting, which starts its timeout. A slow handshake that is making progress
+   * may report `false` again.
    */
   queued?(isQueued: boolean): void
-  /** @internal The peer has taken part of a frame: the connection is slow, but not lost. */
+  /**
+   * @internal Called when the peer has read part of a frame, so the connection is slow but not
+   *   lost.
+   */
   progressed?(): void
-  /** Frames can be sent. At most once. */
+  /** Called at most once, when frames can be sent. */
   opened(): void
   frame(frame: Frame): void
   /**
-   * It was refused, lost or closed. The last callback, exactly once. `error.code` is
+   * Called exactly once, when the connection is refused, lost or closed. This is the last callback.
+   * `error.code` is:
    *
-   * - `EMFILE` where this process could not open a socket,
-   * - `EACCES` where the binding refused the public key of this connection,
-   * - `EPROTO` where only one end has keys,
-   * - `EPIPE` where the binding ended the handshake: usually, it has another key than `serverKey`.
+   * - `EMFILE` if this process could not open a socket,
+   * - `EACCES` if the listener refused this connection's public key,
+   * - `EPROTO` if only one end has keys,
+   * - `EPIPE` if the listener ended the handshake, usually because its key differs from
+   *   `serverKey`.
    */
   closed(reason: string, error?: Error & { readonly code?: string | undefined }): void
 }
@@ -85,88 +107,109 @@ export interface ConnectionHandler {
 /** One connection to an endpoint. */
 export interface Connection {
   /**
-   * Sends a frame; drops it before `opened` and after `closed`. The bytes must not change until
-   * `closed`.
+   * Sends a frame. Frames sent before `opened` or after `closed` are dropped. The bytes must not
+   * change until `closed`.
    */
   send(frame: Frame): void
   /**
-   * Closes the connection. Frames already sent have `lingerMs` to leave. A second call has no
-   * effect.
+   * Closes the connection. Frames that were already sent get up to `lingerMs` to be flushed. A
+   * second call has no effect.
    */
   close(lingerMs: number): void
 }
 
-/** Options of a binding or a connection. */
+/** Options for a binding or a connection. */
 export interface TransportOptions {
   /** The node that binds or connects. Nodes share connections unless `traits.proves` is `pids`. */
   readonly self?: { readonly cluster: string; readonly pid: Pid } | undefined
-  /** The largest part that a peer may send: a larger one closes the connection. */
+  /**
+   * The size of the largest frame part that a peer may send. A larger part closes the connection.
+   */
   readonly maxPartBytes: number
   /**
-   * Bounds connections, whole frames and unread frames, too, where the transport has sockets. The
-   * first frame to such a binding must come at once, and have at most 60 KiB.
+   * Also limits connections, whole frames and unread frames, if the transport uses sockets. The
+   * first frame sent to a hardened binding must arrive promptly and be at most 60 KiB.
    */
   readonly hardening?: Hardening | undefined
 }
 
-/** Options of a binding. Without `security` it accepts connections without keys, and no others. */
+/** Options for a binding. Without `security`, it only accepts connections that do not use keys. */
 export interface BindOptions extends TransportOptions {
   readonly security?: BindingSecurity | undefined
-  /** Returns whether a caller that has proven this pid may connect now. Default: all may. */
+  /**
+   * Returns whether a caller that has authenticated as this pid may connect now. By default, all
+   * callers may connect.
+   */
   readonly admitsPid?: ((pid: Pid) => boolean) | undefined
-  /** Connections that `hardening.maxConnectionsPerAddress` does not count: those of channels. */
+  /**
+   * The connections that are exempt from `hardening.maxConnectionsPerAddress`, namely channel
+   * connections.
+   */
   readonly exempt?:
     | {
-        /** How many one address may have, once it has a connection that counts. */
+        /** How many exempt connections an address may have, once it has a non-exempt connection. */
         readonly max: number
         matches(firstFrame: Frame): boolean
       }
     | undefined
 }
 
-/** Options of a connection. Without `security` it reaches bindings without keys, and no others. */
+/**
+ * Options for a connection. Without `security`, it can only reach bindings that do not use keys.
+ */
 export interface ConnectOptions extends TransportOptions {
   readonly security?: ConnectionSecurity | undefined
-  /** The pid that the listener must prove; undefined for a seed, which may be any node. */
+  /**
+   * The pid that the listener must authenticate as. Undefined for a seed, which may be any node.
+   */
   readonly to?: Pid | undefined
-  /** @internal An accepted connection of that pid. If two processes answer, its process wins. */
+  /**
+   * @internal An accepted connection from that pid. If two processes answer, the one that owns this
+   *   connection wins.
+   */
   readonly caller?: ConnectionId | undefined
 }
 
-/** The file descriptors that further connections need, and those that are available. */
+/** How many file descriptors new connections need, and how many are available. */
 export interface DescriptorBudget {
   readonly needed: number
   readonly available: number
-  /** The limit of the process. */
+  /** The process's file descriptor limit. */
   readonly limit: number
 }
 
-/** What a transport guarantees. A node refuses to open if its config needs more. */
+/**
+ * The guarantees that a transport provides. A node refuses to open if its config needs stronger
+ * ones.
+ */
 export interface TransportTraits {
   /**
+   * How the transport authenticates peers.
+   *
    * - `keys`: it enforces `security`, and nodes prove their pids with those keys.
-   * - `pids`: it authenticates both ends itself, by `ConnectOptions.to` and `Binding.provenPids`.
+   * - `pids`: it authenticates both ends itself, using `ConnectOptions.to` and
+   *   `Binding.provenPids`.
    * - `nothing`: any caller can claim any pid.
    */
   readonly proves: 'keys' | 'pids' | 'nothing'
-  /** @internal It has no heartbeats, so a link gives up a connection after this silence. */
+  /** @internal For transports without heartbeats: how long a link tolerates a silent connection. */
   readonly silenceMs?: number | undefined
-  /** @internal A remote server that it uses without TLS. */
+  /** @internal A remote server that the transport uses without TLS. */
   readonly plainServer?: string | undefined
 }
 
-/** Moves frames: over ZeroMQ, TLS or NATS, in memory, or in a simulated network. */
+/** Carries frames between nodes, over ZeroMQ, TLS or NATS, in memory, or in a simulated network. */
 export interface Transport {
   readonly name: string
-  /** Default: it is trusted to prove keys. */
+  /** The transport's guarantees. By default, it is trusted to authenticate keys. */
   readonly traits?: TransportTraits | undefined
   bind(endpoint: string, options: BindOptions, handler: BindingHandler): Binding
   connect(endpoint: string, options: ConnectOptions, handler: ConnectionHandler): Connection
-  /** Returns what further connections need; undefined where no limit is known. */
+  /** Returns the file descriptors that new connections need, or undefined if no limit is known. */
   descriptorBudget?(connections: number, isHardened?: boolean): DescriptorBudget | undefined
   /** @internal Returns the server's fan-out for one node, which then carries the directory. */
   bus?(self: NonNullable<TransportOptions['self']>): Bus
-  /** Describes the certificate that it presents now, if it has one. */
+  /** Describes the certificate that the transport currently presents, if it has one. */
   certificate?(): CertificateStats
   /** @deprecated Use `descriptorBudget`. */
   room?(connections: number): Readonly<Record<'need' | 'have' | 'limit', number>> | undefined

@@ -17,8 +17,8 @@ export const RECORDING_FORMAT = 'rx-cluster recording'
 export const RECORDING_VERSION = 2
 
 const COUNT = integerCodec(0, Number.MAX_SAFE_INTEGER)
-const TEXT = refinement<string>('a text', (value) => typeof value === 'string')
-const TIME = refinement<number>('milliseconds, 0 or more', (value) => {
+const TEXT = refinement<string>('a string', (value) => typeof value === 'string')
+const TIME = refinement<number>('a non-negative number of milliseconds', (value) => {
   return typeof value === 'number' && value >= 0 && Number.isFinite(value)
 })
 const INCARNATION = refinement<Incarnation>('16 hex digits', (value) => {
@@ -30,7 +30,7 @@ const DATE = refinement<string>('a time such as "2026-01-31T12:00:00.000Z"', (va
 })
 /** A message as JSON. That of `undefined` is an object, so the key is always present. */
 const MESSAGE = refinement<unknown>('a message', (value) => value !== undefined)
-const HEADERS = refinement<EnvelopeHeaders>('up to 32 texts, of 8 KiB in all', (value) => {
+const HEADERS = refinement<EnvelopeHeaders>('up to 32 strings, 8 KiB in total', (value) => {
   return typeof value === 'object' && typeof encodeHeaders(value) !== 'string'
 })
 const LINK_STATE = refinement<LinkState>('connecting, up, unresponsive or down', (value) => {
@@ -116,7 +116,7 @@ export const RECORDED_ERROR_REPLIES = {
 
 /** Accepts reasons of other releases: they are only shown. */
 function deadReasonCodec(): t.Type<DeadReason, unknown> {
-  return refinement('a dead reason', (value) => typeof value === 'string')
+  return refinement('a dead letter reason', (value) => typeof value === 'string')
 }
 
 function outcomeCodec(): t.Type<Outcome, unknown> {

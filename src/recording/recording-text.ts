@@ -30,10 +30,11 @@ const A_TEXT: Rule = {
 const PROBLEMS_MAX = 20
 
 /**
- * Renders a recording as JSON lines, which `parseRecording` reads. Messages are lossless: a value
- * that JSON lacks is written as `{ "$bytes": "…" }` and the like, as by `rx-cluster up --json`.
+ * Renders a recording as JSON lines, which `parseRecording` reads. Messages are preserved exactly.
+ * A value that JSON cannot represent is written in a form such as `{ "$bytes": "…" }`, as in
+ * `rx-cluster up --json`.
  *
- * @throws ClusterError `INVALID_ARGUMENT` for anything but a recording
+ * @throws ClusterError `INVALID_ARGUMENT` if the argument is not a recording
  */
 export function renderRecording(recording: Recording): string {
   checkRecording('renderRecording', recording)
@@ -51,12 +52,13 @@ export function renderRecording(recording: Recording): string {
 }
 
 /**
- * Parses a recording of this or any earlier release. Limits that it lacks take their defaults.
+ * Parses a recording written by this or any earlier release. Limits missing from the recording take
+ * their defaults.
  *
  * @param text the output of `renderRecording`
- * @throws ClusterError `RECORDING_INVALID`, with up to 20 problems and their lines: the text is not
- *   a recording, its version is not supported, lines are invalid, or the end is missing;
- *   `INVALID_ARGUMENT` for anything but a text
+ * @throws ClusterError `RECORDING_INVALID` if the text is not a recording, has an unsupported
+ *   version, contains invalid lines or is truncated. The error lists up to 20 problems with their
+ *   line numbers. `INVALID_ARGUMENT` if the argument is not a string
  */
 export function parseRecording(text: string): Recording {
   checkArgument('parseRecording', 'text', text, A_TEXT)

@@ -10,23 +10,25 @@ export interface RecordedPeer extends Peer {
   readonly link: LinkState
 }
 
-/** The last events of one incarnation of a node, and its state before the first of them. */
+/**
+ * The most recent events of one incarnation of a node, and the node's state before those events.
+ */
 export interface Recording {
   readonly pid: Pid
   readonly incarnation: Incarnation
   readonly cluster: string
-  /** The bind address in the config of the node. */
+  /** The bind address from the node's config. */
   readonly bind: string
-  /** When the node was opened: `atMs` of the events counts from here. */
+  /** When the node was opened. Each event's `atMs` is relative to this time. */
   readonly startedAt: Date
   readonly limits: Limits
-  /** The number of earlier events, which were dropped. */
+  /** The number of earlier events that were dropped from the recording. */
   readonly dropped: number
-  /** The peers before the first of the events. */
+  /** The peers as they were before the first event. */
   readonly peers: readonly RecordedPeer[]
   /**
-   * In the order in which they happened; `atMs` is rounded to the microsecond. A message has the
-   * content that it had when it was sent or received.
+   * The events in the order in which they happened. `atMs` is rounded to the microsecond. Each
+   * message has the contents that it had when it was sent or received.
    */
   readonly events: readonly NodeTraceEvent[]
 }

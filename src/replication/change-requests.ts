@@ -22,11 +22,11 @@ type Refusal = Exclude<ChangeOutcome, 'done'>
 
 const REASONS: Readonly<Record<Refusal, readonly [ErrorCode, string]>> = {
   'in-progress': ['CHANGE_IN_PROGRESS', 'another change is in progress: try again when it is done'],
-  'no-voters': ['CHANGE_FAILED', 'no member would be left that has the log'],
+  'no-voters': ['CHANGE_FAILED', 'no remaining member would have the log'],
   'not-caught-up': [
     'CHANGE_FAILED',
-    'a new replica does not answer, or takes the log more slowly than it grows: it is no member. ' +
-      'Start it, and see in its status that it has a leader',
+    'a new replica is not responding or cannot catch up with the log, so it was not added. ' +
+      'Start it, and check that its status shows a leader',
   ],
 }
 
@@ -115,7 +115,8 @@ export class ChangeRequests {
 
 function foreignReason(pids: readonly Pid[]): string {
   return (
-    `replica ${pids.join(', ')} has the folder of another group with this name, so the members stay ` +
-    'as they are: stop it, set the folder aside, and start it with an empty one'
+    `replica ${pids.join(', ')} has the folder of another group with the same name, so the ` +
+    'membership was not changed: stop it, move its folder aside, and restart it with an ' +
+    'empty one'
   )
 }

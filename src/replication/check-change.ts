@@ -35,7 +35,7 @@ export function readChange({ add = [], remove = [], replace = [] }: MemberChange
     return false
   }
   if (add.length + remove.length + replace.length > MEMBERS_MAX) {
-    throw invalidChange([`it names more than ${MEMBERS_MAX} members`])
+    throw invalidChange([`the change lists more than ${MEMBERS_MAX} members`])
   }
   for (const [name, pids] of Object.entries({ remove, replace })) {
     for (const [at, pid] of pids.entries()) check(`${name}[${at}]`, pid, A_PID)
@@ -66,22 +66,23 @@ export function checkChange(
   const members = replicasOf(membership)
   const issues: string[] = []
   const named = [...add.map(({ pid }) => pid), ...remove, ...replace]
-  if (named.length === 0) issues.push('it names no member')
+  if (named.length === 0) issues.push('the change lists no members')
   for (const pid of new Set(named.filter((one, index) => named.indexOf(one) !== index))) {
-    issues.push(`${pid} is there twice`)
+    issues.push(`${pid} is listed twice`)
   }
   for (const pid of [...remove, ...replace]) {
-    if (!members.includes(pid)) issues.push(`${pid} is no member: ${members.join(', ')} are`)
+    if (!members.includes(pid))
+      issues.push(`${pid} is not a member (the members are ${members.join(', ')})`)
   }
   const left = membership.voters.filter((pid) => !remove.includes(pid) && !replace.includes(pid))
-  if (left.length === 0) issues.push('no member would be left that has the log')
+  if (left.length === 0) issues.push('no remaining member would have the log')
   const others = new Map([...peers, ...membership.addresses])
   for (const peer of add) issues.push(...problemsOf(peer, others))
   for (const { pid, occasional = peers.get(pid)?.occasional } of add) {
     if (occasional) issues.push(`${pid} is an occasional client`)
   }
   if (new Set([...members, ...named]).size > MEMBERS_MAX) {
-    issues.push(`a group has at most ${MEMBERS_MAX} members`)
+    issues.push(`a group can have at most ${MEMBERS_MAX} members`)
   }
   if (issues.length > 0) throw invalidChange(issues)
   const disks = replace.map((pid) => {
@@ -97,11 +98,12 @@ function problemsOf({ pid, endpoint, publicKey }: Peer, others: Peers): readonly
   for (const other of others.values()) {
     if (other.pid === pid) continue
     if (keysOf(other.publicKey).some((key) => keys.includes(key))) {
-      issues.push(`${pid} has the public key of ${other.pid}`)
+      issues.push(`${pid} has the same public key as ${other.pid}`)
     }
   }
   const hasKeys = [...others.values()].some((other) => other.publicKey !== undefined)
-  if (hasKeys && keys.length === 0) issues.push(`${pid} needs a publicKey, as all peers have one`)
+  if (hasKeys && keys.length === 0)
+    issues.push(`${pid} needs a publicKey, because all other peers have one`)
   return issues
 }
 
@@ -116,6 +118,6 @@ function plainPeer({ pid, endpoint, publicKey }: Peer): Peer {
 }
 
 function invalidChange(issues: readonly string[]): ClusterError {
-  const message = `the members stay as they are: ${issues.join('; ')}`
+  const message = `the membership was not changed: ${issues.join('; ')}`
   return new ClusterError('CHANGE_INVALID', message, { issues })
 }

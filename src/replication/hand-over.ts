@@ -28,12 +28,13 @@ export function handOver(
   { status, ask, waitMs, scheduler }: HandOverSetup,
 ): Observable<Pid> {
   const fail = (problem: string): Observable<never> =>
-    throwError(() => new ClusterError('TRANSFER_FAILED', `${problem}: the leader stays`))
-  const giveUp = (): Observable<never> => fail(`${to ?? 'no other replica'} has not taken over`)
+    throwError(() => new ClusterError('TRANSFER_FAILED', `${problem}, so the leader is unchanged`))
+  const giveUp = (): Observable<never> =>
+    fail(to === undefined ? 'no other replica took over' : `${to} did not take over`)
   return status.pipe(
     first(({ leader, voters }) => leader !== undefined && voters.length > 0),
     switchMap(({ leader: former, voters }) => {
-      if (to !== undefined && !voters.includes(to)) return fail(`${to} does not vote`)
+      if (to !== undefined && !voters.includes(to)) return fail(`${to} is not a voter`)
       if (former !== to) ask()
       return status.pipe(
         map(({ leader }) => leader),

@@ -255,7 +255,8 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     checkOptions('read', options, READ_OPTIONS)
     const { mode = 'linearizable' } = options
     if (mode === 'lease' && this.#options.maxClockDrift === undefined) {
-      const issue = 'mode: a lease needs the option maxClockDrift of openReplica, at every replica'
+      const issue =
+        'mode: lease reads require the maxClockDrift option of openReplica on every replica'
       throw invalidArgument('read', [issue])
     }
     const states = this.#reads.read(() => [this.state, this.#driver.appliedIndex] as const, mode)
@@ -362,7 +363,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     const { machine } = this.#options
     const mayRepair = declaredVersion(machine) !== undefined
     if (!mayRepair && machine.version !== undefined) {
-      this.#reports.warn('ignores machine.version: expected an integer from 1')
+      this.#reports.warn('is ignoring machine.version: expected an integer of at least 1')
     }
     this.#raft = running.raft
     this.#monitor = new ReplicaMonitor(running, {
@@ -396,7 +397,10 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
   /** The replica runs on: it may be added again. */
   #onRemoved(): void {
     const problem = `replica ${this.pid} was removed from ${this.group}`
-    const error = new ClusterError('REPLICA_REMOVED', `${problem}: use a member, or add it again`)
+    const error = new ClusterError(
+      'REPLICA_REMOVED',
+      `${problem}: use a current member, or add this replica again`,
+    )
     this.#removal = error
     this.#commands.proposer.proposals.abandon(error, { type: 'refused', error })
     // With this code, clients of every release turn to another member.

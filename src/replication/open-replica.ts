@@ -11,8 +11,8 @@ const LIVE_GROUPS = new WeakMap<object, Set<string>>()
 
 /**
  * Opens this node's replica of a state machine. All replicas apply the same commands in the same
- * order, and a command that has a result survives the crash of any minority, and a power failure of
- * all.
+ * order. Once a command has a result, it survives a crash of any minority of the replicas, and a
+ * power failure on all of them.
  *
  * ```ts usage
  * const counter = openReplica(node, {
@@ -25,18 +25,18 @@ const LIVE_GROUPS = new WeakMap<object, Set<string>>()
  * counter.read(({ value }) => value).subscribe(console.log)
  * ```
  *
- * The group is founded once, when all `members` run for the first time: `status` names those that
- * it awaits. After that a majority of them is enough. A replica that has waited for 5 s warns
- * with the reason.
+ * The group is founded once, when all `members` are running for the first time. Until then,
+ * `status` lists the members that are missing. After that, a majority is enough. If a replica has
+ * been waiting for 5 s, it emits a warning with the reason.
  *
  * Source: Ongaro, "Consensus: Bridging Theory and Practice", Stanford 2014.
  *
  * @param mailbox a node; it stays open when the replica closes
- * @returns a replica that opens its storage. Its `status` errors with a `ClusterError` if that
- *   fails: `STORAGE_LOCKED`, `STORAGE_FOREIGN` and others
- * @throws ClusterError `INVALID_ARGUMENT` for an option that is not valid, and for `members` that
- *   are empty, name one twice, or lack this node, and if the node has a live replica of the group.
- *   Nothing is written then
+ * @returns a replica, which opens its storage in the background. If that fails, its `status` errors
+ *   with a `ClusterError` such as `STORAGE_LOCKED` or `STORAGE_FOREIGN`
+ * @throws ClusterError `INVALID_ARGUMENT` if an option is invalid, if `members` is empty, has
+ *   duplicates or omits this node, or if the node already has an open replica of the group. In
+ *   these cases nothing is written
  */
 export function openReplica<State, Command = unknown, Result = unknown>(
   mailbox: GroupMailbox,
@@ -44,7 +44,9 @@ export function openReplica<State, Command = unknown, Result = unknown>(
 ): Replica<State, Command, Result> {
   checkArgument('openReplica', 'mailbox', mailbox, A_MAILBOX)
   if (servicesOf(mailbox)?.hasChosenPid) {
-    const problem = `joinCluster has chosen pid ${mailbox.pid}, which a later process may get too`
+    const problem =
+      `joinCluster chose pid ${mailbox.pid} automatically, so a later process may get the ` +
+      'same pid'
     const advice = 'pass pid to make the node a permanent member, or use connectStore'
     throw invalidArgument('openReplica', [`mailbox: ${problem}: ${advice}`])
   }
@@ -53,7 +55,7 @@ export function openReplica<State, Command = unknown, Result = unknown>(
   const node = servicesOf(mailbox) ?? mailbox
   const live = LIVE_GROUPS.get(node) ?? new Set()
   if (live.has(group)) {
-    const issue = `group: this node has a replica of ${group} already: use it, or close it first`
+    const issue = `group: this node already has a replica of ${group}: use that replica, or close it first`
     throw invalidArgument('openReplica', [issue])
   }
   const replica = new OpenReplica(mailbox, options, () => live.delete(group))

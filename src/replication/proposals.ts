@@ -245,7 +245,10 @@ export class Proposals {
     this.#numbered.clear()
     this.#upkeep = new Set([...this.#queued].filter(({ isUpkeep }) => isUpkeep))
     this.#sentBytes = 0
-    const cause = new ClusterError('CLOSED', 'the group has ended the session for newer ones')
+    const cause = new ClusterError(
+      'CLOSED',
+      'the group expired this session to make room for newer ones',
+    )
     for (const [, command] of unknown) {
       this.#count(command, -1)
       command.settle({ type: 'ended', wasSent: true, cause })

@@ -115,8 +115,11 @@ export class Proposer<Command, Result> {
     const { group, maxPending = PENDING_MAX } = this.#setup
     const { size, bytes } = this.proposals
     if (caller !== 'upkeep' && (size >= maxPending || bytes >= PENDING_BYTES_MAX)) {
-      const advice = 'propose fewer at a time, as with mergeMap'
-      throw new ClusterError('OVERLOADED', `${size} commands have no result yet: ${advice}`)
+      const advice = 'propose fewer at a time, for example by limiting the concurrency of mergeMap'
+      throw new ClusterError(
+        'OVERLOADED',
+        `too many commands (${size}) are waiting for a result: ${advice}`,
+      )
     }
     const { memory, start, end } = this.#encode(command)
     const proposed = new ProposedCommand<Command, Result>(
@@ -232,7 +235,7 @@ class ProposedCommand<Command, Result> implements PendingCommand {
     return wasSent
       ? new ClusterError(
           'PROPOSAL_UNKNOWN',
-          `${cause.message}: the command was sent before, and may take effect`,
+          `${cause.message}: the command had already been sent, and may still take effect`,
           { cause },
         )
       : new ClusterError('CLOSED', `${cause.message}: the command was not sent`, { cause })

@@ -47,7 +47,13 @@ export class ReplicaDisk {
   measure(): Observable<DiskUse> {
     return this.#call((done) => {
       if (this.#driver.membership !== undefined) this.#storage.measure(done)
-      else done(new ClusterError('NOT_READY', 'the replica is opening its storage: try later'))
+      else
+        done(
+          new ClusterError(
+            'NOT_READY',
+            'the replica is still opening its storage: try again later',
+          ),
+        )
     })
   }
 

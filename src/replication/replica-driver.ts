@@ -190,7 +190,13 @@ export class ReplicaDriver {
   /** Takes a snapshot. `compact` also removes the log that it contains. */
   snapshot(how: 'take' | 'compact', done: SnapshotDone): void {
     if (this.#compaction !== undefined) this.#compaction[how](done)
-    else done(new ClusterError('SNAPSHOT_FAILED', 'the replica is opening its storage: try later'))
+    else
+      done(
+        new ClusterError(
+          'SNAPSHOT_FAILED',
+          'the replica is still opening its storage: try again later',
+        ),
+      )
   }
 
   /**
@@ -290,9 +296,9 @@ export class ReplicaDriver {
   #checkVersion({ log, tuning }: Raft): boolean {
     const needed = versionOf(log.membership)
     if (needed <= tuning.version) return true
-    const problem = `${this.#setup.group} runs version ${needed} of its state machine`
-    const advice = `this replica supports version ${tuning.version}: upgrade it`
-    this.#halt(new ClusterError('STORAGE_VERSION', `${problem}, and ${advice}`))
+    const problem = `${this.#setup.group} is running version ${needed} of its state machine`
+    const advice = `this replica only supports version ${tuning.version}: upgrade it`
+    this.#halt(new ClusterError('STORAGE_VERSION', `${problem}, but ${advice}`))
     return false
   }
 
@@ -335,8 +341,8 @@ export class ReplicaDriver {
     } catch (error) {
       if (!(error instanceof InvariantViolation)) throw error
       observation.observer?.violated(raft.pid, this.#setup.group, error.message)
-      const problem = `a rule of Raft is broken (${error.message}) in term ${raft.term}`
-      const advice = 'keep the folders of all members, and see whether one was copied or restored'
+      const problem = `a Raft invariant was violated (${error.message}) in term ${raft.term}`
+      const advice = 'keep the folders of all members, and check whether one was copied or restored'
       this.#halt(new ClusterError('INVARIANT_VIOLATED', `${problem}: ${advice}`, { cause: error }))
       return
     }
@@ -405,7 +411,7 @@ export class ReplicaDriver {
     const { storage } = this.#setup
     const { id, offset, bytes, isLast } = part
     if (offset === 0) {
-      this.#snapshots?.cancel('the replica is receiving one')
+      this.#snapshots?.cancel('the replica is receiving a snapshot')
       this.#handler.onReceiving()
     }
     storage.writeSnapshot(offset, [bytes], (isWritten) => {

@@ -53,7 +53,7 @@ export function checkReplicaOptions<S, C, R>(options: ReplicaOptions<S, C, R>, p
   }
   const { save, load } = options.machine
   if (typeof save !== typeof load) {
-    throw invalidArgument('openReplica', ['machine: expected both save and load, or none of them'])
+    throw invalidArgument('openReplica', ['machine: expected both save and load, or neither'])
   }
   if (options.machine.migrate !== undefined && declaredVersion(options.machine) !== undefined) {
     checkArgument('openReplica', 'machine.migrate', options.machine.migrate, A_FUNCTION)
@@ -72,8 +72,8 @@ function problemOfMembers(members: readonly unknown[], pid: Pid): string | undef
   if (at >= 0)
     return `expected pids, got ${describeValue(members[at])}${textPidAdvice(members[at])}`
   const repeated = members.find((member, index) => members.indexOf(member) !== index)
-  if (repeated !== undefined) return `${String(repeated)} is there twice`
-  return members.includes(pid) ? undefined : `the pid of this node, ${pid}, is missing`
+  if (repeated !== undefined) return `${String(repeated)} is listed twice`
+  return members.includes(pid) ? undefined : `this node's pid, ${pid}, is missing`
 }
 
 /** Returns the timeouts of the options, and sizes that fit into a message. */

@@ -61,7 +61,7 @@ export class ReplicaProblems {
   /** Returns why the replica is in a state, as the rest of a sentence. */
   describe(state: ReplicaState): string | undefined {
     if (state === 'diverged') return this.#mismatch()
-    if (state === 'disk-full') return 'cannot write: it lacks disk space or file descriptors'
+    if (state === 'disk-full') return 'cannot write: it is out of disk space or file descriptors'
     if (state !== 'stalled') return undefined
     const seconds = Math.floor((this.#stalledTicks * TICK_MS) / 1_000)
     return `has committed nothing for ${seconds} s, although entries are waiting`
@@ -113,7 +113,7 @@ export class ReplicaProblems {
 
   #mismatch(): string {
     const pids = this.differsFrom
-    return `has a state that differs from ${pids.length > 1 ? 'replicas' : 'replica'} ${pids.join(', ')}`
+    return `has a different state than ${pids.length > 1 ? 'replicas' : 'replica'} ${pids.join(', ')}`
   }
 
   #shortage(): string {

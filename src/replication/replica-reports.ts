@@ -50,8 +50,8 @@ export class ReplicaReports {
 
   onMissingFields(fields: readonly string[]): void {
     const names = `${fields.slice(0, 10).join(', ')}${fields.length > 10 ? ', …' : ''}`
-    const advice = 'replicas may differ unless a new version adds them in migrate'
-    this.warnOnce(`has a state that lacks fields of initial() (${names}): ${advice}`)
+    const advice = 'replicas may diverge unless a new version adds these fields in migrate'
+    this.warnOnce(`has a state that lacks some fields returned by initial() (${names}): ${advice}`)
   }
 
   #print(text: string): void {
@@ -77,19 +77,23 @@ export class ReplicaReports {
 
 const ADVICE: Partial<Record<MessageProblem, string>> = {
   conflict: "whose release cannot read the group's log: upgrade it",
-  'other-group': 'whose folder is of another group with this name: see "rx-cluster store status"',
-  'other-members': 'which names other members: give all founders the same list',
+  'other-group':
+    'whose folder belongs to another group with the same name: run "rx-cluster store status"',
+  'other-members': 'which lists different members: give all founding members the same list',
 }
 
 function warningOf(event: ReplicaEvent): string | undefined {
   switch (event.type) {
     case 'state-mismatch':
-      return `has another state than replica ${event.pid} at entry ${event.index}${event.reason ? `: ${event.reason}` : ''}`
+      return (
+        `has a different state than replica ${event.pid} at entry ` +
+        `${event.index}${event.reason ? `: ${event.reason}` : ''}`
+      )
     case 'state-repaired':
-      return `has replaced its state by a snapshot of replica ${event.pid}`
+      return `replaced its state with a snapshot from replica ${event.pid}`
     case 'snapshot-failed':
-      return `keeps its log for now (${event.error.message})`
+      return `cannot compact its log for now (${event.error.message})`
     case 'message-ignored':
-      return ADVICE[event.reason] && `ignores replica ${event.pid}, ${ADVICE[event.reason]}`
+      return ADVICE[event.reason] && `is ignoring replica ${event.pid}, ${ADVICE[event.reason]}`
   }
 }

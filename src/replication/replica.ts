@@ -14,81 +14,88 @@ import type { Random } from '../base/seeded-random.ts'
 /** The part of a node that `openReplica` uses. */
 export type GroupMailbox = Pick<Mailbox, 'pid' | 'inbox' | 'outbox' | 'links' | 'peers' | 'closed'>
 
-/** Configures a replica; times in milliseconds. */
+/** Options for `openReplica`. All times are in milliseconds. */
 export interface ReplicaOptions<State, Command, Result> {
   /** The name of the group. Several groups may share a node. */
   readonly group: string
   /**
-   * The pids of all replicas, this one included: the same at each of them. It is used once, to
-   * found the group.
+   * The pids of all replicas, including this one. The list must be the same on every replica. It is
+   * only used once, to found the group.
    */
   readonly members: readonly Pid[]
-  /** The log of this replica: `fileStorage('data/1')`. */
+  /** Where this replica keeps its log, such as `fileStorage('data/1')`. */
   readonly storage: ReplicaStorage
   readonly machine: StateMachine<State, Command, Result>
   /**
-   * A replica that receives nothing from a leader for this time, to twice this time, stands for
-   * election. Default: 1,000. It must be longer than the longest delay of the event loops.
+   * A replica starts an election if it hears nothing from a leader for between one and two times
+   * this long. It must be longer than the longest event loop delay on any member. Default: 1,000.
    */
   readonly electionTimeoutMs?: number | undefined
-  /** A leader sends heartbeats this often. Default: a quarter of `electionTimeoutMs`. */
+  /** How often the leader sends heartbeats. Default: a quarter of `electionTimeoutMs`. */
   readonly heartbeatMs?: number | undefined
-  /** A replica whose disk takes longer than this for a write does not lead. Default: 2,000. */
+  /** A replica does not act as leader if a disk write takes longer than this. Default: 2,000. */
   readonly diskStallMs?: number | undefined
   /**
-   * How much faster one clock of the group may run than another one, as a share of 1: 0.01 where
-   * clocks differ by up to 1 %. It allows reads with `mode: 'lease'`, and must be the same at every
-   * replica. Default: none.
+   * How much faster one member's clock may run than another's, as a fraction. Use 0.01 if clock
+   * rates differ by up to 1%. Setting it enables reads with `mode: 'lease'`. It must be the same on
+   * every replica. Default: none.
    */
   readonly maxClockDrift?: number | undefined
-  /** Commands without a result; more are `OVERLOADED`. Default: 10,000. */
+  /**
+   * How many commands may be waiting for a result. Further commands fail with `OVERLOADED`.
+   * Default: 10,000.
+   */
   readonly maxPending?: number | undefined
   /**
-   * Takes a snapshot of the state after this many bytes of log, or as many as the last snapshot
-   * has if that is more, and earlier if the disk runs short. Default: 64 MiB. A restart applies the
-   * commands since then.
+   * The replica takes a snapshot after the log grows by this many bytes, or by the size of the last
+   * snapshot if that is larger. It takes one earlier if disk space runs low. On restart, it replays
+   * the commands since the last snapshot. Default: 64 MiB.
    */
   readonly snapshotBytes?: number | undefined
-  /** Default: `asyncScheduler`. */
+  /** The scheduler for timers. Default: `asyncScheduler`. */
   readonly scheduler?: SchedulerLike | undefined
   /** Returns a number in [0, 1). Default: `Math.random`. */
   readonly random?: Random | undefined
 }
 
-/** How a read makes sure that its state is not outdated. */
+/** Options that control how up to date a read is. */
 export interface ReadOptions {
   /**
+   * The consistency level of the read.
+   *
    * - `linearizable`: sees every command that was applied anywhere before the read. One round of
-   *   messages serves all reads that wait.
-   * - `lease`: the same without a round, as long as the clocks keep to `maxClockDrift`.
-   * - `local`: sees what this replica has applied. After a crash it waits until the replica has
-   *   caught up. If no leader appears, a replica with a snapshot serves that, with a warning.
+   *   messages serves all waiting reads.
+   * - `lease`: gives the same guarantee without a round of messages, as long as the clocks stay
+   *   within `maxClockDrift`.
+   * - `local`: sees what this replica has applied. After a crash, the read waits until the replica
+   *   has caught up. If no leader appears and the replica has a snapshot, the read uses the
+   *   snapshot and emits a warning.
    *
    * Default: `linearizable`.
    */
   readonly mode?: 'linearizable' | 'lease' | 'local' | undefined
 }
 
-/** Changes the members of a group. A pid may be in one of the lists. */
+/** A change to a group's membership. Each pid may appear in only one of the lists. */
 export interface MemberChange {
   /** New replicas, with the addresses of their nodes. */
   readonly add?: readonly Peer[] | undefined
   readonly remove?: readonly Pid[] | undefined
-  /** Members that have lost their folder and run with a new one. */
+  /** Members that have lost their folder and are running with a new one. */
   readonly replace?: readonly Pid[] | undefined
 }
 
-/** Why a message had no effect. `invalid`: it cannot be read. */
+/** Why a message had no effect. `invalid` means that it could not be decoded. */
 export type MessageProblem = IgnoreReason | 'invalid'
 
-/** What happens to a replica besides its commands. */
+/** An event emitted by a replica. Applied commands are reported separately, by `applied`. */
 export type ReplicaEvent =
   | { readonly type: 'message-ignored'; readonly pid: Pid; readonly reason: MessageProblem }
-  /** There is no snapshot, for example of a state that cannot be encoded: the log grows on. */
+  /** A snapshot failed, for example because the state cannot be encoded. The log keeps growing. */
   | { readonly type: 'snapshot-failed'; readonly error: ClusterError }
   /**
-   * The `hash` of replica `pid` differs from this replica's at the entry `index`. If there is a
-   * `reason`, `apply` threw for that entry at only one of the two.
+   * The `hash` of replica `pid` differs from this replica's at entry `index`. If `reason` is set,
+   * `apply` threw for that entry on only one of the two replicas.
    */
   | {
       readonly type: 'state-mismatch'
@@ -96,19 +103,22 @@ export type ReplicaEvent =
       readonly index: Index
       readonly reason?: string | undefined
     }
-  /** This replica differed from the majority, and has taken the snapshot of replica `pid`. */
+  /**
+   * This replica had diverged from the majority, and replaced its state with a snapshot from
+   * replica `pid`.
+   */
   | { readonly type: 'state-repaired'; readonly pid: Pid; readonly index: Index }
 
-/** The members of a group that count. */
+/** The voting members of a group. */
 export interface GroupMembers {
   readonly voters: readonly Pid[]
 }
 
 /** A snapshot on the disk of a replica. */
 export interface SnapshotSummary {
-  /** The position of the last entry that it contains. */
+  /** The index of the last entry in the snapshot. */
   readonly index: Index
-  /** The size of its file. */
+  /** The size of the snapshot file, in bytes. */
   readonly bytes: number
 }
 
@@ -117,84 +127,93 @@ export interface Replica<State, Command, Result> extends AsyncDisposable {
   readonly pid: Pid
   readonly group: string
   /**
-   * The role of this replica, the leader that it follows, and what keeps it from taking part.
-   * Errors when its storage fails; completes with `close`.
+   * This replica's role, its leader, and anything that prevents it from taking part. Errors if the
+   * storage fails, and completes when the replica closes.
    */
   readonly status: Observable<ReplicaStatus> & { readonly value: ReplicaStatus }
   /**
-   * Hot: every command that this replica applies, with its result, in the order of the log. What
-   * comes with a snapshot is missing: after a restart, and where the replica was away for long.
+   * A hot stream of every command that this replica applies, with its result, in log order.
+   * Commands that arrive as part of a snapshot are not emitted. This happens after a restart, or if
+   * the replica was disconnected for a long time.
    */
   readonly applied: Observable<Applied<Command, Result>>
-  /** Hot: ignored messages (once per sender and reason), failed snapshots, differing states. */
+  /**
+   * A hot stream of events: ignored messages (once per sender and reason), failed snapshots, and
+   * state mismatches.
+   */
   readonly events: Observable<ReplicaEvent>
   /**
-   * The peers of the node, together with the members that were added by `change`:
-   * `replica.peers.subscribe(node.peers)` connects to new members, and removes no peer. An address
-   * from the config or from discovery takes precedence over that in the log.
+   * The node's peers, plus the members that were added by `change`.
+   * `replica.peers.subscribe(node.peers)` connects to new members and never removes a peer. An
+   * address from the config or from discovery takes precedence over the address in the log.
    */
   readonly peers: Observable<Peers> & { readonly value: Peers }
   /**
-   * Proposes a command at the first subscription. Emits it with its result, and completes, when a
-   * majority has it on its disks and this replica has applied it.
+   * Proposes a command on the first subscription. Emits the command with its result, and completes,
+   * once a majority has it on disk and this replica has applied it.
    *
-   * Each call is one command, which takes effect at most once: another subscription joins it. So
-   * `propose(command).pipe(timeout(500), retry(5))` writes once. Any replica takes commands; one
-   * without a leader waits for it.
+   * Each call creates one command, which takes effect at most once. Further subscriptions share
+   * that command, so `propose(command).pipe(timeout(500), retry(5))` writes only once. Any replica
+   * accepts commands. If there is no leader, the command waits for one.
    *
-   * Unsubscribing cancels a command that was not sent yet. It errors with
+   * Unsubscribing cancels the command if it has not been sent yet. The result errors with:
    *
-   * - `OVERLOADED` where `maxPending` commands have no result yet: it was not proposed,
-   * - `COMMAND_FAILED` where the state machine threw; the error is its `cause`,
-   * - `CLOSED` if the replica closes before it was sent,
-   * - `PROPOSAL_UNKNOWN` if the replica closes, or its disk fails, afterwards: it may take effect,
+   * - `OVERLOADED` if `maxPending` commands are already waiting for a result; the command was not
+   *   proposed,
+   * - `COMMAND_FAILED` if the state machine threw; `cause` is the thrown error,
+   * - `CLOSED` if the replica closes before the command is sent,
+   * - `PROPOSAL_UNKNOWN` if the replica closes or its disk fails after the command is sent; the
+   *   command may still take effect,
    * - `REPLICA_REMOVED` if this replica is no longer a member,
-   * - `INVALID_ARGUMENT` for a command that cannot be encoded, or does not fit into a message.
+   * - `INVALID_ARGUMENT` if the command cannot be encoded or does not fit in a message.
    */
   propose(command: Command): Observable<Applied<Command, Result>>
   /**
-   * Emits what `look` returns for the state, at each subscription, and completes. Waits for a
-   * leader where the mode needs one. Errors with `CLOSED`, `REPLICA_REMOVED`, or what `look` throws.
+   * On each subscription, calls `look` with the state, emits its result, and completes. Waits for a
+   * leader if the mode requires one. Errors with `CLOSED`, `REPLICA_REMOVED`, or whatever `look`
+   * throws.
    *
-   * The state belongs to the state machine: do not change it, and copy what you keep. `index` is
-   * the position of the last entry that it contains.
+   * The state belongs to the state machine, so do not modify it, and copy anything that you keep.
+   * `index` is the position of the last entry applied to the state.
    */
   read<T>(look: (state: State, index: Index) => T, options?: ReadOptions): Observable<T>
   /**
-   * Changes the members of the group at each subscription, and emits the new ones once a majority
-   * knows them. Any replica takes the change, also where a minority of them is dead.
+   * Changes the group's membership on each subscription, and emits the new members once a majority
+   * has recorded them. Any replica accepts the change, even if a minority of the members is down.
    *
    * ```ts no-run
    * replica.change({ add: [{ pid: 4, endpoint: 'tcp://10.0.0.4:5000' }], remove: [1] })
    * ```
    *
-   * A new replica runs before it is added, with itself and the present members as `members`. It
-   * votes when it has caught up. A change that is there already does nothing. Unsubscribing does
-   * not stop a change that has begun. It errors with
+   * Start a new replica before you add it, with `members` set to the current members plus itself.
+   * It starts voting once it has caught up. A change that is already in effect does nothing.
+   * Unsubscribing does not stop a change that has begun. The result errors with:
    *
-   * - `CHANGE_INVALID` with every problem: an unknown pid, no voter left, the key of another peer,
-   * - `CHANGE_IN_PROGRESS` where another change has begun,
+   * - `CHANGE_INVALID` if the change is invalid; the error lists every problem, such as an unknown
+   *   pid, no remaining voter, or a key that belongs to another peer,
+   * - `CHANGE_IN_PROGRESS` if another change is in progress,
    * - `CHANGE_FAILED` if a new replica does not catch up, or has the folder of another group,
-   * - `CLOSED` if the replica closes before.
+   * - `CLOSED` if the replica closes first.
    *
-   * Source: thesis, sections 4.2 and 4.3.
+   * Source: Ongaro, "Consensus: Bridging Theory and Practice", 2014, sections 4.2 and 4.3.
    */
   change(change: MemberChange): Observable<GroupMembers>
   /**
-   * Hands the leadership over at each subscription: to a voter, or to the one with the most
-   * entries. Emits the pid of the new leader, and completes. Errors with `TRANSFER_FAILED`; the
-   * former leader then goes on. Commands wait meanwhile.
+   * Transfers leadership on each subscription, to the given voter or else to the voter with the
+   * most entries. Emits the new leader's pid, and completes. Commands wait during the transfer. If
+   * it errors with `TRANSFER_FAILED`, the old leader carries on.
    */
   transfer(to?: Pid): Observable<Pid>
   /**
-   * Writes the state to the disk at each subscription, and lets the log forget what is in it. Emits
-   * where that is, and completes, once it is durable. Replicas do so by themselves: see
-   * `snapshotBytes`. Errors with `SNAPSHOT_FAILED` and a reason; the replica goes on.
+   * Writes a snapshot on each subscription, so that the log can discard the entries it covers.
+   * Emits a summary and completes once the snapshot is durable. Replicas also take snapshots
+   * automatically; see `snapshotBytes`. If it errors with `SNAPSHOT_FAILED`, the error gives the
+   * reason and the replica keeps running.
    */
   snapshot(): Observable<SnapshotSummary>
   /**
-   * Stops until the next start, and closes the storage. A leader hands over first. The node stays
-   * open.
+   * Stops the replica and closes its storage. A leader transfers leadership first. The replica can
+   * be opened again later, and the node stays open.
    */
   close(): Promise<void>
 }

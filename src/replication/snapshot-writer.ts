@@ -103,7 +103,7 @@ export class SnapshotWriter {
     let offset = 0
     let pieces = [encoder.head({ id, last, membership: log.membershipAt(index) })]
     const fail = (problem: string, cause?: unknown): void => {
-      const message = `no snapshot of ${group}: ${problem}`
+      const message = `could not take a snapshot of ${group}: ${problem}`
       this.#end(new ClusterError('SNAPSHOT_FAILED', message, { cause }))
     }
     const writeSlice = (): void => {
@@ -158,7 +158,8 @@ export class SnapshotWriter {
     fail: (problem: string) => void,
   ): void {
     if (snapshot === undefined) {
-      if (count === this.#count) fail('the disk has other bytes than were written')
+      if (count === this.#count)
+        fail('the data read back from the disk differs from what was written')
       return
     }
     // It is on the disk, although it was given up since.

@@ -3,13 +3,15 @@ import { ClusterError } from '../model/cluster-error.ts'
 
 /** The end of a warning. */
 export const STALE_READS =
-  'local reads may be stale: they lack what was written since the last snapshot'
+  'local reads may be stale: they may miss writes made since the last snapshot'
 
 /** Creates the error of a backup of such a state. */
 export function staleBackupError(): ClusterError {
   const problem =
-    'the replica has found no leader since its crash, and may lack writes that it had applied'
+    'the replica has not found a leader since its crash, and may be missing writes that it ' +
+    'had applied'
   const advice =
-    'bring a majority back, or stop the replica and save all of its folder with "store recover FOLDER --backup FILE" (recoverReplica)'
+    'bring a majority back, or stop the replica and save everything in its folder with ' +
+    '"store recover FOLDER --backup FILE" (recoverReplica)'
   return new ClusterError('NOT_READY', `${problem}: ${advice}`)
 }

@@ -128,36 +128,42 @@ export class StandingJudge {
   obstacle(peers: Peers): string | undefined {
     const { pid, bootstrap, log, status, isExcluded, claim, foreigners } = this.#replica.raft
     if (this.#isForeign()) {
-      const advice = 'stop it, set the folder aside, and start it with an empty one'
-      return `has the folder of another group than the one that replica ${claim?.from} leads: ${advice}`
+      const advice = 'stop it, move its folder aside, and restart it with an empty one'
+      return (
+        `has the folder of a different group than the one led by replica ${claim?.from}: ` +
+        `${advice}`
+      )
     }
     if (this.#isRemoved()) return undefined
     const members = bootstrap?.members ?? replicasOf(log.membership)
     const strangers = members.filter((one) => one !== pid && !peers.has(one)).join(', ')
     if (strangers !== '') {
-      const advice = 'add them to the config, or subscribe node.peers to replica.peers'
-      return `waits for members that are no peers of its node (${strangers}): ${advice}`
+      const advice = 'add them to the config, or call replica.peers.subscribe(node.peers)'
+      return `is waiting for members that are not peers of its node (${strangers}): ${advice}`
     }
     const clients = members.filter((one) => peers.get(one)?.occasional).join(', ')
     if (clients !== '') {
-      return `has members that are occasional clients (${clients}): a replica needs a regular peer`
+      return `has members that are occasional clients (${clients}): replicas must run on regular peers`
     }
     if (isExcluded) {
-      return `has a folder that the group does not know: call change({ replace: [${pid}] })`
+      return `has a folder that the group does not recognize: call change({ replace: [${pid}] })`
     }
     if (status.awaited.length > 0) {
-      const advice = 'start each with the same group and members'
-      return `waits for founders (${status.awaited.join(', ')}): ${advice}`
+      const advice = 'start each of them with the same group and members'
+      return `is waiting for founding members (${status.awaited.join(', ')}): ${advice}`
     }
     if (!this.#isCutOff()) return undefined
     if (bootstrap?.isFounded === true) {
-      return 'waits to be added to the group: call change({ add }) at a member'
+      return 'is waiting to be added to the group: call change({ add }) on a member'
     }
     const calls = this.hasState ? 'writes and linearizable reads' : 'writes and all reads'
     const others = members.filter((one) => foreigners.has(one)).join(', ')
-    const cause = others === '' ? '' : `, and the folders of ${others} are of another group`
+    const cause = others === '' ? '' : `, and the folders of ${others} belong to another group`
     const stale = this.hasState && this.mayBeStale ? `; ${STALE_READS}` : ''
-    return `has no leader${cause}: ${calls} wait until a majority of ${members.join(', ')} is connected${stale}`
+    return (
+      `has no leader${cause}: ${calls} wait until a majority of ${members.join(', ')} ` +
+      `is connected${stale}`
+    )
   }
 
   get #hasCaughtUp(): boolean {

@@ -2,8 +2,9 @@
 import type { Index, Term } from '../consensus/raft/raft-log.ts'
 
 /**
- * A state, and how commands change it. Every replica applies the same commands in the same order,
- * so that `apply` must depend on nothing but its arguments: no clock, no random number, no I/O.
+ * Defines a state and how commands change it. Every replica applies the same commands in the same
+ * order, so `apply` must depend only on its arguments. It must not use clocks, random numbers or
+ * I/O.
  *
  * ```ts
  * const counter: StateMachine<{ value: number }, number, number> = {
@@ -14,58 +15,68 @@ import type { Index, Term } from '../consensus/raft/raft-log.ts'
  */
 export interface StateMachine<State, Command = unknown, Result = unknown> {
   /**
-   * The highest version of `apply` that this code implements: an integer from 1. Raise it when a
-   * command gets another effect, and keep the former behaviour for former versions.
+   * The highest version of `apply` that this code implements: an integer of at least 1. Raise it
+   * when you change the effect of a command, and keep the old behaviour for older versions.
    *
-   * The group's version rises at one entry of the log, once every member supports it. `apply`,
-   * `save`, `load` and `hash` are given the version in force. From then on a replica with a lower
-   * `version` fails with `STORAGE_VERSION`. Declaring it also allows repairs: see `hash`.
+   * Once every member supports a new version, the group switches to it at a single log entry. From
+   * then on, a replica with a lower `version` fails with `STORAGE_VERSION`. `apply`, `save`, `load`
+   * and `hash` receive the active version. Declaring a version also enables automatic repair; see
+   * `hash`.
    */
   readonly version?: number | undefined
   /**
-   * Returns a new object: the state before the first command. A machine with `migrate` is given the
-   * version whose shape the state must have.
+   * Returns a new object for the state before the first command. If the machine has `migrate`, this
+   * function receives the version that the state must conform to.
    */
   readonly initial: (version?: number) => State
   /**
-   * Turns a state of the previous version into one of `version`. It runs at the version entry, once
-   * for each step, and must depend only on its arguments. Change the state, or return a new one.
+   * Migrates a state from the previous version to `version`. It runs once per version step, at the
+   * log entry where the version changes, and must depend only on its arguments. It can modify the
+   * state or return a new one.
    *
-   * It needs `version`. If it throws, the replica fails with `COMMAND_FAILED`.
+   * Requires `version`. If it throws, the replica fails with `COMMAND_FAILED`.
    */
   migrate?(state: State, version: number): State | void
   /**
    * Changes the state, and returns the result for the caller of `propose`.
    *
-   * A command that throws has that error as its result, at every replica. Check a command before
-   * you change anything: the state stays as it is at that moment.
+   * If `apply` throws, the error becomes the command's result on every replica. Changes made before
+   * the throw are not rolled back, so validate a command before you change anything.
    */
   readonly apply: (state: State, command: Command, position: CommandPosition) => Result
   /**
-   * Returns the state in parts, for a snapshot. They are encoded while commands go on, so none of
-   * them may change later: `(map) => [...map]`, where values are replaced and never changed.
+   * Returns the state as a list of parts for a snapshot. The parts are encoded while commands
+   * continue to be applied, so they must not change afterwards. For example, `(map) => [...map]` is
+   * safe if values are replaced and never mutated.
    *
-   * A part should have some kilobytes, and is any value that an envelope can carry, a `Map` or a
-   * `Set`. Without `save` and `load`, the whole state is such a value, and encoding it stops the
-   * process: some 10 ms per MB.
+   * Each part should be a few kilobytes, and can be a `Map`, a `Set`, or any value that an envelope
+   * can carry. Without `save` and `load`, the whole state must be such a value, and encoding it
+   * blocks the process for about 10 ms per MB.
    */
   save?(state: State, version?: number): readonly unknown[]
   /**
    * Returns a number that is the same for equal states. Replicas compare it every 2 s, and emit
-   * `state-mismatch` if it differs. If the machine declares a `version`, a replica that differs from
-   * an agreeing majority loads a snapshot of that majority. `raftSafety` compares every command.
+   * `state-mismatch` if it differs. If the machine declares a `version`, a replica that differs
+   * from an agreeing majority loads a snapshot from that majority. `raftSafety` compares it after
+   * every command.
    */
   hash?(state: State, version?: number): number
-  /** Adds a part to a state that was `initial()`: `(map, [key, value]) => map.set(key, value)`. */
+  /**
+   * Adds one saved part to a state that started as `initial()`. For example:
+   * `(map, [key, value]) => map.set(key, value)`.
+   */
   load?(state: State, part: unknown, version?: number): void
 }
 
-/** Where a command is in the log. */
+/** The position of a command in the log. */
 export interface CommandPosition {
-  /** Grows from command to command, with gaps. */
+  /** The command's log index. It increases with each command, but may have gaps. */
   readonly index: Index
   readonly term: Term
-  /** The group's version at this entry. Only `apply` gets it, if the machine declares one. */
+  /**
+   * The group's version at this entry. It is only passed to `apply`, and only if the machine
+   * declares a version.
+   */
   readonly version?: number | undefined
 }
 

@@ -31,8 +31,8 @@ export function migrated<State>(
     try {
       returned = machine.migrate?.(result, version)
     } catch (cause) {
-      const problem = `the state machine's migrate threw for version ${version} (${messageOf(cause)})`
-      throw new ClusterError('COMMAND_FAILED', `${problem}: fix it, and start the replica again`, {
+      const problem = `the state machine's migrate function threw for version ${version} (${messageOf(cause)})`
+      throw new ClusterError('COMMAND_FAILED', `${problem}: fix it and restart the replica`, {
         cause,
       })
     }

@@ -179,7 +179,7 @@ export class StateUpdater {
 
   /** @returns whether the bytes were loaded */
   #load(decoder: SnapshotDecoder, bytes: Uint8Array): boolean {
-    const advice = 'replace this replica by one with an empty folder'
+    const advice = 'replace this replica with one that has an empty folder'
     try {
       for (const part of decoder.push(bytes)) this.#state.load(part)
     } catch (error) {

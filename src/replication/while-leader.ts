@@ -5,35 +5,36 @@ import type { Index, Term } from '../consensus/raft/raft-log.ts'
 import type { Replica } from './replica.ts'
 import { A_FUNCTION, checkArgument, withMethods } from '../model/check-arguments.ts'
 
-const A_REPLICA = withMethods('a replica of openReplica', 'read')
+const A_REPLICA = withMethods('a replica returned by openReplica', 'read')
 
-/** A time in which a replica leads. */
+/** A period during which a replica is the leader. */
 export interface LeadershipTerm {
   readonly term: Term
   /**
-   * Larger than that of every former leader. Pass it to what you protect, and let that refuse
-   * smaller ones.
+   * A fencing token that is larger than every earlier leader's token. Pass it to the resource that
+   * you are protecting, and have that resource reject smaller tokens.
    */
   readonly token: Index
 }
 
 /**
- * Subscribes to what `project` returns while this replica leads its group. This is no mutual
- * exclusion: a leader that was paused finds out late that another one leads. The token is what
- * protects.
+ * Subscribes to the result of `project` while this replica is the leader of its group. This does
+ * not guarantee mutual exclusion, because a leader that was paused can be slow to learn that it has
+ * been replaced. Use the fencing token to protect shared resources.
  *
  * ```ts usage
  * whileLeader(replica, ({ token }) => timer(0, 60_000).pipe(concatMap(() => cleanUp(token))))
  *   .subscribe()
  * ```
  *
- * It begins when this replica has applied every command of former leaders, and unsubscribes when it
- * stops leading. Errors and completes as the `status` of the replica does.
+ * The job starts once this replica has applied every command from earlier leaders, which takes one
+ * read per term. It is unsubscribed when the replica stops leading. The result errors and completes
+ * with the replica's `status`.
  *
- * @param replica that of `openReplica`, or `store.replica`
- * @param project returns an Observable, a promise or an iterable. A promise cannot be unsubscribed:
- *   its `signal` is aborted instead, when the leadership, the subscription or the job ends
- * @returns the values of all of them, one after another; a subscription costs one read per term
+ * @param replica the result of `openReplica`, or `store.replica`
+ * @param project returns an Observable, a promise or an iterable. A promise cannot be unsubscribed,
+ *   so its `signal` is aborted instead when the leadership, the subscription or the job ends
+ * @returns an Observable of the values from each term's job, in order
  */
 export function whileLeader<T>(
   replica: Pick<Replica<unknown, never, unknown>, 'status'> &

@@ -11,15 +11,13 @@ const A_NAME = {
 const PARTS = { required: { name: A_NAME, request: A_SCHEMA, reply: A_SCHEMA } }
 
 /**
- * Defines a kind of request, for `request` at one node and `handle` at another.
+ * Defines a kind of request that one node can `handle` and other nodes can send with `request`.
  *
- * The message of such a request is `{ request: name, value }`; the reply refers to it by `re`. The
- * form is final: nodes in other languages can use it.
+ * The request is sent as the message `{ request: name, value }`, and the reply refers to it with
+ * `re`. This format is stable, so nodes written in other languages can rely on it.
  *
- * @param definition `name` is unique in the cluster; `request` and `reply` are schemas: io-ts
- *   codecs, or synchronous Standard Schemas, as those of zod, valibot and arktype
- * @returns the definition
- * @throws ClusterError `INVALID_ARGUMENT` for a part that is not valid
+ * @param definition `name` must be unique in the cluster; `request` and `reply` are schemas: io-ts
+ *   codecs, or synchronous Standard Schemas, such as zod, valibot or arktype schemas
  * @example
  * ```ts
  * import { createNode, defineRequest, handle, request } from 'rx-cluster'

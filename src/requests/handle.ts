@@ -25,34 +25,51 @@ import { A_TEXT } from '../messaging/service-rules.ts'
 import type { Sink } from '../messaging/sink.ts'
 
 /**
- * What a handler returns: a reply, or an Observable, a promise, an array or another iterable of
- * replies. A reply that is an array itself is wrapped: `[[1, 2]]`.
+ * The return value of a handler: a reply, or an Observable, a promise, an array or another iterable
+ * of replies. To send an array as a single reply, wrap it: `[[1, 2]]`.
  */
 export type HandlerResult<Reply> = BareReply<OrNothing<Reply>> | ObservableInput<OrNothing<Reply>>
 
-/** A handler whose reply may be undefined may return nothing. */
+/** Allows a handler to return nothing if its reply may be undefined. */
 export type OrNothing<Reply> = Reply extends undefined ? Reply | void : Reply
 
-/** The replies that are not taken for several. */
+/**
+ * The reply types that can be returned directly, because they are not mistaken for a sequence of
+ * replies.
+ */
 export type BareReply<Reply> = Reply extends string | ArrayBufferView
   ? Reply
   : Reply extends ObservableInput<unknown>
     ? never
     : Reply
 
-/** Options of `handle`. */
+/** Options for `handle`. */
 export interface HandleOptions<Value, Reply = unknown> {
-  /** Receives each request whose value does not match. Default: only its sender learns of it. */
+  /**
+   * Receives each request whose value does not match the schema. By default, only the sender is
+   * told.
+   */
   readonly rejected?: Sink<RejectedMessage> | undefined
-  /** Receives each request whose handler failed. Default: as that of `replyWith`. */
+  /** Receives each request whose handler failed. By default, only the sender is told. */
   readonly failed?: Sink<FailedReply<Value>> | undefined
-  /** Returns the buffers that a reply hands over, as that of `replyWith`. */
+  /**
+   * Returns the buffers in a reply to transfer instead of copying; see the envelope's `transfer`
+   * field.
+   */
   readonly transfer?: ((reply: Reply) => readonly ArrayBufferLike[]) | undefined
-  /** Lets `oneOf` choose this node. `close()` waits for such requests. Default: false. */
+  /**
+   * Lets `oneOf` choose this node. `close()` waits for requests that arrived this way. Default:
+   * false.
+   */
   readonly offer?: boolean | undefined
-  /** How many requests may run at once; further ones are `OVERLOADED`. Default: Infinity. */
+  /**
+   * How many requests may run at once. Further requests are refused with `OVERLOADED`. Default:
+   * Infinity.
+   */
   readonly concurrency?: number | undefined
-  /** At its first value, `handle` refuses requests, and completes after the running ones. */
+  /**
+   * When this emits, `handle` refuses new requests, and completes after the running ones finish.
+   */
   readonly until?: Observable<unknown> | undefined
 }
 
@@ -68,7 +85,7 @@ const OPTIONS = {
 }
 
 /**
- * Replies to the requests of one definition, and emits the replies.
+ * Answers the requests that match a definition, and emits the replies.
  *
  * ```ts usage
  * const Length = defineRequest({ name: 'length', request: t.string, reply: t.number })
@@ -77,7 +94,7 @@ const OPTIONS = {
  * ```
  *
  * ```marbles
- * # only a has the name and a text as its value
+ * # only a has both the right name and a string value
  * handle
  * source   -a-b-c-|
  * a = 2: {"request":"length","value":"four"}
@@ -92,38 +109,22 @@ const OPTIONS = {
  * R = {"pid":3,"issues":["msg: expected string, got 7"]}
  * ```
  *
- * Nothing is replied before a subscription, and each subscription replies: subscribe once. The
- * sender of a request that does not match gets an error reply with the code `REQUEST_INVALID`, and
- * that of a request whose handler fails the code and message of its error: `request` errors with
- * `REMOTE_ERROR` at once. When the node has closed, running handlers are unsubscribed, and the
- * `signal` in their third argument is aborted.
+ * Requests are only answered while the result is subscribed to. Each subscription sends its own
+ * replies, so subscribe only once.
  *
- * @param mailbox a node, or a mailbox of `typed`: its schema does not apply to requests
+ * If a request does not match the schema, the caller receives an error reply with the code
+ * `REQUEST_INVALID`. If the handler throws, the caller receives the error's code and message. In
+ * both cases, `request` errors immediately with `REMOTE_ERROR`. When the node closes, running
+ * handlers are unsubscribed, and the `signal` in their third argument is aborted.
+ *
+ * @param mailbox a node, or the result of `typed`, whose schema does not apply to requests
  * @param definition the kind of request
- * @param project returns the reply, or an Observable, a promise or an array of replies, as that of
- *   `replyWith`; wrap a reply that is an array itself: `[[1, 2]]`. Undefined is a reply, too, where
- *   the schema accepts it; `EMPTY` sends none. The argument has the decoded value as `msg`.
- *   `request` takes the first reply
- * @param options the sinks, the memory that replies hand over, and the offer to `oneOf`
- * @returns an Observable of the replies; a subscription costs one subscription of the inbox and one
- *   decoding per request
- * @throws ClusterError `INVALID_ARGUMENT` for an argument that is not valid
- * @example
- * ```ts
- * import { createNode, defineRequest, handle, request } from 'rx-cluster'
- * import { firstValueFrom } from 'rxjs'
- * import * as t from 'io-ts'
- *
- * const Add = defineRequest({ name: 'add', request: t.array(t.number), reply: t.number })
- * const peers = [1, 2].map((pid) => ({ pid, endpoint: `inproc://add-${pid}` }))
- * const client = await createNode({ cluster: 'add', peers }, 1)
- * const server = await createNode({ cluster: 'add', peers }, 2)
- *
- * handle(server, Add, ({ msg }) => msg.reduce((sum, one) => sum + one, 0)).subscribe()
- * console.log((await firstValueFrom(request(client, 2, Add, [1, 2, 3]))).msg) // 6
- * await Promise.all([client.close(), server.close()])
- * ```
- * @see {@link request} is the other side.
+ * @param project receives the request, with the decoded value as `msg`. Returns the reply, or an
+ *   Observable, a promise or an array of replies; `request` takes the first. To send an array as
+ *   one reply, wrap it: `[[1, 2]]`. `undefined` is sent as a reply if the schema accepts it. Return
+ *   `EMPTY` to send no reply
+ * @param options the sinks, the buffers to transfer, and whether to offer the handler to `oneOf`
+ * @see {@link request} sends the requests.
  */
 export function handle<Request extends AnySchema, Reply extends AnySchema>(
   mailbox: Pick<Mailbox<unknown, never>, 'inbox' | 'outbox'>,
@@ -142,7 +143,8 @@ export function handle<Request extends AnySchema, Reply extends AnySchema>(
   const raw = rawMailboxOf(mailbox)
   if (options.offer === true) {
     checkArgument('handle', 'definition.name', definition.name, A_TEXT)
-    if (servicesOf(raw) === undefined) throw invalidArgument('handle', ['offer: needs a node'])
+    if (servicesOf(raw) === undefined)
+      throw invalidArgument('handle', ['offer: requires a node as the mailbox'])
   }
   // The types cannot follow that what `project` returns contains its replies.
   const setup = { ...options, mailbox: raw, definition, project } as unknown as HandlerSetup

@@ -13,16 +13,19 @@ import { type FormerFailures, currentReplyOptions } from '../compat/operators.ts
 
 const OPTIONS = { optional: { failed: A_SINK, transfer: A_FUNCTION } }
 
-/** Options of `replyWith`. */
+/** Options for `replyWith`. */
 export interface ReplyWithOptions<T, Reply = unknown> extends FormerFailures<FailedReply<T>> {
-  /** Receives each request whose `project` failed. Default: only its sender learns of it. */
+  /** Receives each request for which `project` failed. By default, only the sender is told. */
   readonly failed?: Sink<FailedReply<T>> | undefined
-  /** Returns the buffers that a reply hands over: the `transfer` of its envelope. */
+  /**
+   * Returns the buffers in a reply to transfer instead of copying; see the envelope's `transfer`
+   * field.
+   */
   readonly transfer?: ((reply: Reply) => readonly ArrayBufferLike[]) | undefined
 }
 
 /**
- * Replies to each request with the values of `project`, and emits the replies.
+ * Replies to each request with the values that `project` returns, and emits the replies.
  *
  * ```ts usage
  * node.inbox
@@ -43,49 +46,27 @@ export interface ReplyWithOptions<T, Reply = unknown> extends FormerFailures<Fai
  * B = to 3: "two" re b
  * ```
  *
- * An envelope with `re` is a reply and is ignored, so that two members that both reply do not reply
- * to each other for ever. Where a reply is a request too, write `mergeMap` and `reply`.
+ * Envelopes with `re` are replies and are ignored, so two nodes that both use `replyWith` do not
+ * answer each other forever. If a reply is also a request, use `mergeMap` and `reply` instead.
  *
- * Nothing is sent before a subscription, and each subscription sends: subscribe once, or `share`.
- * Every value of `project` is one reply, so it can send none or several. Requests run concurrently,
- * without a limit; for a limit see the example. After the source completes, running requests still
- * finish. Errors of the source pass through. An error of `project` ends only that request: its
- * sender gets `{ code, message }` of the error, so that `request` errors with `REMOTE_ERROR` at
- * once; the operator does not emit that reply. `failed` gets the error as it is. Where
- * `failed` throws itself, the result errors, as with a function of `tap`.
+ * Replies are only sent while the result is subscribed to. Each subscription sends its own replies,
+ * so subscribe only once, or use `share`. Each value from `project` is one reply, so a request can
+ * get several replies or none. Requests run concurrently without a limit. To set one, apply
+ * `replyWith` to each request inside `boundedMergeMap`. After the source completes, running
+ * requests still finish. Errors from the source pass through.
  *
- * @param mailbox its outbox gets the replies
- * @param project returns the reply: any value, of which a string and bytes are one reply each. Or
- *   it returns an Observable, a promise, an array or another iterable of replies; wrap a reply that
- *   is an array itself: `[[1, 2]]`. Undefined is no reply, also as the value of a promise, so that
- *   `project` can ignore envelopes that are no requests
- * @param options the sink of failed requests, and the memory that replies hand over
- * @returns an operator; a subscription costs one subscription of the source, and one of `project`
- *   per running request
- * @throws ClusterError `INVALID_ARGUMENT` for an argument that is not valid
- * @example
- * ```ts
- * import { boundedMergeMap, createNode, decodeMessage, replyWith, request } from 'rx-cluster'
- * import { firstValueFrom, of } from 'rxjs'
- * import * as t from 'io-ts'
+ * If `project` fails, only that request ends. The caller receives the error's `code` and `message`,
+ * so `request` errors immediately with `REMOTE_ERROR`. The operator does not emit the error reply,
+ * but passes the original error to `failed`. If `failed` throws, the result errors, as it would
+ * with `tap`.
  *
- * const peers = [1, 2].map((pid) => ({ pid, endpoint: `inproc://reply-${pid}` }))
- * const client = await createNode({ cluster: 'reply', peers }, 1)
- * const server = await createNode({ cluster: 'reply', peers }, 2)
- *
- * // Up to 64 requests at once; up to 1,000 wait.
- * const limits = { concurrency: 64, bufSize: 1_000, overflow: 'drop-newest' } as const
- * server.inbox
- *   .pipe(
- *     decodeMessage(t.number),
- *     boundedMergeMap((one) => of(one).pipe(replyWith(server, ({ msg }) => of(2 * msg))), limits),
- *   )
- *   .subscribe()
- *
- * console.log((await firstValueFrom(request(client, { pid: 2, msg: 21 }))).msg) // 42
- * await Promise.all([client.close(), server.close()])
- * ```
- * @see {@link request} is the other side.
+ * @param mailbox the mailbox whose outbox sends the replies
+ * @param project returns the reply, or an Observable, a promise, an array or another iterable of
+ *   replies. A string or a byte array is a single reply. To send an array as one reply, wrap it:
+ *   `[[1, 2]]`. Returning or resolving to `undefined` sends no reply, so `project` can ignore
+ *   envelopes that are not requests
+ * @param options the sink for failed requests, and the buffers to transfer
+ * @see {@link request} sends the requests.
  */
 export function replyWith<T, Result>(
   mailbox: Pick<Mailbox<unknown, ReplyOf<Result>>, 'outbox'>,

@@ -173,7 +173,7 @@ export class RequestAttempts implements Requester, PeerWatcher, TimeoutObserver 
   #deliverAgain(): boolean {
     const { pid, transfer = [], msgId = this.#receipts.msgId } = this.#outgoing
     if (transfer.length > 0) {
-      const reason = 'its request cannot be sent again, because memory of it was transferred'
+      const reason = 'the request cannot be sent again, because its buffers were transferred'
       const message = `peer ${pid} restarted before it replied, and ${reason}`
       this.onError(new ClusterError('PEER_DOWN', message))
       return false
@@ -194,19 +194,19 @@ export class RequestAttempts implements Requester, PeerWatcher, TimeoutObserver 
     if (this.#state === 'in-doubt' && this.#doubt !== undefined) return this.#doubt
     const { pid } = this.#outgoing
     const { timeoutMs, name } = this.#options
-    const handler = name === undefined ? 'handler' : `handle() of ${JSON.stringify(name)}`
+    const handler = name === undefined ? 'handler' : `handler for ${JSON.stringify(name)}`
     const link = this.#mailbox.links.value.get(pid)
     const wasDelivered = this.#state === 'delivered'
     const isAway = link?.state !== 'up' && link?.state !== 'unresponsive'
     const loss = this.#loss ?? (wasDelivered ? `the link to peer ${pid} went down` : undefined)
     if (isAway && loss !== undefined) {
-      const message = `${loss}, and was not up again within ${timeoutMs} ms${reasonOf(link)}`
+      const message = `${loss} and did not come back up within ${timeoutMs} ms${reasonOf(link)}`
       return new ClusterError('PEER_DOWN', message)
     }
     const state = link?.state === 'idle' ? 'connecting' : (link?.state ?? 'gone')
     const cause = wasDelivered
-      ? `it has the request, but no ${handler} there replies to it, or a slow one`
-      : `the request is not delivered, and the link is ${state}${reasonOf(link)}`
+      ? `the request was delivered, but the ${handler} is missing or slow`
+      : `the request has not been delivered, and the link is ${state}${reasonOf(link)}`
     const message = `no reply from peer ${pid} within ${timeoutMs} ms: ${cause}`
     return new ClusterError('REQUEST_TIMEOUT', message)
   }

@@ -3,7 +3,7 @@ import type { Decode } from '../messaging/decode-with.ts'
 import { withMethods } from '../model/check-arguments.ts'
 import type { AnySchema, OutputOf } from '../ports/schema.ts'
 
-/** A kind of request: its name, and the schemas of its value and of its reply. */
+/** The definition of a request: its name, and the schemas for its value and its reply. */
 export interface RequestDefinition<
   Request extends AnySchema = AnySchema,
   Reply extends AnySchema = AnySchema,
@@ -11,7 +11,7 @@ export interface RequestDefinition<
   readonly name: string
   readonly request: Request
   readonly reply: Reply
-  /** Decodes a value of a request. */
+  /** Decodes a request's value. */
   readonly decodeRequest: Decode<OutputOf<Request>>
   /** Decodes a reply. */
   readonly decodeReply: Decode<OutputOf<Reply>>
@@ -19,7 +19,7 @@ export interface RequestDefinition<
 
 /** Accepts what `defineRequest` returns. */
 export const A_DEFINITION = withMethods(
-  'what defineRequest returns',
+  'a definition returned by defineRequest',
   'decodeRequest',
   'decodeReply',
 )

@@ -44,7 +44,7 @@ const OPTIONS = {
   optional: {
     timeoutMs: numberFrom({ min: 0 }),
     retry: anyOf(countFrom({ min: 0 }), {
-      expected: 'the options of retryBackoff',
+      expected: 'retryBackoff options',
       accepts: (value) => typeof value === 'object' && value !== null,
     }),
     random: A_FUNCTION,
@@ -64,14 +64,16 @@ const TIMEOUT_MS = 5_000
 
 const A_TARGET: Rule = {
   ...A_RECEIVER,
-  expected: 'an envelope { pid, msg }, or the pid of a peer and a definition',
+  expected: "an envelope { pid, msg }, or a peer's pid followed by a definition",
 }
 
-const A_PEER: Rule = { ...A_PID, expected: 'the pid of a peer in front of a definition' }
+const A_PEER: Rule = { ...A_PID, expected: "a peer's pid before the definition" }
 
 const A_REQUEST: Rule = {
   ...A_DEFINITION,
-  advice: () => ': a message without a definition needs an envelope, request(node, { pid, msg })',
+  advice: () =>
+    ': to send a message without a definition, wrap it in an envelope, as in request(node, { ' +
+    'pid, msg })',
 }
 
 /** The part of a node that `request` uses. */
@@ -80,32 +82,35 @@ export type RequestMailbox<Out = unknown> = Pick<
   'inbox' | 'peers' | 'links' | 'deliver' | 'consumeReplies' | 'ignoreReplies'
 >
 
-/** Options of `request`. */
+/** Options for `request`. */
 export interface RequestOptions {
   /**
    * How long one attempt waits for the reply, in milliseconds, up to `Infinity`. Default: 5,000.
    */
   readonly timeoutMs?: number | undefined
   /**
-   * How many retries, or the options of `retryBackoff`. A number of retries has `baseMs: 100`.
+   * The number of retries, or options for `retryBackoff`. A plain number uses `baseMs: 100`.
    * Default: 0.
    */
   readonly retry?: number | RetryBackoffOptions | undefined
-  /** Returns a number in [0, 1), one per retry. Default: `Math.random`. */
+  /** Returns a number in [0, 1). Called once per retry. Default: `Math.random`. */
   readonly random?: Random | undefined
   /** Schedules the timeout and the retries. Default: `asyncScheduler`. */
   readonly scheduler?: SchedulerLike | undefined
 }
 
-/** Options of a `request` with a definition. */
+/** Options for a `request` with a definition. */
 export interface DefinedRequestOptions extends RequestOptions {
   readonly headers?: EnvelopeHeaders | undefined
   /**
-   * With `oneOf`: a request that may have run can run again, at another provider if its own is
-   * lost, or by `retry`. Default: false.
+   * With `oneOf`, allows a request that may already have run to run again, either on another
+   * provider if the first one is lost, or through `retry`. Default: false.
    */
   readonly idempotent?: boolean | undefined
-  /** How often an idempotent request may be started. Default: 3, or one more than `retry`. */
+  /**
+   * The maximum number of times that an idempotent request is started. Default: 3, or one more than
+   * `retry`.
+   */
   readonly maxAttempts?: number | undefined
 }
 
@@ -119,7 +124,7 @@ export interface DefinedRequestOptions extends RequestOptions {
  * ```
  *
  * ```marbles
- * # b replies to another request, c to this one
+ * # b answers another request, and c answers this one
  * request a timeoutMs=10
  * inbox   ---b-c---
  * a = to 2 as a: "ready?"
@@ -130,59 +135,46 @@ export interface DefinedRequestOptions extends RequestOptions {
  * outbox  a--------
  * ```
  *
- * The reply is the first envelope of that peer whose `re` is the `msgId` of the request. Each
+ * The reply is the first envelope from that peer whose `re` matches the request's `msgId`. Each
  * subscription sends a request. Unsubscribing stops waiting, and cancels the request if it is still
- * queued. A request to a peer that is not connected yet waits for it.
+ * queued. If the peer is not connected yet, the request waits for it.
  *
- * It errors with
+ * The result errors with:
  *
- * - `REMOTE_ERROR` if the handler of the peer failed; its `cause` has `code` and `message` of that
- *   error,
+ * - `REMOTE_ERROR` if the peer's handler failed; `cause` has that error's `code` and `message`,
  * - `REQUEST_TIMEOUT` if there is no reply within `timeoutMs`,
  * - `PEER_DOWN` if the peer restarts before it replies, if it is removed, or if its link was up and
  *   goes down,
- * - `NOT_DELIVERED` or `DELIVERY_UNKNOWN` as `deliver` does,
+ * - `NOT_DELIVERED` or `DELIVERY_UNKNOWN` in the same cases as `deliver`,
  * - `CLOSED` if the inbox completes.
  *
- * A retry never delivers a request twice to one incarnation of the peer, unless its address leads
- * to another process and back. It waits again, and sends again, with the same `msgId`, only after
- * `NOT_DELIVERED`, or when the peer is back as a new process: at once, and with `msg` as it is
- * then. So a handler whose effects outlive its process must expect a request that it has seen.
- * After the last attempt, `PEER_DOWN` says that the peer was lost and is not back. A request that
- * `handle` has refused, because it was full or draining, is also sent again.
+ * A retry normally just waits again. It resends the request, with the same `msgId`, only in these
+ * cases: after `NOT_DELIVERED`, after `handle` refused the request because it was full or draining,
+ * or when the peer comes back as a new process. In the last case, the request is resent
+ * immediately, with the current contents of `msg`. If the peer is lost and is still not back after
+ * the last attempt, the error is `PEER_DOWN`.
  *
- * The inbox of a node does not emit the reply. It comes on arrival, also while that inbox is paused
- * or nothing has subscribed to it, and so it can overtake earlier envelopes of the same peer. What
- * replies to a request that has ended, such as after its timeout, is dropped: `lateReplies` of
- * `stats()` counts it, and the channel `rx-cluster:late-reply` has it.
+ * One incarnation of a peer therefore never runs a request twice, unless the peer's address
+ * switches to another process and back. A handler whose effects outlive its process must still
+ * expect duplicates after a restart.
  *
- * With a definition, the message is `{ request: name, value }`, and the reply is decoded: one that
- * does not match is a `REPLY_INVALID` error. Its target may also be this node, or `oneOf()`; if no
- * provider takes it within `timeoutMs`, it errors with `NOT_SERVED` or `OVERLOADED`.
+ * A node's inbox does not emit the reply. The reply is passed on as soon as it arrives, even if the
+ * inbox is paused or has no subscriber, so it can overtake earlier envelopes from the same peer. A
+ * reply that arrives after the request has ended is dropped, counted in `stats().lateReplies`, and
+ * published on the `rx-cluster:late-reply` diagnostics channel.
  *
- * @param mailbox a node, or any object with its `inbox`, `peers`, `links` and `deliver`
- * @param outgoing the request, to one peer; with `BROADCAST` it errors with `NOT_DELIVERED`
+ * With a definition, the message is `{ request: name, value }`, and the reply is decoded. A reply
+ * that does not match the schema causes a `REPLY_INVALID` error. The target can then also be this
+ * node or `oneOf()`. If no provider accepts the request within `timeoutMs`, the result errors with
+ * `NOT_SERVED` or `OVERLOADED`.
+ *
+ * @param mailbox a node, or any object with a node's `inbox`, `peers`, `links` and `deliver`. If
+ *   the object has no `consumeReplies`, or its `deliver` returns no `msgId`, replies are read from
+ *   `inbox`, and up to 1,024 replies from the peer are buffered until the receipt arrives
+ * @param outgoing the request envelope, addressed to one peer. `BROADCAST` fails with
+ *   `NOT_DELIVERED`
  * @param options the timeout, in milliseconds, and the retries
- * @returns an Observable; a subscription costs one of `deliver` and one timer. All requests of a
- *   mailbox share one subscription each of `peers` and `links`, and where the mailbox has no
- *   `consumeReplies`, or `deliver` returns no `msgId`, one of `inbox`; then up to 1,024 replies of
- *   that peer are stored until the receipt
- * @throws ClusterError `INVALID_ARGUMENT` for an argument that is not valid
- * @example
- * ```ts
- * import { createNode, replyWith, request } from 'rx-cluster'
- * import { firstValueFrom } from 'rxjs'
- *
- * const peers = [1, 2].map((pid) => ({ pid, endpoint: `inproc://request-${pid}` }))
- * const client = await createNode({ cluster: 'request', peers }, 1)
- * const server = await createNode({ cluster: 'request', peers }, 2)
- * server.inbox.pipe(replyWith(server, ({ msg }) => [`${msg} world`])).subscribe()
- *
- * const reply = request(client, { pid: 2, msg: 'hello' }, { timeoutMs: 2_000, retry: 2 })
- * console.log((await firstValueFrom(reply)).msg) // hello world
- * await Promise.all([client.close(), server.close()])
- * ```
- * @see {@link replyWith} is the other side.
+ * @see {@link replyWith} answers requests.
  * @see {@link quorum} collects the answers to a broadcast.
  */
 export function request<Out>(
@@ -191,7 +183,7 @@ export function request<Out>(
   options?: RequestOptions,
   ...former: FormerTiming
 ): Observable<Envelope>
-/** Sends a request of a definition to a pid or to `oneOf()`, and emits its decoded reply. */
+/** Sends a request with a definition to a pid or to `oneOf()`, and emits the decoded reply. */
 export function request<Request extends AnySchema, Reply extends AnySchema>(
   mailbox: RequestMailbox<never>,
   target: Pid | OneOf,
@@ -199,7 +191,7 @@ export function request<Request extends AnySchema, Reply extends AnySchema>(
   value: InputOf<Request>,
   options?: DefinedRequestOptions,
 ): Observable<Envelope<OutputOf<Reply>>>
-/** Sends a request of either form. */
+/** Sends a request, with or without a definition. */
 export function request(
   mailbox: RequestMailbox<never>,
   target: OutgoingEnvelope | Pid | OneOf,
@@ -256,7 +248,7 @@ function sendToService(
   options: DefinedRequestOptions,
   meter: CallMeter | undefined,
 ): Observable<Envelope> {
-  if (flow === undefined) throw invalidArgument('request', ['mailbox: oneOf needs a node'])
+  if (flow === undefined) throw invalidArgument('request', ['mailbox: oneOf requires a node'])
   const { headers, timeoutMs = TIMEOUT_MS, idempotent = false } = options
   const isPid = typeof target === 'number'
   const { retry = 0 } = options
@@ -317,7 +309,7 @@ function send(
       () =>
         new ClusterError(
           'NOT_DELIVERED',
-          'a request needs one receiver: for BROADCAST, collect answers with quorum',
+          'a request must have a single receiver: to collect answers to a BROADCAST, use quorum',
         ),
     )
   }

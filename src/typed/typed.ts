@@ -14,11 +14,12 @@ import type { AnySchema, InputOf, OutputOf } from '../ports/schema.ts'
 
 const OPTIONS = { optional: { rejected: A_SINK } }
 
-/** Options of `typed`. */
+/** Options for `typed`. */
 export type TypedOptions = DecodeMessageOptions
 
 /**
- * Returns a mailbox whose messages are decoded with a schema, once for all subscribers.
+ * Returns a mailbox whose messages are decoded with a schema. Each message is decoded once for all
+ * subscribers.
  *
  * ```text
  * node.inbox     -a--b--c--     b does not match the schema
@@ -28,21 +29,20 @@ export type TypedOptions = DecodeMessageOptions
  *
  * Its inbox emits the messages that match, with the type that the schema returns. Its outbox takes
  * messages of the type that the schema accepts; they are not checked again, since the receiver
- * checks them. Messages of `request` with a definition, `{ request: name, value }`, pass undecoded
- * to `handle` and never to `rejected`; one that no `handle` takes is ignored. So do the replies
- * that a request waits for; a reply that comes later is decoded as any other message. An error
- * reply that no request waits for goes to `rejected`, undecoded.
+ * checks them.
  *
- * The inbox is subscribed to while `mailbox.inbox` has a subscriber. Completion and errors pass
- * through.
+ * Requests with a definition, `{ request: name, value }`, go to `handle` undecoded and never to
+ * `rejected`. They are ignored if no `handle` takes them. Replies that a `request` is waiting for
+ * also bypass the schema, but a reply that arrives later is decoded like any other message. An
+ * error reply that no request is waiting for goes to `rejected`, undecoded.
+ *
+ * The underlying inbox is subscribed to while the typed inbox has a subscriber. Completion and
+ * errors pass through.
  *
  * @param mailbox a node, or any mailbox
- * @param schema the schema of all messages of this protocol: an io-ts codec, a synchronous Standard
- *   Schema, as those of zod, valibot and arktype, or a type guard
- * @param options the sink of rejected messages
- * @returns a mailbox; all subscribers of its inbox share one subscription of the inbox and one
- *   decoding of each message
- * @throws ClusterError `INVALID_ARGUMENT` for an argument that is not valid
+ * @param schema the schema for all messages in this protocol: an io-ts codec, a synchronous
+ *   Standard Schema (such as a zod, valibot or arktype schema), or a type guard
+ * @param options the sink for rejected messages
  * @example
  * ```ts
  * import { createNode, typed } from 'rx-cluster'
@@ -63,7 +63,7 @@ export type TypedOptions = DecodeMessageOptions
  * console.log((await vote).msg.term) // 1
  * await Promise.all([one.close(), two.close()])
  * ```
- * @see {@link decodeMessage} is the operator alone.
+ * @see {@link decodeMessage} is the operator form of this function.
  */
 export function typed<S extends AnySchema>(
   mailbox: Mailbox,

@@ -58,7 +58,9 @@ function keyLines(nodes: readonly NamedNode[], keysOf: KeysOf): string[] {
 function limitLines(config: Config): string[] {
   const values = LIMIT_KEYS.map((key) => limitText(key, config[key]))
   const valueWidth = Math.max(...values.map((value) => value.length))
-  const lazy = `Sessions open at first use, and end after ${limitText('idleMs', config.idleMs ?? IDLE_MS)} without it.`
+  const lazy =
+    'Sessions open on first use, and close after being idle for ' +
+    `${limitText('idleMs', config.idleMs ?? IDLE_MS)}.`
   const lines = LIMIT_KEYS.map((key, index) => {
     const value = (values[index] ?? '').padStart(valueWidth)
     const isDefault = config[key] === DEFAULT_LIMITS[key]
@@ -75,7 +77,7 @@ function hardeningLines(config: Config, keys: KeysOf | undefined): string[] {
   const max = all[0]?.maxConnectionsPerAddress
   if (max === undefined) return []
   const which = all.length === nodes.length ? 'Each node' : 'A node that other machines can reach'
-  return ['', `${which} is hardened: it takes up to ${max} connections per address.`]
+  return ['', `${which} is hardened: it accepts up to ${max} connections per address.`]
 }
 
 /** Formats a limit with its unit: `64 MiB`, `5,000 ms`. */
@@ -102,9 +104,9 @@ function exposureWarning(nodes: readonly NamedNode[], insecure: boolean): readon
   const listed = `${pids.length === 1 ? 'node' : 'nodes'} ${pids.join(', ')}`
   const reached = pids[0] === 'any' ? 'the node' : listed
   return [
-    `Warning: other machines can reach ${reached}, without authentication.`,
+    `Warning: other machines can reach ${reached} without authentication.`,
     insecure
-      ? 'This is allowed, because insecure is true.'
-      : 'This is refused at start, because insecure is not true. Exit code 4.',
+      ? 'This is allowed because "insecure" is true.'
+      : 'Startup will fail with exit code 4, because "insecure" is not true.',
   ]
 }

@@ -30,7 +30,8 @@ export function natsLines({ servers, tls, authenticated }: NatsServers): readonl
   if (servers.length === 0) {
     return [
       '',
-      'Warning: no NATS server is named. Nodes need RX_CLUSTER_NATS_SERVERS or natsTransport.',
+      'Warning: the config lists no NATS server. Nodes need RX_CLUSTER_NATS_SERVERS or ' +
+        'natsTransport.',
     ]
   }
   return [
@@ -39,7 +40,8 @@ export function natsLines({ servers, tls, authenticated }: NatsServers): readonl
     ...(authenticated
       ? []
       : [
-          'Warning: without NATS credentials per node, any client of the server can act as any pid.',
+          'Warning: without separate NATS credentials for each node, any client of the ' +
+            'server can act as any pid.',
         ]),
   ]
 }

@@ -18,13 +18,13 @@ const PEERS_MAX = 200
 const MESSAGES_MAX = 10_000_000
 
 const HELP = `
-Each process runs one node, and each node broadcasts numbered messages to all others. The
-parent counts what the inboxes emitted. So lost and duplicated do not rely on the counters of
-the nodes. The rate leaves out the first quarter, which warms up.
+Each process runs one node, and each node broadcasts numbered messages to all the others. The parent
+process counts what the inboxes emit, so the lost and duplicated counts do not rely on the nodes'
+own counters. The rate excludes the first quarter of the messages, which serves as a warm-up.
 
-Then one process is killed (SIGKILL) while all broadcast, and is started again. Nothing is lost
-between the others. What the killed process had received last may be a dead letter with the outcome
-"unknown".
+Then one process is killed (SIGKILL) during the broadcasts, and restarted. No messages are lost
+between the other nodes. The last messages sent to the killed process may become dead letters with
+the outcome "unknown".
 
 Examples:
   rx-cluster demo
@@ -50,10 +50,10 @@ type DemoResult = BroadcastResult & { readonly restart?: RestartResult }
 /** Creates the command `demo`. */
 export function demoCommand(): Command {
   return new Command('demo')
-    .description('start a cluster here, and kill one of its nodes')
+    .description('start a local cluster, then kill and restart one node')
     .option('--peers <count>', 'number of processes', integerParser(2, PEERS_MAX), 5)
     .option('--messages <count>', 'broadcasts per process', integerParser(1, MESSAGES_MAX), 20_000)
-    .option('--no-kill', 'kill no process')
+    .option('--no-kill', 'do not kill a process')
     .option('--json', 'print the result as one JSON object')
     .addOption(
       new Option('--dashboard', 'run until ^C, and show the cluster in a browser').conflicts([
@@ -100,7 +100,7 @@ async function runOnFreePorts(
     } catch (error) {
       const isAddressInUse = error instanceof ClusterError && error.code === 'ADDRESS_IN_USE'
       if (!isAddressInUse || attempt === ATTEMPTS_MAX) throw error
-      print('another process took a port: starting again on other ports')
+      print('a port was taken by another process: restarting on different ports')
     } finally {
       await rm(directory, { recursive: true, force: true })
     }
@@ -137,7 +137,7 @@ async function runOnce(
     print('', ...broadcastLines(result, out))
     if (!kill || !isFlawless(result)) return result
     const pid = victimOf(peers)
-    print('', `All go on sending, while node ${pid} is killed (SIGKILL).`, '')
+    print('', `The nodes keep sending while node ${pid} is killed (SIGKILL).`, '')
     const restart = await shown(() => run.restartOne(messages))
     print('', ...restartLines(restart, out))
     return { ...result, restart }
@@ -174,17 +174,17 @@ function restartLines(result: RestartResult, out: NodeJS.WriteStream): readonly 
   return [
     `Node ${pid} was back after ${(downMs / 1000).toFixed(1)} s.`,
     isFlawless(result)
-      ? paint('success', `Between the others, all ${between} messages arrived once.`, out)
-      : paint('problem', `Between the others, ${lost} were lost, ${duplicated} duplicated.`, out),
+      ? paint('success', `Between the other nodes, all ${between} messages arrived once.`, out)
+      : paint('problem', `Between the other nodes, lost: ${lost}, duplicated: ${duplicated}.`, out),
     `Of ${of} messages to node ${pid}, ${to} arrived.`,
     ...(toKilled.unknown === 0
       ? []
       : [
-          `${toKilled.unknown} are dead letters with the outcome "unknown":`,
-          'it may have had them when it died.',
+          `Dead letters with the outcome "unknown": ${toKilled.unknown}.`,
+          'The node may have received them before it died.',
         ]),
     ...(toKilled.notDelivered === 0
       ? []
-      : [`${toKilled.notDelivered} are dead letters that did not arrive.`]),
+      : [`Dead letters that did not arrive: ${toKilled.notDelivered}.`]),
   ]
 }

@@ -175,7 +175,7 @@ export class DemoRun {
     if (worker === undefined) return
     worker.state = 'killed'
     await killChild(worker.child)
-    this.#log(`node ${pid} is killed (SIGKILL of process ${worker.child.pid})`)
+    this.#log(`node ${pid} was killed (SIGKILL of process ${worker.child.pid})`)
     if (!this.#ended) this.#start(pid)
   }
 

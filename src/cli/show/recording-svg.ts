@@ -34,8 +34,8 @@ export function renderRecordingSvg(recording: Recording, last: number): string {
   }
   if (letters.size > LETTERS.length) {
     throw new CommandError(
-      `cannot draw ${letters.size} different events: a picture has ${LETTERS.length} letters. ` +
-        `Draw less with --last, which is ${last}`,
+      `cannot draw ${letters.size} different events, because a picture has only ` +
+        `${LETTERS.length} letters: lower --last (currently ${last})`,
     )
   }
   const endMs = Math.floor(marks.at(-1)?.atMs ?? 0)

@@ -24,7 +24,7 @@ export function backup(
       backupStore(store, file, { ...shared, read, force: options.force }),
     )
     if (saved === undefined) return
-    const text = `${formatCount(saved.keys, 'key')} saved, of revision ${saved.revision}`
+    const text = `${formatCount(saved.keys, 'key')} saved at revision ${saved.revision}`
     print(options.json === true ? jsonLine(saved) : text)
   })
 }
@@ -68,7 +68,7 @@ async function supervise<T>(
     )
   } catch (error) {
     if (error !== signal.reason) throw error
-    console.error(`stopped by ${error} before it was done`)
+    console.error(`interrupted by ${error}`)
     process.exitCode = 128 + constants.signals[error as NodeJS.Signals]
     return undefined
   } finally {

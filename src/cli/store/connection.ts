@@ -21,10 +21,10 @@ export interface StoreOptions extends ClientOptions {
 
 /** Adds the options to a command. */
 export function withStoreOptions(command: Command): Command {
-  const pid = 'pid of this command in the config (default: a free occasional client)'
+  const pid = 'pid that this command uses (default: a free occasional client)'
   return command
     .option('--as <pid>', pid, integerParser(0, PID_MAX))
-    .option('--group <name>', 'group of the store', 'store')
+    .option('--group <name>', "name of the store's group", 'store')
     .option(
       '--timeout <ms>',
       'how long to wait for an answer',
@@ -32,9 +32,9 @@ export function withStoreOptions(command: Command): Command {
       TIMEOUT_MS,
     )
     .option('--json', 'print one JSON object per line')
-    .option('--key <file>', 'secret key of that pid (default: $RX_CLUSTER_KEY_FILE)')
-    .option('--secret <file>', 'secret of the cluster (default: $RX_CLUSTER_SECRET_FILE)')
-    .option('--insecure', 'allow connections to other machines, without keys')
+    .option('--key <file>', 'secret key file for that pid (default: $RX_CLUSTER_KEY_FILE)')
+    .option('--secret <file>', 'cluster secret file (default: $RX_CLUSTER_SECRET_FILE)')
+    .option('--insecure', 'allow connections to other machines without keys')
 }
 
 /** The store as a command uses it. */
@@ -73,8 +73,9 @@ export function useStore(
   const { group, timeout: timeoutMs } = options
   const first = <T>(source: Observable<T>, note: string = ''): Promise<T> => {
     const noAnswer = (): never => {
-      const who = `no replica of the group "${group}" has answered within ${timeoutMs} ms`
-      const advice = `does a majority run, and is --group right? ${note}`.trimEnd()
+      const who = `no replica of the group "${group}" answered within ${timeoutMs} ms`
+      const advice =
+        `check --group, and that a majority of the members is running. ${note}`.trimEnd()
       throw new ClusterError('NO_ANSWER', `${who}: ${advice}`)
     }
     return firstValueFrom(source.pipe(timeout({ first: timeoutMs, with: noAnswer })))

@@ -5,9 +5,10 @@ import type { Survey, Surveyed } from './survey.ts'
 import type { Pid } from '../../model/pid.ts'
 
 const NEARLY_FULL = 0.95
-const SET_ASIDE = 'stop it, set the folder aside, and start it with an empty folder'
+const SET_ASIDE = 'stop it, move its folder aside, and restart it with an empty folder'
 const UNDECIDED =
-  'check that all members run the same build and that apply is deterministic; no majority says which state is right'
+  'check that all members run the same build and that apply is deterministic; there is no ' +
+  'majority to decide which state is correct'
 const WORKING = new Set<Surveyed['state']>([
   'current',
   'behind',
@@ -52,7 +53,7 @@ export function diagnose(survey: Survey, commandOf: CommandOf): Finding[] {
   const { bytes = 0, maxBytes = Infinity } = leader?.store ?? {}
   if (bytes >= NEARLY_FULL * maxBytes) {
     const problem = `the store has reached ${Math.floor((100 * bytes) / maxBytes)}% of its size limit`
-    findings.push({ problem, next: 'delete keys, or raise maxStoreBytes at every replica' })
+    findings.push({ problem, next: 'delete keys, or raise maxStoreBytes on every replica' })
   }
   const ofFolders = foreign.map(({ pid }): Finding => {
     const action =
@@ -113,8 +114,10 @@ function splitOf({ group, nodes }: Survey): Finding | undefined {
   })
   if (serving.length < 2) return undefined
   return {
-    problem: `${serving.length} groups serve under the name "${group}": ${serving.join('; ')}`,
-    next: 'stop the nodes of the wrong group, and set their folders aside; a recovered group has the higher term',
+    problem: `${serving.length} different groups are using the name "${group}": ${serving.join('; ')}`,
+    next:
+      'stop the nodes of the wrong group, and move their folders aside; a recovered group ' +
+      'has the higher term',
   }
 }
 
@@ -126,20 +129,20 @@ export function outageOf(survey: Survey): Finding | undefined {
     return {
       pid: leader.pid,
       problem: `the leader, node ${leader.pid}, ${leader.problem}`,
-      next: 'check the disks and logs of the followers; if they are well, restart the leader',
+      next: 'check the disks and logs of the followers; if they are healthy, restart the leader',
     }
   }
   if (nodes.every(({ role }) => role === undefined)) {
     const next =
       otherGroups.length > 0
         ? `pass --group with one of: ${otherGroups.join(', ')}`
-        : 'check that the nodes run with this config, and that --group is right'
-    return { problem: `no replica of the group "${group}" has answered`, next }
+        : 'check that the nodes are running with this config, and that --group is right'
+    return { problem: `no replica of the group "${group}" answered`, next }
   }
   const awaited = [...new Set(nodes.flatMap((one) => one.awaited ?? []))]
   if (awaited.length > 0 && nodes.every(({ term = 0 }) => term === 0)) {
     const next = `start ${awaited.join(', ')} with the same group and members`
-    return { problem: 'the group waits for its founders', next }
+    return { problem: 'the group is waiting for its founding members', next }
   }
   const running = nodes.filter(
     ({ pid, state }) => voters.includes(pid) && (WORKING.has(state) || state === 'cut-off'),
@@ -149,14 +152,14 @@ export function outageOf(survey: Survey): Finding | undefined {
     const isSilent = leader === undefined && followed !== undefined
     return {
       problem: isSilent
-        ? `the leader, node ${followed}, does not answer`
+        ? `the leader, node ${followed}, is not responding`
         : 'the group has no leader',
-      next: 'wait for the election; if this lasts, check that the nodes reach each other',
+      next: 'wait for the election; if this persists, check that the nodes can reach each other',
     }
   }
   return {
-    problem: `the group has no majority: ${running.length} of ${voters.length} voters can take part`,
-    next: 'bring the others back; if their folders are lost, run "store recover" on a survivor',
+    problem: `the group has no majority: ${running.length} of ${voters.length} voters are available`,
+    next: 'restart the other voters; if their folders are lost, run "store recover" on a survivor',
   }
 }
 
@@ -173,10 +176,10 @@ function findingOf(
     case 'unreachable':
       return [`is unreachable (${problem})`, `start it or restore the connection${orRemove}`]
     case 'no-replica':
-      return ['runs without its replica', `open the replica there${orRemove}`]
+      return ['is running without its replica', `open the replica on that node${orRemove}`]
     case 'excluded':
       return [
-        'has a folder that the group does not know',
+        'has a folder that the group does not recognize',
         commandOf?.('replace', pid) ?? 'replace it once the group has a leader',
       ]
     case 'failed':
@@ -191,11 +194,15 @@ function findingOf(
       ]
     }
     case 'disk-full':
-      return ['cannot write to its disk', 'free disk space or file descriptors there']
+      return ['cannot write to its disk', 'free disk space or file descriptors on that node']
     case 'cut-off':
-      return commandOf && ['does not hear the leader', 'check the links between the two nodes']
+      return (
+        commandOf && ['is not hearing from the leader', 'check the links between the two nodes']
+      )
     default:
-      return commandOf && [`is ${state}`, 'let it catch up; if this lasts, check its log and disk']
+      return (
+        commandOf && [`is ${state}`, 'let it catch up; if this persists, check its log and disk']
+      )
   }
 }
 
@@ -214,7 +221,9 @@ export function objectionTo(survey: Survey, action: MemberAction, pid: Pid): Obj
   const isMember = voters.includes(pid) || learners.includes(pid)
   const target = nodes.find((one) => one.pid === pid)
   if (action !== 'remove' && foreignNodes(survey).some((one) => one === target)) {
-    return { reason: `node ${pid} has the folder of another group of this name: ${SET_ASIDE}` }
+    return {
+      reason: `node ${pid} has the folder of another group with the same name: ${SET_ASIDE}`,
+    }
   }
   const split = splitOf(survey)
   if (split !== undefined) return { reason: `${split.problem}: ${split.next}` }
@@ -223,32 +232,37 @@ export function objectionTo(survey: Survey, action: MemberAction, pid: Pid): Obj
   const notRunning = `${missing}${target?.problem === undefined ? '' : ` (${target.problem})`}`
   if (action === 'add') {
     if (isMember && target?.state === 'excluded') {
-      return { reason: `node ${pid} is a member with a new folder: use "member replace"` }
+      return {
+        reason: `node ${pid} is already a member, but has a new folder: use "member replace"`,
+      }
     }
     if (isMember) return undefined
     const advice = `start it with an empty folder and members: [${[...voters, pid].join(', ')}]`
     if (!isRunning) return { reason: `${notRunning}: ${advice}`, mayPass: true }
     const isForeign = target.state === 'current'
     return isForeign
-      ? { reason: `node ${pid} is in another group of this name: ${advice}` }
+      ? { reason: `node ${pid} is in another group with the same name: ${advice}` }
       : undefined
   }
-  if (!isMember) return { reason: `node ${pid} is not a member: ${voters.join(', ')} are` }
+  if (!isMember)
+    return { reason: `node ${pid} is not a member (the voters are ${voters.join(', ')})` }
   const left = voters.filter((one) => one !== pid)
   if (left.length === 0) return { reason: `node ${pid} is the only voter` }
   const working = workingOf(survey, left)
   if (!isMajority(working, left)) {
     const away = left.filter((one) => !working.includes(one)).join(', ')
-    const count = `only ${working.length} of the ${left.length} other voters can take part`
+    const count = `only ${working.length} of the ${left.length} other voters are available`
     return {
-      reason: `the group would lose its majority, as ${count}: repair or remove ${away} first`,
+      reason: `the group would lose its majority, because ${count}: repair or remove ${away} first`,
     }
   }
   if (action === 'remove') return undefined
   // The group drops a replacement that does not answer.
   if (!isRunning) return { reason: `${notRunning}: start it with an empty folder`, mayPass: true }
   if (target.state === 'excluded' || learners.includes(pid)) return undefined
-  const reason = `node ${pid} is ${target.state}, not excluded: only a new folder needs replacing`
+  const reason =
+    `node ${pid} is ${target.state}, not excluded: only a member with a new folder needs to ` +
+    'be replaced'
   return { reason, mayPass: target.state === 'starting' }
 }
 

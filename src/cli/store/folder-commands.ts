@@ -17,30 +17,37 @@ export function folderCommands(): readonly Command[] {
   const sub = (name: string, description: string): Command =>
     new Command(name)
       .description(description)
-      .argument('<folder>', 'folder of a stopped replica; it is only read')
+      .argument('<folder>', 'folder of a stopped replica; it is not modified')
       .option('--json', 'print one JSON object')
   return [
     sub('inspect', "verify and describe a replica's folder").action(inspect),
     sub('recover', 'turn a surviving folder into a new group or a backup')
       .option('--to <directory>', 'write a folder for each member of a new group')
-      .option('--members <pids>', 'its members, such as 1,2,3 (default: the former voters)', pidsOf)
-      .option('--group <name>', 'its name (default: the former name)')
+      .option(
+        '--members <pids>',
+        'members of the new group, such as 1,2,3 (default: the previous voters)',
+        pidsOf,
+      )
+      .option('--group <name>', 'name of the new group (default: the previous name)')
       .addOption(
-        new Option('--backup <file>', 'write a backup instead').conflicts([
+        new Option('--backup <file>', 'write a backup instead of a new group').conflicts([
           'to',
           'members',
           'group',
         ]),
       )
       .addOption(
-        new Option('--force', 'let an empty store replace a backup with keys').conflicts('to'),
+        new Option(
+          '--force',
+          'overwrite a backup that has keys even if the store is empty',
+        ).conflicts('to'),
       )
       .option('--accept-loss', 'recover the readable part of a damaged folder')
       .addOption(
-        new Option('--machine <kind>', 'what the folder holds, if that is unclear').choices([
-          'store',
-          'custom',
-        ]),
+        new Option(
+          '--machine <kind>',
+          'type of state machine in the folder, if it cannot be detected',
+        ).choices(['store', 'custom']),
       )
       .action(recover),
   ]
@@ -76,7 +83,7 @@ async function recover(
     '',
     `Every entry up to ${last.index} was kept. Writes that had not reached this replica are lost.`,
     'to' in options
-      ? 'Next: start each member on its new folder. Never start a former folder again.'
+      ? 'Next: start each member on its new folder. Never use the old folders again.'
       : `Next: load the backup into a new group with ${restore}.`,
   ]
   print(lines.join('\n'))

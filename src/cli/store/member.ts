@@ -15,9 +15,9 @@ import { integerParser } from '../numbers.ts'
 
 const NOTICE_MS = 3_000
 const ACTIONS: readonly (readonly [MemberAction, description: string])[] = [
-  ['add', 'make a running replica a member, once it has caught up'],
-  ['remove', 'remove a member, dead or alive, unless that loses the majority'],
-  ['replace', 'accept the new, empty folder of a member'],
+  ['add', 'add a running replica as a member once it has caught up'],
+  ['remove', 'remove a member, running or not, unless the group would lose its majority'],
+  ['replace', 'readmit a member that has a new, empty folder'],
 ]
 
 /** Creates the command `member`. */
@@ -26,8 +26,8 @@ export function memberCommand(): Command {
   for (const [action, description] of ACTIONS) {
     const command = new Command(action)
       .description(description)
-      .argument('<config>', 'path of a JSON file, or join:<cluster>')
-      .argument('<pid>', 'the node of that replica', integerParser(0, PID_MAX))
+      .argument('<config>', 'path to the JSON config file, or join:<cluster>')
+      .argument('<pid>', "pid of the replica's node", integerParser(0, PID_MAX))
       .action((config: string, pid: Pid, options: StoreOptions) =>
         useNode(config, options, (node) => changeMember(node, action, pid, options)),
       )
@@ -72,7 +72,7 @@ async function changeMember(
     const { code, message } = error.cause as ClusterError
     // The replica has answered this command, so it is the members that do not reach it.
     const isUnreached = action === 'add' && code === 'CHANGE_FAILED'
-    const advice = `Node ${pid} runs: check that every member has loaded the config that lists it.`
+    const advice = `Node ${pid} is running: check that every member has loaded the config that lists it.`
     throw new ClusterError(code, isUnreached ? `${message}\n${advice}` : message)
   })
   if (options.json === true) console.log(jsonLine({ group, voters }))

@@ -19,13 +19,13 @@ import { union } from '../../discovery/union.ts'
 
 /** Help of the options, with examples. */
 export const DISCOVERY_HELP = `
-Nodes that find each other need no config, or one without peers:
-  --discover dns:orders.internal:7000    every address of the name; their --pid is ipv4
-  --discover seed:tcp://10.0.0.1:7000    the members that another one knows; needs --secret, and
-                                         the first node names its own address
+With discovery, the config is optional and does not need to list peers:
+  --discover dns:orders.internal:7000    every address the name resolves to; use --pid ipv4
+  --discover seed:tcp://10.0.0.1:7000    the members known to a seed node; requires --secret.
+                                         The first node passes its own address.
   --discover dns:_cluster._tcp.orders.default.svc.cluster.local
-                                         the SRV records of a StatefulSet; their --pid is ordinal
-The name is the whole one: the search domains of the system are not added.`
+                                         the SRV records of a StatefulSet; use --pid ordinal
+DNS names must be fully qualified, because the system's search domains are not applied.`
 
 /** Creates a source for a node. */
 type CreateSource = (node: ClusterNode) => Observable<Peers>
@@ -51,12 +51,12 @@ export interface DiscoveryOptions {
 /** Adds the options to the command `up`. */
 export function addDiscoveryOptions(command: Command): Command {
   return command
-    .option('--pid <pid>', 'pid of this node: a number, ordinal or ipv4', parsePid)
+    .option('--pid <pid>', 'pid of this node: a number, "ordinal" or "ipv4"', parsePid)
     .option('--discover <source>', 'where to look for peers; may be repeated', collectSources)
-    .option('--watch', 'follow the peers of the config file')
-    .option('--endpoint <endpoint>', 'where peers connect to this node, without a config')
-    .option('--bind <endpoint>', 'where this node binds (default: its endpoint)')
-    .option('--cluster <name>', 'name of the cluster, without a config (default: default)')
+    .option('--watch', 'reload the peer list when the config file changes')
+    .option('--endpoint <endpoint>', 'address that peers connect to, if there is no config')
+    .option('--bind <endpoint>', 'address to bind to (default: the endpoint)')
+    .option('--cluster <name>', 'cluster name, if there is no config (default: "default")')
 }
 
 /** Returns the config of the node, and its pid. @throws UsageError where they are not clear */
@@ -66,19 +66,21 @@ export function nodeOf(
   { pid = pidArgument, cluster, endpoint, bind, watch }: DiscoveryOptions,
 ): { readonly config: string | ConfigInput; readonly pid: Pid } {
   if (pid === undefined) {
-    throw new UsageError('which node is this? Name its pid behind the config, or pass --pid')
+    throw new UsageError("the node's pid is missing: pass it after the config file, or with --pid")
   }
   if (pidArgument !== undefined && pid !== pidArgument) {
-    throw new UsageError(`the pid is given twice, as ${pidArgument} and ${pid}: leave one out`)
+    throw new UsageError(`the pid was given twice, as ${pidArgument} and ${pid}: omit one of them`)
   }
   if (config !== undefined) {
     const extra = [endpoint, bind, cluster].some((option) => option !== undefined)
     if (!extra) return { config, pid }
-    throw new UsageError('--endpoint, --bind and --cluster are for a node without a config')
+    throw new UsageError('--endpoint, --bind and --cluster cannot be used with a config file')
   }
-  if (watch === true) throw new UsageError('--watch needs a config file, whose peers it follows')
+  if (watch === true) throw new UsageError('--watch needs a config file to watch')
   if (endpoint !== undefined) return { config: { cluster, endpoint, bind }, pid }
-  throw new UsageError('name a config file, or pass --endpoint, where peers connect to this node')
+  throw new UsageError(
+    'pass a config file, or pass --endpoint with the address that peers connect to',
+  )
 }
 
 /** @throws UsageError where a node with a key of its own would ask seeds, whose keys it lacks */
@@ -89,8 +91,9 @@ export function checkSecrets(options: DiscoveryOptions, environment = process.en
   const secret = options.key === undefined ? (environment['RX_CLUSTER_SECRET_FILE'] ?? '') : ''
   if (key === '' || secret !== '') return
   throw new UsageError(
-    '--discover seed:… needs the secret of the cluster, not a key per node: pass --secret ' +
-      '(rx-cluster keygen --shared creates one), or list the nodes in a config, and pass --watch',
+    '--discover seed:… needs a cluster secret rather than a key per node: pass --secret ' +
+      '(rx-cluster keygen --shared creates one), or list the nodes in a config and pass ' +
+      '--watch',
   )
 }
 

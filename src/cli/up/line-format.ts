@@ -47,18 +47,18 @@ export const PLAIN: LineFormat = {
     if (!line.startsWith('@')) return { type: 'envelope', envelope: { pid: BROADCAST, msg: line } }
     const [, pid, msg] = /^@(\d+)\s+(.*)$/s.exec(line) ?? []
     if (msg === undefined) {
-      return { type: 'invalid', problem: 'not sent: to send to one peer, write "@2 hello"' }
+      return { type: 'invalid', problem: 'not sent: to send to one peer, use the form "@2 hello"' }
     }
     return { type: 'envelope', envelope: { pid: Number(pid), msg } }
   },
   ready: (pid, endpoint, stay) =>
-    `* node ${pid} listens at ${endpoint}\n` +
-    `* a line is sent to all peers, "@2 hello" to node 2; ${stay ? '^C or SIGTERM' : '^D'} ends`,
+    `* node ${pid} is listening at ${endpoint}\n* each line is sent to all peers, "@2 ` +
+    `hello" only to node 2; ${stay ? '^C or SIGTERM' : '^D'} exits`,
   metrics: (url) => `* metrics are served at ${url}`,
   envelope: ({ pid, msg, error, headers }) => {
     const texts = escapeText(headersText(headers))
     if (error === undefined) return `${pid}: ${messageText(msg)}${texts}`
-    return `! node ${pid} replies with an error: ${errorText(error)}${texts}`
+    return `! node ${pid} replied with an error: ${errorText(error)}${texts}`
   },
   event: (event) => {
     switch (event.type) {
@@ -68,9 +68,9 @@ export const PLAIN: LineFormat = {
       case 'peer-restarted':
         return `* node ${event.pid} has restarted${reasonText(event.detail)}`
       case 'refused-by-peer':
-        return `! node ${event.pid} refuses this node: ${escapeText(event.detail)}`
+        return `! node ${event.pid} refused this node: ${escapeText(event.detail)}`
       case 'refused-peer':
-        return `! this node refuses node ${event.pid}: ${escapeText(event.detail)}`
+        return `! this node refused node ${event.pid}: ${escapeText(event.detail)}`
       case 'link-failed':
         return `! cannot connect to node ${event.pid}: ${escapeText(event.error.message)}`
       case 'discovery-failed':
@@ -79,14 +79,14 @@ export const PLAIN: LineFormat = {
       case 'bad-frame': {
         const sender = event.pid === undefined ? 'an unknown sender' : `node ${event.pid}`
         const detail = escapeText(event.detail)
-        return `! dropped a frame of ${sender} that cannot be decoded: ${detail}`
+        return `! dropped an undecodable frame from ${sender}: ${detail}`
       }
       default:
         return undefined
     }
   },
   dead: ({ envelope, reason, outcome, detail }) => {
-    const outcomeText = outcome === 'unknown' ? 'may not be delivered' : 'not delivered'
+    const outcomeText = outcome === 'unknown' ? 'may not have been delivered' : 'not delivered'
     const why = escapeText(detail ?? reason)
     // An invalid envelope may have anything as its error.
     const { msg, error } = envelope
@@ -94,13 +94,13 @@ export const PLAIN: LineFormat = {
     return `! to ${envelope.pid}: ${text}: ${outcomeText}: ${why}`
   },
   invalid: (problem) => `! ${escapeText(problem)}`,
-  inputEnded: () => '* the input has ended, so this node closes; with --stay it runs on',
+  inputEnded: () => '* the input has ended, so this node is closing; use --stay to keep it running',
   closing: (waiting) => {
     const counts = waiting.map(
       ({ pid, envelopes }) =>
         `${envelopes} ${envelopes === 1 ? 'envelope' : 'envelopes'} for ${pid}`,
     )
-    return `* closing: waits for ${counts.join(', ')}; ^C ends at once`
+    return `* closing: waiting to deliver ${counts.join(', ')}; ^C exits immediately`
   },
 }
 
@@ -122,7 +122,7 @@ export const COLORED: LineFormat = {
 
 const INVALID_LINE: ParsedLine = {
   type: 'invalid',
-  problem: 'expected {"pid": 2, "msg": …}; pid -1 is all peers, and an error reply has "error"',
+  problem: 'expected {"pid": 2, "msg": …}; pid -1 means all peers, and an error reply has "error"',
 }
 
 /** One JSON object per line, for programs. */

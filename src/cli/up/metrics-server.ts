@@ -73,7 +73,7 @@ function answer(node: ClusterNode, request: IncomingMessage, response: ServerRes
     reply(isGood ? 200 : 503, 'application/json', `${JSON.stringify(health(node))}\n`)
   if (request.method !== 'GET' && request.method !== 'HEAD') {
     response.setHeader('allow', 'GET, HEAD')
-    return reply(405, 'text/plain', 'only GET and HEAD\n')
+    return reply(405, 'text/plain', 'only GET and HEAD are allowed\n')
   }
   switch (path) {
     case '/metrics':
@@ -83,7 +83,7 @@ function answer(node: ClusterNode, request: IncomingMessage, response: ServerRes
     case '/readyz':
       return replyHealth(health(node).ready)
     default:
-      return reply(404, 'text/plain', `there is nothing here but ${PATHS}\n`)
+      return reply(404, 'text/plain', `not found; the available paths are ${PATHS}\n`)
   }
 }
 
@@ -96,7 +96,7 @@ function asksForPeers(query: string | undefined): boolean {
 function listenError(address: string, cause: NodeJS.ErrnoException): ClusterError {
   if (cause.code === 'EADDRINUSE') {
     const advice = 'choose another port, or 0 for any free one'
-    const message = `cannot serve metrics: another process listens at ${address}; ${advice}`
+    const message = `cannot serve metrics: another process is listening at ${address}; ${advice}`
     return new ClusterError('ADDRESS_IN_USE', message, { cause })
   }
   const message = `cannot serve metrics at ${address}: ${cause.message}`

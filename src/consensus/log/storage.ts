@@ -13,8 +13,8 @@ export interface ReplicaName {
 }
 
 /**
- * Where a replica keeps its log: `fileStorage('data/1')`. Only `openReplica` calls it, once: a
- * restarted replica needs a new one.
+ * The place where a replica keeps its log, such as `fileStorage('data/1')`. A storage object can be
+ * passed to `openReplica` only once, so create a new one to restart a replica.
  */
 export interface ReplicaStorage {
   open(...args: never): void

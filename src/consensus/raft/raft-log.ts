@@ -1,9 +1,9 @@
 /** The log of a replica: the term of every entry, and the latest entries themselves. */
 import type { Membership, Voters } from './membership.ts'
 
-/** A term of office: it has at most one leader. Terms count up from 1. */
+/** A Raft term. Each term has at most one leader. Terms are numbered from 1. */
 export type Term = number
-/** The position of an entry in the log. Entries count up from 1. */
+/** The position of an entry in the log. Entries are numbered from 1. */
 export type Index = number
 
 /**

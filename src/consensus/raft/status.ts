@@ -2,23 +2,23 @@
 import type { Pid } from '../../model/pid.ts'
 import type { Term } from './raft-log.ts'
 
-/** What a replica does in its term. */
+/** The role of a replica in the current term. */
 export type Role = 'follower' | 'pre-candidate' | 'candidate' | 'leader'
 
-/** The role of a replica, for its application. */
+/** A replica's role and its view of the group. */
 export interface ReplicaStatus {
   readonly role: Role
   readonly term: Term
   readonly leader: Pid | undefined
-  /** Whether its disk has lost entries that it may have acknowledged. */
+  /** Whether the replica's disk has lost entries that the replica may have acknowledged. */
   readonly isRecovering: boolean
-  /** Whether the group does not count it, because its disk was wiped or replaced. */
+  /** Whether the group has excluded this replica because its disk was wiped or replaced. */
   readonly isExcluded: boolean
-  /** The members that have to start before the group exists. */
+  /** The members that still have to start before the group can be founded. */
   readonly awaited: readonly Pid[]
-  /** The replicas that count, as far as this one knows. */
+  /** The voting members, as far as this replica knows. */
   readonly voters: readonly Pid[]
-  /** Replicas that are being added: they get the log. */
+  /** The replicas that are being added. They receive the log, but do not vote yet. */
   readonly learners: readonly Pid[]
 }
 
@@ -26,11 +26,11 @@ export interface ReplicaStatus {
  * Why a message was ignored:
  *
  * - `other-disk`: the sender's disk is not the one that the group knows;
- * - `other-group`: the sender's folder is of another group with the same name;
- * - `other-members`: the sender would found another group;
+ * - `other-group`: the sender's folder belongs to another group with the same name;
+ * - `other-members`: the sender was configured with different founding members;
  * - `conflict`: the sender runs a release that cannot read the group's log;
- * - `snapshot-order`: a part of a snapshot that does not continue what has arrived;
- * - `snapshot-damaged`: a snapshot has arrived whose checksums are wrong.
+ * - `snapshot-order`: a snapshot chunk arrived out of order;
+ * - `snapshot-damaged`: a received snapshot does not match its checksums.
  */
 export type IgnoreReason =
   | 'other-disk'

@@ -29,7 +29,7 @@ export function DeadLetters({ view }: { readonly view: ClusterView }): VNode {
   return (
     <Panel
       title="Dead letters"
-      note={held ? 'Paused while one is open' : 'Totals and latest samples'}
+      note={held ? 'Paused while a sample is open' : 'Totals and latest samples'}
       tools={<Filter name="letters" />}
     >
       <p class="badges">

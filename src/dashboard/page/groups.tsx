@@ -59,7 +59,7 @@ function Replicas({ name, leader, members, pids }: Group): VNode {
             leader {leader.pid}, term {leader.term}
           </span>
         ) : (
-          <Badge tone="bad">no leader reports</Badge>
+          <Badge tone="bad">no report from a leader</Badge>
         )}
       </h3>
       <Table name="groups" columns={columns} rows={pids} keyOf={(pid) => pid} />

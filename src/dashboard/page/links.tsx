@@ -46,7 +46,7 @@ export function Links({ nodes, matrix }: LinksProps): VNode {
   const cuts = matrix.flat().filter(({ isCut }) => isCut)
   cuts.sort((a, b) => Number(b.kind === 'one-way') - Number(a.kind === 'one-way'))
   return (
-    <Panel title="Links" note="How each row sees each column">
+    <Panel title="Links" note="How each node (row) sees each peer (column)">
       <div
         class={`links ${isDense ? 'dense' : ''} ${isTurned ? 'turned' : ''}`}
         style={{ '--label': `${digits * DIGIT_PX + 10}px` }}

@@ -17,7 +17,8 @@ import { Calls, Services } from './services.tsx'
 import { Traffic } from './traffic.tsx'
 
 const LOST =
-  'The dashboard command does not answer, so this page is out of date. If you have restarted it, open the new address.'
+  'The dashboard command is not responding, so this page is out of date. If you have ' +
+  'restarted it, open the new address.'
 
 function Page(): VNode {
   const [pid, choose] = useChoice('node')

@@ -13,7 +13,9 @@ export function Problems({ view: { problems, nodes } }: { readonly view: Cluster
     <section class={`panel problems ${tone}`} aria-label="Problems">
       {problems.length === 0 ? (
         <p>
-          <b>{silent.length === nodes.length ? 'No node reports yet.' : 'No problems found.'}</b>{' '}
+          <b>
+            {silent.length === nodes.length ? 'No node has reported yet.' : 'No problems found.'}
+          </b>{' '}
           {silent.length > 0 &&
             silent.length < nodes.length &&
             `There is no report from ${nodesText(silent)}.`}

@@ -121,7 +121,7 @@ export function Calls({
   )
   return (
     <Panel
-      title={`Calls of ${name.join(' ')}`}
+      title={`Calls to ${name.join(' ')}`}
       note={`For each ${side}`}
       tools={<Filter name="calls" />}
     >

@@ -55,7 +55,8 @@ export function callProblems(services: ReadonlyMap<string, readonly NodeCalls[]>
           'waiting',
           waiting,
           (on) =>
-            `Calls of ${name} keep waiting for a free provider: ${total(waiting, 'waiting')} on ${on}.`,
+            `Calls to ${name} keep waiting for a free provider: ` +
+            `${total(waiting, 'waiting')} on ${on}.`,
         ),
       ]
     }
@@ -75,21 +76,23 @@ export function callProblems(services: ReadonlyMap<string, readonly NodeCalls[]>
         'bad',
         'failing calls',
         failing,
-        (on) => `${shareOf(failing)} of the calls of ${name} fail on ${on}${causeOf(failing)}`,
+        (on) => `${shareOf(failing)} of the calls to ${name} fail on ${on}${causeOf(failing)}`,
       ),
       ...found(
         'warn',
         'slow calls',
         slow,
         (on) =>
-          `Calls of ${name} are slow on ${on}: ${slowShare} take over ${duration(SLOW_MS)}, and the mean is ${duration(meanMs)}.`,
+          `Calls to ${name} are slow on ${on}: ${slowShare} take over ` +
+          `${duration(SLOW_MS)}, and the mean is ${duration(meanMs)}.`,
       ),
       ...found(
         'warn',
         'slow calls',
         stuck,
         (on) =>
-          `No call of ${name} has ended on ${on} for over ${STUCK_STATUSES - 1} s, with ${plural(total(stuck, 'running'), 'call')} running.`,
+          `No call to ${name} has finished on ${on} for over ${STUCK_STATUSES - 1} s, with ` +
+          `${plural(total(stuck, 'running'), 'call')} running.`,
       ),
     ]
   })

@@ -16,11 +16,11 @@ const RUN_STATUS = 'Run "rx-cluster store status" for the next step.'
 /** The states that pass by themselves. */
 const PASSING = new Set<string>(['starting', 'joining', 'behind', 'recovering', 'removed'])
 const REPLICA_TEXTS: Readonly<Record<string, string>> = {
-  stalled: 'commits nothing, although entries are waiting',
+  stalled: 'is not committing, although entries are waiting',
   diverged: 'has diverged: its state differs from the majority’s',
-  'cut-off': 'does not hear a leader',
-  'disk-full': 'cannot write, because it lacks disk space or file descriptors',
-  excluded: 'has a folder that the group does not know',
+  'cut-off': 'is not hearing from a leader',
+  'disk-full': 'cannot write, because it is out of disk space or file descriptors',
+  excluded: 'has a folder that the group does not recognize',
   foreign: 'has the folder of another group',
   failed: 'has stopped with an error',
   'snapshot-failed': 'cannot save a snapshot',
@@ -62,7 +62,7 @@ function duplicatePids({ nodes, claims }: Evidence): Problem[] {
     const endpoints = claims.get(pid) ?? []
     const where = endpoints.length > 0 ? `, at ${endpoints.join(' and ')}` : ''
     const text = `Two processes have claimed to be node ${pid}${where}. Its peers refuse the older one.`
-    const next = 'Stop one of them, or give it a pid of its own.'
+    const next = 'Stop one of them, or give it a different pid.'
     return { tone: 'bad', pids: [pid], mark: 'duplicate pid', text, next }
   })
 }
@@ -71,10 +71,12 @@ function absence({ pid, state, problem }: NodeView, nodes: readonly NodeView[]):
   const pids = [pid]
   const cause = problem === undefined ? '.' : `: ${problem}.`
   if (state === 'no data')
-    return [{ tone: 'warn', pids, text: `Node ${pid} does not report${cause}` }]
+    return [{ tone: 'warn', pids, text: `Node ${pid} is not reporting${cause}` }]
   if (!hasFailed(state)) return []
   if (state === 'unresponsive') {
-    const text = `Node ${pid} is connected but does not answer: its event loop is blocked, or it is frozen or cut off.`
+    const text =
+      `Node ${pid} is connected but is not responding: its event loop is blocked, or it is ` +
+      'frozen or cut off.'
     return [{ tone: 'bad', pids, text }]
   }
   const witnesses = nodes.filter((node) => stateOfLink(node, pid) === 'up').map((node) => node.pid)
@@ -114,7 +116,7 @@ function groupProblems({ name, leader, members }: Group): Problem[] {
   const leaderless: Problem = {
     tone: 'bad',
     pids: members.map(({ pid }) => pid),
-    text: `The group ${name} has no leader, and cannot write.`,
+    text: `The group ${name} has no leader, so it cannot accept writes.`,
     next: RUN_STATUS,
   }
   return [
@@ -137,7 +139,7 @@ function replicaProblems(member: Member, members: readonly Member[], isLed: bool
       const undecided = differsFrom.filter(
         (other) => members.find((one) => one.pid === other)?.state !== 'diverged',
       )
-      const text = `${replica} has a state that differs from ${nodesText(undecided)}.`
+      const text = `${replica} has a different state than the replica on ${nodesText(undecided)}.`
       return undecided.length === 0 ? [] : [{ tone: 'bad', pids, text, next: RUN_STATUS }]
     }
     const text = `${replica} ${detail ?? REPLICA_TEXTS[type] ?? type}.`
@@ -162,7 +164,9 @@ function slowConsumers(nodes: readonly NodeView[]): Problem[] {
     const envelopes = plural(sum(all.map(({ count }) => count)), 'envelope')
     const waited = duration(BACKLOG_REPORTS * STATUS_MS)
     const senders = nodesText(all.map(({ from }) => from))
-    const text = `Node ${to} is a slow consumer: a backlog of ${envelopes} from ${senders} waits for ${[...places].join(' and ')}, the oldest for over ${waited}.`
+    const text =
+      `Node ${to} is a slow consumer: a backlog of ${envelopes} from ${senders} is waiting ` +
+      `for ${[...places].join(' and ')}. The oldest has waited for over ${waited}.`
     return { tone: 'warn', pids: [to], mark: 'slow consumer', text }
   })
 }
@@ -211,7 +215,7 @@ function certificateProblems(pid: Pid, { certificate }: NodeStatus, nowMs: numbe
     text: `${which} ${leftMs > 0 ? `expires in ${duration(leftMs)}` : 'has expired'}.`,
     next: 'Replace its TLS files; the node reloads them.',
   }
-  const reload = `Node ${pid} cannot load its new TLS files, and still uses the former ones.`
+  const reload = `Node ${pid} cannot load its new TLS files, and is still using the old ones.`
   return [
     ...(leftMs < CERTIFICATE_MS ? [expiry] : []),
     ...(hasReloadFailed ? [{ ...about, tone: 'warn', text: reload } as const] : []),

@@ -71,7 +71,10 @@ function explain(error: unknown): Pick<NodeView, 'state' | 'problem'> {
     return { state: 'not opted in', problem }
   }
   if (textProperty(cause, 'reason') === 'unsupported') {
-    return { state: 'older release', problem: 'it has no streams; upgrade it to watch it' }
+    return {
+      state: 'older release',
+      problem: 'its release does not support streams; upgrade the node to watch it',
+    }
   }
   return { state: 'no data', problem: messageOf(error) }
 }

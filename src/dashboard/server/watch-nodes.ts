@@ -46,7 +46,9 @@ export function watchNodes(
         client.peers.value.size - configured.size >= discoveredMax &&
         !client.peers.value.has(pid)
       ) {
-        const problem = `${discoveredMax} discovered nodes are the limit: add it to the config`
+        const problem =
+          `the limit of ${discoveredMax} discovered nodes has been reached: add this node to ` +
+          'the config'
         return onReport({ pid, state: 'no data', problem })
       }
       try {

@@ -123,7 +123,7 @@ export class Admissions {
       const found = admission instanceof Promise ? 'a promise' : describeValue(admission)
       throw invalidArgument('admit', [`expected ${AN_ADMISSION.expected}, got ${found}`])
     } catch (error) {
-      const detail = `admit failed for node ${peer.pid}: ${toText(error)}`
+      const detail = `the admit callback failed for node ${peer.pid}: ${toText(error)}`
       this.#parts.events.next({ type: 'admit-failed', pid: peer.pid, detail, error })
       return 'refuse'
     }

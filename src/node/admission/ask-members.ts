@@ -27,7 +27,7 @@ const TIMEOUT_MS = 5_000
 /** Members that are checked at once: thousands, with several keys each, take half a second. */
 const SLICE = 128
 
-/** Where a node listens whose pid need not be known. A `Peer` is one. */
+/** The address of a node whose pid does not have to be known. Any `Peer` can be used as a seed. */
 export type Seed = Pick<Peer, 'endpoint' | 'publicKey'>
 
 /** What a listener has answered. */
@@ -120,7 +120,7 @@ function askOnce(
     let asking = createAsking({ ...own, endpoint: config.members.get(pid)?.endpoint ?? '' })
     let listener: Incarnation | undefined
     const fail = (code: 'NOT_ADMITTED' | 'NO_ANSWER', reason: string, cause?: unknown): void => {
-      const message = `node ${pid} got no members from ${endpoint}: ${reason}`
+      const message = `node ${pid} could not get the member list from ${endpoint}: ${reason}`
       subscriber.error(new ClusterError(code, message, { cause }))
     }
     const step = (event: AskingEvent): void => {

@@ -58,7 +58,7 @@ export function checkChannel(
 function checkRoom(channels: Channels, name: string): void {
   const { names, main } = channels
   if (names.length >= CHANNELS_MAX) {
-    const limit = `a node has at most ${CHANNELS_MAX} channels`
+    const limit = `a node can have at most ${CHANNELS_MAX} channels`
     throw invalidArgument('channel', [`cannot open ${name}: ${limit} (${names.join(', ')})`])
   }
   const endpoints = [...main.dispatcher.outboxes.values()].map(({ endpoint }) => endpoint)

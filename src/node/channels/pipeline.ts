@@ -201,17 +201,20 @@ function probeOf(channel: string, probe: Probe): Probe {
 }
 
 function unseenDeadLetter(pid: Pid, reason: DeadReason): string {
-  const advice = 'subscribe to its deadLetters, or write logTo(node, console)'
-  return `node ${pid} has a dead letter (${reason}) that nothing receives: ${advice}`
+  const advice = 'subscribe to its deadLetters, or call logTo(node, console)'
+  return `node ${pid} has an unhandled dead letter (${reason}): ${advice}`
 }
 
 function deadLetterLoop(pid: Pid): string {
-  const problem = `a subscriber of the dead letters of node ${pid} keeps causing new ones`
-  return `${problem}, which are now only counted: do not send dead letters the way that has failed`
+  const problem = `a subscriber to the dead letters of node ${pid} keeps causing new dead letters`
+  return (
+    `${problem}, which are now only counted: do not resend dead letters over the route that ` +
+    'failed'
+  )
 }
 
 function unreadInbox(pid: Pid, channel: string | undefined): string {
   const inbox = channel === undefined ? 'its inbox' : `its channel ${JSON.stringify(channel)}`
   const advice = 'subscribe to it, if only to discard them'
-  return `node ${pid} holds back its senders, because ${inbox} is full of unread envelopes: ${advice}`
+  return `node ${pid} is blocking its senders, because ${inbox} is full of unread envelopes: ${advice}`
 }

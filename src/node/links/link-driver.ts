@@ -367,7 +367,7 @@ export class LinkDriver implements ConnectionHandler {
     const security = this.#keys.next(this.#link.sessions.values())
     if (security === undefined && this.#link.keyed) {
       // Never without keys: any process that answers would get the envelopes unencrypted.
-      const reason = `this node has no public key of peer ${this.#link.to}`
+      const reason = `this node has no public key for peer ${this.#link.to}`
       this.#queue.run({ type: 'closed', reason })
       return
     }

@@ -146,9 +146,9 @@ export class Listener {
     } else {
       // On NATS, a second name would only let two processes compete for the pid.
       const isNats = transportOf(endpoint) === 'nats'
-      const advice = isNats ? 'use another pid' : 'give this pid another address'
+      const advice = isNats ? 'use another pid' : 'give this pid a different address'
       const message = inUse
-        ? `${endpoint} is in use: stop its process, or ${advice}`
+        ? `${endpoint} is in use: stop the process that is using it, or ${advice}`
         : `cannot listen at ${endpoint}: ${cause.message}`
       const code = BIND_ERRORS.get(cause.code) ?? 'BIND_FAILED'
       const error = new ClusterError(code, message, { cause })

@@ -262,7 +262,10 @@ export class ReceiverDriver {
     const { monotonicMs } = this.#environment
     const { control, malformed, unexpected } = this.#budgets
     if (malformed.isExceeded(connection, monotonicMs)) {
-      return 'a connection sends many malformed frames: for a while all are dropped'
+      return (
+        'a connection is sending many malformed frames, so all of its frames are dropped for ' +
+        'a while'
+      )
     }
     const type = first?.[0]
     if (!isExpected(this.#receiver, connection, type)) {
@@ -270,11 +273,11 @@ export class ReceiverDriver {
         unexpected.spend(connection, 1, monotonicMs())
         this.#queue.run({ type: 'unexpected', connection })
       }
-      return 'a connection sends frames before HELLO, or DATA before WELCOME: they are dropped'
+      return 'dropped frames that a connection sent before HELLO, or DATA that it sent before WELCOME'
     }
     if (first === undefined || type === FRAME_TYPE.data) return undefined
     if (control.isExceeded(connection, monotonicMs)) {
-      return 'a connection sends more control frames than its budget: they are dropped'
+      return 'dropped control frames from a connection that exceeded its budget'
     }
     control.spend(connection, FRAME_COST_BYTES + first.length, monotonicMs())
     return undefined

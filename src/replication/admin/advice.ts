@@ -4,6 +4,7 @@ import type { ReplicaWarning } from './report.ts'
 /** A later release may report a type that is missing here. */
 export const WARNING_ADVICE: Readonly<Partial<Record<ReplicaWarning['type'], string>>> = {
   'snapshot-failed':
-    'fix the cause, then run "rx-cluster store compact": the log grows until a snapshot succeeds',
-  'disk-nearly-full': 'free disk space there, or run "rx-cluster store compact"',
+    'fix the cause, then run "rx-cluster store compact": the log keeps growing until a ' +
+    'snapshot succeeds',
+  'disk-nearly-full': 'free disk space on that node, or run "rx-cluster store compact"',
 }

@@ -21,13 +21,19 @@ import { StoreClient } from './store-client.ts'
 import { systemRandom } from '../../ports/system.ts'
 import { groupChannel } from '../../ports/node-services.ts'
 
-/** Configures a store without a replica. */
+/** Options for `connectStore`. */
 export interface ConnectOptions extends ClientOptions {
   /** The name of the group. */
   readonly group: string
-  /** The pids of some or all replicas, which are peers of this node. It learns the others. */
+  /**
+   * The pids of some or all replicas, which must be peers of this node. The client discovers the
+   * rest.
+   */
   readonly members: readonly Pid[]
-  /** Writes without a result; more are `OVERLOADED`. Default: 10,000. */
+  /**
+   * How many writes may be waiting for a result. Further writes fail with `OVERLOADED`. Default:
+   * 10,000.
+   */
   readonly maxPending?: number | undefined
   /** Returns a number in [0, 1). Default: `Math.random`. */
   readonly random?: Random | undefined
@@ -54,28 +60,28 @@ const OPTIONS = {
 export type StoreMailbox = RequestMailbox<never> & Pick<Mailbox, 'closed'>
 
 /**
- * Connects to a store from a node that has no replica of it. It has the same calls as that of
- * `openStore`, with the same guarantees: another member answers where one is gone.
+ * Connects to a store from a node that has no replica of it. The result has the same methods and
+ * guarantees as a store from `openStore`. If a member goes down, another member answers.
  *
  * ```ts usage
  * const store = connectStore(node, { group: 'orders', members: [1, 2, 3] })
  * store.get('orders/1').subscribe(console.log)
  * ```
  *
- * Writes and reads go to the leader, watches and `read: 'local'` to any member. Nothing is sent
- * before a subscription, and calls wait as long as no member answers, with a warning after 5 s.
+ * Writes and reads go to the leader. Watches and reads with `read: 'local'` go to any member.
+ * Nothing is sent until you subscribe. If no member answers, calls keep waiting, and a warning is
+ * emitted after 5 s.
  *
- * @param mailbox a node whose peers the members are; it stays open when the store closes
- * @throws ClusterError `INVALID_ARGUMENT` for an option that is not valid
- * @see {@link openStore} keeps a replica.
+ * @param mailbox a node that has the members as peers. It stays open when the store closes
+ * @see {@link openStore} opens a store with a local replica.
  */
 export function connectStore<S extends AnySchema>(
   mailbox: StoreMailbox,
   options: ConnectOptions & { readonly schema: S },
 ): Store<OutputOf<S>, InputOf<S>>
-/** Without a schema, any value may be in the store. */
+/** Without a schema, the store can hold any value. */
 export function connectStore(mailbox: StoreMailbox, options: ConnectOptions): Store
-/** Connects to a store of either form. */
+/** Connects to a store, with or without a schema. */
 export function connectStore(mailbox: StoreMailbox, options: ConnectOptions): Store {
   checkArgument('connectStore', 'mailbox', mailbox, A_MAILBOX)
   checkOptions('connectStore', options, OPTIONS)

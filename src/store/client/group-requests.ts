@@ -45,7 +45,7 @@ const GONE = new Set<unknown>(['CLOSED', 'STORAGE_FAILED', 'STORAGE_CORRUPT', 'S
 /** Sending the same request again would not help. */
 const UNSENDABLE = new Set<unknown>(['too-large', 'too-complex', 'not-encodable'])
 const STANDINGS: Readonly<Record<string, string>> = {
-  starting: 'is starting, or waits for the other founders',
+  starting: 'is starting, or is waiting for the other founding members',
   'cut-off': 'has no leader',
   current: 'has not caught up',
   foreign: 'has the folder of another group',
@@ -120,7 +120,7 @@ export class GroupRequests {
       const onMiss = (): void => {
         if (subscriber.closed) return
         if (typeof target === 'number' && (misses > 0 || !this.#members.isUp(target))) {
-          subscriber.error(new ClusterError('REVISION_COMPACTED', `member ${target} has gone`))
+          subscriber.error(new ClusterError('REVISION_COMPACTED', `member ${target} is gone`))
           return
         }
         if (value.type === 'propose') this.#onMissed()
@@ -248,7 +248,7 @@ export class GroupRequests {
     const report = (): void => {
       if (this.#subscribers.size === 0) return this.#endOutage()
       const what = `no member has served this client for ${WARN_MS / 1_000} s`
-      this.warn(`${what}, and its calls and watches keep waiting: ${this.#members.describe()}`)
+      this.warn(`${what}, so its calls and watches are still waiting: ${this.#members.describe()}`)
     }
     this.#outage ??= {
       warning: timer(Math.max(PAUSE_MS, WARN_MS - waitedMs), scheduler).subscribe(report),
@@ -283,20 +283,20 @@ function replyOf(pid: Pid, plain: StoreReply): MemberReply {
   try {
     return { pid, plain, packed: plain.packed && unpackReply(plain.packed) }
   } catch (cause) {
-    const message = `the reply of member ${pid} is not valid: ${messageOf(cause)}`
+    const message = `the reply from member ${pid} is invalid: ${messageOf(cause)}`
     throw new ClusterError('REPLY_INVALID', message, { cause })
   }
 }
 
 function replacedError(group: string): ClusterError {
-  const what = `the group ${JSON.stringify(group)} was founded anew`
+  const what = `the group ${JSON.stringify(group)} has been recreated`
   const advice = "this client's revisions, leases and tokens no longer apply: connect again"
   return new ClusterError('GROUP_REPLACED', `${what}, so ${advice}`)
 }
 
 function reasonOf(error: unknown): string {
   return isClusterError(error, 'REQUEST_TIMEOUT')
-    ? 'does not answer (does it run a group with this name?)'
+    ? 'is not responding (is it running a group with this name?)'
     : `has failed (${messageOf(error)})`
 }
 

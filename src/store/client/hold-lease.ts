@@ -37,8 +37,8 @@ export interface LeaseSetup {
 /** Creates the error of a holder whose lease has ended. */
 export function lostError(what: 'lease' | 'lock'): ClusterError {
   const code = what === 'lock' ? 'LOCK_LOST' : 'LEASE_LOST'
-  const reason = 'it was not renewed in time, or has ended'
-  return new ClusterError(code, `the ${what} is lost: ${reason}. Subscribe again for another one`)
+  const reason = 'it was not renewed in time, or it has ended'
+  return new ClusterError(code, `the ${what} was lost: ${reason}. Subscribe again to get a new one`)
 }
 
 /** A command that grants or renews the lease. */

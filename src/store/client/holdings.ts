@@ -152,14 +152,14 @@ export class Holdings {
   #abandon(): void {
     const { warn, hasContact } = this.#access
     for (const [holding, name] of this.#running) {
-      const advice = 'its lock is left to expire. Stop the job when its signal aborts'
-      warn(`the job ${JSON.stringify(name)} still runs at the closing deadline: ${advice}`)
+      const advice = 'its lock is left to expire. Make the job stop when its signal is aborted'
+      warn(`the job ${JSON.stringify(name)} is still running at the close deadline: ${advice}`)
       holding.holder.abandon()
       this.#unreleased.delete(holding)
     }
     const { size } = this.#unreleased
     if (size === 0 || !hasContact) return
-    warn(`closed before the group confirmed every release (${size} left to expire)`)
+    warn(`closed before the group confirmed that all leases were released (${size} left to expire)`)
   }
 
   #lock<T>(
@@ -238,7 +238,7 @@ export class Holdings {
   #onReleased(holding: Holding, error: unknown): void {
     // The end of the store is reported elsewhere.
     if (error !== undefined && this.#error === undefined && !isClusterError(error, 'CLOSED')) {
-      this.#access.warn(`a lease is left to expire: ${messageOf(error)}`)
+      this.#access.warn(`a lease could not be released, and is left to expire: ${messageOf(error)}`)
     }
     this.#unreleased.delete(holding)
     this.#progress.next()

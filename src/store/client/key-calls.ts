@@ -104,7 +104,7 @@ export class KeyCalls implements StoreView {
       prefix: fullPrefix('deletePrefix', this.#setup.prefix, prefix),
     } as const
     const unsupported = (): never => {
-      const advice = 'upgrade all members, and have all of them running once'
+      const advice = 'upgrade all members, and make sure that they are all running at the same time'
       throw new ClusterError(
         'NOT_READY',
         `nothing was deleted, because the store is not at version 3 yet: ${advice}`,
@@ -147,7 +147,8 @@ export class KeyCalls implements StoreView {
     /** A later subscription joins this write, unless its condition has failed. */
     let written: Observable<TransactionResult & { readonly value: unknown }> | undefined
     const write = ({ revision = 0, lease }: Partial<StoreRecord>, value: unknown) => {
-      if (value === undefined) throw invalidArgument('update', ['change: returned no value'])
+      if (value === undefined)
+        throw invalidArgument('update', ['change: the function returned no value'])
       const then = [{ put: key, value, lease: lease === undefined ? undefined : { lease } }]
       const result = this.#write('update', { if: [{ key, ifRevision: revision }], then })
       return (written = result.pipe(map((outcome) => ({ ...outcome, value }))))
@@ -210,7 +211,7 @@ export class KeyCalls implements StoreView {
       switchMap(({ revision }) => {
         const first = from ?? revision + 1
         if (first <= revision + 1) return feed.watch(query.prefix, first)
-        const issue = `from: revision ${first} has not happened, the latest one is ${revision}`
+        const issue = `from: revision ${first} does not exist yet; the latest revision is ${revision}`
         throw invalidArgument('watch', [issue])
       }),
     )
@@ -291,7 +292,7 @@ export class KeyCalls implements StoreView {
       map(({ result }) => {
         const { outcome, revision } = result as TransactResult
         if (outcome === 'full') {
-          const advice = 'delete keys, or raise maxStoreBytes at every replica'
+          const advice = 'delete keys, or raise maxStoreBytes on every replica'
           throw new ClusterError('STORE_FULL', `the store is full: ${advice}`)
         }
         if (outcome === 'no-lease') throw lostError('lease')
@@ -310,7 +311,7 @@ export class KeyCalls implements StoreView {
     if ('value' in decoded) return entryOf(record, decoded.value, key)
     const issues = decoded.issues.map(ofValue)
     if (rejected === undefined) {
-      const what = `${record.key}, revision ${record.revision} does not match the schema`
+      const what = `${record.key} at revision ${record.revision} does not match the schema`
       throw new ClusterError('VALUE_INVALID', `${what}: ${issues[0]}`, { issues })
     }
     emitTo(rejected, { entry: entryOf(record, value, key), issues })

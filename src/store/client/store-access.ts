@@ -54,13 +54,13 @@ export interface StoreAccess {
 /** Creates the error of a watcher that has fallen too far behind. */
 export function compactedError(first: Revision): ClusterError {
   const advice = 'read the state again, as watchAll does'
-  const message = `the changes from revision ${first} on are forgotten: ${advice}`
+  const message = `the changes since revision ${first} are no longer available: ${advice}`
   return new ClusterError('REVISION_COMPACTED', message)
 }
 
 /** Creates the error of a watcher whose changes may have been wrong. */
 export function repairedError(): ClusterError {
-  const what = 'a replica that served this watch had a wrong state'
+  const what = 'a replica that served this watch had diverged from its group'
   return new ClusterError('REVISION_COMPACTED', `${what}: read the state again, as watchAll does`)
 }
 

@@ -6,84 +6,102 @@ import type { Sink } from '../../messaging/sink.ts'
 import type { Revision, StoreChange, StoreEntry } from '../state/store-command.ts'
 import type { ReadOptions, Replica, ReplicaOptions } from '../../replication/replica.ts'
 
-/** Options of a store with or without a replica. */
+/** The options that `openStore` and `connectStore` share. */
 export interface ClientOptions {
-  /** The largest encoded value, in bytes. Default: 1 MiB, which is also the largest limit. */
+  /**
+   * The maximum size of an encoded value, in bytes. Default: 1 MiB, which is also the highest
+   * allowed limit.
+   */
   readonly maxValueBytes?: number | undefined
   /**
-   * What all values match: an io-ts codec, a Standard Schema or a type guard. A write of another
-   * value throws; a read of one errors with `VALUE_INVALID`.
+   * The schema that all values must match: an io-ts codec, a Standard Schema or a type guard.
+   * Writing a value that does not match throws, and reading one errors with `VALUE_INVALID`.
    */
   readonly schema?: AnySchema | undefined
-  /** Default: `asyncScheduler`. */
+  /** The scheduler for timers. Default: `asyncScheduler`. */
   readonly scheduler?: SchedulerLike | undefined
 }
 
-/** Configures a store: the options of a replica, and limits. Those of the leader count. */
+/**
+ * Options for `openStore`: the replica options, plus limits. The leader's limits apply to the whole
+ * group.
+ */
 export interface StoreOptions
   extends Omit<ReplicaOptions<never, never, never>, 'machine' | 'scheduler'>, ClientOptions {
   /**
-   * All keys and values together, in bytes; above it, writes fail with `STORE_FULL`, and deletions
-   * work. Default: 256 MiB.
+   * The maximum total size of all keys and values, in bytes. Above it, writes fail with
+   * `STORE_FULL`, but deletions still work. Default: 256 MiB.
    */
   readonly maxStoreBytes?: number | undefined
-  /** The longest lease, in milliseconds. Default: 600,000. */
+  /** The maximum duration of a lease, in milliseconds. Default: 600,000. */
   readonly maxLeaseMs?: number | undefined
 }
 
-/** How a store is read. */
+/** Options for reading from a store. */
 export interface StoreReadOptions {
-  /** As the `mode` of `Replica.read`. Default: `linearizable`. */
+  /**
+   * The consistency level, with the same values as the `mode` of `Replica.read`. Default:
+   * `linearizable`.
+   */
   readonly read?: ReadOptions['mode'] | undefined
 }
 
-/** What a write did. */
+/** The result of a write. */
 export interface Written {
-  /** That of its last change. */
+  /** The revision of the write's last change. */
   readonly revision: Revision
 }
 
-/** What a conditional write did. */
+/** The result of a conditional write. */
 export interface TransactionResult extends Written {
-  /** Whether the conditions were met, and `then` was done. */
+  /** Whether the conditions were met, so that the `then` writes were applied. */
   readonly isDone: boolean
 }
 
-/** A write of a transaction. */
+/** One write in a transaction. */
 export type TransactionWrite<Value = unknown> =
   | { readonly put: string; readonly value: Value; readonly lease?: Lease | undefined }
   | { readonly delete: string }
 
-/** Holds where the key has this revision; 0: where it does not exist. */
+/**
+ * A condition that holds if the key has this revision. Revision 0 means that the key must not
+ * exist.
+ */
 export interface Condition {
   readonly key: string
   readonly ifRevision: Revision
 }
 
-/** Writes that take effect together, if all conditions are met; otherwise those of `else` do. */
+/**
+ * A set of writes that take effect atomically. The `then` writes apply if all conditions are met,
+ * and the `else` writes apply otherwise.
+ */
 export interface Transaction<Value = unknown> {
   readonly if?: readonly Condition[] | undefined
   readonly then: readonly TransactionWrite<Value>[]
   readonly else?: readonly TransactionWrite<Value>[] | undefined
 }
 
-/** A lease that is held. */
+/** A lease that is currently held. */
 export interface Lease {
   readonly lease: number
 }
 
-/** A lock that is held. */
+/** A lock that is currently held. */
 export interface HeldLock extends Lease {
   /**
-   * Larger than that of every earlier holder. Pass it to what the lock protects, and let that
-   * refuse smaller ones.
+   * A fencing token that is larger than every earlier holder's token. Pass it to the resource that
+   * the lock protects, and have that resource reject smaller tokens.
    */
   readonly token: Revision
 }
 
 /** The lock under which a job runs. */
 export interface JobLock extends HeldLock {
-  /** Aborts when the subscriber leaves, the lock is lost, or the store closes. Not enumerable. */
+  /**
+   * Aborted when the subscriber unsubscribes, the lock is lost, or the store closes. This property
+   * is not enumerable.
+   */
   readonly signal: AbortSignal
 }
 
@@ -93,7 +111,9 @@ export interface RejectedEntry {
   readonly issues: readonly string[]
 }
 
-/** What `watchAll` emits: the whole state, or changes that follow the last emission. */
+/**
+ * A value emitted by `watchAll`: either the full state, or the changes since the previous emission.
+ */
 export type StoreUpdate<Value = unknown> =
   | {
       readonly type: 'state'
@@ -107,33 +127,36 @@ export type StoreUpdate<Value = unknown> =
     }
 
 /**
- * What a linearizable key-value store does. `Value` is what is read, `Input` what is written: they
- * differ only where the store has a schema that converts values.
+ * The operations of a linearizable key-value store. `Value` is the type that is read, and `Input`
+ * is the type that is written. They differ only if the store's schema converts values.
  */
 export interface StoreCalls<Value = unknown, Input = Value> {
   /**
-   * Sets a key at the first subscription, and emits the revision once a majority has it on its
-   * disks. Another subscription joins the same write, so that `retry` writes once. It errors with
-   * `INVALID_ARGUMENT`, `STORE_FULL`, `LEASE_LOST`, and as `propose` of a replica does.
+   * Sets a key on the first subscription, and emits the revision once a majority has the write on
+   * disk. Further subscriptions share the same write, so `retry` writes only once. Errors with
+   * `INVALID_ARGUMENT`, `STORE_FULL`, `LEASE_LOST`, or any error of a replica's `propose`.
    *
-   * @param options.lease the key ends with it
+   * @param options.lease the key is deleted when this lease ends
    */
   put(
     key: string,
     value: Input,
     options?: { readonly lease?: Lease | undefined },
   ): Observable<Written>
-  /** Emits the entry of a key, or undefined. */
+  /** Emits the entry for a key, or undefined if the key does not exist. */
   get(key: string, options?: StoreReadOptions): Observable<StoreEntry<Value> | undefined>
-  /** Sets a key if it has this revision; 0: if it does not exist. */
+  /** Sets a key only if it has the given revision. Revision 0 means that the key must not exist. */
   cas(
     key: string,
     condition: { readonly ifRevision: Revision },
     value: Input,
   ): Observable<TransactionResult>
-  /** Removes a key. One that does not exist is no error. */
+  /** Removes a key. Removing a key that does not exist is not an error. */
   delete(key: string): Observable<Written>
-  /** Emits the entries whose keys begin with `prefix`, in order; from the key `first` on. */
+  /**
+   * Emits the entries whose keys begin with `prefix`, in key order, starting at the key `first` if
+   * it is given.
+   */
   list(
     prefix: string,
     options?: StoreReadOptions & {
@@ -141,39 +164,42 @@ export interface StoreCalls<Value = unknown, Input = Value> {
       readonly first?: string | undefined
     },
   ): Observable<readonly StoreEntry<Value>[]>
-  /** Does several writes together, or none of them: up to 100. */
+  /** Applies up to 100 writes atomically: either all of them take effect, or none does. */
   transact(transaction: Transaction<Input>): Observable<TransactionResult>
   /**
-   * Emits each change of the keys that begin with `prefix`, once and in order: those from the
-   * revision `from` on, or else later ones, including every write that this store makes after the
-   * subscription. It errors with `REVISION_COMPACTED` if it has missed changes that the store no
-   * longer has.
+   * Emits each change to the keys that begin with `prefix`, once and in order, starting at revision
+   * `from`. Without `from`, it emits future changes, including every write made through this store
+   * after the subscription. Errors with `REVISION_COMPACTED` if it has missed changes that the
+   * store no longer has.
    */
   watch(
     prefix: string,
     options?: { readonly from?: Revision | undefined },
   ): Observable<StoreChange<Value>>
   /**
-   * Emits the entries whose keys begin with `prefix`, and then all changes. Where it could not
-   * follow, or the replica of this process was repaired, it emits the entries again.
+   * Emits the entries whose keys begin with `prefix`, and then all changes. If the watch falls too
+   * far behind, or this process's replica is repaired, it emits all entries again.
    */
   watchAll(prefix: string): Observable<StoreUpdate<Value>>
   /**
-   * Holds a lease while it is subscribed to: emits once it is granted, keeps it alive, and ends it
-   * at the end of the subscription. Errors with `LEASE_LOST` before it could have expired.
+   * Holds a lease for as long as the result is subscribed to. Emits once the lease is granted,
+   * keeps it alive, and revokes it when you unsubscribe. If the lease cannot be renewed, errors
+   * with `LEASE_LOST` before it could have expired.
    */
   lease(ttlMs: number): Observable<Lease>
   /**
-   * A lock alone is not safe: a process that stands still believes that it holds one which another
-   * process has by now. What protects is the token: let what you write to refuse smaller ones.
+   * Emits once this subscriber holds the lock, and releases the lock when you unsubscribe. Errors
+   * with `LOCK_LOST` if the lock is lost.
    *
-   * Emits once this subscriber holds the lock, and releases it at the end of the subscription.
-   * Errors with `LOCK_LOST`.
+   * A lock alone is not safe, because a stalled process may believe that it still holds a lock that
+   * has passed to another process. Pass the fencing token to the resource that you write to, and
+   * have that resource reject smaller tokens.
    */
   lock(name: string, options: { readonly ttlMs: number }): Observable<HeldLock>
   /**
-   * Subscribes to what `project` returns at one subscriber of the whole cluster at a time: when
-   * that ends, at the next one. It is a lock, with the same limits.
+   * Subscribes to the result of `project` for only one subscriber in the cluster at a time. When
+   * that job ends, the next subscriber takes over. This uses a lock, so the caveats of `lock`
+   * apply.
    */
   singleton<T>(
     name: string,
@@ -182,23 +208,25 @@ export interface StoreCalls<Value = unknown, Input = Value> {
   ): Observable<T>
 }
 
-/** The calls on keys, of a whole store or of one prefix. */
+/** The key operations, on a whole store or on one prefix. */
 export interface StoreView<Value = unknown, Input = Value> extends Omit<
   StoreCalls<Value, Input>,
   'lease' | 'lock' | 'singleton'
 > {
   /**
-   * Reads a key, and writes what `change` returns unless the key has changed meanwhile; then it
-   * tries again. The key keeps its lease. Subscribe to the result, or await it.
+   * Reads a key, and writes the value that `change` returns. If the key has changed in the
+   * meantime, it tries again. The key keeps its lease. Subscribe to the result, or await it.
    *
    * ```ts no-run
    * const { value } = await counters.update('visits', (count = 0) => count + 1)
    * ```
    *
-   * Like `put`, it writes once however often it is subscribed to. It errors as `get` and `put` do,
-   * with what `change` throws, and with `INVALID_ARGUMENT` if `change` returns undefined.
+   * Like `put`, it writes only once, no matter how often you subscribe. It fails with the errors of
+   * `get` and `put`, with whatever `change` throws, or with `INVALID_ARGUMENT` if `change` returns
+   * undefined.
    *
-   * @param change gets undefined for a missing key, and may run several times
+   * @param change receives the current value, or undefined if the key is missing. It may run
+   *   several times
    */
   update(
     key: string,
@@ -206,19 +234,21 @@ export interface StoreView<Value = unknown, Input = Value> extends Omit<
   ): Observable<Written & { readonly value: Input }> &
     PromiseLike<Written & { readonly value: Input }>
   /**
-   * Removes all keys that begin with `prefix`, in one step, and emits how many there were. The empty
-   * prefix matches every key. Locks stay.
+   * Atomically removes all keys that begin with `prefix`, and emits how many there were. The empty
+   * prefix matches every key. Locks are not affected.
    *
    * ```ts no-run
    * store.deletePrefix('sessions/').subscribe(({ deleted }) => console.log(deleted))
    * ```
    *
-   * It errors as `delete` does, and with `NOT_READY` until every member's release supports it.
+   * It fails with the same errors as `delete`, and with `NOT_READY` until every member runs a
+   * release that supports it.
    */
   deletePrefix(prefix: string): Observable<Written & { readonly deleted: number }>
   /**
-   * Emits the values under a prefix as a map in key order, and a new map after changes. Each map is
-   * a state that the store has had. It errors as `watchAll` does.
+   * Emits the values under a prefix as a map in key order, and emits a new map whenever they
+   * change. Each map reflects a state that the store was actually in. It fails with the same errors
+   * as `watchAll`.
    *
    * ```ts no-run
    * store.watchMap('workers/').subscribe((workers) => console.log([...workers.keys()]))
@@ -227,17 +257,18 @@ export interface StoreView<Value = unknown, Input = Value> extends Omit<
   watchMap(prefix?: string): Observable<ReadonlyMap<string, Value>>
 }
 
-/** A linearizable key-value store, on the disks of several nodes. */
+/** A linearizable key-value store that is replicated to the disks of several nodes. */
 export interface Store<Value = unknown, Input = Value>
   extends StoreCalls<Value, Input>, StoreView<Value, Input>, AsyncDisposable {
   /**
    * Aborts jobs, releases leases and locks, and ends every subscription with `CLOSED`. It waits for
-   * async jobs up to the node's `closeTimeoutMs`. The node stays open.
+   * async jobs for up to the node's `closeTimeoutMs`. The node stays open.
    */
   close(): Promise<void>
   /**
-   * Runs a job at one subscriber of the cluster at a time, and queues again if the lock is lost. The
-   * job's `signal` aborts when it has to stop. A promise keeps the lock until it has settled.
+   * Runs a job on only one subscriber in the cluster at a time, and rejoins the queue if the lock
+   * is lost. The job's `signal` is aborted when the job has to stop. A job that returns a promise
+   * keeps the lock until the promise settles.
    *
    * @param options.ttlMs how long the lock outlives a dead process. Default: 5,000
    */
@@ -269,23 +300,22 @@ export interface Store<Value = unknown, Input = Value>
     options?: { readonly ttlMs?: number | undefined },
   ): Observable<T> & PromiseLike<T>
   /**
-   * Returns the keys under a prefix, with a schema in place of the store's. The view's keys are
-   * relative to the prefix.
+   * Returns a view of the keys under a prefix, which uses its own schema instead of the store's.
+   * The view's keys are relative to the prefix.
    *
    * ```ts no-run
    * const workers = store.view('workers/', { schema: Worker, rejected: console.warn })
    * workers.put('7', { slots: 4 }).subscribe()
    * ```
    *
-   * @param options.rejected receives entries that do not match, which then count as absent.
-   *   Without it, reading one errors with `VALUE_INVALID`
-   * @throws ClusterError `INVALID_ARGUMENT`
+   * @param options.rejected receives entries that do not match the schema, which then count as
+   *   absent. Without this option, reading such an entry errors with `VALUE_INVALID`
    */
   view<S extends AnySchema>(
     prefix: string,
     options: { readonly schema: S; readonly rejected?: Sink<RejectedEntry> | undefined },
   ): StoreView<OutputOf<S>, InputOf<S>>
-  /** Without a schema of its own, a view has the store's. */
+  /** A view without its own schema uses the store's schema. */
   view(
     prefix: string,
     options?: { readonly rejected?: Sink<RejectedEntry> | undefined },
@@ -294,7 +324,10 @@ export interface Store<Value = unknown, Input = Value>
 
 /** A store with a replica on this node. */
 export interface ReplicatedStore<Value = unknown, Input = Value> extends Store<Value, Input> {
-  /** The replica below: its `status`, `change`, `transfer` and `peers`. `close` closes it. */
+  /**
+   * The underlying replica, with its `status`, `change`, `transfer` and `peers`. Closing the store
+   * also closes the replica.
+   */
   readonly replica: Pick<
     Replica<unknown, never, unknown>,
     'pid' | 'group' | 'status' | 'peers' | 'events' | 'change' | 'transfer' | 'snapshot'

@@ -23,16 +23,19 @@ const WRITES_MAX = 100
 const SURELY_SIMPLE = 64_000
 const A_REVISION = integerFrom({ min: 0 })
 const AN_ARRAY: Rule = { expected: 'an array', accepts: Array.isArray }
-const A_LEASE: Rule = { ...integerFrom({ min: 0 }), expected: 'what lease() or lock() emits' }
+const A_LEASE: Rule = {
+  ...integerFrom({ min: 0 }),
+  expected: 'a value emitted by lease() or lock()',
+}
 
 /** Names that ask for a different write, with what to use instead. */
 const MISTAKES: readonly (readonly [RegExp, string])[] = [
-  [/^(ttl|expir|lease|maxAge|ephemeral|[ep]x$)/i, 'a key expires with the lease of its put'],
+  [/^(ttl|expir|lease|maxAge|ephemeral|[ep]x$)/i, 'to make a key expire, put it with a lease'],
   [
     /^(if|when|where|unless|only|cond|compare|check|expect|prev|rev(ision)?$|exists|overwrite|[nx]x$)/i,
-    'for a condition, use cas, or transact({ if: [{ key, ifRevision }], then })',
+    'for a conditional write, use cas or transact({ if: [{ key, ifRevision }], then })',
   ],
-  [/^(otherwise|or$|orElse|failure)/i, 'the other branch of transact is else'],
+  [/^(otherwise|or$|orElse|failure)/i, 'the alternative branch of transact is called else'],
   [/^(prefix|recurs|range)/i, 'a write affects one key: see deletePrefix'],
 ]
 
@@ -63,7 +66,7 @@ export function writeCommand(
   checkArgument(call, 'then', then, AN_ARRAY)
   checkArgument(call, 'else', otherwise, AN_ARRAY)
   if (then.length + otherwise.length + conditions.length > WRITES_MAX) {
-    throw invalidArgument(call, [`expected up to ${WRITES_MAX} conditions and writes`])
+    throw invalidArgument(call, [`expected at most ${WRITES_MAX} conditions and writes`])
   }
   let values = 0
   const conditionOf = (condition: Condition): StoreCondition => {
@@ -124,7 +127,7 @@ export function checkWriteOptions(
         ? MISTAKES.find(([pattern]) => pattern.test(name))?.[1]
         : `did you mean ${closest}?`
     if (advice === undefined) onIgnored(call, name)
-    else throw invalidArgument(call, [`${name}: expected no such option (${advice})`])
+    else throw invalidArgument(call, [`${name}: unknown option (${advice})`])
   }
 }
 
@@ -135,7 +138,7 @@ export function warnOncePerOption(warn: (problem: string) => void): WriteSetup['
   return (call, option) => {
     if (seen.has(option) || seen.size >= IGNORED_MAX) return
     seen.add(option)
-    warn(`${call} has no option ${JSON.stringify(option)}, and ignores it`)
+    warn(`${call} is ignoring the unknown option ${JSON.stringify(option)}`)
   }
 }
 
@@ -152,7 +155,7 @@ export function fullPrefix(call: string, prefix: string, key: string, name = 'pr
   checkArgument(call, name, key, A_STRING)
   const full = prefix + key
   if (!full.startsWith(INTERNAL)) return full
-  throw invalidArgument(call, [`${name}: expected a first character other than \\0`])
+  throw invalidArgument(call, [`${name}: must not start with \\0`])
 }
 
 /** The encoder and the schemas call the value a message. */

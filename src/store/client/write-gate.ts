@@ -26,8 +26,11 @@ export class WriteGate {
     return new Observable((subscriber) => {
       if (this.#queue.size === 0) return write.subscribe(subscriber)
       if (this.#writes >= heldMax) {
-        const advice = 'write fewer at a time, as with mergeMap'
-        throw new ClusterError('OVERLOADED', `${this.#writes} writes have no result yet: ${advice}`)
+        const advice = 'write fewer at a time, for example by limiting the concurrency of mergeMap'
+        throw new ClusterError(
+          'OVERLOADED',
+          `too many writes (${this.#writes}) are waiting for a result: ${advice}`,
+        )
       }
       const place = { send: () => void write.subscribe(subscriber) }
       this.#queue.add(place)

@@ -67,7 +67,7 @@ export class LocalAccess implements StoreAccess {
     const removed = replica.standing.pipe(
       filter((standing) => standing === 'removed'),
       map(() => {
-        const what = `this replica was removed from ${replica.group}, and gets no more changes`
+        const what = `this replica was removed from ${replica.group}, and no longer receives changes`
         throw new ClusterError('REPLICA_REMOVED', `${what}: use connectStore`)
       }),
     )

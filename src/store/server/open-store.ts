@@ -37,8 +37,8 @@ const BEHIND_MS = 3_000
 const LIMITS = { maxStoreBytes: countFrom({ min: 1 }), maxLeaseMs: numberFrom({ min: 1 }) }
 
 /**
- * Opens this node's replica of a key-value store. Every write is on the disks of a majority before
- * it is answered, and every read sees all earlier writes.
+ * Opens this node's replica of a key-value store. Every write is on disk on a majority of the
+ * replicas before it is acknowledged, and every read sees all earlier writes.
  *
  * ```ts usage
  * const storage = fileStorage('data/1')
@@ -47,20 +47,20 @@ const LIMITS = { maxStoreBytes: countFrom({ min: 1 }), maxLeaseMs: numberFrom({ 
  * store.watch('orders/').subscribe(console.log)
  * ```
  *
- * Keys have 1 to 1,024 bytes; values are what an envelope can carry, up to `maxValueBytes`. The
- * replica also serves the nodes that use `connectStore`.
+ * Keys are 1 to 1,024 bytes long. A value can be anything that an envelope can carry, up to
+ * `maxValueBytes`. The replica also serves the nodes that use `connectStore`.
  *
  * @param mailbox a node; it stays open when the store closes
- * @throws ClusterError `INVALID_ARGUMENT`, as `openReplica` does
+ * @throws ClusterError `INVALID_ARGUMENT` in the same cases as `openReplica`
  * @see {@link connectStore} is for nodes without a replica.
  */
 export function openStore<S extends AnySchema>(
   mailbox: GroupMailbox,
   options: StoreOptions & { readonly schema: S },
 ): ReplicatedStore<OutputOf<S>, InputOf<S>>
-/** Without a schema, any value may be in the store. */
+/** Without a schema, the store can hold any value. */
 export function openStore(mailbox: GroupMailbox, options: StoreOptions): ReplicatedStore
-/** Opens a store of either form. */
+/** Opens a store, with or without a schema. */
 export function openStore(mailbox: GroupMailbox, options: StoreOptions): ReplicatedStore {
   checkArgument('openStore', 'mailbox', mailbox, A_MAILBOX)
   checkArgument('openStore', 'options', options, AN_OBJECT)
@@ -101,7 +101,9 @@ export function openStore(mailbox: GroupMailbox, options: StoreOptions): Replica
     storeUpkeep(replica, { commands, links: mailbox.links, limits, scheduler, warn }),
     replica.standing.pipe(
       switchMap((standing) => (standing === 'behind' ? timer(BEHIND_MS, scheduler) : EMPTY)),
-      tap(() => warn('this replica lags behind its group, and so do its watches and local reads')),
+      tap(() =>
+        warn('this replica is lagging behind its group, so its watches and local reads are stale'),
+      ),
     ),
     serveStore(mailbox, replica.group, server),
   ).subscribe({

@@ -25,7 +25,7 @@ export function storeMachine(
     initial: () => new StoreState(),
     apply: (state, command, { index, version = 1 }) => {
       if (!isStoreCommand(command)) {
-        throw invalidArgument('propose', ['command: expected one of a store'])
+        throw invalidArgument('propose', ['command: expected a store command'])
       }
       commands.next(command)
       locks?.onCommand(command, index, state)

@@ -52,7 +52,7 @@ export function storeUpkeep(
     // These mean that the replica has ended or left, which it reports itself.
     const isOver = isClusterError(error, 'CLOSED', 'PROPOSAL_UNKNOWN', 'REPLICA_REMOVED')
     if (!isOver && messageOf(error) !== reported) {
-      warn(`upkeep has failed, and goes on: ${(reported = messageOf(error))}`)
+      warn(`background maintenance failed, and will be retried: ${(reported = messageOf(error))}`)
     }
     return EMPTY
   }

@@ -2,33 +2,39 @@
 import { isCount, isObject } from '../../base/fields.ts'
 import type { Pid } from '../../model/pid.ts'
 
-/** Counts the changes of a store: each has the next one, but a restore or recovery skips ahead. */
+/**
+ * The sequence number of a change to a store. Each change gets the next number, but a restore or a
+ * recovery skips ahead.
+ */
 export type Revision = number
 
 /** A key with its value. */
 export interface StoreEntry<Value = unknown> {
   readonly key: string
   readonly value: Value
-  /** The change that has brought the key. */
+  /** The revision at which the key was created. */
   readonly created: Revision
-  /** The change that has brought the value. */
+  /** The revision at which the value was last written. */
   readonly revision: Revision
-  /** The lease that it ends with. */
+  /** The lease that the key is attached to. The key is deleted when the lease ends. */
   readonly lease?: LeaseId | undefined
-  /** The size of the key and the encoded value. */
+  /** The combined size of the key and the encoded value, in bytes. */
   readonly bytes: number
 }
 
-/** A change of one key. */
+/** A change to one key. */
 export type StoreChange<Value = unknown> = (
   | ({ readonly type: 'put' } & StoreEntry<Value>)
   | { readonly type: 'delete'; readonly key: string; readonly revision: Revision }
 ) & {
-  /** Set if the watch's next change belongs to the same transaction; absent on the last one. */
+  /**
+   * True if the next change in the watch belongs to the same transaction. Absent on a transaction's
+   * last change.
+   */
   readonly hasMore?: true | undefined
 }
 
-/** The index of the entry that has granted a lease. */
+/** Identifies a lease by the index of the log entry that granted it. */
 export type LeaseId = number
 
 /** What a transaction does to a key. */

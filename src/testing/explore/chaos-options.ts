@@ -11,7 +11,7 @@ import type { OptionalFields } from '../../base/defined.ts'
 import { checkLimitsAndConditions } from '../simulation/check-options.ts'
 import type { FormerChaosOptions } from '../../compat/simulation.ts'
 
-/** The kinds of faults that `chaos` generates by default: those that every protocol meets. */
+/** The kinds of faults that `chaos` generates by default. Every protocol has to cope with them. */
 export const DEFAULT_KINDS = [
   'loss',
   'duplication',
@@ -42,22 +42,23 @@ export const DISK_KINDS = [
 export const CHAOS_KINDS = [...DEFAULT_KINDS, 'skew', ...DISK_KINDS, 'disk-small'] as const
 
 /**
- * A kind of fault. A `partition` separates two groups of nodes, a `cut` two nodes that the others
- * still reach, and `one-way` one direction between two nodes. A `blackout` crashes several nodes at
- * the same time; a `power-off` hits one node, several or all.
+ * A kind of fault. A `partition` separates two groups of nodes. A `cut` separates two nodes that
+ * the others can still reach, and `one-way` blocks one direction between two nodes. A `blackout`
+ * crashes several nodes at the same time. A `power-off` hits one, several or all nodes.
  */
 export type ChaosKind = (typeof CHAOS_KINDS)[number]
 
-/** How many faults are generated, of which kinds, and when. */
+/** Options that control how many faults are generated, which kinds, and when. */
 export interface ChaosOptions extends FormerChaosOptions {
-  /** Number of nodes: their pids are 1, 2, … */
+  /** The number of nodes. Their pids are 1, 2, and so on. */
   readonly peers: number
-  /** Every fault has ended by then, in milliseconds from the start. */
+  /** The time by which every fault has ended, in milliseconds from the start. */
   readonly untilMs: number
   /**
-   * Default: `DEFAULT_KINDS`, which lack `skew`, because few protocols tolerate it, and the
-   * `DISK_KINDS`. `disk-flip`, `disk-wipe` and `disk-rewind` hit less than half of the disks.
-   * `disk-small` is in neither list: it limits a disk to a size from 64 KiB to 1 MiB.
+   * The kinds of faults to generate. The default is `DEFAULT_KINDS`, which excludes the
+   * `DISK_KINDS`, and excludes `skew` because few protocols tolerate it. `disk-flip`, `disk-wipe`
+   * and `disk-rewind` hit fewer than half of the disks. `disk-small`, which is in neither list,
+   * limits a disk to between 64 KiB and 1 MiB.
    */
   readonly kinds?: readonly ChaosKind[] | undefined
   /** Mean time between the starts of two faults, in milliseconds. Default: 2,000. */
@@ -69,11 +70,11 @@ export interface ChaosOptions extends FormerChaosOptions {
   /** Maximum deviation of a clock's rate from 1. Default: 0.05. */
   readonly skew?: number | undefined
   /**
-   * Swarm testing (Groce et al. 2012): each seed uses a random subset of `kinds`, and its own mean
-   * gap and duration. Default: true.
+   * Enables swarm testing (Groce et al. 2012), in which each seed uses a random subset of `kinds`,
+   * and its own mean gap and duration. Default: true.
    */
   readonly swarm?: boolean | undefined
-  /** Network conditions without a fault. Default: a delay of 1 ms, and no loss. */
+  /** The network conditions while no fault is active. Default: a delay of 1 ms, and no loss. */
   readonly conditions?: OptionalFields<Conditions> | undefined
 }
 

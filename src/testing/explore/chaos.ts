@@ -24,13 +24,13 @@ const QUICK_RESTART_MS = 30
 const CRASHES: ReadonlySet<ChaosKind> = new Set(['crash', 'blackout', 'power-off'])
 
 /**
- * Generates faults, each with its end: a partition heals, a crashed process restarts. Faults may
- * overlap; those that cannot happen then, such as a crash of a dead process, are left out. A `heal`
- * ends all faults of the network at once.
+ * Generates faults together with their recoveries: each partition heals, and each crashed process
+ * restarts. Faults may overlap. A fault that is impossible at its time, such as a crash of a dead
+ * process, is omitted. A `heal` ends all network faults at once.
  *
- * @param random the same sequence of numbers gives the same faults
- * @returns the faults in the order of time; the last one ends by `untilMs`
- * @throws ClusterError `INVALID_ARGUMENT` for an option that is unknown or out of range
+ * @param random the source of randomness. The same sequence of numbers gives the same faults
+ * @returns the faults in chronological order; the last one ends by `untilMs`
+ * @throws ClusterError `INVALID_ARGUMENT` if an option is unknown or out of range
  */
 export function chaos(random: Random, options: ChaosOptions): readonly TimedFault[] {
   options = currentChaosOptions(options)

@@ -30,7 +30,7 @@ export function* checkNames(scenario: Scenario, { plan, trace }: PlanRun): Runs<
     }
     if (names.has(fault.name)) continue
     const sent = [...names].slice(0, LISTED_MAX).join(', ') || 'nothing'
-    throw invalidFault(fault, `the scenario sends no such message; it sends ${sent}`)
+    throw invalidFault(fault, `the scenario never sends this message; it sends ${sent}`)
   }
 }
 

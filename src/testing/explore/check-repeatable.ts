@@ -17,10 +17,11 @@ export function* checkRepeatable(scenario: Scenario, seed: number): Runs<void> {
   if (at < 0) return
   const shown = (text = 'the end of the run'): string => text.slice(0, SHOWN_MAX)
   const lines = [
-    `seed ${seed} gave another trace when it ran again, so its failures could not be replayed`,
+    `seed ${seed} produced a different trace on a second run, so its failures could not be ` +
+      'replayed',
     `  first:  ${shown(first[at])}`,
     `  second: ${shown(second[at])}`,
-    'Create counters, caches and fakes in the protocol or in checks, and not in a module.',
+    'Create counters, caches and fakes inside the protocol or the checks, not at module level.',
   ]
   throw new ClusterError('NONDETERMINISTIC', lines.join('\n'))
 }

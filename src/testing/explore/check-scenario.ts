@@ -25,7 +25,7 @@ const MS = numberFrom({ min: 0, max: MS_MAX })
 const ANYTHING: Rule = { expected: 'anything', accepts: () => true }
 const COUNT = integerFrom({ min: 1, max: PEERS_MAX })
 const PEERS: Rule = {
-  expected: 'a number of nodes of at least 1, or a range [min, max]',
+  expected: 'a node count of at least 1, or a range [min, max]',
   accepts: (value) =>
     COUNT.accepts(value) ||
     (Array.isArray(value) &&
@@ -34,7 +34,7 @@ const PEERS: Rule = {
       isAscending(value)),
 }
 const FAULTS: Rule = {
-  expected: 'options for faults, or false',
+  expected: 'fault options, or false',
   accepts: (value) => value === false || isRecord(value),
 }
 const ENVELOPE_FAULTS: Rule = {

@@ -67,10 +67,12 @@ export function checkFaultsMet({ faults, situations }: SeedCounts): void {
   const [fault] = [...faults].find(([, seeds]) => seeds === 0) ?? []
   if (fault === undefined) return
   const names = [...situations.keys()].flatMap((key) => /^(\S+) received$/.exec(key)?.[1] ?? [])
-  const advice = `check its name, path and time; the messages were ${names.join(', ') || 'none'}`
+  const advice =
+    "check the fault's message name, path and time; the messages sent were: " +
+    `${names.join(', ') || 'none'}`
   throw new ClusterError(
     'FAULT_INVALID',
-    `"${fault}": no such envelope arrived in any seed: ${advice}`,
+    `"${fault}": no matching envelope arrived in any seed: ${advice}`,
   )
 }
 

@@ -24,25 +24,29 @@ import type { ShrinkOptions } from './shrink.ts'
 import { EXPLORATION_NAMES, type FormerExploration } from '../../compat/simulation.ts'
 import { aliased } from '../../compat/names.ts'
 
-/** What `explore` runs. */
+/** Options for `explore`. */
 export interface ExploreOptions {
   /**
-   * A scenario runs in this thread. The URL of a module that exports one runs on all cores.
+   * The scenario to run in this thread, or the URL of a module that exports a scenario, to run it
+   * on all cores.
    *
-   * The URL names the default export, or another one after `#`:
-   * `new URL('./trials.js#election', import.meta.url)`. Worker threads import the module. If they
-   * cannot (Node 20 does not run TypeScript), this thread runs it, and `progress` says why.
+   * The URL refers to the default export, unless it names another export after `#`, as in `new
+   * URL('./trials.js#election', import.meta.url)`. Worker threads import the module. If they cannot
+   * (Node 20 does not run TypeScript), this thread runs the scenario, and `progress` reports why.
    */
   readonly scenario: Scenario | URL
-  /** Maximum number of seeds: 1, 2, … Default: 1,000. */
+  /** The maximum number of seeds to run, at least 1. Default: 1,000. */
   readonly seeds?: number | undefined
-  /** The seeds are `firstSeed`, `firstSeed + 1`, … Default: 1. */
+  /** The first seed to run. Later seeds count up from it. Default: 1. */
   readonly firstSeed?: number | undefined
-  /** Maximum number of worker threads for a module: 1, 2, … Default: the number of cores. */
+  /** The maximum number of worker threads, if `scenario` is a URL. Default: the number of cores. */
   readonly cores?: number | undefined
-  /** How much work is spent on shrinking. `false`: the failure is returned as found. */
+  /** How much work to spend on shrinking. With `false`, the failure is returned as it was found. */
   readonly shrink?: ShrinkOptions | false | undefined
-  /** Receives a line of progress every five seconds. Default: written to stderr. `false`: none. */
+  /**
+   * Receives a progress line every five seconds. By default the lines go to stderr. `false`
+   * disables them.
+   */
   readonly progress?: (((line: string) => void) | false) | undefined
 }
 
@@ -50,25 +54,26 @@ export interface ExploreOptions {
 export interface Exploration extends FormerExploration {
   /** Number of seeds that were run, including the failing one. */
   readonly seeds: number
-  /** Trace events of all seeds. */
+  /** The total number of trace events across all seeds. */
   readonly events: number
   readonly faults: number
-  /** Smallest number of trace events of a seed. */
+  /** The smallest number of trace events that any seed produced. */
   readonly minEvents: number
   readonly minFaults: number
   /**
-   * In how many seeds each situation came up: `contention` (the rounds of two nodes overlapped),
-   * `restart`, `output`, what became of each message, such as `accept dropped`, and each check of
-   * `world.sometimes`. A search says nothing about a situation that it has not seen.
+   * The number of seeds in which each situation occurred. The situations are `contention` (the
+   * rounds of two nodes overlapped), `restart`, `output`, the fate of each message, such as
+   * `accept dropped`, and each `world.sometimes` check. A search proves nothing about a situation
+   * that it never reached.
    */
   readonly coverage: Readonly<Record<string, number>>
-  /** Number of threads. */
+  /** The number of threads used. */
   readonly cores: number
-  /** Elapsed real time, without shrinking. */
+  /** The elapsed real time in seconds, excluding shrinking. */
   readonly seconds: number
   /**
-   * The failure of the lowest seed that fails, whatever the number of cores. If none fails, a check of
-   * `world.sometimes` that has held in no seed, with the first seed as an example.
+   * The failure with the lowest seed, regardless of the number of cores. If no seed fails but a
+   * `world.sometimes` check never held, this reports that check, with the first seed as an example.
    */
   readonly failure?: ExploreFailure | undefined
 }
@@ -101,25 +106,26 @@ const SLOW_RANGE_MS = 30_000
 
 /**
  * Runs a scenario under many seeds, each with its own faults. Stops at the first failure, and
- * shrinks it: fewer faults, nodes and messages, and less time.
+ * shrinks it to fewer faults, nodes and messages, and less time.
  *
  * ```ts
  * const { failure } = await explore({ scenario: { peers: 3, protocol, checks, untilMs: 10_000 } })
  * if (failure) throw new Error(`${failure}`)
  * ```
  *
- * A seed of five nodes and 30 s takes about 40 ms of a core. Shrinking takes a few seconds, bounded
- * by `shrink.runs`. This thread yields between seeds, but not while shrinking.
+ * One seed with five nodes and 30 s of virtual time takes about 40 ms on one core. Shrinking takes
+ * a few seconds, bounded by `shrink.runs`. This thread yields between seeds, but not while
+ * shrinking.
  *
- * A protocol that schedules work without end at one moment of virtual time fails with an error. One
- * that loops within a single event blocks its thread; `progress` then names the seeds.
+ * A protocol that schedules work endlessly without letting virtual time pass fails with an error. A
+ * protocol that loops within a single event blocks its thread; `progress` then names the seeds.
  *
- * @returns the counts, and the failure, which is not thrown
- * @throws ClusterError `INVALID_ARGUMENT` for an option, or a member of the scenario, that is
- *   unknown or out of range, and for a module that cannot be imported; `CHECK_FAILED` for a run
- *   that throws anything but a violation, with its moment, seed and plan, and for a thread that
- *   dies, with its seeds; `FAULT_INVALID` for a fault of the scenario that meets no envelope;
- *   `NONDETERMINISTIC` if the first seed of an async scenario gives another trace when it runs again
+ * @returns the statistics and any failure. A failure is returned, not thrown
+ * @throws ClusterError `INVALID_ARGUMENT` if an option or a scenario field is unknown or out of
+ *   range, or the module cannot be imported; `CHECK_FAILED` if a run throws something other than a
+ *   violation (the error gives the time, seed and plan) or a thread dies (the error gives its
+ *   seeds); `FAULT_INVALID` if one of the scenario's faults matches no envelope; `NONDETERMINISTIC`
+ *   if the first seed of an async scenario produces a different trace on a second run
  */
 export async function explore(options: ExploreOptions): Promise<Exploration> {
   checkOptions('explore', options, { required: { scenario: A_SCENARIO }, optional: OPTION_RULES })
@@ -149,7 +155,7 @@ export async function explore(options: ExploreOptions): Promise<Exploration> {
     const failure = await finish(missedFailure(scenario, firstSeed, missed, summary))
     return aliased({ ...summary, failure }, EXPLORATION_NAMES)
   }
-  reporter.log(`explore: seed ${failedSeed} fails; shrinking it`)
+  reporter.log(`explore: seed ${failedSeed} failed; shrinking it`)
   const failure = await finish(failureAt(scenario, failedSeed, options.shrink))
   return aliased({ ...summary, failure }, EXPLORATION_NAMES)
 }
@@ -163,7 +169,7 @@ async function runInWorkers(
 ): Promise<SeedResults | undefined> {
   const worker = libraryModule('testing/explore/explore-worker')
   if (worker === undefined) {
-    reporter.log('explore: runs on one core, since rx-cluster is bundled: mark it as external')
+    reporter.log('explore: running on one core, because rx-cluster is bundled: mark it as external')
     return undefined
   }
   const pool = new WorkerPool(worker, scenario, workers)
@@ -179,7 +185,7 @@ async function runInWorkers(
   } catch (error) {
     if (!(error instanceof ScenarioLoadError)) throw error
     reporter.log(
-      `explore: runs on one core, since worker threads cannot import it: ${error.message}`,
+      `explore: running on one core, because worker threads cannot import it: ${error.message}`,
     )
     return undefined
   } finally {

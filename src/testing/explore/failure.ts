@@ -19,9 +19,9 @@ import { type CausalHistory, annotate, causalHistoryOf } from './causal-history.
 import { truncateAtViolation } from './smaller-plans.ts'
 import { currentScenario } from '../../compat/simulation.ts'
 
-/** Number of events of a failure, by kind. */
+/** The number of events in a failure, by kind. */
 export interface FailureSize {
-  /** `events = faults + commands + sends + timers`. */
+  /** The total: `faults + commands + sends + timers`. */
   readonly events: number
   readonly faults: number
   readonly commands: number
@@ -29,7 +29,10 @@ export interface FailureSize {
   readonly timers: number
 }
 
-/** A failure. `toString()` gives a drawing and the call that replays it. */
+/**
+ * A failure found by `explore`. `toString()` returns a diagram and the call that replays the
+ * failure.
+ */
 export interface ExploreFailure {
   /** The seed that failed. */
   readonly seed: number
@@ -38,21 +41,26 @@ export interface ExploreFailure {
   readonly violation: Violation
   /** The whole trace of the shrunk run. */
   readonly trace: readonly TraceEvent[]
-  /** Size of the whole run before shrinking, up to the violation. */
+  /** The size of the whole run before shrinking, up to the violation. */
   readonly found: FailureSize
   /**
-   * Size of what the violation depends on in the shrunk run, which is what is drawn.
+   * The size of the part of the shrunk run that the violation depends on. This is the part that is
+   * drawn.
    *
-   * That is all faults and commands, the sends and timers that cause the outputs which the check
-   * needs, and the lost messages of the same processes. If something expected did not happen, it is
-   * what caused the expectation; `whole` contains what happened while the check waited.
+   * It includes all faults and commands, the sends and timers that led to the outputs that the
+   * check used, and the lost messages of the same processes. If the violation is that something
+   * expected did not happen, it includes the events that led to the expectation, and `whole` also
+   * covers what happened while the check was waiting.
    */
   readonly shrunk: FailureSize
   /** Size of the whole shrunk run, up to the violation. */
   readonly whole: FailureSize
   /** Number of runs that shrinking took. */
   readonly runs: number
-  /** Drawing of what the violation depends on: a lane per node, and one for the network. */
+  /**
+   * A diagram of the events that the violation depends on, with one lane per node and one for the
+   * network.
+   */
   readonly marbles: string
   /** The call that replays the shrunk plan: `replay('…', scenario)`. */
   readonly replay: string
@@ -137,7 +145,7 @@ export function* missedFailure(
   }
   const size = fullSize(run, violation)
   const text = [
-    `${check}: ${violation.detail}; the number of seeds with each situation:`,
+    `${check}: ${violation.detail}; number of seeds that reached each situation:`,
     ...Object.entries(coverage).map(([name, count]) => `${String(count).padStart(7)} ${name}`),
   ].join('\n')
   return {
@@ -162,14 +170,13 @@ function unshrunk(run: PlanRun, violation: Violation): ShrinkResult {
 }
 
 /**
- * Runs the plan of a failure again.
+ * Replays the plan of a failure.
  *
  * @param line the quoted text in `failure.replay`
  * @param scenario the scenario in which the failure was found
- * @returns the run, if every check holds: the bug is fixed
- * @throws SimulationError if a check does not hold; ClusterError
- *   `PLAN_INVALID` for a line that is not a plan, `FAULT_INVALID` for a fault that names a message
- *   which the scenario does not send
+ * @returns the run if every check holds, which means that the bug is fixed
+ * @throws SimulationError if a check does not hold; ClusterError `PLAN_INVALID` if the line is not
+ *   a plan, or `FAULT_INVALID` if a fault names a message that the scenario does not send
  */
 export function replay(line: string, scenario: Scenario): PlanRun {
   if (scenario?.async === true)
@@ -180,9 +187,10 @@ export function replay(line: string, scenario: Scenario): PlanRun {
 }
 
 /**
- * Runs the plan of a failure again, as `replay` does, for a scenario with `async: true`.
+ * Like `replay`, but for a scenario with `async: true`.
  *
- * @returns resolves with the run if every check holds, and otherwise rejects as `replay` throws
+ * @returns a promise that resolves with the run if every check holds, and otherwise rejects with
+ *   the error that `replay` would throw
  */
 export function replayAsync(line: string, scenario: Scenario): Promise<PlanRun> {
   return finish(replayed('replayAsync', line, scenario))

@@ -9,26 +9,32 @@ import { parseFault, renderFault } from '../simulation/faults/fault-syntax.ts'
 
 /** A command to a process, as a client or an operator would send it. */
 export interface PlanCommand {
-  /** Milliseconds from the start. The command is lost if the process is dead then. */
+  /**
+   * When the command is sent, in milliseconds from the start. It is lost if the process is dead at
+   * that time.
+   */
   readonly atMs: number
   readonly pid: Pid
-  /** A word without blanks. */
+  /** The name of the command, which must not contain spaces. */
   readonly name: string
-  /** Any value that JSON can represent. */
+  /** The command's arguments, as any value that JSON can represent. */
   readonly args?: unknown
 }
 
-/** What is done in one run of a scenario. The same plan gives the same run. */
+/** The faults and commands for one run of a scenario. The same plan always gives the same run. */
 export interface Plan {
-  /** The seed of all random numbers of the run. */
+  /** The seed for all random numbers in the run. */
   readonly seed: number
-  /** Number of nodes: their pids are 1, 2, … */
+  /** The number of nodes. Their pids are 1, 2, and so on. */
   readonly peers: number
   /** When the run ends, in milliseconds. */
   readonly untilMs: number
-  /** When all nodes and paths are healed, resumed and restarted. Undefined: never. */
+  /**
+   * The time at which all paths are healed and all nodes are resumed or restarted. If undefined,
+   * this never happens.
+   */
   readonly healedMs?: number | undefined
-  /** Of every path without a fault. Undefined: that of the scenario, or 1 ms. */
+  /** The delay on every path that has no fault. Defaults to the scenario's delay, or 1 ms. */
   readonly delay?: Delay | undefined
   readonly faults: readonly TimedFault[]
   readonly commands: readonly PlanCommand[]
@@ -44,11 +50,8 @@ const A_PLAN: Rule = {
 }
 
 /**
- * Renders a plan as one line:
- * `seed 7; peers 3; until 900; 120 crash 2; 50 command 1 write {"id":1}`.
- * All times are milliseconds from the start.
- *
- * @throws ClusterError `INVALID_ARGUMENT`
+ * Renders a plan as one line: `seed 7; peers 3; until 900; 120 crash 2; 50 command 1 write
+ * {"id":1}`. All times are milliseconds from the start.
  */
 export function renderPlan(plan: Plan): string {
   checkArgument('renderPlan', 'plan', plan, A_PLAN)
@@ -78,9 +81,9 @@ const TIMED = /^(\d+(?:\.\d+)?) (.+)$/
 const SETTING = /^(seed|peers|until|healed) (-?\d+(?:\.\d+)?)$/
 
 /**
- * Parses the line of a plan.
+ * Parses a plan from the line that `renderPlan` returns.
  *
- * @throws ClusterError `PLAN_INVALID` that names the part which is wrong; `INVALID_ARGUMENT`
+ * @throws ClusterError `PLAN_INVALID` if the line is invalid. The message names the offending part
  */
 export function parsePlan(line: string): Plan {
   checkArgument('parsePlan', 'line', line, A_STRING)
@@ -134,5 +137,5 @@ function parseCommand(atMs: number, match: RegExpExecArray, part: string): PlanC
 }
 
 function invalidPlan(problem: string): ClusterError {
-  return new ClusterError('PLAN_INVALID', `${problem}: copy the whole line of the plan`)
+  return new ClusterError('PLAN_INVALID', `${problem}: copy the plan's entire line`)
 }

@@ -21,7 +21,7 @@ import { aimAt } from './aim/adversary.ts'
 export interface PlanRun {
   readonly plan: Plan
   readonly violation: Violation | undefined
-  /** Empty unless `keepTrace` is set. */
+  /** The trace of the run. Empty unless `keepTrace` is set. */
   readonly trace: readonly TraceEvent[]
   readonly events: number
   readonly faults: number

@@ -9,11 +9,11 @@ import type { Random } from '../../base/seeded-random.ts'
 import type { FormerScenario } from '../../compat/simulation.ts'
 import type { FormerLimits } from '../../compat/names.ts'
 
-/** What `explore` runs under many plans. */
+/** A protocol and its checks, which `explore` runs under many plans. */
 export interface Scenario extends FormerScenario {
-  /** Number of nodes (1, 2, …), or a range of which each seed takes one. */
+  /** The number of nodes, or a range from which each seed picks a number. */
   readonly peers: number | readonly [min: number, max: number]
-  /** Minimum number of nodes when a failure is shrunk. Default: 2. */
+  /** The smallest number of nodes that shrinking may reduce a failure to. Default: 2. */
   readonly minPeers?: number | undefined
   readonly protocol: AsyncProtocol<PlanCommand>
   /**
@@ -23,35 +23,40 @@ export interface Scenario extends FormerScenario {
   readonly async?: boolean | undefined
   readonly limits?: OptionalFields<Limits & FormerLimits> | undefined
   /**
-   * Network conditions at the start and after a heal. Default: no loss, and a delay that each seed
-   * draws: 1 ms (half of the seeds), none, or different for each frame, up to 80 ms and more.
+   * The network conditions at the start and after a heal. By default there is no loss, and each
+   * seed picks a delay: 1 ms (for half of the seeds), none, or a delay that varies per frame and
+   * can exceed 80 ms.
    */
   readonly conditions?: OptionalFields<Conditions> | undefined
-  /** As in `simulate`. */
+  /** The same as the `flippable` option of `simulate`. */
   readonly flippable?: SimulationOptions['flippable'] | undefined
   /** Duration of a run, in milliseconds of virtual time. */
   readonly untilMs: number
   /**
-   * Milliseconds without faults at the end of a run: what must happen eventually has this time.
-   * Default: a third of `untilMs`.
+   * The length of the fault-free period at the end of a run, in milliseconds. Anything that must
+   * eventually happen has this long to do so. Default: a third of `untilMs`.
    */
   readonly recoveryMs?: number | undefined
-  /** Which faults are generated. Default: all kinds but `skew`. `false`: none. */
+  /** Which faults to generate. Default: all kinds except `skew`. `false` disables faults. */
   readonly faults?: Omit<ChaosOptions, 'peers' | 'untilMs'> | false | undefined
   /**
    * Also drops, duplicates, delays and reorders the protocol's envelopes, which sessions otherwise
-   * deliver once and in order. These faults are aimed at the protocol's rounds, as are further restarts
-   * and pauses of the kinds that `faults` allows. Some seeds also move commands closer together.
+   * deliver once and in order. These faults are aimed at the protocol's rounds, as are further
+   * restarts and pauses of the kinds that `faults` allows. Some seeds also move commands closer
+   * together.
    *
-   * A list allows only some of them; `self` includes what a node sends to itself. Default: false.
+   * Pass a list to allow only some of these faults. `self` also applies them to envelopes that a
+   * node sends to itself. Default: false.
    */
   readonly envelopeFaults?:
     boolean | readonly ('drop' | 'duplicate' | 'delay' | 'reorder' | 'self')[] | undefined
-  /** Generates the commands to processes; their times should be before `plan.healedMs`. */
+  /**
+   * Generates the commands to send to the processes. Their times should be before `plan.healedMs`.
+   */
   readonly commands?: ((random: Random, plan: Plan) => readonly PlanCommand[]) | undefined
   /**
-   * Registers the checks, at time 0. Faults end at `plan.healedMs`. If that is undefined, they do
-   * not end, and a check must not expect that something happens eventually.
+   * Registers the checks at time 0. Faults end at `plan.healedMs`. If that is undefined, the faults
+   * never end, so a check must not expect anything to happen eventually.
    */
   readonly checks?: ((world: World, plan: Plan) => void) | undefined
 }

@@ -29,13 +29,13 @@ import { renderPlan } from './plan.ts'
 import { mutatePlan } from './mutate-plan.ts'
 import { seededRandom } from '../../base/seeded-random.ts'
 
-/** How much work is spent on shrinking: more runs take longer, and give a smaller failure. */
+/** How much work to spend on shrinking. More runs take longer, but produce a smaller failure. */
 export interface ShrinkOptions {
   /** Maximum number of runs. Default: 2,000. */
   readonly runs?: number | undefined
-  /** Number of other seeds that are tried with a reduced plan. Default: 40. */
+  /** How many other seeds to try with a reduced plan. Default: 40. */
   readonly seeds?: number | undefined
-  /** Number of small plans that are generated as other starting points. Default: 200. */
+  /** How many small plans to generate as alternative starting points. Default: 200. */
   readonly small?: number | undefined
 }
 
@@ -102,7 +102,7 @@ class Shrinker {
   *shrink(plan: Plan): Runs<ShrinkResult> {
     const original = yield* this.#run(plan)
     if (original === undefined)
-      throw new Error('cannot shrink a plan under which the check does not fail')
+      throw new Error('cannot shrink a plan that does not make the check fail')
     this.#patterns = yield* this.#neededPatterns(original)
     const starts = yield* this.#starts(original)
     let budget = this.#runsLeft

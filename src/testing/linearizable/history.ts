@@ -1,25 +1,29 @@
 /** A history: what clients have asked of an object, and what they were answered. */
 
 /**
- * An operation of a client. The times are those of one clock, or the positions in a list of events.
+ * An operation performed by a client. All times must come from the same clock, or be positions in a
+ * list of events.
  */
 export interface Operation<Input = unknown, Output = unknown> {
-  /** Names the client in a drawing. */
+  /** The client's name in a diagram. */
   readonly client?: string | number | undefined
   readonly input: Input
-  /** Absent where no answer has come: the operation may have been done, or be done later. */
+  /**
+   * The result. Absent if no answer arrived, in which case the operation may have taken effect, or
+   * may do so later.
+   */
   readonly output?: Output | undefined
-  /** When it was called. */
+  /** When the operation was called. */
   readonly start: number
-  /** When the answer came; `Infinity` where none has. */
+  /** When the answer arrived, or `Infinity` if it never did. */
   readonly end: number
 }
 
 /**
- * How an object behaves when one operation follows another. States are values: `step` returns new
- * ones, and states that are equal as JSON are the same.
+ * Describes how an object behaves when operations run one at a time. States are immutable values:
+ * `step` returns a new state, and two states with the same JSON are considered equal.
  *
- * @example
+ * ```ts
  * const counter: Model<number, 'add' | 'get', number> = {
  *   initial: 0,
  *   step: (count, input, answer) => {
@@ -27,13 +31,15 @@ export interface Operation<Input = unknown, Output = unknown> {
  *     return answer === undefined || answer.output === next ? next : undefined
  *   },
  * }
+ * ```
  */
 export interface Model<State = unknown, Input = unknown, Output = unknown> {
   readonly initial: State
   /**
-   * Returns the state after an operation; undefined where it cannot have had this answer.
+   * Returns the state after an operation, or undefined if the operation could not have produced
+   * this answer.
    *
-   * @param answer undefined where no answer has come: every one is possible
+   * @param answer undefined if no answer arrived, in which case any answer is possible
    */
   step(
     state: State,
@@ -41,19 +47,19 @@ export interface Model<State = unknown, Input = unknown, Output = unknown> {
     answer: { readonly output: Output } | undefined,
   ): State | undefined
   /**
-   * Returns the part of the object that an operation concerns, such as a key. Parts that do not
-   * influence each other are checked alone, which takes far less time.
+   * Returns the part of the object that an operation affects, such as a key. Independent parts are
+   * checked separately, which is much faster.
    */
   partition?(input: Input): string | number
 }
 
-/** The result of a check. */
+/** The result of a linearizability check. */
 export interface Linearizability<Input = unknown, Output = unknown> {
-  /** `unknown`: the limit was reached before the answer was known. */
+  /** Whether the history is linearizable, or `unknown` if the search reached its limit first. */
   readonly verdict: 'yes' | 'no' | 'unknown'
   /**
-   * Where the verdict is `no`: the operation whose answer fits no order, and those at the same time
-   * or just before it. Undefined otherwise.
+   * If the verdict is `no`, the operation whose answer fits no ordering, plus the operations that
+   * overlap or just precede it. Otherwise undefined.
    */
   readonly window: readonly Operation<Input, Output>[] | undefined
 }

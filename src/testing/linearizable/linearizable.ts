@@ -3,9 +3,11 @@ import type { Linearizability, Model, Operation } from './history.ts'
 import { Search } from './search.ts'
 import { checkHistory, checkModelAndOptions } from './check-history.ts'
 
-/** How long `linearizable` searches. */
+/** Options that limit the search of `linearizable`. */
 export interface LinearizableOptions {
-  /** The number of configurations that are remembered. Default: 5,000,000, about 600 MB. */
+  /**
+   * The maximum number of configurations to remember. Default: 5,000,000, which takes about 600 MB.
+   */
   readonly configurationsMax?: number | undefined
 }
 
@@ -14,24 +16,24 @@ const CONFIGURATIONS_MAX = 5_000_000
 const STEPS_PER_TURN = 20_000
 
 /**
- * Returns whether there is an order of the operations in which each answer is right, and in which
- * an operation that had ended before another one began stands before it (Herlihy and Wing,
- * "Linearizability: A Correctness Condition for Concurrent Objects", TOPLAS 12(3), 1990).
+ * Checks whether a history is linearizable. It is if the operations can be put in an order in which
+ * every answer is correct, and every operation that ended before another began comes first (Herlihy
+ * and Wing, "Linearizability: A Correctness Condition for Concurrent Objects", TOPLAS 12(3), 1990).
  *
- * Operations without an answer may stand anywhere after their beginning, or nowhere. Leave out
- * those that were refused for certain.
+ * An operation without an answer may take effect at any time after its start, or never. Omit
+ * operations that were definitely refused.
  *
- * The time grows exponentially with the number of operations at the same time, in the worst case. A
- * `partition` of the model helps most.
+ * In the worst case, the running time grows exponentially with the number of concurrent operations.
+ * Giving the model a `partition` function helps the most.
  *
- * @throws ClusterError `INVALID_ARGUMENT` for an argument that is not valid
- * @example
+ * ```ts
  * const history = [
  *   { client: 'a', input: { type: 'write', value: 1 }, output: undefined, start: 0, end: 5 },
  *   { client: 'b', input: { type: 'read' }, output: 1, start: 1, end: 2 },
  *   { client: 'b', input: { type: 'read' }, output: undefined, start: 3, end: 4 },
  * ]
  * linearizable(history, registerModel).verdict // 'no': the second read is older than the first
+ * ```
  */
 export function linearizable<State, Input, Output>(
   history: readonly Operation<Input, Output>[],

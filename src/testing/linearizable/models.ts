@@ -1,18 +1,21 @@
 /** Models of common objects, for `linearizable`. */
 import type { Model } from './history.ts'
 
-/** An operation on a register. The answer of `cas` is whether it has replaced the value. */
+/** An operation on a register. `cas` returns whether it replaced the value. */
 export type RegisterInput<Value = unknown> =
   | { readonly type: 'read' }
   | { readonly type: 'write'; readonly value: Value }
   | { readonly type: 'cas'; readonly from: Value; readonly to: Value }
 
-/** The state of a register; a value in an object, because undefined is no state. */
+/**
+ * The state of a register. The value is wrapped in an object, because `undefined` is not a valid
+ * state.
+ */
 export interface RegisterState {
   readonly value: unknown
 }
 
-/** A register that is undefined at first. */
+/** A model of a register whose initial value is undefined. */
 export const registerModel: Model<RegisterState, RegisterInput, unknown> = {
   initial: { value: undefined },
   step: (state, input, answer) => {
@@ -30,10 +33,10 @@ export const registerModel: Model<RegisterState, RegisterInput, unknown> = {
   },
 }
 
-/** An operation on one key: that of a register, and `delete`. */
+/** An operation on one key: any register operation, or `delete`. */
 export type KeyValueInput = { readonly key: string } & (RegisterInput | { readonly type: 'delete' })
 
-/** A map whose keys are registers; an absent key is undefined. */
+/** A model of a map in which each key is a register. A missing key reads as undefined. */
 export const keyValueModel: Model<RegisterState, KeyValueInput, unknown> = {
   initial: registerModel.initial,
   partition: ({ key }) => key,
@@ -42,10 +45,10 @@ export const keyValueModel: Model<RegisterState, KeyValueInput, unknown> = {
   },
 }
 
-/** An operation on a counter. Both answer the count afterwards. */
+/** An operation on a counter. Both operations return the resulting count. */
 export type CounterInput = { readonly type: 'add'; readonly by: number } | { readonly type: 'get' }
 
-/** A counter that is 0 at first. */
+/** A model of a counter that starts at 0. */
 export const counterModel: Model<number, CounterInput, number> = {
   initial: 0,
   step: (count, input, answer) => {
@@ -54,7 +57,7 @@ export const counterModel: Model<number, CounterInput, number> = {
   },
 }
 
-/** An operation on a lock. The answer is whether it was granted, or given back. */
+/** An operation on a lock. It returns whether the lock was acquired or released. */
 export interface LockInput {
   readonly type: 'acquire' | 'release'
   readonly owner: string | number
@@ -65,7 +68,7 @@ export interface LockState {
   readonly owner: string | number | null
 }
 
-/** A lock that is free at first. Who holds it is not granted it again. */
+/** A model of a lock that starts out free. The lock is not reentrant. */
 export const lockModel: Model<LockState, LockInput, boolean> = {
   initial: { owner: null },
   step: (state, { type, owner }, answer) => {

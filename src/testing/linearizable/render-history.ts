@@ -5,17 +5,19 @@ import { checkHistory } from './check-history.ts'
 const LETTERS = 'abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ'
 
 /**
- * Returns a drawing of a few operations, such as the `window` of a violation. Each operation begins
- * at its letter and ends at `)`; one without an answer does not end. Only the order of beginnings
- * and ends is drawn, not their distance.
+ * Draws a few operations as text, such as the `window` of a violation. Each operation begins at its
+ * letter and ends at `)`. An operation without an answer has no end. The diagram shows the order of
+ * starts and ends, but not the time between them.
  *
- * @throws ClusterError `INVALID_ARGUMENT` for anything but a list of operations
- * @example
+ * ```text
  * client a  a----)
  * client b   b)c)
  * a = {"type":"write","value":1} answers undefined
  * b = {"type":"read"} answers 1
  * c = {"type":"read"} answers undefined
+ * ```
+ *
+ * @throws ClusterError `INVALID_ARGUMENT` if the argument is not a list of operations
  */
 export function renderHistory(history: readonly Operation[]): string {
   checkHistory('renderHistory', history)

@@ -7,11 +7,11 @@ import type { StoreEntry } from '../../store/state/store-command.ts'
 export type StoreInput =
   { readonly type: 'get'; readonly key: string } | ({ readonly type: 'transact' } & Transaction)
 
-/** The answers are what `get` and `transact` emit. */
+/** The result of a store operation, as emitted by `get` or `transact`. */
 export type StoreOutput = Pick<StoreEntry, 'value' | 'revision'> | undefined | TransactionResult
 
 /**
- * A key as far as the answers show: the revision of a write without an answer is unknown at first.
+ * What the answers reveal about a key. If a write got no answer, its revision is initially unknown.
  */
 export interface ModelEntry {
   readonly value: unknown
@@ -20,14 +20,15 @@ export interface ModelEntry {
 
 /** The state of a store. */
 export interface StoreModelState {
-  /** Those of later writes are larger. */
+  /** The latest known revision. Later writes have larger revisions. */
   readonly revision: number
   readonly entries: Readonly<Record<string, ModelEntry>>
 }
 
 /**
- * A store that is empty at first. Its revisions may grow by themselves: leases and locks have some.
- * They say in which order writes took effect, so that long histories are checked in little time.
+ * A model of a store that starts out empty. Revisions may skip numbers, because leases and locks
+ * use some. Revisions reveal the order in which writes took effect, so even long histories are
+ * checked quickly.
  */
 export const storeModel: Model<StoreModelState, StoreInput, StoreOutput> = {
   initial: { revision: 0, entries: {} },

@@ -5,13 +5,16 @@ import type { MarblePart, MarbleTest } from './marble-test.ts'
 
 /** The observables that a command returns to be recorded. */
 export interface MarbleOutputs {
-  /** Subscribed once for each subscriber lane; drawn as `result`, `result2` and `result3`. */
+  /**
+   * The main output. It is subscribed to once per subscriber lane, and drawn as `result`, `result2`
+   * and `result3`.
+   */
   readonly result: Observable<unknown>
-  /** Further observables by lane name, subscribed at frame 0. */
+  /** Additional observables by lane name. They are subscribed to at frame 0. */
   readonly lanes?: Readonly<Record<string, Observable<unknown>>> | undefined
 }
 
-/** A command that builds an observable from the lanes above the line. */
+/** A command that builds an observable from the lanes above the `----` line. */
 export interface MarbleCommand {
   readonly name: string
   /** The syntax of the command and its lanes on one line, for error messages and docs. */
@@ -19,11 +22,11 @@ export interface MarbleCommand {
   build(context: MarbleContext): MarbleOutputs
 }
 
-/** A command that runs its tests itself, in its own virtual time, such as `cluster`. */
+/** A command, such as `cluster`, that runs tests by itself in its own virtual time. */
 export interface MarbleRunner {
   readonly name: string
   /** The syntax of the command and its lanes on one line, for error messages and docs. */
   readonly usage: string
-  /** Returns the part below the line. */
+  /** Runs the test, and returns the part below the `----` line. */
   run(test: MarbleTest): MarblePart
 }

@@ -16,28 +16,31 @@ export interface SubscriptionLog {
   readonly unsubscribedFrame: number
 }
 
-/** What a command builds its observable from. */
+/** The lanes, values and arguments from which a command builds its observable. */
 export interface MarbleContext {
   readonly scheduler: TestScheduler
   /** Returns whether the test has this lane. */
   has(lane: string): boolean
-  /** Returns a hot lane of envelopes; an undefined letter is a message from pid 2, the letter. */
+  /**
+   * Returns a hot lane of envelopes. A letter without a definition becomes an envelope from pid 2
+   * whose message is that letter.
+   */
   envelopes(lane: string): Observable<Envelope>
-  /** Returns a hot lane of any values; an undefined letter is the letter itself. */
+  /** Returns a hot lane of arbitrary values. A letter without a definition stands for itself. */
   values(lane: string): Observable<unknown>
-  /** Returns the value of a lane at frame 0; undefined if it has none. */
+  /** Returns the value of a lane at frame 0, or undefined if there is none. */
   first(lane: string): unknown
   /** Returns a cold lane, which restarts for each subscriber. */
   cold(lane: string): Observable<unknown>
   /** Returns the defined value of a letter. */
   definition(letter: string): unknown
-  /** Returns the letter of a value that a lane emitted. */
+  /** Returns the letter for a value that a lane emitted. */
   letterOf(value: unknown): string
   /** Returns the n-th argument of the command, counted from 0. */
   arg(index: number): string
-  /** Returns all arguments of the command. */
+  /** Returns all of the command's arguments. */
   args(): readonly string[]
-  /** Returns the lanes whose names are the prefix and a number. */
+  /** Returns the lanes whose names consist of the prefix followed by a number. */
   lanesStartingWith(prefix: string): readonly string[]
   /** Returns an option of the command, if present. */
   option(key: string): string | undefined
@@ -110,7 +113,7 @@ export function createContext(test: MarbleTest, scheduler: TestScheduler): Track
     const values = valuesOf(drawingOf(name), asEnvelope)
     const lane = hotLanes.get(name)
     if (lane === undefined)
-      throw marbleProblem(`the lane "${name}" marks a subscription, and has no values`)
+      throw marbleProblem(`the lane "${name}" marks a subscription, so it has no values`)
     subscriptions.set(name, lane.subscriptions)
     return lane.pipe(map((letter) => values[letter]))
   }

@@ -1,7 +1,7 @@
 /** Drawings: the marks of one lane in virtual time, and their text form. */
 import { ClusterError, nameErrors } from '../../model/cluster-error.ts'
 
-/** One mark on a lane. A frame is a millisecond, or the `tick=` of the command. */
+/** One mark on a lane. A frame lasts one millisecond, unless the command sets `tick=`. */
 export type MarbleMark =
   | { readonly frame: number; readonly kind: 'next'; readonly letter: string }
   | { readonly frame: number; readonly kind: MarbleSign }
@@ -9,10 +9,10 @@ export type MarbleMark =
 /** The kinds of marks other than letters. */
 export type MarbleSign = keyof typeof SIGNS
 
-/** The marks of a lane in order of time; marks of the same frame form a group. */
+/** The marks on a lane, in chronological order. Marks in the same frame form a group. */
 export interface MarbleDrawing {
   readonly marks: readonly MarbleMark[]
-  /** The length of the drawing: the frame of the last character plus one. */
+  /** The length of the drawing in frames, which is the frame of the last character plus one. */
   readonly frames: number
 }
 
@@ -22,7 +22,7 @@ const UNITS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000 }
 const TIME = /^([0-9]+(?:\.[0-9]+)?)(ms|s|m)(?: |$)/
 const LETTER = /^[A-Za-z]$/
 
-const ADVICE = 'spread the input, or use a smaller tick'
+const ADVICE = 'space the input events further apart, or use a smaller tick'
 
 /** At least this many idle frames are written as a time (`20ms`) instead of dashes. */
 export const LONG_IDLE_FRAMES = 20
@@ -155,17 +155,19 @@ function checkOrder(marks: readonly MarbleMark[]): void {
   const kinds = marks.map((mark) => mark.kind)
   const end = kinds.findIndex((kind) => kind === 'complete' || kind === 'error')
   if (end >= 0 && end < kinds.length - 1)
-    throw new DrawingError('marks after the end of the lane: | or # must be last')
+    throw new DrawingError('there are marks after the end of the lane: | or # must come last')
   const subscription = kinds.filter((kind) => kind === 'subscribe' || kind === 'unsubscribe')
   if (subscription.length === 0) return
   if (subscription.length < kinds.length) {
-    throw new DrawingError('a lane contains either values or a subscription (^ and !)')
+    throw new DrawingError(
+      'a lane must contain either values or a subscription (^ and !), not both',
+    )
   }
   if (
     subscription[0] !== 'subscribe' ||
     subscription.slice(1).some((kind) => kind === 'subscribe')
   ) {
-    throw new DrawingError('a subscription is one ^ and then at most one !')
+    throw new DrawingError('a subscription must be one ^ followed by at most one !')
   }
-  if (subscription.length > 2) throw new DrawingError('a subscription has at most one !')
+  if (subscription.length > 2) throw new DrawingError('a subscription can have at most one !')
 }

@@ -58,7 +58,9 @@ export function assignLabels(
     const choices = [...(capital === undefined ? [] : [capital]), ...LETTER_ORDER]
     const choice = choices.find(isFree) ?? choices.find((letter) => !used.has(letter))
     if (choice === undefined)
-      throw marbleProblem('more than 52 different values: use fewer, since each needs a letter')
+      throw marbleProblem(
+        'there are more than 52 different values: use fewer, because each one needs a letter',
+      )
     return choice
   }
   return {

@@ -17,7 +17,10 @@ export interface MarbleDefinition {
   readonly value: MarbleNotation
 }
 
-/** The error of a `#`, in one lane or in all others: `# = CODE`, `# in source = CODE`. */
+/**
+ * The error that `#` stands for, either in one lane (`# in source = CODE`) or in all other lanes
+ * (`# = CODE`).
+ */
 export interface MarbleFailure {
   readonly lane?: string | undefined
   readonly error: string
@@ -32,7 +35,9 @@ export interface MarbleCall {
   readonly options: Readonly<Record<string, string>>
 }
 
-/** The part above or below the line `----`: lanes and the meaning of their marks. */
+/**
+ * The part of a test above or below the `----` line: its lanes, and the meanings of their marks.
+ */
 export interface MarblePart {
   readonly lanes: readonly MarbleLane[]
   readonly definitions: readonly MarbleDefinition[]
@@ -42,7 +47,7 @@ export interface MarblePart {
 /** A marble test: a title, a command, its input and its expected output. */
 export interface MarbleTest {
   readonly title: string
-  /** The lines that begin with `//`, without it. */
+  /** The comment lines, without their leading `//`. */
   readonly comments: readonly string[]
   readonly call: MarbleCall
   readonly given: MarblePart
@@ -54,7 +59,7 @@ export interface SourceRange {
   readonly path: string
   readonly firstLine: number
   readonly callLine: number
-  /** The line `----`. */
+  /** The number of the `----` line. */
   readonly separatorLine: number
   readonly lastLine: number
 }
@@ -93,7 +98,10 @@ export function marbleProblem(problem: string): ClusterError {
   return new ClusterError('INVALID_ARGUMENT', problem)
 }
 
-/** Reports an invalid marble test (`INVALID_ARGUMENT`): `file:line: problem`. */
+/**
+ * The error for an invalid marble test. Its code is `INVALID_ARGUMENT`, and its message has the
+ * form `file:line: problem`.
+ */
 export class MarbleTestError extends ClusterError {
   constructor(path: string, line: number, problem: string, cause?: unknown) {
     super('INVALID_ARGUMENT', `${path}:${line}: ${problem}`, { cause })

@@ -1,14 +1,14 @@
 /** The notation of values in marble tests: `2: {"type":"vote"} re a`. */
 
-/** Refers to a message by the letter that implies its `msgId`, or by the number itself. */
+/** Refers to a message either by its letter, which implies a `msgId`, or by the `msgId` itself. */
 export type MarbleReference = string | number
 
-/** A value as a marble test writes it. */
+/** A value as it is written in a marble test. */
 export type MarbleNotation =
   /**
-   * A received envelope from pid 2: `2: "hi"`, `2/7f as a: "hi" re b`. An error reply has `error`
-   * in front of its code and message: `2: error {"code":"FULL","message":"later"} re b`. Headers
-   * stand behind the message: `2: "hi" with {"trace":"1"} re b`.
+   * A received envelope, such as `2: "hi"` or `2/7f as a: "hi" re b` from pid 2. An error reply has
+   * `error` before its code and message: `2: error {"code":"FULL","message":"later"} re
+   * b`. Headers come after the message: `2: "hi" with {"trace":"1"} re b`.
    */
   | {
       readonly kind: 'envelope'
@@ -16,15 +16,16 @@ export type MarbleNotation =
       readonly incarnation?: string | undefined
       readonly as?: MarbleReference | undefined
       readonly json: string
-      /** Whether the JSON is the error of a handler. */
+      /** Whether the JSON is a handler's error. */
       readonly isError?: true | undefined
       /** The headers as JSON. */
       readonly headers?: string | undefined
       readonly re?: MarbleReference | undefined
     }
   /**
-   * An outgoing envelope: `to 2: "hi"`, `to 2/7f as a: "hi" re b ttl 50`. A reply (`re`) is for the
-   * first incarnation where none is written, and for every one with `/any`.
+   * An outgoing envelope, such as `to 2: "hi"` or `to 2/7f as a: "hi" re b ttl 50`. A reply (`re`)
+   * goes to the first incarnation unless another one is given. With `/any`, it goes to any
+   * incarnation.
    */
   | {
       readonly kind: 'outgoing'
@@ -32,7 +33,7 @@ export type MarbleNotation =
       readonly incarnation?: string | undefined
       readonly as?: MarbleReference | undefined
       readonly json: string
-      /** Whether the JSON is the error of a handler. */
+      /** Whether the JSON is a handler's error. */
       readonly isError?: true | undefined
       /** The headers as JSON. */
       readonly headers?: string | undefined
@@ -41,7 +42,7 @@ export type MarbleNotation =
     }
   /** A plain value: `{"term":1}`. */
   | { readonly kind: 'json'; readonly json: string }
-  /** Text that is not JSON: `a stream of 2`, a fault, or a node action. */
+  /** Text that is not JSON, such as `a stream of 2`, a fault, or a node action. */
   | { readonly kind: 'literal'; readonly text: string }
 
 /** The message or the error of an envelope, and its headers. */

@@ -34,11 +34,11 @@ interface Line {
 }
 
 /**
- * Parses the marble tests of a file. A file without any causes a process warning.
+ * Parses the marble tests in a file. Emits a process warning if the file has no tests.
  *
- * @param text the content of the file
- * @param path the name of the file in errors
- * @throws MarbleTestError at the first invalid line; ClusterError `INVALID_ARGUMENT`
+ * @param text the contents of the file
+ * @param path the file name to use in error messages
+ * @throws MarbleTestError at the first invalid line
  */
 export function parseMarbleTests(text: string, path: string): readonly LocatedMarbleTest[] {
   checkArgument('parseMarbleTests', 'text', text, A_STRING)
@@ -93,7 +93,7 @@ function parseMarbleTest(block: readonly Line[], path: string): LocatedMarbleTes
   const below = block.slice(separatorIndex + 1)
   const [title, callLine, ...given] = above
   if (title === undefined || !isTitle(title.text)) {
-    return fail(first, 'a marble test begins with a title: "# title"')
+    return fail(first, 'a marble test must begin with a title: "# title"')
   }
   if (callLine === undefined)
     return fail(title.number, 'the line after the title must be a command')
@@ -148,7 +148,7 @@ function parseCall(line: Line, path: string): MarbleCall {
   const keys = pairs.map((pair) => pair.slice(0, pair.indexOf('=')))
   const twice = keys.find((key, index) => keys.indexOf(key) !== index)
   if (twice !== undefined)
-    throw new MarbleTestError(path, line.number, `the option "${twice}=" stands twice: remove one`)
+    throw new MarbleTestError(path, line.number, `the option "${twice}=" appears twice: remove one`)
   return {
     name,
     args: rest.filter((word) => !word.includes('=')),
@@ -228,7 +228,7 @@ function parseLane(
     )
   }
   if (previous.some((lane) => lane.name === name)) {
-    throw new MarbleTestError(path, line.number, `there are two lanes "${name}": rename one`)
+    throw new MarbleTestError(path, line.number, `there are two lanes named "${name}": rename one`)
   }
   try {
     return { name, drawing: parseDrawing(text, tickMs) }

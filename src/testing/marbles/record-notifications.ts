@@ -41,7 +41,7 @@ export function recordNotifications(
     if (notifications.length >= NOTIFICATIONS_MAX) {
       subscription?.unsubscribe()
       throw marbleProblem(
-        `a result emits more than ${NOTIFICATIONS_MAX} values: end it with "subscribe ^---!"`,
+        `a result emitted more than ${NOTIFICATIONS_MAX} values: end it with "subscribe ^---!"`,
       )
     }
     notifications.push(notification)

@@ -18,7 +18,7 @@ const COMMANDS: Rule = {
   accepts: (value) => Array.isArray(value) && value.every(isRecord),
 }
 const A_LOCATED_TEST: Rule = {
-  expected: 'an element of what parseMarbleTests returns',
+  expected: 'an element of the array returned by parseMarbleTests',
   accepts: (value) => {
     if (!isRecord(value)) return false
     const { test, range } = value
@@ -31,19 +31,22 @@ export interface MarbleComparison {
   readonly located: LocatedMarbleTest
   readonly expected: readonly string[]
   readonly actual: readonly string[]
-  /** Both in two columns; undefined if they are equal, but for the alignment of their lanes. */
+  /**
+   * The expected and actual output side by side. Undefined if they are equal, ignoring lane
+   * alignment.
+   */
   readonly difference?: string | undefined
   /** The lines between the command and `----`, aligned with the lanes below. */
   readonly aligned: readonly string[]
 }
 
 /**
- * Runs one marble test, and compares the output with its file.
+ * Runs one marble test, and compares the output with the expected output in its file.
  *
- * @param text the content of the file
+ * @param text the contents of the file
  * @param located the marble test and its position
  * @param commands the known commands
- * @throws MarbleTestError if it cannot be run or drawn; ClusterError `INVALID_ARGUMENT`
+ * @throws MarbleTestError if the test cannot be run or drawn
  */
 export function compareMarbleTest(
   text: string,
@@ -98,13 +101,13 @@ export function compareMarbleTest(
 }
 
 /**
- * Runs every marble test of a file.
+ * Runs every marble test in a file.
  *
- * @param text the content of the file
- * @param path the name of the file in errors
+ * @param text the contents of the file
+ * @param path the file name to use in error messages
  * @param commands the known commands
  * @returns a comparison for each test; a passing one has no `difference`
- * @throws MarbleTestError if a test cannot be parsed or run; ClusterError `INVALID_ARGUMENT`
+ * @throws MarbleTestError if a test cannot be parsed or run
  */
 export function runMarbleTests(
   text: string,
@@ -116,13 +119,14 @@ export function runMarbleTests(
 }
 
 /**
- * Replaces the output below each `----`, and aligns the lanes above. All other text is kept.
+ * Replaces the output below each `----` with the actual output, and aligns the lanes above. All
+ * other text is kept.
  *
- * @param text the content of the file
- * @param path the name of the file in errors
+ * @param text the contents of the file
+ * @param path the file name to use in error messages
  * @param commands the known commands
- * @returns the new content of the file
- * @throws MarbleTestError if a test cannot be parsed or run; ClusterError `INVALID_ARGUMENT`
+ * @returns the new contents of the file
+ * @throws MarbleTestError if a test cannot be parsed or run
  */
 export function rewriteMarbleTests(
   text: string,

@@ -103,7 +103,8 @@ function checkUnsubscribed(context: TrackedContext, logs: readonly NamedLog[]): 
     if (MAILBOX_LANES.has(name)) continue
     if (subscriptions.some((subscription) => subscription.unsubscribedFrame === Infinity)) {
       throw marbleProblem(
-        `every result has ended, but the lane "${name}" is subscribed: unsubscribe from it`,
+        `every result has ended, but the lane "${name}" still has a subscriber: ` +
+          'unsubscribe from it',
       )
     }
   }

@@ -94,11 +94,15 @@ export class RaftInvariants {
     const { replicaId } = identity
     this.#disks.set(pid, { replicaId, term, votedFor, terms, snapshotIndex, pending: [] })
     if (log.termAt(snapshotIndex) !== (this.committed[snapshotIndex] ?? 0)) {
-      this.#fail(`${pid} starts with a snapshot of entry ${snapshotIndex}, which others lack`)
+      this.#fail(
+        `${pid} starts with a snapshot of entry ${snapshotIndex}, which the other replicas ` +
+          'do not have',
+      )
     }
     if (before === undefined || before.replicaId !== replicaId) return
     this.#forgetUnsavedFounding(before)
-    if (term < before.term) this.#fail(`${pid} was in term ${before.term}, and starts in ${term}`)
+    if (term < before.term)
+      this.#fail(`${pid} was in term ${before.term}, but restarts in term ${term}`)
     if (recovering !== undefined) {
       this.#lost.set(pid, before)
       return
@@ -150,7 +154,7 @@ export class RaftInvariants {
         const isRestart = effects.some((one) => one.type === 'write' && one.write.isRestart)
         this.#checkRestore(raft, disk, effect.snapshot, isRestart)
       } else if (effect.type === 'compact' && effect.index > disk.snapshotIndex) {
-        this.#fail(`${raft.pid} forgets entry ${effect.index}, which no snapshot has`)
+        this.#fail(`${raft.pid} discards entry ${effect.index}, which is not in any snapshot`)
       } else if (effect.type === 'readable') this.#checkRead(raft.pid, effect)
       else if (effect.type === 'status') this.#checkLeader(raft, nowMs)
       else if (effect.type === 'send') this.#checkPromise(raft, disk, effect.to, effect.message)
@@ -163,10 +167,10 @@ export class RaftInvariants {
     if (role !== 'leader') return
     const other = this.#leaders.get(term)
     if (other === pid) return
-    if (other !== undefined) this.#fail(`${other} and ${pid} lead in term ${term}`)
+    if (other !== undefined) this.#fail(`${other} and ${pid} are both leaders in term ${term}`)
     this.#leaders.set(term, pid)
     this.elections.push({ term, atMs: nowMs })
-    if (recovering !== undefined) this.#fail(`${pid} leads, and its log is damaged`)
+    if (recovering !== undefined) this.#fail(`${pid} is the leader, but its log is damaged`)
     const own = this.#disks.get(pid)
     const hasOwn = own?.term === term && own.votedFor === pid
     const hasVote = (voter: Pid): boolean =>
@@ -196,7 +200,9 @@ export class RaftInvariants {
       const terms = [...disk.terms]
       for (const write of disk.pending) applyBlocks(terms, write)
       if (terms[last.index] === last.term) {
-        this.#fail(`${pid} removes the entries behind ${last.index}, which fit the snapshot`)
+        this.#fail(
+          `${pid} removes the entries after ${last.index}, although they match the snapshot`,
+        )
       }
       // Neither what the disk has nor what it is about to get is part of the log any more.
       disk.terms = []
@@ -243,7 +249,7 @@ export class RaftInvariants {
     const { pid, log, role } = raft
     disk.pending.push(write)
     if (role === 'leader' && write.truncateFrom !== undefined) {
-      this.#fail(`${pid} leads, and removes entries from ${write.truncateFrom} on`)
+      this.#fail(`${pid} is the leader, but removes entries from ${write.truncateFrom} onwards`)
     }
     if ((write.truncateFrom ?? Infinity) <= committed) {
       this.#fail(`${pid} removes the committed entry ${write.truncateFrom}`)
@@ -254,7 +260,8 @@ export class RaftInvariants {
       if (membership !== undefined) this.#checkChange(raft, first, membership)
       const content = `${log.termAt(first - 1)} ${Buffer.from(bytes).toString('latin1')}`
       const other = this.#blocks.get(key)
-      if (other !== undefined && other !== content) this.#fail(`entry ${key} of ${pid} differs`)
+      if (other !== undefined && other !== content)
+        this.#fail(`entry ${key} on ${pid} differs from the other logs`)
       this.#blocks.set(key, content)
     }
   }
@@ -269,13 +276,13 @@ export class RaftInvariants {
     const before = log.membershipAt(index - 1)
     if (textOf(before) === votersText) return
     if (textOf(log.membershipAt(commitIndex)) !== textOf(before)) {
-      this.#fail(`${pid} changes the voters, and the change before is not committed`)
+      this.#fail(`${pid} changes the voters before the previous change is committed`)
     }
     if (log.termAt(commitIndex) !== term) {
       this.#fail(`${pid} changes the voters before it has committed an entry of term ${term}`)
     }
     const isJoint = before.outgoing.length + membership.outgoing.length > 0
-    if (!isJoint) this.#fail(`${pid} changes the voters without a joint change`)
+    if (!isJoint) this.#fail(`${pid} changes the voters without joint consensus`)
   }
 
   /** The latest membership in the log is in force, also where later ones were removed. */
@@ -286,7 +293,8 @@ export class RaftInvariants {
       expected = this.#memberships.get(`${log.termAt(index)}/${index}`)
     }
     expected ??= textOf(log.membershipAt(log.base.index))
-    if (found !== expected) this.#fail(`${pid} has the voters ${found}, its log ${expected}`)
+    if (found !== expected)
+      this.#fail(`${pid} has the voters ${found}, but its log says ${expected}`)
   }
 
   /** State machine safety: an index is committed once, with what a quorum has on its disks. */
@@ -295,25 +303,29 @@ export class RaftInvariants {
     const from = this.#commitIndex.get(raft) ?? log.base.index
     this.#commitIndex.set(raft, to)
     if (to > log.last.index) {
-      this.#fail(`${pid} commits ${to}, and has entries to ${log.last.index}`)
+      this.#fail(`${pid} commits entry ${to}, but its log ends at entry ${log.last.index}`)
       return
     }
     if (to <= from) this.#fail(`the commit index of ${pid} falls from ${from} to ${to}`)
     if (raft.role === 'leader' && log.termAt(to) !== raft.term) {
-      this.#fail(`${pid} commits entry ${log.termAt(to)}/${to} of a former term by counting`)
+      this.#fail(
+        `${pid} commits entry ${log.termAt(to)}/${to} from an earlier term by counting replicas`,
+      )
     }
     for (let index = from + 1; index <= to; index++) {
       const term = log.termAt(index) as Term
       const known = this.committed[index]
       if (known !== undefined) {
         if (known !== term) {
-          this.#fail(`${pid} commits entry ${term}/${index}, others ${known}/${index}`)
+          this.#fail(
+            `${pid} commits entry ${term}/${index}, but others committed ${known}/${index}`,
+          )
           return
         }
         continue
       }
       if (!this.#isDurable(membership, index, term)) {
-        this.#fail(`${pid} commits entry ${term}/${index}, which no quorum has on its disks`)
+        this.#fail(`${pid} commits entry ${term}/${index} before a quorum has it on disk`)
       }
       this.committed.push(term)
       this.#committedIn.push(raft.term)
@@ -337,7 +349,7 @@ export class RaftInvariants {
     this.#reads.delete(ticket)
     this.served++
     if (index < committed) {
-      this.#fail(`${pid} reads at ${index}, and ${committed} was committed before`)
+      this.#fail(`${pid} reads at index ${index}, although ${committed} was already committed`)
     }
   }
 
@@ -350,13 +362,13 @@ export class RaftInvariants {
     if (message.type === 'vote-request' && message.isTransfer) {
       const { term } = message
       if (!this.#orders.has(`${pid} ${term}`)) {
-        this.#fail(`${pid} stands in term ${term}, and no leader has handed over`)
+        this.#fail(`${pid} forces an election in term ${term} without a leadership transfer`)
       }
     }
     if (message.type === 'vote-answer' && message.granted && !message.preVote) {
       const { election } = message
       if (disk.term !== election || disk.votedFor !== to) {
-        this.#fail(`${pid} votes for ${to} in term ${election} before that is on its disk`)
+        this.#fail(`${pid} votes for ${to} in term ${election} before the vote is on disk`)
       }
       const key = `${pid} ${disk.replicaId} ${election}`
       const other = this.#votes.get(key)
@@ -366,7 +378,7 @@ export class RaftInvariants {
       this.#votes.set(key, to)
     }
     if (message.type === 'append-answer' && message.match >= disk.terms.length) {
-      this.#fail(`${pid} acknowledges ${message.match} before it is on its disk`)
+      this.#fail(`${pid} acknowledges entry ${message.match} before it is on disk`)
     }
   }
 }
@@ -391,7 +403,7 @@ function differenceOf(
 ): string | undefined {
   if (term !== disk.term || votedFor !== disk.votedFor) {
     const before = `${disk.votedFor} in term ${disk.term}`
-    return `with a vote for ${votedFor} in term ${term}, and had one for ${before}`
+    return `with a vote for ${votedFor} in term ${term}, although it had voted for ${before}`
   }
   const lost = disk.terms.findIndex((known, index) => terms[index] !== known)
   if (lost >= 0) return `without the durable entry ${disk.terms[lost]}/${lost}`

@@ -9,14 +9,18 @@ import { RaftInvariants } from './raft-invariants.ts'
 import type { World } from '../simulation/world.ts'
 import { observation } from '../../replication/replica-observer.ts'
 
-const A_WORLD = withMethods('the world of simulate or explore', 'check', 'inject')
+const A_WORLD = withMethods('the world provided by simulate or explore', 'check', 'inject')
 /** A fault after which a disk has forgotten what was durable. */
 const FORGETS = /^disk (\d+) (?:wipe|rewind)$/
 
 /**
- * Checks every step of every `openReplica` of a simulation: at most one leader per term, which has
- * every committed entry; no vote and no acknowledgement before the disk has it; the same entries,
- * commands and results at every replica; each command applied once; reads that miss nothing.
+ * Checks Raft's safety properties at every step of every replica in a simulation:
+ *
+ * - each term has at most one leader, and that leader has every committed entry;
+ * - no vote or acknowledgement is sent before it is on disk;
+ * - all replicas have the same entries, commands and results;
+ * - each command is applied once;
+ * - reads never miss a committed command.
  *
  * ```ts
  * simulate({ peers: 3, protocol: counter }, (world) => {
@@ -25,8 +29,8 @@ const FORGETS = /^disk (\d+) (?:wipe|rewind)$/
  * })
  * ```
  *
- * Call it before time passes. Source: Ongaro, "Consensus: Bridging Theory and Practice", 2014,
- * figure 3.2.
+ * Call it before letting any time pass. Source: Ongaro, "Consensus: Bridging Theory and Practice",
+ * 2014, figure 3.2.
  */
 export function raftSafety(world: World): void {
   checkArgument('raftSafety', 'world', world, A_WORLD)
@@ -49,7 +53,8 @@ export function raftSafety(world: World): void {
   }
   observation.observer = {
     started: (raft, group) => checksOf(group, raft).started(raft),
-    violated: (pid, group, rule) => violations.next(`${group}: ${pid} breaks the rule: ${rule}`),
+    violated: (pid, group, rule) =>
+      violations.next(`${group}: ${pid} violates a Raft invariant: ${rule}`),
     stepped: (raft, group, event, effects, nowMs) =>
       (byReplica.get(`${raft.pid} ${group}`) ?? checksOf(group, raft)).stepped(
         raft,
@@ -121,12 +126,12 @@ class GroupChecks {
   onApplied(pid: Pid, header: CommandHeader, index: Index, outcome: unknown): void {
     const applied = this.#appliedIndex.get(pid) ?? 0
     if (index <= applied)
-      this.#fail(`${pid} applies command ${index}, and its state has ${applied}`)
+      this.#fail(`${pid} applies command ${index}, but its state is at command ${applied}`)
     this.#appliedIndex.set(pid, index)
     const text = JSON.stringify(outcome, printable)
     const known = this.#outcomes.get(index)
     if (known !== undefined && known !== text) {
-      this.#fail(`${pid} has the result ${text} of command ${index}, others have ${known}`)
+      this.#fail(`${pid} got the result ${text} for command ${index}, but others got ${known}`)
     }
     this.#outcomes.set(index, text)
     const command = `${header.session}/${header.number}`

@@ -2,9 +2,9 @@
 
 /** The differences between a recorded list and a replayed one. */
 export interface Differences<T> {
-  /** Recorded, but not replayed. */
+  /** Items that were recorded but did not occur in the replay. */
   readonly missing: readonly T[]
-  /** Replayed, but not recorded. */
+  /** Items that occurred in the replay but were not recorded. */
   readonly added: readonly T[]
 }
 

@@ -41,19 +41,25 @@ export function flowLimitsOf(recording: Recording, trace: readonly NodeTraceEven
   if (recording.dropped > 0) {
     const advice = 'raise recordEvents and recordBytes'
     reasons.push(
-      `${traffic} replay only from the start, which the recording has dropped: ${advice}`,
+      `${traffic} can only be replayed from the start, but the recording has dropped its ` +
+        `earliest events: ${advice}`,
     )
   }
   if (recording.bind.startsWith('nats:')) {
-    reasons.push('on NATS, offers, listeners and presence pass through the server, unrecorded')
+    reasons.push(
+      'on NATS, offers, listeners and presence pass through the server and are not recorded',
+    )
   }
   if (!trace.some((event) => event.type === 'sent' && isFlow(event))) {
-    reasons.push(`the node used ${traffic}, and the protocol does not: pass one that does`)
+    reasons.push(
+      `the recorded node used ${traffic}, but the protocol does not: pass a protocol that does`,
+    )
   }
   if (reasons.length > 0) return reasons
   return [
-    `the node's traffic of ${traffic} differs. If the protocol is unchanged, the cause is timing: ` +
-      'it decides which provider gets a call, which listeners are known, and which updates merge',
+    `the node's traffic for ${traffic} differs from the recording. If the protocol is ` +
+      'unchanged, the cause is timing, which decides which provider gets a call, which ' +
+      'listeners are known, and which updates are merged',
   ]
 }
 

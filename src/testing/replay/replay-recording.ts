@@ -20,29 +20,30 @@ import { compareFlow, flowLimitsOf, isFlow } from './flow-content.ts'
 
 /** The result of a replay. */
 export interface Replay {
-  /** The events of the node and of its protocol (`output`, `timer`, `failed`). */
+  /** The events of the node and its protocol (`output`, `timer`, `failed`). */
   readonly trace: readonly NodeTraceEvent[]
-  /** Whether there are no differences: `inbox` and `sends` are empty. */
+  /** Whether the replay matches the recording, that is, `inbox` and `sends` list no differences. */
   readonly same: boolean
   /**
-   * Differences in what the inbox emitted, including its time. There are none unless the protocol
-   * pauses the inbox or changes the peers.
+   * Differences in what the inbox emitted, including when it was emitted. There are none unless the
+   * protocol pauses the inbox or changes the peers.
    */
   readonly inbox: Differences<ReceivedEvent>
   /**
-   * Differences in what was sent to each peer, in order. `msgId` and the time are not compared: one
-   * more message would change all later ids. Of streams, services, topics and presence, the values
-   * and completions are compared, and the packets that hold a difference are listed.
+   * Differences in what was sent to each peer, in order. `msgId` and the time are not compared,
+   * because one extra message would change all later ids. For streams, services, topics and
+   * presence, the values and completions are compared, and the packets that contain a difference
+   * are listed.
    */
   readonly sends: Differences<SentEvent>
   /**
-   * If traffic of streams, services, topics or presence differs, why it may do so although the
-   * protocol is right. Otherwise empty.
+   * If the traffic of streams, services, topics or presence differs, the reasons why this can
+   * happen even with a correct protocol. Otherwise empty.
    */
   readonly reasons: readonly string[]
 }
 
-/** Options of `replayRecording`. */
+/** Options for `replayRecording`. */
 export interface ReplayOptions {
   /** The seed of the protocol's random numbers. Default: 1. */
   readonly seed?: number | undefined
@@ -53,14 +54,15 @@ export interface ReplayOptions {
  * inbox emits the recorded envelopes (same pid, incarnation, `msgId`, `re`, headers, and message or
  * error) in the same order and at the same times, in virtual time.
  *
- * Its peers are scripted: real nodes with the recorded incarnations, on a network without delay.
- * Each sends at the recorded times what the node received from it. So all envelopes pass through
- * the link protocol, and receipts, `links` and dead letters come from the production code. Links
- * come up and go down at the recorded times; the state `unresponsive` is not replayed.
+ * Its peers are scripted: real nodes with the recorded incarnations, on a network without delay. At
+ * the recorded times, each peer sends what the node received from it. All envelopes therefore pass
+ * through the link protocol, and receipts, `links` and dead letters come from the production code.
+ * Links come up and go down at the recorded times; the state `unresponsive` is not replayed.
  *
- * Everything else is done by the protocol again. What the node sent for another reason than its
- * inbox, its links, its peers and the time is in `sends.missing`. If the recording has dropped its
- * beginning, the protocol starts in its initial state at the first event that is left.
+ * The protocol has to reproduce everything else. If the recorded node sent something that was not
+ * caused by its inbox, links, peers or timers, that envelope appears in `sends.missing`. If the
+ * start of the recording was dropped, the protocol starts from its initial state at the first
+ * remaining event.
  *
  * ```ts
  * const recording = parseRecording(readFileSync('node-1.jsonl', 'utf8'))
@@ -68,9 +70,8 @@ export interface ReplayOptions {
  * ```
  *
  * @param recording the result of `node.recording()` or `parseRecording`
- * @param protocol the protocol of the node. Default: subscribes to the recorded inboxes
- * @throws ClusterError `NONDETERMINISTIC` if the protocol uses a Promise or a timer of Node.js;
- *   `INVALID_ARGUMENT` for anything but a recording, a protocol and these options
+ * @param protocol the node's protocol. The default just subscribes to the recorded inboxes
+ * @throws ClusterError `NONDETERMINISTIC` if the protocol uses a Promise or a Node.js timer
  */
 export function replayRecording(
   recording: Recording,

@@ -30,7 +30,7 @@ export const A_SEED: Rule = integerFrom({
 })
 
 const PIDS: Rule = {
-  expected: `a list of different pids from 0 to ${SIM_PID_MAX}`,
+  expected: `a list of distinct pids from 0 to ${SIM_PID_MAX}`,
   accepts: (value) =>
     Array.isArray(value) &&
     value.length > 0 &&
@@ -91,8 +91,8 @@ export function checkPeersOf(pid: Pid, peers: readonly Pid[], pids: readonly Pid
   const isList = Array.isArray(peers)
   const unknown = isList ? peers.filter((peer) => !pids.includes(peer)) : []
   if (isList && unknown.length === 0) return
-  const found = isList ? unknown.join(', ') : 'no list'
+  const found = isList ? unknown.join(', ') : 'a value that is not a list'
   throw invalidArgument('simulate', [
-    `peersOf(${pid}): expected a list of pids of ${pids.join(', ')}, got ${found}`,
+    `peersOf(${pid}): expected a list of pids from ${pids.join(', ')}, got ${found}`,
   ])
 }

@@ -21,9 +21,9 @@ const A_BODY: Rule = {
  * order for each pair of nodes, and none is unaccounted for. When `body` returns, `simulate` waits
  * for pending `eventually` checks and expected marbles, closes every node and checks again.
  *
- * `simulate` is synchronous. Meanwhile RxJS's time, `Date`, `performance.now` and `Math.random` are
- * virtual. Anything that would make the next run differ (a Promise, a `setTimeout`, `randomUUID`)
- * is an error; docs/reference/simulation.md lists it.
+ * `simulate` is synchronous. While it runs, RxJS's time, `Date`, `performance.now` and
+ * `Math.random` are virtual. Anything that would make the next run differ (a Promise, a
+ * `setTimeout`, `randomUUID`) is an error; docs/reference/simulation.md lists these cases.
  *
  * ```ts
  * simulate({ seed: 7, peers: 3, protocol: elect, network: '-- 2s (partition 1|2,3) 5s (heal)' },
@@ -31,13 +31,13 @@ const A_BODY: Rule = {
  * ```
  *
  * @param options the peers, their protocol, and the faults
- * @param body the test: without letting time pass it sees nothing of what the options say
+ * @param body the test. It must let time pass for the protocol and the faults to have any effect
  * @returns what `body` returned
- * @throws ClusterError `INVALID_ARGUMENT` for an option that is unknown or out of range;
- *   SimulationError (`CHECK_FAILED`) if a check fails; ClusterError `NONDETERMINISTIC` for a
- *   real timer, a Promise or another source of time or randomness, `FAULT_INVALID` for a fault that
- *   cannot be parsed, or names a node or an envelope that does not exist; any error that `body`, a check or a
- *   subscriber throws, with the moment and the seed in its message
+ * @throws ClusterError `INVALID_ARGUMENT` if an option is unknown or out of range; SimulationError
+ *   (`CHECK_FAILED`) if a check fails; ClusterError `NONDETERMINISTIC` for a real timer, a Promise
+ *   or another source of time or randomness, `FAULT_INVALID` for a fault that cannot be parsed, or
+ *   names a node or an envelope that does not exist; any error that `body`, a check or a subscriber
+ *   throws, with the virtual time and the seed added to its message
  */
 export function simulate<T = void>(options: SimulationOptions, body: (world: World) => T): T {
   const world = new SimWorld(options)

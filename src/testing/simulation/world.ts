@@ -18,29 +18,29 @@ import type {
 } from '../../compat/simulation.ts'
 import type { FormerLimits } from '../../compat/names.ts'
 
-/** The environment of a simulated process, besides its node. */
+/** The resources of a simulated process other than its node. */
 export interface Local extends FormerLocal {
   readonly pid: Pid
-  /** How often the process was restarted: 0 for the first process with this pid. */
+  /** How many times the process has been restarted. It is 0 for the first process with this pid. */
   readonly restarts: number
-  /** Follows the clock of the process, which faults may pause or skew. */
+  /** A scheduler that follows the process's clock, which faults may pause or skew. */
   readonly scheduler: SchedulerLike
-  /** Uniform in [0, 1), from the seed. */
+  /** Returns a uniformly distributed number in [0, 1), derived from the seed. */
   random(): number
-  /** Values that survive every fault, for protocols that need no files. */
+  /** Values that survive every fault, for protocols that do not need files. */
   readonly storage: Map<string, unknown>
-  /** The folder of the process on a simulated disk, whose faults docs/reference/simulation.md lists. */
+  /** The process's folder on a simulated disk. See docs/reference/simulation.md for disk faults. */
   readonly disk: Files
 }
 
 /**
- * Runs on every process, and again after each restart.
+ * The code that runs on every process, and runs again after each restart.
  *
- * The values of the Observable that it returns are in the trace as `output`. The Observable or
- * Subscription is unsubscribed when the process ends.
+ * Values emitted by the returned Observable appear in the trace as `output` events. The Observable
+ * or Subscription is unsubscribed when the process ends.
  *
- * With a `Command` type it also gets an Observable of the commands for its node, from a plan of
- * `explore` or from the lane `commandN` of a marble test.
+ * With a `Command` type, the protocol also receives an Observable of its node's commands, which
+ * come from an `explore` plan or from the `commandN` lane of a marble test.
  */
 export type Protocol<Command = never> = (
   node: ClusterNode,
@@ -48,11 +48,16 @@ export type Protocol<Command = never> = (
   ...commands: [Command] extends [never] ? [] : [commands: Observable<Command>]
 ) => Observable<unknown> | Subscription | undefined | void
 
-/** A protocol that may be async. It may then resolve with its Observable or Subscription. */
+/**
+ * A protocol that may be async. An async protocol can resolve with its Observable or Subscription.
+ */
 export type AsyncProtocol<Command = never> = (
   node: ClusterNode,
   local: Local & {
-    /** One map for all processes of a run, which survives every fault: the data of a fake database. */
+    /**
+     * A map that all processes in a run share, and that survives every fault. Use it to hold the
+     * data of a fake database, for example.
+     */
     readonly shared: Map<unknown, unknown>
   },
   ...commands: [Command] extends [never] ? [] : [commands: Observable<Command>]
@@ -62,36 +67,41 @@ export type AsyncProtocol<Command = never> = (
 export interface SimulationOptions extends FormerSimulationOptions {
   /** The seed of all random decisions. Default: 1. */
   readonly seed?: number | undefined
-  /** The number of nodes, with pids 1, 2, …; or their pids. */
+  /** The number of nodes, which get the pids 1, 2 and so on, or a list of pids. */
   readonly peers: number | readonly Pid[]
   /** The initial peers of each node. Default: all other nodes. */
   readonly peersOf?: ((pid: Pid) => readonly Pid[]) | undefined
   readonly protocol?: Protocol | undefined
   readonly limits?: OptionalFields<Limits & FormerLimits> | undefined
-  /** The option `admit` of every node. Default: none. */
+  /** The `admit` option for every node. Default: none. */
   readonly admit?: Admit | undefined
   /** The initial conditions of every path. Default: a delay of 1 ms, and no faults. */
   readonly conditions?: OptionalFields<Conditions> | undefined
   /**
-   * Returns which bytes `disk 2 flip` may hit, such as those of which another disk has a copy.
-   * Default: those that a later sync of the same file has followed.
+   * Returns the bytes that `disk 2 flip` may hit, such as bytes that another disk has a copy of. By
+   * default, it may hit any bytes that were followed by a later sync of the same file.
    */
   readonly flippable?: ((world: World, pid: Pid) => readonly DiskRange[]) | undefined
-  /** Faults in time: marbles of a network lane, or a list. */
+  /** The schedule of faults, as a network lane in marble syntax or as a list. */
   readonly network?:
     string | readonly (TimedFault | { atMs: number; fault: FormerFault<Conditions> })[] | undefined
-  /** The duration of one character of `network` and of all marbles, in milliseconds. Default: 1. */
+  /**
+   * The duration of one character in `network` and in all other marbles, in milliseconds. Default:
+   * 1.
+   */
   readonly frameMs?: number | undefined
   /**
-   * If true, `body` is called when every link is up; `protocol` starts when `body` first lets time
-   * pass, and `network` counts from there. Until then `conditions` lose, duplicate and reorder no
-   * frame: a lost HELLO would take 5 s. Default: false; `body` is called after the nodes are opened
-   * and run their protocols.
+   * If true, `body` is called once every link is up. `protocol` starts when `body` first lets time
+   * pass, and the times in `network` count from that point. Until then, `conditions` do not drop,
+   * duplicate or reorder frames, because a lost HELLO would cost 5 s.
+   *
+   * Default: false, which calls `body` as soon as the nodes are open and their protocols have
+   * started.
    */
   readonly connected?: boolean | undefined
 }
 
-/** A check that failed, as `simulate` throws it. */
+/** A failed check, as reported by `simulate`. */
 export interface Violation {
   readonly atMs: number
   readonly check: string
@@ -104,23 +114,24 @@ export interface World extends Expectations, FormerWorld {
   readonly pids: readonly Pid[]
   /** Milliseconds since the start. */
   readonly nowMs: number
-  /** Emits every event of the cluster. Hot. */
+  /** A hot stream of every event in the cluster. */
   readonly trace: Observable<TraceEvent>
   /** The first check that failed. */
   readonly violation: Violation | undefined
   /**
-   * Returns the current node of a pid; a restart creates another one.
+   * Returns the current node for a pid. A restart creates a new node.
    *
    * @throws ClusterError `INVALID_ARGUMENT` if there is no such pid, or its process has crashed
    */
   node(pid: Pid): ClusterNode
   alive(pid: Pid): boolean
   /**
-   * Returns what is durable on the disk of a process, dead or alive: the bytes of each file that a
-   * power failure cannot take. The same map until something changes.
+   * Returns the durable contents of each file on a process's disk, that is, the bytes that would
+   * survive a power failure. The process may be running or dead. The same map is returned until
+   * something changes.
    */
   durableFiles(pid: Pid): ReadonlyMap<string, Uint8Array>
-  /** Runs `work` as a process, so that its timers and random numbers are those of the process. */
+  /** Runs `work` as the given process, so that it uses that process's timers and random numbers. */
   as<T>(pid: Pid, work: (node: ClusterNode, local: Local) => T): T
   /** Lets virtual time pass; throws at the first check that fails. */
   run(ms: number): void
@@ -133,39 +144,44 @@ export interface World extends Expectations, FormerWorld {
   /**
    * Lets virtual time pass until every link between running processes is up.
    *
-   * @param withinMs default 10,000
-   * @throws SimulationError that names a link which is not up by then, and what to do
+   * @param withinMs how long to wait. Default: 10,000
+   * @throws SimulationError if a link is not up in time. The message names the link and says what
+   *   to do
    */
   awaitLinks(withinMs?: number): void
   /** Calls `work` at a later time, in milliseconds since the start. */
   at(atMs: number, work: () => void): void
 
   /**
-   * Applies a fault now. One whose result already holds changes nothing: a crash of a dead process,
-   * a resume of a running one.
+   * Applies a fault now. A fault that is already in effect, such as crashing a dead process or
+   * resuming a running one, changes nothing.
    *
-   * @throws ClusterError `FAULT_INVALID` for one that cannot be parsed, names a node that does not
-   *   exist, or cannot happen: a restart of a running process, a pause of a dead one
+   * @throws ClusterError `FAULT_INVALID` if the fault cannot be parsed, names a node that does not
+   *   exist, or is impossible, such as restarting a running process or pausing a dead one
    */
   inject(fault: Fault | FormerFault<Conditions> | string): void
   partition(...groups: readonly (readonly Pid[])[]): void
   heal(): void
   crash(pid: Pid): void
   /**
-   * Starts a process again that crashed, or whose node was closed; where that is still closing, as
-   * soon as it has closed.
+   * Restarts a process that crashed or whose node was closed. If the node is still closing, the
+   * process restarts as soon as it has closed.
    */
   restart(pid: Pid): void
   pause(pid: Pid): void
   resume(pid: Pid): void
 
-  /** Fails unless `holds` returns true after every event; a text says what is wrong. */
+  /**
+   * Fails unless `holds` returns true after every event. `holds` can return a string to say what is
+   * wrong.
+   */
   always(name: string, holds: (world: World) => boolean | string): void
   /** Fails unless `holds` returns true at some time within `withinMs`. */
   eventually(name: string, withinMs: number, holds: (world: World) => boolean): void
   /**
-   * Fails unless `happens` returns true for some event of the trace. In `explore`, one seed is enough,
-   * and `coverage` counts the seeds. Use it to show that a search reaches the cases that matter.
+   * Fails unless `happens` returns true for some event in the trace. In `explore`, one seed is
+   * enough, and `coverage` counts the seeds. Use it to show that a search reaches the cases that
+   * matter.
    */
   sometimes(name: string, happens: (event: TraceEvent) => boolean): void
   /** Adds a check over the trace: each value that the Observable emits is a violation. */
@@ -173,11 +189,11 @@ export interface World extends Expectations, FormerWorld {
 }
 
 /**
- * The world of `simulateAsync`. After the body's first `await`, `run`, `runUntil` and `awaitLinks`
- * throw: use `sleep`.
+ * The world provided by `simulateAsync`. After the body's first `await`, use `sleep` to let time
+ * pass, because `run`, `runUntil` and `awaitLinks` will throw.
  */
 export interface AsyncWorld extends World {
-  /** Resolves after `ms` of virtual time. Within a process, it is a timer of that process. */
+  /** Resolves after `ms` of virtual time. Inside a process, it uses that process's timers. */
   sleep(ms: number): Promise<void>
 }
 

@@ -8,9 +8,9 @@ import { matches } from './memory-address.ts'
 /** Dynamic ports, as of RFC 6335. */
 const FIRST_FREE_PORT = 49_152
 
-/** The holder of a bound endpoint. */
+/** The owner of a bound endpoint. */
 export interface Bound {
-  /** As it was bound, with the port that was chosen. */
+  /** The bound endpoint, including the port that was chosen. */
   readonly endpoint: string
   readonly security: BindingSecurity | undefined
   /** Opens a pipe for a connection to `endpoint`. */
@@ -22,9 +22,10 @@ interface BindError extends Error {
 }
 
 /**
- * The namespace of endpoints in one process. Transports over the same network reach each other.
+ * The namespace of endpoints within one process. Transports on the same network can reach each
+ * other.
  *
- * Tests break it: `cut` loses connections, `refuse` keeps new ones out.
+ * Tests can inject faults: `cut` breaks connections, and `refuse` blocks new ones.
  */
 export class MemoryNetwork {
   readonly #bound = new Map<Bound, Endpoint>()
@@ -33,7 +34,7 @@ export class MemoryNetwork {
   #nextPort = FIRST_FREE_PORT
   #nextConnection = 1
 
-  /** The number of open bindings and connections: 0 when everything is closed. */
+  /** The number of open bindings and connections. It is 0 when everything is closed. */
   get open(): number {
     return this.#bound.size + this.#pipes.size
   }
@@ -41,7 +42,7 @@ export class MemoryNetwork {
   /**
    * Breaks every connection to `endpoint`, on both sides; frames on the wire are lost.
    *
-   * @param endpoint as a connection names it, or as it was bound
+   * @param endpoint the endpoint that was connected to, or the one that was bound
    */
   cut(endpoint: string): void {
     for (const [pipe, bound] of this.#pipes) {
@@ -52,10 +53,10 @@ export class MemoryNetwork {
   }
 
   /**
-   * Refuses new connections to `endpoint`, as without a listener, until called with `false`. Open
-   * connections stay.
+   * Refuses new connections to `endpoint`, as if nothing were listening, until called with `false`.
+   * Existing connections stay open.
    *
-   * @param endpoint as a connection names it, or as it was bound
+   * @param endpoint the endpoint that was connected to, or the one that was bound
    */
   refuse(endpoint: string, refused: boolean): void {
     if (refused) this.#refusing.add(endpoint)
@@ -63,7 +64,7 @@ export class MemoryNetwork {
   }
 
   /**
-   * Binds an endpoint; a port 0 becomes a free port.
+   * Binds an endpoint. Port 0 is replaced with a free port.
    *
    * @returns the endpoint, or an error whose `code` is `EINVAL` or `EADDRINUSE`
    * @internal

@@ -2,23 +2,26 @@
 import type { Frame } from '../../ports/transport.ts'
 import type { TaskQueue } from './task-queue.ts'
 
-/** Where one end receives frames, and learns that the pipe has closed. */
+/**
+ * The callbacks through which one end of a pipe receives frames and learns that the pipe has
+ * closed.
+ */
 export interface PipeEnd {
   readonly queue: TaskQueue
   readonly maxPartBytes: number
   onFrame(frame: Frame): void
-  /** The last call, once. */
+  /** Called once, when the pipe closes. This is the last callback. */
   onClosed(reason: string): void
 }
 
 /**
- * One connection in memory.
+ * An in-memory connection.
  *
- * Frames are copied when sent: a receiver may change its bytes without affecting the sender, or the
- * other receivers of a broadcast.
+ * Frames are copied when sent, so a receiver can modify the bytes without affecting the sender, or
+ * the other receivers of a broadcast.
  */
 export class MemoryPipe {
-  /** As the dialing end named it. */
+  /** The endpoint that the dialing end connected to. */
   readonly endpoint: string
   readonly #dialer: PipeEnd
   readonly #listener: PipeEnd
@@ -57,21 +60,27 @@ export class MemoryPipe {
     })
   }
 
-  /** Frames to the dialer are dropped; frames to the listener too, unless `lingerMs > 0`. */
+  /**
+   * Closes the pipe from the dialer's end. Frames to the dialer are dropped. Frames to the listener
+   * are also dropped unless `lingerMs > 0`.
+   */
   closeFromDialer(lingerMs: number): void {
     this.#dropsToDialer = true
     this.#dropsToListener ||= lingerMs <= 0
     this.#close('closed')
   }
 
-  /** Frames to the listener are dropped; frames to the dialer too, unless `lingerMs > 0`. */
+  /**
+   * Closes the pipe from the listener's end. Frames to the listener are dropped. Frames to the
+   * dialer are also dropped unless `lingerMs > 0`.
+   */
   closeFromListener(lingerMs: number): void {
     this.#dropsToListener = true
     this.#dropsToDialer ||= lingerMs <= 0
     this.#close(`${this.endpoint} closed the connection`)
   }
 
-  /** Closes the pipe; frames on the wire are lost both ways. */
+  /** Closes the pipe. Frames in transit are lost in both directions. */
   sever(reason: string): void {
     this.#dropsToListener = true
     this.#dropsToDialer = true

@@ -10,20 +10,24 @@ import { has } from '../../compat/names.ts'
 
 const MICROTASK = withMethods('an object with microtask', 'microtask')
 
-/** What a memory transport needs. */
+/** Options for `memoryTransport`. */
 export interface MemoryTransportOptions {
-  /** Runs a task later, never at once: usually `Environment.microtask`. */
+  /** Runs a task later, never synchronously. Usually `Environment.microtask`. */
   readonly microtask: ScheduleTask
-  /** The network whose endpoints it can reach; by default a network of its own. */
+  /**
+   * The network whose endpoints the transport can reach. By default, the transport gets its own
+   * network.
+   */
   readonly network?: MemoryNetwork | undefined
 }
 
 /**
- * Creates a transport without sockets, time or randomness: every hop is one microtask.
+ * Creates an in-memory transport that uses no sockets, timers or randomness. Every hop takes one
+ * microtask.
  *
- * With `lingerMs > 0` every frame sent before `close` arrives; with 0 the frames on the wire are
- * lost. A binding is notified of every connection that ends. Keys are compared, not proven: all
- * callers run in this process.
+ * With `lingerMs > 0`, every frame sent before `close` arrives. With 0, frames in transit are lost.
+ * A binding is notified of every connection that ends. Keys are compared but not cryptographically
+ * verified, because all callers run in this process.
  */
 export function memoryTransport(
   given: MemoryTransportOptions | FormerMemoryOptions<MemoryTransportOptions>,

@@ -1,13 +1,16 @@
 /** A first-in, first-out queue that runs all its tasks in one scheduled call. */
 
-/** Runs `task` later, never at once: `Environment.microtask`, `queueMicrotask`, `setImmediate`. */
+/**
+ * Runs `task` later, never synchronously. Examples are `Environment.microtask`, `queueMicrotask`
+ * and `setImmediate`.
+ */
 export type ScheduleTask = (task: () => void) => void
 
 /**
  * Runs all queued tasks in one scheduled call.
  *
- * Tasks added meanwhile wait for the next call: two ends that answer each other without end still
- * let other work run in between.
+ * Tasks added during that call wait for the next one, so two ends that keep answering each other
+ * still let other work run.
  */
 export class TaskQueue {
   readonly #schedule: ScheduleTask
@@ -17,7 +20,7 @@ export class TaskQueue {
     this.#schedule = schedule
   }
 
-  /** Adds a task. An error that it throws is thrown again from a scheduled call of its own. */
+  /** Adds a task. If the task throws, the error is rethrown from a separate scheduled call. */
   enqueue(task: () => void): void {
     if (this.#queued.push(task) === 1) this.#schedule(() => this.#runQueued())
   }

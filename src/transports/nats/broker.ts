@@ -26,7 +26,8 @@ const MESSAGE_OVERHEAD_BYTES = 64
 
 /** The server does not say which subscription it has refused. */
 export const TOO_MANY_SUBSCRIPTIONS =
-  'the NATS server has refused a subscription: raise max_subscriptions, or the limit of the user or account'
+  'the NATS server refused a subscription: raise max_subscriptions, or the limit of the ' +
+  'user or account'
 
 /** The callbacks of a subscription. */
 export interface Reader {

@@ -96,7 +96,8 @@ export class NatsBinding implements Binding, Attendant {
 
   foreign(subject: string): void {
     this.#report(
-      `ignored a foreign message on the NATS subject ${describeText(subject, SUBJECT_SHOWN_MAX)}`,
+      'ignored an unrecognized message on the NATS subject ' +
+        `${describeText(subject, SUBJECT_SHOWN_MAX)}`,
     )
   }
 
@@ -128,7 +129,7 @@ export class NatsBinding implements Binding, Attendant {
       )
     }
     if (!(await broker.flushWithin(SERVER_TIMEOUT_MS))) {
-      throw systemError('ENOTCONN', broker.outage ?? 'the NATS server does not answer')
+      throw systemError('ENOTCONN', broker.outage ?? 'the NATS server is not responding')
     }
     if (denial !== undefined) throw systemError('EACCES', denial)
     if (broker.refusedSubscriptions > refusedSubscriptions)

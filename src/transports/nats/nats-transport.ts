@@ -22,8 +22,8 @@ const METHODS = ['publish', 'subscribe', 'status', 'flush', 'getServer'] as cons
 const brokers = new WeakMap<NatsConnection, Broker>()
 
 /**
- * Carries nodes with `nats://` endpoints over a connection of the official NATS client. Any number
- * of nodes may share it. Close the connection after them.
+ * Creates a transport for nodes with `nats://` endpoints, using a connection from the official NATS
+ * client. Any number of nodes may share the connection. Close it after closing the nodes.
  *
  *     const connection = await connect({ servers: '127.0.0.1:4222', maxReconnectAttempts: -1 })
  *     const node = await createNode(config, 1, { transport: natsTransport(connection) })
@@ -31,7 +31,8 @@ const brokers = new WeakMap<NatsConnection, Broker>()
  * `createNode` rejects with `KEYS_CONFLICT` for a node with keys, and with `INSECURE_CONNECT` for a
  * remote server without TLS, unless `insecure` is set.
  *
- * @throws ClusterError `INVALID_ARGUMENT` for anything but a connection, or one with `noEcho`
+ * @throws ClusterError `INVALID_ARGUMENT` if the argument is not a NATS connection, or the
+ *   connection uses `noEcho`
  */
 export function natsTransport(connection: NatsConnection): Transport {
   const given = connection as

@@ -179,10 +179,10 @@ function describeCredential(access: NatsAccess): readonly [who: string, advice: 
     return ['the token', 'check nats.tokenFile or RX_CLUSTER_NATS_TOKEN']
   }
   if (credsFile !== undefined) {
-    const advice = 'that it is neither expired nor revoked'
+    const advice = 'that the credentials have not expired or been revoked'
     return [credsFile, `check that the server knows its key or account, and ${advice}`]
   }
-  const who = user === undefined ? 'a client without a user' : `the user ${user}`
+  const who = user === undefined ? 'a client without a user name' : `the user ${user}`
   return [who, 'check nats.user and its password, nats.credsFile or nats.tokenFile']
 }
 

@@ -88,7 +88,10 @@ export class Switchboard implements CircuitHost {
     const found = this.#circuits.get(subject.slice(subject.lastIndexOf('.') + 1))
     const circuit = found?.peer === from || found?.peer === 'all' ? found : undefined
     if (data.length === 0 && statusOf(message) === NO_RESPONDERS) {
-      return circuit?.drop('no node of this cluster and pid listens there', 'ECONNREFUSED')
+      return circuit?.drop(
+        'no node with this cluster name and pid is listening there',
+        'ECONNREFUSED',
+      )
     }
     const packet = decodePacket(data)
     if (from === undefined || packet === undefined || packet.type === PACKET.open) {

@@ -49,13 +49,14 @@ interface PlacedRow {
 }
 
 /**
- * Renders a marble test as an SVG document. Equal tests give equal text.
+ * Renders a marble test as an SVG document. The same test always gives the same output.
  *
- * The picture follows the light or dark color scheme of its reader. A lane named `network` shows
- * faults as bands, and a test of a whole cluster groups the lanes of each node.
+ * The picture follows the reader's light or dark color scheme. A lane named `network` shows faults
+ * as bands, and a test of a whole cluster groups the lanes of each node.
  *
  * @param description the text alternative for screen readers; default: the marble test as text
- * @param callText the text in the box; default: the command, without how it is run and drawn
+ * @param callText the text in the box; default: the command, without the options that control how
+ *   it is run and drawn
  */
 export function renderSvg(test: MarbleTest, description?: string, callText?: string): string {
   checkArgument('renderSvg', 'test', test, A_MARBLE_TEST)

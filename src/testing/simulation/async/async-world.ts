@@ -201,6 +201,7 @@ function waitError(call: string, when: string): ClusterError {
 
 function unfinishedError(): ClusterError {
   const found = `the body has waited for ${PATIENCE_MS / 60_000} minutes of virtual time`
-  const advice = 'does it await a crashed process, or something real? world.sleep can wait longer'
+  const advice =
+    'is it awaiting a crashed process, or real I/O? To wait longer on purpose, use world.sleep'
   return new ClusterError('CHECK_FAILED', `${found}: ${advice}`)
 }

@@ -132,8 +132,8 @@ export class NativeTasks implements NativeQueue, QueueObserver {
     if (owner === undefined) return
     this.owner = owner
     if (++this.#continuations === CONTINUATIONS_MAX) {
-      const found = `${CONTINUATIONS_MAX} continuations have run at one moment of virtual time`
-      writeSync(2, `rx-cluster: ${found}: look for a loop that awaits nothing that takes time\n`)
+      const found = `${CONTINUATIONS_MAX} continuations ran without virtual time advancing`
+      writeSync(2, `rx-cluster: ${found}: look for an async loop that never lets time pass\n`)
     }
     if (owner === 'test') this.#observer.onTestRan()
     else if (owner !== 'outside' && (owner.paused || !owner.alive) && !this.stopping.has(owner))
@@ -145,6 +145,6 @@ function wokenError({ pid, alive }: TimedProcess): Error {
   return nondeterminismError(
     `process ${pid} continued after its ${alive ? 'pause' : 'crash'},`,
     'because a promise that it awaited was settled',
-    'share no promise between processes, and await world.sleep(0) between a call and a fault',
+    'do not share promises between processes, and await world.sleep(0) between a call and a fault',
   )
 }

@@ -65,7 +65,7 @@ function integer(random: Random, first: number, second?: number): number {
   const [min, max] = second === undefined ? [0, first] : [first, second]
   if (!(Number.isSafeInteger(min) && Number.isSafeInteger(max) && min < max))
     throw invalidArgument('randomInt', [
-      `expected integers with min below max, got ${min} and ${max}`,
+      `expected integers with min less than max, got ${min} and ${max}`,
     ])
   return min + Math.floor(random() * (max - min))
 }

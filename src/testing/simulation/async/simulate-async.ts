@@ -23,8 +23,8 @@ let lastRun: Promise<unknown> = Promise.resolve()
 let isProbed = false
 
 /**
- * Simulates a cluster as `simulate` does, for async code. Promises, timers, clocks and random
- * sources belong to the simulated process that uses them, and time passes while `body` waits.
+ * Like `simulate`, but for async code. Promises, timers, clocks and random sources belong to the
+ * simulated process that uses them, and time passes while `body` waits.
  *
  * ```ts
  * await simulateAsync({ peers: 3, protocol: () => main() }, async (world) => {
@@ -35,11 +35,12 @@ let isProbed = false
  * ```
  *
  * `createNode`, `joinCluster` and `fileStorage` use the simulated network and disk. Other I/O needs
- * a fake, and the code must keep no state in modules, which all processes and runs share.
+ * a fake, and the code must not keep state at module level, because all processes and runs share
+ * it.
  *
- * @returns resolves with the result of `body`. Rejects with a `SimulationError` if a check fails or
- *   a process has an unhandled error, with `NONDETERMINISTIC` for real I/O, and otherwise with what
- *   `simulate` would throw
+ * @returns a promise for the result of `body`. It rejects with a `SimulationError` if a check fails
+ *   or a process has an unhandled error, with `NONDETERMINISTIC` for real I/O, and otherwise with
+ *   the error that `simulate` would throw
  */
 export async function simulateAsync<T = void>(
   options: AsyncSimulationOptions,
@@ -123,7 +124,10 @@ function requireSupport(): void {
     throw unsupported(found, 'use Node.js 20 to 26, or a later release of rx-cluster')
   }
   if (warnsOfEachRejection())
-    throw unsupported('it would print a warning per event', 'remove --unhandled-rejections=warn')
+    throw unsupported(
+      'it would print a warning for every event',
+      'remove --unhandled-rejections=warn',
+    )
   isProbed = true
 }
 

@@ -108,10 +108,12 @@ class AppNodes {
     const instance = callerOf(this.#world, call)
     const refused = REFUSED.filter((key) => Reflect.get(options, key) !== undefined)
     if (Reflect.get(options, 'hardened')) refused.push('hardened')
-    const issues = refused.map((key) => `${key}: cannot be simulated, so leave it out of the test`)
+    const issues = refused.map(
+      (key) => `${key}: this option cannot be simulated, so omit it in the test`,
+    )
     if (issues.length > 0) throw invalidArgument(call, issues)
     if (instance.phase !== 'closed' && this.#taken.has(instance.node)) {
-      const found = `simulated process ${instance.process.pid} has a node already`
+      const found = `simulated process ${instance.process.pid} already has a node`
       throw new ClusterError('ADDRESS_IN_USE', `${found}: use that node, or close it first`)
     }
     return instance

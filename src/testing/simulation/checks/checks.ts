@@ -4,7 +4,7 @@ import type { Observable } from 'rxjs'
 import { A_BOOLEAN, A_STRING, anyOf, checkArgument } from '../../../model/check-arguments.ts'
 import { describeValue } from '../../../base/describe-value.ts'
 
-const A_VERDICT = anyOf(A_BOOLEAN, { ...A_STRING, expected: 'a text that says what is wrong' })
+const A_VERDICT = anyOf(A_BOOLEAN, { ...A_STRING, expected: 'a string that describes the problem' })
 
 interface EventualCheck {
   readonly name: string

@@ -2,7 +2,7 @@
 import type { OutgoingEnvelope } from '../../../model/envelope.ts'
 import type { Pid } from '../../../model/pid.ts'
 
-/** One lane of one node, recorded from the call that created it. */
+/** An expectation about one lane of one node. Recording starts when the expectation is created. */
 export interface Expectation {
   /**
    * Sets the expected marbles. `simulate` compares them after `body` has returned and the time of
@@ -13,36 +13,46 @@ export interface Expectation {
    * ```
    *
    * @param marbles `-` and letters take one frame each; `(ab)` is one moment, and takes as many
-   *   frames as it has characters; ` 500ms ` and ` 2s ` let time pass; `|` is the close of the node
+   *   frames as it has characters; ` 500ms ` and ` 2s ` let time pass; `|` means that the node
+   *   closes
    * @param values the value of each letter, compared deeply; default: the letter itself
-   * @throws DrawingError at once if the marbles cannot be parsed; ClusterError `INVALID_ARGUMENT`
-   *   at once for a value that no letter uses; SimulationError (`CHECK_FAILED`) at the end if the
-   *   events differ, with both drawings
+   * @throws DrawingError immediately if the marbles cannot be parsed; ClusterError
+   *   `INVALID_ARGUMENT` immediately if a value's letter is not in the marbles; SimulationError
+   *   (`CHECK_FAILED`) at the end if the events differ, showing both diagrams
    */
   toBe(marbles: string, values?: Readonly<Record<string, unknown>>): void
 }
 
-/** Marbles that a test expects of nodes, or lets them send. A frame takes `frameMs`. */
+/**
+ * Methods that use marbles to describe what nodes should receive or send. Each frame lasts
+ * `frameMs`.
+ */
 export interface Expectations {
   /**
-   * Expects messages in the inbox of a node.
+   * Expects messages in a node's inbox.
    *
-   * @param from only those of this sender; default: of all senders
-   * @param channel the inbox of this channel; default: the node's own
+   * @param from only include messages from this sender; default: all senders
+   * @param channel use this channel's inbox; default: the node's own inbox
    */
   expectInbox(pid: Pid, from?: Pid, channel?: string): Expectation
-  /** Expects values that its protocol emits. */
+  /** Expects the values that a node's protocol emits. */
   expectOutput(pid: Pid): Expectation
-  /** Expects changes of its links: `{ 2: 'up' }`; the changes of one frame are one value. */
+  /**
+   * Expects changes to a node's links, such as `{ 2: 'up' }`. Changes within one frame form one
+   * value.
+   */
   expectLinks(pid: Pid): Expectation
-  /** Expects dead letters: `{ to: 2, reason: 'expired', outcome: 'not-delivered' }`. */
+  /**
+   * Expects a node's dead letters, such as `{ to: 2, reason: 'expired', outcome: 'not-delivered'
+   * }`.
+   */
   expectDead(pid: Pid): Expectation
   /**
-   * Sends marbles through the outbox of a node, from now on.
+   * Sends marbles through a node's outbox, starting now.
    *
-   * @param values the envelope of each letter; default: a broadcast of the letter itself
-   * @throws DrawingError if the marbles cannot be parsed; ClusterError `INVALID_ARGUMENT` for a
-   *   value that no letter uses, or that is no envelope
+   * @param values the envelope for each letter; default: a broadcast of the letter itself
+   * @throws DrawingError if the marbles cannot be parsed; ClusterError `INVALID_ARGUMENT` if a
+   *   value is not an envelope or its letter is not in the marbles
    */
   sends(pid: Pid, marbles: string, values?: Readonly<Record<string, OutgoingEnvelope>>): void
 }

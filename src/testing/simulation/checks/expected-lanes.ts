@@ -105,7 +105,7 @@ export class ExpectedLanes implements Expectations {
     for (const [letter, envelope] of Object.entries(values)) checkEnvelope(letter, envelope)
     for (const mark of marks) {
       if (mark.kind !== 'next')
-        throw new DrawingError(`"${marbles}": the marbles of an outbox are letters only`)
+        throw new DrawingError(`"${marbles}": outbox marbles may only contain letters`)
       const envelope = values[mark.letter] ?? { pid: BROADCAST, msg: mark.letter }
       this.#host.at(nowMs + mark.frame * this.#frameMs, () => {
         this.#host.as(pid, (node) => node.outbox.next(envelope))
@@ -119,7 +119,7 @@ export class ExpectedLanes implements Expectations {
    */
   evaluate(): void {
     for (const name of this.#unset.values()) {
-      throw invalidArgument(name, ['expects nothing yet: call toBe(marbles) on it, or remove it'])
+      throw invalidArgument(name, ['has no expectation: call toBe(marbles) on it, or remove it'])
     }
     for (const { name, callSite, evaluate } of this.#expected) {
       const detail = evaluate()
@@ -229,7 +229,7 @@ function checkValuesUsed(call: string, marks: readonly MarbleMark[], values: obj
   const letters = new Set(lettersOf(marks))
   const unused = Object.keys(values).filter((key) => !letters.has(key))
   if (unused.length === 0) return
-  const problem = 'no letter of the marbles uses it: draw it, or remove it'
+  const problem = 'this letter does not appear in the marbles: draw it, or remove it'
   throw invalidArgument(
     call,
     unused.map((key) => `${formatPath('values', [key])}: ${problem}`),
@@ -254,7 +254,7 @@ function checkEnvelope(letter: string, envelope: OutgoingEnvelope): void {
 }
 
 const SAME_TEXT =
-  'the values are written alike, but differ: in a type, or in a key that is undefined'
+  'the values print the same, but differ in a type or in a key whose value is undefined'
 
 /** Returns a line for the value of each letter, and says in which drawing it is. */
 function definitionLines(
@@ -270,7 +270,9 @@ function definitionLines(
     const definition = renderDefinition({ letter, value })
     if (values.has(letter)) return [`${definition}${only}`]
     if (only === '') return []
-    return [`${definition}${only}; it is not defined in the values, so it stands for itself`]
+    return [
+      `${definition}${only}; the letter is not defined in the values, so it stands for itself`,
+    ]
   })
   const used = new Set(lettersOf(expected))
   const others = [...actualLetters].flatMap((letter) => {
@@ -306,7 +308,7 @@ function expectedMark(
   const { frame } = mark
   if (mark.kind === 'complete') return { frame, kind: 'complete' }
   if (mark.kind !== 'next')
-    throw new DrawingError('a lane of a cluster consists of letters, and | at its end')
+    throw new DrawingError('a cluster lane may only contain letters and a final |')
   const { letter } = mark
   return { frame, kind: 'next', value: letter in values ? values[letter] : letter }
 }

@@ -10,17 +10,18 @@ export interface Leadership {
 }
 
 /**
- * A check for `world.check`: all nodes name the same leader in a term.
+ * Creates a check for `world.check` that all nodes agree on the leader of each term.
  *
  * ```ts
  * world.check('one leader per term', oneLeaderPerTerm((value) => value as Leadership))
  * ```
  *
- * This is election safety (Ongaro and Ousterhout 2014, figure 3). Its memory grows with the number
- * of terms.
+ * This is election safety (Ongaro and Ousterhout 2014, figure 3). The check's memory use grows with
+ * the number of terms.
  *
- * @param leadershipOf reads the leader from an output of a protocol; undefined if it names none
- * @returns an Observable that emits once for each further leader of a term
+ * @param leadershipOf extracts the leader from a protocol's output, or returns undefined if the
+ *   output has none
+ * @returns an Observable that emits once for each additional leader in a term
  */
 export function oneLeaderPerTerm(
   leadershipOf: (value: unknown, pid: Pid) => Leadership | undefined,
@@ -38,7 +39,7 @@ export function oneLeaderPerTerm(
         const isNew = !termLeaders.has(leader)
         leaders.set(term, termLeaders.add(leader))
         return isNew && first !== undefined
-          ? `${first} and ${leader} lead in term ${term}`
+          ? `${first} and ${leader} are both leaders in term ${term}`
           : undefined
       }),
       filter((contradiction) => contradiction !== undefined),

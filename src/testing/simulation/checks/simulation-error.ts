@@ -2,7 +2,10 @@
 import { ClusterError, nameErrors } from '../../../model/cluster-error.ts'
 import type { Violation } from '../world.ts'
 
-/** Thrown by `simulate`: the violation, and the seed that reproduces it. */
+/**
+ * Thrown by `simulate` when a check fails. It carries the violation and the seed that reproduces
+ * it.
+ */
 export class SimulationError extends ClusterError {
   readonly violation: Violation
   readonly seed: number

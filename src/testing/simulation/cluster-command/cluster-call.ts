@@ -61,7 +61,7 @@ export function parseClusterCall(call: MarbleCall, protocols: readonly string[])
   const lanes = selectionsOf(show ?? (protocol === undefined ? 'inbox' : 'output'))
   const unknown = lanes.find(({ pid }) => pid !== undefined && !pids.includes(pid))
   if (unknown !== undefined) {
-    const nodes = `there is no node ${unknown.pid}: there are ${pids.join(', ')}`
+    const nodes = `there is no node ${unknown.pid}: the nodes are ${pids.join(', ')}`
     throw marbleProblem(`"show=${show}": ${nodes}`)
   }
   return {

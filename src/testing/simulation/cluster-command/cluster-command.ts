@@ -20,7 +20,7 @@ import { valueOf } from '../../marbles/values.ts'
  * Returns the marble command `cluster`, which simulates a cluster.
  *
  * ```
- * # an envelope that is sent during a partition arrives after it
+ * # an envelope that is sent during a partition arrives after it heals
  * cluster 2 tick=10ms
  * network --p 500ms h----
  * outbox1 -a-b
@@ -31,15 +31,16 @@ import { valueOf } from '../../marbles/values.ts'
  * inbox2  -a-- 500ms b-----
  * ```
  *
- * Above the line, a letter is a fault on the lane `network`, and an envelope on `outboxN`; an
- * undefined letter there is a broadcast of itself. On `commandN` a letter is a JSON value for the
- * protocol, or a node action: `add 3`, `remove 3`, `pause inbox`, `resume inbox`, `close`. The
- * lanes of a channel are `outbox1.jobs` and `inbox2.jobs`, and its action is `pause inbox.jobs`.
+ * Above the line, a letter stands for a fault on the `network` lane, and for an envelope on an
+ * `outboxN` lane, where an undefined letter broadcasts the letter itself. On `commandN` a letter is
+ * a JSON value for the protocol, or a node action: `add 3`, `remove 3`, `pause inbox`,
+ * `resume inbox`, `close`. The lanes of a channel are `outbox1.jobs` and `inbox2.jobs`, and the
+ * action to pause it is `pause inbox.jobs`.
  *
  * Below the line are the lanes that `show=` selects, for each node. A message keeps its letter from
  * outbox to inbox.
  *
- * @param protocols the protocols by the names that `protocol=` accepts
+ * @param protocols the protocols that `protocol=` can select, by name
  */
 export function clusterCommand(
   protocols: Readonly<Record<string, Protocol<unknown>>> = {},

@@ -181,7 +181,9 @@ export class SimCluster {
   /** Checks that a closed node delivered or dead-lettered every envelope. */
   checkAccounted(pid: Pid, { node }: NodeInstance): void {
     for (const [to, count] of this.#deliveryCheck.unaccounted(node.incarnation)) {
-      const detail = `${count} envelopes from ${pid} to ${to} are neither delivered nor dead`
+      const detail =
+        `envelopes from ${pid} to ${to} were neither delivered nor reported as dead letters ` +
+        `(count: ${count})`
       this.#sink.violated('nothing unaccounted', detail)
     }
   }

@@ -14,7 +14,7 @@ const TORN_SHARE = 0.1
 const IMAGE_INTERVAL_MS = 100
 const IMAGES_MAX = 8
 
-/** The bytes of a file from `from` up to `to`, without the latter. */
+/** A range of bytes in a file, from `from` (inclusive) to `to` (exclusive). */
 export interface DiskRange extends ByteRange {
   /** The name of the file. */
   readonly file: string

@@ -14,7 +14,7 @@ const ZERO_PAGE = new Uint8Array(PAGE_BYTES)
 /** A page that is in `Pages` never changes, unless it is dirty. One that is missing is zeros. */
 type Pages = Map<number, Uint8Array>
 
-/** The bytes from `from` up to `to`, without the latter. */
+/** A range of bytes from `from` (inclusive) to `to` (exclusive). */
 export interface ByteRange {
   readonly from: number
   readonly to: number

@@ -6,15 +6,15 @@ import { crc32 } from 'node:zlib'
 import { logStorage } from '../../../storage/log-storage.ts'
 
 const A_LOCAL: Rule = {
-  expected: 'the second argument of a protocol',
+  expected: "the protocol's second argument",
   accepts: (value) => AN_OBJECT.accepts(value) && 'disk' in (value as object),
 }
 /** A run writes some hundred kilobytes, and should also reach the next segment. */
 const SEGMENT_BYTES = 65_536
 
 /**
- * Returns what `fileStorage` is in production, on the simulated disk of a process: the same log,
- * with segments of 64 KiB.
+ * The simulated equivalent of `fileStorage`. It keeps the same log format on a process's simulated
+ * disk, with 64 KiB segments.
  *
  *     openReplica(node, { group: 'counter', members, storage: simStorage(local), machine })
  */

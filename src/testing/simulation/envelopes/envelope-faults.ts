@@ -134,8 +134,9 @@ export class EnvelopeFaults {
     const seen = [...this.#seen].map(([name, paths]) => `${name} (${listOf([...paths].sort())})`)
     const arrived =
       seen.length === 0
-        ? 'no envelope arrived after it: inject the fault earlier, or let more time pass'
-        : `check its name, path and time against those that did: ${listOf(seen)}`
+        ? 'no envelope arrived after the fault was injected: inject it earlier, or let more ' +
+          'time pass'
+        : `check its name, path and time against the envelopes that did arrive: ${listOf(seen)}`
     throw invalidFault(fault, seen.length === 0 ? arrived : `no such envelope arrived; ${arrived}`)
   }
 

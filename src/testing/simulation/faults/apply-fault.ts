@@ -60,7 +60,7 @@ export function applyFault(target: FaultTarget, fault: Fault): void {
       return cluster.pause(fault.pid)
     case 'restart':
       if (cluster.restart(fault.pid)) return
-      throw invalidFault(fault, `node ${fault.pid} runs: crash or close it first`)
+      throw invalidFault(fault, `node ${fault.pid} is running: crash or close it first`)
     case 'skew':
       return runningInstance(cluster, fault, fault.pid).process.skew(fault.rate, fault.offsetMs)
   }
@@ -86,7 +86,7 @@ function applyDiskFault(
     case 'wipe':
     case 'rewind':
       if (!cluster.instances.has(pid)) return disk[action]()
-      throw invalidFault(fault, `node ${pid} runs: crash it first`)
+      throw invalidFault(fault, `node ${pid} is running: crash it first`)
     default:
       return disk[action]()
   }

@@ -39,13 +39,13 @@ function problemOf(fault: Fault, pids: readonly Pid[]): string | undefined {
       const twice = all.find((pid, index) => all.indexOf(pid) !== index)
       if (twice !== undefined) return `node ${twice} is in two groups: the groups must not overlap`
       return fault.groups.length === 0
-        ? 'there is no group: write partition([1], [2, 3])'
+        ? 'the partition has no groups: write, for example, partition([1], [2, 3])'
         : undefined
     }
     case 'cut':
     case 'restore':
     case 'reset':
-      return fault.from === fault.to ? 'a path leads from one node to another' : undefined
+      return fault.from === fault.to ? 'a path must connect two different nodes' : undefined
     case 'envelope':
       return envelopeProblem(fault)
     case 'shape':
@@ -75,18 +75,21 @@ function envelopeProblem(fault: EnvelopeFault): string | undefined {
     return `expected ${ENVELOPE_ACTIONS.join(', ')}; or with a pid, ${PROCESS_ACTIONS.join(', ')}`
   if (name !== undefined && !isMessageName(name)) return 'name: expected one word'
   if (nth !== undefined && probability !== undefined) return 'expected nth or probability, not both'
-  if (nth !== undefined && !(Number.isInteger(nth) && nth >= 1)) return 'envelopes count from 1'
+  if (nth !== undefined && !(Number.isInteger(nth) && nth >= 1))
+    return 'envelopes are numbered from 1'
   if (probability !== undefined && !isNumber(probability, 0, 1))
     return 'expected a probability from 0% to 100%'
   if (delay === undefined)
-    return action === 'delay' && probability !== 0 ? 'add a time, such as 50ms' : undefined
-  return action === 'drop' ? 'a drop takes no time' : conditionsProblem({ delay })
+    return action === 'delay' && probability !== 0
+      ? 'a duration is required, such as 50ms'
+      : undefined
+  return action === 'drop' ? 'a drop cannot have a duration' : conditionsProblem({ delay })
 }
 
 /** Says that there is no such node, and which there are. */
 export function unknownNode(pid: Pid, pids: readonly Pid[]): string {
   if (!isPid(pid)) return `expected a pid, got ${describeValue(pid)}${textPidAdvice(pid)}`
-  return `there is no node ${pid}: there are ${pids.join(', ')}`
+  return `there is no node ${pid}: the nodes are ${pids.join(', ')}`
 }
 
 function pidsOf(fault: Fault): readonly Pid[] {
@@ -136,7 +139,7 @@ function conditionProblem(name: string, value: unknown): string | undefined {
     case 'bandwidth':
       return typeof value === 'number' && value > 0
         ? undefined
-        : 'bandwidth: expected bytes per second, above 0'
+        : 'bandwidth: expected a positive number of bytes per second'
     case 'delay':
       return isDelay(value)
         ? undefined

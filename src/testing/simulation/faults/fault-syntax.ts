@@ -37,10 +37,12 @@ const RATE = new RegExp(`^x${NUMBER}$`)
 const OFFSET = /^([+-]\d+(?:\.\d+)?)ms$/
 
 /**
- * Parses one fault: `partition 1,2|3`, `drop 30% 1>2`, `crash 3`. docs/reference/simulation.md lists them.
+ * Parses one fault, such as `partition 1,2|3`, `drop 30% 1>2` or `crash 3`. See
+ * docs/reference/simulation.md for the full list.
  *
- * @returns two faults for a condition of both directions (`drop 30% 1-2`), otherwise one
- * @throws ClusterError `FAULT_INVALID`, with all known forms; `INVALID_ARGUMENT`
+ * @returns two faults if a condition applies in both directions (`drop 30% 1-2`), otherwise one
+ * @throws ClusterError `FAULT_INVALID` if the text is not a fault. The message lists the valid
+ *   forms
  */
 export function parseFault(text: string): readonly Fault[] {
   checkArgument('parseFault', 'text', text, A_STRING)
@@ -165,9 +167,7 @@ function pidOf(text: string): Pid | undefined {
 }
 
 /**
- * Writes a fault so that `parseFault` reads it back; several conditions are joined by `; `.
- *
- * @throws ClusterError `INVALID_ARGUMENT`
+ * Renders a fault in the syntax that `parseFault` reads. Multiple conditions are joined with `; `.
  */
 export function renderFault(fault: Fault | FormerFault<Conditions>): string {
   fault = currentFault<Fault>(fault)

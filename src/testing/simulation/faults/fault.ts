@@ -11,64 +11,72 @@ export type Delay =
 /** The quality of one path between two nodes. */
 export interface Conditions {
   readonly delay: Delay
-  /** The probability that a frame is lost on a live connection; 0 to 1. */
+  /** The probability that a frame is lost on a live connection, from 0 to 1. */
   readonly drop: number
   /** The probability that a frame arrives twice. */
   readonly duplicate: number
   /** The probability that later frames overtake a frame. */
   readonly reorder: number
-  /** Bytes per second; `Infinity` for no limit. */
+  /** The bandwidth in bytes per second, or `Infinity` for no limit. */
   readonly bandwidth: number
 }
 
-/** The paths from `from` to `to`; a field that is left out matches every node. */
+/** The paths from `from` to `to`. An omitted field matches every node. */
 export interface Path {
   readonly from?: Pid | undefined
   readonly to?: Pid | undefined
 }
 
-/** What happens to a disk, besides that its syncs become slow. */
+/** A disk fault or recovery, other than slow syncs. */
 export type DiskAction = 'stall' | 'run' | 'full' | 'room' | 'fail' | 'flip' | 'wipe' | 'rewind'
 
 /**
- * A fault that a protocol sees, because it hits envelopes after their session has delivered them:
- * `drop next accept 1>2`, `delay 30% of envelopes 1..50ms`, `crash 2 for 5ms after next promise 2>1`.
+ * A fault that is visible to the protocol, because it hits envelopes after their session has
+ * delivered them. Examples: `drop next accept 1>2`, `delay 30% of envelopes 1..50ms`,
+ * `crash 2 for 5ms after next promise 2>1`.
  */
 export interface EnvelopeFault {
   readonly type: 'envelope'
   /**
-   * - `drop` loses the envelope, and `duplicate` delivers it again after `delay` (default: at once).
-   * - `delay` holds it for `delay`, while later envelopes overtake it.
-   * - `reorder` holds it until the next one on its path has arrived, or for `delay` (default: 100 ms).
-   * - `crash`, `power-off` and `pause` hit the process `pid` just after the envelope has arrived. The
-   *   process restarts or resumes after `delay`, if that is given.
+   * What the fault does.
+   *
+   * - `drop` loses the envelope, and `duplicate` delivers it again after `delay` (default: at
+   *   once).
+   * - `delay` holds the envelope for `delay`, while later envelopes overtake it.
+   * - `reorder` holds the envelope until the next one on its path has arrived, or for `delay`
+   *   (default: 100 ms).
+   * - `crash`, `power-off` and `pause` hit the process `pid` just after the envelope has arrived.
+   *   The process restarts or resumes after `delay`, if that is given.
    */
   readonly action: 'drop' | 'duplicate' | 'delay' | 'reorder' | 'crash' | 'power-off' | 'pause'
   /** The name of the message, usually its `type`. Default: any message. */
   readonly name?: string | undefined
-  /** Default: all paths. What a node sends to itself matches only if both ends name that node. */
+  /**
+   * The paths that the fault applies to. Default: all paths. An envelope that a node sends to
+   * itself matches only if both ends name that node.
+   */
   readonly path?: Path | undefined
-  /** Hits the nth such envelope from now on. Default: 1, unless `probability` is given. */
+  /** Hits the nth matching envelope from now on. Default: 1, unless `probability` is given. */
   readonly nth?: number | undefined
-  /** Hits each such envelope with this probability, until `heal`. */
+  /** Hits each matching envelope with this probability, until `heal`. */
   readonly probability?: number | undefined
   readonly delay?: Delay | undefined
   readonly pid?: Pid | undefined
 }
 
-/** A change of the network, a process or a disk, for the worse or back to normal. */
+/** A failure of the network, a process or a disk, or the recovery from one. */
 export type Fault =
   | EnvelopeFault
-  /** Only nodes of the same group reach each other; a node in no group is isolated. */
+  /** Nodes can only reach nodes in the same group. A node that is in no group is isolated. */
   | { readonly type: 'partition'; readonly groups: readonly (readonly Pid[])[] }
   /**
    * Ends the partition and all cuts, and restores the initial conditions. Slow, stalled, small and
-   * full disks are as at the start. Faults on envelopes that have a probability end.
+   * full disks return to normal. Envelope faults that have a probability also end.
    */
   | { readonly type: 'heal' }
   /**
-   * `cut` blocks one direction or both: frames wait, as under TCP, until the connection breaks.
-   * `restore` ends it.
+   * `cut` blocks one or both directions. As with TCP, frames wait until the connection breaks.
+   * `restore` ends the cut.
    */
   | {
       readonly type: 'cut' | 'restore'
@@ -84,26 +92,35 @@ export type Fault =
   | { readonly type: 'pause' | 'resume'; readonly pid: Pid }
   /** Like SIGKILL; `restart` starts a process with a new incarnation and the same storage. */
   | { readonly type: 'crash' | 'restart'; readonly pid: Pid }
-  /** A crash that loses what was not synced: each sector, and each change of names, on its own. */
+  /**
+   * A crash that loses unsynced data. Each sector and each directory change is lost or kept
+   * independently.
+   */
   | { readonly type: 'power-off'; readonly pid: Pid }
-  /** Each sync takes so long, until `run`. */
+  /** Makes each sync take this long, until `run`. */
   | {
       readonly type: 'disk'
       readonly pid: Pid
       readonly action: 'slow'
       readonly delay: Delay
     }
-  /** All files together take at most so many bytes, until `room`. */
+  /** Limits the total size of all files to this many bytes, until `room`. */
   | { readonly type: 'disk'; readonly pid: Pid; readonly action: 'size'; readonly bytes: number }
   /**
-   * - `stall`: no sync ends; `run`: syncs end again, and take 1 ms.
-   * - `full`: nothing can be allocated; `room`: it can again.
-   * - `fail`: the next sync errors, and no later one writes what it has dropped.
-   * - `flip`: a bit of a durable byte changes; which, the option `flippable` may restrict.
-   * - `wipe`: the disk is empty; `rewind`: it is as at an earlier moment. The process must be dead.
+   * A disk fault or recovery.
+   *
+   * - `stall`: syncs never finish. `run`: syncs finish again, and take 1 ms.
+   * - `full`: no more space can be allocated. `room`: space is available again.
+   * - `fail`: the next sync fails, and later syncs do not write the data that it dropped.
+   * - `flip`: flips one bit of durable data. The `flippable` option can restrict which bytes are
+   *   hit.
+   * - `wipe`: empties the disk. `rewind`: resets the disk to an earlier state. For both, the
+   *   process must be dead.
    */
   | { readonly type: 'disk'; readonly pid: Pid; readonly action: DiskAction }
-  /** Its clocks run `rate` times as fast, and its wall clock jumps ahead by `offsetMs`. */
+  /**
+   * The process's clocks run `rate` times as fast, and its wall clock jumps ahead by `offsetMs`.
+   */
   | { readonly type: 'skew'; readonly pid: Pid; readonly rate: number; readonly offsetMs: number }
 
 /** A fault and its time, in milliseconds since the start. */

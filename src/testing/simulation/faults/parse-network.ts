@@ -10,12 +10,13 @@ const TOKEN = /\s+|(?<![^\s])(\d+(?:\.\d+)?)(ms|s)(?![^\s])|(-)|\(([^()]*)\)|([A
 /**
  * Parses the marbles of a network lane: `'--(partition 1,2|3)-----(heal)--'`.
  *
- * `-` takes one frame, and so does a group of faults, which are separated by `;`. Blanks take no
- * time. `500ms` and `2s`, between blanks, let time pass. A letter stands for a group.
+ * `-` takes one frame, and so does a group of faults, which are separated by `;`. Spaces take no
+ * time. Durations such as `500ms` and `2s`, surrounded by spaces, let time pass. A letter stands
+ * for a group.
  *
  * @param frameMs the duration of one frame in milliseconds
- * @param letters the faults of each letter
- * @throws ClusterError `FAULT_INVALID`, with the position; `INVALID_ARGUMENT`
+ * @param letters the faults that each letter stands for
+ * @throws ClusterError `FAULT_INVALID` if the marbles are invalid. The message gives the position
  */
 export function parseNetwork(
   marbles: string,
@@ -40,7 +41,7 @@ export function parseNetwork(
     else if (group !== undefined) schedule(group)
     else if (letter !== undefined) schedule(letters.get(letter) ?? rejectUndefined(letter, marbles))
     else if (unexpected !== undefined) {
-      const where = `"${unexpected}" at ${match.index + 1} of "${marbles}"`
+      const where = `"${unexpected}" at position ${match.index + 1} of "${marbles}"`
       throw new ClusterError('FAULT_INVALID', `${where}: write -, (fault), 10ms, 2s or a letter`)
     }
   }
@@ -49,5 +50,5 @@ export function parseNetwork(
 
 function rejectUndefined(letter: string, marbles: string): never {
   const help = `define it ("${letter} = heal"), or write the fault as (heal)`
-  throw new ClusterError('FAULT_INVALID', `"${letter}" of "${marbles}" is not defined: ${help}`)
+  throw new ClusterError('FAULT_INVALID', `"${letter}" in "${marbles}" is not defined: ${help}`)
 }

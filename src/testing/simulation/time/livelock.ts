@@ -17,7 +17,7 @@ export class LivelockDetector {
     if (++this.#count > EVENTS_PER_MOMENT_MAX)
       throw new ClusterError(
         'CHECK_FAILED',
-        `${EVENTS_PER_MOMENT_MAX} events at ${nowMs} ms: ${ADVICE}`,
+        `${EVENTS_PER_MOMENT_MAX} events ran at ${nowMs} ms without time advancing: ${ADVICE}`,
       )
   }
 }

@@ -58,7 +58,7 @@ export class MicrotaskQueue {
       this.#queue = []
       count += batch.length / 2
       if (count > MicrotaskQueue.MICROTASKS_MAX) {
-        const limit = `${MicrotaskQueue.MICROTASKS_MAX} microtasks ran at one moment`
+        const limit = `${MicrotaskQueue.MICROTASKS_MAX} microtasks ran without time advancing`
         throw new ClusterError(
           'CHECK_FAILED',
           `${limit}: look for code that schedules itself again without a delay`,

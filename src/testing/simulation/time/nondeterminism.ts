@@ -15,30 +15,31 @@ interface NondeterminismSource {
 const PROMISE: NondeterminismSource = {
   what: () => 'a Promise was created',
   instead:
-    'subscribe to an Observable where you would await, or use simulateAsync (async: true in a scenario)',
+    'subscribe to an Observable instead of awaiting, or use simulateAsync (async: true in ' +
+    'a scenario)',
 }
 const TIMER: NondeterminismSource = {
   what: (name) => `${name} was called`,
   entryPoint: /[ .](setTimeout|setInterval|AbortSignal\.timeout) /,
-  instead: 'use timer() or interval() of RxJS, or the scheduler of the protocol',
+  instead: "use RxJS's timer() or interval(), or the protocol's scheduler",
 }
 const MICROTASK: NondeterminismSource = {
   what: (name) => `${name} was called`,
   entryPoint: /[ .](setImmediate|nextTick|queueMicrotask) /,
-  instead: 'use asapScheduler of RxJS, or the scheduler of the protocol',
+  instead: "use RxJS's asapScheduler, or the protocol's scheduler",
 }
 const CHANNEL: NondeterminismSource = {
   what: () => 'a MessageChannel was created',
   isDirect: true,
-  instead: 'use a Subject of RxJS, with observeOn(asapScheduler) where it must be asynchronous',
+  instead: 'use an RxJS Subject, with observeOn(asapScheduler) if it must be asynchronous',
 }
 const RANDOM: NondeterminismSource = {
-  what: () => 'random bytes were drawn',
-  instead: 'use Math.random() or the random of the process, which follow from the seed',
+  what: () => 'random bytes were generated',
+  instead: "use Math.random() or the process's random(), which are derived from the seed",
 }
 const INPUT_OUTPUT: NondeterminismSource = {
   what: () => 'I/O was started',
-  instead: 'do it before the simulation starts, or use the storage of the process',
+  instead: "do it before the simulation starts, or use the process's simulated storage",
 }
 
 /** Sources by the `async_hooks` type of the resource. Resources of console output are left out. */

@@ -20,12 +20,12 @@ interface RefusedCalls {
   readonly instead: string
 }
 
-const RANDOM = 'use Math.random() or the random of the process, which follow from the seed'
+const RANDOM = "use Math.random() or the process's random(), which are derived from the seed"
 const CLOCK = 'use performance.now() or Date.now(), which are virtual'
 const MACHINE = 'read it before the simulation starts'
 const OUTSIDE = 'do it before the simulation starts, or replace it with a fake'
-const CHANNEL = 'use a Subject of RxJS, with observeOn(asapScheduler) where it must be asynchronous'
-const TIMER = 'use timer() or timeout() of RxJS, or the scheduler of the protocol'
+const CHANNEL = 'use an RxJS Subject, with observeOn(asapScheduler) if it must be asynchronous'
+const TIMER = "use RxJS's timer() or timeout(), or the protocol's scheduler"
 
 const CRYPTO = `
   randomBytes randomFill randomFillSync randomInt randomUUID randomUUIDv7 pseudoRandomBytes prng rng

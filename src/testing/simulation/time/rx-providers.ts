@@ -46,7 +46,7 @@ export function rxProviders(load: (path: string) => unknown = loadRx): Providers
   const providers = Object.fromEntries(found) as unknown as Providers
   if (!isFollowedByRxjs(providers.dateTimestampProvider)) {
     const help = 'run npm dedupe, and keep rxjs out of bundles'
-    throw unsupported('rxjs and rxjs/internal are two copies', help)
+    throw unsupported('rxjs and rxjs/internal resolve to different copies', help)
   }
   return providers
 }
@@ -74,6 +74,6 @@ function isFollowedByRxjs(dates: Provider): boolean {
 }
 
 function unsupported(what: string, help: string): ClusterError {
-  const message = `cannot simulate the time of RxJS: ${what}; ${help}`
+  const message = `cannot simulate time in RxJS: ${what}; ${help}`
   return new ClusterError('RXJS_UNSUPPORTED', message)
 }
