@@ -26,7 +26,7 @@ export const PROBLEMS = {
   'failing-handler': {
     plant: atNode3('failing'),
     isInMetrics: above(0, 'call_errors_total', ...PRICE, 'code="NO_DATABASE"'),
-    sentence: /calls of price fail on node 3, with NO_DATABASE\./,
+    sentence: /calls to price fail on node 3, with NO_DATABASE\./,
     alert: 'CallsFail',
   },
   'slow-handler': {
@@ -36,7 +36,7 @@ export const PROBLEMS = {
         valuesOf(scrape, 'call_duration_seconds_bucket', ...PRICE, `le="${bound}"`)[0]
       return upTo('+Inf') > upTo('2.5')
     },
-    sentence: /Calls of price are slow on node 3/,
+    sentence: /Calls to price are slow on node 3/,
     alert: 'CallsSlow',
   },
   'blocked-loop': {

@@ -36,8 +36,8 @@ Examples:
   rx-cluster store watch cluster.json orders/ --group orders --json
   rx-cluster store status cluster.json --group orders
 
-The command joins the cluster as an occasional client of the config, which "init" writes. Without
-one, pass a pid that no other process uses: --as 9.
+The command joins the cluster as one of the config's occasional clients ("init" adds two). If the
+config has none, pass a pid that no other process uses, such as --as 9.
 
 ${JOIN_HELP}
 ${EXIT_HELP}`
@@ -46,33 +46,44 @@ ${EXIT_HELP}`
 export function storeCommand(): Command {
   const commands: readonly Command[] = [
     sub('get', 'print the value of a key').argument('<key>').action(get),
-    sub('put', 'set a key').argument('<key>').argument('<value>', 'JSON, or a text').action(put),
+    sub('put', 'set a key')
+      .argument('<key>')
+      .argument('<value>', 'a JSON value or a plain string')
+      .action(put),
     sub('delete', 'remove a key')
       .argument('<key>')
-      .option('--prefix', 'remove all keys that begin with <key>, in one step')
+      .option('--prefix', 'atomically remove all keys that begin with <key>')
       .option('--force', 'allow the empty prefix, which removes every key')
       .action(remove),
-    sub('list', 'print the keys that begin with a text').argument('[prefix]').action(list),
+    sub('list', 'print the keys that begin with a prefix').argument('[prefix]').action(list),
     sub('watch', 'print changes as they happen, until ^C').argument('[prefix]').action(watch),
-    sub('status', 'check the health of the group, and name the next step')
-      .option('--wait', 'wait up to --timeout until it is healthy')
+    sub('status', 'check the health of the group, and suggest the next step')
+      .option('--wait', 'wait up to --timeout for the group to become healthy')
       .action(status),
-    sub('compact', 'free disk space: each replica takes a snapshot and drops its log').action(
-      compact,
-    ),
-    sub('locks', 'print who holds each lock, and who waits').action(locks),
+    sub(
+      'compact',
+      'free disk space by making each replica take a snapshot and drop its log',
+    ).action(compact),
+    sub('locks', 'print the holder and the waiters of each lock').action(locks),
     sub('members', 'print the state of every replica').action(members),
-    sub('transfer', 'hand the leadership over')
-      .argument('[pid]', 'the new leader (default: one of them)', integerParser(0, PID_MAX))
+    sub('transfer', 'transfer leadership to another member')
+      .argument(
+        '[pid]',
+        'pid of the new leader (default: any other voter)',
+        integerParser(0, PID_MAX),
+      )
       .action(transfer),
     sub('backup', 'save all keys to a file')
-      .argument('<file>', 'a path, or - for the standard output')
-      .option('--local', 'read any replica: needs no majority, but may miss the latest writes')
-      .option('--force', 'let an empty store replace a backup with keys')
+      .argument('<file>', 'output file, or - for stdout')
+      .option(
+        '--local',
+        'read from any replica; works without a majority, but may miss the latest writes',
+      )
+      .option('--force', 'overwrite a backup that has keys even if the store is empty')
       .action(backup),
-    sub('restore', 'write the keys of a backup into an empty store')
-      .argument('<file>', 'a path, or - for the standard input')
-      .option('--overwrite', 'write into a store that has keys')
+    sub('restore', 'restore a backup into an empty store')
+      .argument('<file>', 'backup file, or - for stdin')
+      .option('--overwrite', 'restore even if the store already has keys')
       .action(restore),
   ]
   const store = new Command('store').description('read and write the store of a running cluster')
@@ -85,7 +96,7 @@ export function storeCommand(): Command {
 function sub(name: string, description: string): Command {
   return new Command(name)
     .description(description)
-    .argument('<config>', 'path of a JSON file, or join:<cluster>')
+    .argument('<config>', 'path to the JSON config file, or join:<cluster>')
 }
 
 function get(config: string, key: string, options: StoreOptions): Promise<void> {
@@ -231,10 +242,13 @@ function transfer(config: string, to: Pid | undefined, options: StoreOptions): P
       }
       if (leader instanceof Error && pid !== up.at(-1)) continue
       if (leader instanceof Error) throw leader
-      console.log(options.json === true ? jsonLine({ leader }) : `node ${leader} leads`)
+      console.log(options.json === true ? jsonLine({ leader }) : `node ${leader} is the leader`)
       return
     }
-    throw new ClusterError('TRANSFER_FAILED', 'no member is connected: the leader stays')
+    throw new ClusterError(
+      'TRANSFER_FAILED',
+      'no member is connected, so the leader was not changed',
+    )
   })
 }
 
@@ -250,7 +264,7 @@ function valueOf(text: string): unknown {
     if (!(error instanceof SyntaxError)) throw error
     // cmd.exe passes single quotes on.
     if (/^\s*(?:'?[{[]|")/.test(text)) {
-      const warning = 'Warning: the value looks like broken JSON, and is stored as a string'
+      const warning = 'Warning: the value looks like malformed JSON, so it is stored as a string'
       const reason = hideSecrets(describeJsonError(text, error))
       console.error(paintLines(`${warning}: ${reason}`, process.stderr))
     }

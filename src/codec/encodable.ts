@@ -65,7 +65,7 @@ function check(value: unknown): void {
       if (value !== null) checkObject(value)
       return
     case 'bigint':
-      if (!isEncodableBigint(value)) throw notEncodable('a bigint beyond 64 bits')
+      if (!isEncodableBigint(value)) throw notEncodable('a bigint larger than 64 bits')
       return
     default:
       throw notEncodable(describeValue(value))
@@ -101,19 +101,19 @@ function checkForeign(value: object): void {
 
 function checkBytes(bytes: Uint8Array): void {
   if (intrinsicLength(bytes) === 0 && isDetached(bytes.buffer)) {
-    throw notEncodable('bytes whose memory was handed over: send a copy')
+    throw notEncodable('bytes whose buffer has been transferred: send a copy')
   }
 }
 
 function checkRecord(value: object): void {
   const record = value as Readonly<Record<string, unknown>>
   const keys = Object.keys(record)
-  if (Object.getOwnPropertySymbols(record).length > 0) throw notEncodable('a symbol as key')
+  if (Object.getOwnPropertySymbols(record).length > 0) throw notEncodable('a symbol as a key')
   const level = enter(keys.length * 2)
   for (let index = 0; index < keys.length; index++) {
     const key = keys[index] as string
     path[level] = key
-    if (key === '__proto__') throw notEncodable('a key of this name')
+    if (key === '__proto__') throw notEncodable('a key with this name')
     checkText(key)
     check(record[key])
   }
@@ -137,7 +137,7 @@ function enter(keysAndValues: number): number {
   if (depth >= DEPTH_MAX) throw TOO_DEEP
   values += keysAndValues
   if (values > maxValues) {
-    const found = `more than ${maxValues} keys and values in all (maxMessageValues)`
+    const found = `more than ${maxValues} keys and values in total (maxMessageValues)`
     throw new NotEncodableError(formatPath('msg', path.slice(0, depth)), found, 'too-complex')
   }
   return depth++
@@ -166,6 +166,7 @@ function tooDeep(msg: unknown): NotEncodableError {
 
 function describeObject(value: object): string {
   const name: unknown = value.constructor?.name
-  if (typeof name !== 'string' || name === '') return 'an unusual object: send a plain one'
+  if (typeof name !== 'string' || name === '')
+    return 'an object with an unusual prototype: send a plain object'
   return `an instance of ${name}: send ${INSTEAD[name] ?? 'a plain object'}`
 }

@@ -5,7 +5,7 @@ import { A_SCHEMA, type Decode, decodeWith } from '../messaging/decode-with.ts'
 import type { AnySchema } from '../ports/schema.ts'
 import { A_TEXT } from '../messaging/service-rules.ts'
 
-/** A kind of stream: see `defineStream`. */
+/** The definition of a stream, created by `defineStream`. */
 export interface StreamDefinition<
   Request extends AnySchema = AnySchema,
   Value extends AnySchema = AnySchema,
@@ -16,19 +16,19 @@ export interface StreamDefinition<
   readonly value: Value
 }
 
-/** A topic: see `defineTopic`. */
+/** The definition of a topic, created by `defineTopic`. */
 export interface TopicDefinition<Value extends AnySchema = AnySchema> {
   readonly kind: 'topic'
   readonly name: string
   readonly value: Value
   /**
-   * `bus`: on NATS, the server passes each message to the listeners. No session is opened, and a
-   * loss is no dead letter. Other transports ignore it.
+   * With `bus`, the NATS server delivers each message to the listeners. No session is opened, and a
+   * lost message does not become a dead letter. Other transports ignore this option.
    */
   readonly via?: 'bus' | undefined
 }
 
-/** A kind of presence: see `definePresence`. */
+/** The definition of a kind of presence, created by `definePresence`. */
 export interface PresenceDefinition<Value extends AnySchema = AnySchema> {
   readonly kind: 'presence'
   readonly name: string
@@ -42,13 +42,12 @@ const PARTS: Readonly<Record<string, Rule>> = { name: A_TEXT, value: A_SCHEMA }
 const decoders = new WeakMap<AnySchema, Decode<unknown>>()
 
 /**
- * Defines a stream, for `serve` on one node and `observe` or `iterate` on another.
+ * Defines a stream that one node can `serve` and other nodes can `observe` or `iterate`.
  *
  *     const Ticks = defineStream({ name: 'ticks', request: t.string, value: t.number })
  *
  * @param definition a name of up to 255 bytes that is unique among streams, and two schemas: io-ts
  *   codecs, synchronous Standard Schemas or type guards
- * @throws ClusterError `INVALID_ARGUMENT`
  */
 export function defineStream<Request extends AnySchema, Value extends AnySchema>(
   definition: Omit<StreamDefinition<Request, Value>, 'kind'>,
@@ -59,12 +58,11 @@ export function defineStream<Request extends AnySchema, Value extends AnySchema>
 }
 
 /**
- * Defines a topic, for `publish` and `listen`.
+ * Defines a topic for use with `publish` and `listen`.
  *
  *     const Orders = defineTopic({ name: 'orders', value: t.type({ id: t.number }) })
  *
  * @param definition a name of up to 255 bytes that is unique among topics, and a schema
- * @throws ClusterError `INVALID_ARGUMENT`
  */
 export function defineTopic<Value extends AnySchema>(
   definition: Omit<TopicDefinition<Value>, 'kind'>,
@@ -73,12 +71,11 @@ export function defineTopic<Value extends AnySchema>(
 }
 
 /**
- * Defines a kind of presence, for `track` and `presence`.
+ * Defines a kind of presence for use with `track` and `presence`.
  *
  *     const Online = definePresence({ name: 'online', value: t.string })
  *
  * @param definition a name of up to 255 bytes that is unique among presences, and a schema
- * @throws ClusterError `INVALID_ARGUMENT`
  */
 export function definePresence<Value extends AnySchema>(
   definition: Omit<PresenceDefinition<Value>, 'kind'>,
@@ -90,7 +87,7 @@ export function definePresence<Value extends AnySchema>(
 export function checkDefinition(call: string, definition: unknown, kind: Definition['kind']): void {
   if ((definition as Partial<Definition> | undefined)?.kind === kind) return
   const got = describeValue(definition)
-  throw invalidArgument(call, [`definition: expected what ${CREATORS[kind]} returns, got ${got}`])
+  throw invalidArgument(call, [`definition: expected the result of ${CREATORS[kind]}, got ${got}`])
 }
 
 /** Returns the decoder of a schema of a definition. */

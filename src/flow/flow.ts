@@ -105,8 +105,11 @@ export class Flow {
   warnOfRejected({ kind, name }: { kind: string; name: string }): Sink<RejectedMessage> {
     return ({ envelope, issues }) => {
       const what = `${kind} ${name}`
-      const problem = `a value of node ${envelope.pid} does not match the schema of ${what}`
-      this.#warnOnce(what, `${problem} (${issues[0]}): pass a sink \`rejected\``)
+      const problem = `a value from node ${envelope.pid} does not match the schema of ${what}`
+      this.#warnOnce(
+        what,
+        `${problem} (${issues[0]}): pass a \`rejected\` sink to handle such values`,
+      )
     }
   }
 
@@ -115,7 +118,8 @@ export class Flow {
     const name = channelOf(mailbox)
     if (name === '' || isLibraryChannel(name)) return
     const problem = `${call} ignores the channel ${JSON.stringify(name)}`
-    const reason = 'streams, topics, presence and requests to oneOf share one connection per peer'
+    const reason =
+      'streams, topics, presence and requests to oneOf all share one connection per peer'
     this.#warnOnce(`channel ${name}`, `${problem}, because ${reason}: pass the node instead`)
   }
 

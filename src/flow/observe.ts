@@ -20,14 +20,14 @@ import { type ObserveOptions, streamOf } from './stream-call.ts'
 import { StreamIterator } from './streams/stream-iterator.ts'
 import { OpenValve } from './streams/valve.ts'
 
-/** Options of `iterate`. */
+/** Options for `iterate`. */
 export interface IterateOptions extends Omit<ObserveOptions, 'valve'> {
   /** Cancels the stream. The loop then throws the signal's reason. */
   readonly signal?: AbortSignal | undefined
 }
 
 const A_VALVE: Rule = {
-  expected: 'what createValve returns',
+  expected: 'a valve returned by createValve',
   accepts: (value) => value instanceof OpenValve,
 }
 const SHARED = {
@@ -44,23 +44,22 @@ const OBSERVE = { optional: { ...SHARED, valve: A_VALVE } }
 const ITERATE = { optional: { ...SHARED, signal: withMethods('an AbortSignal', 'throwIfAborted') } }
 
 /**
- * Returns a stream that another node serves, or this one. It is cold: each subscription runs the
- * handler once, and unsubscribing tears its source down.
+ * Returns a stream that is served by another node, or by this one. The stream is cold: each
+ * subscription runs the handler once, and unsubscribing tears down the handler's source.
  *
  *     observe(node, 2, Ticks, 'ACME').subscribe(show)
  *
- * The subscriber gets a prefix of the values, in order, also across connection resets. Completion
- * means that it got all of them. It errors with
+ * Values arrive in order and without gaps, even across connection resets. If the stream completes,
+ * the subscriber has received every value. The stream errors with:
  *
- * - `REMOTE_ERROR` if the handler failed; `cause` has its `code` and `message`,
- * - `PEER_DOWN` if the provider closed, restarted, was removed, or was away for `graceMs`,
- * - `NOT_SERVED`, `OVERLOADED` or `REQUEST_TIMEOUT` if no provider accepted it,
- * - `KEY_MOVED` if it has `followKey`, and its key has another owner,
- * - `REPLY_INVALID` for a value that does not match the schema,
+ * - `REMOTE_ERROR` if the handler failed; `cause` has the error's `code` and `message`,
+ * - `PEER_DOWN` if the provider closed, restarted, was removed, or was unreachable for `graceMs`,
+ * - `NOT_SERVED`, `OVERLOADED` or `REQUEST_TIMEOUT` if no provider accepted the stream,
+ * - `KEY_MOVED` if `followKey` is set and the key moves to another provider,
+ * - `REPLY_INVALID` if a value does not match the schema,
  * - `NOT_DELIVERED` if the request cannot be sent, and `CLOSED` if this node closes.
  *
  * @param target a pid, or `oneOf()`
- * @throws ClusterError `INVALID_ARGUMENT` for an argument that is not valid
  */
 export function observe<Request extends AnySchema, Value extends AnySchema>(
   node: Mailbox<unknown, never>,
@@ -74,12 +73,11 @@ export function observe<Request extends AnySchema, Value extends AnySchema>(
 }
 
 /**
- * Returns a stream as an async iterator, which opens it at the first `next`. The provider is slowed
- * to the pace of the loop, and leaving the loop cancels the stream. It fails as `observe` does.
+ * Returns a remote stream as an async iterator. The stream opens on the first call to `next`. The
+ * provider is slowed to the pace of the loop, and leaving the loop cancels the stream. The iterator
+ * fails with the same errors as `observe`.
  *
  *     for await (const row of iterate(node, oneOf(), Rows, 'users')) await save(row)
- *
- * @throws ClusterError `INVALID_ARGUMENT` for an argument that is not valid
  */
 export function iterate<Request extends AnySchema, Value extends AnySchema>(
   node: Mailbox<unknown, never>,

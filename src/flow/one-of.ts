@@ -12,22 +12,21 @@ import { closedForGood } from '../model/closed-error.ts'
 
 const OPTIONS = { optional: { key: A_STRING } }
 const A_SERVICE: Rule = {
-  expected: 'what defineStream or defineRequest returns',
+  expected: 'a definition returned by defineStream or defineRequest',
   accepts: (value) => isObject(value) && A_TEXT.accepts(value['name']) && 'request' in value,
 }
 
 /**
- * Addresses a request or a stream to any node that offers it, this one included.
+ * Addresses a request or a stream to any node that offers it, including this node.
  *
- *     request(node, oneOf(), Price, 'gold')
  *     observe(node, oneOf({ key: user }), Feed, user)
  *
- * Without a key, it is the provider with the fewest pending calls of this node, leaving out those
- * that fail or are slow while the others are not. With a key, it is the same provider for every caller
- * that sees the same providers. That is affinity and not mutual exclusion: in a partition, a key has
- * a provider on each side.
+ * Without a key, `oneOf` picks the provider with the fewest pending calls from this node. It skips
+ * providers that are failing or slow while the others are healthy. With a key, all callers that see
+ * the same providers pick the same one. This gives affinity, not mutual exclusion: during a
+ * partition, a key has a provider on each side.
  *
- * @throws ClusterError `INVALID_ARGUMENT` for a key that is not a string
+ * @throws ClusterError `INVALID_ARGUMENT` if the key is not a string
  */
 export function oneOf(options: { readonly key?: string | undefined } = {}): OneOf {
   checkOptions('oneOf', options, OPTIONS)
@@ -35,15 +34,14 @@ export function oneOf(options: { readonly key?: string | undefined } = {}): OneO
 }
 
 /**
- * Emits the sorted pids of the nodes that offer a stream or a request, and again after each change.
+ * Emits the sorted pids of the nodes that offer a stream or a request, and emits them again after
+ * each change.
  *
  *     providers(node, Price).subscribe((pids) => console.log(pids)) // [2, 3]
  *
- * These are the providers among which `oneOf` chooses. A provider leaves the list when it begins to
- * drain, or after it has been unreachable for some seconds.
- *
- * @returns completes when the node closes
- * @throws ClusterError `INVALID_ARGUMENT` for an argument that is not valid
+ * These are the providers that `oneOf` chooses from. A provider leaves the list when it begins to
+ * drain, or after it has been unreachable for a few seconds. The Observable completes when the node
+ * closes.
  */
 export function providers(
   node: Mailbox<unknown, never>,
@@ -68,7 +66,8 @@ export function providers(
  *
  *     await firstValueFrom(synced(node))
  *
- * It does not wait for peers that are down: `node.ready()` does. Errors with `CLOSED`.
+ * It does not wait for peers that are down; use `node.ready()` for that. It errors with `CLOSED` if
+ * the node closes first.
  */
 export function synced(node: Mailbox<unknown, never>): Observable<void> {
   const flow = flowOf('synced', node)

@@ -5,9 +5,11 @@ import { BROADCAST } from '../model/pid.ts'
 import { SOME_HEADERS, plainHeaders } from '../messaging/service-rules.ts'
 import { CHANNELS, publishSend } from '../ports/diagnostics.ts'
 
-/** Options of `publish` and `track`. */
+/** Options for `publish` and `track`. */
 export interface PublishOptions<T = unknown> {
-  /** The headers of every value, or a function that returns those of each. */
+  /**
+   * The headers to send with every value, or a function that returns the headers for each value.
+   */
   readonly headers?: EnvelopeHeaders | ((value: T) => EnvelopeHeaders | undefined) | undefined
 }
 

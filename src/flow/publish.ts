@@ -13,13 +13,16 @@ import { PUBLISH_RULES, type PublishOptions, headersOf } from './outgoing-header
 import { A_PATTERN, A_SUBJECT } from './topics/subjects.ts'
 import type { Missed, TopicMessage } from './topics/topic-carrier.ts'
 
-/** Options of `listen`. */
+/** Options for `listen`. */
 export interface ListenOptions {
-  /** Called once, when every reachable peer knows of this listener. */
+  /** Called once, when every reachable peer knows about this listener. */
   readonly ready?: Sink<void> | undefined
-  /** Receives each gap: dropped messages, or a publisher that was lost. */
+  /** Notified of each gap, which means that messages were dropped or a publisher was lost. */
   readonly missed?: Sink<Missed> | undefined
-  /** Receives each message that does not match the schema. Default: a warning for the first. */
+  /**
+   * Receives each message that does not match the schema. If omitted, the first such message causes
+   * a warning.
+   */
   readonly rejected?: Sink<RejectedMessage> | undefined
 }
 
@@ -27,18 +30,20 @@ const LISTEN = { optional: { ready: A_SINK, missed: A_SINK, rejected: A_SINK } }
 const SUBJECTS = anyOf(A_SUBJECT, A_FUNCTION)
 
 /**
- * Publishes each value to the nodes that listen to its subject, this one included, and emits it.
+ * Publishes each value to the nodes that listen to its subject, including this node, and passes the
+ * value on.
  *
  *     orders.pipe(publish(node, Orders, (order) => `eu.${order.state}`)).subscribe()
  *
- * Delivery is at most once and in the publisher's order. A slow listener never slows a publisher:
- * what does not fit its queue, or cannot be encoded, is a dead letter. A node that has just started
- * reaches only the peers that it is connected to: see `node.ready()`.
+ * Delivery is at most once and in the publisher's order. A slow listener never slows a publisher: a
+ * message that does not fit in the listener's queue, or cannot be encoded, becomes a dead letter. A
+ * node that has just started reaches only the peers that it is already connected to; see
+ * `node.ready()`.
  *
- * @param subject up to 16 tokens between dots, or a function that returns them
+ * @param subject up to 16 dot-separated tokens, or a function that returns the subject for each
+ *   value
  * @returns an operator that completes when the node closes, and errors with `INVALID_ARGUMENT` if
  *   the function returns an invalid subject
- * @throws ClusterError `INVALID_ARGUMENT` for an argument that is not valid
  */
 export function publish<Value extends AnySchema, T extends InputOf<Value> = InputOf<Value>>(
   node: Mailbox<unknown, never>,
@@ -64,14 +69,14 @@ export function publish<Value extends AnySchema, T extends InputOf<Value> = Inpu
 }
 
 /**
- * Emits the messages of a topic whose subject matches a pattern. Nothing is replayed.
+ * Emits a topic's messages whose subjects match a pattern. Earlier messages are not replayed.
  *
  *     listen(node, Orders, 'eu.*', { ready, missed }).subscribe(({ pid, subject, msg }) => {})
  *
  * @param pattern a subject in which `*` stands for one token, and a final `>` for one or more.
  *   Default: `>`
- * @returns completes when the node closes. Errors with `OVERLOADED` beyond 10,000 patterns
- * @throws ClusterError `INVALID_ARGUMENT` for an argument that is not valid
+ * @returns an Observable that completes when the node closes. It errors with `OVERLOADED` if the
+ *   node would have more than 10,000 patterns
  */
 export function listen<Value extends AnySchema>(
   node: Mailbox<unknown, never>,

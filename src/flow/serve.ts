@@ -27,28 +27,32 @@ import type { Service } from './streams/providers.ts'
 import { DEFAULT_BUFFERING } from './streams/served-stream.ts'
 import { sourceOf } from './streams/source.ts'
 
-/** Options of `serve`. */
+/** Options for `serve`. */
 export interface ServeOptions<Request = unknown> {
-  /** How many streams may run at once; further ones are refused. Default: Infinity. */
+  /**
+   * The maximum number of streams that run at once. Further streams are refused. Default: Infinity.
+   */
   readonly concurrency?: number | undefined
   /**
-   * At its first value, `serve` withdraws its offer, refuses new streams, and completes after the
-   * running ones. With `node.closing`, `close()` waits for them, up to `closeTimeoutMs`.
+   * When this emits, `serve` withdraws its offer, refuses new streams, and completes after the
+   * running streams end. If you pass `node.closing`, `close()` waits for those streams for up to
+   * `closeTimeoutMs`.
    */
   readonly until?: Observable<unknown> | undefined
-  /** The values of an Observable that one stream buffers beyond its demand. Default: 5,000. */
+  /** How many values from an Observable each stream buffers beyond the demand. Default: 5,000. */
   readonly bufSize?: number | undefined
-  /** The encoded bytes that one stream buffers. Default: 8 MiB. */
+  /** How many encoded bytes each stream buffers. Default: 8 MiB. */
   readonly bufBytes?: number | undefined
   /**
-   * What a full buffer does. Dropping leaves gaps in the stream. `{ pause }` pauses the source, and
-   * fails if the buffer doubles all the same. Default: `error`, with the code `BUFFER_FULL`.
+   * What happens when the buffer is full. Dropping values leaves gaps in the stream. `{ pause }`
+   * pauses the source, and fails the stream if the buffer still grows to twice its limit. Default:
+   * `error`, which fails the stream with `BUFFER_FULL`.
    */
   readonly overflow?:
     'error' | 'drop-oldest' | 'drop-newest' | { readonly pause: Pausable } | undefined
-  /** Receives each request that does not match its schema. Its sender gets an error anyway. */
+  /** Receives each request that does not match its schema. The sender gets an error either way. */
   readonly rejected?: Sink<RejectedMessage> | undefined
-  /** Receives each stream that failed here, with the original error. */
+  /** Receives each stream that failed on this node, with the original error. */
   readonly failed?: Sink<FailedReply<Request>> | undefined
 }
 
@@ -65,21 +69,20 @@ const OPTIONS = {
 }
 
 /**
- * Serves a stream while it is subscribed to, and offers it to `oneOf`. Each subscription of
- * `observe` on any node runs the handler once.
+ * Serves a stream, and offers it to `oneOf`, for as long as the result is subscribed to. Each
+ * subscription to `observe`, on any node, runs the handler once.
  *
- *     serve(node, Ticks, ({ msg }) => ticksOf(msg)).subscribe()
  *     serve(node, Rows, async function* ({ msg }, { signal }) {
  *       yield* query(msg, { signal })
  *     }).subscribe()
  *
- * Iterables, async iterables and the streams of `observe` are pulled on demand. Other Observables
- * cannot be slowed, so their values are buffered. A promise is one value.
- * An error of a handler ends only its own stream.
+ * Iterables, async iterables and streams returned by `observe` are pulled on demand. Other
+ * Observables cannot be slowed, so their values are buffered. A promise yields one value. If the
+ * handler fails, only that stream ends.
  *
- * @returns emits nothing, and completes when the node closes or `until` has drained it. Errors with
- *   `INVALID_ARGUMENT` if the node already serves this name. Unsubscribing ends the running streams
- * @throws ClusterError `INVALID_ARGUMENT` for an argument that is not valid
+ * @returns an Observable that emits nothing and completes when the node closes or `until` has
+ *   drained it. It errors with `INVALID_ARGUMENT` if the node already serves this name.
+ *   Unsubscribing ends the running streams
  */
 export function serve<Request extends AnySchema, Value extends AnySchema>(
   node: Mailbox<unknown, never>,
@@ -108,7 +111,7 @@ export function serve<Request extends AnySchema, Value extends AnySchema>(
     stream.onFailed = (error, isLate) => {
       if (failed !== undefined) guarded(() => emitTo(failed, { envelope, error }))
       else if (isLate)
-        flow.mesh.environment.warn?.(`the clean-up of ${name} failed: ${messageOf(error)}`)
+        flow.mesh.environment.warn?.(`the cleanup of ${name} failed: ${messageOf(error)}`)
     }
     const onLateError = (error: unknown): void => stream.onFailed?.(error, true)
     const values = (): Observable<unknown> =>

@@ -15,23 +15,32 @@ import { ATTEMPTS_MAX } from './streams/call.ts'
 import { relayValveOf } from './streams/relay.ts'
 import type { OpenValve, Valve } from './streams/valve.ts'
 
-/** Options of `observe`. */
+/** Options for `observe`. */
 export interface ObserveOptions {
   /** How long a provider may take to accept the stream, in milliseconds. Default: 5,000. */
   readonly timeoutMs?: number | undefined
   /** How long the provider may be unreachable, in whole milliseconds. Default: 5,000. */
   readonly graceMs?: number | undefined
-  /** How many values the provider may send ahead. Default: 1,024. */
+  /** How many values the provider may send ahead of the subscriber. Default: 1,024. */
   readonly demand?: number | undefined
-  /** The same in encoded bytes; one value may exceed it. Default: 1 MiB. */
+  /**
+   * How many encoded bytes the provider may send ahead. A single value may exceed this limit.
+   * Default: 1 MiB.
+   */
   readonly demandBytes?: number | undefined
-  /** While it is paused, nothing is emitted and no demand is renewed. */
+  /** While this valve is paused, the stream emits nothing and requests no more values. */
   readonly valve?: Valve | undefined
-  /** With `oneOf`: try another provider if one is lost before its first value. Default: false. */
+  /**
+   * With `oneOf`, tries another provider if the chosen one is lost before it sends its first value.
+   * Default: false.
+   */
   readonly idempotent?: boolean | undefined
-  /** How often an idempotent stream may be started. Default: 3. */
+  /** The maximum number of times that an idempotent stream is started. Default: 3. */
   readonly maxAttempts?: number | undefined
-  /** With `oneOf({ key })`: error with `KEY_MOVED` if the key gets another owner. Default: false. */
+  /**
+   * With `oneOf({ key })`, errors with `KEY_MOVED` if the key moves to another provider. Default:
+   * false.
+   */
   readonly followKey?: boolean | undefined
   readonly headers?: EnvelopeHeaders | undefined
 }
@@ -56,7 +65,7 @@ export function streamOf<Value extends AnySchema>(
   const { timeoutMs = 5_000, graceMs = GRACE_MS, idempotent = false, followKey } = options
   const { demand = DEMAND, demandBytes = DEMAND_BYTES, maxAttempts = ATTEMPTS_MAX } = options
   if (followKey === true && (typeof target === 'number' || target.key === undefined)) {
-    throw invalidArgument(call, ['followKey: needs the target oneOf({ key })'])
+    throw invalidArgument(call, ['followKey: requires oneOf({ key }) as the target'])
   }
   const name = `stream ${definition.name}`
   const decode = decoderOf(definition.value)

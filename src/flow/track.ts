@@ -18,48 +18,54 @@ import type { RecordChange } from './presence/presences.ts'
 import { notSent } from './streams/router.ts'
 import { A_TEXT } from '../messaging/service-rules.ts'
 
-/** One subscription of `track`. A key may have several, as a user may have several devices. */
+/**
+ * An entry created by one subscription to `track`. A key can have several entries, for example if a
+ * user has several devices.
+ */
 export interface PresenceEntry<T = unknown> {
   readonly key: string
   readonly pid: Pid
   readonly incarnation: Incarnation
-  /** Identifies the entry in the whole cluster. */
+  /** Uniquely identifies the entry within the cluster. */
   readonly ref: string
   readonly headers?: EnvelopeHeaders | undefined
   readonly value: T
 }
 
-/** An entry that has joined, has a new value, or has left with its last value. */
+/** An entry that joined, changed its value, or left. An entry that left carries its last value. */
 export interface PresenceChange<T = unknown> extends PresenceEntry<T> {
   readonly type: 'join' | 'update' | 'leave'
 }
 
-/** What `presence` emits: the state once, and then changes. */
+/** A value emitted by `presence`: first the full state, and then the changes to it. */
 export type PresenceUpdate<T = unknown> =
   | { readonly type: 'state'; readonly entries: readonly PresenceEntry<T>[] }
   | { readonly type: 'changes'; readonly changes: readonly PresenceChange<T>[] }
 
-/** Options of `presence`. */
+/** Options for `presence`. */
 export interface PresenceOptions {
-  /** Emits only the entries of this key, at a cost that does not grow with the others. */
+  /** Emits only the entries with this key. The cost does not grow with the number of other keys. */
   readonly key?: string | undefined
-  /** Receives each value that does not match the schema. Default: a warning for the first. */
+  /**
+   * Receives each value that does not match the schema. If omitted, the first such value causes a
+   * warning.
+   */
   readonly rejected?: Sink<RejectedMessage> | undefined
 }
 
 /**
- * Makes a key present on all nodes, with the latest value of the source, and emits the values.
+ * Makes a key present on all nodes with the source's latest value, and passes the values on.
  *
  *     const online = of('available').pipe(track(node, Online, user)).subscribe()
  *
  * The entry joins with the first value and stays after the source completes. It leaves when the
- * subscription ends, the source errors, or this node closes or is lost. So put `takeUntil` after
- * `track`, not in front of it.
+ * subscription ends, the source errors, or this node closes or is lost. For that reason, put
+ * `takeUntil` after `track`, not before it.
  *
  * @param key up to 255 bytes
- * @returns an operator that completes when the node closes. Errors with `NOT_DELIVERED` for a value
- *   that cannot be encoded in 1 KiB, and with `OVERLOADED` beyond 10,000 entries of this node
- * @throws ClusterError `INVALID_ARGUMENT` for an argument that is not valid
+ * @returns an operator that completes when the node closes. It errors with `NOT_DELIVERED` if a
+ *   value cannot be encoded in 1 KiB, and with `OVERLOADED` if this node would have more than
+ *   10,000 entries
  */
 export function track<Value extends AnySchema, T extends InputOf<Value> = InputOf<Value>>(
   node: Mailbox<unknown, never>,
@@ -73,7 +79,7 @@ export function track<Value extends AnySchema, T extends InputOf<Value> = InputO
   checkOptions('track', options, { optional: PUBLISH_RULES })
   const { directory, mesh } = flow
   const { name } = definition
-  const what = `presence ${name} of ${key}`
+  const what = `the entry ${key} of presence ${name}`
   return (source) =>
     flow.whileOpen((subscriber) => {
       let ref: number | undefined
@@ -82,7 +88,7 @@ export function track<Value extends AnySchema, T extends InputOf<Value> = InputO
         if ('reason' in cell) throw notSent(what, cell.reason, cell.detail)
         const bytes = cell.end - cell.start - LENGTH_BYTES
         if (bytes > RECORD_BYTES_MAX) {
-          throw notSent(what, 'too-large', `${bytes} bytes, and the limit is ${RECORD_BYTES_MAX}`)
+          throw notSent(what, 'too-large', `${bytes} bytes exceed the limit of ${RECORD_BYTES_MAX}`)
         }
         const headers = headersOf('track', node, options, value)
         const content = { kind: 'presence', name, key, headers, value: copyOf(cell) } as const
@@ -95,18 +101,18 @@ export function track<Value extends AnySchema, T extends InputOf<Value> = InputO
 }
 
 /**
- * Emits the entries of all reachable nodes, once this node has them, and then their changes.
+ * Emits the entries of all reachable nodes, as soon as this node has received them, and then emits
+ * the changes.
  *
  *     presence(node, Online).subscribe((update) => {
  *       if (update.type === 'state') showAll(update.entries)
  *       else for (const { type, key } of update.changes) console.log(key, type)
  *     })
  *
- * The entries of a node leave at once if it closes or restarts, and after 5 s if it is unreachable.
- * An entry whose value does not match the schema counts as absent.
+ * A node's entries leave immediately if the node closes or restarts, and after 5 s if it becomes
+ * unreachable. An entry whose value does not match the schema counts as absent.
  *
- * @returns completes when the node closes
- * @throws ClusterError `INVALID_ARGUMENT` for an argument that is not valid
+ * @returns an Observable that completes when the node closes
  */
 export function presence<Value extends AnySchema>(
   node: Mailbox<unknown, never>,

@@ -69,9 +69,12 @@ export function stepAsking(
       return [asking, [{ type: 'refused', detail: `${frame.reason}: ${frame.detail}` }]]
     case 'welcome':
       // It does not know the flag, and has taken the question for an offer.
-      return [asking, [{ type: 'refused', detail: 'an older release, which lists no members' }]]
+      return [
+        asking,
+        [{ type: 'refused', detail: 'it runs an older release, which cannot list its members' }],
+      ]
     case 'bye':
-      return [asking, [{ type: 'refused', detail: 'it closes' }]]
+      return [asking, [{ type: 'refused', detail: 'it is closing' }]]
     default:
       return [asking, []]
   }
@@ -104,7 +107,10 @@ function answerChallenge(asking: Asking, frame: ChallengeFrame): AskingEffect {
     return { type: 'refused', detail: 'key-required: this node has no keys' }
   }
   if (!isKeyOfConnection(keys, pid, publicKey, listenerKey)) {
-    return { type: 'refused', detail: `node ${pid} proves another key than it has` }
+    return {
+      type: 'refused',
+      detail: `node ${pid} authenticated with a different key than the one listed for it`,
+    }
   }
   const recipient = { cluster, challenge, to: pid, toIncarnation: incarnation }
   const offer = prove(keys, identityOf(asking), publicKey, recipient)

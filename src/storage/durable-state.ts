@@ -35,7 +35,7 @@ const A_NODE: Rule = {
 }
 const A_DISK = anyOf(
   { expected: 'the path of a folder', accepts: (path) => typeof path === 'string' && path !== '' },
-  withMethods('local.disk of a simulation', 'lock', 'rename', 'syncFolder'),
+  withMethods("a simulation's local.disk", 'lock', 'rename', 'syncFolder'),
 )
 const A_NAME: Rule = {
   expected: 'up to 64 of the characters a-z, 0-9, ".", "_" and "-", without a leading "."',
@@ -47,30 +47,37 @@ export type Disk = string | Files
 
 /** A small value that survives restarts. */
 export interface DurableState<T> {
-  /** The value of the last `save`, even if it is not durable yet; before that, the value on disk. */
+  /**
+   * The value passed to the last `save`, even if it is not durable yet. Before the first `save`,
+   * this is the value read from disk.
+   */
   readonly value: T
   /**
-   * Replaces `value` at once, and starts to write it. The result emits the value and completes once
-   * that value or a later one is durable. Results emit in the order of the calls.
+   * Replaces `value` immediately, and starts writing it to disk. The result emits the value and
+   * completes once that value or a later one is durable. Results emit in the order of the calls.
    *
-   * Saving an equal value writes nothing, but waits for earlier writes. Do that before an answer
-   * that only reads `value`.
+   * Saving an equal value writes nothing, but waits for earlier writes. Do this before you send an
+   * answer that depends on `value` without changing it.
    *
    * @param value anything that a message can hold, up to 1 MB as JSON
-   * @throws ClusterError `INVALID_ARGUMENT` for any other value, which changes nothing; `CLOSED`
-   *   after the subscription of `durableState` has ended
+   * @throws ClusterError `INVALID_ARGUMENT` for any other value, leaving the state unchanged;
+   *   `CLOSED` if the subscription to `durableState` has ended
    */
   save(value: T): Observable<T>
 }
 
-/** Options of `durableState`. */
+/** Options for `durableState`. */
 export interface DurableStateOptions {
-  /** Tells apart the states in one folder. The file is `NAME.state`. Default: `protocol`. */
+  /**
+   * Distinguishes several states in one folder. The file is named `NAME.state`. Default:
+   * `protocol`.
+   */
   readonly name?: string | undefined
 }
 
 /**
- * Opens a small value that survives restarts and power failures, such as a term or a promise.
+ * Opens a small value that survives restarts and power failures, such as a Raft term or a Paxos
+ * promise.
  *
  * ```ts
  * durableState(node, `data/${node.pid}`, { term: 0 }).pipe(
@@ -79,14 +86,15 @@ export interface DurableStateOptions {
  * ).subscribe(node.outbox)
  * ```
  *
- * The result emits the state once it is read, and keeps it open until it is unsubscribed or the node
- * closes. It errors with `STORAGE_LOCKED`, `STORAGE_FOREIGN`, `STORAGE_VERSION`, `STORAGE_CORRUPT` or
- * `STORAGE_FAILED`. A write that fails ends the result too, so a protocol cannot go on without it.
+ * The result emits the state once it has been read, and keeps it open until you unsubscribe or the
+ * node closes. It errors with `STORAGE_LOCKED`, `STORAGE_FOREIGN`, `STORAGE_VERSION`,
+ * `STORAGE_CORRUPT` or `STORAGE_FAILED`. A failed write also errors the result, so a protocol
+ * cannot continue with unsaved state.
  *
  * @param mailbox the node that owns the state
- * @param disk the path of a folder, which is created if it is missing; in a simulation, `local.disk`
+ * @param disk the path of a folder, which is created if it is missing; in a simulation,
+ *   `local.disk`
  * @param initial the value if nothing has been saved yet
- * @throws ClusterError `INVALID_ARGUMENT`
  */
 export function durableState<T>(
   mailbox: Pick<Mailbox, 'pid' | 'closed'>,
@@ -220,7 +228,7 @@ class OpenState<T> {
     const isLocked = error.code === 'LOCKED'
     const advice = isLocked
       ? 'give each process and each replica its own folder, and each state its own name'
-      : 'check the path and the disk, and start again'
+      : 'check the path and the disk, then restart'
     const message = `cannot ${verb} ${this.#path} (${error.message}): ${advice}`
     return new ClusterError(isLocked ? 'STORAGE_LOCKED' : 'STORAGE_FAILED', message, {
       cause: error,
@@ -243,7 +251,7 @@ function jsonOf(call: string, name: string, value: unknown): string {
   const bytes = Buffer.byteLength(json)
   if (bytes <= VALUE_BYTES_MAX) return json
   const limit = `the limit is ${VALUE_BYTES_MAX}: keep larger data in a store`
-  throw invalidArgument(call, [`${name}: ${bytes} bytes as JSON, and ${limit}`])
+  throw invalidArgument(call, [`${name}: the value is ${bytes} bytes as JSON, but ${limit}`])
 }
 
 function valueOf<T>(json: string): T {

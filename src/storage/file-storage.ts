@@ -8,16 +8,16 @@ import { standInFor } from '../ports/stand-ins.ts'
 import { systemEnvironment } from '../ports/system.ts'
 
 /**
- * Returns a storage that keeps the log of a replica in a folder. Nothing is opened before the
- * replica is.
+ * Returns a storage object that keeps a replica's log in a folder. The folder is not touched until
+ * the replica opens.
  *
  *     openReplica(node, { group: 'orders', members: [1, 2, 3], storage: fileStorage('data/1') })
  *
- * The folder is created where it is missing. It must be on a local disk of Linux or macOS, and
- * belongs to one replica: a second process is refused. Never put back an older copy of it.
+ * The folder is created if it is missing. It must be on a local disk, on Linux or macOS. It belongs
+ * to a single replica, and a second process is refused. Never replace it with an older copy.
  *
- * The replica errors with `STORAGE_LOCKED`, `STORAGE_FOREIGN`, `STORAGE_VERSION`, `STORAGE_CORRUPT`
- * or `STORAGE_FAILED`.
+ * If the storage fails, the replica errors with `STORAGE_LOCKED`, `STORAGE_FOREIGN`,
+ * `STORAGE_VERSION`, `STORAGE_CORRUPT` or `STORAGE_FAILED`.
  */
 export function fileStorage(folder: string): ReplicaStorage {
   checkArgument('fileStorage', 'folder', folder, A_STRING)

@@ -369,8 +369,8 @@ class LogStorage implements Storage {
 function damaged(index: Index): ClusterError {
   return new ClusterError(
     'STORAGE_FAILED',
-    `entry ${index} cannot be read from the disk any more: start the replica again, ` +
-      'and the leader will send what is missing',
+    `entry ${index} can no longer be read from the disk: restart the replica, and the ` +
+      'leader will send what is missing',
   )
 }
 
@@ -378,10 +378,13 @@ function clusterErrorOf(error: FilesError): ClusterError {
   if (error instanceof ClusterError) return error
   const { code, message } = error
   if (code === 'LOCKED') {
-    return new ClusterError('STORAGE_LOCKED', `${message}: end it, or use another folder`)
+    return new ClusterError(
+      'STORAGE_LOCKED',
+      `${message}: stop that process, or use another folder`,
+    )
   }
   if (lacksSpace(error)) {
-    const advice = 'free a few megabytes, and start the replica again'
+    const advice = 'free a few megabytes, and restart the replica'
     return new ClusterError('STORAGE_FAILED', `the disk is full (${message}): ${advice}`, {
       cause: error,
     })
@@ -389,13 +392,13 @@ function clusterErrorOf(error: FilesError): ClusterError {
   if (lacksDescriptor(error)) {
     return new ClusterError(
       'STORAGE_FAILED',
-      `no file descriptor is free (${message}): raise \`ulimit -n\`, and start the replica again`,
+      `no file descriptor is free (${message}): raise \`ulimit -n\`, and restart the replica`,
       { cause: error },
     )
   }
   return new ClusterError(
     'STORAGE_FAILED',
-    `the disk has failed (${message}): start the replica again once the disk works`,
+    `the disk has failed (${message}): restart the replica once the disk works`,
     { cause: error },
   )
 }

@@ -31,7 +31,7 @@ class NodeFiles implements Files {
     this.#lock()
       .then((isLocked) => {
         if (isLocked) return undefined
-        return { code: 'LOCKED', message: `another process uses ${this.#folder}` }
+        return { code: 'LOCKED', message: `another process is using ${this.#folder}` }
       })
       .catch(errorOf)
       .then((error) => (error === undefined ? done(undefined, undefined) : done(error)))

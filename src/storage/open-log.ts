@@ -88,10 +88,11 @@ export function* openLog(
   )
   if (recovered.isSnapshotForeign) {
     const advice =
-      "put this replica's own snapshot back, or replace the replica by one with an empty folder"
+      "put this replica's own snapshot back, or replace the replica with one that has an " +
+      'empty folder'
     throw new ClusterError(
       'STORAGE_FOREIGN',
-      `the file "snapshot" is of another group than the log: ${advice}`,
+      `the file "snapshot" belongs to a different group than the log: ${advice}`,
     )
   }
   const incarnations = nextIncarnations(identity, recovered, environment)
@@ -157,8 +158,8 @@ export function checkFormat(found: SavedIdentity | { readonly format: number }):
   if (!('group' in found) || ![STORAGE_FORMAT, VERSIONED_FORMAT].includes(found.format)) {
     throw new ClusterError(
       'STORAGE_VERSION',
-      `the log has format ${found.format}, and this version reads up to ${VERSIONED_FORMAT}: ` +
-        'use the version that has written it, or a later one',
+      `the log has format ${found.format}, but this release only reads formats up to ` +
+        `${VERSIONED_FORMAT}: use the release that wrote it, or a later one`,
     )
   }
   return found
@@ -175,8 +176,8 @@ function checkIdentity(
   if (found.group !== group || found.pid !== pid) {
     throw new ClusterError(
       'STORAGE_FOREIGN',
-      `the log belongs to replica ${found.pid} of "${found.group}", not to replica ${pid} of ` +
-        `"${group}": give every replica a folder of its own`,
+      `the log belongs to replica ${found.pid} of "${found.group}", not to replica ${pid} ` +
+        `of "${group}": give every replica its own folder`,
     )
   }
   if (!hasLog) throw corrupt('has lost its log')
@@ -186,7 +187,7 @@ function checkIdentity(
 function corrupt(problem: string): ClusterError {
   return new ClusterError(
     'STORAGE_CORRUPT',
-    `the folder ${problem}: replace this replica by one with an empty folder`,
+    `the folder ${problem}: replace this replica with one that has an empty folder`,
   )
 }
 

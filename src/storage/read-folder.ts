@@ -53,14 +53,17 @@ export async function readFolder(path: string): Promise<FolderContent> {
   const reader = new LogReader(files)
   const read = <T>(reading: Reading<T>): Promise<T> =>
     run(reader.run(reading)).finally(() => run(reader.close()))
-  const inUse = new ClusterError('STORAGE_LOCKED', `a running replica uses ${path}: stop it first`)
+  const inUse = new ClusterError(
+    'STORAGE_LOCKED',
+    `a running replica is using ${path}: stop it first`,
+  )
   const corrupt = (problem: string): ClusterError =>
     new ClusterError('STORAGE_CORRUPT', `${path} ${problem}`)
 
   const names = await run(call<readonly string[]>((done) => files.list(done)))
   if (await isFolderLocked(path).catch(fail)) throw inUse
   if (!names.includes(IDENTITY_FILE))
-    throw corrupt('has no file "identity": is it the folder of a replica?')
+    throw corrupt('has no "identity" file: check that it is a replica\'s folder')
   const found = await run(readIdentity(files, crc32))
   if (found === undefined) throw corrupt('has a damaged identity: use another folder, or a backup')
   const identity = checkFormat(found)
@@ -76,7 +79,7 @@ export async function readFolder(path: string): Promise<FolderContent> {
   if (recovered.isSnapshotForeign) {
     throw new ClusterError(
       'STORAGE_FOREIGN',
-      `${path} has a snapshot of another group than its log`,
+      `${path} has a snapshot and a log from different groups`,
     )
   }
 
@@ -84,7 +87,8 @@ export async function readFolder(path: string): Promise<FolderContent> {
     let next: Index = (snapshot?.last.index ?? 0) + 1
     while (next <= recovered.log.last.index) {
       const some = await read(readBlocks(recovered.index, next, READ_BYTES, format))
-      if (some.length === 0) throw corrupt(`has changed or failed while entry ${next} was read`)
+      if (some.length === 0)
+        throw corrupt(`changed or became unreadable while entry ${next} was being read`)
       for (const block of some) {
         // A truncation that nothing has followed leaves its entries in the file.
         if (block.first <= recovered.log.last.index) yield block

@@ -44,12 +44,14 @@ export function* readState(
   const line = yield* readCheckedLine(files, stateFileOf(owner), crc32)
   const saved = line === undefined ? undefined : parseObject(line)
   if (typeof saved?.['format'] === 'number' && saved['format'] > FORMAT) {
-    const formats = `has format ${saved['format']}, and this version reads up to ${FORMAT}`
+    const formats = `has format ${saved['format']}, but this release only reads formats up to ${FORMAT}`
     throw new ClusterError('STORAGE_VERSION', `${path} ${formats}: upgrade rx-cluster`)
   }
   if (saved?.['format'] !== FORMAT || !('value' in saved)) {
     const problem = line === undefined ? 'its checksum is missing or wrong' : 'it has no value'
-    const advice = 'without it the node may break its promises, so replace the node by a new pid'
+    const advice =
+      'without this state the node may break its promises, so replace the node with one that ' +
+      'has a new pid'
     const message = `${path} is damaged or is not a state file (${problem}): ${advice}`
     throw new ClusterError('STORAGE_CORRUPT', message)
   }

@@ -43,7 +43,7 @@ export class StateFolder {
   /** Reserves a file, or throws the code `LOCKED`. */
   *reserve(file: string): Steps<void> {
     if (this.#reserved.has(file)) {
-      const message = 'another subscription of this process has it open'
+      const message = 'another subscription in this process has it open'
       throw { code: 'LOCKED', message } satisfies FilesError
     }
     if (this.#reserved.size === 0) yield* call((done) => this.files.lock(done))

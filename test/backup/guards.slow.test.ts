@@ -24,7 +24,7 @@ it('refuses an empty store over a backup with keys, and keeps that backup when f
   expect(readdirSync(path()).sort()).toEqual(['a', 'file'])
   expect(await backupStore(source, file, { force: true })).toMatchObject({ keys: 0 })
   expect(readFileSync(path('file.1.kept'), 'utf8')).toBe(former)
-  expect(warned()).toContain('has keys, and is kept as')
+  expect(warned()).toContain('contains keys, so it was kept as')
 })
 
 it('keeps a file that is newer or of another group, and replaces an older one', async () => {
@@ -50,9 +50,9 @@ it('keeps a file that is newer or of another group, and replaces an older one', 
   for (const value of [1, 2]) await first(other.put('key', value))
   await backupStore(other, file)
   expect(kept().sort()).toEqual(['file.1.kept', 'file.2.kept'])
-  expect(warned()).toContain('is of another group ("a")')
+  expect(warned()).toContain('belongs to another group ("a")')
   await restoreStore(other, path('file.2.kept'), { overwrite: true })
-  expect(warned()).toContain('the backup is of the group "a"')
+  expect(warned()).toContain('the backup is from the group "a"')
 })
 
 it('refuses a local backup of a replica that has found no leader since its crash', async () => {

@@ -73,7 +73,7 @@ it('backs up and restores', async () => {
   start(...MEMBERS)
   const store = connect()
   await first(store.put('a', 'saved'))
-  expect((await sh(save)).stdout).toBe('1 key saved, of revision 1\n')
+  expect((await sh(save)).stdout).toBe('1 key saved at revision 1\n')
   await first(store.put('a', 'mistake'))
   await first(store.put('b', 'later'))
   await expect(sh(`ulimit -f 0; ${save}`)).rejects.toMatchObject(
@@ -122,7 +122,7 @@ it('recovers from a lost majority', async () => {
   await kill(2)
   for (const pid of '12') rmSync(join(cwd, 'data', pid), { recursive: true })
   expect((await sh(save)).stdout).toContain('2 keys saved')
-  await expect(sh(recover)).rejects.toMatchObject(refusal('a running replica uses data/3'))
+  await expect(sh(recover)).rejects.toMatchObject(refusal('a running replica is using data/3'))
   await kill(3)
   const [shown] = blocksOf('lost-majority', '')
   expect((await sh(inspect)).stdout.replaceAll(/\d+/g, 'N')).toBe(shown!.replaceAll(/\d+/g, 'N'))

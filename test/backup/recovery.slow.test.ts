@@ -54,7 +54,7 @@ it('founds a group from one folder, which ignores former members and takes new o
     voters: [1, 2, 3],
     problems: [],
   })
-  await expect(recover('new')).rejects.toThrow('exists already')
+  await expect(recover('new')).rejects.toThrow('already exists')
   await expect(recover('old/3/new')).rejects.toThrow('outside')
   expect(fingerprint(path('old/3'))).toEqual(before)
 
@@ -108,8 +108,8 @@ it("carries the snapshot and log of a user's machine across versions and recover
 
   const good = readFileSync(path('online'))
   for (const [content, cause] of [
-    ['', 'not a file of'],
-    [good.subarray(0, -8), 'cut off'],
+    ['', 'not written by'],
+    [good.subarray(0, -8), 'truncated'],
     [good.with(good.length - 12, 0xee), 'damaged'],
   ] as const) {
     writeFileSync(path('bad'), content)
@@ -131,9 +131,9 @@ it('reports damage, and recovers what precedes it only on request', async () => 
   const log = readFileSync(path('a/1/log-00000001'))
   writeFileSync(path('a/1/log-00000001'), log.with(log.indexOf('second'), 0))
   expect((await inspectReplica(path('a/1'))).problems).toEqual([
-    expect.stringContaining('readable up to'),
+    expect.stringContaining('readable only up to'),
   ])
-  await expect(inspectReplica(path('a'))).rejects.toThrow('is it the folder of a replica?')
+  await expect(inspectReplica(path('a'))).rejects.toThrow("check that it is a replica's folder")
   const backup = path('file')
   await expect(recoverReplica(path('a/1'), { backup })).rejects.toMatchObject(
     failure('STORAGE_CORRUPT', '--accept-loss'),

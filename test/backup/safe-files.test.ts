@@ -8,6 +8,6 @@ it('names a used-up quota, for which Node.js 20 has no code', () => {
   const code = `Unknown system error ${errno}`
   const error = Object.assign(new Error(code), { syscall: 'write', errno, code })
   expect(fileError('cannot write a', error)).toMatchObject({
-    message: 'cannot write a: the disk quota is used up',
+    message: 'cannot write a: the disk quota is exceeded',
   })
 })

@@ -51,7 +51,7 @@ it('refuses a bad file with the cause, and accepts one that an editor has saved'
   const good = readFileSync(file, 'utf8')
   for (const [content, cause] of [
     ['', 'is empty'],
-    [good.replace(/.*\n$/, ''), 'counts 3 keys, but it has 2'],
+    [good.replace(/.*\n$/, ''), 'lists a key count of 3, but the file has 2'],
     [good.slice(0, -5), 'line 4: expected a key'],
     [good.replace('old', 'new'), 'checksum'],
     [good.replace('"revision":3', '"revision":2'), 'checksum'],
@@ -61,10 +61,10 @@ it('refuses a bad file with the cause, and accepts one that an editor has saved'
     ['{"peers":[]}', 'expected the header'],
     [gzipSync(good), 'compressed'],
     [Buffer.from(unversioned(1, 'é'), 'latin1'), 'line 2, column 23'],
-    [unversioned(2).replace(/.*\n$/, ''), 'cut off'],
+    [unversioned(2).replace(/.*\n$/, ''), 'truncated'],
     [unversioned(2).replace('value', 'Value'), '"value" is missing'],
     [unversioned(2).replace('k/1', '\\u0000lock/a'), 'line 3: key'],
-    [unversioned(2).replace('k/1', 'k/0'), 'line 3: the key is repeated'],
+    [unversioned(2).replace('k/1', 'k/0'), 'line 3: the key appears twice'],
     [unversioned(1, 7).replace('7', '12345678901234567891'), 'rounded'],
     [unversioned(1, 'x'.repeat(MIB)), 'line 2: value'],
   ] as const) {
@@ -94,7 +94,7 @@ it('merges under open watches and locks, and reuses no token in a second restore
     first(one.watch('', { from: 2 }).pipe(take(4), toArray())),
   )
   await first(remote.put('k/0', 'leased', { lease: lock }))
-  await expect(restoreStore(remote, file)).rejects.toThrow('the store has keys')
+  await expect(restoreStore(remote, file)).rejects.toThrow('the store is not empty')
   const floor = Date.now() * 1_000
   const { revision } = await restoreStore(remote, file, { overwrite: true })
   expect(warn).toHaveBeenCalledWith(expect.stringContaining('"job"'))

@@ -58,12 +58,12 @@ describe('check', () => {
   it('warns of members that other machines can reach', async () => {
     const peers = [{ pid: 1, endpoint: 'tcp://10.0.0.1:5000', bind: 'tcp://*:5000' }]
     const refused = await check({ peers })
-    expect(refused.out).toContain('refused at start, because insecure is not true')
+    expect(refused.out).toContain('Startup will fail with exit code 4, because "insecure" is not true')
     expect(refused.out).toContain('1 member,')
     // As `up` would end.
     expect(refused.code).toBe(4)
     const allowed = await check({ peers, insecure: true })
-    expect(allowed.out).toContain('other machines can reach node 1, without')
+    expect(allowed.out).toContain('other machines can reach node 1 without')
     expect(allowed.code).toBe(0)
   })
 
@@ -82,7 +82,7 @@ describe('check', () => {
     for (const name of ['remote.json', 'bound.json']) {
       const refused = await commandHere('check', join(files.path, name))
       expect(refused.code).toBe(4)
-      expect(refused.out).toContain('other machines can reach the node, without')
+      expect(refused.out).toContain('other machines can reach the node without')
     }
   })
 
@@ -121,13 +121,13 @@ describe('check', () => {
 describe('the command', () => {
   const secret = formatKey(createHash('sha256').update('a key').digest())
   it.each([
-    [['up', 'c.json', secret], "'(a text of 40 characters, which is not shown)' is invalid"],
-    [['up', 'c.json', '1', `--kee=${secret}`], "unknown option '--kee=(a text of 40 characters"],
-    [['up', 'c.json', '1', `--secrt=${generateClusterSecret()}`], "'--secrt=(a text of 49 char"],
+    [['up', 'c.json', secret], "'(a string of 40 characters, which is not shown)' is invalid"],
+    [['up', 'c.json', '1', `--kee=${secret}`], "unknown option '--kee=(a string of 40 characters"],
+    [['up', 'c.json', '1', `--secrt=${generateClusterSecret()}`], "'--secrt=(a string of 49 char"],
     [['store', 'get', 'c.json', 'a', '--as', secret], '(rx-cluster store get --help shows'],
     [['keygen', '--out', `${secret}/node.key`], 'no such file or directory'],
     [['show', secret], 'RECORDING_INVALID'],
-    [['check', secret, '--json'], '"config":"(a text of 40 characters'],
+    [['check', secret, '--json'], '"config":"(a string of 40 characters'],
     [[secret], 'unknown command'],
   ])('%# repeats no secret that stands in a wrong place', async (args, part) => {
     const { out, err } = await commandHere(...args)

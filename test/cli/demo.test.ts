@@ -21,7 +21,7 @@ describe('demo', () => {
     expect(delivered + unknown).toBe(6_000)
     // More than what had arrived before its death.
     expect(delivered).toBeGreaterThan(2_000)
-    expect(err).toMatch(/node 3 is killed[^]*node 3 is ready/)
+    expect(err).toMatch(/node 3 was killed[^]*node 3 is ready/)
   })
 
   it('names the process that died, and exits with 1', async () => {

@@ -22,7 +22,7 @@ it.each<[string, RegExp, Partial<Surveyed>?]>([
   ['current current unreachable', /^start it.*remove 3$/],
   ['current excluded current', /^replace 2$/],
   ['current current disk-full', /^free disk space/],
-  ['current excluded excluded', /^bring the others back.*store recover/],
+  ['current excluded excluded', /^restart the other voters.*store recover/],
   ['cut-off cut-off unreachable', /^wait for the election/],
   ['starting starting unreachable', /^start 3 with/, { awaited: [3] }],
   ['current', /maxStoreBytes/, { store: { bytes: 96, maxBytes: 100 } }],

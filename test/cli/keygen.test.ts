@@ -22,7 +22,7 @@ describe('keygen', () => {
     expect((await stat(path)).mode & 0o777).toBe(0o600)
     const again = await command('keygen', '--out', path)
     expect([again.code, again.out]).toEqual([1, ''])
-    expect(again.err).toContain('is a file already, and is not overwritten')
+    expect(again.err).toContain('already exists as a file and will not be overwritten')
     expect(await readFile(path, 'utf8')).toBe(secretKey)
   })
 
@@ -58,7 +58,7 @@ describe('keygen', () => {
       expect(checked.out).not.toContain(secretKey.trim())
     }
     const again = await command('keygen', '--cluster', config, '--dir', join(files.path, 'other'))
-    expect(again.err).toContain('has public keys already')
+    expect(again.err).toContain('already has public keys')
     await chmod(join(dir, 'node-2.key'), 0o644)
     const exposed = await command('check', config, '--key', join(dir, 'node-2.key'))
     expect([exposed.code, exposed.out]).toEqual([3, ''])
@@ -85,7 +85,7 @@ describe('keygen', () => {
     expect(checked.out.match(/  [12]  ([0-9a-f]{4}:){4}[0-9a-f]{4}/g)).toHaveLength(2)
     expect(checked.out).not.toContain((await readFile(path, 'utf8')).trim())
     const all = await command('keygen', '--cluster', config)
-    expect(all.err).toContain('computed addresses: use keygen --shared')
+    expect(all.err).toContain('computed addresses, so it cannot list a key per node: use keygen --shared')
     const inConfig = { ...computed, clusterSecret: (await readFile(path, 'utf8')).trim() }
     await writeFile(config, JSON.stringify(inConfig))
     const refused = await command('check', config)
@@ -114,7 +114,7 @@ describe('keygen', () => {
     const dir = join(files.path, 'keys')
     const refused = await commandHere('keygen', '--cluster', config, '--dir', dir)
     expect(refused.code).toBe(1)
-    expect(refused.err).toMatch(/names one node alone, and no list of peers: use keygen --out FILE/)
+    expect(refused.err).toMatch(/describes a single node and has no peer list: use keygen --out FILE/)
     await expect(stat(dir)).rejects.toThrow('ENOENT')
     const path = join(files.path, 'node.key')
     await commandHere('keygen', '--out', path)

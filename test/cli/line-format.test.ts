@@ -22,7 +22,7 @@ describe('the plain format', () => {
     const error = { code: 'FULL', message: CONTROLS }
     expect(PLAIN.envelope({ ...ids, msg: 'hi', headers })).toBe(`2: hi with {"trace":"${ESCAPED}"}`)
     const reply = { ...ids, re: 3, error, msg: undefined }
-    expect(PLAIN.envelope(reply)).toBe(`! node 2 replies with an error: FULL: ${ESCAPED}`)
+    expect(PLAIN.envelope(reply)).toBe(`! node 2 replied with an error: FULL: ${ESCAPED}`)
     const dead = { envelope: reply, reason: 'expired', outcome: 'not-delivered' } as const
     expect(PLAIN.dead(dead)).toBe(`! to 2: error FULL: ${ESCAPED}: not delivered: expired`)
   })

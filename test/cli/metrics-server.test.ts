@@ -74,7 +74,7 @@ describe('--metrics', () => {
     ])
     other.close()
     expect(taken.code).toBe(4)
-    expect(taken.err).toContain(`ADDRESS_IN_USE: cannot serve metrics: another process listens`)
+    expect(taken.err).toContain(`ADDRESS_IN_USE: cannot serve metrics: another process is listening`)
     expect(missing.code).toBe(2)
     expect(missing.err).toContain('Expected a host and a port, such as 127.0.0.1:9464.')
   })

@@ -202,7 +202,7 @@ describe('show', () => {
     const many = await show(renderRecording({ ...RECORDING, events }), '--svg', 'x.svg')
     expect([many.code, many.out]).toEqual([1, ''])
     expect(many.err).toContain(
-      'cannot draw 60 different events: a picture has 52 letters. Draw less with --last',
+      'cannot draw 60 different events, because a picture has only 52 letters: lower --last',
     )
   })
 
@@ -212,7 +212,7 @@ describe('show', () => {
   ])('%s: exits with 3 and names the line', async (_, content, problem) => {
     const { code, out, err } = await show(content)
     expect([code, out]).toEqual([3, ''])
-    expect(err).toMatch(/^RECORDING_INVALID: .* is no recording\n/)
+    expect(err).toMatch(/^RECORDING_INVALID: .* is not a recording\n/)
     expect(err.split(problem)).toHaveLength(2)
     expect(err).not.toContain('    at ')
   })

@@ -76,8 +76,8 @@ describe('rx-cluster store', { timeout: 60_000 }, () => {
     expect(rows.map(({ pid }) => pid)).toEqual(MEMBERS)
     const leader = rows.find(({ role }) => role === 'leader')?.pid as number
     const next = (leader % 3) + 1
-    expect(await store('transfer', `${next}`)).toMatchObject({ out: `node ${next} leads` })
-    expect((await storeHere('transfer', '9')).err).toMatch(/^TRANSFER_FAILED: 9 does not vote/)
+    expect(await store('transfer', `${next}`)).toMatchObject({ out: `node ${next} is the leader` })
+    expect((await storeHere('transfer', '9')).err).toMatch(/^TRANSFER_FAILED: 9 is not a voter/)
   })
 
   it('saves all keys, and restores them where there are none', async () => {
@@ -93,7 +93,7 @@ describe('rx-cluster store', { timeout: 60_000 }, () => {
     await firstValueFrom(lock)
     expect(await store('restore', file, '--overwrite')).toMatchObject({
       code: 0,
-      err: expect.stringMatching(/^Warning: store "store": held locks \("job"\).*\n$/m),
+      err: expect.stringMatching(/^Warning: store "store": the locks that are currently held \("job"\).*\n$/m),
     })
     holding.unsubscribe()
     const table = (await storeHere('members')).out.trimEnd().split('\n')
@@ -224,7 +224,7 @@ describe('rx-cluster store', { timeout: 60_000 }, () => {
   it('warns of broken JSON, and refuses an integer that it would round', async () => {
     expect(await store('put', 'typo', '{everyMs:5000}')).toMatchObject({
       code: 0,
-      err: expect.stringMatching(/^Warning: .*broken JSON.*column 2/),
+      err: expect.stringMatching(/^Warning: .*malformed JSON.*column 2/),
     })
     expect(await store('put', 'typo', '1234567890123456789')).toMatchObject({
       code: 1,
@@ -245,7 +245,7 @@ describe('rx-cluster store', { timeout: 60_000 }, () => {
   it('says what is missing where nothing answers', async () => {
     const { code, err } = await store('get', 'a', '--group', 'other', '--timeout', '500')
     expect(code).toBe(1)
-    expect(err).toContain('no replica of the group "other" has answered within 500 ms')
+    expect(err).toContain('no replica of the group "other" answered within 500 ms')
     expect(await command('store', 'get', config, 'a')).toMatchObject({
       code: 2,
       err: expect.stringContaining('--as <pid>'),

@@ -36,7 +36,7 @@ describe('the plain format', () => {
     expect(await one.line(containing('only you'))).toBe('2: only you')
     one.writeLine('@oops')
     expect(await one.line(containing('! not sent'))).toBe(
-      '! not sent: to send to one peer, write "@2 hello"',
+      '! not sent: to send to one peer, use the form "@2 hello"',
     )
     one.writeLine('@7 lost')
     expect(await one.line(containing('lost'))).toBe('! to 7: lost: not delivered: unknown-pid')
@@ -107,11 +107,11 @@ describe('plain output', () => {
 
   it('reports a message that cannot be delivered before the end, and exits with 1', async () => {
     const one = up('1')
-    await one.line(containing('node 1 listens'))
+    await one.line(containing('node 1 is listening'))
     one.writeLine('@2 never')
     one.child.stdin.end()
     const { code, out } = await one.ended
-    expect(out).toContain('* the input has ended, so this node closes; with --stay it runs on')
+    expect(out).toContain('* the input has ended, so this node is closing; use --stay to keep it running')
     expect(out).toContain('! to 2: never: not delivered: closed')
     expect(code).toBe(1)
   })
@@ -130,13 +130,13 @@ describe('the end of a node', () => {
 
   it('says what it waits for, and a second signal ends it at once', async () => {
     const one = up('1')
-    await one.line(containing('node 1 listens'))
+    await one.line(containing('node 1 is listening'))
     one.writeLine('@2 never')
     one.writeLine('@oops')
     await one.line(containing('! not sent'))
     one.child.kill('SIGINT')
     expect(await one.line(containing('closing'))).toBe(
-      '* closing: waits for 1 envelope for 2; ^C ends at once',
+      '* closing: waiting to deliver 1 envelope for 2; ^C exits immediately',
     )
     one.child.kill('SIGINT')
     expect((await one.ended).code).toBe(130)
@@ -154,13 +154,13 @@ describe('the end of a node', () => {
   it('says what to do where too few descriptors are allowed to load it', () => {
     const args = ['-c', 'ulimit -n 40; exec "$0" "$@"', process.execPath, MAIN, 'up', config, '1']
     const { status, stderr } = spawnSync('sh', args, { encoding: 'utf8' })
-    expect([status, stderr]).toEqual([1, expect.stringMatching(/^too few .*ulimit -n 1024.*\n$/)])
+    expect([status, stderr]).toEqual([1, expect.stringMatching(/^the file descriptor limit is too low.*ulimit -n 1024.*\n$/)])
   })
 
   it('--stay runs on without an input, until a signal', async () => {
     const [one, two] = [up('1', '--stay'), up('2', '--stay')]
     for (const { child } of [one, two]) child.stdin.end()
-    await one.line(containing('^C or SIGTERM ends'))
+    await one.line(containing('^C or SIGTERM exits'))
     await Promise.all([
       one.line(containing('* link to 2 is up')),
       two.line(containing('* link to 1 is up')),
@@ -256,7 +256,7 @@ describe('a node that cannot start', () => {
 
   it('exits with 4 for an address that is taken', async () => {
     const one = up('1')
-    await one.line(containing('node 1 listens'))
+    await one.line(containing('node 1 is listening'))
     const { code, err } = await command('up', config, '1')
     expect(code).toBe(4)
     expect(err).toContain('ADDRESS_IN_USE')
@@ -282,7 +282,7 @@ describe('discovery', () => {
   it('--watch follows the config, and SIGHUP reads it again', async () => {
     await writeFile(config, JSON.stringify(ipcConfig(nodes.path, 1)))
     const one = up('1', '--watch')
-    await one.line(containing('* node 1 listens'))
+    await one.line(containing('* node 1 is listening'))
     await writeFile(config, JSON.stringify(ipcConfig(nodes.path, 2)))
     one.child.kill('SIGHUP')
     const two = up('2')
@@ -323,10 +323,10 @@ describe('discovery', () => {
 
   const endpoint = 'ipc://a'
   it.each<[string | undefined, number | undefined, DiscoveryOptions, string]>([
-    [undefined, undefined, {}, 'which node is this?'],
-    ['c.json', 1, { pid: 2 }, 'the pid is given twice'],
-    [undefined, undefined, { pid: 1 }, 'name a config file, or pass --endpoint'],
-    ['c.json', 1, { endpoint }, 'are for a node without a config'],
+    [undefined, undefined, {}, "the node's pid is missing"],
+    ['c.json', 1, { pid: 2 }, 'the pid was given twice'],
+    [undefined, undefined, { pid: 1 }, 'pass a config file, or pass --endpoint'],
+    ['c.json', 1, { endpoint }, 'cannot be used with a config file'],
     [undefined, undefined, { pid: 1, endpoint, watch: true }, '--watch needs a config file'],
   ])('refuses %s %s with %o, and says what to do', (path, pid, options, text) => {
     expect(() => nodeOf(path, pid, options)).toThrow(text)

@@ -62,7 +62,7 @@ describe('a value of another realm', () => {
     ['other typed arrays', 'new Float64Array(1)', 'an instance of Float64Array'],
     ['a hole', '[1, , 2]', 'msg[1]: cannot carry a hole in an array'],
     ['a cycle', '(() => { const a = {}; a.a = a; return a })()', 'msg.a: cannot carry a cycle'],
-    ['a symbol as key', '{ [Symbol("x")]: 1 }', 'msg: cannot carry a symbol as key'],
+    ['a symbol as key', '{ [Symbol("x")]: 1 }', 'msg: cannot carry a symbol as a key'],
   ])('is refused with its path: %s', (_name, source, message) => {
     expect(() => encode(foreign(source))).toThrow(NotEncodableError)
     expect(() => encode(foreign(source))).toThrow(message)

@@ -68,16 +68,16 @@ describe('refused with its path', () => {
       Object.create(Date.prototype),
       'msg: cannot carry a value that cannot be read (TypeError',
     ],
-    ['a large bigint', [0, 2n ** 64n], 'msg[1]: cannot carry a bigint beyond 64 bits'],
-    ['a small bigint', -(2n ** 63n) - 1n, 'msg: cannot carry a bigint beyond 64 bits'],
+    ['a large bigint', [0, 2n ** 64n], 'msg[1]: cannot carry a bigint larger than 64 bits'],
+    ['a small bigint', -(2n ** 63n) - 1n, 'msg: cannot carry a bigint larger than 64 bits'],
     ['a lone surrogate', { a: 'x\ud800' }, 'msg.a: cannot carry a lone surrogate'],
     ['one in a key', { 'x\udc00': 1 }, 'msg["x\\udc00"]: cannot carry a lone surrogate'],
     [
       'an own __proto__',
       JSON.parse('{"a":{"__proto__":1}}'),
-      'msg.a.__proto__: cannot carry a key of this name',
+      'msg.a.__proto__: cannot carry a key with this name',
     ],
-    ['a symbol as key', { a: { [Symbol('x')]: 1 } }, 'msg.a: cannot carry a symbol as key'],
+    ['a symbol as key', { a: { [Symbol('x')]: 1 } }, 'msg.a: cannot carry a symbol as a key'],
     ['a hole', [1, , 3], 'msg[1]: cannot carry a hole in an array'], // oxlint-disable-line no-sparse-arrays
     ['a cycle', cycle, 'msg.list[1].back: cannot carry a cycle'],
     ['too deep', deep(101), 'msg: cannot carry more than 100 levels of arrays and objects'],
@@ -96,7 +96,7 @@ describe('refused with its path', () => {
       [[{}, [], { a: { b: 1 } }], 'msg[2]'],
     ] as const) {
       expect(() => five.encode(msg, 0)).toThrow(
-        `${path}: cannot carry more than 5 keys and values in all (maxMessageValues)`,
+        `${path}: cannot carry more than 5 keys and values in total (maxMessageValues)`,
       )
       expect(() => five.encode(msg, 0)).toThrow(expect.objectContaining({ reason: 'too-complex' }))
     }
@@ -137,7 +137,7 @@ describe('refused with its path', () => {
     let value: unknown = []
     for (let level = 0; level < 60; level++) value = [value, value]
     expect(notEncodableError(value).message).toMatch(
-      /more than 65536 keys and values in all \(maxMessageValues\)$/,
+      /more than 65536 keys and values in total \(maxMessageValues\)$/,
     )
   })
 })

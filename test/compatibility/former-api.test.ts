@@ -120,7 +120,7 @@ describe('nodes', () => {
 
   it('refuse two values for one limit', async () => {
     const opening = rx.createNode(config, 1, { record: 1, recordEvents: 2 })
-    await expect(opening).rejects.toThrow('record: expected no such')
+    await expect(opening).rejects.toThrow('record: unknown ')
   })
 
   it('take the former options, environment, transport, probe and arguments of openNode', async () => {

@@ -123,14 +123,14 @@ describe('a list of peers', () => {
       'peers[0].pid: expected an integer from 0 to 2147483647, got "a"',
       `peers[0].endpoint: expected ${endpoint}, got "udp://x"`,
       'peers[1].endpoint: expected a port from 1 to 65535, got 70000 in "tcp://10.0.0.1:70000"',
-      'peers[1].bnid: expected no such key, got 3 (did you mean bind?)',
+      'peers[1].bnid: unknown key, got 3 (did you mean bind?)',
       'peers[4]: expected an object { pid, endpoint, bind?, publicKey? }, got 7',
       'peers[2].pid: expected each pid once, got 1 as in peers[1]',
       'peers[3].endpoint: expected each endpoint once, got "tcp://a:1" as in peers[2]',
       'overflow: expected "drop-newest" or "drop-oldest", got "drop"',
       'cluster: expected a name of 1 to 200 characters, got ""',
       'insecure: expected true or false, got "no"',
-      'bufsize: expected no such key, got 5 (did you mean bufSize?)',
+      'bufsize: unknown key, got 5 (did you mean bufSize?)',
     ])
     const { code, message } = clusterErrorOf(() => decodeConfig(json))
     expect(code).toBe('CONFIG_INVALID')
@@ -175,7 +175,7 @@ describe('a file of no form', () => {
     expect(issues({ Peers: [], bufSize: 'x' })).toEqual([
       `config: expected ${forms}, got none of them`,
       'bufSize: expected an integer from 1 to 2147483647, got "x"',
-      'Peers: expected no such key, got an array of 0 (did you mean peers?)',
+      'Peers: unknown key, got an array of 0 (did you mean peers?)',
     ])
   })
 })
@@ -185,8 +185,8 @@ describe('a hostile file', () => {
     const text =
       '{"peers":[{"pid":1,"endpoint":"ipc://a","__proto__":{"isAdmin":true}}],"__proto__":{"x":1}}'
     expect(issues(JSON.parse(text))).toEqual([
-      'peers[0].__proto__: expected no such key, got an object',
-      '__proto__: expected no such key, got an object',
+      'peers[0].__proto__: unknown key, got an object',
+      '__proto__: unknown key, got an object',
     ])
     expect(({} as { isAdmin?: boolean }).isAdmin).toBeUndefined()
     expect(issues({ ...LIST_CONFIG, constructor: 1, toString: 2 })).toHaveLength(2)
@@ -222,7 +222,7 @@ describe('a hostile file', () => {
         } catch (error) {
           expect(error).toBeInstanceOf(ClusterError)
           for (const issue of (error as ClusterError).issues) {
-            expect(issue).toMatch(/^.+: expected .+, got .+$/s)
+            expect(issue).toMatch(/^.+: (expected .+|unknown key), got .+$/s)
           }
         }
       }),

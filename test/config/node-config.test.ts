@@ -114,11 +114,11 @@ describe('checkPeers', () => {
     [map(peer(2, 'tcp://localhost:5001')), ownAddress('tcp://localhost:5001')],
     [
       map([2, { pid: 2, endpoint: 'tcp://a:1', publcKey: 'x' }]),
-      'peers[2].publcKey: expected no such key, got "x" (did you mean publicKey?)',
+      'peers[2].publcKey: unknown key, got "x" (did you mean publicKey?)',
     ],
     [
       map([2, { pid: 2, endpoint: 'tcp://a:1', secretKey: 'x' }]),
-      'peers[2].secretKey: expected no such key',
+      'peers[2].secretKey: unknown key',
     ],
   ])('%#', (peers, issue) => {
     expect(checkPeers(peers, RULES)).toEqual([issue])

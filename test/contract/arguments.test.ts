@@ -134,7 +134,7 @@ describe('a pid that is text, as that of a command line', () => {
       expect.objectContaining({ message: expect.stringContaining(message) })
     expect(() => call(node, 2, 'hi')).toThrow(refused('request(node, { pid, msg })'))
     expect(() => call(node, { pid: 2 }, Definition, 'hi')).toThrow(
-      refused('outgoing: expected the pid of a peer in front of a definition, got an object'),
+      refused('outgoing: expected a peer\'s pid before the definition, got an object'),
     )
   })
 

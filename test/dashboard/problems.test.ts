@@ -50,7 +50,7 @@ it.each([false, true])('names a failing handler until it recovers; payloads: %s'
     const samples = on(3, (node) => rx.observe(node, 2, ENVELOPES, null))
     on(1, calling(rx.oneOf({ key: 'a' })))
     expect(after(15_000)).toEqual([
-      `50% of the calls of work fail on node 2, with DOWN${payloads ? ': “secret”' : '.'}`,
+      `50% of the calls to work fail on node 2, with DOWN${payloads ? ': “secret”' : '.'}`,
     ])
     const { service, nodes } = watch.view(1)
     expect(service).toMatchObject({
@@ -73,9 +73,9 @@ it.each([
     'is slow',
     () => timer(3_000),
     {},
-    /^Calls of work are slow on node 2: 100% take over 1 s, and the mean is 3 s/,
+    /^Calls to work are slow on node 2: 100% take over 1 s, and the mean is 3 s/,
   ],
-  ['never ends', () => NEVER, { timeoutMs: Infinity }, /^No call of work has ended on node 2 /],
+  ['never ends', () => NEVER, { timeoutMs: Infinity }, /^No call to work has finished on node 2 /],
   [
     'is absent',
     undefined,
@@ -97,7 +97,7 @@ it('marks a slow consumer, and not its sender', () => {
     expect(after(5_000)).toEqual([])
     const pause = world.as(2, (node) => node.pause())
     expect(after(6_000)).toEqual([
-      expect.stringMatching(/^Node 2 is a slow consumer: .* from node 1 waits for its inbox/),
+      expect.stringMatching(/^Node 2 is a slow consumer: .* from node 1 is waiting for its inbox/),
     ])
     expect(watch.view(1).problems).toMatchObject([{ pids: [2], mark: 'slow consumer' }])
     world.as(2, () => pause.unsubscribe())
@@ -113,7 +113,7 @@ const replica = (fields: object) => ({
 const lock = { name: 'a', holder: 1, heldMs: 90_000, blockedMs: 60_000, waiting: 2 }
 
 it.each([
-  [replica({ state: 'stalled' }), 'replica of g on node 1 commits nothing'],
+  [replica({ state: 'stalled' }), 'replica of g on node 1 is not committing'],
   [replica({ state: 'diverged' }), 'has diverged'],
   [replica({ state: 'foreign' }), 'has the folder of another group'],
   [replica({ state: 'cut-off', role: 'follower' }), 'The group g has no leader'],
@@ -138,7 +138,7 @@ it('names a node whose reports fail, but not one that has not opted in', () => {
     { pid: 2, state: 'not opted in' },
   ] as const
   const problems = clusterProblems({ nodes, recent: new Map(), claims: new Map(), nowMs: 0 })
-  expect(problems.map(({ text }) => text)).toEqual(['Node 1 does not report: no answer.'])
+  expect(problems.map(({ text }) => text)).toEqual(['Node 1 is not reporting: no answer.'])
 })
 
 it('reports the version of the package as its release', () => {

@@ -176,7 +176,7 @@ it('names a discovered node that is beyond the limit', () => {
     world.as(3, (node) => node.removePeer(2))
     on(1, serveDashboard)
     const { values } = on(3, (node) => watchNodes(node, 0), 3_000)
-    const problem = expect.stringContaining('add it to the config')
+    const problem = expect.stringContaining('add this node to the config')
     expect(values.filter(({ pid }) => pid === 2)).toEqual([{ pid: 2, state: 'no data', problem }])
   })
 })

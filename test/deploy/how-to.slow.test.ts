@@ -98,7 +98,7 @@ describe.runIf(process.platform === 'linux')('operating a group', { timeout: 180
     await using other = await openClient(config(), {})
     const second = await openClient(config(), {})
     expect([other.pid, second.pid]).toEqual([1000, 1001])
-    expect(await store('locks')).toMatchObject({ code: 4, err: expect.stringContaining('of its own') })
+    expect(await store('locks')).toMatchObject({ code: 4, err: expect.stringContaining('its own occasional client') })
     await second.close()
     expect(JSON.parse((await store('locks', '--json')).out)).toMatchObject({ holder: 2, token })
     expect((await store('locks')).out).toMatch(/^report\\n +2 +\d+ +\d+ s +60,000 ms +-$/m)

@@ -21,7 +21,8 @@ const HEAD = `# Operators
 Operators keep their state per subscription. A \`Mailbox\` is a node, a [channel](channels.md) or the
 result of \`typed\`. In the examples, \`Vote\` is a schema, \`save\` returns a promise, and \`t\` is io-ts.
 The [gallery](../marbles/README.md) explains the diagrams. This page is generated from the
-docstrings, which also have complete examples.
+docstrings. An operator that is called with an invalid argument throws a \`ClusterError\` with the
+code \`INVALID_ARGUMENT\`.
 
 Schemas must be synchronous. One that throws or returns a promise rejects that message, and the
 first promise causes a process warning. An array returned by a synchronous handler is a sequence of

@@ -84,7 +84,7 @@ describe('npm run example', () => {
     expect(await outputOf('request-and-reply')).toEqual([
       'apple: node 2 replied: 3',
       'invalid request: no reply from peer 2 within 200 ms: ' +
-        'it has the request, but no handler there replies to it, or a slow one',
+        'the request was delivered, but the handler is missing or slow',
       'moon: node 2 replied: not for sale',
       expect.stringMatching(/^unknown peer: .*unknown-pid/),
     ])

@@ -55,7 +55,7 @@ describe('aimed faults', () => {
 
   it('refuse a plan that names a message which the scenario never sends', () => {
     const plan = (name: string) => `seed 1; peers 3; until 100; 0 drop next ${name} 1>2`
-    expect(() => replay(plan('comit'), commitScenario)).toThrow(/sends no such message; it sends .*commit/)
+    expect(() => replay(plan('comit'), commitScenario)).toThrow(/never sends this message; it sends .*commit/)
     expect(replay(plan('commit'), commitScenario).violation).toBeUndefined()
   })
 })
@@ -67,7 +67,7 @@ describe('coverage', () => {
       return explore({ scenario: { ...commitScenario, envelopeFaults: false, faults: false, checks }, seeds: 2 })
     }
     expect((await search('drop next prepare 1>2')).coverage['prepare dropped']).toBe(2)
-    await expect(search('drop next prepar 1>2')).rejects.toThrow(/in any seed.*messages were prepare/)
+    await expect(search('drop next prepar 1>2')).rejects.toThrow(/in any seed.*messages sent were: prepare/)
   })
 
   it('tells a search with contention and restarts from one without', async () => {

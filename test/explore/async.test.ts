@@ -53,7 +53,7 @@ it('says where a scenario with state in its module gives another trace', async (
   const scenario = { async: true, peers: 1, untilMs: 100, protocol: async () => of(++lastId) }
   await expect(explore({ scenario })).rejects.toMatchObject({
     code: 'NONDETERMINISTIC',
-    message: expect.stringMatching(/seed 1 gave another trace.*\n.*value: 1 }\n.*value: \d+ }\n/),
+    message: expect.stringMatching(/seed 1 produced a different trace.*\n.*value: 1 }\n.*value: \d+ }\n/),
   })
 })
 
@@ -81,5 +81,5 @@ it('works with strict rejections, and names a runtime or a flag that it cannot w
 })
 
 it('says why a loop without a delay hangs', () => {
-  expect(runProgram([], 'loop')).toContain('look for a loop that awaits nothing that takes time')
+  expect(runProgram([], 'loop')).toContain('look for an async loop that never lets time pass')
 })

@@ -499,7 +499,7 @@ describe('explore', () => {
     // From Node 22.18 on, workers can import TypeScript.
     const isFallback = cores === 1
     const reason = expect.stringMatching(
-      /^explore: runs on one core, since worker threads cannot import it: /,
+      /^explore: running on one core, because worker threads cannot import it: /,
     )
     // A slow machine reports its progress, too.
     const reasons = lines.filter((line) => !line.includes(' of 16 seeds'))
@@ -593,12 +593,12 @@ describe('a module on several cores', () => {
       run('exiting', '16', '2'),
     ])
     expect(nothing['error']).toMatch(
-      /trials\.js has no scenario as an export nothing; it exports crashing, default, exiting, nothing/,
+      /trials\.js has no scenario as its export nothing; it exports crashing, default, exiting, nothing/,
     )
-    expect(absent['error']).toMatch(/trials\.js has no scenario as an export absent/)
+    expect(absent['error']).toMatch(/trials\.js has no scenario as its export absent/)
     expect(throwing['error']).toMatch(/^out of order \(at 0 ms, seed \d+\) \(with seed/)
     expect(exiting['error']).toMatch(
-      /^a worker thread ended with exit code 3 \(in seeds (1 to 8|9 to 16); to run them in this thread: cores: 1, firstSeed: /,
+      /^a worker thread ended with exit code 3 \(in seeds (1 to 8|9 to 16); to run them in this thread, set cores: 1, firstSeed: /,
     )
   })
 })

@@ -28,15 +28,15 @@ describe('explore refuses', () => {
     [{ scenario: './trials.js' }, 'scenario: expected a scenario with a protocol, or the URL'],
     [{ scenario: quiet, seeds: 0 }, 'seeds: expected an integer of at least 1'],
     [{ scenario: quiet, seed: 5 }, '(did you mean seeds?)'],
-    [{ scenario: quiet, shrink: { run: 5 } }, 'explore: shrink: run: expected no such option'],
-    [{ scenario: { ...quiet, peers: 0 } }, 'explore: scenario: peers: expected a number of nodes'],
-    [{ scenario: { ...quiet, peers: [3, 2] } }, 'scenario: peers: expected a number of nodes'],
+    [{ scenario: quiet, shrink: { run: 5 } }, 'explore: shrink: run: unknown option'],
+    [{ scenario: { ...quiet, peers: 0 } }, 'explore: scenario: peers: expected a node count'],
+    [{ scenario: { ...quiet, peers: [3, 2] } }, 'scenario: peers: expected a node count'],
     [
       { scenario: { ...quiet, protocl: 1 } },
-      'protocl: expected no such option, got 1 (did you mean',
+      'protocl: unknown option, got 1 (did you mean',
     ],
     [{ scenario: { ...quiet, untilMs: undefined } }, 'scenario: untilMs: expected a number'],
-    [{ scenario: { ...quiet, limits: { bufSiz: 1 } } }, 'limits.bufSiz: expected no such key'],
+    [{ scenario: { ...quiet, limits: { bufSiz: 1 } } }, 'limits.bufSiz: unknown key'],
     [
       { scenario: { ...quiet, conditions: { drop: 3 } } },
       'conditions: drop: expected a probability',
@@ -47,11 +47,11 @@ describe('explore refuses', () => {
     ],
     [
       { scenario: { ...quiet, faults: { every: 5 } } },
-      'scenario.faults: every: expected no such option',
+      'scenario.faults: every: unknown option',
     ],
     [
       { scenario: { ...quiet, commands: () => [{ atMs: 1, pid: 3, name: 'go' }] } },
-      'PLAN_INVALID: at 1 ms: command 3 go: there is no node 3: there are 1, 2 (with seed 1; ',
+      'PLAN_INVALID: at 1 ms: command 3 go: there is no node 3: the nodes are 1, 2 (with seed 1; ',
     ],
   ])('%j', async (options, message) => {
     expect(await refusal(options)).toContain(message)

@@ -232,7 +232,7 @@ describe('a stream', () => {
         [MESSAGE.values, 1, 0],
         [MESSAGE.values, 1, 1],
       ],
-      'beyond the demand',
+      'more values than were requested',
     ],
     [2, [[MESSAGE.values, 1, 5]], 'misnumbered'],
     [2, [[MESSAGE.end, 1, 3]], 'misnumbered'],

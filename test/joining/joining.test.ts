@@ -283,7 +283,7 @@ describe('pids', () => {
       const holders: number[] = []
       const main = (node: ClusterNode, { local }: Replica) => {
         expect(() => openStore(node, { ...group, storage: simStorage(local) })).toThrow(
-          /has chosen pid .* permanent member/,
+          /chose pid .* permanent member/,
         )
         connectStore(node, group)
           .singleton('cron', () => (holders.push(node.pid), NEVER))

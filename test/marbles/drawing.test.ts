@@ -36,8 +36,8 @@ describe('a drawing', () => {
     ['-(a-b)', 'time cannot pass inside a group'],
     ['-a-|-b', 'marks after the end of the lane'],
     ['-a-^-', 'either values or a subscription'],
-    ['-^-^-', 'one ^ and then at most one !'],
-    ['-!-^-', 'one ^ and then at most one !'],
+    ['-^-^-', 'one ^ followed by at most one !'],
+    ['-!-^-', 'one ^ followed by at most one !'],
     ['-^-!-!', 'at most one !'],
     ['a 1.5ms b', 'not a whole number of milliseconds'],
   ])('%s is invalid: %s', (text, problem) => {

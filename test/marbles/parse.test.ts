@@ -66,13 +66,13 @@ describe('a file of marble tests', () => {
   })
 
   it.each([
-    ['dedupe 3\nsource -a\n----', 1, 'a marble test begins with a title'],
+    ['dedupe 3\nsource -a\n----', 1, 'a marble test must begin with a title'],
     ['# a title\n----', 1, 'the line after the title must be a command'],
     ['# a title\ndedupe 3\nsource -a', 1, 'the marble test has no line "----"'],
     ['# a title\n-a-b-|\n----', 2, '"-a-b-|" is not a command'],
     ['# a title\ndedupe\n-a-b\n----', 3, 'cannot parse "-a-b": write a lane'],
     ['# a title\ndedupe\nsource -1-\n----', 3, 'in the lane "source": "1" is not a mark'],
-    ['# a title\ndedupe\nsource -a\nsource -a\n----', 4, 'there are two lanes "source"'],
+    ['# a title\ndedupe\nsource -a\nsource -a\n----', 4, 'there are two lanes named "source"'],
     ['# a title\ndedupe\nab = 1\n----', 3, '"ab" is not a single letter'],
     ['# a title\ndedupe\na = 1\na = 2\n----', 4, '"a" is defined twice'],
     ['# a title\ndedupe\na = 1\n----\nresult -\na = 2', 6, '"a" is already defined above the line'],

@@ -89,7 +89,7 @@ describe('the output', () => {
     ['# t\ndedupe 3\n----', 'the command "dedupe" needs a lane "source"'],
     ['# t\ndedupe\nsource -\n----', 'the command "dedupe" needs argument 1'],
     ['# t\ndedupe 3 4 x=1\nsource -\nother -\n----', 'unused "4", "x", "other": write dedupe'],
-    ['# t\nheartbeat 3\n----', 'a result emits more than 500 values: end it with'],
+    ['# t\nheartbeat 3\n----', 'a result emitted more than 500 values: end it with'],
     ['# t\ndetectFailures everyMs=3\nsource (ab)---|\nb = 3: 1\n----', 'overlaps the group before'],
     ['# t\nrequest q\n----', '"q" is not defined above the line'],
     ['# t\ntoPeer 2\nsource -a\na = nonsense\n----', '"nonsense" is not a value'],

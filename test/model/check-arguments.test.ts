@@ -66,10 +66,10 @@ describe('checkOptions', () => {
   it('names every problem, and the option that was probably meant', () => {
     expect(problem({ everyMS: 5 })).toBe(
       'grow: size: expected an integer of at least 1, got nothing; ' +
-        'everyMS: expected no such option, got 5 (did you mean everyMs?)',
+        'everyMS: unknown option, got 5 (did you mean everyMs?)',
     )
     expect(problem({ size: 1, colour: 'red' })).toBe(
-      'grow: colour: expected no such option, got "red"',
+      'grow: colour: unknown option, got "red"',
     )
   })
 

@@ -83,7 +83,7 @@ describe('endpointError', () => {
       got: expect.stringMatching(/^256 bytes in "inproc:/),
     })
     expect(endpointError('tcp://db:5000 ', 'connect')).toEqual({
-      expected: 'an endpoint without white space around it',
+      expected: 'an endpoint without leading or trailing whitespace',
       got: '"tcp://db:5000 "',
     })
   })

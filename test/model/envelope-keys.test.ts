@@ -22,10 +22,10 @@ describe('envelopeKeyProblem', () => {
   })
 
   it.each([
-    [{ pid: 2, mgs: 'hi' }, 'mgs: expected no such key, got "hi" (did you mean msg?)'],
-    [{ pid: 2, data: 5 }, 'data: expected no such key, got 5; msg: there is none'],
-    [{ pid: 2, ttl: 5 }, 'ttl: expected no such key, got 5 (did you mean ttlMs?)'],
-    [{ pd: 2, x: 1 }, 'pd: expected no such key, got 2 (did you mean pid?); x: expected no such'],
+    [{ pid: 2, mgs: 'hi' }, 'mgs: unknown key, got "hi" (did you mean msg?)'],
+    [{ pid: 2, data: 5 }, 'data: unknown key, got 5; msg: missing'],
+    [{ pid: 2, ttl: 5 }, 'ttl: unknown key, got 5 (did you mean ttlMs?)'],
+    [{ pd: 2, x: 1 }, 'pd: unknown key, got 2 (did you mean pid?); x: unknown key'],
   ])('%o: names what is wrong', (envelope, problem) => {
     expect(envelopeKeyProblem(envelope)).toContain(problem)
   })

@@ -135,7 +135,7 @@ withNats('NATS', () => {
       near.publish(`rxc.c.2.1.b.name-${names}`, text)
     }
     expect(await sendHello(binding, caller)).toBe(address)
-    expect(binding.limited[0]).toContain('foreign message on the NATS subject "rxc.c.02.1.')
+    expect(binding.limited[0]).toContain('unrecognized message on the NATS subject "rxc.c.02.1.')
   })
 
   it('bounds what the bus buffers for a stopped server, and sends copies in order', async () => {

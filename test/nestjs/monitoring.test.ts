@@ -152,7 +152,7 @@ it('logs a duplicate pid and process warnings once, and leaves errors thrown', a
   await eventually(() =>
     expect(about('node 1: refused by peer (peer: 0, reason: superseded')).toHaveLength(1),
   )
-  expect(about('node 0: several members claim one pid')).toHaveLength(1)
+  expect(about('node 0: several members claim the same pid')).toHaveLength(1)
   // Without the listener of Node.js, which would print it.
   const warning = Object.assign(new Error('a mistake'), { name: 'ClusterWarning' })
   for (const one of process.listeners('warning')) if (one.name !== 'onWarning') one(warning)

@@ -102,7 +102,7 @@ describe.each(Object.entries(securities))('a node that asks %s', (_, { options, 
     const events = collect(seed.events)
     expect([ask(open(3, [])), ask(open(4, []))]).toEqual([['NOT_ADMITTED'], ['NOT_ADMITTED']])
     expect(events.filter(({ type }) => type === 'admit-failed')).toMatchObject([
-      { pid: 3, detail: 'admit failed for node 3: Error: no database' },
+      { pid: 3, detail: 'the admit callback failed for node 3: Error: no database' },
       { pid: 4, detail: expect.stringMatching(/got a promise$/) },
     ])
     expect(seed.peers.value.size).toBe(0)
@@ -255,7 +255,7 @@ describe('askMembers', () => {
 
   it('is answered for others only where they are proven, or it is said that they need not be', () => {
     const admit: Admit = () => 'add'
-    expect(() => open(plain(1), { admit })).toThrow('but there are no keys')
+    expect(() => open(plain(1), { admit })).toThrow('but it has no keys')
     expect(() => open(plain(1), { admit: 'add' })).toThrow('admit: expected a function, got "add"')
     expect(() => open(plain(1), { admit, clusterSecret })).not.toThrow()
   })

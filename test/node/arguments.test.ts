@@ -24,19 +24,19 @@ describe('a node', () => {
     [
       'an environment without a scheduler',
       { transport, environment: { ...systemEnvironment, scheduler: undefined } },
-      'environment.scheduler: expected a scheduler of RxJS, got nothing',
+      'environment.scheduler: expected an RxJS scheduler, got nothing',
     ],
     [
       'wrong limits and a misspelt one',
       { transport, ttlMs: 'x', insecure: 1, bufsize: 5 },
       'ttlMs: expected an integer from 1 to 2147483647, got "x"; ' +
         'insecure: expected true or false, got 1; ' +
-        'bufsize: expected no such option, got 5 (did you mean bufSize?)',
+        'bufsize: unknown option, got 5 (did you mean bufSize?)',
     ],
     [
       'a misspelt secret',
       { transport, secretkey: 'x' },
-      'secretkey: expected no such option (did you mean secretKey?)',
+      'secretkey: unknown option (did you mean secretKey?)',
     ],
   ])('refuses as options: %s', async (_name, options, message) => {
     await expect(createNode(CONFIG, 1, options as object)).rejects.toThrow(
@@ -55,7 +55,7 @@ describe('a node', () => {
   it('refuses a probe in createNode, and files of secrets in openNode', async () => {
     const probe = { sent: () => 0, received: () => 0, dead: () => 0 }
     await expect(createNode(CONFIG, 1, { probe } as object)).rejects.toThrow(
-      invalid('createNode: probe: expected no such option'),
+      invalid('createNode: probe: unknown option'),
     )
     const options = { transport, probe: {}, secretKeyFile: '/k' }
     expect(() => openNode(CONFIG, 1, options as never)).toThrow(

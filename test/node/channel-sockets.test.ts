@@ -120,7 +120,7 @@ describe('a store beside an application', () => {
     await Promise.all(nodes.map((node) => first(node.ready())))
     nodes[1].channel('jobs')
     nodes[0].channel('jobs').outbox.next({ pid: 2, msg: 'one too many' })
-    await until(nodes[1].events, (event) => JSON.stringify(event).includes('has 3 connections'))
+    await until(nodes[1].events, (event) => JSON.stringify(event).includes('has reached the limit of 3 connections'))
   })
 
   it('leaves room for sixteen channels between hardened nodes', async () => {

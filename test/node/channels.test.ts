@@ -114,7 +114,7 @@ describe('a channel', () => {
     const old = world.open(2, [1, 2], {}, withoutChannels(world.transport()))
     world.run(1_000)
     jobs.outbox.next({ pid: 2, msg: 'after it' })
-    const expected = { reason: 'unsupported', detail: expect.stringContaining('without channels') }
+    const expected = { reason: 'unsupported', detail: expect.stringContaining('does not support channels') }
     expect(dead).toMatchObject([expected, expected])
     void old.close()
     world.run(1_000)
@@ -160,8 +160,8 @@ describe('a channel', () => {
     send(50)
     send(50)
     expect(warn.mock.calls.flat().toSorted()).toEqual([
-      expect.stringContaining('node 2 holds back its senders, because its channel "jobs" is full'),
-      expect.stringContaining('node 2 holds back its senders, because its inbox is full'),
+      expect.stringContaining('node 2 is blocking its senders, because its channel "jobs" is full'),
+      expect.stringContaining('node 2 is blocking its senders, because its inbox is full'),
     ])
     const got = messages(two)
     world.run(1_000)

@@ -80,7 +80,7 @@ describe('an address that cannot be bound', () => {
     async (endpoint, host) => {
       const text = await errorText(configWith(endpoint))
       expect(text).toMatch(/^BIND_FAILED: cannot listen at tcp:/)
-      expect(text).toContain(`${host} is not an address of this machine: set bind of this node`)
+      expect(text).toContain(`${host} is not an address of this machine: set this node's bind address`)
       expect(text).toContain('"tcp://*:6351"')
     },
   )

@@ -90,18 +90,18 @@ describe('headers', () => {
   })
 
   it.each([
-    ['a list', ['x'], 'headers: expected an object of texts'],
-    ['null', null, 'headers: expected an object of texts'],
-    ['a text', 'x', 'headers: expected an object of texts'],
-    ['a number', { a: 'x', hops: 3 }, 'headers.hops: expected a text, got number'],
+    ['a list', ['x'], 'headers: expected an object with string values'],
+    ['null', null, 'headers: expected an object with string values'],
+    ['a text', 'x', 'headers: expected an object with string values'],
+    ['a number', { a: 'x', hops: 3 }, 'headers.hops: expected a string, got number'],
     ['__proto__', JSON.parse('{"__proto__":"x"}'), 'headers.__proto__: this key is not allowed'],
-    ['half a pair as a value', { a: '\ud800' }, 'headers.a: a surrogate without its pair'],
-    ['half a pair as a key', { '\udc00': 'a' }, 'headers.\udc00: a surrogate without its pair'],
-    ['8 KiB and a byte', { a: 'x'.repeat(8_188) }, 'headers: 8193 bytes, at most 8192'],
+    ['half a pair as a value', { a: '\ud800' }, 'headers.a: contains a lone surrogate'],
+    ['half a pair as a key', { '\udc00': 'a' }, 'headers.\udc00: contains a lone surrogate'],
+    ['8 KiB and a byte', { a: 'x'.repeat(8_188) }, 'headers: 8193 bytes exceed the limit of 8192'],
     [
       '33 headers',
       Object.fromEntries(Array.from({ length: 33 }, (_, index) => [`k${index}`, ''])),
-      'headers: 33, at most 32',
+      'headers: 33 headers exceed the limit of 32',
     ],
   ])('that are not valid are a dead letter: %s', (_what, headers, detail) => {
     const world = new World()
@@ -168,7 +168,7 @@ describe('an error reply', () => {
 
   it.each([
     ['not-encodable', { of: () => 1 }, 'not-encodable: msg.of: cannot carry a function'],
-    ['too-large', 'x'.repeat(2_000), 'too-large: 2003 bytes, and maxMessageBytes is 1000'],
+    ['too-large', 'x'.repeat(2_000), 'too-large: 2003 bytes exceed maxMessageBytes (1000)'],
   ])('takes the place of a reply that is %s', (reason, msg, message) => {
     const world = new World()
     const [one, two] = world.cluster(2, { maxMessageBytes: 1_000 })
@@ -233,16 +233,16 @@ describe('an error reply', () => {
   })
 
   it.each([
-    ['has no re', { error }, 'error: only a reply can be an error, and re is missing'],
+    ['has no re', { error }, 'error: only a reply can carry an error, but re is missing'],
     [
       'has no code',
       { re: 7, error: { message: 'later' } },
-      'error.code: expected a text, got undefined',
+      'error.code: expected a string, got undefined',
     ],
     [
       'has no text',
       { re: 7, error: { code: 'FULL', message: 5 } },
-      'error.message: expected a text, got 5',
+      'error.message: expected a string, got 5',
     ],
     ['is a text', { re: 7, error: 'FULL' }, 'error: expected { code, message }, got "FULL"'],
     ['is null', { re: 7, error: null }, 'error: expected { code, message }, got null'],

@@ -193,7 +193,7 @@ describe('links with keys', () => {
       expect(received).toHaveLength(index)
       expect(one.links.value.get(2)).toMatchObject({
         state: 'down',
-        reason: `${endpointOf(2)} has another public key than the one configured for it`,
+        reason: `${endpointOf(2)} has a different public key than the one configured for it`,
       })
       one.addPeer(peerAt(2, 7, 2))
       world.run(5_000)
@@ -219,7 +219,7 @@ describe('links with keys', () => {
     expect(statesOf(three)[1]).toBe('up')
     expect(four.links.value.get(1)).toMatchObject({
       state: 'down',
-      reason: 'node 1 proves another key than this node has for peer 1',
+      reason: 'node 1 authenticated with a different key than the one configured for peer 1',
     })
     const events = collect(three.events)
     four.addPeer(peerAt(1, 7))

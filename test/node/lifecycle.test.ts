@@ -117,8 +117,8 @@ describe('ready({ timeoutMs })', () => {
       .ready({ count: 3, timeoutMs: 10 })
       .subscribe({ error: (error) => (message = error.message) })
     world.run(10)
-    expect(message).toMatch(/^not 3 peers are up after 10 ms: peer 2 is .*, peer 21 is /)
-    expect(message).toMatch(/ and 9 others are not up$/)
+    expect(message).toMatch(/^fewer than 3 peers are up after 10 ms: peer 2 is .*, peer 21 is /)
+    expect(message).toMatch(/ and 9 more$/)
   })
 
   it('says that the node has fewer peers than were asked for', () => {
@@ -129,7 +129,7 @@ describe('ready({ timeoutMs })', () => {
       .ready({ count: 3, timeoutMs: 10 })
       .subscribe({ error: (error) => (message = error.message) })
     world.run(10)
-    expect(message).toBe('not 3 peers are up after 10 ms: the node has only 1 peer')
+    expect(message).toBe('fewer than 3 peers are up after 10 ms: the node has only 1 peer')
   })
 
   it('emits when enough peers are up in time, and leaves no timer', () => {

@@ -67,7 +67,7 @@ describe('a link driver', () => {
     driver.add(sessionFor({ ...ignoring, linkState: (_, reason) => reasons.push(reason) }))
     world.run(6_000)
     expect(connections).toEqual([])
-    expect(new Set(reasons)).toEqual(new Set(['this node has no public key of peer 2']))
+    expect(new Set(reasons)).toEqual(new Set(['this node has no public key for peer 2']))
     driver.close()
   })
 
@@ -143,7 +143,7 @@ describe('a link driver', () => {
     connections[0]?.handler.opened()
     connections[0]?.handler.frame([Uint8Array.of(99)])
     connections[0]?.handler.frame([encodeFrame({ type: 'ping', token: 1, requestsReports: true })])
-    expect(details).toEqual(['unknown frame type 99', 'a listener sends no frame of type 8'])
+    expect(details).toEqual(['unknown frame type 99', 'a listener must not send frames of type 8'])
     driver.close()
   })
 
@@ -219,7 +219,7 @@ describe('a link whose listener repeats an answer', () => {
     const { world, driver, session, connections, count } = repeat(answer)
     expect(count).toBeGreaterThan(100)
     expect(count).toBeLessThan(300)
-    expect(session.reportedReason).toContain('too many malformed, large or repeated answers')
+    expect(session.reportedReason).toContain('too many malformed, oversized or repeated answers')
     driver.peerStarted()
     world.run(1_990)
     expect(connections).toHaveLength(1)

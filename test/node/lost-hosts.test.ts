@@ -202,7 +202,7 @@ describe('a superseded process', () => {
       expect(counts()).toEqual(before)
       expect(one.links.value.get(2)).toMatchObject({
         state: 'down',
-        reason: 'a newer process runs node 2, but the older one answers at this address',
+        reason: 'a newer process runs node 2, but the older process is answering at this address',
       })
       void next.node.close()
       world.run(2_100)
@@ -304,7 +304,7 @@ describe('an absent peer', () => {
     [
       2,
       [
-        `node 1 is closing, and waits up to 5 s (closeTimeoutMs) for peer 2, which is ${reason}, to take 2 envelopes`,
+        `node 1 is closing, and will wait up to 5 s (closeTimeoutMs) for peer 2, which is ${reason}, to accept 2 envelopes`,
       ],
     ],
     [0, []],

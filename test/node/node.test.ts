@@ -174,7 +174,7 @@ describe('dead letters', () => {
     const dead = collect(one.deadLetters)
     const received = collect(two.inbox)
     one.outbox.next({ pid: 2, mgs: 'hi' } as unknown as OutgoingEnvelope)
-    const detail = expect.stringMatching(/^mgs: expected no such key, got "hi" \(did you mean msg/)
+    const detail = expect.stringMatching(/^mgs: unknown key, got "hi" \(did you mean msg/)
     expect(dead).toMatchObject([{ envelope: { pid: 2 }, reason: 'invalid', detail }])
     const incarnation = 'of the sender' as Incarnation
     const envelope: Envelope = { pid: 9, incarnation, msgId: 7, re: 1, headers: { a: 'b' }, msg: 1 }

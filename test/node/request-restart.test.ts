@@ -132,7 +132,7 @@ describe('a request whose peer restarts', () => {
     const options = { retry: 2, timeoutMs: 1_000 }
     const { result, atMs } = run({ network: '- 10ms (crash 2)', options })
     expect(result).toMatchObject({ code: 'PEER_DOWN' })
-    expect(String(result)).toMatch(/the link to peer 2 went down, and was not up again within 1000/)
+    expect(String(result)).toMatch(/the link to peer 2 went down and did not come back up within 1000/)
     expect(atMs).toBeGreaterThan(2_000)
   })
 
@@ -156,9 +156,9 @@ describe('the message of REQUEST_TIMEOUT', () => {
     const options = { timeoutMs: 100 }
     const silent = run({ network: '-', replies: () => false, options })
     expect(String(silent.result)).toMatch(
-      /it has the request, but no handler there replies to it, or a slow one$/,
+      /the request was delivered, but the handler is missing or slow$/,
     )
     const paused = run({ network: '-', paused: true, options })
-    expect(String(paused.result)).toMatch(/the request is not delivered, and the link is up/)
+    expect(String(paused.result)).toMatch(/the request has not been delivered, and the link is up/)
   })
 })

@@ -48,7 +48,7 @@ describe('a node does not start', () => {
     ['CLUSTER_SECRET_INVALID', 'keygen --shared', { clusterSecret: 'password' }],
     ['KEYS_CONFLICT', 'remove the option tls', { clusterSecret, tls: { caFile: 'ca.crt' } }],
     ['KEYS_CONFLICT', 'ZeroMQ key', { secretKey: 'a'.repeat(40) }],
-    ['KEYS_CONFLICT', '"own" does not prove', { clusterSecret, transport: transport as never }],
+    ['KEYS_CONFLICT', '"own" cannot verify them', { clusterSecret, transport: transport as never }],
   ])('with %s: %s', async (code, text, options) => {
     await expect(open(1, options)).rejects.toMatchObject({
       code,
@@ -180,6 +180,6 @@ it('init --tls --shared writes a config and a secret that nodes and commands can
     `scp ${config} ${secret} b.test:`,
     'ssh -t b.test npx rx-cluster up cluster.json 2 --secret cluster.secret',
   ])
-  await expect(init('--shared', '--force')).rejects.toThrow('not overwritten')
+  await expect(init('--shared', '--force')).rejects.toThrow('will not be overwritten')
   expect(await readFile(secret, 'utf8')).toBe(text)
 })

@@ -60,7 +60,7 @@ describe('a node does not start', async () => {
       'both a cluster secret and certificates',
       { tls, clusterSecret: generateClusterSecret() },
     ],
-    ['KEYS_CONFLICT', '"memory" does not prove', { transport: memory }],
+    ['KEYS_CONFLICT', '"memory" cannot verify them', { transport: memory }],
     ['INVALID_ARGUMENT', 'identity', { tls: { ...tls, identity: 'no number' } }],
   ])('with %s: %s', async (code, text, options) => {
     await expect(open(1, options)).rejects.toMatchObject({

@@ -216,8 +216,8 @@ describe('transfer', () => {
     one.outbox.next(envelope)
     one.outbox.next({ pid: 2, msg: { bytes } })
     expect(dead.map(({ detail }) => detail)).toEqual([
-      'transfer[0]: this ArrayBuffer was handed over before: it has no bytes',
-      'msg.bytes: cannot carry bytes whose memory was handed over: send a copy',
+      'transfer[0]: this ArrayBuffer is empty because it has already been transferred',
+      'msg.bytes: cannot carry bytes whose buffer has been transferred: send a copy',
     ])
   })
 

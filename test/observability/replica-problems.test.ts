@@ -121,7 +121,7 @@ it.each([
         warnings: ['1 state-mismatch', '2 state-mismatch'],
         findings: [
           expect.stringMatching(
-            /^node 3 has a state that differs from replicas 1, 2: .*replace 3$/,
+            /^node 3 has a different state than replicas 1, 2: .*replace 3$/,
           ),
         ],
       })

@@ -29,7 +29,7 @@ function echoUnlessBad({ msg }: Envelope<string>): Observable<string> {
   return msg === 'worse' ? throwError(() => FAILURE) : of(msg)
 }
 
-const NO_TEXT = 'a value that has no text'
+const NO_TEXT = 'a value that cannot be converted to a string'
 
 function fail(): never {
   throw FAILURE

@@ -58,7 +58,7 @@ describe('an asynchronous schema', () => {
     expect(() => decodeMessage(schema as never)).toThrow(
       expect.objectContaining({
         code: 'INVALID_ARGUMENT',
-        message: expect.stringMatching('asynchronous one of valibot'),
+        message: expect.stringMatching('asynchronous valibot schema'),
       }),
     )
   })
@@ -72,7 +72,7 @@ describe('an asynchronous schema', () => {
     expect([seen.values, seen.ended]).toEqual([[], 'completed'])
     await new Promise((resolve) => setImmediate(resolve))
     expect(
-      warn.mock.calls.filter(([text]) => `${text}`.includes('asynchronous one of zod')),
+      warn.mock.calls.filter(([text]) => `${text}`.includes('asynchronous zod schema')),
     ).toHaveLength(1)
   })
 })

@@ -180,7 +180,7 @@ describe('a node', () => {
     const [, one] = nodesWith(1, undefined)
     if (one === undefined) throw new Error('no node')
     const first = instrument(one, { tracer })
-    expect(() => instrument(one, { tracer })).toThrow(/node 1 is instrumented already: pass tracer/)
+    expect(() => instrument(one, { tracer })).toThrow(/node 1 is already instrumented: pass tracer/)
     first.unsubscribe()
     running.push(instrument(one))
   })

@@ -155,7 +155,7 @@ describe('a question for the members', () => {
     const identity = { pid: 2, incarnation: incarnationOf(2), publicKey: pairOf(2).publicKey }
     const frame = { type: 'challenge', nonce, ...identity, challenge: context.challenge() } as const
     const [, effects] = stepAsking(asking, { type: 'frame', frame }, context)
-    expect(effects).toEqual([{ type: 'refused', detail: 'node 2 proves another key than it has' }])
+    expect(effects).toEqual([{ type: 'refused', detail: 'node 2 authenticated with a different key than the one listed for it' }])
   })
 
   it('takes 4,096 members of a listener that never ends', () => {

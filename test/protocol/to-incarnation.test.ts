@@ -20,7 +20,7 @@ function createEstablished(limits = {}): SessionHarness {
 }
 
 function gone(msgId: number, outcome: string, incarnation: string, present: string): object {
-  const detail = `it is for incarnation ${incarnation} of peer 2, which runs as ${present} now`
+  const detail = `it is addressed to incarnation ${incarnation} of peer 2, which is now running as ${present}`
   return { msgId, reason: 'peer-restarted', outcome, detail }
 }
 

@@ -225,11 +225,11 @@ describe('control frames', () => {
           : (['listener', 'caller'] as const)
         expect(decodeFrame([bytes], sender)).toEqual(frame)
         const type = bytes[0] as number
-        const refusal = `a ${other} sends no frame of type ${type}`
+        const refusal = `a ${other} must not send frames of type ${type}`
         expect(() => decodeFrame([Uint8Array.of(type)], other)).toThrow(refusal)
       }),
     )
-    expect(() => decodeFrame([Uint8Array.of(6)], 'listener')).toThrow('no frame of type 6')
+    expect(() => decodeFrame([Uint8Array.of(6)], 'listener')).toThrow('not send frames of type 6')
   })
 
   it('keep a byte order mark in a text', () => {

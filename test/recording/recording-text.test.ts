@@ -99,10 +99,10 @@ describe('headers and error replies', () => {
 
   it.each([
     ['"re":5,', '', 'line 3: re: expected an integer from 0 to 2^53 - 1'],
-    ['"code":"A",', '', 'line 3: error.code: expected a text, got undefined'],
-    ['"error":', '"msg":1,"error":', 'line 3: msg: expected no such key, got 1'],
-    ['"trace":"1"', '"trace":1', 'line 2: headers: expected up to 32 texts, of 8 KiB in all'],
-    ['"trace":"1"', '"__proto__":"1"', 'line 2: headers: expected up to 32 texts'],
+    ['"code":"A",', '', 'line 3: error.code: expected a string, got undefined'],
+    ['"error":', '"msg":1,"error":', 'line 3: msg: unknown key, got 1'],
+    ['"trace":"1"', '"trace":1', 'line 2: headers: expected up to 32 strings, 8 KiB in total'],
+    ['"trace":"1"', '"__proto__":"1"', 'line 2: headers: expected up to 32 strings'],
   ])('%s replaced by %j is a problem of its line', (from, to, problem) => {
     expect(problemsIn(text.replace(from, to)).join('\n')).toContain(problem)
   })

@@ -140,14 +140,14 @@ describe('change', () => {
     const code = 'CHANGE_INVALID'
     expect(await refused({ remove: [9] })).toMatchObject({
       code,
-      issues: ['9 is no member: 1, 2 are'],
+      issues: ['9 is not a member (the members are 1, 2)'],
     })
     expect(await refused({ remove: [1, 2] })).toMatchObject({
       code,
-      issues: ['no member would be left that has the log'],
+      issues: ['no remaining member would have the log'],
     })
     expect(await refused({ remove: [1], replace: [1] })).toMatchObject({ code })
-    expect(await refused({})).toMatchObject({ code, issues: ['it names no member'] })
+    expect(await refused({})).toMatchObject({ code, issues: ['the change lists no members'] })
     const peer = { pid: 3, endpoint: 'http://a' }
     expect(await refused({ add: [peer] })).toMatchObject({ code })
     expect(first.status.value.voters).toEqual([1, 2])

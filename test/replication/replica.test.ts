@@ -79,7 +79,7 @@ describe('propose', () => {
       cause: expect.any(RangeError),
     })
     expect(await outcomeOf(replica.propose(0))).toMatchObject({
-      message: 'the state machine of count threw: a value that has no text',
+      message: 'the state machine of count threw: a value that cannot be converted to a string',
     })
     expect(await outcomeOf(replica.propose(1))).toMatchObject({ result: 1 })
   })
@@ -156,9 +156,9 @@ describe('read', () => {
 
 describe('a replica', () => {
   it.each([
-    ['none', [], /members: the pid of this node, 1, is missing/],
-    ['others only', [2, 3], /members: the pid of this node, 1, is missing/],
-    ['one twice', [1, 2, 2], /members: 2 is there twice/],
+    ['none', [], /members: this node's pid, 1, is missing/],
+    ['others only', [2, 3], /members: this node's pid, 1, is missing/],
+    ['one twice', [1, 2, 2], /members: 2 is listed twice/],
     ['no pid', [1, -1], /members: expected pids, got -1/],
   ])('refuses members with %s, and writes nothing', async (_, members, message) => {
     const disk = newDisk(7)

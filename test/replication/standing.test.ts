@@ -78,8 +78,8 @@ describe('a replica', () => {
   )
 
   it.each([
-    [/waits for founders \(3\)/, (pid: number) => ({ group: pid === 3 ? 'lits' : 'list' })],
-    [/no peers of its node \(7\)/, () => ({ members: [1, 2, 3, 7] })],
+    [/waiting for founding members \(3\)/, (pid: number) => ({ group: pid === 3 ? 'lits' : 'list' })],
+    [/not peers of its node \(7\)/, () => ({ members: [1, 2, 3, 7] })],
   ])('warns once after 5 s: %s', (warning, options) => {
     simGroup({ options }, (group, world) => {
       world.run(4_900)
@@ -105,7 +105,7 @@ describe('a replica', () => {
           }),
         )
       group.add(1, 'a')
-      expect(open).toThrow(/has a replica of list already/)
+      expect(open).toThrow(/already has a replica of list/)
       world.as(1, () => void group.at(1).close())
       world.run(1_000)
       const next = open()

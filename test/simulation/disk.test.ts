@@ -317,7 +317,7 @@ describe('a fault of a disk', () => {
   it('wipe empties the disk of a dead process', () => {
     run((world) => {
       save(world, 'a', 'text')
-      expect(() => world.inject('disk 1 wipe')).toThrow('node 1 runs: crash it first')
+      expect(() => world.inject('disk 1 wipe')).toThrow('node 1 is running: crash it first')
       world.inject('crash 1; disk 1 wipe; restart 1')
       expect(textIn(world, 'a')).toBe(undefined)
       expect(world.durableFiles(1).size).toBe(0)
@@ -331,7 +331,7 @@ describe('a fault of a disk', () => {
         save(world, 'a', text)
         world.run(200)
       }
-      expect(() => world.inject('disk 1 rewind')).toThrow('node 1 runs: crash it first')
+      expect(() => world.inject('disk 1 rewind')).toThrow('node 1 is running: crash it first')
       world.inject('crash 1; disk 1 rewind; restart 1')
       return textIn(world, 'a')
     })

@@ -60,10 +60,10 @@ describe('a fault on envelopes', () => {
     ['(drop next acept 1>2)', /"drop next acept 1>2": no such envelope arrived.*a \(1>2, 1>3\)/],
     ['(drop 10% of acept)', 'no such envelope arrived'],
     ['(drop next a 2>1)', 'no such envelope arrived'],
-    [' 50ms (drop next a)', 'no envelope arrived after it'],
+    [' 50ms (drop next a)', 'no envelope arrived after the fault was injected'],
     ['(drop next a 1>4)', 'there is no node 4'],
-    ['(delay next a 1>2)', 'add a time'],
-    ['(drop 0th a)', 'count from 1'],
+    ['(delay next a 1>2)', 'a duration is required'],
+    ['(drop 0th a)', 'are numbered from 1'],
     ['(drop 200% of a)', 'from 0% to 100%'],
     ['(drop the next a)', 'drop next accept 1>2'],
   ])('%s is an error', (faults, message) => {

@@ -135,7 +135,7 @@ describe('a failed expectation', () => {
     expect(detail.trim().split(/\n */)).toEqual([
       'expected -b',
       'actual   -p',
-      'b = "b" (expected only); it is not defined in the values, so it stands for itself',
+      'b = "b" (expected only); the letter is not defined in the values, so it stands for itself',
       'p = "a" (actual only)',
     ])
   })
@@ -146,7 +146,7 @@ describe('a failed expectation', () => {
       world.expectInbox(2).toBe('-a', { a: { term: 1, vote: undefined } })
     }
     const { detail } = failureOf(body) as { detail: string }
-    expect(detail).toContain('the values are written alike, but differ: in a type, or in a key')
+    expect(detail).toContain('the values print the same, but differ in a type or in a key')
   })
 
   it('has the stack of its toBe', () => {
@@ -223,11 +223,11 @@ describe('a failed expectation', () => {
     )
     expect(errors.map(String)).toEqual([
       'DrawingError [INVALID_ARGUMENT]: a group is not closed: add ")" (at 4 ms, seed 1)',
-      'DrawingError [INVALID_ARGUMENT]: a lane of a cluster consists of letters, and | at its end (at 4 ms, seed 1)',
+      'DrawingError [INVALID_ARGUMENT]: a cluster lane may only contain letters and a final | (at 4 ms, seed 1)',
       expect.stringContaining('"?" is not a mark'),
     ])
     expect(String(failureOf((world) => world.sends(1, '-|')))).toContain(
-      'the marbles of an outbox are letters only',
+      'outbox marbles may only contain letters',
     )
   })
 })
@@ -240,7 +240,7 @@ describe('invalid use', () => {
     ]
     for (const one of failures)
       expect(String(one)).toBe(
-        'ClusterError [INVALID_ARGUMENT]: world: there is no node 7: there are 1, 2 (at 4 ms, seed 1)',
+        'ClusterError [INVALID_ARGUMENT]: world: there is no node 7: the nodes are 1, 2 (at 4 ms, seed 1)',
       )
   })
 
@@ -273,7 +273,7 @@ describe('awaitLinks', () => {
     const conditions = { drop: 0.9 }
     const failure = failureOf((world) => world.awaitLinks(), { peers: 4, conditions })
     expect(failure).toMatchObject({
-      detail: expect.stringContaining('frames are dropped, and a lost HELLO takes 5 s') as unknown,
+      detail: expect.stringContaining('frames are being dropped, and each lost HELLO costs 5 s') as unknown,
     })
   })
 

@@ -37,7 +37,7 @@ describe('a version of RxJS', () => {
   ])('%s is rejected with the name of the provider', (_, loader) => {
     expect(thrownBy(loader)).toEqual([
       'RXJS_UNSUPPORTED',
-      'cannot simulate the time of RxJS: this version has no intervalProvider; ' +
+      'cannot simulate time in RxJS: this version has no intervalProvider; ' +
         'install rxjs 7.8 (npm install rxjs@^7.8.2)',
     ])
   })

@@ -20,13 +20,13 @@ function refusal(options: object, test: (world: World) => void = body): string {
 
 describe('an option of simulate', () => {
   it.each<[object, string]>([
-    [{}, 'peers: expected an integer from 1 to 100000, or a list of different pids'],
-    [{ peers: 0 }, 'peers: expected an integer from 1 to 100000, or a list of different pids'],
+    [{}, 'peers: expected an integer from 1 to 100000, or a list of distinct pids'],
+    [{ peers: 0 }, 'peers: expected an integer from 1 to 100000, or a list of distinct pids'],
     [{ peers: 1.5 }, 'peers: expected an integer'],
-    [{ peers: [] }, 'a list of different pids from 0 to 1048575, got an array of 0'],
-    [{ peers: [0, -3] }, 'a list of different pids'],
-    [{ peers: [1, 2, 2] }, 'a list of different pids'],
-    [{ peers: 2, protocl: body }, 'protocl: expected no such option, got a function (did you mean'],
+    [{ peers: [] }, 'a list of distinct pids from 0 to 1048575, got an array of 0'],
+    [{ peers: [0, -3] }, 'a list of distinct pids'],
+    [{ peers: [1, 2, 2] }, 'a list of distinct pids'],
+    [{ peers: 2, protocl: body }, 'protocl: unknown option, got a function (did you mean'],
     [{ peers: 2, protocol: 5 }, 'protocol: expected a function, got 5'],
     [{ peers: 2, seed: 'a' }, 'seed: expected an integer'],
     [{ peers: 2, frameMs: 0 }, 'frameMs: expected a number from 0.001'],
@@ -35,7 +35,7 @@ describe('an option of simulate', () => {
     [{ peers: 2, network: [{ atMs: -1, fault: { type: 'heal' } }] }, 'network: atMs: expected'],
     [
       { peers: 2, limits: { bufSiz: 1 } },
-      'limits.bufSiz: expected no such key, got 1 (did you mean bufSize?',
+      'limits.bufSiz: unknown key, got 1 (did you mean bufSize?',
     ],
     [{ peers: 2, limits: { bufSize: 0 } }, 'limits.bufSize: expected an integer from 1'],
     [{ peers: 2, conditions: { drip: 0.1 } }, 'conditions: drip: expected one of delay, drop,'],
@@ -45,7 +45,7 @@ describe('an option of simulate', () => {
       'conditions: drop: expected a probability from 0 to 1',
     ],
     [{ peers: 2, conditions: { delay: 5 } }, "conditions: delay: expected { kind: 'fixed', ms }"],
-    [{ peers: 2, peersOf: () => [3] }, 'peersOf(1): expected a list of pids of 1, 2, got 3'],
+    [{ peers: 2, peersOf: () => [3] }, 'peersOf(1): expected a list of pids from 1, 2, got 3'],
   ])('%j: is refused', (options, message) => {
     const refused = refusal(options)
     expect(refused).toContain(`INVALID_ARGUMENT: simulate: `)
@@ -72,7 +72,7 @@ describe('an option of simulate', () => {
 })
 
 describe('a fault', () => {
-  const unknown = 'there is no node 9: there are 1, 2, 3'
+  const unknown = 'there is no node 9: the nodes are 1, 2, 3'
   it.each<[string | Fault, string]>([
     ['crash 9', unknown],
     ['restart 9', unknown],
@@ -86,9 +86,9 @@ describe('a fault', () => {
     ['delay 5ms 9>*', unknown],
     ['partition 1,2|9', unknown],
     ['partition 1,2|2,3', 'node 2 is in two groups: the groups must not overlap'],
-    ['cut 2-2', 'a path leads from one node to another'],
-    ['reset 2-2', 'a path leads from one node to another'],
-    [{ type: 'partition', groups: [] }, 'there is no group: write partition([1], [2, 3])'],
+    ['cut 2-2', 'a path must connect two different nodes'],
+    ['reset 2-2', 'a path must connect two different nodes'],
+    [{ type: 'partition', groups: [] }, 'the partition has no groups: write, for example, partition([1], [2, 3])'],
     [{ type: 'skew', pid: 1, rate: 0, offsetMs: 0 }, 'expected a rate above 0'],
     [
       { type: 'shape', path: {}, conditions: { drop: 2 } },
@@ -116,13 +116,13 @@ describe('a fault', () => {
     ]
     for (const use of uses) {
       expect(refusal({ peers: 3 }, use)).toMatch(
-        /^FAULT_INVALID: ".+": there is no node 9: there are 1, 2, 3 \(at 0 ms, seed 1\)$/,
+        /^FAULT_INVALID: ".+": there is no node 9: the nodes are 1, 2, 3 \(at 0 ms, seed 1\)$/,
       )
     }
   })
 
   it.each<[string, string, string]>([
-    ['restart 2', '', 'node 2 runs: crash or close it first (at 0 ms'],
+    ['restart 2', '', 'node 2 is running: crash or close it first (at 0 ms'],
     ['pause 2', 'crash 2', 'node 2 has crashed: restart(2) first'],
     ['skew 2 x1.1', 'crash 2', 'node 2 has crashed: restart(2) first'],
   ])('%s after "%s" cannot happen', (fault, before, message) => {
@@ -151,7 +151,7 @@ describe('the world', () => {
     ['world', (world) => world.sends(5, 'a')],
   ])('refuses an unknown node: %s', (name, use) => {
     expect(refusal({ peers: 2 }, use)).toBe(
-      `INVALID_ARGUMENT: ${name}: there is no node 5: there are 1, 2 (at 0 ms, seed 1)`,
+      `INVALID_ARGUMENT: ${name}: there is no node 5: the nodes are 1, 2 (at 0 ms, seed 1)`,
     )
   })
 })
@@ -205,7 +205,7 @@ describe('an error that only the events of a node would show', () => {
 
   it('is thrown by peers.next and by a stream into the outbox, as outside of a simulation', () => {
     const refused = refusal({ peers: 2 }, (world) => world.node(1).peers.next(invalid))
-    expect(refused).toMatch(/^PEER_INVALID: the peers have not changed: /)
+    expect(refused).toMatch(/^PEER_INVALID: the peers were left unchanged: /)
     const failing = (): unknown =>
       simulate({ peers: 2 }, (world) => world.node(1).outbox.error(new TypeError('broken')))
     expect(failing).toThrow(TypeError)
@@ -215,7 +215,7 @@ describe('an error that only the events of a node would show', () => {
     const protocol: SimulationOptions['protocol'] = (node) =>
       timer(10).pipe(tap(() => node.peers.next(invalid)))
     expect(refusal({ peers: 1, protocol })).toContain(
-      'no errors: the protocol of 1 failed: ClusterError: the peers have not changed',
+      'no errors: the protocol of 1 failed: ClusterError: the peers were left unchanged',
     )
   })
 
@@ -346,7 +346,7 @@ describe('an argument of a method of the world', () => {
           'x',
           wrong(() => undefined),
         ),
-      'always: the result of "x": expected true or false, or a text that says what is wrong',
+      'always: the result of "x": expected true or false, or a string that describes the problem',
     ],
     [
       'eventually with a Promise',
@@ -369,18 +369,18 @@ describe('an argument of a method of the world', () => {
     ],
     ['an unknown sender', (world) => world.expectInbox(2, 7).toBe('-'), 'there is no node 7'],
     ['a text pid', (world) => world.expectInbox(2, wrong('1')).toBe('-'), 'pass Number(pid)'],
-    ['no toBe', (world) => world.expectInbox(2), 'expectInbox(2): expects nothing yet: call toBe'],
+    ['no toBe', (world) => world.expectInbox(2), 'expectInbox(2): has no expectation: call toBe'],
     ["toBe('')", (world) => world.expectLinks(2).toBe(''), "' 100ms ' for nothing within"],
     ['toBe(5)', (world) => world.expectDead(2).toBe(wrong(5)), 'marbles: expected marbles'],
     [
       'a value that is not expected',
       (world) => world.expectInbox(2).toBe('-a', { a: 1, b: 2 }),
-      'expectInbox(2).toBe: values.b: no letter of the marbles uses it: draw it, or remove it',
+      'expectInbox(2).toBe: values.b: this letter does not appear in the marbles: draw it, or remove it',
     ],
     [
       'a value that is not sent',
       (world) => world.sends(1, '-a', { ab: { pid: 2, msg: 1 } }),
-      'sends: values.ab: no letter of the marbles uses it',
+      'sends: values.ab: this letter does not appear in the marbles',
     ],
     [
       'a message in place of an envelope',
@@ -390,7 +390,7 @@ describe('an argument of a method of the world', () => {
     [
       'an envelope with a misspelt key',
       (world) => world.sends(1, '-a', { a: wrong({ pid: 2, mgs: 1 }) }),
-      'sends: values.a.mgs: expected no such key, got 1 (did you mean msg?)',
+      'sends: values.a.mgs: unknown key, got 1 (did you mean msg?)',
     ],
     ['toBe()', (world) => world.expectOutput(2).toBe(wrong(undefined)), 'got nothing'],
   ])('%s: is refused', (_, call, message) => {

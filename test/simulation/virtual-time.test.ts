@@ -126,7 +126,7 @@ describe('an endless loop at one moment', () => {
         this.schedule()
       })
     expect(() => simulate({ peers: 1, protocol }, runOn)).toThrow(
-      '1000000 microtasks ran at one moment: look for code that schedules itself again',
+      '1000000 microtasks ran without time advancing: look for code that schedules itself again',
     )
   })
 })
@@ -182,8 +182,8 @@ describe('nondeterminism', () => {
     ['queueMicrotask', () => queueMicrotask(() => undefined)],
     ['nextTick', () => process.nextTick(() => undefined)],
     ['setTimeout was called', () => clearTimeout(timers.setTimeout(() => undefined, 1))],
-    ['use timer() or interval() of RxJS', () => clearTimeout(setTimeout(() => undefined, 1))],
-    ['use asapScheduler of RxJS', () => queueMicrotask(() => undefined)],
+    ["use RxJS's timer() or interval()", () => clearTimeout(setTimeout(() => undefined, 1))],
+    ["use RxJS's asapScheduler", () => queueMicrotask(() => undefined)],
     ['subscribe to an Observable', async () => undefined],
     ['I/O was started', () => readFile('/dev/null', () => undefined)],
     ['crypto.randomBytes was called', () => randomBytes(4, () => undefined)],

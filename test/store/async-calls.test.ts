@@ -79,7 +79,7 @@ describe('an async job', () => {
     store.singleton('stuck', job, LONG).pipe(takeUntil(store.closing)).subscribe()
     await until(() => job.mock.calls.length > 0)
     await store.close()
-    expect(warn.mock.calls.join()).toMatch(/"stuck" still runs at the closing deadline/)
+    expect(warn.mock.calls.join()).toMatch(/"stuck" is still running at the close deadline/)
     const [lock] = job.mock.calls[0]!
     await expect(first(member.put('a', lock, { lease: lock }))).resolves.toBeDefined()
   })
@@ -170,7 +170,7 @@ it('options that would change a write are honoured or refused', async () => {
   expect(() => loose['transact']!({ then: [{ type: 'put', key: 'a', value: 1 }] })).toThrow('expected { put: key, value }')
   const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
   for (const id of [1, 2]) await first(client.transact({ id, then: [] } as never))
-  expect(warn.mock.calls.filter(([text]) => `${text}`.includes('no option "id"'))).toHaveLength(1)
+  expect(warn.mock.calls.filter(([text]) => `${text}`.includes('unknown option "id"'))).toHaveLength(1)
   // A lock has the number of its lease, and a token that does no harm.
   await client.withLock('a', (lock) => client.put('a', 1, lock as never), LONG)
   await first(client.watchMap().pipe(filter(({ size }) => size === 0)))

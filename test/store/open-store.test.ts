@@ -89,7 +89,7 @@ describe('a store', () => {
       const store = storeOf(1)
       expect(() => store.put('', 1)).toThrow(/key: expected 1 to 1024 bytes, got 0/)
       expect(() => store.put('ä'.repeat(600), 1)).toThrow(/got 1200/)
-      expect(() => store.get('\0lock/x')).toThrow(/first character/)
+      expect(() => store.get('\0lock/x')).toThrow(/must not start with/)
       expect(() => store.put('a', 'x'.repeat(2 ** 20))).toThrow(/value: expected up to 1048576/)
       expect(() => store.put('a', () => 1)).toThrow(/value: .*function/)
     })

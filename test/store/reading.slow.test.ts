@@ -206,7 +206,7 @@ describe('a client', () => {
   })
 
   it.each([
-    [{ group: 'misspelt', members: [1, 2, 3] }, /does it run a group with this name/],
+    [{ group: 'misspelt', members: [1, 2, 3] }, /is it running a group with this name/],
     [{ group: 's', members: [77] }, /77 is not a peer of this node/],
   ])('warns once after 5 s with %j, and keeps waiting', (options, reason) => {
     withGroup({}, (group) => {

@@ -21,7 +21,7 @@ describe('the limits of addresses', () => {
   it('bound the open connections of each address alone', () => {
     const limits = new AddressLimits(4)
     const [first] = connect(limits, 'a', 4)
-    expect(limits.refusal('a', 9_000)).toContain('has 4 connections')
+    expect(limits.refusal('a', 9_000)).toContain('has reached the limit of 4 connections')
     expect(connect(limits, 'b', 9)).toHaveLength(4)
     limits.remove(first!)
     expect(connect(limits, 'a', 9, 9_000)).toHaveLength(1)

@@ -91,7 +91,7 @@ export function keysContract(
       const wrong = { keys: MEMBER, serverKey: OTHER.publicKey }
       const connection = await refused(transport, binding, wrong)
       expect(connection.code).toBe('EPIPE')
-      expect(connection.reason).toContain('another public key')
+      expect(connection.reason).toContain('a different public key')
       expect(list.asked).toEqual([])
     })
 
@@ -101,7 +101,7 @@ export function keysContract(
       const connection = await refused(transport, binding, to(new AllowList('one'), MEMBER))
       // A listener may disconnect before its own mechanism has arrived.
       expect(connection.code).toMatch(/^(EPROTO|EPIPE)$/)
-      expect(connection.reason).toMatch(/no keys/)
+      expect(connection.reason).toMatch(/no keys|does not use keys/)
       await sendHello(binding, await dialWith(transport, binding, undefined))
       expect(binding.frames).toHaveLength(1)
     })

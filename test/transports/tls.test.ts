@@ -84,7 +84,7 @@ describe('a listener', () => {
     const { binding, limited } = await listen({ hardening: { maxConnectionsPerAddress: 2 } })
     await dialMany(two, binding, 2)
     expect(await refusal(binding.endpoint)).toContain('too many connections')
-    expect(await limited()).toContain('has 2 connections')
+    expect(await limited()).toContain('has reached the limit of 2 connections')
   })
 
   it('limits the time of a handshake', async () => {

@@ -135,7 +135,7 @@ describe('a hardened binding', () => {
     async () => {
       const binding = await bind()
       for (let count = 0; count < 4; count++) byHand(binding, {}, '127.0.0.2')
-      expect(await firstLimit(binding)).toContain('127.0.0.2 has 3 connections')
+      expect(await firstLimit(binding)).toContain('127.0.0.2 has reached the limit of 3 connections')
       await sendHello(binding, await dial(binding))
     },
   )
@@ -162,11 +162,11 @@ describe('a hardened binding', () => {
       for (let count = 0; count < 10_000; count++) binding.send(from, answer)
     }
     client.send([Buffer.from('hello')])
-    expect(await firstLimit(binding)).toContain('does not read its answers')
+    expect(await firstLimit(binding)).toContain('was not reading its answers')
   })
 
   it.each([
-    ['ipc://@abstract', 'needs the path of a file'],
+    ['ipc://@abstract', 'needs a file path'],
     ['ipc:///no/such/folder/node', 'does not exist: create it first'],
     ['tcp://no-such-interface:0', 'is not an address of this machine'],
   ])('says why it cannot listen at %s', async (endpoint, text) => {

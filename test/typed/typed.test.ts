@@ -186,7 +186,7 @@ describe('a defined request', () => {
     two.inbox.subscribe()
     const reply = outcomeOf(request(one, 2, Length, 'four', { ...options(), timeoutMs: 50 }))
     world.run(100)
-    const message = expect.stringContaining('but no handle() of "length" there replies to it')
+    const message = expect.stringContaining('but the handler for "length" is missing or slow')
     expect(reply).toMatchObject([{ code: 'REQUEST_TIMEOUT', message }])
   })
 

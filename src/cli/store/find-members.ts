@@ -51,7 +51,5 @@ async function refuseOtherMachine(
   if (!reports.some((one) => one.group === group && !one.store)) return
   const advice =
     'save it with backupReplica, or stop a replica and run "store recover FOLDER --backup FILE"'
-  throw new CommandError(
-    `the group "${group}" has a state machine of its own, and is not a store: ${advice}`,
-  )
+  throw new CommandError(`the group "${group}" runs a custom state machine, not a store: ${advice}`)
 }

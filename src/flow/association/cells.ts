@@ -86,11 +86,11 @@ export function excessOf(cell: EncodedMessage, limits: MessageLimits): Unsendabl
   if (bytes > maxMessageBytes) {
     return {
       reason: 'too-large',
-      detail: `${bytes} bytes, and maxMessageBytes is ${maxMessageBytes}`,
+      detail: `${bytes} bytes exceed maxMessageBytes (${maxMessageBytes})`,
     }
   }
   if (cell.values <= maxMessageValues) return undefined
-  const detail = `${cell.values} keys and values, and maxMessageValues is ${maxMessageValues}`
+  const detail = `${cell.values} keys and values exceed maxMessageValues (${maxMessageValues})`
   return { reason: 'too-complex', detail }
 }
 

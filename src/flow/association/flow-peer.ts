@@ -168,7 +168,7 @@ export class FlowPeer implements Carrier {
   receive({ incarnation, msg }: Envelope): void {
     const [epoch, toEpoch, number, isLast, bytes] = Array.isArray(msg) ? (msg as unknown[]) : []
     if (!isCount(epoch) || !(bytes instanceof Uint8Array)) {
-      this.#channel.badMessage(this.pid, 'an envelope is not a part of a packet')
+      this.#channel.badMessage(this.pid, 'an envelope does not belong to any packet')
       return
     }
     if (this.#idle?.state === 'closed' && this.#idle.incarnation === incarnation) return
@@ -246,14 +246,14 @@ export class FlowPeer implements Carrier {
 
   #stateOf({ state, reason }: FlowLink): readonly [FlowLink['state'], string | undefined] {
     const { maxMessageBytes, maxMessageValues } = this.limits
-    if (state === 'unsupported') return [state, 'it runs a release without streams']
+    if (state === 'unsupported') return [state, 'it runs a release that does not support streams']
     if (maxMessageBytes < 2 * ENVELOPE_BYTES || maxMessageValues < ENVELOPE_VALUES) {
       return ['unsupported', 'maxMessageBytes or maxMessageValues is too small for streams']
     }
     if (state === 'away' || state === 'closed') return [state, reason]
     if (this.#idle !== undefined) return [this.#idle.state, undefined]
     if (this.#silentSeconds >= SILENT_SECONDS_MAX) {
-      return ['away', reason ?? `nothing has come from it for ${SILENT_SECONDS_MAX} s`]
+      return ['away', reason ?? `nothing has been received from it for ${SILENT_SECONDS_MAX} s`]
     }
     const isOfLink = (this.association?.incarnation ?? this.#incarnation) === this.#incarnation
     return [state === 'up' && isOfLink ? 'up' : 'connecting', reason]

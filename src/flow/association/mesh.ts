@@ -260,7 +260,8 @@ export class Mesh implements PeerHost, FlowHandler {
         if (packets.push(Buffer.from(packet)) === 1) runTask(this.environment, deliverAll)
         return 1
       },
-      fail: (detail) => this.environment.warn?.(`node ${this.pid} overloads itself: ${detail}`),
+      fail: (detail) =>
+        this.environment.warn?.(`node ${this.pid} is overloading itself: ${detail}`),
     }
   }
 }

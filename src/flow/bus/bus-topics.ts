@@ -40,7 +40,7 @@ export class BusTopics implements TopicCarrier {
     if ('reason' in cell) return reportUnsent(this.#mesh, cell, msg)
     const bytes = cell.memory.subarray(cell.start, cell.end)
     if (bytes.length > maxBytes) {
-      const detail = `${bytes.length} bytes, and the server's max_payload allows ${maxBytes}`
+      const detail = `${bytes.length} bytes exceed the ${maxBytes} that the server's max_payload allows`
       return reportUnsent(this.#mesh, { reason: 'too-large', detail }, msg)
     }
     const detail = this.#bus.publish(subjectOf(topic, subject), bytes)
@@ -73,7 +73,7 @@ export class BusTopics implements TopicCarrier {
     const [incarnation, subject, msg, headers] = Array.isArray(fields) ? (fields as unknown[]) : []
     const isSubject = typeof subject === 'string' && A_SUBJECT.accepts(subject)
     if (!isIncarnation(incarnation) || !isSubject || !isHeaders(headers)) {
-      return channel.badMessage(pid, 'a message of a topic on the bus is malformed')
+      return channel.badMessage(pid, 'a topic message on the bus is malformed')
     }
     const message = { pid, incarnation, msgId: ++this.#counters.heard, subject, msg }
     listener.next(headers === undefined ? message : { headers, ...message })

@@ -24,8 +24,8 @@ import type { Definition, Lookup } from './lookup.ts'
 import { contentOf } from './record-message.ts'
 
 const NOUNS: Readonly<Record<Kind, string>> = {
-  listener: 'patterns that it listens to',
-  publisher: 'topics that it publishes to',
+  listener: 'subscribed patterns',
+  publisher: 'published topics',
   offer: 'services',
   presence: 'presence entries',
 }
@@ -74,7 +74,7 @@ export class Directory implements Feature, OwnRecords {
   add(content: Content): number {
     const { kind } = content
     if (!this.hasRoom(kind)) {
-      const problem = `node ${this.#mesh.pid} has ${this.#counts[kind]} ${NOUNS[kind]}`
+      const problem = `node ${this.#mesh.pid} has reached its limit of ${this.#counts[kind]} ${NOUNS[kind]}`
       throw new ClusterError('OVERLOADED', `${problem}: raise maxDirectoryEntries on all nodes`)
     }
     this.#mesh.connect()

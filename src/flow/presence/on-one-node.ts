@@ -26,20 +26,20 @@ import { JobQueue, PLACES, type Place } from './job-queue.ts'
 const BUS_SETTLE_MS = 1_000
 
 /**
- * Runs a job on one of the nodes that subscribe, and emits its values there. This is not a lock:
- * each side of a network partition runs the job. For a lock, use `store.singleton`.
+ * Runs a job on just one of the subscribing nodes, and emits the job's values on that node. This is
+ * not a lock: each side of a network partition runs the job. For a lock, use `store.singleton`.
  *
  *     onOneNode(node, 'report', () => interval(60_000)).subscribe(sendReport)
  *
- * The subscribers wait in line. The job moves to the next one when it ends, when its subscriber
- * leaves or its node closes, and 5 s after its node has become unreachable.
+ * Subscribers wait in line. The job moves to the next subscriber when it ends, when the current
+ * subscriber unsubscribes or its node closes, or 5 s after that node becomes unreachable.
  *
  * @param name up to 255 bytes, the same on all nodes
- * @param job returns an Observable, a promise or another input of `from`. Its `signal` aborts when
- *   it has to stop. The next node waits until a promise has settled, and so does `close`, for up to
- *   `closeTimeoutMs`
- * @returns ends as the job does, and completes when the node closes
- * @throws ClusterError `INVALID_ARGUMENT` for an argument that is not valid
+ * @param job returns an Observable, a promise or anything else that `from` accepts. Its `signal` is
+ *   aborted when the job has to stop. If the job returns a promise, the next node waits for the
+ *   promise to settle, and so does `close`, for up to `closeTimeoutMs`
+ * @returns an Observable that completes or errors with the job, and also completes when the node
+ *   closes
  */
 export function onOneNode<T>(
   node: Mailbox<unknown, never>,

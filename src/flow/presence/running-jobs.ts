@@ -29,8 +29,11 @@ export class RunningJobs {
   abandon({ warn }: Pick<Environment, 'warn'>): void {
     this.#onIdle = undefined
     for (const { name } of this.#jobs) {
-      const problem = `the job ${JSON.stringify(name)} still runs at the closing deadline`
-      warn?.(`${problem}, and another node may start it now: stop the job when its signal aborts`)
+      const problem = `the job ${JSON.stringify(name)} is still running at the close deadline`
+      warn?.(
+        `${problem}, and another node may now start it: make the job stop when its signal is ` +
+          'aborted',
+      )
     }
   }
 }

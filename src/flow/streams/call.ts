@@ -191,7 +191,7 @@ export class Call {
 
   /** Returns the error for a provider that breaks the protocol or the schema. */
   invalid(problem: string, issues?: readonly string[]): ClusterError {
-    const message = `${this.setup.name} of peer ${this.#provider?.pid} ${problem}`
+    const message = `${this.setup.name} on peer ${this.#provider?.pid} ${problem}`
     return new ClusterError('REPLY_INVALID', message, { issues })
   }
 
@@ -251,7 +251,7 @@ export class Call {
     if (subscriber.closed) return
     const msg = tryDecode(this.#parts.codec, cell)
     if (msg instanceof Error) {
-      return this.fail(this.invalid(`has an undecodable value: ${msg.message}`))
+      return this.fail(this.invalid(`sent an undecodable value: ${msg.message}`))
     }
     if (this.setup.decode === undefined) {
       const { pid, incarnation } = this.#provider as Association

@@ -122,9 +122,10 @@ export class Calls implements Feature, CallSender {
     if (!this.hasRoom(association, name)) {
       const problem =
         association.controlBytes >= PEER_BYTES_MAX
-          ? `${PEER_BYTES_MAX} bytes of requests wait to be sent to peer ${association.pid}`
-          : `${streamsMaxOf(this.#mesh.limits)} calls of ${name} are open to peer ` +
-            `${association.pid}: raise maxStreams on both nodes`
+          ? `${PEER_BYTES_MAX} bytes of requests are already waiting to be sent to peer ` +
+            `${association.pid}`
+          : `the limit of open calls to ${name} on peer ${association.pid} has been reached ` +
+            `(${streamsMaxOf(this.#mesh.limits)}): raise maxStreams on both nodes`
       return call.end(new ClusterError('OVERLOADED', problem))
     }
     const { calls, counts } = this.#sent.get(association) as Sent
@@ -197,7 +198,7 @@ export class Calls implements Feature, CallSender {
     runTask(environment, fail)
     if (this.#lateCalls > LATE_CALLS_MAX + 1) return
     const advice = 'use retryBackoff instead of retry, or end the loop with takeUntil(node.closed)'
-    environment.warn?.(`node ${pid} is closed, but it keeps getting new calls: ${advice}`)
+    environment.warn?.(`node ${pid} is closed, but new calls are still being made on it: ${advice}`)
   }
 
   /** A broker reveals a crash only to a sender, so calls without grace keep sending a no-op. */
@@ -218,13 +219,13 @@ export class Calls implements Feature, CallSender {
     if (type === VALUES && first === call.received) return this.#onValues(call, values)
     if (type === PART && values.length === 1) return this.#onPart(call, values, first === true)
     if (type === END && first === call.received && second === undefined) {
-      if (call.setup.decode === undefined && first === 0) return 'has completed without a reply'
+      if (call.setup.decode === undefined && first === 0) return 'completed without a reply'
       if (call.hasFailed) call.setup.meter?.onFailedAnswer(pid, call.id, undefined)
       this.#release(call, call.hasFailed ? 'failed' : 'done')
       call.end()
     } else if (type === ABORT && typeof first === 'string') {
-      this.#onLost(call, `peer ${pid} has given up: ${first}`, true)
-    } else if (typeof second !== 'string') return 'has sent a malformed or misnumbered message'
+      this.#onLost(call, `peer ${pid} gave up: ${first}`, true)
+    } else if (typeof second !== 'string') return 'sent a malformed or misnumbered message'
     else if (type === END && typeof third === 'string') {
       const rest = values.length > 0 && tryDecode(this.#mesh.codec, values[0])
       const error = toReplyError({ ...(isObject(rest) && rest), code: second, message: third })
@@ -234,7 +235,7 @@ export class Calls implements Feature, CallSender {
       this.#fail(call, remoteError(pid, error))
     } else if (type === REFUSE && call.received === 0) {
       this.#onRefused(call, first === 'OVERLOADED' ? first : 'NOT_SERVED', second, third === true)
-    } else return 'has sent a malformed message'
+    } else return 'sent a malformed message'
     return undefined
   }
 
@@ -248,15 +249,15 @@ export class Calls implements Feature, CallSender {
       if (last !== undefined && policy?.isFailure(last) === true) call.hasFailed = true
     }
     this.#counters.valuesReceived += values.length
-    return call.receive(values) ? undefined : 'has sent values beyond the demand'
+    return call.receive(values) ? undefined : 'sent more values than were requested'
   }
 
   #onPart(call: Call, [cell]: readonly Bytes[], isLast: boolean): string | undefined {
     const { memory, start, end } = cell as Bytes
     const bytes = call.addPiece(memory.subarray(start + LENGTH_BYTES, end))
-    if (end - start === LENGTH_BYTES) return 'has sent an empty part'
+    if (end - start === LENGTH_BYTES) return 'sent an empty part'
     if (bytes > LENGTH_BYTES + this.#mesh.limits.maxMessageBytes)
-      return 'has sent too large a value'
+      return 'sent a value that is too large'
     return isLast ? this.#onValues(call, [call.takePieces()]) : undefined
   }
 
@@ -281,7 +282,7 @@ export class Calls implements Feature, CallSender {
     // After a value, another provider would break the order.
     const canMove = typeof target !== 'number' && call.received === 0 && (idempotent || !mayHaveRun)
     const isSpent = canMove && attempts.left <= 0
-    const advice = isSpent ? ', and the call has used up its maxAttempts' : ''
+    const advice = isSpent ? ', and the call has reached maxAttempts' : ''
     const error = new ClusterError('PEER_DOWN', `${name} has ended: ${message}${advice}`)
     if (!canMove || isSpent) return this.#fail(call, error)
     if (mayHaveRun) {
@@ -323,7 +324,7 @@ export class Calls implements Feature, CallSender {
       const state = carrier.isBusy ? 'is connected, but blocked or frozen' : 'is unreachable'
       return this.#onLost(call, `peer ${pid} ${state} after ${setup.timeoutMs} ms`, true)
     }
-    const message = `peer ${pid} has not answered ${setup.name} within ${setup.timeoutMs} ms`
+    const message = `peer ${pid} did not answer ${setup.name} within ${setup.timeoutMs} ms`
     this.#noteStart(call)
     this.#cancel(call, 'failed')
     this.#fail(call, new ClusterError('REQUEST_TIMEOUT', message))

@@ -187,10 +187,10 @@ export class Providers implements Feature {
     if (left.length === 0) return
     const { pid, environment } = this.#mesh
     const calls = left
-      .map(({ service }) => `${service.slots.running} of ${service.name}`)
+      .map(({ service }) => `${service.slots.running} to ${service.name}`)
       .join(', ')
-    const advice = 'raise closeTimeoutMs, or end them when the node begins to close'
-    environment.warn?.(`node ${pid} has closed while calls were running (${calls}): ${advice}`)
+    const advice = 'raise closeTimeoutMs, or end the calls when the node starts closing'
+    environment.warn?.(`node ${pid} closed while calls were still running (${calls}): ${advice}`)
   }
 
   /** Completes all services: the node has closed. */

@@ -166,10 +166,7 @@ export class Router implements RecordIndex {
     if (peer !== undefined) {
       const code = peer.wasLost || peer.association !== undefined ? 'PEER_DOWN' : 'REQUEST_TIMEOUT'
       const reason = peer.reason ?? `it is ${peer.state}`
-      return new ClusterError(
-        code,
-        `peer ${pid} could not be asked for ${name} ${within}: ${reason}`,
-      )
+      return new ClusterError(code, `could not ask peer ${pid} for ${name} ${within}: ${reason}`)
     }
     const reachable = [...(balancer?.offers.values() ?? [])].filter((one) => this.#isReachable(one))
     if (reachable.length > 0) {
@@ -178,7 +175,7 @@ export class Router implements RecordIndex {
       return new ClusterError('OVERLOADED', message)
     }
     const advice = name.startsWith('request')
-      ? ': handle needs { offer: true }, and must not be draining'
+      ? ': handle must have { offer: true }, and must not be draining'
       : ''
     return new ClusterError('NOT_SERVED', `no reachable node offered ${name} ${within}${advice}`)
   }
@@ -373,11 +370,15 @@ export class Router implements RecordIndex {
 
   #whyFull(offer: Offer): string {
     const { pid, pending, refusal, reputation } = offer
-    if (reputation.ejectedAs === 'failing') return `node ${pid} is avoided because its calls fail`
+    if (reputation.ejectedAs === 'failing')
+      return `node ${pid} is being avoided because calls to it are failing`
     if (this.#availability(offer) === 'full') {
-      return `node ${pid} has ${pending} calls of this node: raise maxStreams on both nodes`
+      return (
+        `node ${pid} has reached the limit of open calls from this node (${pending}): raise ` +
+        'maxStreams on both nodes'
+      )
     }
-    return refusal ?? `node ${pid} is busy with ${pending} calls of this node`
+    return refusal ?? `node ${pid} is busy (open calls from this node: ${pending})`
   }
 
   #tryPid(call: Call, pid: Pid): boolean {

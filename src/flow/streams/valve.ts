@@ -2,10 +2,13 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 import { Subscription } from 'rxjs'
 
-/** Holds back the streams that were given it as their `valve`. */
+/** Pauses the streams that use it as their `valve` option. */
 export interface Valve {
   readonly isPaused: boolean
-  /** Pauses until the result is unsubscribed or disposed. Several pauses add up. */
+  /**
+   * Pauses the streams until the result is unsubscribed or disposed. If there are several pauses,
+   * the streams resume after all of them have ended.
+   */
   pause(): Subscription & Disposable
 }
 

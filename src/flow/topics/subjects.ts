@@ -5,7 +5,7 @@ import { A_TEXT, TEXT_BYTES_MAX } from '../../messaging/service-rules.ts'
 const SUBJECT = /^[^\s.*>]+(?:\.[^\s.*>]+){0,15}$/
 const PATTERN = /^(?:(?:[^\s.*>]+|\*)\.){0,15}(?:[^\s.*>]+|[*>])$/
 const CACHE_MAX = 16_384
-const FORM = `1 to 16 tokens between dots, of ${TEXT_BYTES_MAX} bytes at most, without white space`
+const FORM = `1 to 16 dot-separated tokens, at most ${TEXT_BYTES_MAX} bytes, without whitespace`
 
 /** Accepts what can be published to. */
 export const A_SUBJECT: Rule = {
@@ -15,7 +15,7 @@ export const A_SUBJECT: Rule = {
 
 /** Accepts what can be listened to. */
 export const A_PATTERN: Rule = {
-  expected: `a pattern (${FORM}; a token may be "*", and the last one ">")`,
+  expected: `a pattern (${FORM}; a token may be "*", and the last token may be ">")`,
   accepts: (value) => A_TEXT.accepts(value) && PATTERN.test(value as string),
 }
 

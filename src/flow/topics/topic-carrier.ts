@@ -4,25 +4,34 @@ import type { EnvelopeHeaders, Incarnation } from '../../model/envelope.ts'
 import { BROADCAST, type Pid } from '../../model/pid.ts'
 import type { Mesh } from '../association/mesh.ts'
 
-/** A message of a topic, as `listen` emits it. */
+/** A message published to a topic, as emitted by `listen`. */
 export interface TopicMessage<T = unknown> {
-  /** The publisher. */
+  /** The pid of the publisher. */
   readonly pid: Pid
   readonly incarnation: Incarnation
-  /** Counts the messages of topics that the listening node has received. */
+  /** A sequence number that counts all topic messages received by the listening node. */
   readonly msgId: number
   readonly subject: string
   readonly headers?: EnvelopeHeaders | undefined
   readonly msg: T
 }
 
-/** A gap in the messages of one publisher. */
+/** A gap in the messages from one publisher. */
 export interface Missed {
-  /** `BROADCAST` for a topic on the bus: any publisher may be affected. */
+  /**
+   * The pid of the publisher. For a topic on the bus this is `BROADCAST`, because any publisher may
+   * be affected.
+   */
   readonly pid: Pid
-  /** `dropped`: the publisher's queue for this node was full. `lost`: contact with it was lost. */
+  /**
+   * `dropped` if the publisher's queue for this node was full, or `lost` if contact with the
+   * publisher was lost.
+   */
   readonly reason: 'dropped' | 'lost'
-  /** For `dropped`: how many messages of the topic, for any listener on this node. */
+  /**
+   * If `reason` is `dropped`, the number of this topic's messages that were dropped, counted across
+   * all listeners on this node.
+   */
   readonly count?: number | undefined
 }
 

@@ -126,7 +126,7 @@ export class TopicQueue implements Writer {
     const bytes = this.#shares.get(topic)?.bytes ?? 0
     const freeBytes = TOPICS_SHARE * topicBufBytes - this.#queue.bytes
     if (bytes < Math.min(topicBufBytes, freeBytes)) return undefined
-    const detail = `${bytes} bytes of this topic are queued, and topicBufBytes is ${topicBufBytes}`
+    const detail = `${bytes} bytes are already queued for this topic, and topicBufBytes is ${topicBufBytes}`
     return { reason: 'queue-full', detail }
   }
 

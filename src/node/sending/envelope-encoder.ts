@@ -28,7 +28,7 @@ import type { Pid } from '../../model/pid.ts'
 import { Transfer } from './transfer.ts'
 
 /** For a stream of messages that feeds the outbox. */
-const ADVICE = ': toPeer(pid) and broadcast() make envelopes of messages'
+const ADVICE = ': use toPeer(pid) or broadcast() to wrap messages in envelopes'
 
 /** An envelope that can be sent. */
 export interface EncodedEnvelope {
@@ -152,7 +152,7 @@ export class EnvelopeEncoder {
     const size = end - start - headroom(re, texts) + (transfer?.bytes ?? 0)
     const { maxMessageBytes } = this.#limits
     if (size > maxMessageBytes) {
-      const detail = `${size} bytes, and maxMessageBytes is ${maxMessageBytes}`
+      const detail = `${size} bytes exceed maxMessageBytes (${maxMessageBytes})`
       return { pid, reason: 'too-large', detail }
     }
     // Assign the id last: a getter may have sent another envelope meanwhile.
@@ -206,10 +206,10 @@ function errorProblem(error: unknown, re: unknown): string | undefined {
   for (const field of ['code', 'message'] as const) {
     const text = (error as Partial<ReplyError>)[field]
     if (typeof text !== 'string') {
-      return `error.${field}: expected a text, got ${describeValue(text)}`
+      return `error.${field}: expected a string, got ${describeValue(text)}`
     }
   }
-  return re === undefined ? 'error: only a reply can be an error, and re is missing' : undefined
+  return re === undefined ? 'error: only a reply can carry an error, but re is missing' : undefined
 }
 
 function headerProblem(msgId: unknown, re: unknown, ttlMs: unknown): string | undefined {
@@ -218,13 +218,13 @@ function headerProblem(msgId: unknown, re: unknown, ttlMs: unknown): string | un
     return `msgId: expected ${expected}, got ${describeValue(msgId)}`
   if (re !== undefined && !isMsgId(re)) return `re: expected ${expected}, got ${describeValue(re)}`
   if (typeof ttlMs === 'number' && ttlMs >= 0) return undefined
-  return `ttlMs: expected milliseconds, 0 or more, got ${describeValue(ttlMs)}`
+  return `ttlMs: expected a non-negative number of milliseconds, got ${describeValue(ttlMs)}`
 }
 
 function incarnationProblem(pid: Pid, toIncarnation: unknown): string | undefined {
   if (toIncarnation === undefined) return undefined
-  if (pid === BROADCAST) return 'toIncarnation: an envelope for BROADCAST cannot have it'
+  if (pid === BROADCAST) return 'toIncarnation: cannot be used with BROADCAST'
   if (typeof toIncarnation === 'string') return undefined
   const got = describeValue(toIncarnation)
-  return `toIncarnation: expected the incarnation of an envelope, got ${got}`
+  return `toIncarnation: expected the incarnation field of a received envelope, got ${got}`
 }

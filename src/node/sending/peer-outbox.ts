@@ -123,7 +123,7 @@ export class PeerOutbox implements SessionObserver {
     return isLatest && this.#formerIncarnations.includes(incarnation)
   }
 
-  /** Whether the peer is connected, and runs an implementation without channels. */
+  /** Whether the peer is connected, and runs an implementation that does not support channels. */
   get lacksChannels(): boolean {
     const { status, accepts } = this.#session
     return status === 'established' && (accepts.features & FEATURE.channels) === 0

@@ -39,5 +39,5 @@ export function reroutedFrom(entry: Entry): string | undefined {
 
 /** Says why a peer gets nothing on a channel. */
 export function describeLackOfChannels(pid: Pid): string {
-  return `peer ${pid} runs an implementation without channels`
+  return `peer ${pid} runs an implementation that does not support channels`
 }

@@ -24,7 +24,9 @@ export function warnOfSlowClose(
     if (timeoutMs <= SLOW_MS) return
     const awaited = describeAwaited([main, ...open.values()].map(({ dispatcher }) => dispatcher))
     const limit = `up to ${timeoutMs / 1_000} s (closeTimeoutMs)`
-    environment.warn?.(`node ${main.dispatcher.pid} is closing, and waits ${limit} for ${awaited}`)
+    environment.warn?.(
+      `node ${main.dispatcher.pid} is closing, and will wait ${limit} for ${awaited}`,
+    )
   }, SLOW_MS)
 }
 
@@ -42,7 +44,7 @@ function describeAwaited(dispatchers: readonly Dispatcher[]): string {
   if (peers.size === 0) return 'its calls, streams and replicas to end'
   const named = [...peers].slice(0, PEERS_NAMED_MAX).map(([pid, { count, link }]) => {
     const envelopes = count === 1 ? '1 envelope' : `${count} envelopes`
-    return `peer ${pid}, which is ${link}, to take ${envelopes}`
+    return `peer ${pid}, which is ${link}, to accept ${envelopes}`
   })
   const others = peers.size - named.length
   return [...named, ...(others > 0 ? [`${others} more`] : [])].join('; ')

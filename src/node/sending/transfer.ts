@@ -54,8 +54,8 @@ export class Transfer implements BinaryTaker {
   unusedProblem(): string | undefined {
     const index = this.#buffers.findIndex((buffer) => !this.#found.has(buffer))
     if (index < 0) return undefined
-    const advice = 'leave it out, or put a Uint8Array of it into msg'
-    return `transfer[${index}]: no Uint8Array of the message has this ArrayBuffer: ${advice}`
+    const advice = 'remove it from the list, or put a Uint8Array view of it in msg'
+    return `transfer[${index}]: no Uint8Array in the message uses this ArrayBuffer: ${advice}`
   }
 
   /**
@@ -111,7 +111,9 @@ function bufferProblem(buffer: unknown, first: number, index: number): string | 
   }
   if (!isBuffer(buffer)) return `expected an ArrayBuffer, got ${describeValue(buffer)}`
   if (first < index) return `the same ArrayBuffer as transfer[${first}]: list it once`
-  return isDetached(buffer) ? 'this ArrayBuffer was handed over before: it has no bytes' : undefined
+  return isDetached(buffer)
+    ? 'this ArrayBuffer is empty because it has already been transferred'
+    : undefined
 }
 
 /** Also for buffers of another realm. */

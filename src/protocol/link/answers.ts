@@ -133,7 +133,7 @@ function onWelcome(
     return
   }
   if (isOfSuperseded(link, frame, context.nowMs)) {
-    const reason = `${describeRestart(link)}, but the older one answers at this address`
+    const reason = `${describeRestart(link)}, but the older process is answering at this address`
     disconnect(link, reason, context, effects)
     return
   }

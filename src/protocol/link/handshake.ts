@@ -259,7 +259,7 @@ export function disconnectUnknown(
 
 /** Closes the connection for the longest back-off, which the peer cannot shorten. */
 export function disconnectFlooder(link: Link, context: StepContext, effects: LinkEffect[]): void {
-  const failure = 'the peer sends too many malformed, large or repeated answers'
+  const failure = 'the peer sent too many malformed, oversized or repeated answers'
   disconnect(link, failure, context, effects)
   link.redialAtMs = context.nowMs + link.tuning.backOffMaxMs
   link.earlyDialAtMs = link.redialAtMs

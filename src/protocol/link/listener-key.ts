@@ -33,5 +33,8 @@ export function knowsListener(
 
 /** Returns why a session is down whose local node does not know the key of the listener. */
 export function describeUnknownKey({ recipient, to }: Link): string {
-  return `node ${recipient?.to ?? to} proves another key than this node has for peer ${to}`
+  return (
+    `node ${recipient?.to ?? to} authenticated with a different key than the one configured ` +
+    `for peer ${to}`
+  )
 }

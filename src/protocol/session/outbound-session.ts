@@ -393,7 +393,7 @@ function unacceptableEntry(session: OutboundSession, entry: Entry): DeadEntry | 
   const missing = neededFeatures(entry) & ~features
   if (missing === 0) return undefined
   const what = (missing & FEATURE.headers) === 0 ? 'error replies' : 'headers'
-  const detail = `peer ${to} runs an implementation without ${what}`
+  const detail = `peer ${to} runs an implementation that does not support ${what}`
   return deadEntry(entry, 'unsupported', outcomeOf(inDoubt, entry), detail)
 }
 
@@ -439,12 +439,12 @@ function isGone({ status, receiver, successor }: OutboundSession, toIncarnation:
 
 function peerRestarted(session: OutboundSession, entry: Entry): DeadEntry {
   const { to, receiver, inDoubt } = session
-  const present = `which runs as ${receiver?.incarnation} now`
-  const detail = `it is for incarnation ${entry.toIncarnation} of peer ${to}, ${present}`
+  const present = `which is now running as ${receiver?.incarnation}`
+  const detail = `it is addressed to incarnation ${entry.toIncarnation} of peer ${to}, ${present}`
   return deadEntry(entry, 'peer-restarted', outcomeOf(inDoubt, entry), detail)
 }
 
 function queueFullDetail(session: OutboundSession): string {
   const { buffer, queuedBytes, to } = session
-  return `${buffer.queued} envelopes with ${queuedBytes} bytes are queued for peer ${to}`
+  return `the queue for peer ${to} is full (envelopes: ${buffer.queued}, bytes: ${queuedBytes})`
 }

@@ -77,12 +77,12 @@ export function decodeFrame(parts: readonly Uint8Array[], sender?: FrameSender):
   const reader = new FrameReader(first)
   const type = reader.u8()
   if (sender !== undefined && sender !== senderOf(type))
-    throw new MalformedFrame(`a ${sender} sends no frame of type ${type}`)
+    throw new MalformedFrame(`a ${sender} must not send frames of type ${type}`)
   if (type === FRAME_TYPE.data) return decodeData(reader, parts)
   if (parts.length > 1)
     throw new MalformedFrame(`control frame with ${parts.length} parts, expected 1`)
   if (first.length > CONTROL_FRAME_BYTES_MAX)
-    throw new MalformedFrame(`control frame of ${first.length} bytes`)
+    throw new MalformedFrame(`control frame of ${first.length} bytes is too large`)
   const frame = decodeControl(type, reader)
   // A later feature adds its fields behind those of HELLO and WELCOME.
   if (frame.type !== 'hello' && frame.type !== 'welcome') reader.expectEnd()
@@ -254,7 +254,7 @@ function decodeRefused(reader: FrameReader): WireFrame {
   const reason = WIRE_REFUSALS[code]
   // Only the layout of every version has this reason.
   if (reason === undefined || reason === 'wrong-version')
-    throw new MalformedFrame('unknown reason of REFUSED')
+    throw new MalformedFrame('unknown reason in REFUSED')
   const detail = reader.text()
   const flags = reader.u8()
   const pids = readPids(reader, () => readPid(reader))
@@ -268,7 +268,7 @@ function decodeWrongVersion(reader: FrameReader): WireFrame {
   const rest = [reader.u8(), reader.u8(), reader.u8()]
   const reason = WIRE_REFUSALS[reader.u8()]
   if (reason !== 'wrong-version' || rest.some((byte) => byte !== 0xff)) {
-    throw new MalformedFrame('unknown reason of REFUSED')
+    throw new MalformedFrame('unknown reason in REFUSED')
   }
   const detail = reader.text()
   reader.u8()
@@ -289,7 +289,7 @@ function readPid(reader: FrameReader): number {
 }
 
 function checkPid(value: number): number {
-  if (value > PID_MAX) throw new MalformedFrame(`pid ${value} is over ${PID_MAX}`)
+  if (value > PID_MAX) throw new MalformedFrame(`pid ${value} exceeds ${PID_MAX}`)
   return value
 }
 
@@ -323,7 +323,7 @@ function readMember(reader: FrameReader): WireMember {
   const endpoint = reader.text()
   const keys = reader.u8()
   if (endpoint.length > MEMBER_ENDPOINT_MAX || keys > KEYS_PER_MEMBER_MAX) {
-    throw new MalformedFrame(`member ${pid} has ${keys} keys, or too long an endpoint`)
+    throw new MalformedFrame(`member ${pid} has ${keys} keys, or its endpoint is too long`)
   }
   const publicKeys: Uint8Array[] = []
   for (let left = keys; left > 0; left--) publicKeys.push(reader.bytes(KEY_BYTES))
@@ -352,7 +352,8 @@ function readReports(reader: FrameReader): SessionReport[] {
 function readRange(reader: FrameReader): SequenceRange {
   const first = reader.u64()
   const last = reader.u64()
-  if (first === 0 || last < first) throw new MalformedFrame(`a range from ${first} to ${last}`)
+  if (first === 0 || last < first)
+    throw new MalformedFrame(`invalid range from ${first} to ${last}`)
   return { first, last }
 }
 
@@ -367,7 +368,7 @@ function readRejections(reader: FrameReader, countMax: number): readonly Rejecti
   for (let remaining = count; remaining > 0; remaining--) {
     const sequence = reader.u64()
     const reason = REJECTION_REASONS[reader.u8()]
-    if (reason === undefined) throw new MalformedFrame('unknown reason of a rejection')
+    if (reason === undefined) throw new MalformedFrame('unknown rejection reason')
     all.push({ sequence, reason, detail: reader.text() })
   }
   return all

@@ -156,7 +156,7 @@ export class FrameReader {
   /** Throws if bytes are left over. */
   expectEnd(): void {
     if (this.remaining > 0)
-      throw new MalformedFrame(`${this.remaining} bytes behind the end of the frame`)
+      throw new MalformedFrame(`unexpected bytes after the end of the frame: ${this.remaining}`)
   }
 
   #advance(count: number): number {

@@ -20,24 +20,26 @@ export type HeadersProblem = string
 export function encodeHeaders(value: unknown): Uint8Array | HeadersProblem | undefined {
   if (value === undefined) return undefined
   if (typeof value !== 'object' || value === null || Array.isArray(value)) {
-    return 'headers: expected an object of texts'
+    return 'headers: expected an object with string values'
   }
   const texts: Uint8Array[] = []
   let bytes = 0
   for (const [key, text] of Object.entries(value)) {
     if (text === undefined) continue
-    if (typeof text !== 'string') return `headers.${key}: expected a text, got ${typeof text}`
+    if (typeof text !== 'string') return `headers.${key}: expected a string, got ${typeof text}`
     if (key === '__proto__') return 'headers.__proto__: this key is not allowed'
     for (const one of [key, text]) {
-      if (!one.isWellFormed()) return `headers.${key}: a surrogate without its pair`
+      if (!one.isWellFormed()) return `headers.${key}: contains a lone surrogate`
       const encoded = encodeText(one)
       bytes += 2 + encoded.length
       texts.push(encoded)
     }
   }
   if (texts.length === 0) return undefined
-  if (texts.length > 2 * HEADERS_MAX) return `headers: ${texts.length / 2}, at most ${HEADERS_MAX}`
-  if (bytes > HEADER_BYTES_MAX) return `headers: ${bytes} bytes, at most ${HEADER_BYTES_MAX}`
+  if (texts.length > 2 * HEADERS_MAX)
+    return `headers: ${texts.length / 2} headers exceed the limit of ${HEADERS_MAX}`
+  if (bytes > HEADER_BYTES_MAX)
+    return `headers: ${bytes} bytes exceed the limit of ${HEADER_BYTES_MAX}`
   const memory = new Uint8Array(2 + bytes)
   memory[0] = bytes >>> 8
   memory[1] = bytes

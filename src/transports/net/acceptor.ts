@@ -66,7 +66,9 @@ export class Acceptor<C extends Accepted> implements BoundSocket {
       this.#accept(socket, 'path' in address ? LOCAL_ADDRESS : socket.remoteAddress),
     )
     await once(server.listen({ ...address, backlog: BACKLOG, exclusive: true }), 'listening')
-    server.on('error', ({ message }) => this.#handler.limited(`cannot accept: ${message}`))
+    server.on('error', ({ message }) =>
+      this.#handler.limited(`cannot accept connections: ${message}`),
+    )
     const bound = server.address()
     if (bound === null || typeof bound === 'string' || 'name' in endpoint)
       return formatEndpoint(endpoint)

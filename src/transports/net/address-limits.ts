@@ -10,7 +10,7 @@ const PENDING_MAX = 512
 /** The rate of the oldest address beyond this begins again. */
 const RATES_MAX = 4_096
 const BURST_MS = 1_000
-const ADVICE = 'raise hardened.maxConnectionsPerAddress if they are of peers'
+const ADVICE = 'raise hardened.maxConnectionsPerAddress if these connections come from peers'
 
 /** A connection, as its limits see it. */
 export interface LimitedConnection {
@@ -54,12 +54,13 @@ export class AddressLimits {
     // Only its first frame shows that a connection is exempt, and only peers get that far.
     const extra = use !== undefined && use.counted.size > 0 ? this.#exemptMax : 0
     const allowed = max + Math.max(extra, use?.exempt.size ?? 0)
-    if (use !== undefined && use.open.size >= allowed) return `has ${max} connections: ${ADVICE}`
+    if (use !== undefined && use.open.size >= allowed)
+      return `has reached the limit of ${max} connections: ${ADVICE}`
     const isInRate =
       this.#spend(address, max, nowMs) || (extra > 0 && this.#spend(`${address}+`, extra, nowMs))
-    if (!isInRate) return `opens more than ${max} connections per second: ${ADVICE}`
+    if (!isInRate) return `opened more than ${max} connections per second: ${ADVICE}`
     if (this.#pending.size < PENDING_MAX || this.#evict(networkOf(address))) return undefined
-    return `connects while ${PENDING_MAX} handshakes are unfinished`
+    return `connected while ${PENDING_MAX} handshakes were still pending`
   }
 
   /** Adds a connection, and starts it when it is its turn. */
@@ -83,7 +84,7 @@ export class AddressLimits {
     const present = isExempt ? use?.exempt : use?.counted
     const max = isExempt ? this.#exemptMax : this.#connectionsMax
     if (present !== undefined && present.size >= max) {
-      return `has ${max} connections${isExempt ? ' of channels' : ''}: ${ADVICE}`
+      return `has reached the limit of ${max} connections${isExempt ? ' for channels' : ''}: ${ADVICE}`
     }
     present?.add(connection)
     return undefined

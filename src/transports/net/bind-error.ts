@@ -22,7 +22,10 @@ async function problemOf(code: string, address: Endpoint): Promise<string | unde
   if ('host' in address && NOT_OF_THIS_MACHINE.has(code)) {
     const { scheme, host, port } = address
     const examples = `"${scheme}://127.0.0.1:${port}" or "${scheme}://*:${port}"`
-    return `${host} is not an address of this machine: set bind of this node, such as ${examples}`
+    return (
+      `${host} is not an address of this machine: set this node's bind address, for example ` +
+      `to ${examples}`
+    )
   }
   // `node:net` reports a missing directory as EACCES.
   if (address.scheme !== 'ipc' || (code !== 'ENOENT' && code !== 'EACCES')) return undefined
@@ -32,6 +35,6 @@ async function problemOf(code: string, address: Endpoint): Promise<string | unde
     () => false,
   )
   return exists
-    ? `no socket can be created in ${directory}${code === 'EACCES' ? ': permission denied' : ''}`
+    ? `cannot create a socket in ${directory}${code === 'EACCES' ? ': permission denied' : ''}`
     : `the directory ${directory} does not exist: create it first (mkdir -p ${directory})`
 }

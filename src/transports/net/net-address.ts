@@ -19,7 +19,7 @@ export function netAddressOf(endpoint: Endpoint): NetAddress {
   const { name } = endpoint
   // Node.js 20 pads the name of an abstract socket, and libzmq does not.
   if (name === '*' || name.startsWith('@')) {
-    throw systemError('EINVAL', `ipc://${name}: a hardened node needs the path of a file`)
+    throw systemError('EINVAL', `ipc://${name}: a hardened node needs a file path`)
   }
   // `node:net` refuses a path that could be a port.
   return { path: Number.isNaN(Number(name)) ? name : `./${name}` }
@@ -30,6 +30,6 @@ function ipOf(host: string): string {
   if (host.toLowerCase() === 'localhost') return '127.0.0.1'
   if (isIP(withoutBrackets(host)) !== 0) return withoutBrackets(host)
   const ip = networkInterfaces()[host]?.find(({ family }) => family === 'IPv4')?.address
-  if (ip === undefined) throw systemError('ENODEV', `${host} is no network interface`)
+  if (ip === undefined) throw systemError('ENODEV', `${host} is not a network interface`)
   return ip
 }

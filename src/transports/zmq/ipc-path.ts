@@ -20,9 +20,9 @@ export async function requireFreePath(path: string): Promise<void> {
   if (path.startsWith('@')) return
   const stats = await stat(path).catch(() => undefined)
   if (stats === undefined) return
-  if (!stats.isSocket()) throw systemError('EEXIST', `${path} is a file, and no socket`)
+  if (!stats.isSocket()) throw systemError('EEXIST', `${path} is a file, not a socket`)
   if (await hasListener(path)) {
-    throw systemError('EADDRINUSE', `another process listens at ${path}`)
+    throw systemError('EADDRINUSE', `another process is listening at ${path}`)
   }
 }
 

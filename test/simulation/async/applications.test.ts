@@ -80,7 +80,7 @@ it('applies admit and the cluster secret', async () => {
 it.each(['tls', 'secretKeyFile', 'clusterSecretFile', 'hardened'])('refuses %s', async (key) => {
   const value = { tls: {}, hardened: true }[key] ?? 'file'
   await expect(inProcess(() => createNode('absent.json', 1, { [key]: value }))).rejects.toThrow(
-    `createNode: ${key}: cannot be simulated`,
+    `createNode: ${key}: this option cannot be simulated`,
   )
 })
 

@@ -125,7 +125,7 @@ it.each<[string, (world: AsyncWorld) => Promise<unknown>]>([
     },
   ],
   [
-    'the body has waited for 10 minutes of virtual time: does it await a crashed process, or something real? world.sleep can wait longer (at 700000 ms',
+    'the body has waited for 10 minutes of virtual time: is it awaiting a crashed process, or real I/O? To wait longer on purpose, use world.sleep (at 700000 ms',
     async (world) => {
       const never = world.as(1, () => sleep(200_000))
       await world.sleep(100_000)
