@@ -65,7 +65,7 @@ export interface Health {
     readonly problem: string | undefined
     /**
      * Problems that need attention but do not affect `ready`. Absent if there are none. The types
-     * are `state-mismatch`, `snapshot-failed` and `disk-nearly-full`.
+     * are `state-mismatch`, `snapshot-failed`, `disk-nearly-full` and `disk-stalled`.
      */
     readonly warnings?: readonly { readonly type: string; readonly problem: string }[]
   }[]

@@ -9,6 +9,7 @@ import { type Standing, TICK_MS } from './standing.ts'
 
 /** A commit may wait this long, or three election timeouts if that is longer. */
 const STALL_MS = 5_000
+const STALL_TICKS = STALL_MS / TICK_MS
 const MEASURE_TICKS = 4
 /** A disk is nearly full below this share of its size, unless that is more than this many bytes. */
 const SPARE = { share: 0.1, bytesMax: 2 ** 30 } as const
@@ -30,6 +31,8 @@ export class ReplicaProblems {
   #commitIndex = 0
   /** Ticks, not time: a process that was suspended has not been waiting. */
   #stalledTicks = 0
+  /** The oldest write that the disk has not finished, and for how many ticks it has been that. */
+  #write: { readonly number: number | undefined; ticks: number } = { number: undefined, ticks: 0 }
   #ticksToMeasure = 0
   #isNearlyFull = false
   /** The latest failure, and the snapshot that the replica had then. */
@@ -80,6 +83,9 @@ export class ReplicaProblems {
       })
     }
     if (this.#isNearlyFull) warnings.push({ type: 'disk-nearly-full', problem: this.#shortage() })
+    if (this.#write.ticks >= STALL_TICKS) {
+      warnings.push({ type: 'disk-stalled', problem: this.#stall() })
+    }
     return warnings
   }
 
@@ -95,6 +101,10 @@ export class ReplicaProblems {
     const isWaiting = isLed && log.last.index > commitIndex && commitIndex === this.#commitIndex
     this.#stalledTicks = isWaiting ? this.#stalledTicks + 1 : 0
     this.#commitIndex = commitIndex
+    // A full disk has a state of its own.
+    const number = raft.disk === 'ready' ? raft.writesInFlight.at(0)?.number : undefined
+    if (number === undefined || number !== this.#write.number) this.#write = { number, ticks: 0 }
+    else if (++this.#write.ticks === STALL_TICKS) this.#setup.log(this.#stall())
     if (this.#ticksToMeasure-- > 0) return
     // One question at a time: a disk that hangs must not use up the threads of the process.
     this.#ticksToMeasure = Infinity
@@ -114,6 +124,11 @@ export class ReplicaProblems {
   #mismatch(): string {
     const pids = this.differsFrom
     return `has a different state than ${pids.length > 1 ? 'replicas' : 'replica'} ${pids.join(', ')}`
+  }
+
+  #stall(): string {
+    const seconds = Math.floor((this.#write.ticks * TICK_MS) / 1_000)
+    return `has been waiting ${seconds} s for its disk to finish a write`
   }
 
   #shortage(): string {

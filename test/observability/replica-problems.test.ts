@@ -220,6 +220,23 @@ it('warns of a nearly full disk without a write, and stays current', () => {
   )
 })
 
+it('warns of a follower whose disk hangs while the others commit', () => {
+  withReplicas(
+    () => ({}),
+    (group) => {
+      group.world.inject('disk 3 stall')
+      group.propose(1)
+      expect(group.after(7_000)).toEqual({
+        ...WELL,
+        warnings: ['3 disk-stalled'],
+        findings: [expect.stringMatching(/^warning: node 3 has been waiting \d s for its disk/)],
+      })
+      group.world.inject('disk 3 run')
+      expect(group.after(1_000)).toEqual(WELL)
+    },
+  )
+})
+
 it('times a lock that keeps others waiting, but not a singleton', () => {
   withGroup({}, (group) => {
     const { world } = group

@@ -25,6 +25,7 @@ const REPLICA_TEXTS: Readonly<Record<string, string>> = {
   failed: 'has stopped with an error',
   'snapshot-failed': 'cannot save a snapshot',
   'disk-nearly-full': 'has a nearly full disk',
+  'disk-stalled': 'has a disk that does not finish a write',
 }
 
 /** What the problems are found in. */

@@ -25,7 +25,12 @@ export const REPLICA_STATES = [
 export type ReplicaState = (typeof REPLICA_STATES)[number]
 
 /** What needs attention at a replica that may still serve correctly. */
-export const REPLICA_WARNINGS = ['state-mismatch', 'snapshot-failed', 'disk-nearly-full'] as const
+export const REPLICA_WARNINGS = [
+  'state-mismatch',
+  'snapshot-failed',
+  'disk-nearly-full',
+  'disk-stalled',
+] as const
 
 /** A warning that holds now. `problem` is the rest of a sentence about the replica. */
 export interface ReplicaWarning {
