@@ -77,13 +77,15 @@ export class MessageDecoder {
     try {
       const msg = this.#value(0)
       if (reader.offset !== end)
-        throw new NotDecodableError(`${end - reader.offset} more bytes follow the message`)
+        throw new NotDecodableError(`unexpected bytes after the message: ${end - reader.offset}`)
       reader.expectNoBinary()
       return msg
     } catch (error) {
       if (error instanceof NotDecodableError) throw error
       // V8 has no such large string or no memory, or the stack is used up.
-      throw new NotDecodableError(`the message cannot be held (${String(error)})`)
+      throw new NotDecodableError(
+        `the message is too large or too deep to decode (${String(error)})`,
+      )
     } finally {
       reader.release()
     }
@@ -157,7 +159,7 @@ export class MessageDecoder {
       case 0xdf:
         return this.#map(reader.uint32(), depth)
       default:
-        throw new NotDecodableError('the byte 0xc1 begins no value')
+        throw new NotDecodableError('0xc1 is not a valid type byte')
     }
   }
 

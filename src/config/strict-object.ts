@@ -5,10 +5,10 @@ import { unknownKeys } from '../base/unknown-keys.ts'
 
 const SECRET_KEYS = new Set(['secretKey', 'secretKeyFile', 'clusterSecret', 'clusterSecretFile'])
 const SECRET_MISPLACED =
-  'expected no secret here, because a config is shared: pass it to the node as an option, ' +
+  'a shared config must not contain a secret: pass it to the node as an option, ' +
   'or set RX_CLUSTER_KEY_FILE or RX_CLUSTER_SECRET_FILE'
 const PASSWORD_MISPLACED =
-  'expected no such key, and no password, because a config is shared: use nats.passwordFile ' +
+  'unknown key, and a shared config must not contain a password: use nats.passwordFile ' +
   'or nats.tokenFile'
 
 /** The type that a strict object decodes to. */

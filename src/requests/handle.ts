@@ -63,8 +63,8 @@ export interface HandleOptions<Value, Reply = unknown> {
    */
   readonly offer?: boolean | undefined
   /**
-   * How many requests may run at once. Further requests are refused with `OVERLOADED`. Default:
-   * Infinity.
+   * How many requests may run at once. Further requests are refused with `OVERLOADED`, which a
+   * request to another pid receives as the `cause` of a `REMOTE_ERROR`. Default: Infinity.
    */
   readonly concurrency?: number | undefined
   /**

@@ -90,7 +90,7 @@ describe('keygen', () => {
     await writeFile(config, JSON.stringify(inConfig))
     const refused = await command('check', config)
     expect(refused.code).toBe(3)
-    expect(refused.err).toContain('clusterSecret: expected no secret here')
+    expect(refused.err).toContain('clusterSecret: a shared config must not contain a secret')
     expect(refused.err).not.toContain('rxcs1_')
   })
 

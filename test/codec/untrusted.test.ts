@@ -16,7 +16,7 @@ const decode = (hex: string): unknown => {
 describe('refused with a reason', () => {
   it.each<[string, string, RegExp]>([
     ['nothing', '', /end in the middle/],
-    ['trailing bytes', '0102', /^1 more bytes follow/],
+    ['trailing bytes', '0102', /^unexpected bytes after the message: 1/],
     ['a truncated string', 'a561', /end in the middle/],
     ['a truncated double', 'cb00', /end in the middle/],
     ['a truncated bin', 'c4ff00', /end in the middle/],
@@ -204,7 +204,7 @@ it('a string that V8 cannot hold is undecodable, as every other error is', () =>
   bytes.set(sized(0xdb, tooLong))
   const error = thrownBy(() => codec.decode(bytes, 0, bytes.length))
   expect(error.reason).toBe('undecodable')
-  expect(error.message).toMatch(/cannot be held/)
+  expect(error.message).toMatch(/too large or too deep to decode/)
 })
 
 it('timestamps are rounded down to milliseconds, before 1970, too', () => {

@@ -91,10 +91,10 @@ describe('a list of peers with public keys', () => {
   ])('has no %s, in either form, and none is shown', (key, value) => {
     for (const form of [LIST_CONFIG, COMPUTED_CONFIG]) {
       const [issue = ''] = issuesOf({ ...form, [key]: value })
-      expect(issue).toMatch(new RegExp(`^${key}: expected no secret here, .* RX_CLUSTER_SECRET`))
+      expect(issue).toMatch(new RegExp(`^${key}: a shared config must not contain a secret: .* RX_CLUSTER_SECRET`))
     }
     const [peer] = LIST_CONFIG.peers
-    expect(issuesOf({ peers: [{ ...peer, [key]: value }] })[0]).toContain('expected no secret')
+    expect(issuesOf({ peers: [{ ...peer, [key]: value }] })[0]).toContain('must not contain a secret')
   })
 
   it('shows no secret in any other place', () => {

@@ -326,7 +326,7 @@ export class Providers implements Feature {
     if (open >= streamsMaxOf(limits)) {
       return [
         'OVERLOADED',
-        `node ${pid} has ${open} calls of ${name} from this node: raise its maxStreams`,
+        `node ${pid} already has ${open} open calls to ${name} from this node: raise its maxStreams`,
       ]
     }
     const { slots } = provider.service
@@ -444,7 +444,7 @@ function describeCancelled({ streams, open }: Provider): string {
   const cancelled = streams.size - open
   return cancelled === 0
     ? ''
-    : `, and ${cancelled} of its handlers go on although their callers have left`
+    : `, and ${cancelled} of its handlers are still running for callers that gave up`
 }
 
 function runHandler(provider: Provider, request: Envelope, stream: ServedStream): void {

@@ -111,7 +111,10 @@ function ask(
   effects: ReceiverEffect[],
 ): void {
   if (asker === undefined) {
-    effects.push({ type: 'bad-frame', detail: 'a node asks for the members without its pid' })
+    effects.push({
+      type: 'bad-frame',
+      detail: 'a node asked for the members without giving its pid',
+    })
     return
   }
   const question = { connection, nonce, asker }
@@ -138,7 +141,7 @@ export function answerQuestion(
     // The reason is for this node only: it may name a peer.
     const refusal = `node ${receiver.pid} does not admit node ${pid}`
     refuse(connection, { nonce, pids: [pid], reason: 'not-a-member', detail: refusal }, effects)
-    const detail = `node ${pid} at ${JSON.stringify(endpoint)} asks for the members: ${answer}`
+    const detail = `node ${pid} at ${JSON.stringify(endpoint)} asked for the members: ${answer}`
     reportRefusal(receiver, pid, 'not-a-member', detail, effects)
     return
   }

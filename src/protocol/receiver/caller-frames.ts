@@ -391,7 +391,7 @@ function admit(
       return true
     }
     if (session.epoch > epoch || epoch - session.epoch > EPOCH_LEAP_MAX) {
-      const other = session.epoch > epoch ? 'a later session' : 'no session with such an epoch'
+      const other = session.epoch > epoch ? 'a later session' : 'no session with this epoch'
       const detail = `node ${pid} has opened ${other}`
       refuse(connection, { nonce, pids: [pid], reason: 'superseded', detail }, effects)
       return false

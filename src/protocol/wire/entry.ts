@@ -348,7 +348,7 @@ export class EntryCursor {
   #readSeparateBody(length: number, next: number): void {
     const part = this.#partIndex < this.#partsEnd ? this.#parts[this.#partIndex++] : undefined
     if (part?.length !== length)
-      throw new MalformedFrame('separate body is missing or has another length')
+      throw new MalformedFrame('the separate body is missing or has the wrong length')
     this.body = part
     this.start = 0
     this.end = length
