@@ -16,7 +16,7 @@ const SETTLE_MS = 60_000
 const STEADY_MS = 1_500
 const PROBLEMS_SHOWN_MAX = 20
 /** Of a cluster on one host, a stale DNS cache, and a busy machine. */
-const EXPECTED_WARNINGS = /on this host only|waits to join|is closing, and will wait|--trace-warnings/
+const EXPECTED_WARNINGS = /on this host only|is waiting to join|is closing, and will wait|--trace-warnings/
 /** Of messages to the killed process. Under pm2, its successor gets the same port and pid. */
 const WARNINGS_OF_THE_KILL = /letter \(peer-(timeout|restarted)/
 

@@ -84,11 +84,15 @@ export function initCommand(): Command {
   return new Command('init')
     .description('write the config of a new cluster')
     .argument('[config]', 'path of the new file', 'cluster.json')
-    .option('--nodes <count>', `number of nodes (${NODES_DEFAULT})`, integerParser(1, NODES_MAX))
+    .option(
+      '--nodes <count>',
+      `number of nodes (default: ${NODES_DEFAULT})`,
+      integerParser(1, NODES_MAX),
+    )
     .option('--hosts <hosts...>', 'host names or addresses of the machines that run the nodes')
     .option(
       '--port <port>',
-      `port of the first node (${PORT_DEFAULT}; with --add, as in the config)`,
+      `port of the first node (default: ${PORT_DEFAULT}; with --add, as in the config)`,
       integerParser(1, PORT_MAX),
     )
     .option('--cluster <name>', 'name of the cluster; nodes with different names refuse each other')
@@ -98,28 +102,29 @@ export function initCommand(): Command {
     .option('--dir <dir>', 'directory for the secret keys', 'keys')
     .option('--force', 'replace an existing config')
     .option('--add', 'add the hosts to an existing config')
-    .option('--no-clients', 'omit the occasional clients that commands use')
+    .option('--no-clients', 'omit the occasional clients that CLI commands join as')
     .option('--json', 'print the result as one JSON object')
     .addHelpText('after', HELP)
     .action(async (path: string, options: InitOptions, command: Command) => {
       if (options.nodes !== undefined && options.hosts !== undefined) {
-        command.error('error: --nodes and --hosts exclude each other: each host has one node')
+        command.error('error: --nodes cannot be used with --hosts: each host has one node')
       }
       if (options.add === true && options.hosts === undefined) {
         command.error('error: --add needs --hosts, the machines of the new nodes')
       }
       if (options.add === true && options.cluster !== undefined) {
         command.error(
-          'error: --add and --cluster exclude each other: the config already names the cluster',
+          'error: --add cannot be used with --cluster: the config already names the cluster',
         )
       }
       if (options.tls === true && options.keys === true) {
         command.error(
-          'error: --tls and --keys exclude each other: TLS uses certificates, or one secret with --shared',
+          'error: --tls cannot be used with --keys: ' +
+            'TLS uses certificates, or one secret with --shared',
         )
       }
       if (options.shared === true && options.keys === true) {
-        command.error('error: --shared and --keys exclude each other: choose one kind of key')
+        command.error('error: --shared cannot be used with --keys: choose one kind of key')
       }
       const isBesideConfig =
         options.tls === true &&
@@ -227,7 +232,7 @@ async function formerConfig(
     throw new CommandError(`${path} has no list of peers, so new nodes need no entry in it`)
   }
   if (!force && (await exists(path))) {
-    const advice = 'add --hosts to it with --add, name another file, or replace it with --force'
+    const advice = 'pass --add with --hosts to extend it, --force to replace it, or another path'
     throw new CommandError(`${path} exists: ${advice}`)
   }
   const files = certificateFilesIn(

@@ -76,6 +76,6 @@ function problemOf({
     return `nats: expected a token or ${user ? 'user' : 'credsFile'}, got both`
   }
   if (!user && (password ?? passwordFile))
-    return 'nats.user: expected the user of the password, got nothing'
-  return !certFile === !keyFile ? undefined : 'nats: expected certFile and keyFile, got one of them'
+    return 'nats.user: expected a user to go with the password, got nothing'
+  return !certFile === !keyFile ? undefined : 'nats: expected certFile and keyFile, got only one'
 }

@@ -41,7 +41,7 @@ export function nodeConfig(
   const config = withMember(clusterConfig, pid, overrides)
   const self = config.members.get(pid)
   if (self === undefined) {
-    const message = `pid ${pid} is not in the config: it names ${listPids(config)}`
+    const message = `pid ${pid} is not in the config, which lists ${listPids(config)}`
     throw new ClusterError('PID_NOT_IN_CONFIG', message)
   }
   const { secretKey, clusterSecret, ...settings } = overrides

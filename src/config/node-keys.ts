@@ -37,8 +37,8 @@ export function publicKeyOf(pid: Pid, text: string | undefined): string | undefi
   if (isClamped(secretKey)) return formatKey(keyPairOf(secretKey).publicKey)
   const message =
     `node ${pid} was given a secret key that may be a public one: pass what rx-cluster keygen ` +
-    'has written into a file, or add the publicKey of the node to its config if another program ' +
-    'has created the keys'
+    "wrote to the key file, or add the node's publicKey to its config if another program " +
+    'created the keys'
   throw new ClusterError('KEY_IS_PUBLIC', message)
 }
 
@@ -137,10 +137,9 @@ function mismatchError(config: Config, self: Member, publicKey: Uint8Array): Clu
   const text = formatKey(publicKey)
   const other = [...config.members.values()].find((member) => publicKeyTexts(member).includes(text))
   const listed = publicKeysOf(self).map(fingerprint).join(' and ')
-  const holder =
-    other === undefined ? 'which the config lists for no pid' : `the key of pid ${other.pid}`
+  const holder = other === undefined ? 'which is not in the config' : `the key of pid ${other.pid}`
   const message =
-    `the secret key of node ${self.pid} does not belong to its public key in the config: ` +
+    `the secret key of node ${self.pid} does not match its public key in the config: ` +
     `it belongs to ${fingerprint(publicKey)}, ${holder}, and the config has ${listed}. ` +
     'Pass the secret key of this pid, or correct its publicKey'
   return new ClusterError('KEY_MISMATCH', message)

@@ -57,7 +57,7 @@ export function refuseCertificates(
 ): void {
   const [source] = [
     ...(Object.keys(defined(tls ?? {})).length > 0 ? ['"tls" in the config'] : []),
-    ...(Object.keys(defined(options ?? {})).length > 0 ? ['the option tls'] : []),
+    ...(Object.keys(defined(options ?? {})).length > 0 ? ['the tls option'] : []),
     ...Object.values(VARIABLES).filter((name) => variables[name]),
   ]
   if (source === undefined) return

@@ -193,7 +193,7 @@ function peersOf(
   if (issues.length === 0) reports.works()
   else
     reports.failed(
-      failure(name, `${issues.join(', ')}; use the option pid to map them to pids`, issues),
+      failure(name, `${issues.join(', ')}; use the pid option to map them to pids`, issues),
     )
   // Servers rotate their records. Of two that claim a pid, always the same one has to count.
   return peers.sort((a, b) => (a.endpoint < b.endpoint ? -1 : 1))

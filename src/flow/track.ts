@@ -54,7 +54,8 @@ export interface PresenceOptions {
 }
 
 /**
- * Makes a key present on all nodes with the source's latest value, and passes the values on.
+ * Shares the source's latest value with all nodes as a presence entry under `key`, and passes the
+ * values through.
  *
  *     const online = of('available').pipe(track(node, Online, user)).subscribe()
  *

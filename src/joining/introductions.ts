@@ -127,7 +127,7 @@ export class Introductions {
   #onAnswer(endpoint: string, { members, incarnation }: Answer, wasAsked: boolean): Outcome {
     const { pid } = this.#node
     const [listener, ...others] = members
-    if (listener === undefined) return { type: 'refused', endpoint, reason: 'it names no member' }
+    if (listener === undefined) return { type: 'refused', endpoint, reason: 'it lists no members' }
     if (listener.pid === pid) {
       const isSameProcess =
         incarnation === undefined ? wasAsked : incarnation === this.#node.incarnation
@@ -140,7 +140,7 @@ export class Introductions {
     const rival = others.find((one) => one.pid === pid && one.endpoint !== this.#endpoint)
     if (rival !== undefined) {
       this.#follow([rival])
-      return { type: 'contested', endpoint, reason: `it knows pid ${pid} at ${rival.endpoint}` }
+      return { type: 'contested', endpoint, reason: `it lists pid ${pid} at ${rival.endpoint}` }
     }
     const problem = isClient(listener.pid) ? undefined : this.#roster.add(listener)
     if (problem !== undefined) return { type: 'refused', endpoint, reason: problem }
@@ -170,5 +170,8 @@ function causeCodeOf({ cause }: ClusterError): string {
 function reasonOf(error: ClusterError, endpoint: string): string {
   const isVague = causeCodeOf(error) === 'EPIPE' && transportOf(endpoint) === 'zmq'
   if (!isVague) return error.message.split(`${endpoint}: `).at(-1) as string
-  return 'it ends the handshake, so it has another secret or cluster name, uses tls://, or is another program'
+  return (
+    'it ended the handshake, so it has a different secret or cluster name, uses tls://, ' +
+    'or is a different program'
+  )
 }

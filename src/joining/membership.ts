@@ -181,7 +181,7 @@ export class Membership {
     if (isConnecting ? sinceMetMs < CONNECT_WARN_MS : waitedMs < WARN_MS) return false
     const waiting = new ClusterError(
       'NOT_READY',
-      `node ${pid} waits to join ${cluster}: ${obstacle}`,
+      `node ${pid} is waiting to join ${cluster}: ${obstacle}`,
     )
     this.#reports.waits.failed(waiting, isConnecting ? 'connecting' : 'waiting')
     return false
@@ -195,7 +195,7 @@ export class Membership {
     if (members === 0 && contested.length > 0) return describeFailures(contested)
     if (members > 0 && connected === 0) {
       const problem = `no member has connected to ${formatEndpoint(this.#own)}`
-      return `${problem}. Open that port, or correct the option host or endpoint`
+      return `${problem}. Open that port, or correct the host or endpoint option`
     }
     const mayBeCached = isDnsStale && this.#nowMs() - this.#startMs < STALE_DNS_MS
     if (members === 0 && listed.length > 0 && mayBeCached && minPeers === undefined) {
@@ -240,7 +240,7 @@ export class Membership {
         `another process has joined at ${endpoint}: ${advice}`,
       )
     }
-    const problem = `the process at ${endpoint} has pid ${this.#node.pid} already`
+    const problem = `the process at ${endpoint} already has pid ${this.#node.pid}`
     const message = `${problem}: stop that process, or give this one another pid`
     throw new ClusterError('NOT_ADMITTED', message, { cause: new PidTaken() })
   }
@@ -257,9 +257,9 @@ export class Membership {
     if (`${own} ${node.incarnation}` < `${twin.endpoint} ${twin.incarnation}`) return
     this.#search.keepAsking(twin.endpoint)
     if (this.#nowMs() - (this.#twin?.sinceMs ?? Infinity) < TWIN_MS) return
-    const problem = `node ${node.pid} closes, because the process at ${twin.endpoint} has its pid`
+    const problem = `node ${node.pid} is closing, as the process at ${twin.endpoint} has its pid`
     this.#environment.warn?.(
-      `${problem}: restart this process, and change its option pid if it has one`,
+      `${problem}: restart this process, and change its pid option if it has one`,
     )
     void node.close()
   }

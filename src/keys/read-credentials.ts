@@ -79,7 +79,7 @@ function explain(
   const issuer = chain.slice(1).find((ca) => trusted.some(({ raw }) => raw.equals(ca.raw)))
   if (issuer === undefined && !trusted.some(({ raw }) => raw.equals(top.raw))) {
     const advice = 'add its root CA there, and any intermediate CA after the certificate'
-    return `${own} is from another CA than those in ${caFile}, namely ${root}: ${advice}`
+    return `${own} was issued under the CA ${root}, which is not in ${caFile}: ${advice}`
   }
   if (!isRoot(top)) {
     const found = `${caFile} has the intermediate CA ${quoteName((issuer ?? top).subject)}`

@@ -129,7 +129,7 @@ function checkMode(path: string | URL, mode: number): void {
   const readers = (mode & 0o004) === 0 ? 'change' : 'read'
   const name = nameOf(path)
   const message =
-    `the file ${name} has the mode ${permissions}, so that other users may ${readers} it: ` +
+    `the file ${name} has mode ${permissions}, so other users can ${readers} it: ` +
     `chmod 600 ${name}, or in Kubernetes set the Secret's defaultMode: 0440 and the pod's fsGroup`
   throw new ClusterError('KEY_FILE_EXPOSED', message)
 }

@@ -98,8 +98,8 @@ export async function createNode(
   const ownConfig = nodeConfig(clusterConfig, pid, { ...settings, ...secrets })
   checkAdmit(ownConfig, admit)
   if (tls !== undefined && (transport !== undefined || transportOf(ownConfig.bind) !== 'tls')) {
-    const advice = 'use tls:// endpoints, and do not pass the option transport'
-    throw new ClusterError('KEYS_CONFLICT', `node ${pid} would ignore the option tls: ${advice}`)
+    const advice = 'use tls:// endpoints, and do not pass the transport option'
+    throw new ClusterError('KEYS_CONFLICT', `node ${pid} would ignore the tls option: ${advice}`)
   }
   const { transport: chosen, release }: Lease = transport
     ? { transport }

@@ -2,8 +2,8 @@
 import type { SchedulerLike } from 'rxjs'
 
 /**
- * The source of time and randomness. It uses the system's in production, and virtual time and
- * seeded randomness in a simulation.
+ * The source of time and randomness. It uses the system's clock and randomness in production, and
+ * virtual time and seeded randomness in a simulation.
  */
 export interface Environment {
   /** Runs delayed work. */

@@ -215,7 +215,7 @@ describe('the keys of a node', () => {
       KEYED,
       { secretKey: secretKey(4) },
       'KEY_MISMATCH',
-      'which the config lists for no pid',
+      'which is not in the config',
     ],
     ['half a key', KEYED, { secretKey: secretKey(1).slice(9) }, 'KEY_INVALID', '31 characters'],
     ['an empty key', KEYED, { secretKey: '' }, 'KEY_INVALID', 'got 0 characters'],

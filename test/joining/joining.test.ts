@@ -251,7 +251,7 @@ describe('pids', () => {
       world.heal()
       expect(world.runUntil(() => second.node.isClosing, 20_000)).toBe(true)
       expect(second.warnings).toContainEqual(
-        expect.stringMatching(/node 7 closes, because .*node-2/),
+        expect.stringMatching(/node 7 is closing, as .*node-2/),
       )
       pods.close(second)
       expect(world.runUntil(() => pods.areOneCluster(), 15_000)).toBe(true)
@@ -306,7 +306,7 @@ describe('bad input', () => {
     deploy((pods) => {
       pods.joinAll([1])
       const message = expect.stringMatching(
-        /turned away: .*node-1:7200 .*another secret or cluster name/,
+        /turned away: .*node-1:7200 .*a different secret or cluster name/,
       )
       const refused = pods.join(2, wrong)
       expect(refused.error).toMatchObject({ code: 'NOT_ADMITTED', message })

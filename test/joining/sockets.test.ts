@@ -48,7 +48,7 @@ it('joins the processes of this host without a secret, and says so', async () =>
 
 it.each([
   [{ cluster: 'other' }, 'is in cluster other, not chat'],
-  [{ clusterSecret }, /requires keys|another secret/],
+  [{ clusterSecret }, /requires keys|a different secret/],
 ])('names a neighbour that turns it away: %o', async (other, reason) => {
   await join({ host: '127.0.0.1', ...other })
   expect(health(await join({ host: '127.0.0.1' })).peers).toBe(0)

@@ -62,7 +62,7 @@ describe('a file with a secret', () => {
     const path = await fileWith(KEY, mode)
     const { code, message } = await errorOf({ secretKeyFile: path })
     expect(code).toBe('KEY_FILE_EXPOSED')
-    expect(message).toContain(`${path} has the mode 0${mode.toString(8)}`)
+    expect(message).toContain(`${path} has mode 0${mode.toString(8)}`)
     expect(message).toContain(`may ${verb} it: chmod 600`)
     expect((await errorOf({ clusterSecretFile: path })).code).toBe('KEY_FILE_EXPOSED')
   })

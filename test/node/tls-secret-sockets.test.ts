@@ -46,7 +46,7 @@ describe('a node does not start', () => {
   it.each<[string, string, NodeOptions]>([
     ['KEYS_MISSING', 'pass the cluster secret', {}],
     ['CLUSTER_SECRET_INVALID', 'keygen --shared', { clusterSecret: 'password' }],
-    ['KEYS_CONFLICT', 'remove the option tls', { clusterSecret, tls: { caFile: 'ca.crt' } }],
+    ['KEYS_CONFLICT', 'remove the tls option', { clusterSecret, tls: { caFile: 'ca.crt' } }],
     ['KEYS_CONFLICT', 'ZeroMQ key', { secretKey: 'a'.repeat(40) }],
     ['KEYS_CONFLICT', '"own" cannot verify them', { clusterSecret, transport: transport as never }],
   ])('with %s: %s', async (code, text, options) => {
@@ -78,7 +78,7 @@ it('replaces the secret by restarts, and delivers what has waited', async () => 
   newTwo.outbox.next({ pid: 1, msg: 'waited' })
   await expect
     .poll(() => newTwo.links.value.get(1)?.reason, PATIENT)
-    .toContain('another cluster secret')
+    .toContain('a different cluster secret')
   await one.close()
   expect(await firstValueFrom((await open(1, next)).inbox)).toMatchObject({ pid: 2, msg: 'waited' })
 })
@@ -142,7 +142,7 @@ describe('joinCluster', () => {
     const wrong = { seeds: [`tls://127.0.0.1:${port}`], clusterSecret: generateClusterSecret() }
     await expect(join(wrong)).rejects.toMatchObject({
       code: 'NOT_ADMITTED',
-      message: expect.stringContaining('another cluster secret'),
+      message: expect.stringContaining('a different cluster secret'),
     })
   })
 

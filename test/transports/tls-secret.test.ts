@@ -172,7 +172,7 @@ describe('both ends name the cause', () => {
     ['cluster name', preSharedKeys(secret, 'other')],
   ])('of another %s', async (_, keys) => {
     const { binding, limited } = await listen()
-    const cause = 'another cluster secret or cluster name'
+    const cause = 'a different cluster secret or cluster name'
     expect(await refusal(binding.endpoint, tlsSecretTransport(keys, 2))).toContain(cause)
     expect(await limited()).toContain(cause)
   })
@@ -233,7 +233,7 @@ describe('a listener', () => {
     const { binding, call, limited } = await listen()
     const [session] = await once(call(), 'session')
     call({ session }).write(FRAME)
-    expect(await limited()).toContain('offers no key')
+    expect(await limited()).toContain('does not offer a key')
     expect(binding.frames).toEqual([])
   })
 

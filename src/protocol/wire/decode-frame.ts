@@ -382,7 +382,7 @@ function readPids<T>(reader: FrameReader, read: () => T): T[] {
 /** Reads a u16 count, then the items. Allocates for items that are there, not for the count. */
 function readList<T>(reader: FrameReader, countMax: number, read: () => T): T[] {
   const count = reader.u16()
-  if (count > countMax) throw new MalformedFrame(`${count} items, at most ${countMax} are allowed`)
+  if (count > countMax) throw new MalformedFrame(`${count} items exceed the limit of ${countMax}`)
   let all: T[] = EMPTY_LIST
   for (let remaining = count; remaining > 0; remaining--) all = append(all, read())
   return all

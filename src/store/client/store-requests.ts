@@ -148,7 +148,7 @@ export function storeRequests(
 }
 
 function decoderOf<T>(isValid: TypeGuard<T>): Decode<T> {
-  return (value) => (isValid(value) ? { value } : { issues: ['msg: not of a store'] })
+  return (value) => (isValid(value) ? { value } : { issues: ['msg: not a store message'] })
 }
 
 function isRequest(value: unknown): value is StoreRequest {

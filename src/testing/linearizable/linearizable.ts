@@ -16,9 +16,10 @@ const CONFIGURATIONS_MAX = 5_000_000
 const STEPS_PER_TURN = 20_000
 
 /**
- * Checks whether a history is linearizable. It is if the operations can be put in an order in which
- * every answer is correct, and every operation that ended before another began comes first (Herlihy
- * and Wing, "Linearizability: A Correctness Condition for Concurrent Objects", TOPLAS 12(3), 1990).
+ * Checks whether a history is linearizable, meaning that its operations can be put in an order in
+ * which every answer is correct, and every operation that ended before another began comes first
+ * (Herlihy and Wing, "Linearizability: A Correctness Condition for Concurrent Objects", TOPLAS
+ * 12(3), 1990).
  *
  * An operation without an answer may take effect at any time after its start, or never. Omit
  * operations that were definitely refused.

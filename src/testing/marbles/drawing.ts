@@ -96,7 +96,8 @@ export function renderDrawing(
   let cursor = 0
   for (const [frame, marks] of groupByFrame(drawing.marks)) {
     if (!Number.isInteger(frame)) {
-      throw new DrawingError(`a mark at frame ${frame} is between two ${frameUnit(tickMs)}`)
+      const unit = frameUnit(tickMs)
+      throw new DrawingError(`a mark at frame ${frame} does not fall on a whole number of ${unit}`)
     }
     if (frame < cursor) {
       throw new DrawingError(`the mark at frame ${frame} overlaps the group before it: ${ADVICE}`)

@@ -37,8 +37,8 @@ export interface Replay {
    */
   readonly sends: Differences<SentEvent>
   /**
-   * If the traffic of streams, services, topics or presence differs, the reasons why this can
-   * happen even with a correct protocol. Otherwise empty.
+   * The reasons why stream, service, topic or presence traffic can differ even with a correct
+   * protocol. Empty unless that traffic differs.
    */
   readonly reasons: readonly string[]
 }

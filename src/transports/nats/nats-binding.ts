@@ -73,7 +73,7 @@ export class NatsBinding implements Binding, Attendant {
     const circuit = this.#circuits.get(connection)
     if (circuit === undefined)
       runtime.setImmediate(() => this.#notify(() => this.#handler.disconnected(connection)))
-    else if (circuit.unsentBytes > UNSENT_BYTES_MAX) circuit.abort('the caller does not read')
+    else if (circuit.unsentBytes > UNSENT_BYTES_MAX) circuit.abort('the caller is not reading')
     else circuit.send(frame)
   }
 

@@ -71,7 +71,7 @@ export class FramedSocket {
   send(frame: Frame): void {
     if (this.#isClosing) return
     if (this.#unsent.heldBytes > this.#limits.maxUnsentBytes) {
-      return this.#handler.failed('does not read its answers')
+      return this.#handler.failed('is not reading its answers')
     }
     this.#unsent.push(frame)
     this.#startWriting()

@@ -66,7 +66,7 @@ export class LiveCredentials {
   #report(problem: string): void {
     if (problem === this.#lastProblem && problem !== this.#reloadError) {
       this.#reloadError = problem
-      this.#warn(`node ${this.#source.pid} keeps the certificates that it has loaded: ${problem}`)
+      this.#warn(`node ${this.#source.pid} is keeping its current certificates: ${problem}`)
     }
     this.#lastProblem = problem
   }

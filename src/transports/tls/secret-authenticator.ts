@@ -25,11 +25,11 @@ const SOCKET_OPTIONS = { ALPNProtocols: [ALPN_PROTOCOL], rejectUnauthorized: fal
 const CAUSES: Authenticator['causes'] = [
   [
     /binder does not verify|alert (illegal parameter|decrypt error)/,
-    'it has another cluster secret or cluster name',
+    'it has a different cluster secret or cluster name',
   ],
   [
     /no suitable signature algorithm|no shared cipher/,
-    'it offers no key of a cluster secret, and may use certificates instead',
+    'it does not offer a key derived from a cluster secret, and may be using certificates instead',
   ],
 ]
 
@@ -55,7 +55,7 @@ export function secretAuthenticator(keyOf: PreSharedKeyOf, pid: Pid): Authentica
     // Every identity gets its key, so only a holder of the secret learns why it is refused.
     checkCaller(socket, { self, admitsPid = () => true }) {
       const claim = claims.get(socket)
-      if (claim === undefined || !hasUsedKey(socket)) return 'has not proven the cluster secret'
+      if (claim === undefined || !hasUsedKey(socket)) return 'did not prove it knows the secret'
       const own = self?.pid ?? pid
       const { from, to = own } = claim
       if (to !== own) return `has dialled node ${to}, but node ${own} listens at this address`
