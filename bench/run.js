@@ -27,6 +27,7 @@ const NAMES = [
   'streams/streams',
   'streams/nestjs',
   'dashboard/dashboard',
+  'resources/start',
   'resources/scale',
   'resources/memory',
   'resources/paused',

@@ -6,8 +6,8 @@ import { startKeyedPeer } from './keyed-peer.js'
 import { withDirectory } from './temp-dir.js'
 import { withHarness } from './run-harness.js'
 
-/** With fewer than about 90, Node.js cannot load the modules of the library. */
-const LIMIT_MIN = 100
+/** Enough to load the library and to start a node. */
+const LIMIT_MIN = 80
 const LIMIT_MAX = 256
 /** A node with one peer starts with about 30. */
 const LEFT_MAX = 48
@@ -15,7 +15,7 @@ const LEFT_MAX = 48
 const SECONDS_MAX = 60
 
 export const about =
-  'a process with 100 to 256 descriptors, few of them free at its start, none later'
+  'a process with 80 to 256 descriptors, few of them free at its start, none later'
 
 export const options = {
   times: { default: 40, about: 'how many processes' },

@@ -33,6 +33,12 @@ describe('npm run bench', () => {
     expect(result).toMatchObject({ serial: rate, pipelined: rate, large: rate })
   })
 
+  it('start: measures the import, and then the first node', async () => {
+    const { importCpuMs, firstNodeCpuMs } = await bench('start', '--runs', '1')
+    expect(importCpuMs).toBeGreaterThan(0)
+    expect(firstNodeCpuMs).toBeGreaterThan(importCpuMs as number)
+  })
+
   it('scale: ten nodes broadcast twice, and each receives every envelope once', async ({
     expect: own,
   }) => {

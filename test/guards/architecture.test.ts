@@ -1,10 +1,8 @@
 /** Architecture: layers, packages, circles, and no native addon before `createNode` needs it. */
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { emit, removeEmitted, runLocal } from './emit.ts'
+import { describe, expect, it } from 'vitest'
 import { closureOf, cyclesOf } from './graph.ts'
-import { ROOT, read, sourceOf, sourcesIn } from './sources.ts'
+import { read, sourceOf, sourcesIn } from './sources.ts'
 import { LAYERS, layeringProblems } from './layering.ts'
-import { join } from 'node:path'
 
 const SOURCES = sourcesIn('src')
 /** Packages that `index.ts` may load: pure JavaScript, all of them. */
@@ -42,27 +40,6 @@ describe('the layers of src', () => {
     expect(
       packages.filter((name) => !name.startsWith('node:') && !INDEX_PACKAGES.has(name)),
     ).toEqual([])
-  })
-})
-
-describe('a process that imports the package', () => {
-  let folder = ''
-  const addons = (target: string): unknown => {
-    const { output } = runLocal('../test/guards/addons.js', target)
-    return JSON.parse(output)
-  }
-  beforeAll(() => {
-    folder = emit('architecture')
-  })
-  afterAll(() => removeEmitted('architecture'))
-
-  it('has loaded no native addon', () => {
-    expect(addons(join(ROOT, folder, 'index.js'))).toEqual([])
-  })
-
-  it('has loaded one once it imports the ZeroMQ transport', () => {
-    const zmq = join(ROOT, folder, 'transports/zmq/zmq-transport.js')
-    expect(addons(zmq)).toEqual([expect.stringMatching(/\.node$/)])
   })
 })
 

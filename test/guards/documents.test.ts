@@ -52,7 +52,9 @@ describe('the tarball', () => {
   it('has every file that its documents link to', () => {
     const files = packedFiles()
     // A document may link to a folder.
-    const folders = files.map((path) => path.slice(0, path.lastIndexOf('/') + 1))
+    const folders = files.flatMap((path) =>
+      [...path.matchAll(/\//g)].map(({ index }) => path.slice(0, index + 1)),
+    )
     const packed = new Set([...files, ...folders])
     const inside = DOCUMENTS.filter(({ path }) => packed.has(path))
     expect(inside.map(({ path }) => path)).toContain('docs/reference/config.md')

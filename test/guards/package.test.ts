@@ -3,7 +3,9 @@ import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { ROOT, filesIn, read } from './sources.ts'
+import { linksOf } from '../docs/documents.ts'
+import { ENTRIES } from './declarations.ts'
+import { ROOT, filesIn, read, withoutComments } from './sources.ts'
 
 interface Manifest {
   readonly type?: string
@@ -64,15 +66,26 @@ describe('the tarball', () => {
     expect(unexpected).toEqual([])
   })
 
-  it('holds what is built from src, no more and no less: `npm run build` when this fails', () => {
-    const sources = filesIn('src').filter((path) => !path.startsWith('src/dashboard/page/'))
-    const built = sources.flatMap((path) => {
-      const name = path.replace(/^src/, 'dist').replace(/\.ts$/, '')
-      return [`${name}.d.ts`, `${name}.js`]
-    })
-    const page = ['LICENSES.txt', 'icon.svg', 'index.html', 'page.css', 'page.js']
-    built.push(...page.map((name) => `dist/dashboard/page/${name}`))
-    expect(packed.filter((path) => path.startsWith('dist/')).toSorted()).toEqual(built.toSorted())
+  it('holds the page of the dashboard, and only the declarations that an entry point reaches', () => {
+    const reached = new Set(ENTRIES)
+    for (const path of reached) {
+      const imports = withoutComments(read(path)).matchAll(/['"](\.[^'"]*)\.ts['"]/g)
+      for (const [, to] of imports) reached.add(join(path, '..', `${to}.d.ts`))
+    }
+    const page = ['LICENSES.txt', 'icon.svg', 'index.html', 'page.css']
+    const others = packed.filter((path) => path.startsWith('dist/') && !path.endsWith('.js'))
+    expect(others.toSorted()).toEqual(
+      [...reached, ...page.map((name) => `dist/dashboard/page/${name}`)].toSorted(),
+    )
+  })
+
+  it('holds the pictures that its documents show, and no gallery: see `files` in package.json', () => {
+    const shown = packed
+      .filter((path) => path.endsWith('.md'))
+      .flatMap((path) => linksOf({ path, text: read(path) }).map((link) => link.path))
+    const isPicture = (path: string) => /^docs\/marbles\/.*\.svg$/.test(path)
+    expect(new Set(packed.filter(isPicture))).toEqual(new Set(shown.filter(isPicture)))
+    expect(packed).not.toContain('marbles/README.md')
   })
 
   it('holds every file that exports and bin name; types come first', () => {
@@ -82,10 +95,6 @@ describe('the tarball', () => {
       main: './dist/index.js',
       types: './dist/index.d.ts',
     })
-    const documents = ['CHANGELOG.md', 'CONTRIBUTING.md', 'SECURITY.md']
-    expect(MANIFEST['files']).toEqual([
-      ...['dist', 'docs', 'examples/deploy', 'marbles', ...documents, 'config.schema.json'],
-    ])
     const entries = Object.values(MANIFEST.exports ?? {})
     const targets = entries.flatMap((entry) =>
       typeof entry === 'string' ? entry : Object.values(entry),
@@ -119,7 +128,7 @@ describe('the tarball', () => {
 
   it('has a command that a shell can run', () => {
     for (const path of Object.values(MANIFEST.bin ?? {})) {
-      expect(read(path.replace('./dist', 'src').replace(/js$/, 'ts'))).toMatch(/^#!.*\bnode\n/)
+      expect(read(path)).toMatch(/^#!.*\bnode\n/)
     }
   })
 })

@@ -42,7 +42,7 @@ if (RENDER) {
       const paths = expectedPages.map(({ path }) => path).toSorted()
       const now = existingPaths()
       expect(
-        paths.filter((path) => !now.includes(path)),
+        paths.filter((path) => !existsSync(`${ROOT}${path}`)),
         `missing; ${ADVICE}`,
       ).toEqual([])
       expect(

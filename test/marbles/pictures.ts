@@ -1,4 +1,4 @@
-/** The content of `docs/marbles`: a picture of each marble test, and an index page. */
+/** The content of `docs/marbles`: a picture of each marble test, their legend, and the gallery. */
 import { readFileSync, readdirSync } from 'node:fs'
 import type { MarbleTest } from '../../src/testing/marbles/marble-test.ts'
 import { OPERATOR_SOURCES } from '../docs/operator-sources.ts'
@@ -18,10 +18,17 @@ export const PICTURES = 'docs/marbles/'
 
 const ROOT = new URL('../../', import.meta.url)
 const SLUG_MAX = 64
-const HEAD = `# Marble gallery
+/** Outside `docs`, because the package has only the pictures that the manual shows. */
+export const GALLERY = 'marbles/README.md'
+const GALLERY_HEAD = `# Marble gallery
+
+The [legend](../${PICTURES}README.md) explains the symbols.
+`
+const LEGEND = `# Marble diagrams
 
 These diagrams are generated from the [marble tests](../reference/marbles.md) by
-\`npm run marbles -- --svg\`. Time runs from left to right, in milliseconds.
+\`npm run marbles -- --svg\`. Time runs from left to right, in milliseconds. In the repository,
+[marbles/](../../marbles/) has a gallery with the diagram of every test.
 
 | Symbol | Meaning |
 |---|---|
@@ -56,26 +63,27 @@ export function picturedTests(): readonly MarbleTest[] {
   return [...inFiles, ...docstringTests().map(({ test }) => test)]
 }
 
-/** Returns all files of the folder, the index first. */
+/** Returns the gallery, and then all files of the folder. */
 export function pages(): readonly Page[] {
   const chapters = marbleFiles().map((path) => {
     const name = path.slice('marbles/'.length, -'.txt'.length)
     return { name, pictures: picturesOf(readFileSync(new URL(path, ROOT), 'utf8'), path, name) }
   })
   const sections = chapters.map(({ name, pictures }) => {
-    const images = pictures.map(({ title, path }) => `![${plain(title)}](${relative(path)})`)
-    return [`## ${name}`, `[${name}.txt](../../marbles/${name}.txt)`, ...images].join('\n\n')
+    const images = pictures.map(({ title, path }) => `![${plain(title)}](../${path})`)
+    return [`## ${name}`, `[${name}.txt](${name}.txt)`, ...images].join('\n\n')
   })
   const contents = chapters.map(({ name, pictures }) => {
     const count = pictures.length === 1 ? 'one picture' : `${pictures.length} pictures`
     return `- [${name}](#${anchorOf(name)}): ${count}`
   })
-  const index = {
-    path: `${PICTURES}README.md`,
-    text: `${HEAD}\n${contents.join('\n')}\n\n${sections.join('\n\n')}\n`,
+  const legend = { path: `${PICTURES}README.md`, text: LEGEND }
+  const gallery = {
+    path: GALLERY,
+    text: `${GALLERY_HEAD}\n${contents.join('\n')}\n\n${sections.join('\n\n')}\n`,
   }
   const pictures = [...chapters.flatMap((chapter) => chapter.pictures), ...docstringPictures()]
-  return [index, ...pictures.map(({ path, text }) => ({ path, text }))]
+  return [gallery, legend, ...pictures.map(({ path, text }) => ({ path, text }))]
 }
 
 /** The anchor of a heading, as GitHub makes it. */
@@ -130,10 +138,6 @@ function docstringTests(): readonly { readonly name: string; readonly test: Marb
 function textOf(test: MarbleTest): string {
   const comments = [...test.comments, ...remarksOf(test)]
   return renderSvg({ ...test, comments }, renderMarbleTest(test), callTextOf(test))
-}
-
-function relative(path: string): string {
-  return path.slice(PICTURES.length)
 }
 
 function plain(title: string): string {

@@ -7,7 +7,7 @@ const USAGE = `usage: npm run marbles [-- --rewrite] [--svg]
 Runs every marble test of marbles/ in virtual time, and checks that its picture is up to date.
 
   --rewrite  replaces the lines below each "----" by the actual output; review the diff
-  --svg      renders every marble test to docs/marbles/, with an index; removes other pictures
+  --svg      renders every marble test to docs/marbles/, with a gallery; removes other pictures
   --help     prints this text
 
 With both options, --rewrite runs first.`

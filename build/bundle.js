@@ -1,0 +1,118 @@
+/**
+ * Bundles `src` into a few files, because Node.js spends more time on finding and linking a module
+ * than on running it. All entry points are bundled together, so they share one copy of each module.
+ */
+import { readFileSync } from 'node:fs'
+import { isAbsolute, join, posix, relative, sep } from 'node:path'
+import { build } from 'rolldown'
+
+/** The programs that the library starts in a thread or process of their own. */
+const WORKERS = ['cli/demo/shop-worker', 'cli/demo/worker', 'testing/explore/explore-worker']
+
+/** Not public: the modules that benchmarks, faults and checks import from `dist` by path. */
+const FOR_TOOLS = [
+  'base/seeded-random',
+  'cli/certificate-files',
+  'codec/message-pack',
+  'keys/certificate-names',
+  'keys/cluster-secret',
+  'keys/key-text',
+  'keys/x25519',
+  'ports/codec',
+  'ports/system',
+  'protocol/proof',
+  'protocol/wire/data-frame',
+  'protocol/wire/decode-frame',
+  'protocol/wire/encode-frame',
+  'protocol/wire/entry',
+  'protocol/wire/frame-bytes',
+  'protocol/wire/frames',
+  'storage/log-storage',
+  'storage/node-files',
+  'testing/simulation/time/virtual-clock',
+  'transports/zmq/zmq-transport',
+]
+
+/** Tells by its own file name whether an application has bundled the library. */
+const LIBRARY_FOLDER = 'testing/library-folder'
+
+/**
+ * @param {string} root the folder of the repository
+ * @param {readonly string[]} entries the public entry points, as paths in `src` without extension
+ */
+export async function bundle(root, entries) {
+  const src = join(root, 'src')
+  const fileOf = (/** @type {string} */ name) => join(src, `${name}.ts`)
+  /** The folders of those modules that find other files by their own URL. */
+  const requiredFolders = (/** @type {readonly string[]} */ ids) =>
+    ids
+      .filter((id) => isAbsolute(id) && /^(?! *\/?\*)[^"\n]*import\.meta\.url/m.test(read(id)))
+      .map((id) => posix.dirname(relative(src, id).replaceAll(sep, '/')))
+  /** @type {Set<string> | undefined} */
+  let core
+  const { output } = await build({
+    cwd: root,
+    input: Object.fromEntries(
+      [...entries, ...WORKERS, ...FOR_TOOLS].map((name) => [name, fileOf(name)]),
+    ),
+    platform: 'node',
+    tsconfig: join(root, 'tsconfig.build.json'),
+    transform: { target: 'node20.19' },
+    external: (specifier) => !specifier.startsWith('.') && !isAbsolute(specifier),
+    preserveEntrySignatures: 'strict',
+    // The bundle runs what the source runs, which is what most tests import.
+    treeshake: false,
+    checks: { pluginTimings: false },
+    onLog: (level, log, handle) => handle(level === 'warn' ? 'error' : level, log),
+    output: {
+      dir: join(root, 'dist'),
+      keepNames: true,
+      minify: false,
+      minifyInternalExports: false,
+      comments: { jsdoc: false },
+      chunkFileNames: ({ moduleIds }) => `${requiredFolders(moduleIds)[0] ?? 'chunks'}/[name].js`,
+      codeSplitting: {
+        groups: [
+          {
+            name(id, graph) {
+              core ??= staticImportsOf(fileOf('index'), graph)
+              if (id === fileOf(LIBRARY_FOLDER)) return posix.basename(LIBRARY_FOLDER)
+              return core.has(id) ? 'core' : null
+            },
+          },
+        ],
+      },
+    },
+  })
+  for (const chunk of output) {
+    if (chunk.type !== 'chunk') continue
+    const other = requiredFolders(chunk.moduleIds).find(
+      (one) => one !== posix.dirname(chunk.fileName),
+    )
+    if (other !== undefined) {
+      throw new Error(
+        `${chunk.fileName} has a module that needs its own URL to be in dist/${other}`,
+      )
+    }
+  }
+}
+
+/**
+ * Returns the modules that load before `entry` runs.
+ *
+ * @param {string} entry
+ * @param {import('rolldown').ChunkingContext} graph
+ */
+function staticImportsOf(entry, graph) {
+  const reached = new Set([entry])
+  for (const id of reached) {
+    for (const imported of graph.getModuleInfo(id)?.importedIds ?? []) reached.add(imported)
+  }
+  reached.delete(entry)
+  return reached
+}
+
+/** @param {string} file */
+function read(file) {
+  return readFileSync(file, 'utf8')
+}

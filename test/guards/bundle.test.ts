@@ -1,0 +1,66 @@
+/** The bundle in `dist`: run `npm run build` first. */
+import { execFileSync } from 'node:child_process'
+import { existsSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { describe, expect, it } from 'vitest'
+import { ENTRIES } from './declarations.ts'
+import { ROOT, filesBelow } from './sources.ts'
+
+const node = (...args: string[]) =>
+  JSON.parse(execFileSync(process.execPath, args, { cwd: ROOT, encoding: 'utf8' }))
+const loadedBy = (file: string): string[] => node('test/guards/loaded.js', join(ROOT, file))
+/** The bundler names the source of each part of a file. */
+const modulesIn = (text: string) => text.match(/(?<=^\/\/ )src\/.*/gm) ?? []
+
+describe('the bundle', () => {
+  it('has one copy of each module', () => {
+    const modules = filesBelow('dist', '.js').flatMap(({ text }) => modulesIn(text))
+    expect(modules).toContain('src/model/cluster-error.ts')
+    expect(modules.length).toBe(new Set(modules).size)
+  })
+
+  it('has entry points that export what the source exports, and share their classes', async () => {
+    const files = ENTRIES.map((path) => path.replace('.d.ts', '.js'))
+    const program = `
+      import { ClusterError } from 'rx-cluster'
+      import { openStore } from 'rx-cluster/raft'
+      import { simulate } from 'rx-cluster/testing'
+      const thrownBy = async (call) => { try { await call() } catch (error) { return error } }
+      const errors = await Promise.all([openStore, simulate].map(thrownBy))
+      const entries = await Promise.all(${JSON.stringify(files)}.map((file) => import('./' + file)))
+      const names = entries.map((entry) => Object.entries(entry).map(([key, { name }]) => [key, name]))
+      const shared = errors.map((error) => error instanceof ClusterError)
+      console.log(JSON.stringify({ shared, stack: errors[1].stack, names: names.map(Object.fromEntries) }))`
+    const { shared, stack, names } = node('--input-type=module', '--eval', program)
+    expect(shared).toEqual([true, true])
+    expect(stack).toMatch(/at simulate \(.*dist\/.*\.js:\d+:\d{1,2}\)/)
+    for (const [index, file] of files.entries()) {
+      const source = await import(join(ROOT, file.replace(/^dist(.*)js$/, 'src$1ts')))
+      const own = Object.entries<{ name?: string }>(source).map(([key, { name }]) => [key, name])
+      expect(names[index], file).toEqual(Object.fromEntries(own))
+    }
+  })
+
+  it('loads a few files for rx-cluster: no transport, no addon, and no other entry point', () => {
+    const loaded = loadedBy('dist/index.js')
+    const own = loaded.filter((url) => url.includes('/dist/') && !url.includes('/node_modules/'))
+    expect(own.length).toBeLessThan(6)
+    const modules = own.flatMap((url) => modulesIn(readFileSync(new URL(url), 'utf8')))
+    expect(modules).toContain('src/node/open-node.ts')
+    const lazy = /^src\/(transports\/(zmq|tls|nats)|testing|cli|store|nestjs|otel)\//
+    expect(modules.filter((path) => lazy.test(path))).toEqual([])
+    expect(loaded.filter((url) => /\.node$|zeromq|@nats-io|^node:tls$/.test(url))).toEqual([])
+  })
+
+  it('loads the addon with the ZeroMQ transport', () => {
+    const loaded = loadedBy('dist/transports/zmq/zmq-transport.js')
+    expect(loaded.filter((path) => path.endsWith('.node'))).toHaveLength(1)
+  })
+
+  it('has each file that a tool imports by path: see FOR_TOOLS in build/bundle.js', () => {
+    const tools = ['bench', 'checks', 'faults', 'harness'].flatMap((one) => filesBelow(one, '.js'))
+    const named = tools.flatMap(({ text }) => text.match(/(?<=\.\.\/)dist\/[\w/-]+\.js/g) ?? [])
+    expect(named).toContain('dist/base/seeded-random.js')
+    expect(named.filter((path) => !existsSync(join(ROOT, path)))).toEqual([])
+  })
+})
