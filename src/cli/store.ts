@@ -2,6 +2,7 @@
 import { CommandError } from './errors.ts'
 import { compact } from './store/compact.ts'
 import { type StoreOptions, useNode, useStore, withStoreOptions } from './store/connection.ts'
+import { askStatus } from './store/ask-status.ts'
 import { backup, restore } from './store/backup.ts'
 import { EMPTY, catchError, defer, expand, firstValueFrom, map, mergeMap, of, toArray } from 'rxjs'
 import { fromJson, toJson } from '../codec/json-message.ts'
@@ -180,13 +181,10 @@ function watch(config: string, prefix: string | undefined, options: StoreOptions
 
 function members(config: string, options: StoreOptions): Promise<void> {
   return useNode(config, options, async (node) => {
-    const channel = groupChannel(node, 'store', options.group)
-    const definition = storeRequests(options.group)
-    const timeoutMs = options.timeout / 2
     const rows = await Promise.all(
       regularPids(node.peers.value).map((pid) =>
         firstValueFrom(
-          request(channel, pid, definition, { type: 'status' }, { timeoutMs }).pipe(
+          askStatus(node, pid, options.group, options.timeout / 2).pipe(
             map(({ msg }): MemberRow => ({ pid, ...msg.status })),
             catchError((error: Error) => of<MemberRow>({ pid, problem: error.message })),
           ),

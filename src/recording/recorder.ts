@@ -19,6 +19,7 @@ import type { NodeTraceEvent } from './trace-event.ts'
 import type { Pid } from '../model/pid.ts'
 import type { Probe, SentHeader } from '../ports/probe.ts'
 import { RingQueue } from '../base/ring-queue.ts'
+import { applyToLinks } from './link-states.ts'
 import { limitsOf } from '../model/limits.ts'
 import { systemDate } from '../ports/system.ts'
 import type { Watchers } from '../ports/node-services.ts'
@@ -201,11 +202,8 @@ export class Recorder implements Probe {
     this.#bytes -= bytes
     this.#dropped++
     if (this.#ring.length === 0) this.#last = undefined
-    if (data.type === 'link') this.#links.set(data.peer, data.state)
-    else if (data.type === 'peers') {
-      this.#peers = new Map(data.peers.map((peer) => [peer.pid, peer]))
-      for (const pid of this.#links.keys()) if (!this.#peers.has(pid)) this.#links.delete(pid)
-    }
+    if (data.type === 'link' || data.type === 'peers') applyToLinks(this.#links, data)
+    if (data.type === 'peers') this.#peers = new Map(data.peers.map((peer) => [peer.pid, peer]))
   }
 }
 

@@ -3,6 +3,7 @@ import type { NodeTraceEvent, ReceivedEvent, SentEvent } from '../../recording/t
 import type { Pid } from '../../model/pid.ts'
 import type { Recording } from '../../recording/recording.ts'
 import type { TimelineMark } from '../../testing/marbles/timeline.ts'
+import { applyToLinks } from '../../recording/link-states.ts'
 import { createHash } from 'node:crypto'
 import { contentText } from '../../codec/json-envelope.ts'
 
@@ -82,16 +83,11 @@ function timelineMarks(recording: Recording): readonly TimelineMark[] {
         })
       }
     }
-    if (event.type === 'peers') {
-      // The link of a peer that is added again is another link.
-      const pids = new Set(event.peers.map(({ pid }) => pid))
-      for (const pid of linkStates.keys()) if (!pids.has(pid)) linkStates.delete(pid)
-    }
+    if (event.type === 'peers') applyToLinks(linkStates, event)
     if (event.type === 'link') {
       const { peer, state, reason } = event
       if (reason !== undefined) marks.push({ atMs, lane: peerLaneName(peer), meaning: reason })
-      const previous = linkStates.get(peer)
-      linkStates.set(peer, state)
+      const previous = applyToLinks(linkStates, event)
       // A link that was never up does not go down: it only says why it is not up.
       const wasUp = previous === 'up' || previous === 'unresponsive'
       if (previous === state || state === 'idle' || (state === 'down' && !wasUp)) continue

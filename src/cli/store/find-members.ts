@@ -1,13 +1,12 @@
 /** A config does not say which of its nodes have a replica of a store. */
 import { CommandError } from '../errors.ts'
 import { askReports } from '../../replication/admin/admin-requests.ts'
-import { ANSWER_MS, storeRequests } from '../../store/client/store-requests.ts'
+import { ANSWER_MS } from '../../store/client/store-requests.ts'
 import { EMPTY, catchError, lastValueFrom, merge, takeWhile, toArray } from 'rxjs'
 import type { ClusterNode } from '../../node/cluster-node.ts'
 import type { Pid } from '../../model/pid.ts'
-import { groupChannel } from '../../ports/node-services.ts'
 import { regularPids } from '../../model/peer.ts'
-import { request } from '../../requests/request.ts'
+import { askStatus } from './ask-status.ts'
 
 /**
  * Asks all nodes at once: in turn, each one without a replica would cost a timeout. If none
@@ -19,12 +18,9 @@ export async function findMembers(
   timeoutMs: number,
 ): Promise<readonly Pid[]> {
   const peers = regularPids(node.peers.value)
-  const channel = groupChannel(node, 'store', group)
-  const options = { timeoutMs: Math.min(timeoutMs, ANSWER_MS) }
+  const answerMs = Math.min(timeoutMs, ANSWER_MS)
   const asked = peers.map((pid) =>
-    request(channel, pid, storeRequests(group), { type: 'status' }, options).pipe(
-      catchError(() => EMPTY),
-    ),
+    askStatus(node, pid, group, answerMs).pipe(catchError(() => EMPTY)),
   )
   const replies = await lastValueFrom(
     merge(...asked).pipe(
@@ -33,7 +29,7 @@ export async function findMembers(
     ),
   )
   const found = new Set(replies.flatMap(({ pid, msg }) => [pid, ...(msg.status?.voters ?? [])]))
-  if (found.size === 0) await refuseOtherMachine(node, peers, group, options.timeoutMs)
+  if (found.size === 0) await refuseOtherMachine(node, peers, group, answerMs)
   return found.size === 0 ? peers : peers.filter((pid) => found.has(pid))
 }
 

@@ -15,13 +15,12 @@ import {
   timer,
 } from 'rxjs'
 import type { ReplicaReport, ReplicaState, StoreReport } from '../../replication/admin/report.ts'
-import { type StoreReply, storeRequests } from '../../store/client/store-requests.ts'
+import type { StoreReply } from '../../store/client/store-requests.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'
 import type { Pid } from '../../model/pid.ts'
 import { askReports } from '../../replication/admin/admin-requests.ts'
-import { groupChannel } from '../../ports/node-services.ts'
 import { regularPids } from '../../model/peer.ts'
-import { request } from '../../requests/request.ts'
+import { askStatus } from './ask-status.ts'
 import { setTimeout as sleep } from 'node:timers/promises'
 
 /** Nodes without replicas never reply. They get this long once all members have. */
@@ -114,10 +113,7 @@ function askNode(
     }),
   )
   // Replies keep their order, so this one wins only where the first request is unknown.
-  const channel = groupChannel(node, 'store', group)
-  const older = request(channel, pid, storeRequests(group), { type: 'status' }, { timeoutMs }).pipe(
-    map(({ msg }) => fromStatus(pid, msg)),
-  )
+  const older = askStatus(node, pid, group, timeoutMs).pipe(map(({ msg }) => fromStatus(pid, msg)))
   const down = node.links.pipe(
     filter((links) => links.get(pid)?.state === 'down'),
     map(() => silent(node, pid)),

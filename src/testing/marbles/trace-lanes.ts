@@ -2,7 +2,9 @@
  * Converts the trace events of one node to the marks of one lane (inbox, output, links or dead).
  */
 import type { NodeTraceEvent, TraceEvent, TraceEventOf } from '../../recording/trace-event.ts'
+import type { LinkState } from '../../model/peer.ts'
 import type { Pid } from '../../model/pid.ts'
+import { applyToLinks } from '../../recording/link-states.ts'
 
 /** The kinds of lanes of a node. */
 export type LaneKind = 'inbox' | 'output' | 'links' | 'dead'
@@ -72,16 +74,11 @@ function linkMarks<T>(
   { links }: LaneValues<T>,
 ): readonly LaneMark<T>[] {
   const frames = new Map<number, Record<Pid, string>>()
-  const states = new Map<Pid, string>()
+  const states = new Map<Pid, LinkState>()
   for (const event of nodeEvents) {
-    if (event.type === 'peers') {
-      // The link of a peer that is added again is another link.
-      const pids = new Set(event.peers.map(({ pid }) => pid))
-      for (const pid of states.keys()) if (!pids.has(pid)) states.delete(pid)
-    }
+    if (event.type === 'peers') applyToLinks(states, event)
     // A change of the reason alone is no mark.
-    if (event.type !== 'link' || states.get(event.peer) === event.state) continue
-    states.set(event.peer, event.state)
+    if (event.type !== 'link' || applyToLinks(states, event) === event.state) continue
     const at = frame(event)
     frames.set(at, { ...frames.get(at), [event.peer]: event.state })
   }

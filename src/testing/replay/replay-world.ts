@@ -5,7 +5,8 @@ import { MemoryNetwork } from '../../transports/memory/memory-network.ts'
 import type { NodeConfig } from '../../config/config.ts'
 import type { NodeTraceEvent } from '../../recording/trace-event.ts'
 import { optionalFields } from '../../model/envelope.ts'
-import type { Peer } from '../../model/peer.ts'
+import { applyToLinks } from '../../recording/link-states.ts'
+import type { LinkState, Peer } from '../../model/peer.ts'
 import { type PeerIncarnation, allPeersIn } from './peer-incarnations.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { Protocol } from '../simulation/world.ts'
@@ -42,7 +43,7 @@ export class ReplayWorld {
   readonly #probe: ReplayProbe
   readonly #transport: GatedTransport
   /** The state of each link, without its reason. */
-  readonly #linkStates = new Map<Pid, string>()
+  readonly #linkStates = new Map<Pid, LinkState>()
   #node: ClusterNode | undefined
   #endpoint = ''
   #subscription = new Subscription()
@@ -97,11 +98,11 @@ export class ReplayWorld {
     this.trace.push({ ...this.#eventFields(), type: 'started', incarnation: node.incarnation })
     // Not a subscription of `node.events`: it would hide errors that nothing else sees.
     this.#probe.onEvent = (event) => {
-      if (event.channel !== undefined) return
+      if (event.channel !== undefined || event.type !== 'link') return
       // The reasons are those of this transport, not of the recorded one.
-      if (event.type !== 'link' || this.#linkStates.get(event.pid) === event.state) return
-      this.#linkStates.set(event.pid, event.state)
-      this.trace.push({ ...this.#eventFields(), type: 'link', peer: event.pid, state: event.state })
+      const change = { type: 'link', peer: event.pid, state: event.state } as const
+      if (applyToLinks(this.#linkStates, change) === event.state) return
+      this.trace.push({ ...this.#eventFields(), ...change })
     }
     node.bound().subscribe((endpoint) => (this.#endpoint = endpoint))
     this.finishEvent()
@@ -179,9 +180,7 @@ export class ReplayWorld {
     const isUnchanged = ({ pid, endpoint }: Peer): boolean =>
       current.get(pid)?.endpoint === endpoint
     if (current.size === peers.length && peers.every(isUnchanged)) return
-    // The link of a peer that is added again is another link.
-    const pids = new Set(peers.map(({ pid }) => pid))
-    for (const pid of this.#linkStates.keys()) if (!pids.has(pid)) this.#linkStates.delete(pid)
+    applyToLinks(this.#linkStates, { type: 'peers', peers })
     this.#process.runAs(() => node.peers.next(new Map(peers.map((peer) => [peer.pid, peer]))))
   }
 

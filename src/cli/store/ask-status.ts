@@ -1,0 +1,18 @@
+/** The request by which commands find and describe the members of a store. */
+import type { Observable } from 'rxjs'
+import type { Pid } from '../../model/pid.ts'
+import type { ClusterNode } from '../../node/cluster-node.ts'
+import { groupChannel } from '../../ports/node-services.ts'
+import { request } from '../../requests/request.ts'
+import { type StoreReply, storeRequests } from '../../store/client/store-requests.ts'
+
+/** Asks a node for the status of its replica. A node without a replica never replies. */
+export function askStatus(
+  node: ClusterNode,
+  pid: Pid,
+  group: string,
+  timeoutMs: number,
+): Observable<{ readonly pid: Pid; readonly msg: StoreReply }> {
+  const channel = groupChannel(node, 'store', group)
+  return request(channel, pid, storeRequests(group), { type: 'status' }, { timeoutMs })
+}
