@@ -2,7 +2,7 @@
 import { type ExploreFailure, failureAt, missedFailure } from './failure.ts'
 import { NO_RESULTS, type SeedResults, mergeResults, trySeeds } from './try-seeds.ts'
 import { checkFaultsMet, coverageOf } from './coverage.ts'
-import { cpus } from 'node:os'
+import { availableParallelism } from 'node:os'
 import {
   A_FUNCTION,
   type Rule,
@@ -129,7 +129,7 @@ const SLOW_RANGE_MS = 30_000
  */
 export async function explore(options: ExploreOptions): Promise<Exploration> {
   checkOptions('explore', options, { required: { scenario: A_SCENARIO }, optional: OPTION_RULES })
-  const { seeds = 1_000, firstSeed = 1, cores = cpus().length } = options
+  const { seeds = 1_000, firstSeed = 1, cores = availableParallelism() } = options
   if (isRecord(options.shrink))
     checkOptions('explore: shrink', options.shrink, { optional: SHRINK_RULES })
   const scenario = await loadScenario(options.scenario)
