@@ -1,6 +1,7 @@
 import { availableParallelism } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import { defineConfig } from 'vitest/config'
+import { bindImports } from './test/bind-imports.ts'
 import { LongestFirst } from './test/longest-first.ts'
 
 const source = (path: string): string => fileURLToPath(new URL(path, import.meta.url))
@@ -8,7 +9,7 @@ const source = (path: string): string => fileURLToPath(new URL(path, import.meta
 /** They load libzmq, which ends its process where it fails, or send a signal to their own process. */
 const ALONE = [
   'test/discovery/config-file.test.ts',
-  'test/node/{contract,create-node,fake-timers,lifecycle,link-reasons,transfer}.test.ts',
+  'test/node/{create-node,fake-timers,lifecycle,link-reasons}.test.ts',
   'test/**/*sockets.test.ts',
   'test/transports/{tls,zmq}*.test.ts',
 ]
@@ -23,29 +24,46 @@ const SLOW = [
   'test/docs/{code-blocks,quick-start,secured-cluster}.test.ts',
   'test/contract/arguments.test.ts',
   'test/discovery/seeds.test.ts',
-  'test/node/amplification.test.ts',
+  'test/node/{amplification,channel-sockets,contract,transfer}.test.ts',
+  'test/node/{keyed,tls}-sockets.test.ts',
+  'test/joining/sockets.test.ts',
   'test/replay/replay-recording.test.ts',
-  'test/transports/zmq-hardened.test.ts',
+  'test/transports/{tls-contract,zmq-contract,zmq-hardened}.test.ts',
   'test/protocol/{acknowledged-by-data,many-sessions,send-buffer}.test.ts',
   'test/simulation/{determinism,disk,one-leader-per-term}.test.ts',
   'test/linearizable/porcupine.test.ts',
   'test/replication/{store,whole-store,replaced-disks}.test.ts',
 ]
 
+/** They need no process of their own, but take too long for `npm test`. */
+const LONG = [
+  'test/codec/{foreign-realm,message-pack,untrusted}.test.ts',
+  'test/dashboard/problems.test.ts',
+  'test/flow/{bus,busy-providers,choosing-providers,faults,streams}.test.ts',
+  'test/joining/{joining,one-node}.test.ts',
+  'test/marbles/svg.test.ts',
+  'test/nestjs/{joining,transport}.test.ts',
+  'test/node/{channels,large,lost-hosts,occasional,replies,replies-model}.test.ts',
+  'test/observability/{replica-problems,replicas}.test.ts',
+  'test/recording/recorder.test.ts',
+  'test/replication/{mistakes,standing,versions,write-path}.test.ts',
+  'test/simulation/{durable-state,go-cluster,pauses,simulate}.test.ts',
+  'test/storage/file-storage.test.ts',
+  'test/store/{closing,connect-store,frames,open-store}.test.ts',
+  'test/transports/memory.test.ts',
+]
+
+/** The project `slow` breaks real servers and disks, so its warnings depend on timing. */
+const setupFiles = ['test/setup-warnings.ts']
 const RESULTS = process.env['TEST_RESULTS']
 const ALL = ['test/**/*.test.ts']
 
 export default defineConfig({
+  plugins: [bindImports(source('./src/'))],
   resolve: {
     alias: [
       { find: /^rx-cluster$/, replacement: source('./src/index.ts') },
-      { find: /^rx-cluster\/nestjs$/, replacement: source('./src/nestjs.ts') },
-      { find: /^rx-cluster\/nats$/, replacement: source('./src/nats.ts') },
-      { find: /^rx-cluster\/otel$/, replacement: source('./src/otel.ts') },
-      { find: /^rx-cluster\/dashboard$/, replacement: source('./src/dashboard.ts') },
-      { find: /^rx-cluster\/discovery$/, replacement: source('./src/discovery.ts') },
-      { find: /^rx-cluster\/raft$/, replacement: source('./src/raft.ts') },
-      { find: /^rx-cluster\/testing$/, replacement: source('./src/testing.ts') },
+      { find: /^rx-cluster\/(\w+)$/, replacement: source('./src/$1.ts') },
     ],
   },
   test: {
@@ -53,14 +71,24 @@ export default defineConfig({
       {
         extends: true,
         // To load the library once per file took a fifth of the time. Tests restore what they replace.
-        test: { name: 'fast', include: ALL, exclude: [...ALONE, ...SLOW], isolate: false },
+        test: {
+          name: 'fast',
+          include: ALL,
+          exclude: [...ALONE, ...LONG, ...SLOW],
+          setupFiles,
+          isolate: false,
+        },
       },
-      { extends: true, test: { name: 'sockets', include: ALONE, exclude: SLOW } },
+      { extends: true, test: { name: 'sockets', include: ALONE, exclude: SLOW, setupFiles } },
+      { extends: true, test: { name: 'long', include: LONG, setupFiles, isolate: false } },
       { extends: true, test: { name: 'slow', include: SLOW } },
     ],
     // `.ci/run` adds up the results of both suites.
     ...(RESULTS === undefined ? {} : { reporters: ['default', 'json'], outputFile: RESULTS }),
     pool: 'forks',
+    // The second suite, and each later run, transforms only the files that have changed.
+    experimental: { fsModuleCache: true },
+    setupFiles: ['test/setup.ts'],
     // Tests with sockets and processes wait half of the time: with one worker per core, the cores do.
     maxWorkers: availableParallelism() + 1,
     sequence: { sequencer: LongestFirst },

@@ -13,7 +13,7 @@
 import { compareBuilds, comparisonLines } from './runner/against.js'
 import { cpus } from 'node:os'
 import { basename } from 'node:path'
-import { parseArgs } from 'node:util'
+import { readOptions, settingsOf, table } from '../harness/options.js'
 
 /** In the order of the table. */
 const NAMES = [
@@ -48,19 +48,28 @@ const NAMES = [
   'runner/compare',
 ]
 
+// Exiting ends the child processes, and removes the temporary folders.
+for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1))
+
 const benchmarks = new Map()
 for (const path of NAMES) benchmarks.set(basename(path), await import(`./${path}.js`))
 
 const first = process.argv[2]
 const named = benchmarks.get(first)
-const options = named?.options ?? {}
-const { values, positionals } = read()
-if (values.help) {
-  console.log(help())
-  process.exit(0)
+const usage = `Usage: npm run -s bench -- [name] [options]
+
+Measures rx-cluster and other libraries alternately in one run; without a name: all benchmarks.
+With a name, --help also lists its options.
+
+${table([...benchmarks].map(([name, { about }]) => [name, about]))}`
+const options = {
+  ...named?.options,
+  against: { value: 'directory', about: 'compare with the build of another tree; exit code 1 when worse' },
+  alternations: { default: 7, about: 'measurements of each build with --against' },
 }
-const settings = Object.fromEntries(Object.keys(options).map((name) => [name, setting(name)]))
-const alternations = integer('alternations', { default: 7 })
+const { values, positionals, refuse: fail } = readOptions(usage, options, { allowPositionals: true })
+const { alternations } = values
+const settings = settingsOf(named?.options ?? {}, values)
 if (positionals.length > 1) fail(`one benchmark at a time, not ${positionals.join(' and ')}`)
 if (positionals.length === 1 && named === undefined) fail(`unknown benchmark "${positionals[0]}"`)
 
@@ -77,7 +86,7 @@ async function runAll() {
       ? [...benchmarks].filter(([, { onlyByName }]) => onlyByName !== true)
       : [[first, named]]
   for (const [name, benchmark] of chosen) {
-    const result = await benchmark.run(named === undefined ? defaultsOf(benchmark) : settings, log)
+    const result = await benchmark.run(settingsOf(benchmark.options, settings), log)
     results.push(result)
     if (!values.json) {
       console.log(`\n${name}: ${benchmark.about}\n${benchmark.lines(result).join('\n')}`)
@@ -107,66 +116,4 @@ async function compare() {
 function finish(result) {
   if (values.json) console.log(JSON.stringify({ ...result, machine }))
   else console.log(`\n${machine}`)
-}
-
-function read() {
-  const own = Object.fromEntries(
-    Object.entries(options).map(([name, option]) => [
-      name,
-      { type: option.default === false ? 'boolean' : 'string' },
-    ]),
-  )
-  const shared = {
-    against: { type: 'string' },
-    alternations: { type: 'string' },
-    json: { type: 'boolean', default: false },
-    help: { type: 'boolean', short: 'h', default: false },
-  }
-  try {
-    return parseArgs({ allowPositionals: true, options: { ...own, ...shared } })
-  } catch (error) {
-    return fail(error.message)
-  }
-}
-
-function setting(name) {
-  const { default: usual } = options[name]
-  if (usual === false) return values[name] === true
-  return usual === '' ? (values[name] ?? '') : integer(name)
-}
-
-function integer(name, { default: usual, min = 1 } = options[name]) {
-  const number = values[name] === undefined ? usual : Number(values[name])
-  if (!Number.isInteger(number) || number < min) fail(`--${name} takes an integer from ${min} up`)
-  return number
-}
-
-function defaultsOf({ options: all }) {
-  return Object.fromEntries(Object.entries(all).map(([name, { default: usual }]) => [name, usual]))
-}
-
-function fail(message) {
-  console.error(`${message}\n\n${help()}`)
-  process.exit(2)
-}
-
-function help() {
-  const row = ([name, about]) => `  ${name.padEnd(24)}  ${about}`
-  const own = Object.entries(options).map(([name, { about, default: usual }]) => {
-    if (usual === false) return row([`--${name}`, about])
-    if (usual === '') return row([`--${name} <text>`, about])
-    return row([`--${name} <count>`, `${about} (default ${usual})`])
-  })
-  const shared = [
-    ['--against <directory>', 'compare with the build of another tree; exit code 1 when worse'],
-    ['--alternations <count>', 'measurements of each build with --against (default 7)'],
-    ['--json', 'end with one JSON object on the last line'],
-    ['--help', 'this text, with the options of the named benchmark'],
-  ].map(row)
-  return [
-    `Usage: npm run -s bench -- [name] [options]`,
-    `Measures rx-cluster and other libraries alternately in one run; without a name: all benchmarks.`,
-    [...benchmarks].map(([name, { about }]) => row([name, about])).join('\n'),
-    ['Options:', ...own, ...shared].join('\n'),
-  ].join('\n\n')
 }

@@ -1,3 +1,4 @@
+// @ts-check
 /**
  * Bundles `src` into a few files, because Node.js spends more time on finding and linking a module
  * than on running it. All entry points are bundled together, so they share one copy of each module.

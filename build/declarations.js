@@ -1,3 +1,4 @@
+// @ts-check
 /** Type-checks `src`, and writes the declarations that an entry point reaches. */
 import { spawnSync } from 'node:child_process'
 import { cpSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'

@@ -1,3 +1,4 @@
+// @ts-check
 /** `npm run build`: writes `dist` afresh. */
 import { readFileSync, rmSync } from 'node:fs'
 import { dirname, join } from 'node:path'

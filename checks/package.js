@@ -4,14 +4,14 @@
  * Each project is one way to use the package. Its program opens two nodes over TCP, delivers an
  * envelope, and simulates a cluster; it prints `delivered` when both work.
  */
-import { StepFailure, StepSkipped, parseOrExit, runCheck } from './steps.js'
+import { StepFailure, StepSkipped, KEEP, runCheck } from './steps.js'
 import { checkPackage, createPackageFromTarballData } from '@arethetypeswrong/core'
 import { mkdirSync, readFileSync, readdirSync, writeFileSync } from 'node:fs'
 import { PROJECTS } from './projects.js'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { formatMessage } from 'publint/utils'
 import { join, normalize } from 'node:path'
-import { parseArgs } from 'node:util'
+import { readOptions } from '../harness/options.js'
 import { runStoreProject } from './store-project/run.js'
 import { publint } from 'publint'
 
@@ -21,7 +21,7 @@ const MANIFEST = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
 /** The ESM profile: a package of ES modules has no types for these. */
 const RESOLUTIONS_IGNORED = new Set(['node10', 'node16-cjs'])
 
-const HELP = `Usage: npm run -s check:package -- [options]
+const USAGE = `Usage: npm run -s check:package -- [options]
 
 Packs the package and checks the tarball: publint, the types of the ESM profile, links of the
 documents, known vulnerabilities, and that two fresh clones give the same bytes. Installs it into
@@ -29,26 +29,12 @@ empty projects and runs a node in each. The project "git" installs the latest co
 and "tarball" also run a store in four processes. The "nest" projects run the NestJS guide, its
 Jest set-up and test/nestjs. Needs the package registry.
 
-  --only <name>   install into one project: ${Object.keys(PROJECTS).join(', ')}
-  --keep          keep the temporary folder
-  --json          end with one JSON object on the last line
-  --help          this text
-
 Exit code 1 when a step fails.`
 
-const { only, keep, json } = parseOrExit(() => {
-  const options = {
-    only: { type: 'string' },
-    keep: { type: 'boolean', default: false },
-    json: { type: 'boolean', default: false },
-    help: { type: 'boolean', short: 'h', default: false },
-  }
-  const parsed = parseArgs({ options })
-  if (parsed.values.only !== undefined && !(parsed.values.only in PROJECTS)) {
-    throw new Error(`unknown project "${parsed.values.only}"`)
-  }
-  return parsed
-}, HELP)
+const { only, keep, json } = readOptions(USAGE, {
+  only: { choices: Object.keys(PROJECTS), value: 'name', about: `install into one project: ${Object.keys(PROJECTS).join(', ')}` },
+  keep: KEEP,
+}).values
 
 await runCheck('check:package', { keep, json }, async (check) => {
   const { step, execute, directory } = check

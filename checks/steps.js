@@ -1,11 +1,12 @@
 /** Steps of a check: progress on stderr, a temporary folder that is removed, and a summary. */
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync } from 'node:fs'
 import { join } from 'node:path'
-import { spawn } from 'node:child_process'
 import { tmpdir } from 'node:os'
+import { Program, startProcess } from '../harness/program.js'
+import { tempFolder } from '../harness/temp-folder.js'
 
-/** Lines of output that a failed step shows. */
-const OUTPUT_LINES_MAX = 40
+/** The option that `runCheck` takes as `keep`. */
+export const KEEP = { default: false, about: 'keep the temporary folder' }
 
 const SIGNALS = { SIGINT: 130, SIGTERM: 143, SIGHUP: 129 }
 
@@ -33,13 +34,7 @@ export class StepSkipped extends Error {}
  * @param keep whether the temporary folder stays
  */
 export async function runCheck(name, { keep = false, json = false }, work) {
-  const directory = mkdtempSync(join(tmpdir(), 'rx-cluster-check-'))
-  const children = new Set()
-  const clean = () => {
-    for (const child of children) child.kill('SIGKILL')
-    if (!keep) rmSync(directory, { recursive: true, force: true, maxRetries: 3 })
-  }
-  process.once('exit', clean)
+  const directory = keep ? mkdtempSync(join(tmpdir(), 'rx-cluster-check-')) : tempFolder()
   for (const [signal, code] of Object.entries(SIGNALS)) {
     process.once(signal, () => process.exit(code))
   }
@@ -64,8 +59,6 @@ export async function runCheck(name, { keep = false, json = false }, work) {
       return undefined
     }
   }
-  const execute = (...args) => executeIn(children, ...args)
-  const start = (...args) => startIn(children, ...args)
   const startMs = performance.now()
   await work({ step, execute, start, directory })
   if (keep) console.error(`  kept ${directory}`)
@@ -80,57 +73,22 @@ export async function runCheck(name, { keep = false, json = false }, work) {
 }
 
 /** Starts a program, which ends with the check. @returns the process, with pipes but for stderr */
-function startIn(children, command, args, { cwd, env } = {}) {
-  const child = spawn(command, args, { cwd, env, stdio: ['pipe', 'pipe', 'inherit'] })
-  children.add(child)
-  child.once('close', () => children.delete(child))
-  // Writing to a program that has ended.
-  child.stdin.on('error', () => {})
-  return child
+function start(command, args, { cwd, env } = {}) {
+  return startProcess([command, ...args], { cwd, env, stdio: ['pipe', 'pipe', 'inherit'] })
 }
 
 /** Runs a program. @returns its stdout; throws StepFailure with its output when it fails */
-function executeIn(children, command, args, { cwd, env = {}, timeoutMs = 300_000 } = {}) {
-  return new Promise((resolve, reject) => {
-    const child = spawn(command, args, {
-      cwd,
-      env: { ...process.env, ...env },
-      stdio: ['ignore', 'pipe', 'pipe'],
-      timeout: timeoutMs,
-      killSignal: 'SIGKILL',
-    })
-    children.add(child)
-    let [out, all] = ['', '']
-    child.stdout.on('data', (text) => {
-      out += text
-      all += text
-    })
-    child.stderr.on('data', (text) => (all += text))
-    child.on('error', (error) => reject(new StepFailure(`${command}: ${error.message}`)))
-    child.on('close', (code, signal) => {
-      children.delete(child)
-      if (code === 0) return resolve(out)
-      const tail = all.trimEnd().split('\n').slice(-OUTPUT_LINES_MAX).join('\n')
-      const call = [command, ...args].join(' ')
-      reject(new StepFailure(`${call}\nended with ${signal ?? code}:\n${tail}`))
-    })
+async function execute(command, args, { cwd, env = {}, timeoutMs = 300_000 } = {}) {
+  const program = new Program([command, ...args], {
+    cwd,
+    env: { ...process.env, ...env },
+    stdio: ['ignore', 'pipe', 'pipe'],
+    timeout: timeoutMs,
+    killSignal: 'SIGKILL',
   })
-}
-
-/** Prints the help text for `--help`, and an error with the help text for wrong arguments. */
-export function parseOrExit(parse, help) {
-  let parsed
-  try {
-    parsed = parse()
-  } catch (error) {
-    console.error(`${error.message}\n\n${help}`)
-    process.exit(2)
-  }
-  if (parsed.values.help) {
-    console.log(help)
-    process.exit(0)
-  }
-  return parsed.values
+  const ending = await program.ended
+  if (ending.code === 0) return ending.out
+  throw new StepFailure(`${[command, ...args].join(' ')}\n${program.describeEnd(ending)}`)
 }
 
 function secondsSince(startMs) {

@@ -1,7 +1,7 @@
 /** `npm run check:upgrade`: clusters and programs of earlier releases work with this build. */
 import { join } from 'node:path'
-import { parseArgs } from 'node:util'
-import { parseOrExit, runCheck } from './steps.js'
+import { readOptions } from '../harness/options.js'
+import { KEEP, runCheck } from './steps.js'
 import { checkPrograms } from './upgrade/programs.js'
 import {
   FLOW_RELEASE,
@@ -71,10 +71,12 @@ async function upgradeUnderTraffic(cluster, release, transport) {
   }
 }
 
+/** A cluster spends much of its time waiting for elections and paced writes. */
+const JOBS_AT_ONCE = 2
 const LATER_ROLLBACK = `rollback-${FLOW_RELEASE}`
 const PARTS = [...Object.keys(SCENARIOS), ...Object.keys(TRANSPORTS), LATER_ROLLBACK, 'programs']
 
-const HELP = `Usage: npm run -s check:upgrade -- [options]
+const USAGE = `Usage: npm run -s check:upgrade -- [options]
 
 Builds ${STORE_RELEASE} from the git history. Moves three store processes and a client from that build
 to this one, one at a time, under writes and with keys. No acknowledged write may be lost, and no
@@ -86,26 +88,12 @@ NestJS calls. No process may report a malformed packet or message.
 
 Then compiles and runs the examples of each release against this build.
 
-  --only <name>   one of: ${PARTS.join(', ')}
-  --keep          keep the temporary folder
-  --json          end with one JSON object on the last line
-  --help          this text
-
 Exit code 1 when a step fails.`
 
-const { only, keep, json } = parseOrExit(() => {
-  const parsed = parseArgs({
-    options: {
-      only: { type: 'string' },
-      keep: { type: 'boolean', default: false },
-      json: { type: 'boolean', default: false },
-      help: { type: 'boolean', short: 'h', default: false },
-    },
-  })
-  const name = parsed.values.only
-  if (name !== undefined && !PARTS.includes(name)) throw new Error(`unknown part "${name}"`)
-  return parsed
-}, HELP)
+const { only, keep, json } = readOptions(USAGE, {
+  only: { choices: PARTS, value: 'name', about: `one of: ${PARTS.join(', ')}` },
+  keep: KEEP,
+}).values
 const parts = only === undefined ? PARTS : [only]
 
 await runCheck('check:upgrade', { keep, json }, async (check) => {
@@ -113,33 +101,50 @@ await runCheck('check:upgrade', { keep, json }, async (check) => {
    * @param {string} commit
    * @param {string[]} names
    * @param {(cluster: StoreCluster, release: string, name: string) => Promise<void>} run
+   * @returns a job for each chosen name
    */
-  const upgradeFrom = async (commit, names, run) => {
+  const upgradesFrom = async (commit, names, run) => {
     const chosen = names.filter((name) => parts.includes(name))
-    if (chosen.length === 0) return
+    if (chosen.length === 0) return []
     const release = await check.step(`build ${commit}`, () => buildRelease(check, commit))
-    if (release === undefined) return
-    for (const name of chosen) {
-      await check.step(`from ${commit}: ${name}`, async () => {
-        const cluster = new StoreCluster(check, join(check.directory, name))
-        try {
-          await run(cluster, release, name)
-          console.error(`        ${await cluster.verify()}`)
-        } finally {
-          cluster.close()
-        }
-      })
-    }
+    if (release === undefined) return []
+    return chosen.map(
+      (name) => () =>
+        check.step(`from ${commit}: ${name}`, async () => {
+          const cluster = new StoreCluster(check, join(check.directory, name))
+          try {
+            await run(cluster, release, name)
+            console.error(`        ${name}: ${await cluster.verify()}`)
+          } finally {
+            cluster.close()
+          }
+        }),
+    )
   }
-  await upgradeFrom(STORE_RELEASE, Object.keys(SCENARIOS), async (cluster, release, name) => {
-    await cluster.open(release)
-    await SCENARIOS[name](cluster, release)
-  })
-  const later = [...Object.keys(TRANSPORTS), LATER_ROLLBACK]
-  await upgradeFrom(FLOW_RELEASE, later, async (cluster, release, name) => {
-    if (name !== LATER_ROLLBACK) return upgradeUnderTraffic(cluster, release, name)
-    await cluster.open(release)
-    await SCENARIOS.rollback(cluster, release, true)
-  })
-  if (parts.includes('programs')) for (const commit of RELEASES) await checkPrograms(check, commit)
+  const earlier = await upgradesFrom(
+    STORE_RELEASE,
+    Object.keys(SCENARIOS),
+    async (cluster, release, name) => {
+      await cluster.open(release)
+      await SCENARIOS[name](cluster, release)
+    },
+  )
+  const later = await upgradesFrom(
+    FLOW_RELEASE,
+    [...Object.keys(TRANSPORTS), LATER_ROLLBACK],
+    async (cluster, release, name) => {
+      if (name !== LATER_ROLLBACK) return upgradeUnderTraffic(cluster, release, name)
+      await cluster.open(release)
+      await SCENARIOS.rollback(cluster, release, true)
+    },
+  )
+  const programs = parts.includes('programs')
+    ? RELEASES.map((commit) => () => checkPrograms(check, commit))
+    : []
+  // The longest come first.
+  const jobs = [...later, ...programs.toReversed(), ...earlier.toReversed()].values()
+  const runInTurn = async () => {
+    for (const job of jobs) await job()
+  }
+  await Promise.all(Array.from({ length: JOBS_AT_ONCE }, runInTurn))
 })

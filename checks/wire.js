@@ -2,11 +2,11 @@
  * `npm run check:wire`: nodes of this build beside nodes of another build, and beside a listener
  * that has no features, over TCP.
  */
-import { StepFailure, parseOrExit, runCheck } from './steps.js'
+import { StepFailure, runCheck } from './steps.js'
 import { existsSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { join, resolve } from 'node:path'
-import { parseArgs } from 'node:util'
+import { readOptions } from '../harness/options.js'
 import { startRawListener } from './raw-listener.js'
 import { WireNode } from './wire-node.js'
 
@@ -15,31 +15,20 @@ const QUEUED = [1, 2, 3, 4, 5]
 /** How long the shortest envelope may be queued. */
 const TTL_MS = 200
 
-const HELP = `Usage: npm run -s check:wire -- --against <dir> [options]
+const USAGE = `Usage: npm run -s check:wire -- --against <dir> [options]
 
 Runs nodes of this build and of the build in <dir> over TCP on loopback. With one wire version, they
 exchange everything that an envelope can carry, both ways. With two, both must report wrong-version,
 keep what is queued, and deliver it once the other node runs the same version. Then a peer without
 features: envelopes that need one are dead letters.
 
-  --against <dir>   a checkout with dist and node_modules; without it only the features are checked
-  --json            end with one JSON object on the last line
-  --help            this text
-
 Exit code 1 when a step fails.`
 
-const { against, json } = parseOrExit(() => {
-  const options = {
-    against: { type: 'string' },
-    json: { type: 'boolean', default: false },
-    help: { type: 'boolean', short: 'h', default: false },
-  }
-  const parsed = parseArgs({ options })
-  const { against: other, help } = parsed.values
-  if (help || other === undefined) return parsed
-  if (!existsSync(join(other, 'dist', 'index.js'))) throw new Error(`no dist/index.js in ${other}`)
-  return parsed
-}, HELP)
+const { values, refuse } = readOptions(USAGE, {
+  against: { value: 'dir', about: 'a checkout with dist and node_modules; without it only the features are checked' },
+})
+const { against, json } = values
+if (against !== undefined && !existsSync(join(against, 'dist', 'index.js'))) refuse(`no dist/index.js in ${against}`)
 
 await runCheck('check:wire', { json }, async ({ step, start }) => {
   if (against !== undefined) {

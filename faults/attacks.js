@@ -1,10 +1,7 @@
 /** `npm run -s faults -- attacks`: runs attacks against a real node, and prints a row for each. */
-import { parseArgs } from 'node:util'
-import { readFile, writeFile } from 'node:fs/promises'
-import { resultsSince, withResults } from './attacks/results-table.js'
 import { runAttack } from './attacks/run-attack.js'
 import { ATTACKS, attackNamed, rolesOf } from './attacks/catalogue.js'
-import { integerOf, positiveOf, runCommand } from './command-line.js'
+import { readOptions } from '../harness/options.js'
 import { triesOf } from './attacks/attacker-tools.js'
 
 const SECONDS = 10
@@ -14,36 +11,29 @@ const TRIES_SECONDS_MAX = 600
 const ALL_AT_ONCE = 2
 /** What the attack may add to the delays of the control. */
 const SLOWER_MAX = 2
-const HELP = `Usage: npm run -s faults -- attacks [name…] [options]
+const USAGE = `Usage: npm run -s faults -- attacks [name…] [options]
 
 Attacks a node between an honest peer and an attacker at \`nice 19\`. Exit code 1 when the node
 crashes, accepts a spoof, or the honest peer loses anything.
 
 Without names all attacks run, ${ALL_AT_ONCE} at once. Those whose delays are over ${SLOWER_MAX} times the control run
-again afterwards, one by one.
-
-  --seconds <count>       how long each attack takes (default ${SECONDS})
-  --at-once <count>       how many run at the same time (default 1 with names, ${ALL_AT_ONCE} without)
-  --tries <count>         the spoofs that count their tries: as many of each, however long it takes
-  --keys, --no-keys       with keys (default), or without
-  --as outsider|member    with keys: one without a key of a peer, or a peer (default: what differs)
-  --no-hardened           with keys: the node is not hardened, as one that binds to loopback
-  --no-control            without the run against a bare ROUTER
-  --into <file>           replaces the rows of these attacks in the table of a Markdown file
-  --since <date>          skips the attacks that have a row there of this day or later: resumes
-  --json                  end with one JSON object on the last line
-  --list                  the attacks, and what each does
-  --help                  this text`
-
-/** Runs the command. @returns the exit code */
-export function runAttacks(args) {
-  return runCommand(args, { help: HELP, read, run })
+again afterwards, one by one.`
+const OPTIONS = {
+  seconds: { default: SECONDS, fraction: true, about: 'how long each attack takes' },
+  'at-once': { min: 1, about: `how many run at the same time (default 1 with names, ${ALL_AT_ONCE} without)` },
+  tries: { min: 1, about: 'the spoofs that count their tries: as many of each, however long it takes' },
+  keys: { default: false, about: 'with keys, which is the default' },
+  'no-keys': { default: false, about: 'without keys' },
+  as: { choices: ['outsider', 'member'], about: 'with keys: one without a key of a peer, or a peer (default: what differs)' },
+  'no-hardened': { default: false, about: 'with keys: the node is not hardened, as one that binds to loopback' },
+  'no-control': { default: false, about: 'without the run against a bare ROUTER' },
+  list: { default: false, about: 'the attacks, and what each does' },
 }
 
-async function run({ list, json, runs: all, atOnce, repeats, into, since, ...settings }) {
+/** Runs the command. @returns the exit code */
+export async function runAttacks(args) {
+  const { list, json, runs, atOnce, repeats, ...settings } = read(args)
   if (list) return print(ATTACKS.map(listed))
-  const done = since === undefined ? new Set() : resultsSince(await readFile(into, 'utf8'), since)
-  const runs = all.filter(({ attack, as }) => !done.has(`${attack.name} ${as}`))
   const log = json ? console.error : console.log
   const rows = new Map()
   const runOne = async ({ attack, as }) => {
@@ -52,7 +42,6 @@ async function run({ list, json, runs: all, atOnce, repeats, into, since, ...set
     log(lineOf(cellsOf(row)))
     for (const text of [row.problem, row.crash, row.note])
       if (text !== undefined) console.error(`  ${text}`)
-    if (into !== undefined) await save(into, row, settings.seconds)
   }
   log(lineOf(HEAD))
   await runAll(runs, atOnce, runOne)
@@ -76,61 +65,27 @@ async function runAll(runs, atOnce, runOne) {
   await Promise.all(Array.from({ length: atOnce }, work))
 }
 
-/** Rows end at any time: each is written before the next one is read. */
-let saved = Promise.resolve()
-function save(file, row, seconds) {
-  saved = saved.then(async () => {
-    const date = new Date().toISOString().slice(0, 10)
-    const markdown = withResults(await readFile(file, 'utf8'), [row], { seconds, date })
-    await writeFile(file, markdown)
-  })
-  return saved
-}
-
 function read(args) {
-  const { values, positionals } = parseArgs({
-    args,
-    allowPositionals: true,
-    options: {
-      seconds: { type: 'string', default: `${SECONDS}` },
-      'at-once': { type: 'string' },
-      tries: { type: 'string' },
-      keys: { type: 'boolean', default: false },
-      'no-keys': { type: 'boolean', default: false },
-      as: { type: 'string' },
-      'no-control': { type: 'boolean', default: false },
-      'no-hardened': { type: 'boolean', default: false },
-      into: { type: 'string' },
-      since: { type: 'string' },
-      json: { type: 'boolean', default: false },
-      list: { type: 'boolean', default: false },
-      help: { type: 'boolean', short: 'h', default: false },
-    },
-  })
-  const { keys, as, into, since, json, list, help } = values
-  const tries = values.tries === undefined ? undefined : integerOf('tries', values.tries)
+  const { values, positionals, refuse } = readOptions(USAGE, OPTIONS, { args, allowPositionals: true })
+  const { keys, as, json, list, tries } = values
   const isAll = positionals.length === 0
-  if (keys && values['no-keys']) throw new Error('either --keys or --no-keys')
-  if (values['no-keys'] && as !== undefined) throw new Error('--as needs keys')
-  if (![undefined, 'outsider', 'member'].includes(as)) throw new Error('--as is outsider or member')
-  if (since !== undefined && into === undefined) throw new Error('--since needs --into')
-  if (since !== undefined && !/^\d{4}-\d\d-\d\d$/.test(since))
-    throw new Error('--since takes a date, as in 2026-12-31')
+  if (keys && values['no-keys']) refuse('either --keys or --no-keys')
+  if (values['no-keys'] && as !== undefined) refuse('--as needs keys')
   const unknown = positionals.filter((name) => attackNamed(name) === undefined)
-  if (unknown.length > 0) throw new Error(`unknown attack: ${unknown.join(', ')}; see --list`)
+  if (unknown.length > 0) refuse(`unknown attack: ${unknown.join(', ')}; see --list`)
   const named = isAll ? ATTACKS : positionals.map(attackNamed)
   const attacks = tries === undefined ? named : named.filter(({ counts }) => counts)
-  if (attacks.length === 0) throw new Error(`${positionals.join(' and ')}: tries are not counted`)
+  if (attacks.length === 0) refuse(`${positionals.join(' and ')}: tries are not counted`)
   const roles = (attack) => {
     if (values['no-keys']) return ['anyone']
     if (as !== undefined && !isAll) return [as]
     return rolesOf(attack).filter((role) => as === undefined || role === as)
   }
   return {
-    ...{ help, list, json, into, since, tries },
+    ...{ list, json, tries },
     runs: attacks.flatMap((attack) => roles(attack).map((role) => ({ attack, as: role }))),
-    seconds: tries === undefined ? positiveOf('seconds', values.seconds) : TRIES_SECONDS_MAX,
-    atOnce: integerOf('at-once', values['at-once'] ?? (isAll ? ALL_AT_ONCE : 1)),
+    seconds: tries === undefined ? values.seconds : TRIES_SECONDS_MAX,
+    atOnce: values['at-once'] ?? (isAll ? ALL_AT_ONCE : 1),
     repeats: isAll && tries === undefined,
     hardened: !values['no-hardened'] && !values['no-keys'],
     hasControl: !values['no-control'],

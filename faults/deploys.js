@@ -7,7 +7,7 @@ import { Load } from './deploys/load.js'
 import { Pm2, findPm2 } from './deploys/pm2.js'
 import { Pods } from './deploys/pods.js'
 import { withHarness } from './run-harness.js'
-import { withDirectory } from './temp-dir.js'
+import { withDirectory } from '../harness/temp-folder.js'
 
 const SERVICE = fileURLToPath(new URL('deploys/service.js', import.meta.url))
 /** The ports that joinCluster may try. */

@@ -1,9 +1,9 @@
 /** Too few file descriptors, when a node starts and later: libzmq would abort the process. */
-import { Child, withDescriptors } from './child.js'
+import { Child, withDescriptors } from '../harness/child.js'
 import { seededRandom } from '../dist/base/seeded-random.js'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { startKeyedPeer } from './keyed-peer.js'
-import { withDirectory } from './temp-dir.js'
+import { withDirectory } from '../harness/temp-folder.js'
 import { withHarness } from './run-harness.js'
 
 /** Enough to load the library and to start a node. */
@@ -41,8 +41,9 @@ async function starve(harness, directory, { times, seed }) {
     const left = Math.floor(((time + random()) / times) * LEFT_MAX)
     const settings = { ...peer.settings, left }
     let failure
-    const onFailure = (error) => (failure = error.message)
-    const child = new Child('node', 'starved.js', settings, onFailure, withDescriptors(limit))
+    const onUnexpectedEnd = (error) => (failure = error.message)
+    const how = { settings, onUnexpectedEnd, through: withDescriptors(limit) }
+    const child = new Child('node', new URL('starved.js', import.meta.url), how)
     const late = sleep(SECONDS_MAX * 1_000, undefined, { ref: false })
     const answer = await Promise.race([child.hello.catch(() => undefined), late])
     const { code, signal } = await (answer === undefined ? child.kill() : child.ended)

@@ -11,7 +11,7 @@ import { authorization, natsAbsence, startNats } from '../harness/nats.js'
 import { audit } from './hosts/audit.js'
 import { Network, networkAbsence } from './hosts/network.js'
 import { withHarness } from './run-harness.js'
-import { withDirectory } from './temp-dir.js'
+import { withDirectory } from '../harness/temp-folder.js'
 
 const PIDS = [1, 2, 3]
 const TRANSPORTS = ['plain', 'hardened', 'tls', 'nats']

@@ -3,7 +3,7 @@ import { execFileSync, spawnSync } from 'node:child_process'
 import { cpSync, readFileSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { delimiter, dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { withDirectory } from './temp-dir.js'
+import { withDirectory } from '../harness/temp-folder.js'
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url))
 const COPIED = 'src dist test harness bench examples docs package.json vitest.config.ts'.split(' ')

@@ -10,7 +10,7 @@ import { authorization, startNatsCluster } from '../harness/nats.js'
 import { oneOf } from './one-of.js'
 import { judge } from './raft/judge.js'
 import { withHarness } from './run-harness.js'
-import { withDirectory } from './temp-dir.js'
+import { withDirectory } from '../harness/temp-folder.js'
 
 const REPLICAS = [1, 2, 3]
 const CLIENTS = [4, 5]

@@ -3,7 +3,7 @@ import { concatMap, defer, firstValueFrom, interval, lastValueFrom, of, repeat }
 import { map, takeUntil, timer, toArray } from 'rxjs'
 import { BROADCAST, createNode } from '../dist/index.js'
 import { fileStorage, openStore } from '../dist/raft.js'
-import { serveCommands, settings } from './child-commands.js'
+import { serveCommands, settings } from '../harness/child-commands.js'
 
 const HANDLER_MS = 0.1
 const LOCK_MS = 3_000

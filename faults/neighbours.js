@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import { freePorts } from '../harness/ports.js'
 import { withHarness } from './run-harness.js'
-import { withDirectory } from './temp-dir.js'
+import { withDirectory } from '../harness/temp-folder.js'
 import { endpointAt } from './transport.js'
 
 const PIDS = [1, 2, 3]

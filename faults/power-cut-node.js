@@ -1,6 +1,6 @@
 // A replica of a list, with keys and a real folder. It proposes unique texts without end.
 import { Subject, defer, filter, firstValueFrom, mergeMap, retry } from 'rxjs'
-import { disconnect, emit, serveCommands, settings } from './child-commands.js'
+import { disconnect, emit, serveCommands, settings } from '../harness/child-commands.js'
 import { fileStorage, openReplica } from '../dist/raft.js'
 import { createNode } from '../dist/index.js'
 // Loaded by the first node otherwise.

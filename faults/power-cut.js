@@ -7,7 +7,7 @@ import { freePort } from '../harness/ports.js'
 import { join } from 'node:path'
 import { seededRandom } from '../dist/base/seeded-random.js'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { withDirectory } from './temp-dir.js'
+import { withDirectory } from '../harness/temp-folder.js'
 import { withHarness } from './run-harness.js'
 import { endpointAt, secretOfRun } from './transport.js'
 

@@ -24,15 +24,17 @@ export async function openProxy(targetPort) {
   return proxy
 }
 
-class Proxy {
+export class Proxy {
   port
   targetPort
   /**
    * Called with each chunk and its direction (`forward`, `back`) before it is forwarded; may reset.
    */
-  tap = undefined
+  tap = /** @type {((chunk: Buffer, direction: string) => void) | undefined} */ (undefined)
   /** Called with each incoming connection; when it returns true, the proxy does not forward it. */
-  intercept = undefined
+  intercept = /** @type {((caller: import('node:net').Socket) => boolean) | undefined} */ (undefined)
+  /** How long bytes take in each direction. */
+  delayMs = 0
   /** The number of incoming connections so far. */
   accepted = 0
   #server
@@ -50,6 +52,10 @@ class Proxy {
   constructor(port, targetPort) {
     this.port = port
     this.targetPort = targetPort
+  }
+
+  get endpoint() {
+    return `tcp://127.0.0.1:${this.port}`
   }
 
   /** The number of open connections. */
@@ -194,7 +200,8 @@ class Proxy {
     from.on('data', (chunk) => {
       this.tap?.(chunk, direction)
       if (to.destroyed || to.writableEnded) return
-      if (!to.write(chunk)) from.pause()
+      if (this.delayMs > 0) setTimeout(() => to.writable && to.write(chunk), this.delayMs)
+      else if (!to.write(chunk)) from.pause()
       if (this.#bytesPerMs !== undefined) this.#slowDown(from, chunk.length)
     })
     to.on('drain', () => this.#resume(from))

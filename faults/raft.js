@@ -9,7 +9,7 @@ import { open, readdir, rm, truncate } from 'node:fs/promises'
 import { oneOf } from './one-of.js'
 import { seededRandom } from '../dist/base/seeded-random.js'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { withDirectory } from './temp-dir.js'
+import { withDirectory } from '../harness/temp-folder.js'
 import { withHarness } from './run-harness.js'
 import { endpointAt, secretOfRun } from './transport.js'
 

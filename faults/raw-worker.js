@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { Dealer, Router } from 'zeromq'
 import { messageOf } from './message.js'
 import { DeliveryLog } from './delivery-log.js'
-import { serveCommands, settings } from './child-commands.js'
+import { serveCommands, settings } from '../harness/child-commands.js'
 
 /** All messages have arrived when none did for this long. */
 const QUIET_MS = 500

@@ -6,7 +6,7 @@ import { judge, readLog } from './incarnation-logs.js'
 import { join } from 'node:path'
 import { messagesMax } from './message.js'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { withDirectory } from './temp-dir.js'
+import { withDirectory } from '../harness/temp-folder.js'
 import { withHarness } from './run-harness.js'
 
 const DELIVER_EVERY = 10

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { messagesMax } from './message.js'
 import { seededRandom } from '../dist/base/seeded-random.js'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { withDirectory } from './temp-dir.js'
+import { withDirectory } from '../harness/temp-folder.js'
 import { withHarness } from './run-harness.js'
 
 /** An incarnation is killed up to this long after its first message; a few before it. */

@@ -1,5 +1,5 @@
 // A node with keys: sends numbered messages at a steady rate, and keeps what it received.
-import { disconnect, serveCommands, settings } from './child-commands.js'
+import { disconnect, serveCommands, settings } from '../harness/child-commands.js'
 import { createNode } from '../dist/index.js'
 import { firstValueFrom } from 'rxjs'
 import { setTimeout as sleep } from 'node:timers/promises'

@@ -10,7 +10,7 @@ import { freePort } from '../harness/ports.js'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { withDirectory } from './temp-dir.js'
+import { withDirectory } from '../harness/temp-folder.js'
 import { withHarness } from './run-harness.js'
 
 const CLI = fileURLToPath(new URL('../dist/cli/main.js', import.meta.url))

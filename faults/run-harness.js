@@ -1,5 +1,5 @@
 /** The children and proxies of one run: it has a time limit, and leaves nothing behind. */
-import { Child, withDescriptors } from './child.js'
+import { Child, withDescriptors } from '../harness/child.js'
 import { openProxy } from './proxy.js'
 
 /** How long a child has to report its state when a run has failed. */
@@ -57,7 +57,8 @@ class RunHarness {
    */
   async start(name, file, settings, descriptors, command = []) {
     const through = descriptors === undefined ? command : withDescriptors(descriptors)
-    const child = new Child(name, file, settings, this.#fail, through)
+    const options = { settings, through, onUnexpectedEnd: this.#fail }
+    const child = new Child(name, new URL(file, import.meta.url), options)
     this.#children.add(child)
     void child.ended.then(() => this.#children.delete(child))
     return Object.assign(child, { hello: await child.hello })

@@ -8,9 +8,8 @@
  * - `absence()`, if it needs anything: returns why it cannot run here;
  * - `run(settings)`: returns the result that is printed as JSON, with `ok` and `problems`.
  */
-import { parseArgs } from 'node:util'
-import { endAll } from './child.js'
-import { integerOf } from './command-line.js'
+import { endAll } from '../harness/program.js'
+import { readOptions, settingsOf, table as columns } from '../harness/options.js'
 import { limitTo } from './run-harness.js'
 import { table } from './table.js'
 import { useTls } from './transport.js'
@@ -61,16 +60,23 @@ if (first === 'attacks') {
   process.exit(await runAttacks(process.argv.slice(3)))
 }
 const named = scenarios.get(first)
-const options = named?.options ?? {}
-const { values, positionals } = read()
-if (values.help) {
-  console.log(help())
-  process.exit(0)
+const usage = `Usage: npm run -s faults -- [scenario] [options]
+       npm run -s faults -- attacks --help
+
+Injects faults into real processes and checks what was delivered; without a scenario: all of them.
+Exit code 1 when a check fails. With a scenario, --help also lists its options.
+
+${columns([...scenarios].map(([name, { about }]) => [name, about]))}`
+const options = {
+  ...named?.options,
+  limit: { min: 1, value: 'seconds', about: 'time limit of each run' },
+  tls: { default: false, about: 'the nodes use mutual TLS instead of ZeroMQ' },
 }
+const { values, positionals, refuse: fail } = readOptions(usage, options, { allowPositionals: true })
 if (positionals.length > 1) fail(`one scenario at a time, not ${positionals.join(' and ')}`)
 if (positionals.length === 1 && named === undefined) fail(`unknown scenario "${positionals[0]}"`)
 
-if (values.limit !== undefined) limitTo(setting('limit', {}, values.limit))
+if (values.limit !== undefined) limitTo(values.limit)
 
 if (values.tls) {
 if (WITHOUT_TLS.includes(first)) fail(`${first} does not apply to TLS`)
@@ -89,10 +95,10 @@ for (const name of named === undefined ? scenarios.keys() : [first]) {
 }
 
 const results = []
-if (named !== undefined) results.push(await once(first, settingsOf(named, values)))
+if (named !== undefined) results.push(await once(first, settingsOf(named.options, values)))
 else
   for (const [name, one] of scenarios)
-    for (const variant of one.variants) results.push(await once(name, settingsOf(one, variant)))
+    for (const variant of one.variants) results.push(await once(name, settingsOf(one.options, variant)))
 
 if (values.json)
   console.log(
@@ -115,68 +121,4 @@ async function once(name, settings) {
     console.error(error.stack)
     return { scenario: name, ...settings, ok: false, problems: [error.message] }
   }
-}
-
-function read() {
-  const own = Object.fromEntries(Object.keys(options).map((name) => [name, { type: 'string' }]))
-  const shared = {
-    json: { type: 'boolean', default: false },
-tls: { type: 'boolean', default: false },
-    limit: { type: 'string' },
-    help: { type: 'boolean', short: 'h', default: false },
-  }
-  try {
-    return parseArgs({ allowPositionals: true, options: { ...own, ...shared } })
-  } catch (error) {
-    return fail(error.message)
-  }
-}
-
-function settingsOf(scenario, given) {
-  return Object.fromEntries(
-    Object.entries(scenario.options).map(([name, option]) => [
-      name,
-      setting(name, option, given[name]),
-    ]),
-  )
-}
-
-function setting(name, { default: usual, min = 1, choices }, given = usual) {
-  if (choices !== undefined) {
-    if (!choices.includes(given)) fail(`--${name} is one of ${choices.join(', ')}`)
-    return given
-  }
-  try {
-    return integerOf(name, given, min)
-  } catch (error) {
-    return fail(error.message)
-  }
-}
-
-function fail(message) {
-  console.error(`${message}\n\n${help()}`)
-  process.exit(2)
-}
-
-function help() {
-  const row = ([name, about]) => `  ${name.padEnd(20)}  ${about}`
-  const own = Object.entries(options).map(([name, one]) =>
-    row([
-      `--${name} <${one.choices?.join('|') ?? 'count'}>`,
-      `${one.about} (default ${one.default})`,
-    ]),
-  )
-  return [
-    `Usage: npm run -s faults -- [scenario] [options]\n       npm run -s faults -- attacks --help`,
-    `Injects faults into real processes and checks what was delivered; without a scenario: all of them.\nExit code 1 when a check fails.`,
-    [...scenarios].map(([name, { about }]) => row([name, about])).join('\n'),
-    [
-      'Options:',
-      ...own,
-      row(['--limit <seconds>', 'time limit of each run']),
-row(['--tls', 'the nodes use mutual TLS instead of ZeroMQ']),
-      row(['--json', 'end with one JSON object on the last line']),
-      row(['--help', 'this text, with the options of the named scenario']),
-    ].join('\n'),
-  ].join('\n\n')
 }

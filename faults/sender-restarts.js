@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { readLog } from './incarnation-logs.js'
 import { seededRandom } from '../dist/base/seeded-random.js'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { withDirectory } from './temp-dir.js'
+import { withDirectory } from '../harness/temp-folder.js'
 import { withHarness } from './run-harness.js'
 
 /** An incarnation is killed up to this long after its first receipt. */

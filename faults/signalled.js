@@ -1,6 +1,6 @@
 // A node that closes on a signal, as the documents advise, and is busy all the time.
 import { createNode } from '../dist/index.js'
-import { settings } from './child-commands.js'
+import { settings } from '../harness/child-commands.js'
 import { endpointAt } from './transport.js'
 
 const { clusterSecret, cluster, pid, port, peer, closeAfterMs } = settings

@@ -1,10 +1,10 @@
 /** SIGINT and SIGTERM at any moment in the life of a process with a node. */
 import { oneOf } from './one-of.js'
 import { seededRandom } from '../dist/base/seeded-random.js'
-import { Child } from './child.js'
+import { Child } from '../harness/child.js'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { startKeyedPeer } from './keyed-peer.js'
-import { withDirectory } from './temp-dir.js'
+import { withDirectory } from '../harness/temp-folder.js'
 import { withHarness } from './run-harness.js'
 
 /** The node connects, sends, receives and closes by itself in this time. */
@@ -43,17 +43,13 @@ async function sendSignals(harness, directory, { times, seed }) {
     const atMs = random() * LIFE_MS
     const signal = oneOf(random, ['SIGINT', 'SIGTERM'])
     const closeAfterMs = random() * LIFE_MS
-    const child = new Child(
-      'node',
-      'signalled.js',
-      { ...peer.settings, closeAfterMs },
-      () => undefined,
-    )
+    const settings = { ...peer.settings, closeAfterMs }
+    const child = new Child('node', new URL('signalled.js', import.meta.url), { settings })
     if (!isEarly) await child.hello
     await sleep(atMs)
     const startMs = performance.now()
     const late = sleep(END_MS, { signal: 'nothing, so far' }, { ref: false })
-    const how = await Promise.race([child.signal(signal), late])
+    const how = await Promise.race([child.kill(signal), late])
     endMsMax = Math.max(endMsMax, Math.round(performance.now() - startMs))
     await child.kill()
     if (how.code === 0) ended.closed++

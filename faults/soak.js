@@ -1,40 +1,34 @@
 /** `npm run soak`: a cluster under load and random faults, and an account of every envelope. */
 import { drawCurves } from './soak/curves.js'
-import { endAll } from './child.js'
-import { parseArgs } from 'node:util'
-import { integerOf, positiveOf, runCommand } from './command-line.js'
+import { endAll } from '../harness/program.js'
+import { readOptions } from '../harness/options.js'
 import { runSoak } from './soak/run-soak.js'
 import { writeFile } from 'node:fs/promises'
 import { useTls } from './transport.js'
 
-const INTEGERS = {
+const OPTIONS = {
+  minutes: { default: 1, fraction: true, value: 'number', about: 'how long the load lasts' },
   seed: { default: 1, about: 'decides the faults, and the sizes of the messages' },
   processes: { default: 8, min: 2, about: 'nodes, each in a process of its own' },
   rate: { default: 20_000, about: 'messages per second of all processes, of 64 B to 64 KiB' },
+  every: { default: 3, fraction: true, value: 'seconds', about: 'time between two faults' },
+  'no-hardened': { default: false, about: 'the nodes are not hardened, as those that bind to loopback' },
+  tls: { default: false, about: 'the nodes use mutual TLS instead of ZeroMQ with keys' },
+  svg: { value: 'file', about: 'writes the memory, the event loops and the faults as a picture' },
 }
-const HELP = `Usage: npm run -s soak -- [options]
+const USAGE = `Usage: npm run -s soak -- [options]
 
 Runs nodes with keys in processes of their own, injects a fault every few seconds, and accounts for
 every envelope by the journals of both ends. Exit code 1 when one is lost, duplicated, reordered or
-has a false outcome. SIGINT ends the load and prints the result so far; a second one ends all.
+has a false outcome. SIGINT ends the load and prints the result so far; a second one ends all.`
 
-  --minutes <number>      how long the load lasts (default 1)
-${Object.entries(INTEGERS)
-  .map(([name, { default: usual, about }]) => row(name, about, usual))
-  .join('\n')}
-  --every <seconds>       time between two faults (default 3)
-  --no-hardened           the nodes are not hardened, as those that bind to loopback
-  --tls                   the nodes use mutual TLS instead of ZeroMQ with keys
-  --svg <file>            writes the memory, the event loops and the faults as a picture
-  --json                  nothing on the output but one JSON object
-  --help                  this text`
-
-process.exitCode = await runCommand(process.argv.slice(2), { help: HELP, read, run })
+process.exitCode = await run(readOptions(USAGE, OPTIONS).values)
 // Timers of a run that has failed may be left.
 process.exit()
 
-async function run({ help: _help, json, svg, tls, ...settings }) {
-if (tls) await useTls(settings.processes)
+async function run({ seed, processes, rate, minutes, every, json, svg, tls, ...flags }) {
+  const settings = { seed, processes, rate, minutes, everyMs: 1_000 * every, hardened: !flags['no-hardened'] }
+  if (tls) await useTls(settings.processes)
   const interruption = interruptible()
   const log = json ? console.error : console.log
   const result = await runSoak(settings, interruption.signal, log)
@@ -62,35 +56,4 @@ function interruptible() {
       else controller.abort(code)
     })
   return controller
-}
-
-function read(args) {
-  const text = { type: 'string' }
-  const { values } = parseArgs({
-    args,
-    options: {
-      ...Object.fromEntries(Object.keys(INTEGERS).map((name) => [name, text])),
-      minutes: { ...text, default: '1' },
-      every: { ...text, default: '3' },
-      svg: text, tls: { type: 'boolean', default: false },
-      'no-hardened': { type: 'boolean', default: false },
-      json: { type: 'boolean', default: false },
-      help: { type: 'boolean', short: 'h', default: false },
-    },
-  })
-  const { minutes, every, svg, tls, json, help } = values
-  const integers = Object.entries(INTEGERS).map(([name, { default: usual, min }]) => {
-    return [name, integerOf(name, values[name] ?? usual, min)]
-  })
-  return {
-    ...Object.fromEntries(integers),
-    minutes: positiveOf('minutes', minutes),
-    everyMs: 1_000 * positiveOf('every', every),
-    hardened: !values['no-hardened'],
-    ...{ svg, tls, json, help },
-  }
-}
-
-function row(name, about, usual) {
-  return `  ${`--${name} <count>`.padEnd(22)}  ${about} (default ${usual})`
 }

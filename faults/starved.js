@@ -3,7 +3,7 @@ import { closeSync, openSync } from 'node:fs'
 import { createNode } from '../dist/index.js'
 import { devNull } from 'node:os'
 import { firstValueFrom } from 'rxjs'
-import { settings } from './child-commands.js'
+import { settings } from '../harness/child-commands.js'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { endpointAt } from './transport.js'
 

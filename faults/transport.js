@@ -1,7 +1,5 @@
 /** Chooses ZeroMQ or TLS for the nodes of a run. Child processes inherit the choice. */
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { tempFolder } from '../harness/temp-folder.js'
 import { generateClusterSecret } from '../dist/keys/cluster-secret.js'
 
 const isTls = () => process.env.RX_CLUSTER_FAULTS_SCHEME === 'tls'
@@ -9,10 +7,8 @@ const isTls = () => process.env.RX_CLUSTER_FAULTS_SCHEME === 'tls'
 /** @param {number} lastPid certificates are made for the pids from 1 to this one */
 export async function useTls(lastPid) {
   const { nodeCertificates } = await import('../harness/certificates.js')
-  const folder = mkdtempSync(join(tmpdir(), 'rx-cluster-faults-'))
-  process.once('exit', () => rmSync(folder, { recursive: true, force: true }))
   const pids = Array.from({ length: lastPid }, (_, index) => index + 1)
-  const { caFile, certFile, keyFile } = await nodeCertificates(folder, 'faults', pids)
+  const { caFile, certFile, keyFile } = await nodeCertificates(tempFolder(), 'faults', pids)
   Object.assign(process.env, {
     RX_CLUSTER_FAULTS_SCHEME: 'tls',
     RX_CLUSTER_TLS_CA_FILE: caFile,

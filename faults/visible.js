@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { withHarness } from './run-harness.js'
-import { withDirectory } from './temp-dir.js'
+import { withDirectory } from '../harness/temp-folder.js'
 import { RATE_SCRAPES, continued, firedAlerts } from './visible/alerts.js'
 import { PIDS, WatchedCluster, canMount, chromiumPath } from './visible/cluster.js'
 import { PROBLEMS } from './visible/problems.js'

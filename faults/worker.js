@@ -1,6 +1,6 @@
 // A node in a process of its own: floods its peer, logs what it receives, and reports both.
 import { isIntact, messageOf } from './message.js'
-import { disconnect, emit, serveCommands, settings } from './child-commands.js'
+import { disconnect, emit, serveCommands, settings } from '../harness/child-commands.js'
 import { openSync, writeSync } from 'node:fs'
 import { setImmediate as turn, setTimeout as sleep } from 'node:timers/promises'
 import { createNode } from '../dist/index.js'

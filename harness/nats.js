@@ -1,10 +1,10 @@
 /** Real NATS servers on loopback, for tests, fault scenarios and benchmarks. */
-import { spawn, spawnSync } from 'node:child_process'
-import { once } from 'node:events'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { spawnSync } from 'node:child_process'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { freePort, freePorts } from './ports.js'
+import { Program } from './program.js'
+import { removeFolders, tempFolder } from './temp-folder.js'
 
 /** Debian installs the server in a folder that only root has in its path. */
 const ENV = { ...process.env, PATH: `${process.env.PATH}:/usr/sbin` }
@@ -42,64 +42,41 @@ export async function startNats(
   { cwd, env, host = '127.0.0.1', through = [] } = {},
 ) {
   const port = await freePort()
-  const folder = mkdtempSync(join(tmpdir(), 'rx-cluster-nats-'))
+  const folder = tempFolder()
   const file = join(folder, 'server.conf')
-  let child
-  const logged = (text) =>
-    new Promise((resolve, reject) => {
-      let log = ''
-      const read = (chunk) => {
-        if (!(log += chunk).includes(text)) return
-        child.stderr.off('data', read).resume()
-        resolve()
-      }
-      child.stderr.on('data', read)
-      child.once('error', (error) => reject(new Error(natsAbsence() ?? error.message)))
-      child.once('close', () => reject(new Error(`nats-server has ended:\n${log}`)))
+  let program
+  const logged = async (text) => {
+    const [running, from] = [program, program.err.length]
+    await running.until(() => running.err.includes(text, from) || undefined).catch((error) => {
+      throw new Error(natsAbsence() ?? `nats-server has ${error.message}`)
     })
+  }
   const server = {
     url: `nats://${host}:${port}`,
     get pid() {
-      return child.pid
+      return program.child.pid
     },
     /** @param {string} [changed] new settings */
     start: (changed) => {
       if (changed !== undefined) writeFileSync(file, changed)
-      const [command, ...args] = [
-        ...through,
-        'nats-server',
-        '-c',
-        file,
-        '-a',
-        host,
-        '-p',
-        `${port}`,
-      ]
-      child = spawn(command, args, {
-        cwd,
-        env: { ...ENV, ...env },
-        stdio: ['ignore', 'ignore', 'pipe'],
-      })
+      const command = [...through, 'nats-server', '-c', file, '-a', host, '-p', `${port}`]
+      program = new Program(command, { cwd, env: { ...ENV, ...env }, stdio: ['ignore', 'ignore', 'pipe'] })
       return logged('Server is ready')
     },
     /** @param {string} changed */
     reload: (changed) => {
       writeFileSync(file, changed)
-      child.kill('SIGHUP')
+      program.child.kill('SIGHUP')
       return logged('Reloaded server configuration')
     },
-    kill: async (signal = 'SIGKILL') => {
-      if (child.kill(signal)) await once(child, 'exit')
-    },
-    stop: () => child.kill('SIGSTOP'),
-    resume: () => child.kill('SIGCONT'),
+    kill: async (signal = 'SIGKILL') => void (await program.kill(signal)),
+    stop: () => program.child.kill('SIGSTOP'),
+    resume: () => program.child.kill('SIGCONT'),
     close: () => {
-      process.off('exit', server.close)
-      child.kill('SIGKILL')
-      rmSync(folder, { recursive: true, force: true })
+      program.child.kill('SIGKILL')
+      removeFolders([folder])
     },
   }
-  process.once('exit', server.close)
   await server.start(settings)
   return server
 }

@@ -14,7 +14,8 @@ const LONGEST = [
   'replication/store',
   'explore/planted',
   'explore/planted-election',
-  'guards/toolchain',
+  'guards/toolchain.slow',
+  'marbles/files',
 ]
 
 /** Returns the place of a file in the list, or the number after the last for all others. */

@@ -4,9 +4,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { loopbackCertificate, nodeCertificates } from '../../harness/certificates.js'
 import { withPair } from '../messaging/pair.js'
-import { worldOf } from '../runner/contenders.js'
+import { worldOf, withNatsServer } from '../runner/contenders.js'
 import { alternate, medians, ratio, table } from '../runner/contest.js'
-import { withNatsServer } from '../runner/nats-server.js'
 import { LARGE_BYTES, ends } from './deployed-ends.js'
 
 /**

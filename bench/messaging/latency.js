@@ -1,8 +1,7 @@
 /** A small object to another process and back, one at a time: rx-cluster, zeromq.js, NATS. */
 import { goalLine, alternate, medians, ratio, table } from '../runner/contest.js'
-import { KEYED, absence, worldOf } from '../runner/contenders.js'
+import { KEYED, absence, worldOf, withNatsServer } from '../runner/contenders.js'
 import { ends } from './latency-ends.js'
-import { withNatsServer } from '../runner/nats-server.js'
 import { withPair } from './pair.js'
 
 export const about = 'a small object there and back, one in flight'

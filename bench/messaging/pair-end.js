@@ -1,13 +1,13 @@
-// One end of a pair: `node pair-end.js <benchmark> <contender> <far|near> <world>`.
-// Sends its address to its parent, and then answers calls.
-const [benchmark, contender, side, world] = process.argv.slice(2)
+// One end of a pair. Sends its address to its parent, and then answers calls.
+import { settings } from '../../harness/child-commands.js'
+import { serve } from '../runner/worker-pool.js'
+
+const { benchmark, contender, side, world } = settings
 const { ends } = await import(`./${benchmark}-ends.js`)
 
-process.once('disconnect', () => process.exit())
 const cpuMs = () => {
   const { user, system } = process.cpuUsage()
   return (user + system) / 1_000
 }
-const end = { connect: () => undefined, cpuMs, ...(await ends[contender][side](JSON.parse(world))) }
-process.on('message', async ({ name, args }) => process.send((await end[name](...args)) ?? null))
-process.send(end.address ?? null)
+const end = { connect: () => undefined, cpuMs, ...(await ends[contender][side](world)) }
+serve({ call: async ({ name, args }) => (await end[name](...args)) ?? null }, undefined, end.address ?? null)

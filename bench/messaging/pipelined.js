@@ -1,7 +1,7 @@
 /** Requests and replies with many in flight: rx-cluster, Moleculer, NATS, NestJS, a bare socket. */
 import { goalLine, alternate, medians, ratio, table } from '../runner/contest.js'
 import { ends } from './pipelined-ends.js'
-import { withNatsServer } from '../runner/nats-server.js'
+import { withNatsServer } from '../runner/contenders.js'
 import { withPair } from './pair.js'
 
 export const about = 'requests and replies, 64 in flight'

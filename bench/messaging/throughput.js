@@ -2,9 +2,8 @@
  * Small objects from one process to another: rx-cluster, zeromq.js, a bare socket, NATS, Moleculer.
  */
 import { goalLine, alternate, medians, ratio, table } from '../runner/contest.js'
-import { KEYED, worldOf } from '../runner/contenders.js'
+import { KEYED, worldOf, withNatsServer } from '../runner/contenders.js'
 import { ends } from './throughput-ends.js'
-import { withNatsServer } from '../runner/nats-server.js'
 import { withPair } from './pair.js'
 
 export const about = 'small objects, process to process, one way'

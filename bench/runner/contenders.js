@@ -4,6 +4,7 @@
  * What a contender does in a benchmark is in `<benchmark>-ends.js`, as its users would write it.
  * The two ends of a pair, `far` and `near`, are separate processes connected by TCP on loopback.
  */
+import { startNats } from '../../harness/nats.js'
 import { spawnSync } from 'node:child_process'
 import { createRequire } from 'node:module'
 
@@ -161,3 +162,15 @@ export async function worldOf(withKeys, hardened) {
 
 /** The contenders that run with keys: CURVE on bare sockets is what the keys of rx-cluster use. */
 export const KEYED = ['rx-cluster', 'raw zeromq']
+
+/** Runs `use` with the URL of a NATS server, or with an empty object if it is not installed. */
+export async function withNatsServer(use, settings = '') {
+  if (absence('nats.js') !== undefined) return use({})
+  // The server must not disconnect a subscriber that lags behind as a slow consumer.
+  const server = await startNats(`max_pending: 1GB\n${settings}`)
+  try {
+    return await use({ natsUrl: server.url })
+  } finally {
+    server.close()
+  }
+}

@@ -5,8 +5,9 @@
  * when they lose their connection to it. No call waits without limit: when a worker makes no
  * progress for too long, the call fails with the progress so far.
  */
-import { fork } from 'node:child_process'
 import { readdirSync } from 'node:fs'
+import { Child } from '../../harness/child.js'
+import { emit, serveCommands } from '../../harness/child-commands.js'
 
 /** A call fails after this long without an answer and without progress. */
 const STALL_TIMEOUT_MS = 60_000
@@ -22,17 +23,15 @@ export function nowMs() {
 export class WorkerPool {
   #workers = []
   #stallTimeoutMs
-  #killAll = () => this.#workers.forEach(({ child }) => child.kill('SIGKILL'))
 
   constructor({ stallTimeoutMs = STALL_TIMEOUT_MS } = {}) {
     this.#stallTimeoutMs = stallTimeoutMs
-    process.once('exit', this.#killAll)
   }
 
   /** Starts a process with a file that calls `serve`. */
-  start(file, { args = [], execArgv = [] } = {}) {
+  start(file, options) {
     const name = `worker ${this.#workers.length + 1}`
-    const worker = new Worker(name, fork(file, args, { execArgv }), this.#stallTimeoutMs)
+    const worker = new Worker(name, file, options, this.#stallTimeoutMs)
     this.#workers.push(worker)
     return worker
   }
@@ -56,70 +55,43 @@ export class WorkerPool {
 
   /** Ends all workers. */
   terminate() {
-    this.#killAll()
-    process.off('exit', this.#killAll)
+    for (const worker of this.#workers) void worker.kill()
   }
 }
 
 /** One process, seen from the one that started it. */
-class Worker {
-  progress = 'none yet'
-  #stallTimeoutMs
-  #pending = new Map()
-  #lastId = 0
-  #ended
+export class Worker extends Child {
+  #progress = '"none yet"'
   #progressedMs = nowMs()
+  #stallTimeoutMs
 
-  constructor(name, child, stallTimeoutMs) {
-    this.name = name
-    this.child = child
+  constructor(name, file, options, stallTimeoutMs = STALL_TIMEOUT_MS) {
+    super(name, file, { ...options, prints: true, serialization: 'json' })
     this.#stallTimeoutMs = stallTimeoutMs
-    child.on('message', (message) => this.#onMessage(message))
-    child.on('error', (error) => this.#failAll(error.message))
-    child.on('exit', (code, signal) => this.#failAll(`ended with ${signal ?? code}`))
+    this.follow('progress', (progress) => {
+      if (progress !== this.#progress) this.#progressedMs = nowMs()
+      this.#progress = progress
+    })
   }
 
   /** @returns the answer; rejects when the worker ends first, or makes no progress for too long */
   call(command, value) {
-    return new Promise((resolve, reject) => {
-      if (this.#ended !== undefined) {
-        reject(new Error(this.#ended))
-        return
-      }
-      const id = ++this.#lastId
-      this.#progressedMs = nowMs()
-      const watchdog = setInterval(() => {
+    return this.whileProgressing(command, this.ask(command, { value }))
+  }
+
+  /** Waits for a promise, unless the worker makes no progress for too long. */
+  whileProgressing(what, promise) {
+    this.#progressedMs = nowMs()
+    let watchdog
+    const stalled = new Promise((_, reject) => {
+      watchdog = setInterval(() => {
         const stalledMs = nowMs() - this.#progressedMs
         if (stalledMs < this.#stallTimeoutMs) return
         const seconds = Math.round(stalledMs / 1000)
-        const progress = JSON.stringify(this.progress)
-        const text = `${this.name}, ${command}: no progress for ${seconds} s; so far: ${progress}`
-        settle(reject, new Error(text))
+        reject(new Error(`${this.name}, ${what}: no progress for ${seconds} s; so far: ${this.#progress}`))
       }, 250)
-      const settle = (resolveOrReject, result) => {
-        clearInterval(watchdog)
-        this.#pending.delete(id)
-        resolveOrReject(result)
-      }
-      this.#pending.set(id, {
-        answered: (answer) => settle(resolve, answer),
-        failed: (error) => settle(reject, error),
-      })
-      this.child.send({ id, command, value })
     })
-  }
-
-  #onMessage({ id, answer, error, progress }) {
-    if (id === undefined) {
-      if (JSON.stringify(progress) !== JSON.stringify(this.progress)) this.#progressedMs = nowMs()
-      this.progress = progress
-    } else if (error === undefined) this.#pending.get(id)?.answered(answer)
-    else this.#pending.get(id)?.failed(new Error(`${this.name}: ${error}`))
-  }
-
-  #failAll(reason) {
-    this.#ended = `${this.name} ${reason}`
-    for (const { failed } of this.#pending.values()) failed(new Error(this.#ended))
+    return Promise.race([promise, stalled]).finally(() => clearInterval(watchdog))
   }
 }
 
@@ -128,15 +100,10 @@ class Worker {
  *
  * @param handlers by command: takes the value, returns the answer or a promise of it
  * @param progress any value; while it changes, the parent keeps waiting for the answer
+ * @param hello sent to the parent first
  */
-export function serve(handlers, progress = () => null) {
-  process.on('disconnect', () => process.exit(1))
-  process.on('message', async ({ id, command, value }) => {
-    try {
-      process.send({ id, answer: await handlers[command](value) })
-    } catch (error) {
-      process.send({ id, error: error.stack })
-    }
-  })
-  setInterval(() => process.send({ progress: progress() }), PROGRESS_INTERVAL_MS)
+export function serve(handlers, progress, hello) {
+  const commands = Object.keys(handlers).map((name) => [name, ({ value }) => handlers[name](value)])
+  serveCommands(Object.fromEntries(commands), hello)
+  if (progress !== undefined) setInterval(() => emit('progress', JSON.stringify(progress())), PROGRESS_INTERVAL_MS)
 }

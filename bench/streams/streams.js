@@ -1,7 +1,6 @@
 /** Streams and topics between processes, beside gRPC, NestJS and NATS; and how their cost grows. */
-import { absence } from '../runner/contenders.js'
+import { absence, withNatsServer } from '../runner/contenders.js'
 import { medians, ratio } from '../runner/contest.js'
-import { withNatsServer } from '../runner/nats-server.js'
 import { WorkerPool, nowMs } from '../runner/worker-pool.js'
 import { freePorts } from '../../harness/ports.js'
 

@@ -1,6 +1,6 @@
 // The attacker: repeats one attack until its time is over, against a node or a bare ROUTER.
 import { Attacker, Refused } from './attacker-tools.js'
-import { serveCommands, settings } from '../child-commands.js'
+import { serveCommands, settings } from '../../harness/child-commands.js'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { attackNamed } from './catalogue.js'
 

@@ -1,7 +1,7 @@
 // What the attacker hits in the control run: a ROUTER of ZeroMQ that drops all that it reads, and
 // a DEALER that sends to it.
 import { Context, Dealer, Router } from 'zeromq'
-import { serveCommands, settings } from '../child-commands.js'
+import { serveCommands, settings } from '../../harness/child-commands.js'
 import { setTimeout as sleep } from 'node:timers/promises'
 
 const { keys, attackerPort, talks, talkBytes } = settings

@@ -1,5 +1,5 @@
 // The peer that nothing may happen to: 200 `deliver` per second, and what became of each.
-import { disconnect, serveCommands, settings } from '../child-commands.js'
+import { disconnect, serveCommands, settings } from '../../harness/child-commands.js'
 import { createNode } from '../../dist/index.js'
 import { firstValueFrom } from 'rxjs'
 import { setTimeout as sleep } from 'node:timers/promises'

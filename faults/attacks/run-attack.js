@@ -3,7 +3,7 @@
  * (`base`), then the same attacker hits a bare ROUTER of another process (`control`), and then the
  * node (`attack`).
  */
-import { Child, withDescriptors } from '../child.js'
+import { Child, withDescriptors } from '../../harness/child.js'
 import { formatKey } from '../../dist/keys/key-text.js'
 import { freePort } from '../../harness/ports.js'
 import { generateKeyPair } from '../../dist/keys/x25519.js'
@@ -208,7 +208,7 @@ class AttackRun {
   async #endVictim(victim, how) {
     await sleep((this.#seconds * 1_000) / 2)
     const startMs = performance.now()
-    const ended = await (how === 'close' ? victim.close() : victim.signal(how))
+    const ended = await (how === 'close' ? victim.close() : victim.kill(how))
     return { ...ended, ms: Math.round(performance.now() - startMs) }
   }
 
@@ -307,7 +307,8 @@ class AttackRun {
   }
 
   async #child(name, file, settings, { through, onEnd = () => undefined }) {
-    const child = new Child(name, `./attacks/${file}.js`, settings, onEnd, through)
+    const options = { settings, through, onUnexpectedEnd: onEnd }
+    const child = new Child(name, new URL(`${file}.js`, import.meta.url), options)
     this.#children.push(child)
     return Object.assign(child, { hello: await child.hello })
   }

@@ -1,5 +1,5 @@
 // The node that is attacked: answers every envelope, and observes itself.
-import { disconnect, serveCommands, settings } from '../child-commands.js'
+import { disconnect, serveCommands, settings } from '../../harness/child-commands.js'
 import { createNode } from '../../dist/index.js'
 import { firstValueFrom } from 'rxjs'
 import { monitorEventLoopDelay } from 'node:perf_hooks'

@@ -4,7 +4,7 @@ import * as t from 'io-ts'
 import { EmptyError, firstValueFrom, takeUntil, timeout, timer } from 'rxjs'
 import { createNode, defineRequest, handle, request } from '../../dist/index.js'
 import { fileStorage, openStore } from '../../dist/raft.js'
-import { disconnect, serveCommands, settings } from '../child-commands.js'
+import { disconnect, serveCommands, settings } from '../../harness/child-commands.js'
 
 /** `name` tells this process from others of its pid. */
 const { config, pid, name, options, folder } = settings

@@ -1,7 +1,7 @@
 /** Sends numbered envelopes to the other senders, some of them large, and audits what it receives. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { createNode } from '../../dist/index.js'
-import { disconnect, serveCommands, settings } from '../child-commands.js'
+import { disconnect, serveCommands, settings } from '../../harness/child-commands.js'
 
 const { config, pid } = settings
 const QUEUED_MAX = 3_000

@@ -1,5 +1,5 @@
 // A client of a store: reads, writes, counts, locks and watches, and remembers what it has seen.
-import { disconnect, serveCommands, settings } from '../child-commands.js'
+import { disconnect, serveCommands, settings } from '../../harness/child-commands.js'
 import { defer, firstValueFrom, retry, takeUntil, tap, timeout, timer } from 'rxjs'
 import { connectStore } from '../../dist/raft.js'
 import { createNode } from '../../dist/index.js'

@@ -1,7 +1,7 @@
 // A replica of a store, with keys and a real folder.
 import { openStore } from '../../dist/raft.js'
 import { defer, filter, firstValueFrom, retry, throwError, timer } from 'rxjs'
-import { disconnect, serveCommands, settings } from '../child-commands.js'
+import { disconnect, serveCommands, settings } from '../../harness/child-commands.js'
 import { crc32 } from 'node:zlib'
 import { createNode } from '../../dist/index.js'
 import { faultyFiles } from './faulty-files.js'

@@ -1,5 +1,5 @@
 // One of the nodes of a soak: sends to all peers at a steady rate, and writes a journal.
-import { disconnect, serveCommands, settings } from '../child-commands.js'
+import { disconnect, serveCommands, settings } from '../../harness/child-commands.js'
 import { isIntact, messageOf } from './message.js'
 import { oneOf } from '../one-of.js'
 import { seededRandom } from '../../dist/base/seeded-random.js'

@@ -3,7 +3,7 @@ import { FAULT_KINDS, planFaults } from './fault-kinds.js'
 import { Cluster } from './cluster.js'
 import { Audit } from './audit.js'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { withDirectory } from '../temp-dir.js'
+import { withDirectory } from '../../harness/temp-folder.js'
 import { withHarness } from '../run-harness.js'
 import { secretOfRun } from '../transport.js'
 

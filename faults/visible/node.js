@@ -17,7 +17,7 @@ import {
 import { serveDashboard } from '../../dist/dashboard.js'
 import * as rx from '../../dist/index.js'
 import { fileStorage, openReplica, openStore } from '../../dist/raft.js'
-import { disconnect, serveCommands, settings } from '../child-commands.js'
+import { disconnect, serveCommands, settings } from '../../harness/child-commands.js'
 
 const MEMBERS = [1, 2, 3]
 const isNumber = (value) => typeof value === 'number'

@@ -3,12 +3,14 @@ import { firstValueFrom as first } from 'rxjs'
 import { expect, it, vi } from 'vitest'
 import { restoreStore } from '../../src/raft.ts'
 import { localGroup, unversioned } from './local-group.ts'
+import { allowWarnings } from '../warnings.ts'
 
 const KEYS = 3_500
 
 it.each(['member', 'client'])(
   'the watches of a %s get a restore whole, over several tasks',
   async (kind) => {
+    allowWarnings(/--group/)
     const { store, client, path } = await localGroup()
     const target = store('a')
     let [inTask, mostInTask] = [0, 0]

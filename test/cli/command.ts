@@ -1,12 +1,10 @@
 /** Runs the program `rx-cluster`: the built one in a process of its own, or its sources here. */
-import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { createInterface } from 'node:readline'
+import { rm, writeFile } from 'node:fs/promises'
 import { fileURLToPath } from 'node:url'
 import { join } from 'node:path'
-import { once } from 'node:events'
+import { Program } from '../../harness/program.js'
 import { runProgram } from '../../src/cli/program.ts'
-import { tmpdir } from 'node:os'
+import { tempFolder } from '../../harness/temp-folder.js'
 import { vi } from 'vitest'
 
 /** The built program. */
@@ -22,7 +20,8 @@ export interface CommandResult {
 export async function command(...args: string[]): Promise<CommandResult> {
   const running = new RunningCommand(...args)
   running.child.stdin.end()
-  return running.ended
+  const { code, out, err } = await running.ended
+  return { code, out, err }
 }
 
 /**
@@ -51,55 +50,14 @@ export async function commandHere(
 }
 
 /** A running command, with its input and its output. */
-export class RunningCommand {
-  readonly child: ChildProcessWithoutNullStreams
-  readonly ended: Promise<CommandResult>
-  readonly lines: string[] = []
-  readonly #waiting = new Set<() => void>()
-  #err = ''
-
+export class RunningCommand extends Program {
   constructor(...args: string[]) {
-    this.child = spawn(process.execPath, [MAIN, ...args], { stdio: 'pipe' })
-    this.child.stderr.on('data', (text: Buffer) => (this.#err += text.toString()))
-    const out = createInterface({ input: this.child.stdout })
-    out.on('line', (line) => {
-      this.lines.push(line)
-      for (const check of this.#waiting) check()
-    })
-    const closed = Promise.all([
-      once(this.child, 'exit'),
-      once(out, 'close'),
-      once(this.child, 'close'),
-    ])
-    this.ended = closed.then(([[code]]) => ({
-      code: code as number | null,
-      out: this.lines.join('\n'),
-      err: this.#err,
-    }))
+    super([process.execPath, MAIN, ...args])
+    this.ended = this.ended.then((ending) => ({ ...ending, out: ending.out.replace(/\n$/, '') }))
   }
 
   writeLine(line: string): void {
     this.child.stdin.write(`${line}\n`)
-  }
-
-  /** Waits for the first line that matches; earlier lines count. */
-  async line(matches: (line: string) => boolean): Promise<string> {
-    const firstMatch = new Promise<string>((resolve) => {
-      const check = (): void => {
-        const line = this.lines.find(matches)
-        if (line === undefined) return
-        this.#waiting.delete(check)
-        resolve(line)
-      }
-      this.#waiting.add(check)
-      check()
-    })
-    const earlyEnd = this.ended.then(({ code, out, err }) => {
-      const line = this.lines.find(matches)
-      if (line !== undefined) return line
-      throw new Error(`exited with ${code} before a line matched:\n${out}\n${err}`)
-    })
-    return Promise.race([firstMatch, earlyEnd])
   }
 }
 
@@ -107,7 +65,7 @@ export class RunningCommand {
 export async function directory(
   files: Record<string, string | object> = {},
 ): Promise<AsyncDisposable & { path: string }> {
-  const path = await mkdtemp(join(tmpdir(), 'rx-cluster-cli-'))
+  const path = tempFolder()
   for (const [name, content] of Object.entries(files)) {
     await writeFile(
       join(path, name),

@@ -1,16 +1,14 @@
 /** readConfig: files that are missing, unreadable, too large, not text, not JSON, or wrong. */
-import { afterAll, beforeAll, expect, it } from 'vitest'
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { expect, it } from 'vitest'
+import { writeFile } from 'node:fs/promises'
 import { COMPUTED_CONFIG } from './sample-configs.ts'
 import type { ClusterError } from '../../src/model/cluster-error.ts'
 import { join } from 'node:path'
 import { readConfig } from '../../src/config/read-config.ts'
 import { pathToFileURL } from 'node:url'
-import { tmpdir } from 'node:os'
+import { tempFolder } from '../../harness/temp-folder.js'
 
-let folder = ''
-beforeAll(async () => void (folder = await mkdtemp(join(tmpdir(), 'rx-cluster-'))))
-afterAll(() => rm(folder, { recursive: true }))
+const folder = tempFolder()
 
 async function file(content: string | Uint8Array): Promise<string> {
   const path = join(folder, 'config.json')

@@ -8,7 +8,6 @@ import { delimiter, join } from 'node:path'
 import { promisify } from 'node:util'
 import { type Browser, type Page, chromium } from 'playwright-core'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
-// @ts-ignore The harness is JavaScript without declarations.
 import { freePorts } from '../../harness/ports.js'
 import { RELEASE } from '../../src/dashboard/release.ts'
 import { parseRecording } from '../../src/index.ts'

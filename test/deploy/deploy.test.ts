@@ -1,21 +1,20 @@
 /** The deployment files of `examples/deploy/`: their commands run as they stand, on loopback. */
 import { type Ended, Instance, USER } from './instance.ts'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { chmod, chown, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
+import { chmod, chown, mkdir, readFile, writeFile } from 'node:fs/promises'
 import { Agent, type IncomingMessage, get, request } from 'node:http'
 import { BROADCAST, createNode, health, joinCluster } from '../../src/index.ts'
 import { DEFAULT_LIMITS } from '../../src/model/limits.ts'
-// @ts-ignore The harness is JavaScript without declarations.
 import { NameServer } from '../../harness/name-server.js'
 import { command } from '../cli/command.ts'
 import { firstValueFrom } from 'rxjs'
-// @ts-ignore The harness is JavaScript without declarations.
 import { freePortRange } from '../../harness/port-range.js'
 import { join } from 'node:path'
 import { once } from 'node:events'
 import { parse, parseAllDocuments } from 'yaml'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { networkInterfaces, tmpdir } from 'node:os'
+import { networkInterfaces } from 'node:os'
+import { tempFolder } from '../../harness/temp-folder.js'
 import { connect } from 'node:net'
 
 const FILES = new URL('../../examples/deploy/', import.meta.url)
@@ -34,7 +33,7 @@ const running: Instance[] = []
 const network = `127.${Math.ceil(Math.random() * 250)}.${Math.ceil(Math.random() * 250)}`
 
 beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'rx-cluster-deploy-'))
+  folder = tempFolder()
   await chmod(folder, 0o755)
   joining = { CLUSTER_PORT: `${await freePortRange(64)}` }
   nameServer = new NameServer()
@@ -44,7 +43,6 @@ beforeEach(async () => {
 afterEach(async () => {
   for (const { child } of running.splice(0)) child.kill('SIGKILL')
   await nameServer[Symbol.asyncDispose]()
-  await rm(folder, { recursive: true, force: true })
 })
 
 function start(...args: ConstructorParameters<typeof Instance>): Instance {

@@ -1,10 +1,10 @@
 /** One instance of a service that a deployment file describes, on a loopback address. */
-import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
+import { spawnSync } from 'node:child_process'
 import { Readable } from 'node:stream'
 import type { ReadableStream } from 'node:stream/web'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
-import { once } from 'node:events'
+import { Program } from '../../harness/program.js'
 import { setTimeout as sleep } from 'node:timers/promises'
 
 const FOLDER = fileURLToPath(new URL('../../examples/deploy/', import.meta.url))
@@ -39,24 +39,16 @@ export interface PostedEvent {
 }
 
 /** A running instance. */
-export class Instance {
-  readonly child: ChildProcess
+export class Instance extends Program {
   readonly #host: string
-  #output = ''
 
   /** @param command of the file, whose first word is `node` */
   constructor(command: readonly string[], host: string, variables: NodeJS.ProcessEnv) {
-    this.#host = host
     const env = { ...process.env, HOST: host, POD_IP: host, ...variables }
     const [, ...args] = command
     const imports = variables['NAME_SERVER'] === undefined ? [] : ['--import', PRELOAD]
-    this.child = spawn(process.execPath, [...imports, ...args], { cwd: FOLDER, env, ...USER })
-    this.child.stdout?.on('data', (text: Buffer) => (this.#output += text.toString()))
-    this.child.stderr?.on('data', (text: Buffer) => (this.#output += text.toString()))
-  }
-
-  get output(): string {
-    return this.#output
+    super([process.execPath, ...imports, ...args], { cwd: FOLDER, env, ...USER })
+    this.#host = host
   }
 
   url(path: string): string {
@@ -66,7 +58,7 @@ export class Instance {
   /** Waits until its readiness probe succeeds. */
   async ready(path = '/readyz'): Promise<void> {
     while (!(await this.isOk(path))) {
-      if (this.child.exitCode !== null) throw new Error(`it has ended: ${this.#output}`)
+      if (this.child.exitCode !== null) throw new Error(`it has ended: ${this.output}`)
       await sleep(POLL_MS)
     }
   }
@@ -109,11 +101,9 @@ export class Instance {
   /** Ends it as an orchestrator does. */
   async terminate(): Promise<Ended> {
     const startMs = performance.now()
-    const ended = once(this.child, 'close')
-    this.child.kill('SIGTERM')
-    const [code] = (await ended) as [number | null]
-    const last = /^\{"type":"closed".*$/m.exec(this.#output)?.[0]
-    if (last === undefined) throw new Error(`it has not drained: ${this.#output}`)
+    const { code } = await this.kill('SIGTERM')
+    const last = /^\{"type":"closed".*$/m.exec(this.output)?.[0]
+    if (last === undefined) throw new Error(`it has not drained: ${this.output}`)
     return { ...(JSON.parse(last) as Ended), code, milliseconds: performance.now() - startMs }
   }
 }

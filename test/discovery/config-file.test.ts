@@ -12,13 +12,13 @@ import {
   take,
   toArray,
 } from 'rxjs'
-import { mkdir, mkdtemp, rename, rm, symlink, writeFile } from 'node:fs/promises'
+import { mkdir, rename, rm, symlink, writeFile } from 'node:fs/promises'
 import type { DiscoveryEvent } from '../../src/ports/discovering-node.ts'
 import type { Subscription } from 'rxjs'
 import { configFile } from '../../src/discovery.ts'
 import { join } from 'node:path'
 import { observedBy } from '../../src/discovery/peer-source.ts'
-import { tmpdir } from 'node:os'
+import { tempFolder } from '../../harness/temp-folder.js'
 
 const content = (...pids: readonly number[]): string =>
   JSON.stringify({ peers: pids.map((pid) => ({ pid, endpoint: `tcp://127.0.0.1:${7000 + pid}` })) })
@@ -27,13 +27,12 @@ let folder: string
 let file: string
 let running: Subscription
 beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'rx-cluster-discovery-'))
+  folder = tempFolder()
   file = join(folder, 'cluster.json')
   await writeFile(file, content(1))
 })
 afterEach(async () => {
   running.unsubscribe()
-  await rm(folder, { recursive: true, force: true })
 })
 
 /** Follows the file as a node does. */

@@ -2,7 +2,6 @@
 import { VirtualTimeScheduler, firstValueFrom, from, map, of, range, take } from 'rxjs'
 import { dns, steady } from '../../src/discovery.ts'
 import { expect, it, onTestFinished, vi } from 'vitest'
-// @ts-ignore The harness is JavaScript without declarations.
 import { NameServer } from '../../harness/name-server.js'
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'

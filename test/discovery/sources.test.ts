@@ -8,6 +8,7 @@ import { World, endpointOf } from '../node/world.ts'
 import { collect } from '../node/collect.ts'
 import { clusterErrorOf } from '../config/sample-configs.ts'
 import { openNode } from '../../src/node/open-node.ts'
+import { allowWarnings } from '../warnings.ts'
 
 const peer = (pid: number, endpoint = endpointOf(pid)): Peer => ({ pid, endpoint })
 const peers = (...list: readonly Peer[]): Peers => new Map(list.map((one) => [one.pid, one]))
@@ -92,6 +93,7 @@ describe('a source', () => {
 })
 
 it('seeds adds 128 peers of a member that are never reached, whatever it invents', () => {
+  allowWarnings(/1000 peers/)
   const one = open(1)
   let invented = 0
   const next = (): [number, Peer] => {
@@ -142,6 +144,7 @@ it('two processes with one pid are reported, with both endpoints', () => {
 
 describe('dns', () => {
   it('takes the addresses of a name, and their last three numbers as pids', () => {
+    allowWarnings(/fd00::1/)
     const one = open(1)
     const resolver = { srv: () => NEVER, addresses: () => of(['10.0.0.7', '10.0.1.2', 'fd00::1']) }
     const found = collect(dns('orders', { port: 7000, resolver }))
@@ -293,6 +296,7 @@ describe('the pid of this process', () => {
 })
 
 it('a source without a node warns of its failures, and does not end', () => {
+  allowWarnings(/ENOTFOUND/)
   const seen = collect(merge(dns('orders', { srv: '', resolver: failing }), of('on')))
   expect(seen).toEqual(['on'])
 })

@@ -145,6 +145,7 @@ describe('an election in memory', () => {
     cluster = new ElectionCluster(5)
     cluster.run()
     const before = cluster.observer.last(1)
+    expect(ALL).toContain(before?.leader)
     cluster.run(60_000)
     expect(cluster.observer.last(1)).toBe(before)
   })

@@ -13,7 +13,7 @@ import {
 } from './raw-peer.ts'
 import { leave, ping, pong, refused, batch, u16, u32, u64, u8, welcome } from './raw-peer.ts'
 import { type OutputLine, SKIP_NOTE, PYTHON, PythonNode, stopAll } from './python-node.ts'
-import { TcpProxy } from './tcp-proxy.ts'
+import { type Proxy as TcpProxy, openProxy } from '../../faults/proxy.js'
 import { afterEach, describe, expect, it } from 'vitest'
 
 const openSockets: (RawCaller | RawListener | TcpProxy)[] = []
@@ -257,7 +257,7 @@ describe.skipIf(PYTHON === undefined)(`the caller in Python${SKIP_NOTE}`, () => 
 
   it('resumes at the report of the listener, and is in doubt about entries to a former process', async () => {
     const endpoint = await newListener()
-    const proxy = await TcpProxy.create(endpoint)
+    const proxy = await openProxy(Number(new URL(endpoint).port))
     openSockets.push(proxy)
     two = new PythonNode('--pid', '2', '--peer', `1=${proxy.endpoint}`, '--send', '4')
     const { nonce, epoch = 0 } = await one.receiveType(1)

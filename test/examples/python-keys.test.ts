@@ -3,12 +3,12 @@ import { type ClusterNode, type NodeEvent, createNode } from 'rx-cluster'
 import { PYTHON, PythonNode, stopAll } from './python-node.ts'
 import { afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { filter, firstValueFrom } from 'rxjs'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { formatKey } from '../../src/keys/key-text.ts'
 import { generateKeyPair } from '../../src/keys/x25519.ts'
 import { join } from 'node:path'
 import { spawnSync } from 'node:child_process'
-import { tmpdir } from 'node:os'
+import { tempFolder } from '../../harness/temp-folder.js'
 
 const IMPORTS = 'import nacl, zmq, sys; sys.exit(not zmq.has("curve"))'
 const HAS_KEYS = PYTHON !== undefined && spawnSync(PYTHON, ['-c', IMPORTS]).status === 0
@@ -21,12 +21,11 @@ const keysOf = (pid: number) => pairs[pid - 1]!
 
 describe.skipIf(!HAS_KEYS)(`a Python node with keys${NOTE}`, () => {
   const nodes: ClusterNode[] = []
-  const directory = mkdtempSync(join(tmpdir(), 'rx-cluster-python-'))
+  const directory = tempFolder()
   const keyFile = join(directory, 'node-2.key')
 
   beforeAll(() => {
     writeFileSync(keyFile, keysOf(2).secretKey, { mode: 0o600 })
-    return () => rmSync(directory, { recursive: true })
   })
 
   afterEach(async () => {

@@ -1,8 +1,7 @@
 /** Runs Python nodes as processes, and reads their lines. */
-import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
-import { createInterface } from 'node:readline'
+import { spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
-import { once } from 'node:events'
+import { Program } from '../../harness/program.js'
 
 /** The folder of the example. */
 export const PYTHON_DIR = fileURLToPath(new URL('../../examples/python/', import.meta.url))
@@ -41,49 +40,30 @@ const END_MAX_MS = 30_000
 
 /** One process: `main.py` with these arguments, or after `-c` the program of the next argument. */
 export class PythonNode {
-  readonly child: ChildProcess
-  readonly lines: OutputLine[] = []
-  /** The exit code and the output on stderr. */
-  readonly exited: Promise<{ readonly code: number | null; readonly err: string }>
-  readonly #waiters = new Set<() => void>()
+  readonly #program: Program
+  readonly #parsed: OutputLine[] = []
 
   constructor(...args: readonly string[]) {
     const program = args[0] === '-c' ? args : [`${PYTHON_DIR}main.py`, ...args]
     const argv = ['-X', 'faulthandler', ...program]
     const env = { ...process.env, PYTHONPATH: PYTHON_DIR, PYTHONDONTWRITEBYTECODE: '1' }
-    this.child = spawn(PYTHON ?? 'python3', argv, { env, stdio: ['ignore', 'pipe', 'pipe'] })
+    this.#program = new Program([PYTHON ?? 'python3', ...argv], { env, stdio: ['ignore', 'pipe', 'pipe'] })
     running.add(this)
-    let err = ''
-    this.child.stderr?.on('data', (text: Buffer) => (err += text.toString()))
-    createInterface({ input: this.child.stdout as NodeJS.ReadableStream }).on('line', (line) => {
-      this.lines.push(JSON.parse(line) as OutputLine)
-      for (const check of this.#waiters) check()
-    })
-    this.exited = once(this.child, 'close').then(([code]: unknown[]) => {
-      running.delete(this)
-      for (const check of this.#waiters) check()
-      return { code: code as number | null, err }
-    })
+    void this.ended.then(() => running.delete(this))
   }
 
-  /** Resolves to the first defined result of `select`, which is called after each line. */
-  async find<T>(select: (lines: readonly OutputLine[]) => T | undefined): Promise<T> {
-    const found = new Promise<T>((resolve) => {
-      const check = (): void => {
-        const value = select(this.lines)
-        if (value === undefined) return
-        this.#waiters.delete(check)
-        resolve(value)
-      }
-      this.#waiters.add(check)
-      check()
-    })
-    const onExit = this.exited.then(({ code, err }): T => {
-      const value = select(this.lines)
-      if (value !== undefined) return value
-      throw new Error(`ended with ${code}: ${err}\n${JSON.stringify(this.lines.slice(-9))}`)
-    })
-    return Promise.race([found, onExit])
+  get ended() {
+    return this.#program.ended
+  }
+
+  get lines(): readonly OutputLine[] {
+    for (const line of this.#program.lines.slice(this.#parsed.length)) this.#parsed.push(JSON.parse(line))
+    return this.#parsed
+  }
+
+  /** Resolves to the first defined result of `select`, which is called after each output. */
+  find<T>(select: (lines: readonly OutputLine[]) => T | undefined): Promise<T> {
+    return this.#program.until(() => select(this.lines))
   }
 
   /** Resolves to the first line of this event that matches. */
@@ -109,10 +89,9 @@ export class PythonNode {
   }
 
   async stop(signal: NodeJS.Signals = 'SIGTERM'): Promise<number | null> {
-    this.child.kill(signal)
     // SIGABRT makes it print the stack of every thread.
-    const abort = setTimeout(() => this.child.kill('SIGABRT'), END_MAX_MS)
-    const { code, err } = await this.exited
+    const abort = setTimeout(() => this.#program.kill('SIGABRT'), END_MAX_MS)
+    const { code, err } = await this.#program.kill(signal)
     clearTimeout(abort)
     if (err.includes('Fatal Python error: Aborted')) throw new Error(`it did not end:\n${err}`)
     return code

@@ -19,7 +19,7 @@ import {
   throwError,
   toArray,
 } from 'rxjs'
-import { TcpProxy } from './tcp-proxy.ts'
+import { type Proxy as TcpProxy, openProxy } from '../../faults/proxy.js'
 
 const CLUSTER = 'orders'
 const nodes: ClusterNode[] = []
@@ -50,8 +50,18 @@ function startPython(peer: string, ...args: string[]): PythonNode {
   return new PythonNode('--pid', '2', '--cluster', CLUSTER, '--peer', `1=${peer}`, ...args)
 }
 
-async function proxy(target: string): Promise<TcpProxy> {
-  const created = await TcpProxy.create(target)
+/** Opens a proxy that can reset its connections at their next bytes, which are then lost. */
+async function proxy(target: string) {
+  const created = Object.assign(await openProxy(Number(new URL(target).port)), {
+    resets: 0,
+    resetOnNextData() {
+      created.tap = () => {
+        created.tap = undefined
+        created.resets++
+        created.reset()
+      }
+    },
+  })
   proxies.push(created)
   return created
 }
@@ -275,6 +285,6 @@ describe.skipIf(PYTHON === undefined)(`a node in Python${SKIP_NOTE}`, () => {
     await down
     expect(two.lines.at(-1)).toEqual({ event: 'closed' })
     expect(two.lines.filter(({ event: name }) => name === 'delivered')).toHaveLength(500)
-    expect((await two.exited).err).toBe('')
+    expect((await two.ended).err).toBe('')
   })
 })

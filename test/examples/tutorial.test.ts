@@ -1,14 +1,13 @@
 /** Follows the consensus tutorial with the packed package, and compares each output with the page. */
-import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
-import { once } from 'node:events'
+import { execFileSync } from 'node:child_process'
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
-// @ts-ignore The harness is JavaScript without declarations.
 import { freePorts } from '../../harness/ports.js'
 import { absolute } from '../docs/documents.ts'
 import { fencesOf } from '../docs/fences.ts'
 import { createPackedProject } from '../docs/packed-project.ts'
+import { startNode } from '../processes.ts'
 
 it('the consensus tutorial prints what it shows', { timeout: 240_000 }, async () => {
   const fences = fencesOf(readFileSync(absolute('docs/tutorial/first-consensus.md'), 'utf8'))
@@ -16,11 +15,7 @@ it('the consensus tutorial prints what it shows', { timeout: 240_000 }, async ()
   const [paxos = '', draw = '', explore = '', main = ''] = blocks('js')
   const [drawn, failure, passed] = blocks('text')
   const cwd = createPackedProject()
-  const children: ChildProcess[] = []
-  onTestFinished(() => {
-    for (const child of children) child.kill('SIGKILL')
-    rmSync(cwd, { recursive: true, maxRetries: 5 })
-  })
+  onTestFinished(() => rmSync(cwd, { recursive: true, maxRetries: 5 }))
   const save = (name: string, text: string) => writeFileSync(join(cwd, name), text)
   const run = (name: string) => execFileSync(process.execPath, [name], { cwd, encoding: 'utf8', stdio: 'pipe' })
   save('draw.mjs', draw)
@@ -34,10 +29,9 @@ it('the consensus tutorial prints what it shows', { timeout: 240_000 }, async ()
   expect([run('draw.mjs'), run('explore.mjs')]).toEqual([drawn, passed])
 
   const chosen = async (...wishes: string[]) => {
-    const started = wishes.map((wish, at) => spawn(process.execPath, ['main.mjs', `${at + 1}`, wish], { cwd }))
-    children.push(...started)
-    const lines = await Promise.all(started.map(async ({ stdout }) => `${await once(stdout, 'data')}`))
-    await Promise.all(started.map((child) => (child.kill('SIGKILL'), once(child, 'exit'))))
+    const started = wishes.map((wish, at) => startNode(['main.mjs', `${at + 1}`, wish], { cwd }))
+    const lines = await Promise.all(started.map(async (one) => `${await one.nextLine()}\n`))
+    await Promise.all(started.map((one) => one.kill()))
     return lines
   }
   const first = await chosen('tea', 'coffee')

@@ -1,13 +1,6 @@
-/** Two attacks by the command that runs all of them, and the table of its results. */
+/** Two attacks by the command that runs all of them. */
 import { describe, it } from 'vitest'
-// @ts-expect-error plain JavaScript, as all of `faults/`
-import * as table from '../../faults/attacks/results-table.js'
 import { start } from './run.ts'
-
-const { withResults, resultsSince } = table as {
-  withResults: (markdown: string, rows: readonly object[], run: object) => string
-  resultsSince: (markdown: string, date: string) => ReadonlySet<string>
-}
 
 interface Total {
   readonly attacks: number
@@ -41,32 +34,5 @@ describe('a node with keys under attack', { concurrent: true, timeout: 60_000 },
     expect(total.rows[0]?.did['refused']).toBeGreaterThan(0)
     expect(total.rows[0]?.did['claims']).toBeUndefined()
     expect(code).toBe(0)
-  })
-})
-
-describe('the table of results', () => {
-  const HEAD = `# Reliability
-
-| attack | as | receipts of the honest peer | growth, MiB | event loop delay, ms | longest, ms | p99, ms | run |
-|---|---|---|---|---|---|---|---|
-`
-  const row = {
-    ...{ attack: 'ping', as: 'member', sent: 1_200, lost: 1, growthMb: 3, seconds: 60 },
-    ...{ loopDelayMs: 30, loopDelayMedianMs: 9, loopDelayControlMs: 8 },
-    ...{ p99AttackMs: 4, p99ControlMs: 5 },
-  }
-  const run = (date: string): object => ({ seconds: 60, date })
-
-  it('has the last row of each attack and role, in the order of the attacks', ({ expect }) => {
-    const ended = { attack: 'close-under-pings', as: 'member', closedMs: 100, seconds: 10 }
-    const first = withResults(`${HEAD}\nAfter it.\n`, [ended, row], run('2026-12-01'))
-    const again = withResults(first, [{ ...row, lost: 0 }], run('2026-12-31'))
-    expect(again).toBe(
-      `${HEAD}| ping | member | 1,200 of 1,200 | 3 | 9 / 8 | 30 | 4 / 5 | 60 s, 2026-12-31 |
-| close-under-pings | member | ended with 0 after 100 ms |  |  |  |  | 10 s, 2026-12-01 |
-
-After it.\n`,
-    )
-    expect([...resultsSince(again, '2026-12-02')]).toEqual(['ping member'])
   })
 })

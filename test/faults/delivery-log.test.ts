@@ -1,8 +1,6 @@
 /** The checks of `faults/`: every violation is counted. */
 import { describe, expect, it } from 'vitest'
-// @ts-expect-error plain JavaScript, as all of `faults/`
 import { DeliveryLog, ranges } from '../../faults/delivery-log.js'
-// @ts-expect-error plain JavaScript, as all of `faults/`
 import { compare } from '../../faults/incarnation-logs.js'
 
 /** The summary of sender 1 after these sequence numbers were received. */

@@ -1,7 +1,6 @@
 /** `faults -- hosts`: its audit, and its shortest run. */
 import { execFileSync } from 'node:child_process'
 import { expect, it } from 'vitest'
-// @ts-ignore The scenarios are JavaScript without declarations.
 import { audit } from '../../faults/hosts/audit.js'
 import { start } from './run.ts'
 
@@ -32,7 +31,7 @@ it('finds what is lost, doubled, reordered or misreported', () => {
     received: [0, 2, 1, 1].map((n) => ['a', n]),
     handled: ['c', 'c'],
   }
-  expect(audit([sender, receiver], []).problems).toEqual([
+  expect(audit([sender, receiver] as never, []).problems).toEqual([
     'envelope 0 of a is "not-delivered", but 2 has it',
     '1 envelopes are lost',
     '1 envelopes are duplicated',

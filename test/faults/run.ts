@@ -1,30 +1,16 @@
 /** Starts `npm run faults`. */
-import { type ChildProcess, spawn } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
-import { once } from 'node:events'
+import { Program } from '../../harness/program.js'
 
 const RUN = fileURLToPath(new URL('../../faults/run.js', import.meta.url))
 const SOAK = fileURLToPath(new URL('../../faults/soak.js', import.meta.url))
-
-export interface FaultRun {
-  readonly child: ChildProcess
-  readonly ended: Promise<{ code: number | null; out: string; err: string }>
-}
 
 /** Shorter than the timeout of a test: a run must not outlive it. */
 const LIMIT_SECONDS = '50'
 
 /** @param detached in a process group of its own */
-export function start(args: readonly string[], detached = false, program = RUN): FaultRun {
-  const child = spawn(process.execPath, [program, ...args], {
-    stdio: ['ignore', 'pipe', 'pipe'],
-    detached,
-  })
-  let [out, err] = ['', '']
-  child.stdout.on('data', (text: Buffer) => (out += text.toString()))
-  child.stderr.on('data', (text: Buffer) => (err += text.toString()))
-  const ended = once(child, 'close').then(([code]) => ({ code: code as number | null, out, err }))
-  return { child, ended }
+export function start(args: readonly string[], detached = false, program = RUN): Program {
+  return new Program([process.execPath, program, ...args], { detached })
 }
 
 /** Runs a scenario. @returns its result */
@@ -38,7 +24,7 @@ export async function runFaults(...args: string[]): Promise<Record<string, unkno
 }
 
 /** Starts `npm run soak`. */
-export function startSoak(...args: string[]): FaultRun {
+export function startSoak(...args: string[]): Program {
   return start([...args, '--json'], true, SOAK)
 }
 
@@ -51,7 +37,7 @@ export async function runSoak(
 }
 
 /** @returns whether a process of the process group of a detached run is alive */
-export function isAlive({ child }: FaultRun): boolean {
+export function isAlive({ child }: Program): boolean {
   try {
     return process.kill(-(child.pid as number), 0)
   } catch {

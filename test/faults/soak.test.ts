@@ -1,11 +1,9 @@
 /** The soak: its account of envelopes finds every violation, and a short run has none. */
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
+import { mkdtempSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { tmpdir } from 'node:os'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-// @ts-expect-error plain JavaScript, as all of `faults/`
+import { tempFolder } from '../../harness/temp-folder.js'
+import { describe, expect, it } from 'vitest'
 import { Audit } from '../../faults/soak/audit.js'
-// @ts-expect-error plain JavaScript, as all of `faults/`
 import { JournalReader, openJournal } from '../../faults/soak/journal.js'
 import { once } from 'node:events'
 import { isAlive, runSoak, startSoak } from './run.ts'
@@ -23,9 +21,7 @@ interface TestAudit {
   close(): Record<string, number>
 }
 
-let directory: string
-beforeAll(() => (directory = mkdtempSync(join(tmpdir(), 'rx-cluster-soak-'))))
-afterAll(() => rmSync(directory, { recursive: true }))
+const directory = tempFolder()
 
 /** Writes the journals of both ends, and accounts for them. Names are `pid.incarnation`. */
 function account(

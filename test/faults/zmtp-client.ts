@@ -1,8 +1,6 @@
 /** The client of `faults/attacks/` that speaks ZMTP by hand, with types. */
 import type { Socket } from 'node:net'
-// @ts-expect-error plain JavaScript, as all of `faults/`
 import { ZmtpClient as Client, nullMechanism as withoutKeys } from '../../faults/attacks/zmtp.js'
-// @ts-expect-error plain JavaScript, as all of `faults/`
 import { curveMechanism as withKeys } from '../../faults/attacks/curve.js'
 
 /** What a client claims to be in its handshake. */
@@ -37,9 +35,9 @@ export const ZmtpClient = Client as new (
   },
 ) => ZmtpClient
 
-export const nullMechanism = withoutKeys as (claims?: Claims) => Mechanism
+export const nullMechanism = withoutKeys as unknown as (claims?: Claims) => Mechanism
 
-export const curveMechanism = withKeys as (
+export const curveMechanism = withKeys as unknown as (
   keys: { readonly secretKey: Uint8Array; readonly serverKey: Uint8Array },
   claims?: Claims,
 ) => Mechanism

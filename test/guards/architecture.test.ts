@@ -1,7 +1,8 @@
 /** Architecture: layers, packages, circles, and no native addon before `createNode` needs it. */
 import { describe, expect, it } from 'vitest'
 import { closureOf, cyclesOf } from './graph.ts'
-import { read, sourceOf, sourcesIn } from './sources.ts'
+import { sourceOf, sourcesIn } from './imports.ts'
+import { read } from './sources.ts'
 import { LAYERS, layeringProblems } from './layering.ts'
 
 const SOURCES = sourcesIn('src')

@@ -4,7 +4,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { ENTRIES } from './declarations.ts'
-import { ROOT, filesBelow } from './sources.ts'
+import { ROOT, filesBelow, read } from './sources.ts'
 
 const node = (...args: string[]) =>
   JSON.parse(execFileSync(process.execPath, args, { cwd: ROOT, encoding: 'utf8' }))
@@ -19,7 +19,7 @@ describe('the bundle', () => {
     expect(modules.length).toBe(new Set(modules).size)
   })
 
-  it('has entry points that export what the source exports, and share their classes', async () => {
+  it('has entry points that export the public names, and share their classes', () => {
     const files = ENTRIES.map((path) => path.replace('.d.ts', '.js'))
     const program = `
       import { ClusterError } from 'rx-cluster'
@@ -34,10 +34,14 @@ describe('the bundle', () => {
     const { shared, stack, names } = node('--input-type=module', '--eval', program)
     expect(shared).toEqual([true, true])
     expect(stack).toMatch(/at simulate \(.*dist\/.*\.js:\d+:\d{1,2}\)/)
+    const declared = read('test/api.txt')
+      .split(/^\/\/ dist.*/m)
+      .slice(1)
     for (const [index, file] of files.entries()) {
-      const source = await import(join(ROOT, file.replace(/^dist(.*)js$/, 'src$1ts')))
-      const own = Object.entries<{ name?: string }>(source).map(([key, { name }]) => [key, name])
-      expect(names[index], file).toEqual(Object.fromEntries(own))
+      const values = declared[index]?.match(/(?<=^\/\/ value ).*/gm)
+      expect(Object.keys(names[index]).toSorted(), file).toEqual(values)
+      // The bundler appends $1 to a name that two modules use.
+      expect(Object.values(names[index]).join(), file).not.toContain('$')
     }
   })
 

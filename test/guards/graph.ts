@@ -1,6 +1,5 @@
 /** Import graph: the files that a program loads, and circles of imports. */
-import { importsOf } from './imports.ts'
-import type { Source } from './sources.ts'
+import type { Source } from './imports.ts'
 
 /** All that a file loads. */
 export interface Closure {
@@ -23,7 +22,7 @@ export function closureOf(sources: readonly Source[], entry: string): Closure {
   for (const path of files) {
     const source = byPath.get(path)
     if (source === undefined) continue
-    for (const { kind, file, specifier } of importsOf(source)) {
+    for (const { kind, file, specifier } of source.imports) {
       if (kind !== 'static') continue
       if (file !== undefined) files.add(file)
       else if (specifier !== undefined) packages.add(specifier)
@@ -41,7 +40,7 @@ export function closureOf(sources: readonly Source[], entry: string): Closure {
  */
 export function cyclesOf(sources: readonly Source[]): readonly string[] {
   const edges = new Map(
-    sources.map((source) => [source.path, importsOf(source).flatMap(({ file }) => file ?? [])]),
+    sources.map((source) => [source.path, source.imports.flatMap(({ file }) => file ?? [])]),
   )
   const cycles = new Set<string>()
   const visited = new Set<string>()

@@ -1,15 +1,13 @@
-/** Imports of a file: `import`, `export … from`, `import()` and `require()`. */
+/** What the guards need from the syntax of a file: its imports, and the names that it uses. */
 import { dirname, posix } from 'node:path'
-import type { Source } from './sources.ts'
-import { type Token, closing } from './tokens.ts'
+import { parseSync } from 'rolldown/utils'
+import { filesBelow } from './sources.ts'
 
-/** An import of a file or a package. */
+/** An import of a file or a package: `import`, `export … from`, `import()` or `require()`. */
 export interface Import {
-  /**
-   * The compiler erases `types`; `static` runs before the file, `dynamic` when it is reached.
-   */
+  /** The compiler erases `types`; `static` runs before the file, `dynamic` when it is reached. */
   readonly kind: 'types' | 'static' | 'dynamic'
-  /** As written; undefined where it is computed. */
+  /** As written; undefined if it is computed. */
   readonly specifier: string | undefined
   /** The path of the file, if the specifier is relative. */
   readonly file: string | undefined
@@ -18,55 +16,59 @@ export interface Import {
   readonly line: number
 }
 
-/** Returns every import of a file. */
-export function importsOf({ path, code }: Source): readonly Import[] {
-  return code.flatMap((token, index) => {
-    if (token.kind !== 'word' || code[index - 1]?.text === '.') return []
-    const found = importAt(code, index)
-    if (found === undefined) return []
-    const { kind, specifier } = found
-    const relative = specifier?.startsWith('.') === true
-    const file = relative ? posix.join(dirname(path), specifier) : undefined
-    const name = relative || specifier === undefined ? undefined : packageOf(specifier)
-    return [{ kind, specifier, file, package: name, line: token.line }]
-  })
+/** A parsed TypeScript file. */
+export interface Source {
+  readonly path: string
+  readonly imports: readonly Import[]
+  /** Each use of a global that another runtime may lack. */
+  readonly globals: readonly { readonly name: string; readonly line: number }[]
+  readonly hasOnlyReExports: boolean
 }
 
-function packageOf(specifier: string): string {
-  if (specifier.startsWith('node:')) return specifier
-  return specifier
-    .split('/')
-    .slice(0, specifier.startsWith('@') ? 2 : 1)
-    .join('/')
+const RUNTIME_GLOBALS = /^(?:process|global|require|setImmediate|__dirname|__filename)$/
+
+/** Parses every TypeScript file in a folder and below it. */
+export function sourcesIn(folder: string): readonly Source[] {
+  return filesBelow(folder, '.ts').map(({ path, text }) => sourceOf(path, text))
 }
 
-function importAt(
-  code: readonly Token[],
-  at: number,
-): Pick<Import, 'kind' | 'specifier'> | undefined {
-  const word = code[at]?.text
-  const next = code[at + 1]
-  if (next === undefined) return undefined
-  if ((word === 'import' || word === 'require') && next.text === '(') {
-    const argument = code[at + 2]
-    const isOnlyArgument = code[at + 3]?.text === ')'
-    const specifier = argument?.kind === 'string' && isOnlyArgument ? argument.text : undefined
-    return { kind: word === 'import' ? 'dynamic' : 'static', specifier }
+/** Parses a TypeScript file. */
+export function sourceOf(path: string, text: string): Source {
+  const { program, errors } = parseSync(path, text, { sourceType: 'module' })
+  if (errors.length > 0) throw new Error(`${path}: ${errors[0]?.message}`)
+  const imports: Import[] = []
+  const globals: Source['globals'][number][] = []
+  const lineOf = ({ start }: { start: number }) => text.slice(0, start).split('\n').length
+  // oxlint-disable-next-line no-explicit-any -- It walks every kind of node.
+  const visit = (node: any): void => {
+    if (node.type === 'Literal') return
+    const isRequire = node.type === 'CallExpression' && node.callee.name === 'require'
+    const from = isRequire ? node.arguments[0] : node.source
+    if (from)
+      imports.push({ kind: kindOf(node), ...targetOf(path, from.value), line: lineOf(node) })
+    if (node.type === 'Identifier' && RUNTIME_GLOBALS.test(node.name)) {
+      globals.push({ name: node.name, line: lineOf(node) })
+    }
+    for (const key in node) {
+      const isMemberName = key === 'property' && !node.computed
+      if (typeof node[key] === 'object' && node[key] !== null && !isMemberName) visit(node[key])
+    }
   }
-  if (word === 'import' && next.kind === 'string') return { kind: 'static', specifier: next.text }
-  if (word !== 'import' && word !== 'export') return undefined
-  const isTypeOnly = next.text === 'type' && code[at + 2]?.text !== 'from'
-  const from = indexAfterNames(code, at + (isTypeOnly ? 2 : 1))
-  const specifier = code[from + 1]
-  if (code[from]?.text !== 'from' || specifier?.kind !== 'string') return undefined
-  return { kind: isTypeOnly ? 'types' : 'static', specifier: specifier.text }
+  visit(program)
+  const hasOnlyReExports = program.body.every(
+    (one) => one.type.startsWith('Export') && 'source' in one && one.source !== null,
+  )
+  return { path, imports, globals, hasOnlyReExports }
 }
 
-/** The index behind `*`, `* as t`, `{ a, b }`, `a` or `a, { b }`. */
-function indexAfterNames(code: readonly Token[], from: number): number {
-  const text = code[from]?.text
-  if (text === '{') return closing(code, from)
-  if (text === '*') return code[from + 1]?.text === 'as' ? from + 3 : from + 1
-  if (code[from]?.kind !== 'word') return from
-  return code[from + 1]?.text === ',' ? indexAfterNames(code, from + 2) : from + 1
+function kindOf({ type, importKind, exportKind }: Record<string, string>): Import['kind'] {
+  if (type === 'TSImportType' || (importKind ?? exportKind) === 'type') return 'types'
+  return type === 'ImportExpression' ? 'dynamic' : 'static'
+}
+
+function targetOf(path: string, specifier: string | undefined) {
+  const isRelative = specifier?.startsWith('.') === true
+  const file = isRelative ? posix.join(dirname(path), specifier) : undefined
+  const name = isRelative ? undefined : specifier?.match(/^(?:node:.*|(?:@[^/]+\/)?[^/]+)/)?.[0]
+  return { specifier, file, package: name }
 }

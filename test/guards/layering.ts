@@ -1,7 +1,5 @@
 /** Layering: which folder of `src` may import which, and which packages each may use. */
-import { type Import, importsOf } from './imports.ts'
-import type { Source } from './sources.ts'
-import { findSequence } from './tokens.ts'
+import type { Import, Source } from './imports.ts'
 
 interface Layer {
   /** A folder imports itself and folders of a lower rank. */
@@ -106,9 +104,8 @@ const ADDON_LAYER = 'transports/zmq'
 const ADDON_IMPORTER = 'src/node/create-node.ts'
 /** The one file that imports a user's module, whose name is known only at run time. */
 const SCENARIO_IMPORTER = 'src/testing/explore/load-scenario.ts'
-/** Folders without any runtime dependency, and globals that another runtime may lack. */
+/** Folders without any runtime dependency. */
 const PURE_LAYERS = new Set(['base', 'model', 'protocol', 'consensus'])
-const RUNTIME_GLOBALS = ['process', 'global', 'require', 'setImmediate', '__dirname', '__filename']
 
 /**
  * Returns what is wrong with the imports of `src`, one line per problem.
@@ -119,17 +116,16 @@ export function layeringProblems(sources: readonly Source[]): readonly string[] 
   if (sources.length === 0) return ['no files were found: the guard checked nothing']
   const paths = new Set(sources.map(({ path }) => path))
   return sources.flatMap((source) => {
-    const imports = importsOf(source)
-    const missing = imports
+    const missing = source.imports
       .filter(({ file }) => file !== undefined && !paths.has(file))
       .map(({ line, specifier }) => `${source.path}:${line} ${specifier}: there is no such file`)
-    return [...missing, ...sourceProblems(source, imports)]
+    return [...missing, ...sourceProblems(source)]
   })
 }
 
-function sourceProblems(source: Source, imports: readonly Import[]): readonly string[] {
-  const { path, code } = source
-  if (ENTRY_FILES.has(path)) return entryFileProblems(source, imports)
+function sourceProblems(source: Source): readonly string[] {
+  const { path, imports, globals } = source
+  if (ENTRY_FILES.has(path)) return entryFileProblems(source)
   const name = layerOf(path)
   if (name === undefined) return [`${path} is in no layer: see LAYERS in test/guards/layering.ts`]
   const problems = imports.flatMap((imported) => {
@@ -137,9 +133,8 @@ function sourceProblems(source: Source, imports: readonly Import[]): readonly st
     return problem === undefined ? [] : [`${path}:${imported.line} ${problem}`]
   })
   if (!PURE_LAYERS.has(name)) return problems
-  const globals = RUNTIME_GLOBALS.flatMap((word) => findSequence(code, [word]))
   const globalProblems = globals.map(
-    ({ line, text }) => `${path}:${line} ${name} uses ${text}: pass it in`,
+    (one) => `${path}:${one.line} ${name} uses ${one.name}: pass it in`,
   )
   return [...problems, ...globalProblems]
 }
@@ -174,21 +169,11 @@ function importProblem(path: string, name: string, imported: Import): string | u
   return `${name} may not import ${target}, ${relation}: move what both need down`
 }
 
-function entryFileProblems({ path, code }: Source, imports: readonly Import[]): readonly string[] {
+function entryFileProblems({ path, imports, hasOnlyReExports }: Source): readonly string[] {
   const problems = imports
     .filter(({ file }) => ['cli', ADDON_LAYER].includes(layerOf(file ?? '') ?? ADDON_LAYER))
     .map(({ line, specifier }) => `${path}:${line} may not re-export ${specifier}`)
-  const exports = findSequence(code, ['export']).length
-  const froms = code.filter(
-    ({ text }, index) => text === 'from' && code[index + 1]?.kind === 'string',
-  )
-  if (
-    exports !== imports.length ||
-    froms.length !== exports ||
-    findSequence(code, ['import']).length > 0
-  ) {
-    problems.push(`${path} may hold nothing but \`export … from\``)
-  }
+  if (!hasOnlyReExports) problems.push(`${path} may hold nothing but \`export … from\``)
   return problems
 }
 

@@ -1,8 +1,7 @@
-/** The files that the guards read: paths, texts and tokens. */
+/** The files that the guards read: paths and texts. */
 import { existsSync, readFileSync, readdirSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { type Token, codeOf, tokensOf } from './tokens.ts'
 
 /** The folder of the repository, without a slash at the end. */
 export const ROOT = dirname(dirname(dirname(fileURLToPath(import.meta.url))))
@@ -12,13 +11,6 @@ export interface TextFile {
   /** From the root of the repository, with slashes: `src/model/pid.ts`. */
   readonly path: string
   readonly text: string
-}
-
-/** A TypeScript file with its tokens. */
-export interface Source extends TextFile {
-  readonly tokens: readonly Token[]
-  /** The tokens without the comments. */
-  readonly code: readonly Token[]
 }
 
 /** Reads a file of the repository. */
@@ -43,17 +35,6 @@ export function filesBelow(folder: string, ending: string): readonly TextFile[] 
   return filesIn(folder)
     .filter((path) => path.endsWith(ending))
     .map((path) => ({ path, text: read(path) }))
-}
-
-/** Splits a TypeScript file into tokens. */
-export function sourceOf(path: string, text: string): Source {
-  const tokens = tokensOf(text)
-  return { path, text, tokens, code: codeOf(tokens) }
-}
-
-/** Reads and splits every TypeScript file in a folder and below it. */
-export function sourcesIn(folder: string): readonly Source[] {
-  return filesBelow(folder, '.ts').map(({ path, text }) => sourceOf(path, text))
 }
 
 const COMMENT_OR_STRING =

@@ -6,7 +6,6 @@ import { networkInterfaces } from 'node:os'
 import { join as joinPath } from 'node:path'
 import { firstValueFrom, of } from 'rxjs'
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest'
-// @ts-ignore The harness is JavaScript without declarations.
 import { freePortRange } from '../../harness/port-range.js'
 import { openClient } from '../../src/cli/open-client.ts'
 import { ClusterWatch } from '../../src/dashboard/server/cluster-watch.ts'

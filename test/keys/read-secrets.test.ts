@@ -1,6 +1,6 @@
 /** Secrets in files and variables: permissions, symbolic links, and messages without any secret. */
-import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { chmod, mkdir, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises'
+import { beforeEach, describe, expect, it } from 'vitest'
+import { chmod, mkdir, symlink, writeFile } from 'node:fs/promises'
 import { ClusterError } from '../../src/model/cluster-error.ts'
 import type { SecretSources } from '../../src/keys/read-secrets.ts'
 import { execFileSync } from 'node:child_process'
@@ -11,15 +11,14 @@ import { inspect } from 'node:util'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { readSecrets } from '../../src/keys/read-secrets.ts'
-import { tmpdir } from 'node:os'
+import { tempFolder } from '../../harness/temp-folder.js'
 
 const KEY = formatKey(generateKeyPair().secretKey)
 const SHARED = generateClusterSecret()
 const IS_ROOT = process.getuid?.() === 0
 
 let directory: string
-beforeEach(async () => void (directory = await mkdtemp(join(tmpdir(), 'rx-cluster-'))))
-afterEach(() => rm(directory, { recursive: true, force: true }))
+beforeEach(() => void (directory = tempFolder()))
 
 async function fileWith(text: string, mode = 0o600): Promise<string> {
   const path = join(directory, `key-${mode}`)

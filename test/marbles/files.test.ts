@@ -1,6 +1,7 @@
 /** Runs every marble test of `marbles/`, or rewrites them: `npm run marbles -- --rewrite`. */
 import { readFileSync, readdirSync, writeFileSync } from 'node:fs'
-import { describe, expect, it } from 'vitest'
+import { beforeEach, describe, expect, it } from 'vitest'
+import { allowWarnings } from '../warnings.ts'
 import { COMMANDS } from './commands/registry.ts'
 import { parseMarbleTests } from '../../src/testing/marbles/parse.ts'
 import { compareMarbleTest, rewriteMarbleTests } from '../../src/testing/marbles/rewrite.ts'
@@ -12,6 +13,9 @@ const FILES = readdirSync(new URL('marbles/', ROOT), { recursive: true, encoding
   .map((name) => `marbles/${name}`)
   .toSorted()
 const REWRITE = process.env['MARBLES'] === 'rewrite'
+
+// The command `dns` shows failed look-ups in a lane, and the library also warns of them.
+beforeEach(() => allowWarnings(/^discovery: /))
 
 for (const path of FILES) {
   const file = new URL(path, ROOT)

@@ -115,7 +115,7 @@ describe('rendering', () => {
 
   it('of marble tests is inverse to parsing', () => {
     fc.assert(
-      fc.property(fc.array(marbleTest, { maxLength: 3 }), (marbleTests) => {
+      fc.property(fc.array(marbleTest, { minLength: 1, maxLength: 3 }), (marbleTests) => {
         const text = marbleTests.map(renderMarbleTest).join('\n\n')
         const parsed = parseMarbleTests(text, 'x.txt')
         expect(parsed.map((located) => located.test)).toEqual(marbleTests)

@@ -1,9 +1,9 @@
 /** Nodes with `.creds` files, on a server in operator mode. */
-import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { renameSync, writeFileSync } from 'node:fs'
+import { tempFolder } from '../../harness/temp-folder.js'
 import { join } from 'node:path'
 import { nkeys } from '@nats-io/transport-node'
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it } from 'vitest'
 import {
   collect,
   configOf,
@@ -38,8 +38,7 @@ function settings(revocations = {}) {
 
 async function setUp() {
   const nats = await server(settings())
-  const folder = mkdtempSync(join(tmpdir(), 'rx-cluster-jwt-'))
-  onTestFinished(() => rmSync(folder, { recursive: true }))
+  const folder = tempFolder()
   const issue = (pid: number, { limits = {}, newline = '\n', exp = 0 } = {}) => {
     const user = nkeys.createUser()
     const pub = { allow: [`rxc.orders.${pid}.>`] }

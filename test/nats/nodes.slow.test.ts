@@ -118,13 +118,13 @@ withNats('nodes on NATS', () => {
     for (const each of all) onTestFinished(() => each.close())
     const urls = all.map(({ url }: { url: string }) => url)
     const connection = await client('', { servers: urls, noRandomize: true, reconnectTimeWait: 50 })
-    const one = await open(configOf(urls[0]), 1, { transport: natsTransport(connection) })
-    const two = await open(configOf(urls[2]), 2)
+    const one = await open(configOf(urls[0]!), 1, { transport: natsTransport(connection) })
+    const two = await open(configOf(urls[2]!), 2)
     const received = collect(two.inbox)
     await deliver(one, 2, 0)
     for (let n = 1; n < 2_000; n++) {
       one.outbox.next({ pid: 2, msg: n })
-      if (n === 1_000) void all[0].kill()
+      if (n === 1_000) void all[0]!.kill()
       if (n % 100 === 0) await sleep(1)
     }
     await deliver(one, 2, 2_000)

@@ -3,7 +3,6 @@ import { connect } from '@nats-io/transport-node'
 import { type Observable, firstValueFrom } from 'rxjs'
 import { describe, expect, onTestFinished, vi } from 'vitest'
 import { type ClusterNode, type ConfigInput, type NodeOptions, createNode } from 'rx-cluster'
-// @ts-ignore The harness is JavaScript without declarations.
 import * as harness from '../../harness/nats.js'
 
 export const { authorization, startNats, startNatsCluster } = harness

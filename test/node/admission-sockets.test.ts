@@ -1,9 +1,7 @@
 /** Nodes that ask for the members over real sockets, with keys: CURVE and ZAP let them in or not. */
-import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
+import { afterEach, describe, expect, it } from 'vitest'
 import { firstValueFrom } from 'rxjs'
-import { join } from 'node:path'
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { tempFolder } from '../../harness/temp-folder.js'
 import type { ClusterNode } from '../../src/node/cluster-node.ts'
 import type { NodeOptions } from '../../src/node/node-options.ts'
 import type { Pid } from '../../src/model/pid.ts'
@@ -21,14 +19,10 @@ const ready = (node: ClusterNode, count: number) =>
 
 describe('a node that asks over sockets', () => {
   const nodes: ClusterNode[] = []
-  let directory = ''
-  beforeAll(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'rx-'))
-  })
+  const directory = tempFolder()
   afterEach(async () => {
     await Promise.all(nodes.splice(0).map((node) => node.close()))
   })
-  afterAll(() => rm(directory, { recursive: true }))
 
   const endpointOf = (pid: Pid): string => `ipc://${directory}/${pid}`
 

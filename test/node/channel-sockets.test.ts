@@ -1,6 +1,6 @@
 /** A store beside an application on the same nodes, with sockets and files. */
-import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readdirSync, statSync } from 'node:fs'
+import { tempFolder } from '../../harness/temp-folder.js'
 import { join } from 'node:path'
 import { firstValueFrom as first, lastValueFrom, map, take, toArray } from 'rxjs'
 import { afterEach, describe, expect, it } from 'vitest'
@@ -45,13 +45,12 @@ async function cluster(settings = {}, old: number[] = []) {
 
 function storeOf(mailbox: Mailbox, group = 'neighbours') {
   const options = { group, members: [1, 2, 3] }
-  const folder = mkdtempSync(join(tmpdir(), 'rx-cluster-channels-'))
+  const folder = tempFolder()
   const store =
     mailbox.pid === 4
       ? connectStore(mailbox, options)
       : openStore(mailbox, { ...options, storage: fileStorage(folder) })
   cleanUps.push(
-    () => rmSync(folder, { recursive: true }),
     () => store.close(),
   )
   return store
@@ -136,8 +135,7 @@ describe('a store beside an application', () => {
 it('node.close() resolves after its replicas have released their folders', async () => {
   const peers = [{ pid: 1, endpoint: 'inproc://released' }]
   const node = await createNode({ cluster: 'released', peers }, 1)
-  const folder = mkdtempSync(join(tmpdir(), 'rx-cluster-channels-'))
-  cleanUps.push(() => rmSync(folder, { recursive: true }))
+  const folder = tempFolder()
   const store = openStore(node, { group: 'released', members: [1], storage: fileStorage(folder) })
   await first(store.put('key', 1))
   const contents = () => readdirSync(folder).map((name) => [name, statSync(join(folder, name)).ino])

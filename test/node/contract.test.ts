@@ -1,16 +1,14 @@
 /** One suite for nodes over memory, ZeroMQ over tcp, and ZeroMQ over ipc. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { bufferCount, firstValueFrom, from, mergeMap, take, toArray } from 'rxjs'
-import { mkdtemp, rm } from 'node:fs/promises'
 import { type Counts, countingTransport } from './counting.ts'
 import { Real, until } from './real.ts'
 import type { ClusterNode } from '../../src/node/cluster-node.ts'
 import { systemEnvironment } from '../../src/ports/system.ts'
 import type { Settings } from './world.ts'
 import type { Transport } from '../../src/ports/transport.ts'
-import { join } from 'node:path'
 import { memoryTransport } from '../../src/transports/memory/memory-transport.ts'
-import { tmpdir } from 'node:os'
+import { tempFolder } from '../../harness/temp-folder.js'
 import { zmqTransport } from '../../src/transports/zmq/zmq-transport.ts'
 
 interface Setup {
@@ -36,14 +34,13 @@ describe.each(Object.entries(setups))('a node over %s', (_, setup) => {
   let counts: Counts
   let directory: string
   beforeEach(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'rx-cluster-'))
+    directory = tempFolder()
     const counted = countingTransport(setup.transport())
     counts = counted.counts
     real = new Real(counted.transport)
   })
   afterEach(async () => {
     await real.close()
-    await rm(directory, { recursive: true, force: true })
   })
 
   const open = (

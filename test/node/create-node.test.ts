@@ -1,16 +1,15 @@
 /** createNode over real sockets: its arguments, and what its errors advise. */
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { writeFile } from 'node:fs/promises'
 import { pathToFileURL } from 'node:url'
-import { tmpdir } from 'node:os'
+import { tempFolder } from '../../harness/temp-folder.js'
 import { join } from 'node:path'
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
+import { beforeEach, describe, expect, it, vi } from 'vitest'
 import type { ConfigInput } from '../../src/config/config-input.ts'
 import { createNode } from '../../src/node/create-node.ts'
 import { isClusterError } from '../../src/model/cluster-error.ts'
 
 let directory: string
-beforeEach(async () => void (directory = await mkdtemp(join(tmpdir(), 'rx-cluster-'))))
-afterEach(() => rm(directory, { recursive: true, force: true }))
+beforeEach(() => void (directory = tempFolder()))
 
 const configWith = (endpoint: string, bind?: string): ConfigInput => ({
   peers: [{ pid: 1, endpoint, bind }],

@@ -11,7 +11,7 @@ import { PROTOCOL_VERSION } from '../../src/protocol/wire/frames.ts'
 import { formatKey } from '../../src/keys/key-text.ts'
 import { generateKeyPair } from '../../src/keys/x25519.ts'
 import { PLAIN_HELLO } from '../protocol/plain.ts'
-import { TcpProxy } from '../examples/tcp-proxy.ts'
+import { openProxy } from '../../faults/proxy.js'
 import { collect } from './collect.ts'
 import { until } from './real.ts'
 
@@ -61,7 +61,8 @@ describe.each([false, true])('nodes with keys over TCP, hardened: %s', (hardened
   it('connect over a line with a round trip of 800 ms', async () => {
     const [one, two] = await Promise.all([open(1), open(2)])
     two.node.addPeer(one.peer)
-    const proxy = await TcpProxy.create(two.peer.endpoint, 400)
+    const proxy = await openProxy(Number(new URL(two.peer.endpoint).port))
+    proxy.delayMs = 400
     one.node.addPeer({ ...two.peer, endpoint: proxy.endpoint })
     await firstValueFrom(one.node.ready({ timeoutMs: 30_000 }))
     await one.node.close()

@@ -1,6 +1,6 @@
 /** Keys of a node: they follow its peers, and a secret that cannot be used is refused at start. */
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import { chmod, mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { chmod, writeFile } from 'node:fs/promises'
 import { formatKey, parseKey } from '../../src/keys/key-text.ts'
 import type { KeyPair } from '../../src/ports/keys.ts'
 import { World } from './world.ts'
@@ -14,7 +14,7 @@ import { join } from 'node:path'
 import { nodeConfig } from '../../src/config/node-config.ts'
 import { openConfigured } from '../../src/node/open-configured.ts'
 import { openNode } from '../../src/node/open-node.ts'
-import { tmpdir } from 'node:os'
+import { tempFolder } from '../../harness/temp-folder.js'
 
 const pairs = Array.from({ length: 5 }, generateKeyPair)
 const pairAt = (index: number): KeyPair => pairs[index] ?? generateKeyPair()
@@ -120,8 +120,7 @@ describe('openNode', () => {
 
 describe('createNode', () => {
   let directory: string
-  beforeEach(async () => void (directory = await mkdtemp(join(tmpdir(), 'rx-cluster-'))))
-  afterEach(() => rm(directory, { recursive: true, force: true }))
+  beforeEach(() => void (directory = tempFolder()))
   afterEach(() => vi.unstubAllEnvs())
 
   const create = async (options: object): Promise<unknown> => {

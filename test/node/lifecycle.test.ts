@@ -1,6 +1,6 @@
 /** pause, ready and closed of a node. */
 import { NEVER, concat, interval, lastValueFrom, of, takeUntil, toArray } from 'rxjs'
-import { afterEach, describe, expect, it } from 'vitest'
+import { afterEach, describe, expect, it, vi } from 'vitest'
 import { collect, msgs } from './collect.ts'
 import { World, endpointOf } from './world.ts'
 import type { ClusterNode } from '../../src/node/cluster-node.ts'
@@ -157,9 +157,7 @@ describe('ready({ timeoutMs })', () => {
 
 describe('an envelope for the outbox of a closed node', () => {
   it('is counted, and the first one is a warning of the process', async () => {
-    const warnings: Error[] = []
-    const onWarning = (warning: Error): void => void warnings.push(warning)
-    process.on('warning', onWarning)
+    using warn = vi.spyOn(process, 'emitWarning').mockReturnValue()
     const peers = [1, 2].map((pid) => ({ pid, endpoint: `inproc://late-${pid}` }))
     const node = await createNode({ cluster: 'late', peers }, 1)
     const dead = collect(node.deadLetters)
@@ -168,11 +166,10 @@ describe('an envelope for the outbox of a closed node', () => {
     await closed
     for (const msg of ['late', 'later']) node.outbox.next({ pid: 2, msg })
     await new Promise((resolve) => setImmediate(resolve))
-    process.off('warning', onWarning)
     expect(dead.map(({ envelope, reason }) => [envelope.msg, reason])).toEqual([
       ['while it closes', 'closed'],
     ])
-    expect(warnings.map(String)).toEqual([
+    expect(warn.mock.calls.map(([message, type]) => `${type}: ${message}`)).toEqual([
       expect.stringMatching(/^ClusterWarning: node 1 is closed, .* takeUntil\(node\.closed\)$/),
     ])
     expect(node.stats()).toMatchObject({ sent: 3, dead: 3 })

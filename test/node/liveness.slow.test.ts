@@ -1,11 +1,9 @@
 /** The table of liveness in docs/reference/node.md, on real sockets. `lost-hosts` has the exact times. */
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { firstValueFrom, interval, takeUntil } from 'rxjs'
-import { expect, it, onTestFinished } from 'vitest'
-// @ts-ignore The harness is JavaScript without declarations.
+import { expect, it } from 'vitest'
 import { freePorts } from '../../harness/ports.js'
 import { eventually, open, server, withNats } from '../nats/servers.ts'
+import { startNode } from '../processes.ts'
 import { testAuthority } from '../transports/certificates.ts'
 
 const { tls } = await testAuthority([1, 2, 3])
@@ -36,25 +34,16 @@ withNats('a peer that is suspended or blocked', () => {
         return { transport, name, load, config: { ...settings, peers, closeTimeoutMs: 0 } }
       }),
     )
-    const children = [2, 3].map((pid) => {
-      const args = [
-        '--input-type=module',
-        '-e',
-        PEER,
-        JSON.stringify([cases.map(({ config }) => config), pid]),
-      ]
-      const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] })
-      onTestFinished(() => void child.kill('SIGKILL'))
-      return child
-    })
-    await Promise.all(children.map((child) => once(child.stdout, 'data')))
+    const configs = cases.map(({ config }) => config)
+    const children = [2, 3].map((pid) => startNode(['--input-type=module', '-e', PEER, JSON.stringify([configs, pid])]))
+    await Promise.all(children.map((one) => one.nextLine()))
     const nodes = await Promise.all(cases.map(({ config }) => open(config, 1)))
     await Promise.all(nodes.map((node) => firstValueFrom(node.ready())))
     const lastAnswerMs = performance.now()
     for (const node of nodes) await firstValueFrom(node.deliver({ pid: 2, msg: 0 }))
     for (const node of nodes) await firstValueFrom(node.deliver({ pid: 3, msg: 0 }))
-    children[0]!.kill('SIGSTOP')
-    children[1]!.kill('SIGUSR2')
+    children[0]!.child.kill('SIGSTOP')
+    children[1]!.child.kill('SIGUSR2')
 
     const seen: Record<string, string[]> = {}
     const expected: Record<string, string[]> = {}

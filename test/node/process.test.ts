@@ -1,21 +1,16 @@
 /** Nodes in processes of their own: subscribers that throw, and too few descriptors. */
 import { execFile } from 'node:child_process'
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { tempFolder } from '../../harness/temp-folder.js'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { beforeEach, describe, expect, it } from 'vitest'
 
 const run = promisify(execFile)
 const program = (name: string): string =>
   fileURLToPath(new URL(`programs/${name}.js`, import.meta.url))
 
 let directory: string
-beforeEach(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'rx-cluster-'))
-})
-afterEach(() => rm(directory, { recursive: true }))
+beforeEach(() => void (directory = tempFolder()))
 
 describe('a process with nodes', () => {
   it('goes on for the other subscribers when one throws, and exits by itself', async () => {

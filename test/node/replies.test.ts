@@ -1,13 +1,11 @@
 /** Late replies: the successor of a process that asked never gets them. */
-import { spawn } from 'node:child_process'
-import { createInterface } from 'node:readline'
-import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import { type Observable, Subject, delayWhen, filter, firstValueFrom, map, of, take } from 'rxjs'
 import { afterEach, describe, expect, it } from 'vitest'
 import type { DeadLetter } from '../../src/model/dead-letter.ts'
 import type { Envelope } from '../../src/model/envelope.ts'
 import { Real } from './real.ts'
+import { startNode } from '../processes.ts'
 import { reply } from '../../src/model/envelope.ts'
 import { replyWith } from '../../src/requests/reply-with.ts'
 import { request } from '../../src/requests/request.ts'
@@ -23,12 +21,7 @@ afterEach(async () => {
 
 /** Starts a process that asks; its lines are its address, and the reply. */
 function ask(question: string, server: string, bind: string) {
-  const child = spawn(process.execPath, [PROGRAM, question, server, bind], {
-    stdio: ['ignore', 'pipe', 'inherit'],
-  })
-  const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]()
-  const nextLine = async (): Promise<string> => String((await lines.next()).value)
-  return { child, nextLine, exited: once(child, 'exit') }
+  return startNode([PROGRAM, question, server, bind])
 }
 
 describe.each(['SIGKILL', 'SIGTERM'] as const)('a process that asked and ended by %s', (signal) => {
@@ -50,8 +43,7 @@ describe.each(['SIGKILL', 'SIGTERM'] as const)('a process that asked and ended b
     const asked = firstValueFrom(questions)
     server.addPeer({ pid: 1, endpoint: address })
     expect(await asked).toBe('gold')
-    first.child.kill(signal)
-    await first.exited
+    await first.kill(signal)
 
     const second = ask('lead', endpoint, address)
     const askedAgain = firstValueFrom(questions)
@@ -59,7 +51,7 @@ describe.each(['SIGKILL', 'SIGTERM'] as const)('a process that asked and ended b
     expect(await askedAgain).toBe('lead')
     mayReply.next()
     expect(await second.nextLine()).toBe('price of lead')
-    await second.exited
+    await second.ended
     expect(await dead).toMatchObject({
       envelope: { pid: 1, msg: 'price of gold' },
       reason: 'peer-restarted',

@@ -8,8 +8,7 @@ import type { ClusterNode } from '../../src/node/cluster-node.ts'
 import type { NodeEvent } from '../../src/model/node-event.ts'
 import { Dealer } from 'zeromq'
 import { createConnection } from 'node:net'
-import { mkdtemp } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { tempFolder } from '../../harness/temp-folder.js'
 import { join } from 'node:path'
 import { fromPeer } from '../../src/operators/from-peer.ts'
 import { createNode } from '../../src/node/create-node.ts'
@@ -45,7 +44,7 @@ describe('clusters', () => {
 describe('over tcp and ipc', () => {
   const transports: [string, () => Promise<string | undefined>][] = [
     ['tcp', async () => undefined],
-    ['ipc', async () => `ipc://${join(await mkdtemp(join(tmpdir(), 'rx-cluster-')), 'node')}`],
+    ['ipc', async () => `ipc://${join(tempFolder(), 'node')}`],
   ]
   it.each(transports)(
     '%s: 20,000 envelopes arrive in order, and a node closes after the last',

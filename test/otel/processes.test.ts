@@ -1,9 +1,7 @@
 /** One trace across three processes: a client, a server, and a node that the server asks. */
-import { type ChildProcess, fork } from 'node:child_process'
 import { SpanKind } from '@opentelemetry/api'
-import { afterEach, describe, expect, it, vi } from 'vitest'
-import { fileURLToPath } from 'node:url'
-import { once } from 'node:events'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { Child } from '../../harness/child.js'
 
 interface FinishedSpan {
   readonly node: number
@@ -15,35 +13,21 @@ interface FinishedSpan {
   readonly links: readonly string[]
 }
 
-const PROGRAM = fileURLToPath(new URL('programs/traced.js', import.meta.url))
-const children: ChildProcess[] = []
-afterEach(() => {
-  for (const child of children.splice(0)) child.kill('SIGKILL')
-})
-
-async function answerOf<T>(child: ChildProcess): Promise<T> {
-  const [answer] = (await once(child, 'message')) as [T]
-  return answer
-}
-
-function call<T>(child: ChildProcess, name: string, value?: unknown): Promise<T> {
-  const answer = answerOf<T>(child)
-  child.send([name, value])
-  return answer
-}
+const PROGRAM = new URL('programs/traced.js', import.meta.url)
 
 describe('a request across processes', () => {
   it('is one trace, with its handler and what that sends on', async () => {
     const pids = [1, 2, 3]
-    for (const pid of pids) children.push(fork(PROGRAM, [`${pid}`]))
-    const endpoints = await Promise.all(children.map((child) => answerOf<string>(child)))
+    const children = pids.map((pid) => new Child(`node ${pid}`, PROGRAM, { settings: { pid } }))
+    onTestFinished(() => children.forEach((child) => child.kill()))
+    const endpoints = await Promise.all(children.map((child) => child.hello))
     const peers = pids.map((pid, index) => ({ pid, endpoint: endpoints[index] }))
-    await Promise.all(children.map((child) => call(child, 'peers', peers)))
-    expect(await call(children[0] as ChildProcess, 'ask', [2, 'lamp'])).toBe('lamp of 3')
+    await Promise.all(children.map((child) => child.ask('peers', peers)))
+    expect(await children[0]!.ask('ask', [2, 'lamp'])).toBe('lamp of 3')
 
     // The span of a delivery ends with its receipt, which may come after the reply.
     const spans = await vi.waitFor(async () => {
-      const lists = children.map((child) => call<readonly FinishedSpan[]>(child, 'spans'))
+      const lists = children.map((child): Promise<FinishedSpan[]> => child.ask('spans'))
       const all = (await Promise.all(lists)).flat()
       expect(all).toHaveLength(8)
       return all

@@ -1,9 +1,8 @@
 /**
- * Test harness for many sessions: several senders of one process, two links to one receiver, and a wire that can lose, double,
- * delay and reorder frames, and break. Checks the invariants after every step.
+ * Test harness for many sessions: several senders of one process, and two links to one receiver.
+ * Checks the invariants after every step.
  */
 import { EndedEpochs } from '../../src/protocol/session/ended-epochs.ts'
-import { NO_CHALLENGES, PLAIN_LINK, PLAIN_RECEIVER } from './plain.ts'
 import type { Incarnation } from '../../src/model/envelope.ts'
 import { type Entry, type Settlement } from '../../src/protocol/session/entries.ts'
 import {
@@ -11,34 +10,22 @@ import {
   type InboundBatch,
 } from '../../src/protocol/session/inbound-session.ts'
 import {
-  type Link,
-  type LinkEvent,
-  createLink,
-  type LinkEffect,
-} from '../../src/protocol/link/link-state.ts'
-import { stepLink } from '../../src/protocol/link/link.ts'
-import {
   type OutboundSession,
   type LocalNode,
   enqueue,
   createOutboundSession,
 } from '../../src/protocol/session/outbound-session.ts'
-import {
-  type Receiver,
-  type ReceiverEvent,
-  createReceiver,
-} from '../../src/protocol/receiver/receiver-state.ts'
-import { stepReceiver } from '../../src/protocol/receiver/receiver.ts'
 import { LINK_TUNING, type LinkTuning } from '../../src/protocol/link/tuning.ts'
 import { EntryCursor, readEntryHeader, sizeOf } from '../../src/protocol/wire/entry.ts'
 import type { Rejection } from '../../src/protocol/wire/frames.ts'
-import { LIMITS, type WireFaults, entryOf } from './session-harness.ts'
+import type { LinkEffect, LinkEvent } from '../../src/protocol/link/link-state.ts'
+import { LIMITS, entryOf } from './session-harness.ts'
+import { SessionNetwork, type TestLink } from './session-network.ts'
 import { decodeFrame } from '../../src/protocol/wire/decode-frame.ts'
 import { countFramesOnWire } from '../../src/protocol/link/send.ts'
 import { failAll } from '../../src/protocol/session/settlement.ts'
 import { inFlight } from '../../src/protocol/session/outbound-session.ts'
 import { nextDeadlineMs } from '../../src/protocol/link/timers.ts'
-import { seededRandom } from '../../src/base/seeded-random.ts'
 
 const RECEIVER = 9
 /** Small limits, so that every limit is reached. */
@@ -49,14 +36,6 @@ const TUNING: LinkTuning = {
   frameBatchesMax: 3,
   firstPartBytesMax: 200,
   frameBytesMax: 500,
-}
-
-/** One address of the receiver, with the link to it. */
-interface TestLink {
-  readonly name: string
-  readonly link: Link
-  connection: number
-  reachable: boolean
 }
 
 interface SessionPair {
@@ -85,45 +64,23 @@ interface HeldBatch {
   rejections: Rejection[]
 }
 
-interface Timer {
-  readonly atMs: number
-  readonly order: number
-  readonly work: () => void
-}
-
-export class ManySessions {
+export class ManySessions extends SessionNetwork {
   readonly problems: string[] = []
   readonly messages: Message[] = []
   readonly pairs: SessionPair[]
-  readonly testLinks: TestLink[]
-  faults: WireFaults = { lose: 0, double: 0, delayMaxMs: 0 }
-  nowMs = 0
-  incarnation = 1
   /** The number of DATA frames, and the largest number of sessions in one of them. */
   dataFrames = 0
   batchesMax = 0
-  receiver: Receiver
-  readonly random: () => number
   readonly #resendOnRestart: boolean
   readonly #lastMsgIds = new Map<string, number>()
   #members: Set<number>
   readonly #flushing = new Set<OutboundSession>()
   #held: HeldBatch[] = []
   #paused = false
-  #receiverEvents: ReceiverEvent[] | undefined
-  #stopped = false
-  #timers: Timer[] = []
-  #order = 0
 
   constructor(seed: number, count: number, resend: boolean) {
-    this.random = seededRandom(seed)
+    super(seed, { pid: RECEIVER, windowBytes: 400, linkNames: ['a', 'b'], tuning: TUNING })
     this.#resendOnRestart = resend
-    this.testLinks = ['a', 'b'].map((name) => ({
-      name,
-      link: createLink({ cluster: 'lab', to: RECEIVER, ...PLAIN_LINK, tuning: TUNING }, 0),
-      connection: 0,
-      reachable: true,
-    }))
     this.pairs = Array.from({ length: count }, (_, index) => {
       const limits = { ...LIMITS, windowBytes: 300, bufSize: 30, resendOnRestart: resend }
       const localNode = {
@@ -136,7 +93,7 @@ export class ManySessions {
       return { localNode, session, testLink: undefined, sent: 0, delivered: 0, dead: 0 }
     })
     this.#members = this.allPids()
-    this.receiver = this.#createReceiver()
+    this.#admitMembers()
     for (const pair of this.pairs) this.attach(pair, this.testLinks[0]!)
   }
 
@@ -146,7 +103,7 @@ export class ManySessions {
 
   attach(pair: SessionPair, testLink: TestLink): void {
     pair.testLink = testLink
-    this.atLink(testLink, { type: 'add', session: pair.session })
+    this.stepLink(testLink, { type: 'add', session: pair.session })
     this.#scheduleFlush(testLink, pair.session)
   }
 
@@ -154,7 +111,7 @@ export class ManySessions {
   migrate(pair: SessionPair, to: TestLink): void {
     const { testLink, session } = pair
     if (testLink === undefined || testLink === to) return
-    this.atLink(testLink, { type: 'remove', session, migrates: true })
+    this.stepLink(testLink, { type: 'remove', session, migrates: true })
     this.#scheduleFlush(testLink)
     this.attach(pair, to)
   }
@@ -163,7 +120,7 @@ export class ManySessions {
   detach(pair: SessionPair): void {
     const { testLink, session } = pair
     if (testLink === undefined) return
-    this.atLink(testLink, { type: 'remove', session, migrates: false })
+    this.stepLink(testLink, { type: 'remove', session, migrates: false })
     this.#scheduleFlush(testLink)
     pair.testLink = undefined
     this.#recordSettlement(pair, {
@@ -197,7 +154,7 @@ export class ManySessions {
       type: 'disconnected',
       connection: `${testLink.name}${testLink.connection - 1}`,
     })
-    this.atLink(testLink, { type: 'closed', reason: 'cut' })
+    this.stepLink(testLink, { type: 'closed', reason: 'cut' })
   }
 
   restart(graceful: boolean): void {
@@ -205,14 +162,15 @@ export class ManySessions {
       // BYE ends the session for entries that are not delivered.
       this.#held = []
       this.atReceiver({ type: 'bye' })
-      this.#stopped = true
+      this.stopped = true
       this.run(20)
     }
-    this.#stopped = false
+    this.stopped = false
     this.incarnation++
     this.#held = []
     this.#paused = false
-    this.receiver = this.#createReceiver()
+    this.receiver = this.createReceiver()
+    this.#admitMembers()
     for (const testLink of this.testLinks) this.cut(testLink)
   }
 
@@ -240,60 +198,28 @@ export class ManySessions {
   resume(): void {
     if (!this.#paused) return
     this.#paused = false
-    this.#deliver()
+    this.#deliverHeld()
     this.#reportPause()
   }
 
-  atLink(testLink: TestLink, event: LinkEvent): void {
-    const { link } = testLink
-    const [, effects] = stepLink(link, event, { nowMs: this.nowMs, random: this.random })
+  protected afterLinkStep(
+    testLink: TestLink,
+    event: LinkEvent,
+    effects: readonly LinkEffect[],
+  ): void {
     if (event.type === 'remove' && effects.length > 0) this.problems.push('a removal has effects')
-    for (const effect of effects) this.#performLink(testLink, effect)
-    this.#inspect(testLink, event)
-    this.#wake(testLink)
-  }
-
-  /** Steps the receiver, after the effects of a step that is not finished. */
-  atReceiver(event: ReceiverEvent): void {
-    if (this.#receiverEvents !== undefined) {
-      this.#receiverEvents.push(event)
-      return
-    }
-    const events = (this.#receiverEvents = [event])
-    for (let next = events.shift(); next !== undefined; next = events.shift())
-      this.#stepReceiver(next)
-    this.#receiverEvents = undefined
-  }
-
-  #stepReceiver(event: ReceiverEvent): void {
-    const { incarnation } = this
-    const [receiver, effects] = stepReceiver(this.receiver, event, NO_CHALLENGES)
-    this.receiver = receiver
     for (const effect of effects) {
-      if (effect.type === 'send') this.#toLink(effect.connection, effect.frame)
-      if (effect.type === 'deliver') this.#enqueue(effect.batch)
+      if (effect.type === 'send') this.#inspectFrame(effect.frame)
+      if (effect.type !== 'settled') continue
+      const pair = this.pairs.find(({ session }) => session === effect.session)
+      if (pair === undefined) this.problems.push('settlement of a removed session')
+      else this.#recordSettlement(pair, effect.settlement)
     }
-    if (receiver.pendingAcks.length > 0) {
-      this.later(0, () => incarnation === this.incarnation && this.atReceiver({ type: 'flush' }))
-    }
-    for (const session of receiver.sessions.values()) this.#inspectInbound(session)
+    this.#inspect(testLink, event)
   }
 
-  run(ms: number): void {
-    const endMs = this.nowMs + ms
-    for (;;) {
-      this.#timers.sort((a, b) => a.atMs - b.atMs || a.order - b.order)
-      const next = this.#timers[0]
-      if (next === undefined || next.atMs > endMs) break
-      this.#timers.shift()
-      this.nowMs = Math.max(this.nowMs, next.atMs)
-      next.work()
-    }
-    this.nowMs = endMs
-  }
-
-  later(ms: number, work: () => void): void {
-    this.#timers.push({ atMs: this.nowMs + ms, order: this.#order++, work })
+  protected afterReceiverStep(): void {
+    for (const session of this.receiver.sessions.values()) this.#inspectInbound(session)
   }
 
   /** Checks what must be true when every timeout has passed. */
@@ -327,92 +253,24 @@ export class ManySessions {
     for (const session of sessions) this.#flushing.add(session)
     this.later(0, () => {
       for (const session of sessions) this.#flushing.delete(session)
-      this.atLink(testLink, { type: 'flush', sessions })
+      this.stepLink(testLink, { type: 'flush', sessions })
     })
   }
 
-  #createReceiver(): Receiver {
-    const receiver = createReceiver({
-      pid: RECEIVER,
-      incarnation: `00000000000000b${this.incarnation % 10}` as Incarnation,
-      cluster: 'lab',
-      windowBytes: 400,
-      maxMessageBytes: 1_000,
-      ...PLAIN_RECEIVER,
-    })
-    for (const pid of this.#members) receiver.members.add(pid)
-    return receiver
+  #admitMembers(): void {
+    for (const pid of this.#members) this.receiver.members.add(pid)
   }
 
-  #wake(testLink: TestLink): void {
-    const { nextTickMs } = testLink.link
-    if (nextTickMs === Infinity) return
-    this.later(Math.max(0, nextTickMs - this.nowMs), () => {
-      if (testLink.link.nextTickMs <= this.nowMs) this.atLink(testLink, { type: 'tick', lagMs: 0 })
-    })
-  }
-
-  #performLink(testLink: TestLink, effect: LinkEffect): void {
-    if (effect.type === 'dial') {
-      const connection = ++testLink.connection
-      this.later(1, () => {
-        if (connection !== testLink.connection) return
-        if (testLink.reachable) this.atLink(testLink, { type: 'opened' })
-        else this.atLink(testLink, { type: 'closed', reason: 'refused' })
-      })
-    } else if (effect.type === 'disconnect') {
-      testLink.connection++
-    } else if (effect.type === 'send') {
-      this.#toReceiver(testLink, effect.frame)
-    } else if (effect.type === 'settled') {
-      const pair = this.pairs.find(({ session }) => session === effect.session)
-      if (pair === undefined) this.problems.push('settlement of a removed session')
-      else this.#recordSettlement(pair, effect.settlement)
-    }
-  }
-
-  #toReceiver(testLink: TestLink, bytes: readonly Uint8Array[]): void {
-    const { connection } = testLink
-    const { incarnation } = this
+  #inspectFrame(bytes: readonly Uint8Array[]): void {
     const frame = decodeFrame(bytes)
-    if (frame.type === 'data') {
-      this.dataFrames++
-      if (frame.batches.length > TUNING.frameBatchesMax)
-        this.problems.push(`${frame.batches.length} batches in a frame`)
-      this.batchesMax = Math.max(this.batchesMax, new Set(frame.batches.map(({ pid }) => pid)).size)
-    }
-    this.#transmit(() => {
-      if (this.#stopped || connection !== testLink.connection || incarnation !== this.incarnation)
-        return
-      this.atReceiver({
-        type: 'frame',
-        connection: `${testLink.name}${connection}`,
-        frame: decodeFrame(bytes),
-      })
-    })
+    if (frame.type !== 'data') return
+    this.dataFrames++
+    if (frame.batches.length > TUNING.frameBatchesMax)
+      this.problems.push(`${frame.batches.length} batches in a frame`)
+    this.batchesMax = Math.max(this.batchesMax, new Set(frame.batches.map(({ pid }) => pid)).size)
   }
 
-  #toLink(connection: string, bytes: readonly Uint8Array[]): void {
-    const testLink = this.testLinks.find(({ name }) => connection.startsWith(name))!
-    const { incarnation } = this
-    this.#transmit(() => {
-      if (
-        connection !== `${testLink.name}${testLink.connection}` ||
-        incarnation !== this.incarnation
-      )
-        return
-      this.atLink(testLink, { type: 'frame', frame: decodeFrame(bytes) })
-    })
-  }
-
-  #transmit(arrive: () => void): void {
-    const { lose, double, delayMaxMs } = this.faults
-    if (this.random() < lose) return
-    this.later(1 + this.random() * delayMaxMs, arrive)
-    if (this.random() < double) this.later(1 + this.random() * delayMaxMs, arrive)
-  }
-
-  #enqueue(batch: InboundBatch): void {
+  protected deliver(batch: InboundBatch): void {
     const cursor = new EntryCursor(batch.entries)
     for (let { skip } = batch; skip > 0; skip--) cursor.next()
     const held = {
@@ -425,10 +283,10 @@ export class ManySessions {
     }
     this.#held.push(held)
     if (this.#paused) cursor.copyBorrowed()
-    else this.#deliver()
+    else this.#deliverHeld()
   }
 
-  #deliver(): void {
+  #deliverHeld(): void {
     while (this.#held.length > 0 && !this.#paused) {
       const held = this.#held[0]!
       while (held.left > 0 && !this.#paused) this.#deliverEntry(held)

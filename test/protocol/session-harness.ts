@@ -1,17 +1,6 @@
-/**
- * Test harness for one session: a link and a receiver on a virtual clock, with a wire that can lose, double and delay frames,
- * and break. Records deliveries and the end of every entry.
- */
+/** Test harness for one session. Records deliveries and the end of every entry. */
 import { EndedEpochs } from '../../src/protocol/session/ended-epochs.ts'
-import { NO_CHALLENGES, PLAIN_LINK, PLAIN_RECEIVER } from './plain.ts'
 import { type Entry, type Settlement } from '../../src/protocol/session/entries.ts'
-import {
-  type Link,
-  type LinkEffect,
-  type LinkEvent,
-  createLink,
-} from '../../src/protocol/link/link-state.ts'
-import { stepLink } from '../../src/protocol/link/link.ts'
 import {
   type OutboundSession,
   type OutboundLimits,
@@ -19,28 +8,15 @@ import {
   enqueue,
   createOutboundSession,
 } from '../../src/protocol/session/outbound-session.ts'
-import {
-  type Receiver,
-  type ReceiverEffect,
-  type ReceiverEvent,
-  createReceiver,
-} from '../../src/protocol/receiver/receiver-state.ts'
-import { stepReceiver } from '../../src/protocol/receiver/receiver.ts'
 import type { Incarnation } from '../../src/model/envelope.ts'
 import { type InboundBatch, wasTaken } from '../../src/protocol/session/inbound-session.ts'
 import type { SequenceRange } from '../../src/protocol/wire/frames.ts'
 import { LINK_TUNING, type LinkTuning } from '../../src/protocol/link/tuning.ts'
 import { EntryCursor, readEntryHeader } from '../../src/protocol/wire/entry.ts'
-import { decodeFrame } from '../../src/protocol/wire/decode-frame.ts'
+import type { LinkEffect, LinkEvent } from '../../src/protocol/link/link-state.ts'
+import type { ReceiverEffect } from '../../src/protocol/receiver/receiver-state.ts'
+import { SessionNetwork, type TestLink } from './session-network.ts'
 import { entryWith } from './entries.ts'
-import { seededRandom } from '../../src/base/seeded-random.ts'
-
-/** Probabilities and delay of faults per frame. */
-export interface WireFaults {
-  readonly lose: number
-  readonly double: number
-  readonly delayMaxMs: number
-}
 
 export const LIMITS: OutboundLimits = {
   bufSize: 10_000,
@@ -57,21 +33,13 @@ export function localNodeOf(limits: Partial<OutboundLimits> = {}): LocalNode {
   return { pid: 1, incarnation, limits: { ...LIMITS, ...limits }, endedEpochs: new EndedEpochs() }
 }
 
-interface Timer {
-  readonly atMs: number
-  readonly order: number
-  readonly work: () => void
-}
-
 /** The message that a request waits for a reply to. */
 const EXPECTED_RE = 7
 
-export class SessionHarness {
-  nowMs = 0
-  readonly random: () => number
-  readonly link: Link
+export class SessionHarness extends SessionNetwork {
+  readonly #testLink = this.testLinks[0]!
+  readonly link = this.#testLink.link
   readonly session: OutboundSession
-  receiver: Receiver
   /** Every delivered message, with the incarnation of the receiver. */
   readonly deliveries: { incarnation: number; msgId: number }[] = []
   readonly settled: {
@@ -84,30 +52,27 @@ export class SessionHarness {
   readonly linkEffects: LinkEffect[] = []
   readonly receiverEffects: ReceiverEffect[] = []
   sent = 0
-  faults: WireFaults = { lose: 0, double: 0, delayMaxMs: 0 }
-  incarnation = 1
-  reachable = true
   /** The receiver answers and grants credit, but settles nothing. */
   neverSettles = false
-  #connection = 0
-  #timers: Timer[] = []
-  #order = 0
   #paused: (() => void)[] | undefined
-  #receiverEvents: ReceiverEvent[] | undefined
 
   constructor(
     seed: number,
     limits: Partial<OutboundLimits> = {},
     tuning: Partial<LinkTuning> = {},
   ) {
-    this.random = seededRandom(seed)
-    this.link = createLink(
-      { cluster: 'lab', to: 2, ...PLAIN_LINK, tuning: { ...LINK_TUNING, ...tuning } },
-      0,
-    )
+    super(seed, {
+      pid: 2,
+      windowBytes: 4_000,
+      linkNames: ['c'],
+      tuning: { ...LINK_TUNING, ...tuning },
+    })
     this.session = createOutboundSession(localNodeOf(limits), 2, 0)
-    this.receiver = this.#createReceiver()
     this.setMembers([1])
+  }
+
+  set reachable(value: boolean) {
+    this.#testLink.reachable = value
   }
 
   /** Restarts the receiver as a new incarnation without sessions. */
@@ -115,7 +80,7 @@ export class SessionHarness {
     this.cut()
     this.incarnation++
     this.#paused = undefined
-    this.receiver = this.#createReceiver()
+    this.receiver = this.createReceiver()
     this.setMembers([1])
   }
 
@@ -160,8 +125,8 @@ export class SessionHarness {
 
   /** Breaks the connection: frames in flight are lost. */
   cut(): void {
-    if (this.#connection === 0 || this.link.phase === 'disconnected') return
-    this.#connection++
+    if (this.#testLink.connection === 0 || this.link.phase === 'disconnected') return
+    this.#testLink.connection++
     this.atLink({ type: 'closed', reason: 'cut' })
   }
 
@@ -178,121 +143,39 @@ export class SessionHarness {
   }
 
   atLink(event: LinkEvent): void {
-    const [, effects] = stepLink(this.link, event, { nowMs: this.nowMs, random: this.random })
-    this.linkEffects.push(...effects)
-    for (const effect of effects) this.#performLink(effect)
-    this.#wakeLink()
-  }
-
-  /** Steps the receiver, after the effects of a step that is not finished. */
-  atReceiver(event: ReceiverEvent): void {
-    if (this.#receiverEvents !== undefined) {
-      this.#receiverEvents.push(event)
-      return
-    }
-    const events = (this.#receiverEvents = [event])
-    for (let next = events.shift(); next !== undefined; next = events.shift())
-      this.#stepReceiver(next)
-    this.#receiverEvents = undefined
-  }
-
-  #stepReceiver(event: ReceiverEvent): void {
-    const incarnation = this.incarnation
-    const [receiver, effects] = stepReceiver(this.receiver, event, NO_CHALLENGES)
-    this.receiver = receiver
-    this.receiverEffects.push(...effects)
-    for (const effect of effects) this.#performReceiver(effect)
-    if (receiver.pendingAcks.length > 0)
-      this.later(0, () => incarnation === this.incarnation && this.atReceiver({ type: 'flush' }))
-  }
-
-  /** Advances the virtual clock. */
-  run(ms: number): void {
-    const endMs = this.nowMs + ms
-    for (;;) {
-      this.#timers.sort((a, b) => a.atMs - b.atMs || a.order - b.order)
-      const next = this.#timers[0]
-      if (next === undefined || next.atMs > endMs) break
-      this.#timers.shift()
-      this.nowMs = Math.max(this.nowMs, next.atMs)
-      next.work()
-    }
-    this.nowMs = endMs
-  }
-
-  later(ms: number, work: () => void): void {
-    this.#timers.push({ atMs: this.nowMs + ms, order: this.#order++, work })
+    this.stepLink(this.#testLink, event)
   }
 
   #flushLink(): void {
     this.atLink({ type: 'flush', sessions: [this.session] })
   }
 
-  #createReceiver(): Receiver {
-    const incarnation = `00000000000000b${this.incarnation % 10}` as Incarnation
-    return createReceiver({
-      pid: 2,
-      incarnation,
-      cluster: 'lab',
-      windowBytes: 4_000,
-      maxMessageBytes: 1_000,
-      ...PLAIN_RECEIVER,
-    })
+  protected afterLinkStep(
+    _link: TestLink,
+    _event: LinkEvent,
+    effects: readonly LinkEffect[],
+  ): void {
+    this.linkEffects.push(...effects)
+    for (const effect of effects)
+      if (effect.type === 'settled') this.#recordSettlement(effect.settlement)
   }
 
-  #wakeLink(): void {
-    const { nextTickMs } = this.link
-    if (nextTickMs === Infinity) return
-    this.later(Math.max(0, nextTickMs - this.nowMs), () => {
-      if (this.link.nextTickMs <= this.nowMs) this.atLink({ type: 'tick', lagMs: 0 })
-    })
+  protected afterReceiverStep(effects: readonly ReceiverEffect[]): void {
+    this.receiverEffects.push(...effects)
   }
 
-  #performLink(effect: LinkEffect): void {
-    if (effect.type === 'dial') {
-      const connection = ++this.#connection
-      this.later(1, () => {
-        if (connection !== this.#connection) return
-        if (this.reachable) this.atLink({ type: 'opened' })
-        else this.atLink({ type: 'closed', reason: 'refused' })
-      })
-    } else if (effect.type === 'disconnect') {
-      this.#connection++
-    } else if (effect.type === 'send') {
-      const connection = this.#connection
-      const { incarnation } = this
-      this.#transmit(() => {
-        if (connection !== this.#connection || incarnation !== this.incarnation) return
-        this.atReceiver({
-          type: 'frame',
-          connection: `c${connection}`,
-          frame: decodeFrame(effect.frame),
-        })
-      })
-    } else if (effect.type === 'settled') {
-      this.#recordSettlement(effect.settlement)
+  protected deliver(batch: InboundBatch): void {
+    if (this.neverSettles) return
+    const { incarnation } = this
+    const { session, bytes } = batch
+    const left = this.#takeReplies(batch)
+    const deliver = (): void => {
+      if (incarnation !== this.incarnation || left === undefined) return
+      for (const msgId of left) this.deliveries.push({ incarnation, msgId })
+      this.atReceiver({ type: 'settled', session, count: left.length, bytes, rejections: [] })
     }
-  }
-
-  #performReceiver(effect: ReceiverEffect): void {
-    if (effect.type === 'send') {
-      const { incarnation } = this
-      this.#transmit(() => {
-        if (effect.connection !== `c${this.#connection}` || incarnation !== this.incarnation) return
-        this.atLink({ type: 'frame', frame: decodeFrame(effect.frame) })
-      })
-    } else if (effect.type === 'deliver' && !this.neverSettles) {
-      const { incarnation } = this
-      const { session, bytes } = effect.batch
-      const left = this.#takeReplies(effect.batch)
-      const deliver = (): void => {
-        if (incarnation !== this.incarnation || left === undefined) return
-        for (const msgId of left) this.deliveries.push({ incarnation, msgId })
-        this.atReceiver({ type: 'settled', session, count: left.length, bytes, rejections: [] })
-      }
-      if (this.#paused === undefined) deliver()
-      else this.#paused.push(deliver)
-    }
+    if (this.#paused === undefined) deliver()
+    else this.#paused.push(deliver)
   }
 
   /** @returns the messages that are left; undefined if the batch is finished */
@@ -317,13 +200,6 @@ export class SessionHarness {
     const bytes = isFinished ? batch.bytes : 0
     this.atReceiver({ type: 'taken-early', session, ranges, bytes, isFinished })
     return isFinished ? undefined : left
-  }
-
-  #transmit(arrive: () => void): void {
-    const { lose, double, delayMaxMs } = this.faults
-    if (this.random() < lose) return
-    this.later(1 + this.random() * delayMaxMs, arrive)
-    if (this.random() < double) this.later(1 + this.random() * delayMaxMs, arrive)
   }
 
   #recordSettlement({ delivered, dead }: Settlement): void {

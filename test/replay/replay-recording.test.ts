@@ -15,7 +15,7 @@ import {
 import type { Files } from '../../src/ports/files.ts'
 import type { Incarnation, Envelope, OutgoingEnvelope } from '../../src/model/envelope.ts'
 import { afterEach, describe, expect, it } from 'vitest'
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
+import { readFile, writeFile } from 'node:fs/promises'
 import { parseRecording, renderRecording } from '../../src/recording/recording-text.ts'
 import { BROADCAST } from '../../src/model/pid.ts'
 import type { ClusterNode } from '../../src/node/cluster-node.ts'
@@ -29,7 +29,7 @@ import { replayRecording } from '../../src/testing/replay/replay-recording.ts'
 import { replyWith } from '../../src/requests/reply-with.ts'
 import { request } from '../../src/requests/request.ts'
 import { simulate } from '../../src/testing/simulation/simulate.ts'
-import { tmpdir } from 'node:os'
+import { tempFolder } from '../../harness/temp-folder.js'
 
 const reals: Real[] = []
 afterEach(async () => {
@@ -113,11 +113,10 @@ async function peer(real: Real, pid: number, bind = 'tcp://127.0.0.1:0') {
 /** Writes a recording to a file, and reads it again. */
 async function saveAndLoad(recording: Recording | undefined): Promise<Recording> {
   if (recording === undefined) throw new Error('the node has no recording')
-  const directory = await mkdtemp(join(tmpdir(), 'rx-cluster-record-'))
+  const directory = tempFolder()
   const path = join(directory, 'node-1.jsonl')
   await writeFile(path, renderRecording(recording))
   const loaded = parseRecording(await readFile(path, 'utf8'))
-  await rm(directory, { recursive: true })
   expect(loaded).toStrictEqual(recording)
   return loaded
 }

@@ -1,10 +1,10 @@
 /** `durableState`, on the simulated disk and on real files. */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync, writeFileSync } from 'node:fs'
+import { tempFolder } from '../../harness/temp-folder.js'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
 import * as rx from 'rxjs'
-import { describe, expect, it, onTestFinished } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { type DurableState, durableState } from '../../src/index.ts'
 import { type Protocol, simulate } from '../../src/testing.ts'
 
@@ -60,8 +60,7 @@ describe('durableState on real files', () => {
   const node = { pid: 1, closed: rx.NEVER }
 
   function newFolder(): string {
-    const folder = mkdtempSync(join(tmpdir(), 'rx-state-'))
-    onTestFinished(() => rmSync(folder, { recursive: true, maxRetries: 5 }))
+    const folder = tempFolder()
     return folder
   }
 

@@ -1,4 +1,5 @@
 /** Sources of time and randomness: each is virtual, or refused by name on every run. */
+import { Console } from 'node:console'
 import { describe, expect, it, vi } from 'vitest'
 import {
   getRandomValues,
@@ -200,10 +201,12 @@ describe('virtual in a simulation', () => {
 describe('a simulation allows', () => {
   it('Node to use what it refuses: the console, require, structuredClone', () => {
     const write = vi.spyOn(process.stdout, 'write').mockReturnValue(true)
+    // The global console of a test prints through Vitest.
+    const nodeConsole = new Console(process.stdout)
     const use = (): unknown => {
-      console.log('hello')
-      console.time('a')
-      console.timeEnd('a')
+      nodeConsole.log('hello')
+      nodeConsole.time('a')
+      nodeConsole.timeEnd('a')
       createRequire(import.meta.url)('../../package.json')
       return structuredClone({ a: 1 })
     }

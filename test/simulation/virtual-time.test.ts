@@ -1,4 +1,5 @@
 /** Virtual time: RxJS, dates and random numbers follow it, and other sources are reported. */
+import { Console } from 'node:console'
 import * as rx from 'rxjs'
 import { describe, expect, it, vi } from 'vitest'
 import { randomBytes } from 'node:crypto'
@@ -202,9 +203,11 @@ describe('nondeterminism', () => {
 
   it('is not reported for closing a node or writing to the console', () => {
     const log = vi.spyOn(process.stdout, 'write').mockReturnValue(true)
+    // The global console of a test prints through Vitest.
+    const nodeConsole = new Console(process.stdout)
     simulate({ peers: 2 }, (world) => {
       void world.node(1).close()
-      console.log('hello')
+      nodeConsole.log('hello')
       world.run(100)
     })
     log.mockRestore()

@@ -10,11 +10,9 @@ import {
   openStore,
 } from '../../src/raft.ts'
 import { filter, firstValueFrom as first, takeUntil } from 'rxjs'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { join } from 'node:path'
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { tmpdir } from 'node:os'
+import { tempFolder } from '../../harness/temp-folder.js'
 
 const LONG = { ttlMs: 600_000 }
 const GROUP = { group: 's', members: [0] }
@@ -25,7 +23,7 @@ let member: Store
 let client: Store
 
 beforeEach(async () => {
-  folder = mkdtempSync(join(tmpdir(), 'async-store-'))
+  folder = tempFolder()
   const start = (pid: number) =>
     createNode(
       { peers },
@@ -42,7 +40,6 @@ afterEach(async () => {
   await client.close()
   await member.close()
   await Promise.all(nodes.map((node) => node.close()))
-  rmSync(folder, { recursive: true })
   vi.restoreAllMocks()
 })
 

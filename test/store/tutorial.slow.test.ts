@@ -1,24 +1,19 @@
 /** Runs the store's tutorial and the README's sample as written: three processes, over TCP. */
-import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
-import { afterEach, expect, it, vi } from 'vitest'
+import { execFileSync } from 'node:child_process'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { absolute, documentsWith } from '../docs/documents.ts'
 import { fencesOf } from '../docs/fences.ts'
-// @ts-ignore The harness is JavaScript without declarations.
 import { freePorts } from '../../harness/ports.js'
 import { join } from 'node:path'
-import { once } from 'node:events'
+import { startNode } from '../processes.ts'
 import { createPackedProject } from '../docs/packed-project.ts'
 
 let project: string
-const children: ChildProcess[] = []
-afterEach(() => {
-  for (const child of children.splice(0)) child.kill('SIGKILL')
-  rmSync(project, { recursive: true, maxRetries: 5 })
-})
 
 async function startAll(program: string) {
   project = createPackedProject()
+  onTestFinished(() => rmSync(project, { recursive: true, maxRetries: 5 }))
   execFileSync(process.execPath, ['node_modules/rx-cluster/dist/cli/main.js', 'init'], {
     cwd: project,
   })
@@ -32,13 +27,8 @@ async function startAll(program: string) {
 }
 
 function start(pid: number) {
-  const child = spawn(process.execPath, ['app.mjs', `${pid}`], { cwd: project })
-  const exit = once(child, 'exit')
-  const app = { pid, output: '', stop: async () => (child.kill('SIGTERM'), (await exit)[0]) }
-  for (const stream of [child.stdout, child.stderr])
-    stream.on('data', (text) => (app.output += text))
-  children.push(child)
-  return app
+  const app = startNode(['app.mjs', `${pid}`], { cwd: project })
+  return Object.assign(app, { pid, stop: async () => (await app.kill('SIGTERM')).code })
 }
 
 const printing = (apps: ReturnType<typeof start>[], text: string) =>

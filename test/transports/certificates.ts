@@ -1,8 +1,6 @@
 /** Certificates for tests, made by the openssl command. */
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { tempFolder } from '../../harness/temp-folder.js'
 import { join } from 'node:path'
-import { afterAll } from 'vitest'
 import {
   certificateFilesIn,
   createCertificate,
@@ -14,8 +12,7 @@ import { tlsTransport } from '../../src/transports/tls/tls-transport.ts'
 
 /** Creates a CA and nodes of the default cluster. Call it at the top of a file. */
 export async function testAuthority(pids: number[]) {
-  const folder = mkdtempSync(join(tmpdir(), 'rx-cluster-'))
-  afterAll(() => rmSync(folder, { recursive: true }))
+  const folder = tempFolder()
   await createCertificates('default', pids, folder)
   const tls = certificateFilesIn(folder)
   const { caFile } = tls

@@ -1,27 +1,18 @@
 /** Runs the ZeroMQ transport or other files of `src` in child processes, to observe how they end. */
-import { execFileSync, spawn } from 'node:child_process'
+import { execFileSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { join } from 'node:path'
-import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import type { ChildProcessByStdio } from 'node:child_process'
-import type { Readable } from 'node:stream'
+import { symlinkSync, writeFileSync } from 'node:fs'
+import { Program } from '../../harness/program.js'
+import { removeFolders, tempFolder } from '../../harness/temp-folder.js'
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 
-/** How a process ended, and its output. */
-export interface ProcessResult {
-  readonly code: number | null
-  readonly signal: string | null
-  readonly output: string
-}
-
 /** A running process. */
 export interface Child {
-  readonly process: ChildProcessByStdio<null, Readable, Readable>
-  /** The next line of output. */
+  readonly process: Program['child']
   nextLine(): Promise<string>
-  readonly ended: Promise<ProcessResult>
+  readonly ended: Promise<{ code: number | null; signal: string | null; output: string }>
 }
 
 /** Compiled files, in a directory of their own. */
@@ -41,7 +32,7 @@ export interface Compiled {
  * @param preamble stands before each program
  */
 export function compile(entry = 'transports/zmq/zmq-transport.ts', preamble = PREAMBLE): Compiled {
-  const directory = mkdtempSync(join(tmpdir(), 'rx-cluster-'))
+  const directory = tempFolder()
   const compiler = join(ROOT, 'node_modules/typescript/bin/tsc')
   const source = join(ROOT, 'src', entry)
   const pathOptions = ['--outDir', directory, '--rootDir', join(ROOT, 'src'), '--types', 'node']
@@ -53,7 +44,7 @@ export function compile(entry = 'transports/zmq/zmq-transport.ts', preamble = PR
     'es2023',
     '--rewriteRelativeImportExtensions',
   ]
-  const options = ['--ignoreConfig', ...pathOptions, ...typeOptions, ...moduleOptions]
+  const options = ['--ignoreConfig', '--noCheck', ...pathOptions, ...typeOptions, ...moduleOptions]
   execFileSync(process.execPath, [compiler, source, ...options])
   writeFileSync(join(directory, 'package.json'), '{ "type": "module" }')
   symlinkSync(join(ROOT, 'node_modules'), join(directory, 'node_modules'), 'junction')
@@ -63,9 +54,11 @@ export function compile(entry = 'transports/zmq/zmq-transport.ts', preamble = PR
       const file = join(directory, `program-${programs++}.js`)
       writeFileSync(file, preamble + program)
       const command = `${shellPrefix} exec "${process.execPath}" --expose-gc "${file}"`
-      return wrapChild(spawn('sh', ['-c', command], { stdio: ['ignore', 'pipe', 'pipe'] }))
+      const running = new Program(['sh', '-c', command], { stdio: ['ignore', 'pipe', 'pipe'] })
+      const ended = running.ended.then(({ code, signal }) => ({ code, signal, output: running.output }))
+      return { process: running.child, nextLine: () => running.nextLine(), ended }
     },
-    remove: () => rmSync(directory, { recursive: true }),
+    remove: () => removeFolders([directory]),
   }
 }
 
@@ -77,35 +70,3 @@ const print = (line) => process.stdout.write(line + '\\n')
 const bindingHandler = { bound() {}, failed() {}, frame() {}, disconnected() {}, closed() {} }
 const connectionHandler = { opened() {}, frame() {}, closed() {} }
 `
-
-function wrapChild(process: Child['process']): Child {
-  let output = ''
-  const waiters: (() => void)[] = []
-  const onData = (data: Buffer): void => {
-    output += String(data)
-    for (const notify of waiters.splice(0)) notify()
-  }
-  process.stdout.on('data', onData)
-  process.stderr.on('data', onData)
-  const ended = new Promise<ProcessResult>((resolve) => {
-    process.once('close', (code, signal) => {
-      resolve({ code, signal, output })
-      for (const notify of waiters.splice(0)) notify()
-    })
-  })
-  let read = 0
-  const nextLine = async (): Promise<string> => {
-    for (;;) {
-      const end = output.indexOf('\n', read)
-      if (end >= 0) {
-        const line = output.slice(read, end)
-        read = end + 1
-        return line
-      }
-      if ((process.exitCode ?? process.signalCode) !== null)
-        throw new Error(`the process ended: ${output}`)
-      await new Promise<void>((resolve) => void waiters.push(resolve))
-    }
-  }
-  return { process, nextLine, ended }
-}

@@ -2,7 +2,6 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { ReceiveWindow } from '../../src/transports/zmq/hardened/receive-window.ts'
-// @ts-expect-error plain JavaScript, as all of `faults/`
 import * as zmtp from '../../faults/attacks/zmtp.js'
 
 const { preamble, part } = zmtp as { preamble: () => Buffer; part: (body: Buffer) => Buffer }

@@ -1,8 +1,6 @@
 /** The contract of transports, with ZeroMQ over every kind of address. */
-import { afterAll } from 'vitest'
 import { join } from 'node:path'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { tempFolder } from '../../harness/temp-folder.js'
 import { keyedTransport } from './keyed-transport.ts'
 import { keysContract } from './keys-contract.ts'
 import { transportContract } from './contract.ts'
@@ -11,7 +9,7 @@ import { memoryTransport } from '../../src/transports/memory/memory-transport.ts
 import { zmqOnDemand } from '../../src/transports/net/on-demand.ts'
 import { zmqTransport } from '../../src/transports/zmq/zmq-transport.ts'
 
-const directory = mkdtempSync(join(tmpdir(), 'rx-cluster-'))
+const directory = tempFolder()
 let names = 0
 
 // As in `createNode`, which has loaded the addon before it binds any other endpoint.
@@ -75,4 +73,3 @@ if (process.platform !== 'win32') {
   )
 }
 
-afterAll(() => rmSync(directory, { recursive: true }))

@@ -1,13 +1,13 @@
 /** Processes with a ZeroMQ transport: how they end, stall, and run out of descriptors. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, writeFileSync } from 'node:fs'
 import { dialTo, bindTo, textBytes } from './recorded-ends.ts'
 import type { Child, Compiled } from './child.ts'
 import { compile } from './child.ts'
 import { join } from 'node:path'
 import { connect, createServer } from 'node:net'
 import { once } from 'node:events'
-import { tmpdir } from 'node:os'
+import { tempFolder } from '../../harness/temp-folder.js'
 import type { AddressInfo } from 'node:net'
 import { zmqTransport } from '../../src/transports/zmq/zmq-transport.ts'
 
@@ -17,7 +17,7 @@ const BIND = `
 `
 
 describe.skipIf(process.platform === 'win32')('a process with a ZeroMQ transport', () => {
-  const directory = mkdtempSync(join(tmpdir(), 'rx-cluster-'))
+  const directory = tempFolder()
   const children: Child[] = []
   let compiled: Compiled
 
@@ -28,7 +28,6 @@ describe.skipIf(process.platform === 'win32')('a process with a ZeroMQ transport
   afterAll(() => {
     for (const { process } of children) process.kill('SIGKILL')
     compiled.remove()
-    rmSync(directory, { recursive: true })
   })
 
   function run(program: string, before?: string): Child {

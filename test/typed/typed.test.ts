@@ -16,6 +16,7 @@ import { request } from '../../src/requests/request.ts'
 import { replyWith } from '../../src/requests/reply-with.ts'
 import { simulate } from '../../src/testing.ts'
 import { typed } from '../../src/typed/typed.ts'
+import { allowWarnings } from '../warnings.ts'
 
 const Length = defineRequest({ name: 'length', request: t.string, reply: t.number })
 const vote = { type: 'vote' as const, terms: [{ term: 1 }] }
@@ -203,6 +204,7 @@ describe('a defined request', () => {
   })
 
   it('whose schema is asynchronous for this value is refused, and the handler goes on', () => {
+    allowWarnings(/synchronous/)
     const isEven = (value: number) => (value < 10 ? value % 2 === 0 : Promise.resolve(true))
     const Even = defineRequest({
       name: 'even',

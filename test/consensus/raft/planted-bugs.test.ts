@@ -1,14 +1,11 @@
 /** Every planted bug is found by random runs. */
 import { FIRST_SEEDS, PLANTED_BUGS, plantedCore } from './planted-bugs.ts'
-import { afterAll, describe, expect, it } from 'vitest'
-import { join } from 'node:path'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { describe, expect, it } from 'vitest'
 import { randomRun } from './random-run.ts'
-import { tmpdir } from 'node:os'
+import { tempFolder } from '../../../harness/temp-folder.js'
 
 const SEEDS_MAX = 2_000
-const folder = mkdtempSync(join(tmpdir(), 'planted-bugs-'))
-afterAll(() => rmSync(folder, { recursive: true }))
+const folder = tempFolder()
 
 describe('random runs find', () => {
   it.each(Object.keys(PLANTED_BUGS))('%s', { timeout: 600_000 }, async (bug) => {

@@ -7,13 +7,14 @@ import {
 } from '@opentelemetry/sdk-trace-node'
 import { createNode, replyWith, request } from '../../../dist/index.js'
 import { firstValueFrom } from 'rxjs'
+import { serveCommands, settings } from '../../../harness/child-commands.js'
 import { instrument } from '../../../dist/otel.js'
 import { setTimeout as sleep } from 'node:timers/promises'
 
 const exporter = new InMemorySpanExporter()
 new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }).register()
 
-const pid = Number(process.argv[2])
+const { pid } = settings
 const self = { pid, endpoint: 'tcp://127.0.0.1:1', bind: 'tcp://127.0.0.1:0' }
 const node = await createNode({ cluster: 'shop', peers: [self] }, pid)
 instrument(node)
@@ -44,6 +45,4 @@ const calls = {
       links: span.links.map(({ context }) => context.spanId),
     })),
 }
-process.on('message', async ([call, value]) => process.send((await calls[call](value)) ?? null))
-process.once('disconnect', () => process.exit())
-process.send(await firstValueFrom(node.bound()))
+serveCommands(calls, await firstValueFrom(node.bound()))

@@ -1,10 +1,10 @@
 /** An application's own `main()`: its node, folders, signals and exit. */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { writeFileSync } from 'node:fs'
+import { tempFolder } from '../../../harness/temp-folder.js'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Subscription, firstValueFrom, of } from 'rxjs'
-import { expect, it, onTestFinished, vi } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import type { DurableState } from '../../../src/index.ts'
 import { type ClusterNode, createNode, durableState, joinCluster } from '../../../src/index.ts'
 import { fileStorage, openStore } from '../../../src/raft.ts'
@@ -42,8 +42,7 @@ it('gives createNode the node of its process, once', async () => {
 })
 
 it('applies the limits of the options, of a config and of its file', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'rx-cluster-async-'))
-  onTestFinished(() => rmSync(folder, { recursive: true }))
+  const folder = tempFolder()
   const config = { peers: [{ pid: 7, endpoint: 'tcp://10.0.0.7:7000' }], maxMessageBytes: 4_096 }
   const [file, broken] = [join(folder, 'cluster.json'), join(folder, 'broken.json')]
   writeFileSync(file, JSON.stringify(config))

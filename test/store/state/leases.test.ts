@@ -1,16 +1,13 @@
 /** Random runs of leases, which find the planted bugs. */
-import { afterAll, describe, expect, it } from 'vitest'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { describe, expect, it } from 'vitest'
 import { PLANTED_BUGS } from './planted-bugs.ts'
 import { StoreState } from '../../../src/store/state/store-state.ts'
 import { editedCopy } from '../../consensus/edited-copy.ts'
-import { join } from 'node:path'
 import { leaseRun } from './lease-run.ts'
-import { tmpdir } from 'node:os'
+import { tempFolder } from '../../../harness/temp-folder.js'
 
 const SEEDS = 200
-const folder = mkdtempSync(join(tmpdir(), 'planted-leases-'))
-afterAll(() => rmSync(folder, { recursive: true }))
+const folder = tempFolder()
 
 function runAll(createState: () => StoreState): void {
   for (let seed = 1; seed <= SEEDS; seed++) leaseRun(createState(), seed)

@@ -18,7 +18,7 @@ describe('the toolchain', () => {
     expect(await run('tsc', '-p', 'src/dashboard/page')).toBe('')
   })
 
-  it('tsc accepts src, test and examples', { timeout: 60_000 }, async () => {
+  it('tsc accepts src, test, examples and the typed tools', { timeout: 120_000 }, async () => {
     expect(await run('tsc', '-p', 'tsconfig.json')).toBe('')
   })
 })

@@ -1,0 +1,24 @@
+/** Holds back the library's warnings, so that `setup-warnings.ts` can fail the test that caused one. */
+
+/** Closing warns after a second, so it depends on the load of the machine. */
+const ALWAYS_ALLOWED = /closeTimeoutMs/
+
+const warnings: string[] = []
+const allowed: RegExp[] = []
+const { emitWarning } = process
+
+process.emitWarning = (warning: string | Error, ...rest: unknown[]): void => {
+  if (rest[0] === 'ClusterWarning') warnings.push(`${warning}`)
+  else Reflect.apply(emitWarning, process, [warning, ...rest])
+}
+
+/** Lets the current test cause warnings that match. */
+export function allowWarnings(pattern: RegExp): void {
+  allowed.push(pattern)
+}
+
+/** Returns the warnings since the last call that were not allowed, and ends all allowances. */
+export function takeUnexpectedWarnings(): string[] {
+  const patterns = [ALWAYS_ALLOWED, ...allowed.splice(0)]
+  return warnings.splice(0).filter((one) => !patterns.some((pattern) => pattern.test(one)))
+}
