@@ -2,6 +2,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { MAIN, type RunningCommand, UpNodes, command, ipcConfig } from './command.ts'
 import { type DiscoveryOptions, checkSecrets, nodeOf } from '../../src/cli/up/discovery.ts'
+import { describeError } from '../../src/cli/errors.ts'
 import { EMPTY } from 'rxjs'
 import { closeSync, openSync } from 'node:fs'
 import { join } from 'node:path'
@@ -154,7 +155,10 @@ describe('the end of a node', () => {
   it('says what to do where too few descriptors are allowed to load it', () => {
     const args = ['-c', 'ulimit -n 40; exec "$0" "$@"', process.execPath, MAIN, 'up', config, '1']
     const { status, stderr } = spawnSync('sh', args, { encoding: 'utf8' })
-    expect([status, stderr]).toEqual([1, expect.stringMatching(/^the file descriptor limit is too low.*ulimit -n 1024.*\n$/)])
+    expect([status, stderr]).toEqual([1, expect.stringMatching(/^DESCRIPTORS_EXHAUSTED: .*ulimit -n.*\n$/)])
+    // With a still lower limit, Node.js cannot open the files of the command.
+    const unloaded = Object.assign(new Error('open'), { code: 'EMFILE' })
+    expect(describeError(unloaded)).toMatch(/^the file descriptor limit is too low.*ulimit -n 1024/)
   })
 
   it('--stay runs on without an input, until a signal', async () => {

@@ -28,7 +28,7 @@ describe('the bundle', () => {
       const thrownBy = async (call) => { try { await call() } catch (error) { return error } }
       const errors = await Promise.all([openStore, simulate].map(thrownBy))
       const entries = await Promise.all(${JSON.stringify(files)}.map((file) => import('./' + file)))
-      const names = entries.map((entry) => Object.entries(entry).map(([key, { name }]) => [key, name]))
+      const names = entries.map((entry) => Object.entries(entry).map(([key, { name = '' }]) => [key, name]))
       const shared = errors.map((error) => error instanceof ClusterError)
       console.log(JSON.stringify({ shared, stack: errors[1].stack, names: names.map(Object.fromEntries) }))`
     const { shared, stack, names } = node('--input-type=module', '--eval', program)
