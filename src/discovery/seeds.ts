@@ -46,6 +46,11 @@ const STUCK_ROUNDS = 6
 /** A partition may last long, and no seed may be there to bring its members together again. */
 const GRACE_MS = 24 * 60 * 60 * 1_000
 
+const A_LIST = {
+  expected: 'a list of endpoints',
+  accepts: (value: unknown) =>
+    Array.isArray(value) && value.every((one) => typeof (one?.endpoint ?? one) === 'string'),
+}
 const A_NODE = withMethods('a node', 'askMembers')
 const OPTIONS = {
   optional: {
@@ -91,6 +96,7 @@ export function seeds(
   options: SeedsOptions = {},
 ): Observable<Peers> {
   checkArgument('seeds', 'node', node, A_NODE)
+  checkArgument('seeds', 'endpoints', endpoints, A_LIST)
   checkOptions('seeds', options, OPTIONS)
   const { fanout = 3, everyMs = 5_000, random = systemRandom } = options
   const { missing, graceMs = GRACE_MS, scheduler = defaultScheduler } = options

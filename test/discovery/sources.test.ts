@@ -108,6 +108,10 @@ it('seeds adds 128 peers of a member that are never reached, whatever it invents
   expect([found.at(-1)?.size, invented > 5_000]).toEqual([128, true])
 })
 
+it.each([['tcp://a:7000'], [undefined], [[undefined]], [[7]]])('seeds refuses the endpoints %j', (endpoints) => {
+  expect(clusterErrorOf(() => seeds(open(1), endpoints as never)).code).toBe('INVALID_ARGUMENT')
+})
+
 it('union takes the first of two that disagree, and reports both endpoints once', () => {
   const one = open(1)
   const events = collect(one.events)

@@ -4,6 +4,7 @@ import { expect, it } from 'vitest'
 import { SendWindow } from '../../src/flow/association/send-window.ts'
 import { createNode, handle, listen, observe, oneOf, publish, request, serve } from '../../src/index.ts'
 import { AnyNews, Anything, Work, cluster, upTo } from './cluster.ts'
+import { allowWarnings } from '../warnings.ts'
 
 it.each([1_000, 65_536, 1_000_000])(
   'answers a call within a second beside four downloads of %i bytes per value at 500 kB/s',
@@ -50,6 +51,7 @@ it('ends a chain of dead letters that a subscriber publishes, and counts the las
   }))
 
 it('lets the event loop turn while an async subscriber publishes dead letters', async () => {
+  allowWarnings(/not-encodable/)
   const node = await createNode({ peers: [{ pid: 1, endpoint: 'inproc://letters' }] }, 1)
   let letters = 0
   listen(node, AnyNews).subscribe()

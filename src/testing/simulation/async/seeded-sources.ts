@@ -2,7 +2,7 @@
 import { crc32 } from 'node:zlib'
 import { type Random, seededRandom } from '../../../base/seeded-random.ts'
 import { invalidArgument } from '../../../model/check-arguments.ts'
-import type { Below } from '../time/call-site.ts'
+import { type Below, isOwn } from '../time/call-site.ts'
 import type { Replacements } from '../time/replacements.ts'
 
 type Draw = (random: Random, ...args: never[]) => unknown
@@ -79,6 +79,8 @@ function callerName(below: Below): string {
   Error.captureStackTrace(captured, below)
   const file = captured.stack
   Object.assign(Error, { prepareStackTrace, stackTraceLimit })
+  // The bundle groups the modules of this library into files whose names may change.
+  if (isOwn(file)) return 'rx-cluster'
   return /([^/\\.]*)[^/\\]*$/.exec(file)?.[1] ?? ''
 }
 
