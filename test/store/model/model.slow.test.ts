@@ -8,7 +8,7 @@ const { STORE_SEEDS = '15', STORE_SEED = '1' } = process.env
 const seeds = Array.from({ length: Number(STORE_SEEDS) }, (_, at) => Number(STORE_SEED) + at)
 
 /** They have found bugs in the use of a small disk, and in changes of the members. */
-const REGRESSIONS = process.env.STORE_SEED ? [] : [316, 398, 733, 769]
+const REGRESSIONS = process.env['STORE_SEED'] ? [] : [316, 398, 733, 769]
 
 it.each([...seeds, ...REGRESSIONS])('a store behaves like a map, with seed %i', (seed) => {
   const options = { seed, numRuns: 1, unbiased: true, interruptAfterTimeLimit: 40_000 }
