@@ -53,8 +53,8 @@ export async function backupReplica<State, Command, Result>(
 
 /**
  * Verifies a file written by `backupReplica`, and creates the folders for a new group that starts
- * from the saved state. Log indexes, and therefore `whileLeader` tokens, resume above the current
- * time in microseconds.
+ * from the saved state. Log indexes, and therefore `whileLeader` tokens, resume from a value above
+ * the current Unix time in microseconds.
  *
  * ```ts usage
  * await restoreReplica('counter.backup', { to: 'restored', members: [1, 2, 3] })

@@ -22,8 +22,8 @@ const RULES = { read: oneOf('linearizable', 'lease', 'local'), force: A_BOOLEAN 
  * ```
  *
  * The file is created with mode 0600, and replaces an existing file only after it is complete and
- * synced. If the existing file is newer or belongs to another group, it is kept under another name,
- * with a warning. `read: 'local'` works without a majority, but may miss the latest writes.
+ * synced. If the existing file is newer or belongs to a different group, it is kept under a new
+ * name, with a warning. `read: 'local'` works without a majority, but may miss the latest writes.
  *
  * @throws ClusterError `NOT_READY` if a replica may be stale after a crash, or if an empty store
  *   would replace a backup that has keys and `force` is not set; `STORAGE_FAILED` if the file
@@ -46,10 +46,10 @@ export async function backupStore<Value, Input>(
       if (!isClusterError(error, 'REVISION_COMPACTED')) throw error
     }
   }
-  const cause = 'either members keep failing, or the backup takes more than 10 minutes'
+  const cause = 'either members keep failing, or the backup is taking over 10 minutes'
   throw new ClusterError(
     'REVISION_COMPACTED',
-    `the backup was abandoned after it lost its revision ${ATTEMPTS} times: ${cause}`,
+    `the backup was abandoned after its revision became unavailable ${ATTEMPTS} times: ${cause}`,
   )
 }
 

@@ -57,7 +57,7 @@ export async function protectFormer(
   for (let count = 2; existsSync(kept); count++) kept = `${path}.${former.revision}-${count}.kept`
   // Not every file system has links.
   await link(path, kept).catch(() => rename(path, kept))
-  const other = `belongs to another group (${JSON.stringify(former.group)})`
+  const other = `belongs to a different group (${JSON.stringify(former.group)})`
   const why = isOther ? other : losesKeys ? 'contains keys' : 'is newer than this backup'
   warn(`the existing ${path} ${why}, so it was kept as ${kept}`)
 }

@@ -55,7 +55,7 @@ export async function foundGroup(
     if (taken !== undefined) {
       throw new ClusterError(
         'RESTORE_FAILED',
-        `${join(to, taken)} already exists: choose another directory`,
+        `${join(to, taken)} already exists: choose a different directory`,
       )
     }
     const partial = await mkdtemp(join(to, '.partial-'))

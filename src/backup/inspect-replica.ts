@@ -11,7 +11,7 @@ export interface FolderReport {
   readonly pid: Pid
   /** The random number that identifies this folder to its group. */
   readonly replicaId: number
-  /** The version of the folder's format. */
+  /** The version of the folder's on-disk format. */
   readonly format: number
   /** The version of the state machine. */
   readonly version: number

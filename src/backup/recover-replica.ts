@@ -28,7 +28,7 @@ const RULES = { acceptLoss: A_BOOLEAN, machine: oneOf('store', 'custom') }
 export type RecoverOptions = (
   NewGroupOptions | { readonly backup: string; readonly force?: boolean | undefined }
 ) & {
-  /** Recovers the readable part of a damaged folder, instead of refusing it. */
+  /** Recovers the readable part of a damaged folder instead of failing. */
   readonly acceptLoss?: boolean | undefined
   /**
    * Whether `openStore` or `openReplica` wrote the folder. Only needed if this cannot be detected
@@ -54,9 +54,9 @@ export interface RecoveryReport extends FolderReport {
  * ```
  *
  * Every entry in the folder is kept, including the `uncertain` ones. Writes that never reached this
- * replica are lost. Indexes, revisions and tokens resume above the current time in microseconds. A
- * store loses its leases and locks. For any other state machine, the new replicas replay the
- * snapshot and the log.
+ * replica are lost. Indexes, revisions and tokens resume from a value above the current Unix time
+ * in microseconds. A store loses its leases and locks. For any other state machine, the new
+ * replicas replay the snapshot and the log.
  *
  * @throws ClusterError `STORAGE_CORRUPT` if the folder is damaged, `RESTORE_FAILED` if it is empty
  *   or a new folder already exists, or any error that `inspectReplica` throws
@@ -85,7 +85,7 @@ export async function recoverReplica(
   }
   if (problems !== '' && options.acceptLoss !== true) {
     const advice =
-      'use another folder, or keep what is readable with --accept-loss (acceptLoss: true)'
+      'use a different folder, or keep what is readable with --accept-loss (acceptLoss: true)'
     throw new ClusterError('STORAGE_CORRUPT', `${folder} is damaged (${problems}): ${advice}`)
   }
   const machine = await machineOf(content, options.machine)

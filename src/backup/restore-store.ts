@@ -52,10 +52,10 @@ interface Source {
  * const { keys, revision } = await restoreStore(store, 'orders.jsonl')
  * ```
  *
- * Revisions and new tokens resume above the backup's revision, the store's revision and the current
- * time in microseconds. With `overwrite`, the store does not have to be empty: keys in the backup
- * are replaced, and other keys are kept. If any member runs release 0.2.0, the restore uses
- * ordinary transactions instead, and warns that it is not atomic.
+ * Revisions and new tokens resume from a value greater than the backup's revision, the store's
+ * revision and the current Unix time in microseconds. With `overwrite`, the store does not have to
+ * be empty: keys in the backup are replaced, and other keys are kept. If any member runs release
+ * 0.2.0, the restore uses ordinary transactions instead, and warns that it is not atomic.
  *
  * @throws ClusterError `BACKUP_INVALID`, `RESTORE_FAILED`, `STORE_FULL`, `NO_ANSWER`,
  *   `STORAGE_FAILED` if the file cannot be read, or `PROPOSAL_UNKNOWN` if the last step got no
@@ -132,7 +132,7 @@ async function restoreAtomically(link: StoreLink, source: Source): Promise<Revis
 function restorePlainly(link: StoreLink, source: Source): Promise<Revision> {
   link.access.warn(
     'some members of the group run an older release, so this restore is not atomic and ' +
-      'does not raise revisions and tokens. If it is interrupted, repeat it with --overwrite',
+      'does not advance revisions or tokens. If it is interrupted, repeat it with --overwrite',
   )
   return sendBatches(link, source, PLAIN_BATCH, (batch) => ({
     type: 'transact',
@@ -211,6 +211,6 @@ async function warnOfLocks(link: StoreLink, { revision }: BackupHeader): Promise
   const names = records.map(({ key }) => JSON.stringify(key.slice(prefix.length))).join(', ')
   link.access.warn(
     `the locks that are currently held (${names}) keep their tokens: if the backup of ` +
-      `revision ${revision} is from another group, restart the lock holders`,
+      `revision ${revision} is from a different group, restart the lock holders`,
   )
 }

@@ -131,7 +131,8 @@ export async function createCertificates(
   const taken = paths.find((path) => existsSync(path))
   if (taken !== undefined) {
     throw new CommandError(
-      `${taken} already exists and will not be overwritten: remove it, or use another directory`,
+      `${taken} already exists and will not be overwritten: ` +
+        'remove it, or use a different directory',
     )
   }
   await mkdir(directory, { recursive: true, mode: 0o700 })

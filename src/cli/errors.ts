@@ -87,7 +87,7 @@ function writeProblem(path: string, error: unknown): string {
     case 'EISDIR':
       return 'it is a directory; specify a file'
     case 'EACCES':
-      return 'permission denied; choose another path'
+      return 'permission denied; choose a different path'
     default:
       return message
   }

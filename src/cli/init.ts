@@ -110,7 +110,7 @@ export function initCommand(): Command {
         command.error('error: --nodes cannot be used with --hosts: each host has one node')
       }
       if (options.add === true && options.hosts === undefined) {
-        command.error('error: --add needs --hosts, the machines of the new nodes')
+        command.error('error: --add needs --hosts to list the machines for the new nodes')
       }
       if (options.add === true && options.cluster !== undefined) {
         command.error(
@@ -176,7 +176,7 @@ async function init(path: string, options: InitOptions): Promise<void> {
   const certificates = certificateDirectory(resolvePaths(decoded, path).tls)
   const tlsDir = certificates && (relative('', certificates) || '.')
   if (tlsDir !== undefined && options.add === true && !(await exists(join(tlsDir, 'ca.crt')))) {
-    throw new CommandError(`${tlsDir} has no ca.crt: run this where the cluster's CA is`)
+    throw new CommandError(`${tlsDir} has no ca.crt: run this on the machine with the CA`)
   }
   const secretFile = await secretFileOf(path, former, options)
   const isLocal = peers.every(({ endpoint }) => isLoopback(endpoint))
@@ -232,7 +232,7 @@ async function formerConfig(
     throw new CommandError(`${path} has no list of peers, so new nodes need no entry in it`)
   }
   if (!force && (await exists(path))) {
-    const advice = 'pass --add with --hosts to extend it, --force to replace it, or another path'
+    const advice = 'pass --add with --hosts to extend it, --force to replace it, or a new path'
     throw new CommandError(`${path} exists: ${advice}`)
   }
   const files = certificateFilesIn(
@@ -410,7 +410,7 @@ function summary(
     ...(secretFile === undefined ? [] : [`The cluster secret is in ${secretFile}.`]),
     '',
     isLocal
-      ? 'Start each in a terminal of its own, and type a line into one of them:'
+      ? 'Start each node in its own terminal, and type a line into one of them:'
       : `Copy the config to every machine, with ${secretFile === undefined ? 'the key of its new node' : 'the secret'}, and start that node:`,
     '',
     ...next.map((command) => `  ${command}`),

@@ -24,7 +24,8 @@ export async function writeSecret(path: string, secret: string): Promise<void> {
       throw new CommandError(`cannot write ${path}: ${reason}`, { cause: error })
     }
     const kind = (await stat(path)).isDirectory() ? 'a directory' : 'a file'
-    const message = `${path} already exists as ${kind} and will not be overwritten: choose another path`
+    const advice = 'choose a different path'
+    const message = `${path} already exists as ${kind} and will not be overwritten: ${advice}`
     throw new CommandError(message, { cause: error })
   }
 }

@@ -144,7 +144,7 @@ async function createAll(configPath: string, options: KeygenOptions): Promise<Cr
     })
     if (write) await replaceFile(configPath, text)
   })
-  const note = `the secret keys of the nodes are in ${dir}`
+  const note = `the nodes' secret keys are in ${dir}`
   return { result: { nodes, config: JSON.parse(text) }, text: write ? '' : text, note }
 }
 

@@ -233,7 +233,7 @@ export class MessageDecoder {
     if (byte === 0xd9) return this.#reader.uint8()
     if (byte === 0xda) return this.#reader.uint16()
     if (byte === 0xdb) return this.#reader.uint32()
-    throw new NotDecodableError('the key of a map is not a string')
+    throw new NotDecodableError('a map key is not a string')
   }
 
   #extension(length: number): undefined | bigint | Date {
@@ -259,7 +259,7 @@ export class MessageDecoder {
     } else if (length === 12) {
       nanoseconds = reader.uint32()
       seconds = Number(reader.int64())
-    } else throw new NotDecodableError(`a timestamp has 4, 8 or 12 bytes, not ${length}`)
+    } else throw new NotDecodableError(`a timestamp must be 4, 8 or 12 bytes, not ${length}`)
     const ms = seconds * 1000 + Math.floor(nanoseconds / 1_000_000)
     if (nanoseconds > 999_999_999 || Math.abs(ms) > DATE_MS_MAX) {
       throw new NotDecodableError('a timestamp is out of range')

@@ -113,7 +113,7 @@ function checkRecord(value: object): void {
   for (let index = 0; index < keys.length; index++) {
     const key = keys[index] as string
     path[level] = key
-    if (key === '__proto__') throw notEncodable('a key with this name')
+    if (key === '__proto__') throw notEncodable('a reserved key name')
     checkText(key)
     check(record[key])
   }

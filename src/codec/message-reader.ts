@@ -53,7 +53,7 @@ export class MessageReader {
 
   /** Throws if a binary is left over. */
   expectNoBinary(): void {
-    if (this.#binaryAt >= 0) throw new NotDecodableError('a part does not belong to any binary')
+    if (this.#binaryAt >= 0) throw new NotDecodableError('a frame part has no binary value')
   }
 
   /** Skips `length` bytes. @returns the index of the first */
@@ -126,7 +126,7 @@ export class MessageReader {
   #separateBytes(length: number): Uint8Array {
     const part = this.#binaries?.parts[this.#binary]
     if (part?.length !== length)
-      throw new NotDecodableError('the part for a binary has the wrong length')
+      throw new NotDecodableError('the frame part for a binary value has the wrong length')
     this.#advanceBinary()
     noteLargeBuffer(length)
     return new Uint8Array(part.buffer, part.byteOffset, length)

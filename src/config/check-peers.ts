@@ -65,7 +65,7 @@ export function checkPeers(peers: Peers, rules: PeerRules): readonly string[] {
     }
     const { pid, endpoint, publicKey } = peer as Partial<Peer>
     const keyProblems =
-      pid === key ? [] : [`${path}.pid: expected ${key} as its key, got ${describeValue(pid)}`]
+      pid === key ? [] : [`${path}.pid: expected ${key} (its map key), got ${describeValue(pid)}`]
     const candidate = { ...peer, pid: key, endpoint, publicKey } as Peer
     const problems = checkPeer(candidate, rules, { pidByEndpoint, pidByKey })
     if (problems.length === 0) {
@@ -208,7 +208,7 @@ function describeKeyProblems(
     if (text === ownSecret) return [`: expected a public key, got ${OWN_SECRET_FOUND}`]
     const holder = ownKeys.has(text) ? self : pidByKey.get(text)
     if (holder !== undefined && holder !== pid) {
-      return [`: expected a key of its own, got the key of pid ${holder}`]
+      return [`: expected a unique key, got the key of pid ${holder}`]
     }
   }
   return []
@@ -274,13 +274,13 @@ function describeEndpointError(
   const mixed = mixedSchemes(endpoint, rules.bind)
   if (mixed !== undefined) return mixed
   if (isOwnEndpoint(normalized, rules)) {
-    const got = `got ${describeValue(endpoint)}, where this node itself listens`
+    const got = `got ${describeValue(endpoint)}, which is this node's own endpoint`
     return `expected the endpoint of ${pid === undefined ? 'another node' : `peer ${pid}`}, ${got}`
   }
   const otherPid = others.get(normalized)
   if (otherPid === undefined || otherPid === pid) return undefined
   const got = `got ${describeValue(endpoint)}, which belongs to peer ${String(otherPid)}`
-  return `expected an endpoint of its own, ${got}`
+  return `expected a unique endpoint, ${got}`
 }
 
 /** Returns whether a valid endpoint is one where the node listens. */

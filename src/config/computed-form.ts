@@ -27,7 +27,7 @@ const PidList: t.Type<readonly Pid[], unknown> = new t.Type(
       }
       const firstIndex = indexOfPid.get(pid)
       const firstPath = formatPath('peersPid', [firstIndex])
-      const message = `expected each pid once, got ${pid} as in ${firstPath}`
+      const message = `expected each pid once, got ${pid} (also in ${firstPath})`
       if (firstIndex === undefined) indexOfPid.set(pid, index)
       else errors.push({ value: text, context: pidContext, message })
     }
@@ -45,7 +45,7 @@ function pidItems(input: unknown): readonly unknown[] {
 /** The codec of an address without its number. */
 function addressPrefix(use: EndpointUse): t.Type<string, unknown> {
   const example = use === 'bind' ? 'tcp://*:' : 'tcp://127.0.0.1:'
-  const name = `an address up to its port, such as ${JSON.stringify(example)}`
+  const name = `an address prefix without the port, such as ${JSON.stringify(example)}`
   const validate = (text: string): string | undefined => {
     const lacksColon = /^(tcp|tls):/.test(text) && !text.endsWith(':')
     if (!lacksColon && endpointError(`${text}1`, use) === undefined) return undefined

@@ -14,7 +14,7 @@ export interface CommonConfig extends LimitOptions, FormerLimits {
    * The name of the cluster. Nodes with different names refuse each other. Default: `"default"`.
    */
   readonly cluster?: string | undefined
-  /** Allows nodes to bind and connect beyond this machine without keys. Default: false. */
+  /** Allows nodes to accept and open connections to other machines without keys. Default: false. */
   readonly insecure?: boolean | undefined
   /**
    * Limits the connections per address, and the memory that each connection can use. Over ZeroMQ,
@@ -67,7 +67,7 @@ export interface ComputedConfig extends CommonConfig {
   readonly startAddress: number
 }
 
-/** The config of a single node, which gets its peers at runtime from discovery or `addPeer`. */
+/** The config of a single node that gets its peers at runtime from discovery or `addPeer`. */
 export interface SelfConfig extends CommonConfig {
   /**
    * The address that peers connect to: `tcp://host:port`, `tls://…`, `nats://…`, `ipc://…` or
@@ -85,5 +85,5 @@ export interface SelfConfig extends CommonConfig {
   readonly publicKey?: string | readonly string[] | undefined
 }
 
-/** The content of a config file, in any form. */
+/** The contents of a config file, in any of the supported forms. */
 export type ConfigInput = ListConfig | ComputedConfig | SelfConfig

@@ -23,26 +23,26 @@ export interface Config extends Limits {
   readonly self?: Omit<Member, 'pid'> | undefined
   /** Present if the config computes its addresses from the pids. */
   readonly addressing?: ComputedAddresses | undefined
-  /** Allows nodes to bind and connect beyond this machine without keys. */
+  /** Allows nodes to accept and open connections to other machines without keys. */
   readonly insecure: boolean
   readonly hardened?: boolean | Hardening | undefined
   readonly tls?: TlsConfig | undefined
   readonly nats?: NatsConfig | undefined
 }
 
-/** Gives the address of any pid: a prefix, followed by `startAddress + pid`. */
+/** Describes how to compute any pid's address: a prefix followed by `startAddress + pid`. */
 export interface ComputedAddresses {
   readonly selfHandle: string
   readonly peersHandle: string
   readonly startAddress: number
 }
 
-/** One node's share of a config. */
+/** The part of a config that applies to one node. */
 export interface NodeConfig extends Limits {
   readonly pid: Pid
   readonly cluster: string
   readonly bind: string
-  /** All members but this node. */
+  /** All members except this node. */
   readonly peers: Peers
   readonly addressing?: ComputedAddresses | undefined
   /** All members, so that `addPeer` can add a removed peer by its pid alone. */
@@ -51,7 +51,7 @@ export interface NodeConfig extends Limits {
   readonly hardened?: boolean | Hardening | undefined
   readonly tls?: TlsConfig | undefined
   readonly nats?: NatsConfig | undefined
-  /** The keys of the node and of its peers; undefined where the cluster has none. */
+  /** The keys of the node and its peers. Undefined if the cluster does not use keys. */
   readonly keys?: KeyRing | undefined
   /** @internal Replaces `keys` for a `tls://` node that has the cluster secret. */
   readonly preSharedKeyOf?: PreSharedKeyOf | undefined

@@ -6,7 +6,7 @@ import { formatIssues } from '../base/decode-issues.ts'
 import { isLeft } from 'fp-ts/lib/Either.js'
 import { strictObject } from './strict-object.ts'
 
-const AnyLimits = strictObject('an object with limits of a node', {}, LIMIT_FIELDS)
+const AnyLimits = strictObject('an object of node limits', {}, LIMIT_FIELDS)
 
 /** Returns every problem of limits, as `limits.ttlMs: expected …, got …`. */
 export function limitIssues(limits: OptionalFields<Limits>): readonly string[] {

@@ -83,8 +83,7 @@ function keyErrors(items: readonly unknown[], context: t.Context): t.Errors {
     for (const key of publicKeyTexts({ publicKey: publicKey as string | readonly string[] })) {
       const first = indexByKey.get(key)
       if (first === undefined) indexByKey.set(key, index)
-      else
-        report(index, `expected a key of its own, got the key of ${formatPath('peers', [first])}`)
+      else report(index, `expected a unique key, got the key of ${formatPath('peers', [first])}`)
     }
   }
   return errors
@@ -107,7 +106,7 @@ function duplicates(items: readonly unknown[], context: t.Context): t.Errors {
     }
     const memberContext = t.appendContext(context, String(index), MemberCodec, item)
     const firstPath = formatPath('peers', [firstIndex])
-    const message = `expected each ${key} once, got ${describeValue(value)} as in ${firstPath}`
+    const message = `expected each ${key} once, got ${describeValue(value)} (also in ${firstPath})`
     errors.push({ value, context: t.appendContext(memberContext, key, t.unknown, value), message })
   }
   for (const [index, item] of items.entries()) {

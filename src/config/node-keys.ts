@@ -36,7 +36,7 @@ export function publicKeyOf(pid: Pid, text: string | undefined): string | undefi
   if (secretKey === undefined) return undefined
   if (isClamped(secretKey)) return formatKey(keyPairOf(secretKey).publicKey)
   const message =
-    `node ${pid} was given a secret key that may be a public one: pass what rx-cluster keygen ` +
+    `node ${pid} was given a secret key that may be a public key: pass what rx-cluster keygen ` +
     "wrote to the key file, or add the node's publicKey to its config if another program " +
     'created the keys'
   throw new ClusterError('KEY_IS_PUBLIC', message)
@@ -129,7 +129,7 @@ function isPublicError(pid: number, pidOfKey: number, isSecret: boolean): Cluste
   const message = isSecret
     ? exposed
     : `node ${pid} was given the public key of pid ${pidOfKey} as its secret key: ` +
-      `pass the secret key, which rx-cluster keygen writes into a file. Or ${exposed}`
+      `pass the secret key, which rx-cluster keygen writes to a file. Alternatively, ${exposed}`
   return new ClusterError('KEY_IS_PUBLIC', message)
 }
 

@@ -108,7 +108,7 @@ function parse(name: string, text: string): unknown {
     if (/secret/i.test(text) || (!isObject && looksSecret(text))) {
       const [position = 'there'] =
         /^line \d+, column \d+/.exec(describeJsonError(text, cause)) ?? []
-      const advice = `correct it (${position}), and keep secrets in files of their own`
+      const advice = `correct it (${position}), and keep secrets in separate files`
       const message = `${name} is not JSON, and may hold a secret: ${advice}`
       throw new ClusterError('CONFIG_NOT_JSON', message)
     }

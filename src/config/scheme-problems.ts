@@ -24,7 +24,7 @@ export function schemeProblems({
   const isNats = transportOf(first) === 'nats'
   const withoutKeys =
     (isTls && 'tls:// uses certificates or a cluster secret') ||
-    (isNats && 'the NATS server proves pids')
+    (isNats && 'the NATS server authenticates pids')
   const problems: string[] = []
   for (const [index, node] of (addressing === undefined ? nodes : nodes.slice(0, 1)).entries()) {
     const path = self === undefined ? `peers[${index}].` : ''
@@ -41,10 +41,10 @@ export function schemeProblems({
       if (problem) problems.push(`${key}: ${problem}`)
   }
   if (tls !== undefined && !isTls) {
-    problems.push(`tls: expected tls:// endpoints with it, got ${describeValue(first)}`)
+    problems.push(`tls: expected tls:// endpoints when this is set, got ${describeValue(first)}`)
   }
   if (nats !== undefined && !isNats) {
-    problems.push(`nats: expected nats:// endpoints with it, got ${describeValue(first)}`)
+    problems.push(`nats: expected nats:// endpoints when this is set, got ${describeValue(first)}`)
   }
   return problems
 }

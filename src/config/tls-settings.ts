@@ -34,7 +34,7 @@ export function credentialSourceOf(
     const message =
       Object.keys(settings).length === 0
         ? `node ${pid} has a tls:// endpoint, but no secret or certificate: ${secret}, or set tls.certFile, tls.keyFile and tls.caFile`
-        : `node ${pid} has a tls:// endpoint, but one of its certificate files is not named: ${files}`
+        : `node ${pid} has a tls:// endpoint, but one of its certificate files is not set: ${files}`
     throw new ClusterError('KEYS_MISSING', message)
   }
   const { identity } = settings

@@ -19,8 +19,8 @@ import type { WatchedNode } from './watched-node.ts'
 /** Options for `serveDashboard`. */
 export interface DashboardOptions {
   /**
-   * Exposes messages, headers, error messages, the contents of dead letters and the node's
-   * recording to the dashboard. Any peer can then read them. Default: false.
+   * Lets the dashboard see messages, headers, error messages, dead letter contents and the node's
+   * recording. Any peer can then read them. Default: false.
    */
   readonly payloads?: boolean | undefined
   /**

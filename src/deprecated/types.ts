@@ -37,7 +37,7 @@ export interface Listener extends BindingHandler {
   gone(connection: ConnectionId): void
 }
 
-/** @deprecated No function accepts a codec. */
+/** @deprecated Unused, because no function in the library accepts a codec. */
 export interface Codec {
   readonly name: string
   encode(

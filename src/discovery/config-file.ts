@@ -40,11 +40,11 @@ const SETTLE_MS = 100
 /** Other files of its directory may change all the time, such as logs. */
 const SETTLE_MS_MAX = 5_000
 
-/** Options of `configFile`. */
+/** Options for `configFile`. */
 export interface ConfigFileOptions {
   /**
-   * Triggers a reload with each value. Default: the file is reloaded when its directory changes, on
-   * SIGHUP, and every 30 s.
+   * Each emitted value triggers a reload. Default: the file is reloaded when its directory changes,
+   * on SIGHUP, and every 30 s.
    */
   readonly changes?: Observable<unknown> | undefined
   /** The scheduler for timers. Default: `asyncScheduler`. */
@@ -63,9 +63,9 @@ export interface ConfigFileOptions {
  * immediately, and its queued envelopes become dead letters.
  *
  * The file is read 100 ms after a change. If it is unreadable or invalid, the peers stay as they
- * are, and `node.events` emits one `discovery-failed` that lists the problems. While the Observable
- * is subscribed, SIGHUP reloads the file instead of ending the process; pass `changes` to avoid
- * that.
+ * are, and `node.events` emits one `discovery-failed` event that lists the problems. While the
+ * Observable is subscribed, SIGHUP reloads the file instead of ending the process; pass `changes`
+ * to avoid that.
  *
  * @param path the path or `file:` URL of a JSON file
  * @returns an Observable that never completes

@@ -10,7 +10,7 @@ export interface SrvRecord {
 }
 
 /**
- * Resolves DNS names. Each method returns a Promise, or in a simulation an Observable of one value.
+ * Resolves DNS names. Each method returns a Promise or, in a simulation, a single-value Observable.
  */
 export interface DnsResolver {
   srv(name: string): ObservableInput<readonly SrvRecord[]>

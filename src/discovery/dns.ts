@@ -38,7 +38,7 @@ export interface DnsRecord {
   readonly port: number
 }
 
-/** Options of `dns`. */
+/** Options for `dns`. */
 export interface DnsOptions extends SteadyOptions {
   /**
    * Looks up the SRV records of this service, such as `_orders._tcp`, and uses their targets as the
@@ -58,8 +58,8 @@ export interface DnsOptions extends SteadyOptions {
   readonly pid?: 'ordinal' | 'ipv4' | ((record: DnsRecord) => Pid | undefined) | undefined
   /**
    * How long a peer is kept after it was last listed, in milliseconds. It should exceed the DNS
-   * cache time plus the time of a restart. Default: 90,000, or 15,000 if pids come from IPv4
-   * addresses.
+   * cache time plus the time that a restart takes. Default: 90,000, or 15,000 if pids come from
+   * IPv4 addresses.
    */
   readonly graceMs?: number | undefined
   /** The time between lookups, in milliseconds, with 20% jitter. Default: 5,000. */
@@ -108,8 +108,8 @@ const OPTIONS = {
  * ```
  *
  * If a lookup fails or returns nothing, the peers stay as they are, and `node.events` emits
- * `discovery-failed` once per outage. Records that map to no pid are skipped and reported. Peers
- * are removed by the rules of `steady`. DNS carries no public keys, so a cluster that spans
+ * `discovery-failed` once per outage. Records that do not map to a pid are skipped and reported.
+ * Peers are removed as described in `steady`. DNS carries no public keys, so a cluster that spans
  * machines needs a cluster secret or TLS certificates.
  *
  * SRV records follow RFC 2782, and the Kubernetes DNS specification for a headless Service.
@@ -125,7 +125,7 @@ export function dns(name: string, options: DnsOptions): Observable<Peers> {
   const { srv, port, missing, resolver = systemResolver } = options
   const { everyMs = 5_000, random = systemRandom, scheduler = defaultScheduler } = options
   if (srv === undefined && port === undefined) {
-    throw invalidArgument('dns', ['port: expected a number, since there is no srv, got nothing'])
+    throw invalidArgument('dns', ['port: expected a number when srv is not set, got nothing'])
   }
   const rule = pidRule(options)
   const { graceMs = rule.graceMs } = options

@@ -23,8 +23,8 @@ export function pidOfAddress(address: string): Pid | undefined {
  * const node = await createNode({ cluster: 'orders', endpoint }, ipv4Pid())
  * ```
  *
- * The addresses of all members must share their first byte. If a member's address changes, so does
- * its pid.
+ * The addresses of all members must have the same first byte. If a member's address changes, so
+ * does its pid.
  *
  * @param address default: the result of `ipv4Address()`
  * @throws ClusterError `DISCOVERY_FAILED` if the address is not IPv4, or `ipv4Address` finds none

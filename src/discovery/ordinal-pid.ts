@@ -21,14 +21,15 @@ export function pidOfHost(host: string): Pid | undefined {
 
 /**
  * Returns the pid of this process in a StatefulSet, or in any set of machines whose names end with
- * a number: that number plus 1, so `orders-0` is node 1.
+ * a number. The pid is that number plus 1, so `orders-0` is node 1.
  *
  * ```ts usage
  * const node = await createNode({ cluster: 'orders', endpoint }, ordinalPid())
  * ```
  *
- * The number is read from `POD_INDEX` (the label `apps.kubernetes.io/pod-index`), `POD_NAME` or `HOSTNAME`,
- * whichever is set first, and otherwise from the host name.
+ * The number is read from the first of these that is set: `POD_INDEX` (the label
+ * `apps.kubernetes.io/pod-index`), `POD_NAME` or `HOSTNAME`. If none is set, it is read from the
+ * host name.
  *
  * @param variables the environment variables; default: `process.env`
  * @throws ClusterError `DISCOVERY_FAILED` if the name does not end with a number

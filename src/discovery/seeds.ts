@@ -23,16 +23,18 @@ import { backOffDelayMs } from '../base/back-off.ts'
 import { shuffled } from './shuffled.ts'
 import { delayOf } from '../ports/long-timer.ts'
 
-/** The members of a node that `seeds` uses. */
+/** The part of a node that `seeds` uses. */
 export type AskingNode = Pick<ClusterNode, 'askMembers' | 'links' | 'peers'>
 
-/** Options of `seeds`. */
+/** Options for `seeds`. */
 export interface SeedsOptions extends SteadyOptions {
   /** How many seeds and peers are asked in one round, at least 1. Default: 3. */
   readonly fanout?: number | undefined
   /** The longest wait between two rounds, in milliseconds. Default: 5,000. */
   readonly everyMs?: number | undefined
-  /** Returns a number in [0, 1), to choose members and vary the waits. Default: `Math.random`. */
+  /**
+   * Returns a number in [0, 1), used to choose members and vary the waits. Default: `Math.random`.
+   */
   readonly random?: Random | undefined
 }
 
@@ -70,11 +72,11 @@ const OPTIONS = {
  * seeds(node, ['tcp://10.0.0.1:7000', 'tcp://10.0.0.2:7000']).subscribe(node.peers)
  * ```
  *
- * Every member needs the option `admit`, which decides who may join. All nodes can use the same
+ * Every member needs the `admit` option, which decides who may join. All nodes can use the same
  * list of seeds, including the seeds themselves. In each round, the node asks a few random seeds
- * and peers, and the peers whose link is not up. All members therefore soon know each other, and no
- * longer depend on the seeds. The result also includes the node's existing peers, and those that
- * `admit` adds.
+ * and peers, plus any peers whose link is not up. All members therefore soon know about each other,
+ * and no longer depend on the seeds. The result also includes the node's existing peers, and those
+ * that `admit` adds.
  *
  * If no member answers, the peers stay as they are, and `node.events` emits `discovery-failed`
  * once. An absent member is forgotten after `graceMs`, one day by default, so that the sides of a

@@ -10,9 +10,9 @@ import { defaultScheduler } from '../ports/system.ts'
 import { frozenMap } from '../base/frozen-map.ts'
 import { samePeers } from './same-peers.ts'
 
-/** Options of `steady`. */
+/** Options for `steady`. */
 export interface SteadyOptions {
-  /** How many answers in a row must lack a peer before it can be removed. Default: 3. */
+  /** How many consecutive answers must omit a peer before it can be removed. Default: 3. */
   readonly missing?: number | undefined
   /** How long a peer is kept after it was last listed, in milliseconds. Default: 15,000. */
   readonly graceMs?: number | undefined
@@ -28,8 +28,8 @@ export const STEADY_OPTIONS = {
 }
 
 /**
- * Adds new peers immediately, but delays removals. A peer that a source briefly omits therefore
- * loses no envelopes.
+ * Adds new peers immediately, but delays removals. As a result, no envelopes are lost if a source
+ * briefly omits a peer.
  *
  * ```ts usage
  * membersFromMyDatabase().pipe(steady()).subscribe(node.peers)
@@ -47,10 +47,10 @@ export const STEADY_OPTIONS = {
  * events ------------
  * ```
  *
- * A peer is removed once `missing` answers in a row have lacked it, `graceMs` has passed since it
- * was last listed, and its link is not up. Links are checked only if `node.peers` is the subscriber.
- * Empty answers are ignored. If a peer gets a new endpoint, or another pid takes over its endpoint,
- * the change applies immediately.
+ * A peer is removed once `missing` consecutive answers have omitted it, `graceMs` has passed since
+ * it was last listed, and its link is not up. Links are checked only if `node.peers` is the
+ * subscriber. Empty answers are ignored. If a peer gets a new endpoint, or another pid takes over
+ * its endpoint, the change applies immediately.
  *
  * Each value of the source counts as one answer, so the source must emit even if nothing has
  * changed. The result emits only when the peers change. `dns` and `seeds` already use `steady`.

@@ -75,7 +75,8 @@ export function defineTopic<Value extends AnySchema>(
  *
  *     const Online = definePresence({ name: 'online', value: t.string })
  *
- * @param definition a name of up to 255 bytes that is unique among presences, and a schema
+ * @param definition a name of up to 255 bytes that is unique among presence definitions, and a
+ *   schema
  */
 export function definePresence<Value extends AnySchema>(
   definition: Omit<PresenceDefinition<Value>, 'kind'>,

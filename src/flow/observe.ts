@@ -22,7 +22,7 @@ import { OpenValve } from './streams/valve.ts'
 
 /** Options for `iterate`. */
 export interface IterateOptions extends Omit<ObserveOptions, 'valve'> {
-  /** Cancels the stream. The loop then throws the signal's reason. */
+  /** Cancels the stream. The `for await` loop then throws the signal's reason. */
   readonly signal?: AbortSignal | undefined
 }
 

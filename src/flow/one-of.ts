@@ -61,8 +61,8 @@ export function providers(
 }
 
 /**
- * Emits once and completes when this node knows the listeners, offers and presences of every
- * reachable peer.
+ * Emits once and completes when this node has received the listeners, offers and presence entries
+ * of every reachable peer.
  *
  *     await firstValueFrom(synced(node))
  *

@@ -17,7 +17,7 @@ import type { Missed, TopicMessage } from './topics/topic-carrier.ts'
 export interface ListenOptions {
   /** Called once, when every reachable peer knows about this listener. */
   readonly ready?: Sink<void> | undefined
-  /** Notified of each gap, which means that messages were dropped or a publisher was lost. */
+  /** Notified of each gap in the messages, caused by dropped messages or a lost publisher. */
   readonly missed?: Sink<Missed> | undefined
   /**
    * Receives each message that does not match the schema. If omitted, the first such message causes
@@ -31,7 +31,7 @@ const SUBJECTS = anyOf(A_SUBJECT, A_FUNCTION)
 
 /**
  * Publishes each value to the nodes that listen to its subject, including this node, and passes the
- * value on.
+ * value through.
  *
  *     orders.pipe(publish(node, Orders, (order) => `eu.${order.state}`)).subscribe()
  *

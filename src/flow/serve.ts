@@ -39,7 +39,10 @@ export interface ServeOptions<Request = unknown> {
    * `closeTimeoutMs`.
    */
   readonly until?: Observable<unknown> | undefined
-  /** How many values from an Observable each stream buffers beyond the demand. Default: 5,000. */
+  /**
+   * How many values from an Observable each stream buffers beyond what the subscriber has
+   * requested. Default: 5,000.
+   */
   readonly bufSize?: number | undefined
   /** How many encoded bytes each stream buffers. Default: 8 MiB. */
   readonly bufBytes?: number | undefined
@@ -80,9 +83,9 @@ const OPTIONS = {
  * Observables cannot be slowed, so their values are buffered. A promise yields one value. If the
  * handler fails, only that stream ends.
  *
- * @returns an Observable that emits nothing and completes when the node closes or `until` has
- *   drained it. It errors with `INVALID_ARGUMENT` if the node already serves this name.
- *   Unsubscribing ends the running streams
+ * @returns an Observable that emits nothing and completes when the node closes, or once `until` has
+ *   emitted and the running streams have ended. It errors with `INVALID_ARGUMENT` if the node
+ *   already serves this name. Unsubscribing ends the running streams
  */
 export function serve<Request extends AnySchema, Value extends AnySchema>(
   node: Mailbox<unknown, never>,

@@ -24,8 +24,8 @@ export interface ObserveOptions {
   /** How many values the provider may send ahead of the subscriber. Default: 1,024. */
   readonly demand?: number | undefined
   /**
-   * How many encoded bytes the provider may send ahead. A single value may exceed this limit.
-   * Default: 1 MiB.
+   * How many encoded bytes the provider may send ahead of the subscriber. A single value may exceed
+   * this limit. Default: 1 MiB.
    */
   readonly demandBytes?: number | undefined
   /** While this valve is paused, the stream emits nothing and requests no more values. */

@@ -59,8 +59,8 @@ export interface PresenceOptions {
  *
  *     const online = of('available').pipe(track(node, Online, user)).subscribe()
  *
- * The entry joins with the first value and stays after the source completes. It leaves when the
- * subscription ends, the source errors, or this node closes or is lost. For that reason, put
+ * The entry is added on the first value and stays after the source completes. It is removed when
+ * the subscription ends, the source errors, or this node closes or is lost. For that reason, put
  * `takeUntil` after `track`, not before it.
  *
  * @param key up to 255 bytes
@@ -110,8 +110,8 @@ export function track<Value extends AnySchema, T extends InputOf<Value> = InputO
  *       else for (const { type, key } of update.changes) console.log(key, type)
  *     })
  *
- * A node's entries leave immediately if the node closes or restarts, and after 5 s if it becomes
- * unreachable. An entry whose value does not match the schema counts as absent.
+ * A node's entries are removed immediately if the node closes or restarts, and after 5 s if it
+ * becomes unreachable. An entry whose value does not match the schema counts as absent.
  *
  * @returns an Observable that completes when the node closes
  */

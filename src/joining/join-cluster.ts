@@ -18,8 +18,8 @@ import { LOOPBACK } from './pids.ts'
 const SECRET_VARIABLE = 'RX_CLUSTER_SECRET'
 
 /**
- * Opens a node that chooses its own port and pid, and joins the other processes of a cluster. It
- * resolves once the node can call them. The first process starts alone.
+ * Opens a node that chooses its own port and pid, and joins the other processes of a cluster.
+ * Resolves once the node can reach them. The first process starts alone.
  *
  * ```ts no-run
  * import { joinCluster } from 'rx-cluster'
@@ -92,7 +92,9 @@ function allowNoSecret(settings: JoinSettings): void {
   const isOnLoopback = [`tcp://${hostOf(host)}:1`, ...seeds.map(formatEndpoint)].every(isLoopback)
   const isLocal = dns === undefined && endpoint === undefined && isOnLoopback
   if (scheme === 'tcp' && (isLocal || shared.insecure === true)) return
-  const variables = `${SECRET_VARIABLE} to it, or ${SECRET_VARIABLES.clusterSecretFile} to its file`
+  const variables =
+    `${SECRET_VARIABLE} to the secret, or ` +
+    `${SECRET_VARIABLES.clusterSecretFile} to the path of its file`
   const advice = `create one with "rx-cluster keygen --shared", and set ${variables}`
   const how = scheme === 'tls' ? 'over TLS' : 'between machines'
   throw new ClusterError('KEYS_MISSING', `joining ${cluster} ${how} needs a secret: ${advice}`)

@@ -25,7 +25,7 @@ import type { LimitOptions } from '../model/limits.ts'
 import { PERMANENT_PID_MAX, isPermanent } from './pids.ts'
 
 /**
- * Options of `joinCluster`. Without `dns` and `seeds`, the node joins the processes on this host.
+ * Options for `joinCluster`. Without `dns` and `seeds`, the node joins the processes on this host.
  */
 export interface JoinOptions
   extends
@@ -35,7 +35,8 @@ export interface JoinOptions
   readonly cluster: string
   /**
    * The full DNS name that lists the addresses of the members, such as a headless Service. A name
-   * such as `_cluster._tcp.orders.service.consul` is looked up as SRV records, with their ports.
+   * such as `_cluster._tcp.orders.service.consul` is looked up as SRV records, which also supply
+   * the ports.
    */
   readonly dns?: string | undefined
   /**
@@ -44,7 +45,7 @@ export interface JoinOptions
   readonly seeds?: readonly string[] | undefined
   /**
    * The secret that `rx-cluster keygen --shared` writes. It is required between machines and with
-   * TLS. Default: `$RX_CLUSTER_SECRET`, or the content of the file `$RX_CLUSTER_SECRET_FILE`.
+   * TLS. Default: `$RX_CLUSTER_SECRET`, or the contents of the file at `$RX_CLUSTER_SECRET_FILE`.
    */
   readonly clusterSecret?: string | undefined
   /** The file that holds the secret. It must not be readable by other users. */
@@ -56,7 +57,7 @@ export interface JoinOptions
   readonly scheme?: 'tcp' | 'tls' | undefined
   /**
    * The IP address to listen on. Default: 127.0.0.1 without `dns` and `seeds`. Otherwise `$POD_IP`,
-   * or the address by which this machine reaches the members.
+   * or the local address that this machine uses to reach the members.
    */
   readonly host?: string | undefined
   /** The first port to try, which must be the same on all nodes. Default: 7200. */
@@ -65,8 +66,8 @@ export interface JoinOptions
   readonly portCount?: number | undefined
   /**
    * The address that other nodes connect to if this node is behind a port mapping, such as
-   * `tcp://203.0.113.5:31000`. The node then listens on exactly `port`, by default on every
-   * address.
+   * `tcp://203.0.113.5:31000`. The node then listens on `port` only and, by default, on all
+   * addresses.
    */
   readonly endpoint?: string | undefined
   /**
@@ -76,7 +77,7 @@ export interface JoinOptions
   readonly pid?: Pid | undefined
   /**
    * Waits for up to a minute until this many peers are connected. If this option is set, even to 0,
-   * a refusal by other members causes a warning instead of an error.
+   * being refused by other members causes a warning instead of an error.
    */
   readonly minPeers?: number | undefined
   /** How long a peer is kept after its link has gone down, in milliseconds. Default: 15,000. */
@@ -161,7 +162,7 @@ export function joinSettings(options: JoinOptions): JoinSettings {
   } = others
   const { clusterSecret, clusterSecretFile, ...shared } = rest
   if (endpoint && portCount !== undefined) {
-    const issue = 'portCount: expected none together with endpoint, which maps a single port'
+    const issue = 'portCount: cannot be used with endpoint, which maps a single port'
     throw invalidArgument('joinCluster', [issue])
   }
   return {

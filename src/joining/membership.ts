@@ -216,7 +216,7 @@ export class Membership {
     if (refused.length > 0) return this.#turnedAway(refused)
     if (!isClient(pid) || !this.#introductions.isIdle) return undefined
     const { port, portCount } = this.#settings
-    const ports = `no member listens on ports ${port} to ${port + portCount - 1} of this host`
+    const ports = `no member is listening on ports ${port} to ${port + portCount - 1} of this host`
     const reason = listed.length > 0 ? describeFailures(listed) : ports
     return new ClusterError('NO_ANSWER', `cannot reach the cluster ${cluster}: ${reason}`)
   }
@@ -234,14 +234,14 @@ export class Membership {
     if (this.#twin === undefined) return
     const { endpoint } = this.#twin
     if (endpoint === formatEndpoint(this.#own)) {
-      const advice = 'give each process an endpoint of its own'
+      const advice = 'give each process its own endpoint'
       throw new ClusterError(
         'ADDRESS_IN_USE',
         `another process has joined at ${endpoint}: ${advice}`,
       )
     }
     const problem = `the process at ${endpoint} already has pid ${this.#node.pid}`
-    const message = `${problem}: stop that process, or give this one another pid`
+    const message = `${problem}: stop that process, or give this one a different pid`
     throw new ClusterError('NOT_ADMITTED', message, { cause: new PidTaken() })
   }
 

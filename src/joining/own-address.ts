@@ -31,8 +31,9 @@ export async function ownAddress(members: readonly HostEndpoint[]): Promise<stri
   const ipv4 = own.filter(({ family }) => family === 'IPv4')
   const addresses = (ipv4.length > 0 ? ipv4 : own).map(({ address }) => address)
   if (addresses.length === 1) return addresses[0] as string
-  const found = `there is no route to any member, and this machine has ${addresses.join(', ') || 'none'}`
-  const advice = 'check dns and seeds, or pass host or set POD_IP'
+  const has = addresses.length === 0 ? 'no address' : `the addresses ${addresses.join(', ')}`
+  const found = `there is no route to any member, and this machine has ${has}`
+  const advice = 'check dns and seeds, pass host, or set POD_IP'
   throw new ClusterError('DISCOVERY_FAILED', `cannot choose an address, since ${found}: ${advice}`)
 }
 

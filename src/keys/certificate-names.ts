@@ -37,7 +37,7 @@ export function identifier(cluster: string, identity: TlsOptions['identity']): I
       for (const pid of pids) if (pid instanceof Promise) pid.catch(() => undefined)
       if (pids.every(isPid)) return [...new Set(pids)]
       const found = describeValue(pids.find((pid) => !isPid(pid)))
-      return `for which tls.identity gave ${found} instead of a pid`
+      return `for which tls.identity returned ${found} instead of a pid`
     } catch (error) {
       return `for which tls.identity threw: ${toText(error)}`
     }

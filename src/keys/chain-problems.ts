@@ -91,7 +91,7 @@ export function caProblem(
     const problem =
       timeProblem(ca, nowMs) ??
       usageProblem(ca) ??
-      (ca.ca ? undefined : 'may not sign certificates: it needs CA:TRUE and keyCertSign') ??
+      (ca.ca ? undefined : 'cannot sign certificates: it needs CA:TRUE and keyCertSign') ??
       (isConstrained
         ? 'has name constraints: issue names that they permit, and map them with tls.identity'
         : undefined)

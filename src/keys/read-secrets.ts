@@ -69,7 +69,7 @@ export function givenSources(sources: SecretSources): readonly string[] {
 /** @throws ClusterError `KEYS_CONFLICT` for more than one name */
 export function requireOne(names: readonly string[]): void {
   if (names.length <= 1) return
-  const message = `a node has one secret, but ${names.join(' and ')} are given: keep one of them`
+  const message = `a node can have only one secret, but got ${names.join(' and ')}: keep only one`
   throw new ClusterError('KEYS_CONFLICT', message)
 }
 
@@ -140,7 +140,7 @@ function unreadable(path: string | URL, problem: unknown, isPublic: boolean): Cl
   const reason = isHidden ? hiddenReasonOf(problem) : reasonOf(problem)
   const advice = isHidden
     ? 'pass the path of a file, not the secret itself'
-    : 'check its path, and that the user of this process may read it (in Kubernetes, set fsGroup)'
+    : 'check its path, and that this process is allowed to read it (in Kubernetes, set fsGroup)'
   const kind = isPublic ? 'certificate' : 'key'
   const message = `cannot read the ${kind} file ${nameOf(path)}: ${reason}: ${advice}`
   const details = problem instanceof Error && !isHidden ? { cause: problem } : {}

@@ -9,14 +9,14 @@ export function secretKeyProblem(source: string, text: string): string {
   const advice =
     parseClusterSecret(text) === undefined
       ? ''
-      : ', the secret of a cluster: use clusterSecret or clusterSecretFile'
+      : ', which is a cluster secret: use clusterSecret or clusterSecretFile'
   return `${source} has no secret key: expected ${EXPECTED_SECRET_KEY}; got ${size(text)}${advice}`
 }
 
 /** Describes a text that is no secret of a cluster. */
 export function clusterSecretProblem(source: string, text: string): string {
   const advice =
-    parseKey(text) === undefined ? '' : ', a key of one node: use secretKey or secretKeyFile'
+    parseKey(text) === undefined ? '' : ', which is a node key: use secretKey or secretKeyFile'
   const expected = `expected ${EXPECTED_CLUSTER_SECRET}`
   return `${source} has no cluster secret: ${expected}; got ${size(text)}${advice}`
 }

@@ -90,7 +90,7 @@ function checkWith(guard: TypeGuard, value: unknown): Raw {
   try {
     const result = guard(value)
     if (result === true) return { value }
-    if (result === false) return { left: `msg: not accepted, got ${describeValue(value)}` }
+    if (result === false) return { left: `msg: failed the type guard, got ${describeValue(value)}` }
     return { left: 'msg: the type guard returned neither true nor false' }
   } catch (error) {
     return thrown('type guard', error)

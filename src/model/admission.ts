@@ -12,7 +12,8 @@ export type Admission = 'refuse' | 'list' | 'add'
 
 /**
  * Decides how to answer a process that asks for the member list. If each node has its own key, the
- * process has proven that it owns `publicKey`, but that can be any key, so check it.
+ * process has proven that it owns `publicKey`. Anyone can generate a key, though, so check that it
+ * is one you trust.
  */
 export type Admit = (peer: Peer) => Admission
 

@@ -22,7 +22,10 @@ export const CHANNEL_LIMIT_KEYS = [
   'ttlMs',
 ] as const
 
-/** The limits of a channel. They mean the same as in a config, and default to the node's limits. */
+/**
+ * The limits of a channel. They have the same meaning as in a config, and default to the node's
+ * limits.
+ */
 export type ChannelLimits = Pick<LimitOptions, (typeof CHANNEL_LIMIT_KEYS)[number]>
 
 /** Returns whether an application may give a channel this name. */

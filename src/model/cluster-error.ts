@@ -144,8 +144,8 @@ export type ClusterErrorWith<Code extends ErrorCode> = ClusterError & { readonly
  *
  *     if (isClusterError(error, 'NOT_DELIVERED', 'CLOSED')) retry()
  *
- * Unlike `instanceof`, this also recognizes errors from another copy of this package in the same
- * process, such as a copy installed by a dependency.
+ * Unlike `instanceof`, this also recognizes errors from a different copy of this package in the
+ * same process, such as a copy installed by a dependency.
  */
 export function isClusterError<Code extends ErrorCode = ErrorCode>(
   error: unknown,

@@ -13,7 +13,7 @@ export type DeadReason =
   | 'not-encodable'
   /** The message exceeds the sender's or the receiver's `maxMessageBytes`. */
   | 'too-large'
-  /** The message has more keys and values than `maxMessageValues`; `detail` names the path. */
+  /** The message has more keys and values than `maxMessageValues`; `detail` gives the path. */
   | 'too-complex'
   /** The queue for the receiver is full (`bufSize`, `bufBytes`). */
   | 'queue-full'
@@ -28,7 +28,8 @@ export type DeadReason =
   /** The receiver was unreachable for `peerTimeoutMs`. */
   | 'peer-timeout'
   /**
-   * The envelope uses headers, an error reply or a channel, which the receiver does not support.
+   * The envelope uses a feature that the receiver does not support: headers, an error reply or a
+   * channel.
    */
   | 'unsupported'
   /** The receiver rejected the envelope. `detail` says why. */

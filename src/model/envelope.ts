@@ -9,7 +9,7 @@ export type MsgId = number
 
 /**
  * Identifies one run of a node, as 16 hex digits chosen at random on each start. Only nodes create
- * incarnations, and the brand prevents other strings from being used as one.
+ * incarnations, and the type is branded so that an arbitrary string cannot be used as one.
  */
 export type Incarnation = string & { readonly brand: 'Incarnation' }
 
@@ -26,8 +26,8 @@ export interface ReplyError {
   /** The error's `data` property. It is preserved if other handlers pass the error on. */
   readonly data?: unknown
   /**
-   * The original error, if `code` does not identify it. This happens if another handler passed the
-   * error on, or if the original code is a number.
+   * The original error. Set when `code` does not identify it, either because another handler passed
+   * the error on or because the original code is a number.
    */
   readonly cause?: { readonly code: string | number; readonly message: string } | undefined
   /** True if the request was refused, which means that the handler did not run. */
@@ -69,9 +69,9 @@ export interface OutgoingEnvelope<T = unknown> {
    */
   readonly error?: ReplyError | undefined
   /**
-   * The buffers of `Uint8Array`s in `msg` to transfer instead of copying, as with `postMessage`.
-   * Afterwards their `byteLength` is 0. A buffer that cannot be detached is copied as usual, and
-   * counted in `stats().copied`.
+   * The buffers to transfer rather than copy, as with `postMessage`. Each must back a `Uint8Array`
+   * in `msg`. Afterwards their `byteLength` is 0. A buffer that cannot be detached is copied as
+   * usual, and counted in `stats().copied`.
    */
   readonly transfer?: readonly ArrayBufferLike[] | undefined
   /**

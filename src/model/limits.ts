@@ -11,22 +11,25 @@ export interface Limits {
   /** The first `msgId` that the node assigns. */
   readonly startMsgId: number
   /**
-   * The maximum number of envelopes in each peer's queue, and in the inbox before its first
-   * subscription.
+   * The maximum number of envelopes in each peer's queue. It also limits the envelopes that the
+   * inbox buffers before its first subscription.
    */
   readonly bufSize: number
   /** The maximum number of bytes in each peer's queue. */
   readonly bufBytes: number
   readonly overflow: Overflow
   /**
-   * The maximum number of unacknowledged bytes per session, and of bytes in the inbox before its
-   * first subscription. A single envelope may exceed this limit if no other envelope is
-   * outstanding.
+   * The maximum number of unacknowledged bytes per session. It also limits the bytes that the inbox
+   * buffers before its first subscription. A single envelope may exceed this limit if no other
+   * envelope is outstanding.
    */
   readonly windowBytes: number
   /** The maximum size of an encoded message, in bytes. */
   readonly maxMessageBytes: number
-  /** The maximum number of keys and values in a message. Decoding them blocks the event loop. */
+  /**
+   * The maximum number of keys and values in a message. The limit exists because decoding blocks
+   * the event loop.
+   */
   readonly maxMessageValues: number
   /**
    * How many messages per second the inbox accepts from each peer. Further messages wait at the
@@ -43,7 +46,10 @@ export interface Limits {
    * milliseconds.
    */
   readonly peerTimeoutMs: number
-  /** How long `close` waits for outgoing envelopes to be settled, in milliseconds. */
+  /**
+   * How long `close` waits for outgoing envelopes to be delivered or become dead letters, in
+   * milliseconds.
+   */
   readonly closeTimeoutMs: number
   /** How many events the node's recording holds. 0 disables recording. */
   readonly recordEvents: number
@@ -81,7 +87,7 @@ export const IDLE_MS = 60_000
 /** The rate that is no limit. */
 export const UNLIMITED_PER_SECOND = Number.MAX_SAFE_INTEGER
 
-/** The limits of a config that sets none. */
+/** The limits that apply if the config does not set them. */
 export const DEFAULT_LIMITS: Limits = {
   startMsgId: 1000,
   bufSize: 5000,

@@ -29,7 +29,7 @@ export interface NatsConfig {
    * system's CAs.
    */
   readonly caFile?: string | undefined
-  /** The client certificate file. Requires TLS and `keyFile`. */
+  /** The client certificate file. Setting it requires TLS and `keyFile`. */
   readonly certFile?: string | undefined
   readonly keyFile?: string | undefined
 }

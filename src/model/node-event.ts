@@ -31,7 +31,7 @@ export type NodeEvent = {
   /** The channel that the event concerns. Absent if the event concerns the node itself. */
   readonly channel?: string | undefined
 } &
-  /** The node listens. */
+  /** The node has started listening. */
   (
     | { readonly type: 'bound'; readonly endpoint: string }
     /** The node cannot listen. `createNode` rejects with the same error. */
@@ -78,7 +78,7 @@ export type NodeEvent = {
         readonly pid: Pid
         readonly incarnation: Incarnation
         /**
-         * If a peer causes very many of these events, says how many were suppressed before this
+         * If a peer causes a flood of these events, this says how many were suppressed before this
          * one.
          */
         readonly detail?: string | undefined
@@ -86,8 +86,8 @@ export type NodeEvent = {
     /** An invalid frame was dropped. `pid` is present if the sender is known. */
     | { readonly type: 'bad-frame'; readonly pid?: Pid | undefined; readonly detail: string }
     /**
-     * The `admit` callback threw, or did not return an `Admission`. The process with this pid,
-     * which had asked for the member list, was refused.
+     * The `admit` callback threw, or did not return an `Admission`. As a result, the request for
+     * the member list from the process with this pid was refused.
      */
     | {
         readonly type: 'admit-failed'
@@ -106,7 +106,8 @@ export type NodeEvent = {
     /**
      * Two members claim the same pid. Either discovery lists two endpoints for the pid, or a
      * process connected with the pid while another process's connection was still open. The second
-     * case also occurs once when a peer's machine is lost and the peer returns at another address.
+     * case also occurs once when a peer's machine is lost and the peer comes back at a different
+     * address.
      */
     | {
         readonly type: 'pid-taken'
@@ -115,7 +116,8 @@ export type NodeEvent = {
         readonly detail: string
       }
     /**
-     * A stream that feeds the outbox errored, which called `outbox.error`. The outbox stays open.
+     * `outbox.error` was called because a stream that feeds the outbox errored. The outbox stays
+     * open.
      */
     | { readonly type: 'outbox-error'; readonly error: unknown }
     /**

@@ -1,7 +1,7 @@
 /** Peers, and the states of the links to them. */
 import type { Pid } from './pid.ts'
 
-/** Another process, and the endpoint where it listens. */
+/** Another process in the cluster, and the endpoint that it listens on. */
 export interface Peer {
   readonly pid: Pid
   /** The address of the peer, such as `tcp://host:port`, `ipc://path` or `inproc://name`. */
@@ -12,8 +12,8 @@ export interface Peer {
    */
   readonly publicKey?: string | readonly string[] | undefined
   /**
-   * Marks a client that is usually absent, such as the command line. `ready`, `health` and
-   * `majority` ignore the client, and broadcasts are not queued for it. Default: false.
+   * Marks a client that is usually absent, such as the CLI. `ready`, `health` and `majority` ignore
+   * the client, and broadcasts are not queued for it. Default: false.
    */
   readonly occasional?: boolean | undefined
 }
@@ -79,5 +79,5 @@ export function describeLink({ state, reason }: Pick<Link, 'state' | 'reason'>):
   return reason === undefined ? state : `${state} (${reason})`
 }
 
-/** The link to every peer, except occasional clients that are not connected. */
+/** The links to all peers, except occasional clients that are not connected. */
 export type Links = ReadonlyMap<Pid, Link>

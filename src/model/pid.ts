@@ -3,7 +3,10 @@
 /** Identifies a process in a cluster: an integer from 0 to 2³¹ − 1, set in the config. */
 export type Pid = number
 
-/** The pid that addresses a broadcast to every peer. The sending node does not receive it. */
+/**
+ * The pid that addresses a broadcast to every peer. The sending node does not receive the
+ * broadcast.
+ */
 export const BROADCAST = -1
 
 /** The largest pid. The wire has 32 bits for it; the protocol reserves the values above. */

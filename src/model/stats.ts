@@ -46,7 +46,7 @@ export interface Stats extends Counters {
   readonly lateReplies: number
   /** Buffers listed in `transfer` that could not be transferred and were copied instead. */
   readonly copied: number
-  /** Calls to `pause` that have not been resumed yet. */
+  /** The number of pauses that are still in effect. */
   readonly pauses: number
   /**
    * The total time that this process has stalled, in milliseconds, summed over all `event-loop-lag`
@@ -80,8 +80,8 @@ export interface CallStats {
   /** The kind of call. In NestJS, `send` counts as a request and `emit` as an event. */
   readonly kind: 'request' | 'stream' | 'event'
   /**
-   * The name of the definition, or `service/pattern`. After 256 distinct names per side, further
-   * names are grouped under `_OTHER`.
+   * The name of the definition, or `service/pattern`. After 256 distinct names on the caller or
+   * provider side, further names are grouped under `_OTHER`.
    */
   readonly name: string
   /** Calls that have not ended and are not waiting. */
@@ -109,7 +109,7 @@ export interface CallStats {
   readonly durations: ReadonlyMap<number, number>
 }
 
-/** The certificate that a node presents. Times are in milliseconds since 1970. */
+/** The certificate that a node presents. Times are in milliseconds since the Unix epoch. */
 export interface CertificateStats {
   readonly expiresAtMs: number
   /** The earliest expiry time of the CAs in the certificate's chain. */
@@ -148,7 +148,7 @@ export interface FlowStats {
   readonly unheard: number
   /** Topic messages that this node has received. */
   readonly heard: number
-  /** Topic messages for this node that their publishers dropped. */
+  /** Topic messages that were meant for this node but were dropped by their publishers. */
   readonly missed: number
   /** The presence entries that this node currently holds, from all nodes. */
   readonly presences: number

@@ -24,9 +24,9 @@ export interface TlsConfig {
 /** The `tls` option of `createNode`. Each field overrides the same field in the config. */
 export interface TlsOptions extends Omit<TlsConfig, 'identity'> {
   /**
-   * Maps certificate names to pids. Besides the forms of the config, it can be a function, which is
-   * called with each URI and DNS name of a verified certificate. The function returns the pid, or
-   * `undefined` if the name does not belong to this cluster.
+   * Maps certificate names to pids. In addition to the forms that the config accepts, this can be a
+   * function, which is called with each URI and DNS name of a verified certificate. The function
+   * returns the pid, or `undefined` if the name does not belong to this cluster.
    */
   readonly identity?: TlsConfig['identity'] | ((name: string) => Pid | undefined)
 }

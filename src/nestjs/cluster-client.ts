@@ -120,7 +120,7 @@ export class ClusterClient extends ClientProxy {
   }
 
   /**
-   * Waits for the events that this client has emitted, and fails running calls with `CLOSED`. A
+   * Waits for this client's pending events to be accepted, and fails running calls with `CLOSED`. A
    * later call reconnects the client.
    */
   async close(): Promise<void> {

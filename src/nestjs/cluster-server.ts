@@ -89,7 +89,9 @@ const BUFFERING = { bufSize: 2 ** 30, bufBytes: 2 ** 30, overflow: 'error' } as 
  * `CLOSED` if it is closed.
  */
 export class ClusterServer extends Server implements CustomTransportStrategy {
-  /** The server takes the handlers that are bound to TCP, and ignores Kafka and gRPC handlers. */
+  /**
+   * The server registers the handlers that are bound to TCP, and ignores Kafka and gRPC handlers.
+   */
   override transportId: Transport | symbol = Transport.TCP
   protected override readonly logger: Logger = new Logger('ClusterServer')
   readonly #options: ClusterServerOptions

@@ -16,10 +16,10 @@ export function checkTransport(
     return new ClusterError('KEYS_CONFLICT', `${found}: ${advice}`)
   }
   if (keys !== undefined && proves !== 'keys') {
-    throw conflict('has keys', 'remove them, or use another transport')
+    throw conflict('has keys', 'remove them, or use a different transport')
   }
   if (preSharedKeyOf !== undefined && transport.name !== 'tls') {
-    throw conflict('has a cluster secret', 'remove the secret, or pass no transport')
+    throw conflict('has a cluster secret', 'remove the secret, or omit the transport option')
   }
   const server = transport.traits?.plainServer
   if (server !== undefined && !insecure) throw plainServerError(server)

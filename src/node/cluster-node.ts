@@ -29,8 +29,9 @@ export interface ClusterNode extends Mailbox, AsyncDisposable, FormerNode {
    * the first subscription. Everything that subscribes in the same turn receives it, but a
    * subscription made after an `await` may miss it.
    *
-   * From then on, an envelope that arrives while there is no subscriber counts as received, and is
-   * counted in `stats().unobserved`. Replies that a `request` is waiting for are not emitted.
+   * From then on, an envelope that arrives while there is no subscriber is still treated as
+   * received, and is counted in `stats().unobserved`. Replies that a `request` is waiting for are
+   * not emitted.
    */
   readonly inbox: Observable<Envelope>
   /**
@@ -49,7 +50,7 @@ export interface ClusterNode extends Mailbox, AsyncDisposable, FormerNode {
    */
   readonly peers: BehaviorSubject<Peers>
   /**
-   * The link to each peer, with its state, when it entered that state, and why it is down. Changes
+   * The link to each peer: its state, when it entered that state and, if it is down, why. Changes
    * are emitted at most once per event loop task. `value` is the current map.
    */
   readonly links: Observable<Links> & { readonly value: Links }
@@ -61,7 +62,7 @@ export interface ClusterNode extends Mailbox, AsyncDisposable, FormerNode {
   /** A hot stream of node events, such as link changes and peer restarts. */
   readonly events: Observable<NodeEvent>
   /**
-   * Adds a peer, or moves it to another address. Has no effect once the node is closing.
+   * Adds a peer, or changes an existing peer's address. Has no effect once the node is closing.
    *
    * @throws ClusterError `PEER_ADDRESS_UNKNOWN` if the config has no address for the pid,
    *   `PEER_INVALID` if the peer cannot be added, or `DESCRIPTORS_EXHAUSTED`. In each case the
@@ -91,9 +92,9 @@ export interface ClusterNode extends Mailbox, AsyncDisposable, FormerNode {
    */
   askMembers(seed: Seed): Observable<Peers>
   /**
-   * Sends one envelope on the first subscription. Emits a receipt and completes when the peer's
-   * inbox has accepted the envelope. Errors with `NOT_DELIVERED`, or with `DELIVERY_UNKNOWN` if the
-   * envelope may have arrived.
+   * Sends one envelope when the result is first subscribed to. Emits a receipt and completes when
+   * the peer's inbox has accepted the envelope. Errors with `NOT_DELIVERED`, or with
+   * `DELIVERY_UNKNOWN` if the envelope may have arrived.
    *
    * The `msgId` is assigned when you call `deliver`, and is available on the result. A second
    * subscription therefore joins the envelope that is already in flight, and a retry never
@@ -117,16 +118,16 @@ export interface ClusterNode extends Mailbox, AsyncDisposable, FormerNode {
   ready(options?: number | ReadyOptions): Observable<Links>
   /**
    * Returns a channel, which is a mailbox with its own ordering, queues and flow control, and can
-   * be paused on its own. Peers must open it under the same name. A channel lives as long as the
-   * node, and the same name always returns the same object.
+   * be paused on its own. Peers must open the channel under the same name. A channel lives as long
+   * as the node, and the same name always returns the same object.
    *
    *     const jobs = node.channel('jobs', { bufSize: 100 })
    *     handle(jobs, Resize, resize).subscribe()
    *     using paused = jobs.pause() // node.inbox is not paused
    *
    * A channel opens a connection to each peer that it sends to, so use it for a class of traffic
-   * and not per user or key. Envelopes for a peer that has not opened the channel wait until their
-   * `ttlMs` expires.
+   * rather than for each user or key. Envelopes for a peer that has not opened the channel wait
+   * until their `ttlMs` expires.
    *
    * @param name 1 to 64 of the characters a-z, 0-9, `.`, `_` and `-`
    * @param limits the channel's limits, which default to the node's

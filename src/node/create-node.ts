@@ -51,9 +51,9 @@ let zeromq: OnDemand | undefined
  * @param config the path or `file:` URL of a JSON file, or an object with the same content
  * @param pid this node's pid in the config
  * @param options the node's secret, and settings that override the config
- * @returns the node. The promise rejects with a `ClusterError`, whose code names the cause:
+ * @returns the node. The promise rejects with a `ClusterError`, whose code identifies the cause:
  * - `CONFIG_…`, `PID_NOT_IN_CONFIG` or `INVALID_ARGUMENT` if the config or an argument is invalid.
- * - `INSECURE_…` if the node would accept or contact other machines without keys.
+ * - `INSECURE_…` if the node would accept or open connections to other machines without keys.
  * - `KEY_…`, `KEYS_…`, `CLUSTER_SECRET_INVALID` or `CERTIFICATE_INVALID` for unusable credentials.
  * - `ADDRESS_IN_USE` or `BIND_FAILED` if the node cannot listen on its address.
  * - `TRANSPORT_UNAVAILABLE` if ZeroMQ cannot be loaded or NATS cannot be reached.
@@ -65,7 +65,10 @@ export function createNode(
   pid: Pid,
   options?: NodeOptions,
 ): Promise<ClusterNode>
-/** @deprecated Type the config as `ConfigInput`, and give an environment `random` and `microtask`. */
+/**
+ * @deprecated Type the config as `ConfigInput`, and include `random` and `microtask` in any custom
+ *   environment.
+ */
 export function createNode<C>(
   config: unknown extends C ? C : string | URL | ConfigInput,
   pid: Pid,

@@ -54,7 +54,7 @@ export class EventLimit {
     const { omitted } = limit
     if (omitted === 0) return event
     limit.omitted = 0
-    const count = `earlier events not emitted: ${omitted}`
+    const count = `earlier events suppressed: ${omitted}`
     return {
       ...event,
       detail: event.detail === undefined ? count : `${event.detail} (${count})`,

@@ -8,11 +8,11 @@ import type { Transport } from '../ports/transport.ts'
 import type { FormerLimits } from '../compat/names.ts'
 import type { TlsOptions } from '../model/tls.ts'
 
-/** Options of `createNode`. Limits that are set here override the config. */
+/** Options for `createNode`. Limits that are set here override the config. */
 export interface NodeOptions extends LimitOptions, FormerLimits {
   /**
-   * Lets the node bind and connect beyond this machine without keys: any process that reaches the
-   * port can join the cluster. Default: false.
+   * Lets the node accept and open connections to other machines without keys. Any process that can
+   * reach the port can then join the cluster. Default: false.
    */
   readonly insecure?: boolean | undefined
   /**
@@ -43,12 +43,13 @@ export interface NodeOptions extends LimitOptions, FormerLimits {
   readonly clusterSecretFile?: string | URL | undefined
   /**
    * The certificates for `tls://` endpoints, if the node has no cluster secret. Each field
-   * overrides its environment variable, such as `RX_CLUSTER_TLS_CERT_FILE`, and the config.
+   * overrides both the config and the matching environment variable, such as
+   * `RX_CLUSTER_TLS_CERT_FILE`.
    */
   readonly tls?: TlsOptions | undefined
   /**
    * Decides whether an unknown process may join. It is called when a process that is not a peer
-   * asks this node for the members, as `seeds` does. Default: all such processes are refused.
+   * asks this node for the member list, as `seeds` does. Default: all such processes are refused.
    *
    *     admit: ({ pid }) => (pid < 100 ? 'add' : 'refuse')
    *
@@ -63,7 +64,7 @@ export interface NodeOptions extends LimitOptions, FormerLimits {
   readonly environment?: Environment | undefined
 }
 
-/** Options of `openNode`, which reads neither files nor environment variables. */
+/** Options for `openNode`, which reads neither files nor environment variables. */
 export interface OpenNodeOptions extends Omit<
   NodeOptions,
   'secretKeyFile' | 'clusterSecretFile' | 'tls'

@@ -42,8 +42,8 @@ export interface Health {
   readonly up: number
   readonly min: number
   /**
-   * How many peers the node has, excluding occasional clients and discovered peers that have
-   * closed.
+   * How many peers the node has, excluding occasional clients and discovered peers that have shut
+   * down.
    */
   readonly peers: number
   /** The node's store and state machine replicas. Absent if the node has none. */

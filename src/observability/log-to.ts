@@ -37,14 +37,17 @@ export interface Logger {
 
 /** Options for `logTo`. */
 export interface LogOptions {
-  /** How long repeated records are counted instead of written, in milliseconds. Default: 10,000. */
+  /**
+   * How long repeats of a log record are suppressed and only counted, in milliseconds. Default:
+   * 10,000.
+   */
   readonly repeatMs?: number | undefined
   /** The scheduler that times `repeatMs`. Default: real time. */
   readonly scheduler?: SchedulerLike | undefined
 }
 
 /**
- * Writes a node's events and dead letters, and changes in its replicas, to a logger.
+ * Logs a node's events, its dead letters, and changes in its replicas.
  *
  * ```ts no-run
  * import { createNode, logTo } from 'rx-cluster'
@@ -55,7 +58,7 @@ export interface LogOptions {
  *
  * Each record's fields include the cluster name, this node's pid as `node`, the other node's pid as
  * `peer`, and any error as `err`. Message contents are never logged. If a record repeats, the first
- * one is written immediately. The latest one is written after `repeatMs`, with the count in
+ * occurrence is written immediately, and the latest is written after `repeatMs` with the count in
  * `repeated`.
  *
  * If the logger throws, the node is unaffected and the process emits one warning.

@@ -57,10 +57,10 @@ export const NODE_METRICS: readonly Metric[] = [
   {
     name: 'rx_cluster.superseded',
     type: 'gauge',
-    help: 'Whether a peer refuses this process because a newer process has its pid',
+    help: 'Whether a peer is refusing this process because a newer process has its pid',
     read: ({ links }) => [{ value: +links.some(({ reason }) => isSuperseded(reason)) }],
   },
-  present('pauses', 'Pauses that have not been resumed yet', ({ pauses }) => pauses),
+  present('pauses', 'Pauses that are still in effect', ({ pauses }) => pauses),
   total(
     'transfers.copied',
     'Buffers listed in transfer that had to be copied',
@@ -102,7 +102,7 @@ export const FLOW_METRICS: readonly Metric[] = [
   ofFlow(
     'gauge',
     'providers.ejected',
-    'Providers being avoided as failing or slow',
+    'Providers avoided because they are failing or slow',
     'providersEjected',
   ),
   ofFlow('counter', 'stream_values.sent', 'Values sent on streams', 'valuesSent'),

@@ -29,7 +29,7 @@ export const REPLICA_METRICS: readonly Metric[] = [
   oneOf('role', ROLES),
   gauge(
     'replica.has_leader',
-    'Whether the replica knows a leader',
+    'Whether the replica knows of a leader',
     (one) => +(one.leader !== undefined),
   ),
   counter(

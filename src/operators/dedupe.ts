@@ -23,7 +23,7 @@ import type { Envelope } from '../model/envelope.ts'
  * ```
  *
  * Two envelopes are the same if their `pid`, `incarnation` and `msgId` are equal; messages are not
- * compared. A duplicate does not keep the original in the window any longer. Each subscription has
+ * compared. A duplicate does not extend the original's time in the window. Each subscription has
  * its own window, which holds one short string per envelope. Completion and errors pass through.
  *
  * A node delivers each envelope once, so you only need this operator if senders repeat a `msgId`

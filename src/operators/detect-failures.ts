@@ -27,8 +27,8 @@ export interface FailureDetectorOptions {
   /** How often every peer is assessed, in milliseconds, up to `Infinity`. Default: 1,000. */
   readonly everyMs?: number | undefined
   /**
-   * The φ at which a peer becomes a suspect. At 1, one suspicion in 10 is wrong; at 8, one in 100
-   * million. Default: 8.
+   * The φ at which a peer becomes a suspect. With a threshold of 1, one suspicion in 10 is wrong;
+   * with 8, one in 100 million is. Default: 8.
    */
   readonly threshold?: number | undefined
   /**
@@ -106,13 +106,13 @@ const TURNS_BEFORE_SUSPICION = 4
  * ```
  *
  * This is the φ accrual failure detector (Hayashibara, Défago, Yared, Katayama: "The φ Accrual
- * Failure Detector", SRDS 2004). φ is −log10 of the probability that a heartbeat arrives later than
- * now, assuming normally distributed intervals.
+ * Failure Detector", SRDS 2004). φ is −log10 of the probability that a heartbeat will still arrive
+ * after this much silence, assuming normally distributed intervals.
  *
  * Every envelope counts as a heartbeat from its sender. Every `everyMs`, the operator emits one
- * suspicion for each peer that has sent a heartbeat. If a suspect sends again, its new verdict is
- * emitted immediately. A single interval over the threshold is treated as an outage and is not
- * recorded, but a second one in a row is recorded.
+ * suspicion for each peer that has sent a heartbeat. If a suspected peer sends again, an updated
+ * suspicion is emitted immediately. A single interval over the threshold is treated as an outage
+ * and is not recorded, but a second consecutive one is.
  *
  * Silence only counts while this process is running. If computation, garbage collection or
  * suspension delays an assessment by more than `minStdDevMs`, the delay is not counted, and

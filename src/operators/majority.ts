@@ -46,13 +46,13 @@ export interface MajorityOptions {
  * none in a single-node cluster. Answers from other senders are ignored. The result emits,
  * completes and errors like `quorum`.
  *
- * If you pass the peers of a `withSelf` mailbox, this node votes like any other. It counts once its
- * own answer has arrived, and that answer is included in `answers`.
+ * If you pass the peers of a `withSelf` mailbox, this node votes like any other. It is counted only
+ * after its own answer has arrived, and that answer is included in `answers`.
  *
  * Any two majorities of the same cluster share a node, so they cannot decide differently (Thomas:
  * "A Majority Consensus Approach to Concurrency Control for Multiple Copy Databases", ACM TODS
  * 4(2), 1979). The size of the cluster is therefore fixed at subscription. With `follow`,
- * majorities of different clusters need not share a node.
+ * majorities taken before and after a membership change may not overlap.
  *
  * @param peers the other nodes of the cluster, such as `node.peers`
  * @param options whether to track changes to `peers`

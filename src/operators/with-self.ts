@@ -39,10 +39,10 @@ const OUTBOXES = new WeakSet<object>()
  * B = 1 as b: "promise"
  * ```
  *
- * Broadcasts and envelopes to the node's own pid arrive in its inbox asynchronously, in order, and
- * as copies. `peers` and `links` include the node, so `quorum` and `majority` count its answer
- * once, like any other. The node's own outbox still treats an envelope to its own pid as a dead
- * letter, so send replies through the returned mailbox too.
+ * Broadcasts, and envelopes addressed to the node's own pid, arrive in its inbox asynchronously, in
+ * order, and as copies. `peers` and `links` include the node, so `quorum` and `majority` count its
+ * answer once, like any other. The node's own outbox still treats an envelope to its own pid as a
+ * dead letter, so send replies through the returned mailbox too.
  *
  * The mailbox shares the node's inbox, so all inbox subscribers see these envelopes, and pausing
  * the node holds them back. If the waiting envelopes exceed `bufSize` or `bufBytes`, the newest

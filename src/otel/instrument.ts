@@ -37,7 +37,8 @@ export interface InstrumentOptions {
   readonly peers?: boolean | undefined
   /**
    * With `call`, the spans of a call are named after its definition or NestJS pattern, such as
-   * `price`. With `cluster`, they are `request <cluster>` and `process <cluster>`. Default: `cluster`.
+   * `price`. With `cluster`, they are named `request <cluster>` and `process <cluster>`. Default:
+   * `cluster`.
    */
   readonly spanNames?: 'call' | 'cluster' | undefined
 }

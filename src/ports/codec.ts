@@ -4,27 +4,28 @@
 export interface Codec {
   readonly name: string
   /**
-   * Encodes one message behind `headroom` bytes, which the caller fills.
+   * Encodes one message, leaving `headroom` bytes at the start for the caller to fill.
    *
-   * The bytes must not change until `recycle`. They may share memory with other messages, and
-   * should directly follow the message before, so that a batch is one copy.
+   * The bytes must not change until `recycle` is called. They may share memory with other messages,
+   * and should directly follow the previous message, so that a batch can be copied in one step.
    *
    * @param headroom 0 to 255 bytes
-   * @param binaries takes contents that the encoded message shall lack
-   * @param receiver recycled memory is reused only for messages to the same one
-   * @throws NotEncodableError with the path of the first value that cannot be encoded, or for
-   *   more keys and values than the codec was created for
+   * @param binaries collects binary data that is kept out of the encoded message
+   * @param receiver recycled memory is reused only for messages to the same receiver
+   * @throws NotEncodableError with the path of the first value that cannot be encoded, or if the
+   *   message exceeds the codec's limit on keys and values
    */
   encode(msg: unknown, headroom: number, binaries?: BinaryTaker, receiver?: number): EncodedMessage
   /**
-   * Decodes the message that fills `bytes` from `start` up to `end`.
+   * Decodes the message in `bytes` between `start` and `end`.
    *
-   * The result must not share memory with `bytes`, unless they are `owned`: then the bytes have no
-   * other user, and a large `Uint8Array` may be a view of them.
+   * The result must not share memory with `bytes`, unless `owned` is true. In that case nothing
+   * else uses the bytes, so a large `Uint8Array` may be a view of them.
    *
-   * @param binaries what the encoded message lacks; the result may share memory with them
-   * @throws NotDecodableError and nothing else, where the bytes are no message, or have more keys
-   *   and values than the codec was created for
+   * @param binaries the binary data that was kept out of the encoded message; the result may share
+   *   memory with it
+   * @throws NotDecodableError if the bytes are not a valid message or exceed the codec's limit on
+   *   keys and values. No other error is thrown
    */
   decode(
     bytes: Uint8Array,
@@ -33,7 +34,7 @@ export interface Codec {
     owned?: boolean,
     binaries?: SeparateBinaries,
   ): unknown
-  /** Takes back the memory of an encoded message of 32 KiB or more that is no longer read. */
+  /** Reclaims the memory of an encoded message of 32 KiB or more once it is no longer needed. */
   recycle(memory: Uint8Array): void
 }
 

@@ -20,8 +20,8 @@ export interface Environment {
   /** Runs `work` after the current task, never synchronously. In production this is a microtask. */
   microtask(work: () => void): void
   /**
-   * Runs `work` in a later task, after the timers and sockets that are due. By default, `scheduler`
-   * is used with no delay.
+   * Runs `work` in a later task, after any due timers and pending socket I/O. By default,
+   * `scheduler` is used with no delay.
    */
   task?(work: () => void): void
   /**

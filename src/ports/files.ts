@@ -12,8 +12,8 @@
  */
 export interface Files {
   /**
-   * Locks the folder for this process, and creates the folder if it is missing. The lock is
-   * released by `close`, or when the process ends for any reason.
+   * Locks the folder for this process, creating it if it is missing. The lock is released by
+   * `close`, or when the process ends for any reason.
    *
    * Fails with the code `LOCKED` if another process holds the lock.
    */

@@ -70,10 +70,7 @@ export interface OneOf {
 
 /** The context that a handler receives along with its request. */
 export interface HandlerContext {
-  /**
-   * Aborted if the call ends before the handler finishes, because the call was cancelled or a node
-   * is gone.
-   */
+  /** Aborted if the call is cancelled, or either node goes away, before the handler finishes. */
   readonly signal: AbortSignal
 }
 

@@ -45,17 +45,17 @@ export interface Mailbox<In = unknown, Out = unknown> {
    */
   readonly closed: Observable<void>
   /**
-   * Sends the envelope on the first subscription. Emits a receipt and completes when the receiver's
-   * inbox has accepted the envelope. Errors if the envelope becomes a dead letter.
+   * Sends the envelope when the result is first subscribed to. Emits a receipt and completes when
+   * the receiver's inbox has accepted the envelope. Errors if the envelope becomes a dead letter.
    */
   deliver(envelope: OutgoingEnvelope<Out>): Receipts
   /**
-   * Routes the replies that `consumer` expects from a peer to the consumer instead of the inbox.
-   * They are passed on as soon as they arrive, even while the inbox is paused or buffering, so a
-   * reply can overtake earlier envelopes from that peer. If a mailbox lacks this method, `request`
-   * reads its replies from the inbox.
+   * Routes any replies that `consumer` expects to it instead of to the inbox. They are passed on as
+   * soon as they arrive, even while the inbox is paused or buffering, so a reply can overtake
+   * earlier envelopes from that peer. If a mailbox lacks this method, `request` reads its replies
+   * from the inbox.
    *
-   * @returns a function that stops the routing. Only the first call has an effect
+   * @returns a function that stops the routing. Calling it again has no effect
    */
   consumeReplies?(pid: Pid, consumer: ReplyConsumer): () => void
   /**

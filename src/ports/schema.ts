@@ -40,7 +40,7 @@ export interface Decoder<A> {
 export type DecodeResult<A> =
   { readonly _tag: 'Left'; readonly left: unknown } | { readonly _tag: 'Right'; readonly right: A }
 
-/** A TypeScript type guard, which returns whether a value has a type. */
+/** A TypeScript type guard, which returns whether a value is of a given type. */
 export type TypeGuard<A> = (value: unknown) => value is A
 
 /** An io-ts codec, a Standard Schema, or a type guard. */

@@ -120,15 +120,18 @@ export interface Connection {
 
 /** Options for a binding or a connection. */
 export interface TransportOptions {
-  /** The node that binds or connects. Nodes share connections unless `traits.proves` is `pids`. */
+  /**
+   * The node that binds or connects. Nodes on the same transport share connections unless
+   * `traits.proves` is `pids`.
+   */
   readonly self?: { readonly cluster: string; readonly pid: Pid } | undefined
   /**
    * The size of the largest frame part that a peer may send. A larger part closes the connection.
    */
   readonly maxPartBytes: number
   /**
-   * Also limits connections, whole frames and unread frames, if the transport uses sockets. The
-   * first frame sent to a hardened binding must arrive promptly and be at most 60 KiB.
+   * Adds limits on connections, total frame size and unread frames, if the transport uses sockets.
+   * The first frame sent to a hardened binding must arrive promptly and be at most 60 KiB.
    */
   readonly hardening?: Hardening | undefined
 }
@@ -147,7 +150,10 @@ export interface BindOptions extends TransportOptions {
    */
   readonly exempt?:
     | {
-        /** How many exempt connections an address may have, once it has a non-exempt connection. */
+        /**
+         * How many exempt connections an address may have, provided that it also has a non-exempt
+         * one.
+         */
         readonly max: number
         matches(firstFrame: Frame): boolean
       }
@@ -201,11 +207,17 @@ export interface TransportTraits {
 /** Carries frames between nodes, over ZeroMQ, TLS or NATS, in memory, or in a simulated network. */
 export interface Transport {
   readonly name: string
-  /** The transport's guarantees. By default, it is trusted to authenticate keys. */
+  /**
+   * The transport's guarantees. By default, the transport is assumed to authenticate peers by their
+   * keys.
+   */
   readonly traits?: TransportTraits | undefined
   bind(endpoint: string, options: BindOptions, handler: BindingHandler): Binding
   connect(endpoint: string, options: ConnectOptions, handler: ConnectionHandler): Connection
-  /** Returns the file descriptors that new connections need, or undefined if no limit is known. */
+  /**
+   * Returns how many file descriptors new connections need and how many are available, or undefined
+   * if no limit is known.
+   */
   descriptorBudget?(connections: number, isHardened?: boolean): DescriptorBudget | undefined
   /** @internal Returns the server's fan-out for one node, which then carries the directory. */
   bus?(self: NonNullable<TransportOptions['self']>): Bus

@@ -85,7 +85,7 @@ export type ReceivedEvent = TraceEventOf<'received'>
  */
 export type TraceEvent =
   | NodeTraceEvent
-  /** A fault was applied. It is described in network lane syntax. */
+  /** A fault was applied. It is written in the syntax that `parseFault` reads. */
   | {
       readonly atMs: number
       readonly type: 'fault'

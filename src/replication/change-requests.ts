@@ -22,7 +22,7 @@ type Refusal = Exclude<ChangeOutcome, 'done'>
 
 const REASONS: Readonly<Record<Refusal, readonly [ErrorCode, string]>> = {
   'in-progress': ['CHANGE_IN_PROGRESS', 'another change is in progress: try again when it is done'],
-  'no-voters': ['CHANGE_FAILED', 'no remaining member would have the log'],
+  'no-voters': ['CHANGE_FAILED', 'none of the remaining members would have a copy of the log'],
   'not-caught-up': [
     'CHANGE_FAILED',
     'a new replica is not responding or cannot catch up with the log, so it was not added. ' +
@@ -115,7 +115,7 @@ export class ChangeRequests {
 
 function foreignReason(pids: readonly Pid[]): string {
   return (
-    `replica ${pids.join(', ')} has the folder of another group with the same name, so the ` +
+    `replica ${pids.join(', ')} has a folder from a different group with the same name, so the ` +
     'membership was not changed: stop it, move its folder aside, and restart it with an ' +
     'empty one'
   )

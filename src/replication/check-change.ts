@@ -75,7 +75,7 @@ export function checkChange(
       issues.push(`${pid} is not a member (the members are ${members.join(', ')})`)
   }
   const left = membership.voters.filter((pid) => !remove.includes(pid) && !replace.includes(pid))
-  if (left.length === 0) issues.push('no remaining member would have the log')
+  if (left.length === 0) issues.push('none of the remaining members would have a copy of the log')
   const others = new Map([...peers, ...membership.addresses])
   for (const peer of add) issues.push(...problemsOf(peer, others))
   for (const { pid, occasional = peers.get(pid)?.occasional } of add) {

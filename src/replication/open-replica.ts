@@ -11,8 +11,8 @@ const LIVE_GROUPS = new WeakMap<object, Set<string>>()
 
 /**
  * Opens this node's replica of a state machine. All replicas apply the same commands in the same
- * order. Once a command has a result, it survives a crash of any minority of the replicas, and a
- * power failure on all of them.
+ * order. Once a command has a result, it survives a crash of any minority of the replicas, and even
+ * a power failure on all of them.
  *
  * ```ts usage
  * const counter = openReplica(node, {

@@ -78,7 +78,7 @@ export class ReplicaReports {
 const ADVICE: Partial<Record<MessageProblem, string>> = {
   conflict: "whose release cannot read the group's log: upgrade it",
   'other-group':
-    'whose folder belongs to another group with the same name: run "rx-cluster store status"',
+    'whose folder belongs to a different group with the same name: run "rx-cluster store status"',
   'other-members': 'which lists different members: give all founding members the same list',
 }
 

@@ -27,8 +27,9 @@ export interface ReplicaOptions<State, Command, Result> {
   readonly storage: ReplicaStorage
   readonly machine: StateMachine<State, Command, Result>
   /**
-   * A replica starts an election if it hears nothing from a leader for between one and two times
-   * this long. It must be longer than the longest event loop delay on any member. Default: 1,000.
+   * A replica starts an election after hearing nothing from a leader for one to two times this
+   * timeout. The timeout must be longer than the longest event loop delay on any member. Default:
+   * 1,000.
    */
   readonly electionTimeoutMs?: number | undefined
   /** How often the leader sends heartbeats. Default: a quarter of `electionTimeoutMs`. */
@@ -58,7 +59,7 @@ export interface ReplicaOptions<State, Command, Result> {
   readonly random?: Random | undefined
 }
 
-/** Options that control how up to date a read is. */
+/** Options that control the consistency of a read. */
 export interface ReadOptions {
   /**
    * The consistency level of the read.
@@ -114,7 +115,7 @@ export interface GroupMembers {
   readonly voters: readonly Pid[]
 }
 
-/** A snapshot on the disk of a replica. */
+/** A snapshot on a replica's disk. */
 export interface SnapshotSummary {
   /** The index of the last entry in the snapshot. */
   readonly index: Index
@@ -149,8 +150,8 @@ export interface Replica<State, Command, Result> extends AsyncDisposable {
    */
   readonly peers: Observable<Peers> & { readonly value: Peers }
   /**
-   * Proposes a command on the first subscription. Emits the command with its result, and completes,
-   * once a majority has it on disk and this replica has applied it.
+   * Proposes a command when the result is first subscribed to. Once a majority has the command on
+   * disk and this replica has applied it, emits the command with its result and completes.
    *
    * Each call creates one command, which takes effect at most once. Further subscriptions share
    * that command, so `propose(command).pipe(timeout(500), retry(5))` writes only once. Any replica
@@ -192,7 +193,8 @@ export interface Replica<State, Command, Result> extends AsyncDisposable {
    * - `CHANGE_INVALID` if the change is invalid; the error lists every problem, such as an unknown
    *   pid, no remaining voter, or a key that belongs to another peer,
    * - `CHANGE_IN_PROGRESS` if another change is in progress,
-   * - `CHANGE_FAILED` if a new replica does not catch up, or has the folder of another group,
+   * - `CHANGE_FAILED` if a new replica does not catch up, or its folder belongs to a different
+   *   group,
    * - `CLOSED` if the replica closes first.
    *
    * Source: Ongaro, "Consensus: Bridging Theory and Practice", 2014, sections 4.2 and 4.3.
@@ -205,7 +207,7 @@ export interface Replica<State, Command, Result> extends AsyncDisposable {
    */
   transfer(to?: Pid): Observable<Pid>
   /**
-   * Writes a snapshot on each subscription, so that the log can discard the entries it covers.
+   * Writes a snapshot on each subscription, so that the log entries it covers can be discarded.
    * Emits a summary and completes once the snapshot is durable. Replicas also take snapshots
    * automatically; see `snapshotBytes`. If it errors with `SNAPSHOT_FAILED`, the error gives the
    * reason and the replica keeps running.

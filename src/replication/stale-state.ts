@@ -11,7 +11,7 @@ export function staleBackupError(): ClusterError {
     'the replica has not found a leader since its crash, and may be missing writes that it ' +
     'had applied'
   const advice =
-    'bring a majority back, or stop the replica and save everything in its folder with ' +
+    'bring a majority back online, or stop the replica and save everything in its folder with ' +
     '"store recover FOLDER --backup FILE" (recoverReplica)'
   return new ClusterError('NOT_READY', `${problem}: ${advice}`)
 }

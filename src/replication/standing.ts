@@ -130,8 +130,7 @@ export class StandingJudge {
     if (this.#isForeign()) {
       const advice = 'stop it, move its folder aside, and restart it with an empty one'
       return (
-        `has the folder of a different group than the one led by replica ${claim?.from}: ` +
-        `${advice}`
+        `has a folder from a group other than the one led by replica ${claim?.from}: ` + `${advice}`
       )
     }
     if (this.#isRemoved()) return undefined
@@ -158,7 +157,7 @@ export class StandingJudge {
     }
     const calls = this.hasState ? 'writes and linearizable reads' : 'writes and all reads'
     const others = members.filter((one) => foreigners.has(one)).join(', ')
-    const cause = others === '' ? '' : `, and the folders of ${others} belong to another group`
+    const cause = others === '' ? '' : `, and the folders of ${others} belong to a different group`
     const stale = this.hasState && this.mayBeStale ? `; ${STALE_READS}` : ''
     return (
       `has no leader${cause}: ${calls} wait until a majority of ${members.join(', ')} ` +

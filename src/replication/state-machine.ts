@@ -55,10 +55,10 @@ export interface StateMachine<State, Command = unknown, Result = unknown> {
    */
   save?(state: State, version?: number): readonly unknown[]
   /**
-   * Returns a number that is the same for equal states. Replicas compare it every 2 s, and emit
-   * `state-mismatch` if it differs. If the machine declares a `version`, a replica that differs
-   * from an agreeing majority loads a snapshot from that majority. `raftSafety` compares it after
-   * every command.
+   * Returns a number that is the same for equal states. Replicas compare their hashes every 2 s,
+   * and emit `state-mismatch` if they differ. If the machine declares a `version`, and a majority
+   * of the replicas agree, any replica that differs loads a snapshot from that majority.
+   * `raftSafety` compares the hashes after every command.
    */
   hash?(state: State, version?: number): number
   /**

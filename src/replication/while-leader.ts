@@ -28,8 +28,8 @@ export interface LeadershipTerm {
  * ```
  *
  * The job starts once this replica has applied every command from earlier leaders, which takes one
- * read per term. It is unsubscribed when the replica stops leading. The result errors and completes
- * with the replica's `status`.
+ * read per term. The job is unsubscribed when the replica stops leading. The result errors and
+ * completes with the replica's `status`.
  *
  * @param replica the result of `openReplica`, or `store.replica`
  * @param project returns an Observable, a promise or an iterable. A promise cannot be unsubscribed,

@@ -53,18 +53,19 @@ export interface HandleOptions<Value, Reply = unknown> {
   /** Receives each request whose handler failed. By default, only the sender is told. */
   readonly failed?: Sink<FailedReply<Value>> | undefined
   /**
-   * Returns the buffers in a reply to transfer instead of copying; see the envelope's `transfer`
-   * field.
+   * Returns the reply's buffers that should be transferred rather than copied; see the envelope's
+   * `transfer` field.
    */
   readonly transfer?: ((reply: Reply) => readonly ArrayBufferLike[]) | undefined
   /**
-   * Lets `oneOf` choose this node. `close()` waits for requests that arrived this way. Default:
-   * false.
+   * Lets `oneOf` choose this node. `close()` waits for requests that arrived through `oneOf`.
+   * Default: false.
    */
   readonly offer?: boolean | undefined
   /**
-   * How many requests may run at once. Further requests are refused with `OVERLOADED`, which a
-   * request to another pid receives as the `cause` of a `REMOTE_ERROR`. Default: Infinity.
+   * How many requests may run at once. Further requests are refused with `OVERLOADED`. A caller on
+   * another node that addressed this node by pid sees this as the `cause` of a `REMOTE_ERROR`.
+   * Default: Infinity.
    */
   readonly concurrency?: number | undefined
   /**

@@ -18,8 +18,8 @@ export interface ReplyWithOptions<T, Reply = unknown> extends FormerFailures<Fai
   /** Receives each request for which `project` failed. By default, only the sender is told. */
   readonly failed?: Sink<FailedReply<T>> | undefined
   /**
-   * Returns the buffers in a reply to transfer instead of copying; see the envelope's `transfer`
-   * field.
+   * Returns the reply's buffers that should be transferred rather than copied; see the envelope's
+   * `transfer` field.
    */
   readonly transfer?: ((reply: Reply) => readonly ArrayBufferLike[]) | undefined
 }
@@ -46,8 +46,9 @@ export interface ReplyWithOptions<T, Reply = unknown> extends FormerFailures<Fai
  * B = to 3: "two" re b
  * ```
  *
- * Envelopes with `re` are replies and are ignored, so two nodes that both use `replyWith` do not
- * answer each other forever. If a reply is also a request, use `mergeMap` and `reply` instead.
+ * Envelopes with `re` are replies and are ignored, which keeps two nodes that both use `replyWith`
+ * from answering each other forever. If a reply is also a request, use `mergeMap` and `reply`
+ * instead.
  *
  * Replies are only sent while the result is subscribed to. Each subscription sends its own replies,
  * so subscribe only once, or use `share`. Each value from `project` is one reply, so a request can

@@ -164,9 +164,9 @@ export interface DefinedRequestOptions extends RequestOptions {
  * published on the `rx-cluster:late-reply` diagnostics channel.
  *
  * With a definition, the message is `{ request: name, value }`, and the reply is decoded. A reply
- * that does not match the schema causes a `REPLY_INVALID` error. The target can then also be this
- * node or `oneOf()`. If no provider accepts the request within `timeoutMs`, the result errors with
- * `NOT_SERVED` or `OVERLOADED`.
+ * that does not match the schema causes a `REPLY_INVALID` error. A request with a definition can
+ * also target this node or `oneOf()`. If no provider accepts the request within `timeoutMs`, the
+ * result errors with `NOT_SERVED` or `OVERLOADED`.
  *
  * @param mailbox a node, or any object with a node's `inbox`, `peers`, `links` and `deliver`. If
  *   the object has no `consumeReplies`, or its `deliver` returns no `msgId`, replies are read from

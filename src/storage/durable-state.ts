@@ -56,8 +56,8 @@ export interface DurableState<T> {
    * Replaces `value` immediately, and starts writing it to disk. The result emits the value and
    * completes once that value or a later one is durable. Results emit in the order of the calls.
    *
-   * Saving an equal value writes nothing, but waits for earlier writes. Do this before you send an
-   * answer that depends on `value` without changing it.
+   * Saving an equal value writes nothing, but waits for earlier writes. Use this before sending an
+   * answer that depends on `value` but does not change it.
    *
    * @param value anything that a message can hold, up to 1 MB as JSON
    * @throws ClusterError `INVALID_ARGUMENT` for any other value, leaving the state unchanged;

@@ -380,7 +380,7 @@ function clusterErrorOf(error: FilesError): ClusterError {
   if (code === 'LOCKED') {
     return new ClusterError(
       'STORAGE_LOCKED',
-      `${message}: stop that process, or use another folder`,
+      `${message}: stop that process, or use a different folder`,
     )
   }
   if (lacksSpace(error)) {

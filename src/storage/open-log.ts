@@ -69,7 +69,7 @@ export function* openLog(
     ? checkIdentity(yield* readIdentity(files, checksum), owner, hasLog)
     : undefined
   if (known === undefined) {
-    if (hasLog && (yield* hasRecord(reader, first))) throw corrupt('has a log without an identity')
+    if (hasLog && (yield* hasRecord(reader, first))) throw corrupt('has a log but no identity file')
     // The first segment comes before the identity: an identity without a log has lost it.
     if (hasLog) yield* call((done) => files.syncFolder(done))
     else {
@@ -171,7 +171,7 @@ function checkIdentity(
   { group, pid }: ReplicaName,
   hasLog: boolean,
 ): SavedIdentity {
-  if (read === undefined) throw corrupt('has an identity that cannot be read')
+  if (read === undefined) throw corrupt('has an identity file that cannot be read')
   const found = checkFormat(read)
   if (found.group !== group || found.pid !== pid) {
     throw new ClusterError(

@@ -65,12 +65,14 @@ export async function readFolder(path: string): Promise<FolderContent> {
   if (!names.includes(IDENTITY_FILE))
     throw corrupt('has no "identity" file: check that it is a replica\'s folder')
   const found = await run(readIdentity(files, crc32))
-  if (found === undefined) throw corrupt('has a damaged identity: use another folder, or a backup')
+  if (found === undefined) {
+    throw corrupt('has a damaged identity file: use a different folder, or a backup')
+  }
   const identity = checkFormat(found)
   const hasSnapshot = names.includes(SNAPSHOT_FILE)
   const snapshot = hasSnapshot ? await run(checkSnapshot(files, crc32)) : undefined
   const { first, end: endSegment } = segmentsOf(names)
-  if (endSegment === 0) throw corrupt('has lost its log: use another folder, or a backup')
+  if (endSegment === 0) throw corrupt('has lost its log: use a different folder, or a backup')
   const firstSegment = snapshot === undefined ? first : Math.max(first, identity.segment)
   const format = { checksum: crc32, logId: identity.logId }
   const recovered = await read(

@@ -32,9 +32,9 @@ export type TypedOptions = DecodeMessageOptions
  * checks them.
  *
  * Requests with a definition, `{ request: name, value }`, go to `handle` undecoded and never to
- * `rejected`. They are ignored if no `handle` takes them. Replies that a `request` is waiting for
- * also bypass the schema, but a reply that arrives later is decoded like any other message. An
- * error reply that no request is waiting for goes to `rejected`, undecoded.
+ * `rejected`. They are ignored if there is no matching `handle`. Replies that a `request` is
+ * waiting for also bypass the schema, but a reply that arrives later is decoded like any other
+ * message. An error reply that no request is waiting for goes to `rejected`, undecoded.
  *
  * The underlying inbox is subscribed to while the typed inbox has a subscriber. Completion and
  * errors pass through.

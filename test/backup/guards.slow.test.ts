@@ -50,7 +50,7 @@ it('keeps a file that is newer or of another group, and replaces an older one', 
   for (const value of [1, 2]) await first(other.put('key', value))
   await backupStore(other, file)
   expect(kept().sort()).toEqual(['file.1.kept', 'file.2.kept'])
-  expect(warned()).toContain('belongs to another group ("a")')
+  expect(warned()).toContain('belongs to a different group ("a")')
   await restoreStore(other, path('file.2.kept'), { overwrite: true })
   expect(warned()).toContain('the backup is from the group "a"')
 })

@@ -49,7 +49,7 @@ it.each([
   ['replace', 3, 'current current current', 'not excluded'],
   ['add', 3, 'current current excluded', 'member replace'],
   ['add', 3, 'current current +unreachable', 'members: [1, 2, 3]'],
-  ['add', 3, 'current current +current', 'another group'],
+  ['add', 3, 'current current +current', 'a different group'],
 ] as const)('%s %i in %s: %s', (action, pid, states, reason) => {
   expect(objectionTo(surveyOf(states), action, pid)?.reason ?? 'allowed').toContain(reason)
 })

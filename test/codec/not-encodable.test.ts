@@ -75,7 +75,7 @@ describe('refused with its path', () => {
     [
       'an own __proto__',
       JSON.parse('{"a":{"__proto__":1}}'),
-      'msg.a.__proto__: cannot carry a key with this name',
+      'msg.a.__proto__: cannot carry a reserved key name',
     ],
     ['a symbol as key', { a: { [Symbol('x')]: 1 } }, 'msg.a: cannot carry a symbol as a key'],
     ['a hole', [1, , 3], 'msg[1]: cannot carry a hole in an array'], // oxlint-disable-line no-sparse-arrays

@@ -33,7 +33,7 @@ describe('refused with a reason', () => {
     ['a record of msgpackr', 'd4724091a16101', /extension of type 114/],
     ['a bigint of the wrong size', 'd60100000001', /type 1 and 4 bytes/],
     ['an undefined with another byte', 'd40001', /type 0/],
-    ['a timestamp of the wrong size', 'd5ff0000', /timestamp has 4, 8 or 12 bytes, not 2/],
+    ['a timestamp of the wrong size', 'd5ff0000', /timestamp must be 4, 8 or 12 bytes, not 2/],
     ['a timestamp with too many nanoseconds', 'd7ffffffffff00000000', /out of range/],
     ['a timestamp beyond all dates', 'c70cff000000007fffffffffffffff', /out of range/],
     ['a key that is a number', '810101', /not a string/],

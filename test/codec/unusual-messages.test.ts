@@ -126,7 +126,7 @@ it('ignores keys that a program has added to Object.prototype', () => {
   try {
     expect(messages.map((msg) => Buffer.from(encode(msg)).toString('hex'))).toEqual(clean)
     const own = Object.fromEntries([['__proto__', 1]])
-    expect(() => encode(own)).toThrow(/a key with this name/)
+    expect(() => encode(own)).toThrow(/a reserved key name/)
   } finally {
     delete prototype.polluted
   }

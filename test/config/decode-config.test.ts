@@ -66,7 +66,7 @@ describe('computed addresses', () => {
     ],
     [
       { ...COMPUTED_CONFIG, peersPid: '1,2,1' },
-      'peersPid[2]: expected each pid once, got 1 as in peersPid[0]',
+      'peersPid[2]: expected each pid once, got 1 (also in peersPid[0])',
     ],
     [
       { ...COMPUTED_CONFIG, peersPid: '1,600', startAddress: 65_000 },
@@ -82,11 +82,11 @@ describe('computed addresses', () => {
     ],
     [
       { ...COMPUTED_CONFIG, selfHandle: 'tcp://127.0.0.1' },
-      'selfHandle: expected an address up to its port, such as "tcp://*:", got "tcp://127.0.0.1"',
+      'selfHandle: expected an address prefix without the port, such as "tcp://*:", got "tcp://127.0.0.1"',
     ],
     [
       { ...COMPUTED_CONFIG, peersHandle: 'tcp://*:' },
-      'peersHandle: expected an address up to its port, such as "tcp://127.0.0.1:", got "tcp://*:"',
+      'peersHandle: expected an address prefix without the port, such as "tcp://127.0.0.1:", got "tcp://*:"',
     ],
     [
       without('startAddress'),
@@ -125,8 +125,8 @@ describe('a list of peers', () => {
       'peers[1].endpoint: expected a port from 1 to 65535, got 70000 in "tcp://10.0.0.1:70000"',
       'peers[1].bnid: unknown key, got 3 (did you mean bind?)',
       'peers[4]: expected an object { pid, endpoint, bind?, publicKey? }, got 7',
-      'peers[2].pid: expected each pid once, got 1 as in peers[1]',
-      'peers[3].endpoint: expected each endpoint once, got "tcp://a:1" as in peers[2]',
+      'peers[2].pid: expected each pid once, got 1 (also in peers[1])',
+      'peers[3].endpoint: expected each endpoint once, got "tcp://a:1" (also in peers[2])',
       'overflow: expected "drop-newest" or "drop-oldest", got "drop"',
       'cluster: expected a name of 1 to 200 characters, got ""',
       'insecure: expected true or false, got "no"',

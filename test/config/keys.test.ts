@@ -76,7 +76,7 @@ describe('a list of peers with public keys', () => {
 
   it('has no key twice, and each peer has one or none has', () => {
     expect(issuesOf(keyed(publicKey(1), [publicKey(2), publicKey(1)]))).toEqual([
-      'peers[1].publicKey: expected a key of its own, got the key of peers[0]',
+      'peers[1].publicKey: expected a unique key, got the key of peers[0]',
     ])
     expect(issuesOf(keyed(undefined, publicKey(2), undefined))).toEqual([
       'peers[0].publicKey: expected a public key, because peers[1] has one, got nothing',
@@ -259,7 +259,7 @@ describe('a node that its config names alone', () => {
     for (const { publicKey: key } of Array.from({ length: 50 }, generateKeyPair)) {
       const { code, message } = refusal(() => open(own, 7, { secretKey: formatKey(key) }))
       expect(code).toBe('KEY_IS_PUBLIC')
-      expect(message).toContain('node 7 was given a secret key that may be a public one')
+      expect(message).toContain('node 7 was given a secret key that may be a public key')
     }
   })
 
@@ -268,7 +268,7 @@ describe('a node that its config names alone', () => {
     const pair = keyPairOf(new Uint8Array(32).fill(0xff))
     const [secret, key] = [formatKey(pair.secretKey), formatKey(pair.publicKey)]
     expect(refusal(() => open(own, 7, { secretKey: secret })).message).toContain(
-      'add the publicKey',
+      "add the node's publicKey",
     )
     const { keys } = open({ ...own, publicKey: key }, 7, { secretKey: secret })
     expect(keys?.pair.publicKey).toEqual(pair.publicKey)
@@ -326,10 +326,10 @@ describe('the keys of peers that are added', () => {
   it('are one for each peer, its own', () => {
     expect(problems([publicKey(2), [publicKey(3), publicKey(4)]])).toEqual([])
     expect(problems([publicKey(2), [publicKey(3), publicKey(2)]])).toEqual([
-      'peers[3].publicKey: expected a key of its own, got the key of pid 2',
+      'peers[3].publicKey: expected a unique key, got the key of pid 2',
     ])
     expect(problems([publicKey(1)])).toEqual([
-      'peers[2].publicKey: expected a key of its own, got the key of pid 1',
+      'peers[2].publicKey: expected a unique key, got the key of pid 1',
     ])
     expect(problems([undefined])[0]).toMatch(/^peers\[2\]\.publicKey: expected a public key .*got/)
     expect(problems([[publicKey(2), 'x']])[0]).toMatch(/^peers\[2\]\.publicKey\[1\]: expected/)

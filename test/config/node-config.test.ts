@@ -77,7 +77,7 @@ const RULES: PeerRules = { ...nodeConfig(computedConfig, 1), bind: 'tcp://*:5001
 
 const ownAddress = (endpoint: string): string =>
   `peers[2].endpoint: expected the endpoint of peer 2, got "${endpoint}", ` +
-  'where this node itself listens'
+  "which is this node's own endpoint"
 
 describe('checkPeers', () => {
   it('accepts a map of distinct peers', () => {
@@ -99,7 +99,7 @@ describe('checkPeers', () => {
       'peers["2"]: expected the key to be an integer from 0 to 2147483647, got "2": pass Number(pid)',
     ],
     [map([2, 'tcp://a:1']), 'peers[2]: expected { pid, endpoint }, got "tcp://a:1"'],
-    [map([2, { pid: 3, endpoint: 'tcp://a:1' }]), 'peers[2].pid: expected 2 as its key, got 3'],
+    [map([2, { pid: 3, endpoint: 'tcp://a:1' }]), 'peers[2].pid: expected 2 (its map key), got 3'],
     [map([2, { pid: 2 }]), 'peers[2].endpoint: expected an endpoint, got undefined'],
     [
       map(peer(2, 'tcp://a:70000')),
@@ -107,7 +107,7 @@ describe('checkPeers', () => {
     ],
     [
       map(peer(2, 'tcp://a:1'), peer(3, 'tcp://A:01')),
-      'peers[3].endpoint: expected an endpoint of its own, got "tcp://A:01", which belongs to peer 2',
+      'peers[3].endpoint: expected a unique endpoint, got "tcp://A:01", which belongs to peer 2',
     ],
     // The node listens there: by its endpoint, and by the port that it binds.
     [map(peer(2, 'tcp://127.0.0.1:05001')), ownAddress('tcp://127.0.0.1:05001')],

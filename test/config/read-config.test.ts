@@ -96,9 +96,9 @@ it('CONFIG_INVALID: keys that occur twice in one object, each with line and colu
   expect(await rejection(await file(text))).toMatchObject({
     code: 'CONFIG_INVALID',
     issues: [
-      'line 3, column 50: expected each key once, got "pid" as in line 3, column 7',
-      'line 5, column 3: expected each key once, got "peers" as in line 2, column 19',
-      'line 6, column 3: expected each key once, got "cluster" as in line 2, column 3',
+      'line 3, column 50: expected each key once, got "pid", first seen at line 3, column 7',
+      'line 5, column 3: expected each key once, got "peers", first seen at line 2, column 19',
+      'line 6, column 3: expected each key once, got "cluster", first seen at line 2, column 3',
     ],
   })
 })

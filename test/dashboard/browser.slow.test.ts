@@ -170,7 +170,7 @@ describe.skipIf(executablePath === '')('the dashboard', () => {
 
   it('exits with 4 if its port is taken', async () => {
     const second = await command('dashboard', file('c.json'), '--port', new URL(url).port)
-    expect(second).toMatchObject({ code: 4, err: expect.stringContaining('another --port') })
+    expect(second).toMatchObject({ code: 4, err: expect.stringContaining('different --port') })
   })
 
   it('turns a killed leader red, and shows the next leader and a dead letter', async () => {

@@ -115,7 +115,7 @@ const lock = { name: 'a', holder: 1, heldMs: 90_000, blockedMs: 60_000, waiting:
 it.each([
   [replica({ state: 'stalled' }), 'replica of g on node 1 is not committing'],
   [replica({ state: 'diverged' }), 'has diverged'],
-  [replica({ state: 'foreign' }), 'has the folder of another group'],
+  [replica({ state: 'foreign' }), 'has a folder from a different group'],
   [replica({ state: 'cut-off', role: 'follower' }), 'The group g has no leader'],
   [replica({ warnings: [{ type: 'snapshot-failed' }] }), 'cannot save a snapshot'],
   [replica({ locks: { blocking: [lock] } }), 'Node 1 has held the lock a of g for 1.5 min'],

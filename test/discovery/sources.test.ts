@@ -183,7 +183,7 @@ describe('dns', () => {
   })
 
   it('refuses arguments that it cannot use', () => {
-    expect(() => dns('orders', {})).toThrow('port: expected a number, since there is no srv')
+    expect(() => dns('orders', {})).toThrow('port: expected a number when srv is not set')
     expect(() => dns('tcp://orders', { port: 1 })).toThrow('expected a host name')
     expect(() => dns('orders', { srv: 'orders' })).toThrow('such as "_orders._tcp"')
     expect(() => union()).toThrow('sources: expected Observables of peers')

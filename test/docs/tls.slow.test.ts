@@ -23,7 +23,7 @@ it('creates, extends and renews a cluster that needs no addon', { timeout: 180_0
   const fences = fencesOf(readFileSync(absolute('docs/how-to/tls.md'), 'utf8'))
   const blocks = (kind: string) =>
     fences.filter(({ info }) => info === kind).map(({ body }) => body)
-  expect(await run(blocks('sh').join('\n'))).toContain('node 1001 is valid until')
+  expect(await run(blocks('sh').join('\n'))).toContain('node 1001: valid until')
   expect(statSync(join(folder.path, 'keys/ca.key')).mode & 0o777).toBe(0o600)
 
   const path = join(folder.path, 'cluster.json')

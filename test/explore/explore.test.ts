@@ -499,7 +499,7 @@ describe('explore', () => {
     // From Node 22.18 on, workers can import TypeScript.
     const isFallback = cores === 1
     const reason = expect.stringMatching(
-      /^explore: running on one core, because worker threads cannot import it: /,
+      /^explore: running on one core, because worker threads cannot import the scenario: /,
     )
     // A slow machine reports its progress, too.
     const reasons = lines.filter((line) => !line.includes(' of 16 seeds'))

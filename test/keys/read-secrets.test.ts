@@ -62,7 +62,7 @@ describe('a file with a secret', () => {
     const { code, message } = await errorOf({ secretKeyFile: path })
     expect(code).toBe('KEY_FILE_EXPOSED')
     expect(message).toContain(`${path} has mode 0${mode.toString(8)}`)
-    expect(message).toContain(`may ${verb} it: chmod 600`)
+    expect(message).toContain(`can ${verb} it: chmod 600`)
     expect((await errorOf({ clusterSecretFile: path })).code).toBe('KEY_FILE_EXPOSED')
   })
 
@@ -94,7 +94,7 @@ describe('a file with a secret', () => {
     ['half a key', KEY.slice(20), /got 20 characters$/],
     ['no Z85', `${KEY.slice(1)}~`, /got 40 characters that are not Z85$/],
     ['a key in hexadecimal', 'ab'.repeat(32), /got 64 characters$/],
-    ['the secret of a cluster', SHARED, /the secret of a cluster: use clusterSecret or/],
+    ['the secret of a cluster', SHARED, /which is a cluster secret: use clusterSecret or/],
     ['more than a secret', KEY.repeat(1_000), /got 1024 characters$/],
   ])('with %s has no secret key', async (_, text, pattern) => {
     const path = await fileWith(text)
@@ -130,7 +130,7 @@ describe('a file with a secret', () => {
   it('with a key of one node has no cluster secret', async () => {
     const { code, message } = await errorOf({ clusterSecretFile: await fileWith(KEY) })
     expect(code).toBe('CLUSTER_SECRET_INVALID')
-    expect(message).toContain('a key of one node: use secretKey or secretKeyFile')
+    expect(message).toContain('which is a node key: use secretKey or secretKeyFile')
     const path = await fileWith('a password')
     expect((await errorOf({ clusterSecretFile: path })).code).toBe('CLUSTER_SECRET_INVALID')
   })

@@ -223,7 +223,7 @@ withNats('nodes on NATS', () => {
     const events = [one, two].map((node) => collect(node.events))
     const transport = natsTransport(await client(url))
     await expect(open(configOf(url), 1, { transport })).rejects.toMatchObject(
-      failure('ADDRESS_IN_USE', 'nats://node-1.*another pid'),
+      failure('ADDRESS_IN_USE', 'nats://node-1.*a different pid'),
     )
     await deliver(one, 2, 'after')
     expect(events.flat().filter(({ type }) => type !== 'event-loop-lag')).toEqual([])

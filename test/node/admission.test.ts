@@ -187,7 +187,7 @@ it('non-members that ask without end, with its pid too, keep no node out that ma
     isClosing: () => false,
   })
   const ask = (pid: Pid, endpoint: string) => admissions.answer({ pid, endpoint, publicKeys: [] })
-  for (let pid = 3; pid < 300; pid++) expect(ask(pid, endpointOf(2))).toContain('refuses it')
+  for (let pid = 3; pid < 300; pid++) expect(ask(pid, endpointOf(2))).toContain('refused it')
   for (let asked = 0; asked < 9; asked++) ask(3, endpointOf(2))
   expect(ask(3, endpointOf(3))).toMatchObject([{ pid: 1 }, { pid: 3 }])
   world.end()

@@ -17,7 +17,7 @@ it('of one pid emits 32 events of a type at once, then one per second', () => {
   expect(emitted).toEqual(Array(32).fill(undefined))
   nowMs = 1_000
   admit(restarted as BoundedEvent)
-  expect(emitted.slice(32)).toEqual(['earlier events not emitted: 68'])
+  expect(emitted.slice(32)).toEqual(['earlier events suppressed: 68'])
 })
 
 it('of very many pids emits 8,192 events of a type, then ten per second, and counts the rest', () => {
@@ -26,6 +26,6 @@ it('of very many pids emits 8,192 events of a type, then ten per second, and cou
   const emitted = Array.from({ length: 20_000 }, (_, pid) => limit.admit(badFrame(pid)))
   expect(emitted.filter((event) => event !== undefined)).toHaveLength(8_192)
   nowMs = 100
-  const detail = 'x (earlier events not emitted: 11808)'
+  const detail = 'x (earlier events suppressed: 11808)'
   expect(limit.admit(badFrame(50_000))).toEqual({ ...badFrame(50_000), detail })
 })

@@ -217,7 +217,7 @@ describe('forged frames', () => {
     world.run(1_000)
     sender.data(101, 1, [0xc1])
     expect(details()).toHaveLength(33)
-    expect(details().at(-1)).toMatch(/ \(earlier events not emitted: 68\)$/)
+    expect(details().at(-1)).toMatch(/ \(earlier events suppressed: 68\)$/)
   })
 
   it('a sender that exceeds its credit is limited to the window', () => {

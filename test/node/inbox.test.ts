@@ -165,7 +165,7 @@ describe('error replies from the network', () => {
     return entryWith(memory.subarray(start, end), 1, re, true)
   }
   const error = { code: 'FULL', message: 'later' }
-  const malformed = 'an error reply needs re, code and message'
+  const malformed = 'an error reply must have the fields re, code and message'
 
   it('lose further fields, and are rejected without re, code or message', () => {
     const harness = new InboxHarness(messagePack())

@@ -90,8 +90,8 @@ describe('addPeer and removePeer', () => {
     const refused = (message: string): unknown =>
       expect.objectContaining({ code: 'PEER_INVALID', message: expect.stringContaining(message) })
     const self = { pid: 3, endpoint: endpointOf(1) }
-    expect(() => one.addPeer(self)).toThrow(refused('where this node itself listens'))
-    expect(() => one.peers.next(new Map([[3, self]]))).toThrow(refused('itself listens'))
+    expect(() => one.addPeer(self)).toThrow(refused("which is this node's own endpoint"))
+    expect(() => one.peers.next(new Map([[3, self]]))).toThrow(refused("this node's own endpoint"))
     const misspelt = { ...peerOf(3), publickey: 'x' }
     expect(() => one.addPeer(misspelt)).toThrow(refused('did you mean publicKey?'))
     expect(pids(one.peers.value)).toEqual([2])

@@ -46,7 +46,7 @@ describe('a node does not start', async () => {
   const memory = memoryTransport({ microtask: queueMicrotask })
   it.each<[string, string, NodeOptions]>([
     ['CERTIFICATE_INVALID', 'expired at', { tls: expired }],
-    ['CERTIFICATE_INVALID', 'another CA', { tls: { ...tls, caFile: nextCa.tls.caFile } }],
+    ['CERTIFICATE_INVALID', 'issued under the CA', { tls: { ...tls, caFile: nextCa.tls.caFile } }],
     ['CERTIFICATE_INVALID', 'of node 2, not of node 1', { tls: ca.filesOf(2) }],
     ['CERTIFICATE_INVALID', 'clientAuth', { tls: serverOnly }],
     ['CERTIFICATE_INVALID', 'issue one for n-0', { tls: { ...tls, identity: 'n-{ordinal}' } }],
@@ -96,7 +96,7 @@ describe('identity', () => {
     [undefined, 'URI:"x\\u002c URI:urn:rx-cluster:a%20b:7"', []],
     ['Db-{ordinal}.org', 'DNS:DB-0.org, DNS:db-1.org.net, DNS:*.org, DNS:db-4.org', [1, 5]],
     [{ 'a.org': 3 }, 'DNS:a.org, DNS:constructor', [3]],
-    [() => -1, 'DNS:a.org', 'for which tls.identity gave -1 instead of a pid'],
+    [() => -1, 'DNS:a.org', 'for which tls.identity returned -1 instead of a pid'],
   ])('%s maps %s to %j', (identity, names, pids) => {
     expect(identifier('a b', identity)(namesOf(names))).toEqual(pids)
   })

@@ -119,7 +119,7 @@ describe('a type guard', () => {
     const decoded = texts.pipe(decodeMessage(isText, { rejected: (one) => rejected.push(one) }))
     expectTypeOf(decoded).toEqualTypeOf<import('rxjs').Observable<Envelope<string>>>()
     expect(recordNotifications(decoded).values.map(({ msg }) => msg)).toEqual(['a'])
-    expect(rejected.map(({ issues }) => issues)).toEqual([['msg: not accepted, got 7']])
+    expect(rejected.map(({ issues }) => issues)).toEqual([['msg: failed the type guard, got 7']])
   })
 
   it.each([

@@ -386,6 +386,6 @@ describe('DATA', () => {
 
   it('with a missing part is malformed', () => {
     const parts = dataFrameOf([entryWith(new Uint8Array(SEPARATE_PART_BYTES))])
-    expect(() => decodeFrame(parts.slice(0, 1))).toThrow(/a batch needs 1 of 0 parts/)
+    expect(() => decodeFrame(parts.slice(0, 1))).toThrow(/a batch needs 1 parts, got 0/)
   })
 })

@@ -144,7 +144,7 @@ describe('change', () => {
     })
     expect(await refused({ remove: [1, 2] })).toMatchObject({
       code,
-      issues: ['no remaining member would have the log'],
+      issues: ['none of the remaining members would have a copy of the log'],
     })
     expect(await refused({ remove: [1], replace: [1] })).toMatchObject({ code })
     expect(await refused({})).toMatchObject({ code, issues: ['the change lists no members'] })

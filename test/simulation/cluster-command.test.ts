@@ -155,7 +155,7 @@ describe('an invalid marble test of a cluster', () => {
     ['the lane "outbox1" may contain letters only', 'cluster 2', 'outbox1 a|'],
     ['nodes 1 and 2 both send "a"', 'cluster 2', 'outbox1 a', 'outbox2 -a'],
     ['process 2 has crashed', 'cluster 2', 'network k', 'outbox2 -a', 'k = crash 2'],
-    ['no errors: the protocol of 1 failed: Error: commanded to fail', ...failing()],
+    ['no errors: the protocol on node 1 failed: Error: commanded to fail', ...failing()],
   ])('reports %j', (message, ...lines) => {
     expect(problem(...lines)).toMatch(/^a\.txt:[12]: /)
     expect(problem(...lines)).toContain(message)

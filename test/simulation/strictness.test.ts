@@ -215,7 +215,7 @@ describe('an error that only the events of a node would show', () => {
     const protocol: SimulationOptions['protocol'] = (node) =>
       timer(10).pipe(tap(() => node.peers.next(invalid)))
     expect(refusal({ peers: 1, protocol })).toContain(
-      'no errors: the protocol of 1 failed: ClusterError: the peers were left unchanged',
+      'no errors: the protocol on node 1 failed: ClusterError: the peers were left unchanged',
     )
   })
 

@@ -145,7 +145,7 @@ describe('a caller', () => {
     })
     await ended
     expect(received).toEqual([])
-    expect(reason).toContain('presents a certificate instead of proving the cluster secret')
+    expect(reason).toContain('presented a certificate instead of using the cluster secret')
   })
 
   it('refuses that listener even if its certificate is trusted', async () => {
@@ -157,7 +157,7 @@ describe('a caller', () => {
     onTestFinished(() => void socket.destroy())
     await once(socket, 'secureConnect')
     expect(socket.authorized).toBe(true)
-    expect(authenticator.checkListener(socket, LIMITS)).toContain('presents a certificate')
+    expect(authenticator.checkListener(socket, LIMITS)).toContain('presented a certificate')
   })
 
   it.each([2, 3])('is not rerouted to node %i', async (pid) => {
@@ -180,13 +180,13 @@ describe('both ends name the cause', () => {
   it('if the caller has certificates', async () => {
     const { binding, limited } = await listen()
     expect(await refusal(binding.endpoint, await ca.transport(2))).toContain('a cluster secret')
-    expect(await limited()).toContain('may use certificates')
+    expect(await limited()).toContain('may be using certificates')
   })
 
   it('if the listener has certificates', async () => {
     const { binding, limited } = await listen({}, await ca.transport(1))
-    expect(await refusal(binding.endpoint)).toContain('presents a certificate')
-    expect(await limited()).toContain('may use a cluster secret')
+    expect(await refusal(binding.endpoint)).toContain('presented a certificate')
+    expect(await limited()).toContain('may be using a cluster secret')
   })
 
   it('if the caller is not a peer', async () => {

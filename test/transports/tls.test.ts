@@ -23,7 +23,7 @@ const valid = pems(ca.filesOf(2))
 const INVALID: [string, ConnectionOptions][] = [
   ['an expired certificate', pems(await ca.issue('URI:urn:rx-cluster:default:2', { days: 0 }))],
   ['an untrusted CA', pems(otherCa.filesOf(2))],
-  ['no node of this cluster', pems(await ca.issue('URI:urn:rx-cluster:other:2'))],
+  ['does not match any node in this cluster', pems(await ca.issue('URI:urn:rx-cluster:other:2'))],
   ['does not speak rx-cluster/1', { ...valid, ALPNProtocols: undefined }],
   ['failed the TLS 1.3 handshake', { ...valid, maxVersion: 'TLSv1.2' }],
 ]
@@ -117,7 +117,7 @@ describe('a listener', () => {
       binding.send(binding.frames[0]!.from, answer)
       await sleep(1)
     }
-    expect(await limited()).toContain('does not read')
+    expect(await limited()).toContain('is not reading')
   })
 
   it('drops a silent caller, but not an idle one', async () => {
@@ -159,7 +159,7 @@ describe('a caller', () => {
 
   it('ignores neither keys nor the scheme', async () => {
     const { endpoint } = (await listen()).binding
-    expect(await refusal(endpoint, {}, keyedTransport(two))).toContain('cannot prove keys')
+    expect(await refusal(endpoint, {}, keyedTransport(two))).toContain('cannot use ZeroMQ keys')
     expect(await refusal(endpoint, {}, zmqTransport())).toContain('does not support this scheme')
   })
 })

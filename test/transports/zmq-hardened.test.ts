@@ -54,7 +54,9 @@ describe('a hardened binding', () => {
     await sendHello(binding, honest)
     const id = await sendHello(binding, hostile)
     hostile.send(...Array.from({ length: count }, () => Buffer.alloc(bytes)))
-    expect(await firstLimit(binding)).toContain('127.0.0.1 sent a frame of too many parts or bytes')
+    expect(await firstLimit(binding)).toContain(
+      '127.0.0.1 sent a frame with too many parts or bytes',
+    )
     await hostile.waitUntil(() => hostile.closed > 0)
     await sendHello(binding, honest)
     expect([binding.frames.length, binding.disconnected]).toEqual([3, [id]])
@@ -181,7 +183,7 @@ it('a hardened connection closes where its listener sends a frame of too many pa
   const parts = Array.from({ length: 2_000 }, () => Buffer.alloc(0))
   binding.send(await sendHello(binding, connection), ...parts)
   await connection.waitUntil(() => connection.closed + connection.frames.length > 0)
-  expect(connection.reason).toBe(`${binding.endpoint} sent a frame of too many parts or bytes`)
+  expect(connection.reason).toBe(`${binding.endpoint} sent a frame with too many parts or bytes`)
 })
 
 it('a hardened connection reads the last frame of a listener that it writes to in vain', async () => {

@@ -46,6 +46,6 @@ export function certificateLines(certificates: readonly MemberCertificate[]): re
   return [
     '',
     'Nodes use mutual TLS. Certificates on this machine:',
-    ...certificates.map(({ pid, expiresAt }) => `  node ${pid} is valid until ${expiresAt}`),
+    ...certificates.map(({ pid, expiresAt }) => `  node ${pid}: valid until ${expiresAt}`),
   ]
 }

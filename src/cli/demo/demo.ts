@@ -75,7 +75,7 @@ async function demo(options: DemoOptions): Promise<void> {
     for (const line of lines) out.write(`${line}\n`)
   }
   print(
-    `${peers} processes with one node each connect over TCP.`,
+    `${peers} processes, each running one node, connect over TCP.`,
     `Each broadcasts ${formatInteger(messages)} messages to all others.`,
     '',
   )

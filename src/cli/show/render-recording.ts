@@ -22,7 +22,7 @@ export function renderRecordingTimeline(
   const omitted = Math.max(0, activeMsCount - last)
   const omittedText =
     `… ${formatInteger(omitted)} earlier milliseconds omitted: ` +
-    `--last ${activeMsCount} draws all`
+    `use --last ${activeMsCount} to draw them all`
   const fromMs = omitted > 0 || recording.dropped > 0 ? firstMs : 0
   return [
     ...headerLines(recording),

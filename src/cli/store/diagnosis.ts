@@ -60,7 +60,7 @@ export function diagnose(survey: Survey, commandOf: CommandOf): Finding[] {
       voters.includes(pid) && ofGroup === undefined ? `, then: ${commandOf('replace', pid)}` : ''
     return {
       pid,
-      problem: `node ${pid} has the folder of another group`,
+      problem: `node ${pid} has a folder from a different group`,
       next: `${SET_ASIDE}${action}`,
     }
   })
@@ -222,7 +222,7 @@ export function objectionTo(survey: Survey, action: MemberAction, pid: Pid): Obj
   const target = nodes.find((one) => one.pid === pid)
   if (action !== 'remove' && foreignNodes(survey).some((one) => one === target)) {
     return {
-      reason: `node ${pid} has the folder of another group with the same name: ${SET_ASIDE}`,
+      reason: `node ${pid} has a folder from a different group with the same name: ${SET_ASIDE}`,
     }
   }
   const split = splitOf(survey)
@@ -241,7 +241,7 @@ export function objectionTo(survey: Survey, action: MemberAction, pid: Pid): Obj
     if (!isRunning) return { reason: `${notRunning}: ${advice}`, mayPass: true }
     const isForeign = target.state === 'current'
     return isForeign
-      ? { reason: `node ${pid} is in another group with the same name: ${advice}` }
+      ? { reason: `node ${pid} is in a different group with the same name: ${advice}` }
       : undefined
   }
   if (!isMember)

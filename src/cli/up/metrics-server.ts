@@ -95,7 +95,7 @@ function asksForPeers(query: string | undefined): boolean {
 
 function listenError(address: string, cause: NodeJS.ErrnoException): ClusterError {
   if (cause.code === 'EADDRINUSE') {
-    const advice = 'choose another port, or 0 for any free one'
+    const advice = 'choose a different port, or 0 for any free port'
     const message = `cannot serve metrics: another process is listening at ${address}; ${advice}`
     return new ClusterError('ADDRESS_IN_USE', message, { cause })
   }

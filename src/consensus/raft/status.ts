@@ -25,8 +25,8 @@ export interface ReplicaStatus {
 /**
  * Why a message was ignored:
  *
- * - `other-disk`: the sender's disk is not the one that the group knows;
- * - `other-group`: the sender's folder belongs to another group with the same name;
+ * - `other-disk`: the sender's disk is not the one that the group has on record;
+ * - `other-group`: the sender's folder belongs to a different group with the same name;
  * - `other-members`: the sender was configured with different founding members;
  * - `conflict`: the sender runs a release that cannot read the group's log;
  * - `snapshot-order`: a snapshot chunk arrived out of order;

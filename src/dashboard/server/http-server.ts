@@ -45,7 +45,8 @@ export async function listen(port: number, route: Route): Promise<HttpServer> {
   } catch (cause) {
     const isTaken = (cause as NodeJS.ErrnoException).code === 'EADDRINUSE'
     const problem = isTaken ? 'it is in use' : messageOf(cause)
-    const message = `cannot serve the dashboard on port ${port}: ${problem}; choose another --port, or 0 for any`
+    const advice = 'choose a different --port, or 0 for any free port'
+    const message = `cannot serve the dashboard on port ${port}: ${problem}; ${advice}`
     throw new ClusterError(isTaken ? 'ADDRESS_IN_USE' : 'BIND_FAILED', message, { cause })
   }
   return {
@@ -85,7 +86,7 @@ function answer(
   if (!LOOPBACK.test(request.headers.host ?? '')) {
     sendText(response, 403, 'Wrong Host: open the dashboard at 127.0.0.1 or localhost.')
   } else if (actual.length !== expected.length || !timingSafeEqual(actual, expected)) {
-    const advice = 'open the address that the command printed. It changes at every start.'
+    const advice = 'open the address that the command printed. It changes on every run.'
     sendText(response, 403, `Wrong or missing token: ${advice}`)
   } else if (request.method !== 'GET') {
     sendText(response.setHeader('allow', 'GET'), 405, 'The dashboard is read-only.')

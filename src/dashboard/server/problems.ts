@@ -21,11 +21,11 @@ const REPLICA_TEXTS: Readonly<Record<string, string>> = {
   'cut-off': 'is not hearing from a leader',
   'disk-full': 'cannot write, because it is out of disk space or file descriptors',
   excluded: 'has a folder that the group does not recognize',
-  foreign: 'has the folder of another group',
+  foreign: 'has a folder from a different group',
   failed: 'has stopped with an error',
   'snapshot-failed': 'cannot save a snapshot',
   'disk-nearly-full': 'has a nearly full disk',
-  'disk-stalled': 'has a disk that does not finish a write',
+  'disk-stalled': 'has a disk that is stuck on a write',
 }
 
 /** What the problems are found in. */
@@ -82,7 +82,9 @@ function absence({ pid, state, problem }: NodeView, nodes: readonly NodeView[]):
   }
   const witnesses = nodes.filter((node) => stateOfLink(node, pid) === 'up').map((node) => node.pid)
   if (witnesses.length === 0) return [{ tone: 'bad', pids, text: `Node ${pid} is down${cause}` }]
-  const text = `Node ${pid} is up for ${nodesText(witnesses)}, but the dashboard cannot reach it${cause}`
+  const text =
+    `Node ${pid} is reachable from ${nodesText(witnesses)}, ` +
+    `but the dashboard cannot reach it${cause}`
   return [{ tone: 'warn', pids, text }]
 }
 

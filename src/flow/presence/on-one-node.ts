@@ -31,7 +31,7 @@ const BUS_SETTLE_MS = 1_000
  *
  *     onOneNode(node, 'report', () => interval(60_000)).subscribe(sendReport)
  *
- * Subscribers wait in line. The job moves to the next subscriber when it ends, when the current
+ * Subscribers wait in line. The next subscriber takes over when the job ends, when the current
  * subscriber unsubscribes or its node closes, or 5 s after that node becomes unreachable.
  *
  * @param name up to 255 bytes, the same on all nodes

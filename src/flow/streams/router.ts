@@ -166,7 +166,7 @@ export class Router implements RecordIndex {
     if (peer !== undefined) {
       const code = peer.wasLost || peer.association !== undefined ? 'PEER_DOWN' : 'REQUEST_TIMEOUT'
       const reason = peer.reason ?? `it is ${peer.state}`
-      return new ClusterError(code, `could not ask peer ${pid} for ${name} ${within}: ${reason}`)
+      return new ClusterError(code, `could not reach peer ${pid} for ${name} ${within}: ${reason}`)
     }
     const reachable = [...(balancer?.offers.values() ?? [])].filter((one) => this.#isReachable(one))
     if (reachable.length > 0) {

@@ -326,7 +326,7 @@ export class ServedStream implements Writer, Demand {
           : 'return a generator, which is pulled on demand, or set bufSize or overflow'
       this.#giveUp(
         'BUFFER_FULL',
-        `${length} values of ${bytes} bytes are waiting for the subscriber: ${advice}`,
+        `${length} values (${bytes} bytes) are waiting for the subscriber: ${advice}`,
       )
     }
     return false

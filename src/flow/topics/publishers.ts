@@ -81,7 +81,7 @@ export class Publishers implements Feature, TopicSender {
     if ('reason' in cell) return reportUnsent(this.#mesh, cell, { topic, subject, value })
     if (!isFinding) return this.#queueFor(nodes, topic, cell)
     if (this.rendezvous.keep({ topic, subject, cell })) return
-    const detail = 'the messages waiting for listeners to be found have reached bufBytes'
+    const detail = 'the messages queued until listeners are known have reached the bufBytes limit'
     reportUnsent(this.#mesh, { reason: 'queue-full', detail }, { topic, subject, value })
   }
 

@@ -19,8 +19,8 @@ export interface TopicMessage<T = unknown> {
 /** A gap in the messages from one publisher. */
 export interface Missed {
   /**
-   * The pid of the publisher. For a topic on the bus this is `BROADCAST`, because any publisher may
-   * be affected.
+   * The pid of the publisher. For a topic with `via: 'bus'`, this is `BROADCAST`, because any
+   * publisher may be affected.
    */
   readonly pid: Pid
   /**

@@ -106,7 +106,7 @@ export class Admissions {
         peers.found([peer.pid])
         peers.addPeer(peer)
       }
-      return admission === 'refuse' ? 'the application refuses it' : undefined
+      return admission === 'refuse' ? 'the application refused it' : undefined
     } catch (error) {
       if (error instanceof ClusterError) return error.message
       throw error

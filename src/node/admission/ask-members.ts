@@ -27,7 +27,7 @@ const TIMEOUT_MS = 5_000
 /** Members that are checked at once: thousands, with several keys each, take half a second. */
 const SLICE = 128
 
-/** The address of a node whose pid does not have to be known. Any `Peer` can be used as a seed. */
+/** A node's address, with no need to know its pid. Any `Peer` can be used as a seed. */
 export type Seed = Pick<Peer, 'endpoint' | 'publicKey'>
 
 /** What a listener has answered. */

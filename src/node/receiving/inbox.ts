@@ -436,7 +436,7 @@ export class Inbox implements BatchConsumer {
       return void batch?.addRejection({
         sequence,
         reason: 'malformed',
-        detail: 'an error reply needs re, code and message',
+        detail: 'an error reply must have the fields re, code and message',
       })
     }
     return this.#envelopeOf(session, cursor, msg)

@@ -146,7 +146,7 @@ export class Listener {
     } else {
       // On NATS, a second name would only let two processes compete for the pid.
       const isNats = transportOf(endpoint) === 'nats'
-      const advice = isNats ? 'use another pid' : 'give this pid a different address'
+      const advice = isNats ? 'use a different pid' : 'give this pid a different address'
       const message = inUse
         ? `${endpoint} is in use: stop the process that is using it, or ${advice}`
         : `cannot listen at ${endpoint}: ${cause.message}`

@@ -129,7 +129,7 @@ function onWelcome(
 ): void {
   if (awaitsChallenge(link)) return
   if (link.channel !== undefined && isOfOtherProcess(link, frame)) {
-    disconnect(link, 'the main link is connected to another process', context, effects)
+    disconnect(link, 'the main link is connected to a different process', context, effects)
     return
   }
   if (isOfSuperseded(link, frame, context.nowMs)) {

@@ -214,7 +214,8 @@ function readBatch(
     throw new MalformedFrame(`${count} entries in ${bytes} bytes`)
   }
   if (partIndex + separateParts > parts.length) {
-    throw new MalformedFrame(`a batch needs ${separateParts} of ${parts.length - partIndex} parts`)
+    const left = parts.length - partIndex
+    throw new MalformedFrame(`a batch needs ${separateParts} parts, got ${left}`)
   }
   if (first === 0 || settled >= first)
     throw new MalformedFrame(`expected first > settled, got ${first} and ${settled}`)

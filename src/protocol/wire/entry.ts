@@ -324,7 +324,7 @@ export class EntryCursor {
     this.#readBody(flags, length, table.end)
     const from = this.#partIndex
     const to = from + table.offsets.length
-    if (to > this.#partsEnd) throw new MalformedFrame('the part of a binary is missing')
+    if (to > this.#partsEnd) throw new MalformedFrame('the part for a binary value is missing')
     this.#partIndex = to
     const parts = this.#parts.slice(from, to).map(ownedPart)
     const bytes = parts.reduce((sum, part) => sum + part.length, 0)

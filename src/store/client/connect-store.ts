@@ -79,7 +79,7 @@ export function connectStore<S extends AnySchema>(
   mailbox: StoreMailbox,
   options: ConnectOptions & { readonly schema: S },
 ): Store<OutputOf<S>, InputOf<S>>
-/** Without a schema, the store can hold any value. */
+/** Connects to a store without a schema, so that it can hold any value. */
 export function connectStore(mailbox: StoreMailbox, options: ConnectOptions): Store
 /** Connects to a store, with or without a schema. */
 export function connectStore(mailbox: StoreMailbox, options: ConnectOptions): Store {

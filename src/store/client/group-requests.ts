@@ -48,7 +48,7 @@ const STANDINGS: Readonly<Record<string, string>> = {
   starting: 'is starting, or is waiting for the other founding members',
   'cut-off': 'has no leader',
   current: 'has not caught up',
-  foreign: 'has the folder of another group',
+  foreign: 'has a folder from a different group',
 }
 
 /** What a client of a group needs. */

@@ -126,7 +126,7 @@ export function unpackReply(bytes: Uint8Array): PackedReply {
   const { member, propose, read = [] } = isObject(reply) ? reply : ({} as Fields)
   const hasMember = Array.isArray(member) && Array.isArray(member[3]) && member[3].every(isPid)
   const isValid = hasMember && Array.isArray(read) && (propose === undefined || isOutcome(propose))
-  if (!isValid) throw new ClusterError('REPLY_INVALID', 'not the reply of a store')
+  if (!isValid) throw new ClusterError('REPLY_INVALID', 'the reply is not from a store')
   return reply as PackedReply
 }
 

@@ -132,9 +132,10 @@ export type StoreUpdate<Value = unknown> =
  */
 export interface StoreCalls<Value = unknown, Input = Value> {
   /**
-   * Sets a key on the first subscription, and emits the revision once a majority has the write on
-   * disk. Further subscriptions share the same write, so `retry` writes only once. Errors with
-   * `INVALID_ARGUMENT`, `STORE_FULL`, `LEASE_LOST`, or any error of a replica's `propose`.
+   * Sets a key when the result is first subscribed to, and emits the revision once a majority has
+   * the write on disk. Further subscriptions share the same write, so `retry` writes only once.
+   * Errors with `INVALID_ARGUMENT`, `STORE_FULL`, `LEASE_LOST`, or any error of a replica's
+   * `propose`.
    *
    * @param options.lease the key is deleted when this lease ends
    */
@@ -197,9 +198,8 @@ export interface StoreCalls<Value = unknown, Input = Value> {
    */
   lock(name: string, options: { readonly ttlMs: number }): Observable<HeldLock>
   /**
-   * Subscribes to the result of `project` for only one subscriber in the cluster at a time. When
-   * that job ends, the next subscriber takes over. This uses a lock, so the caveats of `lock`
-   * apply.
+   * Runs the job that `project` returns for only one subscriber in the cluster at a time. When the
+   * job ends, the next subscriber takes over. This uses a lock, so the caveats of `lock` apply.
    */
   singleton<T>(
     name: string,
@@ -208,7 +208,7 @@ export interface StoreCalls<Value = unknown, Input = Value> {
   ): Observable<T>
 }
 
-/** The key operations, on a whole store or on one prefix. */
+/** The key-value operations on a whole store, or on the keys under one prefix. */
 export interface StoreView<Value = unknown, Input = Value> extends Omit<
   StoreCalls<Value, Input>,
   'lease' | 'lock' | 'singleton'
@@ -300,8 +300,8 @@ export interface Store<Value = unknown, Input = Value>
     options?: { readonly ttlMs?: number | undefined },
   ): Observable<T> & PromiseLike<T>
   /**
-   * Returns a view of the keys under a prefix, which uses its own schema instead of the store's.
-   * The view's keys are relative to the prefix.
+   * Returns a view of the keys under a prefix. The view uses its own schema instead of the store's,
+   * and its keys are relative to the prefix.
    *
    * ```ts no-run
    * const workers = store.view('workers/', { schema: Worker, rejected: console.warn })
@@ -315,7 +315,7 @@ export interface Store<Value = unknown, Input = Value>
     prefix: string,
     options: { readonly schema: S; readonly rejected?: Sink<RejectedEntry> | undefined },
   ): StoreView<OutputOf<S>, InputOf<S>>
-  /** A view without its own schema uses the store's schema. */
+  /** Returns a view of the keys under a prefix, using the store's schema. */
   view(
     prefix: string,
     options?: { readonly rejected?: Sink<RejectedEntry> | undefined },

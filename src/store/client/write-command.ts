@@ -36,7 +36,7 @@ const MISTAKES: readonly (readonly [RegExp, string])[] = [
     'for a conditional write, use cas or transact({ if: [{ key, ifRevision }], then })',
   ],
   [/^(otherwise|or$|orElse|failure)/i, 'the alternative branch of transact is called else'],
-  [/^(prefix|recurs|range)/i, 'a write affects one key: see deletePrefix'],
+  [/^(prefix|recurs|range)/i, 'a write affects only one key: see deletePrefix'],
 ]
 
 const codec = messagePack()

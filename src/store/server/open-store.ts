@@ -58,7 +58,7 @@ export function openStore<S extends AnySchema>(
   mailbox: GroupMailbox,
   options: StoreOptions & { readonly schema: S },
 ): ReplicatedStore<OutputOf<S>, InputOf<S>>
-/** Without a schema, the store can hold any value. */
+/** Opens a store without a schema, so that it can hold any value. */
 export function openStore(mailbox: GroupMailbox, options: StoreOptions): ReplicatedStore
 /** Opens a store, with or without a schema. */
 export function openStore(mailbox: GroupMailbox, options: StoreOptions): ReplicatedStore {

@@ -56,9 +56,9 @@ export interface ChaosOptions extends FormerChaosOptions {
   readonly untilMs: number
   /**
    * The kinds of faults to generate. The default is `DEFAULT_KINDS`, which excludes the
-   * `DISK_KINDS`, and excludes `skew` because few protocols tolerate it. `disk-flip`, `disk-wipe`
-   * and `disk-rewind` hit fewer than half of the disks. `disk-small`, which is in neither list,
-   * limits a disk to between 64 KiB and 1 MiB.
+   * `DISK_KINDS` and `skew` (few protocols tolerate skew). `disk-flip`, `disk-wipe` and
+   * `disk-rewind` hit fewer than half of the disks. `disk-small`, which is in neither list, limits
+   * a disk to between 64 KiB and 1 MiB.
    */
   readonly kinds?: readonly ChaosKind[] | undefined
   /** Mean time between the starts of two faults, in milliseconds. Default: 2,000. */

@@ -25,8 +25,8 @@ const CRASHES: ReadonlySet<ChaosKind> = new Set(['crash', 'blackout', 'power-off
 
 /**
  * Generates faults together with their recoveries: each partition heals, and each crashed process
- * restarts. Faults may overlap. A fault that is impossible at its time, such as a crash of a dead
- * process, is omitted. A `heal` ends all network faults at once.
+ * restarts. Faults may overlap. A fault that would be impossible at that point, such as crashing a
+ * dead process, is omitted. A `heal` ends all network faults at once.
  *
  * @param random the source of randomness. The same sequence of numbers gives the same faults
  * @returns the faults in chronological order; the last one ends by `untilMs`

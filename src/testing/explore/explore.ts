@@ -27,8 +27,8 @@ import { aliased } from '../../compat/names.ts'
 /** Options for `explore`. */
 export interface ExploreOptions {
   /**
-   * The scenario to run in this thread, or the URL of a module that exports a scenario, to run it
-   * on all cores.
+   * A scenario, which runs in this thread, or the URL of a module that exports one, which runs on
+   * all cores.
    *
    * The URL refers to the default export, unless it names another export after `#`, as in `new
    * URL('./trials.js#election', import.meta.url)`. Worker threads import the module. If they cannot
@@ -118,7 +118,8 @@ const SLOW_RANGE_MS = 30_000
  * shrinking.
  *
  * A protocol that schedules work endlessly without letting virtual time pass fails with an error. A
- * protocol that loops within a single event blocks its thread; `progress` then names the seeds.
+ * protocol that loops within a single event blocks its thread; `progress` then reports which seeds
+ * are stuck.
  *
  * @returns the statistics and any failure. A failure is returned, not thrown
  * @throws ClusterError `INVALID_ARGUMENT` if an option or a scenario field is unknown or out of
@@ -185,7 +186,8 @@ async function runInWorkers(
   } catch (error) {
     if (!(error instanceof ScenarioLoadError)) throw error
     reporter.log(
-      `explore: running on one core, because worker threads cannot import it: ${error.message}`,
+      `explore: running on one core, because worker threads cannot import the scenario: ` +
+        error.message,
     )
     return undefined
   } finally {

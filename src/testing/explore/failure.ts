@@ -44,13 +44,12 @@ export interface ExploreFailure {
   /** The size of the whole run before shrinking, up to the violation. */
   readonly found: FailureSize
   /**
-   * The size of the part of the shrunk run that the violation depends on. This is the part that is
-   * drawn.
+   * The size of the drawn part of the shrunk run, which is the part that the violation depends on.
    *
-   * It includes all faults and commands, the sends and timers that led to the outputs that the
-   * check used, and the lost messages of the same processes. If the violation is that something
-   * expected did not happen, it includes the events that led to the expectation, and `whole` also
-   * covers what happened while the check was waiting.
+   * It includes all faults and commands, the sends and timers behind the outputs used by the check,
+   * and any lost messages of the same processes. If the violation is that something expected did
+   * not happen, it includes the events that led to the expectation, and `whole` also covers what
+   * happened while the check was waiting.
    */
   readonly shrunk: FailureSize
   /** Size of the whole shrunk run, up to the violation. */
@@ -176,7 +175,7 @@ function unshrunk(run: PlanRun, violation: Violation): ShrinkResult {
  * @param scenario the scenario in which the failure was found
  * @returns the run if every check holds, which means that the bug is fixed
  * @throws SimulationError if a check does not hold; ClusterError `PLAN_INVALID` if the line is not
- *   a plan, or `FAULT_INVALID` if a fault names a message that the scenario does not send
+ *   a plan, or `FAULT_INVALID` if a fault refers to a message that the scenario does not send
  */
 export function replay(line: string, scenario: Scenario): PlanRun {
   if (scenario?.async === true)

@@ -43,7 +43,7 @@ function loadErrorMessage(url: URL, error: unknown): string {
   if (isUnknownExtension(error)) {
     return (
       `cannot import ${url.href}: Node ${process.versions.node} does not run TypeScript. ` +
-      'Use Node 22.18 or later, compile the module, or pass the scenario itself (one core)'
+      'Use Node 22.18 or later, compile the module, or pass the scenario itself to run on one core'
     )
   }
   return `cannot import ${url.href}: ${error instanceof Error ? error.message : String(error)}`

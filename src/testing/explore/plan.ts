@@ -83,7 +83,8 @@ const SETTING = /^(seed|peers|until|healed) (-?\d+(?:\.\d+)?)$/
 /**
  * Parses a plan from the line that `renderPlan` returns.
  *
- * @throws ClusterError `PLAN_INVALID` if the line is invalid. The message names the offending part
+ * @throws ClusterError `PLAN_INVALID` if the line is invalid. The message identifies the offending
+ *   part
  */
 export function parsePlan(line: string): Plan {
   checkArgument('parsePlan', 'line', line, A_STRING)

@@ -41,9 +41,8 @@ export interface Scenario extends FormerScenario {
   readonly faults?: Omit<ChaosOptions, 'peers' | 'untilMs'> | false | undefined
   /**
    * Also drops, duplicates, delays and reorders the protocol's envelopes, which sessions otherwise
-   * deliver once and in order. These faults are aimed at the protocol's rounds, as are further
-   * restarts and pauses of the kinds that `faults` allows. Some seeds also move commands closer
-   * together.
+   * deliver once and in order. These faults are timed to hit the protocol's rounds, as are extra
+   * restarts and pauses if `faults` allows them. Some seeds also move commands closer together.
    *
    * Pass a list to allow only some of these faults. `self` also applies them to envelopes that a
    * node sends to itself. Default: false.

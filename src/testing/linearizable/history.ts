@@ -58,8 +58,8 @@ export interface Linearizability<Input = unknown, Output = unknown> {
   /** Whether the history is linearizable, or `unknown` if the search reached its limit first. */
   readonly verdict: 'yes' | 'no' | 'unknown'
   /**
-   * If the verdict is `no`, the operation whose answer fits no ordering, plus the operations that
-   * overlap or just precede it. Otherwise undefined.
+   * If the verdict is `no`, the operation whose answer cannot be explained by any ordering, plus
+   * the operations that overlap or just precede it. Otherwise undefined.
    */
   readonly window: readonly Operation<Input, Output>[] | undefined
 }

@@ -3,10 +3,10 @@ import type { Linearizability, Model, Operation } from './history.ts'
 import { Search } from './search.ts'
 import { checkHistory, checkModelAndOptions } from './check-history.ts'
 
-/** Options that limit the search of `linearizable`. */
+/** Options that limit the search performed by `linearizable`. */
 export interface LinearizableOptions {
   /**
-   * The maximum number of configurations to remember. Default: 5,000,000, which takes about 600 MB.
+   * The maximum number of search states to remember. Default: 5,000,000, which takes about 600 MB.
    */
   readonly configurationsMax?: number | undefined
 }

@@ -27,8 +27,8 @@ export interface StoreModelState {
 
 /**
  * A model of a store that starts out empty. Revisions may skip numbers, because leases and locks
- * use some. Revisions reveal the order in which writes took effect, so even long histories are
- * checked quickly.
+ * also consume revisions. Revisions reveal the order in which writes took effect, so even long
+ * histories are checked quickly.
  */
 export const storeModel: Model<StoreModelState, StoreInput, StoreOutput> = {
   initial: { revision: 0, entries: {} },

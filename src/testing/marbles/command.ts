@@ -3,7 +3,7 @@ import type { Observable } from 'rxjs'
 import type { MarbleContext } from './context.ts'
 import type { MarblePart, MarbleTest } from './marble-test.ts'
 
-/** The observables that a command returns to be recorded. */
+/** The observables returned by a command, whose output is recorded. */
 export interface MarbleOutputs {
   /**
    * The main output. It is subscribed to once per subscriber lane, and drawn as `result`, `result2`

@@ -12,7 +12,7 @@ export type MarbleSign = keyof typeof SIGNS
 /** The marks on a lane, in chronological order. Marks in the same frame form a group. */
 export interface MarbleDrawing {
   readonly marks: readonly MarbleMark[]
-  /** The length of the drawing in frames, which is the frame of the last character plus one. */
+  /** The length of the drawing in frames, that is, the last character's frame number plus one. */
   readonly frames: number
 }
 

@@ -24,7 +24,7 @@ export type MarbleNotation =
     }
   /**
    * An outgoing envelope, such as `to 2: "hi"` or `to 2/7f as a: "hi" re b ttl 50`. A reply (`re`)
-   * goes to the first incarnation unless another one is given. With `/any`, it goes to any
+   * goes to the first incarnation unless a different one is given. With `/any`, it goes to any
    * incarnation.
    */
   | {

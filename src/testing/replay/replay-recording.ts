@@ -30,10 +30,10 @@ export interface Replay {
    */
   readonly inbox: Differences<ReceivedEvent>
   /**
-   * Differences in what was sent to each peer, in order. `msgId` and the time are not compared,
-   * because one extra message would change all later ids. For streams, services, topics and
-   * presence, the values and completions are compared, and the packets that contain a difference
-   * are listed.
+   * Differences in what was sent to each peer, in order. Times are not compared. Neither is
+   * `msgId`, because one extra message would change all later ids. For streams, services, topics
+   * and presence, the values and completions are compared, and the packets that contain a
+   * difference are listed.
    */
   readonly sends: Differences<SentEvent>
   /**

@@ -35,9 +35,9 @@ const A_BODY: Rule = {
  * @returns what `body` returned
  * @throws ClusterError `INVALID_ARGUMENT` if an option is unknown or out of range; SimulationError
  *   (`CHECK_FAILED`) if a check fails; ClusterError `NONDETERMINISTIC` for a real timer, a Promise
- *   or another source of time or randomness, `FAULT_INVALID` for a fault that cannot be parsed, or
- *   names a node or an envelope that does not exist; any error that `body`, a check or a subscriber
- *   throws, with the virtual time and the seed added to its message
+ *   or another source of time or randomness, `FAULT_INVALID` for a fault that cannot be parsed or
+ *   that refers to a node or an envelope that does not exist; any error that `body`, a check or a
+ *   subscriber throws, with the virtual time and the seed added to its message
  */
 export function simulate<T = void>(options: SimulationOptions, body: (world: World) => T): T {
   const world = new SimWorld(options)

@@ -18,7 +18,7 @@ import type {
 } from '../../compat/simulation.ts'
 import type { FormerLimits } from '../../compat/names.ts'
 
-/** The resources of a simulated process other than its node. */
+/** The resources that a simulated process has in addition to its node. */
 export interface Local extends FormerLocal {
   readonly pid: Pid
   /** How many times the process has been restarted. It is 0 for the first process with this pid. */
@@ -78,7 +78,7 @@ export interface SimulationOptions extends FormerSimulationOptions {
   /** The initial conditions of every path. Default: a delay of 1 ms, and no faults. */
   readonly conditions?: OptionalFields<Conditions> | undefined
   /**
-   * Returns the bytes that `disk 2 flip` may hit, such as bytes that another disk has a copy of. By
+   * Returns the bytes that `disk 2 flip` may hit, such as bytes that also exist on another disk. By
    * default, it may hit any bytes that were followed by a later sync of the same file.
    */
   readonly flippable?: ((world: World, pid: Pid) => readonly DiskRange[]) | undefined
@@ -145,8 +145,8 @@ export interface World extends Expectations, FormerWorld {
    * Lets virtual time pass until every link between running processes is up.
    *
    * @param withinMs how long to wait. Default: 10,000
-   * @throws SimulationError if a link is not up in time. The message names the link and says what
-   *   to do
+   * @throws SimulationError if a link is not up in time. The message identifies the link and says
+   *   what to do
    */
   awaitLinks(withinMs?: number): void
   /** Calls `work` at a later time, in milliseconds since the start. */
@@ -156,8 +156,8 @@ export interface World extends Expectations, FormerWorld {
    * Applies a fault now. A fault that is already in effect, such as crashing a dead process or
    * resuming a running one, changes nothing.
    *
-   * @throws ClusterError `FAULT_INVALID` if the fault cannot be parsed, names a node that does not
-   *   exist, or is impossible, such as restarting a running process or pausing a dead one
+   * @throws ClusterError `FAULT_INVALID` if the fault cannot be parsed, refers to a node that does
+   *   not exist, or is impossible, such as restarting a running process or pausing a dead one
    */
   inject(fault: Fault | FormerFault<Conditions> | string): void
   partition(...groups: readonly (readonly Pid[])[]): void
@@ -179,9 +179,9 @@ export interface World extends Expectations, FormerWorld {
   /** Fails unless `holds` returns true at some time within `withinMs`. */
   eventually(name: string, withinMs: number, holds: (world: World) => boolean): void
   /**
-   * Fails unless `happens` returns true for some event in the trace. In `explore`, one seed is
-   * enough, and `coverage` counts the seeds. Use it to show that a search reaches the cases that
-   * matter.
+   * Fails unless `happens` returns true for some event in the trace. In `explore`, it only has to
+   * happen in one seed, and `coverage` counts the seeds in which it did. Use it to show that a
+   * search reaches the cases that matter.
    */
   sometimes(name: string, happens: (event: TraceEvent) => boolean): void
   /** Adds a check over the trace: each value that the Observable emits is a violation. */

@@ -187,7 +187,7 @@ export class Circuit {
     const pieceBytes = Math.min(this.#host.broker.maxBytes, PIECE_BYTES_MAX) - HEAD_BYTES
     while (this.#phase !== 'closed' && (this.#chunk.length > 0 || !this.#queue.isEmpty)) {
       if (this.#sent >= STREAM_BYTES_MAX)
-        return this.abort('the connection has used up its offsets')
+        return this.abort('the connection has reached its limit on total bytes sent')
       const room = Math.min(pieceBytes, this.#sendLimit - this.#sent)
       if (room <= 0) return this.#probeWhileWaiting()
       if (allowed <= 0) {
@@ -226,7 +226,7 @@ export class Circuit {
     if (offset !== this.#received || this.#phase === 'opening')
       return this.abort('NATS has lost a message')
     if (offset + body.length > this.#receiveLimit)
-      return this.abort('the sender exceeded its credit')
+      return this.abort('the sender exceeded its flow control credit')
     const { credit } = this.#host.broker
     const held = this.#heldCredit()
     this.#received += body.length

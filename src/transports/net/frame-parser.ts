@@ -61,7 +61,7 @@ export class FrameParser {
     if (this.#length > this.#maxPartBytes) {
       this.#violation = `sent a part of more than ${this.#maxPartBytes} bytes`
     } else if (this.#frameBytes > this.#frameBytesMax || this.#parts.length === this.#partsMax) {
-      this.#violation = 'sent a frame of too many parts or bytes'
+      this.#violation = 'sent a frame with too many parts or bytes'
     } else if (this.#length === 0) this.#endPart(EMPTY)
   }
 

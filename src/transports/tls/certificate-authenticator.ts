@@ -13,7 +13,7 @@ export function certificateAuthenticator(
 ): Authenticator {
   return {
     distrusted: credentials.distrusted,
-    causes: [[/alert handshake failure/, 'it may use a cluster secret instead of certificates']],
+    causes: [[/alert handshake failure/, 'it may be using a cluster secret, not certificates']],
     createServer(owner) {
       const options = contextOptionsOf(credentials.current)
       const server = createServer({ ...options, ...HANDSHAKE_OPTIONS })

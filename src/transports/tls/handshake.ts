@@ -38,14 +38,14 @@ export const HANDSHAKE_OPTIONS = {
 /** Returns the pids that the other end has proven, or why it is refused: "has no certificate". */
 export function authenticate(socket: TLSSocket, identify: Identify): readonly Pid[] | string {
   const { raw, subjectaltname } = socket.getPeerCertificate() ?? {}
-  if (raw === undefined) return 'has no certificate: it may use a cluster secret instead'
+  if (raw === undefined) return 'has no certificate: it may be using a cluster secret instead'
   if (!socket.authorized) return describeRefusal(chainOf(socket), String(socket.authorizationError))
   const mismatch = alpnProblem(socket)
   if (mismatch !== undefined) return mismatch
   const names = namesOf(subjectaltname)
   const pids = identify(names)
   if (typeof pids !== 'string' && pids.length > 0) return pids
-  const problem = typeof pids === 'string' ? pids : 'which names no node of this cluster'
+  const problem = typeof pids === 'string' ? pids : 'which does not match any node in this cluster'
   return `has a certificate for ${describeNames(names)}, ${problem}`
 }
 

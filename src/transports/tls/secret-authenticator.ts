@@ -66,7 +66,8 @@ export function secretAuthenticator(keyOf: PreSharedKeyOf, pid: Pid): Authentica
     checkListener: (socket) =>
       hasUsedKey(socket)
         ? alpnProblem(socket)
-        : 'presents a certificate instead of proving the cluster secret: use one of the two on all nodes',
+        : 'presented a certificate instead of using the cluster secret: ' +
+          'use the same method on all nodes',
   }
 }
 

@@ -69,7 +69,7 @@ export class TlsCaller implements Accepted {
   }
 
   evict(): void {
-    this.fail('has the most unfinished handshakes')
+    this.fail('had the most pending handshakes')
   }
 
   send(frame: Frame): void {

@@ -93,7 +93,7 @@ export class TlsConnection implements Connection {
       this.#fail('ETIMEDOUT', `did not finish the TLS handshake within ${handshakeMs / 1_000} s`),
     )
     const distrust = authenticator.distrusted.subscribe(() =>
-      this.#closeWith(`a CA was removed, so ${this.#endpoint} is authenticated again`),
+      this.#closeWith(`a CA was removed, so ${this.#endpoint} must be authenticated again`),
     )
     await closeOf(socket)
     distrust.unsubscribe()

@@ -21,5 +21,5 @@ export interface TlsParts extends TlsTuning {
 /** @throws Error with the code `EINVAL` for another scheme, and for CURVE keys */
 export function parseTlsAddress(text: string, use: EndpointUse, security: unknown): Endpoint {
   if (security === undefined) return parseAddress(text, use, 'tls')
-  throw systemError('EINVAL', `${text}: TLS authenticates by itself, and cannot prove keys`)
+  throw systemError('EINVAL', `${text}: TLS has its own authentication and cannot use ZeroMQ keys`)
 }

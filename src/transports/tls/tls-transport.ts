@@ -46,7 +46,7 @@ export function tlsSecretTransport(
   options: Partial<TlsTuning> = {},
 ): Transport {
   if ('bun' in process.versions || 'deno' in process.versions) {
-    const message = 'tls:// with a cluster secret is supported only on Node.js: use it, or nats://'
+    const message = 'tls:// with a cluster secret works only on Node.js: use Node.js, or nats://'
     throw new ClusterError('TRANSPORT_UNAVAILABLE', message)
   }
   const authenticator = secretAuthenticator(keyOf, pid)

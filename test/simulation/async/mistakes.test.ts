@@ -101,7 +101,7 @@ it.each<[string, () => Promise<unknown>]>([
 it('fails a check for a protocol that rejects, and rethrows the error of a body', async () => {
   const protocol = () => sleep(5).then(boom)
   await expect(simulateAsync({ peers: 1, protocol }, (world) => world.sleep(9))).rejects.toThrow(
-    'the protocol of 1 failed: Error: boom',
+    'the protocol on node 1 failed: Error: boom',
   )
   await expect(simulateAsync({ peers: 1 }, protocol)).rejects.toThrow('boom (at 5 ms, seed 1)')
 })

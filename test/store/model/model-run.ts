@@ -267,7 +267,7 @@ class Run {
         () => group.call(this.pid(at, group.members), (s) => s.replica.change({ add })),
         {
           code: 'CHANGE_FAILED',
-          message: /folder of another group/,
+          message: /folder from a different group/,
         },
       )
       group.stores.delete(4)

@@ -5,8 +5,8 @@ import type { Pid } from '../../../model/pid.ts'
 /** An expectation about one lane of one node. Recording starts when the expectation is created. */
 export interface Expectation {
   /**
-   * Sets the expected marbles. `simulate` compares them after `body` has returned and the time of
-   * the marbles has passed. Later events are ignored.
+   * Sets the expected marbles. `simulate` compares them after `body` has returned and the time that
+   * the marbles cover has passed. Later events are ignored.
    *
    * ```ts
    * world.expectInbox(2).toBe('--a 500ms (bc)|', { a: 'hi', b: { term: 1 }, c: [] })

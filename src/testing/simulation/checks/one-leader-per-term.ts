@@ -10,7 +10,8 @@ export interface Leadership {
 }
 
 /**
- * Creates a check for `world.check` that all nodes agree on the leader of each term.
+ * Creates a check, for use with `world.check`, that verifies that all nodes agree on the leader of
+ * each term.
  *
  * ```ts
  * world.check('one leader per term', oneLeaderPerTerm((value) => value as Leadership))

@@ -31,9 +31,9 @@ import { valueOf } from '../../marbles/values.ts'
  * inbox2  -a-- 500ms b-----
  * ```
  *
- * Above the line, a letter stands for a fault on the `network` lane, and for an envelope on an
- * `outboxN` lane, where an undefined letter broadcasts the letter itself. On `commandN` a letter is
- * a JSON value for the protocol, or a node action: `add 3`, `remove 3`, `pause inbox`,
+ * Above the `----` line, a letter on the `network` lane stands for a fault. On an `outboxN` lane it
+ * stands for an envelope, and a letter without a definition is broadcast as is. On `commandN`, a
+ * letter is a JSON value for the protocol, or a node action: `add 3`, `remove 3`, `pause inbox`,
  * `resume inbox`, `close`. The lanes of a channel are `outbox1.jobs` and `inbox2.jobs`, and the
  * action to pause it is `pause inbox.jobs`.
  *

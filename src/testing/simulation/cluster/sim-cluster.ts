@@ -292,7 +292,7 @@ export class SimCluster {
       failed: (error: string) => {
         if (isMuted()) return
         this.#emit({ atMs: this.#clock.nowMs, pid, type: 'failed', error })
-        this.#sink.violated('no errors', `the protocol of ${pid} failed: ${error}`)
+        this.#sink.violated('no errors', `the protocol on node ${pid} failed: ${error}`)
       },
     }
     running.add(runProtocol(protocol, node, process, scheduler, observer))

@@ -83,7 +83,7 @@ function envelopeProblem(fault: EnvelopeFault): string | undefined {
     return action === 'delay' && probability !== 0
       ? 'a duration is required, such as 50ms'
       : undefined
-  return action === 'drop' ? 'a drop cannot have a duration' : conditionsProblem({ delay })
+  return action === 'drop' ? 'a drop fault cannot have a duration' : conditionsProblem({ delay })
 }
 
 /** Says that there is no such node, and which there are. */

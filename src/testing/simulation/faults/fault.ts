@@ -53,7 +53,7 @@ export interface EnvelopeFault {
   readonly name?: string | undefined
   /**
    * The paths that the fault applies to. Default: all paths. An envelope that a node sends to
-   * itself matches only if both ends name that node.
+   * itself matches only if both ends of the path are set to that node.
    */
   readonly path?: Path | undefined
   /** Hits the nth matching envelope from now on. Default: 1, unless `probability` is given. */
@@ -84,7 +84,7 @@ export type Fault =
       readonly to: Pid
       readonly both: boolean
     }
-  /** Breaks all connections between two nodes; frames on the wire are lost. Nodes may redial. */
+  /** Breaks all connections between two nodes; frames on the wire are lost. Nodes may reconnect. */
   | { readonly type: 'reset'; readonly from: Pid; readonly to: Pid }
   /** Sets conditions for future frames on the paths. */
   | { readonly type: 'shape'; readonly path: Path; readonly conditions: OptionalFields<Conditions> }
@@ -97,14 +97,14 @@ export type Fault =
    * independently.
    */
   | { readonly type: 'power-off'; readonly pid: Pid }
-  /** Makes each sync take this long, until `run`. */
+  /** Makes each sync take this long, until the disk's `run` action. */
   | {
       readonly type: 'disk'
       readonly pid: Pid
       readonly action: 'slow'
       readonly delay: Delay
     }
-  /** Limits the total size of all files to this many bytes, until `room`. */
+  /** Limits the total size of all files to this many bytes, until the disk's `room` action. */
   | { readonly type: 'disk'; readonly pid: Pid; readonly action: 'size'; readonly bytes: number }
   /**
    * A disk fault or recovery.

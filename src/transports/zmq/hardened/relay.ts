@@ -162,7 +162,7 @@ export class Relay {
     this.#outer.unshift(rest)
     const durationMs = FULL_MS_MIN + this.#window.heldBytes / DECRYPTED_BYTES_PER_MS
     this.#fullTimer = new TickTimer(durationMs, TICKS, () =>
-      this.#fail('sent a frame of too many parts or bytes'),
+      this.#fail('sent a frame with too many parts or bytes'),
     )
   }
 
