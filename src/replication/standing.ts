@@ -129,9 +129,7 @@ export class StandingJudge {
     const { pid, bootstrap, log, status, isExcluded, claim, foreigners } = this.#replica.raft
     if (this.#isForeign()) {
       const advice = 'stop it, move its folder aside, and restart it with an empty one'
-      return (
-        `has a folder from a group other than the one led by replica ${claim?.from}: ` + `${advice}`
-      )
+      return `has a folder from a group other than the one led by replica ${claim?.from}: ${advice}`
     }
     if (this.#isRemoved()) return undefined
     const members = bootstrap?.members ?? replicasOf(log.membership)
