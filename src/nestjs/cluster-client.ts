@@ -14,6 +14,7 @@ import {
   throwIfEmpty,
   timer,
 } from 'rxjs'
+import { ChurnSet } from '../base/churn-map.ts'
 import { promiseOf } from '../base/promise-of.ts'
 import { messageOf } from '../base/thrown-text.ts'
 import type { CallMeter } from '../flow/call-meters.ts'
@@ -90,7 +91,7 @@ export class ClusterClient extends ClientProxy {
   readonly #target = oneOf()
   readonly #timing: Timing
   readonly #policy: CallPolicy
-  readonly #calls = new Set<(packet: WritePacket) => void>()
+  readonly #calls = new ChurnSet<(packet: WritePacket) => void>()
   readonly #events = new EventWindow()
   /** Its share of the node's `events`. */
   readonly #emitted = new Set<Promise<unknown>>()

@@ -1,5 +1,6 @@
 /** The calls of a node: sends them, reads the answers, and moves them on when a provider is lost. */
 import { Observable, type Subscriber, type Unsubscribable } from 'rxjs'
+import { ChurnMap, ChurnSet } from '../../base/churn-map.ts'
 import { countIn } from '../../base/count-in.ts'
 import { isCount, isObject } from '../../base/fields.ts'
 import { ClusterError } from '../../model/cluster-error.ts'
@@ -36,7 +37,7 @@ const LATE_CALLS_MAX = 100
 
 /** The calls that one provider has. */
 interface Sent {
-  readonly calls: Map<unknown, Call>
+  readonly calls: ChurnMap<unknown, Call>
   /** How many of them each service has. */
   readonly counts: Map<string, number>
 }
@@ -47,7 +48,7 @@ export class Calls implements Feature, CallSender {
   readonly #mesh: Mesh
   readonly #providers: Providers
   readonly #counters: FlowCounters
-  readonly #all = new Set<Call>()
+  readonly #all = new ChurnSet<Call>()
   readonly #sent = new Map<Association, Sent>()
   readonly #deadlines: Deadlines
   #parts: CallParts | undefined
@@ -142,7 +143,7 @@ export class Calls implements Feature, CallSender {
   }
 
   opened(association: Association): void {
-    this.#sent.set(association, { calls: new Map(), counts: new Map() })
+    this.#sent.set(association, { calls: new ChurnMap(), counts: new Map() })
   }
 
   uses(pid: Pid, association: Association | undefined): boolean {

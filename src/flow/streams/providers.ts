@@ -1,5 +1,6 @@
 /** The services of a node: accepts or refuses streams, and drains them. */
 import { NEVER, Observable, type Subscriber, take } from 'rxjs'
+import { ChurnMap, ChurnSet } from '../../base/churn-map.ts'
 import { countIn } from '../../base/count-in.ts'
 import { isCount } from '../../base/fields.ts'
 import { invalidArgument } from '../../model/check-arguments.ts'
@@ -62,7 +63,7 @@ interface Provider {
   readonly service: Service
   readonly subscriber: Subscriber<never>
   /** The unfinished calls: those that are open, and those whose handler has not settled. */
-  readonly streams: Set<ServedStream>
+  readonly streams: ChurnSet<ServedStream>
   /** Of the subscription. A local packet has the `AsyncLocalStorage` of its first caller. */
   readonly context: ReturnType<typeof currentContext>
   /** How many of them are open. */
@@ -141,7 +142,7 @@ export class Providers implements Feature {
       const provider: Provider = {
         service,
         subscriber,
-        streams: new Set(),
+        streams: new ChurnSet(),
         context: currentContext(),
         open: 0,
         ref: 0,
@@ -206,7 +207,7 @@ export class Providers implements Feature {
       codec,
       pace,
       counters: this.#counters,
-      streams: new Map(),
+      streams: new ChurnMap(),
       counts: new Map(),
       starts: new PacedQueue(pace),
       bytes: 0,
@@ -236,8 +237,8 @@ export class Providers implements Feature {
 
   away(association: Association, awayMs: number): number {
     let nextMs = Infinity
-    for (const [id, stream] of this.#callers.get(association)?.streams ?? []) {
-      const { graceMs, waitsIfBusy } = stream.setup
+    for (const stream of this.#callers.get(association)?.streams.values() ?? []) {
+      const { id, graceMs, waitsIfBusy } = stream.setup
       const untilMs = patienceMs(association, awayMs, graceMs, waitsIfBusy)
       if (untilMs > awayMs) nextMs = Math.min(nextMs, untilMs)
       else stream.release([MESSAGE.abort, id, describeAbsence(association.pid, awayMs)])

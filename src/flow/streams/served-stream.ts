@@ -1,5 +1,6 @@
 /** The provider's end of one stream: buffers encoded values, and sends them as demand allows. */
 import { type Observable, Subject, type Unsubscribable, takeUntil } from 'rxjs'
+import type { ChurnMap } from '../../base/churn-map.ts'
 import type { ReplyError } from '../../model/envelope.ts'
 import type { Pausable } from '../../operators/bounded-merge-map.ts'
 import { CallContext } from '../../messaging/handler-context.ts'
@@ -43,7 +44,7 @@ export interface ServedPeer {
   readonly codec: CellCodec
   readonly counters: FlowCounters
   readonly pace: Pace
-  readonly streams: Map<number, ServedStream>
+  readonly streams: ChurnMap<number, ServedStream>
   /** How many of them each service has. */
   readonly counts: Map<string, number>
   /** What all of them have buffered. */
