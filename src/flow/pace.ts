@@ -43,6 +43,11 @@ export class Pace {
     return true
   }
 
+  /** Takes back what `begin` has counted, for work that has ended at once and so was timed. */
+  refund(): void {
+    this.#sinceMs += TASK_MS_MAX / STARTS_PER_SLICE
+  }
+
   /** Counts one value. @returns whether another may follow */
   spend(): boolean {
     if (--this.#untilRead > 0 || this.isOver) return !this.isOver

@@ -5,7 +5,7 @@ import type { Pid } from '../../model/pid.ts'
 import type { Decode } from '../../messaging/decode-with.ts'
 import type { EncodedMessage } from '../../ports/codec.ts'
 import type { FlowRequest } from '../../ports/flow-port.ts'
-import { currentContext } from '../../ports/subscriber-context.ts'
+import { type Context, contextForOneRun, currentContext } from '../../ports/subscriber-context.ts'
 import type { Association } from '../association/association.ts'
 import { type Bytes, type CellCodec, CellQueue } from '../association/cells.ts'
 import { MESSAGE, tryDecode } from '../association/packet.ts'
@@ -86,7 +86,7 @@ export class Call {
   /** The error that its subscriber has got, or `null` after completion. */
   ending: ClusterError | null | undefined
   /** Of the subscription. A packet or a valve may have the `AsyncLocalStorage` of another caller. */
-  readonly context = currentContext()
+  readonly context: Context
   readonly #parts: CallParts
   #provider: Association | undefined
   #backlog: CellQueue | undefined
@@ -114,6 +114,7 @@ export class Call {
     this.subscriber = subscriber
     this.request = request
     this.#parts = parts
+    this.context = setup.decode === undefined ? contextForOneRun() : currentContext()
     this.#limit = setup.demand
     this.#byteLimit = setup.demandBytes
     if (setup.valve !== undefined) subscriber.add(() => setup.valve?.waiting.delete(this.#onValve))

@@ -302,6 +302,7 @@ export class Providers implements Feature {
       const started = stream.hold()
       provider.context.runInAsyncScope(() => runHandler(provider, request, stream))
       started()
+      if (stream.hasSettled) pace.refund()
       pace.spend()
       return true
     })

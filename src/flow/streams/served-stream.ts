@@ -126,6 +126,11 @@ export class ServedStream implements Writer, Demand {
     return this.#phase === 'running'
   }
 
+  /** Whether its handler has ended. */
+  get hasSettled(): boolean {
+    return this.#unsettled === 0
+  }
+
   relayValve(): OpenValve | undefined {
     if (this.setup.buffering.overflow !== 'error' || this.setup.isRequest) return undefined
     return (this.#relayValve ??= new OpenValve())
