@@ -14,6 +14,7 @@ export const INTERNAL_ERROR = { status: 'error', message: 'Internal server error
 
 const BATCH_LENGTH = 16_384
 const UNDEFINED = '[],'
+const [OPENING_BRACE, CLOSING_BRACE] = [0x7b, 0x7d]
 
 /** Takes the outcome of a handler. */
 export interface Results extends Observer<unknown> {
@@ -92,8 +93,7 @@ export class ReplyWriter implements Results {
 
 /** Returns whether an encoded batch is the last, and ends with `{ err }` instead of `{}`. */
 export function endsWithError({ memory, end }: Bytes): boolean {
-  const tail = String.fromCharCode(...memory.subarray(end - 3, end))
-  return tail.endsWith('}]') && tail !== '{}]'
+  return memory[end - 2] === CLOSING_BRACE && memory[end - 3] !== OPENING_BRACE
 }
 
 /** Returns what metrics and spans record for a failed call. A handler's exception is any value. */

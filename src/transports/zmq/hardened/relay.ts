@@ -150,7 +150,8 @@ export class Relay {
     const window = this.#window
     const count = window.admit(bytes)
     if (window.violation !== undefined) return this.#fail(window.violation)
-    if (count > 0 && !inner.write(bytes.subarray(0, count))) this.#outer.pause()
+    const admitted = count === bytes.length ? bytes : bytes.subarray(0, count)
+    if (count > 0 && !inner.write(admitted)) this.#outer.pause()
     if (count < bytes.length) this.#awaitFrame(bytes.subarray(count))
     this.#silenceTimer.restart()
     this.#handler.progressed?.()
