@@ -8,6 +8,8 @@ const LABELS = {
   tls: `${OURS}, TLS`,
   hardened: `${OURS}, ZeroMQ`,
   'over nats': `${OURS}, NATS`,
+  'tls, to a pid': `${OURS}, TLS, typed`,
+  'tls, to oneOf': `${OURS}, TLS, oneOf`,
   grpc: 'gRPC',
   'nats.js': 'NATS',
   nest: 'NestJS',

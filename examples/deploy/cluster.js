@@ -11,15 +11,18 @@ import { fileURLToPath } from 'node:url'
 
 const RESTART_MS = 1_000
 const serving = new Set()
+const starting = new Set()
 let isStopping = false
 
 /** @returns {Promise<boolean>} whether the new worker has joined and listens */
 function start() {
   const worker = cluster.fork()
-  return new Promise((resolve) => {
+  const started = new Promise((resolve) => {
     worker.once('exit', () => resolve(false))
     worker.once('message', () => resolve(Boolean(serving.add(worker))))
   })
+  starting.add(started)
+  return started.finally(() => starting.delete(started))
 }
 
 /** Starts workers until one is ready. */
@@ -28,6 +31,8 @@ async function add() {
 }
 
 async function reload() {
+  // A worker that is still starting runs the old code too.
+  await Promise.all(starting)
   for (const worker of [...serving]) {
     // If the new code does not start, the old workers stay.
     if (isStopping || !(await start())) return

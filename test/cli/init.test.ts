@@ -45,7 +45,7 @@ describe('init', () => {
     const path = join(files.path, 'a.json')
     const refused = await command('init', path)
     expect([refused.code, await readFile(path, 'utf8')]).toEqual([1, 'mine'])
-    expect(refused.err).toContain('name another file, or replace it with --force')
+    expect(refused.err).toContain('--force to replace it, or a new path')
     const dir = join(files.path, 'keys')
     const hosts = ['--hosts', 'db-1', '10.0.0.2', '10.0.0.2', '--dir', dir]
     const { out } = await command('init', path, '--force', '--port', '7000', ...hosts)
@@ -79,7 +79,7 @@ describe('init', () => {
     ])
     expect(typeof members.get(3)?.publicKey).toBe('string')
     const renamed = await command('init', path, '--add', '--hosts', 'db-1', '--cluster', 'other')
-    expect([renamed.code, renamed.err]).toEqual([2, expect.stringContaining('--cluster exclude')])
+    expect([renamed.code, renamed.err]).toEqual([2, expect.stringContaining('cannot be used with --cluster')])
   })
 
   it('prints a command of scp that takes an IPv6 address for a host', async () => {

@@ -125,7 +125,7 @@ describe('show', () => {
     expect(out.split('\n').slice(2, 10)).toEqual([
       '11 events, 1,234 earlier ones were dropped',
       'links up before the first event: 2, 3',
-      '… 6 earlier milliseconds omitted: use --last 8 to draw them all',
+      '… 6 earlier milliseconds omitted: use --last 8 to draw all',
       '',
       'from 5002ms on:',
       'node 1 -    997ms |',

@@ -173,7 +173,7 @@ describe('the keys of a node', () => {
       KEYED,
       { clusterSecret: SHARED, secretKey: secretKey(1) },
       'KEYS_CONFLICT',
-      'secretKey and clusterSecret are given',
+      'got secretKey and clusterSecret',
     ],
     [
       'the public key as the secret key',
@@ -194,7 +194,7 @@ describe('the keys of a node', () => {
       keyed(secretKey(1), publicKey(2)),
       { secretKey: secretKey(1) },
       'KEY_IS_PUBLIC',
-      'Or the config has the secret key of node 1 as the publicKey of pid 1: put the public key',
+      'Alternatively, the config has the secret key of node 1 as the publicKey of pid 1: put the public key',
     ],
     [
       'a config that has the secret key as that of a peer',

@@ -232,7 +232,7 @@ describe('pids', () => {
         const second = pods.join(3, { pid: 7 })
         expect(second.error).toMatchObject({
           code: 'NOT_ADMITTED',
-          message: expect.stringContaining(`${at(2)} has pid 7`),
+          message: expect.stringContaining(`${at(2)} already has pid 7`),
         })
         expect(second.tookMs).toBeLessThan(1_000)
         pods.kill(second)

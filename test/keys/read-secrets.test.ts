@@ -181,12 +181,12 @@ describe('the secret of a node', () => {
   })
 
   it.each([
-    [{ secretKey: KEY, clusterSecret: SHARED }, {}, 'secretKey and clusterSecret are'],
-    [{ secretKey: KEY, secretKeyFile: '/k' }, {}, 'secretKey and secretKeyFile are'],
+    [{ secretKey: KEY, clusterSecret: SHARED }, {}, 'got secretKey and clusterSecret'],
+    [{ secretKey: KEY, secretKeyFile: '/k' }, {}, 'got secretKey and secretKeyFile'],
     [
       {},
       { RX_CLUSTER_KEY_FILE: '/a', RX_CLUSTER_SECRET_FILE: '/b' },
-      'RX_CLUSTER_KEY_FILE and RX_CLUSTER_SECRET_FILE are',
+      'got RX_CLUSTER_KEY_FILE and RX_CLUSTER_SECRET_FILE',
     ],
   ])('is one: %#', async (sources, variables, part) => {
     const { code, message } = await errorOf(sources, variables as Record<string, string>)

@@ -22,7 +22,7 @@ export function renderRecordingTimeline(
   const omitted = Math.max(0, activeMsCount - last)
   const omittedText =
     `… ${formatInteger(omitted)} earlier milliseconds omitted: ` +
-    `use --last ${activeMsCount} to draw them all`
+    `use --last ${activeMsCount} to draw all`
   const fromMs = omitted > 0 || recording.dropped > 0 ? firstMs : 0
   return [
     ...headerLines(recording),
