@@ -26,7 +26,7 @@ export const PROBLEMS = {
   'failing-handler': {
     plant: atNode3('failing'),
     isInMetrics: above(0, 'call_errors_total', ...PRICE, 'code="NO_DATABASE"'),
-    sentence: /calls to price fail on node 3, with NO_DATABASE\./,
+    sentence: /calls to “price” fail on node 3, with NO_DATABASE\./,
     alert: 'CallsFail',
   },
   'slow-handler': {
@@ -36,7 +36,7 @@ export const PROBLEMS = {
         valuesOf(scrape, 'call_duration_seconds_bucket', ...PRICE, `le="${bound}"`)[0]
       return upTo('+Inf') > upTo('2.5')
     },
-    sentence: /Calls to price are slow on node 3/,
+    sentence: /Calls to “price” are slow on node 3/,
     alert: 'CallsSlow',
   },
   'blocked-loop': {
@@ -66,14 +66,14 @@ export const PROBLEMS = {
   'stuck-lock': {
     plant: atNode3('holding'),
     isInMetrics: above(5, 'store_lock_blocked_seconds'),
-    sentence: /Node 3 has held the lock invoice of stock for/,
+    sentence: /Node 3 has held the lock “invoice” in the store “stock” for/,
     alert: 'LockStuck',
     growing: /lock_blocked/,
   },
   'diverged-replica': {
     plant: atNode3('diverging'),
     isInMetrics: above(0, 'replica_state', 'pid="3"', 'state="diverged"'),
-    sentence: /replica of total on node 3 has diverged/,
+    sentence: /replica of “total” on node 3 has diverged/,
     alert: 'ReplicaDiverged',
     isReady: false,
   },
@@ -81,7 +81,7 @@ export const PROBLEMS = {
     needs: 'small-disk',
     plant: (cluster) => cluster.node(3).ask('fill', { leftBytes: 3 * 2 ** 20 }),
     isInMetrics: above(0, 'replica_warning', 'pid="3"', 'warning="disk-nearly-full"'),
-    sentence: /replica of stock on node 3 has a nearly full disk/,
+    sentence: /replica of “stock” on node 3 has a nearly full disk/,
     alert: 'ReplicaWarns',
     isReady: true,
   },
@@ -89,7 +89,7 @@ export const PROBLEMS = {
     needs: 'small-disk',
     plant: (cluster) => cluster.node(3).ask('fill', { leftBytes: 0 }),
     isInMetrics: above(0, 'replica_state', 'pid="3"', 'state="disk-full"'),
-    sentence: /replica of stock on node 3 cannot write/,
+    sentence: /replica of “stock” on node 3 cannot write/,
     alert: 'ReplicaNeedsRepair',
     isReady: false,
   },

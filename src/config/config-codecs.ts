@@ -84,7 +84,7 @@ export const INSECURE_FIELD = refinement<boolean>(
 )
 
 const HardeningCodec = strictObject(
-  'true, false or { maxConnectionsPerAddress }, a positive integer',
+  'true, false or { maxConnectionsPerAddress: <a positive integer> }',
   { maxConnectionsPerAddress: integerCodec(1, COUNT_MAX) },
   {},
 )

@@ -27,7 +27,7 @@ const MemberCodec = strictObject(
 
 /** The codec of the list: at least one member, and each pid and each endpoint once. */
 export const MEMBERS_CODEC: t.Type<readonly Member[], unknown> = new t.Type(
-  'a list of { pid, endpoint, bind?, publicKey? }, at least one',
+  'a non-empty list of { pid, endpoint, bind?, publicKey? }',
   (value): value is readonly Member[] => Array.isArray(value) && value.every(MemberCodec.is),
   (input, context) => {
     if (!Array.isArray(input) || input.length === 0) return t.failure(input, context)

@@ -8,7 +8,7 @@ const SECRET_MISPLACED =
   'a shared config must not contain a secret: pass it to the node as an option, ' +
   'or set RX_CLUSTER_KEY_FILE or RX_CLUSTER_SECRET_FILE'
 const PASSWORD_MISPLACED =
-  'unknown key, and a shared config must not contain a password: use nats.passwordFile ' +
+  'unknown key. A shared config must not contain a password: use nats.passwordFile ' +
   'or nats.tokenFile'
 
 /** The type that a strict object decodes to. */

@@ -80,7 +80,7 @@ export function track<Value extends AnySchema, T extends InputOf<Value> = InputO
   checkOptions('track', options, { optional: PUBLISH_RULES })
   const { directory, mesh } = flow
   const { name } = definition
-  const what = `the entry ${key} of presence ${name}`
+  const what = `the entry "${key}" of the presence "${name}"`
   return (source) =>
     flow.whileOpen((subscriber) => {
       let ref: number | undefined
@@ -89,7 +89,8 @@ export function track<Value extends AnySchema, T extends InputOf<Value> = InputO
         if ('reason' in cell) throw notSent(what, cell.reason, cell.detail)
         const bytes = cell.end - cell.start - LENGTH_BYTES
         if (bytes > RECORD_BYTES_MAX) {
-          throw notSent(what, 'too-large', `${bytes} bytes exceed the limit of ${RECORD_BYTES_MAX}`)
+          const detail = `the value is ${bytes} bytes, but the limit is ${RECORD_BYTES_MAX}`
+          throw notSent(what, 'too-large', detail)
         }
         const headers = headersOf('track', node, options, value)
         const content = { kind: 'presence', name, key, headers, value: copyOf(cell) } as const

@@ -66,7 +66,7 @@ async function join(options: JoinOptions, isClient: boolean): Promise<ClusterNod
   const node = await firstValueFrom(openMember(plan, transport))
   if (isLocal && host === undefined && endpoint === undefined && !isClient) {
     const { environment = systemEnvironment } = shared
-    const joined = `node ${node.pid} has joined ${node.cluster} on this host only`
+    const joined = `node ${node.pid} has joined "${node.cluster}" on this host only`
     const advice = `pass dns or seeds to reach other machines, or host: '${LOOPBACK}' to stay local`
     environment.warn?.(`${joined}: ${advice}`)
   }

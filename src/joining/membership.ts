@@ -175,13 +175,13 @@ export class Membership {
     const { pid, cluster } = this.#node
     const waitedMs = nowMs - this.#startMs
     if (waitedMs >= (isClient(pid) ? CLIENT_TIMEOUT_MS : TIMEOUT_MS)) {
-      throw new ClusterError('NOT_READY', `node ${pid} could not join ${cluster}: ${obstacle}`)
+      throw new ClusterError('NOT_READY', `node ${pid} could not join "${cluster}": ${obstacle}`)
     }
     const isConnecting = links.length > 0 && connected === 0
     if (isConnecting ? sinceMetMs < CONNECT_WARN_MS : waitedMs < WARN_MS) return false
     const waiting = new ClusterError(
       'NOT_READY',
-      `node ${pid} is waiting to join ${cluster}: ${obstacle}`,
+      `node ${pid} is waiting to join "${cluster}": ${obstacle}`,
     )
     this.#reports.waits.failed(waiting, isConnecting ? 'connecting' : 'waiting')
     return false
@@ -218,14 +218,14 @@ export class Membership {
     const { port, portCount } = this.#settings
     const ports = `no member is listening on ports ${port} to ${port + portCount - 1} of this host`
     const reason = listed.length > 0 ? describeFailures(listed) : ports
-    return new ClusterError('NO_ANSWER', `cannot reach the cluster ${cluster}: ${reason}`)
+    return new ClusterError('NO_ANSWER', `cannot reach the cluster "${cluster}": ${reason}`)
   }
 
   #turnedAway(refused: readonly Failure[]): ClusterError {
     const { pid, cluster } = this.#node
     const advice =
       'Give all members the same name and secret, and give other clusters a different port'
-    const message = `node ${pid} of ${cluster} was turned away: ${describeFailures(refused)}`
+    const message = `node ${pid} of "${cluster}" was turned away: ${describeFailures(refused)}`
     return new ClusterError('NOT_ADMITTED', `${message}. ${advice}`)
   }
 

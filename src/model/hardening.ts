@@ -23,8 +23,9 @@ export interface HardeningSettings {
 }
 
 /**
- * Returns the limits of a node; undefined where it is not hardened. By default it is where it has
- * keys or TLS and other machines can reach it: without them they could join, whatever the limits.
+ * Returns the limits of a node, or undefined if it is not hardened. By default, a node is hardened
+ * if it is reachable from other machines and uses either keys or TLS. Without keys or TLS, those
+ * machines could join regardless of the limits.
  */
 export function hardeningOf({
   hardened,

@@ -86,8 +86,8 @@ export type NodeEvent = {
     /** An invalid frame was dropped. `pid` is present if the sender is known. */
     | { readonly type: 'bad-frame'; readonly pid?: Pid | undefined; readonly detail: string }
     /**
-     * The `admit` callback threw, or did not return an `Admission`. As a result, the request for
-     * the member list from the process with this pid was refused.
+     * The `admit` callback threw, or did not return an `Admission`. The process with this pid had
+     * asked for the member list, and was refused as a result.
      */
     | {
         readonly type: 'admit-failed'

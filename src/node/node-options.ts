@@ -17,8 +17,8 @@ export interface NodeOptions extends LimitOptions, FormerLimits {
   readonly insecure?: boolean | undefined
   /**
    * Limits the connections per address, and the memory that each connection can use. Over ZeroMQ,
-   * this adds latency and doubles the file descriptors. Default: true if the node has keys or TLS
-   * and other machines can reach it.
+   * this adds latency and doubles the file descriptors. Default: true if the node is reachable
+   * from other machines and uses either keys or TLS.
    */
   readonly hardened?: boolean | Hardening | undefined
   /**

@@ -68,18 +68,18 @@ export function checkChange(
   const named = [...add.map(({ pid }) => pid), ...remove, ...replace]
   if (named.length === 0) issues.push('the change lists no members')
   for (const pid of new Set(named.filter((one, index) => named.indexOf(one) !== index))) {
-    issues.push(`${pid} is listed twice`)
+    issues.push(`node ${pid} is listed twice`)
   }
   for (const pid of [...remove, ...replace]) {
     if (!members.includes(pid))
-      issues.push(`${pid} is not a member (the members are ${members.join(', ')})`)
+      issues.push(`node ${pid} is not a member (the members are ${members.join(', ')})`)
   }
   const left = membership.voters.filter((pid) => !remove.includes(pid) && !replace.includes(pid))
   if (left.length === 0) issues.push('none of the remaining members would have a copy of the log')
   const others = new Map([...peers, ...membership.addresses])
   for (const peer of add) issues.push(...problemsOf(peer, others))
   for (const { pid, occasional = peers.get(pid)?.occasional } of add) {
-    if (occasional) issues.push(`${pid} is an occasional client`)
+    if (occasional) issues.push(`node ${pid} is an occasional client`)
   }
   if (new Set([...members, ...named]).size > MEMBERS_MAX) {
     issues.push(`a group can have at most ${MEMBERS_MAX} members`)
@@ -98,12 +98,12 @@ function problemsOf({ pid, endpoint, publicKey }: Peer, others: Peers): readonly
   for (const other of others.values()) {
     if (other.pid === pid) continue
     if (keysOf(other.publicKey).some((key) => keys.includes(key))) {
-      issues.push(`${pid} has the same public key as ${other.pid}`)
+      issues.push(`node ${pid} has the same public key as node ${other.pid}`)
     }
   }
   const hasKeys = [...others.values()].some((other) => other.publicKey !== undefined)
   if (hasKeys && keys.length === 0)
-    issues.push(`${pid} needs a publicKey, because all other peers have one`)
+    issues.push(`node ${pid} needs a publicKey, because all other peers have one`)
   return issues
 }
 

@@ -30,11 +30,11 @@ export function handOver(
   const fail = (problem: string): Observable<never> =>
     throwError(() => new ClusterError('TRANSFER_FAILED', `${problem}, so the leader is unchanged`))
   const giveUp = (): Observable<never> =>
-    fail(to === undefined ? 'no other replica took over' : `${to} did not take over`)
+    fail(to === undefined ? 'no other replica took over' : `replica ${to} did not take over`)
   return status.pipe(
     first(({ leader, voters }) => leader !== undefined && voters.length > 0),
     switchMap(({ leader: former, voters }) => {
-      if (to !== undefined && !voters.includes(to)) return fail(`${to} is not a voter`)
+      if (to !== undefined && !voters.includes(to)) return fail(`node ${to} is not a voter`)
       if (former !== to) ask()
       return status.pipe(
         map(({ leader }) => leader),

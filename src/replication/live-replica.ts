@@ -396,7 +396,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
 
   /** The replica runs on: it may be added again. */
   #onRemoved(): void {
-    const problem = `replica ${this.pid} was removed from ${this.group}`
+    const problem = `replica ${this.pid} was removed from "${this.group}"`
     const error = new ClusterError(
       'REPLICA_REMOVED',
       `${problem}: use a current member, or add this replica again`,

@@ -67,7 +67,8 @@ export function checkReplicaOptions<S, C, R>(options: ReplicaOptions<S, C, R>, p
 }
 
 function problemOfMembers(members: readonly unknown[], pid: Pid): string | undefined {
-  if (members.length > MEMBERS_MAX) return `expected up to ${MEMBERS_MAX}, got ${members.length}`
+  if (members.length > MEMBERS_MAX)
+    return `expected up to ${MEMBERS_MAX} pids, got ${members.length}`
   const at = members.findIndex((member) => !A_PID.accepts(member))
   if (at >= 0)
     return `expected pids, got ${describeValue(members[at])}${textPidAdvice(members[at])}`

@@ -129,7 +129,8 @@ export class StandingJudge {
     const { pid, bootstrap, log, status, isExcluded, claim, foreigners } = this.#replica.raft
     if (this.#isForeign()) {
       const advice = 'stop it, move its folder aside, and restart it with an empty one'
-      return `has a folder from a group other than the one led by replica ${claim?.from}: ${advice}`
+      const leader = `the leader (replica ${claim?.from})`
+      return `has a folder from another group, so it cannot follow ${leader}: ${advice}`
     }
     if (this.#isRemoved()) return undefined
     const members = bootstrap?.members ?? replicasOf(log.membership)
@@ -155,11 +156,12 @@ export class StandingJudge {
     }
     const calls = this.hasState ? 'writes and linearizable reads' : 'writes and all reads'
     const others = members.filter((one) => foreigners.has(one)).join(', ')
-    const cause = others === '' ? '' : `, and the folders of ${others} belong to a different group`
+    const cause =
+      others === '' ? '' : `, and some members (${others}) have folders from a different group`
     const stale = this.hasState && this.mayBeStale ? `; ${STALE_READS}` : ''
     return (
-      `has no leader${cause}: ${calls} wait until a majority of ${members.join(', ')} ` +
-      `is connected${stale}`
+      `has no leader${cause}: ${calls} wait until a majority of the members ` +
+      `(${members.join(', ')}) is connected${stale}`
     )
   }
 

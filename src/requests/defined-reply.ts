@@ -73,7 +73,7 @@ function decodeReply({ name, decodeReply: decode }: RequestDefinition, reply: En
   const decoded = decode(reply.msg)
   if ('value' in decoded) return { ...reply, msg: decoded.value }
   const { issues } = decoded
-  const what = `the reply from peer ${reply.pid} to ${name}`
+  const what = `the reply to "${name}" from peer ${reply.pid}`
   const message = `${what} does not match its schema: ${issues[0]}`
   throw new ClusterError('REPLY_INVALID', message, { issues })
 }

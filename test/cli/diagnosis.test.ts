@@ -24,7 +24,7 @@ it.each<[string, RegExp, Partial<Surveyed>?]>([
   ['current current disk-full', /^free disk space/],
   ['current excluded excluded', /^restart the other voters.*store recover/],
   ['cut-off cut-off unreachable', /^wait for the election/],
-  ['starting starting unreachable', /^start 3 with/, { awaited: [3] }],
+  ['starting starting unreachable', /^start the missing nodes \(3\) with/, { awaited: [3] }],
   ['current', /maxStoreBytes/, { store: { bytes: 96, maxBytes: 100 } }],
 ])('advises on %s', (states, advice, fields = {}) => {
   const [first] = diagnose(surveyOf(states, fields), (action, pid) => `${action} ${pid}`)

@@ -77,7 +77,9 @@ describe('rx-cluster store', { timeout: 60_000 }, () => {
     const leader = rows.find(({ role }) => role === 'leader')?.pid as number
     const next = (leader % 3) + 1
     expect(await store('transfer', `${next}`)).toMatchObject({ out: `node ${next} is the leader` })
-    expect((await storeHere('transfer', '9')).err).toMatch(/^TRANSFER_FAILED: 9 is not a voter/)
+    expect((await storeHere('transfer', '9')).err).toMatch(
+      /^TRANSFER_FAILED: node 9 is not a voter/,
+    )
   })
 
   it('saves all keys, and restores them where there are none', async () => {

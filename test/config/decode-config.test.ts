@@ -140,7 +140,7 @@ describe('a list of peers', () => {
   it.each([
     [
       { peers: [] },
-      'peers: expected a list of { pid, endpoint, bind?, publicKey? }, at least one, got an array of 0',
+      'peers: expected a non-empty list of { pid, endpoint, bind?, publicKey? }, got an array of 0',
     ],
     [
       { ...LIST_CONFIG, maxMessageBytes: 0 },

@@ -50,7 +50,7 @@ it.each([false, true])('names a failing handler until it recovers; payloads: %s'
     const samples = on(3, (node) => rx.observe(node, 2, ENVELOPES, null))
     on(1, calling(rx.oneOf({ key: 'a' })))
     expect(after(15_000)).toEqual([
-      `50% of the calls to work fail on node 2, with DOWN${payloads ? ': “secret”' : '.'}`,
+      `50% of the calls to “work” fail on node 2, with DOWN${payloads ? ': “secret”' : '.'}`,
     ])
     const { service, nodes } = watch.view(1)
     expect(service).toMatchObject({
@@ -73,14 +73,19 @@ it.each([
     'is slow',
     () => timer(3_000),
     {},
-    /^Calls to work are slow on node 2: 100% take over 1 s, and the mean is 3 s/,
+    /^Calls to “work” are slow on node 2: 100% take over 1 s, and the mean is 3 s/,
   ],
-  ['never ends', () => NEVER, { timeoutMs: Infinity }, /^No call to work has finished on node 2 /],
+  [
+    'never ends',
+    () => NEVER,
+    { timeoutMs: Infinity },
+    /^No call to “work” has finished on node 2 /,
+  ],
   [
     'is absent',
     undefined,
     { timeoutMs: 50 },
-    /^100% of the calls from node 1 to work fail, with NOT_SERVED/,
+    /^100% of the calls from node 1 to “work” fail, with NOT_SERVED/,
   ],
 ])('names a handler that %s', (_, work, options, sentence) => {
   watched((on, after) => {
@@ -113,12 +118,15 @@ const replica = (fields: object) => ({
 const lock = { name: 'a', holder: 1, heldMs: 90_000, blockedMs: 60_000, waiting: 2 }
 
 it.each([
-  [replica({ state: 'stalled' }), 'replica of g on node 1 is not committing'],
+  [replica({ state: 'stalled' }), 'replica of “g” on node 1 is not committing'],
   [replica({ state: 'diverged' }), 'has diverged'],
   [replica({ state: 'foreign' }), 'has a folder from a different group'],
-  [replica({ state: 'cut-off', role: 'follower' }), 'The group g has no leader'],
+  [replica({ state: 'cut-off', role: 'follower' }), 'The group “g” has no leader'],
   [replica({ warnings: [{ type: 'snapshot-failed' }] }), 'cannot save a snapshot'],
-  [replica({ locks: { blocking: [lock] } }), 'Node 1 has held the lock a of g for 1.5 min'],
+  [
+    replica({ locks: { blocking: [lock] } }),
+    'Node 1 has held the lock “a” in the store “g” for 1.5 min',
+  ],
   [{ process: { delayMs: 2_000 } }, 'event loop of node 1 was blocked for 2 s'],
   [{ links: [[2, 'down', 0, null, 'superseded: a newer process runs node 1']] }, 'Two processes'],
   [

@@ -42,7 +42,9 @@ it('joins the processes of this host without a secret, and says so', async () =>
   ])
   await Promise.all(nodes.map((node) => firstValueFrom(node.ready({ count: 2 }))))
   expect(nodes.map(({ pid }) => pid - port).sort()).toEqual([0, 1, 2])
-  expect(warnings).toEqual(Array(2).fill(expect.stringContaining('joined chat on this host only')))
+  expect(warnings).toEqual(
+    Array(2).fill(expect.stringContaining('joined "chat" on this host only')),
+  )
 })
 
 it.each([
@@ -129,7 +131,9 @@ it.each([
 })
 
 it('lets the dashboard follow the members as they come and go', async () => {
-  await expect(openClient(`join:chat:${port}`, {})).rejects.toThrow(/cannot reach the cluster chat/)
+  await expect(openClient(`join:chat:${port}`, {})).rejects.toThrow(
+    /cannot reach the cluster "chat"/,
+  )
   await expect(openClient('join:', {})).rejects.toThrow(/expected join:<cluster>/)
   const member = async () => {
     const node = await join()

@@ -143,7 +143,7 @@ withNats('the NATS guide', () => {
     const error = await open(configOf(nats.url, [1], { ...user, caFile }), 1).catch(
       (thrown) => thrown,
     )
-    expect(error).toMatchObject(failure('NOT_ADMITTED', 'refused the user node-1'))
+    expect(error).toMatchObject(failure('NOT_ADMITTED', 'refused the user "node-1"'))
     expect(inspect(error, { depth: 9 })).not.toContain(read('node-2.password'))
     await expect(open(configOf(nats.url, [1], user), 1)).rejects.toMatchObject(
       failure('TRANSPORT_UNAVAILABLE', 'self.signed'),

@@ -185,11 +185,11 @@ describe('an error reply', () => {
   })
 
   it.each([
-    ['too-large', 'x'.repeat(3_000), '3003 bytes exceed the 2000 that peer 1 accepts'],
+    ['too-large', 'x'.repeat(3_000), 'the message is 3003 bytes, but peer 1 accepts at most 2000'],
     [
       'too-complex',
       Array(1_500).fill(1),
-      '1501 keys and values exceed the 1200 that peer 1 accepts',
+      'the message has 1501 keys and values, but peer 1 accepts at most 1200',
     ],
   ])('takes the place of a reply that is %s for the requester alone', (reason, msg, detail) => {
     const world = new World()

@@ -103,7 +103,7 @@ describe('an outbound session', () => {
     expect(enqueue(session, { ...entryOf(2, 10, 100), values: 2_001 })).toMatchObject([
       {
         reason: 'too-complex',
-        detail: expect.stringMatching(/2001 keys and values exceed the 2000/),
+        detail: expect.stringMatching(/2001 keys and values, but peer \d+ accepts at most 2000/),
       },
     ])
   })

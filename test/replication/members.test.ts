@@ -140,7 +140,7 @@ describe('change', () => {
     const code = 'CHANGE_INVALID'
     expect(await refused({ remove: [9] })).toMatchObject({
       code,
-      issues: ['9 is not a member (the members are 1, 2)'],
+      issues: ['node 9 is not a member (the members are 1, 2)'],
     })
     expect(await refused({ remove: [1, 2] })).toMatchObject({
       code,

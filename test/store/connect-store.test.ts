@@ -188,7 +188,8 @@ describe('a schema', () => {
       world.run(500)
       expect((right.values[0] as { value: t.TypeOf<typeof Order> }).value.state).toBe('new')
       const code = 'VALUE_INVALID'
-      expect(read.error).toMatchObject({ code, message: expect.stringMatching(/^b at revision \d/) })
+      const message = expect.stringMatching(/^the value of "b" at revision \d/)
+      expect(read.error).toMatchObject({ code, message })
       expect(watched.error).toMatchObject({ code })
     })
   })

@@ -189,7 +189,7 @@ describe('a lease', () => {
       const lock = record(world, 2, () => storeOf(2).lock('x', { ttlMs: 3_600_000 }))
       world.run(500)
       const code = 'INVALID_ARGUMENT'
-      const issues = ['ttlMs: the store allows up to 600000, got 3600000']
+      const issues = ['ttlMs: the store allows up to 600000 ms, got 3600000']
       expect([lease, lock].map(({ seen }) => seen.error)).toMatchObject([
         { code, issues },
         { code, issues },

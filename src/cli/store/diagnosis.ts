@@ -141,7 +141,7 @@ export function outageOf(survey: Survey): Finding | undefined {
   }
   const awaited = [...new Set(nodes.flatMap((one) => one.awaited ?? []))]
   if (awaited.length > 0 && nodes.every(({ term = 0 }) => term === 0)) {
-    const next = `start ${awaited.join(', ')} with the same group and members`
+    const next = `start the missing nodes (${awaited.join(', ')}) with the same group and members`
     return { problem: 'the group is waiting for its founding members', next }
   }
   const running = nodes.filter(

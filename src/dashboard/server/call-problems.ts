@@ -48,15 +48,15 @@ export function callProblems(services: ReadonlyMap<string, readonly NodeCalls[]>
           'failing',
           failing,
           (from) =>
-            `${shareOf(failing)} of the calls from ${from} to ${name} fail${causeOf(failing)}`,
+            `${shareOf(failing)} of the calls from ${from} to “${name}” fail${causeOf(failing)}`,
         ),
         ...found(
           'warn',
           'waiting',
           waiting,
           (on) =>
-            `Calls to ${name} keep waiting for a free provider: ` +
-            `${total(waiting, 'waiting')} on ${on}.`,
+            `Calls to “${name}” keep waiting for a free provider ` +
+            `(${total(waiting, 'waiting')} waiting on ${on}).`,
         ),
       ]
     }
@@ -76,14 +76,14 @@ export function callProblems(services: ReadonlyMap<string, readonly NodeCalls[]>
         'bad',
         'failing calls',
         failing,
-        (on) => `${shareOf(failing)} of the calls to ${name} fail on ${on}${causeOf(failing)}`,
+        (on) => `${shareOf(failing)} of the calls to “${name}” fail on ${on}${causeOf(failing)}`,
       ),
       ...found(
         'warn',
         'slow calls',
         slow,
         (on) =>
-          `Calls to ${name} are slow on ${on}: ${slowShare} take over ` +
+          `Calls to “${name}” are slow on ${on}: ${slowShare} take over ` +
           `${duration(SLOW_MS)}, and the mean is ${duration(meanMs)}.`,
       ),
       ...found(
@@ -91,7 +91,7 @@ export function callProblems(services: ReadonlyMap<string, readonly NodeCalls[]>
         'slow calls',
         stuck,
         (on) =>
-          `No call to ${name} has finished on ${on} for over ${STUCK_STATUSES - 1} s, with ` +
+          `No call to “${name}” has finished on ${on} for over ${STUCK_STATUSES - 1} s, with ` +
           `${plural(total(stuck, 'running'), 'call')} running.`,
       ),
     ]

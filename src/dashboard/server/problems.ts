@@ -119,7 +119,7 @@ function groupProblems({ name, leader, members }: Group): Problem[] {
   const leaderless: Problem = {
     tone: 'bad',
     pids: members.map(({ pid }) => pid),
-    text: `The group ${name} has no leader, so it cannot accept writes.`,
+    text: `The group “${name}” has no leader, so it cannot accept writes.`,
     next: RUN_STATUS,
   }
   return [
@@ -127,7 +127,9 @@ function groupProblems({ name, leader, members }: Group): Problem[] {
     ...members.flatMap((member) => replicaProblems(member, members, isLed)),
     ...locks.map(({ name: lock, holder, heldMs, waiting }): Problem => {
       const who = holder === null ? 'A node' : `Node ${holder}`
-      const text = `${who} has held the lock ${lock} of ${name} for ${duration(heldMs)}, with ${waiting} waiting for it.`
+      const text =
+        `${who} has held the lock “${lock}” in the store “${name}” for ${duration(heldMs)}. ` +
+        `The lock has ${plural(waiting, 'waiter')}.`
       return { tone: 'warn', pids: holder === null ? [] : [holder], mark: 'holds a lock', text }
     }),
   ]
@@ -135,7 +137,7 @@ function groupProblems({ name, leader, members }: Group): Problem[] {
 
 function replicaProblems(member: Member, members: readonly Member[], isLed: boolean): Problem[] {
   const { pid, group, state, problem, warnings = [], differsFrom = [] } = member
-  const replica = `The replica of ${group} on node ${pid}`
+  const replica = `The replica of “${group}” on node ${pid}`
   const pids = [pid]
   const problems = warnings.flatMap(({ type, problem: detail }): Problem[] => {
     if (type === 'state-mismatch') {
@@ -176,7 +178,7 @@ function slowConsumers(nodes: readonly NodeView[]): Problem[] {
 
 function placeOf(channel: string | null): string {
   if (channel === null) return 'its inbox'
-  return channel === FLOW_CHANNEL ? 'its streams and topics' : `its channel ${channel}`
+  return channel === FLOW_CHANNEL ? 'its streams and topics' : `its channel “${channel}”`
 }
 
 function recentProblems(pid: Pid, statuses: readonly NodeStatus[]): Problem[] {

@@ -40,7 +40,8 @@ export class BusTopics implements TopicCarrier {
     if ('reason' in cell) return reportUnsent(this.#mesh, cell, msg)
     const bytes = cell.memory.subarray(cell.start, cell.end)
     if (bytes.length > maxBytes) {
-      const detail = `${bytes.length} bytes exceed the ${maxBytes} that the server's max_payload allows`
+      const limit = `the server's max_payload allows at most ${maxBytes}`
+      const detail = `the message is ${bytes.length} bytes, but ${limit}`
       return reportUnsent(this.#mesh, { reason: 'too-large', detail }, msg)
     }
     const detail = this.#bus.publish(subjectOf(topic, subject), bytes)

@@ -156,10 +156,12 @@ function deliveryError(
   return outcome === 'unknown'
     ? new ClusterError(
         'DELIVERY_UNKNOWN',
-        `envelope ${msgId} to ${pid} may or may not have arrived: ${text}`,
+        `envelope ${msgId} to node ${pid} may or may not have arrived: ${text}`,
         { cause },
       )
-    : new ClusterError('NOT_DELIVERED', `envelope ${msgId} to ${pid} did not arrive: ${text}`, {
-        cause,
-      })
+    : new ClusterError(
+        'NOT_DELIVERED',
+        `envelope ${msgId} to node ${pid} did not arrive: ${text}`,
+        { cause },
+      )
 }

@@ -381,13 +381,13 @@ function unacceptableEntry(session: OutboundSession, entry: Entry): DeadEntry | 
   const { maxMessageBytes, maxMessageValues, features } = accepts
   if (sizeOf(entry) > maxMessageBytes && messageBytes(entry) > maxMessageBytes) {
     const size = messageBytes(entry)
-    const detail = `${size} bytes exceed the ${maxMessageBytes} that peer ${to} accepts`
+    const detail = `the message is ${size} bytes, but peer ${to} accepts at most ${maxMessageBytes}`
     return deadEntry(entry, 'too-large', outcomeOf(inDoubt, entry), detail)
   }
   const { values = 0 } = entry
   if (values > maxMessageValues) {
-    const limit = `the ${maxMessageValues} that peer ${to} accepts`
-    const detail = `${values} keys and values exceed ${limit}`
+    const limit = `peer ${to} accepts at most ${maxMessageValues}`
+    const detail = `the message has ${values} keys and values, but ${limit}`
     return deadEntry(entry, 'too-complex', outcomeOf(inDoubt, entry), detail)
   }
   const missing = neededFeatures(entry) & ~features

@@ -109,13 +109,13 @@ function answer(node: Mailbox, message: AdminRequest): Observable<readonly unkno
   if (message.type === 'reports') return of(replicaReports(node))
   const { group } = message
   const replica = replicasOfNode(node).byGroup.get(group)
-  if (replica === undefined) throw new ClusterError('CLOSED', `it has no replica of ${group}`)
+  if (replica === undefined) throw new ClusterError('CLOSED', `it has no replica of "${group}"`)
   if (message.type === 'change') {
     return replica.change(message.change).pipe(map(({ voters }) => voters))
   }
   if (message.type === 'compact') return replica.disk.compact().pipe(toArray())
   if (replica.store !== undefined) return replica.store.locks(message.after)
-  throw new ClusterError('INVALID_ARGUMENT', `${group} is not a store, and has no locks`)
+  throw new ClusterError('INVALID_ARGUMENT', `"${group}" is not a store, so it has no locks`)
 }
 
 function isRequest(value: unknown): value is AdminRequest {

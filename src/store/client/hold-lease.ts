@@ -76,7 +76,7 @@ export class LeaseHolder {
       next: ({ result }) => {
         if (typeof result !== 'number') {
           const { maxLeaseMs } = result as { readonly maxLeaseMs: number }
-          const issue = `ttlMs: the store allows up to ${maxLeaseMs}, got ${begin.ttlMs}`
+          const issue = `ttlMs: the store allows up to ${maxLeaseMs} ms, got ${begin.ttlMs}`
           return refuse(invalidArgument(this.#what, [issue]))
         }
         this.#lease = result

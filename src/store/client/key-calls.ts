@@ -311,7 +311,8 @@ export class KeyCalls implements StoreView {
     if ('value' in decoded) return entryOf(record, decoded.value, key)
     const issues = decoded.issues.map(ofValue)
     if (rejected === undefined) {
-      const what = `${record.key} at revision ${record.revision} does not match the schema`
+      const stored = `the value of "${record.key}" at revision ${record.revision}`
+      const what = `${stored} does not match the schema`
       throw new ClusterError('VALUE_INVALID', `${what}: ${issues[0]}`, { issues })
     }
     emitTo(rejected, { entry: entryOf(record, value, key), issues })

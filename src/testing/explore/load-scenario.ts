@@ -25,8 +25,8 @@ export async function loadScenario(scenario: Scenario | URL): Promise<Scenario> 
   const candidate = exported[name]
   if (isScenario(candidate)) return currentScenario(candidate)
   const names = Object.keys(exported).join(', ') || 'nothing'
-  const exportName = name === 'default' ? 'as its default export' : `as its export ${name}`
-  throw invalidScenario(`${url.href} has no scenario ${exportName}; it exports ${names}`)
+  const exportName = name === 'default' ? 'as its default' : `named "${name}"`
+  throw invalidScenario(`${url.href} does not export a scenario ${exportName}; it exports ${names}`)
 }
 
 /** Returns whether Node.js refused to import a file because of its extension, such as `.ts`. */

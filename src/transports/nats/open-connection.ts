@@ -182,8 +182,9 @@ function describeCredential(access: NatsAccess): readonly [who: string, advice: 
     const advice = 'that the credentials have not expired or been revoked'
     return [credsFile, `check that the server knows its key or account, and ${advice}`]
   }
-  const who = user === undefined ? 'a client without a user name' : `the user ${user}`
-  return [who, 'check nats.user and its password, nats.credsFile or nats.tokenFile']
+  const who = user === undefined ? 'a client without a user name' : `the user "${user}"`
+  const settings = 'nats.user (with its password), nats.credsFile or nats.tokenFile'
+  return [who, `check whichever you use: ${settings}`]
 }
 
 async function describeClientCertificate({ certFile }: NatsAccess): Promise<string> {

@@ -182,8 +182,8 @@ export class SimCluster {
   checkAccounted(pid: Pid, { node }: NodeInstance): void {
     for (const [to, count] of this.#deliveryCheck.unaccounted(node.incarnation)) {
       const detail =
-        `envelopes from ${pid} to ${to} were neither delivered nor reported as dead letters ` +
-        `(count: ${count})`
+        `envelopes from node ${pid} to node ${to} were neither delivered nor reported as ` +
+        `dead letters (count: ${count})`
       this.#sink.violated('nothing unaccounted', detail)
     }
   }
