@@ -1,6 +1,7 @@
 /** Pids from IPv4 addresses, for members that all have the same name. */
 import { isIPv4 } from 'node:net'
 import { networkInterfaces } from 'node:os'
+import { describeValue } from '../base/describe-value.ts'
 import { ClusterError } from '../model/cluster-error.ts'
 import type { Pid } from '../model/pid.ts'
 
@@ -32,7 +33,7 @@ export function pidOfAddress(address: string): Pid | undefined {
 export function ipv4Pid(address: string = ipv4Address()): Pid {
   const pid = pidOfAddress(address)
   if (pid !== undefined) return pid
-  const message = `${address} is not the IPv4 address of a machine: pass one, or set POD_IP`
+  const message = `${describeValue(address)} is not the IPv4 address of a machine: pass one, or set POD_IP`
   throw new ClusterError('DISCOVERY_FAILED', message)
 }
 

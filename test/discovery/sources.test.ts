@@ -296,6 +296,7 @@ describe('the pid of this process', () => {
   it('is made of the last three numbers of an IPv4 address', () => {
     expect([ipv4Pid('10.1.2.3'), ipv4Pid('10.0.0.1')]).toEqual([66_051, 1])
     expect(clusterErrorOf(() => ipv4Pid('fd00::1')).message).toContain('set POD_IP')
+    expect(clusterErrorOf(() => ipv4Pid({} as never)).message).toMatch(/^an object is not/)
   })
 })
 

@@ -1,7 +1,7 @@
 /** The queue of cells and the shared timer of calls, against plain models. */
 import fc from 'fast-check'
-import { VirtualTimeScheduler } from 'rxjs'
-import { expect, it } from 'vitest'
+import { type SchedulerLike, Subscription, VirtualTimeScheduler } from 'rxjs'
+import { expect, it, vi } from 'vitest'
 import { type Bytes, CellCodec, CellQueue, splitCells } from '../../src/flow/association/cells.ts'
 import { Deadlines } from '../../src/flow/streams/deadlines.ts'
 import { DEFAULT_LIMITS } from '../../src/model/limits.ts'
@@ -75,4 +75,16 @@ it('calls that end in time share one timer, which closing cancels', () => {
   expect(scheduler.actions).toHaveLength(1)
   deadlines.close()
   expect(scheduler.actions).toHaveLength(0)
+})
+
+it('a deadline that throws does not cancel the later ones', () => {
+  const timers: (() => void)[] = []
+  const schedule = (work: () => void) => (timers.push(work), new Subscription())
+  const deadlines = new Deadlines({ now: () => 0, schedule } as SchedulerLike)
+  const later = vi.fn()
+  deadlines.after(1, () => JSON.parse('{'))
+  deadlines.after(2, later)
+  expect(timers[0]).toThrow(SyntaxError)
+  timers[1]!()
+  expect(later).toHaveBeenCalledOnce()
 })

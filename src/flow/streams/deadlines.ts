@@ -63,13 +63,17 @@ export class Deadlines {
     const ring = this.#ring
     // A timer may fire a fraction of a millisecond early.
     const nowMs = Math.max(this.#timerMs, this.#scheduler.now())
-    while (ring.next !== ring && ring.next.dueMs <= nowMs) {
-      const first = ring.next
-      first.unsubscribe()
-      first.work()
+    try {
+      while (ring.next !== ring && ring.next.dueMs <= nowMs) {
+        const first = ring.next
+        first.unsubscribe()
+        first.work()
+      }
+    } finally {
+      // Also if a caller's teardown has thrown: the other calls still need their timeouts.
+      const { dueMs } = ring.next
+      if (ring.next === ring) this.close()
+      else this.#setTimer(dueMs, Math.max(0, dueMs - this.#scheduler.now()))
     }
-    const { dueMs } = ring.next
-    if (ring.next === ring) this.close()
-    else this.#setTimer(dueMs, Math.max(0, dueMs - this.#scheduler.now()))
   }
 }
