@@ -262,7 +262,9 @@ export class Call {
     if (!('value' in decoded)) {
       const { issues } = decoded
       this.hasFailed = true
-      return this.fail(this.invalid(`does not match its schema: ${issues[0]}`, issues))
+      return this.fail(
+        this.invalid(`sent a value that does not match its schema: ${issues[0]}`, issues),
+      )
     }
     subscriber.next(decoded.value)
     this.#consume(cell.end - cell.start)
