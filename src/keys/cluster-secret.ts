@@ -33,7 +33,11 @@ export function parseClusterSecret(text: string): Uint8Array | undefined {
 export const ANY_PID = 'any'
 
 /** Derives the pair of a pid, or that of all nodes. */
-export type PairOf = (pid: Pid | typeof ANY_PID) => KeyPair
+export interface PairOf {
+  (pid: Pid | typeof ANY_PID): KeyPair
+  /** Removes the pair of a pid from the cache. @returns the pair, if it was there */
+  forget(pid: Pid): KeyPair | undefined
+}
 
 /**
  * Returns a function that derives the pair of a pid from the secret of its cluster, once per pid:
@@ -51,6 +55,11 @@ export function derivation(secret: Uint8Array, cluster: string): PairOf {
     const bytes = new Uint8Array(hkdfSync('sha256', secret, '', info, KEY_BYTES))
     const pair = keyPairOf(clamp(bytes))
     remember(pairs, pid, pair, PAIRS_MAX)
+    return pair
+  }
+  pairOf.forget = (pid) => {
+    const pair = pairs.get(pid)
+    pairs.delete(pid)
     return pair
   }
   if (derivations.size >= CLUSTERS_MAX) derivations.clear()

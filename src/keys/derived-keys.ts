@@ -35,7 +35,8 @@ class DerivedKeys extends OwnPair implements KeyRing {
     // The keys of a pid never change.
   }
 
-  removePeer(): void {
-    // The keys of a pid never change.
+  removePeer(pid: Pid): void {
+    const pair = this.#pairOf.forget(pid)
+    if (pair !== undefined) this.forgetSharedSecret(pair.publicKey)
   }
 }

@@ -31,6 +31,10 @@ export abstract class OwnPair {
     return secret
   }
 
+  protected forgetSharedSecret(publicKey: Uint8Array): void {
+    this.#sharedSecrets.delete(String.fromCharCode(...publicKey))
+  }
+
   mac(key: Uint8Array, message: Uint8Array): Uint8Array {
     return createHmac('sha256', key).update(message).digest()
   }

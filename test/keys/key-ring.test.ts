@@ -89,6 +89,16 @@ describe('the secret of a cluster', () => {
 })
 
 describe('derived keys', () => {
+  it('keep nothing of a removed peer, and derive the same again', () => {
+    const keys = derivedKeys(derivation(SECRET, 'replaced'), 1)
+    const ofPeer = () => keys.publicKeysOf(2).flatMap((key) => [key, keys.sharedSecret(key)])
+    const before = ofPeer()
+    expect(ofPeer().map((bytes, index) => bytes === before[index])).toEqual([true, true])
+    keys.removePeer(2)
+    expect(ofPeer().map((bytes, index) => bytes === before[index])).toEqual([false, false])
+    expect(ofPeer()).toEqual(before)
+  })
+
   const pairOf = derivation(SECRET, 'orders')
   const [keys, others] = [derivedKeys(pairOf, 1), derivedKeys(pairOf, 2)]
 

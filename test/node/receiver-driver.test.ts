@@ -103,11 +103,11 @@ class ReceiverHarness {
   }
 
   /** Brings a HELLO for sessions of these pids. */
-  hello(pids: readonly Pid[], connection = CONNECTION): void {
+  hello(pids: readonly Pid[], connection = CONNECTION, asks = false): void {
     const incarnation = '00000000000000aa' as Incarnation
     const offers = pids.map((pid) => ({ pid, incarnation, epoch: 1, settled: 0 }))
     const hello = { type: 'hello', version: 2, nonce: 1, cluster: 'test', to: 9 } as const
-    this.frame([encodeFrame({ ...hello, ...PLAIN_HELLO, offers })], connection)
+    this.frame([encodeFrame({ ...hello, ...PLAIN_HELLO, asks, offers })], connection)
   }
 
   /** Brings one DATA frame with a batch of small integers for each sender, from sequence number 1. */
@@ -129,8 +129,8 @@ class ReceiverHarness {
     )
   }
 
-  run(): void {
-    this.#world.run(100)
+  run(ms = 100): void {
+    this.#world.run(ms)
   }
 
   /** Brings a frame. */
@@ -140,6 +140,26 @@ class ReceiverHarness {
 }
 
 describe('a receiver driver', () => {
+  it('forgets silent connections without a session, although the transport reports no end', () => {
+    const harness = new ReceiverHarness()
+    const known = () =>
+      [CONNECTION, 'left', 'asked', 'refused'].filter((one) => harness.driver.knows(one))
+    harness.driver.addMember(3)
+    harness.hello([3], 'left')
+    harness.frame([encodeFrame({ type: 'leave', ended: [{ pid: 3, epoch: 1 }] })], 'left')
+    harness.hello([4], 'asked', true)
+    harness.hello([5], 'refused')
+    harness.run(9_000)
+    harness.hello([6], 'early')
+    expect(known()).toEqual([CONNECTION, 'left', 'asked', 'refused'])
+    harness.frame([encodeFrame({ type: 'ping', token: 1, requestsReports: false })], 'refused')
+    harness.run(1_000)
+    harness.hello([7], 'late')
+    expect(known()).toEqual([CONNECTION, 'refused'])
+    harness.hello([3], 'left')
+    expect(harness.sent.at(-1)).toMatchObject({ type: 'welcome', sessions: [{ pid: 3 }] })
+  })
+
   it('takes batches after the effects of their step, and acknowledges all of them at once', () => {
     const harness = new ReceiverHarness()
     harness.subscribe(({ msg }) => {

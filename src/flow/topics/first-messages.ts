@@ -67,6 +67,7 @@ export class FirstMessages implements Rendezvous {
 
   loaded(association: Association): void {
     if (this.#finding?.closed === true || this.#loaded.has(association.pid)) return
+    if (this.#finding === undefined) this.#forgetFormerPeers()
     this.#loaded.add(association.pid)
     for (const entry of [...this.#kept]) {
       if (this.#sender.send(entry.message, association)) entry.isHeard = true
@@ -89,6 +90,13 @@ export class FirstMessages implements Rendezvous {
 
   close(): void {
     this.#finding?.unsubscribe()
+  }
+
+  /** A node that never publishes would remember every peer that it has had. */
+  #forgetFormerPeers(): void {
+    const { peers } = this.#mesh
+    if (this.#loaded.size <= 2 * peers.size) return
+    for (const pid of this.#loaded) if (!peers.has(pid)) this.#loaded.delete(pid)
   }
 
   #forget(): void {

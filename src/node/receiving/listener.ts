@@ -62,11 +62,7 @@ export class Listener {
       bound: (at) => this.#onBound(at),
       failed: (error) => this.#onBindFailed(error),
       frame: (connection, frame) => this.#route(connection, frame).frame(connection, frame),
-      disconnected: (connection) => {
-        const receiver = this.#routes.get(connection)?.receiver ?? receiverOf()
-        this.#routes.delete(connection)
-        receiver.disconnected(connection)
-      },
+      disconnected: (connection) => this.forget(connection),
       limited: (detail) => events.next({ type: 'bad-frame', detail }),
       closed: () => {
         // A binding that failed closes too, during or after the next attempt.
@@ -95,6 +91,13 @@ export class Listener {
 
   disconnect(pid: Pid): void {
     this.#binding?.disconnect?.(pid)
+  }
+
+  /** Drops all that is known of a connection. If it is still open, it has to send HELLO again. */
+  forget(connection: ConnectionId): void {
+    const receiver = this.#routes.get(connection)?.receiver ?? this.#parts.receiverOf()
+    this.#routes.delete(connection)
+    receiver.disconnected(connection)
   }
 
   /** Hands a new channel the connections that were waiting for it. */

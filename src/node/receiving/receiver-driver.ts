@@ -23,6 +23,7 @@ import { FRAME_COST_BYTES, ReceiverBudgets } from './receiver-budgets.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import type { Subject } from 'rxjs'
 import { decodeFrame } from '../../protocol/wire/decode-frame.ts'
+import { abandonedConnections } from '../../protocol/receiver/abandoned.ts'
 import { admitsKey } from '../../protocol/receiver/receiver-keys.ts'
 import { isExpected } from '../../protocol/receiver/caller-frames.ts'
 import { stepReceiver } from '../../protocol/receiver/receiver.ts'
@@ -32,6 +33,8 @@ import { isGroupChannel } from '../../model/channel.ts'
 const ACK_DELAY_MS = 5
 /** Long enough for the answer to a write to carry it. */
 const GROUP_ACK_DELAY_MS = 25
+/** The shortest time between two searches for abandoned connections. */
+const SWEEP_MS = 1_000
 
 const NO_MEMBERS: ReadonlySet<Pid> = new Set()
 
@@ -89,7 +92,7 @@ export interface SenderObserver {
 export interface ReceiverParts {
   readonly environment: Environment
   readonly binding: Pick<Binding, 'send' | 'throttle' | 'disconnect'> &
-    Required<Pick<ReceiverContext, 'mayClaim'>>
+    Required<Pick<ReceiverContext, 'mayClaim'>> & { forget(connection: ConnectionId): void }
   readonly receiver: Receiver
   readonly senders: SenderObserver
   readonly events: Pick<Subject<NodeEvent>, 'next'>
@@ -114,6 +117,7 @@ export class ReceiverDriver {
   #inbox: BatchConsumer | undefined
   #askers: AskerConsumer | undefined
   #heard: Set<ConnectionId | undefined> | undefined
+  #sweptMs = -Infinity
   #flushScheduled = false
   #flushDelayed = false
   #onClosed: (() => void) | undefined
@@ -314,9 +318,20 @@ export class ReceiverDriver {
 
   #noteCallers({ connection, frame }: Extract<ReceiverEvent, { readonly type: 'frame' }>): void {
     if (frame.type !== 'hello' && frame.type !== 'proof') return
+    if (frame.type === 'hello') this.#forgetAbandoned()
     for (const { pid } of frame.offers) {
       const isAccepted = this.#receiver.sessions.get(pid)?.connection === connection
       if (isAccepted) this.#senders.senderConnected?.(pid)
+    }
+  }
+
+  /** Only a HELLO adds a connection, so this needs no timer. */
+  #forgetAbandoned(): void {
+    const nowMs = this.#environment.monotonicMs()
+    if (nowMs - this.#sweptMs < SWEEP_MS) return
+    this.#sweptMs = nowMs
+    for (const connection of abandonedConnections(this.#receiver, nowMs)) {
+      this.#binding.forget(connection)
     }
   }
 

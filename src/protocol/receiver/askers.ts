@@ -42,7 +42,8 @@ export function onQuestion(
   const { askers, keys, pid, incarnation } = receiver
   const challenge = keys === undefined ? undefined : context.challenge()
   const known = possibleEndpoint(endpoint)
-  remember(askers, connection, { endpoint: known, challenge }, ASKERS_MAX)
+  const askedMs = context.monotonicMs?.() ?? 0
+  remember(askers, connection, { endpoint: known, askedMs, challenge }, ASKERS_MAX)
   if (keys === undefined || challenge === undefined) {
     if (refuseOlder(receiver, connection, nonce, offers[0], context, effects)) return
     const asker = offers[0] && { pid: offers[0].pid, endpoint: known, publicKeys: EMPTY_LIST }

@@ -88,6 +88,7 @@ export interface Handshake {
 export interface Asker {
   /** Where the node that asks listens. */
   readonly endpoint: string
+  readonly askedMs: number
   /** What it must prove; undefined without keys, and once it has answered. */
   challenge: Uint8Array | undefined
 }
