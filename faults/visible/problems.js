@@ -26,7 +26,7 @@ export const PROBLEMS = {
   'failing-handler': {
     plant: atNode3('failing'),
     isInMetrics: above(0, 'call_errors_total', ...PRICE, 'code="NO_DATABASE"'),
-    sentence: /calls to “price” fail on node 3, with NO_DATABASE\./,
+    sentence: /calls to “price” on node 3 are failing with NO_DATABASE\./,
     alert: 'CallsFail',
   },
   'slow-handler': {

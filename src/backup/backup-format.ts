@@ -64,7 +64,8 @@ export function parseHeader(line: string): BackupHeader {
   if (isCount(version) && version > VERSION && typeof group === 'string') {
     const advice = 'restore it with the release that wrote it'
     throw invalidBackup(
-      `the backup has version ${version}, but this release reads ${VERSION}: ${advice}`,
+      `the backup has format version ${version}, but this release reads only version ` +
+        `${VERSION}: ${advice}`,
     )
   }
   if (typeof group !== 'string' || !isCount(revision) || !isCount(keys)) {

@@ -76,7 +76,7 @@ export async function restoreReplica(
     const { group = options.group, last, membership } = await verifyImage(handle, file)
     if (group === undefined) {
       throw invalidArgument('restoreReplica', [
-        `group: expected a name, because ${file} does not contain one`,
+        `group: expected a name, because ${file} does not record the name of its group`,
       ])
     }
     const image = (): ReplicaImage => ({ group, last, membership, parts: imageParts(handle, file) })

@@ -46,7 +46,7 @@ export async function backupStore<Value, Input>(
       if (!isClusterError(error, 'REVISION_COMPACTED')) throw error
     }
   }
-  const cause = 'either members keep failing, or the backup is taking over 10 minutes'
+  const cause = 'either members keep failing, or the backup takes longer than 10 minutes'
   throw new ClusterError(
     'REVISION_COMPACTED',
     `the backup was abandoned after its revision became unavailable ${ATTEMPTS} times: ${cause}`,

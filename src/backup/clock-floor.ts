@@ -21,13 +21,13 @@ export function floorAbove(highest: number, warn: (problem: string) => void = wa
     const problem = `this machine's clock says that the year is ${now.getUTCFullYear()}`
     throw new ClusterError(
       'RESTORE_FAILED',
-      `${problem}, and revisions are derived from the current time: set the clock`,
+      `${problem}, and revisions are derived from the current time: correct the clock`,
     )
   }
   if (floor > highest) return floor
   warn(
-    "this machine's clock is behind the saved revisions or indexes, so fencing tokens may be " +
-      'reused',
+    "new revisions and log indexes are derived from the current time, but this machine's clock " +
+      'is behind the saved values, so fencing tokens may be reused',
   )
   return Math.max(highest + 1, Math.min(FLOOR_MAX, highest + GAP))
 }

@@ -42,7 +42,8 @@ export async function protectFormer(
   if (former === undefined) return
   const losesKeys = next.keys === 0 && (former.keys ?? 0) > 0
   if (losesKeys && !force) {
-    const problem = `the store is empty, so ${path} (keys: ${former.keys}) was not replaced`
+    const keys = former.keys === 1 ? '1 key' : `${former.keys} keys`
+    const problem = `the store is empty, so the backup ${path}, which has ${keys}, was not replaced`
     throw new ClusterError(
       'NOT_READY',
       `${problem}: restore that backup, or pass --force (force: true)`,
@@ -58,7 +59,11 @@ export async function protectFormer(
   // Not every file system has links.
   await link(path, kept).catch(() => rename(path, kept))
   const other = `belongs to a different group (${JSON.stringify(former.group)})`
-  const why = isOther ? other : losesKeys ? 'contains keys' : 'is newer than this backup'
+  const why = isOther
+    ? other
+    : losesKeys
+      ? 'has keys that this empty backup lacks'
+      : 'is newer than this backup'
   warn(`the existing ${path} ${why}, so it was kept as ${kept}`)
 }
 

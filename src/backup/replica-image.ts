@@ -69,7 +69,9 @@ export async function verifyImage(
     if (part[0] === LABEL) label = JSON.parse(Buffer.from(part).toString('utf8', 1)) as typeof label
   }
   if (label.version > VERSION) {
-    throw invalidBackup(`${path} has version ${label.version}, but this release reads ${VERSION}`)
+    throw invalidBackup(
+      `${path} has format version ${label.version}, but this release reads only version ${VERSION}`,
+    )
   }
   return { ...(decoder.head as SnapshotHead), group: label.group }
 }

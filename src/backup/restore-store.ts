@@ -186,7 +186,7 @@ async function send(link: StoreLink, command: StoreCommand): Promise<Revision> {
   const { result } = await link.answer(link.access.upkeep(command), { isAbortable })
   const { outcome, revision, noRoomAt } = result as TransactResult
   if (noRoomAt !== undefined) {
-    const advice = "none of its keys were written. Each disk needs room for twice the store's size"
+    const advice = "no keys were written. Each disk needs room for twice the store's size"
     throw new ClusterError(
       'RESTORE_FAILED',
       `the backup does not fit on the disk of member ${noRoomAt}, so ${advice}`,
@@ -199,8 +199,8 @@ async function send(link: StoreLink, command: StoreCommand): Promise<Revision> {
     )
   }
   if (outcome !== 'no-lease') return revision
-  const cause = `either another restore has started, or this one stalled for ${RESTORE_TTL_MS / 1_000} s`
-  throw new ClusterError('RESTORE_FAILED', `${cause}; none of its keys were written`)
+  const cause = `either another restore started, or this one stalled for ${RESTORE_TTL_MS / 1_000} s`
+  throw new ClusterError('RESTORE_FAILED', `the restore wrote no keys: ${cause}`)
 }
 
 /** What a lock protects may have seen higher tokens from the backup's group, and refuse its holder. */
@@ -210,7 +210,7 @@ async function warnOfLocks(link: StoreLink, { revision }: BackupHeader): Promise
   if (records.length === 0) return
   const names = records.map(({ key }) => JSON.stringify(key.slice(prefix.length))).join(', ')
   link.access.warn(
-    `the locks that are currently held (${names}) keep their tokens: if the backup of ` +
-      `revision ${revision} is from a different group, restart the lock holders`,
+    `the locks that are currently held (${names}) keep their fencing tokens: if the backup ` +
+      `(revision ${revision}) is from a different group, restart the lock holders`,
   )
 }

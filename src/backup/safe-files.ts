@@ -126,7 +126,7 @@ async function replace<T>(
 async function withScratchFile<T>(use: (path: string) => Promise<T>): Promise<T> {
   const folder = await mkdtemp(join(tmpdir(), 'rx-cluster-')).catch((error: unknown) => {
     throw fileError(
-      `reading from a pipe needs a temporary directory (set TMPDIR): cannot write to ${tmpdir()}`,
+      `using a pipe requires a temporary directory (set TMPDIR): cannot write to ${tmpdir()}`,
       error,
     )
   })

@@ -19,7 +19,7 @@ export function describeValue(value: unknown): string {
   if (typeof value === 'bigint') return `${truncate(value.toString())}n`
   if (typeof value === 'function') return 'a function'
   if (typeof value === 'symbol') return 'a symbol'
-  if (Array.isArray(value)) return `an array of ${value.length}`
+  if (Array.isArray(value)) return `an array of length ${value.length}`
   if (ArrayBuffer.isView(value)) return `${value.byteLength} bytes`
   if (value instanceof Date) return 'a date'
   return typeof value === 'object' && value !== null ? 'an object' : String(value)

@@ -155,7 +155,8 @@ async function init(path: string, options: InitOptions): Promise<void> {
   const former = await formerConfig(path, options)
   if (transportOf(former.peers[0]?.endpoint ?? '') === 'nats') {
     throw new CommandError(
-      `${path} uses NATS: add the peer to the file, and its user to the server`,
+      `${path} uses NATS, so --add cannot extend it: add the peer to the file by hand, and ` +
+        'create a user for that peer on the NATS server',
     )
   }
   const isTls = options.tls === true || transportOf(former.peers[0]?.endpoint ?? '') === 'tls'
@@ -176,7 +177,9 @@ async function init(path: string, options: InitOptions): Promise<void> {
   const certificates = certificateDirectory(resolvePaths(decoded, path).tls)
   const tlsDir = certificates && (relative('', certificates) || '.')
   if (tlsDir !== undefined && options.add === true && !(await exists(join(tlsDir, 'ca.crt')))) {
-    throw new CommandError(`${tlsDir} has no ca.crt: run this on the machine with the CA`)
+    throw new CommandError(
+      `the directory "${tlsDir}" has no ca.crt: run this command on the machine that has the CA`,
+    )
   }
   const secretFile = await secretFileOf(path, former, options)
   const isLocal = peers.every(({ endpoint }) => isLoopback(endpoint))
@@ -217,7 +220,9 @@ async function init(path: string, options: InitOptions): Promise<void> {
   const keys = CLIENT_PIDS.map((pid) =>
     isTls ? join(dir, `node-${pid}.*`) : keyFileOf(dir, pid),
   ).join(' and ')
-  console.log(`\n${escapeText(`The store commands run on ${hosts[0]}: copy ${keys} there too.`)}`)
+  console.log(
+    `\n${escapeText(`To run the store commands on ${hosts[0]}, copy ${keys} there too.`)}`,
+  )
 }
 
 /** Returns the config that the new nodes join; one without peers where it is new. */
@@ -406,12 +411,14 @@ function summary(
   const count = `${nodes.length} new ${nodes.length === 1 ? 'node' : 'nodes'}`
   return [
     `${path} has ${count}.`,
-    ...(keyFile === undefined ? [] : [`Their ${secrets} are in ${dirname(keyFile)}.`]),
+    ...(keyFile === undefined
+      ? []
+      : [`The ${secrets} are in the directory "${dirname(keyFile)}".`]),
     ...(secretFile === undefined ? [] : [`The cluster secret is in ${secretFile}.`]),
     '',
     isLocal
       ? 'Start each node in its own terminal, and type a line into one of them:'
-      : `Copy the config to every machine, with ${secretFile === undefined ? 'the key of its new node' : 'the secret'}, and start that node:`,
+      : `Copy the config to every machine, give each new node ${secretFile === undefined ? 'its key' : 'the secret'}, and start the new nodes:`,
     '',
     ...next.map((command) => `  ${command}`),
   ]

@@ -130,7 +130,7 @@ async function createAll(configPath: string, options: KeygenOptions): Promise<Cr
   }
   if (namedNodes(config).some(({ bind }) => transportOf(bind) === 'nats')) {
     throw new CommandError(
-      `${configPath} uses NATS, which does not use these keys: add users to the NATS server ` +
+      `${configPath} uses NATS, so its nodes do not need keys: add users to the NATS server ` +
         'instead',
     )
   }
@@ -144,7 +144,7 @@ async function createAll(configPath: string, options: KeygenOptions): Promise<Cr
     })
     if (write) await replaceFile(configPath, text)
   })
-  const note = `the nodes' secret keys are in ${dir}`
+  const note = `the nodes' secret keys are in the directory "${dir}"`
   return { result: { nodes, config: JSON.parse(text) }, text: write ? '' : text, note }
 }
 
@@ -169,15 +169,15 @@ async function updateCertificates(
   if (options.newCa ?? options.dropOldCa) {
     if (options.newCa) await addCa(directory)
     else await dropOldCas(directory, all)
-    const found = `${caFile} has ${options.newCa ? 'the new' : 'only the'} CA ${await signerName()}`
+    const found = `${caFile} now has ${options.newCa ? 'the new' : 'only the'} CA ${await signerName()}`
     const next = options.newCa ? ', and then renew the certificates' : ''
-    return { result: { caFile }, text: '', note: `${found}: copy it to every node${next}` }
+    return { result: { caFile }, text: '', note: `${found}: copy this file to every node${next}` }
   }
   const nodes = all.filter((node) => !existsSync(node.certFile))
   if (nodes.length === 0) {
     throw new CommandError(
-      `every node already has a certificate in ${directory}: to renew a certificate, first ` +
-        'remove it and its key',
+      `every node already has a certificate in the directory "${directory}": to renew a ` +
+        'certificate, first remove it and its key',
     )
   }
   const pids = nodes.map(({ pid }) => pid)
@@ -186,8 +186,8 @@ async function updateCertificates(
     result: { nodes },
     text: '',
     note:
-      `created certificates in ${directory} for these pids: ${pids.join(', ')}. They are ` +
-      `signed by the CA ${await signerName()}`,
+      `created ${pids.length === 1 ? 'a certificate for node' : 'certificates for nodes'} ` +
+      `${pids.join(', ')} in the directory "${directory}", signed by the CA ${await signerName()}`,
   }
 }
 

@@ -89,7 +89,7 @@ async function show(path: string, { json, svg, last, width }: ShowOptions): Prom
 async function readRecording(path: string): Promise<Recording> {
   const bytes = await readFile(path).catch((cause: unknown) => {
     const reason = cause instanceof Error ? cause.message : String(cause)
-    const message = `cannot read ${path}: ${reason}: check its path and its permissions`
+    const message = `cannot read ${path}: ${reason}; check the path and the file's permissions`
     throw new ClusterError('RECORDING_INVALID', message, { cause })
   })
   const { text, problem } = decodeUtf8(bytes)

@@ -243,7 +243,7 @@ export class MessageDecoder {
     if (type === EXT_BIGINT && length === 8) return reader.int64()
     if (type === EXT_UNDEFINED && length === 1 && reader.uint8() === 0) return undefined
     if (type === EXT_INVALID_DATE && length === 1 && reader.uint8() === 0) return new Date(NaN)
-    throw new NotDecodableError(`unknown extension of type ${type} and ${length} bytes`)
+    throw new NotDecodableError(`unknown extension of type ${type} and length ${length}`)
   }
 
   #timestamp(length: number): Date {

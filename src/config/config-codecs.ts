@@ -177,7 +177,7 @@ const NatsCodec = discreet<unknown>(NATS_OBJECT, isRecord).pipe(
 /** The fields of every form of the file. */
 export const COMMON_FIELDS = {
   ...LIMIT_FIELDS,
-  $schema: refinement<string>('text', (value) => typeof value === 'string'),
+  $schema: refinement<string>('a string', (value) => typeof value === 'string'),
   cluster: refinement<string>(
     `a name of 1 to ${CLUSTER_LENGTH_MAX} characters`,
     (value) =>

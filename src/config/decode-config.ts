@@ -30,8 +30,8 @@ const FORMS: readonly Form[] = [
   { keys: Object.keys(SELF_FIELDS), decode: decodeSelfForm },
 ]
 const EXPECTED_FORMS =
-  `either peers (a list), or ${COMPUTED_KEYS.join(', ')}, ` +
-  'or endpoint (of this node, which discovers its peers)'
+  `exactly one of "peers" (a list of nodes), computed addresses (${COMPUTED_KEYS.join(', ')}) ` +
+  'or "endpoint" (for a node that discovers its peers)'
 
 /** For a file with the fields of several forms, or of none: checks each field alone. */
 const AnyForm = strictObject(

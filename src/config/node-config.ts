@@ -41,7 +41,8 @@ export function nodeConfig(
   const config = withMember(clusterConfig, pid, overrides)
   const self = config.members.get(pid)
   if (self === undefined) {
-    const message = `pid ${pid} is not in the config, which lists ${listPids(config)}`
+    const listed = `${config.members.size === 1 ? 'pid' : 'pids'} ${listPids(config)}`
+    const message = `pid ${pid} is not in the config, which lists ${listed}`
     throw new ClusterError('PID_NOT_IN_CONFIG', message)
   }
   const { secretKey, clusterSecret, ...settings } = overrides

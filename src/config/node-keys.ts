@@ -36,9 +36,9 @@ export function publicKeyOf(pid: Pid, text: string | undefined): string | undefi
   if (secretKey === undefined) return undefined
   if (isClamped(secretKey)) return formatKey(keyPairOf(secretKey).publicKey)
   const message =
-    `node ${pid} was given a secret key that may be a public key: pass what rx-cluster keygen ` +
-    "wrote to the key file, or add the node's publicKey to its config if another program " +
-    'created the keys'
+    `node ${pid} was given a secret key that may be a public key: use the key file that ` +
+    "rx-cluster keygen wrote or, if another program created the keys, add the node's " +
+    'publicKey to its config'
   throw new ClusterError('KEY_IS_PUBLIC', message)
 }
 
@@ -67,7 +67,7 @@ export function nodeKeys(
 function fromClusterSecret(config: Config, { pid }: Member, text: string): KeyRing {
   if (listsKeys(config)) {
     const advice = 'remove every publicKey, or pass the secret key of the node instead'
-    const message = `the config lists public keys, but a cluster secret is given: ${advice}`
+    const message = `the config lists public keys, but a cluster secret was given: ${advice}`
     throw new ClusterError('KEYS_CONFLICT', message)
   }
   return derivedKeys(derivation(secretOf(text), config.cluster), pid)
@@ -85,7 +85,8 @@ export function tlsKeys(config: Config, { pid, bind }: Member, secrets: Secrets)
     const advice = isTls
       ? 'use a cluster secret or certificates, and unset RX_CLUSTER_KEY_FILE'
       : 'pass no secret, and unset RX_CLUSTER_KEY_FILE and RX_CLUSTER_SECRET_FILE'
-    const message = `node ${pid} has a ZeroMQ key, which ${bind} cannot use: ${advice}`
+    const given = secrets.clusterSecret === undefined ? 'a ZeroMQ key' : 'a cluster secret'
+    const message = `node ${pid} has ${given}, which ${bind} cannot use: ${advice}`
     throw new ClusterError('KEYS_CONFLICT', message)
   }
   refuseCertificates({ pid, tls: config.tls }, undefined, {})
@@ -129,7 +130,8 @@ function isPublicError(pid: number, pidOfKey: number, isSecret: boolean): Cluste
   const message = isSecret
     ? exposed
     : `node ${pid} was given the public key of pid ${pidOfKey} as its secret key: ` +
-      `pass the secret key, which rx-cluster keygen writes to a file. Alternatively, ${exposed}`
+      'pass the secret key, which rx-cluster keygen writes to a file. ' +
+      `The other possibility is that ${exposed}`
   return new ClusterError('KEY_IS_PUBLIC', message)
 }
 
@@ -137,10 +139,10 @@ function mismatchError(config: Config, self: Member, publicKey: Uint8Array): Clu
   const text = formatKey(publicKey)
   const other = [...config.members.values()].find((member) => publicKeyTexts(member).includes(text))
   const listed = publicKeysOf(self).map(fingerprint).join(' and ')
-  const holder = other === undefined ? 'which is not in the config' : `the key of pid ${other.pid}`
+  const holder = other === undefined ? 'not in the config' : `the key of pid ${other.pid}`
   const message =
     `the secret key of node ${self.pid} does not match its public key in the config: ` +
-    `it belongs to ${fingerprint(publicKey)}, ${holder}, and the config has ${listed}. ` +
-    'Pass the secret key of this pid, or correct its publicKey'
+    `the secret key belongs to the public key ${fingerprint(publicKey)} (${holder}), but the ` +
+    `config lists ${listed} for this node. Pass this node's secret key, or correct its publicKey`
   return new ClusterError('KEY_MISMATCH', message)
 }

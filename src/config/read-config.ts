@@ -63,8 +63,10 @@ function readFile(path: string | URL, name: string): Promise<Uint8Array> {
     if (looksSecret(name)) throw looksLikeSecret(name)
     const reason = cause instanceof Error ? cause.message : String(cause)
     const isMissing = (cause as NodeJS.ErrnoException).code === 'ENOENT'
-    const other = isMissing ? 'or write one with rx-cluster init' : 'and its permissions'
-    const message = `cannot read the config ${name}: ${reason}: check its path, ${other}`
+    const other = isMissing
+      ? 'or create a config with rx-cluster init'
+      : "and the file's permissions"
+    const message = `cannot read the config ${name}: ${reason}; check the path ${other}`
     throw new ClusterError('CONFIG_UNREADABLE', message, { cause })
   })
 }
@@ -106,9 +108,9 @@ function parse(name: string, text: string): unknown {
     // The error of the parser repeats a part of the text. The keys of a config are public.
     const isObject = /^\s*\{/.test(text)
     if (/secret/i.test(text) || (!isObject && looksSecret(text))) {
-      const [position = 'there'] =
+      const [position = 'an unknown position'] =
         /^line \d+, column \d+/.exec(describeJsonError(text, cause)) ?? []
-      const advice = `correct it (${position}), and keep secrets in separate files`
+      const advice = `correct the syntax error at ${position}, and keep secrets in separate files`
       const message = `${name} is not JSON, and may hold a secret: ${advice}`
       throw new ClusterError('CONFIG_NOT_JSON', message)
     }

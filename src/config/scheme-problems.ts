@@ -6,8 +6,8 @@ import type { Config } from './config.ts'
 /** Returns why an endpoint cannot be in one cluster with another; undefined where it can. */
 export function mixedSchemes(endpoint: string, other: string): string | undefined {
   if (transportOf(endpoint) === transportOf(other)) return undefined
-  const expected = `the scheme of ${describeValue(other)}, because a cluster cannot mix these schemes`
-  return `expected ${expected}, got ${describeValue(endpoint)}`
+  const found = `got ${describeValue(endpoint)}: a cluster cannot mix these schemes`
+  return `expected the same scheme as ${describeValue(other)}, ${found}`
 }
 
 /** Returns the problems of a decoded config, each as `path: expected …, got …`. */
@@ -35,7 +35,8 @@ export function schemeProblems({
         (isNats &&
           node.bind !== node.endpoint &&
           `expected the endpoint ${describeValue(node.endpoint)}, got ${describeValue(node.bind)}`),
-      [`${path}publicKey`]: withoutKeys && node.publicKey && `expected none, as ${withoutKeys}`,
+      [`${path}publicKey`]:
+        withoutKeys && node.publicKey && `expected none, because ${withoutKeys}`,
     }
     for (const [key, problem] of Object.entries(found))
       if (problem) problems.push(`${key}: ${problem}`)

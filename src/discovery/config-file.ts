@@ -110,6 +110,6 @@ async function readMembers(path: string): Promise<Peers> {
   if (self === undefined) {
     return frozenMap([...members].map(([pid, member]) => [pid, frozenPeer(member)] as const))
   }
-  const message = `${path} has no members: list them as peers`
+  const message = `${path} does not list any members: add them under "peers"`
   throw new ClusterError('CONFIG_INVALID', message, { issues: ['peers: expected a list'] })
 }

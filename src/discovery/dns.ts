@@ -168,8 +168,8 @@ interface PidRule {
 function pidRule({ srv, pid = srv === undefined ? 'ipv4' : 'ordinal' }: DnsOptions): PidRule {
   if (typeof pid === 'function') return { of: pid, lack: undefined, graceMs: GRACE_MS }
   return pid === 'ordinal'
-    ? { of: ({ host }) => pidOfHost(host), lack: 'no ordinal', graceMs: GRACE_MS }
-    : { of: ({ host }) => pidOfAddress(host), lack: 'no IPv4 address' }
+    ? { of: ({ host }) => pidOfHost(host), lack: 'no ordinal in the host name', graceMs: GRACE_MS }
+    : { of: ({ host }) => pidOfAddress(host), lack: 'not an IPv4 address' }
 }
 
 /** Returns the peers of the records that have a pid, and reports the others. */
@@ -193,7 +193,7 @@ function peersOf(
   if (issues.length === 0) reports.works()
   else
     reports.failed(
-      failure(name, `${issues.join(', ')}; use the pid option to map them to pids`, issues),
+      failure(name, `${issues.join(', ')}; use the pid option to map each host to a pid`, issues),
     )
   // Servers rotate their records. Of two that claim a pid, always the same one has to count.
   return peers.sort((a, b) => (a.endpoint < b.endpoint ? -1 : 1))
@@ -201,8 +201,12 @@ function peersOf(
 
 function failure(name: string, cause: unknown, issues?: readonly string[]): ClusterError {
   const reason = cause instanceof Error ? cause.message : String(cause)
-  return new ClusterError('DISCOVERY_FAILED', `cannot discover the members of ${name}: ${reason}`, {
-    cause,
-    issues,
-  })
+  return new ClusterError(
+    'DISCOVERY_FAILED',
+    `cannot discover the members of "${name}": ${reason}`,
+    {
+      cause,
+      issues,
+    },
+  )
 }

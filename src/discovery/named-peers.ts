@@ -127,6 +127,6 @@ export class NamedPeers {
 /** Creates the error that says which member names too many peers. */
 export function tooManyUnreached({ endpoint }: AskedMember, leftOut: number): ClusterError {
   const cause = `none of the last ${UNREACHED_MAX} peers it listed can be reached`
-  const message = `ignoring ${leftOut} peers listed by ${endpoint}: ${cause}`
+  const message = `ignoring ${leftOut} of the peers listed by ${endpoint}: ${cause}`
   return new ClusterError('PEER_INVALID', message)
 }

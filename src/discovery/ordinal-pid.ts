@@ -41,9 +41,9 @@ export function ordinalPid(variables: NodeJS.ProcessEnv = process.env): Pid {
   if (pid !== undefined) return pid
   const found = index
     ? `POD_INDEX is ${describeValue(index)}`
-    : `the name is ${describeValue(host)}`
+    : `the pod or host name is ${describeValue(host)}`
   const message =
-    `this process has no ordinal from 0 to ${PID_MAX - 1}: ${found}. ` +
+    `cannot find an ordinal (0 to ${PID_MAX - 1}) for this process: ${found}. ` +
     'Run it in a StatefulSet, set POD_NAME to a name such as orders-0, or choose a pid'
   throw new ClusterError('DISCOVERY_FAILED', message)
 }

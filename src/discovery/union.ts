@@ -21,7 +21,8 @@ import { mergerOf } from './merge-peers.ts'
 export function union(...sources: readonly Observable<Peers>[]): Observable<Peers> {
   const wrong = sources.findIndex((source) => !AN_OBSERVABLE.accepts(source))
   if (sources.length === 0 || wrong !== -1) {
-    const found = wrong === -1 ? 'nothing' : `something else as source ${wrong + 1}`
+    const found =
+      wrong === -1 ? 'nothing' : `a value that is not an Observable (argument ${wrong + 1})`
     throw invalidArgument('union', [`sources: expected Observables of peers, got ${found}`])
   }
   return new PeerSource((node) => {

@@ -104,7 +104,7 @@ export class Flow {
   /** Returns the default of a sink `rejected`: one warning per definition. */
   warnOfRejected({ kind, name }: { kind: string; name: string }): Sink<RejectedMessage> {
     return ({ envelope, issues }) => {
-      const what = `${kind} ${name}`
+      const what = `${kind} "${name}"`
       const problem = `a value from node ${envelope.pid} does not match the schema of ${what}`
       this.#warnOnce(
         what,

@@ -114,7 +114,9 @@ export function serve<Request extends AnySchema, Value extends AnySchema>(
     stream.onFailed = (error, isLate) => {
       if (failed !== undefined) guarded(() => emitTo(failed, { envelope, error }))
       else if (isLate)
-        flow.mesh.environment.warn?.(`the cleanup of ${name} failed: ${messageOf(error)}`)
+        flow.mesh.environment.warn?.(
+          `the cleanup of stream "${definition.name}" failed: ${messageOf(error)}`,
+        )
     }
     const onLateError = (error: unknown): void => stream.onFailed?.(error, true)
     const values = (): Observable<unknown> =>

@@ -135,7 +135,7 @@ export class Introductions {
         return { type: 'answered', endpoint, pid }
       }
       this.twins.next({ endpoint: listener.endpoint, incarnation })
-      return { type: 'contested', endpoint, reason: `it has pid ${pid} too` }
+      return { type: 'contested', endpoint, reason: `it also has pid ${pid}` }
     }
     const rival = others.find((one) => one.pid === pid && one.endpoint !== this.#endpoint)
     if (rival !== undefined) {

@@ -66,7 +66,7 @@ async function join(options: JoinOptions, isClient: boolean): Promise<ClusterNod
   const node = await firstValueFrom(openMember(plan, transport))
   if (isLocal && host === undefined && endpoint === undefined && !isClient) {
     const { environment = systemEnvironment } = shared
-    const joined = `node ${node.pid} has joined "${node.cluster}" on this host only`
+    const joined = `node ${node.pid} joined "${node.cluster}" on this host only`
     const advice = `pass dns or seeds to reach other machines, or host: '${LOOPBACK}' to stay local`
     environment.warn?.(`${joined}: ${advice}`)
   }
@@ -97,7 +97,7 @@ function allowNoSecret(settings: JoinSettings): void {
     `${SECRET_VARIABLES.clusterSecretFile} to the path of its file`
   const advice = `create one with "rx-cluster keygen --shared", and set ${variables}`
   const how = scheme === 'tls' ? 'over TLS' : 'between machines'
-  throw new ClusterError('KEYS_MISSING', `joining ${cluster} ${how} needs a secret: ${advice}`)
+  throw new ClusterError('KEYS_MISSING', `joining "${cluster}" ${how} needs a secret: ${advice}`)
 }
 
 async function addressOf(settings: JoinSettings, { POD_IP }: NodeJS.ProcessEnv): Promise<string> {

@@ -31,7 +31,7 @@ export function lookUp(
       )
   return records.pipe(
     first(),
-    timeout({ first: TIMEOUT_MS, scheduler, with: () => fail('no name server has answered') }),
+    timeout({ first: TIMEOUT_MS, scheduler, with: () => fail('no name server answered') }),
     // The target "." means that there is no such service. Node.js reports it as "".
     map((found) => found.filter((one) => one.name !== '' && one.name !== '.')),
     map((found) => (found.length > 0 ? found : fail('it has no records'))),
@@ -40,8 +40,9 @@ export function lookUp(
     ),
     catchError((cause: unknown) => {
       const advice =
-        'pass the full name, and make sure that it lists processes before they are ready'
-      const message = `cannot look up the members at ${name} (${messageOf(cause)}): ${advice}`
+        'pass the fully qualified name, and make sure that DNS also lists processes that are ' +
+        'not ready yet'
+      const message = `cannot look up the members at "${name}" (${messageOf(cause)}): ${advice}`
       throw new ClusterError('DISCOVERY_FAILED', message, { cause })
     }),
   )

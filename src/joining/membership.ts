@@ -152,7 +152,7 @@ export class Membership {
     const isLate = this.#nowMs() - this.#startMs >= ALONE_MS
     if (this.#metMs !== undefined || !isLate || !this.#introductions.hasJoined) return
     if (round.listed.length === refusalsAmong(round.listed).length) return
-    const message = `node ${this.#node.pid} runs alone: ${describeFailures(round.listed)}`
+    const message = `node ${this.#node.pid} is running alone because it could not reach any other member: ${describeFailures(round.listed)}`
     waits.failed(new ClusterError('NO_ANSWER', message), 'alone')
   }
 
@@ -199,11 +199,12 @@ export class Membership {
     }
     const mayBeCached = isDnsStale && this.#nowMs() - this.#startMs < STALE_DNS_MS
     if (members === 0 && listed.length > 0 && mayBeCached && minPeers === undefined) {
-      return `${dns} does not list ${this.#own.host} yet, and none of its addresses answers`
+      const problem = `the DNS name "${dns}" does not list ${this.#own.host} yet`
+      return `${problem}, and none of the listed addresses responds`
     }
     if (connected >= (minPeers ?? 0)) return undefined
     const failures = listed.length === 0 ? '' : `; ${describeFailures(listed)}`
-    return `it has ${connected} of ${minPeers} peers (minPeers)${failures}`
+    return `too few peers are connected (${connected}, but minPeers is ${minPeers})${failures}`
   }
 
   /** Returns the error of a node that is still joining, and that only meets refusals. */
@@ -237,7 +238,7 @@ export class Membership {
       const advice = 'give each process its own endpoint'
       throw new ClusterError(
         'ADDRESS_IN_USE',
-        `another process has joined at ${endpoint}: ${advice}`,
+        `another process already joined at ${endpoint}: ${advice}`,
       )
     }
     const problem = `the process at ${endpoint} already has pid ${this.#node.pid}`
@@ -257,7 +258,7 @@ export class Membership {
     if (`${own} ${node.incarnation}` < `${twin.endpoint} ${twin.incarnation}`) return
     this.#search.keepAsking(twin.endpoint)
     if (this.#nowMs() - (this.#twin?.sinceMs ?? Infinity) < TWIN_MS) return
-    const problem = `node ${node.pid} is closing, as the process at ${twin.endpoint} has its pid`
+    const problem = `node ${node.pid} is closing because the process at ${twin.endpoint} has the same pid`
     this.#environment.warn?.(
       `${problem}: restart this process, and change its pid option if it has one`,
     )

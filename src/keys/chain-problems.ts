@@ -93,7 +93,8 @@ export function caProblem(
       usageProblem(ca) ??
       (ca.ca ? undefined : 'cannot sign certificates: it needs CA:TRUE and keyCertSign') ??
       (isConstrained
-        ? 'has name constraints: issue names that they permit, and map them with tls.identity'
+        ? 'has name constraints: issue certificates for permitted names, and map those names to ' +
+          'pids with tls.identity'
         : undefined)
     if (problem !== undefined) return { name: quoteName(ca.subject), problem }
   }

@@ -24,7 +24,7 @@ export function publicKeyProblems(publicKey: unknown): readonly PublicKeyProblem
   return items.flatMap((item, index) => {
     const first = items.indexOf(item)
     if (first < index)
-      return [{ index, problem: `expected each key once, got the same key as [${first}]` }]
+      return [{ index, problem: `expected each key once, got the same key as at index ${first}` }]
     return problemsOf(item, index)
   })
 }
@@ -38,7 +38,7 @@ function describeNoKey(text: unknown): string {
   if (typeof text !== 'string') return describeValue(text)
   return text.length === KEY_CHARACTERS
     ? `${KEY_CHARACTERS} characters that are not a valid key`
-    : `a text of ${text.length} characters`
+    : `a string of length ${text.length}`
 }
 
 /** All nodes of a process share the peers of their config. */

@@ -53,7 +53,10 @@ export async function readCredentials(
   const [leaf, ...intermediates] = parse(certFile, own) as [X509Certificate, ...X509Certificate[]]
   if (!leaf.checkPrivateKey(parseKey(keyFile, key))) {
     const message = `the key in ${keyFile} does not match the first certificate in ${certFile}`
-    throw new ClusterError('KEY_MISMATCH', `${message}: use the key that it was issued for`)
+    throw new ClusterError(
+      'KEY_MISMATCH',
+      `${message}: use the key that belongs to that certificate`,
+    )
   }
   const trusted = parse(caFile, ca)
   const chain = bestChain(leaf, intermediates, trusted, nowMs)
@@ -78,20 +81,21 @@ function explain(
   const root = quoteName(top.issuer)
   const issuer = chain.slice(1).find((ca) => trusted.some(({ raw }) => raw.equals(ca.raw)))
   if (issuer === undefined && !trusted.some(({ raw }) => raw.equals(top.raw))) {
-    const advice = 'add its root CA there, and any intermediate CA after the certificate'
+    const advice = `add the root CA to that file, and append any intermediate CAs to ${certFile}`
     return `${own} was issued under the CA ${root}, which is not in ${caFile}: ${advice}`
   }
   if (!isRoot(top)) {
     const found = `${caFile} has the intermediate CA ${quoteName((issuer ?? top).subject)}`
-    return `${found} of ${own}, but no root above it: add ${root} there`
+    return `${found} for ${own}, but not the root CA: add ${root} to ${caFile}`
   }
   const cross = trusted.find((ca) => ca.subject === top.subject && !isRoot(ca))
   if (cross !== undefined && code === 'UNABLE_TO_GET_ISSUER_CERT') {
-    const found = `OpenSSL follows the cross-certificate of ${root} in ${caFile}`
-    return `${found}: move it after the root, or add ${quoteName(cross.issuer)} there`
+    const found = `OpenSSL uses the cross-certificate of ${root} in ${caFile} instead of the root`
+    const advice = 'move the cross-certificate after the root certificate'
+    return `${found}: ${advice}, or add ${quoteName(cross.issuer)} to that file`
   }
   const fault = caProblem(chain, code, nowMs)
-  if (fault !== undefined) return `the CA ${fault.name} of ${own} ${fault.problem}`
+  if (fault !== undefined) return `${own} depends on the CA ${fault.name}, which ${fault.problem}`
   return `OpenSSL refuses ${own}: ${message.trim()}`
 }
 
@@ -149,7 +153,8 @@ function nameProblem(
   if (pids.includes(pid)) return undefined
   if (pids.length > 0) return `is the certificate of node ${pids.join(', ')}, not of node ${pid}`
   const issue = expectedName === undefined ? '' : `issue one for ${expectedName}, or `
-  return `is for ${describeNames(names)}, not for node ${pid}: ${issue}map it with tls.identity`
+  const advice = `${issue}map the certificate's name to this pid with tls.identity`
+  return `is for ${describeNames(names)}, not for node ${pid}: ${advice}`
 }
 
 function invalid(message: string, cause?: unknown): ClusterError {

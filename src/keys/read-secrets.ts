@@ -114,7 +114,7 @@ export async function readKeyFile(
     }
     // The byte may be part of a binary secret.
     const reason = problem.replace(/byte 0x\w+/, 'this')
-    throw new ClusterError(invalid, `the file ${nameOf(path)} has no secret: ${reason}`)
+    throw new ClusterError(invalid, `cannot read a secret from the file ${nameOf(path)}: ${reason}`)
   } catch (error) {
     if (error instanceof ClusterError) throw error
     throw unreadable(path, error, isPublic)
@@ -130,7 +130,8 @@ function checkMode(path: string | URL, mode: number): void {
   const name = nameOf(path)
   const message =
     `the file ${name} has mode ${permissions}, so other users can ${readers} it: ` +
-    `chmod 600 ${name}, or in Kubernetes set the Secret's defaultMode: 0440 and the pod's fsGroup`
+    `run chmod 600 ${name}, or in Kubernetes set the Secret's defaultMode to 0440 and give ` +
+    'the pod an fsGroup'
   throw new ClusterError('KEY_FILE_EXPOSED', message)
 }
 

@@ -2,7 +2,7 @@
 import { EXPECTED_CLUSTER_SECRET, parseClusterSecret } from './cluster-secret.ts'
 import { KEY_CHARACTERS, parseKey } from './key-text.ts'
 
-const EXPECTED_SECRET_KEY = `what rx-cluster keygen writes: ${KEY_CHARACTERS} characters of Z85`
+const EXPECTED_SECRET_KEY = `${KEY_CHARACTERS} characters of Z85, as written by rx-cluster keygen`
 
 /** Describes a text that is no secret key. */
 export function secretKeyProblem(source: string, text: string): string {
@@ -25,5 +25,5 @@ function size(text: string): string {
   if (text.length === KEY_CHARACTERS && parseKey(text) === undefined) {
     return `${text.length} characters that are not Z85`
   }
-  return `${text.length} characters`
+  return text.length === 1 ? '1 character' : `${text.length} characters`
 }

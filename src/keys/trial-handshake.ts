@@ -34,7 +34,7 @@ export async function trialHandshake(pems: Pems): Promise<Error | undefined> {
     const found = 'tls:// does not work on Bun, whose node:tls cannot take over an open socket'
     throw new ClusterError(
       'TRANSPORT_UNAVAILABLE',
-      `${found}: use Node.js, or nats:// or inproc://`,
+      `${found}: use Node.js, or switch to nats:// or inproc://`,
     )
   }
   const [near, far] = duplexPair()

@@ -5,7 +5,7 @@ type Parts = Readonly<Partial<Record<'inbox' | 'outbox' | 'peers' | 'links' | 'd
 
 /** Accepts mailboxes that replies can be sent with. */
 export const A_REPLYING_MAILBOX: Rule = {
-  expected: 'a node, or a mailbox with outbox',
+  expected: 'a node, or a mailbox with an outbox',
   accepts: (value) => hasMethod((value as Parts | null | undefined)?.outbox, 'next'),
 }
 

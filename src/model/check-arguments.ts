@@ -91,7 +91,7 @@ export const AN_OBSERVABLE: Rule = withMethods('an Observable', 'subscribe')
 /** Accepts schedulers of RxJS. */
 export const A_SCHEDULER: Rule = withMethods('an RxJS scheduler', 'schedule', 'now')
 /** Accepts sinks of operators. */
-export const A_SINK: Rule = anyOf(A_FUNCTION, withMethods('an observer with next', 'next'))
+export const A_SINK: Rule = anyOf(A_FUNCTION, withMethods('an observer with a next method', 'next'))
 
 /** The rules of the options of a function. */
 export interface OptionRules {

@@ -129,7 +129,7 @@ export class ClusterClient extends ClientProxy {
     const warning = this.#warnOfStall()
     await Promise.all(this.#emitted)
     warning.unsubscribe()
-    const err = new ClusterError('CLOSED', `the client for ${service} was closed`)
+    const err = new ClusterError('CLOSED', `the client for "${service}" was closed`)
     for (const callback of this.#calls) callback({ err, isDisposed: true })
     this.#isConnected = false
     this._status$.next('disconnected')
@@ -142,7 +142,7 @@ export class ClusterClient extends ClientProxy {
     const { events } = usersOf(node)
     const result = super.emit<Result, Input>(pattern, data)
     const sent: Promise<unknown> = promiseOf(result)
-      .catch((error) => this.#logger.error(`an event for ${service} failed: ${messageOf(error)}`))
+      .catch((error) => this.#logger.error(`an event for "${service}" failed: ${messageOf(error)}`))
       .then(() => events.delete(sent) && this.#emitted.delete(sent))
     events.add(sent)
     this.#emitted.add(sent)
@@ -156,7 +156,7 @@ export class ClusterClient extends ClientProxy {
    */
   override on(event: string, _callback: unknown): void {
     throw invalidArgument('ClusterClient.on', [
-      `there is no event ${event}: use status or node.events`,
+      `there is no event "${event}": use status or node.events`,
     ])
   }
 
@@ -220,7 +220,7 @@ export class ClusterClient extends ClientProxy {
         first(([before, now]) => now >= before),
       )
       .subscribe(([, count]) => {
-        const client = `the client for ${this.#options.service}`
+        const client = `the client for "${this.#options.service}"`
         this.#logger.warn(
           `${client} cannot close until an instance accepts its pending events (${count})`,
         )

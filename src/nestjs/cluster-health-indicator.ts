@@ -91,15 +91,15 @@ export class ClusterHealthIndicator {
           return calls.call(callSetup(request, undefined, { timeoutMs, graceMs: 0 }))
         }),
         catchError((error: unknown) => {
-          problem = `no instance of ${service} is responding: ${messageOf(error)}`
+          problem = `no instance of "${service}" is responding: ${messageOf(error)}`
           return EMPTY
         }),
       )
-    const silence = `no instance of ${service} answered within ${timeoutMs} ms`
+    const silence = `no instance of "${service}" answered within ${timeoutMs} ms`
     return providers(node, stream).pipe(
       take(1),
       switchMap((pids) => {
-        problem = `no reachable node offers the service ${service}`
+        problem = `no reachable node offers the service "${service}"`
         return merge(...pids.map(ask))
       }),
       map(() => true),

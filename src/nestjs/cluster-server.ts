@@ -139,7 +139,7 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
     const events = listen(node, topic, '>', {
       ready,
       missed: ({ pid, reason }) => {
-        if (reason === 'dropped') this.#log(`node ${pid} dropped events for ${service}`)
+        if (reason === 'dropped') this.#log(`node ${pid} dropped events for "${service}"`)
       },
     })
     const serving = merge(calls, events.pipe(takeUntil(until))).subscribe({
@@ -180,7 +180,7 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
    */
   on(event: string, _callback: unknown): void {
     throw invalidArgument('ClusterServer.on', [
-      `there is no event ${event}: use status or node.events`,
+      `there is no event "${event}": use status or node.events`,
     ])
   }
 
@@ -200,18 +200,20 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
     const handOver = handOverEvents(
       this.#queues,
       (text) => observe(node, oneOf(), defineService(service).stream, text),
-      (error) => this.#log(`${service} may have lost an event: ${messageOf(error)}`),
+      (error) => this.#log(`service "${service}" may have lost an event: ${messageOf(error)}`),
     ).subscribe()
     await promiseOf(concat(sent, idle).pipe(takeUntil(expired)))
     const waiting = this.#queues.size.value
     if (waiting > 0)
-      this.#log(`${service} is dropping its waiting events (${waiting}) after ${gracePeriod} ms`)
+      this.#log(
+        `service "${service}" is dropping its waiting events (${waiting}) after ${gracePeriod} ms`,
+      )
     handOver.unsubscribe()
     this.#queues.clear()
     const left = this.#running.value
     if (left > 0)
       this.logger.warn(
-        `${service} is cancelling its running handlers (${left}) after ${gracePeriod} ms`,
+        `service "${service}" is cancelling its running handlers (${left}) after ${gracePeriod} ms`,
       )
     serving.unsubscribe()
     for (const event of this.#events) event.unsubscribe()
@@ -256,7 +258,7 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
     const handler = this.#handlerOf(packet.pattern)
     const call = new HandledCall(this.#meterOf('event', this.#nameOf(packet.pattern, handler)))
     if (handler === null) {
-      const problem = `${service} has no handler for ${packet.pattern}`
+      const problem = `service "${service}" has no handler for the pattern "${packet.pattern}"`
       this.#log(problem)
       call.fail(problem, 'NOT_SERVED')
       call.end()
@@ -267,7 +269,7 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
       this.#runEvent(handler, request, packet, call, onEnded)
     if (confirm !== undefined) return void this.#queues.add(`${pid}`, { text, call, run, confirm })
     if (this.#queues.add(`${pid} to all`, { text, call, run })) return
-    call.fail(`${service} dropped a fan-out event`, 'OVERLOADED')
+    call.fail(`service "${service}" dropped a fan-out event`, 'OVERLOADED')
     call.end()
     this.#onDropped(pid)
   }
@@ -286,8 +288,10 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
   #onDropped(pid: Pid): void {
     if (this.#dropped++ > 0) return
     defaultScheduler.schedule(() => {
-      const what = `${this.#options.service} dropped fan-out events (${this.#dropped})`
-      this.#log(`${what}, the first from node ${pid}: raise maxConcurrentEvents, or emit fewer`)
+      const events = this.#dropped === 1 ? '1 fan-out event' : `${this.#dropped} fan-out events`
+      const what = `service "${this.#options.service}" dropped ${events}`
+      const advice = 'raise maxConcurrentEvents, or emit fewer events'
+      this.#log(`${what} (the first came from node ${pid}): ${advice}`)
       this.#dropped = 0
     }, DROP_REPORT_MS)
   }

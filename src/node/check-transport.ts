@@ -11,15 +11,16 @@ export function checkTransport(
   transport: Transport,
 ): void {
   const proves = transport.traits?.proves ?? 'keys'
-  const conflict = (needs: string, advice: string): ClusterError => {
-    const found = `node ${pid} ${needs}, but the transport "${transport.name}" cannot verify them`
+  const conflict = (needs: string, advice: string, what = 'them'): ClusterError => {
+    const lack = `the transport "${transport.name}" cannot verify ${what}`
+    const found = `node ${pid} ${needs}, but ${lack}`
     return new ClusterError('KEYS_CONFLICT', `${found}: ${advice}`)
   }
   if (keys !== undefined && proves !== 'keys') {
     throw conflict('has keys', 'remove them, or use a different transport')
   }
   if (preSharedKeyOf !== undefined && transport.name !== 'tls') {
-    throw conflict('has a cluster secret', 'remove the secret, or omit the transport option')
+    throw conflict('has a cluster secret', 'remove the secret, or omit the transport option', 'it')
   }
   const server = transport.traits?.plainServer
   if (server !== undefined && !insecure) throw plainServerError(server)

@@ -104,10 +104,12 @@ export function quorum<E extends Pick<Envelope, 'pid'>>(
       const missing = (): readonly Pid[] =>
         voters instanceof Set ? [...voters].filter((pid: Pid) => !answers.has(pid)) : []
       const unreachableError = (): ClusterError => {
-        const from = answers.size === 0 ? '' : ` from ${[...answers.keys()].join(', ')}`
-        const absent = missing().length === 0 ? '' : `, none from ${missing().join(', ')}`
+        const nodes = (pids: readonly Pid[]): string =>
+          `${pids.length === 1 ? 'node' : 'nodes'} ${pids.join(', ')}`
+        const from = answers.size === 0 ? '' : ` (from ${nodes([...answers.keys()])})`
+        const absent = missing().length === 0 ? '' : `; ${nodes(missing())} did not answer`
         const issues = missing().map((pid) => `${pid}: no answer`)
-        const message = `too few answers: ${answers.size}${from}${absent}`
+        const message = `too few answers: got ${answers.size}${from}${absent}`
         return new ClusterError('QUORUM_UNREACHABLE', message, { issues })
       }
       const evaluate = (): Quorum<E> | undefined => {

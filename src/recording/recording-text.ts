@@ -79,7 +79,8 @@ export function parseRecording(text: string): Recording {
   const found = lines.length - 1
   if (found !== count) {
     const where = found < count ? 'the file is truncated: copy it again' : 'lines were added'
-    problems.push(`expected ${count} events after the first line, got ${found}: ${where}`)
+    const events = count === 1 ? '1 event' : `${count} events`
+    problems.push(`expected ${events} after the first line, got ${found}: ${where}`)
   }
   if (problems.length > 0) throw invalidRecording(problems)
   const limits = { ...DEFAULT_LIMITS, ...rest.limits }

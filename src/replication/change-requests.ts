@@ -114,9 +114,12 @@ export class ChangeRequests {
 }
 
 function foreignReason(pids: readonly Pid[]): string {
+  const [who, which] =
+    pids.length === 1
+      ? [`replica ${pids[0]} has`, 'that replica']
+      : [`replicas ${pids.join(', ')} each have`, 'each replica']
   return (
-    `replica ${pids.join(', ')} has a folder from a different group with the same name, so the ` +
-    'membership was not changed: stop it, move its folder aside, and restart it with an ' +
-    'empty one'
+    `${who} a folder from a different group with the same name, so the membership was not ` +
+    `changed: stop ${which}, move its folder aside, and restart it with an empty folder`
   )
 }

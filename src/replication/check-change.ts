@@ -79,7 +79,7 @@ export function checkChange(
   const others = new Map([...peers, ...membership.addresses])
   for (const peer of add) issues.push(...problemsOf(peer, others))
   for (const { pid, occasional = peers.get(pid)?.occasional } of add) {
-    if (occasional) issues.push(`node ${pid} is an occasional client`)
+    if (occasional) issues.push(`node ${pid} is an occasional client, so it cannot be a member`)
   }
   if (new Set([...members, ...named]).size > MEMBERS_MAX) {
     issues.push(`a group can have at most ${MEMBERS_MAX} members`)
@@ -93,7 +93,8 @@ export function checkChange(
 
 function problemsOf({ pid, endpoint, publicKey }: Peer, others: Peers): readonly string[] {
   const error = endpointError(endpoint, 'connect')
-  const issues = error === undefined ? [] : [`${pid}: expected ${error.expected}, got ${error.got}`]
+  const issues =
+    error === undefined ? [] : [`node ${pid}: expected ${error.expected}, got ${error.got}`]
   const keys = keysOf(publicKey)
   for (const other of others.values()) {
     if (other.pid === pid) continue

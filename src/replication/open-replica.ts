@@ -55,7 +55,8 @@ export function openReplica<State, Command = unknown, Result = unknown>(
   const node = servicesOf(mailbox) ?? mailbox
   const live = LIVE_GROUPS.get(node) ?? new Set()
   if (live.has(group)) {
-    const issue = `group: this node already has a replica of ${group}: use that replica, or close it first`
+    const advice = 'use that replica, or close it first'
+    const issue = `group: this node already has a replica of "${group}": ${advice}`
     throw invalidArgument('openReplica', [issue])
   }
   const replica = new OpenReplica(mailbox, options, () => live.delete(group))

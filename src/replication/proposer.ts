@@ -228,7 +228,7 @@ class ProposedCommand<Command, Result> implements PendingCommand {
     if (outcome.type === 'refused') return outcome.error
     if (outcome.type === 'threw') {
       const { error } = outcome
-      const message = `the state machine of ${this.#group} threw: ${messageOf(error)}`
+      const message = `the state machine of "${this.#group}" threw: ${messageOf(error)}`
       return new ClusterError('COMMAND_FAILED', message, { cause: error })
     }
     const { wasSent, cause } = outcome

@@ -64,7 +64,8 @@ function fitted(outcome: BlockOutcome, room: MessageLimits): BlockOutcome {
   }
   const [number] = applied[0] ?? failed[0] ?? []
   if (number === undefined) return outcome
-  const what = applied.length > 0 ? 'the command took effect, but its result' : 'its error'
+  const what =
+    applied.length > 0 ? 'the command took effect, but its result' : "the command's error"
   return { ...none, failed: [[number, `${what} exceeds maxMessageBytes or maxMessageValues`]] }
 }
 

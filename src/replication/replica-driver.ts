@@ -296,7 +296,7 @@ export class ReplicaDriver {
   #checkVersion({ log, tuning }: Raft): boolean {
     const needed = versionOf(log.membership)
     if (needed <= tuning.version) return true
-    const problem = `${this.#setup.group} is running version ${needed} of its state machine`
+    const problem = `the group "${this.#setup.group}" runs version ${needed} of its state machine`
     const advice = `this replica only supports version ${tuning.version}: upgrade it`
     this.#halt(new ClusterError('STORAGE_VERSION', `${problem}, but ${advice}`))
     return false
@@ -426,7 +426,8 @@ export class ReplicaDriver {
     if (this.#hasRefusedSnapshot || this.#isClosed) return
     this.#hasRefusedSnapshot = true
     this.#run({ type: 'compact' })
-    const message = `the leader's snapshot of ${this.#setup.group} cannot be stored: the disk is full`
+    const snapshot = `the leader's snapshot of "${this.#setup.group}"`
+    const message = `${snapshot} cannot be stored: the disk is full`
     this.#handler.onSnapshotFailed(new ClusterError('SNAPSHOT_FAILED', message))
   }
 

@@ -81,6 +81,6 @@ export class ReplicaLife {
   }
 
   #closedError(): ClusterError {
-    return new ClusterError('CLOSED', `the replica of ${this.#setup.group} is closed`)
+    return new ClusterError('CLOSED', `the replica of "${this.#setup.group}" is closed`)
   }
 }

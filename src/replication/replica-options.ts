@@ -73,7 +73,7 @@ function problemOfMembers(members: readonly unknown[], pid: Pid): string | undef
   if (at >= 0)
     return `expected pids, got ${describeValue(members[at])}${textPidAdvice(members[at])}`
   const repeated = members.find((member, index) => members.indexOf(member) !== index)
-  if (repeated !== undefined) return `${String(repeated)} is listed twice`
+  if (repeated !== undefined) return `pid ${String(repeated)} is listed twice`
   return members.includes(pid) ? undefined : `this node's pid, ${pid}, is missing`
 }
 

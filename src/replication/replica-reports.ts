@@ -56,7 +56,7 @@ export class ReplicaReports {
 
   #print(text: string): void {
     const { warn } = servicesOf(this.#mailbox) ?? systemEnvironment
-    warn?.(`node ${this.#mailbox.pid}: the replica of ${this.#group} ${text}`)
+    warn?.(`node ${this.#mailbox.pid}: the replica of "${this.#group}" ${text}`)
   }
 
   emit(event: ReplicaEvent): void {

@@ -103,7 +103,7 @@ export class SnapshotWriter {
     let offset = 0
     let pieces = [encoder.head({ id, last, membership: log.membershipAt(index) })]
     const fail = (problem: string, cause?: unknown): void => {
-      const message = `could not take a snapshot of ${group}: ${problem}`
+      const message = `could not take a snapshot of "${group}": ${problem}`
       this.#end(new ClusterError('SNAPSHOT_FAILED', message, { cause }))
     }
     const writeSlice = (): void => {

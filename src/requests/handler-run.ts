@@ -138,10 +138,10 @@ export class HandlerRun {
     const { name } = this.#setup.definition
     const slots = this.#slots
     if (this.#isDraining) {
-      return refusal(new ClusterError('NOT_SERVED', `the handler of ${name} is draining`))
+      return refusal(new ClusterError('NOT_SERVED', `the handler of "${name}" is draining`))
     }
     if (!takeSlot(slots)) {
-      const message = `${name} is at its concurrency limit of ${slots.concurrency}`
+      const message = `the handler of "${name}" is at its concurrency limit of ${slots.concurrency}`
       return refusal(new ClusterError('OVERLOADED', message))
     }
     let request: Envelope | Error | undefined

@@ -398,7 +398,7 @@ function clusterErrorOf(error: FilesError): ClusterError {
   }
   return new ClusterError(
     'STORAGE_FAILED',
-    `the disk has failed (${message}): restart the replica once the disk works`,
+    `a disk operation failed (${message}): restart the replica once the disk works`,
     { cause: error },
   )
 }

@@ -180,7 +180,7 @@ function checkIdentity(
         `of "${group}": give every replica its own folder`,
     )
   }
-  if (!hasLog) throw corrupt('has lost its log')
+  if (!hasLog) throw corrupt('is missing its log')
   return found
 }
 

@@ -72,7 +72,7 @@ export async function readFolder(path: string): Promise<FolderContent> {
   const hasSnapshot = names.includes(SNAPSHOT_FILE)
   const snapshot = hasSnapshot ? await run(checkSnapshot(files, crc32)) : undefined
   const { first, end: endSegment } = segmentsOf(names)
-  if (endSegment === 0) throw corrupt('has lost its log: use a different folder, or a backup')
+  if (endSegment === 0) throw corrupt('is missing its log: use a different folder, or a backup')
   const firstSegment = snapshot === undefined ? first : Math.max(first, identity.segment)
   const format = { checksum: crc32, logId: identity.logId }
   const recovered = await read(

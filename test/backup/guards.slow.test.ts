@@ -24,7 +24,7 @@ it('refuses an empty store over a backup with keys, and keeps that backup when f
   expect(readdirSync(path()).sort()).toEqual(['a', 'file'])
   expect(await backupStore(source, file, { force: true })).toMatchObject({ keys: 0 })
   expect(readFileSync(path('file.1.kept'), 'utf8')).toBe(former)
-  expect(warned()).toContain('contains keys, so it was kept as')
+  expect(warned()).toContain('has keys that this empty backup lacks, so it was kept as')
 })
 
 it('keeps a file that is newer or of another group, and replaces an older one', async () => {

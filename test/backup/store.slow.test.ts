@@ -55,7 +55,7 @@ it('refuses a bad file with the cause, and accepts one that an editor has saved'
     [good.slice(0, -5), 'line 4: expected a key'],
     [good.replace('old', 'new'), 'checksum'],
     [good.replace('"revision":3', '"revision":2'), 'checksum'],
-    [good.replace('"version":1', '"version":2'), 'has version 2'],
+    [good.replace('"version":1', '"version":2'), 'has format version 2'],
     [good.replace(/,"sha256":"\w+"/, ''), 'or neither'],
     [good.replace(/.*\n/, ''), 'line 1: expected the header'],
     ['{"peers":[]}', 'expected the header'],

@@ -10,7 +10,7 @@ describe('describeValue', () => {
       '1n',
       'a function',
       'a symbol',
-      'an array of 2',
+      'an array of length 2',
       '3 bytes',
       'a date',
       'an object',

@@ -77,7 +77,7 @@ describe('check', () => {
     })
     const local = await commandHere('check', join(files.path, 'local.json'))
     expect(local.code).toBeUndefined()
-    expect(local.out).toContain('is valid: cluster c, one node, which discovers its peers')
+    expect(local.out).toContain('is valid: cluster "c", one node, which discovers its peers')
     expect(local.out).toMatch(/^any {2}tcp:\/\/127\.0\.0\.1:7001 {2}tcp:\/\/127/m)
     for (const name of ['remote.json', 'bound.json']) {
       const refused = await commandHere('check', join(files.path, name))

@@ -30,7 +30,7 @@ describe('demo', () => {
     process.kill(Number(/process (\d+)/.exec(line)?.[1]), 'SIGKILL')
     const { code, err } = await demo.ended
     expect(code).toBe(1)
-    expect(err).toContain('node 2 ended by SIGKILL')
+    expect(err).toContain('node 2 was killed by SIGKILL')
   })
 
   it('ends its processes when it is interrupted', async () => {

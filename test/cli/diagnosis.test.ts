@@ -41,7 +41,7 @@ it.each([
   ['remove', 1, 'current current', 'allowed'],
   ['remove', 2, 'current current current current unreachable', 'allowed'],
   ['remove', 2, 'current current unreachable', 'lose its majority'],
-  ['remove', 2, 'current current current cut-off disk-full', 'repair or remove 4, 5 first'],
+  ['remove', 2, 'current current current cut-off disk-full', 'repair or remove nodes 4, 5 first'],
   ['remove', 1, 'current', 'the only voter'],
   ['remove', 2, 'cut-off unreachable', 'no majority'],
   ['remove', 7, 'current current', 'not a member'],

@@ -24,7 +24,7 @@ describe('the plain format', () => {
     const reply = { ...ids, re: 3, error, msg: undefined }
     expect(PLAIN.envelope(reply)).toBe(`! node 2 replied with an error: FULL: ${ESCAPED}`)
     const dead = { envelope: reply, reason: 'expired', outcome: 'not-delivered' } as const
-    expect(PLAIN.dead(dead)).toBe(`! to 2: error FULL: ${ESCAPED}: not delivered: expired`)
+    expect(PLAIN.dead(dead)).toBe(`! a message to node 2 was not delivered (expired): error FULL: ${ESCAPED}`)
   })
 
   it('escapes the detail of a dead letter', () => {

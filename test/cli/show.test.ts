@@ -66,7 +66,7 @@ describe('show', () => {
     const { code, out, err } = await show(renderRecording(RECORDING))
     expect([code, err]).toEqual([0, ''])
     expect(out.split('\n')).toEqual([
-      'node 1 of cluster orders, incarnation aaaaaaaaaaaaaaaa',
+      'node 1 of cluster "orders", incarnation aaaaaaaaaaaaaaaa',
       'started 1970-01-01T00:00:00.000Z, recorded up to 6,000 ms',
       '11 events',
       '',
@@ -123,7 +123,7 @@ describe('show', () => {
     const text = renderRecording({ ...RECORDING, dropped: 1_234, peers })
     const { out } = await show(text, '--last', '2', '--width', '60')
     expect(out.split('\n').slice(2, 10)).toEqual([
-      '11 events, 1,234 earlier ones were dropped',
+      '11 events, 1,234 earlier events dropped',
       'links up before the first event: 2, 3',
       '… 6 earlier milliseconds omitted: use --last 8 to draw all',
       '',

@@ -139,7 +139,7 @@ describe('rx-cluster store', { timeout: 60_000 }, () => {
     await alone.close()
     const { out, err } = await command('store', 'recover', folder, '--backup', '-')
     expect(out.split('\n').slice(1)).toEqual(['{"key":"a","value":1}'])
-    expect(err).toContain('Every entry')
+    expect(err).toContain('The log was kept up to entry')
     const inside = await commandHere('store', 'recover', folder, '--to', join(folder, 'new'))
     expect(inside.err.match(/expected a path outside/g)).toHaveLength(1)
   })

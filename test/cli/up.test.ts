@@ -28,8 +28,8 @@ describe('the plain format', () => {
   it('sends lines to all peers or to one, prints link states, and ends with the input', async () => {
     const [one, two] = [up('1'), up('2')]
     await Promise.all([
-      one.line(containing('* link to 2 is up')),
-      two.line(containing('* link to 1 is up')),
+      one.line(containing('* link to node 2 is up')),
+      two.line(containing('* link to node 1 is up')),
     ])
     one.writeLine('hello, all')
     expect(await two.line(containing('hello, all'))).toBe('1: hello, all')
@@ -40,10 +40,10 @@ describe('the plain format', () => {
       '! not sent: to send to one peer, use the form "@2 hello"',
     )
     one.writeLine('@7 lost')
-    expect(await one.line(containing('lost'))).toBe('! to 7: lost: not delivered: unknown-pid')
+    expect(await one.line(containing('lost'))).toBe('! a message to node 7 was not delivered (unknown-pid): lost')
     two.child.stdin.end()
     expect((await two.ended).code).toBe(0)
-    await one.line(containing('* link to 2 is down: '))
+    await one.line(containing('* link to node 2 is down: '))
     one.child.kill('SIGINT')
     expect((await one.ended).code).toBe(0)
   })
@@ -54,16 +54,16 @@ describe('the plain format', () => {
       { pid: 2, endpoint: 'tcp://rx-cluster.invalid:7001' },
     ]
     await writeFile(config, JSON.stringify({ peers, insecure: true }))
-    const line = await up('1').line(containing('* link to 2'))
-    expect(line).toContain('* link to 2 is down: getaddrinfo')
+    const line = await up('1').line(containing('* link to node 2'))
+    expect(line).toContain('* link to node 2 is down: getaddrinfo')
   })
 
   it('--record writes a recording that show draws', async () => {
     const recordingPath = join(nodes.path, 'node-1.jsonl')
     const [one, two] = [up('1', '--record', recordingPath), up('2')]
     await Promise.all([
-      one.line(containing('* link to 2 is up')),
-      two.line(containing('* link to 1 is up')),
+      one.line(containing('* link to node 2 is up')),
+      two.line(containing('* link to node 1 is up')),
     ])
     two.writeLine('hello')
     await one.line(containing('2: hello'))
@@ -81,7 +81,7 @@ describe('the plain format', () => {
 
   it('all lines before the end of the input are delivered', async () => {
     const [one, two] = [up('1'), up('2')]
-    await one.line(containing('* link to 2 is up'))
+    await one.line(containing('* link to node 2 is up'))
     const count = 12_000
     for (let line = 0; line < count; line++) one.writeLine(`line ${line}`)
     one.child.stdin.end()
@@ -113,7 +113,7 @@ describe('plain output', () => {
     one.child.stdin.end()
     const { code, out } = await one.ended
     expect(out).toContain('* the input has ended, so this node is closing; use --stay to keep it running')
-    expect(out).toContain('! to 2: never: not delivered: closed')
+    expect(out).toContain('! a message to node 2 was not delivered (closed): never')
     expect(code).toBe(1)
   })
 })
@@ -137,7 +137,7 @@ describe('the end of a node', () => {
     await one.line(containing('! not sent'))
     one.child.kill('SIGINT')
     expect(await one.line(containing('closing'))).toBe(
-      '* closing: waiting to deliver 1 envelope for 2; ^C exits immediately',
+      '* closing: waiting to deliver 1 envelope to node 2; ^C exits immediately',
     )
     one.child.kill('SIGINT')
     expect((await one.ended).code).toBe(130)
@@ -166,8 +166,8 @@ describe('the end of a node', () => {
     for (const { child } of [one, two]) child.stdin.end()
     await one.line(containing('^C or SIGTERM exits'))
     await Promise.all([
-      one.line(containing('* link to 2 is up')),
-      two.line(containing('* link to 1 is up')),
+      one.line(containing('* link to node 2 is up')),
+      two.line(containing('* link to node 1 is up')),
     ])
     for (const { child } of [one, two]) child.kill('SIGTERM')
     expect((await one.ended).code).toBe(0)
@@ -278,7 +278,7 @@ describe('discovery', () => {
     const others = found.flatMap((node, index) =>
       [1, 2, 3]
         .filter((pid) => pid !== index + 1)
-        .map((pid) => node.line(containing(`* link to ${pid} is up`))),
+        .map((pid) => node.line(containing(`* link to node ${pid} is up`))),
     )
     await Promise.all(others)
   })
@@ -291,8 +291,8 @@ describe('discovery', () => {
     one.child.kill('SIGHUP')
     const two = up('2')
     await Promise.all([
-      one.line(containing('* link to 2 is up')),
-      two.line(containing('* link to 1 is up')),
+      one.line(containing('* link to node 2 is up')),
+      two.line(containing('* link to node 1 is up')),
     ])
     await writeFile(config, '{')
     expect(await one.line(containing('! discovery: '))).toContain('is not JSON')

@@ -27,7 +27,7 @@ describe('refused with a reason', () => {
     ['a string of 2³² − 1', 'dbffffffff', /end in the middle/],
     ['a bin of 2³² − 1', 'c6ffffffff', /end in the middle/],
     ['the byte that is never used', 'c1', /0xc1/],
-    ['an unknown extension', 'd40500', /extension of type 5 and 1 bytes/],
+    ['an unknown extension', 'd40500', /extension of type 5 and length 1/],
     ['a regular expression of msgpackr', 'd4780092a178a0', /extension of type 120/],
     ['a pointer of msgpackr', 'd67000000001', /extension of type 112/],
     ['a record of msgpackr', 'd4724091a16101', /extension of type 114/],

@@ -140,7 +140,7 @@ describe('a list of peers', () => {
   it.each([
     [
       { peers: [] },
-      'peers: expected a non-empty list of { pid, endpoint, bind?, publicKey? }, got an array of 0',
+      'peers: expected a non-empty list of { pid, endpoint, bind?, publicKey? }, got an array of length 0',
     ],
     [
       { ...LIST_CONFIG, maxMessageBytes: 0 },
@@ -158,8 +158,9 @@ describe('a list of peers', () => {
 
 describe('a file of no form', () => {
   const forms =
-    'either peers (a list), or selfHandle, peersPid, peersHandle, startAddress, ' +
-    'or endpoint (of this node, which discovers its peers)'
+    'exactly one of "peers" (a list of nodes), ' +
+    'computed addresses (selfHandle, peersPid, peersHandle, startAddress) ' +
+    'or "endpoint" (for a node that discovers its peers)'
 
   it.each([[], null, 'text', 5, undefined, true].map((json) => [json]))(
     'is refused: %j',
@@ -175,7 +176,7 @@ describe('a file of no form', () => {
     expect(issues({ Peers: [], bufSize: 'x' })).toEqual([
       `config: expected ${forms}, got none of them`,
       'bufSize: expected an integer from 1 to 2147483647, got "x"',
-      'Peers: unknown key, got an array of 0 (did you mean peers?)',
+      'Peers: unknown key, got an array of length 0 (did you mean peers?)',
     ])
   })
 })
@@ -195,7 +196,7 @@ describe('a hostile file', () => {
   it('may be nested to any depth, and have any number of keys', () => {
     const deep = JSON.parse(`${'['.repeat(100_000)}${']'.repeat(100_000)}`) as unknown
     expect(issues({ peers: deep })).toEqual([
-      'peers[0]: expected an object { pid, endpoint, bind?, publicKey? }, got an array of 1',
+      'peers[0]: expected an object { pid, endpoint, bind?, publicKey? }, got an array of length 1',
     ])
     const keys = Object.fromEntries(Array.from({ length: 50_000 }, (_, index) => [`k${index}`, 0]))
     const error = clusterErrorOf(() =>

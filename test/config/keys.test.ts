@@ -58,15 +58,15 @@ describe('a list of peers with public keys', () => {
   })
 
   it.each([
-    ['a short text', secretKey(0).slice(1), 'publicKey', 'got a text of 39 characters'],
-    ['a secret with a space behind it', `${secretKey(0)} `, 'publicKey', 'a text of 41'],
+    ['a short text', secretKey(0).slice(1), 'publicKey', 'got a string of length 39'],
+    ['a secret with a space behind it', `${secretKey(0)} `, 'publicKey', 'a string of length 41'],
     ['no Z85', `${secretKey(0).slice(1)}~`, 'publicKey', 'got 40 characters that are not a valid key'],
     ['a point of small order', '0'.repeat(40), 'publicKey', 'got 40 characters that are not a valid key'],
     ['a number', 5, 'publicKey', 'or a list of 1 to 8 of them, got 5'],
     ['null', null, 'publicKey', 'got null'],
-    ['an empty list', [], 'publicKey', 'got an array of 0'],
+    ['an empty list', [], 'publicKey', 'got an array of length 0'],
     ['a list with a number', [publicKey(1), 7], 'publicKey[1]', 'got 7'],
-    ['a list with a key twice', [publicKey(1), publicKey(1)], 'publicKey[1]', 'same key as [0]'],
+    ['a list with a key twice', [publicKey(1), publicKey(1)], 'publicKey[1]', 'same key as at index 0'],
   ])('is refused with %s', (_, key, path, part) => {
     const [issue = '', ...others] = issuesOf(keyed(key, publicKey(2)))
     expect(others).toEqual([])
@@ -194,7 +194,7 @@ describe('the keys of a node', () => {
       keyed(secretKey(1), publicKey(2)),
       { secretKey: secretKey(1) },
       'KEY_IS_PUBLIC',
-      'Alternatively, the config has the secret key of node 1 as the publicKey of pid 1: put the public key',
+      'The other possibility is that the config has the secret key of node 1 as the publicKey of pid 1: put the public key',
     ],
     [
       'a config that has the secret key as that of a peer',
@@ -208,14 +208,14 @@ describe('the keys of a node', () => {
       KEYED,
       { secretKey: secretKey(2) },
       'KEY_MISMATCH',
-      'the key of pid 2, and the config has',
+      '(the key of pid 2), but the config lists',
     ],
     [
       'a key of no pid',
       KEYED,
       { secretKey: secretKey(4) },
       'KEY_MISMATCH',
-      'which is not in the config',
+      '(not in the config)',
     ],
     ['half a key', KEYED, { secretKey: secretKey(1).slice(9) }, 'KEY_INVALID', '31 characters'],
     ['an empty key', KEYED, { secretKey: '' }, 'KEY_INVALID', 'got 0 characters'],

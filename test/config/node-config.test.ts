@@ -44,7 +44,7 @@ describe('nodeConfig', () => {
   it('refuses a pid that the config does not name, and lists the pids that it names', () => {
     const error = clusterErrorOf(() => nodeConfig(computedConfig, 3))
     expect(error.code).toBe('PID_NOT_IN_CONFIG')
-    expect(error.message).toBe('pid 3 is not in the config, which lists 1, 2')
+    expect(error.message).toBe('pid 3 is not in the config, which lists pids 1, 2')
     const peersPid = Array.from({ length: 100 }, (_, index) => index + 1).join()
     const large = decodeConfig({ ...COMPUTED_CONFIG, peersPid })
     expect(clusterErrorOf(() => nodeConfig(large, 0)).message).toMatch(/19, 20 and 80 more$/)

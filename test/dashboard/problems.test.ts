@@ -50,7 +50,7 @@ it.each([false, true])('names a failing handler until it recovers; payloads: %s'
     const samples = on(3, (node) => rx.observe(node, 2, ENVELOPES, null))
     on(1, calling(rx.oneOf({ key: 'a' })))
     expect(after(15_000)).toEqual([
-      `50% of the calls to “work” fail on node 2, with DOWN${payloads ? ': “secret”' : '.'}`,
+      `50% of the calls to “work” on node 2 are failing with DOWN${payloads ? ': “secret”' : '.'}`,
     ])
     const { service, nodes } = watch.view(1)
     expect(service).toMatchObject({
@@ -73,7 +73,7 @@ it.each([
     'is slow',
     () => timer(3_000),
     {},
-    /^Calls to “work” are slow on node 2: 100% take over 1 s, and the mean is 3 s/,
+    /^Calls to “work” are slow on node 2: 100% take longer than 1 s, and the mean is 3 s/,
   ],
   [
     'never ends',
@@ -85,7 +85,7 @@ it.each([
     'is absent',
     undefined,
     { timeoutMs: 50 },
-    /^100% of the calls from node 1 to “work” fail, with NOT_SERVED/,
+    /^100% of the calls from node 1 to “work” are failing with NOT_SERVED/,
   ],
 ])('names a handler that %s', (_, work, options, sentence) => {
   watched((on, after) => {

@@ -207,7 +207,7 @@ it('names a DNS name that does not resolve, and closes despite an unused connect
       await one.ready('/livez')
       const unused = connect(8080, host).on('error', () => undefined)
       await once(unused, 'connect')
-      expect(one.output).toContain('cannot look up the members at nowhere.test')
+      expect(one.output).toContain('cannot look up the members at "nowhere.test"')
       expect(await one.terminate()).toMatchObject({ code: 0, sent: 0 })
       unused.destroy()
     }),

@@ -123,7 +123,7 @@ it('a bad file, and a directory in its place, are one event each, and change not
   expect(await failure('EISDIR')).toMatchObject({ code: 'CONFIG_UNREADABLE' })
   await rm(file, { recursive: true })
   await writeFile(file, JSON.stringify({ endpoint: 'tcp://127.0.0.1:7000' }))
-  expect(await failure('has no members')).toMatchObject({ issues: ['peers: expected a list'] })
+  expect(await failure('does not list any members')).toMatchObject({ issues: ['peers: expected a list'] })
   await writeFile(file, content(1, 2))
   await has('1,2')
 })

@@ -93,7 +93,7 @@ describe('a source', () => {
 })
 
 it('seeds adds 128 peers of a member that are never reached, whatever it invents', () => {
-  allowWarnings(/1000 peers/)
+  allowWarnings(/1000 of the peers/)
   const one = open(1)
   let invented = 0
   const next = (): [number, Peer] => {

@@ -58,7 +58,7 @@ it.skipIf(process.platform !== 'linux')(
     for (const path of copied) copyFileSync(join(here, path), join(there, path.replace(/.*\//, '')))
     const [one = '', two = ''] = lines.filter((line) => line.startsWith(UP))
     const outputs = await Promise.all([isConnected(one, here), isConnected(two, there)])
-    expect(outputs[0]).toContain('link to 2 is up')
-    expect(outputs[1]).toContain('link to 1 is up')
+    expect(outputs[0]).toContain('link to node 2 is up')
+    expect(outputs[1]).toContain('link to node 1 is up')
   },
 )

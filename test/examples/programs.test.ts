@@ -122,7 +122,7 @@ describe('npm run example', () => {
   it('quorum: three of five nodes are enough, two are not', async () => {
     expect(await outputOf('quorum')).toEqual([
       'four of five nodes run: stored by this node and 2 others',
-      'two of five nodes run: not stored, too few answers: 1 from 2, none from 3, 4, 5',
+      'two of five nodes run: not stored, too few answers: got 1 (from node 2); nodes 3, 4, 5 did not answer',
     ])
   })
 

@@ -44,7 +44,7 @@ it.each(['resolve', 'reject'] as const)(
     const runs = await abandonCall()
     const next = firstValueFrom(rx.request(one, rx.oneOf(), Work, 0))
     await expect(firstValueFrom(rx.request(one, rx.oneOf({ key: 'a' }), Work, 0))).rejects.toThrow(
-      /callers that gave up/,
+      /1 handler is still running for a caller that gave up/,
     )
     expect(runs).toHaveLength(1)
     runs[0]?.[end](1)

@@ -103,7 +103,7 @@ describe('joining', () => {
       world.run(5_000)
       expect([first.node, first.warnings]).toEqual([
         undefined,
-        [expect.stringMatching(/0 of 1 peers/)],
+        [expect.stringMatching(/too few peers are connected \(0, but minPeers is 1\)/)],
       ])
       expect(pods.join(2, { minPeers: 2 }).error).toMatchObject({ code: 'NOT_READY' })
       expect(first.node).toBeDefined()
@@ -251,7 +251,7 @@ describe('pids', () => {
       world.heal()
       expect(world.runUntil(() => second.node.isClosing, 20_000)).toBe(true)
       expect(second.warnings).toContainEqual(
-        expect.stringMatching(/node 7 is closing, as .*node-2/),
+        expect.stringMatching(/node 7 is closing because .*node-2/),
       )
       pods.close(second)
       expect(world.runUntil(() => pods.areOneCluster(), 15_000)).toBe(true)
@@ -337,7 +337,7 @@ describe('bad input', () => {
 
   it.each([
     ['ENOTFOUND', () => throwError(() => new Error('ENOTFOUND'))],
-    ['no name server has answered', () => NEVER],
+    ['no name server answered', () => NEVER],
   ])('names a failed look-up (%s), and joins when DNS works', (reason, failing) =>
     deploy((pods, world) => {
       pods.joinAll([1])
@@ -345,7 +345,7 @@ describe('bad input', () => {
       pods.lookUp = failing
       const alone = pods.join(2)
       expect(alone.tookMs).toBeLessThan(4_000)
-      expect(alone.warnings).toEqual([expect.stringContaining(`shop.test (${reason})`)])
+      expect(alone.warnings).toEqual([expect.stringContaining(`"shop.test" (${reason})`)])
       pods.lookUp = lookUp
       expect(world.runUntil(() => pods.areOneCluster(), 8_000)).toBe(true)
     }),
@@ -356,7 +356,7 @@ describe('bad input', () => {
       pods.listed = [1, 2]
       const alone = pods.join(2)
       world.run(4_500)
-      expect(alone.warnings).toEqual([expect.stringMatching(/runs alone: .*node-1:7200/)])
+      expect(alone.warnings).toEqual([expect.stringMatching(/is running alone because .*: .*node-1:7200/)])
     }))
 
   it('names the range if no port is free', () =>

@@ -48,7 +48,7 @@ it('joins the processes of this host without a secret, and says so', async () =>
 })
 
 it.each([
-  [{ cluster: 'other' }, 'is in cluster other, not chat'],
+  [{ cluster: 'other' }, 'is in cluster "other", not "chat"'],
   [{ clusterSecret }, /requires keys|a different secret/],
 ])('names a neighbour that turns it away: %o', async (other, reason) => {
   await join({ host: '127.0.0.1', ...other })
@@ -141,7 +141,7 @@ it('lets the dashboard follow the members as they come and go', async () => {
     return node
   }
   const first = await member()
-  await expect(openClient(`join:shop:${port}`, {})).rejects.toThrow(/is in cluster chat, not shop/)
+  await expect(openClient(`join:shop:${port}`, {})).rejects.toThrow(/is in cluster "chat", not "shop"/)
   await using client = await openClient(`join:chat@127.0.0.1:${port}`, {})
   const watch = new ClusterWatch(client)
   const running = watch.run().subscribe()

@@ -98,13 +98,13 @@ it('does not reload a file of CAs that is being written', async () => {
 it.each([
   [/issued under the CA "CN=root"/, corporate, middle],
   [/issued under the CA "CN=middle"/, root, ''],
-  [/has the intermediate CA "CN=middle" .* no root above it: add "CN=root"/, middle, middle],
+  [/has the intermediate CA "CN=middle" .* but not the root CA: add "CN=root"/, middle, middle],
   [/cross-certificate of "CN=root" .* add "CN=corporate"/, cross + root, middle],
-  [/the CA "CN=middle" .* expired at/, root, lapsed],
-  [/the CA "CN=middle" .* must allow both/, root, serverOnly],
-  [/the CA "CN=middle" .* cannot sign/, root, middleWith('leaf', ['basicConstraints=CA:FALSE'])],
+  [/the CA "CN=middle", which expired at/, root, lapsed],
+  [/the CA "CN=middle", which must allow both/, root, serverOnly],
+  [/the CA "CN=middle", which cannot sign/, root, middleWith('leaf', ['basicConstraints=CA:FALSE'])],
   [
-    /the CA "CN=middle" .* name constraints/,
+    /the CA "CN=middle", which has name constraints/,
     root,
     middleWith('named', [CA, 'nameConstraints=critical,permitted;URI:.example.org']),
   ],

@@ -62,7 +62,7 @@ describe('a file with a secret', () => {
     const { code, message } = await errorOf({ secretKeyFile: path })
     expect(code).toBe('KEY_FILE_EXPOSED')
     expect(message).toContain(`${path} has mode 0${mode.toString(8)}`)
-    expect(message).toContain(`can ${verb} it: chmod 600`)
+    expect(message).toContain(`can ${verb} it: run chmod 600`)
     expect((await errorOf({ clusterSecretFile: path })).code).toBe('KEY_FILE_EXPOSED')
   })
 

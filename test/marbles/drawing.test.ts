@@ -31,7 +31,7 @@ describe('a drawing', () => {
   it.each([
     ['-a-1-', '"1" is not a mark'],
     ['-(a', 'a group is not closed: add ")"'],
-    ['-a)', '")" without "("'],
+    ['-a)', 'there is a ")" without a matching "("'],
     ['-((a)', 'a group cannot contain a group'],
     ['-(a-b)', 'time cannot pass inside a group'],
     ['-a-|-b', 'marks after the end of the lane'],

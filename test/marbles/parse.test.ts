@@ -68,7 +68,7 @@ describe('a file of marble tests', () => {
   it.each([
     ['dedupe 3\nsource -a\n----', 1, 'a marble test must begin with a title'],
     ['# a title\n----', 1, 'the line after the title must be a command'],
-    ['# a title\ndedupe 3\nsource -a', 1, 'the marble test has no line "----"'],
+    ['# a title\ndedupe 3\nsource -a', 1, 'the marble test has no "----" line'],
     ['# a title\n-a-b-|\n----', 2, '"-a-b-|" is not a command'],
     ['# a title\ndedupe\n-a-b\n----', 3, 'cannot parse "-a-b": write a lane'],
     ['# a title\ndedupe\nsource -1-\n----', 3, 'in the lane "source": "1" is not a mark'],
@@ -81,7 +81,7 @@ describe('a file of marble tests', () => {
       5,
       'only lanes, values and errors may follow "----"',
     ],
-    ['\n\n# a title\ndedupe\n----\nresult -\n\nresult2 -', 8, 'the marble test has no line'],
+    ['\n\n# a title\ndedupe\n----\nresult -\n\nresult2 -', 8, 'the marble test has no "----" line'],
   ])('%j is invalid in line %i', (text, line, problem) => {
     expect(() => parseMarbleTests(text, 'bad.txt')).toThrow(`bad.txt:${line}: `)
     expect(() => parseMarbleTests(text, 'bad.txt')).toThrow(problem)

@@ -77,6 +77,6 @@ describe('checkOptions', () => {
     expect(problem(undefined)).toBe('grow: options: expected an object with size, got nothing')
     expect(problem(null)).toMatch('got null')
     expect(problem(5)).toMatch('got 5')
-    expect(problem([1])).toMatch('got an array of 1')
+    expect(problem([1])).toMatch('got an array of length 1')
   })
 })

@@ -81,7 +81,7 @@ withNats('NATS', () => {
     lose(near, ({ type }) => type === PACKET.data && isLost(++pieces))
     for (const byte of [1, 2]) caller.send(Buffer.alloc(MIB, byte))
     await caller.waitUntil(() => caller.closed > 0)
-    expect(caller.reason).toContain('NATS has lost a message')
+    expect(caller.reason).toContain('NATS lost a message')
     expect(binding.frames).toHaveLength(0)
   })
 

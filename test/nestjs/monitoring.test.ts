@@ -114,7 +114,7 @@ it('reports a service up only while an instance answers', async () => {
   })
   const server = await serverOf({})
   await eventually(async () => expect(await check('a')).toEqual({ key: { status: 'up' } }))
-  expect(await check('b')).toEqual(down('no reachable node offers the service b'))
+  expect(await check('b')).toEqual(down('no reachable node offers the service "b"'))
   expect([countsOf(0), countsOf(1)]).toEqual([{}, {}])
   await server.close()
   expect(await check('a')).toEqual(down('a'))

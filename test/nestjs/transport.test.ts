@@ -161,7 +161,7 @@ it('limits fan-out events, and reports those beyond the buffer', async () => {
     await firstValueFrom(client.emit('note', { index, text }))
     await ask('who')
   }
-  await eventually(() => expect(logged.join()).toMatch(/dropped fan-out events \(1\).* node 0/))
+  await eventually(() => expect(logged.join()).toMatch(/dropped 1 fan-out event .* node 0/))
   handlers.open()
   await eventually(() => expect(handlers.heard).toEqual(indexes(17)))
   expect(handlers.peak).toBe(1)
@@ -217,8 +217,8 @@ it('reports the events that still wait after gracePeriod', async () => {
   await eventually(() => expect(handlers.running).toBe(0))
   expect(handlers.heard).toEqual([0, 1])
   expect(logged).toEqual([
-    'a is dropping its waiting events (3) after 10 ms',
-    'a is cancelling its running handlers (2) after 10 ms',
+    'service "a" is dropping its waiting events (3) after 10 ms',
+    'service "a" is cancelling its running handlers (2) after 10 ms',
   ])
 })
 
@@ -229,7 +229,7 @@ it('warns when events that nobody takes keep a client from closing', async () =>
   client.emit('note', 0)
   const closed = client.close()
   await vi.advanceTimersByTimeAsync(10_001)
-  expect(logged).toEqual(['the client for a cannot close until an instance accepts its pending events (1)'])
+  expect(logged).toEqual(['the client for "a" cannot close until an instance accepts its pending events (1)'])
   await nodes[0]!.close()
   await closed
 })
@@ -268,7 +268,7 @@ it('waits for a server that starts later, and names a service that never does', 
   expect(lost).toMatchObject([{ error: { code: 'NOT_SERVED' } }])
   await serverOf(1, { who: () => 1 })
   expect(await early).toBe(1)
-  expect(logged).toEqual([expect.stringMatching(/an event for a failed: .*nestjs\/a/)])
+  expect(logged).toEqual([expect.stringMatching(/an event for "a" failed: .*nestjs\/a/)])
 })
 
 it('lets a handler run beyond timeoutMs', async () => {
@@ -332,7 +332,7 @@ it('cancels what still runs after gracePeriod', async () => {
   await server.close()
   expect(await running).toMatchObject([{ error: { cause: { code: 'NOT_SERVED' } } }])
   expect([source.observed, ...signals.map(({ aborted }) => aborted)]).toEqual([false, true, true])
-  expect(logged).toEqual(['a is cancelling its running handlers (2) after 10 ms'])
+  expect(logged).toEqual(['service "a" is cancelling its running handlers (2) after 10 ms'])
 })
 
 it('fails the calls of a client that closes, which can then be used again', async () => {

@@ -84,7 +84,7 @@ describe('a channel', () => {
     const ready = collect(jobs.ready())
     world.run(10_000)
     expect(ready).toEqual([])
-    expect(jobs.links.value.get(2)?.reason).toContain('has not opened channel jobs')
+    expect(jobs.links.value.get(2)?.reason).toContain('has not opened channel "jobs"')
     handle(two.channel('jobs'), Length, ({ msg }) => msg.length).subscribe()
     world.run(1)
     expect(replies).toMatchObject([{ msg: 4 }])
@@ -100,7 +100,7 @@ describe('a channel', () => {
       {
         reason: 'expired',
         outcome: 'not-delivered',
-        detail: 'no-channel: peer 2 has not opened channel jobs',
+        detail: 'no-channel: peer 2 has not opened channel "jobs"',
       },
     ])
     expect([main, two.stats().channels]).toEqual([[], undefined])
@@ -222,7 +222,7 @@ describe('a channel', () => {
     expect(() => one.channel('0', { bufSize: -1 })).toThrow('limits.bufSize')
     expect(() => one.channel('0', { bufsize: 1 } as never)).toThrow('bufSize')
     const first = one.channel('0', { bufSize: 5 })
-    expect(() => one.channel('0', { bufSize: 6 })).toThrow('already open with 5, got 6')
+    expect(() => one.channel('0', { bufSize: 6 })).toThrow('already open with a limit of 5, got 6')
     for (let index = 1; index < 16; index++) one.channel(`${index}`)
     expect(() => one.channel('more')).toThrow('at most 16')
     expect(one.channel('0')).toBe(first)

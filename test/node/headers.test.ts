@@ -97,11 +97,11 @@ describe('headers', () => {
     ['__proto__', JSON.parse('{"__proto__":"x"}'), 'headers.__proto__: this key is not allowed'],
     ['half a pair as a value', { a: '\ud800' }, 'headers.a: contains a lone surrogate'],
     ['half a pair as a key', { '\udc00': 'a' }, 'headers.\udc00: contains a lone surrogate'],
-    ['8 KiB and a byte', { a: 'x'.repeat(8_188) }, 'headers: 8193 bytes exceed the limit of 8192'],
+    ['8 KiB and a byte', { a: 'x'.repeat(8_188) }, 'headers: expected at most 8192 bytes in total, got 8193'],
     [
       '33 headers',
       Object.fromEntries(Array.from({ length: 33 }, (_, index) => [`k${index}`, ''])),
-      'headers: 33 headers exceed the limit of 32',
+      'headers: expected at most 32 headers, got 33',
     ],
   ])('that are not valid are a dead letter: %s', (_what, headers, detail) => {
     const world = new World()
@@ -168,7 +168,7 @@ describe('an error reply', () => {
 
   it.each([
     ['not-encodable', { of: () => 1 }, 'not-encodable: msg.of: cannot carry a function'],
-    ['too-large', 'x'.repeat(2_000), 'too-large: 2003 bytes exceed maxMessageBytes (1000)'],
+    ['too-large', 'x'.repeat(2_000), 'too-large: the message is 2003 bytes, but maxMessageBytes is 1000'],
   ])('takes the place of a reply that is %s', (reason, msg, message) => {
     const world = new World()
     const [one, two] = world.cluster(2, { maxMessageBytes: 1_000 })

@@ -88,7 +88,7 @@ describe('the reason of a link', () => {
     void world.nodes[1]?.close()
     world.run(20_000)
     expect(linkEvents(events)).toEqual([
-      'down: the peer has closed',
+      'down: the peer shut down',
       `down: no listener at ${endpointOf(2)}`,
     ])
     const down = links.filter((all) => all.get(2)?.state === 'down').map((all) => all.get(2))
@@ -133,7 +133,7 @@ describe('the reason of a link', () => {
     const events = collect(one.events)
     world.run(60_000)
     expect(linkEvents(events)).toEqual([
-      'down: wrong-cluster: node 2 is in cluster others, not test',
+      'down: wrong-cluster: node 2 is in cluster "others", not "test"',
     ])
   })
 

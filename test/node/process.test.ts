@@ -65,7 +65,7 @@ describe('a process with nodes', () => {
       const { stdout } = await run('sh', ['-c', command], { timeout: 15_000 })
       const output = JSON.parse(stdout) as Record<string, unknown>
       const needed =
-        /^DESCRIPTORS_EXHAUSTED: new links \(100\) need 516 file descriptors, but only \d+ of 200 are free: raise/
+        /^DESCRIPTORS_EXHAUSTED: 100 new links need 516 file descriptors, but only \d+ of 200 are free: raise/
       expect(output).toEqual({
         created: expect.stringMatching(needed),
         next: expect.stringMatching(needed),

@@ -48,7 +48,7 @@ describe('a node does not start', () => {
     ['CLUSTER_SECRET_INVALID', 'keygen --shared', { clusterSecret: 'password' }],
     ['KEYS_CONFLICT', 'remove the tls option', { clusterSecret, tls: { caFile: 'ca.crt' } }],
     ['KEYS_CONFLICT', 'ZeroMQ key', { secretKey: 'a'.repeat(40) }],
-    ['KEYS_CONFLICT', '"own" cannot verify them', { clusterSecret, transport: transport as never }],
+    ['KEYS_CONFLICT', '"own" cannot verify it', { clusterSecret, transport: transport as never }],
   ])('with %s: %s', async (code, text, options) => {
     await expect(open(1, options)).rejects.toMatchObject({
       code,

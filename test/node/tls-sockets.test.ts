@@ -146,7 +146,7 @@ it.each([undefined, () => 'add' as const])(
     const [one, two] = [await open(1, { tls, admit }), await open(2)]
     await connect(one, two)
     one.removePeer(2)
-    await reasonOf(two, 1).toContain('refused this node')
+    await reasonOf(two, 1).toContain('refused the connection because this node')
     await connect(one, two)
   },
 )

@@ -132,10 +132,10 @@ describe('quorum', () => {
     expect(seen.error).toBeInstanceOf(ClusterError)
     expect(seen.error).toMatchObject({
       code: 'QUORUM_UNREACHABLE',
-      message: 'too few answers: 1 from 2, none from 3, 4',
+      message: 'too few answers: got 1 (from node 2); nodes 3, 4 did not answer',
       issues: ['3: no answer', '4: no answer'],
     })
-    expect(String(recordNotifications(EMPTY.pipe(quorum(1))).error)).toMatch(/too few answers: 0$/)
+    expect(String(recordNotifications(EMPTY.pipe(quorum(1))).error)).toMatch(/too few answers: got 0$/)
   })
 
   it('errors at once if there are fewer peers than needed, without subscribing to its source', () => {

@@ -85,9 +85,9 @@ describe('separate binaries', () => {
   })
 
   it.each([
-    ['at the start of the body', [0], 1, /a binary at byte 0/],
-    ['behind its end', [4], 1, /a binary at byte 4/],
-    ['twice in one place', [2, 2], 2, /a binary at byte 2/],
+    ['at the start of the body', [0], 1, /invalid offset for a binary value: 0/],
+    ['behind its end', [4], 1, /invalid offset for a binary value: 4/],
+    ['twice in one place', [2, 2], 2, /invalid offset for a binary value: 2/],
   ] as const)('are malformed %s', (_, offsets, parts, message) => {
     const cursor = cursorOn(frameWith(offsets, parts))
     expect(() => cursor.next()).toThrow(message)

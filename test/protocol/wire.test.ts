@@ -296,7 +296,7 @@ describe('arbitrary bytes', () => {
     const [head] = dataFrameOf([entryWith([0, 0, 0])])
     const bytes = Uint8Array.from(head as Uint8Array)
     bytes[29] = 255
-    expect(() => decodeFrame([bytes])).toThrow(/4278190081 entries in 16 bytes/)
+    expect(() => decodeFrame([bytes])).toThrow(/entries: 4278190081, bytes: 16\)/)
   })
 })
 
@@ -386,6 +386,6 @@ describe('DATA', () => {
 
   it('with a missing part is malformed', () => {
     const parts = dataFrameOf([entryWith(new Uint8Array(SEPARATE_PART_BYTES))])
-    expect(() => decodeFrame(parts.slice(0, 1))).toThrow(/a batch needs 1 parts, got 0/)
+    expect(() => decodeFrame(parts.slice(0, 1))).toThrow(/too few parts for a batch: expected 1, got 0/)
   })
 })

@@ -95,7 +95,7 @@ it.each([
 it('reads this traffic without a protocol, and says that nothing answers it', () => {
   expect(replayRecording(provided)).toMatchObject({
     inbox: { missing: [], added: [] },
-    reasons: [expect.stringContaining('the protocol does not')],
+    reasons: [expect.stringContaining('the replayed protocol does not')],
   })
 })
 

@@ -75,11 +75,11 @@ describe('propose', () => {
     const replica = await openOne()
     expect(await outcomeOf(replica.propose(-1))).toMatchObject({
       code: 'COMMAND_FAILED',
-      message: 'the state machine of count threw: -1 is negative',
+      message: 'the state machine of "count" threw: -1 is negative',
       cause: expect.any(RangeError),
     })
     expect(await outcomeOf(replica.propose(0))).toMatchObject({
-      message: 'the state machine of count threw: a value that cannot be converted to a string',
+      message: 'the state machine of "count" threw: a value that cannot be converted to a string',
     })
     expect(await outcomeOf(replica.propose(1))).toMatchObject({ result: 1 })
   })
@@ -158,7 +158,7 @@ describe('a replica', () => {
   it.each([
     ['none', [], /members: this node's pid, 1, is missing/],
     ['others only', [2, 3], /members: this node's pid, 1, is missing/],
-    ['one twice', [1, 2, 2], /members: 2 is listed twice/],
+    ['one twice', [1, 2, 2], /members: pid 2 is listed twice/],
     ['no pid', [1, -1], /members: expected pids, got -1/],
   ])('refuses members with %s, and writes nothing', async (_, members, message) => {
     const disk = newDisk(7)

@@ -105,7 +105,7 @@ describe('a replica', () => {
           }),
         )
       group.add(1, 'a')
-      expect(open).toThrow(/already has a replica of list/)
+      expect(open).toThrow(/already has a replica of "list"/)
       world.as(1, () => void group.at(1).close())
       world.run(1_000)
       const next = open()

@@ -264,7 +264,7 @@ describe('awaitLinks', () => {
       atMs: 5_000,
       check: 'awaitLinks',
       detail: expect.stringMatching(
-        /^the link from \d to \d is not up after 5000 ms: end the faults/,
+        /^the link from node \d to node \d is not up after 5000 ms: end the faults/,
       ) as unknown,
     })
   })

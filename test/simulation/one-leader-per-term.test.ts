@@ -85,13 +85,13 @@ describe('one leader per term', () => {
         world.check('one leader per term', oneLeaderPerTerm(leadershipOf))
         world.run(1)
       })
-    expect(run).toThrow('one leader per term: 1 and 2 are both leaders in term 1')
+    expect(run).toThrow('one leader per term: nodes 1 and 2 are both leaders in term 1')
     expect(leaderships).toEqual([
-      '1 and 2 are both leaders in term 1',
-      '1 and 3 are both leaders in term 1',
-      '1 and 3 are both leaders in term 2',
-      '1 and 4 are both leaders in term 2',
-      '2 and 4 are both leaders in term 3',
+      'nodes 1 and 2 are both leaders in term 1',
+      'nodes 1 and 3 are both leaders in term 1',
+      'nodes 1 and 3 are both leaders in term 2',
+      'nodes 1 and 4 are both leaders in term 2',
+      'nodes 2 and 4 are both leaders in term 3',
     ])
   })
 })

@@ -109,7 +109,7 @@ describe('a simulated cluster', () => {
       world.run(100)
       world.crash(2)
       expect(world.alive(2)).toBe(false)
-      expect(() => world.node(2)).toThrow('process 2 has crashed: restart(2) first')
+      expect(() => world.node(2)).toThrow('process 2 has crashed: call restart(2) first')
       world.run(100)
       world.restart(2)
     })

@@ -23,7 +23,7 @@ describe('an option of simulate', () => {
     [{}, 'peers: expected an integer from 1 to 100000, or a list of distinct pids'],
     [{ peers: 0 }, 'peers: expected an integer from 1 to 100000, or a list of distinct pids'],
     [{ peers: 1.5 }, 'peers: expected an integer'],
-    [{ peers: [] }, 'a list of distinct pids from 0 to 1048575, got an array of 0'],
+    [{ peers: [] }, 'a list of distinct pids from 0 to 1048575, got an array of length 0'],
     [{ peers: [0, -3] }, 'a list of distinct pids'],
     [{ peers: [1, 2, 2] }, 'a list of distinct pids'],
     [{ peers: 2, protocl: body }, 'protocl: unknown option, got a function (did you mean'],
@@ -123,8 +123,8 @@ describe('a fault', () => {
 
   it.each<[string, string, string]>([
     ['restart 2', '', 'node 2 is running: crash or close it first (at 0 ms'],
-    ['pause 2', 'crash 2', 'node 2 has crashed: restart(2) first'],
-    ['skew 2 x1.1', 'crash 2', 'node 2 has crashed: restart(2) first'],
+    ['pause 2', 'crash 2', 'node 2 has crashed: call restart(2) first'],
+    ['skew 2 x1.1', 'crash 2', 'node 2 has crashed: call restart(2) first'],
   ])('%s after "%s" cannot happen', (fault, before, message) => {
     const use = (world: World): void => {
       if (before !== '') world.inject(before)
@@ -369,7 +369,7 @@ describe('an argument of a method of the world', () => {
     ],
     ['an unknown sender', (world) => world.expectInbox(2, 7).toBe('-'), 'there is no node 7'],
     ['a text pid', (world) => world.expectInbox(2, wrong('1')).toBe('-'), 'pass Number(pid)'],
-    ['no toBe', (world) => world.expectInbox(2), 'expectInbox(2): has no expectation: call toBe'],
+    ['no toBe', (world) => world.expectInbox(2), 'expectInbox(2): nothing is expected of this lane: call toBe'],
     ["toBe('')", (world) => world.expectLinks(2).toBe(''), "' 100ms ' for nothing within"],
     ['toBe(5)', (world) => world.expectDead(2).toBe(wrong(5)), 'marbles: expected marbles'],
     [

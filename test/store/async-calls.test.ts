@@ -190,7 +190,7 @@ it('a client with lower limits than its member fails only the calls that cannot 
       first(small.watch(key, { from: 1 })),
     ]),
   )
-  const refused = { reason: { message: expect.stringMatching(/^large needs .* maxMessageBytes/) } }
+  const refused = { reason: { message: expect.stringMatching(/^the reply for the key "large" is .* maxMessageBytes/) } }
   expect(results).toMatchObject([refused, refused, { value: { value } }, { value: { value } }])
   expect((await first(small.watchMap('k/'))).size).toBe(200)
 })

@@ -17,7 +17,7 @@ export function describeConfig(path: string, config: Config, keysOf?: KeysOf): s
   const nodes = namedNodes(config)
   const exposed = keysOf === undefined ? exposedNodes(config) : []
   return [
-    `${path} is valid: cluster ${config.cluster}, ${describeForm(config)}`,
+    `${path} is valid: cluster "${config.cluster}", ${describeForm(config)}`,
     '',
     ...nodeLines(nodes),
     '',

@@ -175,7 +175,11 @@ function restartLines(result: RestartResult, out: NodeJS.WriteStream): readonly 
     `Node ${pid} was back after ${(downMs / 1000).toFixed(1)} s.`,
     isFlawless(result)
       ? paint('success', `Between the other nodes, all ${between} messages arrived once.`, out)
-      : paint('problem', `Between the other nodes, lost: ${lost}, duplicated: ${duplicated}.`, out),
+      : paint(
+          'problem',
+          `Messages between the other nodes: ${lost} lost, ${duplicated} duplicated.`,
+          out,
+        ),
     `Of ${of} messages to node ${pid}, ${to} arrived.`,
     ...(toKilled.unknown === 0
       ? []

@@ -194,8 +194,8 @@ export class DemoRun {
     child.on('error', (error) => this.#changed.error(error))
     child.on('exit', (code, signal) => {
       if (this.#ended || worker.state === 'killed') return
-      const how = signal === null ? `with exit code ${code}` : `by ${signal}`
-      const text = `node ${pid} ended ${how}\n${worker.stderr}`.trimEnd()
+      const how = signal === null ? `exited with code ${code}` : `was killed by ${signal}`
+      const text = `node ${pid} ${how}\n${worker.stderr}`.trimEnd()
       this.#changed.error(new CommandError(text))
     })
   }
@@ -256,7 +256,7 @@ export class DemoRun {
   async #untilReady(): Promise<void> {
     const waiting = (): readonly string[] =>
       [...this.#workers].flatMap(([pid, { state }]) =>
-        state === 'starting' || state === 'connecting' ? [`${pid} is ${state}`] : [],
+        state === 'starting' || state === 'connecting' ? [`node ${pid} is ${state}`] : [],
       )
     if (await this.#until(() => waiting().length === 0)) return
     throw new CommandError(`no progress for ${STALL_MS / 1000} s: ${waiting().join(', ')}`)

@@ -1,7 +1,7 @@
 /** Renders a recording as text: a lane for the node, and one for each peer. */
 import type { Recording } from '../../recording/recording.ts'
 import { renderTimeline } from '../../testing/marbles/timeline.ts'
-import { formatInteger } from '../numbers.ts'
+import { formatCount, formatInteger } from '../numbers.ts'
 import { recordingTimeline } from './recording-marks.ts'
 import { escapeText } from '../../base/escape-text.ts'
 
@@ -21,7 +21,7 @@ export function renderRecordingTimeline(
   const { marks, lanes, firstMs, activeMsCount } = recordingTimeline(recording, last)
   const omitted = Math.max(0, activeMsCount - last)
   const omittedText =
-    `… ${formatInteger(omitted)} earlier milliseconds omitted: ` +
+    `… ${formatCount(omitted, 'earlier millisecond')} omitted: ` +
     `use --last ${activeMsCount} to draw all`
   const fromMs = omitted > 0 || recording.dropped > 0 ? firstMs : 0
   return [
@@ -39,13 +39,13 @@ export function renderRecordingTimeline(
 export function headerLines(recording: Recording): readonly string[] {
   const { pid, cluster, incarnation, startedAt, events, dropped, peers } = recording
   const endMs = events.at(-1)?.atMs ?? 0
-  const droppedText = dropped === 0 ? '' : `, ${formatInteger(dropped)} earlier ones were dropped`
+  const droppedText = dropped === 0 ? '' : `, ${formatCount(dropped, 'earlier event')} dropped`
   const up = peers.filter(({ link }) => link === 'up').map((peer) => peer.pid)
   const linksText = `links up before the first event: ${up.join(', ') || 'none'}`
   return [
-    `node ${pid} of cluster ${cluster}, incarnation ${incarnation}`,
+    `node ${pid} of cluster "${cluster}", incarnation ${incarnation}`,
     `started ${startedAt.toISOString()}, recorded up to ${formatInteger(endMs)} ms`,
-    `${formatInteger(events.length)} events${droppedText}`,
+    `${formatCount(events.length, 'event')}${droppedText}`,
     ...(dropped === 0 ? [] : [linksText]),
   ]
 }

@@ -29,11 +29,11 @@ export function compact(config: string, options: StoreOptions): Promise<void> {
         }),
       )
       try {
-        if (role === undefined) throw new CommandError(`it is ${state}`)
+        if (role === undefined) throw new CommandError(`its state is "${state}"`)
         if (origin === undefined)
-          throw new CommandError('its release does not support this command')
+          throw new CommandError('it runs a release that does not support this command')
         const done = await firstValueFrom(merge(askCompaction(node, pid, options.group), lost))
-        const text = `node ${pid}: ${formatInteger(done.bytesBefore)} to ${formatInteger(done.bytes)} bytes`
+        const text = `node ${pid}: compacted from ${formatInteger(done.bytesBefore)} to ${formatInteger(done.bytes)} bytes`
         console.log(options.json === true ? jsonLine({ pid, ...done }) : text)
       } catch (error) {
         process.exitCode = EXIT.failed

@@ -3,6 +3,7 @@ import { areForeign } from '../../consensus/raft/origin.ts'
 import { WARNING_ADVICE } from '../../replication/admin/advice.ts'
 import type { Survey, Surveyed } from './survey.ts'
 import type { Pid } from '../../model/pid.ts'
+import { formatCount } from '../numbers.ts'
 
 const NEARLY_FULL = 0.95
 const SET_ASIDE = 'stop it, move its folder aside, and restart it with an empty folder'
@@ -109,15 +110,15 @@ function splitOf({ group, nodes }: Survey): Finding | undefined {
     const own = nodes.filter(
       (one) => one.leader === pid && one.term === term && voters.includes(one.pid),
     )
-    const pids = own.map((one) => one.pid).join(', ')
-    return role === 'leader' && isMajority(own, voters) ? [`nodes ${pids} in term ${term}`] : []
+    const who = nodesText(own.map((one) => one.pid))
+    return role === 'leader' && isMajority(own, voters) ? [`${who} in term ${term}`] : []
   })
   if (serving.length < 2) return undefined
   return {
     problem: `${serving.length} different groups are using the name "${group}": ${serving.join('; ')}`,
     next:
-      'stop the nodes of the wrong group, and move their folders aside; a recovered group ' +
-      'has the higher term',
+      'stop the nodes of the wrong group, and move their folders aside; if one group was ' +
+      'recovered from the other, the recovered group has the higher term',
   }
 }
 
@@ -158,7 +159,7 @@ export function outageOf(survey: Survey): Finding | undefined {
     }
   }
   return {
-    problem: `the group has no majority: ${running.length} of ${voters.length} voters are available`,
+    problem: `the group has no majority (voters available: ${running.length} of ${voters.length})`,
     next: 'restart the other voters; if their folders are lost, run "store recover" on a survivor',
   }
 }
@@ -197,7 +198,7 @@ function findingOf(
       return ['cannot write to its disk', 'free disk space or file descriptors on that node']
     case 'cut-off':
       return (
-        commandOf && ['is not hearing from the leader', 'check the links between the two nodes']
+        commandOf && ['is not hearing from the leader', 'check its links to and from the leader']
       )
     default:
       return (
@@ -237,7 +238,7 @@ export function objectionTo(survey: Survey, action: MemberAction, pid: Pid): Obj
       }
     }
     if (isMember) return undefined
-    const advice = `start it with an empty folder and members: [${[...voters, pid].join(', ')}]`
+    const advice = `start it with an empty folder and the option members: [${[...voters, pid].join(', ')}]`
     if (!isRunning) return { reason: `${notRunning}: ${advice}`, mayPass: true }
     const isForeign = target.state === 'current'
     return isForeign
@@ -250,8 +251,8 @@ export function objectionTo(survey: Survey, action: MemberAction, pid: Pid): Obj
   if (left.length === 0) return { reason: `node ${pid} is the only voter` }
   const working = workingOf(survey, left)
   if (!isMajority(working, left)) {
-    const away = left.filter((one) => !working.includes(one)).join(', ')
-    const count = `only ${working.length} of the ${left.length} other voters are available`
+    const away = nodesText(left.filter((one) => !working.includes(one)))
+    const count = `only ${working.length} of the remaining ${formatCount(left.length, 'voter')} would be available`
     return {
       reason: `the group would lose its majority, because ${count}: repair or remove ${away} first`,
     }
@@ -261,8 +262,8 @@ export function objectionTo(survey: Survey, action: MemberAction, pid: Pid): Obj
   if (!isRunning) return { reason: `${notRunning}: start it with an empty folder`, mayPass: true }
   if (target.state === 'excluded' || learners.includes(pid)) return undefined
   const reason =
-    `node ${pid} is ${target.state}, not excluded: only a member with a new folder needs to ` +
-    'be replaced'
+    `node ${pid} is not excluded (its state is "${target.state}"): only a member with a new ` +
+    'folder needs to be replaced'
   return { reason, mayPass: target.state === 'starting' }
 }
 
@@ -276,4 +277,8 @@ export function workingOf({ nodes, leader }: Survey, pids: readonly Pid[]): Pid[
 
 function isMajority(some: readonly unknown[], all: readonly unknown[]): boolean {
   return 2 * some.length > all.length
+}
+
+function nodesText(pids: readonly Pid[]): string {
+  return `${pids.length === 1 ? 'node' : 'nodes'} ${pids.join(', ')}`
 }

@@ -81,7 +81,8 @@ async function recover(
   const lines = [
     table([...rowsOf(report), ['machine', machine], ['written', written.join(', ')]]),
     '',
-    `Every entry up to ${last.index} was kept. Writes that had not reached this replica are lost.`,
+    `The log was kept up to entry ${last.index}. ` +
+      'Writes that had not reached this replica are lost.',
     'to' in options
       ? 'Next: start each member on its new folder. Never use the old folders again.'
       : `Next: load the backup into a new group with ${restore}.`,

@@ -98,5 +98,7 @@ export function contactOf(survey: Survey, except?: Pid): Pid {
   )
   const contact = able.find((one) => one === survey.leader) ?? able[0]
   if (contact !== undefined) return contact.pid
-  throw new CommandError("the members' release does not support this command: upgrade them first")
+  throw new CommandError(
+    'the members run a release that does not support this command: upgrade them first',
+  )
 }

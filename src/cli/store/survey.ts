@@ -136,7 +136,7 @@ function silent(node: ClusterNode, pid: Pid): Surveyed {
   let problem = link?.reason ?? 'no connection yet'
   if (link === undefined) problem = 'it is not in the config'
   else if (link.state === 'up') {
-    problem = `no reply: the node has no replica, or cannot reach the endpoint of pid ${node.pid}`
+    problem = `no reply: the node has no replica, or cannot connect back to this client, pid ${node.pid}`
   }
   return { pid, state: 'unreachable', problem }
 }

@@ -64,9 +64,9 @@ export const PLAIN: LineFormat = {
     switch (event.type) {
       case 'link':
         if (event.state === 'connecting' || event.state === 'idle') return undefined
-        return `* link to ${event.pid} is ${event.state}${reasonText(event.reason)}`
+        return `* link to node ${event.pid} is ${event.state}${reasonText(event.reason)}`
       case 'peer-restarted':
-        return `* node ${event.pid} has restarted${reasonText(event.detail)}`
+        return `* node ${event.pid} restarted${reasonText(event.detail)}`
       case 'refused-by-peer':
         return `! node ${event.pid} refused this node: ${escapeText(event.detail)}`
       case 'refused-peer':
@@ -86,19 +86,19 @@ export const PLAIN: LineFormat = {
     }
   },
   dead: ({ envelope, reason, outcome, detail }) => {
-    const outcomeText = outcome === 'unknown' ? 'may not have been delivered' : 'not delivered'
+    const outcomeText = outcome === 'unknown' ? 'may not have been delivered' : 'was not delivered'
     const why = escapeText(detail ?? reason)
     // An invalid envelope may have anything as its error.
     const { msg, error } = envelope
     const text = isReplyError(error) ? `error ${errorText(error)}` : messageText(msg)
-    return `! to ${envelope.pid}: ${text}: ${outcomeText}: ${why}`
+    return `! a message to node ${envelope.pid} ${outcomeText} (${why}): ${text}`
   },
   invalid: (problem) => `! ${escapeText(problem)}`,
   inputEnded: () => '* the input has ended, so this node is closing; use --stay to keep it running',
   closing: (waiting) => {
     const counts = waiting.map(
       ({ pid, envelopes }) =>
-        `${envelopes} ${envelopes === 1 ? 'envelope' : 'envelopes'} for ${pid}`,
+        `${envelopes} ${envelopes === 1 ? 'envelope' : 'envelopes'} to node ${pid}`,
     )
     return `* closing: waiting to deliver ${counts.join(', ')}; ^C exits immediately`
   },

@@ -180,7 +180,7 @@ function Message({
     call !== undefined && allowsPayloads
       ? 'The node that ran the handler shows the error.'
       : bytes === undefined
-        ? 'This node does not allow payloads. Allow them with serveDashboard(node, { payloads: true }) or up --dashboard-payloads.'
+        ? 'This node does not allow payloads. Allow them with serveDashboard(node, { payloads: true }), or run "rx-cluster up" with --dashboard-payloads.'
         : 'This message is too large to sample.'
   return (
     <>

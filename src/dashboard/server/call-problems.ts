@@ -48,7 +48,7 @@ export function callProblems(services: ReadonlyMap<string, readonly NodeCalls[]>
           'failing',
           failing,
           (from) =>
-            `${shareOf(failing)} of the calls from ${from} to “${name}” fail${causeOf(failing)}`,
+            `${shareOf(failing)} of the calls from ${from} to “${name}” are failing${causeOf(failing)}`,
         ),
         ...found(
           'warn',
@@ -76,14 +76,15 @@ export function callProblems(services: ReadonlyMap<string, readonly NodeCalls[]>
         'bad',
         'failing calls',
         failing,
-        (on) => `${shareOf(failing)} of the calls to “${name}” fail on ${on}${causeOf(failing)}`,
+        (on) =>
+          `${shareOf(failing)} of the calls to “${name}” on ${on} are failing${causeOf(failing)}`,
       ),
       ...found(
         'warn',
         'slow calls',
         slow,
         (on) =>
-          `Calls to “${name}” are slow on ${on}: ${slowShare} take over ` +
+          `Calls to “${name}” are slow on ${on}: ${slowShare} take longer than ` +
           `${duration(SLOW_MS)}, and the mean is ${duration(meanMs)}.`,
       ),
       ...found(
@@ -118,7 +119,7 @@ function causeOf(all: readonly NodeCalls[]): string {
   const codes = [...totals(all.flatMap(({ errors }) => [...errors]))].sort(([, a], [, b]) => b - a)
   const message = all.find(({ lastError }) => lastError !== undefined)?.lastError
   const names = codes.slice(0, 3).map(([code]) => code)
-  return `, with ${names.join(', ')}${message === undefined ? '.' : `: “${message}”`}`
+  return ` with ${names.join(', ')}${message === undefined ? '.' : `: “${message}”`}`
 }
 
 function total(

@@ -62,7 +62,7 @@ function duplicatePids({ nodes, claims }: Evidence): Problem[] {
   return [...new Set([...claims.keys(), ...refused.map(({ pid }) => pid)])].map((pid) => {
     const endpoints = claims.get(pid) ?? []
     const where = endpoints.length > 0 ? `, at ${endpoints.join(' and ')}` : ''
-    const text = `Two processes have claimed to be node ${pid}${where}. Its peers refuse the older one.`
+    const text = `Two processes have claimed to be node ${pid}${where}. The other nodes are refusing the older process.`
     const next = 'Stop one of them, or give it a different pid.'
     return { tone: 'bad', pids: [pid], mark: 'duplicate pid', text, next }
   })
@@ -198,12 +198,12 @@ function recentProblems(pid: Pid, statuses: readonly NodeStatus[]): Problem[] {
     ...found(
       missed > 0,
       'slow consumer',
-      `Node ${pid} is a slow consumer: publishers have just dropped ${plural(missed, 'message')} for it.`,
+      `Node ${pid} is a slow consumer: publishers recently dropped ${plural(missed, 'message')} for it.`,
     ),
     ...found(
       lost > 0,
       'dead letters',
-      `Node ${pid} has just given up on ${plural(lost, 'envelope')}: see the dead letters below.`,
+      `Node ${pid} recently gave up on ${plural(lost, 'envelope')}: see the dead letters below.`,
     ),
   ]
 }

@@ -67,7 +67,7 @@ function measure(before: NodeStatus, now: NodeStatus): Measures {
 function explain(error: unknown): Pick<NodeView, 'state' | 'problem'> {
   const { code, cause } = error instanceof ClusterError ? error : ({} as Partial<ClusterError>)
   if (code === 'NOT_SERVED' || textProperty(cause, 'code') === 'NOT_SERVED') {
-    const problem = 'call serveDashboard(node).subscribe(), or pass --dashboard to up'
+    const problem = 'call serveDashboard(node).subscribe(), or run "rx-cluster up" with --dashboard'
     return { state: 'not opted in', problem }
   }
   if (textProperty(cause, 'reason') === 'unsupported') {

@@ -86,7 +86,7 @@ export function excessOf(cell: EncodedMessage, limits: MessageLimits): Unsendabl
   if (bytes > maxMessageBytes) {
     return {
       reason: 'too-large',
-      detail: `${bytes} bytes exceed maxMessageBytes (${maxMessageBytes})`,
+      detail: `the message is ${bytes} bytes, but maxMessageBytes is ${maxMessageBytes}`,
     }
   }
   if (cell.values <= maxMessageValues) return undefined

@@ -185,7 +185,7 @@ export class FlowPeer implements Carrier {
   closed(lastOpened?: number): void {
     this.#idle = { incarnation: this.association?.incarnation, state: 'closed' }
     this.state = 'closed'
-    const loss = { reason: 'closed', message: `peer ${this.pid} has closed` } as const
+    const loss = { reason: 'closed', message: `peer ${this.pid} was closed` } as const
     this.lose(lastOpened === undefined ? loss : { ...loss, lastOpened })
     this.#hangUp()
   }
@@ -209,7 +209,7 @@ export class FlowPeer implements Carrier {
   }
 
   #adopt(incarnation: Incarnation, epoch: number): void {
-    const message = `peer ${this.pid} has lost contact with this node`
+    const message = `peer ${this.pid} lost contact with this node`
     const isSame = this.association?.incarnation === incarnation
     this.#end(isSame ? { reason: 'peer-timeout', message } : restartOf(this.pid))
     this.#toEpoch = epoch
@@ -294,5 +294,5 @@ export function describeAbsence(pid: Pid, awayMs: number): string {
 }
 
 function restartOf(pid: Pid): Loss {
-  return { reason: 'peer-restarted', message: `peer ${pid} has restarted` }
+  return { reason: 'peer-restarted', message: `peer ${pid} restarted` }
 }

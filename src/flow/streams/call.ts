@@ -17,6 +17,11 @@ import type { OpenValve } from './valve.ts'
 /** How often an idempotent call may be started, unless it says otherwise. */
 export const ATTEMPTS_MAX = 3
 
+/** Formats a service's name for a message: `stream ticks` becomes `stream "ticks"`. */
+export function quoteService(name: string): string {
+  return name.replace(/^(stream|request) (.*)$/s, '$1 "$2"')
+}
+
 /** What the attempts of one call share, also across the retries of `request`. */
 export interface Attempts {
   /** How often it may still be started. */
@@ -192,7 +197,7 @@ export class Call {
 
   /** Returns the error for a provider that breaks the protocol or the schema. */
   invalid(problem: string, issues?: readonly string[]): ClusterError {
-    const message = `${this.setup.name} on peer ${this.#provider?.pid} ${problem}`
+    const message = `${quoteService(this.setup.name)} on peer ${this.#provider?.pid} ${problem}`
     return new ClusterError('REPLY_INVALID', message, { issues })
   }
 

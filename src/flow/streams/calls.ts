@@ -22,7 +22,7 @@ import { MESSAGE, type Message, tryDecode } from '../association/packet.ts'
 import type { FlowCounters } from '../counters.ts'
 import type { Directory } from '../directory/directory.ts'
 import { PacedQueue } from '../pace.ts'
-import { Call, type CallParts, type CallSetup } from './call.ts'
+import { Call, type CallParts, type CallSetup, quoteService } from './call.ts'
 import { Deadlines } from './deadlines.ts'
 import { remoteError } from './handler-error.ts'
 import { type Providers, streamsMaxOf } from './providers.ts'
@@ -75,7 +75,7 @@ export class Calls implements Feature, CallSender {
         : this.#mesh.codec.tryEncode(setup.value, this.#mesh.limits)
       if (request === undefined || 'reason' in request) {
         const error = request
-          ? notSent(setup.name, request.reason, request.detail)
+          ? notSent(quoteService(setup.name), request.reason, request.detail)
           : this.#closedError()
         meter?.fail(startMs, error)
         return request ? subscriber.error(error) : this.#refuseLate(subscriber, error)
@@ -125,8 +125,8 @@ export class Calls implements Feature, CallSender {
         association.controlBytes >= PEER_BYTES_MAX
           ? `${PEER_BYTES_MAX} bytes of requests are already waiting to be sent to peer ` +
             `${association.pid}`
-          : `the limit of open calls to ${name} on peer ${association.pid} has been reached ` +
-            `(${streamsMaxOf(this.#mesh.limits)}): raise maxStreams on both nodes`
+          : `too many open calls to ${quoteService(name)} on peer ${association.pid} ` +
+            `(the limit is ${streamsMaxOf(this.#mesh.limits)}): raise maxStreams on both nodes`
       return call.end(new ClusterError('OVERLOADED', problem))
     }
     const { calls, counts } = this.#sent.get(association) as Sent
@@ -137,7 +137,8 @@ export class Calls implements Feature, CallSender {
   }
 
   moved(call: Call, owner: Pid): void {
-    const message = `the key of ${call.setup.name} has moved to node ${owner}: subscribe again`
+    const service = quoteService(call.setup.name)
+    const message = `the key of this call to ${service} moved to node ${owner}: subscribe again`
     this.#cancel(call, 'cancelled')
     this.#fail(call, new ClusterError('KEY_MOVED', message))
   }
@@ -225,7 +226,7 @@ export class Calls implements Feature, CallSender {
       this.#release(call, call.hasFailed ? 'failed' : 'done')
       call.end()
     } else if (type === ABORT && typeof first === 'string') {
-      this.#onLost(call, `peer ${pid} gave up: ${first}`, true)
+      this.#onLost(call, `peer ${pid} aborted the call (${first})`, true)
     } else if (typeof second !== 'string') return 'sent a malformed or misnumbered message'
     else if (type === END && typeof third === 'string') {
       const rest = values.length > 0 && tryDecode(this.#mesh.codec, values[0])
@@ -283,8 +284,8 @@ export class Calls implements Feature, CallSender {
     // After a value, another provider would break the order.
     const canMove = typeof target !== 'number' && call.received === 0 && (idempotent || !mayHaveRun)
     const isSpent = canMove && attempts.left <= 0
-    const advice = isSpent ? ', and the call has reached maxAttempts' : ''
-    const error = new ClusterError('PEER_DOWN', `${name} has ended: ${message}${advice}`)
+    const advice = isSpent ? '; no attempts are left (maxAttempts)' : ''
+    const error = new ClusterError('PEER_DOWN', `${quoteService(name)} failed: ${message}${advice}`)
     if (!canMove || isSpent) return this.#fail(call, error)
     if (mayHaveRun) {
       // The grace period must not have used up the time of the next provider.
@@ -323,9 +324,11 @@ export class Calls implements Feature, CallSender {
     const { pid, carrier } = association
     if (carrier.isAway) {
       const state = carrier.isBusy ? 'is connected, but blocked or frozen' : 'is unreachable'
-      return this.#onLost(call, `peer ${pid} ${state} after ${setup.timeoutMs} ms`, true)
+      const problem = `peer ${pid} did not answer within ${setup.timeoutMs} ms and ${state}`
+      return this.#onLost(call, problem, true)
     }
-    const message = `peer ${pid} did not answer ${setup.name} within ${setup.timeoutMs} ms`
+    const service = quoteService(setup.name)
+    const message = `peer ${pid} did not answer ${service} within ${setup.timeoutMs} ms`
     this.#noteStart(call)
     this.#cancel(call, 'failed')
     this.#fail(call, new ClusterError('REQUEST_TIMEOUT', message))

@@ -13,6 +13,7 @@ import { MESSAGE, type Message, isHeaders, tryDecode } from '../association/pack
 import type { CallMeter } from '../call-meters.ts'
 import type { FlowCounters } from '../counters.ts'
 import type { Directory } from '../directory/directory.ts'
+import { quoteService } from './call.ts'
 import { type Buffering, type ServedPeer, ServedStream } from './served-stream.ts'
 import { emitOrFail } from '../../messaging/sink.ts'
 import type { Limits } from '../../model/limits.ts'
@@ -136,7 +137,9 @@ export class Providers implements Feature {
       const { name, offer, slots, until = NEVER } = service
       const others = this.#active.get(name) ?? []
       if (offer && others[0]?.service.offer === true) {
-        const problem = `${name} is already served on node ${this.#mesh.pid}: subscribe once`
+        const problem =
+          `${quoteService(name)} is already served on node ${this.#mesh.pid}: ` +
+          'subscribe only once'
         throw invalidArgument(service.isRequest ? 'handle' : 'serve', [problem])
       }
       const provider: Provider = {
@@ -188,7 +191,7 @@ export class Providers implements Feature {
     if (left.length === 0) return
     const { pid, environment } = this.#mesh
     const calls = left
-      .map(({ service }) => `${service.slots.running} to ${service.name}`)
+      .map(({ service }) => `${service.slots.running} for ${quoteService(service.name)}`)
       .join(', ')
     const advice = 'raise closeTimeoutMs, or end the calls when the node starts closing'
     environment.warn?.(`node ${pid} closed while calls were still running (${calls}): ${advice}`)
@@ -322,18 +325,21 @@ export class Providers implements Feature {
     const isOwn = association.pid === pid
     const provider = this.#find(name, isOwn ? channel : undefined)
     if (provider === undefined || (!isOwn && (this.#isClosing || !provider.service.offer))) {
-      return ['NOT_SERVED', `node ${pid} does not serve ${name.slice(0, 300).toWellFormed()}`]
+      const service = quoteService(name.slice(0, 300).toWellFormed())
+      return ['NOT_SERVED', `node ${pid} does not serve ${service}`]
     }
     const open = counts.get(name) ?? 0
     if (open >= streamsMaxOf(limits)) {
       return [
         'OVERLOADED',
-        `node ${pid} already has ${open} open calls to ${name} from this node: raise its maxStreams`,
+        `node ${pid} has reached its limit of open calls to ${quoteService(name)} from this node ` +
+          `(${open}): raise maxStreams on node ${pid}`,
       ]
     }
     const { slots } = provider.service
     if (takeSlot(slots, association)) return provider
-    const full = `${name} on node ${pid} is at its concurrency limit of ${slots.concurrency}`
+    const service = quoteService(name)
+    const full = `${service} on node ${pid} is at its concurrency limit of ${slots.concurrency}`
     const message = full + describeCancelled(provider)
     return slots.line === undefined ? ['OVERLOADED', message] : ['OVERLOADED', message, true]
   }
@@ -411,7 +417,7 @@ export class Providers implements Feature {
     this.#all.delete(provider)
     this.#draining.delete(provider)
     this.#withdraw(provider)
-    const message = `node ${this.#mesh.pid} has stopped serving ${provider.service.name}`
+    const message = `node ${this.#mesh.pid} stopped serving ${quoteService(provider.service.name)}`
     for (const stream of provider.streams) {
       this.#awaited.delete(stream)
       stream.abort({ code: 'NOT_SERVED', message })
@@ -444,9 +450,10 @@ function countEnd(
 
 function describeCancelled({ streams, open }: Provider): string {
   const cancelled = streams.size - open
-  return cancelled === 0
-    ? ''
-    : `, and ${cancelled} of its handlers are still running for callers that gave up`
+  if (cancelled === 0) return ''
+  return cancelled === 1
+    ? ', and 1 handler is still running for a caller that gave up'
+    : `, and ${cancelled} handlers are still running for callers that gave up`
 }
 
 function runHandler(provider: Provider, request: Envelope, stream: ServedStream): void {

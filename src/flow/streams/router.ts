@@ -8,7 +8,7 @@ import { MESSAGE } from '../association/packet.ts'
 import type { Directory } from '../directory/directory.ts'
 import type { DirectoryRecord, RecordIndex } from '../directory/record.ts'
 import { type Availability, Balancer, type Offer, PENALTY_MS } from './balancer.ts'
-import type { Call } from './call.ts'
+import { type Call, quoteService } from './call.ts'
 import { CallQueue } from './call-queue.ts'
 import type { CallResult } from './outliers.ts'
 
@@ -155,6 +155,7 @@ export class Router implements RecordIndex {
   /** Returns why no provider has taken a call. */
   timeoutError(call: Call): ClusterError {
     const { name, target, timeoutMs } = call.setup
+    const service = quoteService(name)
     const within = `within ${timeoutMs} ms`
     const balancer = this.#balancers.get(name)
     const pid =
@@ -166,18 +167,21 @@ export class Router implements RecordIndex {
     if (peer !== undefined) {
       const code = peer.wasLost || peer.association !== undefined ? 'PEER_DOWN' : 'REQUEST_TIMEOUT'
       const reason = peer.reason ?? `it is ${peer.state}`
-      return new ClusterError(code, `could not reach peer ${pid} for ${name} ${within}: ${reason}`)
+      return new ClusterError(
+        code,
+        `could not reach peer ${pid} for ${service} ${within}: ${reason}`,
+      )
     }
     const reachable = [...(balancer?.offers.values() ?? [])].filter((one) => this.#isReachable(one))
     if (reachable.length > 0) {
       const reasons = reachable.slice(0, 3).map((one) => this.#whyFull(one))
-      const message = `no provider of ${name} had a free slot ${within}: ${reasons.join('; ')}`
+      const message = `no provider of ${service} had a free slot ${within}: ${reasons.join('; ')}`
       return new ClusterError('OVERLOADED', message)
     }
     const advice = name.startsWith('request')
-      ? ': handle must have { offer: true }, and must not be draining'
+      ? ': check that a node calls handle() with { offer: true } and is not draining'
       : ''
-    return new ClusterError('NOT_SERVED', `no reachable node offered ${name} ${within}${advice}`)
+    return new ClusterError('NOT_SERVED', `no reachable node offered ${service} ${within}${advice}`)
   }
 
   close(): void {
@@ -385,11 +389,12 @@ export class Router implements RecordIndex {
     const { name } = call.setup
     const peer = pid === this.#mesh.pid ? undefined : this.#mesh.reach(pid)
     if (pid === this.#mesh.pid) this.#sender.send(call, this.#mesh.self)
-    else if (peer === undefined) call.end(notSent(name, 'unknown-pid', `node ${pid} is not a peer`))
+    else if (peer === undefined)
+      call.end(notSent(quoteService(name), 'unknown-pid', `node ${pid} is not a peer`))
     else if (peer.state === 'unsupported')
-      call.end(notSent(name, 'unsupported', `peer ${pid}: ${peer.reason}`))
+      call.end(notSent(quoteService(name), 'unsupported', `peer ${pid}: ${peer.reason}`))
     else if (peer.state === 'unopened')
-      call.end(new ClusterError('NOT_SERVED', `node ${pid} does not serve ${name}`))
+      call.end(new ClusterError('NOT_SERVED', `node ${pid} does not serve ${quoteService(name)}`))
     else if (peer.association === undefined || peer.isAway) return false
     else this.#sender.send(call, peer.association)
     return true

@@ -332,7 +332,7 @@ export class ServedStream implements Writer, Demand {
           : 'return a generator, which is pulled on demand, or set bufSize or overflow'
       this.#giveUp(
         'BUFFER_FULL',
-        `${length} values (${bytes} bytes) are waiting for the subscriber: ${advice}`,
+        `the buffer for the subscriber is full (values: ${length}, bytes: ${bytes}): ${advice}`,
       )
     }
     return false

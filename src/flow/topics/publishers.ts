@@ -81,7 +81,7 @@ export class Publishers implements Feature, TopicSender {
     if ('reason' in cell) return reportUnsent(this.#mesh, cell, { topic, subject, value })
     if (!isFinding) return this.#queueFor(nodes, topic, cell)
     if (this.rendezvous.keep({ topic, subject, cell })) return
-    const detail = 'the messages queued until listeners are known have reached the bufBytes limit'
+    const detail = 'the queue that holds messages until the listeners are known is full (bufBytes)'
     reportUnsent(this.#mesh, { reason: 'queue-full', detail }, { topic, subject, value })
   }
 

@@ -48,7 +48,8 @@ export function checkChannel(
   for (const key of keys) {
     if (open === undefined || open.config[key] === limits[key]) continue
     const [present, wanted] = [open.config[key], limits[key]].map(describeValue)
-    issues.push(`limits.${key}: channel ${name} is already open with ${present}, got ${wanted}`)
+    const problem = `the channel "${name}" is already open with a limit of ${present}`
+    issues.push(`limits.${key}: ${problem}, got ${wanted}`)
   }
   if (issues.length > 0) throw invalidArgument('channel', issues)
   if (open === undefined) checkRoom(channels, name)
@@ -59,7 +60,7 @@ function checkRoom(channels: Channels, name: string): void {
   const { names, main } = channels
   if (names.length >= CHANNELS_MAX) {
     const limit = `a node can have at most ${CHANNELS_MAX} channels`
-    throw invalidArgument('channel', [`cannot open ${name}: ${limit} (${names.join(', ')})`])
+    throw invalidArgument('channel', [`cannot open "${name}": ${limit} (${names.join(', ')})`])
   }
   const endpoints = [...main.dispatcher.outboxes.values()].map(({ endpoint }) => endpoint)
   const shortage = channels.descriptorShortage(endpoints, [...names, name])

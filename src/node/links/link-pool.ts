@@ -72,7 +72,7 @@ export class LinkPool {
     if (budget === undefined || budget.needed <= budget.available) return undefined
     const { needed, available, limit } = budget
     const message =
-      `new links (${links}) need ${needed} file descriptors, but only ${available} of ` +
+      `${links} new links need ${needed} file descriptors, but only ${available} of ` +
       `${limit} are free: raise the limit (ulimit -n), or spread the nodes over more ` +
       'processes'
     return new ClusterError('DESCRIPTORS_EXHAUSTED', message)

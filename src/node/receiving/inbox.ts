@@ -422,7 +422,7 @@ export class Inbox implements BatchConsumer {
       return void batch?.addRejection({
         sequence,
         reason: 'too-large',
-        detail: `${cursor.messageBytes} bytes, and ${limit}`,
+        detail: `the message is ${cursor.messageBytes} bytes, but ${limit}`,
       })
     }
     let msg: unknown

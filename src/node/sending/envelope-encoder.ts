@@ -152,7 +152,7 @@ export class EnvelopeEncoder {
     const size = end - start - headroom(re, texts) + (transfer?.bytes ?? 0)
     const { maxMessageBytes } = this.#limits
     if (size > maxMessageBytes) {
-      const detail = `${size} bytes exceed maxMessageBytes (${maxMessageBytes})`
+      const detail = `the message is ${size} bytes, but maxMessageBytes is ${maxMessageBytes}`
       return { pid, reason: 'too-large', detail }
     }
     // Assign the id last: a getter may have sent another envelope meanwhile.

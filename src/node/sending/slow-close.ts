@@ -47,5 +47,6 @@ function describeAwaited(dispatchers: readonly Dispatcher[]): string {
     return `peer ${pid}, which is ${link}, to accept ${envelopes}`
   })
   const others = peers.size - named.length
-  return [...named, ...(others > 0 ? [`${others} more`] : [])].join('; ')
+  const more = `and ${others} more ${others === 1 ? 'peer' : 'peers'}`
+  return [...named, ...(others > 0 ? [more] : [])].join('; ')
 }

@@ -442,5 +442,5 @@ function onBye(link: Link, frame: ByeFrame, context: StepContext, effects: LinkE
     resetSequence(session, undefined)
   }
   link.saidBye = true
-  disconnect(link, 'the peer has closed', context, effects)
+  disconnect(link, 'the peer shut down', context, effects)
 }

@@ -41,7 +41,7 @@ export function followMainLink(
   if (mainReceiver === undefined || link.sessions.get(session.localNode.pid) !== session) return
   if (status === 'refused') session.retryAtMs = context.nowMs
   if (status === 'established' && receiver?.incarnation !== mainReceiver) {
-    disconnect(link, 'the peer has restarted', context, effects)
+    disconnect(link, 'the peer restarted', context, effects)
   }
   if (link.phase === 'disconnected') dial(link, context, effects)
 }

@@ -181,7 +181,7 @@ function linkStateOf(link: Link, session: OutboundSession): LinkState {
 function reasonOf(link: Link, session: OutboundSession, state: LinkState): string | undefined {
   if (state === 'unresponsive') return `no PONG within ${link.tuning.pongTimeoutMs / 1_000} s`
   if (state === 'connecting' && session.lastRefusal?.reason === 'no-channel') {
-    return `no-channel: peer ${link.to} has not opened channel ${link.channel}`
+    return `no-channel: peer ${link.to} has not opened channel "${link.channel}"`
   }
   if (state !== 'down') return undefined
   if (link.isLeaving) return describeRestart(link)

@@ -203,7 +203,7 @@ function onHello(
     const detail = `node ${receiver.pid} has protocol version ${PROTOCOL_VERSION}, not ${version}`
     refuse(connection, { ...linkRefusal, reason: 'wrong-version', detail }, effects)
   } else if (cluster !== receiver.cluster) {
-    const detail = `node ${receiver.pid} is in cluster ${receiver.cluster}, not ${cluster}`
+    const detail = `node ${receiver.pid} is in cluster "${receiver.cluster}", not "${cluster}"`
     refuse(connection, { ...linkRefusal, reason: 'wrong-cluster', detail }, effects)
     for (const { pid } of claimed) {
       reportRefusal(receiver, pid, 'wrong-cluster', detail, effects)
@@ -216,7 +216,7 @@ function onHello(
       reportRefusal(receiver, pid, 'wrong-pid', detail, effects)
     }
   } else if (keyed !== (receiver.keys !== undefined)) {
-    const found = keyed ? 'no keys' : 'keys: callers must prove theirs'
+    const found = keyed ? 'no keys, but the caller does' : 'keys, but the caller does not'
     const detail = `node ${receiver.pid} has ${found}`
     refuse(connection, { ...linkRefusal, reason: 'key-required', detail }, effects)
     for (const { pid } of claimed) reportRefusal(receiver, pid, 'key-required', detail, effects)
@@ -255,7 +255,7 @@ function onProof(
   const unproven = offers.filter(
     (offer) => receiver.members.has(offer.pid) && !isProven(keys, offer, recipient),
   )
-  const detail = `the key that node ${to} has for this pid was not proven`
+  const detail = `the caller did not prove that it holds the key that node ${to} lists for it`
   if (unproven.length > 0) {
     const pids = unproven.map(({ pid }) => pid)
     refuse(connection, { nonce, pids, reason: 'not-proven', detail }, effects)

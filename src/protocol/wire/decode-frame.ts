@@ -188,7 +188,8 @@ function decodeData(reader: FrameReader, parts: readonly Uint8Array[]): WireFram
   }
   if (batches.length === 0 || partIndex !== parts.length) {
     throw new MalformedFrame(
-      `${batches.length} batches need ${partIndex} parts, got ${parts.length}`,
+      `wrong number of parts: expected ${partIndex}, got ${parts.length} ` +
+        `(batches: ${batches.length})`,
     )
   }
   return { type: 'data', batches }
@@ -211,11 +212,11 @@ function readBatch(
   const flags = reader.u8()
   // Otherwise a small frame could make the receiver store millions of rejections.
   if (count === 0 || count > BATCH_ENTRIES_MAX || count * ENTRY_HEADER_BYTES > bytes) {
-    throw new MalformedFrame(`${count} entries in ${bytes} bytes`)
+    throw new MalformedFrame(`invalid batch size (entries: ${count}, bytes: ${bytes})`)
   }
   if (partIndex + separateParts > parts.length) {
     const left = parts.length - partIndex
-    throw new MalformedFrame(`a batch needs ${separateParts} parts, got ${left}`)
+    throw new MalformedFrame(`too few parts for a batch: expected ${separateParts}, got ${left}`)
   }
   if (first === 0 || settled >= first)
     throw new MalformedFrame(`expected first > settled, got ${first} and ${settled}`)
@@ -324,7 +325,9 @@ function readMember(reader: FrameReader): WireMember {
   const endpoint = reader.text()
   const keys = reader.u8()
   if (endpoint.length > MEMBER_ENDPOINT_MAX || keys > KEYS_PER_MEMBER_MAX) {
-    throw new MalformedFrame(`member ${pid} has ${keys} keys, or its endpoint is too long`)
+    throw new MalformedFrame(
+      `member ${pid} has too many keys (${keys}), or its endpoint is too long`,
+    )
   }
   const publicKeys: Uint8Array[] = []
   for (let left = keys; left > 0; left--) publicKeys.push(reader.bytes(KEY_BYTES))
@@ -383,7 +386,8 @@ function readPids<T>(reader: FrameReader, read: () => T): T[] {
 /** Reads a u16 count, then the items. Allocates for items that are there, not for the count. */
 function readList<T>(reader: FrameReader, countMax: number, read: () => T): T[] {
   const count = reader.u16()
-  if (count > countMax) throw new MalformedFrame(`${count} items exceed the limit of ${countMax}`)
+  if (count > countMax)
+    throw new MalformedFrame(`a list has ${count} items, but the limit is ${countMax}`)
   let all: T[] = EMPTY_LIST
   for (let remaining = count; remaining > 0; remaining--) all = append(all, read())
   return all

@@ -37,9 +37,9 @@ export function encodeHeaders(value: unknown): Uint8Array | HeadersProblem | und
   }
   if (texts.length === 0) return undefined
   if (texts.length > 2 * HEADERS_MAX)
-    return `headers: ${texts.length / 2} headers exceed the limit of ${HEADERS_MAX}`
+    return `headers: expected at most ${HEADERS_MAX} headers, got ${texts.length / 2}`
   if (bytes > HEADER_BYTES_MAX)
-    return `headers: ${bytes} bytes exceed the limit of ${HEADER_BYTES_MAX}`
+    return `headers: expected at most ${HEADER_BYTES_MAX} bytes in total, got ${bytes}`
   const memory = new Uint8Array(2 + bytes)
   memory[0] = bytes >>> 8
   memory[1] = bytes
@@ -59,14 +59,15 @@ export function encodeHeaders(value: unknown): Uint8Array | HeadersProblem | und
  * @throws MalformedFrame
  */
 export function decodeHeaders(bytes: Uint8Array, start: number, end: number): EnvelopeHeaders {
-  if (end - start > HEADER_BYTES_MAX) throw new MalformedFrame(`${end - start} bytes of headers`)
+  if (end - start > HEADER_BYTES_MAX)
+    throw new MalformedFrame(`the headers are too large (${end - start} bytes)`)
   const headers: Record<string, string> = {}
   const reader = new FrameReader(bytes.subarray(start, end))
   for (let count = 1; reader.remaining > 0; count++) {
     if (count > HEADERS_MAX) throw new MalformedFrame(`more than ${HEADERS_MAX} headers`)
     const key = reader.text()
     // An assignment would set the prototype.
-    if (key === '__proto__') throw new MalformedFrame('the header __proto__')
+    if (key === '__proto__') throw new MalformedFrame('a header has the key __proto__')
     const text = reader.text()
     // `in` is also true of a duplicate.
     if (key in headers) defineOwn(headers, key, text)

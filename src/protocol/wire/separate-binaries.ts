@@ -54,7 +54,8 @@ export function readTable(
   let least = 1
   for (let next = at + COUNT_BYTES; next < end; next += OFFSET_BYTES) {
     const offset = readU32(memory, next)
-    if (offset < least || offset > length) throw new MalformedFrame(`a binary at byte ${offset}`)
+    if (offset < least || offset > length)
+      throw new MalformedFrame(`invalid offset for a binary value: ${offset}`)
     offsets.push(offset)
     least = offset + 1
   }

@@ -109,7 +109,9 @@ function answer(node: Mailbox, message: AdminRequest): Observable<readonly unkno
   if (message.type === 'reports') return of(replicaReports(node))
   const { group } = message
   const replica = replicasOfNode(node).byGroup.get(group)
-  if (replica === undefined) throw new ClusterError('CLOSED', `it has no replica of "${group}"`)
+  if (replica === undefined) {
+    throw new ClusterError('CLOSED', `node ${node.pid} has no replica of "${group}"`)
+  }
   if (message.type === 'change') {
     return replica.change(message.change).pipe(map(({ voters }) => voters))
   }

@@ -297,7 +297,7 @@ function replacedError(group: string): ClusterError {
 function reasonOf(error: unknown): string {
   return isClusterError(error, 'REQUEST_TIMEOUT')
     ? 'is not responding (is it running a group with this name?)'
-    : `has failed (${messageOf(error)})`
+    : `could not serve the request (${messageOf(error)})`
 }
 
 /** Returns the error of a request that no other member would answer either. */

@@ -37,7 +37,7 @@ export interface LeaseSetup {
 /** Creates the error of a holder whose lease has ended. */
 export function lostError(what: 'lease' | 'lock'): ClusterError {
   const code = what === 'lock' ? 'LOCK_LOST' : 'LEASE_LOST'
-  const reason = 'it was not renewed in time, or it has ended'
+  const reason = 'it was not renewed in time, or it no longer exists'
   return new ClusterError(code, `the ${what} was lost: ${reason}. Subscribe again to get a new one`)
 }
 

@@ -70,7 +70,7 @@ export class MemberList {
       if (!this.isUp(pid)) return 'is not connected'
       return this.#failures.get(pid)?.reason ?? 'has not answered yet'
     }
-    return this.all.map((pid) => `${pid} ${reasonOf(pid)}`).join('; ')
+    return this.all.map((pid) => `member ${pid} ${reasonOf(pid)}`).join('; ')
   }
 
   /** Prefers connected members, and among them the one that failed longest ago. */

@@ -67,7 +67,8 @@ export class LocalAccess implements StoreAccess {
     const removed = replica.standing.pipe(
       filter((standing) => standing === 'removed'),
       map(() => {
-        const what = `this replica was removed from ${replica.group}, and no longer receives changes`
+        const removed = `this replica was removed from "${replica.group}"`
+        const what = `${removed}, and no longer receives changes`
         throw new ClusterError('REPLICA_REMOVED', `${what}: use connectStore`)
       }),
     )

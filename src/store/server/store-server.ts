@@ -122,7 +122,8 @@ export class StoreServer {
   /** Clients of every release try another member after `CLOSED`. */
   #refusal(): ClusterError {
     const { group, standing } = this.#replica
-    return new ClusterError('CLOSED', `the replica of ${group} is ${standing.value}`)
+    const message = `the replica of "${group}" is not serving requests (${standing.value})`
+    return new ClusterError('CLOSED', message)
   }
 
   #pack(content: Omit<PackedReply, 'member'>, bytesMax: number): Reply {
@@ -142,8 +143,9 @@ export class StoreServer {
     const needed = packed.length + WRAPPER_BYTES
     if (needed <= bytesMax) return { packed }
     const [key] = (content.read?.[0] ?? content.changes)?.[0][0] ?? []
-    const what = `${key ?? 'the reply'} needs a message of ${needed} bytes`
-    throw new ClusterError('INVALID_ARGUMENT', `${what}: raise maxMessageBytes from ${bytesMax}`)
+    const reply = key === undefined ? 'the reply' : `the reply for the key "${key}"`
+    const what = `${reply} is ${needed} bytes, but the limit is ${bytesMax}`
+    throw new ClusterError('INVALID_ARGUMENT', `${what}: raise maxMessageBytes`)
   }
 
   #packed(

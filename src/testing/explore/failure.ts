@@ -81,7 +81,7 @@ export function* failureAt(
   if (firstRun.violation === undefined) {
     throw new ClusterError(
       'NONDETERMINISTIC',
-      `seed ${seed} failed, but not when it was run again: the scenario is not deterministic. ` +
+      `seed ${seed} failed, but passed when it was run again: the scenario is not deterministic. ` +
         'Does it keep state between runs, or read a file or the real time?',
     )
   }

@@ -25,7 +25,7 @@ export async function loadScenario(scenario: Scenario | URL): Promise<Scenario> 
   const candidate = exported[name]
   if (isScenario(candidate)) return currentScenario(candidate)
   const names = Object.keys(exported).join(', ') || 'nothing'
-  const exportName = name === 'default' ? 'as its default' : `named "${name}"`
+  const exportName = name === 'default' ? 'as its default export' : `named "${name}"`
   throw invalidScenario(`${url.href} does not export a scenario ${exportName}; it exports ${names}`)
 }
 

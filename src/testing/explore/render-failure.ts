@@ -49,7 +49,10 @@ export function renderFailure(plan: Plan, violation: Violation, history: CausalH
   return [
     ...(omitted === 0
       ? []
-      : [`… ${omitted} moments before ${firstMs} ms are not drawn`, `from ${firstMs}ms on:`]),
+      : [
+          `… ${omitted} ${omitted === 1 ? 'moment' : 'moments'} before ${firstMs} ms ${omitted === 1 ? 'is' : 'are'} not drawn`,
+          `from ${firstMs}ms on:`,
+        ]),
     ...renderTimeline([...shown, end], { lanes, fromMs, columns: COLUMNS, keepsLetters: true }),
     ...(shown.some(({ sign }) => sign === '*') ? ['* = a timer fires'] : []),
     `# = ${truncated(violation.detail)}`,

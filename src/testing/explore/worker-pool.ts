@@ -101,7 +101,7 @@ function runOnWorker(worker: Worker, range: SeedRange): Promise<SeedResults> {
       // When the sources are tested, explore-worker.ts itself may be unreadable to the worker.
       if (isUnknownExtension(error)) return reject(new ScenarioLoadError(error.message))
       // The error of a thread that dies does not name its seed.
-      const advice = `to run them in this thread, set cores: 1, firstSeed: ${range.firstSeed}`
+      const advice = `to rerun in this thread, set cores: 1, firstSeed: ${range.firstSeed}`
       const message = `${error.message} (in ${formatSeeds(range)}; ${advice})`
       reject(new ClusterError('CHECK_FAILED', message, { cause: error }))
     }

@@ -153,7 +153,7 @@ export function createContext(test: MarbleTest, scheduler: TestScheduler): Track
       used.add(`argument ${index}`)
       const arg = call.args[index]
       if (arg !== undefined) return arg
-      throw marbleProblem(`the command "${call.name}" needs argument ${index + 1}`)
+      throw marbleProblem(`the command "${call.name}" is missing argument ${index + 1}`)
     },
     args() {
       for (const index of call.args.keys()) used.add(`argument ${index}`)

@@ -63,7 +63,7 @@ export function parseDrawing(text: string, tickMs = 1): MarbleDrawing {
       if (groupStart >= 0) throw new DrawingError('a group cannot contain a group')
       groupStart = frame
     } else if (character === ')') {
-      if (groupStart < 0) throw new DrawingError('")" without "("')
+      if (groupStart < 0) throw new DrawingError('there is a ")" without a matching "("')
       groupStart = -1
     } else if (character === '-') {
       if (groupStart >= 0)

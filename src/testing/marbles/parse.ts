@@ -88,7 +88,7 @@ function parseMarbleTest(block: readonly Line[], path: string): LocatedMarbleTes
   const separatorIndex = block.findIndex((line) => line.text === SEPARATOR)
   const separator =
     block[separatorIndex] ??
-    fail(first, `the marble test has no line "${SEPARATOR}": add it above the expected output`)
+    fail(first, `the marble test has no "${SEPARATOR}" line: add it above the expected output`)
   const above = block.slice(0, separatorIndex).filter((line) => !line.text.startsWith('//'))
   const below = block.slice(separatorIndex + 1)
   const [title, callLine, ...given] = above

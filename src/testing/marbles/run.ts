@@ -86,7 +86,7 @@ function runOnTestScheduler(test: MarbleTest, command: MarbleCommand): MarblePar
   if (context === undefined) throw marbleProblem('the marble test did not run')
   const unused = context.unused()
   if (unused.length > 0) {
-    throw marbleProblem(`unused "${unused.join('", "')}": write ${command.usage}`)
+    throw marbleProblem(`the command does not use "${unused.join('", "')}": write ${command.usage}`)
   }
   checkUnsubscribed(context, logs)
   const usedContext = context

@@ -95,14 +95,14 @@ export class RaftInvariants {
     this.#disks.set(pid, { replicaId, term, votedFor, terms, snapshotIndex, pending: [] })
     if (log.termAt(snapshotIndex) !== (this.committed[snapshotIndex] ?? 0)) {
       this.#fail(
-        `${pid} starts with a snapshot of entry ${snapshotIndex}, which the other replicas ` +
+        `node ${pid} starts with a snapshot of entry ${snapshotIndex}, which the other replicas ` +
           'do not have',
       )
     }
     if (before === undefined || before.replicaId !== replicaId) return
     this.#forgetUnsavedFounding(before)
     if (term < before.term)
-      this.#fail(`${pid} was in term ${before.term}, but restarts in term ${term}`)
+      this.#fail(`node ${pid} was in term ${before.term}, but restarts in term ${term}`)
     if (recovering !== undefined) {
       this.#lost.set(pid, before)
       return
@@ -117,7 +117,7 @@ export class RaftInvariants {
     while (differenceOf(before, { term, votedFor, terms }) !== undefined) {
       const [next] = before.pending
       if (next === undefined) {
-        this.#fail(`${pid} starts ${difference}`)
+        this.#fail(`node ${pid} starts ${difference}`)
         return
       }
       this.#persist(before, next.number)
@@ -154,7 +154,7 @@ export class RaftInvariants {
         const isRestart = effects.some((one) => one.type === 'write' && one.write.isRestart)
         this.#checkRestore(raft, disk, effect.snapshot, isRestart)
       } else if (effect.type === 'compact' && effect.index > disk.snapshotIndex) {
-        this.#fail(`${raft.pid} discards entry ${effect.index}, which is not in any snapshot`)
+        this.#fail(`node ${raft.pid} discards entry ${effect.index}, which is not in any snapshot`)
       } else if (effect.type === 'readable') this.#checkRead(raft.pid, effect)
       else if (effect.type === 'status') this.#checkLeader(raft, nowMs)
       else if (effect.type === 'send') this.#checkPromise(raft, disk, effect.to, effect.message)
@@ -167,21 +167,22 @@ export class RaftInvariants {
     if (role !== 'leader') return
     const other = this.#leaders.get(term)
     if (other === pid) return
-    if (other !== undefined) this.#fail(`${other} and ${pid} are both leaders in term ${term}`)
+    if (other !== undefined)
+      this.#fail(`nodes ${other} and ${pid} are both leaders in term ${term}`)
     this.#leaders.set(term, pid)
     this.elections.push({ term, atMs: nowMs })
-    if (recovering !== undefined) this.#fail(`${pid} is the leader, but its log is damaged`)
+    if (recovering !== undefined) this.#fail(`node ${pid} is the leader, but its log is damaged`)
     const own = this.#disks.get(pid)
     const hasOwn = own?.term === term && own.votedFor === pid
     const hasVote = (voter: Pid): boolean =>
       voter === pid ? hasOwn : this.#votes.get(this.#voteKey(log.membership, voter, term)) === pid
     if (voteResult(log.membership, hasVote) !== 'won') {
-      this.#fail(`${pid} leads in term ${term} without the votes of a quorum`)
+      this.#fail(`node ${pid} leads in term ${term} without the votes of a quorum`)
     }
     for (let index = 1; index <= this.commitIndex; index++) {
       const isEarlier = (this.#committedIn[index] ?? 0) < term
       if (index >= log.base.index && isEarlier && log.termAt(index) !== this.committed[index]) {
-        this.#fail(`${pid} leads in term ${term} without the committed entry ${index}`)
+        this.#fail(`node ${pid} leads in term ${term} without the committed entry ${index}`)
         return
       }
     }
@@ -191,9 +192,12 @@ export class RaftInvariants {
   #checkRestore(raft: Raft, disk: DiskModel, { last }: SavedSnapshot, isRestart: boolean): void {
     const { pid } = raft
     const before = this.#commitIndex.get(raft) ?? 0
-    if (last.index <= before) this.#fail(`${pid} goes back from ${before} to ${last.index}`)
+    if (last.index <= before)
+      this.#fail(
+        `node ${pid} restores a snapshot of entry ${last.index}, but has committed entry ${before}`,
+      )
     if (this.committed[last.index] !== last.term) {
-      this.#fail(`${pid} restores entry ${last.term}/${last.index}, which is not committed`)
+      this.#fail(`node ${pid} restores entry ${last.term}/${last.index}, which is not committed`)
     }
     this.#commitIndex.set(raft, last.index)
     if (isRestart) {
@@ -201,7 +205,7 @@ export class RaftInvariants {
       for (const write of disk.pending) applyBlocks(terms, write)
       if (terms[last.index] === last.term) {
         this.#fail(
-          `${pid} removes the entries after ${last.index}, although they match the snapshot`,
+          `node ${pid} removes the entries after index ${last.index}, although they match the snapshot`,
         )
       }
       // Neither what the disk has nor what it is about to get is part of the log any more.
@@ -249,10 +253,12 @@ export class RaftInvariants {
     const { pid, log, role } = raft
     disk.pending.push(write)
     if (role === 'leader' && write.truncateFrom !== undefined) {
-      this.#fail(`${pid} is the leader, but removes entries from ${write.truncateFrom} onwards`)
+      this.#fail(
+        `node ${pid} is the leader, but removes entries from index ${write.truncateFrom} onwards`,
+      )
     }
     if ((write.truncateFrom ?? Infinity) <= committed) {
-      this.#fail(`${pid} removes the committed entry ${write.truncateFrom}`)
+      this.#fail(`node ${pid} removes the committed entry ${write.truncateFrom}`)
     }
     if (write.truncateFrom !== undefined) this.#checkMembership(raft)
     for (const { term, first, bytes, membership } of write.blocks) {
@@ -261,7 +267,7 @@ export class RaftInvariants {
       const content = `${log.termAt(first - 1)} ${Buffer.from(bytes).toString('latin1')}`
       const other = this.#blocks.get(key)
       if (other !== undefined && other !== content)
-        this.#fail(`entry ${key} on ${pid} differs from the other logs`)
+        this.#fail(`entry ${key} on node ${pid} differs from the other logs`)
       this.#blocks.set(key, content)
     }
   }
@@ -271,18 +277,19 @@ export class RaftInvariants {
     const { pid, log, commitIndex, term, role } = raft
     const votersText = textOf(membership)
     this.#memberships.set(`${log.termAt(index)}/${index}`, votersText)
-    if (membership.voters.length === 0) this.#fail(`${pid} leaves a group without voters`)
+    if (membership.voters.length === 0)
+      this.#fail(`node ${pid} writes a membership that has no voters`)
     if (role !== 'leader' || log.termAt(index) !== term || index === 1) return
     const before = log.membershipAt(index - 1)
     if (textOf(before) === votersText) return
     if (textOf(log.membershipAt(commitIndex)) !== textOf(before)) {
-      this.#fail(`${pid} changes the voters before the previous change is committed`)
+      this.#fail(`node ${pid} changes the voters before the previous change is committed`)
     }
     if (log.termAt(commitIndex) !== term) {
-      this.#fail(`${pid} changes the voters before it has committed an entry of term ${term}`)
+      this.#fail(`node ${pid} changes the voters before it has committed an entry of term ${term}`)
     }
     const isJoint = before.outgoing.length + membership.outgoing.length > 0
-    if (!isJoint) this.#fail(`${pid} changes the voters without joint consensus`)
+    if (!isJoint) this.#fail(`node ${pid} changes the voters without joint consensus`)
   }
 
   /** The latest membership in the log is in force, also where later ones were removed. */
@@ -294,7 +301,7 @@ export class RaftInvariants {
     }
     expected ??= textOf(log.membershipAt(log.base.index))
     if (found !== expected)
-      this.#fail(`${pid} has the voters ${found}, but its log says ${expected}`)
+      this.#fail(`node ${pid} has the voters ${found}, but its log says ${expected}`)
   }
 
   /** State machine safety: an index is committed once, with what a quorum has on its disks. */
@@ -303,13 +310,13 @@ export class RaftInvariants {
     const from = this.#commitIndex.get(raft) ?? log.base.index
     this.#commitIndex.set(raft, to)
     if (to > log.last.index) {
-      this.#fail(`${pid} commits entry ${to}, but its log ends at entry ${log.last.index}`)
+      this.#fail(`node ${pid} commits entry ${to}, but its log ends at entry ${log.last.index}`)
       return
     }
-    if (to <= from) this.#fail(`the commit index of ${pid} falls from ${from} to ${to}`)
+    if (to <= from) this.#fail(`the commit index of node ${pid} falls from ${from} to ${to}`)
     if (raft.role === 'leader' && log.termAt(to) !== raft.term) {
       this.#fail(
-        `${pid} commits entry ${log.termAt(to)}/${to} from an earlier term by counting replicas`,
+        `node ${pid} commits entry ${log.termAt(to)}/${to} from an earlier term by counting replicas`,
       )
     }
     for (let index = from + 1; index <= to; index++) {
@@ -318,14 +325,14 @@ export class RaftInvariants {
       if (known !== undefined) {
         if (known !== term) {
           this.#fail(
-            `${pid} commits entry ${term}/${index}, but others committed ${known}/${index}`,
+            `node ${pid} commits entry ${term}/${index}, but others committed ${known}/${index}`,
           )
           return
         }
         continue
       }
       if (!this.#isDurable(membership, index, term)) {
-        this.#fail(`${pid} commits entry ${term}/${index} before a quorum has it on disk`)
+        this.#fail(`node ${pid} commits entry ${term}/${index} before a quorum has it on disk`)
       }
       this.committed.push(term)
       this.#committedIn.push(raft.term)
@@ -349,7 +356,9 @@ export class RaftInvariants {
     this.#reads.delete(ticket)
     this.served++
     if (index < committed) {
-      this.#fail(`${pid} reads at index ${index}, although ${committed} was already committed`)
+      this.#fail(
+        `node ${pid} reads at index ${index}, although entry ${committed} was already committed`,
+      )
     }
   }
 
@@ -362,23 +371,25 @@ export class RaftInvariants {
     if (message.type === 'vote-request' && message.isTransfer) {
       const { term } = message
       if (!this.#orders.has(`${pid} ${term}`)) {
-        this.#fail(`${pid} forces an election in term ${term} without a leadership transfer`)
+        this.#fail(`node ${pid} forces an election in term ${term} without a leadership transfer`)
       }
     }
     if (message.type === 'vote-answer' && message.granted && !message.preVote) {
       const { election } = message
       if (disk.term !== election || disk.votedFor !== to) {
-        this.#fail(`${pid} votes for ${to} in term ${election} before the vote is on disk`)
+        this.#fail(
+          `node ${pid} votes for node ${to} in term ${election} before the vote is on disk`,
+        )
       }
       const key = `${pid} ${disk.replicaId} ${election}`
       const other = this.#votes.get(key)
       if (other !== undefined && other !== to) {
-        this.#fail(`${pid} votes for ${other} and for ${to} in term ${election}`)
+        this.#fail(`node ${pid} votes for both node ${other} and node ${to} in term ${election}`)
       }
       this.#votes.set(key, to)
     }
     if (message.type === 'append-answer' && message.match >= disk.terms.length) {
-      this.#fail(`${pid} acknowledges entry ${message.match} before it is on disk`)
+      this.#fail(`node ${pid} acknowledges entry ${message.match} before it is on disk`)
     }
   }
 }
@@ -402,8 +413,10 @@ function differenceOf(
   { term, votedFor, terms }: Pick<DiskModel, 'term' | 'votedFor' | 'terms'>,
 ): string | undefined {
   if (term !== disk.term || votedFor !== disk.votedFor) {
-    const before = `${disk.votedFor} in term ${disk.term}`
-    return `with a vote for ${votedFor} in term ${term}, although it had voted for ${before}`
+    const vote = (pid: unknown): string =>
+      typeof pid === 'number' ? `a vote for node ${pid}` : 'no vote'
+    const before = `${vote(disk.votedFor)} in term ${disk.term}`
+    return `with ${vote(votedFor)} in term ${term}, although it had saved ${before}`
   }
   const lost = disk.terms.findIndex((known, index) => terms[index] !== known)
   if (lost >= 0) return `without the durable entry ${disk.terms[lost]}/${lost}`

@@ -44,7 +44,7 @@ export function raftSafety(world: World): void {
       // The history of a folder from elsewhere is unknown, so nothing can be said of it.
       const isForeign = groups.some((one) => one.group === group)
       checks = new GroupChecks(group, (violation) => {
-        if (!isForeign) violations.next(`${group}: ${violation}`)
+        if (!isForeign) violations.next(`group "${group}": ${violation}`)
       })
       groups.push(checks)
     }
@@ -54,7 +54,7 @@ export function raftSafety(world: World): void {
   observation.observer = {
     started: (raft, group) => checksOf(group, raft).started(raft),
     violated: (pid, group, rule) =>
-      violations.next(`${group}: ${pid} violates a Raft invariant: ${rule}`),
+      violations.next(`group "${group}": node ${pid} violates a Raft invariant: ${rule}`),
     stepped: (raft, group, event, effects, nowMs) =>
       (byReplica.get(`${raft.pid} ${group}`) ?? checksOf(group, raft)).stepped(
         raft,
@@ -126,18 +126,18 @@ class GroupChecks {
   onApplied(pid: Pid, header: CommandHeader, index: Index, outcome: unknown): void {
     const applied = this.#appliedIndex.get(pid) ?? 0
     if (index <= applied)
-      this.#fail(`${pid} applies command ${index}, but its state is at command ${applied}`)
+      this.#fail(`node ${pid} applies command ${index}, but its state is at command ${applied}`)
     this.#appliedIndex.set(pid, index)
     const text = JSON.stringify(outcome, printable)
     const known = this.#outcomes.get(index)
     if (known !== undefined && known !== text) {
-      this.#fail(`${pid} got the result ${text} for command ${index}, but others got ${known}`)
+      this.#fail(`node ${pid} got the result ${text} for command ${index}, but others got ${known}`)
     }
     this.#outcomes.set(index, text)
     const command = `${header.session}/${header.number}`
     const other = this.#commands.get(command)
     if (other !== undefined && other !== index) {
-      this.#fail(`${pid} applies command ${command} at ${other} and at ${index}`)
+      this.#fail(`node ${pid} applies command ${command} twice, at indexes ${other} and ${index}`)
     }
     this.#commands.set(command, index)
   }

@@ -52,7 +52,7 @@ export function flowLimitsOf(recording: Recording, trace: readonly NodeTraceEven
   }
   if (!trace.some((event) => event.type === 'sent' && isFlow(event))) {
     reasons.push(
-      `the recorded node used ${traffic}, but the protocol does not: pass a protocol that does`,
+      `the recorded node used ${traffic}, but the replayed protocol does not: pass one that does`,
     )
   }
   if (reasons.length > 0) return reasons

@@ -406,7 +406,7 @@ export class SimWorld implements World {
     const instance = this.cluster.instances.get(pid)
     if (instance !== undefined) return instance
     this.#checkPid('node', pid)
-    throw invalidArgument('node', [`process ${pid} has crashed: restart(${pid}) first`])
+    throw invalidArgument('node', [`process ${pid} has crashed: call restart(${pid}) first`])
   }
 
   #checkPid(call: string, pid: Pid): void {

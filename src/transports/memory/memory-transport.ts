@@ -8,7 +8,7 @@ import { type ScheduleTask, TaskQueue } from './task-queue.ts'
 import { type FormerMemoryOptions, currentHandler } from '../../compat/node.ts'
 import { has } from '../../compat/names.ts'
 
-const MICROTASK = withMethods('an object with microtask', 'microtask')
+const MICROTASK = withMethods('an object with a microtask method', 'microtask')
 
 /** Options for `memoryTransport`. */
 export interface MemoryTransportOptions {

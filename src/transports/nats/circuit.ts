@@ -224,7 +224,7 @@ export class Circuit {
 
   #onData({ offset, backlog, body }: Packet): void {
     if (offset !== this.#received || this.#phase === 'opening')
-      return this.abort('NATS has lost a message')
+      return this.abort('NATS lost a message')
     if (offset + body.length > this.#receiveLimit)
       return this.abort('the sender exceeded its flow control credit')
     const { credit } = this.#host.broker

@@ -179,12 +179,14 @@ function describeCredential(access: NatsAccess): readonly [who: string, advice: 
     return ['the token', 'check nats.tokenFile or RX_CLUSTER_NATS_TOKEN']
   }
   if (credsFile !== undefined) {
-    const advice = 'that the credentials have not expired or been revoked'
-    return [credsFile, `check that the server knows its key or account, and ${advice}`]
+    const advice =
+      'check that the server knows their key or account, and that they have not expired or ' +
+      'been revoked'
+    return [`the credentials in ${credsFile}`, advice]
   }
   const who = user === undefined ? 'a client without a user name' : `the user "${user}"`
   const settings = 'nats.user (with its password), nats.credsFile or nats.tokenFile'
-  return [who, `check whichever you use: ${settings}`]
+  return [who, `check the setting that you use: ${settings}`]
 }
 
 async function describeClientCertificate({ certFile }: NatsAccess): Promise<string> {

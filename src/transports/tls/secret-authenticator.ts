@@ -58,7 +58,7 @@ export function secretAuthenticator(keyOf: PreSharedKeyOf, pid: Pid): Authentica
       if (claim === undefined || !hasUsedKey(socket)) return 'did not prove it knows the secret'
       const own = self?.pid ?? pid
       const { from, to = own } = claim
-      if (to !== own) return `has dialled node ${to}, but node ${own} listens at this address`
+      if (to !== own) return `dialled node ${to}, but node ${own} listens at this address`
       if (!admitsPid(from)) return `is node ${from}, which is not among the peers`
       return alpnProblem(socket) ?? [from]
     },

@@ -126,7 +126,9 @@ export class TlsConnection implements Connection {
   }
 
   #onVerdict(refusal: string): void {
-    if (refusal !== '') return this.#fail('EACCES', `refused this node: it ${escapeText(refusal)}`)
+    if (refusal !== '') {
+      return this.#fail('EACCES', `refused the connection because this node ${escapeText(refusal)}`)
+    }
     this.#isOpen = true
     this.#handshakeTimer?.cancel()
     this.#turn.opened()

@@ -108,7 +108,7 @@ it('fails a check for a protocol that rejects, and rethrows the error of a body'
 
 it.each<[string, (world: AsyncWorld) => Promise<unknown>]>([
   [
-    'process 1 continued after its crash',
+    'process 1 kept running after it crashed',
     async (world) => {
       const shared = world.sleep(50)
       void world.as(1, async () => await shared)

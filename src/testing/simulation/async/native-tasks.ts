@@ -143,7 +143,7 @@ export class NativeTasks implements NativeQueue, QueueObserver {
 
 function wokenError({ pid, alive }: TimedProcess): Error {
   return nondeterminismError(
-    `process ${pid} continued after its ${alive ? 'pause' : 'crash'},`,
+    `process ${pid} kept running after it ${alive ? 'was paused' : 'crashed'},`,
     'because a promise that it awaited was settled',
     'do not share promises between processes, and await world.sleep(0) between a call and a fault',
   )

@@ -119,7 +119,9 @@ export class ExpectedLanes implements Expectations {
    */
   evaluate(): void {
     for (const name of this.#unset.values()) {
-      throw invalidArgument(name, ['has no expectation: call toBe(marbles) on it, or remove it'])
+      throw invalidArgument(name, [
+        'nothing is expected of this lane: call toBe(marbles), or remove it',
+      ])
     }
     for (const { name, callSite, evaluate } of this.#expected) {
       const detail = evaluate()

@@ -40,7 +40,7 @@ export function oneLeaderPerTerm(
         const isNew = !termLeaders.has(leader)
         leaders.set(term, termLeaders.add(leader))
         return isNew && first !== undefined
-          ? `${first} and ${leader} are both leaders in term ${term}`
+          ? `nodes ${first} and ${leader} are both leaders in term ${term}`
           : undefined
       }),
       filter((contradiction) => contradiction !== undefined),

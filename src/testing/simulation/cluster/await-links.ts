@@ -31,7 +31,7 @@ export function awaitLinks(
         'awaitLinks(120_000), or set connected: true to start dropping frames only after ' +
         'every link is up'
       : 'end the faults that block it, or wait longer'
-    const detail = `the link from ${pid} to ${to} is not up after ${withinMs} ms: ${advice}`
+    const detail = `the link from node ${pid} to node ${to} is not up after ${withinMs} ms: ${advice}`
     throw new SimulationError({ atMs: world.nowMs, check: 'awaitLinks', detail }, world.seed)
   } finally {
     watch.stop()

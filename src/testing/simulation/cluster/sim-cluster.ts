@@ -173,7 +173,7 @@ export class SimCluster {
         const { sent, delivered, dead, inFlight } = counters
         if (sent === delivered + dead + inFlight) continue
         const sum = `${sent} sent, ${delivered} delivered, ${dead} dead, ${inFlight} in flight`
-        this.#sink.violated('nothing unaccounted', `node ${pid} to ${peer}: ${sum}`)
+        this.#sink.violated('nothing unaccounted', `from node ${pid} to node ${peer}: ${sum}`)
       }
     }
   }

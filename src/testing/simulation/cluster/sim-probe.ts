@@ -106,6 +106,6 @@ export class SimProbe implements Probe {
 
   #reportAnomaly(anomaly: string | undefined, msgId: MsgId, from: Pid, to: Pid): void {
     if (anomaly === undefined) return
-    this.#sink.violated('delivery', `envelope ${msgId} from ${from} to ${to} ${anomaly}`)
+    this.#sink.violated('delivery', `envelope ${msgId} from node ${from} to node ${to} ${anomaly}`)
   }
 }

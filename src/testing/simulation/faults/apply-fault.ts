@@ -95,5 +95,5 @@ function applyDiskFault(
 function runningInstance(cluster: SimCluster, fault: Fault, pid: Pid): NodeInstance {
   const instance = cluster.instances.get(pid)
   if (instance !== undefined) return instance
-  throw invalidFault(fault, `node ${pid} has crashed: restart(${pid}) first`)
+  throw invalidFault(fault, `node ${pid} has crashed: call restart(${pid}) first`)
 }

@@ -72,7 +72,10 @@ function envelopeProblem(fault: EnvelopeFault): string | undefined {
   const unknown = Object.keys(fault).find((key) => !ENVELOPE_FIELDS.includes(key))
   if (unknown !== undefined) return `${unknown}: expected one of ${ENVELOPE_FIELDS.join(', ')}`
   if (!(pid === undefined ? ENVELOPE_ACTIONS : PROCESS_ACTIONS).includes(action))
-    return `expected ${ENVELOPE_ACTIONS.join(', ')}; or with a pid, ${PROCESS_ACTIONS.join(', ')}`
+    return (
+      `action: expected one of ${ENVELOPE_ACTIONS.join(', ')} (or, if a pid is given, one of ` +
+      `${PROCESS_ACTIONS.join(', ')})`
+    )
   if (name !== undefined && !isMessageName(name)) return 'name: expected one word'
   if (nth !== undefined && probability !== undefined) return 'expected nth or probability, not both'
   if (nth !== undefined && !(Number.isInteger(nth) && nth >= 1))

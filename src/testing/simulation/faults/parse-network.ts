@@ -42,7 +42,10 @@ export function parseNetwork(
     else if (letter !== undefined) schedule(letters.get(letter) ?? rejectUndefined(letter, marbles))
     else if (unexpected !== undefined) {
       const where = `"${unexpected}" at position ${match.index + 1} of "${marbles}"`
-      throw new ClusterError('FAULT_INVALID', `${where}: write -, (fault), 10ms, 2s or a letter`)
+      throw new ClusterError(
+        'FAULT_INVALID',
+        `unexpected ${where}: write "-", a fault in parentheses, a time such as 10ms or 2s, or a letter`,
+      )
     }
   }
   return faults

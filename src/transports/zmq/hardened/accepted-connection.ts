@@ -75,7 +75,7 @@ export class AcceptedConnection implements Accepted {
   }
 
   evict(): void {
-    this.fail('had the most pending handshakes')
+    this.fail('had the most pending handshakes when the overall limit was reached')
   }
 
   /** Never waits. A frame that cannot be sent closes the connection: frames must have no gap. */
