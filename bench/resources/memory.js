@@ -6,6 +6,8 @@ import { WorkerPool } from '../runner/worker-pool.js'
 const SINGLE_NODE = fileURLToPath(new URL('single-node-worker.js', import.meta.url))
 const MANY_NODES = fileURLToPath(new URL('many-nodes-worker.js', import.meta.url))
 
+/** V8 resizes its young generation by 10 MB, which is more than all peers need. */
+const MEASURED = ['--expose-gc', '--max-semi-space-size=1']
 const WARM_PEERS = 2
 
 /**
@@ -76,7 +78,7 @@ export function lines({ peers, envelopes, idlePeer, queuedEnvelope }) {
 async function measurePeers(count) {
   const pool = new WorkerPool()
   try {
-    const single = pool.start(SINGLE_NODE, { execArgv: ['--expose-gc'] })
+    const single = pool.start(SINGLE_NODE, { execArgv: MEASURED })
     const many = pool.start(MANY_NODES)
     const pids = Array.from({ length: Math.max(count, WARM_PEERS) }, (_, index) => index + 2)
     const self = await single.call('open', { pid: 1, cluster: 'memory' })
@@ -99,7 +101,7 @@ async function measurePeers(count) {
 async function measureEnvelopes(count) {
   const pool = new WorkerPool()
   try {
-    const single = pool.start(SINGLE_NODE, { execArgv: ['--expose-gc'] })
+    const single = pool.start(SINGLE_NODE, { execArgv: MEASURED })
     const limits = { bufSize: count, bufBytes: 2 ** 30, ttlMs: TTL_MS }
     await single.call('open', { pid: 1, cluster: 'memory', limits })
     const before = await single.call('measureMemory')
