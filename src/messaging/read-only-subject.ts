@@ -1,6 +1,6 @@
 /** A view of a BehaviorSubject that can be read and subscribed to, and nothing else. */
-import { type BehaviorSubject, Observable } from 'rxjs'
-import { inSubscriberContext } from '../ports/subscriber-context.ts'
+import { type BehaviorSubject, Observable, type Subscription } from 'rxjs'
+import { SUBSCRIBE_BARE, inSubscriberContext, subscribeBare } from '../ports/subscriber-context.ts'
 
 /** Emits the current value and all later ones, and has the current `value`. */
 export class ReadOnlySubject<T> extends Observable<T> {
@@ -13,5 +13,9 @@ export class ReadOnlySubject<T> extends Observable<T> {
 
   get value(): T {
     return this.#subject.value
+  }
+
+  [SUBSCRIBE_BARE](next: (value: T) => void): Subscription {
+    return subscribeBare(this.#subject, next)
   }
 }

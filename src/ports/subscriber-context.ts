@@ -6,7 +6,13 @@
  * of the resource that holds a context.
  */
 import { AsyncResource } from 'node:async_hooks'
-import { Observable, type Observer, type Subscriber, type TeardownLogic } from 'rxjs'
+import {
+  Observable,
+  type Observer,
+  type Subscriber,
+  type Subscription,
+  type TeardownLogic,
+} from 'rxjs'
 
 /** A context that was captured for later. */
 export interface Context {
@@ -19,6 +25,17 @@ export function inSubscriberContext<T>(source: Observable<T>): Observable<T> {
   return new Observable((subscriber) => {
     source.subscribe(new ContextSubscriber(subscriber))
   })
+}
+
+/** The method by which a source that carries contexts can be subscribed to without one. */
+export const SUBSCRIBE_BARE = Symbol('subscribeBare')
+
+/** Subscribes a callback that needs no context, at half the cost. */
+export function subscribeBare<T>(
+  source: Observable<T> & { [SUBSCRIBE_BARE]?(next: (value: T) => void): Subscription },
+  next: (value: T) => void,
+): Subscription {
+  return source[SUBSCRIBE_BARE]?.(next) ?? source.subscribe(next)
 }
 
 /** Returns the present context, for work that a shared callback runs later. */

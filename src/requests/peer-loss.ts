@@ -2,6 +2,7 @@
 import type { Links, Peers } from '../model/peer.ts'
 import type { Pid } from '../model/pid.ts'
 import type { Mailbox } from '../ports/mailbox.ts'
+import { subscribeBare } from '../ports/subscriber-context.ts'
 import { Subscription } from 'rxjs'
 
 /** The streams that are watched. */
@@ -58,8 +59,9 @@ export class PeerLossMonitor {
     this.#peers = peers.value
     this.#links = links.value
     this.#subscription = new Subscription()
-    this.#subscription.add(peers.subscribe((current) => this.#onPeers(current)))
-    this.#subscription.add(links.subscribe((current) => this.#onLinks(current)))
+    // Every serial request gets here, and each watcher has its own context.
+    this.#subscription.add(subscribeBare(peers, (current) => this.#onPeers(current)))
+    this.#subscription.add(subscribeBare(links, (current) => this.#onLinks(current)))
   }
 
   #onPeers(current: Peers): void {

@@ -1,7 +1,7 @@
 /** A BehaviorSubject whose value is computed only for a reader or subscriber. */
 import { BehaviorSubject, Observable, type Observer, Subscription } from 'rxjs'
 import { hasObserver } from './has-observer.ts'
-import { inSubscriberContext } from '../../ports/subscriber-context.ts'
+import { SUBSCRIBE_BARE, inSubscriberContext } from '../../ports/subscriber-context.ts'
 
 /** Refreshes its value at each read and subscription while it has no subscriber. */
 export class LazySubject<T> extends BehaviorSubject<T> {
@@ -30,5 +30,10 @@ export class LazySubject<T> extends BehaviorSubject<T> {
     if (!this.observed) this.#refresh()
     const values = new Observable<T>((subscriber) => super.subscribe(subscriber))
     return inSubscriberContext(values).subscribe(...(args as [Partial<Observer<T>>]))
+  }
+
+  [SUBSCRIBE_BARE](next: (value: T) => void): Subscription {
+    if (!this.observed) this.#refresh()
+    return super.subscribe(next)
   }
 }
