@@ -54,7 +54,7 @@ export const PROBLEMS = {
   'one-way-link': {
     plant: (cluster) => cluster.node(3).ask('move', { pid: 1, endpoint: cluster.spareEndpoint }),
     isInMetrics: above(0, 'links', 'pid="3"', 'state="down"'),
-    sentence: /link from node 3 to node 1 is down, although the opposite direction works/,
+    sentence: /link from node 3 to node 1 is down: .*\. The opposite direction works/,
     alert: 'PeerDown',
   },
   'duplicate-pid': {

@@ -96,7 +96,7 @@ export async function readBackup(
       }
       const { key, value } = parseKey(line)
       // A doubled line could hide a missing one from the count.
-      if (key === previous) throw invalidBackup('the key appears twice')
+      if (key === previous) throw invalidBackup('the previous line has the same key')
       previous = key
       saved = { key: fullKey('put', '', key), data: encodeWritten('put', value, setup).data }
     } catch (error) {

@@ -45,9 +45,8 @@ export async function backupReplica<State, Command, Result>(
     return { index: image.last.index, bytes: await writeImage(file, image) }
   } catch (cause) {
     if (cause instanceof ClusterError) throw cause
-    throw new ClusterError('SNAPSHOT_FAILED', `the state cannot be saved (${messageOf(cause)})`, {
-      cause,
-    })
+    const message = `cannot save the replica's state: ${messageOf(cause)}`
+    throw new ClusterError('SNAPSHOT_FAILED', message, { cause })
   }
 }
 
@@ -76,7 +75,7 @@ export async function restoreReplica(
     const { group = options.group, last, membership } = await verifyImage(handle, file)
     if (group === undefined) {
       throw invalidArgument('restoreReplica', [
-        `group: expected a name, because ${file} does not record the name of its group`,
+        `group: this option is required, because ${file} does not record the group's name`,
       ])
     }
     const image = (): ReplicaImage => ({ group, last, membership, parts: imageParts(handle, file) })

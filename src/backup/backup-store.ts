@@ -49,7 +49,8 @@ export async function backupStore<Value, Input>(
   const cause = 'either members keep failing, or the backup takes longer than 10 minutes'
   throw new ClusterError(
     'REVISION_COMPACTED',
-    `the backup was abandoned after its revision became unavailable ${ATTEMPTS} times: ${cause}`,
+    `the backup failed ${ATTEMPTS} times, because the revision it was reading was no longer ` +
+      `available: ${cause}`,
   )
 }
 

@@ -27,7 +27,7 @@ export function floorAbove(highest: number, warn: (problem: string) => void = wa
   if (floor > highest) return floor
   warn(
     "new revisions and log indexes are derived from the current time, but this machine's clock " +
-      'is behind the saved values, so fencing tokens may be reused',
+      'is behind the highest one in the restored data, so fencing tokens may be reused',
   )
   return Math.max(highest + 1, Math.min(FLOOR_MAX, highest + GAP))
 }

@@ -85,7 +85,8 @@ export async function recoverReplica(
   }
   if (problems !== '' && options.acceptLoss !== true) {
     const advice =
-      'use a different folder, or keep what is readable with --accept-loss (acceptLoss: true)'
+      "recover from another replica's folder, or keep what is readable with --accept-loss " +
+      '(acceptLoss: true)'
     throw new ClusterError('STORAGE_CORRUPT', `${folder} is damaged (${problems}): ${advice}`)
   }
   const machine = await machineOf(content, options.machine)

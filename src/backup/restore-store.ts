@@ -82,7 +82,8 @@ export async function restoreStore<Value, Input>(
     if (records.length > 0 && header.group !== link.access.group) {
       const source = `the backup is from the group ${JSON.stringify(header.group)}`
       link.access.warn(
-        `${source}, but is being merged into this store, which already has keys: check --group`,
+        `${source}, but is being merged into the group ${JSON.stringify(link.access.group)}, ` +
+          'which already has keys: check --group',
       )
     }
     const restore = link.access.version < 2 ? restorePlainly : restoreAtomically
@@ -124,7 +125,8 @@ async function restoreAtomically(link: StoreLink, source: Source): Promise<Revis
   return send(link, { type: 'restore-commit', lease }).catch((cause: unknown) => {
     if (!isClusterError(cause, 'NO_ANSWER')) throw cause
     const what =
-      'the group did not confirm the restore, which either takes effect completely or not at all'
+      'the group did not confirm the restore, so it may or may not take effect (it is never ' +
+      'applied in part)'
     throw new ClusterError('PROPOSAL_UNKNOWN', `${what}: check the store`, { cause })
   })
 }
@@ -132,7 +134,8 @@ async function restoreAtomically(link: StoreLink, source: Source): Promise<Revis
 function restorePlainly(link: StoreLink, source: Source): Promise<Revision> {
   link.access.warn(
     'some members of the group run an older release, so this restore is not atomic and ' +
-      'does not advance revisions or tokens. If it is interrupted, repeat it with --overwrite',
+      'does not advance revisions or fencing tokens. If it is interrupted, repeat it with ' +
+      '--overwrite',
   )
   return sendBatches(link, source, PLAIN_BATCH, (batch) => ({
     type: 'transact',

@@ -13,7 +13,7 @@ const encoder = new TextEncoder()
 
 /**
  * Decodes a file, or a part of one, and drops a byte order mark at the start of line 1. A problem
- * begins with its position: `line 2, column 7: byte 0xE9 is not UTF-8 text…`.
+ * begins with its position: `line 2, column 7: byte 0xE9 is not valid UTF-8…`.
  */
 export function decodeUtf8(bytes: Uint8Array, firstLine = 1): DecodedText {
   if (firstLine === 1 && isUtf16(bytes)) {
@@ -29,8 +29,8 @@ export function decodeUtf8(bytes: Uint8Array, firstLine = 1): DecodedText {
     previous = at
     // The input may contain U+FFFD itself.
     if (REPLACEMENT_BYTES.every((byte, index) => bytes[offset + index] === byte)) continue
-    const found = `byte 0x${bytes[offset]?.toString(16).toUpperCase()} is not UTF-8 text`
-    return { problem: `${positionText(text, at, firstLine)}: ${found}; convert it to UTF-8` }
+    const found = `byte 0x${bytes[offset]?.toString(16).toUpperCase()} is not valid UTF-8`
+    return { problem: `${positionText(text, at, firstLine)}: ${found}; convert the text to UTF-8` }
   }
   return { text }
 }

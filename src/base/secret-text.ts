@@ -29,7 +29,7 @@ export function startLooksSecret(text: string, length: number): boolean {
 
 /** Describes a text that is not shown. */
 export function describeHidden(text: string): string {
-  return `a string of ${text.length} characters, which is not shown`
+  return `a string of ${text.length} characters, hidden as a possible secret`
 }
 
 /** Replaces what may be a secret in a text. The name of an option in front of it stays. */

@@ -81,10 +81,12 @@ export async function signerOf({ certFile, keyFile }: Issuer): Promise<X509Certi
   if (lapsed === undefined) {
     throw new CommandError(
       `no CA certificate in ${certFile} matches the key ${keyFile}: append the matching ` +
-        'certificate to that file',
+        `certificate to ${certFile}`,
     )
   }
-  const found = `the CA for ${keyFile} is only valid from ${lapsed.validFrom} to ${lapsed.validTo}`
+  const found =
+    `the CA certificate for the key ${keyFile} is only valid from ${lapsed.validFrom} to ` +
+    lapsed.validTo
   throw new CommandError(`${found}: check the clock, or replace the CA with keygen --new-ca`)
 }
 
@@ -190,7 +192,8 @@ async function openssl(cwd: string, words: string, ...more: readonly string[]): 
     await promisify(execFile)('openssl', [...words.split(' '), ...more], { cwd })
   } catch (cause) {
     const { code, stderr } = cause as { readonly code?: unknown; readonly stderr?: string }
-    const problem = code === 'ENOENT' ? 'install it, or add it to PATH' : stderr?.trim()
+    const missing = 'the openssl command was not found; install it, or add it to PATH'
+    const problem = code === 'ENOENT' ? missing : stderr?.trim()
     throw new CommandError(`cannot create a certificate with openssl: ${problem}`, { cause })
   }
 }

@@ -40,7 +40,7 @@ export function checkCommand(): Command {
     .addHelpText('after', HELP)
     .option(
       '--key <file>',
-      'secret key file; prints the pid it belongs to (default: $RX_CLUSTER_KEY_FILE)',
+      'secret key file to check against the config (default: $RX_CLUSTER_KEY_FILE)',
     )
     .option('--secret <file>', 'cluster secret file (default: $RX_CLUSTER_SECRET_FILE)')
     .option('--json', 'print the result as one JSON object')

@@ -45,7 +45,7 @@ export function dashboardCommand(): Command {
     )
     .option('--as <pid>', pid, integerParser(0, PID_MAX))
     .option('--json', 'print one JSON object per line')
-    .option('--key <file>', 'secret key file for that pid (default: $RX_CLUSTER_KEY_FILE)')
+    .option('--key <file>', "this command's secret key file (default: $RX_CLUSTER_KEY_FILE)")
     .option('--secret <file>', 'cluster secret file (default: $RX_CLUSTER_SECRET_FILE)')
     .option('--insecure', 'allow connections to other machines without keys')
     .addHelpText('after', HELP)

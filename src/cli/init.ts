@@ -92,7 +92,7 @@ export function initCommand(): Command {
     .option('--hosts <hosts...>', 'host names or addresses of the machines that run the nodes')
     .option(
       '--port <port>',
-      `port of the first node (default: ${PORT_DEFAULT}; with --add, as in the config)`,
+      `port of the first node (default: ${PORT_DEFAULT}; with --add, taken from the config)`,
       integerParser(1, PORT_MAX),
     )
     .option('--cluster <name>', 'name of the cluster; nodes with different names refuse each other')
@@ -102,7 +102,7 @@ export function initCommand(): Command {
     .option('--dir <dir>', 'directory for the secret keys', 'keys')
     .option('--force', 'replace an existing config')
     .option('--add', 'add the hosts to an existing config')
-    .option('--no-clients', 'omit the occasional clients that CLI commands join as')
+    .option('--no-clients', 'omit the occasional clients, which CLI commands use to join')
     .option('--json', 'print the result as one JSON object')
     .addHelpText('after', HELP)
     .action(async (path: string, options: InitOptions, command: Command) => {

@@ -14,7 +14,7 @@ $RX_CLUSTER_SECRET or with --secret. The members must be able to connect to this
   join:chat@chat.internal     the members that a DNS name lists
   join:chat@10.0.0.1          the members known to the process at an IP address
 If the members use TLS, write join+tls: instead of join:.
-Append :<port> if the first port is not ${JOIN_PORT}.`
+Append :<port> if the members' port range does not start at ${JOIN_PORT}.`
 
 /** The options by which a command says who it is. */
 export interface ClientIdentity {

@@ -90,7 +90,7 @@ function conflictOf(options: KeygenOptions): string | undefined {
     return undefined
   }
   if (shared === true) return '--cluster and --shared cannot be used together'
-  return out === undefined ? undefined : 'use --dir instead of --out with --cluster'
+  return out === undefined ? undefined : '--out cannot be used with --cluster: use --dir'
 }
 
 /** What was created, without the secrets. */

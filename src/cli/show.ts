@@ -31,7 +31,7 @@ To make a recording, run "rx-cluster up <config> <pid> --record <file>", or crea
 
 In the drawing, each character is one millisecond, and " 250ms " stands for 250 milliseconds
 without an event. The lane "node 1" shows what node 1 sent and its dead letters; the lane
-"peer 2" shows what node 2 sent to it and the state of the link to node 2.
+"peer 2" shows what node 1 received from node 2, and the state of the link between them.
 
 To replay a recording against a protocol, use replayRecording from rx-cluster/testing.
 ${EXIT_HELP}`

@@ -80,7 +80,7 @@ export function storeCommand(): Command {
         '--local',
         'read from any replica; works without a majority, but may miss the latest writes',
       )
-      .option('--force', 'overwrite a backup that has keys even if the store is empty')
+      .option('--force', 'allow an empty backup to replace one that has keys')
       .action(backup),
     sub('restore', 'restore a backup into an empty store')
       .argument('<file>', 'backup file, or - for stdin')

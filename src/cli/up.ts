@@ -85,7 +85,7 @@ export function upCommand(): Command {
     .option('--dashboard', 'let "rx-cluster dashboard" watch this node')
     .option(
       '--dashboard-payloads',
-      'like --dashboard, but also expose message contents and a recording',
+      'like --dashboard, but also expose message contents and a recording of recent events',
     )
     .option('--insecure', 'allow connections to and from other machines without keys')
     .option(

@@ -76,8 +76,11 @@ export class MessageDecoder {
     this.#cachedKeys = 0
     try {
       const msg = this.#value(0)
-      if (reader.offset !== end)
-        throw new NotDecodableError(`unexpected bytes after the message: ${end - reader.offset}`)
+      if (reader.offset !== end) {
+        const extra = end - reader.offset
+        const unit = extra === 1 ? 'byte' : 'bytes'
+        throw new NotDecodableError(`${extra} unexpected ${unit} after the message`)
+      }
       reader.expectNoBinary()
       return msg
     } catch (error) {

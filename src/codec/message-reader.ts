@@ -53,7 +53,8 @@ export class MessageReader {
 
   /** Throws if a binary is left over. */
   expectNoBinary(): void {
-    if (this.#binaryAt >= 0) throw new NotDecodableError('a frame part has no binary value')
+    if (this.#binaryAt >= 0)
+      throw new NotDecodableError('the frame has binary data that the message does not refer to')
   }
 
   /** Skips `length` bytes. @returns the index of the first */
@@ -126,7 +127,7 @@ export class MessageReader {
   #separateBytes(length: number): Uint8Array {
     const part = this.#binaries?.parts[this.#binary]
     if (part?.length !== length)
-      throw new NotDecodableError('the frame part for a binary value has the wrong length')
+      throw new NotDecodableError('a binary value does not have the length the message declares')
     this.#advanceBinary()
     noteLargeBuffer(length)
     return new Uint8Array(part.buffer, part.byteOffset, length)
@@ -172,5 +173,5 @@ export class MessageReader {
 }
 
 function endsEarly(): NotDecodableError {
-  return new NotDecodableError('the bytes end in the middle of the message')
+  return new NotDecodableError('the message is truncated')
 }

@@ -22,8 +22,8 @@ import { mixedSchemes } from './scheme-problems.ts'
 
 /** What to do where a node without keys would be reached, or would reach other machines. */
 export const WITHOUT_KEYS =
-  'give every node keys (rx-cluster keygen), use 127.0.0.1 or ipc://, or set "insecure": true ' +
-  'if every machine on that network is trusted'
+  'create keys for every node (rx-cluster keygen), use 127.0.0.1 or ipc://, or set ' +
+  '"insecure": true if every machine on that network is trusted'
 
 /** What a node knows about itself, by which its peers are checked. */
 export type PeerRules = Pick<
@@ -58,7 +58,7 @@ export function checkPeers(peers: Peers, rules: PeerRules): readonly string[] {
     const path = formatPath('peers', [key])
     if (!isPid(key)) {
       const found = `${describeValue(key)}${textPidAdvice(key)}`
-      return [`${path}: expected the key to be ${PID_RANGE}, got ${found}`]
+      return [`${path}: expected the map key to be ${PID_RANGE}, got ${found}`]
     }
     if (typeof peer !== 'object' || peer === null) {
       return [`${path}: expected { pid, endpoint }, got ${describeValue(peer)}`]
@@ -156,9 +156,9 @@ function listenerProblems(
   const problems = error === undefined ? [] : [`${path}.endpoint: ${error}`]
   const mayBeRemote = rules.keys !== undefined || rules.insecure || provesPids(rules.bind)
   if (error === undefined && !mayBeRemote && !isLoopback(endpoint)) {
-    const found = `got ${describeValue(endpoint)}, but there are no keys`
+    const expected = 'a local endpoint (because this node has no keys)'
     problems.push(
-      `${path}.endpoint: expected an endpoint on this machine, ${found}: ${WITHOUT_KEYS}`,
+      `${path}.endpoint: expected ${expected}, got ${describeValue(endpoint)}: ${WITHOUT_KEYS}`,
     )
   }
   if (typeof occasional !== 'boolean') {

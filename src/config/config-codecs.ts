@@ -127,7 +127,7 @@ export const TLS_FIELDS = {
   certFile: PEM_PATH,
   keyFile: PEM_PATH,
   identity: refinement<TlsConfig['identity']>(
-    'a name with one {pid} or {ordinal}, or an object that maps names to pids',
+    'a name with one {pid} or {ordinal} placeholder, or an object that maps names to pids',
     (value) =>
       typeof value === 'string'
         ? isIdentityPattern(value)

@@ -7,7 +7,7 @@ const TOKEN = /("[^"\\]*(?:\\.[^"\\]*)*")(\s*:)?|[{}]/g
 
 /**
  * Returns a line for each key that its object has already: `line 3, column 5: expected each key
- * once, got "peers", first seen at line 1, column 3`.
+ * once, got "peers" again (first seen at line 1, column 3)`.
  *
  * @param text valid JSON
  */
@@ -27,7 +27,7 @@ export function duplicateKeys(text: string): readonly string[] {
         continue
       }
       const first = positionText(text, firstIndex)
-      const found = `got ${describeValue(key)}, first seen at ${first}`
+      const found = `got ${describeValue(key)} again (first seen at ${first})`
       issues.push(`${positionText(text, index)}: expected each key once, ${found}`)
     }
   }

@@ -77,7 +77,7 @@ function keyErrors(items: readonly unknown[], context: t.Context): t.Errors {
     const { publicKey } = fieldsOf(item)
     if (publicKey === undefined && isRecord(item)) {
       const reason = `because ${formatPath('peers', [keyed])} has one`
-      report(index, `expected a public key, ${reason}, got nothing`)
+      report(index, `expected a public key (${reason}), got nothing`)
     }
     if (publicKeyProblems(publicKey).length > 0) continue
     for (const key of publicKeyTexts({ publicKey: publicKey as string | readonly string[] })) {

@@ -55,9 +55,10 @@ export function natsAccessOf(
 /** @throws ClusterError `CONFIG_INVALID` */
 export function requireServers({ servers }: NatsAccess): void {
   if (servers.length > 0) return
-  const advice = 'list them here or in RX_CLUSTER_NATS_SERVERS, or pass natsTransport(connection)'
+  const advice =
+    'list them in the config or in RX_CLUSTER_NATS_SERVERS, or pass natsTransport(connection)'
   throw invalidConfig([
-    `nats.servers: expected the servers of the nats:// endpoints, got nothing: ${advice}`,
+    `nats.servers: expected NATS servers for the nats:// endpoints, got nothing: ${advice}`,
   ])
 }
 

@@ -84,9 +84,9 @@ export function tlsKeys(config: Config, { pid, bind }: Member, secrets: Secrets)
   if (!isTls || secrets.clusterSecret === undefined) {
     const advice = isTls
       ? 'use a cluster secret or certificates, and unset RX_CLUSTER_KEY_FILE'
-      : 'pass no secret, and unset RX_CLUSTER_KEY_FILE and RX_CLUSTER_SECRET_FILE'
+      : 'do not pass a key or secret, and unset RX_CLUSTER_KEY_FILE and RX_CLUSTER_SECRET_FILE'
     const given = secrets.clusterSecret === undefined ? 'a ZeroMQ key' : 'a cluster secret'
-    const message = `node ${pid} has ${given}, which ${bind} cannot use: ${advice}`
+    const message = `node ${pid} has ${given}, which cannot be used with ${bind}: ${advice}`
     throw new ClusterError('KEYS_CONFLICT', message)
   }
   refuseCertificates({ pid, tls: config.tls }, undefined, {})

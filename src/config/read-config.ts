@@ -45,7 +45,7 @@ export async function readConfigJson(path: string): Promise<unknown> {
 }
 
 function looksLikeJson(text: string): ClusterError {
-  const advice = 'pass the object: JSON.parse(text)'
+  const advice = 'pass JSON.parse(text) instead'
   const found = `${describeValue(text)}, which is JSON`
   const message = `expected the path of a config, got ${found}: ${advice}`
   return new ClusterError('CONFIG_UNREADABLE', message)
@@ -54,7 +54,8 @@ function looksLikeJson(text: string): ClusterError {
 /** The error of the file system would repeat the path. */
 function looksLikeSecret(name: string): ClusterError {
   const found = describeValue(name)
-  const message = `expected the path of a config, got ${found}: pass the path of a file`
+  const advice = 'it looks like a secret; pass the path of the config file instead'
+  const message = `expected the path of a config, got ${found}: ${advice}`
   return new ClusterError('CONFIG_UNREADABLE', message)
 }
 

@@ -24,7 +24,7 @@ export function schemeProblems({
   const isNats = transportOf(first) === 'nats'
   const withoutKeys =
     (isTls && 'tls:// uses certificates or a cluster secret') ||
-    (isNats && 'the NATS server authenticates pids')
+    (isNats && 'the NATS server authenticates the nodes')
   const problems: string[] = []
   for (const [index, node] of (addressing === undefined ? nodes : nodes.slice(0, 1)).entries()) {
     const path = self === undefined ? `peers[${index}].` : ''
@@ -34,7 +34,8 @@ export function schemeProblems({
         mixedSchemes(node.bind, node.endpoint) ??
         (isNats &&
           node.bind !== node.endpoint &&
-          `expected the endpoint ${describeValue(node.endpoint)}, got ${describeValue(node.bind)}`),
+          `expected the same address as the node's endpoint (${describeValue(node.endpoint)}), ` +
+            `got ${describeValue(node.bind)}`),
       [`${path}publicKey`]:
         withoutKeys && node.publicKey && `expected none, because ${withoutKeys}`,
     }
@@ -42,10 +43,11 @@ export function schemeProblems({
       if (problem) problems.push(`${key}: ${problem}`)
   }
   if (tls !== undefined && !isTls) {
-    problems.push(`tls: expected tls:// endpoints when this is set, got ${describeValue(first)}`)
+    problems.push(`tls: expected tls:// endpoints when "tls" is set, got ${describeValue(first)}`)
   }
   if (nats !== undefined && !isNats) {
-    problems.push(`nats: expected nats:// endpoints when this is set, got ${describeValue(first)}`)
+    const found = describeValue(first)
+    problems.push(`nats: expected nats:// endpoints when "nats" is set, got ${found}`)
   }
   return problems
 }

@@ -30,7 +30,7 @@ export function credentialSourceOf(
     const path = settings[field]
     if (path !== undefined) return resolve(withPid(path, pid))
     const secret = 'pass the cluster secret (clusterSecretFile, --secret or RX_CLUSTER_SECRET_FILE)'
-    const files = `set tls.${field} in the config or the options, or ${VARIABLES[field]}`
+    const files = `set tls.${field} in the config or the options, or set ${VARIABLES[field]}`
     const message =
       Object.keys(settings).length === 0
         ? `node ${pid} has a tls:// endpoint, but no secret or certificate: ${secret}, or set tls.certFile, tls.keyFile and tls.caFile`
@@ -56,12 +56,12 @@ export function refuseCertificates(
   variables: Readonly<Record<string, string | undefined>>,
 ): void {
   const [source] = [
-    ...(Object.keys(defined(tls ?? {})).length > 0 ? ['"tls" in the config'] : []),
+    ...(Object.keys(defined(tls ?? {})).length > 0 ? ['"tls" from the config'] : []),
     ...(Object.keys(defined(options ?? {})).length > 0 ? ['the tls option'] : []),
     ...Object.values(VARIABLES).filter((name) => variables[name]),
   ]
   if (source === undefined) return
-  const advice = `remove ${source}, or pass no secret and unset RX_CLUSTER_SECRET_FILE`
+  const advice = `remove ${source}, or stop passing the secret and unset RX_CLUSTER_SECRET_FILE`
   const message = `node ${pid} has both a cluster secret and certificates: ${advice}`
   throw new ClusterError('KEYS_CONFLICT', message)
 }
@@ -73,7 +73,9 @@ function fromVariables(variables: Readonly<Record<string, string | undefined>>):
     if (value === '') continue
     const isIdentity = field === 'identity'
     if (!(isIdentity ? isIdentityPattern(value) : TLS_FIELDS.keyFile.is(value))) {
-      const expected = isIdentity ? 'a name with one {pid} or {ordinal}' : TLS_FIELDS.keyFile.name
+      const expected = isIdentity
+        ? 'a name with one {pid} or {ordinal} placeholder'
+        : TLS_FIELDS.keyFile.name
       throw new ClusterError('INVALID_ARGUMENT', `${name}: expected ${expected}`)
     }
     settings[field] = value

@@ -99,7 +99,8 @@ function* recordingParts({ node, services, allowsPayloads }: WatchedNode): Itera
   if (recording === undefined) {
     const problem = allowsPayloads
       ? 'is not recording: set recordEvents'
-      : 'does not allow payloads'
+      : 'does not allow payloads to be shown: pass { payloads: true } to serveDashboard, or ' +
+        'run "rx-cluster up" with --dashboard-payloads'
     throw new ClusterError('NOT_SERVED', `node ${node.pid} ${problem}`)
   }
   // A dashboard's first packets arrive before the recorder knows it as one.

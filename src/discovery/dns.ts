@@ -76,7 +76,11 @@ export interface DnsOptions extends SteadyOptions {
 const GRACE_MS = 90_000
 
 /** Accepts resolvers. */
-export const A_RESOLVER: Rule = withMethods('an object with srv and addresses', 'srv', 'addresses')
+export const A_RESOLVER: Rule = withMethods(
+  'an object with srv() and addresses() methods',
+  'srv',
+  'addresses',
+)
 /** Accepts names to look up. */
 export const A_NAME: Rule = {
   expected: 'a host name',

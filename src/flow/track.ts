@@ -80,7 +80,7 @@ export function track<Value extends AnySchema, T extends InputOf<Value> = InputO
   checkOptions('track', options, { optional: PUBLISH_RULES })
   const { directory, mesh } = flow
   const { name } = definition
-  const what = `the entry "${key}" of the presence "${name}"`
+  const what = `the presence entry "${key}" in "${name}"`
   return (source) =>
     flow.whileOpen((subscriber) => {
       let ref: number | undefined

@@ -140,7 +140,8 @@ export class Introductions {
     const rival = others.find((one) => one.pid === pid && one.endpoint !== this.#endpoint)
     if (rival !== undefined) {
       this.#follow([rival])
-      return { type: 'contested', endpoint, reason: `it lists pid ${pid} at ${rival.endpoint}` }
+      const reason = `it reports that pid ${pid} is already in use at ${rival.endpoint}`
+      return { type: 'contested', endpoint, reason }
     }
     const problem = isClient(listener.pid) ? undefined : this.#roster.add(listener)
     if (problem !== undefined) return { type: 'refused', endpoint, reason: problem }
@@ -171,7 +172,7 @@ function reasonOf(error: ClusterError, endpoint: string): string {
   const isVague = causeCodeOf(error) === 'EPIPE' && transportOf(endpoint) === 'zmq'
   if (!isVague) return error.message.split(`${endpoint}: `).at(-1) as string
   return (
-    'it ended the handshake, so it has a different secret or cluster name, uses tls://, ' +
-    'or is a different program'
+    'it ended the handshake, which means that it has a different secret or cluster name, ' +
+    'uses tls://, or is not an rx-cluster node'
   )
 }

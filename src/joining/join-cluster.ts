@@ -67,7 +67,9 @@ async function join(options: JoinOptions, isClient: boolean): Promise<ClusterNod
   if (isLocal && host === undefined && endpoint === undefined && !isClient) {
     const { environment = systemEnvironment } = shared
     const joined = `node ${node.pid} joined "${node.cluster}" on this host only`
-    const advice = `pass dns or seeds to reach other machines, or host: '${LOOPBACK}' to stay local`
+    const advice =
+      'pass dns or seeds to reach other machines, ' +
+      `or pass { host: '${LOOPBACK}' } to stay local without this warning`
     environment.warn?.(`${joined}: ${advice}`)
   }
   return node

@@ -190,9 +190,9 @@ function schemeOf(given: JoinOptions['scheme'], texts: readonly string[]): HostE
   const scheme = given || (endpoints[0]?.scheme ?? 'tcp')
   const other = endpoints.find((endpoint) => endpoint.scheme !== scheme)
   if (other === undefined) return scheme
-  const expected = `expected only ${scheme}:// endpoints, because a cluster cannot mix schemes`
+  const expected = `expected only ${scheme}:// endpoints`
   throw invalidArgument('joinCluster', [
-    `seeds, endpoint: ${expected}, got ${formatEndpoint(other)}`,
+    `seeds, endpoint: ${expected}, got ${formatEndpoint(other)}: a cluster cannot mix schemes`,
   ])
 }
 

@@ -194,7 +194,7 @@ export class Membership {
     const { minPeers, dns } = this.#settings
     if (members === 0 && contested.length > 0) return describeFailures(contested)
     if (members > 0 && connected === 0) {
-      const problem = `no member has connected to ${formatEndpoint(this.#own)}`
+      const problem = `no member has connected to this node at ${formatEndpoint(this.#own)}`
       return `${problem}. Open that port, or correct the host or endpoint option`
     }
     const mayBeCached = isDnsStale && this.#nowMs() - this.#startMs < STALE_DNS_MS
@@ -225,7 +225,7 @@ export class Membership {
   #turnedAway(refused: readonly Failure[]): ClusterError {
     const { pid, cluster } = this.#node
     const advice =
-      'Give all members the same name and secret, and give other clusters a different port'
+      'Give all members the same cluster name and secret, and give other clusters a different port'
     const message = `node ${pid} of "${cluster}" was turned away: ${describeFailures(refused)}`
     return new ClusterError('NOT_ADMITTED', `${message}. ${advice}`)
   }

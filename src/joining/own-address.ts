@@ -31,10 +31,11 @@ export async function ownAddress(members: readonly HostEndpoint[]): Promise<stri
   const ipv4 = own.filter(({ family }) => family === 'IPv4')
   const addresses = (ipv4.length > 0 ? ipv4 : own).map(({ address }) => address)
   if (addresses.length === 1) return addresses[0] as string
-  const has = addresses.length === 0 ? 'no address' : `the addresses ${addresses.join(', ')}`
-  const found = `there is no route to any member, and this machine has ${has}`
-  const advice = 'check dns and seeds, pass host, or set POD_IP'
-  throw new ClusterError('DISCOVERY_FAILED', `cannot choose an address, since ${found}: ${advice}`)
+  const has = addresses.length === 0 ? 'no address' : `several addresses (${addresses.join(', ')})`
+  const found = `there is no route to any member and this machine has ${has}`
+  const advice = 'check the dns and seeds options, pass the host option, or set POD_IP'
+  const message = `cannot choose this node's address, because ${found}: ${advice}`
+  throw new ClusterError('DISCOVERY_FAILED', message)
 }
 
 /** Connecting a UDP socket chooses a source address, and sends nothing. */

@@ -63,7 +63,7 @@ export class Roster {
    */
   add({ pid, endpoint }: Peer): string | undefined {
     const peers = this.#peers
-    if (peers.wasRemoved(pid)) return 'it was removed from the peers'
+    if (peers.wasRemoved(pid)) return `node ${pid} was removed from the peers`
     if (peers.current.get(pid)?.endpoint === endpoint) return void this.#absentTicks.delete(pid)
     if (this.isPresent(pid)) return undefined
     const former = [...peers.current.values()].find((peer) => peer.endpoint === endpoint)

@@ -73,7 +73,7 @@ export function timeProblem(certificate: X509Certificate, nowMs: number): string
 /** Returns why the extended key usage of a certificate does not suit a node. */
 export function usageProblem({ keyUsage }: X509Certificate): string | undefined {
   if (SERVER_AND_CLIENT_AUTH.every((usage) => keyUsage?.includes(usage) ?? true)) return undefined
-  return 'must allow both serverAuth and clientAuth, because a node listens and connects'
+  return 'must allow both serverAuth and clientAuth, because a node is both a server and a client'
 }
 
 /**

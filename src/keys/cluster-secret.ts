@@ -14,7 +14,7 @@ const PAIRS_MAX = 4_096
 
 /** What messages say where they expect the secret of a cluster. */
 export const EXPECTED_CLUSTER_SECRET =
-  'rxcs1_ and then 43 characters of base64url, as written by rx-cluster keygen --shared'
+  '"rxcs1_" followed by 43 base64url characters, as written by rx-cluster keygen --shared'
 
 /** Creates a new secret: `rxcs1_` and 32 random bytes in base64url. */
 export function generateClusterSecret(): string {

@@ -7,7 +7,7 @@ import { createHash } from 'node:crypto'
 export const KEY_CHARACTERS = 40
 
 /** What messages say where they expect a public key. */
-export const EXPECTED_PUBLIC_KEY = `a public key of ${KEY_CHARACTERS} characters of Z85`
+export const EXPECTED_PUBLIC_KEY = `a public key (${KEY_CHARACTERS} characters of Z85)`
 
 const FINGERPRINT_GROUPS = 5
 

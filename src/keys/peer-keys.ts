@@ -5,7 +5,7 @@ import { EXPECTED_PUBLIC_KEY, KEY_CHARACTERS, parsePublicKey } from './key-text.
 
 /** A rotation needs two. */
 const KEYS_MAX = 8
-const EXPECTED_KEYS = `${EXPECTED_PUBLIC_KEY}, or a list of 1 to ${KEYS_MAX} of them`
+const EXPECTED_KEYS = `${EXPECTED_PUBLIC_KEY}, or a list of 1 to ${KEYS_MAX} keys`
 
 /** A problem of `publicKey`, or of an item of it. */
 export interface PublicKeyProblem {
@@ -24,7 +24,9 @@ export function publicKeyProblems(publicKey: unknown): readonly PublicKeyProblem
   return items.flatMap((item, index) => {
     const first = items.indexOf(item)
     if (first < index)
-      return [{ index, problem: `expected each key once, got the same key as at index ${first}` }]
+      return [
+        { index, problem: `expected distinct keys, got a duplicate of the key at index ${first}` },
+      ]
     return problemsOf(item, index)
   })
 }

@@ -109,8 +109,9 @@ export async function readKeyFile(
       // OpenSSL ignores the text between the blocks, whatever its encoding.
       const pem = Buffer.from(buffer.subarray(0, bytesRead)).toString('latin1')
       if (pem.includes('-----BEGIN ')) return pem.trim()
-      const advice = 'convert DER or PKCS #12 with openssl'
-      throw new ClusterError(invalid, `the file ${nameOf(path)} is not PEM in UTF-8: ${advice}`)
+      const advice = 'if it is DER or PKCS #12, convert it to PEM with openssl'
+      const message = `the file ${nameOf(path)} is not PEM text in UTF-8: ${advice}`
+      throw new ClusterError(invalid, message)
     }
     // The byte may be part of a binary secret.
     const reason = problem.replace(/byte 0x\w+/, 'this')

@@ -9,16 +9,20 @@ export function secretKeyProblem(source: string, text: string): string {
   const advice =
     parseClusterSecret(text) === undefined
       ? ''
-      : ', which is a cluster secret: use clusterSecret or clusterSecretFile'
-  return `${source} has no secret key: expected ${EXPECTED_SECRET_KEY}; got ${size(text)}${advice}`
+      : ', which look like a cluster secret: use clusterSecret or clusterSecretFile'
+  const problem = `${source} does not contain a valid secret key`
+  return `${problem}: expected ${EXPECTED_SECRET_KEY}; got ${size(text)}${advice}`
 }
 
 /** Describes a text that is no secret of a cluster. */
 export function clusterSecretProblem(source: string, text: string): string {
   const advice =
-    parseKey(text) === undefined ? '' : ', which is a node key: use secretKey or secretKeyFile'
+    parseKey(text) === undefined
+      ? ''
+      : ', which look like a node key: use secretKey or secretKeyFile'
   const expected = `expected ${EXPECTED_CLUSTER_SECRET}`
-  return `${source} has no cluster secret: ${expected}; got ${size(text)}${advice}`
+  const problem = `${source} does not contain a valid cluster secret`
+  return `${problem}: ${expected}; got ${size(text)}${advice}`
 }
 
 function size(text: string): string {

@@ -76,7 +76,7 @@ export function endpointError(text: string, use: EndpointUse): EndpointError | u
   if (endpoint === undefined) return syntaxError(text, got)
   if ('name' in endpoint) {
     if (use === 'bind' || endpoint.name !== '*') return undefined
-    return { expected: `a name to connect to, in ${EXPECTED_ENDPOINT}`, got }
+    return { expected: `${EXPECTED_ENDPOINT} ("*" can only be used to bind)`, got }
   }
   const { host, port } = endpoint
   const portMin = use === 'bind' ? 0 : 1

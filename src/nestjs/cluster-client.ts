@@ -156,7 +156,8 @@ export class ClusterClient extends ClientProxy {
    */
   override on(event: string, _callback: unknown): void {
     throw invalidArgument('ClusterClient.on', [
-      `there is no event "${event}": use status or node.events`,
+      `the event "${event}" is not supported: ` +
+        'subscribe to the status property or to node.events instead',
     ])
   }
 

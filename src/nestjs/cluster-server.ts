@@ -180,7 +180,8 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
    */
   on(event: string, _callback: unknown): void {
     throw invalidArgument('ClusterServer.on', [
-      `there is no event "${event}": use status or node.events`,
+      `the event "${event}" is not supported: ` +
+        'subscribe to the status property or to node.events instead',
     ])
   }
 

@@ -30,9 +30,10 @@ const PATH: Rule = {
   accepts: (value) => typeof value === 'string' || value instanceof URL,
 }
 const NO_FILE: Rule = {
-  expected: 'no file, because openNode does not read files',
+  expected: 'no value',
   accepts: () => false,
-  advice: () => ': pass secretKey or clusterSecret, or use createNode',
+  advice: () =>
+    ': openNode does not read files, so pass secretKey or clusterSecret, or use createNode',
 }
 
 /** Accepts what a codec of the config accepts. */

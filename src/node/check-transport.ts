@@ -25,7 +25,7 @@ export function checkTransport(
   const server = transport.traits?.plainServer
   if (server !== undefined && !insecure) throw plainServerError(server)
   if (provesPids(bind) && proves !== 'pids' && !insecure) {
-    const advice = 'use createNode without a transport, or set "insecure": true in tests'
-    throw conflict(`at ${bind} relies on the pids that its peers claim`, advice)
+    const advice = 'use createNode without the transport option, or set "insecure": true in tests'
+    throw conflict(`at ${bind} needs its transport to authenticate peers`, advice, 'their pids')
   }
 }

@@ -101,8 +101,8 @@ export async function createNode(
   const ownConfig = nodeConfig(clusterConfig, pid, { ...settings, ...secrets })
   checkAdmit(ownConfig, admit)
   if (tls !== undefined && (transport !== undefined || transportOf(ownConfig.bind) !== 'tls')) {
-    const advice = 'use tls:// endpoints, and do not pass the transport option'
-    throw new ClusterError('KEYS_CONFLICT', `node ${pid} would ignore the tls option: ${advice}`)
+    const advice = 'it applies only with tls:// endpoints and without the transport option'
+    throw new ClusterError('KEYS_CONFLICT', `node ${pid} cannot use the tls option: ${advice}`)
   }
   const { transport: chosen, release }: Lease = transport
     ? { transport }
@@ -170,7 +170,8 @@ async function importZeromq(): Promise<Transport> {
   const other = ['Bun', 'Deno'].find((name) => name.toLowerCase() in process.versions)
   if (other !== undefined) {
     const found = `tcp:// and ipc:// do not work on ${other}, because ZeroMQ's addon crashes it`
-    const advice = `use Node.js, or ${other === 'Deno' ? 'tls://, ' : ''}nats:// or inproc://`
+    const schemes = `${other === 'Deno' ? 'tls://, ' : ''}nats:// or inproc://`
+    const advice = `use Node.js, or switch to ${schemes}`
     throw new ClusterError('TRANSPORT_UNAVAILABLE', `${found}: ${advice}`)
   }
   requireDescriptorsToLoad()

@@ -14,7 +14,9 @@ export const CALL_METRICS: readonly Metric[] = [
   ),
   { ...ofCalls('histogram', 'call.duration', 'The duration of calls', histogramOf), unit: 's' },
   ofCalls('gauge', 'calls.running', 'Calls that are running', (one) => [{ value: one.running }]),
-  ofCalls('gauge', 'calls.waiting', 'Calls that are waiting', (one) => [{ value: one.waiting }]),
+  ofCalls('gauge', 'calls.waiting', 'Calls that are waiting to start', (one) => [
+    { value: one.waiting },
+  ]),
 ]
 
 function histogramOf({ durations, durationMs }: CallStats): readonly Sample[] {

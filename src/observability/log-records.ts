@@ -116,7 +116,7 @@ function levelAndText(event: NodeEvent): readonly [LogLevel, string] {
     case 'bind-failed':
       return ['error', 'node cannot listen']
     case 'link-failed':
-      return ['error', 'no file descriptors for a link']
+      return ['error', 'cannot open a link: out of file descriptors']
     case 'refused-by-peer':
       return [event.reason === 'superseded' ? 'error' : 'warn', 'refused by peer']
     case 'refused-peer':

@@ -22,7 +22,7 @@ import { RepeatLimit } from './repeat-limit.ts'
 import { replicasOfNode } from '../replication/admin/node-replicas.ts'
 
 const A_NODE = withMethods('a node', 'close')
-const A_LOGGER = withMethods('a logger with info, warn and error', 'info', 'warn', 'error')
+const A_LOGGER = withMethods('a logger with info, warn and error methods', 'info', 'warn', 'error')
 const OPTIONS = {
   optional: { repeatMs: numberFrom({ min: 0, max: TIMER_MS_MAX }), scheduler: A_SCHEDULER },
 }

@@ -24,7 +24,7 @@ export const NODE_METRICS: readonly Metric[] = [
   present('envelopes.queued', 'Envelopes waiting to be sent', ({ peers }) =>
     sumOf(peers, ({ queued }) => queued),
   ),
-  present('envelopes.unacknowledged', 'Envelopes sent but not yet settled', ({ peers }) =>
+  present('envelopes.unacknowledged', 'Envelopes sent but not yet acknowledged', ({ peers }) =>
     sumOf(peers, ({ unacknowledged }) => unacknowledged),
   ),
   total('envelopes.received', 'Envelopes accepted by the inbox', ({ received }) => received),
@@ -60,10 +60,10 @@ export const NODE_METRICS: readonly Metric[] = [
     help: 'Whether a peer is refusing this process because a newer process has its pid',
     read: ({ links }) => [{ value: +links.some(({ reason }) => isSuperseded(reason)) }],
   },
-  present('pauses', 'Pauses that are still in effect', ({ pauses }) => pauses),
+  present('pauses', 'Calls to pause() that are still in effect', ({ pauses }) => pauses),
   total(
     'transfers.copied',
-    'Buffers listed in transfer that had to be copied',
+    'Buffers that had to be copied instead of transferred',
     ({ copied }) => copied,
   ),
   {
@@ -111,7 +111,12 @@ export const FLOW_METRICS: readonly Metric[] = [
   ofFlow('counter', 'topic_messages.published', 'Messages published', 'published'),
   ofFlow('counter', 'topic_messages.unheard', 'Messages without a listener', 'unheard'),
   ofFlow('counter', 'topic_messages.received', 'Messages received', 'heard'),
-  ofFlow('counter', 'topic_messages.missed', 'Messages dropped for this node', 'missed'),
+  ofFlow(
+    'counter',
+    'topic_messages.missed',
+    'Messages that this node missed because their publishers dropped them',
+    'missed',
+  ),
   ofFlow('gauge', 'presence.entries', 'Presence entries of all nodes', 'presences'),
 ]
 
@@ -135,7 +140,7 @@ export const PEER_METRICS: readonly Metric[] = [
   ofPeers(
     'gauge',
     'peer.unacknowledged',
-    'Envelopes sent to this peer but not yet settled',
+    'Envelopes sent to this peer but not yet acknowledged',
     ({ unacknowledged }) => unacknowledged,
   ),
   {

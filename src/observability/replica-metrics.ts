@@ -34,13 +34,13 @@ export const REPLICA_METRICS: readonly Metric[] = [
   ),
   counter(
     'replica.leader_changes',
-    'Leaders that the replica has seen',
+    'Terms in which the replica has seen a leader',
     (one) => one.leaderChanges,
   ),
   gauge('replica.term', 'The current term', (one) => one.term),
   gauge('replica.voters', 'Voting members of the group', (one) => one.voters.length),
   gauge('replica.version', 'The active state machine version', (one) => one.version),
-  gauge('replica.commit_index', 'The last committed entry', (one) => one.commitIndex),
+  gauge('replica.commit_index', 'Index of the last committed entry', (one) => one.commitIndex),
   gauge('replica.commit_lag', 'Known entries not yet committed', (one) => one.commitLag),
   gauge('replica.apply_lag', 'Committed entries not yet applied', (one) =>
     Math.max(0, one.commitIndex - one.appliedIndex),
@@ -70,7 +70,7 @@ export const REPLICA_METRICS: readonly Metric[] = [
   {
     ...gauge(
       'store.lock_blocked',
-      'The longest time that a lock holder has kept others waiting',
+      'The longest time that a current lock holder has kept others waiting',
       ({ store }) => store && store.lockBlockedMs / 1_000,
     ),
     unit: 's',

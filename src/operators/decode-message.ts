@@ -75,7 +75,7 @@ export function decodeMessage<S extends AnySchema>(
     const decoded =
       error === undefined
         ? decode(envelope.msg)
-        : { issues: [`error: the reply is an error, ${error.code}: ${error.message}`] }
+        : { issues: [`error: the reply is an error (${error.code}: ${error.message})`] }
     if ('value' in decoded) return { ...envelope, msg: decoded.value }
     emitTo(rejected, { envelope, issues: decoded.issues })
     return undefined

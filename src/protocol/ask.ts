@@ -71,10 +71,10 @@ export function stepAsking(
       // It does not know the flag, and has taken the question for an offer.
       return [
         asking,
-        [{ type: 'refused', detail: 'it runs an older release, which cannot list its members' }],
+        [{ type: 'refused', detail: 'that node runs an older release, which cannot provide it' }],
       ]
     case 'bye':
-      return [asking, [{ type: 'refused', detail: 'it is closing' }]]
+      return [asking, [{ type: 'refused', detail: 'that node is closing' }]]
     default:
       return [asking, []]
   }

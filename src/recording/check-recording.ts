@@ -3,7 +3,7 @@ import { type Rule, checkArgument } from '../model/check-arguments.ts'
 import { isRecord } from '../config/strict-object.ts'
 
 const A_RECORDING: Rule = {
-  expected: 'a recording (node.recording() with recordEvents above 0, or parseRecording(text))',
+  expected: 'a recording from node.recording() (with recordEvents above 0) or parseRecording(text)',
   accepts: (value) =>
     isRecord(value) && ['events', 'peers'].every((field) => Array.isArray(value[field])),
 }

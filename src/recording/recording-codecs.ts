@@ -33,7 +33,7 @@ const MESSAGE = refinement<unknown>('a message', (value) => value !== undefined)
 const HEADERS = refinement<EnvelopeHeaders>('up to 32 strings, 8 KiB in total', (value) => {
   return typeof value === 'object' && typeof encodeHeaders(value) !== 'string'
 })
-const LINK_STATE = refinement<LinkState>('connecting, up, unresponsive or down', (value) => {
+const LINK_STATE = refinement<LinkState>('connecting, up, unresponsive, down or idle', (value) => {
   return ['connecting', 'up', 'unresponsive', 'down', 'idle'].includes(value as string)
 })
 

@@ -21,7 +21,10 @@ interface PendingChange {
 type Refusal = Exclude<ChangeOutcome, 'done'>
 
 const REASONS: Readonly<Record<Refusal, readonly [ErrorCode, string]>> = {
-  'in-progress': ['CHANGE_IN_PROGRESS', 'another change is in progress: try again when it is done'],
+  'in-progress': [
+    'CHANGE_IN_PROGRESS',
+    'another membership change is in progress: try again when it is done',
+  ],
   'no-voters': ['CHANGE_FAILED', 'none of the remaining members would have a copy of the log'],
   'not-caught-up': [
     'CHANGE_FAILED',

@@ -47,7 +47,8 @@ export function openReplica<State, Command = unknown, Result = unknown>(
     const problem =
       `joinCluster chose pid ${mailbox.pid} automatically, so a later process may get the ` +
       'same pid'
-    const advice = 'pass pid to make the node a permanent member, or use connectStore'
+    const advice =
+      'pass a pid to joinCluster to make the node a permanent member, or use connectStore'
     throw invalidArgument('openReplica', [`mailbox: ${problem}: ${advice}`])
   }
   checkReplicaOptions(options, mailbox.pid)

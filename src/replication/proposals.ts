@@ -247,7 +247,7 @@ export class Proposals {
     this.#sentBytes = 0
     const cause = new ClusterError(
       'CLOSED',
-      'the group expired this session to make room for newer ones',
+      'the group stopped tracking commands from this client to make room for newer clients',
     )
     for (const [, command] of unknown) {
       this.#count(command, -1)

@@ -342,7 +342,8 @@ export class ReplicaDriver {
       if (!(error instanceof InvariantViolation)) throw error
       observation.observer?.violated(raft.pid, this.#setup.group, error.message)
       const problem = `a Raft invariant was violated (${error.message}) in term ${raft.term}`
-      const advice = 'keep the folders of all members, and check whether one was copied or restored'
+      const advice =
+        "keep every member's data folder, and check whether any folder was copied or restored"
       this.#halt(new ClusterError('INVARIANT_VIOLATED', `${problem}: ${advice}`, { cause: error }))
       return
     }

@@ -68,8 +68,8 @@ export class ReplicaMonitor {
     this.failures = new FailureCheck(replica, (pid, index, message) => {
       const reason =
         message === undefined
-          ? `apply threw on replica ${pid}, but not here`
-          : `apply threw here (${message}), but not on replica ${pid}`
+          ? `apply() threw on replica ${pid}, but not here`
+          : `apply() threw here (${message}), but not on replica ${pid}`
       setup.onEvent({ type: 'state-mismatch', pid, index, reason })
     })
     this.problems = new ReplicaProblems(replica, {

@@ -50,7 +50,8 @@ export class ReplicaReports {
 
   onMissingFields(fields: readonly string[]): void {
     const names = `${fields.slice(0, 10).join(', ')}${fields.length > 10 ? ', …' : ''}`
-    const advice = 'replicas may diverge unless a new version adds these fields in migrate'
+    const advice =
+      'replicas may diverge unless you raise machine.version and add these fields in migrate()'
     this.warnOnce(`has a state that lacks some fields returned by initial() (${names}): ${advice}`)
   }
 
@@ -76,7 +77,7 @@ export class ReplicaReports {
 }
 
 const ADVICE: Partial<Record<MessageProblem, string>> = {
-  conflict: "whose release cannot read the group's log: upgrade it",
+  conflict: "whose version of rx-cluster cannot read the group's log: upgrade that replica",
   'other-group':
     'whose folder belongs to a different group with the same name: run "rx-cluster store status"',
   'other-members': 'which lists different members: give all founding members the same list',

@@ -9,7 +9,7 @@ export const STALE_READS =
 export function staleBackupError(): ClusterError {
   const problem =
     'the replica has not found a leader since its crash, and may be missing writes that it ' +
-    'had applied'
+    'applied before the crash'
   const advice =
     'bring a majority back online, or stop the replica and save everything in its folder with ' +
     '"store recover FOLDER --backup FILE" (recoverReplica)'

@@ -22,6 +22,10 @@ export const TICK_MS = 500
 /** Longer than an election after a crash takes. */
 const PATIENCE_MS = 2_000
 
+function pidsText(pids: readonly Pid[]): string {
+  return `${pids.length === 1 ? 'pid' : 'pids'} ${pids.join(', ')}`
+}
+
 /** Judges one replica. */
 export class StandingJudge {
   readonly #replica: RunningReplica
@@ -134,30 +138,36 @@ export class StandingJudge {
     }
     if (this.#isRemoved()) return undefined
     const members = bootstrap?.members ?? replicasOf(log.membership)
-    const strangers = members.filter((one) => one !== pid && !peers.has(one)).join(', ')
-    if (strangers !== '') {
+    const strangers = members.filter((one) => one !== pid && !peers.has(one))
+    if (strangers.length > 0) {
       const advice = 'add them to the config, or call replica.peers.subscribe(node.peers)'
-      return `is waiting for members that are not peers of its node (${strangers}): ${advice}`
+      const who = `members that are not peers of its node (${pidsText(strangers)})`
+      return `is waiting for ${who}: ${advice}`
     }
-    const clients = members.filter((one) => peers.get(one)?.occasional).join(', ')
-    if (clients !== '') {
-      return `has members that are occasional clients (${clients}): replicas must run on regular peers`
+    const clients = members.filter((one) => peers.get(one)?.occasional)
+    if (clients.length > 0) {
+      return (
+        `is in a group whose members include occasional clients (${pidsText(clients)}): ` +
+        'replicas must run on regular peers'
+      )
     }
     if (isExcluded) {
       return `has a folder that the group does not recognize: call change({ replace: [${pid}] })`
     }
     if (status.awaited.length > 0) {
       const advice = 'start each of them with the same group and members'
-      return `is waiting for founding members (${status.awaited.join(', ')}): ${advice}`
+      return `is waiting for founding members (${pidsText(status.awaited)}): ${advice}`
     }
     if (!this.#isCutOff()) return undefined
     if (bootstrap?.isFounded === true) {
       return 'is waiting to be added to the group: call change({ add }) on a member'
     }
     const calls = this.hasState ? 'writes and linearizable reads' : 'writes and all reads'
-    const others = members.filter((one) => foreigners.has(one)).join(', ')
+    const others = members.filter((one) => foreigners.has(one))
     const cause =
-      others === '' ? '' : `, and some members (${others}) have folders from a different group`
+      others.length === 0
+        ? ''
+        : `, and some members (${pidsText(others)}) have folders from a different group`
     const stale = this.hasState && this.mayBeStale ? `; ${STALE_READS}` : ''
     return (
       `has no leader${cause}: ${calls} wait until a majority of the members ` +

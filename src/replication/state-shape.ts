@@ -31,7 +31,9 @@ export function migrated<State>(
     try {
       returned = machine.migrate?.(result, version)
     } catch (cause) {
-      const problem = `the state machine's migrate function threw for version ${version} (${messageOf(cause)})`
+      const problem =
+        "the state machine's migrate function threw while migrating to version " +
+        `${version} (${messageOf(cause)})`
       throw new ClusterError('COMMAND_FAILED', `${problem}: fix it and restart the replica`, {
         cause,
       })

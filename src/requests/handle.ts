@@ -145,7 +145,7 @@ export function handle<Request extends AnySchema, Reply extends AnySchema>(
   if (options.offer === true) {
     checkArgument('handle', 'definition.name', definition.name, A_TEXT)
     if (servicesOf(raw) === undefined)
-      throw invalidArgument('handle', ['offer: requires a node as the mailbox'])
+      throw invalidArgument('handle', ['offer: this option requires the mailbox to be a node'])
   }
   // The types cannot follow that what `project` returns contains its replies.
   const setup = { ...options, mailbox: raw, definition, project } as unknown as HandlerSetup

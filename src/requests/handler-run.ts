@@ -94,7 +94,7 @@ export class HandlerRun {
     const { mailbox, definition, offer = false } = this.#setup
     const flow = findFlow(mailbox)
     if (flow === undefined) return
-    if (offer) flow.warnOfChannel('handle with offer: true', mailbox)
+    if (offer) flow.warnOfChannel('handle() with { offer: true }', mailbox)
     const run: Service['run'] = (raw, stream) => {
       const request = this.#decode(raw, raw.msg)
       if (request instanceof Error) throw refusal(request)

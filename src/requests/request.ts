@@ -248,7 +248,8 @@ function sendToService(
   options: DefinedRequestOptions,
   meter: CallMeter | undefined,
 ): Observable<Envelope> {
-  if (flow === undefined) throw invalidArgument('request', ['mailbox: oneOf requires a node'])
+  if (flow === undefined)
+    throw invalidArgument('request', ['mailbox: must be a node for a request to oneOf()'])
   const { headers, timeoutMs = TIMEOUT_MS, idempotent = false } = options
   const isPid = typeof target === 'number'
   const { retry = 0 } = options

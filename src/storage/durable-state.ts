@@ -38,7 +38,7 @@ const A_DISK = anyOf(
   withMethods("a simulation's local.disk", 'lock', 'rename', 'syncFolder'),
 )
 const A_NAME: Rule = {
-  expected: 'up to 64 of the characters a-z, 0-9, ".", "_" and "-", without a leading "."',
+  expected: 'a name of up to 64 characters (a-z, 0-9, ".", "_", "-") that does not start with "."',
   accepts: (name) => isChannelName(name) && !name.startsWith('.'),
 }
 
@@ -183,7 +183,8 @@ class OpenState<T> {
   #save(value: T): Observable<T> {
     if (this.#subscriber.closed) {
       const advice = 'stay subscribed to durableState while you use the state'
-      throw this.#failure ?? closedForGood(`cannot save ${this.#path}, which is closed: ${advice}`)
+      const problem = `cannot save ${this.#path}, because the state is closed`
+      throw this.#failure ?? closedForGood(`${problem}: ${advice}`)
     }
     this.#json = jsonOf('save', 'value', value)
     const copy = (this.#value = valueOf<T>(this.#json))

@@ -116,7 +116,9 @@ async function accepts(path: string, shownPath: string): Promise<boolean> {
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException
     if (code !== 'EACCES') return !DEAD_CODES.has(String(code))
-    const message = `${shownPath} is locked by another user's process (remove that file if the process has ended)`
+    const message =
+      `another user's process holds the lock file ${shownPath} ` +
+      '(which you can delete if that process has ended)'
     throw Object.assign(error as Error, { code: 'LOCKED', message })
   } finally {
     socket.destroy()

@@ -392,7 +392,7 @@ function clusterErrorOf(error: FilesError): ClusterError {
   if (lacksDescriptor(error)) {
     return new ClusterError(
       'STORAGE_FAILED',
-      `no file descriptor is free (${message}): raise \`ulimit -n\`, and restart the replica`,
+      `out of file descriptors (${message}): raise \`ulimit -n\`, and restart the replica`,
       { cause: error },
     )
   }

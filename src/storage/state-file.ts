@@ -50,8 +50,8 @@ export function* readState(
   if (saved?.['format'] !== FORMAT || !('value' in saved)) {
     const problem = line === undefined ? 'its checksum is missing or wrong' : 'it has no value'
     const advice =
-      'without this state the node may break its promises, so replace the node with one that ' +
-      'has a new pid'
+      'without this state the node may contradict its earlier votes or promises, so replace ' +
+      'the node with one that has a new pid'
     const message = `${path} is damaged or is not a state file (${problem}): ${advice}`
     throw new ClusterError('STORAGE_CORRUPT', message)
   }
@@ -82,5 +82,6 @@ function parseObject(line: string): Readonly<Record<string, unknown>> | undefine
 }
 
 function describeOwner({ cluster, pid, name }: StateOwner): string {
-  return `"${name}" of node ${pid}${cluster === undefined ? '' : ` in the cluster "${cluster}"`}`
+  const where = cluster === undefined ? '' : ` in the cluster "${cluster}"`
+  return `the state "${name}" of node ${pid}${where}`
 }

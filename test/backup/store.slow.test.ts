@@ -64,7 +64,7 @@ it('refuses a bad file with the cause, and accepts one that an editor has saved'
     [unversioned(2).replace(/.*\n$/, ''), 'truncated'],
     [unversioned(2).replace('value', 'Value'), '"value" is missing'],
     [unversioned(2).replace('k/1', '\\u0000lock/a'), 'line 3: key'],
-    [unversioned(2).replace('k/1', 'k/0'), 'line 3: the key appears twice'],
+    [unversioned(2).replace('k/1', 'k/0'), 'line 3: the previous line has the same key'],
     [unversioned(1, 7).replace('7', '12345678901234567891'), 'rounded'],
     [unversioned(1, 'x'.repeat(MIB)), 'line 2: value'],
   ] as const) {

@@ -121,7 +121,10 @@ describe('check', () => {
 describe('the command', () => {
   const secret = formatKey(createHash('sha256').update('a key').digest())
   it.each([
-    [['up', 'c.json', secret], "'(a string of 40 characters, which is not shown)' is invalid"],
+    [
+      ['up', 'c.json', secret],
+      "'(a string of 40 characters, hidden as a possible secret)' is invalid",
+    ],
     [['up', 'c.json', '1', `--kee=${secret}`], "unknown option '--kee=(a string of 40 characters"],
     [['up', 'c.json', '1', `--secrt=${generateClusterSecret()}`], "'--secrt=(a string of 49 char"],
     [['store', 'get', 'c.json', 'a', '--as', secret], '(rx-cluster store get --help shows'],

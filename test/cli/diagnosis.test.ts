@@ -46,7 +46,7 @@ it.each([
   ['remove', 2, 'cut-off unreachable', 'no majority'],
   ['remove', 7, 'current current', 'not a member'],
   ['replace', 3, 'current current unreachable', 'no running replica'],
-  ['replace', 3, 'current current current', 'not excluded'],
+  ['replace', 3, 'current current current', 'but node 3 is in state "current"'],
   ['add', 3, 'current current excluded', 'member replace'],
   ['add', 3, 'current current +unreachable', 'members: [1, 2, 3]'],
   ['add', 3, 'current current +current', 'a different group'],

@@ -34,7 +34,7 @@ describe('readLines', () => {
     const chunks = [Buffer.from('a\né\uFFFD'), Buffer.from('\xE9\n123456789\nb\n', 'latin1')]
     expect(await linesOf(chunks, 8)).toEqual([
       'a',
-      'line 2, column 3: byte 0xE9 is not UTF-8 text; convert it to UTF-8',
+      'line 2, column 3: byte 0xE9 is not valid UTF-8; convert the text to UTF-8',
       'line 3: longer than 8 bytes',
       'b',
     ])
@@ -84,6 +84,8 @@ describe('a config', () => {
     await using files = await directory()
     const path = join(files.path, 'a')
     await writeFile(path, '{\r"cluster": "café"}', 'latin1')
-    await expect(readConfig(path)).rejects.toThrow('line 2, column 16: byte 0xE9 is not UTF-8')
+    await expect(readConfig(path)).rejects.toThrow(
+      'line 2, column 16: byte 0xE9 is not valid UTF-8',
+    )
   })
 })

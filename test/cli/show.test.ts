@@ -81,7 +81,7 @@ describe('show', () => {
       'f = node 2 restarted',
       'g = reply from 2: "\\u009b2J\\u202e"',
       '',
-      '^ node started, link up   ! link down   | node closed   (ab) within one ms',
+      '^ node started or link up   ! link down   | node closed   (ab) within one ms',
     ])
   })
 
@@ -202,7 +202,8 @@ describe('show', () => {
     const many = await show(renderRecording({ ...RECORDING, events }), '--svg', 'x.svg')
     expect([many.code, many.out]).toEqual([1, ''])
     expect(many.err).toContain(
-      'cannot draw 60 different events, because a picture has only 52 letters: lower --last',
+      'cannot draw 60 different events, because each needs its own letter and there are only 52: ' +
+        'lower --last',
     )
   })
 

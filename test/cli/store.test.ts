@@ -155,7 +155,7 @@ describe('rx-cluster store', { timeout: 60_000 }, () => {
       openStore(node, { group: 'store', members: [...MEMBERS, 5], storage })
       expect(await commandHere('store', 'member', 'add', extended, '5', ...AS)).toMatchObject({
         code: 1,
-        err: expect.stringMatching(/^CHANGE_FAILED: .*\n.*has loaded the config/m),
+        err: expect.stringMatching(/^CHANGE_FAILED: .*\n.*must have loaded a config/m),
       })
     } finally {
       await node.close()

@@ -15,17 +15,17 @@ const decode = (hex: string): unknown => {
 
 describe('refused with a reason', () => {
   it.each<[string, string, RegExp]>([
-    ['nothing', '', /end in the middle/],
-    ['trailing bytes', '0102', /^unexpected bytes after the message: 1/],
-    ['a truncated string', 'a561', /end in the middle/],
-    ['a truncated double', 'cb00', /end in the middle/],
-    ['a truncated bin', 'c4ff00', /end in the middle/],
-    ['a truncated map', '81a161', /end in the middle/],
-    ['a truncated extension', 'd701000000', /end in the middle/],
-    ['an array of 2³² − 1', 'ddffffffff', /end in the middle/],
-    ['a map of 2³² − 1', 'dfffffffff', /end in the middle/],
-    ['a string of 2³² − 1', 'dbffffffff', /end in the middle/],
-    ['a bin of 2³² − 1', 'c6ffffffff', /end in the middle/],
+    ['nothing', '', /the message is truncated/],
+    ['trailing bytes', '0102', /^1 unexpected byte after the message/],
+    ['a truncated string', 'a561', /the message is truncated/],
+    ['a truncated double', 'cb00', /the message is truncated/],
+    ['a truncated bin', 'c4ff00', /the message is truncated/],
+    ['a truncated map', '81a161', /the message is truncated/],
+    ['a truncated extension', 'd701000000', /the message is truncated/],
+    ['an array of 2³² − 1', 'ddffffffff', /the message is truncated/],
+    ['a map of 2³² − 1', 'dfffffffff', /the message is truncated/],
+    ['a string of 2³² − 1', 'dbffffffff', /the message is truncated/],
+    ['a bin of 2³² − 1', 'c6ffffffff', /the message is truncated/],
     ['the byte that is never used', 'c1', /0xc1/],
     ['an unknown extension', 'd40500', /extension of type 5 and length 1/],
     ['a regular expression of msgpackr', 'd4780092a178a0', /extension of type 120/],
@@ -228,7 +228,7 @@ function sized(type: number, size: number): Buffer {
 
 it('a message ends at the given end, even if more bytes follow', () => {
   const bytes = encode('hello', 0)
-  expect(() => codec.decode(bytes, 0, bytes.length - 1)).toThrow(/end in the middle/)
+  expect(() => codec.decode(bytes, 0, bytes.length - 1)).toThrow(/the message is truncated/)
 })
 
 it('of a repeated key the last one counts', () => {
@@ -242,7 +242,7 @@ it('keeps replacement characters that were sent', () => {
 it('lengths in headers cost no memory', () => {
   const claims = Buffer.from('dd00ffffff'.repeat(99) + '00'.repeat(1_000), 'hex')
   const before = process.memoryUsage()
-  expect(() => codec.decode(claims, 0, claims.length)).toThrow(/end in the middle/)
+  expect(() => codec.decode(claims, 0, claims.length)).toThrow(/the message is truncated/)
   const after = process.memoryUsage()
   expect(after.heapUsed + after.arrayBuffers - before.heapUsed - before.arrayBuffers).toBeLessThan(
     2 ** 25,

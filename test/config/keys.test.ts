@@ -62,11 +62,16 @@ describe('a list of peers with public keys', () => {
     ['a secret with a space behind it', `${secretKey(0)} `, 'publicKey', 'a string of length 41'],
     ['no Z85', `${secretKey(0).slice(1)}~`, 'publicKey', 'got 40 characters that are not a valid key'],
     ['a point of small order', '0'.repeat(40), 'publicKey', 'got 40 characters that are not a valid key'],
-    ['a number', 5, 'publicKey', 'or a list of 1 to 8 of them, got 5'],
+    ['a number', 5, 'publicKey', 'or a list of 1 to 8 keys, got 5'],
     ['null', null, 'publicKey', 'got null'],
     ['an empty list', [], 'publicKey', 'got an array of length 0'],
     ['a list with a number', [publicKey(1), 7], 'publicKey[1]', 'got 7'],
-    ['a list with a key twice', [publicKey(1), publicKey(1)], 'publicKey[1]', 'same key as at index 0'],
+    [
+      'a list with a key twice',
+      [publicKey(1), publicKey(1)],
+      'publicKey[1]',
+      'duplicate of the key at index 0',
+    ],
   ])('is refused with %s', (_, key, path, part) => {
     const [issue = '', ...others] = issuesOf(keyed(key, publicKey(2)))
     expect(others).toEqual([])
@@ -79,8 +84,8 @@ describe('a list of peers with public keys', () => {
       'peers[1].publicKey: expected a unique key, got the key of peers[0]',
     ])
     expect(issuesOf(keyed(undefined, publicKey(2), undefined))).toEqual([
-      'peers[0].publicKey: expected a public key, because peers[1] has one, got nothing',
-      'peers[2].publicKey: expected a public key, because peers[1] has one, got nothing',
+      'peers[0].publicKey: expected a public key (because peers[1] has one), got nothing',
+      'peers[2].publicKey: expected a public key (because peers[1] has one), got nothing',
     ])
   })
 
@@ -300,7 +305,9 @@ describe('without keys', () => {
     ])
     const [issue = '', ...others] = checkPeers(peers, { ...RULES, insecure: false })
     expect(others).toEqual([])
-    expect(issue).toContain('peers[2].endpoint: expected an endpoint on this machine, got "tcp://192.168')
+    expect(issue).toContain(
+      'peers[2].endpoint: expected a local endpoint (because this node has no keys), got "tcp://192.168',
+    )
     expect(checkPeers(peers, RULES)).toEqual([])
   })
 })

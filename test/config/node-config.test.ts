@@ -92,11 +92,11 @@ describe('checkPeers', () => {
     [map(peer(1, 'tcp://a:1')), "peers[1]: expected a pid other than the node's own, got 1"],
     [
       map([1.5, { pid: 1.5, endpoint: 'tcp://a:1' }]),
-      'peers[1.5]: expected the key to be an integer from 0 to 2147483647, got 1.5',
+      'peers[1.5]: expected the map key to be an integer from 0 to 2147483647, got 1.5',
     ],
     [
       map(['2', { pid: '2', endpoint: 'tcp://a:1' }]),
-      'peers["2"]: expected the key to be an integer from 0 to 2147483647, got "2": pass Number(pid)',
+      'peers["2"]: expected the map key to be an integer from 0 to 2147483647, got "2": pass Number(pid)',
     ],
     [map([2, 'tcp://a:1']), 'peers[2]: expected { pid, endpoint }, got "tcp://a:1"'],
     [map([2, { pid: 3, endpoint: 'tcp://a:1' }]), 'peers[2].pid: expected 2 (its map key), got 3'],

@@ -60,7 +60,7 @@ it('CONFIG_NOT_JSON: with line and column', async () => {
 it('CONFIG_NOT_JSON: bytes that are not UTF-8', async () => {
   const error = await rejection(await file(Uint8Array.of(0x7b, 0xff, 0x7d)))
   expect(error).toMatchObject({ code: 'CONFIG_NOT_JSON' })
-  expect(error.message).toMatch(/not UTF-8/)
+  expect(error.message).toMatch(/not valid UTF-8/)
 })
 
 it('CONFIG_INVALID: every problem', async () => {
@@ -82,7 +82,7 @@ it('CONFIG_UNREADABLE: JSON in place of a path', async () => {
   const error = await rejection(JSON.stringify(COMPUTED_CONFIG))
   expect(error.code).toBe('CONFIG_UNREADABLE')
   expect(error.message).toMatch(/^expected the path of a config, got ".{1,90}", which is JSON: /)
-  expect(error.message).toMatch(/pass the object: JSON\.parse\(text\)$/)
+  expect(error.message).toMatch(/pass JSON\.parse\(text\) instead$/)
 })
 
 it('CONFIG_INVALID: keys that occur twice in one object, each with line and column', async () => {
@@ -96,9 +96,9 @@ it('CONFIG_INVALID: keys that occur twice in one object, each with line and colu
   expect(await rejection(await file(text))).toMatchObject({
     code: 'CONFIG_INVALID',
     issues: [
-      'line 3, column 50: expected each key once, got "pid", first seen at line 3, column 7',
-      'line 5, column 3: expected each key once, got "peers", first seen at line 2, column 19',
-      'line 6, column 3: expected each key once, got "cluster", first seen at line 2, column 3',
+      'line 3, column 50: expected each key once, got "pid" again (first seen at line 3, column 7)',
+      'line 5, column 3: expected each key once, got "peers" again (first seen at line 2, column 19)',
+      'line 6, column 3: expected each key once, got "cluster" again (first seen at line 2, column 3)',
     ],
   })
 })

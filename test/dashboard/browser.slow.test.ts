@@ -73,7 +73,7 @@ describe.skipIf(executablePath === '')('the dashboard', () => {
 
   it('names a one-way failure, and a node that has not opted in', async () => {
     await textOf('Links').toContain('4 → 1: down one way')
-    await textOf('Problems').toContain('from node 4 to node 1 is down, although the opposite')
+    await textOf('Problems').toMatch(/from node 4 to node 1 is down: .*\. The opposite/)
     expect(await page.getByTitle('4 → 1').getAttribute('class')).toContain('one-way')
     await textOf('Nodes').toMatch(/5\s+not opted in\s+call serveDashboard/)
     await dashboard.line((line) => line.includes('"pid":5,"state":"not opted in"'))

@@ -102,7 +102,7 @@ it('marks a slow consumer, and not its sender', () => {
     expect(after(5_000)).toEqual([])
     const pause = world.as(2, (node) => node.pause())
     expect(after(6_000)).toEqual([
-      expect.stringMatching(/^Node 2 is a slow consumer: .* from node 1 is waiting for its inbox/),
+      expect.stringMatching(/^Node 2 is a slow consumer: .* from node 1 is waiting to reach its inbox/),
     ])
     expect(watch.view(1).problems).toMatchObject([{ pids: [2], mark: 'slow consumer' }])
     world.as(2, () => pause.unsubscribe())
@@ -128,7 +128,10 @@ it.each([
     'Node 1 has held the lock “a” in the store “g” for 1.5 min',
   ],
   [{ process: { delayMs: 2_000 } }, 'event loop of node 1 was blocked for 2 s'],
-  [{ links: [[2, 'down', 0, null, 'superseded: a newer process runs node 1']] }, 'Two processes'],
+  [
+    { links: [[2, 'down', 0, null, 'superseded: a newer process is running as node 1']] },
+    'Two processes',
+  ],
   [
     { certificate: { expiresAtMs: 9e12, caExpiresAtMs: 7_200_000 } },
     'CA certificate of node 1 expires in 2 h',

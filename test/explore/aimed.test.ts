@@ -95,6 +95,6 @@ describe('coverage', () => {
     expect(await explore({ scenario, seeds: 3 })).toMatchObject({ coverage: { 'seed 3': 1 } })
     expect((await explore({ scenario, seeds: 3 })).failure).toBeUndefined()
     const { failure } = await explore({ scenario, seeds: 2 })
-    expect(`${failure}`).toMatch(/^seed 3: did not happen in 2 seeds.*\n +0 contention/)
+    expect(`${failure}`).toMatch(/^seed 3: never happened in 2 seeds.*\n +0 contention/)
   })
 })

@@ -433,7 +433,7 @@ describe('explore', () => {
     expect(failure?.shrunk).toEqual(failure?.found)
     expect(failure?.whole).toEqual(failure?.found)
     expect(failure?.plan.seed).toBe(failure?.seed)
-    expect(`${failure}`).toContain(`seed ${failure?.seed}, as found: `)
+    expect(`${failure}`).toContain(`seed ${failure?.seed}, not shrunk: `)
     expect(() => replay(/'(.*)'/.exec(failure?.replay ?? '')?.[1] ?? '', RELAY)).toThrow(
       '3 is never output',
     )

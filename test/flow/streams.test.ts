@@ -234,8 +234,8 @@ describe('a stream', () => {
       ],
       'more values than were requested',
     ],
-    [2, [[MESSAGE.values, 1, 5]], 'misnumbered'],
-    [2, [[MESSAGE.end, 1, 3]], 'misnumbered'],
+    [2, [[MESSAGE.values, 1, 5]], 'out-of-sequence'],
+    [2, [[MESSAGE.end, 1, 3]], 'out-of-sequence'],
     [
       2,
       [[99], ['a'], [], [MESSAGE.record, 1, 9], [MESSAGE.publish], [MESSAGE.refuse, 1, {}]],
@@ -247,7 +247,7 @@ describe('a stream', () => {
         [MESSAGE.open, 1],
         [MESSAGE.demand, 1, -1, 'a'],
       ],
-      'demand is malformed',
+      'request for more values is malformed',
     ],
   ])('ends alone if node %i sends %j', (pid, messages, cause) =>
     cluster((on, world) => {

@@ -372,7 +372,7 @@ describe('bad input', () => {
     deploy((pods, world) => {
       pods.joinAll([1])
       const hidden = pods.start(2, { endpoint: at(9), portCount: undefined })
-      const message = expect.stringContaining(`no member has connected to ${at(9)}`)
+      const message = expect.stringContaining(`no member has connected to this node at ${at(9)}`)
       world.run(12_000)
       expect(hidden.warnings).toEqual([message])
       world.run(60_000)

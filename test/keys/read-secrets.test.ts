@@ -37,7 +37,7 @@ async function errorOf(
   const text = inspect(error, { depth: 5 })
   for (const secret of [KEY, SHARED]) {
     for (let at = 0; at + 8 <= secret.length; at++) {
-      expect(text.replaceAll('rxcs1_ and', '')).not.toContain(secret.slice(at, at + 8))
+      expect(text.replaceAll('"rxcs1_" followed', '')).not.toContain(secret.slice(at, at + 8))
     }
   }
   return error
@@ -94,7 +94,7 @@ describe('a file with a secret', () => {
     ['half a key', KEY.slice(20), /got 20 characters$/],
     ['no Z85', `${KEY.slice(1)}~`, /got 40 characters that are not Z85$/],
     ['a key in hexadecimal', 'ab'.repeat(32), /got 64 characters$/],
-    ['the secret of a cluster', SHARED, /which is a cluster secret: use clusterSecret or/],
+    ['the secret of a cluster', SHARED, /which look like a cluster secret: use clusterSecret or/],
     ['more than a secret', KEY.repeat(1_000), /got 1024 characters$/],
   ])('with %s has no secret key', async (_, text, pattern) => {
     const path = await fileWith(text)
@@ -130,7 +130,7 @@ describe('a file with a secret', () => {
   it('with a key of one node has no cluster secret', async () => {
     const { code, message } = await errorOf({ clusterSecretFile: await fileWith(KEY) })
     expect(code).toBe('CLUSTER_SECRET_INVALID')
-    expect(message).toContain('which is a node key: use secretKey or secretKeyFile')
+    expect(message).toContain('which look like a node key: use secretKey or secretKeyFile')
     const path = await fileWith('a password')
     expect((await errorOf({ clusterSecretFile: path })).code).toBe('CLUSTER_SECRET_INVALID')
   })

@@ -75,7 +75,7 @@ describe('a file of marble tests', () => {
     ['# a title\ndedupe\nsource -a\nsource -a\n----', 4, 'there are two lanes named "source"'],
     ['# a title\ndedupe\nab = 1\n----', 3, '"ab" is not a single letter'],
     ['# a title\ndedupe\na = 1\na = 2\n----', 4, '"a" is defined twice'],
-    ['# a title\ndedupe\na = 1\n----\nresult -\na = 2', 6, '"a" is already defined above the line'],
+    ['# a title\ndedupe\na = 1\n----\nresult -\na = 2', 6, '"a" is already defined above the "----" line'],
     [
       '# a title\ndedupe\n----\nresult -\n// why',
       5,

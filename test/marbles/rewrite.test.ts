@@ -88,10 +88,10 @@ describe('the output', () => {
     ['# t\nnothing 3\n----', 'there is no command "nothing"; write one of broadcast'],
     ['# t\ndedupe 3\n----', 'the command "dedupe" needs a lane "source"'],
     ['# t\ndedupe\nsource -\n----', 'the command "dedupe" is missing argument 1'],
-    ['# t\ndedupe 3 4 x=1\nsource -\nother -\n----', 'the command does not use "4", "x", "other": write dedupe'],
+    ['# t\ndedupe 3 4 x=1\nsource -\nother -\n----', 'the command does not use "4", "x", "other"; usage: dedupe'],
     ['# t\nheartbeat 3\n----', 'a result emitted more than 500 values: end it with'],
     ['# t\ndetectFailures everyMs=3\nsource (ab)---|\nb = 3: 1\n----', 'overlaps the group before'],
-    ['# t\nrequest q\n----', '"q" is not defined above the line'],
+    ['# t\nrequest q\n----', '"q" is not defined: write "q = …" above the "----" line'],
     ['# t\ntoPeer 2\nsource -a\na = nonsense\n----', '"nonsense" is not a value'],
     ['# t\nretryBackoff count=many\nsource -\n----', 'the option "count=many" is not a number'],
   ])('%j is invalid: %s', (text, problem) => {

@@ -14,11 +14,11 @@ function access(json: object, variables = {}) {
 }
 
 it.each([
-  [{}, 'nats.servers: expected the servers'],
+  [{}, 'nats.servers: expected NATS servers'],
   [{ endpoint: 'nats://localhost:4222' }, 'servers belong in nats.servers'],
   [{ endpoint: 'nats://a.>' }, 'expected a name'],
   [{ endpoint: 'nats://me:hunter2@a' }, 'a URL with credentials'],
-  [{ bind: 'nats://b' }, 'bind: expected the endpoint'],
+  [{ bind: 'nats://b' }, "bind: expected the same address as the node's endpoint"],
   [{ endpoint: 'inproc://a', nats: {} }, 'expected nats:// endpoints'],
   [{ nats: 'nats://me:hunter2@a' }, 'nats: expected an object'],
   [{ nats: { servers: ['nats://me:hunter2@a'] } }, 'without a user or password'],

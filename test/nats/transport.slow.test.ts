@@ -148,7 +148,7 @@ withNats('NATS', () => {
     own.stop()
     const bytes = Buffer.alloc(MIB)
     const results = Array.from({ length: 20 }, (_, n) => bus.publish('t.a', bytes.fill(n)))
-    expect(results.indexOf('16 MiB are waiting for the NATS server')).toBe(16)
+    expect(results.indexOf('16 MiB is already queued for the NATS server')).toBe(16)
     own.resume()
     await eventually(() =>
       expect(bus.publish('t.a', bytes.fill(16).subarray(0, 1))).toBeUndefined(),

@@ -87,7 +87,7 @@ it('logs that two instances have one pid', async () => {
   await serve(instance(2, 'new'), 'new')
   await expect
     .poll(() => loggedByNodes, { timeout: 20_000 })
-    .toContainEqual(expect.stringMatching(/newer process runs node 2\): give each instance its own pid/))
+    .toContainEqual(expect.stringMatching(/newer process is running as node 2\): give each instance its own pid/))
 })
 
 it('connects testing applications that name one cluster, and shares their store', async () => {

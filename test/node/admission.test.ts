@@ -187,7 +187,8 @@ it('non-members that ask without end, with its pid too, keep no node out that ma
     isClosing: () => false,
   })
   const ask = (pid: Pid, endpoint: string) => admissions.answer({ pid, endpoint, publicKeys: [] })
-  for (let pid = 3; pid < 300; pid++) expect(ask(pid, endpointOf(2))).toContain('refused it')
+  for (let pid = 3; pid < 300; pid++)
+    expect(ask(pid, endpointOf(2))).toContain(`refused node ${pid}`)
   for (let asked = 0; asked < 9; asked++) ask(3, endpointOf(2))
   expect(ask(3, endpointOf(3))).toMatchObject([{ pid: 1 }, { pid: 3 }])
   world.end()
@@ -249,7 +250,7 @@ describe('askMembers', () => {
     expect(ask(three, plain(1))).toThrow('seed.publicKey: expected a public key')
     expect(ask(three, { endpoint: 'tcp://seed' })).toThrow('seed.endpoint: expected an endpoint')
     expect(ask(insecure, { endpoint: endpointOf(4) })).not.toThrow()
-    expect(ask(insecure, { endpoint: 'tcp://10.0.0.1:7000' })).toThrow('there are no keys')
+    expect(ask(insecure, { endpoint: 'tcp://10.0.0.1:7000' })).toThrow('this node has no keys')
     expect(ask(insecure, undefined as never)).toThrow('seed: expected { endpoint }, got undefined')
   })
 

@@ -222,7 +222,9 @@ describe('a channel', () => {
     expect(() => one.channel('0', { bufSize: -1 })).toThrow('limits.bufSize')
     expect(() => one.channel('0', { bufsize: 1 } as never)).toThrow('bufSize')
     const first = one.channel('0', { bufSize: 5 })
-    expect(() => one.channel('0', { bufSize: 6 })).toThrow('already open with a limit of 5, got 6')
+    expect(() => one.channel('0', { bufSize: 6 })).toThrow(
+      'already open with a limit of 5, which cannot be changed to 6',
+    )
     for (let index = 1; index < 16; index++) one.channel(`${index}`)
     expect(() => one.channel('more')).toThrow('at most 16')
     expect(one.channel('0')).toBe(first)

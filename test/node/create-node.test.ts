@@ -65,7 +65,7 @@ describe('createNode', () => {
 
   it('says that JSON is no path', async () => {
     const text = JSON.stringify(configWith(`ipc://${directory}/1`))
-    expect(await errorText(text)).toMatch(/^CONFIG_UNREADABLE: .*JSON\.parse\(text\)$/)
+    expect(await errorText(text)).toMatch(/^CONFIG_UNREADABLE: .*JSON\.parse\(text\) instead$/)
   })
 })
 

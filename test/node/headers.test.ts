@@ -233,7 +233,11 @@ describe('an error reply', () => {
   })
 
   it.each([
-    ['has no re', { error }, 'error: only a reply can carry an error, but re is missing'],
+    [
+      'has no re',
+      { error },
+      'error: only a reply can carry an error: set re to the msgId of the request',
+    ],
     [
       'has no code',
       { re: 7, error: { message: 'later' } },

@@ -143,7 +143,10 @@ describe('a link driver', () => {
     connections[0]?.handler.opened()
     connections[0]?.handler.frame([Uint8Array.of(99)])
     connections[0]?.handler.frame([encodeFrame({ type: 'ping', token: 1, requestsReports: true })])
-    expect(details).toEqual(['unknown frame type 99', 'a listener must not send frames of type 8'])
+    expect(details).toEqual([
+      'unknown frame type 99',
+      'the accepting side must not send frames of type 8',
+    ])
     driver.close()
   })
 
@@ -219,7 +222,7 @@ describe('a link whose listener repeats an answer', () => {
     const { world, driver, session, connections, count } = repeat(answer)
     expect(count).toBeGreaterThan(100)
     expect(count).toBeLessThan(300)
-    expect(session.reportedReason).toContain('too many malformed, oversized or repeated answers')
+    expect(session.reportedReason).toContain('too many malformed, oversized or repeated frames')
     driver.peerStarted()
     world.run(1_990)
     expect(connections).toHaveLength(1)

@@ -119,7 +119,7 @@ describe('the reason of a link', () => {
     world.run(5_000)
     two.removePeer(1)
     world.run(100)
-    const removed = 'down: not-a-member: removed from the peers'
+    const removed = 'down: not-a-member: node 2 has removed node 1 from its peers'
     expect(linkEvents(events)).toEqual([refusal, 'up', removed])
     void two.close()
     world.run(60_000)

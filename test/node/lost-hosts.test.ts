@@ -202,7 +202,9 @@ describe('a superseded process', () => {
       expect(counts()).toEqual(before)
       expect(one.links.value.get(2)).toMatchObject({
         state: 'down',
-        reason: 'a newer process runs node 2, but the older process is answering at this address',
+        reason:
+          'a newer process is running as node 2, ' +
+          'but the older process is answering at this address',
       })
       void next.node.close()
       world.run(2_100)

@@ -266,7 +266,7 @@ describe('a receiver driver', () => {
     expect(answersTo(100)).toBe(19)
     const dropped = events.filter(({ type }) => type === 'bad-frame')
     expect(dropped).toHaveLength(81)
-    expect(dropped[0]).toMatchObject({ detail: expect.stringContaining('budget') })
+    expect(dropped[0]).toMatchObject({ detail: expect.stringContaining('rate limit') })
     harness.run()
     expect(answersTo(10)).toBe(1)
   })
@@ -282,7 +282,8 @@ describe('a receiver driver', () => {
     for (let count = 0; count < 100; count++) send(Uint8Array.of(6, 1))
     expect(harness.sent).toMatchObject([{ type: 'refused', pids: [], reason: 'hello-required' }])
     expect(events).toHaveLength(200)
-    expect(events.find((event) => !JSON.stringify(event).includes('before HELLO'))).toBeUndefined()
+    const early = 'before completing the handshake'
+    expect(events.find((event) => !JSON.stringify(event).includes(early))).toBeUndefined()
     for (let count = 0; count < 10; count++) harness.run()
     send(ping)
     expect(harness.sent).toHaveLength(2)

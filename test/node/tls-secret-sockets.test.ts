@@ -58,7 +58,7 @@ describe('a node does not start', () => {
 
   it('with certificates in its config or its variables', async () => {
     const config = { peers: [peer(1)], tls: { caFile: 'ca.crt' } }
-    await expect(createNode(config, 1, { clusterSecret })).rejects.toThrow('"tls" in the config')
+    await expect(createNode(config, 1, { clusterSecret })).rejects.toThrow('"tls" from the config')
     vi.stubEnv('RX_CLUSTER_TLS_CA_FILE', 'ca.crt')
     await expect(open(1)).rejects.toThrow('remove RX_CLUSTER_TLS_CA_FILE')
   })

@@ -60,7 +60,7 @@ describe('a node does not start', async () => {
       'both a cluster secret and certificates',
       { tls, clusterSecret: generateClusterSecret() },
     ],
-    ['KEYS_CONFLICT', '"memory" cannot verify them', { transport: memory }],
+    ['KEYS_CONFLICT', '"memory" cannot verify their pids', { transport: memory }],
     ['INVALID_ARGUMENT', 'identity', { tls: { ...tls, identity: 'no number' } }],
   ])('with %s: %s', async (code, text, options) => {
     await expect(open(1, options)).rejects.toMatchObject({
@@ -73,7 +73,7 @@ describe('a node does not start', async () => {
     const transport = { ...memory, traits: { proves: 'nothing' } } as const
     const keyed = { transport, clusterSecret: generateClusterSecret() }
     await expect(open(1, keyed, 'tcp')).rejects.toThrow('has keys')
-    await expect(open(1, { tls }, 'tcp')).rejects.toThrow('would ignore')
+    await expect(open(1, { tls }, 'tcp')).rejects.toThrow('cannot use the tls option')
     await expect(createNode({ endpoint: 'inproc://a', tls }, 1)).rejects.toThrow('expected tls://')
   })
 

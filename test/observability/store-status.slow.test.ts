@@ -43,7 +43,7 @@ it('names a foreign folder with exit code 1, and a nearly full disk with 0', asy
   expect(await status()).toMatchObject({
     code: 1,
     out: expect.stringMatching(
-      /! node 3 has a folder from a different group\n {2}next: stop it.*member replace/,
+      /! node 3 has a folder from a different group\n {2}next: stop the node.*member replace/,
     ),
   })
 

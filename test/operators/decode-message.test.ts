@@ -66,7 +66,7 @@ describe('decodeMessage', () => {
     })
     expect(recordNotifications(of(message, failed).pipe(anything)).values).toEqual([message])
     expect(rejections).toEqual([
-      { envelope: failed, issues: ['error: the reply is an error, FULL: later'] },
+      { envelope: failed, issues: ['error: the reply is an error (FULL: later)'] },
     ])
   })
 

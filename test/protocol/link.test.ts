@@ -517,13 +517,13 @@ describe('the reason of a state', () => {
     expect(tickAt(link, 5_000)).toEqual(['down no connection within 5 s'])
     tickAt(link, 6_000)
     step(link, { type: 'opened' })
-    expect(tickAt(link, 11_000)).toEqual(['down no answer to HELLO within 5 s'])
+    expect(tickAt(link, 11_000)).toEqual(['down no handshake reply within 5 s'])
   })
 
   it('is the missing PONG of an unresponsive peer, and then its silence', () => {
     const { link } = createOpenLink([1])
     expect(tickAt(link, 3_000)).toEqual([])
-    expect(tickAt(link, 6_000)).toEqual(['unresponsive no PONG within 3 s'])
+    expect(tickAt(link, 6_000)).toEqual(['unresponsive no reply to a ping within 3 s'])
     expect(tickAt(link, 9_000)).toEqual([])
     expect(tickAt(link, 60_000)).toEqual(['down nothing was received for 60 s'])
   })

@@ -96,7 +96,7 @@ describe('separate binaries', () => {
   it('are malformed where a part is missing, or the table is cut', () => {
     const [head] = frameWith([1, 2], 0) as [Buffer]
     head.writeUInt32BE(0, 1 + 36)
-    expect(() => cursorOn([head]).next()).toThrow(/the part for a binary value is missing/)
+    expect(() => cursorOn([head]).next()).toThrow(/part that holds a binary value is missing/)
     const table = 1 + 41 + 13
     head.writeUInt16BE(0xffff, table)
     expect(() => cursorOn([head]).next()).toThrow(/truncated table/)

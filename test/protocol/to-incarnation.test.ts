@@ -20,7 +20,9 @@ function createEstablished(limits = {}): SessionHarness {
 }
 
 function gone(msgId: number, outcome: string, incarnation: string, present: string): object {
-  const detail = `it is addressed to incarnation ${incarnation} of peer 2, which is now running as ${present}`
+  const detail =
+    `the envelope is addressed to incarnation ${incarnation} of peer 2, ` +
+    `but the current incarnation is ${present}`
   return { msgId, reason: 'peer-restarted', outcome, detail }
 }
 

@@ -225,7 +225,8 @@ describe('control frames', () => {
           : (['listener', 'caller'] as const)
         expect(decodeFrame([bytes], sender)).toEqual(frame)
         const type = bytes[0] as number
-        const refusal = `a ${other} must not send frames of type ${type}`
+        const side = fromCaller ? 'accepting' : 'connecting'
+        const refusal = `the ${side} side must not send frames of type ${type}`
         expect(() => decodeFrame([Uint8Array.of(type)], other)).toThrow(refusal)
       }),
     )
@@ -381,7 +382,7 @@ describe('DATA', () => {
   it('is malformed as a whole where one of its batches is', () => {
     const good = batchOf([entryWith([1])], { first: 5, settled: 4 })
     const bad = batchOf([entryWith([1])], { first: 4, settled: 4 })
-    expect(() => decodeFrame(encodeDataFrame([good, bad]))).toThrow(/expected first > settled/)
+    expect(() => decodeFrame(encodeDataFrame([good, bad]))).toThrow(/but must start after/)
   })
 
   it('with a missing part is malformed', () => {

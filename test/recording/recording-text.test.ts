@@ -174,7 +174,8 @@ describe('an invalid file', () => {
 describe('arguments', () => {
   it('that are no recordings, and no texts, are refused', () => {
     expect(() => renderRecording(undefined as unknown as Recording)).toThrow(
-      'renderRecording: recording: expected a recording (node.recording() with recordEvents above',
+      'renderRecording: recording: expected a recording from node.recording() (with ' +
+        'recordEvents above',
     )
     expect(() => parseRecording(Buffer.from('{}') as unknown as string)).toThrow(
       "text: expected the text of a recording (readFileSync(path, 'utf8')), got 2 bytes",

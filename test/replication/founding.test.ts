@@ -63,20 +63,20 @@ describe('the checker reports a second first entry', () => {
     const { violations, invariants, start, write, founder } = founded()
     invariants.stepped(founder, { type: 'written', number: 1 }, [], 0)
     write(start(1), 8)
-    expect(violations).toContain('entry 1/1 on node 1 differs from the other logs')
+    expect(violations).toContain('entry 1 of term 1 on node 1 differs from the other logs')
   })
 
   it('if another replica has received the former one', () => {
     const { violations, start, write } = founded()
     write(start(2), 7)
     write(start(1), 8)
-    expect(violations).toEqual(['entry 1/1 on node 1 differs from the other logs'])
+    expect(violations).toEqual(['entry 1 of term 1 on node 1 differs from the other logs'])
   })
 
   it('if the former one arrives later', () => {
     const { violations, start, write } = founded()
     write(start(1), 8)
     write(start(2), 7)
-    expect(violations).toEqual(['entry 1/1 on node 2 differs from the other logs'])
+    expect(violations).toEqual(['entry 1 of term 1 on node 2 differs from the other logs'])
   })
 })

@@ -78,8 +78,8 @@ describe('a replica', () => {
   )
 
   it.each([
-    [/waiting for founding members \(3\)/, (pid: number) => ({ group: pid === 3 ? 'lits' : 'list' })],
-    [/not peers of its node \(7\)/, () => ({ members: [1, 2, 3, 7] })],
+    [/waiting for founding members \(pid 3\)/, (pid: number) => ({ group: pid === 3 ? 'lits' : 'list' })],
+    [/not peers of its node \(pid 7\)/, () => ({ members: [1, 2, 3, 7] })],
   ])('warns once after 5 s: %s', (warning, options) => {
     simGroup({ options }, (group, world) => {
       world.run(4_900)

@@ -141,7 +141,7 @@ describe('an invalid marble test of a cluster', () => {
     ['there is no protocol "gossip"; write one of ticks, echo', 'cluster 2 protocol=gossip'],
     ['there is no lane kind "outbox"; write one of inbox,', 'cluster 2 show=outbox'],
     ['there is no option "ttl="', 'cluster 2 ttl=5'],
-    ['"seed=x" is not an integer', 'cluster 2 seed=x'],
+    ['"seed=x" is not a non-negative integer', 'cluster 2 seed=x'],
     ['"tick=0ms" is not a duration', 'cluster 2 tick=0ms'],
     ['the option "seed=" appears twice', 'cluster 2 seed=1 seed=2'],
     ['"show=inbox9": there is no node 9: the nodes are 1, 2', 'cluster 2 show=inbox9'],

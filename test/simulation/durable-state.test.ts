@@ -105,7 +105,7 @@ describe('durableState on real files', () => {
   it('refuses the file of another node or cluster, and a path that is no folder', async () => {
     const folder = newFolder()
     await use(folder, (state) => state.save(1))
-    await expect(read(folder, 2)).rejects.toThrow('holds "protocol" of node 1, not "protocol" of node 2')
+    await expect(read(folder, 2)).rejects.toThrow('holds the state "protocol" of node 1, not the state "protocol" of node 2')
     await expect(read(join(folder, 'protocol.state'))).rejects.toMatchObject({ code: 'STORAGE_FAILED' })
     const run = () =>
       simulate({ peers: 1 }, (world) => {

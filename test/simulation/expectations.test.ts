@@ -146,7 +146,7 @@ describe('a failed expectation', () => {
       world.expectInbox(2).toBe('-a', { a: { term: 1, vote: undefined } })
     }
     const { detail } = failureOf(body) as { detail: string }
-    expect(detail).toContain('the values print the same, but differ in a type or in a key')
+    expect(detail).toContain('the values print the same, but their types differ, or only one')
   })
 
   it('has the stack of its toBe', () => {
@@ -273,7 +273,7 @@ describe('awaitLinks', () => {
     const conditions = { drop: 0.9 }
     const failure = failureOf((world) => world.awaitLinks(), { peers: 4, conditions })
     expect(failure).toMatchObject({
-      detail: expect.stringContaining('frames are being dropped, and each lost HELLO costs 5 s') as unknown,
+      detail: expect.stringContaining('frames are being dropped, and each lost handshake frame delays the link by 5 s') as unknown,
     })
   })
 

@@ -45,7 +45,7 @@ describe('an option of simulate', () => {
       'conditions: drop: expected a probability from 0 to 1',
     ],
     [{ peers: 2, conditions: { delay: 5 } }, "conditions: delay: expected { kind: 'fixed', ms }"],
-    [{ peers: 2, peersOf: () => [3] }, 'peersOf(1): expected a list of pids from 1, 2, got 3'],
+    [{ peers: 2, peersOf: () => [3] }, 'peersOf(1): expected a list of known pids (1, 2), got 3'],
   ])('%j: is refused', (options, message) => {
     const refused = refusal(options)
     expect(refused).toContain(`INVALID_ARGUMENT: simulate: `)
@@ -369,8 +369,8 @@ describe('an argument of a method of the world', () => {
     ],
     ['an unknown sender', (world) => world.expectInbox(2, 7).toBe('-'), 'there is no node 7'],
     ['a text pid', (world) => world.expectInbox(2, wrong('1')).toBe('-'), 'pass Number(pid)'],
-    ['no toBe', (world) => world.expectInbox(2), 'expectInbox(2): nothing is expected of this lane: call toBe'],
-    ["toBe('')", (world) => world.expectLinks(2).toBe(''), "' 100ms ' for nothing within"],
+    ['no toBe', (world) => world.expectInbox(2), 'expectInbox(2): this expectation is incomplete: call toBe'],
+    ["toBe('')", (world) => world.expectLinks(2).toBe(''), "' 100ms ' to expect no events"],
     ['toBe(5)', (world) => world.expectDead(2).toBe(wrong(5)), 'marbles: expected marbles'],
     [
       'a value that is not expected',

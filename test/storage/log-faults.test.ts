@@ -160,7 +160,7 @@ describe('a process without a free descriptor', () => {
 
   it('says so where a storage cannot start', () => {
     folder.fault = opens
-    expect(start().error?.message).toMatch(/^no file descriptor is free .*ulimit -n/)
+    expect(start().error?.message).toMatch(/^out of file descriptors .*ulimit -n/)
   })
 })
 

@@ -46,7 +46,7 @@ it('lets any user test a lock, and names a lock that it may not test', async () 
   const isRoot = process.geteuid!() === 0
   if (isRoot) process.seteuid!(1_000)
   try {
-    await expect(lockFolder(files.path)).rejects.toThrow(`${lock} is locked by another user`)
+    await expect(lockFolder(files.path)).rejects.toThrow(`another user's process holds the lock file ${lock}`)
   } finally {
     if (isRoot) process.seteuid!(0)
     await unlock!()

@@ -76,6 +76,6 @@ describe('a receive window', () => {
   it('refuses a part of 2^64 - 1 bytes', () => {
     const window = openWindow()
     window.admit(Buffer.alloc(LONG_HEADER_BYTES, 0xff))
-    expect(window.violation).toContain('more than 1048576 bytes')
+    expect(window.violation).toContain('larger than 1048576 bytes')
   })
 })

@@ -164,7 +164,7 @@ describe('a hardened binding', () => {
       for (let count = 0; count < 10_000; count++) binding.send(from, answer)
     }
     client.send([Buffer.from('hello')])
-    expect(await firstLimit(binding)).toContain('was not reading its answers')
+    expect(await firstLimit(binding)).toContain('was not reading the data sent to it')
   })
 
   it.each([

@@ -76,7 +76,8 @@ function hardeningLines(config: Config, keys: KeysOf | undefined): string[] {
   const all = nodes.flatMap(({ bind }) => hardeningOf({ hardened, bind, members, keys }) ?? [])
   const max = all[0]?.maxConnectionsPerAddress
   if (max === undefined) return []
-  const which = all.length === nodes.length ? 'Each node' : 'A node that other machines can reach'
+  const which =
+    all.length === nodes.length ? 'Each node' : 'Each node that other machines can reach'
   return ['', `${which} is hardened: it accepts up to ${max} connections per address.`]
 }
 

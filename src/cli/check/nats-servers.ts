@@ -30,8 +30,8 @@ export function natsLines({ servers, tls, authenticated }: NatsServers): readonl
   if (servers.length === 0) {
     return [
       '',
-      'Warning: the config lists no NATS server. Nodes need RX_CLUSTER_NATS_SERVERS or ' +
-        'natsTransport.',
+      'Warning: the config lists no NATS server. Set $RX_CLUSTER_NATS_SERVERS, or pass ' +
+        'natsTransport(connection) as the transport option of each node.',
     ]
   }
   return [

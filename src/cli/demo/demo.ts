@@ -174,7 +174,7 @@ function restartLines(result: RestartResult, out: NodeJS.WriteStream): readonly 
   return [
     `Node ${pid} was back after ${(downMs / 1000).toFixed(1)} s.`,
     isFlawless(result)
-      ? paint('success', `Between the other nodes, all ${between} messages arrived once.`, out)
+      ? paint('success', `All ${between} messages between the other nodes arrived once.`, out)
       : paint(
           'problem',
           `Messages between the other nodes: ${lost} lost, ${duplicated} duplicated.`,
@@ -189,6 +189,6 @@ function restartLines(result: RestartResult, out: NodeJS.WriteStream): readonly 
         ]),
     ...(toKilled.notDelivered === 0
       ? []
-      : [`Dead letters that did not arrive: ${toKilled.notDelivered}.`]),
+      : [`Dead letters with the outcome "not-delivered": ${toKilled.notDelivered}.`]),
   ]
 }

@@ -34,8 +34,8 @@ export function renderRecordingSvg(recording: Recording, last: number): string {
   }
   if (letters.size > LETTERS.length) {
     throw new CommandError(
-      `cannot draw ${letters.size} different events, because a picture has only ` +
-        `${LETTERS.length} letters: lower --last (currently ${last})`,
+      `cannot draw ${letters.size} different events, because each needs its own letter and ` +
+        `there are only ${LETTERS.length}: lower --last (currently ${last})`,
     )
   }
   const endMs = Math.floor(marks.at(-1)?.atMs ?? 0)
@@ -62,7 +62,7 @@ export function renderRecordingSvg(recording: Recording, last: number): string {
   return renderSvg(
     marbleTest,
     renderRecordingTimeline(recording, { columns: COLUMNS, last }).join('\n'),
-    firstMs === 0 ? '' : `drawn from ${firstMs} ms on`,
+    firstMs === 0 ? '' : `the diagram starts at ${firstMs} ms`,
   )
 }
 

@@ -31,7 +31,7 @@ export function renderRecordingTimeline(
     ...(fromMs === 0 ? [] : [`from ${fromMs}ms on:`]),
     ...renderTimeline(marks, { lanes, fromMs, columns }),
     '',
-    '^ node started, link up   ! link down   | node closed   (ab) within one ms',
+    '^ node started or link up   ! link down   | node closed   (ab) within one ms',
   ].map((line) => truncate(escapeText(line), columns))
 }
 

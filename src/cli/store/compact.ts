@@ -18,7 +18,10 @@ export function compact(config: string, options: StoreOptions): Promise<void> {
       [...survey.voters, ...survey.learners].includes(pid),
     )
     if (members.length === 0) {
-      const { problem = 'the group has no members', next = 'start them' } = outageOf(survey) ?? {}
+      const { problem, next } = outageOf(survey) ?? {
+        problem: 'no member of the group was found',
+        next: 'check that its nodes are running',
+      }
       throw new CommandError(`${problem}: ${next}`)
     }
     for (const { pid, state, role, origin } of members) {

@@ -21,7 +21,7 @@ export interface StoreOptions extends ClientOptions {
 
 /** Adds the options to a command. */
 export function withStoreOptions(command: Command): Command {
-  const pid = 'pid that this command uses (default: a free occasional client)'
+  const pid = 'pid to connect as (default: an unused pid that the config marks "occasional")'
   return command
     .option('--as <pid>', pid, integerParser(0, PID_MAX))
     .option('--group <name>', "name of the store's group", 'store')
@@ -32,7 +32,7 @@ export function withStoreOptions(command: Command): Command {
       TIMEOUT_MS,
     )
     .option('--json', 'print one JSON object per line')
-    .option('--key <file>', 'secret key file for that pid (default: $RX_CLUSTER_KEY_FILE)')
+    .option('--key <file>', "this command's secret key file (default: $RX_CLUSTER_KEY_FILE)")
     .option('--secret <file>', 'cluster secret file (default: $RX_CLUSTER_SECRET_FILE)')
     .option('--insecure', 'allow connections to other machines without keys')
 }
@@ -75,7 +75,7 @@ export function useStore(
     const noAnswer = (): never => {
       const who = `no replica of the group "${group}" answered within ${timeoutMs} ms`
       const advice =
-        `check --group, and that a majority of the members is running. ${note}`.trimEnd()
+        `check that --group is right and a majority of the members is running. ${note}`.trimEnd()
       throw new ClusterError('NO_ANSWER', `${who}: ${advice}`)
     }
     return firstValueFrom(source.pipe(timeout({ first: timeoutMs, with: noAnswer })))

@@ -6,9 +6,9 @@ import type { Pid } from '../../model/pid.ts'
 import { formatCount } from '../numbers.ts'
 
 const NEARLY_FULL = 0.95
-const SET_ASIDE = 'stop it, move its folder aside, and restart it with an empty folder'
+const SET_ASIDE = 'stop the node, move its folder aside, and restart it with an empty folder'
 const UNDECIDED =
-  'check that all members run the same build and that apply is deterministic; there is no ' +
+  'check that all members run the same build and that apply() is deterministic; there is no ' +
   'majority to decide which state is correct'
 const WORKING = new Set<Surveyed['state']>([
   'current',
@@ -160,7 +160,9 @@ export function outageOf(survey: Survey): Finding | undefined {
   }
   return {
     problem: `the group has no majority (voters available: ${running.length} of ${voters.length})`,
-    next: 'restart the other voters; if their folders are lost, run "store recover" on a survivor',
+    next:
+      'restart the other voters; if their folders are lost, run "store recover" on a ' +
+      'surviving folder',
   }
 }
 
@@ -181,17 +183,18 @@ function findingOf(
     case 'excluded':
       return [
         'has a folder that the group does not recognize',
-        commandOf?.('replace', pid) ?? 'replace it once the group has a leader',
+        commandOf?.('replace', pid) ?? 'run "store member replace" once the group has a leader',
       ]
     case 'failed':
-      return [`has a replica that ${problem}`, 'fix the cause and restart it']
+      return [`has a replica that ${problem}`, 'fix the cause, then restart the replica']
     case 'diverged': {
       const agreeing = nodes.filter((one) => voters.includes(one.pid) && one.state !== 'diverged')
       if (!isMajority(agreeing, voters)) return [`${problem}`, UNDECIDED]
       const replace = commandOf ? `, then: ${commandOf('replace', pid)}` : ''
       return [
         `${problem}`,
-        `give it the same build as the others; if it still differs, ${SET_ASIDE}${replace}`,
+        'make sure it runs the same build as the others; if its state still differs, ' +
+          `${SET_ASIDE}${replace}`,
       ]
     }
     case 'disk-full':
@@ -238,7 +241,8 @@ export function objectionTo(survey: Survey, action: MemberAction, pid: Pid): Obj
       }
     }
     if (isMember) return undefined
-    const advice = `start it with an empty folder and the option members: [${[...voters, pid].join(', ')}]`
+    const members = [...voters, pid].join(', ')
+    const advice = `start its replica with an empty folder and { members: [${members}] }`
     if (!isRunning) return { reason: `${notRunning}: ${advice}`, mayPass: true }
     const isForeign = target.state === 'current'
     return isForeign
@@ -262,8 +266,8 @@ export function objectionTo(survey: Survey, action: MemberAction, pid: Pid): Obj
   if (!isRunning) return { reason: `${notRunning}: start it with an empty folder`, mayPass: true }
   if (target.state === 'excluded' || learners.includes(pid)) return undefined
   const reason =
-    `node ${pid} is not excluded (its state is "${target.state}"): only a member with a new ` +
-    'folder needs to be replaced'
+    'only a member with a new folder (state "excluded") needs to be replaced, but ' +
+    `node ${pid} is in state "${target.state}"`
   return { reason, mayPass: target.state === 'starting' }
 }
 

@@ -46,6 +46,7 @@ async function refuseOtherMachine(
   const reports = (await lastValueFrom(merge(...asked).pipe(toArray()))).flat()
   if (!reports.some((one) => one.group === group && !one.store)) return
   const advice =
-    'save it with backupReplica, or stop a replica and run "store recover FOLDER --backup FILE"'
+    'to back it up, call backupReplica(), or stop a replica and run ' +
+    '"store recover FOLDER --backup FILE"'
   throw new CommandError(`the group "${group}" runs a custom state machine, not a store: ${advice}`)
 }

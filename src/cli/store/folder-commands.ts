@@ -37,10 +37,7 @@ export function folderCommands(): readonly Command[] {
         ]),
       )
       .addOption(
-        new Option(
-          '--force',
-          'overwrite a backup that has keys even if the store is empty',
-        ).conflicts('to'),
+        new Option('--force', 'allow an empty backup to replace one that has keys').conflicts('to'),
       )
       .option('--accept-loss', 'recover the readable part of a damaged folder')
       .addOption(
@@ -102,9 +99,9 @@ function rowsOf(report: FolderReport): readonly Row[] {
     ['snapshot', snapshotIndex === 0 ? 'none' : `up to entry ${snapshotIndex}`],
     ['last entry', `${last.index}, term ${last.term}`],
     [
-      'commitment',
+      'committed',
       uncertain === null
-        ? 'known for all entries'
+        ? 'yes, all entries'
         : `unknown for entries ${uncertain.first} to ${uncertain.last}`,
     ],
     ['integrity', problems.join('; ') || 'ok'],

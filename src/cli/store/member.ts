@@ -72,7 +72,9 @@ async function changeMember(
     const { code, message } = error.cause as ClusterError
     // The replica has answered this command, so it is the members that do not reach it.
     const isUnreached = action === 'add' && code === 'CHANGE_FAILED'
-    const advice = `Node ${pid} is running: check that every member has loaded the config that lists it.`
+    const advice =
+      `This command can reach node ${pid}, so check that the members can too: each must have ` +
+      'loaded a config that lists it.'
     throw new ClusterError(code, isUnreached ? `${message}\n${advice}` : message)
   })
   if (options.json === true) console.log(jsonLine({ group, voters }))

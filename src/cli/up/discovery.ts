@@ -22,7 +22,7 @@ export const DISCOVERY_HELP = `
 With discovery, the config is optional and does not need to list peers:
   --discover dns:orders.internal:7000    every address the name resolves to; use --pid ipv4
   --discover seed:tcp://10.0.0.1:7000    the members known to a seed node; requires --secret.
-                                         The first node passes its own address.
+                                         Use the first node as its own seed.
   --discover dns:_cluster._tcp.orders.default.svc.cluster.local
                                          the SRV records of a StatefulSet; use --pid ordinal
 DNS names must be fully qualified, because the system's search domains are not applied.`

@@ -52,8 +52,8 @@ export const PLAIN: LineFormat = {
     return { type: 'envelope', envelope: { pid: Number(pid), msg } }
   },
   ready: (pid, endpoint, stay) =>
-    `* node ${pid} is listening at ${endpoint}\n* each line is sent to all peers, "@2 ` +
-    `hello" only to node 2; ${stay ? '^C or SIGTERM' : '^D'} exits`,
+    `* node ${pid} is listening at ${endpoint}\n* each line is sent to all peers, but ` +
+    `"@2 hello" goes only to node 2; ${stay ? '^C or SIGTERM' : '^D'} exits`,
   metrics: (url) => `* metrics are served at ${url}`,
   envelope: ({ pid, msg, error, headers }) => {
     const texts = escapeText(headersText(headers))
@@ -79,7 +79,7 @@ export const PLAIN: LineFormat = {
       case 'bad-frame': {
         const sender = event.pid === undefined ? 'an unknown sender' : `node ${event.pid}`
         const detail = escapeText(event.detail)
-        return `! dropped an undecodable frame from ${sender}: ${detail}`
+        return `! rejected data from ${sender}: ${detail}`
       }
       default:
         return undefined
@@ -122,7 +122,9 @@ export const COLORED: LineFormat = {
 
 const INVALID_LINE: ParsedLine = {
   type: 'invalid',
-  problem: 'expected {"pid": 2, "msg": …}; pid -1 means all peers, and an error reply has "error"',
+  problem:
+    'expected {"pid": 2, "msg": …}; pid -1 means all peers, and an error reply has "error" ' +
+    'instead of "msg"',
 }
 
 /** One JSON object per line, for programs. */

@@ -14,7 +14,7 @@ export function membershipBlock(term: Term, first: Index, membership: Membership
   const payload = encodeMembership(membership)
   const decoded = decodeMembership(payload)
   const isSame = decoded !== undefined && rolesOf(decoded) === rolesOf(membership)
-  invariant(isSame, 'followers can decode every membership')
+  invariant(isSame, 'followers must be able to decode every membership change')
   const bytes = encodeEntries([{ kind: ENTRY_KIND.membership, payload }])
   return { term, first, count: 1, membership, bytes }
 }

@@ -17,7 +17,7 @@ import { isAsNew, lastIndexOf } from './raft-log.ts'
  */
 export function acceptLeader(raft: Raft, from: Pid, term: Term, context: StepContext): boolean {
   if (term < raft.term) return false
-  invariant(term > raft.term || (raft.leader ?? from) === from, 'a term has one leader')
+  invariant(term > raft.term || (raft.leader ?? from) === from, 'a term must have only one leader')
   if (term > raft.term || raft.role !== 'follower') becomeFollower(raft, term, from, context)
   setLeader(raft, from)
   raft.leaderSeenMs = context.nowMs

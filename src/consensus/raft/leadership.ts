@@ -49,7 +49,7 @@ export function createFollower(raft: Raft, pid: Pid, nowMs: number): void {
 }
 
 function appendProposal(raft: Raft, { count, bytes }: Proposal): void {
-  invariant(count > 0 && visitEntries(bytes) === count, 'followers can decode every block')
+  invariant(count > 0 && visitEntries(bytes) === count, 'every log entry must be decodable')
   appendOwn(raft, { term: raft.term, first: raft.log.last.index + 1, count, bytes })
 }
 
@@ -279,7 +279,10 @@ export function onAppendAnswer(
   }
   const progress = raft.followers.get(from)
   if (progress === undefined || answer.term < raft.term) return
-  invariant(answer.match <= raft.log.last.index, 'a follower confirms only entries of its leader')
+  invariant(
+    answer.match <= raft.log.last.index,
+    'a follower must not acknowledge entries that its leader does not have',
+  )
   progress.answeredMs = context.nowMs
   progress.round = Math.max(progress.round, answer.round)
   if (progress.state === 'snapshot') checkTransfer(raft, progress, answer.match)

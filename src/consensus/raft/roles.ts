@@ -34,7 +34,7 @@ export function becomeFollower(
 
 /** Begins a term, with a vote or without. */
 export function enterTerm(raft: Raft, term: Term, votedFor: Pid | undefined): void {
-  invariant(term > raft.term, 'the term only grows')
+  invariant(term > raft.term, 'the term must only increase')
   raft.term = term
   raft.votedFor = votedFor
   raft.comparedIndex = 0
@@ -63,8 +63,8 @@ export function postponeElection(raft: Raft, { nowMs, random }: StepContext): vo
 /** Raises the commit index. */
 export function setCommit(raft: Raft, index: Index, effects: RaftEffect[]): void {
   const { log, tuning } = raft
-  invariant(index >= raft.commitIndex, 'the commit index never falls')
-  invariant(index <= log.last.index, 'only entries of the log are committed')
+  invariant(index >= raft.commitIndex, 'the commit index must never decrease')
+  invariant(index <= log.last.index, 'the commit index must not pass the end of the log')
   raft.commitIndex = index
   // Its entries have come in the meantime.
   if ((raft.receiving?.last.index ?? Infinity) <= index) raft.receiving = undefined

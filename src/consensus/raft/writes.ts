@@ -20,15 +20,15 @@ export function saveTerm(raft: Raft): void {
 /** Appends a block to the log. */
 export function appendBlock(raft: Raft, block: EntryBlock): void {
   const { index, term } = raft.log.last
-  invariant(block.first === index + 1, 'the log has no gaps')
-  invariant(block.term >= term, 'the terms of the log never fall')
+  invariant(block.first === index + 1, 'the log must have no gaps')
+  invariant(block.term >= term, 'terms in the log must never decrease')
   raft.log.append(block)
   unsavedOf(raft).blocks.push(block)
 }
 
 /** Removes the entry at `index` and all entries behind it from the log. */
 export function truncateLog(raft: Raft, index: Index): void {
-  invariant(index > raft.commitIndex, 'committed entries are never removed')
+  invariant(index > raft.commitIndex, 'committed entries must never be removed')
   raft.log.truncateFrom(index)
   const unsaved = unsavedOf(raft)
   unsaved.truncateFrom = Math.min(unsaved.truncateFrom ?? Infinity, index)

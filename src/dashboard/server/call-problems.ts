@@ -56,7 +56,7 @@ export function callProblems(services: ReadonlyMap<string, readonly NodeCalls[]>
           waiting,
           (on) =>
             `Calls to “${name}” keep waiting for a free provider ` +
-            `(${total(waiting, 'waiting')} waiting on ${on}).`,
+            `(${total(waiting, 'waiting')} queued on ${on}).`,
         ),
       ]
     }
@@ -92,8 +92,8 @@ export function callProblems(services: ReadonlyMap<string, readonly NodeCalls[]>
         'slow calls',
         stuck,
         (on) =>
-          `No call to “${name}” has finished on ${on} for over ${STUCK_STATUSES - 1} s, with ` +
-          `${plural(total(stuck, 'running'), 'call')} running.`,
+          `No call to “${name}” has finished on ${on} for over ${STUCK_STATUSES - 1} s ` +
+          `(${plural(total(stuck, 'running'), 'call')} still running).`,
       ),
     ]
   })

@@ -84,7 +84,7 @@ function answer(
     /^\/([^/?]*)(?:\/([^?]*))?(\?.*)?/.exec(request.url ?? '') ?? []
   const [expected, actual] = [Buffer.from(token), Buffer.from(given)]
   if (!LOOPBACK.test(request.headers.host ?? '')) {
-    sendText(response, 403, 'Wrong Host: open the dashboard at 127.0.0.1 or localhost.')
+    sendText(response, 403, 'Wrong Host header: open the dashboard at 127.0.0.1 or localhost.')
   } else if (actual.length !== expected.length || !timingSafeEqual(actual, expected)) {
     const advice = 'open the address that the command printed. It changes on every run.'
     sendText(response, 403, `Wrong or missing token: ${advice}`)

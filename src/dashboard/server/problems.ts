@@ -76,8 +76,8 @@ function absence({ pid, state, problem }: NodeView, nodes: readonly NodeView[]):
   if (!hasFailed(state)) return []
   if (state === 'unresponsive') {
     const text =
-      `Node ${pid} is connected but is not responding: its event loop is blocked, or it is ` +
-      'frozen or cut off.'
+      `Node ${pid} is connected but is not responding: its event loop is blocked, its process ` +
+      'is frozen, or the network is dropping its traffic.'
     return [{ tone: 'bad', pids, text }]
   }
   const witnesses = nodes.filter((node) => stateOfLink(node, pid) === 'up').map((node) => node.pid)
@@ -101,7 +101,7 @@ function failedLinks(nodes: readonly NodeView[]): Problem[] {
     const pids = failed.map(({ from }) => from)
     const isOneWay = pids.every((pid) => stateOfLink(target, pid) === 'up')
     const link = `The link from ${nodesText(pids)} to node ${to} is down`
-    const text = `${link}${isOneWay ? ', although the opposite direction works' : ''}: ${failed[0]?.reason}.`
+    const text = `${link}: ${failed[0]?.reason}.${isOneWay ? ' The opposite direction works.' : ''}`
     const next = 'Check the address in the config, and the firewall.'
     return [{ tone: 'bad', pids, mark: 'link down', text, next }]
   })
@@ -144,7 +144,8 @@ function replicaProblems(member: Member, members: readonly Member[], isLed: bool
       const undecided = differsFrom.filter(
         (other) => members.find((one) => one.pid === other)?.state !== 'diverged',
       )
-      const text = `${replica} has a different state than the replica on ${nodesText(undecided)}.`
+      const others = undecided.length > 1 ? 'the replicas' : 'the replica'
+      const text = `${replica} has a different state than ${others} on ${nodesText(undecided)}.`
       return undecided.length === 0 ? [] : [{ tone: 'bad', pids, text, next: RUN_STATUS }]
     }
     const text = `${replica} ${detail ?? REPLICA_TEXTS[type] ?? type}.`
@@ -171,7 +172,7 @@ function slowConsumers(nodes: readonly NodeView[]): Problem[] {
     const senders = nodesText(all.map(({ from }) => from))
     const text =
       `Node ${to} is a slow consumer: a backlog of ${envelopes} from ${senders} is waiting ` +
-      `for ${[...places].join(' and ')}. The oldest has waited for over ${waited}.`
+      `to reach ${[...places].join(' and ')}. The oldest has waited for over ${waited}.`
     return { tone: 'warn', pids: [to], mark: 'slow consumer', text }
   })
 }
@@ -198,7 +199,8 @@ function recentProblems(pid: Pid, statuses: readonly NodeStatus[]): Problem[] {
     ...found(
       missed > 0,
       'slow consumer',
-      `Node ${pid} is a slow consumer: publishers recently dropped ${plural(missed, 'message')} for it.`,
+      `Node ${pid} is a slow consumer: publishers recently dropped ` +
+        `${plural(missed, 'message')} meant for it.`,
     ),
     ...found(
       lost > 0,
@@ -218,7 +220,7 @@ function certificateProblems(pid: Pid, { certificate }: NodeStatus, nowMs: numbe
     ...about,
     tone: leftMs > 0 ? 'warn' : 'bad',
     text: `${which} ${leftMs > 0 ? `expires in ${duration(leftMs)}` : 'has expired'}.`,
-    next: 'Replace its TLS files; the node reloads them.',
+    next: 'Replace the node’s TLS files; it reloads them automatically.',
   }
   const reload = `Node ${pid} cannot load its new TLS files, and is still using the old ones.`
   return [

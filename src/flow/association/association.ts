@@ -135,7 +135,7 @@ export class Association {
   send(fields: Fields, value?: Bytes): void {
     if (this.#isEnded) return
     if (this.controlBytes > 2 * PEER_BYTES_MAX + this.carrier.limits.maxMessageBytes) {
-      this.carrier.fail('it is not reading its control messages')
+      this.carrier.fail('it is not reading the control messages sent to it')
     }
     this.#control.push([fields, value])
     this.controlBytes += sizeOf(value)

@@ -90,7 +90,9 @@ export function excessOf(cell: EncodedMessage, limits: MessageLimits): Unsendabl
     }
   }
   if (cell.values <= maxMessageValues) return undefined
-  const detail = `${cell.values} keys and values exceed maxMessageValues (${maxMessageValues})`
+  const detail =
+    `the message has ${cell.values} keys and values, ` +
+    `but maxMessageValues is ${maxMessageValues}`
   return { reason: 'too-complex', detail }
 }
 

@@ -168,7 +168,8 @@ export class FlowPeer implements Carrier {
   receive({ incarnation, msg }: Envelope): void {
     const [epoch, toEpoch, number, isLast, bytes] = Array.isArray(msg) ? (msg as unknown[]) : []
     if (!isCount(epoch) || !(bytes instanceof Uint8Array)) {
-      this.#channel.badMessage(this.pid, 'an envelope does not belong to any packet')
+      const detail = 'an envelope on the channel for streams and topics is malformed'
+      this.#channel.badMessage(this.pid, detail)
       return
     }
     if (this.#idle?.state === 'closed' && this.#idle.incarnation === incarnation) return
@@ -236,7 +237,7 @@ export class FlowPeer implements Carrier {
     if (isLast && this.#parts.length === 0) return this.#host.deliver(association, bytes)
     this.#partBytes += Math.max(bytes.length, ENVELOPE_BYTES)
     if (this.#partBytes > this.#host.limits.maxMessageBytes + 2 * PACKET_BYTES) {
-      return this.fail('a packet is too large')
+      return this.fail('it sent a batch of messages that is too large')
     }
     this.#parts.push(bytes)
     if (!isLast) return

@@ -155,7 +155,8 @@ export class Mesh implements PeerHost, FlowHandler {
   deliver(association: Association, packet: Uint8Array): void {
     const { pid } = association
     const messages = readPacket(packet, this.codec)
-    if (messages === undefined) return association.carrier.fail('a packet is malformed')
+    if (messages === undefined)
+      return association.carrier.fail('it sent a malformed batch of messages')
     for (const message of messages) {
       if (association.isEnded) return
       const [type, lastOpened] = message.fields
@@ -167,7 +168,8 @@ export class Mesh implements PeerHost, FlowHandler {
   }
 
   reportMalformed(pid: Pid, type: unknown): void {
-    this.#channel?.badMessage(pid, `a message of type ${isCount(type) ? type : '?'} is malformed`)
+    const what = `a stream, topic or presence message (type ${isCount(type) ? type : '?'})`
+    this.#channel?.badMessage(pid, `${what} is malformed`)
   }
 
   away(association: Association, awayMs: number): number {
@@ -261,7 +263,9 @@ export class Mesh implements PeerHost, FlowHandler {
         return 1
       },
       fail: (detail) =>
-        this.environment.warn?.(`node ${this.pid} is overloading itself: ${detail}`),
+        this.environment.warn?.(
+          `node ${this.pid} cannot keep up with the messages that it sends to itself: ${detail}`,
+        ),
     }
   }
 }

@@ -192,7 +192,10 @@ export class BusDirectory implements Lookup {
     const head = first && headOf(first.fields)
     const changes = head === undefined ? [] : records.flatMap((one) => changeOf(head, one))
     if (head === undefined || changes.length < records.length) {
-      channel.badMessage(pid, 'a directory message on the bus is malformed')
+      channel.badMessage(
+        pid,
+        'an announcement of services, topics or presence received over NATS is malformed',
+      )
     } else if (head.type === 'ask') this.#owner.answer(pid, head)
     else this.#apply(pid, head, changes)
   }
@@ -214,7 +217,7 @@ export class BusDirectory implements Lookup {
         .connect()
         .badMessage(
           pid,
-          `it has too many directory entries (${size}) for ${name}: raise maxDirectoryEntries`,
+          `it announced too many entries (${size}) for "${name}": raise maxDirectoryEntries`,
         )
     if (isExcessive || (size === 0 && view.cursor === undefined)) dropView(followed, pid)
     this.#scheduleBeat()

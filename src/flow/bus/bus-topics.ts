@@ -74,7 +74,7 @@ export class BusTopics implements TopicCarrier {
     const [incarnation, subject, msg, headers] = Array.isArray(fields) ? (fields as unknown[]) : []
     const isSubject = typeof subject === 'string' && A_SUBJECT.accepts(subject)
     if (!isIncarnation(incarnation) || !isSubject || !isHeaders(headers)) {
-      return channel.badMessage(pid, 'a topic message on the bus is malformed')
+      return channel.badMessage(pid, 'a topic message received over NATS is malformed')
     }
     const message = { pid, incarnation, msgId: ++this.#counters.heard, subject, msg }
     listener.next(headers === undefined ? message : { headers, ...message })

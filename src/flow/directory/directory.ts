@@ -186,7 +186,9 @@ export class Directory implements Feature, OwnRecords {
     // Twice the limit: a coalesced addition may pass the removal that made room for it.
     const { size } = view.records
     if (former === undefined && size >= 2 * KINDS.length * peerRecordsMaxOf(this.#mesh.limits)) {
-      const problem = `it has more than ${size} directory entries: raise maxDirectoryEntries`
+      const problem =
+        `it announced more than ${size} services, topics, subscriptions and presence entries: ` +
+        'raise maxDirectoryEntries'
       this.#mesh.listen().badMessage(owner.pid, problem)
       return true
     }

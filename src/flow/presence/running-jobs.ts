@@ -29,7 +29,7 @@ export class RunningJobs {
   abandon({ warn }: Pick<Environment, 'warn'>): void {
     this.#onIdle = undefined
     for (const { name } of this.#jobs) {
-      const problem = `the job ${JSON.stringify(name)} is still running at the close deadline`
+      const problem = `the job ${JSON.stringify(name)} was still running when close() timed out`
       warn?.(
         `${problem}, and another node may now start it: make the job stop when its signal is ` +
           'aborted',

@@ -138,7 +138,9 @@ export class Calls implements Feature, CallSender {
 
   moved(call: Call, owner: Pid): void {
     const service = quoteService(call.setup.name)
-    const message = `the key of this call to ${service} moved to node ${owner}: subscribe again`
+    const message =
+      `node ${owner} has taken over the key that this call to ${service} follows: ` +
+      'subscribe again'
     this.#cancel(call, 'cancelled')
     this.#fail(call, new ClusterError('KEY_MOVED', message))
   }
@@ -227,7 +229,7 @@ export class Calls implements Feature, CallSender {
       call.end()
     } else if (type === ABORT && typeof first === 'string') {
       this.#onLost(call, `peer ${pid} aborted the call (${first})`, true)
-    } else if (typeof second !== 'string') return 'sent a malformed or misnumbered message'
+    } else if (typeof second !== 'string') return 'sent a malformed or out-of-sequence message'
     else if (type === END && typeof third === 'string') {
       const rest = values.length > 0 && tryDecode(this.#mesh.codec, values[0])
       const error = toReplyError({ ...(isObject(rest) && rest), code: second, message: third })
@@ -257,7 +259,7 @@ export class Calls implements Feature, CallSender {
   #onPart(call: Call, [cell]: readonly Bytes[], isLast: boolean): string | undefined {
     const { memory, start, end } = cell as Bytes
     const bytes = call.addPiece(memory.subarray(start + LENGTH_BYTES, end))
-    if (end - start === LENGTH_BYTES) return 'sent an empty part'
+    if (end - start === LENGTH_BYTES) return 'sent an empty fragment of a value'
     if (bytes > LENGTH_BYTES + this.#mesh.limits.maxMessageBytes)
       return 'sent a value that is too large'
     return isLast ? this.#onValues(call, [call.takePieces()]) : undefined

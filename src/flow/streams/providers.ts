@@ -228,7 +228,10 @@ export class Providers implements Feature {
     if (type === MESSAGE.cancel) stream?.release()
     else if (type !== MESSAGE.demand) return false
     else if (isCount(limit) && isCount(byteLimit)) stream?.demand(limit, byteLimit)
-    else stream?.abort({ code: 'REQUEST_INVALID', message: 'the demand is malformed' })
+    else {
+      const problem = 'the request for more values is malformed'
+      stream?.abort({ code: 'REQUEST_INVALID', message: problem })
+    }
     return true
   }
 
@@ -332,8 +335,8 @@ export class Providers implements Feature {
     if (open >= streamsMaxOf(limits)) {
       return [
         'OVERLOADED',
-        `node ${pid} has reached its limit of open calls to ${quoteService(name)} from this node ` +
-          `(${open}): raise maxStreams on node ${pid}`,
+        `node ${pid} accepts at most ${streamsMaxOf(limits)} open calls to ${quoteService(name)} ` +
+          `from each node: raise maxStreams on node ${pid}`,
       ]
     }
     const { slots } = provider.service

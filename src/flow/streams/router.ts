@@ -378,8 +378,8 @@ export class Router implements RecordIndex {
       return `node ${pid} is being avoided because calls to it are failing`
     if (this.#availability(offer) === 'full') {
       return (
-        `node ${pid} has reached the limit of open calls from this node (${pending}): raise ` +
-        'maxStreams on both nodes'
+        `this node has too many open calls (${pending}) to node ${pid}: ` +
+        'raise maxStreams on both nodes'
       )
     }
     return refusal ?? `node ${pid} is busy (open calls from this node: ${pending})`

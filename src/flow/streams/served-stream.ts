@@ -328,8 +328,10 @@ export class ServedStream implements Writer, Demand {
       const { length, bytes } = this.#queue
       const advice =
         this.#peer.bytes >= this.#peerBytesMax
-          ? `all streams to a node share ${this.#peerBytesMax / 2 ** 20} MiB, so emit less at a time`
-          : 'return a generator, which is pulled on demand, or set bufSize or overflow'
+          ? `all streams to one node share ${this.#peerBytesMax / 2 ** 20} MiB of buffer space, ` +
+            'so emit less data at once'
+          : 'have the serve() handler return a generator, which is pulled on demand, ' +
+            'or set the bufSize or overflow option'
       this.#giveUp(
         'BUFFER_FULL',
         `the buffer for the subscriber is full (values: ${length}, bytes: ${bytes}): ${advice}`,

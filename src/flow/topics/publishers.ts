@@ -81,7 +81,9 @@ export class Publishers implements Feature, TopicSender {
     if ('reason' in cell) return reportUnsent(this.#mesh, cell, { topic, subject, value })
     if (!isFinding) return this.#queueFor(nodes, topic, cell)
     if (this.rendezvous.keep({ topic, subject, cell })) return
-    const detail = 'the queue that holds messages until the listeners are known is full (bufBytes)'
+    const detail =
+      'this node is still finding out which nodes listen to the topic, ' +
+      'and its queue of waiting messages is full (bufBytes)'
     reportUnsent(this.#mesh, { reason: 'queue-full', detail }, { topic, subject, value })
   }
 

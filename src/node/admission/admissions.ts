@@ -96,8 +96,8 @@ export class Admissions {
   /** Asks the application, and adds the peer. @returns undefined where it may know the members */
   #refusalOf(peer: Peer): string | undefined {
     const { admit, peers } = this.#parts
-    if (admit === undefined) return 'it is not a peer'
-    if (peers.wasRemoved(peer.pid)) return 'it was removed from the peers'
+    if (admit === undefined) return `node ${peer.pid} is not one of its peers`
+    if (peers.wasRemoved(peer.pid)) return `node ${peer.pid} was removed from its peers`
     try {
       // The application need not know what makes a peer impossible.
       peers.checkPeer(peer)
@@ -106,7 +106,7 @@ export class Admissions {
         peers.found([peer.pid])
         peers.addPeer(peer)
       }
-      return admission === 'refuse' ? 'the application refused it' : undefined
+      return admission === 'refuse' ? `its admit callback refused node ${peer.pid}` : undefined
     } catch (error) {
       if (error instanceof ClusterError) return error.message
       throw error

@@ -18,7 +18,7 @@ import type { Limits } from '../../model/limits.ts'
 import type { Channels } from './channels.ts'
 
 const A_NAME: Rule = {
-  expected: '1 to 64 of the characters a-z, 0-9, ".", "_" and "-"',
+  expected: '1 to 64 characters from a-z, 0-9, ".", "_" and "-"',
   accepts: isChannelName,
   advice: (name) =>
     typeof name === 'string' && isLibraryChannel(name)
@@ -49,7 +49,7 @@ export function checkChannel(
     if (open === undefined || open.config[key] === limits[key]) continue
     const [present, wanted] = [open.config[key], limits[key]].map(describeValue)
     const problem = `the channel "${name}" is already open with a limit of ${present}`
-    issues.push(`limits.${key}: ${problem}, got ${wanted}`)
+    issues.push(`limits.${key}: ${problem}, which cannot be changed to ${wanted}`)
   }
   if (issues.length > 0) throw invalidArgument('channel', issues)
   if (open === undefined) checkRoom(channels, name)

@@ -215,6 +215,6 @@ function deadLetterLoop(pid: Pid): string {
 
 function unreadInbox(pid: Pid, channel: string | undefined): string {
   const inbox = channel === undefined ? 'its inbox' : `its channel ${JSON.stringify(channel)}`
-  const advice = 'subscribe to it, if only to discard them'
+  const advice = 'subscribe to it, even if you only discard the envelopes'
   return `node ${pid} is blocking its senders, because ${inbox} is full of unread envelopes: ${advice}`
 }

@@ -267,8 +267,8 @@ export class ReceiverDriver {
     const { control, malformed, unexpected } = this.#budgets
     if (malformed.isExceeded(connection, monotonicMs)) {
       return (
-        'a connection is sending many malformed frames, so all of its frames are dropped for ' +
-        'a while'
+        'the connection has sent too many malformed frames, so all of its frames are being ' +
+        'ignored for a while'
       )
     }
     const type = first?.[0]
@@ -277,11 +277,11 @@ export class ReceiverDriver {
         unexpected.spend(connection, 1, monotonicMs())
         this.#queue.run({ type: 'unexpected', connection })
       }
-      return 'dropped frames that a connection sent before HELLO, or DATA that it sent before WELCOME'
+      return 'the connection sent frames before completing the handshake'
     }
     if (first === undefined || type === FRAME_TYPE.data) return undefined
     if (control.isExceeded(connection, monotonicMs)) {
-      return 'dropped control frames from a connection that exceeded its budget'
+      return 'the connection exceeded its rate limit for control frames'
     }
     control.spend(connection, FRAME_COST_BYTES + first.length, monotonicMs())
     return undefined

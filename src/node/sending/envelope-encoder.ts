@@ -209,7 +209,8 @@ function errorProblem(error: unknown, re: unknown): string | undefined {
       return `error.${field}: expected a string, got ${describeValue(text)}`
     }
   }
-  return re === undefined ? 'error: only a reply can carry an error, but re is missing' : undefined
+  if (re !== undefined) return undefined
+  return 'error: only a reply can carry an error: set re to the msgId of the request'
 }
 
 function headerProblem(msgId: unknown, re: unknown, ttlMs: unknown): string | undefined {

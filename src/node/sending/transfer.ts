@@ -107,7 +107,7 @@ function takeMemory(buffer: ArrayBufferLike): ArrayBuffer | undefined {
 
 function bufferProblem(buffer: unknown, first: number, index: number): string | undefined {
   if (ArrayBuffer.isView(buffer)) {
-    return `expected an ArrayBuffer, got ${describeValue(buffer)}: pass its buffer`
+    return `expected an ArrayBuffer, got ${describeValue(buffer)}: pass the view's .buffer property`
   }
   if (!isBuffer(buffer)) return `expected an ArrayBuffer, got ${describeValue(buffer)}`
   if (first < index) return `the same ArrayBuffer as transfer[${first}]: list it once`

@@ -129,7 +129,8 @@ function onWelcome(
 ): void {
   if (awaitsChallenge(link)) return
   if (link.channel !== undefined && isOfOtherProcess(link, frame)) {
-    disconnect(link, 'the main link is connected to a different process', context, effects)
+    const reason = 'this channel and the main link to the peer reached two different processes'
+    disconnect(link, reason, context, effects)
     return
   }
   if (isOfSuperseded(link, frame, context.nowMs)) {

@@ -48,7 +48,7 @@ export function followMainLink(
 
 /** Returns the reason of a link that leaves a process for a newer one. */
 export function describeRestart({ to }: Link): string {
-  return `a newer process runs node ${to}`
+  return `a newer process is running as node ${to}`
 }
 
 /** Returns whether the link has a session that may be offered now. */
@@ -259,7 +259,7 @@ export function disconnectUnknown(
 
 /** Closes the connection for the longest back-off, which the peer cannot shorten. */
 export function disconnectFlooder(link: Link, context: StepContext, effects: LinkEffect[]): void {
-  const failure = 'the peer sent too many malformed, oversized or repeated answers'
+  const failure = 'the peer sent too many malformed, oversized or repeated frames'
   disconnect(link, failure, context, effects)
   link.redialAtMs = context.nowMs + link.tuning.backOffMaxMs
   link.earlyDialAtMs = link.redialAtMs

@@ -179,7 +179,9 @@ function linkStateOf(link: Link, session: OutboundSession): LinkState {
 
 /** Returns why a link is in this state: the same text for the same cause, at every attempt. */
 function reasonOf(link: Link, session: OutboundSession, state: LinkState): string | undefined {
-  if (state === 'unresponsive') return `no PONG within ${link.tuning.pongTimeoutMs / 1_000} s`
+  if (state === 'unresponsive') {
+    return `no reply to a ping within ${link.tuning.pongTimeoutMs / 1_000} s`
+  }
   if (state === 'connecting' && session.lastRefusal?.reason === 'no-channel') {
     return `no-channel: peer ${link.to} has not opened channel "${link.channel}"`
   }

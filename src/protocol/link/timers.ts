@@ -53,7 +53,7 @@ export function tick(link: Link, lagMs: number, context: StepContext, effects: L
 
 function connectFailure({ phase, tuning }: Link): string {
   const timeout = `within ${tuning.connectTimeoutMs / 1_000} s`
-  return phase === 'dialing' ? `no connection ${timeout}` : `no answer to HELLO ${timeout}`
+  return phase === 'dialing' ? `no connection ${timeout}` : `no handshake reply ${timeout}`
 }
 
 function rejoinRefused(link: Link, context: StepContext, effects: LinkEffect[]): void {

@@ -76,7 +76,7 @@ export function onAskerFrame(
   const recipient = { cluster, challenge, to, toIncarnation }
   if (offer && mayAsk(receiver, offer.pid) && !isHolder(keys, offer, recipient)) {
     const { pid } = offer
-    const detail = `node ${pid} did not prove its key`
+    const detail = `node ${pid} did not prove that it holds its secret key`
     refuse(connection, { nonce, pids: [pid], reason: 'not-proven', detail }, effects)
     reportRefusal(receiver, pid, 'not-proven', detail, effects)
   } else if (!refuseOlder(receiver, connection, nonce, offer, context, effects)) {
@@ -99,7 +99,7 @@ function refuseOlder(
   const isOlder =
     isSuperseded(receiver, pid, incarnation, context.monotonicMs?.() ?? 0) ||
     context.isReplaced?.(pid, incarnation) === true
-  const detail = `a newer process runs node ${pid}`
+  const detail = `a newer process is running as node ${pid}`
   if (isOlder) refuse(connection, { nonce, pids: [pid], reason: 'superseded', detail }, effects)
   return isOlder
 }
@@ -114,7 +114,7 @@ function ask(
   if (asker === undefined) {
     effects.push({
       type: 'bad-frame',
-      detail: 'a node asked for the members without giving its pid',
+      detail: 'a node asked for the member list without giving its pid',
     })
     return
   }
@@ -142,7 +142,8 @@ export function answerQuestion(
     // The reason is for this node only: it may name a peer.
     const refusal = `node ${receiver.pid} does not admit node ${pid}`
     refuse(connection, { nonce, pids: [pid], reason: 'not-a-member', detail: refusal }, effects)
-    const detail = `node ${pid} at ${JSON.stringify(endpoint)} asked for the members: ${answer}`
+    const asker = `node ${pid} at ${JSON.stringify(endpoint)}`
+    const detail = `${asker} was denied the member list: ${answer}`
     reportRefusal(receiver, pid, 'not-a-member', detail, effects)
     return
   }

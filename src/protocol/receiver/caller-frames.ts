@@ -149,7 +149,9 @@ function withoutUnproven(
   const isOwn = ({ pid }: SessionOffer): boolean => context.mayClaim?.(connection, pid) !== false
   if (frame.offers.every(isOwn)) return frame
   const pids = firstOfEachPid(frame.offers).flatMap((offer) => (isOwn(offer) ? [] : [offer.pid]))
-  const detail = `the connection to node ${receiver.pid} is authenticated as another pid`
+  const detail =
+    `the node connecting to node ${receiver.pid} claimed one pid, but authenticated ` +
+    'as another pid'
   refuse(connection, { nonce: frame.nonce, pids, reason: 'not-proven', detail }, effects)
   for (const pid of pids) reportRefusal(receiver, pid, 'not-proven', detail, effects)
   const offers = frame.offers.filter(isOwn)
@@ -216,7 +218,9 @@ function onHello(
       reportRefusal(receiver, pid, 'wrong-pid', detail, effects)
     }
   } else if (keyed !== (receiver.keys !== undefined)) {
-    const found = keyed ? 'no keys, but the caller does' : 'keys, but the caller does not'
+    const found = keyed
+      ? 'no keys, but the connecting node does'
+      : 'keys, but the connecting node does not'
     const detail = `node ${receiver.pid} has ${found}`
     refuse(connection, { ...linkRefusal, reason: 'key-required', detail }, effects)
     for (const { pid } of claimed) reportRefusal(receiver, pid, 'key-required', detail, effects)
@@ -255,7 +259,7 @@ function onProof(
   const unproven = offers.filter(
     (offer) => receiver.members.has(offer.pid) && !isProven(keys, offer, recipient),
   )
-  const detail = `the caller did not prove that it holds the key that node ${to} lists for it`
+  const detail = `the connecting node did not prove it holds the key that node ${to} lists for it`
   if (unproven.length > 0) {
     const pids = unproven.map(({ pid }) => pid)
     refuse(connection, { nonce, pids, reason: 'not-proven', detail }, effects)
@@ -391,8 +395,10 @@ function admit(
       return true
     }
     if (session.epoch > epoch || epoch - session.epoch > EPOCH_LEAP_MAX) {
-      const other = session.epoch > epoch ? 'a later session' : 'no session with this epoch'
-      const detail = `node ${pid} has opened ${other}`
+      const detail =
+        session.epoch > epoch
+          ? `node ${pid} has already opened a newer session, so this attempt is out of date`
+          : `node ${pid} sent a session number (epoch) too far ahead of its previous one`
       refuse(connection, { nonce, pids: [pid], reason: 'superseded', detail }, effects)
       return false
     }
@@ -401,7 +407,7 @@ function admit(
     // A newer process that was only silent takes the pid back with its next offer.
     const refusal = session.predecessors.includes(incarnation)
       ? ({ reason: 'hello-required', detail: `an older process runs node ${pid}` } as const)
-      : ({ reason: 'superseded', detail: `a newer process runs node ${pid}` } as const)
+      : ({ reason: 'superseded', detail: `a newer process is running as node ${pid}` } as const)
     refuseSessions(receiver, formerConnection, { nonce: 0, pids: [pid], ...refusal }, effects)
     reportClaim(receiver, pid, [formerConnection, connection], effects)
   }

@@ -28,7 +28,7 @@ export function refuseOlder(
   if (!isSuperseded(receiver, pid, incarnation, handshake.heardMs)) return false
   if (!handshake.pids.includes(pid)) handshake.pids = append(handshake.pids, pid)
   session.formerConnection = connection
-  const detail = `a newer process runs node ${pid}`
+  const detail = `a newer process is running as node ${pid}`
   refuseSessions(
     receiver,
     connection,

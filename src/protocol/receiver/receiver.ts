@@ -161,10 +161,11 @@ function removeMember(receiver: Receiver, pid: Pid, effects: ReceiverEffect[]): 
   repeatTaken(session)
   sendTaken(receiver, session, effects)
   const final = { incarnation: receiver.incarnation, epoch, toEpoch, settled }
+  const detail = `node ${receiver.pid} has removed node ${pid} from its peers`
   refuseSessions(
     receiver,
     connection,
-    { nonce: 0, pids: [pid], reason: 'not-a-member', detail: 'removed from the peers', final },
+    { nonce: 0, pids: [pid], reason: 'not-a-member', detail, final },
     effects,
   )
 }

@@ -439,8 +439,9 @@ function isGone({ status, receiver, successor }: OutboundSession, toIncarnation:
 
 function peerRestarted(session: OutboundSession, entry: Entry): DeadEntry {
   const { to, receiver, inDoubt } = session
-  const present = `which is now running as ${receiver?.incarnation}`
-  const detail = `it is addressed to incarnation ${entry.toIncarnation} of peer ${to}, ${present}`
+  const detail =
+    `the envelope is addressed to incarnation ${entry.toIncarnation} of peer ${to}, ` +
+    `but the current incarnation is ${receiver?.incarnation}`
   return deadEntry(entry, 'peer-restarted', outcomeOf(inDoubt, entry), detail)
 }
 

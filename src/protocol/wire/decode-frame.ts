@@ -76,8 +76,10 @@ export function decodeFrame(parts: readonly Uint8Array[], sender?: FrameSender):
   if (first === undefined || first.length === 0) throw new MalformedFrame('empty frame')
   const reader = new FrameReader(first)
   const type = reader.u8()
-  if (sender !== undefined && sender !== senderOf(type))
-    throw new MalformedFrame(`a ${sender} must not send frames of type ${type}`)
+  if (sender !== undefined && sender !== senderOf(type)) {
+    const side = sender === 'caller' ? 'connecting' : 'accepting'
+    throw new MalformedFrame(`the ${side} side must not send frames of type ${type}`)
+  }
   if (type === FRAME_TYPE.data) return decodeData(reader, parts)
   if (parts.length > 1)
     throw new MalformedFrame(`control frame with ${parts.length} parts, expected 1`)
@@ -218,8 +220,11 @@ function readBatch(
     const left = parts.length - partIndex
     throw new MalformedFrame(`too few parts for a batch: expected ${separateParts}, got ${left}`)
   }
-  if (first === 0 || settled >= first)
-    throw new MalformedFrame(`expected first > settled, got ${first} and ${settled}`)
+  if (first === 0 || settled >= first) {
+    throw new MalformedFrame(
+      `a batch starts at sequence number ${first}, but must start after ${settled}`,
+    )
+  }
   const acknowledges = (flags & BATCH_ACKNOWLEDGES) === 0 ? undefined : readAcknowledgement(reader)
   const { offset } = reader
   const end = reader.skip(bytes)
@@ -256,7 +261,7 @@ function decodeRefused(reader: FrameReader): WireFrame {
   const reason = WIRE_REFUSALS[code]
   // Only the layout of every version has this reason.
   if (reason === undefined || reason === 'wrong-version')
-    throw new MalformedFrame('unknown reason in REFUSED')
+    throw new MalformedFrame('a refusal frame has an unknown reason code')
   const detail = reader.text()
   const flags = reader.u8()
   const pids = readPids(reader, () => readPid(reader))
@@ -270,7 +275,7 @@ function decodeWrongVersion(reader: FrameReader): WireFrame {
   const rest = [reader.u8(), reader.u8(), reader.u8()]
   const reason = WIRE_REFUSALS[reader.u8()]
   if (reason !== 'wrong-version' || rest.some((byte) => byte !== 0xff)) {
-    throw new MalformedFrame('unknown reason in REFUSED')
+    throw new MalformedFrame('a refusal frame has an unknown reason code')
   }
   const detail = reader.text()
   reader.u8()
@@ -357,7 +362,7 @@ function readRange(reader: FrameReader): SequenceRange {
   const first = reader.u64()
   const last = reader.u64()
   if (first === 0 || last < first)
-    throw new MalformedFrame(`invalid range from ${first} to ${last}`)
+    throw new MalformedFrame(`invalid range of sequence numbers: ${first} to ${last}`)
   return { first, last }
 }
 

@@ -304,7 +304,7 @@ export class EntryCursor {
     if ((flags & FLAG_BINARIES) !== 0) this.#readWithBinaries(flags, length, start)
     else this.#readBody(flags, length, start)
     if (!Number.isSafeInteger(this.msgId) || !Number.isSafeInteger(this.re ?? 0)) {
-      throw new MalformedFrame('msgId or re over 2^53 - 1')
+      throw new MalformedFrame('the msgId or re field of an envelope exceeds 2^53 - 1')
     }
   }
 
@@ -324,7 +324,8 @@ export class EntryCursor {
     this.#readBody(flags, length, table.end)
     const from = this.#partIndex
     const to = from + table.offsets.length
-    if (to > this.#partsEnd) throw new MalformedFrame('the part for a binary value is missing')
+    if (to > this.#partsEnd)
+      throw new MalformedFrame('the frame part that holds a binary value is missing')
     this.#partIndex = to
     const parts = this.#parts.slice(from, to).map(ownedPart)
     const bytes = parts.reduce((sum, part) => sum + part.length, 0)
@@ -348,7 +349,7 @@ export class EntryCursor {
   #readSeparateBody(length: number, next: number): void {
     const part = this.#partIndex < this.#partsEnd ? this.#parts[this.#partIndex++] : undefined
     if (part?.length !== length)
-      throw new MalformedFrame('the separate body is missing or has the wrong length')
+      throw new MalformedFrame('the frame part that holds a message is missing or the wrong size')
     this.body = part
     this.start = 0
     this.end = length

@@ -156,7 +156,7 @@ export class FrameReader {
   /** Throws if bytes are left over. */
   expectEnd(): void {
     if (this.remaining > 0)
-      throw new MalformedFrame(`unexpected bytes after the end of the frame: ${this.remaining}`)
+      throw new MalformedFrame(`unexpected data after the frame (bytes: ${this.remaining})`)
   }
 
   #advance(count: number): number {

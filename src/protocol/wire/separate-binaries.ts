@@ -46,10 +46,10 @@ export function readTable(
   limit: number,
   length: number,
 ): { readonly offsets: readonly number[]; readonly end: number } {
-  if (at + COUNT_BYTES > limit) throw new MalformedFrame('truncated table of binaries')
+  if (at + COUNT_BYTES > limit) throw new MalformedFrame('truncated table of binary values')
   const count = ((memory[at] as number) << 8) | (memory[at + 1] as number)
   const end = at + COUNT_BYTES + OFFSET_BYTES * count
-  if (end > limit) throw new MalformedFrame('truncated table of binaries')
+  if (end > limit) throw new MalformedFrame('truncated table of binary values')
   const offsets: number[] = []
   let least = 1
   for (let next = at + COUNT_BYTES; next < end; next += OFFSET_BYTES) {

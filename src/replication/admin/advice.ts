@@ -6,7 +6,7 @@ export const WARNING_ADVICE: Readonly<Partial<Record<ReplicaWarning['type'], str
   'snapshot-failed':
     'fix the cause, then run "rx-cluster store compact": the log keeps growing until a ' +
     'snapshot succeeds',
-  'disk-nearly-full': 'free disk space on that node, or run "rx-cluster store compact"',
+  'disk-nearly-full': 'free up disk space on that node, or run "rx-cluster store compact"',
   'disk-stalled':
     'check the disk of that node: until it responds, the replica does not count toward a majority',
 }

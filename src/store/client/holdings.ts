@@ -152,8 +152,10 @@ export class Holdings {
   #abandon(): void {
     const { warn, hasContact } = this.#access
     for (const [holding, name] of this.#running) {
-      const advice = 'its lock is left to expire. Make the job stop when its signal is aborted'
-      warn(`the job ${JSON.stringify(name)} is still running at the close deadline: ${advice}`)
+      warn(
+        `the job ${JSON.stringify(name)} was still running when close() timed out, so its lock ` +
+          'is left to expire: make the job stop when its signal is aborted',
+      )
       holding.holder.abandon()
       this.#unreleased.delete(holding)
     }

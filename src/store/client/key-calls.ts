@@ -107,7 +107,8 @@ export class KeyCalls implements StoreView {
       const advice = 'upgrade all members, and make sure that they are all running at the same time'
       throw new ClusterError(
         'NOT_READY',
-        `nothing was deleted, because the store is not at version 3 yet: ${advice}`,
+        'nothing was deleted, because deletePrefix needs version 3 of the store, and the group ' +
+          `is still on an earlier version: ${advice}`,
       )
     }
     return keepTrace(gate.pass(access.propose(command), maxPending)).pipe(

@@ -114,7 +114,7 @@ export class QueryBatches {
       map((reply) => {
         const count = (reply.packed ?? reply.plain).read?.length ?? 0
         if (count === 0)
-          throw new ClusterError('REPLY_INVALID', `member ${reply.pid} sent no answer`)
+          throw new ClusterError('REPLY_INVALID', `member ${reply.pid} sent an empty reply`)
         batch.slice(0, count).forEach(({ subscriber, project }, at) => {
           try {
             if (!subscriber.closed) subscriber.next(project([reply, at]))

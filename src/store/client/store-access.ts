@@ -51,17 +51,18 @@ export interface StoreAccess {
   close(): Observable<unknown>
 }
 
+const READ_AGAIN = 'read the current state again, or use watchAll, which does so automatically'
+
 /** Creates the error of a watcher that has fallen too far behind. */
 export function compactedError(first: Revision): ClusterError {
-  const advice = 'read the state again, as watchAll does'
-  const message = `the changes since revision ${first} are no longer available: ${advice}`
+  const message = `the changes since revision ${first} are no longer available: ${READ_AGAIN}`
   return new ClusterError('REVISION_COMPACTED', message)
 }
 
 /** Creates the error of a watcher whose changes may have been wrong. */
 export function repairedError(): ClusterError {
   const what = 'a replica that served this watch had diverged from its group'
-  return new ClusterError('REVISION_COMPACTED', `${what}: read the state again, as watchAll does`)
+  return new ClusterError('REVISION_COMPACTED', `${what}: ${READ_AGAIN}`)
 }
 
 /** Creates the error of a call to a closed store. */

@@ -35,7 +35,7 @@ const MISTAKES: readonly (readonly [RegExp, string])[] = [
     /^(if|when|where|unless|only|cond|compare|check|expect|prev|rev(ision)?$|exists|overwrite|[nx]x$)/i,
     'for a conditional write, use cas or transact({ if: [{ key, ifRevision }], then })',
   ],
-  [/^(otherwise|or$|orElse|failure)/i, 'the alternative branch of transact is called else'],
+  [/^(otherwise|or$|orElse|failure)/i, 'in transact, this branch is named "else"'],
   [/^(prefix|recurs|range)/i, 'a write affects only one key: see deletePrefix'],
 ]
 
@@ -66,7 +66,7 @@ export function writeCommand(
   checkArgument(call, 'then', then, AN_ARRAY)
   checkArgument(call, 'else', otherwise, AN_ARRAY)
   if (then.length + otherwise.length + conditions.length > WRITES_MAX) {
-    throw invalidArgument(call, [`expected at most ${WRITES_MAX} conditions and writes`])
+    throw invalidArgument(call, [`expected at most ${WRITES_MAX} conditions and writes in total`])
   }
   let values = 0
   const conditionOf = (condition: Condition): StoreCondition => {

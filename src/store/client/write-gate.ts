@@ -26,7 +26,7 @@ export class WriteGate {
     return new Observable((subscriber) => {
       if (this.#queue.size === 0) return write.subscribe(subscriber)
       if (this.#writes >= heldMax) {
-        const advice = 'write fewer at a time, for example by limiting the concurrency of mergeMap'
+        const advice = 'send fewer at a time, for example by limiting the concurrency of mergeMap'
         throw new ClusterError(
           'OVERLOADED',
           `too many writes (${this.#writes}) are waiting for a result: ${advice}`,

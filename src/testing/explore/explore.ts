@@ -170,7 +170,10 @@ async function runInWorkers(
 ): Promise<SeedResults | undefined> {
   const worker = libraryModule('testing/explore/explore-worker')
   if (worker === undefined) {
-    reporter.log('explore: running on one core, because rx-cluster is bundled: mark it as external')
+    reporter.log(
+      'explore: running on one core, because rx-cluster is bundled into this program: mark it ' +
+        'as external in your bundler',
+    )
     return undefined
   }
   const pool = new WorkerPool(worker, scenario, workers)

@@ -96,12 +96,12 @@ export function* failureAt(
   const replayCall = formatReplayCall(plan, scenario)
   const marbles = renderFailure(plan, violation, history)
   const shrinkNote =
-    options === false ? 'as found' : `shrunk from ${found.events} events to ${size.events}`
+    options === false ? 'not shrunk' : `shrunk from ${found.events} events to ${size.events}`
   const omitted = whole.events - size.events
   const text = [
     `${violation.check}: ${violation.detail}`,
     `seed ${seed}, ${shrinkNote}: ${formatSize(size)}` +
-      (omitted === 0 ? '' : `; ${plural(omitted, 'unrelated event')}`) +
+      (omitted === 0 ? '' : `; ${plural(omitted, 'unrelated event')} omitted`) +
       (plan.delay === undefined ? '' : `; every path has a delay of ${renderDelay(plan.delay)}`),
     '',
     marbles,
@@ -140,7 +140,7 @@ export function* missedFailure(
   const violation = {
     atMs: plan.untilMs,
     check,
-    detail: `did not happen in ${plural(seeds, 'seed')}`,
+    detail: `never happened in ${plural(seeds, 'seed')}`,
   }
   const size = fullSize(run, violation)
   const text = [

@@ -22,7 +22,7 @@ export function checkHistory(call: string, history: unknown): void {
 
 /** @throws ClusterError `INVALID_ARGUMENT` */
 export function checkModelAndOptions(call: string, model: unknown, options: unknown): void {
-  checkArgument(call, 'model', model, withMethods('a model with initial and step', 'step'))
+  checkArgument(call, 'model', model, withMethods('a model { initial, step }', 'step'))
   checkOptions(call, options, OPTIONS)
 }
 

@@ -79,7 +79,7 @@ export function createContext(test: MarbleTest, scheduler: TestScheduler): Track
     const lane = given.lanes.find((lane) => lane.name === name)
     if (lane === undefined)
       throw marbleProblem(
-        `the command "${call.name}" needs a lane "${name}": draw it above the line`,
+        `the command "${call.name}" needs a lane "${name}": draw it above the "----" line`,
       )
     used.add(name)
     return lane.drawing
@@ -144,7 +144,9 @@ export function createContext(test: MarbleTest, scheduler: TestScheduler): Track
     definition(letter) {
       const notation = definitions.get(letter)
       if (notation === undefined)
-        throw marbleProblem(`"${letter}" is not defined above the line: write "${letter} = …"`)
+        throw marbleProblem(
+          `"${letter}" is not defined: write "${letter} = …" above the "----" line`,
+        )
       return valueOf(letter, notation)
     },
     letterOf: (value) =>

@@ -134,7 +134,8 @@ function markOf(character: string, frame: number): MarbleMark {
   if (kind !== undefined) return { frame, kind: kind as MarbleSign }
   if (LETTER.test(character)) return { frame, kind: 'next', letter: character }
   throw new DrawingError(
-    `"${character}" is not a mark: use letters, - | # ^ ! (groups), and times like " 10ms "`,
+    `"${character}" is not a mark: use a letter, one of "-|#^!", parentheses for a group, or a ` +
+      'time such as " 10ms "',
   )
 }
 

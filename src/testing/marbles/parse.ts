@@ -112,7 +112,7 @@ function parseMarbleTest(block: readonly Line[], path: string): LocatedMarbleTes
       const line = below.filter((l) => DEFINITION.test(l.text) && !FAILURE.test(l.text))[index]
       fail(
         line?.number ?? separator.number,
-        `"${definition.letter}" is already defined above the line`,
+        `"${definition.letter}" is already defined above the "${SEPARATOR}" line`,
       )
     }
   }
@@ -141,7 +141,7 @@ function parseCall(line: Line, path: string): MarbleCall {
     throw new MarbleTestError(
       path,
       line.number,
-      `"${escapeText(line.text)}" is not a command: begin with its name`,
+      `"${escapeText(line.text)}" is not a command: the line must begin with a command name`,
     )
   }
   const pairs = rest.filter((word) => word.includes('='))

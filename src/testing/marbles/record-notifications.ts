@@ -41,7 +41,8 @@ export function recordNotifications(
     if (notifications.length >= NOTIFICATIONS_MAX) {
       subscription?.unsubscribe()
       throw marbleProblem(
-        `a result emitted more than ${NOTIFICATIONS_MAX} values: end it with "subscribe ^---!"`,
+        `a result emitted more than ${NOTIFICATIONS_MAX} values: end it with a lane such as ` +
+          '"subscribe ^---!"',
       )
     }
     notifications.push(notification)

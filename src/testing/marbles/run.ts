@@ -86,7 +86,8 @@ function runOnTestScheduler(test: MarbleTest, command: MarbleCommand): MarblePar
   if (context === undefined) throw marbleProblem('the marble test did not run')
   const unused = context.unused()
   if (unused.length > 0) {
-    throw marbleProblem(`the command does not use "${unused.join('", "')}": write ${command.usage}`)
+    const problem = `the command does not use "${unused.join('", "')}"`
+    throw marbleProblem(`${problem}; usage: ${command.usage}`)
   }
   checkUnsubscribed(context, logs)
   const usedContext = context
@@ -104,7 +105,7 @@ function checkUnsubscribed(context: TrackedContext, logs: readonly NamedLog[]): 
     if (subscriptions.some((subscription) => subscription.unsubscribedFrame === Infinity)) {
       throw marbleProblem(
         `every result has ended, but the lane "${name}" still has a subscriber: ` +
-          'unsubscribe from it',
+          'the code under test must unsubscribe from it',
       )
     }
   }
@@ -121,7 +122,7 @@ function subscriptionWindows(
     return [{ name, from: frameOf('subscribe'), until: frameOf('unsubscribe') }]
   })
   if (windows.some(({ from }) => from === Infinity))
-    throw marbleProblem('a subscriber lane needs a ^: mark the frame of the subscription')
+    throw marbleProblem('a subscriber lane needs a "^" to mark when it subscribes')
   return windows
 }
 

@@ -95,8 +95,8 @@ export class RaftInvariants {
     this.#disks.set(pid, { replicaId, term, votedFor, terms, snapshotIndex, pending: [] })
     if (log.termAt(snapshotIndex) !== (this.committed[snapshotIndex] ?? 0)) {
       this.#fail(
-        `node ${pid} starts with a snapshot of entry ${snapshotIndex}, which the other replicas ` +
-          'do not have',
+        `node ${pid} starts with a snapshot that ends at entry ${snapshotIndex}, but the other ` +
+          'replicas do not have that entry',
       )
     }
     if (before === undefined || before.replicaId !== replicaId) return
@@ -194,10 +194,14 @@ export class RaftInvariants {
     const before = this.#commitIndex.get(raft) ?? 0
     if (last.index <= before)
       this.#fail(
-        `node ${pid} restores a snapshot of entry ${last.index}, but has committed entry ${before}`,
+        `node ${pid} restores a snapshot up to entry ${last.index}, although it has already ` +
+          `committed entry ${before}`,
       )
     if (this.committed[last.index] !== last.term) {
-      this.#fail(`node ${pid} restores entry ${last.term}/${last.index}, which is not committed`)
+      this.#fail(
+        `node ${pid} restores a snapshot up to entry ${last.index} of term ${last.term}, but ` +
+          'that entry is not committed',
+      )
     }
     this.#commitIndex.set(raft, last.index)
     if (isRestart) {
@@ -267,7 +271,7 @@ export class RaftInvariants {
       const content = `${log.termAt(first - 1)} ${Buffer.from(bytes).toString('latin1')}`
       const other = this.#blocks.get(key)
       if (other !== undefined && other !== content)
-        this.#fail(`entry ${key} on node ${pid} differs from the other logs`)
+        this.#fail(`entry ${first} of term ${term} on node ${pid} differs from the other logs`)
       this.#blocks.set(key, content)
     }
   }
@@ -316,7 +320,8 @@ export class RaftInvariants {
     if (to <= from) this.#fail(`the commit index of node ${pid} falls from ${from} to ${to}`)
     if (raft.role === 'leader' && log.termAt(to) !== raft.term) {
       this.#fail(
-        `node ${pid} commits entry ${log.termAt(to)}/${to} from an earlier term by counting replicas`,
+        `node ${pid} commits entry ${to} from an earlier term (term ${log.termAt(to)}) by ` +
+          'counting replicas',
       )
     }
     for (let index = from + 1; index <= to; index++) {
@@ -325,14 +330,17 @@ export class RaftInvariants {
       if (known !== undefined) {
         if (known !== term) {
           this.#fail(
-            `node ${pid} commits entry ${term}/${index}, but others committed ${known}/${index}`,
+            `node ${pid} commits entry ${index} of term ${term}, but others committed an entry ` +
+              `of term ${known} at that index`,
           )
           return
         }
         continue
       }
       if (!this.#isDurable(membership, index, term)) {
-        this.#fail(`node ${pid} commits entry ${term}/${index} before a quorum has it on disk`)
+        this.#fail(
+          `node ${pid} commits entry ${index} of term ${term} before a quorum has it on disk`,
+        )
       }
       this.committed.push(term)
       this.#committedIn.push(raft.term)
@@ -419,7 +427,7 @@ function differenceOf(
     return `with ${vote(votedFor)} in term ${term}, although it had saved ${before}`
   }
   const lost = disk.terms.findIndex((known, index) => terms[index] !== known)
-  if (lost >= 0) return `without the durable entry ${disk.terms[lost]}/${lost}`
+  if (lost >= 0) return `without entry ${lost} of term ${disk.terms[lost]}, which it had saved`
   return terms.length === disk.terms.length ? undefined : 'with entries that it had removed'
 }
 

@@ -126,7 +126,7 @@ class GroupChecks {
   onApplied(pid: Pid, header: CommandHeader, index: Index, outcome: unknown): void {
     const applied = this.#appliedIndex.get(pid) ?? 0
     if (index <= applied)
-      this.#fail(`node ${pid} applies command ${index}, but its state is at command ${applied}`)
+      this.#fail(`node ${pid} applies command ${index}, but has already applied command ${applied}`)
     this.#appliedIndex.set(pid, index)
     const text = JSON.stringify(outcome, printable)
     const known = this.#outcomes.get(index)

@@ -41,24 +41,26 @@ export function flowLimitsOf(recording: Recording, trace: readonly NodeTraceEven
   if (recording.dropped > 0) {
     const advice = 'raise recordEvents and recordBytes'
     reasons.push(
-      `${traffic} can only be replayed from the start, but the recording has dropped its ` +
-        `earliest events: ${advice}`,
+      'streams, services, topics and presence can only be replayed from the start, but the ' +
+        `recording has dropped its earliest events: ${advice}`,
     )
   }
   if (recording.bind.startsWith('nats:')) {
     reasons.push(
-      'on NATS, offers, listeners and presence pass through the server and are not recorded',
+      'on NATS, announcements of services, topic listeners and presence go through the server ' +
+        'and are not recorded',
     )
   }
   if (!trace.some((event) => event.type === 'sent' && isFlow(event))) {
     reasons.push(
-      `the recorded node used ${traffic}, but the replayed protocol does not: pass one that does`,
+      `the recorded node used ${traffic}, but the replayed protocol does not: pass the ` +
+        'protocol that the node ran',
     )
   }
   if (reasons.length > 0) return reasons
   return [
     `the node's traffic for ${traffic} differs from the recording. If the protocol is ` +
-      'unchanged, the cause is timing, which decides which provider gets a call, which ' +
+      'unchanged, the cause is timing. It determines which provider gets a call, which ' +
       'listeners are known, and which updates are merged',
   ]
 }

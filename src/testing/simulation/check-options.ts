@@ -93,6 +93,6 @@ export function checkPeersOf(pid: Pid, peers: readonly Pid[], pids: readonly Pid
   if (isList && unknown.length === 0) return
   const found = isList ? unknown.join(', ') : 'a value that is not a list'
   throw invalidArgument('simulate', [
-    `peersOf(${pid}): expected a list of pids from ${pids.join(', ')}, got ${found}`,
+    `peersOf(${pid}): expected a list of known pids (${pids.join(', ')}), got ${found}`,
   ])
 }

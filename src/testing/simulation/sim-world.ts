@@ -426,7 +426,9 @@ function faultsOf(
   for (const { atMs, fault } of faults) {
     if (!(atMs >= 0)) {
       const found = describeValue(atMs)
-      throw invalidArgument('simulate', [`network: atMs: expected milliseconds, got ${found}`])
+      throw invalidArgument('simulate', [
+        `network: atMs: expected a non-negative number of milliseconds, got ${found}`,
+      ])
     }
     checkFault(fault, pids, 'network: ')
   }

@@ -90,7 +90,7 @@ export class MemoryPipe {
   #accepts(frame: Frame, maxPartBytes: number): boolean {
     if (!this.#isOpen || frame.length === 0) return false
     if (frame.every((part) => part.byteLength <= maxPartBytes)) return true
-    this.sever(`a part of a frame was larger than ${maxPartBytes} bytes`)
+    this.sever(`a frame part was larger than ${maxPartBytes} bytes`)
     return false
   }
 

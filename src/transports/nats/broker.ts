@@ -26,8 +26,8 @@ const MESSAGE_OVERHEAD_BYTES = 64
 
 /** The server does not say which subscription it has refused. */
 export const TOO_MANY_SUBSCRIPTIONS =
-  'the NATS server refused a subscription: raise max_subscriptions, or the limit of the ' +
-  'user or account'
+  'the NATS server refused a subscription: raise max_subscriptions on the server, or the ' +
+  'subscription limit of the user or account'
 
 /** The callbacks of a subscription. */
 export interface Reader {
@@ -98,7 +98,7 @@ export class Broker {
   publishBounded(subject: string, bytes: Uint8Array): string | undefined {
     if (this.outage !== undefined) return this.outage
     if (this.#backlogBytes + this.uplink.unconfirmedBytes >= UNFLUSHED_BYTES_MAX) {
-      return `${UNFLUSHED_BYTES_MAX / 2 ** 20} MiB are waiting for the NATS server`
+      return `${UNFLUSHED_BYTES_MAX / 2 ** 20} MiB is already queued for the NATS server`
     }
     const size = sizeOf(subject, bytes)
     if (this.uplink.room > 0) {

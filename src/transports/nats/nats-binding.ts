@@ -73,7 +73,8 @@ export class NatsBinding implements Binding, Attendant {
     const circuit = this.#circuits.get(connection)
     if (circuit === undefined)
       runtime.setImmediate(() => this.#notify(() => this.#handler.disconnected(connection)))
-    else if (circuit.unsentBytes > UNSENT_BYTES_MAX) circuit.abort('the caller is not reading')
+    else if (circuit.unsentBytes > UNSENT_BYTES_MAX)
+      circuit.abort('too much unread data is queued for the connecting node')
     else circuit.send(frame)
   }
 
@@ -198,7 +199,8 @@ export class NatsBinding implements Binding, Attendant {
   #sweep(): void {
     this.#sweeper?.refresh()
     for (const circuit of this.#circuits.values()) {
-      if (++circuit.silentSweeps > SILENT_SWEEPS_MAX) circuit.abort('the caller was silent')
+      if (++circuit.silentSweeps > SILENT_SWEEPS_MAX)
+        circuit.abort('the connecting node was silent for too long')
     }
   }
 

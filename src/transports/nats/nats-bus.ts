@@ -20,7 +20,7 @@ export function natsBus(broker: Broker, { cluster, pid }: Self): Bus {
         message: ({ subject, data }) => {
           const from = senderOf(subject)
           if (from === undefined)
-            broker.warn(`ignored an unrecognized message on the NATS subjects ${own}`)
+            broker.warn(`ignored an unrecognized message on a NATS subject matching ${own}`)
           else handler.message(from, data)
         },
         subscribed: () => handler.subscribed(),

@@ -38,7 +38,8 @@ export function natsTransport(connection: NatsConnection): Transport {
   const given = connection as
     (Partial<NatsConnection> & { options?: { noEcho?: boolean } }) | undefined
   if (METHODS.some((name) => typeof given?.[name] !== 'function') || given?.options?.noEcho) {
-    const expected = 'the result of await connect() from @nats-io/transport-node, without noEcho'
+    const expected =
+      'a NATS connection (await connect() from @nats-io/transport-node) that does not use noEcho'
     throw new ClusterError('INVALID_ARGUMENT', `natsTransport: connection: expected ${expected}`)
   }
   const broker =

@@ -81,7 +81,7 @@ async function loadClient(): Promise<typeof Nats> {
     // Bundlers must not require the package of programs that do not use NATS.
     return await import(/* webpackIgnore: true */ '@nats-io/transport-node')
   } catch (cause) {
-    const advice = 'npm install @nats-io/transport-node (version 3.3 on Node.js 20)'
+    const advice = 'run npm install @nats-io/transport-node (on Node.js 20, install version 3.3)'
     throw new ClusterError(
       'TRANSPORT_UNAVAILABLE',
       `nats:// endpoints need the NATS client: ${advice}`,
@@ -180,13 +180,13 @@ function describeCredential(access: NatsAccess): readonly [who: string, advice: 
   }
   if (credsFile !== undefined) {
     const advice =
-      'check that the server knows their key or account, and that they have not expired or ' +
-      'been revoked'
+      'check that the server knows this key or account, and that the credentials have not ' +
+      'expired or been revoked'
     return [`the credentials in ${credsFile}`, advice]
   }
   const who = user === undefined ? 'a client without a user name' : `the user "${user}"`
   const settings = 'nats.user (with its password), nats.credsFile or nats.tokenFile'
-  return [who, `check the setting that you use: ${settings}`]
+  return [who, `check ${settings}, whichever the server requires`]
 }
 
 async function describeClientCertificate({ certFile }: NatsAccess): Promise<string> {

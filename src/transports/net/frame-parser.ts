@@ -59,7 +59,7 @@ export class FrameParser {
     this.#length = this.#header & (MORE - 1)
     this.#frameBytes += this.#length
     if (this.#length > this.#maxPartBytes) {
-      this.#violation = `sent a part of more than ${this.#maxPartBytes} bytes`
+      this.#violation = `sent a frame part larger than ${this.#maxPartBytes} bytes`
     } else if (this.#frameBytes > this.#frameBytesMax || this.#parts.length === this.#partsMax) {
       this.#violation = 'sent a frame with too many parts or bytes'
     } else if (this.#length === 0) this.#endPart(EMPTY)

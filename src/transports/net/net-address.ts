@@ -19,7 +19,8 @@ export function netAddressOf(endpoint: Endpoint): NetAddress {
   const { name } = endpoint
   // Node.js 20 pads the name of an abstract socket, and libzmq does not.
   if (name === '*' || name.startsWith('@')) {
-    throw systemError('EINVAL', `ipc://${name}: a hardened node needs a file path`)
+    const problem = 'a hardened node needs a file path here, not * or an abstract socket name'
+    throw systemError('EINVAL', `ipc://${name}: ${problem}`)
   }
   // `node:net` refuses a path that could be a port.
   return { path: Number.isNaN(Number(name)) ? name : `./${name}` }

@@ -26,7 +26,10 @@ export function certificateAuthenticator(
     checkCaller(socket, { admitsPid = () => true }) {
       const pids = authenticate(socket, identify)
       if (typeof pids === 'string' || pids.some((pid) => admitsPid(pid))) return pids
-      return `has the certificate of node ${pids.join(', ')}, which is not among the peers`
+      return (
+        `has the certificate of node ${pids.join(', ')}, which is not among the peers of the ` +
+        'listening node'
+      )
     },
     checkListener(socket, { to }) {
       const pids = authenticate(socket, identify)

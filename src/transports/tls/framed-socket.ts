@@ -24,7 +24,7 @@ export interface FramedSocketHandler {
   frame(frame: Frame): void
   /** The peer has taken bytes in the last tick, and more are waiting. */
   progressed?(): void
-  /** The peer has broken a limit, as in "sent a part of …". Must close the socket. */
+  /** The peer has broken a limit, as in "sent a frame part …". Must close the socket. */
   failed(failure: string): void
 }
 
@@ -71,7 +71,7 @@ export class FramedSocket {
   send(frame: Frame): void {
     if (this.#isClosing) return
     if (this.#unsent.heldBytes > this.#limits.maxUnsentBytes) {
-      return this.#handler.failed('is not reading its answers')
+      return this.#handler.failed('is not reading the data sent to it')
     }
     this.#unsent.push(frame)
     this.#startWriting()

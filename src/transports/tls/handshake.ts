@@ -63,7 +63,7 @@ function describeRefusal(chain: Chain, code: string): string {
   const fault = isOwn ? undefined : caProblem(chain, code, wallMs())
   if (fault === undefined)
     return `has ${found}, for ${describeNames(namesOf(leaf.subjectAltName))} (${code})`
-  return `has a certificate (${code}) whose CA ${fault.name} ${fault.problem}`
+  return `has a certificate whose CA ${fault.name} ${fault.problem} (${code})`
 }
 
 /** Returns what the peer has sent, and the trusted CAs above it. */

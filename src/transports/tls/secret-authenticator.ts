@@ -59,7 +59,7 @@ export function secretAuthenticator(keyOf: PreSharedKeyOf, pid: Pid): Authentica
       const own = self?.pid ?? pid
       const { from, to = own } = claim
       if (to !== own) return `dialled node ${to}, but node ${own} listens at this address`
-      if (!admitsPid(from)) return `is node ${from}, which is not among the peers`
+      if (!admitsPid(from)) return `is node ${from}, which is not among the peers of node ${own}`
       return alpnProblem(socket) ?? [from]
     },
     // A listener may ignore the key and present a certificate, and the handshake still succeeds.

@@ -69,7 +69,7 @@ export class TlsCaller implements Accepted {
   }
 
   evict(): void {
-    this.fail('had the most pending handshakes when the overall limit was reached')
+    this.fail('had the most pending handshakes when too many were pending in total')
   }
 
   send(frame: Frame): void {

@@ -93,7 +93,7 @@ export class TlsConnection implements Connection {
       this.#fail('ETIMEDOUT', `did not finish the TLS handshake within ${handshakeMs / 1_000} s`),
     )
     const distrust = authenticator.distrusted.subscribe(() =>
-      this.#closeWith(`a CA was removed, so ${this.#endpoint} must be authenticated again`),
+      this.#closeWith(`a trusted CA was removed, so ${this.#endpoint} must be authenticated again`),
     )
     await closeOf(socket)
     distrust.unsubscribe()
@@ -140,7 +140,8 @@ export class TlsConnection implements Connection {
     const failure = describeTlsError(error, this.#parts.authenticator)
     if (failure !== undefined) this.#fail('EPROTO', failure)
     else if (error.code === 'ECONNRESET' || error.code === 'EPIPE') {
-      const causes = 'it is closing, has too many connections, or is a ZeroMQ node (tcp://)'
+      const causes =
+        'either it is shutting down, it has too many connections, or it is a ZeroMQ node (tcp://)'
       this.#fail('EPIPE', `ended the TLS handshake: ${causes}`)
     } else if (error.code === 'ECONNREFUSED') this.#closeWith(`no answer from ${this.#endpoint}`)
     else this.#closeWith(`cannot connect to ${this.#endpoint}: ${error.message}`, error)

@@ -36,8 +36,8 @@ export function handshakeFailure(
 /** Returns the reason where the listener disconnected during the handshake. */
 export function endedHandshake(endpoint: string, isKeyed: boolean): SystemError {
   const hint = isKeyed
-    ? 'it may be shutting down, be using tls://, have no keys, or have a different public ' +
+    ? 'it may be shutting down or using tls://, or it may have no keys or a different public ' +
       'key than the one configured for it'
-    : 'it may be shutting down, be using tls://, or require keys'
+    : 'it may be shutting down or using tls://, or it may require keys'
   return systemError('EPIPE', `${endpoint} ended the handshake: ${hint}`)
 }

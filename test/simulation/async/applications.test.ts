@@ -36,7 +36,7 @@ it('gives createNode the node of its process, once', async () => {
     expect([second === first, second === world.node(2)]).toEqual([false, true])
     await world.as(2, () => firstValueFrom(second.ready()))
     await expect(createNode('absent.json', 1)).rejects.toThrow(
-      'the test is not a simulated process',
+      'called outside a simulated process',
     )
   })
 })

@@ -118,14 +118,14 @@ it.each<[string, (world: AsyncWorld) => Promise<unknown>]>([
     },
   ],
   [
-    'await world.sleep(0) between a call and a fault',
+    'await world.sleep(0) between calling into a process and injecting a fault',
     async (world) => {
       void world.as(1, async () => await Promise.resolve())
       world.pause(1)
     },
   ],
   [
-    'the body has waited for 10 minutes of virtual time: is it awaiting a crashed process, or real I/O? To wait longer on purpose, use world.sleep (at 700000 ms',
+    'the test has waited for 10 minutes of virtual time: is it awaiting a crashed process, or real I/O? To wait longer on purpose, use world.sleep (at 700000 ms',
     async (world) => {
       const never = world.as(1, () => sleep(200_000))
       await world.sleep(100_000)

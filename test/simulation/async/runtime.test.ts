@@ -185,6 +185,8 @@ it('lets time pass within a call until the body awaits, and gives sleep to no ot
     await world.sleep(1)
     world.run(1)
   })
-  await expect(run).rejects.toThrow('run: not possible after an await: use await world.sleep(ms)')
+  await expect(run).rejects.toThrow(
+    'run: cannot be called after an await: use await world.sleep(ms)',
+  )
   expect(simulate({ peers: 1 }, (world) => 'sleep' in world)).toBe(false)
 })

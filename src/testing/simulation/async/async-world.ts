@@ -196,11 +196,11 @@ export class AsyncSimWorld extends SimWorld implements AsyncWorld {
 }
 
 function waitError(call: string, when: string): ClusterError {
-  return invalidArgument(call, [`not possible ${when}: use await world.sleep(ms)`])
+  return invalidArgument(call, [`cannot be called ${when}: use await world.sleep(ms)`])
 }
 
 function unfinishedError(): ClusterError {
-  const found = `the body has waited for ${PATIENCE_MS / 60_000} minutes of virtual time`
+  const found = `the test has waited for ${PATIENCE_MS / 60_000} minutes of virtual time`
   const advice =
     'is it awaiting a crashed process, or real I/O? To wait longer on purpose, use world.sleep'
   return new ClusterError('CHECK_FAILED', `${found}: ${advice}`)

@@ -144,7 +144,8 @@ export class NativeTasks implements NativeQueue, QueueObserver {
 function wokenError({ pid, alive }: TimedProcess): Error {
   return nondeterminismError(
     `process ${pid} kept running after it ${alive ? 'was paused' : 'crashed'},`,
-    'because a promise that it awaited was settled',
-    'do not share promises between processes, and await world.sleep(0) between a call and a fault',
+    'because a promise that it was awaiting resolved or rejected',
+    'do not share promises between processes, and await world.sleep(0) between calling into a ' +
+      'process and injecting a fault',
   )
 }

@@ -37,7 +37,7 @@ export function isolateProcesses(
   const caller = (call: string): TimedProcess => {
     const { owner } = tasks
     if (typeof owner !== 'string') return owner
-    const advice = 'call it as a simulated process, within world.as(pid, …)'
+    const advice = 'call it from a simulated process, within world.as(pid, …)'
     return refuse(new ClusterError('INVALID_ARGUMENT', `the test called ${call}: ${advice}`))
   }
   const exit = (code: unknown = 0): never => {

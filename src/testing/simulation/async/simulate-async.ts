@@ -120,12 +120,12 @@ function drive<T>(
 function requireSupport(): void {
   if (isProbed) return
   if (!hasReadableTimers()) {
-    const found = `the timers of this runtime (${process.version}) cannot be read`
+    const found = `the timers of this runtime (${process.version}) are not supported`
     throw unsupported(found, 'use Node.js 20 to 26, or a later release of rx-cluster')
   }
   if (warnsOfEachRejection())
     throw unsupported(
-      'it would print a warning for every event',
+      'Node.js would print a warning for every simulated event',
       'remove --unhandled-rejections=warn',
     )
   isProbed = true

@@ -123,7 +123,7 @@ class AppNodes {
 function callerOf({ microtasks: { process }, cluster }: SimWorld, call: string): NodeInstance {
   if (process === undefined) {
     const advice = 'call it in the protocol, or within world.as(pid, …)'
-    throw invalidArgument(call, [`the test is not a simulated process: ${advice}`])
+    throw invalidArgument(call, [`called outside a simulated process: ${advice}`])
   }
   if (!process.alive) throw EXITED
   return cluster.instances.get(process.pid) as NodeInstance

@@ -52,7 +52,7 @@ class Pair {
       if (wasPending) return undefined
       return this.#anomalies?.overtaken.has(msgId) === true
         ? 'was delivered out of order'
-        : 'was delivered although it was not pending'
+        : 'was delivered although it was not awaiting delivery'
     }
     const next = history.sent.indexOf(msgId, history.cursors.get(receiver) ?? 0)
     if (next < 0) return 'was delivered twice, or out of order'
@@ -77,7 +77,7 @@ class Pair {
     // An outcome `unknown` allows an earlier delivery; `not-delivered` does not.
     return outcome === 'unknown'
       ? undefined
-      : 'was reported as a not-delivered dead letter, but was delivered'
+      : 'was delivered, but also reported as a dead letter with the outcome "not-delivered"'
   }
 
   #createAnomalies(): Anomalies {

@@ -120,7 +120,7 @@ export class ExpectedLanes implements Expectations {
   evaluate(): void {
     for (const name of this.#unset.values()) {
       throw invalidArgument(name, [
-        'nothing is expected of this lane: call toBe(marbles), or remove it',
+        'this expectation is incomplete: call toBe(marbles) on it, or remove it',
       ])
     }
     for (const { name, callSite, evaluate } of this.#expected) {
@@ -218,7 +218,7 @@ export class ExpectedLanes implements Expectations {
 
 /** Marbles that take no time would expect nothing. */
 const MARBLES: Rule = {
-  expected: "marbles, such as '--a', or ' 100ms ' for nothing within that time",
+  expected: "marbles, such as '--a', or ' 100ms ' to expect no events for that long",
   accepts: (value) => typeof value === 'string' && value.trim() !== '',
 }
 
@@ -256,7 +256,7 @@ function checkEnvelope(letter: string, envelope: OutgoingEnvelope): void {
 }
 
 const SAME_TEXT =
-  'the values print the same, but differ in a type or in a key whose value is undefined'
+  'the values print the same, but their types differ, or only one has a key set to undefined'
 
 /** Returns a line for the value of each letter, and says in which drawing it is. */
 function definitionLines(

@@ -51,7 +51,7 @@ export function parseClusterCall(call: MarbleCall, protocols: readonly string[])
   if (unexpected.length > 0)
     throw marbleProblem(`unexpected "${unexpected.join(' ')}": write ${USAGE}`)
   const { seed = '1', protocol, show, tick: _tick, ...limits } = options
-  if (!/^\d+$/.test(seed)) throw marbleProblem(`"seed=${seed}" is not an integer`)
+  if (!/^\d+$/.test(seed)) throw marbleProblem(`"seed=${seed}" is not a non-negative integer`)
   if (protocol !== undefined && !protocols.includes(protocol)) {
     const known =
       protocols.length === 0 ? 'none is defined' : `write one of ${protocols.join(', ')}`

@@ -27,9 +27,9 @@ export function awaitLinks(
     if (world.runUntil(() => watch.allUp(), withinMs)) return
     const [pid, to] = watch.pending ?? []
     const advice = isLossy()
-      ? 'frames are being dropped, and each lost HELLO costs 5 s: wait longer with ' +
-        'awaitLinks(120_000), or set connected: true to start dropping frames only after ' +
-        'every link is up'
+      ? 'frames are being dropped, and each lost handshake frame delays the link by 5 s: wait ' +
+        'longer with awaitLinks(120_000), or set connected: true to start dropping frames only ' +
+        'after every link is up'
       : 'end the faults that block it, or wait longer'
     const detail = `the link from node ${pid} to node ${to} is not up after ${withinMs} ms: ${advice}`
     throw new SimulationError({ atMs: world.nowMs, check: 'awaitLinks', detail }, world.seed)

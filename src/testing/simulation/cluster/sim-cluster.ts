@@ -173,7 +173,10 @@ export class SimCluster {
         const { sent, delivered, dead, inFlight } = counters
         if (sent === delivered + dead + inFlight) continue
         const sum = `${sent} sent, ${delivered} delivered, ${dead} dead, ${inFlight} in flight`
-        this.#sink.violated('nothing unaccounted', `from node ${pid} to node ${peer}: ${sum}`)
+        const named = peer === 'all' ? 'all peers' : `channel "${peer}"`
+        const scope = typeof peer === 'number' ? `peer ${peer}` : named
+        const detail = `node ${pid}'s envelope counts for ${scope} do not add up: ${sum}`
+        this.#sink.violated('nothing unaccounted', detail)
       }
     }
   }

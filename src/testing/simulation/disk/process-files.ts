@@ -70,7 +70,7 @@ export class ProcessFiles implements Files {
     let endSync = (): void => undefined
     const begin = (): void => void (endSync = this.#disk.folder.beginSync())
     const end = (): CallResult => {
-      if (this.#disk.endSync()) return failed('EIO', 'sync of the folder')
+      if (this.#disk.endSync()) return failed('EIO', 'sync folder')
       endSync()
       return DONE
     }

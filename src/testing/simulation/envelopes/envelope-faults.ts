@@ -136,7 +136,8 @@ export class EnvelopeFaults {
       seen.length === 0
         ? 'no envelope arrived after the fault was injected: inject it earlier, or let more ' +
           'time pass'
-        : `check its name, path and time against the envelopes that did arrive: ${listOf(seen)}`
+        : "check the fault's message name, path and time against the envelopes that did arrive: " +
+          listOf(seen)
     throw invalidFault(fault, seen.length === 0 ? arrived : `no such envelope arrived; ${arrived}`)
   }
 

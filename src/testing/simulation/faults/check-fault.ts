@@ -56,7 +56,7 @@ function problemOf(fault: Fault, pids: readonly Pid[]): string | undefined {
         : 'expected a rate above 0, and an offset in milliseconds'
     case 'disk':
       if (fault.action === 'size' && !isNumber(fault.bytes, 0, Number.MAX_SAFE_INTEGER))
-        return 'expected a size in bytes'
+        return 'expected a non-negative size in bytes'
       return fault.action === 'slow' ? conditionsProblem({ delay: fault.delay }) : undefined
     default:
       return undefined

@@ -25,10 +25,11 @@ const WORDS = `
   skew 2 x1.1 +500ms                    power-off 2
   disk 2 slow 5..50ms    disk 2 stall      disk 2 run        disk 2 full    disk 2 room
   disk 2 fail            disk 2 flip       disk 2 wipe       disk 2 rewind  disk 2 size 500000 (bytes)
-where [path] is 1>2, 1-2, 1>*, *>2, or left out for all paths; or, for the envelopes of a protocol:
+where [path] is 1>2, 1-2, 1>*, *>2, or left out for all paths.
+To target a protocol's envelopes by name (here, "accept" and "promise"):
   drop next accept 1>2        drop 2nd accept *>2           drop 30% of envelopes
   delay next accept 1>2 50ms  duplicate next envelope 1>2   reorder 10% of accept
-  crash 2 for 5ms after next promise 2>1, and likewise power-off and pause`
+  crash 2 for 5ms after next promise 2>1    (power-off or pause can replace crash)`
 
 const PERCENT = new RegExp(`^${NUMBER}%$`)
 const PAIR = /^(\d+)([->])(\d+)$/

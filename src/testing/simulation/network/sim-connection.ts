@@ -266,7 +266,7 @@ export class SimConnection implements Connection {
     if (frame.length === 0) return false
     for (const { byteLength } of frame) {
       if (byteLength <= maxPartBytes) continue
-      this.sever(`a part of a frame was larger than ${maxPartBytes} bytes`)
+      this.sever(`a frame part was larger than ${maxPartBytes} bytes`)
       return false
     }
     return true

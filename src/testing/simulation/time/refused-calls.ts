@@ -22,18 +22,19 @@ interface RefusedCalls {
 
 const RANDOM = "use Math.random() or the process's random(), which are derived from the seed"
 const CLOCK = 'use performance.now() or Date.now(), which are virtual'
-const MACHINE = 'read it before the simulation starts'
+const MACHINE = 'call it before the simulation starts'
 const OUTSIDE = 'do it before the simulation starts, or replace it with a fake'
 const CHANNEL = 'use an RxJS Subject, with observeOn(asapScheduler) if it must be asynchronous'
+const SYNC = 'use the synchronous version, which does not run on another thread'
 const TIMER = "use RxJS's timer() or timeout(), or the protocol's scheduler"
 
 const CRYPTO = `
   randomBytes randomFill randomFillSync randomInt randomUUID randomUUIDv7 pseudoRandomBytes prng rng
   generateKey generateKeySync generateKeyPair generateKeyPairSync generatePrime generatePrimeSync
-  getRandomValues pbkdf2 scrypt hkdf argon2`
-const PROCESS = `
-  hrtime uptime cpuUsage threadCpuUsage resourceUsage memoryUsage availableMemory
-  constrainedMemory`
+  getRandomValues`
+const KEY_DERIVATION = 'pbkdf2 scrypt hkdf argon2'
+const PROCESS = 'hrtime uptime cpuUsage threadCpuUsage'
+const RESOURCES = 'resourceUsage memoryUsage availableMemory constrainedMemory'
 const PERFORMANCE = `
   mark measure timerify eventLoopUtilization toJSON getEntries getEntriesByName getEntriesByType`
 
@@ -73,6 +74,7 @@ function findRefusedCalls(): readonly RefusedCalls[] {
   ): RefusedCalls => ({ name, object, keys, instead })
   return [
     ofObject('crypto', process.getBuiltinModule('node:crypto'), words(CRYPTO), RANDOM),
+    ofObject('crypto', process.getBuiltinModule('node:crypto'), words(KEY_DERIVATION), SYNC),
     ofObject(
       'crypto',
       Object.getPrototypeOf(globalThis.crypto) as object,
@@ -81,6 +83,7 @@ function findRefusedCalls(): readonly RefusedCalls[] {
     ),
     ofObject('process.hrtime', process.hrtime, ['bigint'], CLOCK),
     ofObject('process', process, words(PROCESS), CLOCK),
+    ofObject('process', process, words(RESOURCES), MACHINE),
     ofObject('performance', performance, words(PERFORMANCE), CLOCK),
     ofObject(
       'perf_hooks',

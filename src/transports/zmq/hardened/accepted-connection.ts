@@ -75,7 +75,7 @@ export class AcceptedConnection implements Accepted {
   }
 
   evict(): void {
-    this.fail('had the most pending handshakes when the overall limit was reached')
+    this.fail('had the most pending handshakes when too many were pending in total')
   }
 
   /** Never waits. A frame that cannot be sent closes the connection: frames must have no gap. */
@@ -122,7 +122,7 @@ export class AcceptedConnection implements Accepted {
     this.close(0)
   }
 
-  readonly #onSendFailed = (): void => this.fail('was not reading its answers')
+  readonly #onSendFailed = (): void => this.fail('was not reading the data sent to it')
 
   /** Closes it because of a limit. */
   fail(failure: string): void {

@@ -88,7 +88,7 @@ export class ReceiveWindow {
   #admitByte(byte: number): boolean {
     if (this.#preambleAt < PREAMBLE_BYTES) {
       if (isOfVersion3(this.#preambleAt++, byte)) return true
-      this.violation = 'failed the handshake: it does not speak ZMTP 3'
+      this.violation = 'failed the handshake: it does not speak the ZeroMQ protocol (ZMTP 3)'
       return false
     }
     if (this.#lengthLeft === 0) {
@@ -106,7 +106,7 @@ export class ReceiveWindow {
   #hold(length: number): boolean {
     const { maxPartBytes, overheadBytes } = this.#limits
     if (length > maxPartBytes + overheadBytes) {
-      this.violation = `sent a part of more than ${maxPartBytes} bytes`
+      this.violation = `sent a frame part larger than ${maxPartBytes} bytes`
       return false
     }
     if (this.#held.length >= this.#partsMax) return false

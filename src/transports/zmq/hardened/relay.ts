@@ -34,7 +34,7 @@ export interface RelayHandler {
   progressed?(): void
   /** The peer has taken bytes that had to wait. */
   drained?(): void
-  /** The peer has broken a limit, as in "sent a part of …". Must close the DEALER and the relay. */
+  /** The peer has broken a limit, as in "sent a frame …". Must close the DEALER and the relay. */
   failed(failure: string): void
 }
 
