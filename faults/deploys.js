@@ -33,6 +33,7 @@ export const about = 'identical replicas scale, are replaced and killed, as pods
 
 export const options = {
   under: { default: 'both', choices: ['both', 'pods', 'pm2'], about: 'what runs the replicas' },
+  scheme: { default: 'tcp', choices: ['tcp', 'tls'], about: 'ZeroMQ, or TLS with the secret' },
   cache: { default: 30, about: 'seconds for which the name server caches' },
   replacements: { default: 3, about: 'how often all replicas are replaced' },
 }
@@ -43,7 +44,7 @@ export function absence() {
   return process.platform === 'linux' ? undefined : 'it needs the loopback addresses of Linux'
 }
 
-/** @param {{ under: string, cache: number, replacements: number }} settings */
+/** @param {{ under: string, scheme: string, cache: number, replacements: number }} settings */
 export async function run(settings) {
   const runs = []
   for (const under of settings.under === 'both' ? ['pods', 'pm2'] : [settings.under]) {
@@ -57,7 +58,7 @@ export async function run(settings) {
   return { ok: problems.length === 0, problems, ...figures, runs }
 }
 
-async function runUnder(under, directory, { cache, replacements }) {
+async function runUnder(under, directory, { scheme, cache, replacements }) {
   let program
   try {
     program = under === 'pm2' ? await findPm2(directory) : undefined
@@ -69,6 +70,7 @@ async function runUnder(under, directory, { cache, replacements }) {
     ...process.env,
     CLUSTER_DNS: '',
     CLUSTER_PORT: `${await freePortRange(PORT_COUNT)}`,
+    CLUSTER_SCHEME: scheme,
     RX_CLUSTER_SECRET: `rxcs1_${randomBytes(32).toString('base64url')}`,
     RX_CLUSTER_SECRET_FILE: '',
   }

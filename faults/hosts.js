@@ -14,7 +14,7 @@ import { withHarness } from './run-harness.js'
 import { withDirectory } from '../harness/temp-folder.js'
 
 const PIDS = [1, 2, 3]
-const TRANSPORTS = ['plain', 'hardened', 'tls', 'nats']
+const TRANSPORTS = ['plain', 'hardened', 'tls', 'tls-secret', 'nats']
 const KINDS = ['drop', 'one-way', 'loss', 'address', 'replace']
 /** Long enough for every link to go down. */
 const FAULT_MS = { drop: 13_000, 'one-way': 21_000, loss: 10_000, address: 0 }
@@ -160,7 +160,7 @@ function startServer(network) {
 
 /** @param {string} transport @param {string} directory @param {{ url: string }} [server] */
 async function setupOf(transport, directory, server) {
-  const scheme = transport === 'tls' ? 'tls' : 'tcp'
+  const scheme = transport.startsWith('tls') ? 'tls' : 'tcp'
   const peers = PIDS.map((pid) =>
     server === undefined
       ? { pid, endpoint: `${scheme}://host-${pid}:7000`, bind: `${scheme}://0.0.0.0:7000` }

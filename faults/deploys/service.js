@@ -5,8 +5,8 @@ import * as c from 'rx-cluster'
 import * as rx from 'rxjs'
 import { z } from 'zod'
 
-const { CLUSTER_DNS: dns, CLUSTER_PORT: port, HOST } = process.env
-const node = await c.joinCluster({ cluster: 'chat', dns, port: Number(port), hardened: true })
+const { CLUSTER_DNS: dns, CLUSTER_PORT: port, CLUSTER_SCHEME: scheme, HOST } = process.env
+const node = await c.joinCluster({ cluster: 'chat', dns, port: Number(port), scheme, hardened: true })
 
 const log = (type, more) => console.log(JSON.stringify({ type, id: process.pid, at: Date.now(), ...more }))
 const Chat = c.defineTopic({ name: 'chat', value: z.string() })

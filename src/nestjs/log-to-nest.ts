@@ -11,7 +11,8 @@ import { watchEvents } from '../ports/watch-events.ts'
 /** The log has these as records of the replica already. */
 const OF_REPLICA = /^node \d+: the replica of /
 
-const PID_ADVICE = 'give each instance its own pid, or let the join option choose one'
+const PID_ADVICE =
+  'give each instance its own pid, or use the join option to assign pids automatically'
 
 const logger = new Logger('ClusterNode')
 const logged = new WeakSet<object>()

@@ -247,7 +247,7 @@ export class Proposals {
     this.#sentBytes = 0
     const cause = new ClusterError(
       'CLOSED',
-      'the group stopped tracking commands from this client to make room for newer clients',
+      'to make room for newer clients, the group stopped tracking the commands of this client',
     )
     for (const [, command] of unknown) {
       this.#count(command, -1)

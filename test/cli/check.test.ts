@@ -30,7 +30,7 @@ describe('check', () => {
   it('prints the members of a config with computed addresses', async () => {
     const { code, out } = await check(COMPUTED_CONFIG)
     expect(code).toBe(0)
-    expect(out).toContain('cluster default, 2 members, computed addresses')
+    expect(out).toContain('cluster "default", 2 members, computed addresses')
     expect(out).toMatch(/1 {2}tcp:\/\/127\.0\.0\.1:5001 {2}tcp:\/\/127\.0\.0\.1:5001/)
     expect(out).toMatch(/bufSize +5,000/)
     expect(out).toMatch(/bufBytes +64 MiB/)

@@ -31,7 +31,7 @@ describe('refused with a reason', () => {
     ['a regular expression of msgpackr', 'd4780092a178a0', /extension of type 120/],
     ['a pointer of msgpackr', 'd67000000001', /extension of type 112/],
     ['a record of msgpackr', 'd4724091a16101', /extension of type 114/],
-    ['a bigint of the wrong size', 'd60100000001', /type 1 and 4 bytes/],
+    ['a bigint of the wrong size', 'd60100000001', /type 1 and length 4/],
     ['an undefined with another byte', 'd40001', /type 0/],
     ['a timestamp of the wrong size', 'd5ff0000', /timestamp must be 4, 8 or 12 bytes, not 2/],
     ['a timestamp with too many nanoseconds', 'd7ffffffffff00000000', /out of range/],

@@ -102,7 +102,7 @@ it('marks a slow consumer, and not its sender', () => {
     expect(after(5_000)).toEqual([])
     const pause = world.as(2, (node) => node.pause())
     expect(after(6_000)).toEqual([
-      expect.stringMatching(/^Node 2 is a slow consumer: .* from node 1 is waiting to reach its inbox/),
+      expect.stringMatching(/^Node 2 is a slow consumer: the backlog for its inbox is .* from node 1\./),
     ])
     expect(watch.view(1).problems).toMatchObject([{ pids: [2], mark: 'slow consumer' }])
     world.as(2, () => pause.unsubscribe())

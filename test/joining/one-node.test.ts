@@ -181,7 +181,7 @@ describe('an async job', () => {
     await node.close()
     expect(warnings).toEqual([
       'the job "late" failed after it was aborted: oops',
-      expect.stringContaining('the job "deaf" is still running'),
+      expect.stringContaining('the job "deaf" was still running'),
     ])
   })
 })

@@ -174,7 +174,11 @@ function restartLines(result: RestartResult, out: NodeJS.WriteStream): readonly 
   return [
     `Node ${pid} was back after ${(downMs / 1000).toFixed(1)} s.`,
     isFlawless(result)
-      ? paint('success', `All ${between} messages between the other nodes arrived once.`, out)
+      ? paint(
+          'success',
+          `All ${between} messages between the other nodes arrived exactly once.`,
+          out,
+        )
       : paint(
           'problem',
           `Messages between the other nodes: ${lost} lost, ${duplicated} duplicated.`,

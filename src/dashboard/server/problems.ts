@@ -171,8 +171,8 @@ function slowConsumers(nodes: readonly NodeView[]): Problem[] {
     const waited = duration(BACKLOG_REPORTS * STATUS_MS)
     const senders = nodesText(all.map(({ from }) => from))
     const text =
-      `Node ${to} is a slow consumer: a backlog of ${envelopes} from ${senders} is waiting ` +
-      `to reach ${[...places].join(' and ')}. The oldest has waited for over ${waited}.`
+      `Node ${to} is a slow consumer: the backlog for ${[...places].join(' and ')} is ` +
+      `${envelopes} from ${senders}. The oldest has waited for over ${waited}.`
     return { tone: 'warn', pids: [to], mark: 'slow consumer', text }
   })
 }

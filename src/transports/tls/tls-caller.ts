@@ -69,7 +69,7 @@ export class TlsCaller implements Accepted {
   }
 
   evict(): void {
-    this.fail('had the most pending handshakes when too many were pending in total')
+    this.fail('had the most pending handshakes, and this node is at its handshake limit')
   }
 
   send(frame: Frame): void {

@@ -75,7 +75,7 @@ export class AcceptedConnection implements Accepted {
   }
 
   evict(): void {
-    this.fail('had the most pending handshakes when too many were pending in total')
+    this.fail('had the most pending handshakes, and this node is at its handshake limit')
   }
 
   /** Never waits. A frame that cannot be sent closes the connection: frames must have no gap. */
