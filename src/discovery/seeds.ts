@@ -1,5 +1,5 @@
 /** The source `seeds`: the peers that other members know. */
-import { EMPTY, type Observable, catchError, defer, finalize, map, merge, repeat, tap } from 'rxjs'
+import { EMPTY, type Observable, catchError, defer, map, merge, repeat, tap } from 'rxjs'
 import {
   A_FUNCTION,
   checkArgument,
@@ -175,14 +175,17 @@ class Rounds {
         }),
       ),
     )
+    // A round that is cancelled reports nothing: the other members might still have answered.
     return merge(...asked).pipe(
-      finalize(() => {
-        this.withoutNews = found ? 0 : this.withoutNews + 1
-        if (answered) answers.works()
-        else if (failure !== undefined) answers.failed(failure, 'no answer')
-        // The members of a large cluster are reached little by little.
-        if (excess === undefined) names.works()
-        else if (this.withoutNews >= STUCK_ROUNDS) names.failed(excess, 'too many')
+      tap({
+        complete: () => {
+          this.withoutNews = found ? 0 : this.withoutNews + 1
+          if (answered) answers.works()
+          else if (failure !== undefined) answers.failed(failure, 'no answer')
+          // The members of a large cluster are reached little by little.
+          if (excess === undefined) names.works()
+          else if (this.withoutNews >= STUCK_ROUNDS) names.failed(excess, 'too many')
+        },
       }),
     )
   }

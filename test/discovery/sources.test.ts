@@ -108,6 +108,17 @@ it('seeds adds 128 peers of a member that are never reached, whatever it invents
   expect([found.at(-1)?.size, invented > 5_000]).toEqual([128, true])
 })
 
+it('seeds reports nothing of a round that is cancelled before all have answered', () => {
+  const one = open(1)
+  const events = collect(one.events)
+  const askMembers = ({ endpoint }: { endpoint: string }) =>
+    endpoint === 'inproc://gone' ? throwError(() => new Error('no answer')) : NEVER
+  const asking = { askMembers, links: one.links, peers: one.peers }
+  const { scheduler } = world.environment
+  seeds(asking, ['inproc://gone', 'inproc://slow'], { scheduler }).subscribe(one.peers).unsubscribe()
+  expect(events.filter(({ type }) => type === 'discovery-failed')).toEqual([])
+})
+
 it.each([['tcp://a:7000'], [undefined], [[undefined]], [[7]]])('seeds refuses the endpoints %j', (endpoints) => {
   expect(clusterErrorOf(() => seeds(open(1), endpoints as never)).code).toBe('INVALID_ARGUMENT')
 })

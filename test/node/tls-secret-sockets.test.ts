@@ -106,12 +106,10 @@ it('finds peers through seeds and DNS, and obeys admit and removePeer', async ()
   await expect(firstValueFrom(four!.askMembers({ endpoint: peer(1).endpoint }))).rejects.toThrow(
     'does not admit node 4',
   )
-  for (const node of [two!, three!]) {
-    const asking = seeds(node, [peer(1).endpoint]).subscribe(node.peers)
-    // Before any node closes, or the last round would warn that its seed is gone.
-    onTestFinished(() => asking.unsubscribe())
-  }
+  const asking = [two!, three!].map((node) => seeds(node, [peer(1).endpoint]).subscribe(node.peers))
   await Promise.all([one!, two!, three!].map((node) => firstValueFrom(node.ready({ count: 2 }))))
+  // A later round would warn that its seed refuses it, or has closed.
+  for (const rounds of asking) rounds.unsubscribe()
   one!.removePeer(2)
   await expect.poll(() => two!.links.value.get(1)?.reason, PATIENT).toContain('not among the peers')
 
