@@ -34,7 +34,7 @@ export function measure({ ms }) {
     const all = {}
     for (const name of OWN) {
       for (const [load, rate] of Object.entries(await measureLoads(name, world, ms))) {
-        all[`${name}: ${load}`] = rate
+        all[`${name}: ${load}`] = Math.round(rate)
       }
     }
     return all
