@@ -17,6 +17,8 @@ export interface Environment {
   randomBytes?(count: number): Uint8Array
   /** Returns the milliseconds since an arbitrary origin. The clock never goes backwards. */
   monotonicMs(): number
+  /** @internal How late a distant deadline of a link may be, to share a wake-up. Default: 0. */
+  readonly timerSlackMs?: number
   /** Runs `work` after the current task, never synchronously. In production this is a microtask. */
   microtask(work: () => void): void
   /**

@@ -36,6 +36,7 @@ export const systemEnvironment: Environment = {
   random: systemRandom,
   randomBytes: (count) => crypto.getRandomValues(new Uint8Array(count)),
   monotonicMs: runtime.nowMs,
+  timerSlackMs: 100,
   microtask: (work) => runtime.queueMicrotask(work),
   task: (work) => void runtime.setImmediate(work),
   warn: (message) => process.emitWarning(message, 'ClusterWarning'),

@@ -84,8 +84,8 @@ export interface ConnectionHandler {
    */
   queued?(isQueued: boolean): void
   /**
-   * @internal Called when the peer has read part of a frame, so the connection is slow but not
-   *   lost.
+   * @internal Called when a listener has accepted the connection, or has read part of a frame, so
+   *   the connection is slow but not lost.
    */
   progressed?(): void
   /** Called at most once, when frames can be sent. */

@@ -17,3 +17,20 @@ it.each([
   scheduler.flush()
   expect(lags).toEqual([lagMs])
 })
+
+it.each([
+  [[3_001], 3_100],
+  [[3_099], 3_100],
+  [[3_100], 3_100],
+  [[1_999], 1_999],
+  [[3_001, 1_234], 1_234],
+  [[3_001, 3_050], 3_100],
+  [[3_001, 3_150], 3_150],
+])('with slack, the deadlines %j are due at %d', (deadlines, dueMs) => {
+  const [scheduler, times] = [new VirtualTimeScheduler(), [] as number[]]
+  const environment = { scheduler, monotonicMs: () => scheduler.now(), timerSlackMs: 100 }
+  const timer = new DeadlineTimer(environment as never, () => times.push(scheduler.now()), 0)
+  for (const deadlineMs of deadlines) timer.set(deadlineMs)
+  scheduler.flush()
+  expect(times).toEqual([dueMs])
+})

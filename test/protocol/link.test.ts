@@ -323,6 +323,14 @@ describe('a link', () => {
     expect(link.nextTickMs).toBe(100 + LINK_TUNING.probeTimeoutMs)
   })
 
+  it('ticks once per PING while it is idle', () => {
+    const { link } = createOpenLink([1])
+    nowMs = link.nextTickMs
+    expect(types(step(link, { type: 'tick', lagMs: 0 }))).toEqual(['ping'])
+    receive(link, { type: 'pong', token: link.pingToken })
+    expect(link.nextTickMs).toBe(nowMs + LINK_TUNING.idlePingMs)
+  })
+
   it('connects before the back-off has ended when its peer starts, once until WELCOME', () => {
     const { link, sessions } = createOpenLink([1])
     const isDialed = (): boolean =>
@@ -338,6 +346,26 @@ describe('a link', () => {
     receive(link, welcome(link.nonce, report(1, { epoch: sessions[0]!.epoch })))
     step(link, { type: 'closed', reason: 'cut' })
     expect(isDialed()).toBe(true)
+  })
+
+  it.each([
+    ['is not accepted', false, ['peer-started'], 1_000],
+    ['was accepted', false, ['progressed', 'peer-started'], 5_000],
+    ['is accepted later', false, ['peer-started', 'progressed'], 5_000],
+    ['awaits WELCOME', false, ['opened', 'peer-started'], 5_000],
+    ['may have reached an earlier process', true, ['progressed', 'opened', 'peer-started'], 1_000],
+  ] as const)('when its peer calls, limits an attempt that %s', (_, hasMet, events, limitMs) => {
+    nowMs = 0
+    const link = hasMet
+      ? createOpenLink([1]).link
+      : createLink({ cluster: 'lab', to: 2, ...PLAIN_LINK, tuning: LINK_TUNING }, 0)
+    step(link, hasMet ? { type: 'closed', reason: 'cut' } : { type: 'add', session: sessionOf(1) })
+    const startMs = (nowMs = link.redialAtMs)
+    step(link, { type: 'tick', lagMs: 0 })
+    for (const type of events) step(link, { type })
+    expect(link.nextTickMs - startMs).toBe(limitMs)
+    nowMs = link.nextTickMs
+    expect(step(link, { type: 'tick', lagMs: 0 })).toContainEqual({ type: 'dial' })
   })
 
   it('ticks when a queued entry expires', () => {

@@ -123,6 +123,7 @@ export class TestConnection extends CallbackLog {
   readonly frames: Buffer[][] = []
   readonly endpoint: string
   opened = 0
+  progressed = 0
   closed = 0
   reason = ''
   /** The code of the error that it closed with. */
@@ -136,6 +137,7 @@ export class TestConnection extends CallbackLog {
     this.endpoint = endpoint
     this.#connection = insidePortCall(() =>
       transport.connect(endpoint, limits, {
+        progressed: () => void (this.progressed += 1),
         opened: () => {
           this.opened += 1
           this.record('opened')

@@ -146,6 +146,12 @@ describe('a caller', () => {
     )
   })
 
+  it('reports progress when a listener accepts the connection', async () => {
+    const connection = await dialTo(two, (await listen()).binding.endpoint)
+    onTestFinished(() => connection.close())
+    expect(connection.progressed).toBe(1)
+  })
+
   it("refuses another pid's certificate", async () => {
     const { binding } = await listen()
     expect(await refusal(binding.endpoint, { to: 3 })).toContain('of node 1, not of node 3')

@@ -13,6 +13,7 @@ import {
 import { ZmtpClient, nullMechanism } from '../faults/zmtp-client.ts'
 import { descriptorCount, waitForDescriptorCount } from './descriptors.ts'
 import { once } from 'node:events'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { zmqTransport } from '../../src/transports/zmq/zmq-transport.ts'
 
 const ANY_PORT = 'tcp://127.0.0.1:0'
@@ -93,6 +94,12 @@ describe('the ZeroMQ transport', () => {
     for (const socket of sockets) socket.destroy()
   })
 
+  it('reports progress when a listener accepts the connection', async () => {
+    const connection = new TestConnection(transport, await rawServer((socket) => socket.resume()))
+    await connection.waitUntil(() => connection.closed > 0)
+    expect(connection).toMatchObject({ progressed: 1, opened: 0 })
+  })
+
   it('ends a connection that is silent after the handshake', async () => {
     const quick = zmqTransport({ heartbeatMs: 50, heartbeatTimeoutMs: 100 })
     const binding = tracked(await bindTo(quick, ANY_PORT))
@@ -103,6 +110,27 @@ describe('the ZeroMQ transport', () => {
     await once(silent.resume(), 'close')
     await sendHello(binding, connection)
     expect(binding.frames).toHaveLength(1)
+  })
+
+  it('keeps a connection whose PINGs wait behind data on a slow link', async () => {
+    const quick = zmqTransport({ heartbeatMs: 300, heartbeatTimeoutMs: 600 })
+    const binding = tracked(await bindTo(quick, ANY_PORT))
+    const slowLink = await rawServer(async (caller) => {
+      const listener = connect(Number(new URL(binding.endpoint).port), '127.0.0.1').setNoDelay()
+      listener.on('error', () => undefined).on('close', () => caller.destroy()).pipe(caller)
+      caller.on('readable', () => undefined)
+      while (!caller.destroyed) {
+        await sleep(20)
+        if (caller.readableLength > 0) listener.write(caller.read(Math.min(caller.readableLength, 1_000)))
+      }
+    })
+    const connection = tracked(await dialTo(quick, slowLink))
+    for (let count = 0; count < 100; count++) connection.send(Buffer.alloc(1_000))
+    await Promise.race([
+      binding.waitUntil(() => binding.frames.length === 100),
+      connection.waitUntil(() => connection.closed > 0),
+    ])
+    expect(connection.reason).toBe('')
   })
 
   it('disconnects a caller of another protocol instead of reading it as ZMTP 1.0', async () => {

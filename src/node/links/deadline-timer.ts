@@ -2,6 +2,9 @@
 import type { Environment } from '../../ports/environment.ts'
 import type { Subscription } from 'rxjs'
 
+/** A nearer deadline is kept exactly. */
+const SLACK_FROM_MS = 2_000
+
 /** Calls `onDue` once the deadline has passed. */
 export class DeadlineTimer<Context> {
   readonly #environment: Environment
@@ -35,11 +38,11 @@ export class DeadlineTimer<Context> {
     this.#deadlineMs = deadlineMs
     if (deadlineMs >= this.#timerDueMs) return
     // A deadline that had passed before it was set shows no stall. An overdue timer does.
-    const earliestMs = Math.min(this.#environment.monotonicMs(), this.#timerDueMs)
-    this.#deadlineMs = Math.max(deadlineMs, earliestMs)
-    if (this.#deadlineMs === this.#timerDueMs) return
+    const nowMs = this.#environment.monotonicMs()
+    this.#deadlineMs = Math.max(deadlineMs, Math.min(nowMs, this.#timerDueMs))
+    if (this.#dueMs(nowMs) >= this.#timerDueMs) return
     this.#timer?.unsubscribe()
-    this.#start()
+    this.#start(nowMs)
   }
 
   cancel(): void {
@@ -48,18 +51,26 @@ export class DeadlineTimer<Context> {
     this.#deadlineMs = Infinity
   }
 
-  #start(): void {
-    this.#timerDueMs = this.#deadlineMs
-    if (this.#deadlineMs === Infinity) return
-    const delayMs = Math.max(0, Math.ceil(this.#deadlineMs - this.#environment.monotonicMs()))
+  /** Waking the process costs more than a PING, so idle links send theirs together. */
+  #dueMs(nowMs: number): number {
+    const { timerSlackMs = 0 } = this.#environment
+    if (timerSlackMs === 0 || this.#deadlineMs - nowMs < SLACK_FROM_MS) return this.#deadlineMs
+    return Math.ceil(this.#deadlineMs / timerSlackMs) * timerSlackMs
+  }
+
+  #start(nowMs: number): void {
+    this.#timerDueMs = this.#dueMs(nowMs)
+    if (this.#timerDueMs === Infinity) return
+    const delayMs = Math.max(0, Math.ceil(this.#timerDueMs - nowMs))
     this.#timer = this.#environment.scheduler.schedule<DeadlineTimer<Context>>(fire, delayMs, this)
   }
 
   fire(): void {
-    const lateMs = this.#environment.monotonicMs() - this.#deadlineMs
+    const nowMs = this.#environment.monotonicMs()
+    const lateMs = nowMs - this.#deadlineMs
     this.#timerDueMs = Infinity
     if (lateMs < 0) {
-      this.#start()
+      this.#start(nowMs)
       return
     }
     this.#deadlineMs = Infinity

@@ -202,6 +202,7 @@ export function sendLeave(link: Link, effects: LinkEffect[]): void {
 export function dial(link: Link, context: StepContext, effects: LinkEffect[]): void {
   if (link.isPeerWaiting) link.earlyDialAtMs = context.nowMs + link.tuning.restartMs
   link.isPeerWaiting = false
+  link.isAccepted = false
   link.phase = 'dialing'
   link.connectDeadlineMs = context.nowMs + link.tuning.connectTimeoutMs
   effects.push({ type: 'dial' })

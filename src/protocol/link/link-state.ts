@@ -52,6 +52,8 @@ export interface Link {
   redialAtMs: number
   /** Whether the peer has called since the last attempt began: the next needs no back-off. */
   isPeerWaiting: boolean
+  /** Whether a listener has accepted the connection of the last attempt. */
+  isAccepted: boolean
   /** The earliest time of an attempt without back-off. */
   earlyDialAtMs: number
   /** Whether the listener is superseded, and only its last answers are awaited. */
@@ -205,6 +207,7 @@ export function createLink(
     saidBye: false,
     attempts: 0,
     isPeerWaiting: false,
+    isAccepted: false,
     earlyDialAtMs: nowMs,
     isLeaving: false,
     redialAtMs: nowMs,

@@ -29,7 +29,7 @@ import {
 } from './handshake.ts'
 import { earlierDeadlineMs, nextDeadlineMs, phaseDeadlineMs, checkUnread, tick } from './timers.ts'
 import { describeUnknownKey, knowsListener } from './listener-key.ts'
-import { leaveSuperseded, onPeerStarted } from './peer-started.ts'
+import { leaveSuperseded, onAccepted, onPeerStarted } from './peer-started.ts'
 import { flush, markReady } from './send.ts'
 import { onAcknowledged, onAnswer } from './answers.ts'
 
@@ -37,8 +37,10 @@ import { onAcknowledged, onAnswer } from './answers.ts'
 export const stepLink: Step<Link, LinkEvent, LinkEffect> = (link, event, context) => {
   const effects: LinkEffect[] = []
   applyEvent(link, event, context, effects)
-  // A link may carry hundreds of sessions: check all of them only if all may have changed.
-  const checkAll = link.allDirty || event.type === 'tick'
+  // A link may carry hundreds of sessions: check all of them only if all may have changed, or after
+  // PONG, so that an idle link sleeps until its next PING.
+  const isPong = event.type === 'frame' && event.frame.type === 'pong'
+  const checkAll = link.allDirty || event.type === 'tick' || isPong
   const changed = event.type === 'flush' ? event.sessions : link.dirty
   if (!checkAll)
     link.nextTickMs = Math.min(link.nextTickMs, earlierDeadlineMs(link, changed, context.nowMs))
@@ -81,6 +83,7 @@ function applyEvent(
       return
     case 'opened':
       if (link.phase !== 'dialing') return
+      link.isAccepted = true
       link.connectionKey = event.connectionKey
       sendHello(link, context, effects)
       return
@@ -95,6 +98,7 @@ function applyEvent(
       return
     case 'progressed':
       link.progressMs = context.nowMs
+      if (link.phase === 'dialing') onAccepted(link, context)
       return
     case 'main-link':
       if (event.session.mainReceiver === undefined) leaveSuperseded(link, context, effects)

@@ -4,7 +4,7 @@ import type { OutboundSession } from '../session/outbound-session.ts'
 import type { StepContext } from '../step.ts'
 import type { Link, LinkEffect } from './link-state.ts'
 import { isSuperseded } from '../session/succession.ts'
-import { describeRestart, dial, disconnect } from './handshake.ts'
+import { describeRestart, dial, disconnect, restartTimeout } from './handshake.ts'
 import { sendPing } from './timers.ts'
 
 /** Returns whether a newer process of the peer is connected to the local node of a session. */
@@ -33,9 +33,26 @@ export function onPeerStarted(link: Link, context: StepContext, effects: LinkEff
   if (link.phase === 'disconnected') {
     link.redialAtMs = Math.min(link.redialAtMs, Math.max(nowMs, link.earlyDialAtMs))
     if (link.redialAtMs <= nowMs) dial(link, context, effects)
-  } else if (link.connectDeadlineMs < Infinity) {
+  } else if (link.connectDeadlineMs < Infinity && mayMissPeer(link)) {
     link.connectDeadlineMs = Math.min(link.connectDeadlineMs, nowMs + link.tuning.restartMs)
   }
+}
+
+/** Gives an attempt its whole time limit once a listener has accepted it. */
+export function onAccepted(link: Link, context: StepContext): void {
+  if (link.isAccepted) return
+  link.isAccepted = true
+  if (link.isPeerWaiting) restartTimeout(link, false, context)
+}
+
+/**
+ * Returns whether the attempt may wait for a lost host or an earlier process. Otherwise the peer is
+ * only slow, as when a large cluster starts, and another attempt would add to its load.
+ */
+function mayMissPeer({ isAccepted, sessions }: Link): boolean {
+  if (!isAccepted) return true
+  for (const { receiver } of sessions.values()) if (receiver !== undefined) return true
+  return false
 }
 
 /**

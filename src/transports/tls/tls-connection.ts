@@ -88,6 +88,7 @@ export class TlsConnection implements Connection {
     })
     this.#socket = socket.setNoDelay()
     socket.on('error', (error: Error) => this.#onError(error))
+    socket.once('connect', () => callHandler(() => this.#handler.progressed?.()))
     socket.once('secureConnect', () => this.#onSecure(socket))
     this.#handshakeTimer = new TickTimer(handshakeMs, HANDSHAKE_TICKS, () =>
       this.#fail('ETIMEDOUT', `did not finish the TLS handshake within ${handshakeMs / 1_000} s`),

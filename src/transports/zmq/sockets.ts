@@ -22,7 +22,7 @@ export interface ZmqTuning {
   readonly connectMs: number
   /** ZMQ_HANDSHAKE_IVL: for the ZMTP handshake. */
   readonly handshakeMs: number
-  /** ZMQ_HEARTBEAT_IVL: each end sends a ZMTP PING at least this often. */
+  /** A caller sends a ZMTP PING at least this often. */
   readonly heartbeatMs: number
   /**
    * A connection is lost after a silence of this and `heartbeatMs`. The largest part must arrive
@@ -77,10 +77,16 @@ const ROUTING_ID_BYTES = 16
 const CURVE_PART_BYTES = 8 + 8 + 1 + 16
 
 /**
- * libzmq counts its timeout from a PING, not from the last traffic. A caller sends this many per
- * `heartbeatMs`, so that its link is down about a second after the limit at most.
+ * The PINGs of a caller per `heartbeatMs`. libzmq counts its timeout from a PING, not from the last
+ * traffic, so a link goes down up to one interval late. More would make idle links costly.
  */
-const CALLER_PINGS = 3
+const CALLER_PINGS = 2
+
+/**
+ * The PINGs of a listener per limit of silence. They are all that a caller hears while its own wait
+ * behind DATA on a slow link, and a caller of 0.3.0 gives up after 6 s.
+ */
+const LISTENER_PINGS = 2
 
 /** A relayed handshake has its time limit once for each of its steps. */
 const RELAYED_HANDSHAKE_FACTOR = 6
@@ -214,7 +220,7 @@ export class Sockets {
       sendHighWaterMark: ROUTER_SEND_HWM,
       receiveHighWaterMark: NO_HWM,
       handshakeInterval: handshakeMs,
-      heartbeatInterval: heartbeatMs,
+      heartbeatInterval: Math.ceil((heartbeatMs + heartbeatTimeoutMs) / LISTENER_PINGS),
       heartbeatTimeout: heartbeatMs + heartbeatTimeoutMs,
       maxMessageSize: maxMessageSize(options),
       ...(options.security === undefined

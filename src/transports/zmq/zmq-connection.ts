@@ -146,7 +146,8 @@ export class ZmqConnection implements Connection {
     switch (event.type) {
       case 'connect':
         this.#tcpConnected = true
-        return this.#startHandshakeTimer()
+        this.#startHandshakeTimer()
+        return callHandler(() => this.#handler.progressed?.())
       case 'handshake':
         return this.#onHandshake()
       case 'close':
