@@ -3,8 +3,8 @@ import { RingQueue } from '../base/ring-queue.ts'
 import { type Environment, TASK_MS_MAX, runTask } from '../ports/environment.ts'
 
 /**
- * What a handler does after its first `await` cannot be timed when it starts, so each start counts
- * as this share of the slice.
+ * What a handler does after its first `await` cannot be timed when it starts, so a slice also ends
+ * after this many starts.
  */
 const STARTS_PER_SLICE = 32
 /** The clock is read after the first value, then after two more, up to this many. */
@@ -24,6 +24,7 @@ export class Pace {
   readonly #environment: PaceEnvironment
   readonly #jobs = new RingQueue<() => void>()
   #sinceMs = -Infinity
+  #starts = 0
   #valuesPerRead = 1
   #untilRead = 1
   #isTurnDue = false
@@ -38,14 +39,14 @@ export class Pace {
   /** Returns whether new work may start now. If not, `defer` it. */
   begin(): boolean {
     if (this.isOver || (this.#jobs.length > 0 && !this.#isInJob)) return false
-    this.#sinceMs -= TASK_MS_MAX / STARTS_PER_SLICE
+    this.#starts++
     this.#valuesPerRead = this.#untilRead = 1
     return true
   }
 
   /** Takes back what `begin` has counted, for work that has ended at once and so was timed. */
   refund(): void {
-    this.#sinceMs += TASK_MS_MAX / STARTS_PER_SLICE
+    this.#starts--
   }
 
   /** Counts one value. @returns whether another may follow */
@@ -53,7 +54,7 @@ export class Pace {
     if (--this.#untilRead > 0 || this.isOver) return !this.isOver
     this.#untilRead = this.#valuesPerRead = Math.min(2 * this.#valuesPerRead, VALUES_PER_READ_MAX)
     const nowMs = this.#environment.monotonicMs()
-    if (nowMs - this.#sinceMs < TASK_MS_MAX) return true
+    if (nowMs - this.#sinceMs < TASK_MS_MAX && this.#starts < STARTS_PER_SLICE) return true
     if (this.#isTurnDue) this.isOver = true
     else this.#askForTurn(nowMs)
     return !this.isOver
@@ -67,6 +68,7 @@ export class Pace {
 
   #askForTurn(nowMs: number): void {
     this.#sinceMs = nowMs
+    this.#starts = 0
     this.#isTurnDue = true
     runTask(this.#environment, this.#turn)
   }

@@ -27,13 +27,14 @@ import { ClusterError } from '../model/cluster-error.ts'
 import type { EnvelopeHeaders } from '../model/envelope.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
 import { TIMER_MS_MAX } from '../ports/long-timer.ts'
-import { currentContext } from '../ports/subscriber-context.ts'
+import { CapturedContext } from '../ports/subscriber-context.ts'
 import { defaultScheduler } from '../ports/system.ts'
-import type { FailOperation } from '../ports/diagnostics.ts'
+import { type FailOperation, OPERATIONS } from '../ports/diagnostics.ts'
 import { traceCall } from '../messaging/trace-calls.ts'
 import { logToNest } from './log-to-nest.ts'
 import { EventWindow } from './event-window.ts'
 import { usersOf } from './node-users.ts'
+import { PatternMeters } from './pattern-meters.ts'
 import { callerError, endsWithError, replyReader } from './replies.ts'
 import {
   type Packet,
@@ -88,6 +89,7 @@ export class ClusterClient extends ClientProxy {
   readonly #logger = new Logger('ClusterClient')
   readonly #options: ClusterClientOptions
   readonly #service: Service
+  readonly #meters: PatternMeters
   readonly #target = oneOf()
   readonly #timing: Timing
   readonly #policy: CallPolicy
@@ -106,10 +108,16 @@ export class ClusterClient extends ClientProxy {
     const { service, timeoutMs = 5_000, graceMs = 0 } = options
     this.#options = options
     this.#service = defineService(service)
+    this.#meters = new PatternMeters(options.node, 'caller', service)
     this.#timing = { timeoutMs, graceMs }
     // A handler that blocks its event loop cannot accept its call, and may take any time.
     const outlastsTimeout = options.timeoutMs === undefined
-    this.#policy = { waitsIfBusy: true, outlastsTimeout, isFailure: endsWithError }
+    this.#policy = {
+      waitsIfBusy: true,
+      outlastsTimeout,
+      isFailure: endsWithError,
+      needsContext: false,
+    }
     logToNest(options.node)
   }
 
@@ -168,10 +176,10 @@ export class ClusterClient extends ClientProxy {
 
   protected publish(packet: ReadPacket, callback: (packet: WritePacket) => void): () => void {
     // One value of the stream holds many replies.
-    const context = currentContext()
+    const context = new CapturedContext()
     const pattern = routeOf(packet)
     const text = textOf(pattern, packet)
-    const meter = this.#meterOf('request', pattern)
+    const meter = this.#meters.of('request', pattern)
     const startMs = meter.start()
     let answeredMs: number | undefined
     let failure: Error | undefined
@@ -182,7 +190,8 @@ export class ClusterClient extends ClientProxy {
         failure = callerError(reply.err)
         failSpan?.(failure)
       }
-      context.runInAsyncScope(() => callback(reply))
+      if (reply.isDisposed === true) context.runLast(() => callback(reply))
+      else context.call(callback, undefined, reply)
     }
     const replies = this.#call(pattern, text, meter, (fail) => (failSpan = fail))
     const call = replies.subscribe(replyReader(onReply))
@@ -199,7 +208,7 @@ export class ClusterClient extends ClientProxy {
   protected async dispatchEvent<T>(packet: ReadPacket): Promise<T> {
     const pattern = routeOf(packet)
     const text = textOf(pattern, packet, true)
-    const meter = this.#meterOf('event', pattern)
+    const meter = this.#meters.of('event', pattern)
     const startMs = meter.start()
     try {
       if (this.#options.fanOut === true) await this.#fanOut(text)
@@ -232,10 +241,6 @@ export class ClusterClient extends ClientProxy {
     return (this.#usedFlow ??= flowOf('ClusterClient', this.#options.node))
   }
 
-  #meterOf(kind: 'request' | 'event', pattern: string): CallMeter {
-    return this.#flow.meters.of('caller', kind, `${this.#options.service}/${pattern}`)
-  }
-
   /** @param onTraced gets what marks the span as failed, because an exception arrives as a value */
   #call(
     pattern: string,
@@ -255,7 +260,15 @@ export class ClusterClient extends ClientProxy {
       fail?: FailOperation,
     ): Observable<unknown> => {
       onTraced?.(fail)
-      return this.#flow.calls.call(callSetup(request, headers, this.#timing, this.#policy, meter))
+      // A span ends in its own context.
+      const policy = fail === undefined ? this.#policy : { ...this.#policy, needsContext: true }
+      return this.#flow.calls.call(
+        callSetup(this.#service, request, headers, this.#timing, policy, meter),
+      )
+    }
+    // A request is subscribed to once, at once.
+    if (onTraced !== undefined && !OPERATIONS.request.hasSubscribers) {
+      return call(undefined) as Observable<string>
     }
     return traceCall(node, request, call, `${service}/${pattern}`) as Observable<string>
   }

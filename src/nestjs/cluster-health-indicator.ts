@@ -79,7 +79,7 @@ export class ClusterHealthIndicator {
   /** Emits why the service is down, or undefined. */
   #ping(service: string, timeoutMs: number = TIMEOUT_MS): Observable<string | undefined> {
     const node = this.#node
-    const { stream } = defineService(service)
+    const defined = defineService(service)
     const { calls } = flowOf('pingCheck', node)
     const value = JSON.stringify({ pattern: PING } satisfies Packet)
     let problem = `node ${node.pid} is closed`
@@ -87,8 +87,9 @@ export class ClusterHealthIndicator {
     const ask = (target: Pid, index: number, { length }: readonly Pid[]): Observable<unknown> =>
       timer(index * Math.min(STAGGER_MS, timeoutMs / 2 / length), defaultScheduler).pipe(
         switchMap(() => {
-          const request = { target, name: stream.name, value }
-          return calls.call(callSetup(request, undefined, { timeoutMs, graceMs: 0 }))
+          return calls.call(
+            callSetup(defined, { target, value }, undefined, { timeoutMs, graceMs: 0 }),
+          )
         }),
         catchError((error: unknown) => {
           problem = `no instance of "${service}" is responding: ${messageOf(error)}`
@@ -96,7 +97,7 @@ export class ClusterHealthIndicator {
         }),
       )
     const silence = `no instance of "${service}" answered within ${timeoutMs} ms`
-    return providers(node, stream).pipe(
+    return providers(node, defined.stream).pipe(
       take(1),
       switchMap((pids) => {
         problem = `no reachable node offers the service "${service}"`

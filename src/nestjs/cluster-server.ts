@@ -25,7 +25,7 @@ import {
 } from 'rxjs'
 import { promiseOf } from '../base/promise-of.ts'
 import { messageOf } from '../base/thrown-text.ts'
-import { type CallMeter, type CallMeters, OTHER } from '../flow/call-meters.ts'
+import { type CallMeter, OTHER } from '../flow/call-meters.ts'
 import { flowOf } from '../flow/flow.ts'
 import { observe } from '../flow/observe.ts'
 import { oneOf } from '../flow/one-of.ts'
@@ -38,7 +38,7 @@ import type { ClusterNode } from '../node/cluster-node.ts'
 import { CallContext } from '../messaging/handler-context.ts'
 import { invalidRequest } from '../messaging/reply-error.ts'
 import { traceHandler } from '../messaging/trace-calls.ts'
-import type { FailOperation } from '../ports/diagnostics.ts'
+import { type FailOperation, OPERATIONS } from '../ports/diagnostics.ts'
 import type { HandlerContext } from '../ports/flow-port.ts'
 import { TIMER_MS_MAX } from '../ports/long-timer.ts'
 import { defaultScheduler } from '../ports/system.ts'
@@ -49,6 +49,7 @@ import { handOverEvents } from './hand-over-events.ts'
 import { HandledCall } from './handled-call.ts'
 import { logToNest } from './log-to-nest.ts'
 import { usersOf } from './node-users.ts'
+import { PatternMeters } from './pattern-meters.ts'
 import { INTERNAL_ERROR, ReplyWriter } from './replies.ts'
 import { PING, type Packet, SERVICE_RULES, defineService, parsePacket } from './service.ts'
 
@@ -99,10 +100,10 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
   readonly #running = new BehaviorSubject(0)
   readonly #events = new Set<Subscription>()
   readonly #queues: EventQueues
+  readonly #meters: PatternMeters
   readonly #drain = new Subject<void>()
   readonly #log = (error: unknown): void => this.logger.error(error)
   #serving = Subscription.EMPTY
-  #meters: CallMeters | undefined
   #dropped = 0
   #closed: Promise<void> | undefined
 
@@ -112,6 +113,7 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
     checkOptions('ClusterServer', options, OPTIONS)
     this.#options = options
     this.#queues = new EventQueues(options.maxConcurrentEvents ?? 1_000)
+    this.#meters = new PatternMeters(options.node, 'provider', options.service)
     logToNest(options.node)
   }
 
@@ -119,11 +121,11 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
   listen(callback: (error?: unknown) => void): void {
     const { node, service } = this.#options
     if (node.isClosing) return callback(new ClusterError('CLOSED', `node ${node.pid} was closed`))
-    const { stream, topic } = defineService(service)
+    const { called, topic } = defineService(service)
     const until = merge(this.#drain, node.closing)
     const ready = new ReplaySubject<void>(1)
     const calls = flowOf('ClusterServer', node).providers.provide({
-      name: `stream ${stream.name}`,
+      name: called,
       isRequest: false,
       offer: true,
       defersAccept: true,
@@ -153,7 +155,7 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
     if (serving.closed) return
     // A counter that first appears with a failure shows no increase.
     for (const [pattern, handler] of this.messageHandlers) {
-      this.#meterOf(handler.isEventHandler ? 'event' : 'request', this.#nameOf(pattern, handler))
+      this.#meterOf(handler.isEventHandler ? 'event' : 'request', pattern, handler)
     }
     this.#serving = serving
     this.#closed = undefined
@@ -233,10 +235,9 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
     }
     const handler = this.#handlerOf(pattern)
     if (handler === null && pattern === PING) return of('[{}]')
-    const name = this.#nameOf(pattern, handler)
     const answer = (failSpan?: FailOperation): Observable<string> =>
       new Observable((subscriber) => {
-        const call = new HandledCall(this.#meterOf('request', name), request)
+        const call = new HandledCall(this.#meterOf('request', pattern, handler), request)
         const replies = new ReplyWriter(subscriber, (error) => {
           this.#log(error)
           call.fail(error)
@@ -249,7 +250,8 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
         const context = new ClusterContext([request.pid, pattern, metadata, served])
         void this.#run(handler, data, context, call, subscriber)
       })
-    return traceHandler(node, request, answer, name)
+    if (!OPERATIONS.reply.hasSubscribers) return answer()
+    return traceHandler(node, request, answer, this.#nameOf(pattern, handler))
   }
 
   /** An event outlives its sender, also while it waits. */
@@ -257,7 +259,7 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
     const { service } = this.#options
     const { pid } = request
     const handler = this.#handlerOf(packet.pattern)
-    const call = new HandledCall(this.#meterOf('event', this.#nameOf(packet.pattern, handler)))
+    const call = new HandledCall(this.#meterOf('event', packet.pattern, handler))
     if (handler === null) {
       const problem = `service "${service}" has no handler for the pattern "${packet.pattern}"`
       this.#log(problem)
@@ -280,9 +282,8 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
     return `${this.#options.service}/${handler === null ? OTHER : pattern}`
   }
 
-  #meterOf(kind: 'request' | 'event', name: string): CallMeter {
-    this.#meters ??= flowOf('ClusterServer', this.#options.node).meters
-    return this.#meters.of('provider', kind, name)
+  #meterOf(kind: 'request' | 'event', pattern: string, handler: MessageHandler | null): CallMeter {
+    return this.#meters.of(kind, handler === null ? OTHER : pattern)
   }
 
   /** Logs once a second at most, because a burst would flood the log. */

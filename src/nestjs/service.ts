@@ -26,6 +26,8 @@ export interface Packet {
 export interface Service {
   readonly stream: StreamDefinition<typeof isText, typeof isText>
   readonly topic: TopicDefinition<typeof isText>
+  /** The name of the stream among all calls. */
+  readonly called: string
 }
 
 /** How long a call waits for an instance, and how long it survives the loss of its connection. */
@@ -55,12 +57,14 @@ export function defineService(service: string): Service {
   return {
     stream: { kind: 'stream', name, request: isText, value: isText },
     topic: { kind: 'topic', name, value: isText },
+    called: `stream ${name}`,
   }
 }
 
 /** Returns a call of a service's stream. */
 export function callSetup(
-  { target, name, value }: Omit<FlowRequest, 'headers'>,
+  { called }: Service,
+  { target, value }: Pick<FlowRequest, 'target' | 'value'>,
   headers: EnvelopeHeaders | undefined,
   { timeoutMs, graceMs }: Timing,
   policy?: CallPolicy,
@@ -68,7 +72,7 @@ export function callSetup(
 ): CallSetup {
   return {
     target,
-    name: `stream ${name}`,
+    name: called,
     value,
     headers,
     timeoutMs,

@@ -48,12 +48,16 @@ export function contextForOneRun(): Context {
   return copyOfCurrent()
 }
 
+/** For work that needs no particular context, or enters one itself. */
+export const ANY_CONTEXT: Context = { runInAsyncScope: (work) => work() }
+
 /** A reusable copy costs as much as this many single ones, and most contexts run once or twice. */
 const SINGLE_COPIES_MAX = 8
 
 const copyOfCurrent = (): AsyncResource => new AsyncResource('rx-cluster')
 
-class CapturedContext implements Context {
+/** The present context, for any number of runs. */
+export class CapturedContext implements Context {
   readonly #original = copyOfCurrent()
   #singleCopies = 0
   #reusable: ReusableCopy | undefined = undefined
@@ -73,7 +77,7 @@ class CapturedContext implements Context {
   }
 
   /** No run follows that could inherit anything. */
-  protected runLast(work: () => void): void {
+  runLast(work: () => void): void {
     this.#original.runInAsyncScope(work)
   }
 }

@@ -177,13 +177,17 @@ export class HandlerRun {
     if (OPERATIONS.reply.hasSubscribers) {
       const replies = (): Observable<unknown> =>
         this.#repliesOf(project(request, this.#index++, stream.context), request, stream)
-      return this.#firstOf(traceHandler(mailbox, request, replies, definition.name), request)
+      return this.#firstOf(
+        traceHandler(mailbox, request, replies, definition.name),
+        request,
+        stream,
+      )
     }
     try {
       const result = project(request, this.#index++, stream.context)
       if (result instanceof Promise) this.#await(result, request, stream)
       else if (!isInput(result)) this.#reply(result, request, stream)
-      else return this.#firstOf(this.#repliesOf(result, request, stream), request)
+      else return this.#firstOf(this.#repliesOf(result, request, stream), request, stream)
     } catch (error) {
       this.#fail(error, request, stream)
     }
@@ -223,7 +227,14 @@ export class HandlerRun {
     return sourceOf(result, stream, (error) => this.#onFailed(request, error))
   }
 
-  #firstOf(replies: Observable<unknown>, request: Envelope): Observable<unknown> {
+  #firstOf(
+    replies: Observable<unknown>,
+    request: Envelope,
+    stream: ServedStream,
+  ): Observable<unknown> {
+    stream.onFailed = (error, isLate) => {
+      if (isLate) this.#onFailed(request, error)
+    }
     let sent: OutgoingEnvelope | undefined
     return replies.pipe(
       take(1),

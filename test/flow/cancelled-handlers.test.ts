@@ -1,6 +1,6 @@
 /** Async handlers whose callers have left, on the memory transport. */
 import { PassThrough } from 'node:stream'
-import { firstValueFrom } from 'rxjs'
+import { NEVER, finalize, firstValueFrom } from 'rxjs'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import * as rx from '../../src/index.ts'
 import { Anything, Work, see } from './cluster.ts'
@@ -85,4 +85,15 @@ it('a quiet ReadableStream is cancelled when its subscriber leaves', async () =>
   rx.serve(two, Anything, open).subscribe()
   expect(await firstValueFrom(rx.observe(one, 2, Anything, 0))).toBe(1)
   await until(() => expect(cancel).toHaveBeenCalledOnce())
+})
+
+it.each(['stream', 'request'])('the error of a %s whose teardown throws is reported', async (kind) => {
+  const [error, failed] = [new Error('teardown'), vi.fn()]
+  const handler = vi.fn(() => NEVER.pipe(finalize(() => { throw error })))
+  if (kind === 'stream') rx.serve(two, Anything, handler, { failed }).subscribe()
+  else rx.handle(two, Work, handler, { offer: true, failed }).subscribe()
+  const call = see(kind === 'stream' ? rx.observe(one, 2, Anything, 0) : rx.request(one, rx.oneOf(), Work, 0))
+  await until(() => expect(handler).toHaveBeenCalled())
+  call.subscription?.unsubscribe()
+  await until(() => expect(failed.mock.calls).toMatchObject([[{ error }]]))
 })

@@ -5,7 +5,12 @@ import type { Pid } from '../../model/pid.ts'
 import type { Decode } from '../../messaging/decode-with.ts'
 import type { EncodedMessage } from '../../ports/codec.ts'
 import type { FlowRequest } from '../../ports/flow-port.ts'
-import { type Context, contextForOneRun, currentContext } from '../../ports/subscriber-context.ts'
+import {
+  ANY_CONTEXT,
+  type Context,
+  contextForOneRun,
+  currentContext,
+} from '../../ports/subscriber-context.ts'
 import type { Association } from '../association/association.ts'
 import { type Bytes, type CellCodec, CellQueue } from '../association/cells.ts'
 import { MESSAGE, tryDecode } from '../association/packet.ts'
@@ -55,6 +60,8 @@ export interface CallPolicy {
   readonly waitsIfBusy: boolean
   /** Whether `timeoutMs` limits only the search for a provider. */
   readonly outlastsTimeout: boolean
+  /** Whether the subscriber relies on the context of its subscription. */
+  readonly needsContext: boolean
   /** Returns whether an encoded value reports an error of the handler. */
   isFailure(cell: Bytes): boolean
 }
@@ -119,7 +126,7 @@ export class Call {
     this.subscriber = subscriber
     this.request = request
     this.#parts = parts
-    this.context = setup.decode === undefined ? contextForOneRun() : currentContext()
+    this.context = contextOf(setup)
     this.#limit = setup.demand
     this.#byteLimit = setup.demandBytes
     if (setup.valve !== undefined) subscriber.add(() => setup.valve?.waiting.delete(this.#onValve))
@@ -285,4 +292,9 @@ export class Call {
     this.#byteLimit = byteLimit
     this.association?.send([MESSAGE.demand, this.id, limit, byteLimit])
   }
+}
+
+function contextOf({ decode, policy }: CallSetup): Context {
+  if (policy?.needsContext === false) return ANY_CONTEXT
+  return decode === undefined ? contextForOneRun() : currentContext()
 }

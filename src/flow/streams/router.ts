@@ -97,9 +97,9 @@ export class Router implements RecordIndex {
       this.#inLine.add(offer)
     } else if (outcome === 'refused') this.#pause(offer)
     else {
-      const nowMs = this.#mesh.environment.monotonicMs()
-      const { startMs, answeredMs = nowMs } = call
-      if (outcome === 'failed') offer.failed(nowMs)
+      const { environment } = this.#mesh
+      const { startMs, answeredMs = environment.monotonicMs() } = call
+      if (outcome === 'failed') offer.failed(environment.monotonicMs())
       if (offer.isRefusing) this.#resume(offer)
       // Some keys fail or take longer than others, whichever provider has them.
       if (typeof target === 'number' || target.key !== undefined) return

@@ -1,5 +1,5 @@
 /** The provider's end of one stream: buffers encoded values, and sends them as demand allows. */
-import { type Observable, Subject, type Unsubscribable, takeUntil } from 'rxjs'
+import { Observable, type Unsubscribable, UnsubscriptionError } from 'rxjs'
 import type { ChurnMap } from '../../base/churn-map.ts'
 import type { ReplyError } from '../../model/envelope.ts'
 import type { Pausable } from '../../operators/bounded-merge-map.ts'
@@ -80,7 +80,7 @@ export class ServedStream implements Writer, Demand {
   readonly setup: ServedSetup
   readonly #peer: ServedPeer
   readonly #queue = new CellQueue()
-  #stop: Subject<void> | undefined
+  #source: Unsubscribable | undefined
   #phase: 'running' | 'ending' | 'ended' | 'released' = 'running'
   #error: ReplyError | undefined
   /** Why the provider has given up, if it has. */
@@ -149,14 +149,14 @@ export class ServedStream implements Writer, Demand {
   }
 
   start(source: Observable<unknown>): void {
-    // `takeUntil` also stops a source that emits before `subscribe` returns.
-    const subscription = source.pipe(takeUntil((this.#stop = new Subject()))).subscribe({
+    // The subscriber also stops a source that emits before `subscribe` returns.
+    new Observable((subscriber) => void source.subscribe((this.#source = subscriber))).subscribe({
       next: (value) => this.#next(value),
       error: (error: unknown) => this.fail(error),
       complete: () => this.#complete(),
     })
     // The handler of a request may have ended its own call before it returned the source.
-    if (!this.isRunning) subscription.unsubscribe()
+    if (!this.isRunning) this.#unsubscribe()
   }
 
   /** Sends the only value and the end, in place of `start`. */
@@ -367,8 +367,17 @@ export class ServedStream implements Writer, Demand {
     this.setup.context.runInAsyncScope(() => {
       // First, so that a generator's `finally` sees it.
       this.context.abort()
-      this.#stop?.next()
+      this.#unsubscribe()
     })
+  }
+
+  #unsubscribe(): void {
+    try {
+      this.#source?.unsubscribe()
+    } catch (thrown) {
+      const errors = thrown instanceof UnsubscriptionError ? thrown.errors : [thrown]
+      for (const error of errors) this.onFailed?.(error, true)
+    }
   }
 
   #settle(): void {
