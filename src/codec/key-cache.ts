@@ -55,6 +55,7 @@ export function slotIndex(source: Uint8Array, start: number, end: number): numbe
   if (start === end) return 0
   const first = source[start] as number
   const middle = source[(start + end) >>> 1] as number
-  const last = source[end - 1] as number
-  return ((end - start) * 31 + first * 7 + middle * 17 + last * 131) & (SLOT_COUNT - 1)
+  // Two bytes of the end, where numbered names differ.
+  const tail = (source[Math.max(start, end - 2)] as number) * 10 + (source[end - 1] as number)
+  return ((end - start) * 31 + first * 7 + middle * 17 + tail * 131) & (SLOT_COUNT - 1)
 }

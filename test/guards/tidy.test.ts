@@ -60,7 +60,7 @@ const PLAIN_ERRORS_ALLOWED = new Set([
   'src/codec/decoder.ts',
   'src/base/frozen-map.ts',
   // Bugs of the library itself.
-  'src/protocol/wire/value-cache.ts',
+  'src/protocol/wire/id-cache.ts',
   'src/testing/replay/replay-world.ts',
   'src/testing/explore/shrink.ts',
   'src/testing/explore/runs.ts',

@@ -184,9 +184,11 @@ export class LinkDriver implements ConnectionHandler {
 
   /** The peer has called. @param isOther whether a session is established with another process */
   peerStarted(isOther = false): void {
-    // Hundreds of nodes in a process learn it of each other, mostly while their links are open.
-    const { phase, isPeerWaiting } = this.#link
+    // Hundreds of nodes in a process learn it of each other, mostly while their links are open or
+    // in their first handshake.
+    const { phase, attempts, isPeerWaiting } = this.#link
     if (phase === 'open' ? !isOther : isPeerWaiting) return
+    if (phase === 'handshake' && attempts === 0 && !isOther) return
     this.#keys.tryAll()
     this.#queue.run({ type: 'peer-started' })
   }
@@ -373,7 +375,8 @@ export class LinkDriver implements ConnectionHandler {
     }
     const { to, sessions } = this.#link
     const caller = sessions.first?.localNode.senders?.sessions.get(to)?.connection
-    const options = { ...this.#options, to, caller, ...(security && { security }) }
+    // Keys that follow a leading spread would give each of these objects a hidden class of its own.
+    const options = { to, caller, ...this.#options, ...(security && { security }) }
     this.#hasOpened = false
     this.#connectionKey = security?.serverKey
     this.#connection = new LinkConnection(this)

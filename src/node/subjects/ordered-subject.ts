@@ -20,6 +20,8 @@ export class OrderedSubject<T> extends Subject<T> {
     super()
     this.#queue = new SerialQueue((value) => {
       if (value === END) super.complete()
+      // `Subject.next` takes longer than most subscribers, and usually there is only one.
+      else if (this.observers.length === 1) this.observers[0]?.next(value)
       else super.next(value)
     }, undefined)
   }

@@ -96,10 +96,14 @@ export function channelOfHello(parts: readonly Uint8Array[]): string | undefined
   const first = parts[0]
   if (first?.[0] !== FRAME_TYPE.hello || first.length < HELLO_TEXT_AT) return undefined
   // No exception for a malformed one: this runs before the budget of its connection is checked.
-  const length = new FrameReader(first.subarray(HELLO_TEXT_AT - 2)).u16()
+  const reader = new FrameReader(first)
+  reader.skip(HELLO_TEXT_AT - 2)
+  const length = reader.u16()
   if (length > HELLO_TEXT_BYTES_MAX) return undefined
-  const text = first.subarray(HELLO_TEXT_AT, HELLO_TEXT_AT + length)
-  return splitClusterText(String.fromCharCode(...text))[1]
+  const end = Math.min(first.length, HELLO_TEXT_AT + length)
+  let text = ''
+  for (let at = HELLO_TEXT_AT; at < end; at++) text += String.fromCharCode(first[at] as number)
+  return splitClusterText(text)[1]
 }
 
 function decodeControl(type: number, reader: FrameReader): WireFrame {

@@ -1,8 +1,10 @@
 /** A writer and a reader of control frames; numbers are big-endian. */
 import type { Incarnation } from '../../model/envelope.ts'
-import { decodeText, encodeText, formatId, parseId } from './value-cache.ts'
+import { formatId, parseId } from './id-cache.ts'
 
 const TWO_32 = 2 ** 32
+/** A byte order mark is a character: a name with one is another name. */
+const strictDecoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
 /** Thrown when bytes are not a frame of the protocol; the receiver drops the frame. */
 export class MalformedFrame extends Error {
@@ -50,7 +52,7 @@ export class FrameWriter {
 
   /** Writes the byte count as u16, then UTF-8. */
   text(value: string): this {
-    const bytes = encodeText(value)
+    const bytes = Buffer.from(value)
     this.u16(bytes.length)
     this.#reserve(bytes.length)
     scratch.set(bytes, this.#length)
@@ -131,7 +133,7 @@ export class FrameReader {
     const length = this.u16()
     const start = this.#advance(length)
     try {
-      return decodeText(this.#bytes, start, length)
+      return strictDecoder.decode(this.#bytes.subarray(start, start + length))
     } catch {
       throw new MalformedFrame(`text at byte ${start} is not UTF-8`)
     }

@@ -1,7 +1,6 @@
 /** The encoding of the headers of an envelope: texts for tracing, topics and streams. */
 import type { EnvelopeHeaders } from '../../model/envelope.ts'
 import { defineOwn } from '../../base/define-own.ts'
-import { encodeText } from './value-cache.ts'
 import { FrameReader, MalformedFrame } from './frame-bytes.ts'
 
 /** The most headers of one envelope. */
@@ -30,7 +29,7 @@ export function encodeHeaders(value: unknown): Uint8Array | HeadersProblem | und
     if (key === '__proto__') return 'headers.__proto__: this key is not allowed'
     for (const one of [key, text]) {
       if (!one.isWellFormed()) return `headers.${key}: contains a lone surrogate`
-      const encoded = encodeText(one)
+      const encoded = Buffer.from(one)
       bytes += 2 + encoded.length
       texts.push(encoded)
     }

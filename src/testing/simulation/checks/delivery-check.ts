@@ -118,6 +118,8 @@ export class DeliveryCheck {
   #isResent: boolean
   readonly #pairs = new Map<Incarnation, Map<number, Pair>>()
   readonly #channels = new Map<string, DeliveryCheck>()
+  /** Envelopes come in batches. */
+  #last: { readonly from: Incarnation; readonly to: number; readonly pair: Pair } | undefined
 
   /** @param isResent whether a restarted receiver gets unacknowledged envelopes again */
   constructor(isResent: boolean) {
@@ -166,10 +168,12 @@ export class DeliveryCheck {
   }
 
   #pair(from: Incarnation, to: number): Pair {
+    if (this.#last?.to === to && this.#last.from === from) return this.#last.pair
     let pairs = this.#pairs.get(from)
     if (pairs === undefined) this.#pairs.set(from, (pairs = new Map()))
     let pair = pairs.get(to)
     if (pair === undefined) pairs.set(to, (pair = new Pair(this.#isResent)))
+    this.#last = { from, to, pair }
     return pair
   }
 }
