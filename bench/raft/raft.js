@@ -27,7 +27,7 @@ export const options = {
   seconds: { default: 5, about: 'how long each number of proposers is measured' },
   kills: { default: 20, about: 'how often the leader is killed' },
   transfers: { default: 10, about: 'how often the leader hands over' },
-  megabytes: { default: 1_024, about: 'size of the large state; 0: none' },
+  megabytes: { default: 1_024, min: 0, about: 'size of the large state; 0: none' },
 }
 
 export async function run({ seconds, kills, transfers, megabytes }, log) {

@@ -23,6 +23,8 @@ import { OpenValve } from './valve.ts'
 
 /** A stream counts as a small reply until it has had this many bytes. */
 const SMALL_BYTES = 8 * 1024
+/** While less waits for a peer, a value that is about to leave is not copied out of its slab. */
+const UNCOPIED_BYTES_MAX = 4 * 1024
 
 /** What a stream does with values of an Observable that exceed the demand. */
 export interface Buffering {
@@ -296,7 +298,9 @@ export class ServedStream implements Writer, Demand {
       this.#giveUp(code, `a value was not sent: ${cell.reason} (${cell.detail})`)
       return
     }
-    if (this.setup.isRequest) this.#queue.share(cell)
+    const isNext = this.#queue.length === 0 && this.#sent < this.#limit
+    if (this.setup.isRequest || (isNext && this.#peer.bytes < UNCOPIED_BYTES_MAX))
+      this.#queue.share(cell)
     else this.#queue.push(cell)
     this.#peer.bytes += cell.end - cell.start
     if (this.#canSend) association.schedule(this)
