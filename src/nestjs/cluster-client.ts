@@ -29,7 +29,7 @@ import type { ClusterNode } from '../node/cluster-node.ts'
 import { TIMER_MS_MAX } from '../ports/long-timer.ts'
 import { CapturedContext } from '../ports/subscriber-context.ts'
 import { defaultScheduler } from '../ports/system.ts'
-import { type FailOperation, OPERATIONS } from '../ports/diagnostics.ts'
+import type { FailOperation } from '../ports/diagnostics.ts'
 import { traceCall } from '../messaging/trace-calls.ts'
 import { logToNest } from './log-to-nest.ts'
 import { EventWindow } from './event-window.ts'
@@ -265,10 +265,6 @@ export class ClusterClient extends ClientProxy {
       return this.#flow.calls.call(
         callSetup(this.#service, request, headers, this.#timing, policy, meter),
       )
-    }
-    // A request is subscribed to once, at once.
-    if (onTraced !== undefined && !OPERATIONS.request.hasSubscribers) {
-      return call(undefined) as Observable<string>
     }
     return traceCall(node, request, call, `${service}/${pattern}`) as Observable<string>
   }

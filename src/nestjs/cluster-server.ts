@@ -38,7 +38,7 @@ import type { ClusterNode } from '../node/cluster-node.ts'
 import { CallContext } from '../messaging/handler-context.ts'
 import { invalidRequest } from '../messaging/reply-error.ts'
 import { traceHandler } from '../messaging/trace-calls.ts'
-import { type FailOperation, OPERATIONS } from '../ports/diagnostics.ts'
+import type { FailOperation } from '../ports/diagnostics.ts'
 import type { HandlerContext } from '../ports/flow-port.ts'
 import { TIMER_MS_MAX } from '../ports/long-timer.ts'
 import { defaultScheduler } from '../ports/system.ts'
@@ -250,7 +250,6 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
         const context = new ClusterContext([request.pid, pattern, metadata, served])
         void this.#run(handler, data, context, call, subscriber)
       })
-    if (!OPERATIONS.reply.hasSubscribers) return answer()
     return traceHandler(node, request, answer, this.#nameOf(pattern, handler))
   }
 

@@ -1,10 +1,13 @@
-/** The queue of cells and the shared timer of calls, against plain models. */
+/** Inner parts of streams and topics: what they keep in memory, and plain models of them. */
 import fc from 'fast-check'
-import { type SchedulerLike, Subscription, VirtualTimeScheduler } from 'rxjs'
+import { NEVER, type SchedulerLike, Subject, Subscription, VirtualTimeScheduler } from 'rxjs'
 import { expect, it, vi } from 'vitest'
 import { type Bytes, CellCodec, CellQueue, splitCells } from '../../src/flow/association/cells.ts'
 import { Deadlines } from '../../src/flow/streams/deadlines.ts'
+import { FirstMessages } from '../../src/flow/topics/first-messages.ts'
+import { observe, serve } from '../../src/index.ts'
 import { DEFAULT_LIMITS } from '../../src/model/limits.ts'
+import { Anything, cluster, upTo } from './cluster.ts'
 
 const codec = new CellCodec(DEFAULT_LIMITS)
 const valuesOf = (cells: Bytes) => splitCells(cells)!.map((cell) => codec.decode(cell))
@@ -44,6 +47,42 @@ it('a queue that gets few of the encoded cells does not keep their memory alive'
   const buffers = new Set<ArrayBufferLike>()
   while (queue.length > 0) buffers.add(queue.shift().memory.buffer)
   expect([...buffers].reduce((sum, { byteLength }) => sum + byteLength, 0)).toBeLessThan(200_000)
+})
+
+it('streams that wait for their turn copy their values, so that each does not keep a slab', () =>
+  cluster((on, world) => {
+    const values = new Subject<string>()
+    on(2, (node) => serve(node, Anything, () => values))
+    const seen = upTo(500).map(() => on(1, (node) => observe(node, 2, Anything, 0), 0))
+    world.run(1_000)
+    const share = vi.spyOn(CellQueue.prototype, 'share')
+    world.as(2, () => values.next('x'.repeat(1_000)))
+    const uncopied = share.mock.calls.length
+    share.mockRestore()
+    expect(uncopied).toBeGreaterThan(0)
+    expect(uncopied).toBeLessThan(10)
+    world.run(1_000)
+    expect(seen.every((one) => one.values.length === 1)).toBe(true)
+  }))
+
+it('a node that has not published remembers its peers, and forgets the former ones', () => {
+  const peers = new Map([[1, {}]])
+  const mesh = { peers, limits: DEFAULT_LIMITS, environment: { scheduler: new VirtualTimeScheduler() } }
+  const resent: number[] = []
+  const send = (_: unknown, to?: { pid: number }) => to !== undefined && resent.push(to.pid) > 0
+  const first = new FirstMessages(mesh as never, { synced: () => NEVER } as never, { send } as never, {} as never)
+  const load = (pid: number) => first.loaded({ pid } as never)
+  load(1)
+  for (let pid = 2; pid <= 100; pid++) {
+    peers.set(pid, {}).delete(pid === 2 ? 0 : pid - 1)
+    load(pid)
+  }
+  first.findListeners()
+  first.keep({ topic: 'news', cell: codec.encode(1) } as never)
+  // Only a peer whose records were unknown when the message left may have missed it.
+  for (const pid of [1, 100, 2, 50]) load(pid)
+  expect(resent).toEqual([2, 50])
+  first.close()
 })
 
 it('each deadline that is not cancelled fires once, at its time', () => {

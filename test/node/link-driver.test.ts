@@ -115,6 +115,29 @@ describe('a link driver', () => {
     driver.close()
   })
 
+  it.each([0, 8])('dials soon if the peer called during a handshake that fails, after %i', (failures) => {
+    const world = new World()
+    const { transport, connections } = handMadeTransport()
+    const address = { cluster: 'test', to: 2, endpoint: 'x', ...PLAIN_LINK, keyed: false }
+    const driver = new LinkDriver(
+      { ...world.environment, random: () => 0.999 },
+      transport,
+      { ...address, options: { maxPartBytes: 1 } },
+      () => undefined,
+    )
+    driver.add(sessionFor(ignoring))
+    for (let failed = 1; failed <= failures; failed++) {
+      connections.at(-1)!.handler.closed('refused')
+      while (connections.length === failed) world.run(50)
+    }
+    connections.at(-1)!.handler.opened()
+    driver.peerStarted()
+    connections.at(-1)!.handler.closed('reset')
+    world.run(200)
+    expect(connections).toHaveLength(failures + 2)
+    driver.close()
+  })
+
   it('does not dial once it is closed, even by an observer of a settlement', () => {
     const world = new World()
     const { transport, connections } = handMadeTransport()

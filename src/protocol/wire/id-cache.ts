@@ -1,7 +1,7 @@
 /**
  * Caches the incarnations, which nearly every control frame repeats.
  *
- * The caches belong to the process, because hundreds of links of one process read the same few values. A
+ * The caches belong to the process, because its hundreds of links read the same few values. A
  * hostile peer can only fill them with other values, which costs the time to convert again.
  */
 
