@@ -128,8 +128,3 @@ function withHeaders<E extends object>(message: {
   const { envelope, headers } = message
   return headers === undefined ? envelope : { ...envelope, headers }
 }
-
-/** Emits in the subscriber's context, with its span: its call may share a request with others. */
-export function keepTrace<T>(source: Observable<T>): Observable<T> {
-  return inSubscriberContext(source)
-}

@@ -27,6 +27,16 @@ export function inSubscriberContext<T>(source: Observable<T>): Observable<T> {
   })
 }
 
+/** Like `inSubscriberContext` followed by `map`, but in one step. */
+export function mapInSubscriberContext<T, R>(
+  source: Observable<T>,
+  project: (value: T) => R,
+): Observable<R> {
+  return new Observable((subscriber) => {
+    source.subscribe(new MappingSubscriber(subscriber, project))
+  })
+}
+
 /** The method by which a source that carries contexts can be subscribed to without one. */
 export const SUBSCRIBE_BARE = Symbol('subscribeBare')
 
@@ -52,7 +62,7 @@ export function contextForOneRun(): Context {
 export const ANY_CONTEXT: Context = { runInAsyncScope: (work) => work() }
 
 /** A reusable copy costs as much as this many single ones, and most contexts run once or twice. */
-const SINGLE_COPIES_MAX = 8
+const SINGLE_COPIES_MAX = 64
 
 const copyOfCurrent = (): AsyncResource => new AsyncResource('rx-cluster')
 
@@ -120,6 +130,29 @@ class ContextSubscriber<T> extends CapturedContext implements Observer<T> {
 
   unsubscribe(): void {
     this.#subscriber.unsubscribe()
+  }
+}
+
+class MappingSubscriber<T, R> extends ContextSubscriber<unknown> {
+  readonly #target: Subscriber<R>
+  readonly #project: (value: T) => R
+
+  constructor(subscriber: Subscriber<R>, project: (value: T) => R) {
+    super(subscriber)
+    this.#target = subscriber
+    this.#project = project
+  }
+
+  override next(value: T): void {
+    if (!this.#target.closed) this.call(this.#emit, this, value)
+  }
+
+  #emit(value: T): void {
+    try {
+      this.#target.next(this.#project(value))
+    } catch (error) {
+      this.#target.error(error)
+    }
   }
 }
 

@@ -249,15 +249,15 @@ it('starts each call, event and reply without what the one before has entered', 
     seen.push(user.getStore())
     user.enterWith('admin')
   }
-  const handlers = { note: guard, rows: () => (guard(), range(0, 20)) }
+  const handlers = { note: guard, rows: () => (guard(), range(0, 80)) }
   await user.run('own', async () => {
     await serverOf(1, handlers, { maxConcurrentEvents: 1 })
     for (const client of [clientOf(), clientOf({ fanOut: true })]) {
-      for (const index of indexes(20)) client.emit('note', index)
+      for (const index of indexes(80)) client.emit('note', index)
       client.send('rows', 0).subscribe(guard)
     }
   })
-  await eventually(() => expect(seen.length).toBe(82))
+  await eventually(() => expect(seen.length).toBe(322))
   user.disable()
   expect(new Set(seen)).toEqual(new Set(['own']))
 })

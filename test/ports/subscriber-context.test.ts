@@ -2,10 +2,10 @@ import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 import { setImmediate as turn } from 'node:timers/promises'
 import { Subject, range, take, tap } from 'rxjs'
 import { afterEach, expect, it } from 'vitest'
-import { currentContext, inSubscriberContext } from '../../src/ports/subscriber-context.ts'
+import { currentContext, inSubscriberContext, mapInSubscriberContext } from '../../src/ports/subscriber-context.ts'
 
 /** More than the runs after which a context reuses its copy. */
-const RUNS = 20
+const RUNS = 80
 const storages: AsyncLocalStorage<string>[] = []
 const storage = () => storages[storages.push(new AsyncLocalStorage()) - 1]!
 afterEach(() => storages.splice(0).forEach((one) => one.disable()))
@@ -71,6 +71,19 @@ it.each(['complete', 'error'] as const)('isolates the values and the %s of a sou
     expect(user.getStore()).toBeUndefined()
   })
   expect(seen).toEqual(Array(RUNS + 1).fill('subscriber'))
+})
+
+it("projects in the subscriber's context, and ends with what the projection throws", () => {
+  const [user, source, seen] = [storage(), new Subject<number>(), [] as unknown[]]
+  const project = (value: number) => {
+    if (value === 2) throw new Error(`${value} for ${user.getStore()}`)
+    return `${value} for ${user.getStore()}`
+  }
+  const observer = { next: (text: string) => seen.push(text), error: (e: Error) => seen.push(e) }
+  user.run('ann', () => mapInSubscriberContext(source, project).subscribe(observer))
+  for (const value of [1, 2, 3]) source.next(value)
+  expect(seen).toEqual(['1 for ann', new Error('2 for ann')])
+  expect(source.observed).toBe(false)
 })
 
 it('stops a synchronous source when its subscriber leaves', () => {

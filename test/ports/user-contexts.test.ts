@@ -7,7 +7,7 @@ import * as rx from '../../src/index.ts'
 import { whileLeader } from '../../src/raft.ts'
 import { localGroup } from '../backup/local-group.ts'
 
-const COUNT = 20
+const COUNT = 80
 const any = (value: unknown): value is unknown => value !== undefined
 const Ask = rx.defineRequest({ name: 'ask', request: any, reply: any })
 const Rows = rx.defineStream({ name: 'rows', request: any, value: any })

@@ -2,7 +2,16 @@
  * Hands a very large command, such as a restore, to a watcher in slices. Decoding it in one task
  * would stall every member at the same moment, and cost the group its leader and its locks.
  */
-import { Observable, type SchedulerLike, type Subscription, defer, filter, map } from 'rxjs'
+import {
+  Observable,
+  type Observer,
+  type SchedulerLike,
+  type Subscriber,
+  type Subscription,
+  defer,
+  filter,
+  map,
+} from 'rxjs'
 import type { ChangeBatch } from '../state/store-query.ts'
 import type { StoreChange } from '../state/store-command.ts'
 import type { StoreUpdate } from './store.ts'
@@ -12,32 +21,46 @@ const SLICE = 1_000
 /** A value that the next one may continue. */
 export type Sliced<T> = T & { readonly continues?: true }
 
-/** Lets timers and sockets run between slices. Other batches pass at once, unless they are behind one. */
+/**
+ * Returns an observer of batches that lets timers and sockets run between slices. Other batches pass
+ * at once, unless they are behind one.
+ *
+ * @param owner gets the errors, and ends the work when it closes
+ */
+export function slicing(
+  owner: Subscriber<never>,
+  scheduler: SchedulerLike,
+  emit: (slice: Sliced<ChangeBatch>) => void,
+): Omit<Observer<ChangeBatch>, 'complete'> {
+  const waiting: Sliced<ChangeBatch>[] = []
+  let pause: Subscription | undefined
+  const drain = (): void => {
+    pause = undefined
+    while (pause === undefined && !owner.closed) {
+      const slice = waiting.shift()
+      if (slice === undefined) return
+      if (slice.continues) owner.add((pause = scheduler.schedule(drain)))
+      emit(slice)
+    }
+  }
+  return {
+    next: (batch) => {
+      if (pause === undefined && batch.records.length <= SLICE) return emit(batch)
+      waiting.push(...slicesOf(batch))
+      if (pause === undefined) drain()
+    },
+    error: (error) => owner.error(error),
+  }
+}
+
+/** Emits the slices of `slicing`. */
 export function inSlices(
   batches: Observable<ChangeBatch>,
   scheduler: SchedulerLike,
 ): Observable<Sliced<ChangeBatch>> {
-  return new Observable((subscriber) => {
-    const waiting: Sliced<ChangeBatch>[] = []
-    let pause: Subscription | undefined
-    const drain = (): void => {
-      pause = undefined
-      while (pause === undefined && !subscriber.closed) {
-        const slice = waiting.shift()
-        if (slice === undefined) return
-        if (slice.continues) subscriber.add((pause = scheduler.schedule(drain)))
-        subscriber.next(slice)
-      }
-    }
-    return batches.subscribe({
-      next: (batch) => {
-        if (pause === undefined && batch.records.length <= SLICE) return subscriber.next(batch)
-        waiting.push(...slicesOf(batch))
-        if (pause === undefined) drain()
-      },
-      error: (error) => subscriber.error(error),
-    })
-  })
+  return new Observable((subscriber) =>
+    batches.subscribe(slicing(subscriber, scheduler, (slice) => subscriber.next(slice))),
+  )
 }
 
 /** Emits whole updates. A new state discards the slices before it. */

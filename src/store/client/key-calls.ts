@@ -12,6 +12,7 @@ import {
 import {
   EMPTY,
   Observable,
+  type Subscriber,
   catchError,
   defer,
   expand,
@@ -49,18 +50,18 @@ import {
   ofValue,
   writeCommand,
 } from './write-command.ts'
-import { type Sliced, inSlices, joinSlices } from './change-slices.ts'
+import { type Sliced, inSlices, joinSlices, slicing } from './change-slices.ts'
 import type { ChangeFeed } from './change-feed.ts'
 import type { ClientSetup } from './client-options.ts'
 import { ClusterError, isClusterError } from '../../model/cluster-error.ts'
 import type { KeyTurns } from './key-turns.ts'
-import type { ListQuery } from '../state/store-query.ts'
+import type { ChangeBatch, ListQuery } from '../state/store-query.ts'
 import type { WriteGate } from './write-gate.ts'
 import { decodeValue } from '../state/stored-value.ts'
 import { isObject } from '../../base/fields.ts'
 import { liveMap } from './live-map.ts'
 import { lostError } from './hold-lease.ts'
-import { keepTrace } from '../../ports/diagnostics.ts'
+import { inSubscriberContext, mapInSubscriberContext } from '../../ports/subscriber-context.ts'
 
 const READ_OPTIONS = { read: oneOf('linearizable', 'lease', 'local') }
 const LIST_OPTIONS = { ...READ_OPTIONS, limit: countFrom({ min: 1 }), first: A_STRING }
@@ -111,7 +112,7 @@ export class KeyCalls implements StoreView {
           `is still on an earlier version: ${advice}`,
       )
     }
-    return keepTrace(gate.pass(access.propose(command), maxPending)).pipe(
+    return inSubscriberContext(gate.pass(access.propose(command), maxPending)).pipe(
       // A member of an earlier release throws at a command that it does not know.
       catchError((error: unknown) =>
         isClusterError(error, 'COMMAND_FAILED') ? unsupported() : throwError(() => error),
@@ -154,7 +155,9 @@ export class KeyCalls implements StoreView {
       const result = this.#write('update', { if: [{ key, ifRevision: revision }], then })
       return (written = result.pipe(map((outcome) => ({ ...outcome, value }))))
     }
-    const attempt = keepTrace(access.read({ type: 'get', key: full }, 'linearizable')).pipe(
+    const attempt = inSubscriberContext(
+      access.read({ type: 'get', key: full }, 'linearizable'),
+    ).pipe(
       switchMap(({ records: [record] }) => {
         // Without the sink: an invalid value must not be overwritten as if it were absent.
         const changed = change(this.#entry(record, undefined)?.value)
@@ -171,7 +174,7 @@ export class KeyCalls implements StoreView {
       take(1),
       map(({ value, revision }) => ({ value, revision })),
     )
-    return awaitable(keepTrace(turns.take(full, loop)))
+    return awaitable(inSubscriberContext(turns.take(full, loop)))
   }
 
   get(key: string, options: StoreReadOptions = {}): Observable<StoreEntry | undefined> {
@@ -179,8 +182,8 @@ export class KeyCalls implements StoreView {
     const query = { type: 'get', key: fullKey('get', prefix, key) } as const
     checkOptions('get', options, { optional: READ_OPTIONS })
     const { read = 'linearizable' } = options
-    return keepTrace(access.read(query, read)).pipe(
-      map(({ records }) => this.#entry(records[0], rejected)),
+    return mapInSubscriberContext(access.read(query, read), ({ records }) =>
+      this.#entry(records[0], rejected),
     )
   }
 
@@ -198,48 +201,40 @@ export class KeyCalls implements StoreView {
       first: this.#setup.prefix + first,
       limit: isFiltered ? Infinity : limit,
     }
-    return keepTrace(this.#list(query, read, limit)).pipe(map(({ entries }) => entries))
+    return mapInSubscriberContext(this.#list(query, read, limit), ({ entries }) => entries)
   }
 
   watch(prefix: string, options: Parameters<StoreView['watch']>[1] = {}): Observable<StoreChange> {
     // Without entries, the answer still has the revision.
     const query = { ...this.#query('watch', prefix), limit: 0, follow: true }
     checkOptions('watch', options, { optional: WATCH_OPTIONS })
-    const { access, feed, gate } = this.#setup
+    const { access, feed, gate, scheduler } = this.#setup
     const { from } = options
     const start = access.read(query, 'linearizable')
-    const batches = (from === undefined ? gate.before(start) : start).pipe(
-      switchMap(({ revision }) => {
-        const first = from ?? revision + 1
-        if (first <= revision + 1) return feed.watch(query.prefix, first)
-        const issue = `from: revision ${first} does not exist yet; the latest revision is ${revision}`
-        throw invalidArgument('watch', [issue])
-      }),
-    )
-    // `mergeMap` would take twice as long, and there are many watchers.
-    return new Observable<StoreChange>((subscriber) =>
-      inSlices(batches, this.#setup.scheduler).subscribe({
-        next: ({ records, continues }) => {
-          try {
-            for (let at = 0; at < records.length && !subscriber.closed; at++) {
-              const record = records[at] as StoreRecord
-              subscriber.next(this.#markedChange(record, records[at + 1] ?? (continues && record)))
-            }
-          } catch (error) {
-            subscriber.error(error)
+    // There are many watchers, and each operator would be a further step for every change.
+    const changes = new Observable<StoreChange>((subscriber) => {
+      const batches = slicing(subscriber, scheduler, (slice) => this.#emit(slice, subscriber))
+      return (from === undefined ? gate.before(start) : start).subscribe({
+        next: ({ revision }) => {
+          const first = from ?? revision + 1
+          if (first <= revision + 1) {
+            return subscriber.add(feed.watch(query.prefix, first).subscribe(batches))
           }
+          const issue = `from: revision ${first} does not exist yet; the latest revision is ${revision}`
+          subscriber.error(invalidArgument('watch', [issue]))
         },
-        error: (error) => subscriber.error(error),
-      }),
-    ).pipe(keepTrace)
+        error: batches.error,
+      })
+    })
+    return inSubscriberContext(changes)
   }
 
   watchAll(prefix: string): Observable<StoreUpdate> {
-    return keepTrace(joinSlices(this.#follow(this.#query('watchAll', prefix))))
+    return inSubscriberContext(joinSlices(this.#follow(this.#query('watchAll', prefix))))
   }
 
   watchMap(prefix: string = ''): Observable<ReadonlyMap<string, unknown>> {
-    return keepTrace(liveMap(this.#follow(this.#query('watchMap', prefix))))
+    return inSubscriberContext(liveMap(this.#follow(this.#query('watchMap', prefix))))
   }
 
   #query(call: string, prefix: string): ListQuery {
@@ -289,17 +284,15 @@ export class KeyCalls implements StoreView {
   #write(call: string, transaction: Transaction): Observable<TransactionResult> {
     const { access, gate, maxPending } = this.#setup
     const command = writeCommand(call, transaction, this.#setup, access.version)
-    return keepTrace(gate.pass(access.propose(command), maxPending)).pipe(
-      map(({ result }) => {
-        const { outcome, revision } = result as TransactResult
-        if (outcome === 'full') {
-          const advice = 'delete keys, or raise maxStoreBytes on every replica'
-          throw new ClusterError('STORE_FULL', `the store is full: ${advice}`)
-        }
-        if (outcome === 'no-lease') throw lostError('lease')
-        return { isDone: outcome === 'then', revision }
-      }),
-    )
+    return mapInSubscriberContext(gate.pass(access.propose(command), maxPending), ({ result }) => {
+      const { outcome, revision } = result as TransactResult
+      if (outcome === 'full') {
+        const advice = 'delete keys, or raise maxStoreBytes on every replica'
+        throw new ClusterError('STORE_FULL', `the store is full: ${advice}`)
+      }
+      if (outcome === 'no-lease') throw lostError('lease')
+      return { isDone: outcome === 'then', revision }
+    })
   }
 
   /** Returns undefined for no record, a deletion, and a value that goes to `rejected`. */
@@ -325,6 +318,17 @@ export class KeyCalls implements StoreView {
     const entry = this.#entry(record, rejected)
     if (entry !== undefined) return { type: 'put', ...entry }
     return { type: 'delete', key: record.key.slice(prefix.length), revision: record.revision }
+  }
+
+  #emit({ records, continues }: Sliced<ChangeBatch>, subscriber: Subscriber<StoreChange>): void {
+    try {
+      for (let at = 0; at < records.length && !subscriber.closed; at++) {
+        const record = records[at] as StoreRecord
+        subscriber.next(this.#markedChange(record, records[at + 1] ?? (continues && record)))
+      }
+    } catch (error) {
+      subscriber.error(error)
+    }
   }
 
   #markedChange(record: StoreRecord, following: StoreRecord | undefined): StoreChange {
