@@ -11,6 +11,8 @@ import { type Standing, TICK_MS } from './standing.ts'
 const STALL_MS = 5_000
 const STALL_TICKS = STALL_MS / TICK_MS
 const MEASURE_TICKS = 4
+/** A disk with this much free space cannot fill up quickly, and is measured less often. */
+const ROOMY = { bytes: 10 * 2 ** 30, measureTicks: 20 } as const
 /** A disk is nearly full below this share of its size, unless that is more than this many bytes. */
 const SPARE = { share: 0.1, bytesMax: 2 ** 30 } as const
 
@@ -115,7 +117,8 @@ export class ReplicaProblems {
     const snapshotBytes = this.#replica.raft.snapshot?.bytes ?? 0
     const spareBytes = Math.min(SPARE.share * totalBytes, SPARE.bytesMax)
     const wasNearlyFull = this.#isNearlyFull
-    this.#ticksToMeasure = MEASURE_TICKS - 1
+    this.#ticksToMeasure =
+      (freeBytes > ROOMY.bytes + snapshotBytes ? ROOMY.measureTicks : MEASURE_TICKS) - 1
     this.freeBytes = freeBytes === Infinity ? undefined : freeBytes
     this.#isNearlyFull = freeBytes < Math.max(spareBytes, snapshotBytes)
     if (this.#isNearlyFull && !wasNearlyFull) this.#setup.log(this.#shortage())

@@ -160,7 +160,8 @@ export class StandingJudge {
     }
     if (!this.#isCutOff()) return undefined
     if (bootstrap?.isFounded === true) {
-      return 'is waiting to be added to the group: call change({ add }) on a member'
+      // A founder is in the same state until the first election has ended.
+      return 'is waiting for the leader of its group: if it is not a member yet, call change({ add }) on one'
     }
     const calls = this.hasState ? 'writes and linearizable reads' : 'writes and all reads'
     const others = members.filter((one) => foreigners.has(one))

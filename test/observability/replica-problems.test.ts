@@ -220,6 +220,20 @@ it('warns of a nearly full disk without a write, and stays current', () => {
   )
 })
 
+it('measures a roomy disk less often, but warns within ten seconds', () => {
+  withReplicas(
+    () => ({}),
+    (group) => {
+      let [measurements, freeBytes] = [0, 2 ** 40]
+      Object.defineProperty(group, 'freeBytes', { get: () => (measurements++, freeBytes) })
+      group.world.run(60_000)
+      expect(measurements).toBe(6)
+      freeBytes = 0
+      expect(group.after(10_000).warnings).toEqual(['3 disk-nearly-full'])
+    },
+  )
+})
+
 it('warns of a follower whose disk hangs while the others commit', () => {
   withReplicas(
     () => ({}),
