@@ -3,7 +3,7 @@ import type { Pid } from '../../model/pid.ts'
 import type { Raft, RaftEffect } from './raft-state.ts'
 import type { StepContext } from '../../protocol/step.ts'
 import type { VoteAnswer, VoteRequest } from './raft-message.ts'
-import { becomeFollower, enterTerm, postponeElection, setLeader } from './roles.ts'
+import { becomeFollower, enterTerm, patienceMs, postponeElection, setLeader } from './roles.ts'
 import { isAsNew } from './raft-log.ts'
 import { isVoter, replicasOf } from './membership.ts'
 import { lead } from './leadership.ts'
@@ -47,6 +47,8 @@ function askForVotes(raft: Raft, context: StepContext, effects: RaftEffect[]): v
   raft.role = 'pre-candidate'
   setLeader(raft, undefined)
   raft.votes.clear()
+  // A voter that has not yet noticed the loss of the leader ignores the request.
+  retrySoon(raft, context)
   for (const to of replicasOf(log.membership)) {
     if (to === pid || !isVoter(log.membership, to)) continue
     const asked = { preVote: true, term: term + 1, last: log.last, isTransfer: false }
@@ -119,7 +121,7 @@ export function onVoteRequest(
 
 function hasPresentLeader(raft: Raft, nowMs: number): boolean {
   if (!raft.tuning.checkQuorum || raft.leader === undefined) return false
-  return raft.role === 'leader' || nowMs < raft.leaderSeenMs + raft.tuning.electionTimeoutMs
+  return raft.role === 'leader' || nowMs < raft.leaderSeenMs + patienceMs(raft)
 }
 
 /** Counts an answer to the present election. */
@@ -142,8 +144,26 @@ export function onVoteAnswer(
 function countVote(raft: Raft, from: Pid, granted: boolean, context: StepContext): void {
   if (!raft.votes.has(from)) raft.votes.set(from, granted)
   const result = voteResult(raft.log.membership, (pid) => raft.votes.get(pid))
-  if (result === 'pending') return
-  if (result === 'lost') becomeFollower(raft, raft.term, undefined, context)
-  else if (raft.role === 'pre-candidate') standForElection(raft, false)
-  else lead(raft, context)
+  if (result === 'pending') {
+    if (raft.role === 'candidate' && isSplit(raft)) retrySoon(raft, context)
+  } else if (result === 'lost') becomeFollower(raft, raft.term, undefined, context)
+  else if (raft.role === 'pre-candidate') {
+    // A real vote waits for disks, and gets its whole time.
+    if (raft.lostLeader !== undefined) postponeElection(raft, context)
+    standForElection(raft, false)
+  } else lead(raft, context)
+}
+
+/** Returns whether only the vote of the lost leader could still decide the election. */
+function isSplit({ log, votes, lostLeader }: Raft): boolean {
+  const voteOf = (pid: Pid): boolean | undefined =>
+    votes.get(pid) ?? (pid === lostLeader?.pid ? false : undefined)
+  return voteResult(log.membership, voteOf) === 'lost'
+}
+
+/** All followers miss a dead leader at once, so their attempts often collide. */
+function retrySoon(raft: Raft, { nowMs, random }: StepContext): void {
+  const { electionTimeoutMs } = raft.tuning
+  if (raft.lostLeader === undefined || nowMs >= raft.lostLeader.atMs + electionTimeoutMs) return
+  raft.electionAtMs = nowMs + (electionTimeoutMs / 10) * (0.5 + 2 * random())
 }

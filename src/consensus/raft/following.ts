@@ -21,7 +21,11 @@ export function acceptLeader(raft: Raft, from: Pid, term: Term, context: StepCon
   if (term > raft.term || raft.role !== 'follower') becomeFollower(raft, term, from, context)
   setLeader(raft, from)
   raft.leaderSeenMs = context.nowMs
-  const { leaseClockDrift, electionTimeoutMs } = raft.tuning
+  const { leaseClockDrift, electionTimeoutMs, heartbeatMs } = raft.tuning
+  // The last requests of a dead leader can arrive just after its other connection has closed.
+  if (raft.lostLeader !== undefined && context.nowMs >= raft.lostLeader.atMs + heartbeatMs) {
+    raft.lostLeader = undefined
+  }
   // It may learn of a later term, and forget the leader, while that relies on its lease.
   if (leaseClockDrift !== undefined) raft.voteAtMs = context.nowMs + electionTimeoutMs
   postponeElection(raft, context)

@@ -70,6 +70,8 @@ export interface Raft {
   leaderSeenMs: number
   /** When a follower or candidate stands for election. */
   electionAtMs: number
+  /** The leader whose connection has closed, and when; until a leader is known to be alive. */
+  lostLeader: { readonly pid: Pid; readonly atMs: number } | undefined
   /** Before this time it grants no vote: a leader may rely on the lease that it has confirmed. */
   voteAtMs: number
   /** The answers in an election. */
@@ -372,6 +374,7 @@ export function createRaft(
     claim: undefined,
     bootstrap: log.membership.voters.length > 0 ? undefined : createBootstrap(pid, members, nowMs),
     leaderSeenMs: -Infinity,
+    lostLeader: undefined,
     electionAtMs: nowMs + firstElectionMs(tuning) * (1 + random()),
     // It may have confirmed a lease before it restarted.
     voteAtMs: leaseClockDrift === undefined ? nowMs : nowMs + electionTimeoutMs,

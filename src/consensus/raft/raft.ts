@@ -245,6 +245,7 @@ function onPeerLost(raft: Raft, pid: Pid, context: StepContext): void {
   if (progress !== undefined) probeAt(progress, progress.match + 1)
   if (raft.leader !== pid || pid === raft.pid || raft.tuning.leaseClockDrift !== undefined) return
   becomeFollower(raft, raft.term, undefined, context)
+  raft.lostLeader = { pid, atMs: context.nowMs }
   // A short random delay: the others notice at the same time.
   raft.electionAtMs = context.nowMs + (raft.tuning.electionTimeoutMs / 10) * context.random()
 }

@@ -47,6 +47,7 @@ export function enterTerm(raft: Raft, term: Term, votedFor: Pid | undefined): vo
 export function setLeader(raft: Raft, leader: Pid | undefined): void {
   if (raft.leader === leader) return
   raft.leader = leader
+  if (leader !== undefined && leader !== raft.lostLeader?.pid) raft.lostLeader = undefined
   const { reads } = raft
   const own = [...reads.inFlight, ...reads.waiting].filter((read) => 'ticket' in read)
   reads.waiting = own.length === 0 ? EMPTY_LIST : own
@@ -57,7 +58,13 @@ export function setLeader(raft: Raft, leader: Pid | undefined): void {
 
 /** Lets an election timeout pass; its random part makes two candidates at once unlikely. */
 export function postponeElection(raft: Raft, { nowMs, random }: StepContext): void {
-  raft.electionAtMs = nowMs + raft.tuning.electionTimeoutMs * (1 + random())
+  raft.electionAtMs = nowMs + patienceMs(raft) * (1 + random())
+}
+
+/** Returns how long the leader may be silent: briefly, if its connection has just closed. */
+export function patienceMs({ leader, lostLeader, tuning }: Raft): number {
+  const isDoubted = lostLeader !== undefined && lostLeader.pid === leader
+  return Math.min(tuning.electionTimeoutMs, isDoubted ? 2 * tuning.heartbeatMs : Infinity)
 }
 
 /** Raises the commit index. */
