@@ -188,6 +188,8 @@ function faultsOf({ replicas, lines, start, folderOf, peerOf }, random) {
   }
   const onDisk = async (state) => {
     const disk = replicas.get(any())
+    // A replica that is still opening its folder refuses a full disk, and its process ends.
+    await disk.ask('ready')
     await disk.ask('disk', { state })
     await sleep(duration())
     await disk.ask('disk', { state: 'run' })
