@@ -15,12 +15,6 @@ const SIZES = {
 /** Small clusters broadcast until this many deliveries, large ones once. */
 const DELIVERIES = 200_000
 
-/** Where the predecessor of this library stops, according to its authors. */
-const PREDECESSOR = [
-  { nodes: 200, what: 'the predecessor halts' },
-  { nodes: 700, what: 'the predecessor dies' },
-]
-
 const COLORS = { 1: BLUE, 4: RED }
 
 export const about = 'plots delivered messages per second by nodes, into docs'
@@ -105,17 +99,6 @@ function draw(points) {
     color: { domain: [1, 4], range: [COLORS[1], COLORS[4]] },
     marks: [
       Plot.ruleY([0], { stroke: INK }),
-      Plot.ruleX(PREDECESSOR, { x: 'nodes', stroke: FAINT, strokeDasharray: '4 4' }),
-      Plot.text(PREDECESSOR, {
-        ...text,
-        x: 'nodes',
-        text: 'what',
-        frameAnchor: 'top',
-        textAnchor: 'start',
-        dx: 7,
-        dy: 4,
-        fill: FAINT,
-      }),
       Plot.lineY(points, { x: 'nodes', y: 'perSecond', stroke: 'processes', strokeWidth: 2.5 }),
       Plot.dot(points, {
         x: 'nodes',
