@@ -25,7 +25,7 @@ import {
   isSamePeer,
 } from '../config/check-peers.ts'
 import { describeValue } from '../base/describe-value.ts'
-import { isMap } from '../base/is-map.ts'
+import { isMap } from '../base/built-ins.ts'
 import { isPid, textPidAdvice } from '../model/pid.ts'
 import type { Channels } from './channels/channels.ts'
 import { parseHostEndpoint } from '../model/endpoint.ts'
