@@ -94,7 +94,7 @@ export class Flow {
   /** Returns an Observable that completes when the node closes, at the latest. */
   whileOpen<T>(subscribe: (subscriber: Subscriber<T>) => TeardownLogic): Observable<T> {
     return new Observable((subscriber) => {
-      if (this.#isEnded) return subscriber.complete()
+      if (this.#isEnded) return this.mesh.late.end(() => subscriber.complete())
       this.#subscribers.add(subscriber)
       subscriber.add(() => this.#subscribers.delete(subscriber))
       return subscribe(subscriber)

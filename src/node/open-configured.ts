@@ -15,6 +15,7 @@ import type { ClusterNode } from './cluster-node.ts'
 import type { DeadLetter } from '../model/dead-letter.ts'
 import { OPERATIONS, traceDelivery } from '../ports/diagnostics.ts'
 import type { Environment } from '../ports/environment.ts'
+import { LateSubscriptions } from '../ports/late-subscriptions.ts'
 import { LinkPool } from './links/link-pool.ts'
 import type { NodeEvent } from '../model/node-event.ts'
 import { NodeEvents } from './node-events.ts'
@@ -166,6 +167,7 @@ class OpenNode implements ClusterNode {
       cluster,
       limits: config,
       watchers: shared.watchers,
+      late: new LateSubscriptions(environment, pid),
       hasChosenPid: joining?.hasChosenPid === true,
       isDiscovered: (peer) => this.peers.isDiscovered(peer),
       measureRoundTrips: () => main.dispatcher.outboxes.forEach((one) => one.measureRoundTrip()),
@@ -333,6 +335,7 @@ class OpenNode implements ClusterNode {
       incarnation: this.incarnation,
       environment: this.#environment,
       limits: this.#config,
+      late: this.#services.late,
       bus: this.#asker.transport.bus?.({ cluster: this.cluster, pid: this.pid }),
       openChannel: (handler) => openFlowChannel(this.#channels, this.#events, handler),
     }))

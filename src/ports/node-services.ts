@@ -2,6 +2,7 @@
 import type { Observable, Unsubscribable } from 'rxjs'
 import type { Limits } from '../model/limits.ts'
 import type { Pid } from '../model/pid.ts'
+import type { LateSubscriptions } from './late-subscriptions.ts'
 import type { Channel, Mailbox } from './mailbox.ts'
 import type { TapPoint } from './tap.ts'
 
@@ -16,6 +17,7 @@ export interface NodeServices {
   readonly cluster: string
   readonly limits: Limits
   readonly watchers: Watchers
+  readonly late: LateSubscriptions
   /** Whether `joinCluster` has chosen the pid, which a later process may get too. */
   readonly hasChosenPid: boolean
   /** Returns whether DNS, a seed or `admit` has brought a peer, and the config does not list it. */

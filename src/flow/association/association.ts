@@ -60,6 +60,8 @@ export interface Feature {
   lost(association: Association, loss: Loss): void
   /** A peer has become reachable, or is no longer. */
   changed?(pid: Pid): void
+  /** Returns whether it keeps messages for a peer that it cannot queue yet. */
+  owes?(pid: Pid): boolean
   /** Where nodes connect on demand: returns whether it needs the connection to a peer. */
   uses?(pid: Pid, association: Association | undefined): boolean
 }

@@ -6,6 +6,7 @@ import type { Limits } from '../../model/limits.ts'
 import type { Pid } from '../../model/pid.ts'
 import { type Environment, runTask } from '../../ports/environment.ts'
 import type { FlowChannel, FlowHandler } from '../../ports/flow-port.ts'
+import type { LateSubscriptions } from '../../ports/late-subscriptions.ts'
 import { Association, type Carrier, type Feature, type Loss } from './association.ts'
 import { CellCodec } from './cells.ts'
 import { FlowPeer, type PeerHost } from './flow-peer.ts'
@@ -21,6 +22,7 @@ export interface MeshParts {
   readonly incarnation: Incarnation
   readonly environment: Environment
   readonly limits: Limits
+  readonly late: LateSubscriptions
   readonly openChannel: (handler: FlowHandler) => FlowChannel
 }
 
@@ -33,6 +35,7 @@ export class Mesh implements PeerHost, FlowHandler {
   /** Whether only the peers that are in use have an association. */
   readonly isOnDemand: boolean
   readonly pace: Pace
+  readonly late: LateSubscriptions
   readonly losses: TopicLosses
   readonly features: Feature[] = []
   readonly peers = new Map<Pid, FlowPeer>()
@@ -58,6 +61,7 @@ export class Mesh implements PeerHost, FlowHandler {
     this.losses = new TopicLosses(parts.environment, () => this.connect())
     this.environment = parts.environment
     this.limits = parts.limits
+    this.late = parts.late
   }
 
   get codec(): CellCodec {
@@ -105,6 +109,11 @@ export class Mesh implements PeerHost, FlowHandler {
     channel.wake(pid)
     if (!this.peers.has(pid)) this.changed(pid, true)
     return this.peers.get(pid)
+  }
+
+  /** Returns whether a call must wait for earlier messages to a peer. `changed` follows their end. */
+  owesMessages(pid: Pid): boolean {
+    return this.features.some((feature) => feature.owes?.(pid))
   }
 
   needs(pid: Pid): boolean {

@@ -1,0 +1,88 @@
+/** Keeps `repeat` and `retry` on a closed node from overflowing the stack, or looping for ever. */
+import { Observable, type Subscriber, type TeardownLogic } from 'rxjs'
+import { type Environment, runTask } from './environment.ts'
+
+/** The stack is measured once per this many subscriptions. Each takes at least two frames. */
+const PROBE_EVERY = 100
+/** A loop through promises has no deep stack. */
+const PER_TASK_MAX = 1_000
+/** A loop that outlasts both is taken to be endless. */
+const [SUBSCRIPTIONS_MAX, ROUNDS_MIN] = [20_000, 4]
+const ENDLESS_ROUND_MS = 500
+
+/**
+ * The streams of a closed node end at once, so `repeat` subscribes again within the same call. Such
+ * a loop goes on in later tasks, and at last at a slow pace that does not keep the process alive.
+ */
+export class LateSubscriptions {
+  readonly #environment: Environment & { idleTimer?(work: () => void, delayMs: number): void }
+  readonly #pid: number
+  #waiting: (() => void)[] = []
+  #inTask = 0
+  /** Holds until the stack is empty. */
+  #isDeep = false
+  /** Both count from the time at which nothing waited. */
+  #subscriptions = 0
+  #rounds = 0
+  #hasWarned = false
+
+  constructor(environment: Environment, pid: number) {
+    this.#environment = environment
+    this.#pid = pid
+  }
+
+  /** Ends a subscription that has come too late: at once, unless it is part of a loop. */
+  end(work: () => void): void {
+    const environment = this.#environment
+    if (this.#inTask++ === 0) runTask(environment, this.#onTask)
+    if (this.#rounds > 0) this.#subscriptions++
+    if (!this.#isDeep && this.#inTask % PROBE_EVERY === 0 && isStackDeep()) {
+      this.#isDeep = true
+      environment.microtask(() => (this.#isDeep = false))
+    }
+    if (!this.#isDeep && this.#inTask <= PER_TASK_MAX) work()
+    else if (this.#waiting.push(work) === 1) this.#scheduleRound()
+  }
+
+  /** Returns `source`, which ends at once for a new subscriber while `hasEnded`. */
+  guard<T>(source: Observable<T>, hasEnded: () => boolean): Observable<T> {
+    return new Observable((subscriber) =>
+      hasEnded() ? this.subscribe(source, subscriber) : source.subscribe(subscriber),
+    )
+  }
+
+  /** Subscribes to a source that will end at once. */
+  subscribe<T>(source: Pick<Observable<T>, 'subscribe'>, subscriber: Subscriber<T>): TeardownLogic {
+    this.end(() => subscriber.closed || subscriber.add(source.subscribe(subscriber)))
+  }
+
+  readonly #onTask = (): void => {
+    this.#inTask = 0
+    if (this.#waiting.length === 0) this.#subscriptions = this.#rounds = 0
+  }
+
+  #scheduleRound(): void {
+    const environment = this.#environment
+    const isEndless = ++this.#rounds > ROUNDS_MIN && this.#subscriptions > SUBSCRIPTIONS_MAX
+    if (isEndless) environment.idleTimer?.(this.#round, ENDLESS_ROUND_MS)
+    else runTask(environment, this.#round)
+    if (this.#hasWarned || this.#rounds < 2) return
+    this.#hasWarned = true
+    const advice = 'use retryBackoff instead of retry, or end the loop with takeUntil(node.closing)'
+    environment.warn?.(
+      `node ${this.#pid} is closed, but new calls are still being made on it: ${advice}`,
+    )
+  }
+
+  readonly #round = (): void => {
+    for (const work of this.#waiting.splice(0)) work()
+  }
+}
+
+function isStackDeep(): boolean {
+  const { stackTraceLimit } = Error
+  Reflect.set(Error, 'stackTraceLimit', 2 * PROBE_EVERY)
+  const { stack } = new Error('probe') as { stack?: unknown }
+  Reflect.set(Error, 'stackTraceLimit', stackTraceLimit)
+  return typeof stack !== 'string' || stack.split('\n').length > 1.5 * PROBE_EVERY
+}
