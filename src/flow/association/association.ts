@@ -62,6 +62,8 @@ export interface Feature {
   changed?(pid: Pid): void
   /** Returns whether it keeps messages for a peer that it cannot queue yet. */
   owes?(pid: Pid): boolean
+  /** For tests: returns by name the counters that nothing accounts for, and so must be zero. */
+  idleCounters?(): Iterable<readonly [string, number]>
   /** Where nodes connect on demand: returns whether it needs the connection to a peer. */
   uses?(pid: Pid, association: Association | undefined): boolean
 }

@@ -40,8 +40,18 @@ export class SendWindow {
     this.#environment = environment
   }
 
+  /** The round trip of the link without load; 0 until it is measured. */
+  get roundTripMs(): number {
+    return this.#roundTripMs === Infinity ? 0 : this.#roundTripMs
+  }
+
+  /** Whether the link could carry more bytes in a packet that leaves anyway. */
+  get hasRoom(): boolean {
+    return this.#bytes < this.#limitBytes
+  }
+
   get isOpen(): boolean {
-    return this.#envelopes < PACKETS_MAX && this.#bytes < this.#limitBytes
+    return this.#envelopes < PACKETS_MAX && this.hasRoom
   }
 
   get isOpenForControl(): boolean {
