@@ -9,6 +9,7 @@ import {
   checkOptions,
   countFrom,
   integerFrom,
+  numberFrom,
 } from '../model/check-arguments.ts'
 import type { Envelope } from '../model/envelope.ts'
 import type { Pausable } from '../operators/bounded-merge-map.ts'
@@ -33,6 +34,12 @@ export interface ServeOptions<Request = unknown> {
    * The maximum number of streams that run at once. Further streams are refused. Default: Infinity.
    */
   readonly concurrency?: number | undefined
+  /**
+   * How long a handler keeps its slot, and holds up a drain, after its subscriber has left, in
+   * milliseconds. It may then still be running, in addition to `concurrency` others. By default, it
+   * counts until it settles, and causes a warning after 10 s.
+   */
+  readonly abandonAfterMs?: number | undefined
   /**
    * When this emits, `serve` withdraws its offer, refuses new streams, and completes after the
    * running streams end. If you pass `node.closing`, `close()` waits for those streams for up to
@@ -62,6 +69,7 @@ export interface ServeOptions<Request = unknown> {
 const OPTIONS = {
   optional: {
     concurrency: countFrom({ min: 1 }),
+    abandonAfterMs: numberFrom({ min: 0 }),
     until: AN_OBSERVABLE,
     bufSize: integerFrom({ min: 1 }),
     bufBytes: integerFrom({ min: 1 }),
@@ -102,6 +110,7 @@ export function serve<Request extends AnySchema, Value extends AnySchema>(
   checkOptions('serve', options, OPTIONS)
   const { concurrency = Infinity, until, rejected, failed, overflow = 'error' } = options
   const { bufSize = DEFAULT_BUFFERING.bufSize, bufBytes = DEFAULT_BUFFERING.bufBytes } = options
+  const { abandonAfterMs } = options
   const name = `stream ${definition.name}`
   const decode = decoderOf(definition.request)
   const run: Service['run'] = (raw, stream, guarded) => {
@@ -127,6 +136,7 @@ export function serve<Request extends AnySchema, Value extends AnySchema>(
   const service = { name, isRequest: false, offer: true, buffering, until, run }
   return defer(() => {
     const meter = flow.meters.of('provider', 'stream', definition.name)
-    return flow.providers.provide({ ...service, meter, slots: { concurrency, running: 0 } })
+    const slots = { concurrency, running: 0, abandonAfterMs }
+    return flow.providers.provide({ ...service, meter, slots })
   })
 }

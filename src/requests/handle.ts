@@ -9,6 +9,7 @@ import {
   checkOptions,
   countFrom,
   invalidArgument,
+  numberFrom,
 } from '../model/check-arguments.ts'
 import type { Envelope, OutgoingEnvelope } from '../model/envelope.ts'
 import type { HandlerContext } from '../ports/flow-port.ts'
@@ -69,6 +70,13 @@ export interface HandleOptions<Value, Reply = unknown> {
    */
   readonly concurrency?: number | undefined
   /**
+   * How long a handler keeps its slot, and holds up a drain, after its caller has left, in
+   * milliseconds. It may then still be running, in addition to `concurrency` others. By default, it
+   * counts until it settles, and causes a warning after 10 s. A caller on another node that
+   * addressed this node by pid does not report that it has left.
+   */
+  readonly abandonAfterMs?: number | undefined
+  /**
    * When this emits, `handle` refuses new requests, and completes after the running ones finish.
    */
   readonly until?: Observable<unknown> | undefined
@@ -81,6 +89,7 @@ const OPTIONS = {
     transfer: A_FUNCTION,
     offer: A_BOOLEAN,
     concurrency: countFrom({ min: 1 }),
+    abandonAfterMs: numberFrom({ min: 0 }),
     until: AN_OBSERVABLE,
   },
 }

@@ -4,7 +4,7 @@ import { isLibraryCall } from '../flow/call-meters.ts'
 import { channelOf, findFlow } from '../flow/flow.ts'
 import type { Service } from '../flow/streams/providers.ts'
 import { DEFAULT_BUFFERING, type ServedStream } from '../flow/streams/served-stream.ts'
-import { type CallSlots, freeSlot, takeSlot } from '../flow/streams/slots.ts'
+import { type CallSlots, describeHolders, freeSlot, takeSlot } from '../flow/streams/slots.ts'
 import { sourceOf } from '../flow/streams/source.ts'
 import { ClusterError } from '../model/cluster-error.ts'
 import { type Envelope, type OutgoingEnvelope, reply } from '../model/envelope.ts'
@@ -29,6 +29,7 @@ export interface HandlerSetup extends SendRepliesOptions<unknown, unknown> {
   readonly rejected?: Sink<RejectedMessage> | undefined
   readonly offer?: boolean | undefined
   readonly concurrency?: number | undefined
+  readonly abandonAfterMs?: number | undefined
   readonly until?: Observable<unknown> | undefined
 }
 
@@ -48,7 +49,8 @@ export class HandlerRun {
   constructor(setup: HandlerSetup, subscriber: Subscriber<OutgoingEnvelope>) {
     this.#setup = setup
     this.#subscriber = subscriber
-    this.#slots = { concurrency: setup.concurrency ?? Infinity, running: 0 }
+    const { concurrency = Infinity, abandonAfterMs } = setup
+    this.#slots = { concurrency, running: 0, abandonAfterMs }
     const { mailbox, failed, transfer } = setup
     const { name } = setup.definition
     const meters = isLibraryCall(name) ? undefined : findFlow(mailbox)?.meters
@@ -142,7 +144,7 @@ export class HandlerRun {
     }
     if (!takeSlot(slots)) {
       const message = `the handler of "${name}" is at its concurrency limit of ${slots.concurrency}`
-      return refusal(new ClusterError('OVERLOADED', message))
+      return refusal(new ClusterError('OVERLOADED', message + describeHolders(slots)))
     }
     let request: Envelope | Error | undefined
     try {

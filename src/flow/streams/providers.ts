@@ -19,11 +19,21 @@ import { emitOrFail } from '../../messaging/sink.ts'
 import type { Limits } from '../../model/limits.ts'
 import type { Pid } from '../../model/pid.ts'
 import { PacedQueue } from '../pace.ts'
-import { type CallSlots, Line, freeSlot, takeSlot } from './slots.ts'
+import {
+  ABANDONED_ADVICE,
+  type CallSlots,
+  Line,
+  describeHolders,
+  freeSlot,
+  takeSlot,
+} from './slots.ts'
+import { scheduleAfter } from '../../ports/long-timer.ts'
 
 const STREAMS_MAX = 4_096
 /** Longer than a usual database query. */
 const ACCEPT_DELAY_MS = 20
+/** A handler that keeps its slot this long without a caller causes a warning. */
+const ABANDONED_WARNING_MS = 10_000
 
 /** Returns how many calls of one service may be open between two nodes, in each direction. */
 export function streamsMaxOf({ maxStreams = STREAMS_MAX }: Limits): number {
@@ -67,8 +77,7 @@ interface Provider {
   readonly streams: ChurnSet<ServedStream>
   /** Of the subscription. A local packet has the `AsyncLocalStorage` of its first caller. */
   readonly context: ReturnType<typeof currentContext>
-  /** How many of them are open. */
-  open: number
+  hasWarned: boolean
   ref: number
 }
 
@@ -147,7 +156,7 @@ export class Providers implements Feature {
         subscriber,
         streams: new ChurnSet(),
         context: currentContext(),
-        open: 0,
+        hasWarned: false,
         ref: 0,
       }
       this.#active.set(name, offer ? [provider, ...others] : [...others, provider])
@@ -343,7 +352,7 @@ export class Providers implements Feature {
     if (takeSlot(slots, association)) return provider
     const service = quoteService(name)
     const full = `${service} on node ${pid} is at its concurrency limit of ${slots.concurrency}`
-    const message = full + describeCancelled(provider)
+    const message = full + describeHolders(slots)
     return slots.line === undefined ? ['OVERLOADED', message] : ['OVERLOADED', message, true]
   }
 
@@ -358,6 +367,7 @@ export class Providers implements Feature {
     const startMs = meter?.start() ?? 0
     // A drain waits for the handler and for its reply, which may end in either order.
     let left = 2
+    let endAbandonment: (() => void) | undefined
     const ended = (): void => {
       if (--left > 0) return
       streams.delete(stream)
@@ -374,21 +384,53 @@ export class Providers implements Feature {
       onReleased: () => {
         this.#counters.streamsServed--
         countIn(caller.counts, service.name, -1)
-        provider.open--
         ended()
       },
       onSettled: () => {
         if (meter !== undefined) countEnd(meter, startMs, stream, request)
+        endAbandonment?.()
         freeSlot(service.slots)
         ended()
+      },
+      onAbandoned: () => {
+        if (service.slots.abandonAfterMs === 0) stream.stopWaiting()
+        else endAbandonment = this.#watchAbandoned(provider, stream)
       },
     })
     this.#counters.streamsServed++
     countIn(caller.counts, service.name, 1)
-    provider.open++
     streams.add(stream)
     caller.streams.set(request.msgId, stream)
     return stream
+  }
+
+  /** Counts a handler that runs without a caller. @returns what to call when it has ended */
+  #watchAbandoned(provider: Provider, stream: ServedStream): () => void {
+    const { slots } = provider.service
+    const { scheduler } = this.#mesh.environment
+    const mayWarn = slots.concurrency < Infinity && !provider.hasWarned
+    const delayMs = slots.abandonAfterMs ?? (mayWarn ? ABANDONED_WARNING_MS : Infinity)
+    const onDue = (): void =>
+      slots.abandonAfterMs === undefined ? this.#warnOfAbandoned(provider) : stream.stopWaiting()
+    const timer = delayMs < Infinity ? scheduleAfter(scheduler, onDue, delayMs) : undefined
+    provider.subscriber.add(timer)
+    slots.abandoned = (slots.abandoned ?? 0) + 1
+    return () => {
+      timer?.unsubscribe()
+      ;(slots.abandoned as number)--
+    }
+  }
+
+  #warnOfAbandoned(provider: Provider): void {
+    if (provider.hasWarned) return
+    provider.hasWarned = true
+    const { pid, environment } = this.#mesh
+    const { name, slots } = provider.service
+    environment.warn?.(
+      `a handler of ${quoteService(name)} on node ${pid} is still running ` +
+        `${ABANDONED_WARNING_MS / 1_000} s after its caller left, and such handlers hold ` +
+        `${slots.abandoned} of its ${slots.concurrency} slots: ${ABANDONED_ADVICE}`,
+    )
   }
 
   #stopOffering({ service: { slots }, ref }: Provider): void {
@@ -449,14 +491,6 @@ function countEnd(
     meter.fail(startMs, outcome.error)
     meter.onFailedAnswer(pid, msgId, outcome.error)
   }
-}
-
-function describeCancelled({ streams, open }: Provider): string {
-  const cancelled = streams.size - open
-  if (cancelled === 0) return ''
-  return cancelled === 1
-    ? ', and 1 handler is still running for a caller that gave up'
-    : `, and ${cancelled} handlers are still running for callers that gave up`
 }
 
 function runHandler(provider: Provider, request: Envelope, stream: ServedStream): void {

@@ -91,7 +91,8 @@ export class Router implements RecordIndex {
     call.offer = undefined
     call.stopFollowing?.()
     offer.pending--
-    offer.refusal = refusal
+    // The reason outlasts the calls that end while this node waits in line.
+    if (refusal !== undefined || !offer.isFull) offer.refusal = refusal
     if (outcome === 'full') {
       offer.isFull = true
       this.#inLine.add(offer)

@@ -66,6 +66,8 @@ export interface ServedSetup {
   readonly onReleased: () => void
   /** Called once the handler has ended: that of a request, even if its reply cannot leave yet. */
   readonly onSettled: () => void
+  /** Called if the handler is still running when the stream has been released. */
+  readonly onAbandoned: () => void
 }
 
 /** Its end follows its last value, also if that is an error. */
@@ -130,7 +132,7 @@ export class ServedStream implements Writer, Demand {
 
   /** Whether its handler has ended. */
   get hasSettled(): boolean {
-    return this.#unsettled === 0
+    return this.#unsettled <= 0
   }
 
   relayValve(): OpenValve | undefined {
@@ -210,6 +212,13 @@ export class ServedStream implements Writer, Demand {
     this.#resume()
     this.setup.onReleased()
     if (phase === 'running' || !this.setup.isRequest) this.#settle()
+    if (!this.hasSettled) this.setup.onAbandoned()
+  }
+
+  /** Counts the handler as ended, although it has not settled. */
+  stopWaiting(): void {
+    this.#unsettled = 1
+    this.#settle()
   }
 
   write(packet: PacketWriter): void {

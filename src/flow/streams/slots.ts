@@ -11,6 +11,10 @@ export interface CallSlots {
   readonly concurrency: number
   /** Includes cancelled calls, until their handlers have settled. */
   running: number
+  /** How many of those have lost their caller. */
+  abandoned?: number
+  /** How long such a call keeps its slot. Undefined: until it settles, with a warning. */
+  readonly abandonAfterMs?: number | undefined
   /** Both are set while a provider serves with these slots. */
   line?: Line | undefined
   onFreed?: (() => void) | undefined
@@ -28,6 +32,20 @@ export function freeSlot(slots: CallSlots): void {
   slots.running--
   slots.line?.grant()
   slots.onFreed?.()
+}
+
+/** What a user can do about handlers that keep their slots without a caller. */
+export const ABANDONED_ADVICE =
+  "stop a handler's work when its `signal` is aborted, or set the option abandonAfterMs"
+
+/** Returns the end of a refusal's message, which says if handlers without a caller hold slots. */
+export function describeHolders({ abandoned = 0 }: CallSlots): string {
+  if (abandoned === 0) return ''
+  const holders =
+    abandoned === 1
+      ? '1 handler is still running for a caller that gave up'
+      : `${abandoned} handlers are still running for callers that gave up`
+  return `, and ${holders}: ${ABANDONED_ADVICE}`
 }
 
 /**
