@@ -8,6 +8,8 @@ import type { Scenario } from '../../src/testing/explore/scenario.ts'
 import { chaos } from '../../src/testing/explore/chaos.ts'
 import { outputs } from '../scenarios/planted/outputs.ts'
 import { replay } from '../../src/testing/explore/failure.ts'
+import { messageName } from '../../src/testing/simulation/envelopes/message-name.ts'
+import { parseNetwork } from '../../src/testing/simulation/faults/parse-network.ts'
 import { seededRandom } from '../../src/base/seeded-random.ts'
 
 const quiet: Scenario = { peers: 2, untilMs: 100, protocol: () => undefined }
@@ -128,4 +130,26 @@ describe('a check that throws', () => {
     const failed = explore({ scenario, progress: false })
     await expect(failed).rejects.toMatchObject({ cause: expect.any(TypeError) as unknown })
   })
+})
+
+const LONG = 'x'.repeat(100_000)
+const PLAN = 'seed 1; peers 2; until 9; '
+
+it.each(
+  Object.entries({
+    'a part': () => replay(PLAN + LONG, quiet),
+    'a delay': () => replay(`${PLAN}delay ${LONG}`, quiet),
+    'a fault': () => replay(`${PLAN}1 ${LONG}`, quiet),
+    'a partition': () => replay(`${PLAN}1 partition ${'1,'.repeat(50_000)}2`, quiet),
+    'the JSON of a command': () => replay(`${PLAN}1 command 1 a ${LONG}`, quiet),
+    'a command for no node': () => replay(`${PLAN}1 command 7 ${LONG}`, quiet),
+    'a letter in a lane': () => parseNetwork(LONG),
+    'a sign in a lane': () => parseNetwork(`?${LONG}`),
+  }),
+)('quotes only the beginning of %s that is long and invalid', (_, parse) => {
+  expect(parse).toThrow(/^[^]{1,300}…[^]{1,1500}$/)
+})
+
+it('names a message whose type has a space after its keys', () => {
+  expect(messageName({ msg: { type: 'vote request', term: 1 } })).toBe('type,term')
 })

@@ -1,15 +1,19 @@
 /** Type checks of the options of `rx-cluster/testing`: values that may be undefined are accepted. */
 import {
+  type AsyncProtocol,
   type Delay,
   type Fault,
   type MarbleNotation,
   type MarbleOutputs,
   type Plan,
+  type PlanCommand,
+  type Protocol,
   type Scenario,
   explore,
   replayRecording,
   simulate,
 } from 'rx-cluster/testing'
+import { NEVER } from 'rxjs'
 import type { Recording } from 'rx-cluster'
 
 declare const seed: number | undefined
@@ -36,6 +40,18 @@ export const slower: Plan = { ...plan, delay, healedMs: seed }
 export const loss: Fault = { type: 'shape', path: { from: pid, to: pid }, conditions: { drop } }
 export const withLanes: MarbleOutputs = { ...outputs, lanes }
 export const envelope: MarbleNotation = { kind: 'outgoing', to: 2, json: '1', ttlMs: seed }
+
+// The protocol of a scenario is read and assigned as either kind.
+export const asProtocol: Protocol<PlanCommand> = scenario.protocol
+export const asAsync: AsyncProtocol<PlanCommand> = scenario.protocol
+simulate({ peers: 3, protocol: (node, local) => scenario.protocol(node, local, NEVER) }, () => {})
+export const ofBoth: Scenario[] = [
+  { ...scenario, protocol: asProtocol },
+  { ...scenario, protocol: asAsync },
+  { ...scenario, async: true, protocol: async (_node, { shared }) => shared.get('rows') },
+  // @ts-expect-error the arguments keep their types
+  { ...scenario, protocol: (_node, local) => local.sharde },
+]
 
 // @ts-expect-error a simulation needs a body
 simulate({ peers: 2 })

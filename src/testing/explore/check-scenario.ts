@@ -1,4 +1,5 @@
 /** Checks a scenario, so that a misspelt name does not make a test pass. */
+import { truncate } from '../../base/describe-value.ts'
 import {
   A_BOOLEAN,
   A_FUNCTION,
@@ -88,7 +89,9 @@ export function checkPlan(plan: Plan): void {
   for (const { atMs, fault } of faults) checkFault(fault, pids, `at ${atMs} ms: `)
   for (const { atMs, pid, name } of commands) {
     if (!pids.includes(pid))
-      throw invalidPlan(`at ${atMs} ms: command ${pid} ${name}: ${unknownNode(pid, pids)}`)
+      throw invalidPlan(
+        `at ${atMs} ms: command ${pid} ${truncate(name)}: ${unknownNode(pid, pids)}`,
+      )
   }
 }
 

@@ -1,4 +1,5 @@
 /** The program of a worker thread: runs the seeds that the main thread sends. */
+import { isError } from '../../base/built-ins.ts'
 import type { WorkerReply, SeedRange } from './worker-pool.ts'
 import { parentPort, workerData } from 'node:worker_threads'
 import { ClusterError } from '../../model/cluster-error.ts'
@@ -19,9 +20,9 @@ async function runSeeds({ firstSeed, seeds }: SeedRange): Promise<WorkerReply> {
     return { results: await finish(trySeeds(scenario, firstSeed, seeds)) }
   } catch (error) {
     const code = error instanceof ClusterError ? error.code : 'CHECK_FAILED'
-    const { message, cause } = error instanceof Error ? error : new Error(String(error))
+    const { message, cause } = isError(error) ? error : new Error(String(error))
     // postMessage can clone errors, but not every other value that may be thrown.
-    const cloneable = cause instanceof Error ? cause : undefined
+    const cloneable = isError(cause) ? cause : undefined
     return { error: message, code, cause: cloneable, scenarioLoaded }
   }
 }

@@ -1,4 +1,5 @@
 /** `explore`: runs a scenario under many seeds, and shrinks the first failure. */
+import { isUrl } from '../../base/built-ins.ts'
 import { type ExploreFailure, failureAt, missedFailure } from './failure.ts'
 import { NO_RESULTS, type SeedResults, mergeResults, trySeeds } from './try-seeds.ts'
 import { checkFaultsMet, coverageOf } from './coverage.ts'
@@ -84,7 +85,7 @@ const A_SCENARIO: Rule = {
   expected:
     'a scenario with a protocol, or the URL of a module that exports one ' +
     "(new URL('./trials.js', import.meta.url))",
-  accepts: (value) => value instanceof URL || isRecord(value),
+  accepts: (value) => isUrl(value) || isRecord(value),
 }
 const OPTION_RULES: Readonly<Record<string, Rule>> = {
   seeds: COUNT,
@@ -141,7 +142,7 @@ export async function explore(options: ExploreOptions): Promise<Exploration> {
   const range = { firstSeed, seeds, chunkSize: CHUNK_SIZE }
   const workers = Math.min(cores, Math.ceil(seeds / CHUNK_SIZE))
   const workerResults =
-    options.scenario instanceof URL && workers > 1
+    isUrl(options.scenario) && workers > 1
       ? await runInWorkers(options.scenario, range, workers, reporter)
       : undefined
   const results = workerResults ?? (await runInThisThread(scenario, range, reporter))

@@ -1,4 +1,5 @@
 /** Returns the scenario that is passed to `explore`, or imports it from a module. */
+import { isError, isUrl } from '../../base/built-ins.ts'
 import type { Scenario } from './scenario.ts'
 import { invalidScenario } from './check-scenario.ts'
 import { currentScenario } from '../../compat/simulation.ts'
@@ -10,7 +11,7 @@ import { currentScenario } from '../../compat/simulation.ts'
  *   does not export a scenario
  */
 export async function loadScenario(scenario: Scenario | URL): Promise<Scenario> {
-  if (!(scenario instanceof URL)) {
+  if (!isUrl(scenario)) {
     return currentScenario(scenario)
   }
   const url = new URL(scenario)
@@ -46,5 +47,5 @@ function loadErrorMessage(url: URL, error: unknown): string {
       'Use Node 22.18 or later, compile the module, or pass the scenario itself to run on one core'
     )
   }
-  return `cannot import ${url.href}: ${error instanceof Error ? error.message : String(error)}`
+  return `cannot import ${url.href}: ${isError(error) ? error.message : String(error)}`
 }

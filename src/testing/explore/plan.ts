@@ -4,7 +4,7 @@ import type { Delay, TimedFault } from '../simulation/faults/fault.ts'
 import { A_STRING, type Rule, checkArgument } from '../../model/check-arguments.ts'
 import { ClusterError } from '../../model/cluster-error.ts'
 import { isRecord } from '../../config/strict-object.ts'
-import { parseDelay, renderDelay } from '../simulation/faults/fault-parts.ts'
+import { parseDelay, quoted, renderDelay } from '../simulation/faults/fault-parts.ts'
 import { parseFault, renderFault } from '../simulation/faults/fault-syntax.ts'
 
 /** A command to a process, as a client or an operator would send it. */
@@ -105,9 +105,9 @@ export function parsePlan(line: string): Plan {
       } else commands.push(parseCommand(Number(atText), commandMatch, part))
     } else if (part.startsWith('delay ')) {
       delay = parseDelay(part.slice('delay '.length))
-      if (delay === undefined) throw invalidPlan(`unknown delay: ${JSON.stringify(part)}`)
+      if (delay === undefined) throw invalidPlan(`unknown delay: ${quoted(part)}`)
     } else if (part !== '') {
-      throw invalidPlan(`unknown part of a plan: ${JSON.stringify(part)}`)
+      throw invalidPlan(`unknown part of a plan: ${quoted(part)}`)
     }
   }
   const required = (name: string): number => {
@@ -133,7 +133,7 @@ function parseCommand(atMs: number, match: RegExpExecArray, part: string): PlanC
   try {
     return { atMs, pid: Number(pid), name, args: JSON.parse(json) as unknown }
   } catch {
-    throw invalidPlan(`invalid JSON in ${JSON.stringify(part)}`)
+    throw invalidPlan(`invalid JSON in ${quoted(part)}`)
   }
 }
 

@@ -127,13 +127,8 @@ function withCommands(
   hiddenOutputs: ReadonlySet<string> | undefined,
 ): Protocol {
   return (node, local) => {
-    const result = withoutPromise(
-      scenario.protocol(
-        node,
-        local as Parameters<AsyncProtocol>[1],
-        commandBus.commandsFor(local.pid),
-      ),
-    )
+    const protocol: AsyncProtocol<PlanCommand> = scenario.protocol
+    const result = withoutPromise(protocol(node, local, commandBus.commandsFor(local.pid)))
     if (!isObservable(result)) {
       commandBus.ended.subscribe(() => result?.unsubscribe())
       return result

@@ -4,7 +4,7 @@ import type { PlanCommand, Plan } from './plan.ts'
 import type { Conditions } from '../simulation/faults/fault.ts'
 import type { Limits } from '../../model/limits.ts'
 import type { OptionalFields } from '../../base/defined.ts'
-import type { AsyncProtocol, SimulationOptions, World } from '../simulation/world.ts'
+import type { Protocol, SimulationOptions, World } from '../simulation/world.ts'
 import type { Random } from '../../base/seeded-random.ts'
 import type { FormerScenario } from '../../compat/simulation.ts'
 import type { FormerLimits } from '../../compat/names.ts'
@@ -15,7 +15,12 @@ export interface Scenario extends FormerScenario {
   readonly peers: number | readonly [min: number, max: number]
   /** The smallest number of nodes that shrinking may reduce a failure to. Default: 2. */
   readonly minPeers?: number | undefined
-  readonly protocol: AsyncProtocol<PlanCommand>
+  /**
+   * A `Protocol`, or an `AsyncProtocol` if `async` is set. The result has no fixed type, so that
+   * either can be assigned, and the field can be used as either.
+   */
+  // oxlint-disable-next-line typescript/no-explicit-any -- no other type converts both ways
+  readonly protocol: (...args: Parameters<Protocol<PlanCommand>>) => any
   /**
    * Runs the scenario as `simulateAsync` does, so it may use promises and timers. A command that
    * arrives before the protocol has subscribed is lost. Default: false.
@@ -37,7 +42,10 @@ export interface Scenario extends FormerScenario {
    * eventually happen has this long to do so. Default: a third of `untilMs`.
    */
   readonly recoveryMs?: number | undefined
-  /** Which faults to generate. Default: all kinds except `skew`. `false` disables faults. */
+  /**
+   * Which faults to generate. `kinds` defaults to `DEFAULT_KINDS`, which has neither `skew` nor the
+   * faults of disks. `false` disables faults.
+   */
   readonly faults?: Omit<ChaosOptions, 'peers' | 'untilMs'> | false | undefined
   /**
    * Also drops, duplicates, delays and reorders the protocol's envelopes, which sessions otherwise

@@ -1,4 +1,5 @@
 /** Runs seeds one after the other, up to the first that fails. */
+import { isError } from '../../base/built-ins.ts'
 import type { Runs } from './runs.ts'
 import type { Scenario } from './scenario.ts'
 import { ClusterError } from '../../model/cluster-error.ts'
@@ -59,7 +60,7 @@ export function* seedRun(scenario: Scenario, seed: number, options: PlanRunOptio
     return yield* planRun(scenario, plan, { ...options, aims })
   } catch (error) {
     const line = renderPlan({ ...plan, faults: [...plan.faults, ...aims] })
-    const message = error instanceof Error ? error.message : String(error)
+    const message = isError(error) ? error.message : String(error)
     const code = error instanceof ClusterError ? error.code : 'CHECK_FAILED'
     throw new ClusterError(code, `${message} (with ${line})`, { cause: error })
   }

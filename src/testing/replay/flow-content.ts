@@ -2,6 +2,7 @@
  * What an application has sent through streams, services, topics and presence. Their packets cannot
  * be compared: timing decides how values are batched, and when demand and records are exchanged.
  */
+import { isBytes } from '../../base/built-ins.ts'
 import { CellCodec } from '../../flow/association/cells.ts'
 import { MESSAGE, type Message, readPacket } from '../../flow/association/packet.ts'
 import { FLOW_CHANNEL } from '../../model/channel.ts'
@@ -71,7 +72,7 @@ function itemsIn(events: readonly SentEvent[], codec: CellCodec): Item[] {
   for (const event of events) {
     const [, , number, isLast, bytes] = Array.isArray(event.msg) ? (event.msg as unknown[]) : []
     if (number === 0) parts = []
-    if (bytes instanceof Uint8Array) parts.push(bytes)
+    if (isBytes(bytes)) parts.push(bytes)
     if (isLast !== true) continue
     for (const message of readPacket(Buffer.concat(parts.splice(0)), codec) ?? []) {
       const lane = laneOf(message)

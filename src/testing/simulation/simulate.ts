@@ -1,4 +1,5 @@
 /** `simulate`: runs a cluster of real nodes in virtual time. */
+import { isPromise } from '../../base/built-ins.ts'
 import type { SimulationOptions, World } from './world.ts'
 import { SimWorld } from './sim-world.ts'
 import { A_FUNCTION, type Rule, checkArgument } from '../../model/check-arguments.ts'
@@ -51,7 +52,7 @@ export function runWorld<T>(world: SimWorld, body: (world: SimWorld) => T): T {
     return inVirtualTime(world.time, () => {
       world.start()
       const result = body(world)
-      if (result instanceof Promise) rejectAsyncBody(result)
+      if (isPromise(result)) rejectAsyncBody(result)
       world.end()
       return result
     })

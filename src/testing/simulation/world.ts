@@ -29,6 +29,11 @@ export interface Local extends FormerLocal {
   random(): number
   /** Values that survive every fault, for protocols that do not need files. */
   readonly storage: Map<string, unknown>
+  /**
+   * A map that all processes in a run share, and that survives every fault. Use it to hold the
+   * data of a fake database, for example.
+   */
+  readonly shared: Map<unknown, unknown>
   /** The process's folder on a simulated disk. See docs/reference/simulation.md for disk faults. */
   readonly disk: Files
 }
@@ -53,13 +58,7 @@ export type Protocol<Command = never> = (
  */
 export type AsyncProtocol<Command = never> = (
   node: ClusterNode,
-  local: Local & {
-    /**
-     * A map that all processes in a run share, and that survives every fault. Use it to hold the
-     * data of a fake database, for example.
-     */
-    readonly shared: Map<unknown, unknown>
-  },
+  local: Local,
   ...commands: [Command] extends [never] ? [] : [commands: Observable<Command>]
 ) => ReturnType<Protocol> | Promise<unknown>
 

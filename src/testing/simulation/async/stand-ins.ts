@@ -1,4 +1,5 @@
 /** What `createNode`, `joinCluster` and `fileStorage` do in a simulated process. */
+import { isUrl } from '../../../base/built-ins.ts'
 import { existsSync, readFileSync } from 'node:fs'
 import { firstValueFrom } from 'rxjs'
 import { defined } from '../../../base/defined.ts'
@@ -131,7 +132,7 @@ function callerOf({ microtasks: { process }, cluster }: SimWorld, call: string):
 
 /** A file that only a deployment has may be missing: the simulation provides the peers. */
 function configOf(given: unknown): Config | undefined {
-  if (typeof given !== 'string' && !(given instanceof URL)) return decodeConfig(given)
+  if (typeof given !== 'string' && !isUrl(given)) return decodeConfig(given)
   return existsSync(given) ? decodeConfigFile(given, readFileSync(given)) : undefined
 }
 

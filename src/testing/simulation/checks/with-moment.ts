@@ -1,6 +1,7 @@
 /**
  * Adds the virtual time and the seed to the message of an error that was thrown in a simulation.
  */
+import { isError } from '../../../base/built-ins.ts'
 import { ClusterError } from '../../../model/cluster-error.ts'
 import { SimulationError } from './simulation-error.ts'
 import { describeValue } from '../../../base/describe-value.ts'
@@ -12,8 +13,8 @@ import { describeValue } from '../../../base/describe-value.ts'
 export function withMoment(thrown: unknown, nowMs: number, seed: number): unknown {
   if (thrown instanceof SimulationError) return thrown
   const moment = ` (at ${nowMs} ms, seed ${seed})`
-  if (thrown instanceof Error && addToMessage(thrown, moment)) return thrown
-  const text = thrown instanceof Error ? thrown.message : `${describeValue(thrown)} was thrown`
+  if (isError(thrown) && addToMessage(thrown, moment)) return thrown
+  const text = isError(thrown) ? thrown.message : `${describeValue(thrown)} was thrown`
   return new ClusterError('CHECK_FAILED', `${text}${moment}`, { cause: thrown })
 }
 

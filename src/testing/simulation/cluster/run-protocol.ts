@@ -1,9 +1,9 @@
 /** Runs a protocol in a simulated process, with the environment of that process. */
+import { isError, isPromise } from '../../../base/built-ins.ts'
 import { EMPTY, Observable, Subscription, from, isObservable, mergeMap } from 'rxjs'
-import { isPromise } from 'node:util/types'
 import type { ClusterNode } from '../../../node/cluster-node.ts'
 import type { Environment } from '../../../ports/environment.ts'
-import type { AsyncProtocol, Protocol } from '../world.ts'
+import type { Local, Protocol } from '../world.ts'
 import type { SimProcess } from './sim-process.ts'
 import { checkArgument, withMethods } from '../../../model/check-arguments.ts'
 import { simulation } from '../../../ports/stand-ins.ts'
@@ -44,10 +44,7 @@ export function protocolScheduler(process: SimProcess, onFired: () => void): Vir
 }
 
 /** Returns the environment for the protocol of a process. */
-export function localOf(
-  process: SimProcess,
-  scheduler: VirtualScheduler,
-): Parameters<AsyncProtocol>[1] {
+export function localOf(process: SimProcess, scheduler: VirtualScheduler): Local {
   const { pid, restarts, storage, shared, random } = process
   return {
     pid,
@@ -89,7 +86,7 @@ export function runProtocol(
 ): Subscription {
   const running = new Subscription()
   const error = (cause: unknown): void => {
-    observer.failed(cause instanceof Error ? `${cause.name}: ${cause.message}` : String(cause))
+    observer.failed(isError(cause) ? `${cause.name}: ${cause.message}` : String(cause))
   }
   try {
     const result = withoutPromise(protocol(node, localOf(process, scheduler)))

@@ -4,15 +4,16 @@ import { A_FAULT } from './a-fault.ts'
 import { ClusterError } from '../../../model/cluster-error.ts'
 import type { OptionalFields } from '../../../base/defined.ts'
 import { closestName } from '../../../base/closest-name.ts'
-import { describeValue } from '../../../base/describe-value.ts'
+import { describeValue, truncate } from '../../../base/describe-value.ts'
 import { isRecord } from '../../../config/strict-object.ts'
 import { type Pid, isPid, textPidAdvice } from '../../../model/pid.ts'
 import { isMessageName } from '../envelopes/message-name.ts'
+import { quoted } from './fault-parts.ts'
 import { renderFault } from './fault-syntax.ts'
 
 /** Creates a `FAULT_INVALID` error. @param at where the fault is, in front of the message */
 export function invalidFault(fault: Fault, problem: string, at = ''): ClusterError {
-  return new ClusterError('FAULT_INVALID', `${at}"${renderFault(fault)}": ${problem}`)
+  return new ClusterError('FAULT_INVALID', `${at}${quoted(renderFault(fault))}: ${problem}`)
 }
 
 /**
@@ -70,7 +71,8 @@ const PROCESS_ACTIONS = ['crash', 'power-off', 'pause']
 function envelopeProblem(fault: EnvelopeFault): string | undefined {
   const { action, name, nth, probability, delay, pid } = fault
   const unknown = Object.keys(fault).find((key) => !ENVELOPE_FIELDS.includes(key))
-  if (unknown !== undefined) return `${unknown}: expected one of ${ENVELOPE_FIELDS.join(', ')}`
+  if (unknown !== undefined)
+    return `${truncate(unknown)}: expected one of ${ENVELOPE_FIELDS.join(', ')}`
   if (!(pid === undefined ? ENVELOPE_ACTIONS : PROCESS_ACTIONS).includes(action))
     return (
       `action: expected one of ${ENVELOPE_ACTIONS.join(', ')} (or, if a pid is given, one of ` +
@@ -151,7 +153,7 @@ function conditionProblem(name: string, value: unknown): string | undefined {
     default: {
       const suggestion = closestName(name, CONDITIONS)
       const hint = suggestion === undefined ? '' : ` (did you mean ${suggestion}?)`
-      return `${name}: expected one of ${CONDITIONS.join(', ')}${hint}`
+      return `${truncate(name)}: expected one of ${CONDITIONS.join(', ')}${hint}`
     }
   }
 }

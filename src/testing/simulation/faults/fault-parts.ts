@@ -1,8 +1,10 @@
 /** The text form of what several kinds of faults have: delays, paths and probabilities. */
+import { truncate } from '../../../base/describe-value.ts'
 import type { Delay, Path } from './fault.ts'
 
 /** The pattern of a number, as one group. */
 export const NUMBER = String.raw`(\d+(?:\.\d+)?)`
+const QUOTED_LENGTH_MAX = 200
 const FIXED = new RegExp(`^${NUMBER}ms$`)
 const UNIFORM = new RegExp(String.raw`^${NUMBER}\.\.${NUMBER}ms$`)
 const EXPONENTIAL = new RegExp(`^~${NUMBER}ms$`)
@@ -46,4 +48,9 @@ export function renderPath({ from, to }: Path): string {
 /** Writes a probability as a percentage. */
 export function renderPercent(probability: number): string {
   return `${Number((probability * 100).toFixed(9))}%`
+}
+
+/** Quotes a fault or a part of a plan for an error, and cuts a long one. */
+export function quoted(text: string): string {
+  return `"${truncate(text, QUOTED_LENGTH_MAX)}"`
 }

@@ -9,6 +9,7 @@ import {
   NUMBER,
   parseDelay,
   parsePath,
+  quoted,
   renderDelay,
   renderPath,
   renderPercent,
@@ -52,7 +53,7 @@ export function parseFault(text: string): readonly Fault[] {
   if (ofEnvelopes !== undefined) return [ofEnvelopes]
   const faults = parseWords(words[0] ?? '', words.slice(1))
   if (faults !== undefined) return faults
-  throw new ClusterError('FAULT_INVALID', `"${text}" is not a fault; write one of:${WORDS}`)
+  throw new ClusterError('FAULT_INVALID', `${quoted(text)} is not a fault; write one of:${WORDS}`)
 }
 
 function parseWords(type: string, rest: readonly string[]): readonly Fault[] | undefined {

@@ -2,6 +2,7 @@
 import { A_STRING, checkArgument, numberFrom, withMethods } from '../../../model/check-arguments.ts'
 import { ClusterError } from '../../../model/cluster-error.ts'
 import type { TimedFault } from './fault.ts'
+import { quoted } from './fault-parts.ts'
 import { parseFault } from './fault-syntax.ts'
 
 const A_MAP = withMethods('a Map from letters to faults', 'get', 'has')
@@ -41,7 +42,7 @@ export function parseNetwork(
     else if (group !== undefined) schedule(group)
     else if (letter !== undefined) schedule(letters.get(letter) ?? rejectUndefined(letter, marbles))
     else if (unexpected !== undefined) {
-      const where = `"${unexpected}" at position ${match.index + 1} of "${marbles}"`
+      const where = `"${unexpected}" at position ${match.index + 1} of ${quoted(marbles)}`
       throw new ClusterError(
         'FAULT_INVALID',
         `unexpected ${where}: write "-", a fault in parentheses, a time such as 10ms or 2s, or a letter`,
@@ -53,5 +54,8 @@ export function parseNetwork(
 
 function rejectUndefined(letter: string, marbles: string): never {
   const help = `define it ("${letter} = heal"), or write the fault as (heal)`
-  throw new ClusterError('FAULT_INVALID', `"${letter}" in "${marbles}" is not defined: ${help}`)
+  throw new ClusterError(
+    'FAULT_INVALID',
+    `"${letter}" in ${quoted(marbles)} is not defined: ${help}`,
+  )
 }
