@@ -17,6 +17,8 @@ export interface Environment {
   randomBytes?(count: number): Uint8Array
   /** Returns the milliseconds since an arbitrary origin. The clock never goes backwards. */
   monotonicMs(): number
+  /** @internal Returns for how many milliseconds the event loop has not been idle so far. */
+  busyMs?(): number
   /** @internal How late a distant deadline of a link may be, to share a wake-up. Default: 0. */
   readonly timerSlackMs?: number
   /** Runs `work` after the current task, never synchronously. In production this is a microtask. */
@@ -26,6 +28,8 @@ export interface Environment {
    * `scheduler` is used with no delay.
    */
   task?(work: () => void): void
+  /** @internal Runs `work` later, unless the process ends first. Default: never runs it. */
+  idleTimer?(work: () => void, delayMs: number): void
   /**
    * Warns about a mistake that can no longer be reported through a stream. Default: does nothing.
    */

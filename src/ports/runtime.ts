@@ -23,6 +23,8 @@ export const runtime = {
   startedAtMs: performance.timeOrigin,
   /** Returns the milliseconds since the process started. */
   nowMs: performance.now.bind(performance),
+  /** Returns the milliseconds for which the event loop has not been idle; 0 in some runtimes. */
+  busyMs: (): number => performance.eventLoopUtilization?.().active ?? 0,
 }
 
 type ActionWork<T> = (this: SchedulerAction<T>, state?: T) => void

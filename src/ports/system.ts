@@ -36,8 +36,10 @@ export const systemEnvironment: Environment = {
   random: systemRandom,
   randomBytes: (count) => crypto.getRandomValues(new Uint8Array(count)),
   monotonicMs: runtime.nowMs,
+  busyMs: runtime.busyMs,
   timerSlackMs: 100,
   microtask: (work) => runtime.queueMicrotask(work),
   task: (work) => void runtime.setImmediate(work),
+  idleTimer: (work, delayMs) => void runtime.setTimeout(work, delayMs).unref(),
   warn: (message) => process.emitWarning(message, 'ClusterWarning'),
 }
