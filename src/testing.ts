@@ -8,6 +8,7 @@ export type {
   AsyncWorld,
   Local,
   Protocol,
+  SimulatedLocal,
   SimulationOptions,
   Violation,
   World,

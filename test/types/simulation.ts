@@ -3,6 +3,7 @@ import {
   type AsyncProtocol,
   type Delay,
   type Fault,
+  type Local,
   type MarbleNotation,
   type MarbleOutputs,
   type Plan,
@@ -45,10 +46,12 @@ export const envelope: MarbleNotation = { kind: 'outgoing', to: 2, json: '1', tt
 export const asProtocol: Protocol<PlanCommand> = scenario.protocol
 export const asAsync: AsyncProtocol<PlanCommand> = scenario.protocol
 simulate({ peers: 3, protocol: (node, local) => scenario.protocol(node, local, NEVER) }, () => {})
+declare const parts: Pick<Local, 'pid' | 'restarts' | 'scheduler' | 'random' | 'storage' | 'disk'>
+export const byHand: Local = parts
 export const ofBoth: Scenario[] = [
   { ...scenario, protocol: asProtocol },
   { ...scenario, protocol: asAsync },
-  { ...scenario, async: true, protocol: async (_node, { shared }) => shared.get('rows') },
+  { ...scenario, async: true, protocol: async (_node, { shared }) => shared.forEach((row) => row) },
   // @ts-expect-error the arguments keep their types
   { ...scenario, protocol: (_node, local) => local.sharde },
 ]

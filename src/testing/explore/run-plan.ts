@@ -5,7 +5,13 @@ import type { RunCoverage } from './coverage.ts'
 import { DamagedDisks } from './damaged-disks.ts'
 import type { Fault, TimedFault } from '../simulation/faults/fault.ts'
 import type { Pid } from '../../model/pid.ts'
-import type { AsyncProtocol, Protocol, Violation, World } from '../simulation/world.ts'
+import type {
+  AsyncProtocol,
+  Protocol,
+  SimulatedLocal,
+  Violation,
+  World,
+} from '../simulation/world.ts'
 import type { Scenario } from './scenario.ts'
 import type { TraceEvent } from '../../recording/trace-event.ts'
 import { SimulationError } from '../simulation/checks/simulation-error.ts'
@@ -128,7 +134,9 @@ function withCommands(
 ): Protocol {
   return (node, local) => {
     const protocol: AsyncProtocol<PlanCommand> = scenario.protocol
-    const result = withoutPromise(protocol(node, local, commandBus.commandsFor(local.pid)))
+    const result = withoutPromise(
+      protocol(node, local as SimulatedLocal, commandBus.commandsFor(local.pid)),
+    )
     if (!isObservable(result)) {
       commandBus.ended.subscribe(() => result?.unsubscribe())
       return result

@@ -1,10 +1,12 @@
 /** A scenario: a protocol, the nodes, faults and commands that it runs with, and the checks. */
+import type { Observable } from 'rxjs'
+import type { ClusterNode } from '../../node/cluster-node.ts'
 import type { ChaosOptions } from './chaos-options.ts'
 import type { PlanCommand, Plan } from './plan.ts'
 import type { Conditions } from '../simulation/faults/fault.ts'
 import type { Limits } from '../../model/limits.ts'
 import type { OptionalFields } from '../../base/defined.ts'
-import type { Protocol, SimulationOptions, World } from '../simulation/world.ts'
+import type { SimulatedLocal, SimulationOptions, World } from '../simulation/world.ts'
 import type { Random } from '../../base/seeded-random.ts'
 import type { FormerScenario } from '../../compat/simulation.ts'
 import type { FormerLimits } from '../../compat/names.ts'
@@ -16,11 +18,16 @@ export interface Scenario extends FormerScenario {
   /** The smallest number of nodes that shrinking may reduce a failure to. Default: 2. */
   readonly minPeers?: number | undefined
   /**
-   * A `Protocol`, or an `AsyncProtocol` if `async` is set. The result has no fixed type, so that
-   * either can be assigned, and the field can be used as either.
+   * A `Protocol`, or an `AsyncProtocol` if `async` is set. `local` is a `SimulatedLocal`. The type is
+   * loose for callers, so that the field can also be used as either kind.
    */
-  // oxlint-disable-next-line typescript/no-explicit-any -- no other type converts both ways
-  readonly protocol: (...args: Parameters<Protocol<PlanCommand>>) => any
+  /* oxlint-disable typescript/no-explicit-any -- no other type converts both ways */
+  readonly protocol: <Given extends SimulatedLocal = any>(
+    node: ClusterNode,
+    local: [Given][Given extends unknown ? 0 : never],
+    commands: Observable<PlanCommand>,
+  ) => any
+  /* oxlint-enable typescript/no-explicit-any */
   /**
    * Runs the scenario as `simulateAsync` does, so it may use promises and timers. A command that
    * arrives before the protocol has subscribed is lost. Default: false.

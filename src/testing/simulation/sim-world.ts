@@ -3,7 +3,7 @@ import { Observable, Subject, filter, take } from 'rxjs'
 import type { DiskRange } from './disk/sim-disk.ts'
 import type { Expectation } from './checks/expectations.ts'
 import type { Conditions, Fault, TimedFault } from './faults/fault.ts'
-import type { Local, SimulationOptions, Violation, World } from './world.ts'
+import type { SimulatedLocal, SimulationOptions, Violation, World } from './world.ts'
 import { IDEAL_CONDITIONS, NetworkConditions } from './network/conditions.ts'
 import { EnvelopeFaults } from './envelopes/envelope-faults.ts'
 import { Checks } from './checks/checks.ts'
@@ -164,7 +164,7 @@ export class SimWorld implements World {
     return this.cluster.disks.of(pid).durableFiles
   }
 
-  as<T>(pid: Pid, work: (node: ClusterNode, local: Local) => T): T {
+  as<T>(pid: Pid, work: (node: ClusterNode, local: SimulatedLocal) => T): T {
     checkArgument('as', 'work', work, A_FUNCTION)
     const { process, node, scheduler } = this.#instance(pid)
     return process.runAs(() => work(node, localOf(process, scheduler)))

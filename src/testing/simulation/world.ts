@@ -29,13 +29,19 @@ export interface Local extends FormerLocal {
   random(): number
   /** Values that survive every fault, for protocols that do not need files. */
   readonly storage: Map<string, unknown>
+  /** The process's folder on a simulated disk. See docs/reference/simulation.md for disk faults. */
+  readonly disk: Files
+}
+
+/** What the protocol of a scenario, or an async protocol, gets in addition to `Local`. */
+export interface SimulatedLocal extends Local {
   /**
    * A map that all processes in a run share, and that survives every fault. Use it to hold the
    * data of a fake database, for example.
    */
   readonly shared: Map<unknown, unknown>
-  /** The process's folder on a simulated disk. See docs/reference/simulation.md for disk faults. */
-  readonly disk: Files
+  /** Adds an `output` event to the trace. It works at any time, also while the process starts. */
+  readonly output: (value: unknown) => void
 }
 
 /**
@@ -58,7 +64,7 @@ export type Protocol<Command = never> = (
  */
 export type AsyncProtocol<Command = never> = (
   node: ClusterNode,
-  local: Local,
+  local: SimulatedLocal,
   ...commands: [Command] extends [never] ? [] : [commands: Observable<Command>]
 ) => ReturnType<Protocol> | Promise<unknown>
 
@@ -131,7 +137,7 @@ export interface World extends Expectations, FormerWorld {
    */
   durableFiles(pid: Pid): ReadonlyMap<string, Uint8Array>
   /** Runs `work` as the given process, so that it uses that process's timers and random numbers. */
-  as<T>(pid: Pid, work: (node: ClusterNode, local: Local) => T): T
+  as<T>(pid: Pid, work: (node: ClusterNode, local: SimulatedLocal) => T): T
   /** Lets virtual time pass; throws at the first check that fails. */
   run(ms: number): void
   /**

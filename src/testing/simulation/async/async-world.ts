@@ -11,7 +11,7 @@ import { describeThrown } from '../time/call-site.ts'
 import { type VirtualTime, useVirtualTime } from '../time/in-virtual-time.ts'
 import type { TimedProcess } from '../time/microtask-queue.ts'
 import type { Replacements } from '../time/replacements.ts'
-import type { AsyncWorld, Local } from '../world.ts'
+import type { AsyncWorld, SimulatedLocal } from '../world.ts'
 import { AdoptedTimers, inThisContext } from './adopt-timers.ts'
 import { guardTicks, printOutside, useRealTimers } from './async-globals.ts'
 import { NativeTasks } from './native-tasks.ts'
@@ -118,7 +118,7 @@ export class AsyncSimWorld extends SimWorld implements AsyncWorld {
     this.#block('awaitLinks', () => super.awaitLinks(withinMs))
   }
 
-  override as<T>(pid: Pid, work: (node: ClusterNode, local: Local) => T): T {
+  override as<T>(pid: Pid, work: (node: ClusterNode, local: SimulatedLocal) => T): T {
     try {
       return super.as(pid, work)
     } catch (error) {

@@ -3,7 +3,7 @@ import { isError, isPromise } from '../../../base/built-ins.ts'
 import { EMPTY, Observable, Subscription, from, isObservable, mergeMap } from 'rxjs'
 import type { ClusterNode } from '../../../node/cluster-node.ts'
 import type { Environment } from '../../../ports/environment.ts'
-import type { Local, Protocol } from '../world.ts'
+import type { Protocol, SimulatedLocal } from '../world.ts'
 import type { SimProcess } from './sim-process.ts'
 import { checkArgument, withMethods } from '../../../model/check-arguments.ts'
 import { simulation } from '../../../ports/stand-ins.ts'
@@ -44,7 +44,7 @@ export function protocolScheduler(process: SimProcess, onFired: () => void): Vir
 }
 
 /** Returns the environment for the protocol of a process. */
-export function localOf(process: SimProcess, scheduler: VirtualScheduler): Local {
+export function localOf(process: SimProcess, scheduler: VirtualScheduler): SimulatedLocal {
   const { pid, restarts, storage, shared, random } = process
   return {
     pid,
@@ -55,6 +55,7 @@ export function localOf(process: SimProcess, scheduler: VirtualScheduler): Local
     random,
     storage,
     shared,
+    output: (value) => process.onOutput?.(value),
     get disk() {
       return process.disk
     },
@@ -85,6 +86,7 @@ export function runProtocol(
   observer: ProtocolObserver,
 ): Subscription {
   const running = new Subscription()
+  process.onOutput = (value) => observer.output(value)
   const error = (cause: unknown): void => {
     observer.failed(isError(cause) ? `${cause.name}: ${cause.message}` : String(cause))
   }

@@ -54,6 +54,8 @@ export class SimProcess implements TimedProcess {
   readonly random: Random
   readonly storage: Map<string, unknown>
   readonly shared: Map<unknown, unknown>
+  /** Receives the values of `local.output`. */
+  onOutput: ((value: unknown) => void) | undefined
   readonly #clock: VirtualClock
   readonly #microtasks: MicrotaskQueue
   readonly #disks: SimDisks
