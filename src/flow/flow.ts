@@ -68,14 +68,15 @@ export class Flow {
       fabric.rendezvous(sender, directory),
     )
     this.#rendezvous = publishers.rendezvous
-    const listeners = new Listeners(mesh, directory, this.#rendezvous, counters)
+    const listeners = new Listeners(mesh, directory, publishers, counters)
     this.#topics = {
       announce: publishers.announce.bind(publishers),
       publish: publishers.publish.bind(publishers),
       listen: listeners.listen.bind(listeners),
     }
     this.#fanOut = fabric.fanOut ?? this.#topics
-    this.presences = directory.indexes.presence = new Presences(parts.environment, counters)
+    this.presences = directory.indexes.presence = new Presences(mesh, counters)
+    mesh.emitters.push(directory, listeners, this.presences)
     // Listeners need the publishers of a lost peer, which the directory then removes.
     mesh.features.push(publishers, listeners, directory, this.calls, this.providers)
   }

@@ -13,7 +13,8 @@ const VALUES_PER_READ_MAX = 16
 type PaceEnvironment = Pick<Environment, 'monotonicMs' | 'scheduler' | 'task'>
 
 /**
- * The time slice of a node's streams and topics.
+ * The time slice of a node's streams, topics and presence. That of the inbox does not fit: it leaves
+ * frames unread, while here the values have arrived, and their work queues.
  *
  * Learning where each task begins would cost a further task per message. So the first slice that
  * runs out only asks for a turn: if a second one runs out before that turn, the event loop is stuck.
@@ -34,6 +35,10 @@ export class Pace {
 
   constructor(environment: PaceEnvironment) {
     this.#environment = environment
+  }
+
+  get nowMs(): number {
+    return this.#environment.monotonicMs()
   }
 
   /** Returns whether new work may start now. If not, `defer` it. */
@@ -63,6 +68,7 @@ export class Pace {
   /** Runs a job after timers, sockets and the earlier jobs have had their turn. */
   defer(job: () => void): void {
     this.#jobs.push(job)
+    if (!this.#isTurnDue) this.#askForTurn(this.nowMs)
     this.#addSteps()
   }
 
@@ -100,6 +106,22 @@ export class Pace {
 
 /** Calls `Pace.spend` after each value. @returns false if it has stopped early for lack of time */
 export type PacedWork = () => boolean
+
+/** Returns the work of visiting each item. It does not call `spend` after the last one. */
+export function eachInTurn<T>(
+  pace: Pace,
+  items: readonly T[],
+  visit: (item: T, isLast: boolean) => void,
+): PacedWork {
+  let at = 0
+  return () => {
+    while (at < items.length) {
+      visit(items[at++] as T, at === items.length)
+      if (at < items.length && !pace.spend()) return false
+    }
+    return true
+  }
+}
 
 /** Runs work in order: at once while there is time, and otherwise in later turns. */
 export class PacedQueue {

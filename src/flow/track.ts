@@ -1,46 +1,21 @@
 /** The operator `track` and the creation function `presence`. */
 import { type MonoTypeOperatorFunction, NEVER, type Observable, concatWith, tap } from 'rxjs'
 import { A_SINK, checkArgument, checkOptions } from '../model/check-arguments.ts'
-import type { EnvelopeHeaders, Incarnation } from '../model/envelope.ts'
-import type { Pid } from '../model/pid.ts'
 import type { RejectedMessage } from '../operators/decode-message.ts'
-import { type Sink, emitOrFail } from '../messaging/sink.ts'
+import type { Sink } from '../messaging/sink.ts'
 import type { Mailbox } from '../ports/mailbox.ts'
 import type { AnySchema, InputOf, OutputOf } from '../ports/schema.ts'
-import { currentContext } from '../ports/subscriber-context.ts'
 import { LENGTH_BYTES, copyOf } from './association/cells.ts'
-import { tryDecode } from './association/packet.ts'
 import { type PresenceDefinition, checkDefinition, decoderOf } from './definitions.ts'
-import { type DirectoryRecord, RECORD_BYTES_MAX } from './directory/record.ts'
+import { RECORD_BYTES_MAX } from './directory/record.ts'
 import { flowOf } from './flow.ts'
 import { PUBLISH_RULES, type PublishOptions, headersOf } from './outgoing-headers.ts'
-import type { RecordChange } from './presence/presences.ts'
+import { EntryViewer } from './presence/entry-viewer.ts'
+import type { PresenceUpdate } from './presence/presence-update.ts'
 import { notSent } from './streams/router.ts'
 import { A_TEXT } from '../messaging/service-rules.ts'
 
-/**
- * An entry created by one subscription to `track`. A key can have several entries, for example if a
- * user has several devices.
- */
-export interface PresenceEntry<T = unknown> {
-  readonly key: string
-  readonly pid: Pid
-  readonly incarnation: Incarnation
-  /** Uniquely identifies the entry within the cluster. */
-  readonly ref: string
-  readonly headers?: EnvelopeHeaders | undefined
-  readonly value: T
-}
-
-/** An entry that joined, changed its value, or left. An entry that left carries its last value. */
-export interface PresenceChange<T = unknown> extends PresenceEntry<T> {
-  readonly type: 'join' | 'update' | 'leave'
-}
-
-/** A value emitted by `presence`: first the full state, and then the changes to it. */
-export type PresenceUpdate<T = unknown> =
-  | { readonly type: 'state'; readonly entries: readonly PresenceEntry<T>[] }
-  | { readonly type: 'changes'; readonly changes: readonly PresenceChange<T>[] }
+export type { PresenceChange, PresenceEntry, PresenceUpdate } from './presence/presence-update.ts'
 
 /** Options for `presence`. */
 export interface PresenceOptions {
@@ -127,46 +102,10 @@ export function presence<Value extends AnySchema>(
   const { rejected = flow.warnOfRejected(definition) } = options
   const decode = decoderOf(definition.value)
   return flow.whileOpen<PresenceUpdate>((subscriber) => {
-    const shown = new Map<DirectoryRecord | undefined, PresenceEntry>()
-    const show = (record: DirectoryRecord): PresenceEntry | undefined => {
-      const { key, headers, ref } = record
-      const { pid, incarnation } = record.owner
-      const msg = tryDecode(flow.mesh.codec, record.value)
-      const decoded = msg instanceof Error ? { issues: [msg.message] } : decode(msg)
-      if (!('value' in decoded)) {
-        emitOrFail(subscriber, rejected, {
-          envelope: { pid, incarnation, msgId: ref, msg },
-          ...decoded,
-        })
-        return undefined
-      }
-      const entry = { key, pid, incarnation, ref: `${incarnation}-${ref}`, value: decoded.value }
-      if (headers !== undefined) Object.assign(entry, { headers: { ...headers } })
-      shown.set(record, entry)
-      return entry
-    }
-    const toChange = ([before, after]: RecordChange): PresenceChange | [] => {
-      const [former, entry] = [shown.get(before), after && show(after)]
-      shown.delete(before)
-      if (entry !== undefined) return { type: former === undefined ? 'join' : 'update', ...entry }
-      return former === undefined ? [] : { type: 'leave', ...former }
-    }
+    const viewer = new EntryViewer(flow.mesh, subscriber, decode, rejected)
     subscriber.add(flow.directory.follow('presence', definition.name, flow.presences))
-    const context = currentContext()
-    const onChanges = (ofRecords: readonly RecordChange[]): void =>
-      context.runInAsyncScope(() => {
-        const changes = ofRecords.flatMap(toChange)
-        if (changes.length > 0) subscriber.next({ type: 'changes', changes })
-      })
-    return flow.directory.synced(definition).subscribe(() => {
-      const { records, stop } = flow.presences.view(definition.name, options.key, onChanges)
-      subscriber.add(stop)
-      context.runInAsyncScope(() =>
-        subscriber.next({
-          type: 'state',
-          entries: records.flatMap((record) => show(record) ?? []),
-        }),
-      )
-    })
+    return flow.directory
+      .synced(definition)
+      .subscribe(() => subscriber.add(flow.presences.view(definition.name, options.key, viewer)))
   }) as Observable<PresenceUpdate<OutputOf<Value>>>
 }

@@ -15,7 +15,7 @@ import type { ClusterNode } from './cluster-node.ts'
 import type { DeadLetter } from '../model/dead-letter.ts'
 import { OPERATIONS, traceDelivery } from '../ports/diagnostics.ts'
 import type { Environment } from '../ports/environment.ts'
-import { LateSubscriptions } from '../ports/late-subscriptions.ts'
+import { type LateGuard, LateSubscriptions, lateGuard } from '../ports/late-subscriptions.ts'
 import { LinkPool } from './links/link-pool.ts'
 import type { NodeEvent } from '../model/node-event.ts'
 import { NodeEvents } from './node-events.ts'
@@ -106,6 +106,7 @@ class OpenNode implements ClusterNode {
   readonly #main: Pipeline
   readonly #mailboxes = new Map<string, OpenChannel>()
   readonly #services: NodeServices
+  readonly #guard: LateGuard
   readonly #stopObservingLag: () => void
   /** By how much this process stalled, in all. */
   #lagMs = 0
@@ -139,8 +140,11 @@ class OpenNode implements ClusterNode {
       bound: this.#bound,
       receiverOf: (name) => channels.receiverOf(name),
     })
+    const late = new LateSubscriptions(environment, pid)
+    this.#guard = lateGuard(late, () => late.isClosed)
     const shared = {
       node: this,
+      late,
       environment,
       config,
       incarnation,
@@ -167,7 +171,7 @@ class OpenNode implements ClusterNode {
       cluster,
       limits: config,
       watchers: shared.watchers,
-      late: new LateSubscriptions(environment, pid),
+      late,
       hasChosenPid: joining?.hasChosenPid === true,
       isDiscovered: (peer) => this.peers.isDiscovered(peer),
       measureRoundTrips: () => main.dispatcher.outboxes.forEach((one) => one.measureRoundTrip()),
@@ -283,11 +287,11 @@ class OpenNode implements ClusterNode {
   }
 
   ready(options?: number | ReadyOptions): Observable<Links> {
-    return inSubscriberContext(this.#main.linkStates.ready(options))
+    return this.#guard(inSubscriberContext(this.#main.linkStates.ready(options)))
   }
 
   bound(): Observable<string> {
-    return inSubscriberContext(this.#bound)
+    return this.#guard(inSubscriberContext(this.#bound))
   }
 
   stats(): Stats {
@@ -318,6 +322,7 @@ class OpenNode implements ClusterNode {
   }
 
   close(): Promise<void> {
+    this.#services.late.adopt(this.closing)
     return this.#shutdown.start()
   }
 
@@ -349,12 +354,13 @@ class OpenNode implements ClusterNode {
     const known = this.#mailboxes.get(name)
     if (known !== undefined) return known
     const pipeline = this.#channels.get(name, { ...this.#config, ...limits })
-    const channel = new OpenChannel(this, pipeline, (owner) =>
+    const channel = new OpenChannel(this, pipeline, this.#guard, (owner) =>
       this.#createOutbox(owner, pipeline, name),
     )
     this.#mailboxes.set(name, channel)
     provideServices(channel, this.#services)
     if (this.outbox.isStopped) channel.outbox.end()
+    if (this.#services.late.isClosed) this.#guardStreams(channel)
     return channel
   }
 
@@ -369,7 +375,15 @@ class OpenNode implements ClusterNode {
     return outbox
   }
 
+  #guardStreams({ inbox, outbox, links, deadLetters }: OpenNode | OpenChannel): void {
+    this.#services.late.adopt(inbox, outbox, links, deadLetters)
+  }
+
   #complete(): void {
+    const { late } = this.#services
+    late.isClosed = true
+    late.adopt(this.peers, this.events, this.closed)
+    for (const mailbox of [this, ...this.#mailboxes.values()]) this.#guardStreams(mailbox)
     this.#stopObservingLag()
     this.outbox.end()
     for (const { outbox } of this.#mailboxes.values()) outbox.end()

@@ -1,4 +1,5 @@
 /** The operator `quorum`. */
+import { isSet } from '../base/built-ins.ts'
 import { concat, defer, filter, map, merge, NEVER, of, take, throwError } from 'rxjs'
 import type { Observable, OperatorFunction } from 'rxjs'
 import {
@@ -102,7 +103,7 @@ export function quorum<E extends Pick<Envelope, 'pid'>>(
       let voters: Voters | undefined
 
       const missing = (): readonly Pid[] =>
-        voters instanceof Set ? [...voters].filter((pid: Pid) => !answers.has(pid)) : []
+        isSet(voters) ? [...voters].filter((pid: Pid) => !answers.has(pid)) : []
       const unreachableError = (): ClusterError => {
         const nodes = (pids: readonly Pid[]): string =>
           `${pids.length === 1 ? 'node' : 'nodes'} ${pids.join(', ')}`

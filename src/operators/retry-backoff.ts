@@ -4,6 +4,7 @@ import type { MonoTypeOperatorFunction, SchedulerLike } from 'rxjs'
 import { backOffDelayMs } from '../base/back-off.ts'
 import type { Random } from '../base/seeded-random.ts'
 import {
+  A_BOOLEAN,
   A_FUNCTION,
   A_SCHEDULER,
   checkOptions,
@@ -20,6 +21,7 @@ const OPTIONS = {
   optional: {
     maxMs: numberFrom({ min: 0 }),
     jitter: numberFrom({ min: 0, max: 1 }),
+    resetOnSuccess: A_BOOLEAN,
     random: A_FUNCTION,
     scheduler: A_SCHEDULER,
   },
@@ -38,6 +40,11 @@ export interface RetryBackoffOptions {
    * With 1, the delay is anywhere between zero and the full delay. Default: 1.
    */
   readonly jitter?: number | undefined
+  /**
+   * If true, each value resets the count and the delay, as in RxJS's `retry`. Use it for endless
+   * streams. Default: false.
+   */
+  readonly resetOnSuccess?: boolean | undefined
   /** Returns a number in [0, 1). Called once per retry. Default: `Math.random`. */
   readonly random?: Random | undefined
   /** Schedules the retries. Default: `asyncScheduler`. */
@@ -62,9 +69,9 @@ export interface RetryBackoffOptions {
  * ```
  *
  * The delay before retry n is a random fraction of `min(maxMs, baseMs * 2 ** (n - 1))`. After
- * `count` retries, the next error passes through. Emitted values do not reset the count, and
- * completion passes through. Unsubscribing during a delay cancels the retry. An error caused by the
- * node closing passes through immediately, because no retry could succeed.
+ * `count` retries, the next error passes through. Emitted values reset the count only with
+ * `resetOnSuccess`, and completion passes through. Unsubscribing during a delay cancels the retry.
+ * An error caused by the node closing passes through immediately, because no retry could succeed.
  *
  * Jitter spreads out the retries of many clients (Brooker: "Exponential Backoff and Jitter", AWS
  * Architecture Blog, 2015). The default is that article's "full jitter".
@@ -78,10 +85,11 @@ export function retryBackoff<T>(
 ): MonoTypeOperatorFunction<T> {
   options = withTiming(options, former[0], former[1])
   checkOptions('retryBackoff', options, OPTIONS)
-  const { count, baseMs, maxMs = 30_000, jitter = 1 } = options
+  const { count, baseMs, maxMs = 30_000, jitter = 1, resetOnSuccess = false } = options
   const { random = systemRandom, scheduler = defaultScheduler } = options
   return retry({
     count,
+    resetOnSuccess,
     delay: (error, attempt) =>
       isClosedForGood(error)
         ? throwError(() => error)

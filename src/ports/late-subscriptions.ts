@@ -1,5 +1,5 @@
 /** Keeps `repeat` and `retry` on a closed node from overflowing the stack, or looping for ever. */
-import { Observable, type Subscriber, type TeardownLogic } from 'rxjs'
+import { Observable, type Subscriber } from 'rxjs'
 import { type Environment, runTask } from './environment.ts'
 
 /** The stack is measured once per this many subscriptions. Each takes at least two frames. */
@@ -15,7 +15,9 @@ const ENDLESS_ROUND_MS = 500
  * a loop goes on in later tasks, and at last at a slow pace that does not keep the process alive.
  */
 export class LateSubscriptions {
-  readonly #environment: Environment & { idleTimer?(work: () => void, delayMs: number): void }
+  /** Whether the streams of the node have ended. */
+  isClosed = false
+  readonly #environment: Environment
   readonly #pid: number
   #waiting: (() => void)[] = []
   #inTask = 0
@@ -44,16 +46,19 @@ export class LateSubscriptions {
     else if (this.#waiting.push(work) === 1) this.#scheduleRound()
   }
 
-  /** Returns `source`, which ends at once for a new subscriber while `hasEnded`. */
-  guard<T>(source: Observable<T>, hasEnded: () => boolean): Observable<T> {
-    return new Observable((subscriber) =>
-      hasEnded() ? this.subscribe(source, subscriber) : source.subscribe(subscriber),
-    )
+  /** Subscribes to a source that will end at once. */
+  subscribe<T>(source: Pick<Observable<T>, 'subscribe'>, subscriber: Subscriber<T>): void {
+    this.end(() => subscriber.closed || subscriber.add(source.subscribe(subscriber)))
   }
 
-  /** Subscribes to a source that will end at once. */
-  subscribe<T>(source: Pick<Observable<T>, 'subscribe'>, subscriber: Subscriber<T>): TeardownLogic {
-    this.end(() => subscriber.closed || subscriber.add(source.subscribe(subscriber)))
+  /** Guards streams that are about to end for good, in place: they cost nothing until then. */
+  adopt(...sources: readonly Observable<unknown>[]): void {
+    for (const source of sources) {
+      if (Object.hasOwn(source, 'subscribe')) continue
+      const original = { subscribe: source.subscribe.bind(source) }
+      const guarded = new Observable((subscriber) => this.subscribe(original, subscriber))
+      source.subscribe = guarded.subscribe.bind(guarded)
+    }
   }
 
   readonly #onTask = (): void => {
@@ -77,6 +82,18 @@ export class LateSubscriptions {
   readonly #round = (): void => {
     for (const work of this.#waiting.splice(0)) work()
   }
+}
+
+/** An operator for a stream that ends at once for each new subscriber, from some time on. */
+export type LateGuard = <T>(source: Observable<T>) => Observable<T>
+
+/** @param late undefined for a hand-made mailbox @param hasEnded returns whether that time has come */
+export function lateGuard(late: LateSubscriptions | undefined, hasEnded: () => boolean): LateGuard {
+  if (late === undefined) return (source) => source
+  return (source) =>
+    new Observable((subscriber) =>
+      hasEnded() ? late.subscribe(source, subscriber) : source.subscribe(subscriber),
+    )
 }
 
 function isStackDeep(): boolean {

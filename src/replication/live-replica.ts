@@ -11,6 +11,7 @@ import {
   switchMap,
   throwError,
 } from 'rxjs'
+import { type LateGuard, lateGuard } from '../ports/late-subscriptions.ts'
 import {
   A_FUNCTION,
   A_PID,
@@ -113,6 +114,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
   readonly #peers: MemberPeers
   readonly #changes: ChangeRequests
   readonly #reports: ReplicaReports
+  readonly #guard: LateGuard
   readonly #reads = new ReplicaReads({
     hasState: () => this.#life.end === undefined && this.hasState,
     onLocalRead: () => {
@@ -148,6 +150,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     this.#scheduler = scheduler
     this.#tuning = tuning
     this.#reports = reports
+    this.#guard = lateGuard(servicesOf(mailbox)?.late, () => this.#life.end !== undefined)
     this.#peers = new MemberPeers(mailbox.peers.value)
     this.#condition = new ReplicaCondition({
       ...{ pid, reports },
@@ -247,7 +250,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
   }
 
   propose(command: Command): Observable<Applied<Command, Result>> {
-    return inSubscriberContext(this.#commands.proposer.propose(command))
+    return inSubscriberContext(this.#guard(this.#commands.proposer.propose(command)))
   }
 
   read<T>(look: (state: State, index: Index) => T, options: ReadOptions = {}): Observable<T> {
@@ -260,7 +263,9 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
       throw invalidArgument('read', [issue])
     }
     const states = this.#reads.read(() => [this.state, this.#driver.appliedIndex] as const, mode)
-    return inSubscriberContext(states).pipe(map(([state, index]) => look(state, index)))
+    return inSubscriberContext(this.#guard(states)).pipe(
+      map(([state, index]) => look(state, index)),
+    )
   }
 
   change(change: MemberChange): Observable<GroupMembers> {
@@ -286,11 +291,13 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
       waitMs: 3 * this.#tuning.electionTimeoutMs,
       scheduler: this.#scheduler,
     })
-    return defer(() => (this.#refusal === undefined ? inSubscriberContext(transfer) : refuse))
+    return defer(() =>
+      this.#refusal === undefined ? inSubscriberContext(transfer) : this.#guard(refuse),
+    )
   }
 
   snapshot(): Observable<SnapshotSummary> {
-    return inSubscriberContext(this.disk.snapshot()).pipe(
+    return inSubscriberContext(this.#guard(this.disk.snapshot())).pipe(
       map(({ last, bytes }) => ({ index: last.index, bytes })),
     )
   }
@@ -450,6 +457,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
   }
 
   #finish(error: ClusterError): void {
+    servicesOf(this.#mailbox)?.late.adopt(this.status, this.peers, this.applied, this.events)
     this.#commands.close(error)
     this.#changes.close(error)
     this.#reads.fail(error)

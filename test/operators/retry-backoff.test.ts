@@ -136,3 +136,17 @@ describe('retryBackoff', () => {
     expect(() => retryBackoff({ ...valid, maxMs: -1 })).toThrow('maxMs: expected a number')
   })
 })
+
+it.each([
+  [true, [0, 10, 20, 30, 40], 'done'],
+  [false, [0, 10, 30], FAILURE],
+])('with resetOnSuccess %s, a source that emits and fails starts at %j', (resetOnSuccess, times, end) => {
+  const clock = new Clock()
+  const { attemptsMs, source } = flaky(4, clock)
+  let last: unknown
+  concat(of('value'), source)
+    .pipe(retryBackoff({ count: 2, baseMs: 10, jitter: 0, resetOnSuccess, scheduler: clock }))
+    .subscribe({ next: (value) => (last = value), error: (error) => (last = error) })
+  clock.flush()
+  expect([attemptsMs, last]).toEqual([times, end])
+})

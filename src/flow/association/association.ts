@@ -38,6 +38,34 @@ export interface Writer {
   written(): void
 }
 
+/** A writer whose messages keep their place in the order of the program: records, or topics. */
+export interface OrderedWriter extends Writer {
+  /** Grows with each message that it is given. */
+  readonly position: number
+  /** Whether it has messages that must not be passed even on a link with a backlog. */
+  readonly isUrgent: boolean
+  /**
+   * Adds the messages up to a position, outside its turn.
+   *
+   * @param isBehind whether to add only the urgent ones
+   * @returns false if it needs another packet
+   */
+  writeUpTo(packet: PacketWriter, position: number, isBehind: boolean): boolean
+}
+
+/** Stands among the control messages for what an ordered writer was given before the next one. */
+interface Barrier {
+  readonly writer: OrderedWriter
+  position: number
+  readonly isBehind: boolean
+}
+
+interface Control {
+  readonly writer: undefined
+  readonly fields: Fields
+  readonly value: Bytes | undefined
+}
+
 /** Why an association has ended. */
 export interface Loss {
   readonly reason: DeadReason
@@ -68,6 +96,16 @@ export interface Feature {
   uses?(pid: Pid, association: Association | undefined): boolean
 }
 
+/** Something whose subscribers may get a peer's messages later than they arrive. */
+export interface Emitter {
+  /**
+   * Emits what has arrived before a message of this type, as far as there is time.
+   *
+   * @returns since when some of it has been waiting; Infinity if the message need not wait
+   */
+  catchUp(association: Association, type: unknown): number
+}
+
 /** Carries packets to the peer. */
 export interface Carrier {
   readonly pid: Pid
@@ -84,7 +122,10 @@ export interface Carrier {
   fail(detail: string): void
 }
 
-/** The sending end: packs control messages first, and then the writers in turn. */
+/**
+ * The sending end: packs control messages first, and then the writers in turn. Nothing passes what
+ * an ordered writer was given earlier, unless the link has a backlog.
+ */
 export class Association {
   readonly pid: Pid
   readonly incarnation: Incarnation
@@ -100,10 +141,14 @@ export class Association {
   onAcknowledged: (() => void) | undefined
   readonly #packet: PacketWriter
   readonly #environment: Pick<Environment, 'microtask'>
-  readonly #control = new RingQueue<readonly [Fields, Bytes | undefined]>()
+  readonly #control = new RingQueue<Control | Barrier>()
   readonly #writers = new RingQueue<Writer>()
   /** Writers that were small when they were queued. They are among the others, too. */
   readonly #small = new RingQueue<Writer>()
+  /** The writer that was fed last, until anything else is queued. */
+  #latest: OrderedWriter | undefined
+  /** Whether writers wait because the link carries all that it can. */
+  #isBehind = false
   #isScheduled = false
   #hasSentEarly = false
   #isEnded = false
@@ -141,10 +186,11 @@ export class Association {
     if (this.controlBytes > 2 * PEER_BYTES_MAX + this.carrier.limits.maxMessageBytes) {
       this.carrier.fail('it is not reading the control messages sent to it')
     }
-    this.#control.push([fields, value])
+    this.#seal()
+    this.#control.push({ writer: undefined, fields, value })
     this.controlBytes += sizeOf(value)
     this.wake()
-    if (this.#control.length !== EARLY_CALLS || this.#packet.count > 0 || this.#hasSentEarly) return
+    if (this.#control.length < EARLY_CALLS || this.#packet.count > 0 || this.#hasSentEarly) return
     if (this.carrier.isAway || !this.window.isOpen) return
     this.#hasSentEarly = true
     this.#writeControl()
@@ -152,8 +198,16 @@ export class Association {
     this.carrier.flush?.()
   }
 
+  /** Notes that a writer has been given a message, and gives it a turn. */
+  feed(writer: OrderedWriter): void {
+    if (this.#isEnded) return
+    this.schedule(writer)
+    this.#latest = writer
+  }
+
   /** Gives a writer a turn. */
   schedule(writer: Writer): void {
+    if (writer !== this.#latest) this.#seal()
     if (writer.isQueued || this.#isEnded) return
     writer.isQueued = true
     this.#writers.push(writer)
@@ -182,9 +236,23 @@ export class Association {
       this.#sendPacket()
     }
     this.#isEnded = true
+    this.#latest = undefined
     this.#control.drain()
     this.#writers.drain()
     this.#small.drain()
+  }
+
+  /** Keeps what is queued next behind the messages of the latest writer. */
+  #seal(): void {
+    const writer = this.#latest
+    if (writer === undefined) return
+    this.#latest = undefined
+    const isBehind = this.#isBehind || this.carrier.isAway
+    if (isBehind && !writer.isUrgent) return
+    const last = this.#control.at(this.#control.length - 1)
+    if (last?.writer === writer) last.position = writer.position
+    else this.#control.push({ writer, position: writer.position, isBehind })
+    this.wake()
   }
 
   readonly #flush = (): void => {
@@ -193,8 +261,8 @@ export class Association {
     while (!this.#isIdle && !this.carrier.isAway && this.window.isOpenForControl) {
       const { isOpen } = this.window
       if (!isOpen && this.#control.length + this.#small.length === 0) break
-      this.#writeControl()
-      const served = isOpen ? this.#writeInTurn() : this.#writeSmall()
+      const hasWrittenControl = this.#writeControl()
+      const served = !hasWrittenControl ? [] : isOpen ? this.#writeInTurn() : this.#writeSmall()
       values += packet.count
       bytes += packet.values.end
       this.#sendPacket()
@@ -205,16 +273,27 @@ export class Association {
       for (const writer of served) writer.written()
     }
     this.#isScheduled = this.#hasSentEarly = false
-    if (this.#isIdle) this.onIdle?.()
+    this.#isBehind = this.#writers.length > 0 && !this.window.hasRoom
+    if (!this.#isIdle) return
+    this.#latest = undefined
+    this.onIdle?.()
   }
 
-  #writeControl(): void {
+  /** @returns false if some are left for the next packet */
+  #writeControl(): boolean {
     const packet = this.#packet
-    while (this.#control.length > 0 && !packet.isFull) {
-      const [fields, value] = this.#control.shift() as [Fields, Bytes | undefined]
-      this.controlBytes -= sizeOf(value)
-      packet.message(fields, value)
+    for (let first = this.#control.at(0); first !== undefined; first = this.#control.at(0)) {
+      if (packet.isFull) return false
+      if (first.writer === undefined) {
+        this.controlBytes -= sizeOf(first.value)
+        packet.message(first.fields, first.value)
+      } else {
+        const isBehind = first.isBehind || !this.window.hasRoom
+        if (!first.writer.writeUpTo(packet, first.position, isBehind)) return false
+      }
+      this.#control.shift()
     }
+    return true
   }
 
   #writeInTurn(): readonly Writer[] {

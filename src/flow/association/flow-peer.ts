@@ -6,6 +6,7 @@
  * envelope. An envelope for another `toEpoch` only introduces its sender.
  */
 import type { Unsubscribable } from 'rxjs'
+import { isBytes } from '../../base/built-ins.ts'
 import { isCount } from '../../base/fields.ts'
 import type { Envelope, Incarnation } from '../../model/envelope.ts'
 import type { Pid } from '../../model/pid.ts'
@@ -167,7 +168,7 @@ export class FlowPeer implements Carrier {
 
   receive({ incarnation, msg }: Envelope): void {
     const [epoch, toEpoch, number, isLast, bytes] = Array.isArray(msg) ? (msg as unknown[]) : []
-    if (!isCount(epoch) || !(bytes instanceof Uint8Array)) {
+    if (!isCount(epoch) || !isBytes(bytes)) {
       const detail = 'an envelope on the channel for streams and topics is malformed'
       this.#channel.badMessage(this.pid, detail)
       return

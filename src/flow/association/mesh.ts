@@ -7,10 +7,11 @@ import type { Pid } from '../../model/pid.ts'
 import { type Environment, runTask } from '../../ports/environment.ts'
 import type { FlowChannel, FlowHandler } from '../../ports/flow-port.ts'
 import type { LateSubscriptions } from '../../ports/late-subscriptions.ts'
-import { Association, type Carrier, type Feature, type Loss } from './association.ts'
+import { Arrivals } from './arrivals.ts'
+import { Association, type Carrier, type Emitter, type Feature, type Loss } from './association.ts'
 import { CellCodec } from './cells.ts'
 import { FlowPeer, type PeerHost } from './flow-peer.ts'
-import { FEATURES, MESSAGE, PacketWriter, readPacket } from './packet.ts'
+import { FEATURES, MESSAGE, type Message, PacketWriter, readPacket } from './packet.ts'
 import { Pace } from '../pace.ts'
 import { TopicLosses } from '../topics/topic-losses.ts'
 
@@ -38,9 +39,11 @@ export class Mesh implements PeerHost, FlowHandler {
   readonly late: LateSubscriptions
   readonly losses: TopicLosses
   readonly features: Feature[] = []
+  readonly emitters: Emitter[] = []
   readonly peers = new Map<Pid, FlowPeer>()
   readonly associations = new Set<Association>()
   readonly #parts: MeshParts
+  readonly #arrivals = new Map<Association, Arrivals>()
   readonly #changed = new Set<Pid>()
   #codec: CellCodec | undefined
   #packet: PacketWriter | undefined
@@ -157,6 +160,12 @@ export class Mesh implements PeerHost, FlowHandler {
     if (carrier.pid === this.pid) association.features = FEATURES
     association.onIdle = () => this.#checkFlushed()
     this.associations.add(association)
+    const arrivals = new Arrivals({
+      pace: this.pace,
+      catchUp: ({ fields }) => this.#catchUp(association, fields[0]),
+      handle: (message) => this.#handle(association, message),
+    })
+    this.#arrivals.set(association, arrivals)
     for (const feature of this.features) feature.opened(association)
     return association
   }
@@ -166,13 +175,12 @@ export class Mesh implements PeerHost, FlowHandler {
     const messages = readPacket(packet, this.codec)
     if (messages === undefined)
       return association.carrier.fail('it sent a malformed batch of messages')
+    const arrivals = this.#arrivals.get(association)
     for (const message of messages) {
       if (association.isEnded) return
       const [type, lastOpened] = message.fields
       if (type === MESSAGE.bye && isCount(lastOpened)) this.peers.get(pid)?.closed(lastOpened)
-      else if (!this.features.some((feature) => feature.received(association, message))) {
-        this.reportMalformed(pid, type)
-      }
+      else arrivals?.add(message)
     }
   }
 
@@ -187,6 +195,11 @@ export class Mesh implements PeerHost, FlowHandler {
 
   lose(association: Association, loss: Loss): void {
     association.end()
+    // What has arrived counts, but a handler could answer nobody.
+    for (const message of this.#arrivals.get(association)?.drain() ?? []) {
+      if (message.fields[0] !== MESSAGE.open) this.#handle(association, message)
+    }
+    this.#arrivals.delete(association)
     this.associations.delete(association)
     for (const feature of this.features) feature.lost(association, loss)
   }
@@ -210,6 +223,17 @@ export class Mesh implements PeerHost, FlowHandler {
     this.peers.clear()
     if (this.#self !== undefined) this.lose(this.#self, loss)
     this.losses.flush()
+  }
+
+  #catchUp(association: Association, type: unknown): number {
+    let sinceMs = Infinity
+    for (const one of this.emitters) sinceMs = Math.min(sinceMs, one.catchUp(association, type))
+    return sinceMs
+  }
+
+  #handle(association: Association, message: Message): void {
+    if (this.features.some((feature) => feature.received(association, message))) return
+    this.reportMalformed(association.pid, message.fields[0])
   }
 
   #checkFlushed(): void {

@@ -21,7 +21,7 @@ const POLLS_MAX = 200
 interface Search {
   readonly life: Subscription
   /** Undefined once the listeners are connected. */
-  kept: Published[] | undefined
+  kept: { readonly message: Published; isHeard: boolean }[] | undefined
   isWanted: boolean
 }
 
@@ -53,6 +53,11 @@ export class BusRendezvous implements Rendezvous, RecordIndex {
   /** A peer that listens is never idle. */
   isStale(pid: Pid): boolean {
     return this.#mesh.peers.get(pid)?.state === 'idle' && !this.uses(pid)
+  }
+
+  /** A call would wait for the search, although its provider may not listen at all. */
+  owes(): boolean {
+    return false
   }
 
   isFinding(topic: string): boolean {
@@ -91,7 +96,10 @@ export class BusRendezvous implements Rendezvous, RecordIndex {
   keep(message: Published): boolean {
     if (this.#keptBytes >= this.#mesh.limits.bufBytes) return false
     this.#keptBytes += sizeOf(message)
-    this.#searches.get(message.topic)?.kept?.push(message)
+    const entry = { message, isHeard: false }
+    this.#searches.get(message.topic)?.kept?.push(entry)
+    // The own listeners are known, and one that subscribes later must not get it.
+    entry.isHeard = this.#sender.send(message, this.#mesh.self)
     return true
   }
 
@@ -128,9 +136,10 @@ export class BusRendezvous implements Rendezvous, RecordIndex {
 
   #release(search: Search): void {
     // A subscriber of dead letters may add to the list meanwhile, which keeps the order.
-    for (const message of search.kept ?? []) {
+    for (const { message, isHeard } of search.kept ?? []) {
       this.#keptBytes -= sizeOf(message)
-      if (!this.#sender.send(message)) this.#counters.unheard++
+      const isSent = this.#sender.send(message, 'peers')
+      if (!isSent && !isHeard) this.#counters.unheard++
     }
     search.kept = undefined
     if (!search.isWanted) search.life.unsubscribe()

@@ -6,7 +6,12 @@ import { Observable } from 'rxjs'
 import { isCount } from '../../base/fields.ts'
 import { ClusterError } from '../../model/cluster-error.ts'
 import type { Pid } from '../../model/pid.ts'
-import { type Association, type Feature, GRACE_MS } from '../association/association.ts'
+import {
+  type Association,
+  type Emitter,
+  type Feature,
+  GRACE_MS,
+} from '../association/association.ts'
 import type { Mesh } from '../association/mesh.ts'
 import { MESSAGE, type Message } from '../association/packet.ts'
 import { type OwnRecords, RecordSender } from './record-sender.ts'
@@ -34,14 +39,17 @@ const NOUNS: Readonly<Record<Kind, string>> = {
 interface View {
   readonly sender: RecordSender
   readonly records: Map<number, DirectoryRecord>
-  /** `hidden`: the peer is lost, but a stream with a longer `graceMs` keeps the association. */
-  state: 'loading' | 'shown' | 'hidden'
+  /**
+   * `listening`: it is loading, but has sent its listeners, and then a call or a message.
+   * `hidden`: the peer is lost, but a stream with a longer `graceMs` keeps the association.
+   */
+  state: 'loading' | 'listening' | 'shown' | 'hidden'
   /** The version of the own records that the peer has confirmed. */
   confirmed: number
 }
 
 /** The own records, and a view of those of each peer. */
-export class Directory implements Feature, OwnRecords {
+export class Directory implements Feature, Emitter, OwnRecords {
   /** The own records that associations carry. */
   readonly own = new Map<number, DirectoryRecord>()
   readonly #lookup: Lookup
@@ -88,7 +96,7 @@ export class Directory implements Feature, OwnRecords {
     const former = records.get(ref)
     const record = { owner: this.#mesh.self, ref, ...content }
     records.set(ref, record)
-    if (records === this.own) this.#announce(ref)
+    if (records === this.own) this.#announce(record)
     this.#lookup.set(ref, record, false)
     this.indexes[record.kind]?.added(record, former)
   }
@@ -98,7 +106,7 @@ export class Directory implements Feature, OwnRecords {
     if (record === undefined) return
     this.#lookupOnly.delete(ref)
     this.#counts[record.kind]--
-    if (this.own.delete(ref)) this.#announce(ref)
+    if (this.own.delete(ref)) this.#announce(record)
     this.#lookup.set(ref, record, true)
     this.indexes[record.kind]?.removed(record)
   }
@@ -139,13 +147,20 @@ export class Directory implements Feature, OwnRecords {
     else if (type === MESSAGE.mark) {
       if (isCount(features)) association.features = features
       if (mustConfirm === true) association.send([MESSAGE.confirm, number])
-      if (view.state === 'loading') {
+      if (isLoading(view)) {
         this.#setState(view, 'shown')
         for (const index of Object.values(this.indexes)) index.loaded?.(association)
       }
     } else return false
     this.#scheduleCheck()
     return true
+  }
+
+  catchUp(association: Association, type: unknown): number {
+    if (type !== MESSAGE.open && type !== MESSAGE.publish) return Infinity
+    const view = this.#views.get(association)
+    if (view?.state === 'loading') this.#setState(view, 'listening')
+    return Infinity
   }
 
   away(association: Association, awayMs: number): number {
@@ -169,9 +184,9 @@ export class Directory implements Feature, OwnRecords {
     if (view !== undefined) this.#setState(view, 'loading')
   }
 
-  #announce(ref: number): void {
+  #announce({ ref, kind }: DirectoryRecord): void {
     this.version++
-    for (const { sender } of this.#views.values()) sender.changed(ref)
+    for (const { sender } of this.#views.values()) sender.changed(ref, kind)
   }
 
   #onRecord(owner: Association, view: View, ref: number, message: Message): boolean {
@@ -211,7 +226,10 @@ export class Directory implements Feature, OwnRecords {
 
   /** Topics keep queuing for a hidden peer, which would not learn what it has missed. */
   #indexOf(state: View['state'], record: Content): RecordIndex | undefined {
-    const isHidden = state === 'hidden' && !isOfTopic(record.kind)
+    const isHidden =
+      state === 'listening'
+        ? record.kind !== 'listener'
+        : state === 'hidden' && !isOfTopic(record.kind)
     return state === 'loading' || isHidden ? undefined : this.indexes[record.kind]
   }
 
@@ -242,7 +260,7 @@ export class Directory implements Feature, OwnRecords {
     for (const { isReachable, association } of this.#mesh.peers.values()) {
       if (!isReachable) continue
       const view = this.#views.get(association)
-      if (view === undefined || view.state === 'loading') return
+      if (view === undefined || isLoading(view)) return
       confirmed = Math.min(confirmed, view.confirmed)
     }
     for (const done of [...this.#syncWaiters.keys()]) done()
@@ -251,6 +269,10 @@ export class Directory implements Feature, OwnRecords {
       done()
     }
   }
+}
+
+function isLoading({ state }: View): boolean {
+  return state === 'loading' || state === 'listening'
 }
 
 function isSameKey(one: Content, other: Content): boolean {

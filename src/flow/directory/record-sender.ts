@@ -1,7 +1,7 @@
 /** Sends a node's records to one peer: all of them first, and then the changes. */
-import type { Association, Writer } from '../association/association.ts'
+import type { Association, OrderedWriter } from '../association/association.ts'
 import { FEATURES, MESSAGE, type PacketWriter } from '../association/packet.ts'
-import type { Content } from './record.ts'
+import type { Content, Kind } from './record.ts'
 import { writeRecord } from './record-message.ts'
 
 /** The records that a node owns. */
@@ -13,26 +13,37 @@ export interface OwnRecords {
 }
 
 /** Remembers only which records are unsent, so that waiting changes coalesce. */
-export class RecordSender implements Writer {
+export class RecordSender implements OrderedWriter {
   isQueued = false
   readonly #association: Association
   readonly #records: OwnRecords
   /** The version of the first unsent change of each ref, ascending; 0 within the snapshot. */
   readonly #unsent = new Map<number, number>()
+  /** The unsent refs that no call may pass: all but presence entries, which are many and large. */
+  readonly #urgent = new Set<number>()
   #highestSent = 0
+  #markedVersion = -1
 
   constructor(association: Association, records: OwnRecords) {
     this.#association = association
     this.#records = records
-    for (const ref of records.own.keys()) this.#unsent.set(ref, 0)
-    association.schedule(this)
+    for (const [ref, { kind }] of records.own) this.#add(ref, kind, 0)
+    association.feed(this)
   }
 
-  changed(ref: number): void {
+  get position(): number {
+    return this.#records.version
+  }
+
+  get isUrgent(): boolean {
+    return this.#urgent.size > 0
+  }
+
+  changed(ref: number, kind: Kind): void {
     const { own, version } = this.#records
-    if (ref > this.#highestSent && !own.has(ref)) this.#unsent.delete(ref)
-    else if (!this.#unsent.has(ref)) this.#unsent.set(ref, version)
-    this.#association.schedule(this)
+    if (ref > this.#highestSent && !own.has(ref)) this.#remove(ref)
+    else if (!this.#unsent.has(ref)) this.#add(ref, kind, version)
+    this.#association.feed(this)
   }
 
   /** Sends the present version, even without a change. */
@@ -41,21 +52,39 @@ export class RecordSender implements Writer {
   }
 
   write(packet: PacketWriter): void {
-    let complete = this.#records.version
-    for (const [ref, version] of this.#unsent) {
-      if (packet.isFull) {
-        complete = version - 1
-        break
-      }
-      this.#unsent.delete(ref)
+    this.writeUpTo(packet, Infinity, false)
+  }
+
+  writeUpTo(packet: PacketWriter, position: number, isBehind: boolean): boolean {
+    let isDone = true
+    for (const ref of isBehind ? this.#urgent : this.#unsent.keys()) {
+      if ((this.#unsent.get(ref) as number) > position) break
+      isDone = !packet.isFull
+      if (!isDone) break
+      this.#remove(ref)
       this.#highestSent = Math.max(this.#highestSent, ref)
       writeRecord(packet, ref, this.#records.own.get(ref))
     }
-    if (complete >= 0)
-      packet.message([MESSAGE.mark, complete, this.#records.awaitsConfirmation, FEATURES])
+    const { version, awaitsConfirmation } = this.#records
+    const [firstUnsent = version + 1] = this.#unsent.values()
+    if (firstUnsent - 1 > this.#markedVersion) {
+      this.#markedVersion = firstUnsent - 1
+      packet.message([MESSAGE.mark, this.#markedVersion, awaitsConfirmation, FEATURES])
+    }
+    return isDone
   }
 
   written(): void {
     if (this.#unsent.size > 0) this.#association.schedule(this)
+  }
+
+  #add(ref: number, kind: Kind, version: number): void {
+    this.#unsent.set(ref, version)
+    if (kind !== 'presence') this.#urgent.add(ref)
+  }
+
+  #remove(ref: number): void {
+    this.#unsent.delete(ref)
+    this.#urgent.delete(ref)
   }
 }

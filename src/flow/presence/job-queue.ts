@@ -2,6 +2,7 @@
 import { type PresenceDefinition, definePresence } from '../definitions.ts'
 import type { TypeGuard } from '../../ports/schema.ts'
 import type { PresenceUpdate } from '../track.ts'
+import { JOBS_PRESENCE } from './presences.ts'
 
 /** The place of one subscriber in the line. */
 export interface Place {
@@ -14,7 +15,7 @@ export interface Place {
 
 /** The places of all jobs. The key is the name of the job. */
 export const PLACES: PresenceDefinition<TypeGuard<Place>> = definePresence({
-  name: 'rx-cluster/jobs',
+  name: JOBS_PRESENCE,
   value: (value: unknown): value is Place => {
     const { ticket, id, isRunning } = Object(value) as Partial<Place>
     return Number.isSafeInteger(ticket) && typeof id === 'string' && typeof isRunning === 'boolean'

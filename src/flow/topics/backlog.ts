@@ -1,6 +1,6 @@
 /** The messages of topics that have arrived, and wait for the time of their listeners. */
 import { type Bytes, copyOf } from '../association/cells.ts'
-import { type Pace, PacedQueue } from '../pace.ts'
+import { type Pace, PacedQueue, type PacedWork, eachInTurn } from '../pace.ts'
 
 /** What a waiting message is counted as, beside its bytes. */
 const CELL_BYTES = 64
@@ -13,6 +13,7 @@ export class Backlog {
   /** Called whenever `bytes` has fallen. */
   onShrunk: (() => void) | undefined
   readonly #pace: Pace
+  #sinceMs = 0
   readonly #queue: PacedQueue
 
   constructor(pace: Pace) {
@@ -24,15 +25,25 @@ export class Backlog {
     return this.#queue.isEmpty
   }
 
-  add(cells: readonly Bytes[], deliver: (cell: Bytes) => void): void {
+  /** Since when it has not been empty; Infinity if it is. */
+  get sinceMs(): number {
+    return this.isEmpty ? Infinity : this.#sinceMs
+  }
+
+  /** @param deliver gives a message to one listener, or returns the work of giving it to several */
+  add(cells: readonly Bytes[], deliver: (cell: Bytes) => PacedWork | void): void {
     const [first, last] = [cells[0], cells.at(-1)]
     if (first === undefined || last === undefined) return
     const bytes = last.end - first.start + cells.length * CELL_BYTES
     let at = 0
+    let rest: PacedWork | void
     this.bytes += bytes
-    this.#queue.push(() => {
-      do deliver(cells[at++] as Bytes)
-      while (this.#pace.spend() && at < cells.length)
+    this.#push(() => {
+      do {
+        rest ??= deliver(cells[at++] as Bytes)
+        if (rest?.() === false) return false
+        rest = undefined
+      } while (this.#pace.spend() && at < cells.length)
       if (at < cells.length) return false
       this.bytes -= bytes
       this.onShrunk?.()
@@ -41,19 +52,27 @@ export class Backlog {
     while (this.bytes > BYTES_MAX) this.#queue.force()
   }
 
-  /** Adds a cell whose memory is valid only during this call. */
-  addLent(cell: Bytes, deliver: (cell: Bytes) => void): void {
+  /** Adds a cell for one listener, whose memory is valid only during this call. */
+  addLent(cell: Bytes, deliver: (cell: Bytes) => PacedWork | void): void {
     if (!this.isEmpty || this.#pace.isOver) return this.add([copyOf(cell)], deliver)
-    deliver(cell)
+    deliver(cell)?.()
     this.#pace.spend()
   }
 
-  /** Calls back behind the messages that are waiting. */
-  after(work: () => void): void {
-    if (this.isEmpty) return work()
-    this.#queue.push(() => {
-      work()
+  /** Calls back for each item, behind the messages that are waiting. */
+  after<T>(items: readonly T[], visit: (item: T) => void): void {
+    if (items.length === 0) return
+    const visitAll = eachInTurn(this.#pace, items, visit)
+    this.#push(() => {
+      if (!visitAll()) return false
+      this.#pace.spend()
       return true
     })
+  }
+
+  #push(work: PacedWork): void {
+    const wasEmpty = this.isEmpty
+    this.#queue.push(work)
+    if (wasEmpty && !this.isEmpty) this.#sinceMs = this.#pace.nowMs
   }
 }

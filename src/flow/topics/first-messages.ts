@@ -24,6 +24,8 @@ export class FirstMessages implements Rendezvous {
   /** By topic, the messages that were sent without being kept. */
   readonly #unkept = new Map<string, number>()
   readonly #loaded = new Set<Pid>()
+  /** The peers for which a call waits. */
+  readonly #owed = new Set<Pid>()
   #keptBytes = 0
   /** Undefined before the first publisher, and closed once the peers are known. */
   #finding: Subscription | undefined
@@ -73,14 +75,22 @@ export class FirstMessages implements Rendezvous {
       if (this.#sender.send(entry.message, association)) entry.isHeard = true
     }
     for (const [topic, count] of this.#unkept) this.#sender.reportDropped(topic, count, association)
+    if (this.#owed.delete(association.pid)) this.#mesh.changed(association.pid)
   }
 
   uses(): boolean {
     return false
   }
 
-  isStale(): boolean {
-    return false
+  /** A peer that is loading gets all messages once it has loaded. */
+  isStale(pid: Pid): boolean {
+    return this.isFinding() && pid !== this.#mesh.pid && !this.#loaded.has(pid)
+  }
+
+  owes(pid: Pid): boolean {
+    if (this.#kept.length === 0 || !this.isStale(pid)) return false
+    this.#owed.add(pid)
+    return true
   }
 
   whenFound(onFound: () => void): void {
@@ -103,5 +113,7 @@ export class FirstMessages implements Rendezvous {
     this.#counters.unheard += this.#kept.splice(0).filter(({ isHeard }) => !isHeard).length
     this.#unkept.clear()
     this.#loaded.clear()
+    for (const pid of this.#owed) this.#mesh.changed(pid)
+    this.#owed.clear()
   }
 }

@@ -3,34 +3,42 @@ import { Subscription, switchMap } from 'rxjs'
 import { isCount } from '../../base/fields.ts'
 import type { Incarnation } from '../../model/envelope.ts'
 import type { Pid } from '../../model/pid.ts'
-import type { Association, Feature, Loss } from '../association/association.ts'
+import type { Association, Emitter, Feature, Loss } from '../association/association.ts'
 import type { Bytes } from '../association/cells.ts'
 import type { Mesh } from '../association/mesh.ts'
 import { FEATURE, MESSAGE, type Message, isHeaders, tryDecode } from '../association/packet.ts'
 import type { FlowCounters } from '../counters.ts'
 import type { Directory } from '../directory/directory.ts'
 import type { RecordOwner } from '../directory/record.ts'
+import { type PacedWork, eachInTurn } from '../pace.ts'
 import { Backlog } from './backlog.ts'
-import type { Rendezvous } from './rendezvous.ts'
+import type { Publishers } from './publishers.ts'
 import { A_SUBJECT, SubjectTrie } from './subjects.ts'
-import type { Listener, Missed } from './topic-carrier.ts'
+import type { Listener } from './topic-carrier.ts'
 
 /** A publisher is asked to hold back while this much waits here, until half of it is left. */
 const HOLD_BYTES = 2 ** 20
 
+interface Member {
+  readonly listener: Listener
+  /** The position of this node's own messages at which it subscribed. */
+  readonly ownPosition: number
+  /** The lost publishers that it was told of. */
+  readonly told: Set<Pid>
+}
+
 class Topic {
-  readonly matching = new SubjectTrie<Listener>()
-  /** Each listener, with the lost publishers that it was told of. */
-  readonly listeners = new Map<Listener, Set<Pid>>()
+  readonly matching = new SubjectTrie<Member>()
+  readonly listeners = new Set<Member>()
   /** The listeners with one pattern share its record. */
   readonly patterns = new Map<string, { readonly ref: number; listeners: number }>()
 }
 
 /** The listeners of a node. */
-export class Listeners implements Feature {
+export class Listeners implements Feature, Emitter {
   readonly #mesh: Mesh
   readonly #directory: Directory
-  readonly #rendezvous: Rendezvous
+  readonly #publishers: Publishers
   readonly #counters: FlowCounters
   readonly #topics = new Map<string, Topic>()
   /** The topics that each node publishes to. */
@@ -39,13 +47,18 @@ export class Listeners implements Feature {
   readonly #cutOff = new Map<Pid, Incarnation>()
   /** By pid and not by association, so that messages and gaps keep their order. */
   readonly #backlogs = new Map<Pid, Backlog>()
+  /** The calls of `ready`, which come for many listeners at once. */
+  readonly #notices: Backlog
+  /** The bytes of this node's own messages that were delivered. */
+  #ownPosition = 0
   /** Known to be valid. */
   #lastSubject: string | undefined
 
-  constructor(mesh: Mesh, directory: Directory, rendezvous: Rendezvous, counters: FlowCounters) {
+  constructor(mesh: Mesh, directory: Directory, publishers: Publishers, counters: FlowCounters) {
     this.#mesh = mesh
     this.#directory = directory
-    this.#rendezvous = rendezvous
+    this.#publishers = publishers
+    this.#notices = new Backlog(mesh.pace)
     this.#counters = counters
     directory.indexes.publisher = {
       added: ({ owner, name }) => void this.#published.get(owner)?.add(name),
@@ -63,17 +76,19 @@ export class Listeners implements Feature {
     record.listeners++
     this.#topics.set(name, topic)
     topic.patterns.set(pattern, record)
-    topic.matching.count(pattern, listener, 1)
-    topic.listeners.set(listener, new Set())
-    const { found, stop } = this.#rendezvous.findPublishers(name)
+    const member = { listener, ownPosition: this.#publishers.ownPosition, told: new Set<Pid>() }
+    topic.matching.count(pattern, member, 1)
+    topic.listeners.add(member)
+    const { found, stop } = this.#publishers.rendezvous.findPublishers(name)
     const life = new Subscription(stop)
     if (listener.ready !== undefined) {
-      life.add(found.pipe(switchMap(() => this.#directory.confirmed())).subscribe(listener.ready))
+      const confirmed = found.pipe(switchMap(() => this.#directory.confirmed()))
+      life.add(confirmed.subscribe(() => this.#notices.after([listener], (one) => one.ready?.())))
     }
     return () => {
       life.unsubscribe()
-      topic.matching.count(pattern, listener, -1)
-      topic.listeners.delete(listener)
+      topic.matching.count(pattern, member, -1)
+      topic.listeners.delete(member)
       if (topic.listeners.size === 0) this.#topics.delete(name)
       if (--record.listeners > 0) return
       topic.patterns.delete(pattern)
@@ -88,11 +103,8 @@ export class Listeners implements Feature {
   received(association: Association, { fields, values }: Message): boolean {
     if (fields[0] !== MESSAGE.publish) return false
     const { pid } = association
-    const backlog = this.#backlogs.get(pid) ?? new Backlog(this.#mesh.pace)
-    this.#backlogs.set(pid, backlog)
-    backlog.add(values, (cell) => {
-      if (!this.#deliver(association, cell)) this.#mesh.reportMalformed(pid, MESSAGE.publish)
-    })
+    const backlog = this.#backlogOf(pid)
+    backlog.add(values, (cell) => this.#deliver(association, cell))
     const canHold = (association.features & FEATURE.hold) !== 0 && backlog.onShrunk === undefined
     if (!canHold || backlog.bytes <= HOLD_BYTES) return true
     association.send([MESSAGE.hold, true])
@@ -102,6 +114,10 @@ export class Listeners implements Feature {
       association.send([MESSAGE.hold, false])
     }
     return true
+  }
+
+  catchUp({ pid }: Association, type: unknown): number {
+    return type === MESSAGE.publish ? Infinity : (this.#backlogs.get(pid)?.sinceMs ?? Infinity)
   }
 
   lost(association: Association, loss: Loss): void {
@@ -114,12 +130,9 @@ export class Listeners implements Feature {
     if (loss.lastOpened !== undefined) return
     if (loss.reason === 'peer-removed') this.#cutOff.delete(pid)
     else this.#cutOff.set(pid, incarnation)
-    for (const name of published) {
-      for (const [listener, told] of this.#topics.get(name)?.listeners ?? []) {
-        told.add(pid)
-        this.#reportLost(listener, pid)
-      }
-    }
+    const members = [...published].flatMap((name) => [...(this.#topics.get(name)?.listeners ?? [])])
+    for (const { told } of members) told.add(pid)
+    this.#reportLost(members, pid)
   }
 
   /** A listener or a publisher may have begun while the two nodes were apart. */
@@ -129,45 +142,53 @@ export class Listeners implements Feature {
     if (!this.#cutOff.delete(pid)) return
     for (const [name, { listeners }] of this.#topics) {
       const isGap = wasCutOff && this.#published.get(owner)?.has(name) === true
-      for (const [listener, told] of listeners) {
-        if (!told.delete(pid) && isGap) this.#reportLost(listener, pid)
-      }
+      const untold = [...listeners].filter(({ told }) => !told.delete(pid))
+      if (isGap) this.#reportLost(untold, pid)
     }
   }
 
-  #reportLost(listener: Listener, pid: Pid): void {
-    const report = (): void => listener.missed({ pid, reason: 'lost' })
-    const backlog = this.#backlogs.get(pid)
-    if (backlog === undefined) report()
-    else backlog.after(report)
+  #backlogOf(pid: Pid): Backlog {
+    const backlog = this.#backlogs.get(pid) ?? new Backlog(this.#mesh.pace)
+    this.#backlogs.set(pid, backlog)
+    return backlog
   }
 
-  /** @returns false if the cell is malformed */
-  #deliver({ pid, incarnation }: Association, cell: Bytes): boolean {
-    const { codec } = this.#mesh
+  #reportLost(members: readonly Member[], pid: Pid): void {
+    if (members.length === 0) return
+    const backlog = this.#backlogOf(pid)
+    backlog.after(members, ({ listener }) => listener.missed({ pid, reason: 'lost' }))
+    if (backlog.isEmpty) this.#backlogs.delete(pid)
+  }
+
+  #deliver({ pid, incarnation }: Association, cell: Bytes): PacedWork | void {
+    const { codec, pace } = this.#mesh
+    const position =
+      pid === this.#mesh.pid ? (this.#ownPosition += cell.end - cell.start) : Infinity
     const fields = tryDecode(codec, cell)
-    if (!Array.isArray(fields)) return false
-    const [name, subject, msg, headers] = fields as unknown[]
+    const [name, subject, msg, headers] = Array.isArray(fields) ? (fields as unknown[]) : []
     const topic = this.#topics.get(name as string)
     if (isCount(subject)) {
-      const gap: Missed = { pid, reason: 'dropped', count: subject }
       this.#counters.missed += subject
-      for (const one of topic?.listeners.keys() ?? []) one.missed({ ...gap })
-      return true
+      return eachInTurn(pace, [...(topic?.listeners ?? [])], ({ listener }) =>
+        listener.missed({ pid, reason: 'dropped', count: subject }),
+      )
     }
-    if (typeof subject !== 'string' || !isHeaders(headers)) return false
-    if (subject !== this.#lastSubject && !A_SUBJECT.accepts(subject)) return false
+    const isSubject =
+      typeof subject === 'string' && (subject === this.#lastSubject || A_SUBJECT.accepts(subject))
+    if (!isSubject || !isHeaders(headers)) return this.#mesh.reportMalformed(pid, MESSAGE.publish)
     this.#lastSubject = subject
     const msgId = ++this.#counters.heard
-    const listeners = topic?.matching.match(subject) ?? []
+    const members = topic?.matching.match(subject) ?? []
     const canChange = headers !== undefined || (typeof msg === 'object' && msg !== null)
-    let left = listeners.length
-    for (const listener of listeners) {
+    const give = ({ listener, ownPosition }: Member, isLast: boolean): void => {
+      if (position <= ownPosition) return
       // Each has a copy of its own. The last gets the first one, which may be a view of the cell.
-      const own = --left > 0 && canChange ? (tryDecode(codec, cell, false) as unknown[]) : fields
-      const message = { pid, incarnation, msgId, subject, msg: own[2] as unknown }
-      listener.next(headers === undefined ? message : { headers: own[3], ...message })
+      const own = (!isLast && canChange ? tryDecode(codec, cell, false) : fields) as unknown[]
+      const message = { pid, incarnation, msgId, subject, msg: own[2] }
+      listener.next(
+        headers === undefined ? message : { headers: own[3] as typeof headers, ...message },
+      )
     }
-    return true
+    return members.length === 1 ? give(members[0] as Member, true) : eachInTurn(pace, members, give)
   }
 }

@@ -51,6 +51,11 @@ export class Publishers implements Feature, TopicSender {
     }
   }
 
+  /** The bytes of all messages that this node has queued for itself. */
+  get ownPosition(): number {
+    return this.#queues.get(this.#mesh.self)?.position ?? 0
+  }
+
   announce(name: string): () => void {
     const announced = this.#announced.get(name) ?? this.#add(name)
     announced.publishers++
@@ -87,8 +92,10 @@ export class Publishers implements Feature, TopicSender {
     reportUnsent(this.#mesh, { reason: 'queue-full', detail }, { topic, subject, value })
   }
 
-  send({ topic, subject, cell }: Published, only?: Association): boolean {
-    const nodes = this.#listenersOf(topic, subject).filter((node) => node === (only ?? node))
+  send({ topic, subject, cell }: Published, only?: Association | 'peers'): boolean {
+    const nodes = this.#listenersOf(topic, subject).filter((node) =>
+      only === 'peers' ? node.pid !== this.#mesh.pid : node === (only ?? node),
+    )
     this.#queueFor(nodes, topic, cell)
     return nodes.length > 0
   }
@@ -99,6 +106,10 @@ export class Publishers implements Feature, TopicSender {
 
   uses(pid: Pid): boolean {
     return this.rendezvous.uses(pid)
+  }
+
+  owes(pid: Pid): boolean {
+    return this.rendezvous.owes(pid)
   }
 
   opened(association: Association): void {

@@ -16,8 +16,8 @@ export interface Published {
 
 /** Queues messages for the listeners that are known. */
 export interface TopicSender {
-  /** @param only the one node that is to get it @returns whether any node listens to it */
-  send(message: Published, only?: Association): boolean
+  /** @param only the one node that is to get it, or all but this one @returns whether any listens */
+  send(message: Published, only?: Association | 'peers'): boolean
   /** Tells a node that it has missed messages, if it listens to the topic. */
   reportDropped(topic: string, count: number, to: Association): void
 }
@@ -37,8 +37,10 @@ export interface Rendezvous {
   loaded(association: Association): void
   /** Returns whether the connection to a peer is needed. */
   uses(pid: Pid): boolean
-  /** Returns whether the listeners that an association has brought are out of date. */
+  /** Returns whether the listeners that an association has brought are not to get messages now. */
   isStale(pid: Pid): boolean
+  /** See `Feature.owes`. */
+  owes(pid: Pid): boolean
   /** Calls back once no message is kept. */
   whenFound(onFound: () => void): void
   close(): void

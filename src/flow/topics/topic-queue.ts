@@ -3,7 +3,7 @@ import { countIn } from '../../base/count-in.ts'
 import { RingQueue } from '../../base/ring-queue.ts'
 import type { DeadLetter } from '../../model/dead-letter.ts'
 import type { EncodedMessage } from '../../ports/codec.ts'
-import type { Association, Loss, Writer } from '../association/association.ts'
+import type { Association, Loss, OrderedWriter } from '../association/association.ts'
 import {
   type Bytes,
   CellQueue,
@@ -13,7 +13,7 @@ import {
   splitCells,
 } from '../association/cells.ts'
 import type { Mesh } from '../association/mesh.ts'
-import { MESSAGE, type PacketWriter } from '../association/packet.ts'
+import { MESSAGE, PACKET_BYTES, type PacketWriter } from '../association/packet.ts'
 
 /** What one topic may queue for one peer, unless the node's `bufBytes` is less. */
 const TOPIC_BYTES_MAX = 8 * 2 ** 20
@@ -33,8 +33,11 @@ interface Run {
 }
 
 /** Never slows the publisher: it drops what does not fit, and tells the peer how much. */
-export class TopicQueue implements Writer {
+export class TopicQueue implements OrderedWriter {
   isQueued = false
+  readonly isUrgent = false
+  /** The bytes of all cells that were ever queued. */
+  position = 0
   readonly #association: Association
   readonly #mesh: Mesh
   readonly #queue = new CellQueue()
@@ -71,7 +74,8 @@ export class TopicQueue implements Writer {
     }
     if (this.#dropped.size > 0) this.#queueDropped(topic)
     this.#enqueue(topic, cell)
-    if (!this.isQueued) this.written()
+    if (this.#isHeld) this.written()
+    else this.#association.feed(this)
   }
 
   /** Tells the peer that it misses messages. */
@@ -91,13 +95,15 @@ export class TopicQueue implements Writer {
     // Also beside a busy topic, whose messages keep the queue from running empty.
     for (const topic of this.#dropped.keys())
       if (!this.#shares.has(topic)) this.#queueDropped(topic)
-    packet.message([MESSAGE.publish])
-    while (this.#queue.length > 0) {
-      const cells = this.#dequeue(packet.room)
-      packet.value(cells, cells.count)
-      if (packet.isFull) break
-    }
-    this.#inFlight.push({ packet: this.#association.window.sent, cells: copyOf(packet.values) })
+    this.#write(packet, this.position)
+  }
+
+  writeUpTo(packet: PacketWriter, position: number, isBehind: boolean): boolean {
+    if (this.#isHeld || isBehind) return true
+    // A packet is read when all of it has come, so a large message would delay what is in front.
+    if (packet.count === 0 || this.#bytesUpTo(position) <= PACKET_BYTES)
+      this.#write(packet, position)
+    return this.#bytesUpTo(position) <= 0
   }
 
   written(): void {
@@ -119,6 +125,21 @@ export class TopicQueue implements Writer {
     while (this.#queue.length > 0) report(this.#dequeue({ count: 1, bytes: 0 }), 'not-delivered')
   }
 
+  #bytesUpTo(position: number): number {
+    return this.#queue.bytes - (this.position - position)
+  }
+
+  #write(packet: PacketWriter, position: number): void {
+    if (this.#bytesUpTo(position) <= 0) return
+    packet.message([MESSAGE.publish])
+    do {
+      const { count, bytes } = packet.room
+      const cells = this.#dequeue({ count, bytes: Math.min(bytes, this.#bytesUpTo(position)) })
+      packet.value(cells, cells.count)
+    } while (this.#bytesUpTo(position) > 0 && !packet.isFull)
+    this.#inFlight.push({ packet: this.#association.window.sent, cells: copyOf(packet.values) })
+  }
+
   /** A topic may not take more than is still free, so a quiet one has room beside any bursts. */
   #shortageOf(topic: string): Pick<DeadLetter, 'reason' | 'detail'> | undefined {
     const topicBufBytes = this.#topicBufBytes
@@ -138,6 +159,7 @@ export class TopicQueue implements Writer {
       this.#runs.push((run = { share, count: 0 }))
     }
     run.count++
+    this.position += cell.end - cell.start
     run.share.bytes += cell.end - cell.start
     this.#queue.share(cell)
   }

@@ -6,6 +6,7 @@ import type { Links } from '../../model/peer.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { Stats } from '../../model/stats.ts'
 import { OPERATIONS, traceDelivery } from '../../ports/diagnostics.ts'
+import type { LateGuard } from '../../ports/late-subscriptions.ts'
 import type { Channel, ReadyOptions, Receipts, ReplyConsumer } from '../../ports/mailbox.ts'
 import type { ClusterNode } from '../cluster-node.ts'
 import type { Outbox } from '../sending/outbox.ts'
@@ -23,10 +24,17 @@ export class OpenChannel implements Channel {
   readonly deadLetters: Observable<DeadLetter>
   readonly closed: Observable<void>
   readonly #node: ClusterNode
+  readonly #guard: LateGuard
   readonly #pipeline: ChannelPipeline
 
-  constructor(node: ClusterNode, pipeline: ChannelPipeline, outboxOf: (owner: object) => Outbox) {
+  constructor(
+    node: ClusterNode,
+    pipeline: ChannelPipeline,
+    guard: LateGuard,
+    outboxOf: (owner: object) => Outbox,
+  ) {
     this.#node = node
+    this.#guard = guard
     this.#pipeline = pipeline
     this.name = pipeline.name
     this.pid = node.pid
@@ -56,7 +64,7 @@ export class OpenChannel implements Channel {
   ready(options?: number | ReadyOptions): Observable<Links> {
     const ready = this.#pipeline.linkStates.ready(options)
     this.#pipeline.connectAll()
-    return ready
+    return this.#guard(ready)
   }
 
   stats(): Stats {

@@ -13,6 +13,7 @@ import type { LinkState, Peer, Peers } from '../../model/peer.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { Stats } from '../../model/stats.ts'
 import type { Codec } from '../../ports/codec.ts'
+import type { LateSubscriptions } from '../../ports/late-subscriptions.ts'
 import type { Environment } from '../../ports/environment.ts'
 import type { Watchers } from '../../ports/node-services.ts'
 import { type TapPoint, tapPointOf } from '../../ports/tap.ts'
@@ -38,6 +39,7 @@ import { NodeLoopback } from '../sending/node-loopback.ts'
 export interface SharedParts {
   /** Stands in the messages of the diagnostics channels. */
   readonly node: object
+  readonly late: LateSubscriptions
   readonly environment: Environment
   readonly config: NodeConfig
   readonly incarnation: Incarnation

@@ -16,10 +16,13 @@ import type { EncodedEnvelope } from './envelope-encoder.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { MsgId, Receipt } from '../../model/envelope.ts'
 import { EMPTY_LIST, append } from '../../base/list.ts'
+import type { LateSubscriptions } from '../../ports/late-subscriptions.ts'
 import { type Context, contextForOneRun } from '../../ports/subscriber-context.ts'
 
 /** Puts the entries of deliveries into the queues of their receivers. */
 export interface DeliveryQueue {
+  /** Present once the queue refuses everything, because its node closes. */
+  readonly late: LateSubscriptions | undefined
   /**
    * Sends the envelope of a delivery; may call `failed` before it returns.
    *
@@ -56,7 +59,11 @@ export class Delivery {
     this.pid = pid
     this.encoded = encoded
     this.#queue = queue
-    this.receipts = new Observable((subscriber) => this.#subscribe(subscriber))
+    this.receipts = new Observable((subscriber) => {
+      const { late } = queue
+      if (late === undefined) return this.#subscribe(subscriber)
+      return late.end(() => subscriber.closed || subscriber.add(this.#subscribe(subscriber)))
+    })
     this.receipts.msgId = encoded.msgId
   }
 

@@ -25,6 +25,7 @@ import { Delivery, type DeliveryQueue, mergeReceipts } from './delivery.ts'
 import type { Environment } from '../../ports/environment.ts'
 import type { Acknowledgement } from '../../protocol/wire/frames.ts'
 import type { InboundSessions } from '../../protocol/session/inbound-session.ts'
+import type { LateSubscriptions } from '../../ports/late-subscriptions.ts'
 import type { LinkPool } from '../links/link-pool.ts'
 import type { LinkStates } from '../link-states.ts'
 import type { LocalNode } from '../../protocol/session/outbound-session.ts'
@@ -53,6 +54,7 @@ export interface DispatcherParts {
   readonly environment: Environment
   readonly config: NodeConfig
   readonly incarnation: Incarnation
+  readonly late: LateSubscriptions
   readonly pool: LinkPool
   readonly codec: Codec
   readonly counters: NodeCounters
@@ -75,6 +77,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
   /** Set by a protocol that reports its own dead letters. It must not call back. */
   onSettled: ((pid: Pid, isLost: boolean) => void) | undefined
   readonly #config: NodeConfig
+  readonly #late: LateSubscriptions
   readonly #environment: Environment
   readonly #encoder: EnvelopeEncoder
   readonly #buffers: SharedBuffers
@@ -103,6 +106,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     this.#lazy = parts.lazy
     this.#isOfLibrary = isLibraryChannel(channel)
     this.#config = config
+    this.#late = parts.late
     this.#environment = environment
     // One series of `msgId`s per node: a reply finds its request on any channel.
     this.#encoder = main === undefined ? new EnvelopeEncoder(codec, config) : main.#encoder
@@ -269,6 +273,10 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
   giveUpOwn(entry: Entry, reason: DeadReason): void {
     this.#countDead(undefined)
     this.#reportDead(this.pid, { entry, reason, outcome: 'not-delivered' })
+  }
+
+  get late(): LateSubscriptions | undefined {
+    return this.#stopped ? this.#late : undefined
   }
 
   get isStopped(): boolean {

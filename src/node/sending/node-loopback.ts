@@ -33,6 +33,10 @@ export class NodeLoopback implements Loopback, DeliveryQueue {
     this.#parts = parts
   }
 
+  get late(): DeliveryQueue['late'] {
+    return this.#parts.dispatcher.late
+  }
+
   send(envelope: OutgoingEnvelope): MsgId | undefined {
     const encoded = this.#parts.dispatcher.encode(envelope)
     if (encoded !== undefined) this.#enqueue(encoded, undefined)

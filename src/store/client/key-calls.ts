@@ -54,6 +54,7 @@ import { type Sliced, inSlices, joinSlices, slicing } from './change-slices.ts'
 import type { ChangeFeed } from './change-feed.ts'
 import type { ClientSetup } from './client-options.ts'
 import { ClusterError, isClusterError } from '../../model/cluster-error.ts'
+import type { LateGuard } from '../../ports/late-subscriptions.ts'
 import type { KeyTurns } from './key-turns.ts'
 import type { ChangeBatch, ListQuery } from '../state/store-query.ts'
 import type { WriteGate } from './write-gate.ts'
@@ -73,6 +74,7 @@ export interface KeySetup extends ClientSetup, WriteSetup {
   readonly feed: ChangeFeed
   readonly gate: WriteGate
   readonly turns: KeyTurns
+  readonly guard: LateGuard
   readonly rejected?: Sink<RejectedEntry> | undefined
 }
 
@@ -121,6 +123,7 @@ export class KeyCalls implements StoreView {
         const { revision, deleted = 0 } = (result as TransactResult | null) ?? unsupported()
         return { revision, deleted }
       }),
+      this.#setup.guard,
     )
   }
 
@@ -174,15 +177,15 @@ export class KeyCalls implements StoreView {
       take(1),
       map(({ value, revision }) => ({ value, revision })),
     )
-    return awaitable(inSubscriberContext(turns.take(full, loop)))
+    return awaitable(this.#setup.guard(inSubscriberContext(turns.take(full, loop))))
   }
 
   get(key: string, options: StoreReadOptions = {}): Observable<StoreEntry | undefined> {
-    const { access, prefix, rejected } = this.#setup
+    const { access, guard, prefix, rejected } = this.#setup
     const query = { type: 'get', key: fullKey('get', prefix, key) } as const
     checkOptions('get', options, { optional: READ_OPTIONS })
     const { read = 'linearizable' } = options
-    return mapInSubscriberContext(access.read(query, read), ({ records }) =>
+    return mapInSubscriberContext(guard(access.read(query, read)), ({ records }) =>
       this.#entry(records[0], rejected),
     )
   }
@@ -226,7 +229,7 @@ export class KeyCalls implements StoreView {
         error: batches.error,
       })
     })
-    return inSubscriberContext(changes)
+    return inSubscriberContext(this.#setup.guard(changes))
   }
 
   watchAll(prefix: string): Observable<StoreUpdate> {
@@ -278,13 +281,14 @@ export class KeyCalls implements StoreView {
         reduce((_, { revision }) => revision, 0),
         map((revision): Listing => ({ type: 'state', entries, revision })),
       )
-    }).pipe(retryAfter('REVISION_COMPACTED'))
+    }).pipe(retryAfter('REVISION_COMPACTED'), this.#setup.guard)
   }
 
   #write(call: string, transaction: Transaction): Observable<TransactionResult> {
-    const { access, gate, maxPending } = this.#setup
+    const { access, gate, guard, maxPending } = this.#setup
     const command = writeCommand(call, transaction, this.#setup, access.version)
-    return mapInSubscriberContext(gate.pass(access.propose(command), maxPending), ({ result }) => {
+    const written = guard(gate.pass(access.propose(command), maxPending))
+    return mapInSubscriberContext(written, ({ result }) => {
       const { outcome, revision } = result as TransactResult
       if (outcome === 'full') {
         const advice = 'delete keys, or raise maxStoreBytes on every replica'

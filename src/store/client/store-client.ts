@@ -31,6 +31,7 @@ import type { Mailbox } from '../../ports/mailbox.ts'
 import { WriteGate } from './write-gate.ts'
 import { awaitable } from './awaitable.ts'
 import { closedForOthers } from '../../replication/closed-for-others.ts'
+import { type LateGuard, lateGuard } from '../../ports/late-subscriptions.ts'
 import { promiseOf } from '../../base/promise-of.ts'
 import { servicesOf } from '../../ports/node-services.ts'
 import { inSubscriberContext } from '../../ports/subscriber-context.ts'
@@ -47,6 +48,7 @@ export class StoreClient extends KeyCalls implements Store {
   readonly closing: Observable<void>
   readonly #setup: KeySetup
   readonly #holdings: Holdings
+  readonly #holdingGuard: LateGuard
   readonly #pid: Mailbox['pid'] | undefined
   readonly #closeTimeoutMs: number
   readonly #closing = new AsyncSubject<void>()
@@ -61,7 +63,9 @@ export class StoreClient extends KeyCalls implements Store {
     options: ClientSetup,
   ) {
     const shared = { feed: new ChangeFeed(access), gate: new WriteGate(), turns: new KeyTurns() }
+    const services = servicesOf(mailbox)
     const setup = {
+      guard: lateGuard(services?.late, () => this.#subscriptions.closed),
       ...options,
       ...shared,
       access,
@@ -69,12 +73,12 @@ export class StoreClient extends KeyCalls implements Store {
       onIgnored: warnOncePerOption(access.warn),
     }
     super(setup)
-    const services = servicesOf(mailbox)
+    this.#holdingGuard = lateGuard(services?.late, () => this.#released !== undefined)
     this.#setup = setup
     this.#pid = mailbox.pid
     this.#holdings = new Holdings(access, setup.gate, setup.scheduler, mailbox.pid)
     this.#closeTimeoutMs = (services?.limits ?? DEFAULT_LIMITS).closeTimeoutMs
-    this.closing = inSubscriberContext(this.#closing)
+    this.closing = this.#holdingGuard(inSubscriberContext(this.#closing))
     this.#subscriptions.add(
       access.ended.subscribe({ error: (error) => this.#holdings.fail(error) }),
     )
@@ -107,13 +111,13 @@ export class StoreClient extends KeyCalls implements Store {
 
   lease(ttlMs: number): Observable<Lease> {
     checkArgument('lease', 'ttlMs', ttlMs, TTL_OPTIONS.ttlMs)
-    return this.#holdings.lease(ttlMs)
+    return this.#holdingGuard(this.#holdings.lease(ttlMs))
   }
 
   lock(name: string, options: { readonly ttlMs: number }): Observable<HeldLock> {
     fullKey('lock', '', name)
     checkOptions('lock', options, { required: TTL_OPTIONS })
-    return this.#holdings.lock(name, options.ttlMs)
+    return this.#holdingGuard(this.#holdings.lock(name, options.ttlMs))
   }
 
   singleton<T>(name: string, project: Job<T>, options: JobOptions = {}): Observable<T> {
@@ -144,7 +148,8 @@ export class StoreClient extends KeyCalls implements Store {
   #job<T>(call: string, name: string, job: Job<T>, options: JobOptions): Observable<T> {
     fullKey(call, '', name)
     checkOptions(call, options, { optional: TTL_OPTIONS })
-    return this.#holdings.job(name, options.ttlMs ?? JOB_TTL_MS, job, call === 'singleton')
+    const { ttlMs = JOB_TTL_MS } = options
+    return this.#holdingGuard(this.#holdings.job(name, ttlMs, job, call === 'singleton'))
   }
 
   #announceClosing(): void {

@@ -5,6 +5,7 @@
  * with arguments, input lines, `----`, and the expected output, which a rewrite replaces. Here both
  * parts are marble lanes.
  */
+import { isError } from '../../base/built-ins.ts'
 import { A_STRING, checkArgument } from '../../model/check-arguments.ts'
 import { DrawingError, parseDrawing } from './drawing.ts'
 import { parseNotation } from './notation.ts'
@@ -162,11 +163,7 @@ function tickFor(call: MarbleCall, { number: lineNumber }: Line, path: string): 
   try {
     return tickMsOf(call)
   } catch (error) {
-    throw new MarbleTestError(
-      path,
-      lineNumber,
-      error instanceof Error ? error.message : String(error),
-    )
+    throw new MarbleTestError(path, lineNumber, isError(error) ? error.message : String(error))
   }
 }
 

@@ -1,4 +1,5 @@
 /** Runs files of marble tests: compares expected with actual output, or rewrites the file. */
+import { isError } from '../../base/built-ins.ts'
 import { sideBySide } from './diff.ts'
 import { LONG_IDLE_FRAMES, shortestTime } from './drawing.ts'
 import { parseMarbleTests } from './parse.ts'
@@ -95,7 +96,7 @@ export function compareMarbleTest(
       : { difference: sideBySide(comparable.map(escapeText), actual.map(escapeText)) }
     return { located, expected, actual, aligned, ...difference }
   } catch (error) {
-    const problem = error instanceof Error ? error.message : String(error)
+    const problem = isError(error) ? error.message : String(error)
     throw new MarbleTestError(path, firstLine, problem)
   }
 }

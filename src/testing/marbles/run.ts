@@ -1,4 +1,5 @@
 /** Runs a marble test on RxJS's TestScheduler, and returns its output as marbles. */
+import { isError } from '../../base/built-ins.ts'
 import type { Observable } from 'rxjs'
 import { TestScheduler } from 'rxjs/testing'
 import { RESULT_LANES, createContext } from './context.ts'
@@ -47,7 +48,7 @@ export function runMarbleTest(
     return outputOf(test, commands)
   } catch (error) {
     if (error instanceof MarbleTestError) throw error
-    const problem = error instanceof Error ? error.message : String(error)
+    const problem = isError(error) ? error.message : String(error)
     throw new MarbleTestError(range.path, range.firstLine, problem, error)
   }
 }

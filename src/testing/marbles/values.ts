@@ -1,4 +1,5 @@
 /** Converts between the notation of values and values at run time. */
+import { isError, isMap, isSet } from '../../base/built-ins.ts'
 import { marbleProblem } from './marble-test.ts'
 import type { Incarnation } from '../../model/envelope.ts'
 import { ClusterError, ERROR_CODES } from '../../model/cluster-error.ts'
@@ -151,7 +152,7 @@ export function errorTextOf(error: unknown): string | undefined {
   if (error instanceof ClusterError) {
     return error.issues.length === 0 ? error.code : `${error.code}: ${error.issues.join('; ')}`
   }
-  if (!(error instanceof Error)) return stringify(error)
+  if (!isError(error)) return stringify(error)
   return error.name === 'Error' ? error.message : `${error.name}: ${error.message}`
 }
 
@@ -202,9 +203,9 @@ function parseJson(json: string): unknown {
 function stringify(value: unknown): string {
   return (
     JSON.stringify(value, (_key, inner: unknown) => {
-      if (inner instanceof Map) return Object.fromEntries(inner)
-      if (inner instanceof Set) return [...inner]
-      if (inner instanceof Error) return errorTextOf(inner)
+      if (isMap(inner)) return Object.fromEntries(inner)
+      if (isSet(inner)) return [...inner]
+      if (isError(inner)) return errorTextOf(inner)
       if (typeof inner === 'bigint') return `${inner}n`
       if (typeof inner === 'number' && !Number.isFinite(inner)) return String(inner)
       return inner
