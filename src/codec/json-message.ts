@@ -1,5 +1,6 @@
 /** Converts messages to JSON and back without loss, for recordings and `rx-cluster up --json`. */
-import { foreignKind } from './object-kind.ts'
+import { DEPTH_MAX } from './limits.ts'
+import { isBytes, isDate } from '../base/built-ins.ts'
 
 /** The only key of an object that represents a value JSON lacks. */
 const TAG = /^\$(?:bigint|bytes|date|undefined|number|object)$/
@@ -18,15 +19,16 @@ export function toJson(value: unknown): unknown {
     return isJsonNumber(value) ? value : { $number: formatNumber(value) }
   if (typeof value !== 'object' || value === null) return value
   if (Array.isArray(value)) return value.map(toJson)
-  const foreign = foreignKind(value)
-  if (value instanceof Uint8Array || foreign === 'bytes') {
-    return { $bytes: Buffer.from(value as Uint8Array).toString('base64') }
-  }
-  if (value instanceof Date || foreign === 'date')
-    return { $date: Number.isNaN(Number(value)) ? null : value }
+  if (isBytes(value)) return { $bytes: Buffer.from(value).toString('base64') }
+  if (isDate(value)) return { $date: Number.isNaN(Number(value)) ? null : value }
   const entries = Object.entries(value)
   const json = Object.fromEntries(entries.map(([key, inner]) => [key, toJson(inner)]))
   return isTagged(entries) ? { $object: json } : json
+}
+
+/** Writes a value on one line. Different messages have different texts. */
+export function jsonText(value: unknown): string {
+  return JSON.stringify(toJson(value))
 }
 
 /** Converts the result of `toJson` back to the message. */
@@ -40,6 +42,18 @@ export function fromJson(value: unknown): unknown {
     if (decoded !== undefined) return decoded.value
   }
   return objectFromJson(entries)
+}
+
+/**
+ * Returns whether parsed JSON nests deeper than the form of any message. Check input with it first,
+ * because `fromJson` and `JSON.stringify` would overflow the stack.
+ *
+ * @param room `$object` can double each level, and a line of a file adds a few
+ */
+export function isTooDeep(json: unknown, room = 2 * DEPTH_MAX + 8): boolean {
+  if (typeof json !== 'object' || json === null) return false
+  const values: readonly unknown[] = Array.isArray(json) ? json : Object.values(json)
+  return room === 0 || values.some((inner) => isTooDeep(inner, room - 1))
 }
 
 /** Undefined where the value does not fit the tag: then it is an ordinary object. */

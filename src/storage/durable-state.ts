@@ -1,6 +1,6 @@
 /** The function `durableState`. */
 import { AsyncSubject, Observable, type Subscriber, of, takeUntil } from 'rxjs'
-import { fromJson, toJson } from '../codec/json-message.ts'
+import { fromJson, jsonText } from '../codec/json-message.ts'
 import { messagePack } from '../codec/message-pack.ts'
 import {
   AN_OBSERVABLE,
@@ -49,15 +49,16 @@ export type Disk = string | Files
 export interface DurableState<T> {
   /**
    * The value passed to the last `save`, even if it is not durable yet. Before the first `save`,
-   * this is the value read from disk.
+   * this is the value read from disk, or `initial`.
    */
   readonly value: T
   /**
    * Replaces `value` immediately, and starts writing it to disk. The result emits the value and
    * completes once that value or a later one is durable. Results emit in the order of the calls.
    *
-   * Saving an equal value writes nothing, but waits for earlier writes. Use this before sending an
-   * answer that depends on `value` but does not change it.
+   * Saving a value that is already on the disk writes nothing, but waits for earlier writes. Use
+   * this before sending an answer that depends on `value` but does not change it. `initial` is not
+   * on the disk until it has been saved.
    *
    * @param value anything that a message can hold, up to 1 MB as JSON
    * @throws ClusterError `INVALID_ARGUMENT` for any other value, leaving the state unchanged;
@@ -125,7 +126,8 @@ class OpenState<T> {
   readonly #warn: Environment['warn']
   #value: T
   #json: string
-  #durableJson: string
+  /** The value in the file; undefined while there is no file. */
+  #durableJson: string | undefined
   /** Saves whose results have not emitted yet. */
   #unreported = 0
   /** The results of the saves that the next write will cover. */
@@ -145,7 +147,7 @@ class OpenState<T> {
     this.#owner = owner
     this.#path = folder.pathOf(stateFileOf(owner))
     this.#subscriber = subscriber
-    this.#json = this.#durableJson = initialJson
+    this.#json = initialJson
     this.#value = valueOf(initialJson)
     const state = Object.defineProperty({ save: (value: T) => this.#save(value) }, 'value', {
       get: () => this.#value,
@@ -240,19 +242,29 @@ class OpenState<T> {
 /** JSON alone would turn a `Map` into `{}`, so the codec of messages judges the value first. */
 let codec: ReturnType<typeof messagePack> | undefined
 
+/** MessagePack takes nine bytes for a number such as 0.5, so it is never three times as long. */
+const PACKED_BYTES_MAX = 3 * VALUE_BYTES_MAX
+
 function jsonOf(call: string, name: string, value: unknown): string {
+  let packedBytes: number
   try {
-    ;(codec ??= messagePack()).encode(value, 0)
+    const { start, end } = (codec ??= messagePack()).encode(value, 0)
+    packedBytes = end - start
   } catch (error) {
     if (!(error instanceof NotEncodableError)) throw error
     const problem = error.message.replace(/^msg/, name).replace('cannot carry', 'cannot save')
     throw invalidArgument(call, [problem])
   }
-  const json = JSON.stringify(toJson(value))
-  const bytes = Buffer.byteLength(json)
-  if (bytes <= VALUE_BYTES_MAX) return json
+  // A huge value is refused unconverted, because its JSON could exhaust the heap.
+  let size = `over ${VALUE_BYTES_MAX}`
+  if (packedBytes <= PACKED_BYTES_MAX) {
+    const json = jsonText(value)
+    const bytes = Buffer.byteLength(json)
+    if (bytes <= VALUE_BYTES_MAX) return json
+    size = String(bytes)
+  }
   const limit = `the limit is ${VALUE_BYTES_MAX}: keep larger data in a store`
-  throw invalidArgument(call, [`${name}: the value is ${bytes} bytes as JSON, but ${limit}`])
+  throw invalidArgument(call, [`${name}: the value is ${size} bytes as JSON, but ${limit}`])
 }
 
 function valueOf<T>(json: string): T {

@@ -4,6 +4,7 @@
  *     {"format":1,"cluster":"orders","pid":1,"name":"protocol","value":{"starts":2}}
  *     229c9d40
  */
+import { isTooDeep } from '../codec/json-message.ts'
 import { crc32 } from 'node:zlib'
 import { ClusterError } from '../model/cluster-error.ts'
 import type { Pid } from '../model/pid.ts'
@@ -47,8 +48,9 @@ export function* readState(
     const formats = `has format ${saved['format']}, but this release only reads formats up to ${FORMAT}`
     throw new ClusterError('STORAGE_VERSION', `${path} ${formats}: upgrade rx-cluster`)
   }
-  if (saved?.['format'] !== FORMAT || !('value' in saved)) {
-    const problem = line === undefined ? 'its checksum is missing or wrong' : 'it has no value'
+  if (saved?.['format'] !== FORMAT || !('value' in saved) || isTooDeep(saved['value'])) {
+    const problem =
+      line === undefined ? 'its checksum is missing or wrong' : 'it has no valid value'
     const advice =
       'without this state the node may contradict its earlier votes or promises, so replace ' +
       'the node with one that has a new pid'

@@ -31,6 +31,27 @@ describe('durableState on a simulated disk', () => {
     }
   })
 
+  it('keeps an initial value that it has reported, although each start has another', () => {
+    for (let seed = 1; seed <= 25; seed++) {
+      let starts = 0
+      const reported: unknown[] = []
+      const protocol: Protocol = (node, { disk }) =>
+        durableState(node, disk, { id: ++starts }).pipe(
+          rx.switchMap((state) => state.save(state.value)),
+          rx.tap(({ id }) => reported.push(id)),
+        )
+      simulate({ seed, peers: 1, protocol }, (world) => {
+        for (let round = 0; round < 8; round++) {
+          world.run(Math.random() * 2 * round)
+          world.inject('power-off 1; restart 1')
+        }
+        world.run(100)
+      })
+      expect(reported.length).toBeGreaterThan(1)
+      expect(new Set(reported).size).toBe(1)
+    }
+  })
+
   it('writes saves together, and reports them in order once they are durable', () => {
     const protocol: Protocol = (node, { disk }) =>
       durableState(node, disk, 'initial').pipe(
@@ -92,10 +113,11 @@ describe('durableState on real files', () => {
     await use(folder, (state) => state.save({ term: 7 }))
     const file = join(folder, 'protocol.state')
     const text = readFileSync(file, 'utf8')
+    const deep = `{"format":1,"pid":1,"name":"protocol","value":${'['.repeat(200_000)}${']'.repeat(200_000)}}`
     const damaged = ['', '\n', '00000000', '\0'.repeat(text.length), text.slice(0, 30), text.replace('7', '8')]
-    for (const content of [...damaged, '{"term":7}', checked('[]'), checked('{')]) {
+    for (const content of [...damaged, '{"term":7}', checked('[]'), checked('{'), checked(deep)]) {
       writeFileSync(file, content)
-      await expect(read(folder), content).rejects.toMatchObject({ code: 'STORAGE_CORRUPT' })
+      await expect(read(folder), content.slice(0, 80)).rejects.toMatchObject({ code: 'STORAGE_CORRUPT' })
       expect(readFileSync(file, 'utf8')).toBe(content)
     }
     writeFileSync(file, checked('{"format":2}'))
@@ -131,6 +153,7 @@ describe('durableState on real files', () => {
     const state = await use(newFolder(), (open) => {
       expect(() => open.save({ votes: new Set() })).toThrow(/value\.votes: cannot save .*Set/)
       expect(() => open.save('x'.repeat(1_000_000))).toThrow('the limit is 1000000')
+      expect(() => open.save(new Uint8Array(20_000_000))).toThrow('is over 1000000 bytes')
       return rx.of(open)
     })
     expect(state.value).toBe('initial')
