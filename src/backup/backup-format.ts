@@ -9,7 +9,7 @@
  */
 import { FLOOR_MAX, type Revision } from '../store/state/store-command.ts'
 import { type Fields, isCount, isObject } from '../base/fields.ts'
-import { fromJson, toJson } from '../codec/json-message.ts'
+import { fromJson, isTooDeep, toJson } from '../codec/json-message.ts'
 import { ClusterError } from '../model/cluster-error.ts'
 import { createHash } from 'node:crypto'
 import { inexactNumber } from '../base/exact-json.ts'
@@ -84,6 +84,7 @@ export function parseKey(line: string): { readonly key: string; readonly value: 
   const { key, value } = fields
   if (typeof key !== 'string') throw invalidBackup('expected a string in "key"')
   if (value === undefined) throw invalidBackup('"value" is missing')
+  if (isTooDeep(value)) throw invalidBackup('"value" is nested too deeply')
   checkFields(fields, ['key', 'value'])
   return { key, value: fromJson(value) }
 }

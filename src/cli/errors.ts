@@ -1,4 +1,5 @@
 /** Formats the error of a failed command, and returns the exit code for it. */
+import { isError } from '../base/built-ins.ts'
 import { ClusterError, type ErrorCode } from '../model/cluster-error.ts'
 import { dirname } from 'node:path'
 import { EXIT } from './exit-codes.ts'
@@ -47,7 +48,7 @@ export function describeError(error: unknown): string {
     return `the file descriptor limit is too low: run \`ulimit -n 1024\` first (${error.message})`
   }
   if (!(error instanceof ClusterError)) {
-    return error instanceof Error ? (error.stack ?? error.message) : String(error)
+    return isError(error) ? (error.stack ?? error.message) : String(error)
   }
   // The message of an invalid argument has its issues in its first line already.
   if (error.issues.length === 0 || error.code === 'INVALID_ARGUMENT')
@@ -58,7 +59,7 @@ export function describeError(error: unknown): string {
 
 /** Node.js opens many modules at the same time, so that a low limit ends a command as it loads. */
 function lacksDescriptors(error: unknown): error is Error {
-  if (!(error instanceof Error)) return false
+  if (!isError(error)) return false
   const { code } = error as NodeJS.ErrnoException
   return code === 'EMFILE' || code === 'ENFILE'
 }

@@ -1,10 +1,13 @@
 /** Parses the JSON that users give to commands. */
+import { DEPTH_MAX } from '../codec/limits.ts'
+import { isTooDeep } from '../codec/json-message.ts'
 import { CommandError } from './errors.ts'
 import { inexactNumber } from '../base/exact-json.ts'
 
-/** @throws SyntaxError for invalid JSON, CommandError for a number that would be rounded */
+/** @throws SyntaxError for invalid JSON, CommandError for a value that no message can hold */
 export function parseExactJson(text: string): unknown {
   const value: unknown = JSON.parse(text)
+  if (isTooDeep(value)) throw new CommandError(`the value nests more than ${DEPTH_MAX} levels`)
   const problem = inexactNumber(text)
   if (problem === undefined) return value
   throw new CommandError(`${problem}: write it in double quotes, or as {"$bigint":"<digits>"}`)

@@ -1,4 +1,5 @@
 /** `rx-cluster show`: draws the recording of a node as marbles. */
+import { messageOf } from '../base/thrown-text.ts'
 import { ClusterError } from '../model/cluster-error.ts'
 import { Command } from 'commander'
 import { EXIT_HELP } from './exit-codes.ts'
@@ -88,7 +89,7 @@ async function show(path: string, { json, svg, last, width }: ShowOptions): Prom
 /** @throws ClusterError `RECORDING_INVALID` */
 async function readRecording(path: string): Promise<Recording> {
   const bytes = await readFile(path).catch((cause: unknown) => {
-    const reason = cause instanceof Error ? cause.message : String(cause)
+    const reason = messageOf(cause)
     const message = `cannot read ${path}: ${reason}; check the path and the file's permissions`
     throw new ClusterError('RECORDING_INVALID', message, { cause })
   })

@@ -1,4 +1,5 @@
 /** `rx-cluster store`: reads and writes the store of a running cluster. */
+import { isError } from '../base/built-ins.ts'
 import { CommandError } from './errors.ts'
 import { compact } from './store/compact.ts'
 import { type StoreOptions, useNode, useStore, withStoreOptions } from './store/connection.ts'
@@ -238,8 +239,8 @@ function transfer(config: string, to: Pid | undefined, options: StoreOptions): P
         // Another member would only repeat the attempt, which holds up writes.
         if (code === 'TRANSFER_FAILED') throw new ClusterError(code, message)
       }
-      if (leader instanceof Error && pid !== up.at(-1)) continue
-      if (leader instanceof Error) throw leader
+      if (isError(leader) && pid !== up.at(-1)) continue
+      if (isError(leader)) throw leader
       console.log(options.json === true ? jsonLine({ leader }) : `node ${leader} is the leader`)
       return
     }

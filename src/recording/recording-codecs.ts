@@ -11,10 +11,12 @@ import { encodeHeaders } from '../protocol/wire/headers.ts'
 /** The `format` of the first line. */
 export const RECORDING_FORMAT = 'rx-cluster recording'
 /**
- * The version that is written; earlier ones are migrated. It goes up when a former reader would
- * read a file wrongly; one that finds a field it does not know refuses that line.
+ * The latest version; earlier ones are migrated. It goes up when a former reader would read a file
+ * wrongly; one that finds a field it does not know refuses that line.
  */
-export const RECORDING_VERSION = 2
+export const RECORDING_VERSION = 3
+/** Up to this version, the `data` of an error is plain JSON, without forms such as `$bigint`. */
+export const PLAIN_DATA_VERSION = 2
 
 const COUNT = integerCodec(0, Number.MAX_SAFE_INTEGER)
 const TEXT = refinement<string>('a string', (value) => typeof value === 'string')

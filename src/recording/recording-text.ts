@@ -1,5 +1,8 @@
 /** Recordings as JSON lines: a header, and then one line per event. */
+import { isCount } from '../base/fields.ts'
+import { isTooDeep, jsonText } from '../codec/json-message.ts'
 import {
+  PLAIN_DATA_VERSION,
   RECORDED_ERROR_REPLIES,
   RECORDED_EVENTS,
   RECORDING_FORMAT,
@@ -26,6 +29,8 @@ const A_TEXT: Rule = {
   accepts: (value) => typeof value === 'string',
 }
 
+const TAGGED = /\{"\$/
+
 /** Further problems are not listed: the file is not a recording. */
 const PROBLEMS_MAX = 20
 
@@ -41,7 +46,8 @@ export function renderRecording(recording: Recording): string {
   const { events, ...rest } = recording
   const header = {
     format: RECORDING_FORMAT,
-    version: RECORDING_VERSION,
+    // Earlier releases can read a recording that needs nothing of the latest version.
+    version: events.some(hasTaggedData) ? RECORDING_VERSION : PLAIN_DATA_VERSION,
     ...rest,
     events: events.length,
   }
@@ -49,6 +55,11 @@ export function renderRecording(recording: Recording): string {
     return JSON.stringify('msg' in event ? contentToJson(event) : event)
   })
   return [JSON.stringify(header), ...lines, ''].join('\n')
+}
+
+function hasTaggedData(event: NodeTraceEvent): boolean {
+  const data = 'msg' in event ? event.error?.data : undefined
+  return data !== undefined && TAGGED.test(jsonText(data))
 }
 
 /**
@@ -95,8 +106,8 @@ function parseHeader(line: string): typeof RecordingHeader._A & { readonly versi
     ])
   }
   const { format: _format, version, ...fields } = json
-  if (version !== 1 && version !== RECORDING_VERSION) {
-    const found = `line 1: version: expected 1 or ${RECORDING_VERSION}, got ${describeValue(version)}`
+  if (!isCount(version) || version < 1 || version > RECORDING_VERSION) {
+    const found = `line 1: version: expected 1 to ${RECORDING_VERSION}, got ${describeValue(version)}`
     throw invalidRecording([`${found}${versionHint(version)}`])
   }
   const rest = version === 1 ? migrateHeader(fields) : fields
@@ -118,6 +129,7 @@ function versionHint(version: unknown): string {
 function parseEvent(line: string, pid: Pid, version: number): NodeTraceEvent | readonly string[] {
   const parsed = parseJson(line)
   if (!isRecord(parsed)) return [`expected an event as JSON, got ${preview(line)}`]
+  if (isTooDeep(parsed)) return ['the message is nested too deeply']
   const json = version === 1 ? migrateEvent(parsed) : parsed
   const { type } = json
   const isKnown = typeof type === 'string' && Object.hasOwn(RECORDED_EVENTS, type)
@@ -131,6 +143,9 @@ function parseEvent(line: string, pid: Pid, version: number): NodeTraceEvent | r
   if (isLeft(decoded)) return formatIssues(decoded.left, { whole: 'it' })
   const { atMs, ...rest } = json as typeof decoded.right
   const event = { atMs, pid, ...rest }
+  if (isErrorReply && version <= PLAIN_DATA_VERSION) {
+    return { ...event, msg: undefined } as NodeTraceEvent
+  }
   const hasContent = 'msg' in event || isErrorReply
   return (hasContent ? contentFromJson(event) : event) as NodeTraceEvent
 }

@@ -120,11 +120,11 @@ describe('an invalid file', () => {
     ['a config', '{ "peers": [] }\n', 'line 1: expected {"format":"rx-cluster recording",…}, got'],
     [
       'a newer version',
-      text.replace('"version":2', '"version":3'),
-      'version: expected 1 or 2, got 3: a newer rx-cluster wrote it; read it with that release',
+      text.replace('"version":2', '"version":4'),
+      'version: expected 1 to 3, got 4: a newer rx-cluster wrote it; read it with that release',
     ],
-    ['version 0', text.replace('"version":2', '"version":0'), 'version: expected 1 or 2, got 0'],
-    ['no version', text.replace('"version":2,', ''), 'version: expected 1 or 2, got undefined'],
+    ['version 0', text.replace('"version":2', '"version":0'), 'version: expected 1 to 3, got 0'],
+    ['no version', text.replace('"version":2,', ''), 'version: expected 1 to 3, got undefined'],
     ['a header without a pid', text.replace('"pid":1,', ''), 'line 1: pid: expected an integer'],
     [
       'lines that are missing',

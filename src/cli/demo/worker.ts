@@ -1,4 +1,5 @@
 /** The program of a demo process: broadcasts numbers, and reports those that it receives. */
+import { messageOf } from '../../base/thrown-text.ts'
 import {
   type ParentMessage,
   type SentEnvelopes,
@@ -30,7 +31,7 @@ try {
   await runWorker(await createNode(config, Number(pid)))
 } catch (error) {
   const code = error instanceof ClusterError ? error.code : 'BUG'
-  send({ type: 'failed', code, message: error instanceof Error ? error.message : String(error) })
+  send({ type: 'failed', code, message: messageOf(error) })
 }
 
 async function runWorker(node: ClusterNode): Promise<void> {

@@ -1,7 +1,7 @@
 /** The two formats of `rx-cluster up`: plain lines for users, JSON lines for programs. */
 import { contentFromJson, contentToJson, headersText } from '../../codec/json-envelope.ts'
 import { paintLines } from '../colors.ts'
-import { toJson } from '../../codec/json-message.ts'
+import { jsonText, toJson } from '../../codec/json-message.ts'
 import { describeDiscovery } from '../../ports/discovering-node.ts'
 import { BROADCAST } from '../../model/pid.ts'
 import type { DeadLetter } from '../../model/dead-letter.ts'
@@ -172,8 +172,8 @@ function reasonText(reason: string | undefined): string {
   return reason === undefined ? '' : `: ${escapeText(reason)}`
 }
 
-function errorText({ code, message }: ReplyError): string {
-  return escapeText(`${code}: ${message}`)
+function errorText({ code, message, data }: ReplyError): string {
+  return escapeText(`${code}: ${message}${data === undefined ? '' : ` ${jsonText(data)}`}`)
 }
 
 /** Joins the lines of an error that lists several problems. */
@@ -183,5 +183,5 @@ function onOneLine(text: string): string {
 
 /** Formats a message on one line. */
 function messageText(msg: unknown): string {
-  return escapeText(typeof msg === 'string' ? msg : jsonLine(toJson(msg)))
+  return escapeText(typeof msg === 'string' ? msg : jsonText(msg))
 }

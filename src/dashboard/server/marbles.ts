@@ -1,5 +1,6 @@
 /** Turns the sampled envelopes of a node into marbles with readable messages. */
 import { type Observable, bufferTime, catchError, map, of, repeat, share } from 'rxjs'
+import { isBytes } from '../../base/built-ins.ts'
 import { messageOf } from '../../base/thrown-text.ts'
 import { messagePack } from '../../codec/message-pack.ts'
 import { preview, shorten } from '../preview.ts'
@@ -39,10 +40,10 @@ export function marblesOf(client: ClusterNode, pid: Pid): Observable<MarbleBatch
 }
 
 /** Streams and topics travel as packets, which are unpacked unless they span several envelopes. */
-function textOf(body: Uint8Array, channel: string | undefined): string {
+export function textOf(body: Uint8Array, channel: string | undefined): string {
   const msg = codec.decode(body, 0, body.length)
   const packet: unknown = channel === FLOW_CHANNEL && Array.isArray(msg) && msg.at(-1)
-  const messages = packet instanceof Uint8Array ? readPacket(packet, cells) : undefined
+  const messages = isBytes(packet) ? readPacket(packet, cells) : undefined
   if (messages === undefined || messages.length === 0) return preview(msg, TEXT_MAX)
   const lines = messages.flatMap(({ fields, values }) => [
     headingOf(fields),

@@ -14,7 +14,7 @@ import { parseFault } from '../simulation/faults/fault-syntax.ts'
 import { fateOf } from '../simulation/envelopes/message-name.ts'
 import { hasEnvelopeFaults } from './smaller-plans.ts'
 import { contentText } from '../../codec/json-envelope.ts'
-import { toJson } from '../../codec/json-message.ts'
+import { jsonText } from '../../codec/json-message.ts'
 import { truncate } from '../../base/describe-value.ts'
 
 const NETWORK = 'network'
@@ -209,7 +209,7 @@ function messageTextOf(event: MessageEvent): string {
 }
 
 function textOf(value: unknown): string {
-  return textFrom(value, () => JSON.stringify(toJson(value)))
+  return textFrom(value, () => jsonText(value))
 }
 
 /** The protocol may have made a value that is no JSON, such as a circular one. */

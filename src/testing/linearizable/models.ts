@@ -1,4 +1,5 @@
 /** Models of common objects, for `linearizable`. */
+import { textOf } from './text-of.ts'
 import type { Model } from './history.ts'
 
 /** An operation on a register. `cas` returns whether it replaced the value. */
@@ -80,5 +81,5 @@ export const lockModel: Model<LockState, LockInput, boolean> = {
 }
 
 function isSame(a: unknown, b: unknown): boolean {
-  return a === b || JSON.stringify(a) === JSON.stringify(b)
+  return a === b || textOf(a) === textOf(b)
 }

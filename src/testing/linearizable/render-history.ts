@@ -1,4 +1,5 @@
 /** Draws a history: a lane for each client, and a letter for each operation. */
+import { textOf } from './text-of.ts'
 import type { Operation } from './history.ts'
 import { checkHistory } from './check-history.ts'
 
@@ -37,8 +38,8 @@ export function renderHistory(history: readonly Operation[]): string {
     const to = columns.get(end) ?? moments.length
     for (let column = from; column < to; column++) lane[column] = column === from ? letter : '-'
     if (end !== Infinity) lane[to] = ')'
-    const answer = end === Infinity ? 'has no answer' : `answers ${JSON.stringify(rest.output)}`
-    legend.push(`${letter} = ${JSON.stringify(input)} ${answer}`)
+    const answer = end === Infinity ? 'has no answer' : `answers ${textOf(rest.output)}`
+    legend.push(`${letter} = ${textOf(input)} ${answer}`)
   }
   const width = Math.max(0, ...[...lanes.keys()].map(({ length }) => length))
   const drawn = [...lanes].map(([name, lane]) => {

@@ -4,6 +4,7 @@
  * Source: Wing and Gong, "Testing and Verifying Concurrent Objects", JPDC 17, 1993; with the memory
  * of visited configurations of Lowe, "Testing for Linearizability", CCPE 29(4), 2017.
  */
+import { textOf } from './text-of.ts'
 import type { Model, Operation } from './history.ts'
 
 /** The end of a search; undefined where it has only used up its turn. */
@@ -205,7 +206,7 @@ export class Search<State, Input, Output> {
   }
 
   #idOf(state: State): number {
-    const text = JSON.stringify(state) ?? ''
+    const text = textOf(state)
     const known = this.#stateIds.get(text)
     if (known !== undefined) return known
     this.#stateIds.set(text, this.#stateIds.size)

@@ -1,4 +1,5 @@
 /** The model of a whole store, for `linearizable`. */
+import { textOf } from './text-of.ts'
 import type { Transaction, TransactionResult } from '../../store/client/store.ts'
 import type { Model } from './history.ts'
 import type { StoreEntry } from '../../store/state/store-command.ts'
@@ -49,7 +50,7 @@ function get(
   if (entry === undefined || output === undefined) {
     return entry === undefined && output === undefined ? state : undefined
   }
-  if (JSON.stringify(entry.value) !== JSON.stringify(output.value)) return undefined
+  if (textOf(entry.value) !== textOf(output.value)) return undefined
   if (entry.revision !== undefined) return entry.revision === output.revision ? state : undefined
   const entries = { ...state.entries, [key]: { ...entry, revision: output.revision } }
   return { revision: Math.max(state.revision, output.revision), entries }

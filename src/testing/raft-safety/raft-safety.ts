@@ -1,4 +1,5 @@
 /** The checks of replicated state machines in a simulation. */
+import { isBytes } from '../../base/built-ins.ts'
 import { checkArgument, withMethods } from '../../model/check-arguments.ts'
 import type { CommandHeader } from '../../consensus/log/command.ts'
 import type { Index } from '../../consensus/raft/raft-log.ts'
@@ -149,6 +150,6 @@ function disksOf({ identity, log }: Raft): readonly number[] {
 
 /** JSON has no bigint, and would write a key for every byte. */
 function printable(_key: string, value: unknown): unknown {
-  if (value instanceof Uint8Array) return `0x${Buffer.from(value).toString('hex')}`
+  if (isBytes(value)) return `0x${Buffer.from(value).toString('hex')}`
   return typeof value === 'bigint' ? `${value}n` : value
 }
