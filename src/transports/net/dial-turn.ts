@@ -5,7 +5,7 @@ import type { ConnectionHandler } from '../../ports/transport.ts'
 import { hasHostName } from './address.ts'
 import { callHandler } from './call-handler.ts'
 import type { HandshakeSlots } from './handshake-slots.ts'
-import type { HostNames } from './host-names.ts'
+import type { Addresses, HostNames } from './host-names.ts'
 import type { Slots } from './slots.ts'
 
 /** The queues that the connections of a transport share. */
@@ -66,17 +66,30 @@ export class DialTurn {
   async #lookUp(endpoint: HostEndpoint): Promise<Endpoint> {
     const { hostNames } = this.#queues
     const held: Slots[] = []
-    try {
-      for (const slots of hostNames.slotsFor(endpoint)) {
-        if (this.#isCancelled || !(await this.#waitForSlot(slots))) return endpoint
-        held.push(slots)
-      }
-      const address = await hostNames.resolve(endpoint)
-      this.#markUnreachable = () => hostNames.markUnreachable(endpoint, address)
-      return address
-    } finally {
-      for (const slots of held) slots.release()
+    const release = (): void => held.splice(0).forEach((slots) => slots.release())
+    let addresses = hostNames.pending(endpoint)
+    for (const slots of hostNames.slotsFor(endpoint)) {
+      if (addresses !== undefined || this.#isCancelled) break
+      if (await this.#waitForSlot(slots)) held.push(slots)
+      // Another connection may have started the look-up meanwhile.
+      addresses = hostNames.pending(endpoint)
     }
+    if (addresses !== undefined || this.#isCancelled) release()
+    if (this.#isCancelled) return endpoint
+    const hosts = await this.#unlessCancelled(
+      addresses ?? hostNames.lookUp(endpoint).finally(release),
+    )
+    if (hosts === undefined) return endpoint
+    const address = hostNames.choose(endpoint, hosts)
+    this.#markUnreachable = () => hostNames.markUnreachable(endpoint, address)
+    return address
+  }
+
+  #unlessCancelled(addresses: Addresses): Promise<readonly string[] | undefined> {
+    return new Promise((resolve, reject) => {
+      this.#cancelWait = () => resolve(undefined)
+      addresses.then(resolve, reject)
+    })
   }
 
   async #waitForHandshake(): Promise<void> {

@@ -1,4 +1,5 @@
 /** Errors with a `code` for programs and a message for people. */
+import { isError } from '../../base/built-ins.ts'
 
 /** An error with the code of a system error, such as `EADDRINUSE`. */
 export interface SystemError extends Error {
@@ -12,5 +13,5 @@ export function systemError(code: string, message: string): SystemError {
 
 /** Returns what was thrown as an error. */
 export function toSystemError(thrown: unknown): SystemError {
-  return thrown instanceof Error ? thrown : new Error(String(thrown))
+  return isError(thrown) ? thrown : new Error(String(thrown))
 }

@@ -1,6 +1,7 @@
 /** The listener's end of a TLS connection. */
 import type { Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
+import { isError } from '../../base/built-ins.ts'
 import type { Pid } from '../../model/pid.ts'
 import { runtime } from '../../ports/runtime.ts'
 import type { BindOptions, Frame } from '../../ports/transport.ts'
@@ -62,8 +63,7 @@ export class TlsCaller implements Accepted {
   readonly start = (): void => {
     if (this.#socket.destroyed) return
     this.#parts.handshakes.start(this.#socket, (result) => {
-      if (result instanceof Error)
-        this.#failure ??= describeTlsError(result, this.#parts.authenticator)
+      if (isError(result)) this.#failure ??= describeTlsError(result, this.#parts.authenticator)
       else this.#onSecure(result)
     })
   }

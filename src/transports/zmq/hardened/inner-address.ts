@@ -1,7 +1,6 @@
 /** Where a relay waits for its DEALER. */
 import { once } from 'node:events'
-import { rmdirSync } from 'node:fs'
-import { mkdtemp } from 'node:fs/promises'
+import { mkdtempSync, rmdirSync } from 'node:fs'
 import type { AddressInfo, Server } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -19,7 +18,7 @@ const REST = 'XXXXXX/s'
  * @throws Error of the system, such as `EMFILE`
  */
 export async function listenPrivately(server: Server): Promise<PrivateEndpoint> {
-  const folder = await privateFolder()
+  const folder = privateFolder()
   if (folder !== undefined) {
     const path = join(folder, 's')
     const remove = (): void => removeFolder(folder)
@@ -42,12 +41,17 @@ export interface PrivateEndpoint {
   readonly remove?: () => void
 }
 
-async function privateFolder(): Promise<string | undefined> {
+/** Synchronous, because hashing or a slow disk can occupy the thread pool for many seconds. */
+function privateFolder(): string | undefined {
   const prefix = join(tmpdir(), PREFIX)
   const isTooLong = Buffer.byteLength(prefix + REST) > PATH_BYTES_MAX
   if (process.platform === 'win32' || isTooLong) return undefined
-  // The file system may be read-only or full.
-  return mkdtemp(prefix).catch(() => undefined)
+  try {
+    return mkdtempSync(prefix)
+  } catch {
+    // The file system may be read-only or full.
+    return undefined
+  }
 }
 
 /** Synchronous, so that a process which exits next leaves nothing behind. */
