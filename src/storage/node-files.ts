@@ -71,8 +71,11 @@ class NodeFiles implements Files {
   space(done: (freeBytes: number, totalBytes: number) => void): void {
     fs.statfs(this.#folder, (error, stats) => {
       // Some file systems report no size at all.
-      if (error !== null || stats.blocks === 0) done(Infinity, Infinity)
-      else done(stats.bavail * stats.bsize, stats.blocks * stats.bsize)
+      if (error !== null || stats.blocks === 0) return done(Infinity, Infinity)
+      // Blocks are counted in `frsize`, which older releases of Node.js omit. On the bind mounts of
+      // Docker Desktop, `bsize` is 256 times as large.
+      const blockBytes = (stats as { readonly frsize?: number }).frsize || stats.bsize
+      done(stats.bavail * blockBytes, stats.blocks * blockBytes)
     })
   }
 

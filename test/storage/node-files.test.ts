@@ -1,5 +1,6 @@
 /** The files of Node.js keep the contract of all folders. */
-import { mkdtempSync, rmSync } from 'node:fs'
+import fs, { mkdtempSync, rmSync } from 'node:fs'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { filesContract } from './files-contract.ts'
 import { join } from 'node:path'
 import { nodeFiles } from '../../src/storage/node-files.ts'
@@ -15,3 +16,14 @@ for (const name of ['folder', 'folder'.repeat(30)]) {
     }
   })
 }
+
+it.each([
+  [{ bsize: 1_048_576, frsize: 4_096 }, 'frsize'],
+  [{ bsize: 4_096 }, 'bsize'],
+])('counts the free blocks of %o in %s', async (sizes) => {
+  const answer = (_: unknown, done: (error: null, stats: object) => void) => done(null, { ...sizes, blocks: 100, bavail: 10 })
+  const statfs = vi.spyOn(fs, 'statfs').mockImplementation(answer as never)
+  onTestFinished(() => statfs.mockRestore())
+  const freeBytes = await new Promise((resolve) => nodeFiles(tmpdir()).freeBytes((_, bytes) => resolve(bytes)))
+  expect(freeBytes).toBe(40_960)
+})
