@@ -142,6 +142,12 @@ export function seedProblems(seed: unknown, rules: PeerRules): readonly string[]
   return listenerProblems('seed', seed as Listener, rules, taken)
 }
 
+/** Returns whether a node may connect to an endpoint: without keys, only to a local one. */
+export function mayDial(endpoint: string, rules: PeerRules): boolean {
+  const mayBeRemote = rules.keys !== undefined || rules.insecure || provesPids(rules.bind)
+  return mayBeRemote || isLoopback(endpoint)
+}
+
 /** A peer, or an address whose pid is unknown. */
 type Listener = Omit<Peer, 'pid'> & { readonly pid?: Pid }
 
@@ -154,8 +160,7 @@ function listenerProblems(
   const { pid, endpoint, publicKey, occasional = false } = listener
   const error = describeEndpointError(listener, rules, taken.pidByEndpoint)
   const problems = error === undefined ? [] : [`${path}.endpoint: ${error}`]
-  const mayBeRemote = rules.keys !== undefined || rules.insecure || provesPids(rules.bind)
-  if (error === undefined && !mayBeRemote && !isLoopback(endpoint)) {
+  if (error === undefined && !mayDial(endpoint, rules)) {
     const expected = 'a local endpoint (because this node has no keys)'
     problems.push(
       `${path}.endpoint: expected ${expected}, got ${describeValue(endpoint)}: ${WITHOUT_KEYS}`,

@@ -1,4 +1,5 @@
 /** Describes an error of `JSON.parse` with its line and column. */
+import { messageOf } from '../base/thrown-text.ts'
 import { positionText } from '../base/text-position.ts'
 import { escapeText } from '../base/escape-text.ts'
 
@@ -54,8 +55,4 @@ function reportedPosition(text: string, error: unknown): number | undefined {
   if (message.startsWith('Unexpected end of JSON')) return text.length
   const [, position] = / in JSON at position (\d+)/.exec(message) ?? []
   return position === undefined ? undefined : Number(position)
-}
-
-function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error)
 }

@@ -1,4 +1,6 @@
 /** Reads a config file. */
+import { messageOf } from '../base/thrown-text.ts'
+import { isUrl } from '../base/built-ins.ts'
 import type { Config } from './config.ts'
 import { ClusterError } from '../model/cluster-error.ts'
 import { decodeConfig, invalidConfig } from './decode-config.ts'
@@ -21,14 +23,14 @@ const FILE_BYTES_MAX = 2 ** 20
  *   (with line and column) or `CONFIG_INVALID` (with every problem)
  */
 export async function readConfig(path: string | URL): Promise<Config> {
-  const name = path instanceof URL ? path.href : path
+  const name = isUrl(path) ? path.href : path
   if (/^\s*[{[]/.test(name)) throw looksLikeJson(name)
   return decodeConfigFile(path, await readFile(path, name))
 }
 
 /** Decodes the content of a config file. @throws as `readConfig` rejects */
 export function decodeConfigFile(path: string | URL, bytes: Uint8Array): Config {
-  const name = path instanceof URL ? path.href : path
+  const name = isUrl(path) ? path.href : path
   const text = textOf(bytes, name)
   try {
     return resolvePaths(decodeConfig(parse(name, text)), path)
@@ -62,7 +64,7 @@ function looksLikeSecret(name: string): ClusterError {
 function readFile(path: string | URL, name: string): Promise<Uint8Array> {
   return readBytes(path).catch((cause: unknown) => {
     if (looksSecret(name)) throw looksLikeSecret(name)
-    const reason = cause instanceof Error ? cause.message : String(cause)
+    const reason = messageOf(cause)
     const isMissing = (cause as NodeJS.ErrnoException).code === 'ENOENT'
     const other = isMissing
       ? 'or create a config with rx-cluster init'

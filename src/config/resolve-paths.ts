@@ -1,13 +1,14 @@
 /** Makes the paths in a config file absolute. */
 import { dirname, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { isUrl } from '../base/built-ins.ts'
 import { NATS_FILES } from '../model/nats.ts'
 import { TLS_FILES } from '../model/tls.ts'
 import type { Config } from './config.ts'
 
 /** Resolves the paths under `tls` and `nats` against the folder of the config's file. */
 export function resolvePaths(config: Config, file: string | URL): Config {
-  const folder = dirname(file instanceof URL ? fileURLToPath(file) : file)
+  const folder = dirname(isUrl(file) ? fileURLToPath(file) : file)
   const [tls, nats] = [{ ...config.tls }, { ...config.nats }]
   for (const field of TLS_FILES) tls[field] &&= resolve(folder, tls[field])
   for (const field of NATS_FILES) nats[field] &&= resolve(folder, nats[field])

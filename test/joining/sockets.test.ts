@@ -1,4 +1,5 @@
 /** `joinCluster` over ZeroMQ, on ranges of ports that are free. */
+import { internalsOf } from '../../src/node/node-internals.ts'
 import { once } from 'node:events'
 import { writeFile } from 'node:fs/promises'
 import { connect, createServer } from 'node:net'
@@ -73,6 +74,14 @@ it('takes the secret from either variable, and needs one between machines', asyn
   expect(health(await join(remote)).up).toBe(1)
   const wrong = { seeds: [`tcp://127.0.0.1:${port}`], clusterSecret: secretOf(2) }
   await expect(join(wrong)).rejects.toMatchObject({ code: 'NOT_ADMITTED' })
+})
+
+it('does not dial an address beyond this host without a secret, whoever names it', async () => {
+  const node = await join({ host: '127.0.0.1' })
+  // The name is reserved, and never resolves.
+  await expect(firstValueFrom(internalsOf(node).ask('tcp://outside.invalid:7200'))).rejects.toThrow(
+    'it is not local, and this node has no secret',
+  )
 })
 
 it('joins over IPv6', async ({ skip }) => {

@@ -1,4 +1,5 @@
 /** Decides how a node that asks for the members is answered, and whether it becomes a peer. */
+import { isPromise } from '../../base/built-ins.ts'
 import { ADMISSIONS, type Admission, type Admit } from '../../model/admission.ts'
 import type { NodeConfig } from '../../config/config.ts'
 import type { NodeEvent } from '../../model/node-event.ts'
@@ -119,8 +120,8 @@ export class Admissions {
       this.#context.runInAsyncScope(() => (admission = admit(peer)))
       if (AN_ADMISSION.accepts(admission)) return admission as Admission
       // If it rejects, too: an unhandled rejection would end the process.
-      if (admission instanceof Promise) admission.catch(() => undefined)
-      const found = admission instanceof Promise ? 'a promise' : describeValue(admission)
+      if (isPromise(admission)) admission.catch(() => undefined)
+      const found = isPromise(admission) ? 'a promise' : describeValue(admission)
       throw invalidArgument('admit', [`expected ${AN_ADMISSION.expected}, got ${found}`])
     } catch (error) {
       const detail = `the admit callback failed for node ${peer.pid}: ${toText(error)}`

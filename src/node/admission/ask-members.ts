@@ -11,7 +11,7 @@ import type { WireMember } from '../../protocol/wire/frames.ts'
 import { type AskingEvent, createAsking, stepAsking } from '../../protocol/ask.ts'
 import { ClusterError } from '../../model/cluster-error.ts'
 import { MalformedFrame } from '../../protocol/wire/frame-bytes.ts'
-import { PeerChoice, listensAt, seedProblems } from '../../config/check-peers.ts'
+import { PeerChoice, listensAt, mayDial, seedProblems } from '../../config/check-peers.ts'
 import { decodeFrame } from '../../protocol/wire/decode-frame.ts'
 import { frozenMap } from '../../base/frozen-map.ts'
 import { formatKey } from '../../keys/key-text.ts'
@@ -75,6 +75,10 @@ export function askMembers(parts: AskerParts, seed: Seed): Observable<Peers> {
  * @returns errors with `NOT_ADMITTED` or `NO_ANSWER`
  */
 export function askAsStranger(parts: AskerParts, endpoint: string): Observable<Answer> {
+  if (!mayDial(endpoint, parts.config)) {
+    const problem = `node ${parts.config.pid} does not connect to ${endpoint}: it is not local, and this node has no secret`
+    return throwError(() => new ClusterError('NO_ANSWER', problem))
+  }
   return askOnce(parts, { endpoint }, securitiesOf(parts.config, { endpoint }).at(-1))
 }
 
