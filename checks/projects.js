@@ -1,4 +1,5 @@
 /** The empty projects that the tarball is installed into: their files, packages and commands. */
+import { jestProject } from './jest-project/run.js'
 import { nestProject } from './nest-project/run.js'
 
 /** Two nodes over TCP; the part that every project runs. */
@@ -78,6 +79,22 @@ try {
   refusal = error.code
 }
 if (refusal !== 'NONDETERMINISTIC') throw new Error('process.hrtime was not refused')
+`
+
+/** A minifier renames the function by which a simulation would recognise the promise of `close`. */
+const CLOSED = `
+simulate({ peers: 1, protocol: (node) => void node.close() }, (world) => world.run(1))
+`
+
+const WEBPACK_CONFIG = `
+module.exports = {
+  mode: 'production',
+  target: 'node',
+  entry: './main.js',
+  output: { path: __dirname, filename: 'bundle.cjs' },
+  externalsType: 'commonjs',
+  externals: ['zeromq', 'rxjs', '@nats-io/transport-node'],
+}
 `
 
 const JAVASCRIPT = IMPORTS + TWO_NODES + RUN
@@ -194,18 +211,25 @@ export const PROJECTS = {
   esbuild: {
     type: 'module',
     packages: ['esbuild@^0.28'],
-    files: { 'main.js': JAVASCRIPT + REFUSED },
+    files: { 'main.js': JAVASCRIPT + REFUSED + CLOSED },
     // The native addon of zeromq cannot be bundled; rxjs stays one copy for the application.
     commands: ['bundle.js --format=esm', 'bundle.cjs --format=cjs'].flatMap((output) => {
       const [file, format] = output.split(' ')
       const externals = ['--external:zeromq', '--external:rxjs']
-      const options = ['--bundle', '--platform=node', format, ...externals, `--outfile=${file}`]
+      const options = ['--bundle', '--minify', '--platform=node', format, ...externals, `--outfile=${file}`]
       return [
         ['esbuild', 'main.js', ...options],
         ['node', file],
       ]
     }),
   },
+  webpack: {
+    type: 'module',
+    packages: ['webpack@^5', 'webpack-cli@^6'],
+    files: { 'main.js': JAVASCRIPT + REFUSED + CLOSED, 'webpack.config.cjs': WEBPACK_CONFIG },
+    commands: [['webpack'], ['node', 'bundle.cjs']],
+  },
+  jest: jestProject,
   // Without --external the addon is missing: the error says what to do.
   'esbuild-bundled': {
     type: 'module',

@@ -1,4 +1,5 @@
 /** Describes values and paths for error messages; the text is short however large the value is. */
+import { isDate } from './built-ins.ts'
 import { describeHidden, looksSecret, startLooksSecret } from './secret-text.ts'
 import { jsonLine } from './escape-text.ts'
 
@@ -21,7 +22,7 @@ export function describeValue(value: unknown): string {
   if (typeof value === 'symbol') return 'a symbol'
   if (Array.isArray(value)) return `an array of length ${value.length}`
   if (ArrayBuffer.isView(value)) return `${value.byteLength} bytes`
-  if (value instanceof Date) return 'a date'
+  if (isDate(value)) return 'a date'
   return typeof value === 'object' && value !== null ? 'an object' : String(value)
 }
 

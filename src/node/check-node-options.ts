@@ -1,4 +1,5 @@
 /** Checks the options of a node. */
+import { isUrl } from '../base/built-ins.ts'
 import {
   AN_OBJECT,
   A_FUNCTION,
@@ -27,7 +28,7 @@ const TRANSPORT = withMethods('a transport', 'bind', 'connect')
 const TEXT: Rule = { expected: 'text', accepts: (value) => typeof value === 'string' }
 const PATH: Rule = {
   expected: 'a file path or a file: URL',
-  accepts: (value) => typeof value === 'string' || value instanceof URL,
+  accepts: (value) => typeof value === 'string' || isUrl(value),
 }
 const NO_FILE: Rule = {
   expected: 'no value',

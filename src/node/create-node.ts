@@ -1,4 +1,5 @@
 /** Opens a node from a config file or an object, and waits until it listens. */
+import { isUrl } from '../base/built-ins.ts'
 import type { Config, NodeConfig } from '../config/config.ts'
 import type { ConfigInput } from '../config/config-input.ts'
 import type { ClusterNode } from './cluster-node.ts'
@@ -93,9 +94,7 @@ export async function createNode(
   const { secretKey, secretKeyFile, clusterSecret, clusterSecretFile, ...settings } = overrides
   const sources = { secretKey, secretKeyFile, clusterSecret, clusterSecretFile }
   const clusterConfig: Config =
-    typeof config === 'string' || config instanceof URL
-      ? await readConfig(config)
-      : decodeConfig(config)
+    typeof config === 'string' || isUrl(config) ? await readConfig(config) : decodeConfig(config)
   // Check first: a wrong config is reported even where ZeroMQ cannot be loaded.
   const secrets = await readSecrets(sources, process.env)
   const ownConfig = nodeConfig(clusterConfig, pid, { ...settings, ...secrets })

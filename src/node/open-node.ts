@@ -1,4 +1,5 @@
 /** Opens a node synchronously, over any transport. */
+import { isUrl } from '../base/built-ins.ts'
 import type { Config } from '../config/config.ts'
 import type { ConfigInput } from '../config/config-input.ts'
 import { decodeConfig, invalidConfig } from '../config/decode-config.ts'
@@ -57,7 +58,7 @@ export function openNode(
   const options = currentNodeOptions<OpenNodeOptions>(args[2])
   checkNodeOptions('openNode', options)
   const { transport, environment = systemEnvironment, probe, admit, ...overrides } = options
-  if (typeof config === 'string' || (config as unknown) instanceof URL) {
+  if (typeof config === 'string' || isUrl(config)) {
     throw invalidConfig([
       `config: openNode does not read files (${String(config)}): use createNode`,
     ])

@@ -2,6 +2,7 @@
  * Closes a node: waits up to `closeTimeoutMs` until nothing is in flight, disconnects, completes
  * the streams.
  */
+import { closePromise } from '../base/promise-of.ts'
 import { AsyncSubject, type Observable, Subscription, finalize } from 'rxjs'
 import type { Channels } from './channels/channels.ts'
 import { warnOfSlowClose } from './sending/slow-close.ts'
@@ -48,7 +49,7 @@ export class Shutdown {
   start(): Promise<void> {
     if (this.#promise !== undefined) return this.#promise
     // Set first: a subscriber of `started` may call `close` again.
-    this.#promise = new Promise((resolve) => (this.#resolve = resolve))
+    this.#promise = closePromise((resolve) => (this.#resolve = resolve))
     this.#phase = 'draining'
     const timer = this.#environment.scheduler.schedule(() => this.#tearDown(), this.#timeoutMs)
     timer.add(warnOfSlowClose(this.#environment, this.#timeoutMs, this.#channels))

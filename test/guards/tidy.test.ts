@@ -29,7 +29,6 @@ const AMBIENT_ALLOWED = [
   'src/config/read-config.ts',
   'src/keys/trial-handshake.ts',
   // The promise of `close` is made here.
-  'src/node/shutdown.ts',
   'src/base/promise-of.ts',
   // `iterate` exists to return promises.
   'src/flow/streams/stream-iterator.ts',

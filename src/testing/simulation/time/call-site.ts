@@ -1,4 +1,5 @@
 /** Finds the line of user code that called a function of Node.js. */
+import { CLOSE_PROMISE } from '../../../base/promise-of.ts'
 import { LIBRARY_FOLDER } from '../../library-folder.ts'
 import { describeValue } from '../../../base/describe-value.ts'
 import { isNativeError } from 'node:util/types'
@@ -6,14 +7,14 @@ import { fileURLToPath } from 'node:url'
 
 const FRAMES_MAX = 40
 
-/** Creates the promise of `close()`, the only call of this library that would be refused. */
-const CLOSE = ['at Shutdown.start (', 'at promiseOf (']
-
 /**
- * The folder of this library, whose own calls are allowed, as stacks show it. A bundle has no such
- * folder: its files are those of the user.
+ * The folder of this library, whose own calls are allowed, as stacks show it. In a bundle, its files
+ * are those of the user, and only the promise of `close()` needs to be recognised.
  */
-const OWN = LIBRARY_FOLDER === undefined ? CLOSE : [LIBRARY_FOLDER, fileURLToPath(LIBRARY_FOLDER)]
+const OWN = [
+  CLOSE_PROMISE,
+  ...(LIBRARY_FOLDER === undefined ? [] : [LIBRARY_FOLDER, fileURLToPath(LIBRARY_FOLDER)]),
+]
 
 /** A function whose frame, and those that it called, are left out of a stack. */
 export type Below = (...args: never[]) => unknown

@@ -2,7 +2,7 @@
 import { asyncScheduler } from 'rxjs'
 import { ClusterError } from '../../../model/cluster-error.ts'
 import { MODULE_URL } from '../../library-folder.ts'
-import { createRequire } from 'node:module'
+import Module from 'node:module'
 
 /** A provider forwards calls to its delegate, if it has one. */
 export interface Provider {
@@ -26,6 +26,8 @@ export type Providers = Readonly<Record<(typeof NAMES)[number], Provider>>
  * missing one breaks no import.
  */
 function loadRx(path: string): unknown {
+  // webpack replaces `createRequire` wherever it sees the name, with a loader that lacks the module.
+  const createRequire = Reflect.get(Module, 'createRequire')
   return createRequire(MODULE_URL ?? `${process.cwd()}/`)(path)
 }
 
