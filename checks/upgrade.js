@@ -2,9 +2,11 @@
 import { join } from 'node:path'
 import { readOptions } from '../harness/options.js'
 import { KEEP, runCheck } from './steps.js'
+import { upgradeJoinedCluster } from './upgrade/joined-cluster.js'
 import { checkPrograms } from './upgrade/programs.js'
 import {
   FLOW_RELEASE,
+  LATEST_RELEASE,
   RELEASES,
   STORE_RELEASE,
   THIS_BUILD,
@@ -71,80 +73,104 @@ async function upgradeUnderTraffic(cluster, release, transport) {
   }
 }
 
+/** The latest release has the store's present version, so even the last replica can return to it. */
+async function upgradeAndReturn(/** @type {StoreCluster} */ cluster, /** @type {string} */ release) {
+  await cluster.open(release)
+  for (const pid of REPLICAS) await cluster.restart(pid, THIS_BUILD, 'SIGKILL')
+  for (const pid of REPLICAS) await cluster.ask(pid, 'snapshot')
+  for (const pid of REPLICAS) await cluster.restart(pid, release)
+}
+
+/** @typedef {(check: import('./steps.js').Check, release: string, folder: string) => Promise<string>} Upgrade */
+
+/** @type {(run: (cluster: StoreCluster, release: string) => Promise<void>) => Upgrade} */
+const withStore = (run) => async (check, release, folder) => {
+  const cluster = new StoreCluster(check, folder)
+  try {
+    await run(cluster, release)
+    return await cluster.verify()
+  } finally {
+    cluster.close()
+  }
+}
+
+/** @type {(name: string, opensFolder?: boolean) => Upgrade} */
+const scenario = (name, opensFolder) =>
+  withStore(async (cluster, release) => {
+    await cluster.open(release)
+    await SCENARIOS[name](cluster, release, opensFolder)
+  })
+
+const UNDER_TRAFFIC = Object.fromEntries(
+  Object.keys(TRANSPORTS).map((name) => [
+    name,
+    withStore((cluster, release) => upgradeUnderTraffic(cluster, release, name)),
+  ]),
+)
+
+/** @type {Record<string, Record<string, Upgrade>>} By release and name; the longest come first. */
+const UPGRADES = {
+  [LATEST_RELEASE]: {
+    ...UNDER_TRAFFIC,
+    rollback: withStore(upgradeAndReturn),
+    'joined-zeromq': (_, release) => upgradeJoinedCluster(release, 'tcp'),
+    'joined-tls': (_, release) => upgradeJoinedCluster(release, 'tls'),
+  },
+  [FLOW_RELEASE]: { ...UNDER_TRAFFIC, rollback: scenario('rollback', true) },
+  [STORE_RELEASE]: Object.fromEntries(Object.keys(SCENARIOS).map((name) => [name, scenario(name)])),
+}
+
 /** A cluster spends much of its time waiting for elections and paced writes. */
 const JOBS_AT_ONCE = 2
-const LATER_ROLLBACK = `rollback-${FLOW_RELEASE}`
-const PARTS = [...Object.keys(SCENARIOS), ...Object.keys(TRANSPORTS), LATER_ROLLBACK, 'programs']
+const PARTS = [...new Set(Object.values(UPGRADES).flatMap(Object.keys)), 'programs']
 
 const USAGE = `Usage: npm run -s check:upgrade -- [options]
 
-Builds ${STORE_RELEASE} from the git history. Moves three store processes and a client from that build
-to this one, one at a time, under writes and with keys. No acknowledged write may be lost, and no
-watch may have a gap. A rollback must work until all replicas are upgraded, and be refused after.
+Builds ${Object.keys(UPGRADES).join(', ')} from the git history. Moves three store processes and
+a client from each build to this one, one at a time, under writes and with keys. No acknowledged
+write may be lost, and no watch may have a gap. A rollback must work until the store has moved to a
+version that the release lacks, and be refused after.
 
-Does the same from ${FLOW_RELEASE} on ZeroMQ, TLS and NATS, with the rollback on ZeroMQ only. During the
-upgrades, every pair of replicas also exchanges requests, refusals, streams, topics, presence and
-NestJS calls. No process may report a malformed packet or message.
+From ${FLOW_RELEASE} on, this runs on ZeroMQ, TLS and NATS, and every pair of replicas also exchanges
+requests, refusals, streams, topics, presence and NestJS calls. No process may report a malformed
+packet or message. From ${LATEST_RELEASE}, a cluster of joinCluster is also replaced and rolled back, over
+ZeroMQ and over TLS with the secret. No call may fail, and its job may never run twice.
 
 Then compiles and runs the examples of each release against this build.
 
 Exit code 1 when a step fails.`
 
-const { only, keep, json } = readOptions(USAGE, {
+const { only, from, keep, json } = readOptions(USAGE, {
   only: { choices: PARTS, value: 'name', about: `one of: ${PARTS.join(', ')}` },
+  from: {
+    choices: Object.keys(UPGRADES),
+    value: 'commit',
+    about: 'upgrade only from this release; the examples of all releases still run',
+  },
   keep: KEEP,
 }).values
-const parts = only === undefined ? PARTS : [only]
+const isChosen = (/** @type {string} */ name) => only === undefined || only === name
 
 await runCheck('check:upgrade', { keep, json }, async (check) => {
-  /**
-   * @param {string} commit
-   * @param {string[]} names
-   * @param {(cluster: StoreCluster, release: string, name: string) => Promise<void>} run
-   * @returns a job for each chosen name
-   */
-  const upgradesFrom = async (commit, names, run) => {
-    const chosen = names.filter((name) => parts.includes(name))
-    if (chosen.length === 0) return []
+  /** @type {(() => Promise<unknown>)[]} */
+  const jobs = []
+  for (const commit of from === undefined ? Object.keys(UPGRADES) : [from]) {
+    const chosen = Object.entries(UPGRADES[commit]).filter(([name]) => isChosen(name))
+    if (chosen.length === 0) continue
     const release = await check.step(`build ${commit}`, () => buildRelease(check, commit))
-    if (release === undefined) return []
-    return chosen.map(
-      (name) => () =>
-        check.step(`from ${commit}: ${name}`, async () => {
-          const cluster = new StoreCluster(check, join(check.directory, name))
-          try {
-            await run(cluster, release, name)
-            console.error(`        ${name}: ${await cluster.verify()}`)
-          } finally {
-            cluster.close()
-          }
-        }),
-    )
+    if (release === undefined) continue
+    for (const [name, upgrade] of chosen) {
+      const folder = join(check.directory, `${name}-${commit}`)
+      const run = async () => console.error(`        ${name}: ${await upgrade(check, release, folder)}`)
+      jobs.push(() => check.step(`from ${commit}: ${name}`, run))
+    }
   }
-  const earlier = await upgradesFrom(
-    STORE_RELEASE,
-    Object.keys(SCENARIOS),
-    async (cluster, release, name) => {
-      await cluster.open(release)
-      await SCENARIOS[name](cluster, release)
-    },
-  )
-  const later = await upgradesFrom(
-    FLOW_RELEASE,
-    [...Object.keys(TRANSPORTS), LATER_ROLLBACK],
-    async (cluster, release, name) => {
-      if (name !== LATER_ROLLBACK) return upgradeUnderTraffic(cluster, release, name)
-      await cluster.open(release)
-      await SCENARIOS.rollback(cluster, release, true)
-    },
-  )
-  const programs = parts.includes('programs')
-    ? RELEASES.map((commit) => () => checkPrograms(check, commit))
-    : []
-  // The longest come first.
-  const jobs = [...later, ...programs.toReversed(), ...earlier.toReversed()].values()
+  if (isChosen('programs')) {
+    jobs.push(...RELEASES.toReversed().map((commit) => () => checkPrograms(check, commit)))
+  }
+  const waiting = jobs.values()
   const runInTurn = async () => {
-    for (const job of jobs) await job()
+    for (const job of waiting) await job()
   }
   await Promise.all(Array.from({ length: JOBS_AT_ONCE }, runInTurn))
 })

@@ -48,6 +48,9 @@ EXAMPLES.d40fa77c = {
   'worker-pool': /3 %\n\d+ jobs during \d+ restarts, and none failed/,
 }
 
+const { 'readme-5.test': _, ...sinceStreams } = EXAMPLES.d40fa77c
+EXAMPLES.b3f46108 = { ...sinceStreams, consensus: /paxos, second start: .*first wish[^]*election, second start: /, 'readme-2.test': readmeTest }
+
 /**
  * @param {import('../steps.js').Check} check
  * @param {string} commit

@@ -8,7 +8,9 @@ import { StepSkipped } from '../steps.js'
 export const STORE_RELEASE = '9a43740'
 /** The first release with streams, topics, presence, NestJS, TLS and NATS. */
 export const FLOW_RELEASE = 'd40fa77c'
-export const RELEASES = ['e7af05f', STORE_RELEASE, FLOW_RELEASE]
+/** The first release with `joinCluster`. */
+export const LATEST_RELEASE = 'b3f46108'
+export const RELEASES = ['e7af05f', STORE_RELEASE, FLOW_RELEASE, LATEST_RELEASE]
 
 /** A build is named by the folder that holds its `dist`. */
 export const THIS_BUILD = fileURLToPath(new URL('../..', import.meta.url))

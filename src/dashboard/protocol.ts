@@ -1,4 +1,5 @@
 /** The streams that a node serves to dashboards. Later releases may only add optional fields. */
+import { isBytes } from '../base/built-ins.ts'
 import { isObject } from '../base/fields.ts'
 import { defineStream } from '../flow/definitions.ts'
 import type { DeadReason, Outcome } from '../model/dead-letter.ts'
@@ -163,5 +164,5 @@ export const ENVELOPES = defineStream({
 export const RECORDING = defineStream({
   name: 'rx-cluster/dashboard recording',
   request: isNull,
-  value: (value: unknown): value is Uint8Array => value instanceof Uint8Array,
+  value: isBytes,
 })

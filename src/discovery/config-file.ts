@@ -15,6 +15,7 @@ import {
   tap,
 } from 'rxjs'
 import type { SchedulerLike } from 'rxjs'
+import { isUrl } from '../base/built-ins.ts'
 import {
   AN_OBSERVABLE,
   A_SCHEDULER,
@@ -73,7 +74,7 @@ export interface ConfigFileOptions {
 export function configFile(path: string | URL, options: ConfigFileOptions = {}): Observable<Peers> {
   checkArgument('configFile', 'path', path, anyOf(A_STRING, A_FILE_URL))
   checkOptions('configFile', options, OPTIONS)
-  const file = path instanceof URL ? fileURLToPath(path) : path
+  const file = isUrl(path) ? fileURLToPath(path) : path
   const { scheduler = defaultScheduler, changes = fileChanges(file, scheduler) } = options
   return new PeerSource((node) => {
     const reports = new SourceReports(node)
@@ -101,7 +102,7 @@ export function configFile(path: string | URL, options: ConfigFileOptions = {}):
 
 const A_FILE_URL = {
   expected: 'a file: URL',
-  accepts: (value: unknown) => value instanceof URL && value.protocol === 'file:',
+  accepts: (value: unknown) => isUrl(value) && value.protocol === 'file:',
 }
 const OPTIONS = { optional: { changes: AN_OBSERVABLE, scheduler: A_SCHEDULER } }
 

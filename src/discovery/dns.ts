@@ -1,6 +1,7 @@
 /** The source `dns`: the peers that a name stands for. */
 import { type Observable, catchError, defer, from, map, throwError } from 'rxjs'
 import type { SchedulerLike } from 'rxjs'
+import { messageOf } from '../base/thrown-text.ts'
 import {
   A_FUNCTION,
   A_SCHEDULER,
@@ -204,7 +205,7 @@ function peersOf(
 }
 
 function failure(name: string, cause: unknown, issues?: readonly string[]): ClusterError {
-  const reason = cause instanceof Error ? cause.message : String(cause)
+  const reason = messageOf(cause)
   return new ClusterError(
     'DISCOVERY_FAILED',
     `cannot discover the members of "${name}": ${reason}`,

@@ -1,6 +1,7 @@
 /** The source `fixed`: peers that do not change. */
 import { NEVER, concat, of } from 'rxjs'
 import type { Observable } from 'rxjs'
+import { isMap } from '../base/built-ins.ts'
 import type { Peer, Peers } from '../model/peer.ts'
 import { checkArgument } from '../model/check-arguments.ts'
 import { frozenMap } from '../base/frozen-map.ts'
@@ -20,7 +21,7 @@ export function fixed(peers: Iterable<Peer> | Peers): Observable<Peers> {
     expected: 'a list of { pid, endpoint }, or a map of them',
     accepts: (value) => typeof value === 'object' && value !== null && Symbol.iterator in value,
   })
-  const list = peers instanceof Map ? (peers as Peers).values() : (peers as Iterable<Peer>)
+  const list = isMap(peers) ? (peers as Peers).values() : (peers as Iterable<Peer>)
   const map = frozenMap([...list].map((peer) => [peer.pid, peer] as const))
   return concat(of(map), NEVER)
 }

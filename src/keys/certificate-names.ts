@@ -1,4 +1,5 @@
 /** Maps the subject alternative names of a certificate to pids. */
+import { isPromise } from '../base/built-ins.ts'
 import { describeValue } from '../base/describe-value.ts'
 import { escapeText } from '../base/escape-text.ts'
 import { toText } from '../base/thrown-text.ts'
@@ -34,7 +35,7 @@ export function identifier(cluster: string, identity: TlsOptions['identity']): I
     try {
       const pids = names.map((name) => pidOf(name)).filter((pid) => pid !== undefined)
       // The rejection of an async function would end the process.
-      for (const pid of pids) if (pid instanceof Promise) pid.catch(() => undefined)
+      for (const pid of pids) if (isPromise(pid)) pid.catch(() => undefined)
       if (pids.every(isPid)) return [...new Set(pids)]
       const found = describeValue(pids.find((pid) => !isPid(pid)))
       return `for which tls.identity returned ${found} instead of a pid`

@@ -1,4 +1,6 @@
 /** Reads the secret of a node or of its cluster from a file that no other user may read. */
+import { messageOf } from '../base/thrown-text.ts'
+import { isError, isUrl } from '../base/built-ins.ts'
 import { ClusterError, type ErrorCode } from '../model/cluster-error.ts'
 import { type FileHandle, open } from 'node:fs/promises'
 import { constants } from 'node:fs'
@@ -139,27 +141,23 @@ function checkMode(path: string | URL, mode: number): void {
 /** The error of the file system repeats the path, which may be a secret by mistake. */
 function unreadable(path: string | URL, problem: unknown, isPublic: boolean): ClusterError {
   const isHidden = looksSecret(String(path))
-  const reason = isHidden ? hiddenReasonOf(problem) : reasonOf(problem)
+  const reason = isHidden ? hiddenReasonOf(problem) : messageOf(problem)
   const advice = isHidden
     ? 'pass the path of a file, not the secret itself'
     : 'check its path, and that this process is allowed to read it (in Kubernetes, set fsGroup)'
   const kind = isPublic ? 'certificate' : 'key'
   const message = `cannot read the ${kind} file ${nameOf(path)}: ${reason}: ${advice}`
-  const details = problem instanceof Error && !isHidden ? { cause: problem } : {}
+  const details = isError(problem) && !isHidden ? { cause: problem } : {}
   return new ClusterError('KEY_FILE_UNREADABLE', message, details)
-}
-
-function reasonOf(problem: unknown): string {
-  return problem instanceof Error ? problem.message : String(problem)
 }
 
 /** Returns the reason without the path. */
 function hiddenReasonOf(problem: unknown): string {
-  if (!(problem instanceof Error)) return String(problem)
+  if (!isError(problem)) return String(problem)
   return `it cannot be opened (${(problem as NodeJS.ErrnoException).code})`
 }
 
 function nameOf(path: string | URL): string {
-  const name = path instanceof URL ? path.href : path
+  const name = isUrl(path) ? path.href : path
   return looksSecret(name) ? `(${describeHidden(name)})` : name
 }

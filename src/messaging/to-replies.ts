@@ -1,6 +1,7 @@
 /** Converts what a handler returns to an Observable of replies. */
 import { finalize, from, of } from 'rxjs'
 import type { Observable, ObservableInput } from 'rxjs'
+import { isMap } from '../base/built-ins.ts'
 
 /**
  * The type of the replies that a handler's result produces. A string, a byte array or a Map is a
@@ -35,7 +36,7 @@ const INPUT_METHODS = [Symbol.iterator, 'subscribe', 'then', 'getReader', Symbol
 export function isInput(result: unknown): result is ObservableInput<unknown> {
   if (typeof result === 'function') return true
   if (typeof result !== 'object' || result === null || ArrayBuffer.isView(result)) return false
-  if (result instanceof Map) return false
+  if (isMap(result)) return false
   return INPUT_METHODS.some(
     (method) => typeof (result as Record<symbol | string, unknown>)[method] === 'function',
   )

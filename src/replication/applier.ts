@@ -1,4 +1,5 @@
 /** Applies committed entries to the state machine, each command once. */
+import { isError } from '../base/built-ins.ts'
 import { initialState, migrated, migrates, missingFields } from './state-shape.ts'
 import { type Membership, membershipOf, versionOf } from '../consensus/raft/membership.ts'
 import { copyData } from './copy-data.ts'
@@ -281,7 +282,7 @@ function* encodeParts(
 /** An error is saved without its class: what a client gets of it is the message. */
 function plainError(result: unknown): unknown {
   const { error } = result as { readonly error?: unknown }
-  if (!(error instanceof Error)) return result
+  if (!isError(error)) return result
   return { error: { name: error.name, message: error.message } }
 }
 

@@ -1,4 +1,5 @@
 /** Separates what callers get from what the state machine keeps. */
+import { isBytes, isDate, isMap, isPlainObject, isSet } from '../base/built-ins.ts'
 import { defineOwn } from '../base/define-own.ts'
 
 /**
@@ -9,7 +10,7 @@ import { defineOwn } from '../base/define-own.ts'
  */
 export function copyData<T>(value: T, copies?: Map<unknown, unknown>): T {
   if (typeof value !== 'object' || value === null) return value
-  if (value instanceof Uint8Array) return copyBytes(value) as T
+  if (isBytes(value)) return copyBytes(value) as T
   if (copies === undefined && isFlat(value)) return { ...value }
   return (copies?.get(value) ?? copyObject(value, copies ?? new Map())) as T
 }
@@ -31,36 +32,38 @@ function isFlat(value: object): boolean {
 
 function copyObject(value: object, copies: Map<unknown, unknown>): object {
   const prototype = Object.getPrototypeOf(value) as object | null
-  if (prototype === Object.prototype || prototype === null) {
+  if (isPlainObject(value)) {
     const copy = (prototype === null ? Object.create(null) : {}) as Record<string, unknown>
     copies.set(value, copy)
     for (const key of Object.keys(value)) {
-      const field = copyData((value as Record<string, unknown>)[key], copies)
+      const field = copyData(value[key], copies)
       if (key === '__proto__') defineOwn(copy, key, field)
       else copy[key] = field
     }
     return copy
   }
-  if (prototype === Array.prototype) {
+  // The name tells a built-in type of any realm from its subclasses.
+  const name = prototype?.constructor?.name
+  if (name === 'Array' && Array.isArray(value)) {
     const copy: unknown[] = []
     copies.set(value, copy)
     for (const item of value as unknown[]) copy.push(copyData(item, copies))
     return copy
   }
-  if (prototype === Map.prototype) {
+  if (name === 'Map' && isMap(value)) {
     const copy = new Map<unknown, unknown>()
     copies.set(value, copy)
-    for (const [key, item] of value as typeof copy) {
+    for (const [key, item] of value) {
       copy.set(copyData(key, copies), copyData(item, copies))
     }
     return copy
   }
-  if (prototype === Set.prototype) {
+  if (name === 'Set' && isSet(value)) {
     const copy = new Set<unknown>()
     copies.set(value, copy)
-    for (const item of value as typeof copy) copy.add(copyData(item, copies))
+    for (const item of value) copy.add(copyData(item, copies))
     return copy
   }
-  if (prototype === Date.prototype) return new Date((value as Date).getTime())
+  if (name === 'Date' && isDate(value)) return new Date(value.getTime())
   return value
 }

@@ -8,6 +8,7 @@
  * Blocks are sized to fit. Pieces are for a peer with lower limits, and for a log that was written
  * under higher ones. A peer whose packets lack `version` understands packets only.
  */
+import { isBytes } from '../base/built-ins.ts'
 import type { Origin } from '../consensus/raft/origin.ts'
 import {
   BLOCK_FRAME,
@@ -153,7 +154,7 @@ export class GroupLink {
   }
 
   #assemble(from: Pid, [id, offset, size, bytes]: readonly unknown[]): Arrival | undefined {
-    const isValid = isCount(id) && isCount(offset) && isCount(size) && bytes instanceof Uint8Array
+    const isValid = isCount(id) && isCount(offset) && isCount(size) && isBytes(bytes)
     if (!isValid || size > ASSEMBLY_BYTES_MAX || offset + bytes.length > size) return INVALID
     if (offset === 0) this.#assemblies.set(from, { id, bytes: new Uint8Array(size), end: 0 })
     const whole = this.#assemblies.get(from)

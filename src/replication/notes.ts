@@ -1,4 +1,5 @@
 /** Messages between replicas that are no part of Raft. Losing one only delays something. */
+import { isBytes } from '../base/built-ins.ts'
 import { isCount, isObject } from '../base/fields.ts'
 import type { Index } from '../consensus/raft/raft-log.ts'
 
@@ -44,7 +45,7 @@ export function isNote(value: unknown): value is Note {
     case 'fetch':
       return [id, index, offset].every(isCount)
     case 'chunk':
-      return [id, index, offset, size].every(isCount) && bytes instanceof Uint8Array
+      return [id, index, offset, size].every(isCount) && isBytes(bytes)
     default:
       return type === 'wait'
   }

@@ -138,7 +138,7 @@ export class Proposer<Command, Result> {
     try {
       encoded = this.#codec.encode(command, COMMAND_OFFSET)
     } catch (error) {
-      const reason = error instanceof Error ? error.message : String(error)
+      const reason = messageOf(error)
       throw invalidArgument('propose', [reason.replace(/^msg/, 'command')])
     }
     const bytes = encoded.end - encoded.start

@@ -1,4 +1,5 @@
 /** Writes the state of a replica to its disk. `compaction.ts` decides when. */
+import { messageOf } from '../base/thrown-text.ts'
 import type { DrivenState, StateUpdater } from './state-updater.ts'
 import type { SavedSnapshot } from '../consensus/log/saved-state.ts'
 import type { Raft } from '../consensus/raft/raft-state.ts'
@@ -111,7 +112,7 @@ export class SnapshotWriter {
       try {
         isLast = this.#encodeSlice(parts, encoder, pieces)
       } catch (error) {
-        fail(error instanceof Error ? error.message : String(error), error)
+        fail(messageOf(error), error)
         return
       }
       storage.writeSnapshot(offset, pieces, (isWritten) => {
@@ -126,7 +127,7 @@ export class SnapshotWriter {
     try {
       parts = state.save(isLean)
     } catch (error) {
-      fail(error instanceof Error ? error.message : String(error), error)
+      fail(messageOf(error), error)
       return
     }
     writeSlice()

@@ -6,6 +6,7 @@
  *     Set([1])           { '\0set': [1] }
  *     { '\0x': 1 }       { '\0\0x': 1 }
  */
+import { isMap, isPlainObject, isSet } from '../base/built-ins.ts'
 import { NotEncodableError } from '../ports/codec.ts'
 import { messagePack } from '../codec/message-pack.ts'
 
@@ -38,15 +39,15 @@ export function decodeState(bytes: Uint8Array): unknown {
 
 function toPlain(value: unknown): unknown {
   if (typeof value !== 'object' || value === null) return value
-  if (value instanceof Map) return { [MAP]: [...value].map(toPlain) }
-  if (value instanceof Set) return { [SET]: [...value].map(toPlain) }
   if (Array.isArray(value)) return value.map(toPlain)
-  return isPlain(value) ? mapObject(value, (key) => `${MARK}${key}`, toPlain) : value
+  if (isPlainObject(value)) return mapObject(value, (key) => `${MARK}${key}`, toPlain)
+  if (isMap(value)) return { [MAP]: [...value].map(toPlain) }
+  return isSet(value) ? { [SET]: [...value].map(toPlain) } : value
 }
 
 function fromPlain(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(fromPlain)
-  if (typeof value !== 'object' || value === null || !isPlain(value)) return value
+  if (!isPlainObject(value)) return value
   if (MAP in value) return new Map(fromPlain(value[MAP]) as [unknown, unknown][])
   if (SET in value) return new Set(fromPlain(value[SET]) as unknown[])
   return mapObject(value, (key) => key.slice(1), fromPlain)
@@ -63,9 +64,4 @@ function mapObject(
     convert(one),
   ])
   return Object.fromEntries(entries) as object
-}
-
-function isPlain(value: object): value is Record<string, unknown> {
-  const prototype: unknown = Object.getPrototypeOf(value)
-  return prototype === Object.prototype || prototype === null
 }

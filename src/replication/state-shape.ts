@@ -1,4 +1,5 @@
 /** Changes the shape of a state from version to version, and notices one that was not changed. */
+import { isPlainObject } from '../base/built-ins.ts'
 import { ClusterError } from '../model/cluster-error.ts'
 import { messageOf } from '../base/thrown-text.ts'
 import { type StateMachine, declaredVersion } from './state-machine.ts'
@@ -39,7 +40,7 @@ export function migrated<State>(
       })
     }
     // `(state) => (state.list = [])` returns a field, and no new state.
-    const isField = isPlain(result) && Object.values(result).includes(returned)
+    const isField = isPlainObject(result) && Object.values(result).includes(returned)
     if (typeof returned === 'object' && returned !== null && !isField) result = returned
   }
   return result
@@ -56,15 +57,9 @@ export function missingFields<State>(
 }
 
 function missingIn(value: unknown, model: unknown, depth: number): readonly string[] {
-  if (depth === 0 || !isPlain(value) || !isPlain(model)) return []
+  if (depth === 0 || !isPlainObject(value) || !isPlainObject(model)) return []
   return Object.entries(model).flatMap(([key, field]) => {
     if (!Object.hasOwn(value, key)) return field === undefined ? [] : [key]
     return missingIn(value[key], field, depth - 1).map((path) => `${key}.${path}`)
   })
-}
-
-function isPlain(value: unknown): value is Record<string, unknown> {
-  return (
-    typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype
-  )
 }

@@ -2,6 +2,7 @@
  * Keeps the state of a replica at the commit index: applies entries, and loads snapshots, in slices
  * that let timers and sockets run.
  */
+import { messageOf } from '../base/thrown-text.ts'
 import type { Membership } from '../consensus/raft/membership.ts'
 import type { EntryBlock, Index } from '../consensus/raft/raft-log.ts'
 import type { SavedSnapshot } from '../consensus/log/saved-state.ts'
@@ -183,7 +184,7 @@ export class StateUpdater {
     try {
       for (const part of decoder.push(bytes)) this.#state.load(part)
     } catch (error) {
-      const reason = error instanceof Error ? error.message : String(error)
+      const reason = messageOf(error)
       const message = `the state machine cannot load its snapshot (${reason})`
       this.#handler.onFailed(new ClusterError('SNAPSHOT_FAILED', message, { cause: error }))
       return false

@@ -16,7 +16,7 @@ import { VALUES, fixture } from './fixtures.ts'
 
 const textOf = (release: string) => readFileSync(fixture(`${release}/recording.jsonl`), 'utf8')
 
-describe.each(['e7af05f', '9a43740', 'd40fa77c'])('a recording of %s', (release) => {
+describe.each(['e7af05f', '9a43740', 'd40fa77c', 'b3f46108'])('a recording of %s', (release) => {
   it('has every event and limit', () => {
     const recording = parseRecording(textOf(release))
     expect(recording).toMatchObject({ pid: 1, cluster: 'fixture', peers: [{ pid: 2 }, { pid: 3 }] })
@@ -44,11 +44,11 @@ describe.each(['e7af05f', '9a43740', 'd40fa77c'])('a recording of %s', (release)
   })
 })
 
-it('replays the streams and topics of d40fa77c as the same', () => {
+it.each(['d40fa77c', 'b3f46108'])('replays the streams and topics of %s as the same', (release) => {
   const isNumber = (value: unknown): value is number => typeof value === 'number'
   const Count = defineStream({ name: 'count', request: isNumber, value: isNumber })
   const News = defineTopic({ name: 'news', value: isNumber })
-  const recording = parseRecording(readFileSync(fixture('d40fa77c/flow-recording.jsonl'), 'utf8'))
+  const recording = parseRecording(readFileSync(fixture(`${release}/flow-recording.jsonl`), 'utf8'))
   const { same, trace } = replayRecording(recording, (node) =>
     merge(
       serve(node, Count, ({ msg }) => Array.from({ length: msg }, (_, index) => index)),
@@ -71,4 +71,11 @@ it('translates the link states and dead-letter reasons of version 1', () => {
     { state: 'unresponsive' },
     { reason: 'peer-timeout' },
   ])
+})
+
+it('reads the error data of b3f46108 as plain JSON, and keeps it when it is written again', () => {
+  const recording = parseRecording(readFileSync(fixture('b3f46108/error-recording.jsonl'), 'utf8'))
+  const data = recording.events.flatMap((event) => (event.type === 'received' ? [event.error?.data] : []))
+  expect(data).toEqual([{ balance: { $bigint: '12' } }, { retryAt: '1970-01-01T00:00:00.000Z', bytes: { 0: 1 } }])
+  expect(parseRecording(renderRecording(recording))).toEqual(recording)
 })

@@ -26,7 +26,7 @@ const ENTRIES = [
 ].toSorted((a, b) => (a.key < b.key ? -1 : 1))
 const PERMANENT = ENTRIES.filter((entry) => !('lease' in entry))
 
-const RELEASES = ['9a43740', 'd40fa77c']
+const RELEASES = ['9a43740', 'd40fa77c', 'b3f46108']
 const LIST = {
   initial: () => ({ items: [] as unknown[] }),
   apply: ({ items }: { items: unknown[] }, item: unknown) => items.push(item),
@@ -97,10 +97,10 @@ it.each(RELEASES)("opens the folder of an application's state machine of %s", as
   expect(await first(replica.read(({ items }) => items))).toEqual([VALUES, 'tail', 'new'])
 })
 
-it('restores the backup of a replica of d40fa77c', async () => {
-  const { open, path } = await unpack('d40fa77c')
+it.each(RELEASES.slice(1))('restores the backup of a replica of %s', async (release) => {
+  const { open, path } = await unpack(release)
   const to = join(path, 'restored')
-  await restoreReplica(fixture('d40fa77c/replica.backup'), { to, members: [1] })
+  await restoreReplica(fixture(`${release}/replica.backup`), { to, members: [1] })
   const [node, options] = await open('list', 1, [1])
   const storage = fileStorage(join(to, '1'))
   const replica = openReplica(node, { ...options, storage, machine: LIST })
@@ -111,6 +111,7 @@ it('restores the backup of a replica of d40fa77c', async () => {
 it.each([
   ['9a43740', 1],
   ['d40fa77c', 2],
+  ['b3f46108', 2],
 ])('the folders of the store of %s have format %i', async (release, format) => {
   const { path } = await unpack(release)
   for (const pid of [2, 3, 4]) {

@@ -2,6 +2,7 @@
  * Messages between replicas as values that an envelope can carry, and back. Whatever arrives may be
  * damaged, or of another program: it is a valid packet, or none.
  */
+import { isBytes } from '../../base/built-ins.ts'
 import { type Fields, isCount, isObject } from '../../base/fields.ts'
 import type {
   AppendRequest,
@@ -119,7 +120,7 @@ function decodeMessage(fields: Fields): RaftMessage | undefined {
       const { size, offset, bytes } = fields
       const last = decodePosition(fields['last'])
       const areCounts = isCount(term) && isCount(id) && isCount(size) && isCount(offset)
-      if (!areCounts || last === undefined || !(bytes instanceof Uint8Array)) return undefined
+      if (!areCounts || last === undefined || !isBytes(bytes)) return undefined
       const isPart = bytes.length > 0 && offset + bytes.length <= size
       return isPart ? { type, term, id, last, size, offset, bytes } : undefined
     }
@@ -134,7 +135,7 @@ function decodeMessage(fields: Fields): RaftMessage | undefined {
       return isCount(id) && isCount(index) ? { type, id, index } : undefined
     case 'proposal': {
       const { count, bytes } = fields
-      if (!(bytes instanceof Uint8Array) || !isCount(count)) return undefined
+      if (!isBytes(bytes) || !isCount(count)) return undefined
       return isProposal(count, bytes) ? { type, count, bytes } : undefined
     }
     case 'introduction': {
@@ -175,7 +176,7 @@ function decodeWireBlock(value: unknown): EntryBlock | undefined {
   if (!Array.isArray(value)) return undefined
   const [term, first, count, bytes] = value as readonly unknown[]
   if (!isCount(term) || !isCount(first) || !isCount(count)) return undefined
-  return bytes instanceof Uint8Array ? decodeBlock(term, first, count, bytes) : undefined
+  return isBytes(bytes) ? decodeBlock(term, first, count, bytes) : undefined
 }
 
 /** Returns whether bytes are `count` entries that a client may propose: commands and sessions. */

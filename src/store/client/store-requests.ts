@@ -6,6 +6,7 @@
  * A request with `client` gets its reply packed into one binary, which `maxMessageValues` does not
  * limit. Older members ignore that field, and older clients lack it: both use the plain reply.
  */
+import { isBytes } from '../../base/built-ins.ts'
 import { type Fields, isCount, isObject } from '../../base/fields.ts'
 import type { StoreQuery } from '../state/store-query.ts'
 import type { BlockOutcome } from '../../replication/relayed-commands.ts'
@@ -158,7 +159,7 @@ function isRequest(value: unknown): value is StoreRequest {
     return false
   switch (type) {
     case 'propose':
-      return isCount(count) && bytes instanceof Uint8Array && isProposal(count, bytes)
+      return isCount(count) && isBytes(bytes) && isProposal(count, bytes)
     case 'read': {
       const isList = Array.isArray(queries) && queries.length <= QUERIES_MAX
       return MODES.includes(mode) && isList && queries.every(isQuery)
@@ -189,7 +190,7 @@ function isReply(value: unknown): value is StoreReply {
   if (leader !== null && !isPid(leader)) return false
   if (status !== undefined) return isObject(status) && areLists(status, ['voters', 'learners'])
   if (transfer !== undefined) return isPid(transfer)
-  if (value['packed'] instanceof Uint8Array) return true
+  if (isBytes(value['packed'])) return true
   if (propose !== undefined) return isOutcome(propose)
   if (read !== undefined) return Array.isArray(read) && read.every(isAnswer)
   return isObject(changes) && isCount(changes['next']) && areLists(changes, ['changes'])

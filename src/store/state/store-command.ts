@@ -1,4 +1,5 @@
 /** The commands of a store, and what they result in. */
+import { isBytes } from '../../base/built-ins.ts'
 import { isCount, isObject } from '../../base/fields.ts'
 import type { Pid } from '../../model/pid.ts'
 
@@ -170,8 +171,7 @@ export function isStoreCommand(value: unknown): value is StoreCommand {
 function areEntries(keys: unknown, values: unknown): boolean {
   if (!Array.isArray(keys) || !Array.isArray(values)) return false
   return keys.every(
-    (key, at) =>
-      typeof key === 'string' && values[at] instanceof Uint8Array && values[at].length > 0,
+    (key, at) => typeof key === 'string' && isBytes(values[at]) && values[at].length > 0,
   )
 }
 

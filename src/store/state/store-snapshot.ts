@@ -3,6 +3,7 @@
  * can load. From version 2 on, values stay encoded. From version 3 on, a lean snapshot has the values
  * of only the latest changes: the history of a small store is many times larger than its keys.
  */
+import { isBytes, isDate } from '../../base/built-ins.ts'
 import { ForgottenChange } from './history.ts'
 import { CompactedKeys, type SavedCompactedKeys } from './compacted-keys.ts'
 import {
@@ -161,7 +162,7 @@ function loadRecord(plain: StoreEntry | StoreChange, begin?: Revision): StoreRec
 
 function withArrays(value: unknown): unknown {
   if (typeof value !== 'object' || value === null) return value
-  if (value instanceof Uint8Array || value instanceof Date) return value
+  if (isBytes(value) || isDate(value)) return value
   if (Symbol.iterator in value) return Array.from(value as Iterable<unknown>, withArrays)
   return Object.fromEntries(Object.entries(value).map(([key, one]) => [key, withArrays(one)]))
 }

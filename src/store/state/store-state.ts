@@ -1,4 +1,5 @@
 /** The state of a store: keys, leases, locks and a clock. The same commands give the same state. */
+import { isBytes } from '../../base/built-ins.ts'
 import { type Pid, isPid } from '../../model/pid.ts'
 import { readPage } from './store-query.ts'
 import type {
@@ -206,7 +207,7 @@ export class StoreState {
 
   #put(write: Extract<StoreWrite, { readonly type: 'put' }>): void {
     const { key, data, lease } = write
-    const isEncoded = this.#version >= 2 && data instanceof Uint8Array && data.length > 0
+    const isEncoded = this.#version >= 2 && isBytes(data) && data.length > 0
     const value = isEncoded ? storedBytes(data) : encodeValue(write.value)
     const revision = ++this.revision
     const created = this.#entries.get(key)?.created ?? revision
