@@ -14,6 +14,7 @@ import {
 } from '../association/association.ts'
 import type { Mesh } from '../association/mesh.ts'
 import { MESSAGE, type Message } from '../association/packet.ts'
+import { eachInTurn } from '../pace.ts'
 import { type OwnRecords, RecordSender } from './record-sender.ts'
 import {
   type Content,
@@ -263,11 +264,17 @@ export class Directory implements Feature, Emitter, OwnRecords {
       if (view === undefined || isLoading(view)) return
       confirmed = Math.min(confirmed, view.confirmed)
     }
-    for (const done of [...this.#syncWaiters.keys()]) done()
+    const due = [...this.#syncWaiters.keys()]
+    this.#syncWaiters.clear()
     for (const [done, version] of this.#confirmWaiters) {
       if (version > confirmed) break
-      done()
+      this.#confirmWaiters.delete(done)
+      due.push(done)
     }
+    const { pace } = this.#mesh
+    const tellAll = eachInTurn(pace, due, (done) => done())
+    const resume = (): void => void (tellAll() || pace.defer(resume))
+    resume()
   }
 }
 
