@@ -7,7 +7,7 @@
  *   `false`, or texts whose default is `''`;
  * - `run(settings, log)`: returns the result that is printed as JSON;
  * - `lines(result)`: draws the result;
- * - `figures` and `measure(settings, log)`, where builds can be compared: see `against.js`;
+ * - `figures`, and `rigs(settings)` or `measure(settings, log)`, where builds can be compared: see `against.js`;
  * - `onlyByName`: true where it does not belong to a run of all of them.
  */
 import { compareBuilds, comparisonLines } from './runner/against.js'
@@ -65,10 +65,12 @@ ${table([...benchmarks].map(([name, { about }]) => [name, about]))}`
 const options = {
   ...named?.options,
   against: { value: 'directory', about: 'compare with the build of another tree; exit code 1 when worse' },
-  alternations: { default: 7, about: 'measurements of each build with --against' },
+  alternations: { default: 7, about: 'rounds with fresh processes of both builds, with --against' },
+  slices: { default: 20, about: 'slices of 100 ms for each build, rate and round, with --against' },
+  figure: { default: '', about: 'compare only the figures with this text in their name' },
 }
 const { values, positionals, refuse: fail } = readOptions(usage, options, { allowPositionals: true })
-const { alternations } = values
+const { alternations, slices, figure } = values
 const settings = settingsOf(named?.options ?? {}, values)
 if (positionals.length > 1) fail(`one benchmark at a time, not ${positionals.join(' and ')}`)
 if (positionals.length === 1 && named === undefined) fail(`unknown benchmark "${positionals[0]}"`)
@@ -97,13 +99,13 @@ async function runAll() {
 
 async function compare() {
   if (named === undefined) fail('--against needs the name of a benchmark')
-  if (named.measure === undefined) {
-    const able = [...benchmarks].filter(([, { measure }]) => measure !== undefined)
+  if (named.figures === undefined) {
+    const able = [...benchmarks].filter(([, { figures }]) => figures !== undefined)
     fail(`${first} cannot compare builds; these can: ${able.map(([name]) => name).join(', ')}`)
   }
   let result
   try {
-    result = await compareBuilds(named, settings, { directory: values.against, alternations, log })
+    result = await compareBuilds(named, settings, { directory: values.against, alternations, slices, figure, log })
   } catch (error) {
     console.error(error.message)
     process.exit(1)

@@ -28,17 +28,20 @@ export const figures = Object.fromEntries(
   OWN.flatMap((name) => Object.keys(LOADS).map((load) => [`${name}: ${load}`, 'higher'])),
 )
 
-/** @param {{ ms: number }} settings @returns {Promise<Record<string, number>>} */
-export function measure({ ms }) {
-  return withWorld(async (world) => {
-    const all = {}
-    for (const name of OWN) {
-      for (const [load, rate] of Object.entries(await measureLoads(name, world, ms))) {
-        all[`${name}: ${load}`] = Math.round(rate)
-      }
-    }
-    return all
-  })
+/** @type {(settings: any) => import('../runner/slices.js').Rig[]} */
+export function rigs() {
+  const loadsOf = (name, near) =>
+    Object.entries(LOADS).map(([key, load]) => [
+      key,
+      async (ms) => ({ [`${name}: ${key}`]: load.unit * (await near.call('rate', load, ms)) }),
+    ])
+  return OWN.map((name) => ({
+    name: `${name}: `,
+    open: (use) =>
+      withWorld((world) =>
+        withPair('../deployed/deployed', name, world, ({ near }) => use(Object.fromEntries(loadsOf(name, near)))),
+      ),
+  }))
 }
 
 export const options = {

@@ -1,4 +1,5 @@
 /** Broadcasts: envelopes per second, the cost of one more peer, and property reads per message. */
+import { timed } from '../runner/slices.js'
 import { fileURLToPath } from 'node:url'
 import { WorkerPool } from '../runner/worker-pool.js'
 
@@ -35,12 +36,19 @@ export async function run({ envelopes, runs, peersMax }, log) {
   return { name: 'broadcast', envelopes, runs, sizes, microsPerExtraPeer }
 }
 
-export const figures = { perSecondToMost: 'higher', microsPerExtraPeer: 'lower' }
+export const figures = { perSecondToOne: 'higher', perSecondToMost: 'higher' }
 
-/** One run of each size. */
-export async function measure({ envelopes, peersMax }, log) {
-  const { sizes, microsPerExtraPeer } = await run({ envelopes, runs: 1, peersMax }, log)
-  return { perSecondToMost: sizes.at(-1).perSecond, microsPerExtraPeer }
+/** @type {(settings: any) => import('../runner/slices.js').Rig[]} */
+export function rigs({ peersMax }) {
+  const most = SIZES.findLast((size) => size <= peersMax)
+  return Object.entries({ perSecondToOne: 1, perSecondToMost: most }).map(([name, peers]) => ({
+    name,
+    open: (use) =>
+      withReceivers(peers, (once) => {
+        const rate = timed((broadcasts) => once('send', broadcasts))
+        return use({ '': async (ms) => ({ [name]: peers * (await rate(ms)) }) })
+      }),
+  }))
 }
 
 /** Draws the result of `run`. */
@@ -56,8 +64,8 @@ export function lines({ sizes, microsPerExtraPeer }) {
   ]
 }
 
-/** Measures one number of peers. */
-async function broadcast({ peers: count, envelopes, runs }) {
+/** Runs `use` with a function that sends broadcasts to `count` peers, and waits for them. */
+async function withReceivers(count, use) {
   const pool = new WorkerPool()
   try {
     const sender = pool.start(WORKER)
@@ -77,6 +85,15 @@ async function broadcast({ peers: count, envelopes, runs }) {
       const sent = await sender.call(command, { broadcasts })
       return { ...sent, endMs: Math.max(...(await Promise.all(ends))) }
     }
+    return await use(once)
+  } finally {
+    pool.terminate()
+  }
+}
+
+/** Measures one number of peers. */
+function broadcast({ peers: count, envelopes, runs }) {
+  return withReceivers(count, async (once) => {
     const broadcasts = Math.ceil(envelopes / count)
     const { reads } = await once('sendCounted', COUNTED)
     const tookMs = []
@@ -93,9 +110,7 @@ async function broadcast({ peers: count, envelopes, runs }) {
       microsPerBroadcast: round((ms * 1000) / broadcasts),
       readsPerBroadcast: round(reads / COUNTED),
     }
-  } finally {
-    pool.terminate()
-  }
+  })
 }
 
 function round(value) {

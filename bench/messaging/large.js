@@ -1,8 +1,9 @@
 /** Large messages from one process to another: rx-cluster and zeromq.js. */
+import { timed } from '../runner/slices.js'
 import { goalLine, alternate, medians, ratio, table } from '../runner/contest.js'
 import { KEYED, worldOf } from '../runner/contenders.js'
 import { ends } from './large-ends.js'
-import { withPair } from './pair.js'
+import { mover, withPair } from './pair.js'
 
 export const about = 'messages of 1 MiB, process to process, one way'
 
@@ -46,9 +47,14 @@ export async function run({ messages, bytes, runs, keys, hardened }, log) {
 
 export const figures = { megabytesPerSecond: 'higher' }
 
-/** One run of rx-cluster alone. */
-export async function measure({ messages, bytes }) {
-  return { megabytesPerSecond: Math.round(await perSecond('rx-cluster', messages, { bytes })) }
+/** @type {(settings: any) => import('../runner/slices.js').Rig[]} */
+export function rigs({ bytes, keys, hardened }) {
+  const open = async (use) =>
+    withPair('large', 'rx-cluster', { ...(await worldOf(keys, hardened)), bytes }, (pair) => {
+      const perSecond = timed(mover(pair), 16)
+      return use({ '': async (ms) => ({ megabytesPerSecond: ((await perSecond(ms)) * bytes) / 1e6 }) })
+    })
+  return [{ name: '', open }]
 }
 
 /** Draws the result of `run`. */
@@ -69,11 +75,11 @@ export function lines({ megabytesPerSecond, vsRaw, vsUncopied, vsCurve, absent }
 function perSecond(name, messages, world) {
   const { bytes } = world
   const warmUp = Math.ceil(messages / 5)
-  return withPair('large', name, world, async ({ far, near }) => {
-    const move = (from, to) => Promise.all([far.call('received', to), near.call('send', from, to)])
-    await move(0, warmUp)
+  return withPair('large', name, world, async (pair) => {
+    const move = mover(pair)
+    await move(warmUp)
     const startMs = performance.now()
-    await move(warmUp, messages)
+    await move(messages - warmUp)
     return ((messages - warmUp) * bytes) / 1e6 / ((performance.now() - startMs) / 1000)
   })
 }

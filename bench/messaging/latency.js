@@ -54,17 +54,20 @@ export const figures = {
   requestP99Us: 'lower',
 }
 
-/** One run of rx-cluster alone, without and with `request`. */
-export async function measure({ exchanges }) {
-  const plain = await exchange('rx-cluster', {}, exchanges)
-  const request = await exchange('rx-cluster request', {}, exchanges)
-  const figure = (value) => Math.round(value * 10) / 10
-  return {
-    p50Us: figure(plain.p50),
-    p99Us: figure(plain.p99),
-    requestP50Us: figure(request.p50),
-    requestP99Us: figure(request.p99),
-  }
+/** Without and with `request`. An exchange takes about a tenth of a millisecond. */
+export function rigs() {
+  const rig = (contender, p50, p99) => ({
+    name: '',
+    open: (use) =>
+      withPair('latency', contender, {}, ({ near }) => {
+        const load = async (ms) => {
+          const measured = await near.call('pingPong', 10 * ms)
+          return { [p50]: measured.p50, [p99]: measured.p99 }
+        }
+        return use({ '': load })
+      }),
+  })
+  return [rig('rx-cluster', 'p50Us', 'p99Us'), rig('rx-cluster request', 'requestP50Us', 'requestP99Us')]
 }
 
 /** Draws the result of `run`. */
@@ -93,14 +96,6 @@ function withPairs([name, ...rest], world, work, open = {}) {
   return withPair('latency', name, world, ({ near }) =>
     withPairs(rest, world, work, { ...open, [name]: near }),
   )
-}
-
-/** One run of one contender. */
-function exchange(name, world, exchanges) {
-  return withPair('latency', name, world, async ({ near }) => {
-    await near.call('pingPong', Math.ceil(exchanges / 2))
-    return near.call('pingPong', exchanges)
-  })
 }
 
 function only(reached, percentile) {

@@ -31,3 +31,13 @@ export async function withPair(benchmark, contender, world, use) {
     throw error
   }
 }
+
+/** @returns a function that sends so many further numbered messages, and waits until they have arrived */
+export function mover({ far, near }) {
+  let sent = 0
+  return (count) => {
+    const from = sent
+    sent += count
+    return Promise.all([far.call('received', sent), near.call('send', from, sent)])
+  }
+}

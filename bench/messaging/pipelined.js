@@ -1,4 +1,5 @@
 /** Requests and replies with many in flight: rx-cluster, Moleculer, NATS, NestJS, a bare socket. */
+import { timed } from '../runner/slices.js'
 import { goalLine, alternate, medians, ratio, table } from '../runner/contest.js'
 import { ends } from './pipelined-ends.js'
 import { withNatsServer } from '../runner/contenders.js'
@@ -43,9 +44,14 @@ export async function run({ requests, inFlight, runs }, log) {
 
 export const figures = { perSecond: 'higher' }
 
-/** One run of rx-cluster alone. */
-export async function measure({ requests, inFlight }) {
-  return { perSecond: Math.round(await perSecond('rx-cluster', {}, requests, inFlight)) }
+/** @type {(settings: any) => import('../runner/slices.js').Rig[]} */
+export function rigs({ inFlight }) {
+  const open = (use) =>
+    withPair('pipelined', 'rx-cluster', {}, ({ near }) => {
+      const rate = timed((count) => near.call('requestAll', count, inFlight), 1_000)
+      return use({ '': async (ms) => ({ perSecond: await rate(ms) }) })
+    })
+  return [{ name: '', open }]
 }
 
 /** Draws the result of `run`. */

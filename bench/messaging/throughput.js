@@ -1,10 +1,11 @@
 /**
  * Small objects from one process to another: rx-cluster, zeromq.js, a bare socket, NATS, Moleculer.
  */
+import { timed } from '../runner/slices.js'
 import { goalLine, alternate, medians, ratio, table } from '../runner/contest.js'
 import { KEYED, worldOf, withNatsServer } from '../runner/contenders.js'
 import { ends } from './throughput-ends.js'
-import { withPair } from './pair.js'
+import { mover, withPair } from './pair.js'
 
 export const about = 'small objects, process to process, one way'
 
@@ -51,9 +52,22 @@ export async function run({ messages, runs, keys, hardened, observed }, log) {
 
 export const figures = { perSecond: 'higher', cpuNs: 'lower' }
 
-/** One run of rx-cluster alone. A build without metrics is not observed. */
-export async function measure({ messages, observed }) {
-  return oneRun('rx-cluster', { observed }, messages)
+/** A build without metrics is not observed. */
+export function rigs({ observed }) {
+  const open = (use) =>
+    withPair('throughput', 'rx-cluster', { observed }, (pair) => {
+      const move = mover(pair)
+      const cpuMs = async () => (await pair.far.call('cpuMs')) + (await pair.near.call('cpuMs'))
+      let moved = 0
+      const rate = timed((count) => move((moved = count)), 1_000)
+      const load = async (ms) => {
+        const beforeMs = await cpuMs()
+        const perSecond = await rate(ms)
+        return { perSecond, cpuNs: (((await cpuMs()) - beforeMs) * 1e6) / moved }
+      }
+      return use({ '': load })
+    })
+  return [{ name: '', open }]
 }
 
 /** Draws the result of `run`. */
@@ -71,16 +85,16 @@ export function lines({ perSecond, vsRaw, vsNet, vsCurve, absent }) {
  */
 function oneRun(name, world, messages) {
   const warmUp = Math.max(WARM_UP, Math.ceil(messages / 5))
-  const timed = Math.max(messages - warmUp, WARM_UP)
+  const measured = Math.max(messages - warmUp, WARM_UP)
   return withPair('throughput', name, world, async ({ far, near }) => {
-    const move = (from, to) => Promise.all([far.call('received', to), near.call('send', from, to)])
-    await move(0, warmUp)
+    const move = mover({ far, near })
+    await move(warmUp)
     const cpuMs = async () => (await far.call('cpuMs')) + (await near.call('cpuMs'))
     const cpuBeforeMs = await cpuMs()
     const startMs = performance.now()
-    await move(warmUp, warmUp + timed)
+    await move(measured)
     const seconds = (performance.now() - startMs) / 1_000
-    const cpuNs = Math.round((((await cpuMs()) - cpuBeforeMs) * 1e6) / timed)
-    return { perSecond: Math.round(timed / seconds), cpuNs }
+    const cpuNs = Math.round((((await cpuMs()) - cpuBeforeMs) * 1e6) / measured)
+    return { perSecond: Math.round(measured / seconds), cpuNs }
   })
 }

@@ -61,7 +61,7 @@ const handlers = {
   },
 
   /** Each proposer has one command in flight. */
-  commits: async ({ proposers, seconds }) => {
+  commits: async ({ proposers, seconds, warmUpMs = WARM_UP_MS }) => {
     const proposals = new Subject()
     const times = []
     let commits = 0
@@ -78,12 +78,14 @@ const handlers = {
       )
       .subscribe(() => proposals.next())
     for (let index = 0; index < proposers; index++) proposals.next()
-    await sleep(WARM_UP_MS)
+    await sleep(warmUpMs)
     isMeasured = true
     const startMs = performance.now()
     await sleep(seconds * 1_000)
     const perSecond = (commits * 1_000) / (performance.now() - startMs)
     running.unsubscribe()
+    // The pending proposals must not slow down the next measurement.
+    await firstValueFrom(replica.propose(1))
     times.sort((a, b) => a - b)
     return { perSecond, p50: median(times), p99: times[Math.floor(times.length * 0.99)] }
   },

@@ -30,7 +30,27 @@ export const options = {
   megabytes: { default: 1_024, min: 0, about: 'size of the large state; 0: none' },
 }
 
-export async function run({ seconds, kills, transfers, megabytes }, log) {
+const PROPOSERS = [1, 64, 1_000]
+const figureOf = (proposers) => `commits/s, ${proposers} pending`
+
+export const figures = Object.fromEntries(PROPOSERS.map((proposers) => [figureOf(proposers), 'higher']))
+
+/** @type {(settings: any) => import('../runner/slices.js').Rig[]} */
+export function rigs() {
+  const loadOf = (leader, proposers) => async (ms) => {
+    const { perSecond } = await leader.call('commits', { proposers, seconds: ms / 1_000, warmUpMs: ms / 2 })
+    return { [figureOf(proposers)]: perSecond }
+  }
+  const open = (use) =>
+    withGroup(async ({ workers }) => {
+      const leader = workers.get(await workers.get(1).call('leader'))
+      await use(Object.fromEntries(PROPOSERS.map((count) => [figureOf(count), loadOf(leader, count)])))
+    })
+  return [{ name: '', open }]
+}
+
+/** Runs `use` with three replicas, in a folder of their own. */
+async function withGroup(use) {
   const folder = await mkdtemp(join(tmpdir(), 'rx-cluster-bench-'))
   const pool = new WorkerPool()
   try {
@@ -42,6 +62,15 @@ export async function run({ seconds, kills, transfers, megabytes }, log) {
       await worker.call('open', { pid, peers, folder: join(folder, `${pid}`) })
     }
     await Promise.all(PIDS.map(start))
+    return await use({ folder, pool, workers, start })
+  } finally {
+    pool.terminate()
+    await rm(folder, { recursive: true, force: true, maxRetries: 5 })
+  }
+}
+
+export function run({ seconds, kills, transfers, megabytes }, log) {
+  return withGroup(async ({ folder, pool, workers, start }) => {
     const leaderOf = (pid) => workers.get(pid).call('leader')
     const leader = await leaderOf(1)
     await sleep(SETTLE_MS)
@@ -51,7 +80,7 @@ export async function run({ seconds, kills, transfers, megabytes }, log) {
     const commitsPerSecond = {}
     const p50Ms = {}
     const p99Ms = {}
-    for (const proposers of [1, 64, 1_000]) {
+    for (const proposers of PROPOSERS) {
       const run = await workers.get(leader).call('commits', { proposers, seconds })
       commitsPerSecond[proposers] = Math.round(run.perSecond)
       p50Ms[proposers] = round(run.p50)
@@ -81,10 +110,7 @@ export async function run({ seconds, kills, transfers, megabytes }, log) {
       idleMemoryMb: Math.round(Math.max(...idle.map(({ memoryMb }) => memoryMb))),
       ...large,
     }
-  } finally {
-    pool.terminate()
-    await rm(folder, { recursive: true, force: true })
-  }
+  })
 }
 
 /** @returns the longest time without a commit around each transfer, in milliseconds */

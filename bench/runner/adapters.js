@@ -15,8 +15,11 @@ const DIST = join(resolve(process.env['RX_CLUSTER_BENCH_BUILD'] ?? OWN_TREE), 'd
 /** The public entry point of the measured build. */
 export const library = await import(pathToFileURL(join(DIST, 'index.js')))
 
+/** Loads a package as the measured build does, or one of its files by a relative path. */
+export const requireOfBuild = createRequire(join(DIST, 'index.js'))
+
 /** The RxJS that the measured build itself loads: two copies in one process would cost memory. */
-export const rxjs = createRequire(join(DIST, 'index.js'))('rxjs')
+export const rxjs = requireOfBuild('rxjs')
 
 /** Reads the metrics of a node every second, as text and by OpenTelemetry, if the build has any. */
 export async function observe(node) {

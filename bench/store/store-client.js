@@ -50,7 +50,7 @@ serve({
   },
 
   /** @returns operations per second, and how long one takes */
-  measure: async ({ operation, clients, seconds }) => {
+  measure: async ({ operation, clients, seconds, warmUpMs = WARM_UP_MS }) => {
     const times = []
     let isMeasured = false
     const end = { isOver: false }
@@ -63,7 +63,7 @@ serve({
       }
     }
     const running = Promise.all(Array.from({ length: clients }, (_, at) => run(at)))
-    await sleep(WARM_UP_MS)
+    await sleep(warmUpMs)
     isMeasured = true
     const startMs = performance.now()
     await sleep(seconds * 1_000)

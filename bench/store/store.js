@@ -90,6 +90,27 @@ export async function run(
   }
 }
 
+const LOADS = OPERATIONS.flatMap((operation) =>
+  CLIENTS.map((clients) => [`${operation}/s, ${clients} pending`, { operation, clients }]),
+)
+
+export const figures = Object.fromEntries(LOADS.map(([name]) => [name, 'higher']))
+
+/** @type {(settings: any) => import('../runner/slices.js').Rig[]} */
+export function rigs({ tls }) {
+  const open = (use) =>
+    withServers(OWN, { tls }, async ({ server, pool }) => {
+      const client = pool.start(CLIENT)
+      await client.call('connect', clientView(server))
+      const loadOf = (name, load) => async (ms) => {
+        const { perSecond } = await client.call('measure', { ...load, seconds: ms / 1_000, warmUpMs: ms / 2 })
+        return { [name]: perSecond }
+      }
+      await use(Object.fromEntries(LOADS.map(([name, load]) => [name, loadOf(name, load)])))
+    })
+  return [{ name: '', open }]
+}
+
 /** @returns what one store reaches, by operation and number of clients */
 async function measureStore(name, settings) {
   return withServers(name, settings, async ({ server, pool }) => {

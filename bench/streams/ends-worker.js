@@ -128,7 +128,8 @@ serve(
       end = await CONTENDERS[setup.name](setup.pid, setup.port)
     },
     connect: (ports) => end.connect(ports),
-    stream: async () => {
+    stream: async (total) => {
+      setup.count = total
       const count = await end.stream()
       if (count < setup.count) throw new Error(`${count} of ${setup.count} values arrived`)
     },

@@ -1,15 +1,13 @@
 /** The application (pid 0) or its client. */
-import { createRequire } from 'node:module'
-import { library as rx, rxjs } from '../runner/adapters.js'
+import { library as rx, requireOfBuild as load, rxjs } from '../runner/adapters.js'
 import { messageOf } from '../runner/contenders.js'
 import { serve } from '../runner/worker-pool.js'
 
 // Both transports use the copy of Nest that the library loads.
-const load = createRequire(new URL('../../package.json', import.meta.url))
 const { Controller } = load('@nestjs/common')
 const { NestFactory } = load('@nestjs/core')
 const { ClientTCP, MessagePattern, ServerTCP } = load('@nestjs/microservices')
-const { ClusterClient, ClusterServer } = load('./dist/nestjs.js')
+const { ClusterClient, ClusterServer } = load('./nestjs.js')
 
 class App {
   /** @type {(request: object) => object} */

@@ -1,4 +1,5 @@
 /** One Nest application and its client in two processes, over rx-cluster and over Nest's TCP. */
+import { timed } from '../runner/slices.js'
 import { alternate, median, ratio, table } from '../runner/contest.js'
 import { WorkerPool, nowMs } from '../runner/worker-pool.js'
 import { freePorts } from '../../harness/ports.js'
@@ -25,17 +26,9 @@ export const options = {
 }
 
 /** @type {(settings: { calls: number, runs: number, tls: boolean }, log: Function) => Promise<object>} */
-export async function run({ calls, runs, tls: isTls }, log) {
-  const pool = new WorkerPool()
-  const folder = mkdtempSync(join(tmpdir(), 'rx-cluster-bench-'))
-  try {
-    const tls = isTls ? await nodeCertificates(folder, 'default', [0, 1]) : undefined
-    const [ends, cases] = [{}, {}]
-    for (const name of NAMES) {
-      const ports = await freePorts(2)
-      ends[name] = ports.map(() => pool.start(WORKER))
-      await Promise.all(ends[name].map((end, pid) => end.call('open', { name, pid, ports, tls })))
-    }
+export function run({ calls, runs, tls }, log) {
+  return withEnds(NAMES, tls, async (ends) => {
+    const cases = {}
     for (const [title, { share, ...rest }] of Object.entries(CASES)) {
       const measure = (name) =>
         measureOnce(ends[name], { count: Math.ceil(calls * share), ...rest })
@@ -50,6 +43,35 @@ export async function run({ calls, runs, tls: isTls }, log) {
       }
     }
     return { name: 'nestjs', cases }
+  })
+}
+
+export const figures = Object.fromEntries(Object.keys(CASES).map((title) => [title, 'higher']))
+
+/** @type {(settings: any) => import('../runner/slices.js').Rig[]} */
+export function rigs({ tls }) {
+  const loadsOf = (ends) =>
+    Object.entries(CASES).map(([title, load]) => {
+      const rate = timed((count) => measureOnce(ends, { count, ...load }), 4)
+      return [title, async (ms) => ({ [title]: load.values * (await rate(ms)) })]
+    })
+  const open = (use) => withEnds(['rx-cluster'], tls, (ends) => use(Object.fromEntries(loadsOf(ends['rx-cluster']))))
+  return [{ name: '', open }]
+}
+
+/** @type {<T>(names: string[], isTls: boolean, use: (ends: any) => Promise<T>) => Promise<T>} */
+async function withEnds(names, isTls, use) {
+  const pool = new WorkerPool()
+  const folder = mkdtempSync(join(tmpdir(), 'rx-cluster-bench-'))
+  try {
+    const tls = isTls ? await nodeCertificates(folder, 'default', [0, 1]) : undefined
+    const ends = {}
+    for (const name of names) {
+      const ports = await freePorts(2)
+      ends[name] = ports.map(() => pool.start(WORKER))
+      await Promise.all(ends[name].map((end, pid) => end.call('open', { name, pid, ports, tls })))
+    }
+    return await use(ends)
   } finally {
     await pool.terminate()
     rmSync(folder, { recursive: true })

@@ -1,4 +1,5 @@
 /** Streams and topics between processes, beside gRPC, NestJS and NATS; and how their cost grows. */
+import { timed } from '../runner/slices.js'
 import { absence, withNatsServer } from '../runner/contenders.js'
 import { medians, ratio } from '../runner/contest.js'
 import { WorkerPool, nowMs } from '../runner/worker-pool.js'
@@ -55,6 +56,21 @@ export async function run({ values, runs, stall }, log) {
   }
 }
 
+export const figures = Object.fromEntries(Object.keys(CASES).map((name) => [name, 'higher']))
+
+/** @type {(settings: any) => import('../runner/slices.js').Rig[]} */
+export function rigs() {
+  return Object.entries(CASES).map(([name, { bytes, listeners }]) => ({
+    name,
+    open: (use) =>
+      withPool(async (pool) => {
+        const { move } = await start(pool, OURS, { count: 100, bytes, listeners })
+        const rate = timed(move)
+        await use({ '': async (ms) => ({ [name]: await rate(ms) }) })
+      }),
+  }))
+}
+
 /** @type {(result: Record<string, any>) => string[]} */
 export function lines({ rates, growth, stall }) {
   const rate = ([name, value]) => `${name} ${value.toLocaleString('en-US')}/s`
@@ -92,11 +108,10 @@ async function start(pool, name, setup) {
   )
   await Promise.all(all.map((one) => one.call('connect', ports)))
   const [sender, ...receivers] = all
-  const measure = async () => {
-    const startMs = nowMs()
-    if (setup.listeners === undefined) await receivers[0].call('stream')
+  const move = async (total) => {
+    if (setup.listeners === undefined) await receivers[0].call('stream', total)
     else {
-      for (let left = setup.count; left > 0; left -= UNHEARD_MAX) {
+      for (let left = total; left > 0; left -= UNHEARD_MAX) {
         const count = Math.min(left, UNHEARD_MAX)
         await Promise.all([
           sender.call('publish', count),
@@ -104,10 +119,14 @@ async function start(pool, name, setup) {
         ])
       }
     }
+  }
+  const measure = async () => {
+    const startMs = nowMs()
+    await move(setup.count)
     return (1_000 * setup.count) / (nowMs() - startMs)
   }
   await measure()
-  return { all, measure }
+  return { all, measure, move }
 }
 
 /** @type {(pool: WorkerPool, names: string[], setup: any, runs: number) => Promise<object>} */

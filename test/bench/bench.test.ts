@@ -115,6 +115,8 @@ describe('npm run bench', () => {
     own(figures).toContainEqual(
       own.objectContaining({ figure: '100 numbers: encodeNs', better: 'lower', ours: [aNumber] }),
     )
+    const sliced = await bench('large', '--bytes', '1000', '--alternations', '2', '--slices', '1', '--against', ROOT)
+    own(sliced['figures']).toMatchObject([{ ours: [aNumber, aNumber], interval: [aNumber, aNumber] }])
     const missing = bench('memory', '--against', '/missing')
     await own(missing).rejects.toThrow('there is no build in /missing')
     await own(bench('flap', '--against', ROOT)).rejects.toThrow('flap cannot compare builds')
