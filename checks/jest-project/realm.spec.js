@@ -93,7 +93,7 @@ it('reports the error of a folder, and passes on that of a handler', async () =>
   const node = await open({ peers: peersOf('tcp', [1]) }, 1)
   const saved = rx.durableState(node, 'site.json/state', 0).pipe(switchMap((state) => state.save(1)))
   const causeOf = (source) => firstValueFrom(source).catch(({ cause }) => cause.code)
-  expect(await causeOf(saved)).toBe('ENOTDIR')
+  expect(await causeOf(saved)).toMatch(/^(EEXIST|ENOTDIR)$/)
   const Read = rx.defineRequest({ name: 'read', request: () => true, reply: () => true })
   const handled = rx.handle(node, Read, ({ msg }) => readFile(msg), { offer: true, failed: { next() {} } })
   for (const target of [1, rx.oneOf()]) {

@@ -49,7 +49,12 @@ EXAMPLES.d40fa77c = {
 }
 
 const { 'readme-5.test': _, ...sinceStreams } = EXAMPLES.d40fa77c
-EXAMPLES.b3f46108 = { ...sinceStreams, consensus: /paxos, second start: .*first wish[^]*election, second start: /, 'readme-2.test': readmeTest }
+EXAMPLES.b3f46108 = {
+  ...sinceStreams,
+  consensus: /paxos, second start: .*first wish[^]*election, second start: /,
+  'readme-2.test': readmeTest,
+  'worker-pool': /3 %\n.*\n\d+ jobs during \d+ restarts, and 0 lost/,
+}
 
 /**
  * @param {import('../steps.js').Check} check

@@ -47,7 +47,7 @@ export async function buildRelease(check, commit) {
   const cwd = join(check.directory, commit)
   await extract(check, commit, cwd, ['src', 'package.json', 'tsconfig.json', 'tsconfig.build.json'])
   symlinkSync(join(THIS_BUILD, 'node_modules'), join(cwd, 'node_modules'))
-  const flags = ['--noCheck', '--declaration', 'false']
+  const flags = ['--noCheck', '--declaration', 'false', '--emitDeclarationOnly', 'false']
   await check.execute(process.execPath, [TSC, '-p', 'tsconfig.build.json', ...flags], { cwd })
   return cwd
 }
