@@ -20,5 +20,5 @@ it('keeps both builds open, alternates their order, and pairs each slice with it
   const selectors = [() => void (selected = 'a'), () => void (selected = 'b')]
   const pairs = await alternateSlices([{ name: '', open }], selectors, { slices: 2, wanted: ['rate'] })
   expect(order.join(' ')).toBe('a b b a a b b a close b close a')
-  expect(pairs).toEqual(Array(2).fill([{ rate: 9 }, { rate: 10 }]))
+  expect(pairs).toEqual([1, 2].map(() => [{ rate: 9 }, { rate: 10 }]))
 })
