@@ -150,9 +150,9 @@ function processOf({ name }: WatchedNode, delayMs: number): ProcessStatus {
 
 /** A service of NestJS is one stream, and is listed as its patterns. */
 function servicesOf({ flow }: WatchedNode): NodeStatus['services'] {
-  return flow.providers.services.flatMap(({ name, meter, slots }): NodeStatus['services'] => {
-    if (meter !== undefined) return [[name, slots.running]]
-    const [, service] = /^stream nestjs\/(.*)/s.exec(name) ?? []
+  return flow.providers.services.flatMap(({ id, meter, slots }): NodeStatus['services'] => {
+    if (meter !== undefined) return [[id.wire, slots.running]]
+    const [, service] = /^nestjs\/(.*)/s.exec(id.name) ?? []
     if (service === undefined) return []
     return flow.meters.list
       .filter((one) => one.side === 'provider' && one.name.startsWith(`${service}/`))

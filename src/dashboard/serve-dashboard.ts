@@ -3,6 +3,7 @@ import { type Observable, type ObservableInput, defer, finalize, merge, share } 
 import type { StreamDefinition } from '../flow/definitions.ts'
 import { flowOf } from '../flow/flow.ts'
 import { type Buffering, DEFAULT_BUFFERING } from '../flow/streams/served-stream.ts'
+import { serviceId } from '../flow/streams/service-id.ts'
 import { sourceOf } from '../flow/streams/source.ts'
 import { A_BOOLEAN, checkArgument, checkOptions, withMethods } from '../model/check-arguments.ts'
 import { ClusterError } from '../model/cluster-error.ts'
@@ -74,8 +75,7 @@ function provide(
   values: () => ObservableInput<unknown>,
 ): Observable<never> {
   return flow.providers.provide({
-    name: `stream ${name}`,
-    isRequest: false,
+    id: serviceId('stream', name),
     offer: true,
     isUnlisted: true,
     slots: { concurrency: DASHBOARDS_MAX, running: 0 },

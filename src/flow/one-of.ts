@@ -8,6 +8,7 @@ import type { OneOf } from '../ports/flow-port.ts'
 import type { Mailbox } from '../ports/mailbox.ts'
 import { inSubscriberContext } from '../ports/subscriber-context.ts'
 import { flowOf } from './flow.ts'
+import { serviceId } from './streams/service-id.ts'
 import { closedForGood } from '../model/closed-error.ts'
 
 const OPTIONS = { optional: { key: A_STRING } }
@@ -49,10 +50,10 @@ export function providers(
 ): Observable<readonly Pid[]> {
   const flow = flowOf('providers', node)
   checkArgument('providers', 'definition', definition, A_SERVICE)
-  const service = `${'reply' in definition ? 'request' : 'stream'} ${definition.name}`
+  const service = serviceId('reply' in definition ? 'request' : 'stream', definition.name)
   return flow
     .whileOpen<readonly Pid[]>((subscriber) =>
-      flow.calls.router.providers(service).subscribe(subscriber),
+      flow.calls.router.providers(service.wire).subscribe(subscriber),
     )
     .pipe(
       distinctUntilChanged((a, b) => a === b, String),

@@ -26,6 +26,7 @@ import { type StreamDefinition, checkDefinition, decoderOf } from './definitions
 import { flowOf } from './flow.ts'
 import type { Service } from './streams/providers.ts'
 import { DEFAULT_BUFFERING } from './streams/served-stream.ts'
+import { serviceId } from './streams/service-id.ts'
 import { sourceOf } from './streams/source.ts'
 
 /** Options for `serve`. */
@@ -111,7 +112,7 @@ export function serve<Request extends AnySchema, Value extends AnySchema>(
   const { concurrency = Infinity, until, rejected, failed, overflow = 'error' } = options
   const { bufSize = DEFAULT_BUFFERING.bufSize, bufBytes = DEFAULT_BUFFERING.bufBytes } = options
   const { abandonAfterMs } = options
-  const name = `stream ${definition.name}`
+  const id = serviceId('stream', definition.name)
   const decode = decoderOf(definition.request)
   const run: Service['run'] = (raw, stream, guarded) => {
     const decoded = decode(raw.msg)
@@ -133,7 +134,7 @@ export function serve<Request extends AnySchema, Value extends AnySchema>(
     return traceHandler(node, envelope, values, definition.name)
   }
   const buffering = { bufSize, bufBytes, overflow }
-  const service = { name, isRequest: false, offer: true, buffering, until, run }
+  const service = { id, offer: true, buffering, until, run }
   return defer(() => {
     const meter = flow.meters.of('provider', 'stream', definition.name)
     const slots = { concurrency, running: 0, abandonAfterMs }

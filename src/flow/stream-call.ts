@@ -11,8 +11,8 @@ import { GRACE_MS } from './association/association.ts'
 import { isLibraryCall } from './call-meters.ts'
 import { type StreamDefinition, checkDefinition, decoderOf } from './definitions.ts'
 import { flowOf } from './flow.ts'
-import { ATTEMPTS_MAX } from './streams/call.ts'
-import { relayValveOf } from './streams/relay.ts'
+import { ATTEMPTS_MAX } from './streams/call-setup.ts'
+import { serviceId } from './streams/service-id.ts'
 import type { OpenValve, Valve } from './streams/valve.ts'
 
 /** Options for `observe`. */
@@ -67,23 +67,26 @@ export function streamOf<Value extends AnySchema>(
   if (followKey === true && (typeof target === 'number' || target.key === undefined)) {
     throw invalidArgument(call, ['followKey: requires oneOf({ key }) as the target'])
   }
-  const name = `stream ${definition.name}`
+  const service = serviceId('stream', definition.name)
+  const history = { wasTooLate: false }
   const decode = decoderOf(definition.value)
   const traced = { target, name: definition.name, value, headers: options.headers }
   return new Observable<unknown>((subscriber) => {
     const meter = isLibraryCall(definition.name)
       ? undefined
       : meters.of('caller', 'stream', definition.name)
-    const valve = (options.valve as OpenValve | undefined) ?? relayValveOf(subscriber)
+    const valve = options.valve as OpenValve | undefined
     traceCall(node, traced, (headers) =>
       calls.call({
         target,
-        name,
+        service,
         value,
         headers,
         timeoutMs,
+        scheduler: undefined,
         idempotent,
         attempts: { left: maxAttempts },
+        history,
         decode,
         demand,
         demandBytes,

@@ -19,7 +19,7 @@ import { promiseOf } from '../base/promise-of.ts'
 import { messageOf } from '../base/thrown-text.ts'
 import type { CallMeter } from '../flow/call-meters.ts'
 import { type Flow, flowOf } from '../flow/flow.ts'
-import type { CallPolicy } from '../flow/streams/call.ts'
+import type { CallPolicy, History } from '../flow/streams/call-setup.ts'
 import { oneOf, synced } from '../flow/one-of.ts'
 import { publish } from '../flow/publish.ts'
 import { A_BOOLEAN, checkOptions, integerFrom, invalidArgument } from '../model/check-arguments.ts'
@@ -31,6 +31,7 @@ import { CapturedContext } from '../ports/subscriber-context.ts'
 import { defaultScheduler } from '../ports/system.ts'
 import type { FailOperation } from '../ports/diagnostics.ts'
 import { traceCall } from '../messaging/trace-calls.ts'
+import { LateRequests } from './late-requests.ts'
 import { logToNest } from './log-to-nest.ts'
 import { EventWindow } from './event-window.ts'
 import { usersOf } from './node-users.ts'
@@ -59,7 +60,8 @@ export interface ClusterClientOptions {
   readonly fanOut?: boolean | undefined
   /**
    * How long a call waits for an instance to accept it, in milliseconds. The handler may then take
-   * as long as it needs. By default, a call waits 5,000 ms to find an instance, and then waits
+   * as long as it needs. If you set it, an overloaded instance refuses a request with `OVERLOADED`
+   * once it has waited too long to finish within this time. By default, a call waits 5,000 ms to find an instance, and then waits
    * indefinitely while that instance stays connected.
    */
   readonly timeoutMs?: number | undefined
@@ -92,8 +94,9 @@ export class ClusterClient extends ClientProxy {
   readonly #meters: PatternMeters
   readonly #target = oneOf()
   readonly #timing: Timing
-  readonly #policy: CallPolicy
+  readonly #policies: Readonly<Record<'request' | 'event', CallPolicy>>
   readonly #calls = new ChurnSet<(packet: WritePacket) => void>()
+  readonly #late = new LateRequests()
   readonly #events = new EventWindow()
   /** Its share of the node's `events`. */
   readonly #emitted = new Set<Promise<unknown>>()
@@ -112,12 +115,14 @@ export class ClusterClient extends ClientProxy {
     this.#timing = { timeoutMs, graceMs }
     // A handler that blocks its event loop cannot accept its call, and may take any time.
     const outlastsTimeout = options.timeoutMs === undefined
-    this.#policy = {
+    const request = {
       waitsIfBusy: true,
       outlastsTimeout,
+      isSheddable: !outlastsTimeout,
       isFailure: endsWithError,
       needsContext: false,
     }
+    this.#policies = { request, event: { ...request, isSheddable: false } }
     logToNest(options.node)
   }
 
@@ -184,16 +189,18 @@ export class ClusterClient extends ClientProxy {
     let answeredMs: number | undefined
     let failure: Error | undefined
     let failSpan: FailOperation | undefined
+    const history = this.#late.historyOf(text)
     const onReply = (reply: WritePacket): void => {
       answeredMs ??= meter.nowMs()
       if (reply.err !== undefined) {
         failure = callerError(reply.err)
         failSpan?.(failure)
+        this.#late.ended(text, history)
       }
       if (reply.isDisposed === true) context.runLast(() => callback(reply))
       else context.call(callback, undefined, reply)
     }
-    const replies = this.#call(pattern, text, meter, (fail) => (failSpan = fail))
+    const replies = this.#call(pattern, text, meter, history, (fail) => (failSpan = fail))
     const call = replies.subscribe(replyReader(onReply))
     this.#calls.add(onReply)
     return () => {
@@ -246,6 +253,7 @@ export class ClusterClient extends ClientProxy {
     pattern: string,
     value: string,
     meter: CallMeter,
+    history?: History,
     onTraced?: (fail: FailOperation | undefined) => void,
   ): Observable<string> {
     const { node, service } = this.#options
@@ -260,10 +268,11 @@ export class ClusterClient extends ClientProxy {
       fail?: FailOperation,
     ): Observable<unknown> => {
       onTraced?.(fail)
+      const usual = meter.kind === 'event' ? this.#policies.event : this.#policies.request
       // A span ends in its own context.
-      const policy = fail === undefined ? this.#policy : { ...this.#policy, needsContext: true }
+      const policy = fail === undefined ? usual : { ...usual, needsContext: true }
       return this.#flow.calls.call(
-        callSetup(this.#service, request, headers, this.#timing, policy, meter),
+        callSetup(this.#service, request, headers, this.#timing, policy, meter, history),
       )
     }
     return traceCall(node, request, call, `${service}/${pattern}`) as Observable<string>

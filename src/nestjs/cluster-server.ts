@@ -121,12 +121,11 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
   listen(callback: (error?: unknown) => void): void {
     const { node, service } = this.#options
     if (node.isClosing) return callback(new ClusterError('CLOSED', `node ${node.pid} was closed`))
-    const { called, topic } = defineService(service)
+    const { id, topic } = defineService(service)
     const until = merge(this.#drain, node.closing)
     const ready = new ReplaySubject<void>(1)
     const calls = flowOf('ClusterServer', node).providers.provide({
-      name: called,
-      isRequest: false,
+      id,
       offer: true,
       defersAccept: true,
       waitsIfBusy: true,

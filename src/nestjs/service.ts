@@ -5,7 +5,13 @@
 import { isObject } from '../base/fields.ts'
 import type { CallMeter } from '../flow/call-meters.ts'
 import { type StreamDefinition, type TopicDefinition, decoderOf } from '../flow/definitions.ts'
-import { ATTEMPTS_MAX, type CallPolicy, type CallSetup } from '../flow/streams/call.ts'
+import {
+  ATTEMPTS_MAX,
+  type CallPolicy,
+  type CallSetup,
+  type History,
+} from '../flow/streams/call-setup.ts'
+import { type ServiceId, serviceId } from '../flow/streams/service-id.ts'
 import { DEMAND, DEMAND_BYTES } from '../flow/stream-call.ts'
 import type { EnvelopeHeaders } from '../model/envelope.ts'
 import type { FlowRequest } from '../ports/flow-port.ts'
@@ -26,8 +32,7 @@ export interface Packet {
 export interface Service {
   readonly stream: StreamDefinition<typeof isText, typeof isText>
   readonly topic: TopicDefinition<typeof isText>
-  /** The name of the stream among all calls. */
-  readonly called: string
+  readonly id: ServiceId
 }
 
 /** How long a call waits for an instance, and how long it survives the loss of its connection. */
@@ -57,27 +62,30 @@ export function defineService(service: string): Service {
   return {
     stream: { kind: 'stream', name, request: isText, value: isText },
     topic: { kind: 'topic', name, value: isText },
-    called: `stream ${name}`,
+    id: serviceId('stream', name),
   }
 }
 
 /** Returns a call of a service's stream. */
 export function callSetup(
-  { called }: Service,
+  { id }: Service,
   { target, value }: Pick<FlowRequest, 'target' | 'value'>,
   headers: EnvelopeHeaders | undefined,
   { timeoutMs, graceMs }: Timing,
   policy?: CallPolicy,
   meter?: CallMeter,
+  history?: History,
 ): CallSetup {
   return {
     target,
-    name: called,
+    service: id,
     value,
     headers,
     timeoutMs,
+    scheduler: undefined,
     idempotent: false,
     attempts: { left: ATTEMPTS_MAX },
+    history,
     decode: decoderOf(isText),
     demand: DEMAND,
     demandBytes: DEMAND_BYTES,

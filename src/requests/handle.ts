@@ -55,7 +55,8 @@ export interface HandleOptions<Value, Reply = unknown> {
   readonly failed?: Sink<FailedReply<Value>> | undefined
   /**
    * Returns the reply's buffers that should be transferred rather than copied; see the envelope's
-   * `transfer` field.
+   * `transfer` field. A reply to `oneOf()` or to the own pid is still copied, and its buffers are
+   * then detached.
    */
   readonly transfer?: ((reply: Reply) => readonly ArrayBufferLike[]) | undefined
   /**
@@ -77,6 +78,13 @@ export interface HandleOptions<Value, Reply = unknown> {
    */
   readonly abandonAfterMs?: number | undefined
   /**
+   * Whether a request from another node's `request(node, pid, …)` ends at its first reply, as all
+   * other requests do. By default, every value that the handler's Observable or iterable emits is
+   * sent, and the request keeps its slot until that source ends; a warning appears if such sources
+   * pile up. Pass `false` to turn the warning off.
+   */
+  readonly endAtFirstReply?: boolean | undefined
+  /**
    * When this emits, `handle` refuses new requests, and completes after the running ones finish.
    */
   readonly until?: Observable<unknown> | undefined
@@ -90,6 +98,7 @@ const OPTIONS = {
     offer: A_BOOLEAN,
     concurrency: countFrom({ min: 1 }),
     abandonAfterMs: numberFrom({ min: 0 }),
+    endAtFirstReply: A_BOOLEAN,
     until: AN_OBSERVABLE,
   },
 }
@@ -131,8 +140,9 @@ const OPTIONS = {
  * @param definition the kind of request
  * @param project receives the request, with the decoded value as `msg`. Returns the reply, or an
  *   Observable, a promise or an array of replies; `request` takes the first. To send an array as
- *   one reply, wrap it: `[[1, 2]]`. `undefined` is sent as a reply if the schema accepts it. Return
- *   `EMPTY` to send no reply
+ *   one reply, wrap it: `[[1, 2]]`. `undefined` is sent as a reply if the schema accepts it. A
+ *   result without a value, such as `EMPTY`, sends no reply: a request by another node to this pid
+ *   then times out, and any other fails with `REPLY_INVALID`
  * @param options the sinks, the buffers to transfer, and whether to offer the handler to `oneOf`
  * @see {@link request} sends the requests.
  */

@@ -1,28 +1,36 @@
 /** One subscription of `handle`: takes requests from the inbox and from `oneOf`, and drains both. */
-import { AsyncSubject, type Observable, type Subscriber, take, tap } from 'rxjs'
+import { AsyncSubject, type Observable, type Subscriber, take } from 'rxjs'
+import { isError } from '../base/built-ins.ts'
 import { isLibraryCall } from '../flow/call-meters.ts'
 import { channelOf, findFlow } from '../flow/flow.ts'
 import type { Service } from '../flow/streams/providers.ts'
-import { DEFAULT_BUFFERING, type ServedStream } from '../flow/streams/served-stream.ts'
-import { type CallSlots, describeHolders, freeSlot, takeSlot } from '../flow/streams/slots.ts'
-import { sourceOf } from '../flow/streams/source.ts'
+import { DEFAULT_BUFFERING } from '../flow/streams/served-stream.ts'
+import { serviceId } from '../flow/streams/service-id.ts'
+import {
+  type CallSlots,
+  FOLLOWED_ADVICE,
+  describeHolders,
+  freeSlot,
+  takeSlot,
+} from '../flow/streams/slots.ts'
 import { ClusterError } from '../model/cluster-error.ts'
-import { type Envelope, type OutgoingEnvelope, reply } from '../model/envelope.ts'
+import type { Envelope, OutgoingEnvelope } from '../model/envelope.ts'
 import type { RejectedMessage } from '../operators/decode-message.ts'
 import { CallContext } from '../messaging/handler-context.ts'
 import { invalidRequest, refusal } from '../messaging/reply-error.ts'
 import { type Sink, emitOrFail } from '../messaging/sink.ts'
-import { isInput, toReplies } from '../messaging/to-replies.ts'
-import { traceHandler } from '../messaging/trace-calls.ts'
-import { OPERATIONS } from '../ports/diagnostics.ts'
 import type { HandlerContext } from '../ports/flow-port.ts'
 import type { Mailbox } from '../ports/mailbox.ts'
+import { Answer, type AnswerOptions, type ReplySink } from './answer.ts'
+import { EnvelopeSink, type InboxReplier, StreamSink, errorReply } from './reply-sinks.ts'
 import type { RequestDefinition } from './request-definition.ts'
 import { isRequestMessage } from './request-message.ts'
-import { type Replier, ReplyCall, type SendRepliesOptions, errorReply } from './send-replies.ts'
+
+/** This many sources that go on after their first reply cause a warning. */
+const FOLLOWED_MAX = 100
 
 /** The arguments of `handle`, without their types. */
-export interface HandlerSetup extends SendRepliesOptions<unknown, unknown> {
+export interface HandlerSetup extends AnswerOptions {
   readonly mailbox: Pick<Mailbox, 'inbox' | 'outbox'> & Partial<Pick<Mailbox, 'closed'>>
   readonly definition: RequestDefinition
   readonly project: (request: Envelope, index: number, context: HandlerContext) => unknown
@@ -30,6 +38,7 @@ export interface HandlerSetup extends SendRepliesOptions<unknown, unknown> {
   readonly offer?: boolean | undefined
   readonly concurrency?: number | undefined
   readonly abandonAfterMs?: number | undefined
+  readonly endAtFirstReply?: boolean | undefined
   readonly until?: Observable<unknown> | undefined
 }
 
@@ -39,36 +48,53 @@ export class HandlerRun {
   readonly #setup: HandlerSetup
   readonly #subscriber: Subscriber<OutgoingEnvelope>
   /** The running requests of the inbox. */
-  readonly #calls = new Map<ReplyCall, CallContext>()
-  readonly #replier: Replier
+  readonly #calls = new Map<EnvelopeSink, CallContext>()
+  readonly #replier: InboxReplier
   readonly #draining = new AsyncSubject<void>()
   #isDraining = false
   #isProviding = false
+  #hasWarned = false
   #index = 0
 
   constructor(setup: HandlerSetup, subscriber: Subscriber<OutgoingEnvelope>) {
     this.#setup = setup
     this.#subscriber = subscriber
     const { concurrency = Infinity, abandonAfterMs } = setup
-    this.#slots = { concurrency, running: 0, abandonAfterMs }
+    const onRefused = (): void => {
+      if (slots.replied >= concurrency / 2) this.#warnOfFollowed()
+    }
+    const calls = this.#calls
+    const slots = (this.#slots = {
+      concurrency,
+      running: 0,
+      get ofInbox() {
+        return calls.size
+      },
+      replied: 0,
+      abandonAfterMs,
+      onRefused,
+    })
     const { mailbox, failed, transfer } = setup
     const { name } = setup.definition
     const meters = isLibraryCall(name) ? undefined : findFlow(mailbox)?.meters
-    const meter = meters?.of('provider', 'request', name)
-    const onEnded = (call: ReplyCall): void => {
-      this.#calls.delete(call)
-      freeSlot(this.#slots)
-      this.#checkDone()
-    }
     this.#replier = {
       mailbox,
       subscriber,
       failed,
       transfer,
       sendsUndefined: true,
+      endsAtFirstReply: setup.endAtFirstReply,
       name,
-      meter,
-      onEnded,
+      meter: meters?.of('provider', 'request', name),
+      onFirstReply: () => {
+        if (slots.replied++ === FOLLOWED_MAX) this.#warnOfFollowed()
+      },
+      onEnded: (call) => {
+        this.#calls.delete(call)
+        if (call.hasReplied) slots.replied--
+        freeSlot(slots)
+        this.#checkDone()
+      },
     }
   }
 
@@ -99,13 +125,13 @@ export class HandlerRun {
     if (offer) flow.warnOfChannel('handle() with { offer: true }', mailbox)
     const run: Service['run'] = (raw, stream) => {
       const request = this.#decode(raw, raw.msg)
-      if (request instanceof Error) throw refusal(request)
-      return this.#answer(request, stream)
+      if (isError(request)) throw refusal(request)
+      this.#answer(request, new StreamSink(stream), stream.context)
+      return undefined
     }
     this.#isProviding = true
     const service: Service = {
-      name: `request ${definition.name}`,
-      isRequest: true,
+      id: serviceId('request', definition.name),
       offer,
       channel: channelOf(mailbox),
       meter: this.#replier.meter,
@@ -131,7 +157,7 @@ export class HandlerRun {
     // A reply is no request, whatever it contains.
     if (envelope.re !== undefined || !isRequestMessage(envelope.msg, name)) return
     const request = this.#admit(envelope, envelope.msg.value)
-    if (request instanceof Error) mailbox.outbox.next(errorReply(envelope, request))
+    if (isError(request)) mailbox.outbox.next(errorReply(envelope, request))
     else this.#run(request)
   }
 
@@ -150,10 +176,10 @@ export class HandlerRun {
     try {
       request = this.#decode(envelope, value)
       const { meter } = this.#replier
-      if (request instanceof Error) meter?.fail(meter.start(), request)
+      if (isError(request)) meter?.fail(meter.start(), request)
       return request
     } finally {
-      if (request === undefined || request instanceof Error) freeSlot(slots)
+      if (request === undefined || isError(request)) freeSlot(slots)
     }
   }
 
@@ -165,92 +191,30 @@ export class HandlerRun {
   }
 
   #run(request: Envelope): void {
-    const { project } = this.#setup
     const context = new CallContext()
-    const call = new ReplyCall(this.#replier, request)
-    call.run(() => project(request, this.#index++, context))
-    if (!call.hasEnded) this.#calls.set(call, context)
+    const call = new EnvelopeSink(this.#replier, request)
+    this.#answer(request, call, context)
+    if (call.isOpen) this.#calls.set(call, context)
     if (this.#subscriber.closed) this.#abortAll()
   }
 
-  /** Most handlers return a value or a promise, which need no subscriptions. */
-  #answer(request: Envelope, stream: ServedStream): Observable<unknown> | undefined {
-    const { mailbox, project, definition } = this.#setup
-    if (OPERATIONS.reply.hasSubscribers) {
-      const replies = (): Observable<unknown> =>
-        this.#repliesOf(project(request, this.#index++, stream.context), request, stream)
-      return this.#firstOf(
-        traceHandler(mailbox, request, replies, definition.name),
-        request,
-        stream,
-      )
-    }
-    try {
-      const result = project(request, this.#index++, stream.context)
-      if (result instanceof Promise) this.#await(result, request, stream)
-      else if (!isInput(result)) this.#reply(result, request, stream)
-      else return this.#firstOf(this.#repliesOf(result, request, stream), request, stream)
-    } catch (error) {
-      this.#fail(error, request, stream)
-    }
-    return undefined
+  #answer(request: Envelope, sink: ReplySink, context: HandlerContext): void {
+    const { project } = this.#setup
+    new Answer(this.#replier, request, sink).run(() => project(request, this.#index++, context))
   }
 
-  #await(result: Promise<unknown>, request: Envelope, stream: ServedStream): void {
-    const settled = stream.hold()
-    const onValue = (value: unknown): void => {
-      this.#reply(value, request, stream)
-      settled()
-    }
-    const onError = (error: unknown): void => {
-      this.#fail(error, request, stream)
-      settled()
-    }
-    try {
-      void result.then(onValue, onError)
-    } catch (error) {
-      onError(error)
-    }
-  }
-
-  #reply(value: unknown, request: Envelope, stream: ServedStream): void {
-    if (!stream.isRunning) return
-    stream.reply(value)
-    this.#subscriber.next(reply(request, value))
-  }
-
-  #fail(error: unknown, request: Envelope, stream: ServedStream): void {
-    if (stream.isRunning) this.#onFailed(request, error)
-    stream.fail(error)
-  }
-
-  #repliesOf(result: unknown, request: Envelope, stream: ServedStream): Observable<unknown> {
-    if (!isInput(result) || Array.isArray(result)) return toReplies(result)
-    return sourceOf(result, stream, (error) => this.#onFailed(request, error))
-  }
-
-  #firstOf(
-    replies: Observable<unknown>,
-    request: Envelope,
-    stream: ServedStream,
-  ): Observable<unknown> {
-    stream.onFailed = (error, isLate) => {
-      if (isLate) this.#onFailed(request, error)
-    }
-    let sent: OutgoingEnvelope | undefined
-    return replies.pipe(
-      take(1),
-      tap({
-        next: (msg) => (sent = reply(request, msg)),
-        error: (error: unknown) => this.#onFailed(request, error),
-        // After the reply is queued, since the subscriber may unsubscribe at it.
-        finalize: () => sent && this.#subscriber.next(sent),
-      }),
+  /** Warns once that sources go on after their first reply, unless the application has chosen so. */
+  #warnOfFollowed(): void {
+    const { mailbox, definition, endAtFirstReply } = this.#setup
+    if (this.#hasWarned || endAtFirstReply !== undefined || isLibraryCall(definition.name)) return
+    this.#hasWarned = true
+    const { replied, concurrency } = this.#slots
+    const slots =
+      concurrency < Infinity ? `, and they count towards its concurrency of ${concurrency}` : ''
+    findFlow(mailbox)?.mesh.environment.warn?.(
+      `the handler of "${definition.name}" has sources that go on after their first reply to a ` +
+        `request by pid (${replied})${slots}: ${FOLLOWED_ADVICE}, or to false if that is intended`,
     )
-  }
-
-  #onFailed(envelope: Envelope, error: unknown): void {
-    emitOrFail(this.#subscriber, this.#setup.failed, { envelope, error })
   }
 
   #checkDone(): void {
@@ -260,7 +224,7 @@ export class HandlerRun {
 
   #abortAll(): void {
     for (const [call, context] of this.#calls) {
-      call.unsubscribe()
+      call.cancel()
       context.abort()
     }
     this.#calls.clear()

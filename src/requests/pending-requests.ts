@@ -3,7 +3,7 @@ import type { Observable, Subscription } from 'rxjs'
 import type { Envelope, MsgId } from '../model/envelope.ts'
 import type { Mailbox, ReplyConsumer } from '../ports/mailbox.ts'
 import type { Pid } from '../model/pid.ts'
-import { SharedTimers } from './shared-timers.ts'
+import { Deadlines } from '../flow/streams/deadlines.ts'
 import { closedForGood } from '../model/closed-error.ts'
 
 /** The observer of one request. */
@@ -36,7 +36,7 @@ const instances = new WeakMap<Observable<Envelope>, PendingRequests>()
  * cannot give them, or a `msgId` is unknown, it subscribes to the inbox.
  */
 export class PendingRequests implements ReplyConsumer {
-  readonly timers = new SharedTimers()
+  readonly deadlines = new Deadlines()
   readonly #source: ReplySource
   readonly #peerRequests = new Map<Pid, PeerRequests>()
   /** The number of requests whose reply comes from the inbox. */

@@ -5,7 +5,8 @@ import { A_FUNCTION, A_SINK, checkArgument, checkOptions } from '../model/check-
 import type { Envelope, OutgoingEnvelope } from '../model/envelope.ts'
 import type { Mailbox } from '../ports/mailbox.ts'
 import { A_REPLYING_MAILBOX } from '../messaging/mailbox-rules.ts'
-import { type Replier, ReplyCall } from './send-replies.ts'
+import { Answer } from './answer.ts'
+import { EnvelopeSink, type InboxReplier } from './reply-sinks.ts'
 import type { FailedReply } from '../messaging/reply-error.ts'
 import type { ReplyOf } from '../messaging/to-replies.ts'
 import type { Sink } from '../messaging/sink.ts'
@@ -81,24 +82,31 @@ export function replyWith<T, Result>(
   const { failed, transfer } = options
   return (source) =>
     new Observable((subscriber) => {
-      const running = new Set<ReplyCall>()
+      const running = new Set<EnvelopeSink>()
       let index = 0
       /** The source, and the calls that have not ended. */
       let open = 1
-      const onEnded = (call?: ReplyCall): void => {
+      const onEnded = (call?: EnvelopeSink): void => {
         if (call !== undefined) running.delete(call)
         if (--open === 0) subscriber.complete()
       }
-      const replier = { mailbox, subscriber, failed, transfer, sendsUndefined: false, onEnded }
+      const replier = {
+        mailbox,
+        subscriber,
+        failed,
+        transfer,
+        sendsUndefined: false,
+        onEnded,
+      } as InboxReplier
       const answer = (envelope: Envelope<T>): boolean => {
         if (envelope.re !== undefined || subscriber.closed) return !subscriber.closed
-        const call = new ReplyCall(replier as Replier, envelope)
+        const call = new EnvelopeSink(replier, envelope)
         open++
-        call.run(() => project(envelope, index++))
-        if (!call.hasEnded) running.add(call)
+        new Answer(replier, envelope, call).run(() => project(envelope, index++))
+        if (call.isOpen) running.add(call)
         return !subscriber.closed
       }
-      subscriber.add(() => running.forEach((call) => call.unsubscribe()))
+      subscriber.add(() => running.forEach((call) => call.cancel()))
       return source
         .pipe(takeWhile(answer))
         .subscribe({ error: (error: unknown) => subscriber.error(error), complete: onEnded })

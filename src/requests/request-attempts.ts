@@ -11,7 +11,7 @@ import { PeerLossMonitor, type PeerWatcher } from './peer-loss.ts'
 import { PendingRequests } from './pending-requests.ts'
 import type { RequestHandle, Requester } from './pending-requests.ts'
 import { remoteError } from '../flow/streams/handler-error.ts'
-import type { SharedTimers, TimeoutObserver } from './shared-timers.ts'
+import type { Deadlines } from '../flow/streams/deadlines.ts'
 
 /** The part of a mailbox that requests use. */
 type RequestMailbox = Pick<
@@ -36,13 +36,13 @@ export interface AttemptOptions {
  * the peer that may have got it lives, so that none gets the request twice. A new incarnation is
  * asked again, by at most one delivery for each attempt.
  */
-export class RequestAttempts implements Requester, PeerWatcher, TimeoutObserver {
+export class RequestAttempts implements Requester, PeerWatcher {
   readonly #subscriber: Subscriber<Envelope>
   readonly #mailbox: RequestMailbox
   readonly #outgoing: OutgoingEnvelope
   readonly #options: AttemptOptions
   readonly #handle: RequestHandle
-  readonly #timers: SharedTimers
+  readonly #deadlines: Deadlines
   /** Of the subscription. A request ends once, so it needs no copies. */
   readonly #context = contextForOneRun()
   #timeout: Unsubscribable | undefined
@@ -76,7 +76,7 @@ export class RequestAttempts implements Requester, PeerWatcher, TimeoutObserver 
     this.#receipts = mailbox.deliver(outgoing)
     const msgId = outgoing.msgId ?? this.#receipts.msgId
     const pending = PendingRequests.of(mailbox)
-    this.#timers = pending.timers
+    this.#deadlines = pending.deadlines
     this.#handle = pending.add(outgoing.pid, msgId, this)
   }
 
@@ -111,10 +111,6 @@ export class RequestAttempts implements Requester, PeerWatcher, TimeoutObserver 
     this.#fail(new ClusterError('PEER_DOWN', message))
   }
 
-  onTimeout(): void {
-    this.#fail(this.#timeoutError())
-  }
-
   /** Begins the first attempt, or the next one after an error. */
   begin(attempt: Attempt): void {
     const { timeoutMs, scheduler } = this.#options
@@ -124,7 +120,9 @@ export class RequestAttempts implements Requester, PeerWatcher, TimeoutObserver 
     if (this.#current !== attempt) return
     this.#monitor = PeerLossMonitor.of(this.#mailbox)
     this.#monitor.add(this.#outgoing.pid, this)
-    this.#timeout = this.#timers.start(scheduler, timeoutMs, this)
+    this.#timeout = this.#deadlines.after(scheduler, timeoutMs, () =>
+      this.#fail(this.#timeoutError()),
+    )
   }
 
   #onErrorReply(pid: Pid, cause: ReplyError): void {

@@ -36,7 +36,9 @@ import type { OneOf } from '../ports/flow-port.ts'
 import { type CallMeter, isLibraryCall } from '../flow/call-meters.ts'
 import { definedReply } from './defined-reply.ts'
 import { type Flow, channelOf, findFlow } from '../flow/flow.ts'
-import { ATTEMPTS_MAX } from '../flow/streams/call.ts'
+import { ATTEMPTS_MAX } from '../flow/streams/call-setup.ts'
+import { serviceId } from '../flow/streams/service-id.ts'
+import { servicesOf } from '../ports/node-services.ts'
 import { serviceRequest } from './service-request.ts'
 import { A_TEXT, SOME_HEADERS, isOneOf } from '../messaging/service-rules.ts'
 
@@ -256,24 +258,42 @@ function sendToService(
   const retries = typeof retry === 'number' ? retry : retry.count
   const { maxAttempts = Math.max(ATTEMPTS_MAX, retries + 1) } = options
   const channel = isPid ? channelOf(mailbox) : undefined
-  const call = { target, name, value, headers, timeoutMs, idempotent, maxAttempts, channel, meter }
-  const toService = serviceRequest(mailbox, flow, call, retryOf(options))
+  const { scheduler } = options
+  const service = serviceId('request', name)
+  const call = {
+    target,
+    name,
+    service,
+    value,
+    headers,
+    timeoutMs,
+    scheduler,
+    idempotent,
+    maxAttempts,
+    channel,
+    meter,
+  }
   if (!isPid) {
     checkArgument('request', 'definition.name', name, A_TEXT)
     flow.warnOfChannel('a request to oneOf', mailbox)
-    return toService
+    return serviceRequest(mailbox, flow, call, retryOf(options))
   }
-  const isHandled = (): boolean => flow.providers.handles(`request ${name}`, channel as string)
-  // The outbox refuses the own pid, with a dead letter.
-  const refused = (): Observable<Envelope> =>
-    sendToInbox(mailbox, target, name, value, options).pipe(
+  const isHandled = (): boolean => flow.providers.handles(service, channel as string)
+  // The outbox refuses the own pid with a dead letter, unless the mailbox is `withSelf`.
+  const toInbox = (inboxOptions: DefinedRequestOptions): Observable<Envelope> =>
+    sendToInbox(mailbox, target, name, value, inboxOptions).pipe(
       catchError((error: unknown) => {
         throw isClusterError(error, 'NOT_DELIVERED')
           ? unhandledError(target, name, channel, error)
           : error
       }),
     )
-  return defer(() => (isHandled() ? toService : refused()))
+  const toService = serviceRequest(mailbox, flow, call, retryOf(options), () =>
+    isHandled() ? undefined : toInbox({ ...options, retry: 0 }),
+  )
+  return defer(() =>
+    mailbox.peers.value.has(target) && !isHandled() ? toInbox(options) : toService,
+  )
 }
 
 function unhandledError(
@@ -323,11 +343,16 @@ function send(
     const all = new Observable<never>((attempt) => attempts.begin(attempt)).pipe(retryOperator)
     subscriber.add(all.subscribe({ error: (error) => subscriber.error(error) }))
   }
-  return new Observable((subscriber) => {
+  const start = (subscriber: Subscriber<Envelope>): void => {
     if (!OPERATIONS.request.hasSubscribers) return replyTo(outgoing, subscriber)
     const operation = { mailbox, envelope: outgoing, name }
     const replies = (envelope: OutgoingEnvelope): Observable<Envelope> =>
       new Observable((traced) => replyTo(envelope, traced))
     traceSubscriptions(OPERATIONS.request, operation, replies).subscribe(subscriber)
+  }
+  return new Observable((subscriber) => {
+    const late = servicesOf(mailbox)?.late
+    if (late?.isClosed === true) late.end(() => subscriber.closed || start(subscriber))
+    else start(subscriber)
   })
 }

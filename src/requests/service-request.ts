@@ -1,9 +1,18 @@
 /** Requests to `oneOf`, or to the own node. They travel as streams of one value. */
-import { type MonoTypeOperatorFunction, type Observable, catchError, defer, map, of } from 'rxjs'
+import {
+  type MonoTypeOperatorFunction,
+  type Observable,
+  type SchedulerLike,
+  catchError,
+  defer,
+  map,
+  of,
+} from 'rxjs'
 import { GRACE_MS } from '../flow/association/association.ts'
 import type { CallMeter } from '../flow/call-meters.ts'
 import type { Flow } from '../flow/flow.ts'
-import type { Attempts } from '../flow/streams/call.ts'
+import type { Attempts, History } from '../flow/streams/call-setup.ts'
+import type { ServiceId } from '../flow/streams/service-id.ts'
 import { isClusterError } from '../model/cluster-error.ts'
 import type { Envelope, ReplyError } from '../model/envelope.ts'
 import { traceCall } from '../messaging/trace-calls.ts'
@@ -11,7 +20,9 @@ import type { FlowRequest } from '../ports/flow-port.ts'
 
 /** A request, with its options. */
 export interface ServiceRequest extends FlowRequest {
+  readonly service: ServiceId
   readonly timeoutMs: number
+  readonly scheduler: SchedulerLike | undefined
   readonly idempotent: boolean
   readonly maxAttempts: number
   /** For the own pid: the channel of the handler. */
@@ -19,24 +30,39 @@ export interface ServiceRequest extends FlowRequest {
   readonly meter: CallMeter | undefined
 }
 
-/** Sends a request. @param retry applies only to errors after which another run is safe */
+/** An error that passes `retry` as a value, because another run would not be safe. */
+interface Final {
+  readonly final: Error
+}
+
+/**
+ * Sends a request.
+ *
+ * @param retry applies only to errors after which another run is safe
+ * @param unhandled for the own pid: returns the refusal of an attempt, while there is no handler
+ */
 export function serviceRequest(
   mailbox: object,
   { calls }: Flow,
   request: ServiceRequest,
-  retry: MonoTypeOperatorFunction<Envelope | Error> | undefined,
+  retry: MonoTypeOperatorFunction<Envelope | Final> | undefined,
+  unhandled?: () => Observable<Envelope> | undefined,
 ): Observable<Envelope> {
-  const { target, value, timeoutMs, idempotent, maxAttempts, channel, meter } = request
+  const { target, service, value, timeoutMs, scheduler, idempotent, maxAttempts, channel, meter } =
+    request
+  const history: History = { wasTooLate: false }
   const attempt = (shared?: Attempts): Observable<Envelope> =>
     traceCall(mailbox, request, (headers) =>
       calls.call({
         target,
-        name: `request ${request.name}`,
+        service,
         value,
         headers,
         timeoutMs,
+        scheduler,
         idempotent,
         attempts: shared ?? { left: maxAttempts },
+        history,
         decode: undefined,
         demand: 1,
         demandBytes: 1,
@@ -48,19 +74,21 @@ export function serviceRequest(
         meter,
       }),
     ) as Observable<Envelope>
-  if (retry === undefined) return attempt()
+  if (retry === undefined) return unhandled ? defer(() => unhandled() ?? attempt()) : attempt()
   return defer(() => {
     const attempts: Attempts = { left: maxAttempts }
     let tried = 0
-    return attempt(attempts).pipe(
+    const called = attempt(attempts).pipe(
       catchError((error: Error) => {
         const isNewProvider = tried < (tried = attempts.tried?.size ?? 0)
         if (mayRepeat(error, request, attempts, isNewProvider)) throw error
-        return of(error)
+        return of({ final: error })
       }),
+    )
+    return defer(() => unhandled?.() ?? called).pipe(
       retry,
       map((result) => {
-        if (result instanceof Error) throw result
+        if ('final' in result) throw result.final
         return result
       }),
     )

@@ -1,6 +1,7 @@
 /** Async handlers whose callers have left, on the memory transport. */
+import { once } from 'node:events'
 import { PassThrough } from 'node:stream'
-import { NEVER, finalize, firstValueFrom } from 'rxjs'
+import { NEVER, Subject, finalize, firstValueFrom, switchMap } from 'rxjs'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import * as rx from '../../src/index.ts'
 import { Anything, Work, see } from './cluster.ts'
@@ -96,4 +97,26 @@ it.each(['stream', 'request'])('the error of a %s whose teardown throws is repor
   await until(() => expect(handler).toHaveBeenCalled())
   call.subscription?.unsubscribe()
   await until(() => expect(failed.mock.calls).toMatchObject([[{ error }]]))
+})
+
+it('switchMap gets the one slot of a keyed handler that obeys its signal', async () => {
+  let [running, most] = [0, 0]
+  async function* feed({ msg }: rx.Envelope, { signal }: rx.HandlerContext) {
+    most = Math.max(most, ++running)
+    try {
+      yield msg
+      await once(signal, 'abort')
+    } finally {
+      running--
+    }
+  }
+  rx.serve(two, Anything, feed, { concurrency: 1 }).subscribe()
+  const queries = new Subject<string>()
+  const seen = see(queries.pipe(switchMap((query) => rx.observe(one, rx.oneOf({ key: 'a' }), Anything, query))))
+  for (const typed of [['a'], ['ab'], ['abc', 'abcd', 'abcde']]) {
+    for (const query of typed) queries.next(query)
+    await until(() => expect(seen.error ?? seen.values.at(-1)).toBe(typed.at(-1)))
+  }
+  expect(most).toBe(1)
+  seen.subscription?.unsubscribe()
 })

@@ -2,8 +2,10 @@
 import {
   EMPTY,
   NEVER,
+  type Observable,
   Subject,
   catchError,
+  concat,
   map,
   mergeMap,
   of,
@@ -12,6 +14,7 @@ import {
   retry,
   startWith,
   switchMap,
+  takeUntil,
   throwError,
   timer,
 } from 'rxjs'
@@ -207,4 +210,81 @@ it('an offer that is replaced during an outage of the bus stays known', () => {
     },
     { limits: { connect: 'lazy', idleMs: 2_000 } },
   )
+})
+
+describe('long streams', () => {
+  const FAULTS = {
+    'fails at once': () => throwError(() => new Error('down')),
+    'fails after 600 ms': () => timer(600).pipe(switchMap(() => throwError(() => new Error('down')))),
+    'fails after its first value': () => concat(of(1), throwError(() => new Error('down'))),
+    'stays silent': () => NEVER,
+  }
+  const atOnce = () => NEVER.pipe(startWith(1))
+
+  /** Node 1 opens streams at the nodes 2 to 4. Returns a function that tells where the next go. */
+  function feeds(on: On, everyMs: number, stayMs: number, feed: (pid: number) => Observable<number>) {
+    const reached: number[] = []
+    for (const pid of [2, 3, 4]) on(pid, (node) => rx.serve(node, Numbers, () => (reached.push(pid), feed(pid))))
+    return (users: number) => {
+      for (const _ of upTo(users)) {
+        on(1, (node) => rx.observe(node, rx.oneOf(), Numbers, 0).pipe(takeUntil(timer(stayMs))), everyMs)
+      }
+      return reached.splice(0)
+    }
+  }
+  const at = (pid: number, reached: number[]) => reached.filter((one) => one === pid).length
+
+  describe.each([
+    [500, 1_000],
+    [500, 3_600_000],
+    [50, 3_600_000],
+    [3_000, 60_000],
+  ])('that open every %i ms and last %i ms', (everyMs, stayMs) => {
+    it.each(Object.entries(FAULTS))('avoid a provider that %s, until it recovers', (_, fault) =>
+      cluster(
+        (on, world) => {
+          let isBroken = true
+          const open = feeds(on, everyMs, stayMs, (pid) => (pid === 4 && isBroken ? fault() : atOnce()))
+          const users = everyMs < 500 ? 400 : 150
+          expect(at(4, open(users))).toBeLessThanOrEqual(users / 10)
+          isBroken = false
+          open(30)
+          expect(world.node(1).stats().flow?.providersEjected).toBe(0)
+          expect(at(4, open(60))).toBeGreaterThanOrEqual(18)
+        },
+        { peers: 4 },
+      ),
+    )
+  })
+
+  it.each([
+    ['quiet', () => NEVER],
+    ['quiet for half of the users', () => (Math.random() < 0.5 ? NEVER : atOnce())],
+    ['quiet for a random time', () => concat(timer(-5_000 * Math.log(1 - Math.random())), NEVER)],
+  ])('that are %s everywhere eject nobody', (_, feed) =>
+    cluster(
+      (on, world) => {
+        const open = feeds(on, 200, 20_000, feed)
+        const reached = upTo(30).flatMap(() => {
+          expect(world.node(1).stats().flow?.providersEjected ?? 0).toBe(0)
+          return open(10)
+        })
+        for (const pid of [2, 3, 4]) expect(at(pid, reached)).toBeGreaterThan(85)
+      },
+      { peers: 4 },
+    ),
+  )
+
+  it('reach a provider that has recovered, if the others are full', () =>
+    cluster((on, world) => {
+      let isBroken = true
+      on(2, (node) => rx.serve(node, Numbers, atOnce, { concurrency: 12 }))
+      on(3, (node) => rx.serve(node, Numbers, () => (isBroken ? FAULTS['fails at once']() : atOnce())))
+      const open = (timeoutMs = 400) => on(1, (node) => rx.observe(node, rx.oneOf(), Numbers, 0, { timeoutMs }), 500)
+      upTo(24).forEach(() => open())
+      expect(world.node(1).stats().flow?.providersEjected).toBe(1)
+      isBroken = false
+      world.run(10_000)
+      expect([open().values, open().values]).toEqual([[1], [1]])
+    }))
 })

@@ -2,6 +2,7 @@ import { timer } from 'rxjs'
 import { expect, it } from 'vitest'
 import { flowOf } from '../../src/flow/flow.ts'
 import { DEFAULT_BUFFERING } from '../../src/flow/streams/served-stream.ts'
+import { serviceId } from '../../src/flow/streams/service-id.ts'
 import { observe, synced } from '../../src/index.ts'
 import { Numbers, cluster } from './cluster.ts'
 
@@ -12,8 +13,7 @@ it.each([
   cluster((on, world) => {
     on(2, (node) =>
       flowOf('test', node).providers.provide({
-        name: 'stream numbers',
-        isRequest: false,
+        id: serviceId('stream', 'numbers'),
         offer: true,
         defersAccept: true,
         slots: { concurrency: 1, running: 0 },

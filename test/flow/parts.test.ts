@@ -94,7 +94,7 @@ it('each deadline that is not cancelled fires once, at its time', () => {
     const fired = calls.map(() => [] as number[])
     for (const [at, { startMs, delayMs: ms, endsMs }] of calls.entries()) {
       scheduler.schedule(() => {
-        const deadline = deadlines.after(ms, () => fired[at]!.push(scheduler.now()))
+        const deadline = deadlines.after(scheduler, ms, () => fired[at]!.push(scheduler.now()))
         if (endsMs !== null) scheduler.schedule(() => deadline.unsubscribe(), endsMs + 0.5)
       }, startMs)
     }
@@ -110,7 +110,7 @@ it('each deadline that is not cancelled fires once, at its time', () => {
 it('calls that end in time share one timer, which closing cancels', () => {
   const scheduler = new VirtualTimeScheduler()
   const deadlines = new Deadlines(scheduler)
-  for (let at = 0; at < 100; at++) deadlines.after(5_000, () => undefined).unsubscribe()
+  for (let at = 0; at < 100; at++) deadlines.after(scheduler, 5_000, () => undefined).unsubscribe()
   expect(scheduler.actions).toHaveLength(1)
   deadlines.close()
   expect(scheduler.actions).toHaveLength(0)
@@ -119,10 +119,11 @@ it('calls that end in time share one timer, which closing cancels', () => {
 it('a deadline that throws does not cancel the later ones', () => {
   const timers: (() => void)[] = []
   const schedule = (work: () => void) => (timers.push(work), new Subscription())
-  const deadlines = new Deadlines({ now: () => 0, schedule } as SchedulerLike)
+  const scheduler = { now: () => 0, schedule } as SchedulerLike
+  const deadlines = new Deadlines(scheduler)
   const later = vi.fn()
-  deadlines.after(1, () => JSON.parse('{'))
-  deadlines.after(2, later)
+  deadlines.after(scheduler, 1, () => JSON.parse('{'))
+  deadlines.after(scheduler, 1, later)
   expect(timers[0]).toThrow(SyntaxError)
   timers[1]!()
   expect(later).toHaveBeenCalledOnce()

@@ -17,7 +17,10 @@ import {
 
 /** The types of messages, each with the fields that follow it. */
 export const MESSAGE = {
-  /** id, limit, byteLimit, service, graceMs, headers, within a node: channel; the request */
+  /**
+   * id, limit, byteLimit, service, graceMs, headers, within a node: channel, and if it may be shed:
+   * the milliseconds that are left, 1 for a retry; the request
+   */
   open: 0,
   /** id, limit, byteLimit: totals since the stream began */
   demand: 1,
@@ -27,7 +30,7 @@ export const MESSAGE = {
   values: 3,
   /** id, count, and for a failure: code, message; the rest of the error as its value */
   end: 4,
-  /** id, code, message, whether to `wait`: the handler has not run */
+  /** id, code, message, whether to `wait`, whether it was shed: the handler has not run */
   refuse: 5,
   /** id, message: the provider has lost the subscriber */
   abort: 6,

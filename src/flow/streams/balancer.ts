@@ -1,58 +1,12 @@
 /** Chooses among the providers of one service. */
-import { RingQueue } from '../../base/ring-queue.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { Environment } from '../../ports/environment.ts'
 import type { DirectoryRecord } from '../directory/record.ts'
+import { CallResults } from './call-results.ts'
+import type { CallSetup } from './call-setup.ts'
 import { ownerOfKey } from './key-owner.ts'
-import { type CallResult, Outliers, Reputation } from './outliers.ts'
-
-/** A provider that fails at once would otherwise always have the fewest pending calls. */
-export const PENALTY_MS = 100
-
-/** One provider, as one caller sees it. */
-export class Offer {
-  readonly record: DirectoryRecord
-  readonly pid: Pid
-  readonly concurrency: number
-  readonly reputation = new Reputation()
-  pending = 0
-  /** Whether it has just refused a call without offering a turn: it is draining, for one. */
-  isRefusing = false
-  /** Whether it has refused a call for lack of a slot, so that further calls ask for turns. */
-  isFull = false
-  /** The turns that were asked for and have not come, and those that have and are unused. */
-  askedTurns = 0
-  turns = 0
-  /** Why it has refused a call last. */
-  refusal: string | undefined
-  /** When it was chosen last, as a count of choices. Zero or less before the first. */
-  order: number
-  readonly #failedAtMs = new RingQueue<number>()
-
-  constructor(record: DirectoryRecord, order: number) {
-    this.record = record
-    this.pid = record.owner.pid
-    this.concurrency = Number(record.key)
-    this.order = order
-  }
-
-  get hasFreeSlot(): boolean {
-    if (this.isRefusing || this.pending >= this.concurrency) return false
-    return this.turns > 0 || !(this.isFull || this.askedTurns > 0)
-  }
-
-  failed(nowMs: number): void {
-    this.load(nowMs)
-    this.#failedAtMs.push(nowMs)
-  }
-
-  /** Returns the pending calls, and those that have failed within `PENALTY_MS`. */
-  load(nowMs: number): number {
-    const failed = this.#failedAtMs
-    while ((failed.at(0) ?? Infinity) <= nowMs - PENALTY_MS) failed.shift()
-    return this.pending + failed.length
-  }
-}
+import { Offer } from './offer.ts'
+import { Outliers } from './outliers.ts'
 
 /** Whether a provider can be asked now (`ready`), only later (`full`), or not at all (`away`). */
 export type Availability = (offer: Offer) => 'ready' | 'full' | 'away'
@@ -61,6 +15,7 @@ export type Availability = (offer: Offer) => 'ready' | 'full' | 'away'
 export class Balancer {
   readonly offers = new Map<Pid, Offer>()
   readonly #outliers = new Outliers()
+  readonly results: CallResults = new CallResults(this.offers, this.#outliers)
   readonly #environment: Pick<Environment, 'random'>
   #lastOrder = 0
 
@@ -94,11 +49,11 @@ export class Balancer {
 
   /**
    * Chooses the offer with the least load; ties rotate. A slow provider gets the calls for which the
-   * others have no room, and a failing one gets calls only if no other is reachable.
-   *
-   * @param tried providers that get the call only if no other is free
+   * others have no room, and a failing one gets calls only if no other is reachable. One that the
+   * call has tried gets it only if no other is free.
    */
-  choose(availability: Availability, nowMs: number, tried?: ReadonlySet<Pid>): Offer | undefined {
+  choose(availability: Availability, nowMs: number, setup: CallSetup): Offer | undefined {
+    this.results.judgeOpenStreams(nowMs)
     let best: Offer | undefined
     let [bestRank, bestLoad] = [Infinity, Infinity]
     let hasWorking = false
@@ -106,23 +61,25 @@ export class Balancer {
       const state = availability(offer)
       if (state !== 'away' && offer.reputation.ejectedAs !== 'failing') hasWorking = true
       if (state !== 'ready' || !offer.hasFreeSlot) continue
-      const rank = this.#rankOf(offer, nowMs, tried)
+      const rank = this.#rankOf(offer, nowMs, setup)
       const load = this.#loadOf(offer, nowMs)
       if (best && (rank - bestRank || load - bestLoad || offer.order - best.order) >= 0) continue
       ;[best, bestRank, bestLoad] = [offer, rank, load]
     }
-    if (best === undefined || (bestRank === RANK.failing && hasWorking)) return undefined
+    if (best === undefined) return undefined
+    // While the others are full, no calls pass that would earn it a probe.
+    const isProbe =
+      bestRank === RANK.probe || this.#outliers.isProbeDue(best.reputation, nowMs, true)
+    if (
+      bestRank === RANK.failing &&
+      hasWorking &&
+      (!isProbe || setup.attempts.tried?.has(best.pid))
+    )
+      return undefined
     best.order = ++this.#lastOrder
     if (best.turns > 0) best.turns--
-    this.#outliers.started(best.reputation, nowMs)
+    this.#outliers.started(best.reputation, nowMs, isProbe)
     return best
-  }
-
-  /** Notes the result of a call that `choose` has placed. */
-  ended(offer: Offer, result: CallResult): void {
-    if (this.offers.get(offer.pid) !== offer) return
-    if (this.offers.size === 1) this.#outliers.restore(offer.reputation)
-    else this.#outliers.ended(offer.reputation, result, this.offers.size)
   }
 
   /**
@@ -135,13 +92,23 @@ export class Balancer {
     return draw * this.offers.size < 1 ? offer.pending - draw : offer.load(nowMs) + draw
   }
 
-  #rankOf({ reputation, turns, pid }: Offer, nowMs: number, tried?: ReadonlySet<Pid>): number {
-    const { ejectedAs } = reputation
-    if (tried?.has(pid) === true) return ejectedAs === 'failing' ? RANK.failing : RANK.tried
-    if (ejectedAs === undefined) return turns > 0 ? RANK.turn : RANK.usual
-    return this.#outliers.isProbeDue(reputation, nowMs) ? RANK.probe : RANK[ejectedAs]
+  #rankOf({ reputation, turns, pid, order }: Offer, nowMs: number, setup: CallSetup): number {
+    const { ejectedAs, failing, slow } = reputation
+    const isStream = setup.service.kind === 'stream'
+    if (setup.attempts.tried?.has(pid) === true)
+      return ejectedAs === 'failing' ? RANK.failing : RANK.tried
+    if (ejectedAs !== undefined) {
+      // Streams may be so rare that a probe every few seconds would be a large share of them.
+      const isOften = !isStream || setup.policy !== undefined
+      return this.#outliers.isProbeDue(reputation, nowMs, isOften) ? RANK.probe : RANK[ejectedAs]
+    }
+    if (turns > 0) return RANK.turn
+    // Beside long streams, a provider that loses its own always has the fewest. It would get all
+    // new ones, and leave none to compare it with.
+    const isSuspect = isStream && (failing ?? slow) !== undefined
+    return isSuspect && this.#lastOrder - order < this.offers.size - 1 ? RANK.suspect : RANK.usual
   }
 }
 
 /** The lowest is chosen first. */
-const RANK = { probe: 0, turn: 1, usual: 2, slow: 3, tried: 4, failing: 5 } as const
+const RANK = { probe: 0, turn: 1, usual: 2, suspect: 3, slow: 4, tried: 5, failing: 6 } as const

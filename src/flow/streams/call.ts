@@ -1,10 +1,8 @@
 /** The subscriber's end of one stream: emits its values, and renews the demand. */
-import type { Subscriber, Unsubscribable } from 'rxjs'
+import type { SchedulerLike, Subscriber, Unsubscribable } from 'rxjs'
 import { ClusterError } from '../../model/cluster-error.ts'
-import type { Pid } from '../../model/pid.ts'
 import type { Decode } from '../../messaging/decode-with.ts'
-import type { EncodedMessage } from '../../ports/codec.ts'
-import type { FlowRequest } from '../../ports/flow-port.ts'
+import { type EncodedMessage, NotDecodableError } from '../../ports/codec.ts'
 import {
   ANY_CONTEXT,
   type Context,
@@ -14,57 +12,13 @@ import {
 import type { Association } from '../association/association.ts'
 import { type Bytes, type CellCodec, CellQueue } from '../association/cells.ts'
 import { MESSAGE, tryDecode } from '../association/packet.ts'
-import type { CallMeter } from '../call-meters.ts'
 import type { Pace, PacedQueue } from '../pace.ts'
-import type { Offer } from './balancer.ts'
+import type { Placement } from './call-results.ts'
+import type { CallSetup } from './call-setup.ts'
+import type { Deadlines } from './deadlines.ts'
+import { valvesOf } from './relay.ts'
+import { quoteService } from './service-id.ts'
 import type { OpenValve } from './valve.ts'
-
-/** How often an idempotent call may be started, unless it says otherwise. */
-export const ATTEMPTS_MAX = 3
-
-/** Formats a service's name for a message: `stream ticks` becomes `stream "ticks"`. */
-export function quoteService(name: string): string {
-  return name.replace(/^(stream|request) (.*)$/s, '$1 "$2"')
-}
-
-/** What the attempts of one call share, also across the retries of `request`. */
-export interface Attempts {
-  /** How often it may still be started. */
-  left: number
-  /** The providers at which it has failed. */
-  tried?: Set<Pid>
-}
-
-/** A call, as the application has described it. */
-export interface CallSetup extends FlowRequest {
-  readonly timeoutMs: number
-  readonly idempotent: boolean
-  readonly attempts: Attempts
-  /** Undefined for a request, which emits its one value as an envelope. */
-  readonly decode: Decode<unknown> | undefined
-  readonly demand: number
-  readonly demandBytes: number
-  readonly graceMs: number
-  readonly valve: OpenValve | undefined
-  readonly followKey?: boolean | undefined
-  /** For a request to the own pid: the channel of its handler, or '' for the node. */
-  readonly channel?: string | undefined
-  readonly policy?: CallPolicy | undefined
-  /** A stream is counted here. Other calls have several attempts, which only note their waiting. */
-  readonly meter: CallMeter | undefined
-}
-
-/** How the calls of a protocol on top of streams differ from those of `observe`. */
-export interface CallPolicy {
-  /** Whether an accepted stream outlasts `graceMs` while its provider is connected but busy. */
-  readonly waitsIfBusy: boolean
-  /** Whether `timeoutMs` limits only the search for a provider. */
-  readonly outlastsTimeout: boolean
-  /** Whether the subscriber relies on the context of its subscription. */
-  readonly needsContext: boolean
-  /** Returns whether an encoded value reports an error of the handler. */
-  isFailure(cell: Bytes): boolean
-}
 
 /** What the calls of a node share. */
 export interface CallParts {
@@ -72,36 +26,51 @@ export interface CallParts {
   readonly pace: Pace
   /** The calls that wait for time to emit. Many go in one task, so that what they send is batched. */
   readonly deferred: PacedQueue
+  readonly scheduler: SchedulerLike
+  readonly deadlines: Deadlines
+  readonly onTimeout: (call: Call) => void
 }
+
+/**
+ * - `waiting`: no provider has it.
+ * - `sent`: a provider has it, and has not accepted it. A refusal or a loss makes it wait again.
+ * - `running`: the stream is accepted, so its timeout is over. A request skips this state.
+ * - `ended`: nothing more will arrive, although values may still wait to be emitted.
+ */
+type CallState = 'waiting' | 'sent' | 'running' | 'ended'
 
 /** It may be offered to several providers, one after another, until one has sent a value. */
 export class Call {
   readonly setup: CallSetup
   readonly subscriber: Subscriber<unknown>
+  /** Whether it repeats a call that was shed or has timed out. */
+  readonly isRetry: boolean
+  /** The async context of the subscription. A packet or a valve may have that of another caller. */
+  readonly context: Context
   /** Dropped with the first value. */
   request: EncodedMessage | undefined
   /** The provider that has it now, and its id there. */
   association: Association | undefined
   id = 0
-  /** For `oneOf`: the chosen offer, when it was chosen, and when its first value came. */
-  offer: Offer | undefined
-  startMs = 0
-  answeredMs: number | undefined
-  stopFollowing: (() => void) | undefined
-  /** Set until a provider has accepted a stream, or answered a request. */
-  timer: Unsubscribable | undefined
+  /** For `oneOf`: the chosen offer. Only the router sets it. */
+  placement: Placement | undefined
   /** Why an earlier provider, which may have run it, is gone. */
   loss: ClusterError | undefined
   received = 0
   /** Whether a value was a failure, by the policy. */
   hasFailed = false
-  /** The error that its subscriber has got, or `null` after completion. */
-  ending: ClusterError | null | undefined
-  /** Of the subscription. A packet or a valve may have the `AsyncLocalStorage` of another caller. */
-  readonly context: Context
+  /** What its subscriber has been told. */
+  outcome: 'cancelled' | 'succeeded' | ClusterError = 'cancelled'
   readonly #parts: CallParts
+  readonly #isRequest: boolean
+  #state: CallState = 'waiting'
+  #timer: Unsubscribable | undefined
+  #timerStartMs = 0
+  /** The last provider that has had it. */
   #provider: Association | undefined
   #backlog: CellQueue | undefined
+  /** Those of a stream, from its first value on: its own, and that of a relay. */
+  #valves: readonly OpenValve[] | undefined
   /** The first bytes of a value that comes in parts. */
   #pieces: { readonly all: Uint8Array[]; bytes: number } | undefined
   #receivedBytes = 0
@@ -109,10 +78,10 @@ export class Call {
   #consumedBytes = 0
   #limit: number
   #byteLimit: number
-  #end: { readonly error: ClusterError | undefined } | undefined
+  /** Why it has ended, unless it has completed. */
+  #error: ClusterError | undefined
   /** Whether it is emitting, or waits for time to do so. */
   #isBusy = false
-  #isWaiting = false
   /** The argument of `#emitCell`, which saves a closure per value. */
   #cell: Bytes | undefined
 
@@ -126,32 +95,95 @@ export class Call {
     this.subscriber = subscriber
     this.request = request
     this.#parts = parts
+    this.#isRequest = setup.service.kind === 'request'
     this.context = contextOf(setup)
     this.#limit = setup.demand
     this.#byteLimit = setup.demandBytes
-    if (setup.valve !== undefined) subscriber.add(() => setup.valve?.waiting.delete(this.#onValve))
+    this.isRetry = setup.history?.wasTooLate === true
+    if (setup.history !== undefined) setup.history.wasTooLate = false
+    setup.meter?.wait(1)
   }
 
-  /** Notes whether it waits for a provider. */
-  setWaiting(isWaiting: boolean): void {
-    if (isWaiting !== this.#isWaiting) this.setup.meter?.wait(isWaiting ? 1 : -1)
-    this.#isWaiting = isWaiting
+  get state(): CallState {
+    return this.#state
+  }
+
+  get wasSent(): boolean {
+    return this.#provider !== undefined
+  }
+
+  /** Whether it may be refused for lack of time. A call by pid is always delivered. */
+  get isSheddable(): boolean {
+    const { target, timeoutMs, policy } = this.setup
+    return typeof target !== 'number' && timeoutMs < Infinity && policy?.isSheddable !== false
+  }
+
+  /** How much of its timeout has passed. */
+  get waitedMs(): number {
+    return this.#scheduler.now() - this.#timerStartMs
+  }
+
+  /** Waits for a provider. A timeout that is running goes on. */
+  wait(): void {
+    this.#enter('waiting')
+    if (this.#timer !== undefined) return
+    const { deadlines, onTimeout } = this.#parts
+    this.#timerStartMs = this.#scheduler.now()
+    this.#timer = deadlines.after(this.#scheduler, this.setup.timeoutMs, () => onTimeout(this))
+  }
+
+  /** If it has to wait again, it gets its whole timeout. */
+  stopTimeout(): void {
+    this.#timer?.unsubscribe()
+    this.#timer = undefined
+  }
+
+  open(association: Association, id: number): void {
+    this.#enter('sent')
+    const { service, demand, demandBytes, graceMs, headers, channel, policy, timeoutMs } =
+      this.setup
+    const fields = [MESSAGE.open, id, demand, demandBytes, service.wire, graceMs, headers]
+    this.association = this.#provider = association
+    this.id = id
+    this.#pieces = undefined
+    // The timeout of a plain stream ends when its provider reads `open`.
+    if (this.isSheddable && (this.#isRequest || policy !== undefined)) {
+      const leftMs = Math.max(0, timeoutMs - this.waitedMs)
+      const travelMs = Math.min(association.window.roundTripMs, leftMs / 4)
+      fields.push(undefined, Math.round(leftMs - travelMs), Number(this.isRetry))
+    } else if (channel !== undefined) fields.push(channel)
+    association.send(fields, this.request)
+  }
+
+  accept(): void {
+    this.#enter('running')
+    this.stopTimeout()
+  }
+
+  /** Ends the stream after the values that have arrived. */
+  end(error?: ClusterError): void {
+    this.#error = error
+    this.leave()
+    const { history } = this.setup
+    if (
+      history !== undefined &&
+      (error?.code === 'OVERLOADED' || error?.code === 'REQUEST_TIMEOUT')
+    ) {
+      history.wasTooLate = true
+    }
+    this.#drain(this.received === 0 || this.#isRequest)
+  }
+
+  /** Ends without telling the subscriber. */
+  leave(): void {
+    this.#enter('ended')
+    this.stopTimeout()
   }
 
   /** Gives the subscriber an error at once. */
   fail(error: ClusterError): void {
-    this.ending = error
+    this.outcome = error
     this.subscriber.error(error)
-  }
-
-  open(association: Association, id: number): void {
-    this.setWaiting(false)
-    const { name, demand, demandBytes, graceMs, headers, channel } = this.setup
-    const fields = [MESSAGE.open, id, demand, demandBytes, name, graceMs, headers]
-    this.association = this.#provider = association
-    this.id = id
-    this.#pieces = undefined
-    association.send(channel === undefined ? fields : [...fields, channel], this.request)
   }
 
   /** Collects a value that comes in parts. @returns all its bytes so far */
@@ -172,6 +204,7 @@ export class Call {
     // The demand that these values renew cannot have reached their sender.
     const [limit, byteLimit] = [this.#limit, this.#byteLimit]
     const { pace } = this.#parts
+    if (cells.length > 0 && !this.#isRequest) this.#valves ??= this.#findValves()
     const wasBusy = this.#isBusy
     const isFree = !wasBusy && cells.length > 0 && this.#mayEmit && !this.#backlog?.length
     let isDirect = isFree && pace.begin()
@@ -186,7 +219,7 @@ export class Call {
       isDirect &&= this.#mayEmit
       if (isDirect) isDirect = this.#emit(cell)
       // A reply waits only for the end of its packet.
-      else if (this.setup.decode === undefined) (this.#backlog ??= new CellQueue()).share(cell)
+      else if (this.#isRequest) (this.#backlog ??= new CellQueue()).share(cell)
       else (this.#backlog ??= new CellQueue()).push(cell)
     }
     this.#isBusy = wasBusy
@@ -194,24 +227,39 @@ export class Call {
     return isWithinDemand
   }
 
-  /** Ends the stream after the values that have arrived. */
-  end(error?: ClusterError): void {
-    this.#end = { error }
-    this.setWaiting(false)
-    this.timer?.unsubscribe()
-    this.#drain(this.received === 0 || this.setup.decode === undefined)
-  }
-
   /** Returns the error for a provider that breaks the protocol or the schema. */
   invalid(problem: string, issues?: readonly string[]): ClusterError {
-    const message = `${quoteService(this.setup.name)} on peer ${this.#provider?.pid} ${problem}`
+    const message = `${quoteService(this.setup.service)} on peer ${this.#provider?.pid} ${problem}`
     return new ClusterError('REPLY_INVALID', message, { issues })
+  }
+
+  get #scheduler(): SchedulerLike {
+    return this.setup.scheduler ?? this.#parts.scheduler
+  }
+
+  #enter(state: CallState): void {
+    const wasWaiting = this.#state === 'waiting'
+    if (wasWaiting !== (state === 'waiting')) this.setup.meter?.wait(wasWaiting ? -1 : 1)
+    this.#state = state
   }
 
   /** A reply waits for the end, which is in the same packet: unsubscribing would send `cancel`. */
   get #mayEmit(): boolean {
-    const { decode, valve } = this.setup
-    return decode === undefined ? this.#end !== undefined : valve?.isPaused !== true
+    return this.#isRequest ? this.#state === 'ended' : this.#closedValve === undefined
+  }
+
+  get #closedValve(): OpenValve | undefined {
+    if (this.#valves !== undefined)
+      for (const valve of this.#valves) if (valve.isPaused) return valve
+    return undefined
+  }
+
+  #findValves(): readonly OpenValve[] {
+    // A protocol on top of streams relays nothing.
+    if (this.setup.policy !== undefined) return []
+    const valves = valvesOf(this.subscriber, this.setup.valve)
+    for (const { waiting } of valves) this.subscriber.add(() => waiting.delete(this.#onValve))
+    return valves
   }
 
   readonly #onValve = (): void => this.#drain(false)
@@ -219,10 +267,9 @@ export class Call {
   /** @param isNew false if it goes on with what it was doing, which need not queue behind others */
   #drain(isNew: boolean): void {
     if (this.#isBusy || this.subscriber.closed) return
-    const { valve } = this.setup
     if (!this.#backlog?.length) {
-      if (this.#end === undefined) return
-    } else if (!this.#mayEmit) return void valve?.waiting.add(this.#onValve)
+      if (this.#state !== 'ended') return
+    } else if (!this.#mayEmit) return void this.#closedValve?.waiting.add(this.#onValve)
     const { pace, deferred } = this.#parts
     if (isNew ? pace.begin() : !pace.isOver) return this.#emitRest()
     this.#isBusy = true
@@ -231,7 +278,7 @@ export class Call {
       return true
     }
     // The reader behind a valve works in microtasks, which only a task of its own leaves time for.
-    if (valve === undefined) deferred.push(resume)
+    if (!this.#valves?.length) deferred.push(resume)
     else pace.defer(resume)
   }
 
@@ -243,9 +290,9 @@ export class Call {
     }
     this.#isBusy = false
     if (this.#backlog?.length) return this.#drain(false)
-    if (this.#end === undefined || subscriber.closed) return
-    const { error } = this.#end
-    this.ending = null
+    if (this.#state !== 'ended' || subscriber.closed) return
+    const error = this.#error
+    this.outcome = 'succeeded'
     this.context.runInAsyncScope(() => (error ? this.fail(error) : subscriber.complete()))
     this.#parts.pace.spend()
   }
@@ -263,14 +310,14 @@ export class Call {
     const cell = this.#cell as Bytes
     if (subscriber.closed) return
     const msg = tryDecode(this.#parts.codec, cell)
-    if (msg instanceof Error) {
+    if (msg instanceof NotDecodableError) {
       return this.fail(this.invalid(`sent an undecodable value: ${msg.message}`))
     }
-    if (this.setup.decode === undefined) {
+    if (this.#isRequest) {
       const { pid, incarnation } = this.#provider as Association
       return subscriber.next({ pid, incarnation, msgId: this.id, re: this.id, msg })
     }
-    const decoded = this.setup.decode(msg)
+    const decoded = (this.setup.decode as Decode<unknown>)(msg)
     if (!('value' in decoded)) {
       const { issues } = decoded
       this.hasFailed = true
@@ -294,7 +341,7 @@ export class Call {
   }
 }
 
-function contextOf({ decode, policy }: CallSetup): Context {
+function contextOf({ service, policy }: CallSetup): Context {
   if (policy?.needsContext === false) return ANY_CONTEXT
-  return decode === undefined ? contextForOneRun() : currentContext()
+  return service.kind === 'request' ? contextForOneRun() : currentContext()
 }

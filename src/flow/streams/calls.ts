@@ -1,13 +1,12 @@
 /** The calls of a node: sends them, reads the answers, and moves them on when a provider is lost. */
-import { Observable, type Subscriber, type Unsubscribable } from 'rxjs'
+import { Observable, type Unsubscribable } from 'rxjs'
 import { ChurnMap, ChurnSet } from '../../base/churn-map.ts'
 import { countIn } from '../../base/count-in.ts'
 import { isCount, isObject } from '../../base/fields.ts'
-import { ClusterError } from '../../model/cluster-error.ts'
+import { ClusterError, type ErrorCode } from '../../model/cluster-error.ts'
 import { toReplyError } from '../../model/envelope.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { EncodedMessage } from '../../ports/codec.ts'
-import { runTask } from '../../ports/environment.ts'
 import {
   type Association,
   type Feature,
@@ -22,18 +21,19 @@ import { MESSAGE, type Message, tryDecode } from '../association/packet.ts'
 import type { FlowCounters } from '../counters.ts'
 import type { Directory } from '../directory/directory.ts'
 import { PacedQueue } from '../pace.ts'
-import { Call, type CallParts, type CallSetup, quoteService } from './call.ts'
+import type { Outcome } from './call-results.ts'
+import { Call, type CallParts } from './call.ts'
+import type { CallSetup } from './call-setup.ts'
 import { Deadlines } from './deadlines.ts'
 import { remoteError } from './handler-error.ts'
 import { type Providers, streamsMaxOf } from './providers.ts'
-import { type CallSender, type Outcome, Router, notSent } from './router.ts'
+import { type CallSender, Router, notSent } from './router.ts'
+import { quoteService } from './service-id.ts'
 import { closedForGood } from '../../model/closed-error.ts'
 
 const { values: VALUES, part: PART, end: END, refuse: REFUSE, abort: ABORT } = MESSAGE
 const ANSWERS = new Set<unknown>([VALUES, PART, END, REFUSE, ABORT])
 const PROBE_MS = 500
-/** More calls than this after the close come from a loop, which must not overflow the stack. */
-const LATE_CALLS_MAX = 100
 
 /** The calls that one provider has. */
 interface Sent {
@@ -55,7 +55,6 @@ export class Calls implements Feature, CallSender {
   #probeTimer: Unsubscribable | undefined
   #lastId = 0
   #isClosed = false
-  #lateCalls = 0
 
   constructor(mesh: Mesh, directory: Directory, providers: Providers, counters: FlowCounters) {
     this.#mesh = mesh
@@ -75,23 +74,22 @@ export class Calls implements Feature, CallSender {
         : this.#mesh.codec.tryEncode(setup.value, this.#mesh.limits)
       if (request === undefined || 'reason' in request) {
         const error = request
-          ? notSent(quoteService(setup.name), request.reason, request.detail)
+          ? notSent(quoteService(setup.service), request.reason, request.detail)
           : this.#closedError()
         meter?.fail(startMs, error)
-        return request ? subscriber.error(error) : this.#refuseLate(subscriber, error)
+        return request
+          ? subscriber.error(error)
+          : this.#mesh.late.end(() => subscriber.error(error))
       }
-      const { codec, pace } = this.#mesh
-      this.#parts ??= { codec, pace, deferred: new PacedQueue(pace) }
-      const call = new Call(setup, subscriber, request, this.#parts)
+      const call = new Call(setup, subscriber, request, (this.#parts ??= this.#createParts()))
       this.#counters.streamsObserved = this.#all.add(call).size
       subscriber.add(() => {
         this.#all.delete(call)
         this.#counters.streamsObserved = this.#all.size
-        call.timer?.unsubscribe()
-        call.setWaiting(false)
-        if (call.ending === undefined) meter?.cancel(startMs)
-        else if (call.ending === null) meter?.succeed(startMs)
-        else meter?.fail(startMs, call.ending)
+        call.leave()
+        if (call.outcome === 'cancelled') meter?.cancel(startMs)
+        else if (call.outcome === 'succeeded') meter?.succeed(startMs)
+        else meter?.fail(startMs, call.outcome)
         this.#cancel(call, call.hasFailed ? 'failed' : call.received > 0 ? 'done' : 'cancelled')
       })
       if (!subscriber.closed) this.#route(call)
@@ -117,32 +115,37 @@ export class Calls implements Feature, CallSender {
   }
 
   send(call: Call, association: Association): void {
-    const { name, graceMs } = call.setup
+    const { service, graceMs } = call.setup
     const excess = excessOf(call.request as EncodedMessage, association.carrier.limits)
-    if (excess !== undefined) return call.end(notSent(name, excess.reason, excess.detail))
-    if (!this.hasRoom(association, name)) {
+    if (excess !== undefined)
+      return call.end(notSent(quoteService(service), excess.reason, excess.detail))
+    if (!this.hasRoom(association, service.wire)) {
       const problem =
         association.controlBytes >= PEER_BYTES_MAX
           ? `${PEER_BYTES_MAX} bytes of requests are already waiting to be sent to peer ` +
             `${association.pid}`
-          : `too many open calls to ${quoteService(name)} on peer ${association.pid} ` +
+          : `too many open calls to ${quoteService(service)} on peer ${association.pid} ` +
             `(the limit is ${streamsMaxOf(this.#mesh.limits)}): raise maxStreams on both nodes`
       return call.end(new ClusterError('OVERLOADED', problem))
     }
     const { calls, counts } = this.#sent.get(association) as Sent
     calls.set(++this.#lastId, call)
-    countIn(counts, name, 1)
+    countIn(counts, service.wire, 1)
     call.open(association, this.#lastId)
     if (graceMs === 0 && this.#mesh.isOnDemand) this.#scheduleProbe()
   }
 
   moved(call: Call, owner: Pid): void {
-    const service = quoteService(call.setup.name)
+    const service = quoteService(call.setup.service)
     const message =
       `node ${owner} has taken over the key that this call to ${service} follows: ` +
       'subscribe again'
     this.#cancel(call, 'cancelled')
     this.#fail(call, new ClusterError('KEY_MOVED', message))
+  }
+
+  shed(call: Call, message: string): void {
+    this.#fail(call, withoutStack('OVERLOADED', message))
   }
 
   opened(association: Association): void {
@@ -179,7 +182,7 @@ export class Calls implements Feature, CallSender {
     let nextMs = Infinity
     for (const call of this.#sent.get(association)?.calls.values() ?? []) {
       const { graceMs, policy } = call.setup
-      const waitsIfBusy = call.timer !== undefined || policy?.waitsIfBusy === true
+      const waitsIfBusy = call.state === 'sent' || policy?.waitsIfBusy === true
       const untilMs = patienceMs(association, awayMs, graceMs, waitsIfBusy)
       if (untilMs > awayMs) nextMs = Math.min(nextMs, untilMs)
       else this.#onLost(call, describeAbsence(association.pid, awayMs), true)
@@ -195,14 +198,22 @@ export class Calls implements Feature, CallSender {
     this.#sent.delete(association)
   }
 
-  #refuseLate(subscriber: Subscriber<unknown>, error: ClusterError): void {
-    const { environment, pid } = this.#mesh
-    const fail = (): void => subscriber.error(error)
-    if (++this.#lateCalls <= LATE_CALLS_MAX) return fail()
-    runTask(environment, fail)
-    if (this.#lateCalls > LATE_CALLS_MAX + 1) return
-    const advice = 'use retryBackoff instead of retry, or end the loop with takeUntil(node.closed)'
-    environment.warn?.(`node ${pid} is closed, but new calls are still being made on it: ${advice}`)
+  *idleCounters(): Iterable<readonly [string, number]> {
+    if (this.#all.size > 0) return
+    for (const [{ pid }, { counts }] of this.#sent) yield [`services called at ${pid}`, counts.size]
+    yield* this.router.idleCounters()
+  }
+
+  #createParts(): CallParts {
+    const { codec, pace, environment } = this.#mesh
+    return {
+      codec,
+      pace,
+      deferred: new PacedQueue(pace),
+      scheduler: environment.scheduler,
+      deadlines: this.#deadlines,
+      onTimeout: (call) => this.#onTimeout(call),
+    }
   }
 
   /** A broker reveals a crash only to a sender, so calls without grace keep sending a no-op. */
@@ -219,11 +230,11 @@ export class Calls implements Feature, CallSender {
 
   /** @returns what is wrong with the message, if anything */
   #onAnswer({ pid }: Association, call: Call, { fields, values }: Message): string | undefined {
-    const [type, , first, second, third] = fields
+    const [type, , first, second, third, fourth] = fields
     if (type === VALUES && first === call.received) return this.#onValues(call, values)
     if (type === PART && values.length === 1) return this.#onPart(call, values, first === true)
     if (type === END && first === call.received && second === undefined) {
-      if (call.setup.decode === undefined && first === 0) return 'completed without a reply'
+      if (call.setup.service.kind === 'request' && first === 0) return 'completed without a reply'
       if (call.hasFailed) call.setup.meter?.onFailedAnswer(pid, call.id, undefined)
       this.#release(call, call.hasFailed ? 'failed' : 'done')
       call.end()
@@ -237,6 +248,9 @@ export class Calls implements Feature, CallSender {
       call.setup.meter?.onFailedAnswer(pid, call.id, error)
       this.#release(call, 'failed')
       this.#fail(call, remoteError(pid, error))
+    } else if (type === REFUSE && call.received === 0 && fourth === true) {
+      this.#release(call, 'cancelled')
+      this.shed(call, second)
     } else if (type === REFUSE && call.received === 0) {
       this.#onRefused(call, first === 'OVERLOADED' ? first : 'NOT_SERVED', second, third === true)
     } else return 'sent a malformed message'
@@ -244,13 +258,13 @@ export class Calls implements Feature, CallSender {
   }
 
   #onValues(call: Call, values: readonly Bytes[]): string | undefined {
-    const { decode, policy } = call.setup
+    const { service, policy } = call.setup
     const last = values.at(-1)
-    if (decode !== undefined) {
-      call.timer?.unsubscribe()
-      call.timer = undefined
-      if (last !== undefined) call.answeredMs ??= this.#mesh.environment.monotonicMs()
-      if (last !== undefined && policy?.isFailure(last) === true) call.hasFailed = true
+    if (last !== undefined && policy?.isFailure(last) === true) call.hasFailed = true
+    if (service.kind === 'stream') {
+      const hasAnswered = last !== undefined && call.received === 0 && !call.hasFailed
+      if (call.state === 'sent' || hasAnswered) this.router.progressed(call, hasAnswered)
+      call.accept()
     }
     this.#counters.valuesReceived += values.length
     return call.receive(values) ? undefined : 'sent more values than were requested'
@@ -275,25 +289,27 @@ export class Calls implements Feature, CallSender {
     const isFinal =
       typeof target === 'number' || (target.key !== undefined && code === 'OVERLOADED')
     this.#release(call, isFinal ? 'failed' : mayWait ? 'full' : 'refused', message)
-    if (isFinal) this.#fail(call, new ClusterError(code, message))
+    if (isFinal) this.#fail(call, withoutStack(code, message))
     else this.#route(call)
   }
 
   #onLost(call: Call, message: string, mayHaveRun: boolean): void {
-    const { name, target, idempotent, attempts } = call.setup
+    const { service, target, idempotent, attempts } = call.setup
     if (mayHaveRun) this.#noteStart(call)
     this.#cancel(call, 'failed')
     // After a value, another provider would break the order.
     const canMove = typeof target !== 'number' && call.received === 0 && (idempotent || !mayHaveRun)
     const isSpent = canMove && attempts.left <= 0
     const advice = isSpent ? '; no attempts are left (maxAttempts)' : ''
-    const error = new ClusterError('PEER_DOWN', `${quoteService(name)} failed: ${message}${advice}`)
+    const error = new ClusterError(
+      'PEER_DOWN',
+      `${quoteService(service)} failed: ${message}${advice}`,
+    )
     if (!canMove || isSpent) return this.#fail(call, error)
     if (mayHaveRun) {
       // The grace period must not have used up the time of the next provider.
       call.loss = error
-      call.timer?.unsubscribe()
-      call.timer = undefined
+      call.stopTimeout()
     }
     this.#route(call)
   }
@@ -309,8 +325,7 @@ export class Calls implements Feature, CallSender {
   }
 
   #route(call: Call): void {
-    call.timer ??= this.#deadlines.after(call.setup.timeoutMs, () => this.#onTimeout(call))
-    call.setWaiting(true)
+    call.wait()
     this.router.route(call)
   }
 
@@ -318,22 +333,18 @@ export class Calls implements Feature, CallSender {
     const { association, setup } = call
     if (association === undefined)
       return this.#fail(call, call.loss ?? this.router.timeoutError(call))
-    if (setup.policy?.outlastsTimeout === true) {
-      // If it is refused after all, it has its time again.
-      call.timer = undefined
-      return
-    }
+    if (setup.policy?.outlastsTimeout === true) return call.stopTimeout()
     const { pid, carrier } = association
     if (carrier.isAway) {
       const state = carrier.isBusy ? 'is connected, but blocked or frozen' : 'is unreachable'
       const problem = `peer ${pid} did not answer within ${setup.timeoutMs} ms and ${state}`
       return this.#onLost(call, problem, true)
     }
-    const service = quoteService(setup.name)
+    const service = quoteService(setup.service)
     const message = `peer ${pid} did not answer ${service} within ${setup.timeoutMs} ms`
     this.#noteStart(call)
-    this.#cancel(call, 'failed')
-    this.#fail(call, new ClusterError('REQUEST_TIMEOUT', message))
+    this.#cancel(call, 'timed-out')
+    this.#fail(call, withoutStack('REQUEST_TIMEOUT', message))
   }
 
   #fail(call: Call, error: ClusterError): void {
@@ -350,12 +361,23 @@ export class Calls implements Feature, CallSender {
 
   #release(call: Call, outcome: Outcome, refusal?: string): void {
     const sent = call.association && this.#sent.get(call.association)
-    if (sent?.calls.delete(call.id) === true) countIn(sent.counts, call.setup.name, -1)
+    if (sent?.calls.delete(call.id) === true) countIn(sent.counts, call.setup.service.wire, -1)
     call.association = undefined
     this.router.release(call, outcome, refusal)
   }
 
   #closedError(): ClusterError {
     return closedForGood(`node ${this.#mesh.pid} was closed`)
+  }
+}
+
+/** Under overload most calls fail. Their stacks would cost more than the calls, and show only ours. */
+function withoutStack(code: ErrorCode, message: string): ClusterError {
+  const { stackTraceLimit } = Error
+  Reflect.set(Error, 'stackTraceLimit', 0)
+  try {
+    return new ClusterError(code, message)
+  } finally {
+    Reflect.set(Error, 'stackTraceLimit', stackTraceLimit)
   }
 }

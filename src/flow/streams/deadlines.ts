@@ -1,79 +1,107 @@
-/** The timeouts of calls share one timer: setting and clearing one costs more than a small call. */
-import type { SchedulerLike, Unsubscribable } from 'rxjs'
+/** Equal timeouts that start together share a timer, which costs more than a small call. */
+import { type SchedulerLike, type Unsubscribable, asyncScheduler } from 'rxjs'
 import { scheduleAfter } from '../../ports/long-timer.ts'
+import { runtime, runtimeScheduler } from '../../ports/runtime.ts'
+import { defaultScheduler } from '../../ports/system.ts'
 
-/** An entry of a ring, in the order of `dueMs`. */
-class Deadline implements Unsubscribable {
-  previous: Deadline = this
-  next: Deadline = this
-  readonly dueMs: number
-  readonly work: () => void
+/** A fake clock may stand still for any number of calls. */
+const DEADLINES_MAX = 256
 
-  constructor(dueMs: number, work: () => void) {
-    this.dueMs = dueMs
-    this.work = work
+/** The timeouts of one mailbox or node. Their work runs in the async context of any of them. */
+export class Deadlines {
+  readonly #own: SchedulerLike | undefined
+  #latest: SharedTimer | undefined
+
+  /** @param own the scheduler of a node. Its latest timer waits for more calls, until `close` */
+  constructor(own?: SchedulerLike) {
+    this.#own = own
   }
 
-  unsubscribe(): void {
-    this.previous.next = this.next
-    this.next.previous = this.previous
-    this.previous = this.next = this
+  /** Runs work after a delay, unless the result is unsubscribed. */
+  after(scheduler: SchedulerLike, delayMs: number, work: () => void): Unsubscribable {
+    const startMs = this.#startOn(scheduler)
+    if (startMs === undefined) return scheduleAfter(scheduler, work, delayMs)
+    if (this.#latest?.takes(scheduler, startMs, delayMs) !== true) {
+      this.close()
+      this.#latest = new SharedTimer(scheduler, startMs, delayMs, scheduler === this.#own)
+    }
+    return this.#latest.add(work)
+  }
+
+  /** Leaves no timer that nothing waits for. */
+  close(): void {
+    this.#latest?.stopLingering()
+  }
+
+  /** Returns the present millisecond; undefined in virtual time, where traces show each timer. */
+  #startOn(scheduler: SchedulerLike): number | undefined {
+    if (scheduler === runtimeScheduler) return Math.floor(scheduler.now())
+    if (scheduler === this.#own) return scheduler.now()
+    // Fake timers advance the clock of RxJS. Virtual time lies in the past.
+    const nowMs = scheduler === defaultScheduler ? asyncScheduler.now() : 0
+    return nowMs < runtime.startedAtMs ? undefined : nowMs
   }
 }
 
-/** The timer outlasts the calls that end in time, until it fires or `close` is called. */
-export class Deadlines {
+class SharedTimer {
   readonly #scheduler: SchedulerLike
-  readonly #ring = new Deadline(-Infinity, () => undefined)
-  #timer: Unsubscribable | undefined
-  #timerMs = Infinity
+  readonly #startMs: number
+  readonly #delayMs: number
+  readonly #works: ((() => void) | undefined)[] = []
+  #action: Unsubscribable
+  #pending = 0
+  #lingers: boolean
+  #isOver = false
 
-  constructor(scheduler: SchedulerLike) {
+  constructor(scheduler: SchedulerLike, startMs: number, delayMs: number, lingers: boolean) {
     this.#scheduler = scheduler
+    this.#startMs = startMs
+    this.#delayMs = delayMs
+    this.#lingers = lingers
+    this.#action = scheduleAfter(scheduler, () => this.#fire(), delayMs)
   }
 
-  /** Runs work after a delay. One that is due before an earlier one gets a timer of its own. */
-  after(delayMs: number, work: () => void): Unsubscribable {
-    const ring = this.#ring
-    const dueMs = this.#scheduler.now() + delayMs
-    if (delayMs === 0 || dueMs === Infinity || dueMs < ring.previous.dueMs) {
-      return scheduleAfter(this.#scheduler, work, delayMs)
+  takes(scheduler: SchedulerLike, startMs: number, delayMs: number): boolean {
+    if (this.#isOver || this.#works.length >= DEADLINES_MAX) return false
+    return startMs === this.#startMs && delayMs === this.#delayMs && scheduler === this.#scheduler
+  }
+
+  add(work: () => void): Unsubscribable {
+    const index = this.#works.push(work) - 1
+    this.#pending++
+    return {
+      unsubscribe: () => {
+        if (this.#take(index) !== undefined) this.#stopIfUnused()
+      },
     }
-    const deadline = new Deadline(dueMs, work)
-    deadline.previous = ring.previous
-    deadline.next = ring
-    ring.previous.next = deadline
-    ring.previous = deadline
-    if (dueMs < this.#timerMs) this.#setTimer(dueMs, delayMs)
-    return deadline
   }
 
-  close(): void {
-    this.#timer?.unsubscribe()
-    this.#timerMs = Infinity
+  stopLingering(): void {
+    this.#lingers = false
+    this.#stopIfUnused()
   }
 
-  #setTimer(dueMs: number, delayMs: number): void {
-    this.#timer?.unsubscribe()
-    this.#timerMs = dueMs
-    this.#timer = scheduleAfter(this.#scheduler, () => this.#fire(), delayMs)
+  #take(index: number): (() => void) | undefined {
+    const work = this.#works[index]
+    if (work !== undefined) this.#pending--
+    this.#works[index] = undefined
+    return work
+  }
+
+  #stopIfUnused(): void {
+    if (this.#pending > 0 || this.#lingers) return
+    this.#isOver = true
+    this.#action.unsubscribe()
   }
 
   #fire(): void {
-    const ring = this.#ring
-    // A timer may fire a fraction of a millisecond early.
-    const nowMs = Math.max(this.#timerMs, this.#scheduler.now())
+    this.#isOver = true
+    this.#lingers = false
     try {
-      while (ring.next !== ring && ring.next.dueMs <= nowMs) {
-        const first = ring.next
-        first.unsubscribe()
-        first.work()
-      }
+      for (const index of this.#works.keys()) this.#take(index)?.()
     } finally {
-      // Also if a caller's teardown has thrown: the other calls still need their timeouts.
-      const { dueMs } = ring.next
-      if (ring.next === ring) this.close()
-      else this.#setTimer(dueMs, Math.max(0, dueMs - this.#scheduler.now()))
+      // A caller's teardown has thrown, and the other calls still need their timeouts.
+      if (this.#pending > 0) this.#action = this.#scheduler.schedule(() => this.#fire())
     }
   }
 }

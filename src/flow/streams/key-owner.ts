@@ -3,8 +3,7 @@ import type { Pid } from '../../model/pid.ts'
 
 /** Returns the owner of a key by rendezvous hashing. The formula is part of the protocol. */
 export function ownerOfKey(key: string, pids: Iterable<Pid>): Pid | undefined {
-  let hash = 0x811c9dc5
-  for (const byte of Buffer.from(key)) hash = Math.imul(hash ^ byte, 0x01000193)
+  const hash = fnv1a(key)
   let best: Pid | undefined
   let bestScore = -1
   for (const pid of pids) {
@@ -15,6 +14,13 @@ export function ownerOfKey(key: string, pids: Iterable<Pid>): Pid | undefined {
     bestScore = score
   }
   return best
+}
+
+/** Returns the 32-bit FNV-1a hash of a text in UTF-8. */
+export function fnv1a(text: string): number {
+  let hash = 0x811c9dc5
+  for (const byte of Buffer.from(text)) hash = Math.imul(hash ^ byte, 0x01000193)
+  return hash
 }
 
 /** The finalizer of MurmurHash3. */

@@ -17,6 +17,8 @@ const COMPARED_CALLS_MAX = 64
 /** The typical duration follows about this many calls. */
 const TYPICAL_CALLS = 16
 const SLOW_FACTOR = 3
+/** Well above `SLOW_FACTOR`, because a silent stream is noted as if it had answered then. */
+const SILENT_FACTOR = 10
 
 /** What makes an outlier in one measure. */
 interface Criterion {
@@ -36,20 +38,21 @@ const CRITERIA = {
 
 type Fault = keyof typeof CRITERIA
 
-/** The result of one call. */
-export interface CallResult {
+/** One call, until what is noted of it. */
+interface CallResult {
   readonly startMs: number
-  /** Until the first value, or the end if there was none. */
   readonly durationMs: number
-  /** `cancelled`: the caller has left before any answer. */
-  readonly outcome: 'done' | 'failed' | 'cancelled'
 }
+
+/** Whether the first value has come, the caller has left before it, or is still waiting for it. */
+export type Timing = 'answered' | 'cancelled' | 'silent'
 
 /** How one provider compares with the others. */
 export class Reputation {
   ejectedAs: Fault | undefined
   failing: Comparison | undefined
   slow: Comparison | undefined
+  ejectedMs = 0
   /** The time of its ejection or its last probe, and the number of calls until then. */
   probedMs = 0
   probedCalls = 0
@@ -63,39 +66,62 @@ export class Outliers {
   readonly #totals: Record<Fault, Sums> = { failing: new Sums(), slow: new Sums() }
   /** The mean of `scoreOf` at the providers that are not ejected. */
   #typical = 0
+  #typicalCalls = 0
+  #hasAnswers = false
   #calls = 0
 
-  /** Returns whether the next call should test an ejected provider. */
-  isProbeDue(one: Reputation, nowMs: number): boolean {
+  /** After how long a stream without a value is slow. Infinity until a call has been answered. */
+  get silentMs(): number {
+    return this.#hasAnswers ? SILENT_FACTOR * Math.exp(this.#typical) : Infinity
+  }
+
+  /**
+   * Returns whether the next call should test an ejected provider.
+   *
+   * @param isOften whether time alone makes a probe due
+   */
+  isProbeDue(one: Reputation, nowMs: number, isOften: boolean): boolean {
     if (one.ejectedAs === undefined) return false
     if (one.quickProbes > 0 && !one.isProbing) return true
     const hasWaited = this.#calls - one.probedCalls >= PROBE_AFTER_CALLS
+    if (!hasWaited && !isOften) return false
     return nowMs - one.probedMs >= (hasWaited ? PROBE_AFTER_MS : PROBE_AFTER_MS_MAX)
   }
 
-  started(one: Reputation, nowMs: number): void {
+  started(one: Reputation, nowMs: number, isProbe: boolean): void {
     this.#calls++
-    if (!this.isProbeDue(one, nowMs)) return
-    // Its last probe is a stream that is still open, and so has not failed.
-    if (one.ejectedAs === 'failing' && one.isProbing) return this.restore(one)
+    if (!isProbe) return
     this.#awaitProbe(one, nowMs)
     one.isProbing = true
   }
 
-  /** @param providers how many there are */
-  ended(one: Reputation, result: CallResult, providers: number): void {
-    if (one.ejectedAs !== undefined) return this.#judgeProbe(one, result)
-    const { outcome, durationMs } = result
-    const score = scoreOf(durationMs)
-    const isSlow = score - this.#typical > CRITERIA.slow.excess / 3
-    if (outcome !== 'cancelled') {
-      const hasFailed = outcome === 'failed'
-      this.#compare(one, 'failing', hasFailed ? 1 : 0, hasFailed, result, providers - 1)
+  /** Notes a success or a failure. @param providers how many there are */
+  counted(one: Reputation, result: CallResult, hasFailed: boolean, providers: number): void {
+    if (one.ejectedAs === undefined) {
+      return this.#compare(one, 'failing', Number(hasFailed), hasFailed, result, providers - 1)
     }
+    // Older calls say nothing about the present.
+    if (result.startMs < one.ejectedMs) return
+    if (hasFailed) one.quickProbes = 0
+    else if (one.ejectedAs === 'failing') this.restore(one)
+  }
+
+  /** Notes the time to a first value, or how long it has not come. */
+  timed(one: Reputation, result: CallResult, timing: Timing, providers: number): void {
+    const score = scoreOf(result.durationMs)
+    if (one.ejectedAs !== undefined) return this.#judgeSpeed(one, result, timing)
+    const isSlow = score - this.#typical > CRITERIA.slow.excess / 3
     // A cancelled call would have taken at least as long.
-    if (outcome === 'failed' || (outcome === 'cancelled' && !isSlow)) return
+    if (timing === 'cancelled' && !isSlow) return
     this.#compare(one, 'slow', score, isSlow, result, Math.floor(providers / 2))
-    this.#typical += (score - this.#typical) / Math.min(this.#totals.slow.count, TYPICAL_CALLS)
+    this.#hasAnswers ||= timing === 'answered'
+    // The duration of a silent stream is derived from the typical one, and would inflate it.
+    if (timing !== 'silent') this.#addTypical(score)
+  }
+
+  /** Notes the first value of a stream that has counted as silent. */
+  answeredLate(durationMs: number): void {
+    this.#addTypical(scoreOf(durationMs))
   }
 
   restore(one: Reputation): void {
@@ -123,19 +149,20 @@ export class Outliers {
     one.failing = one.slow = undefined
     one.quickProbes = 0
     one.isProbing = false
-    this.#awaitProbe(one, result.startMs + result.durationMs)
+    one.ejectedMs = result.startMs + result.durationMs
+    this.#awaitProbe(one, one.ejectedMs)
   }
 
-  #judgeProbe(one: Reputation, { startMs, durationMs, outcome }: CallResult): void {
-    // Older calls say nothing about the present.
-    if (startMs < one.probedMs) return
+  #addTypical(score: number): void {
+    this.#typical += (score - this.#typical) / Math.min(++this.#typicalCalls, TYPICAL_CALLS)
+  }
+
+  #judgeSpeed(one: Reputation, { startMs, durationMs }: CallResult, timing: Timing): void {
+    if (one.ejectedAs !== 'slow' || startMs < one.ejectedMs) return
     one.isProbing = false
     const isQuick = scoreOf(durationMs) - this.#typical < 0.75 * CRITERIA.slow.excess
-    const isGood = outcome === 'done' && (one.ejectedAs === 'failing' || isQuick)
-    if (isGood) one.quickProbes++
-    else if (!isQuick) one.quickProbes = 0
-    if (one.quickProbes >= (one.ejectedAs === 'failing' ? 1 : QUICK_PROBES_MIN)) this.restore(one)
-    else if (outcome === 'failed') one.quickProbes = 0
+    if (!isQuick) one.quickProbes = 0
+    else if (timing === 'answered' && ++one.quickProbes >= QUICK_PROBES_MIN) this.restore(one)
   }
 
   #awaitProbe(one: Reputation, nowMs: number): void {

@@ -3,6 +3,9 @@ import { NEVER, Observable, type Subscriber, take } from 'rxjs'
 import { ChurnMap, ChurnSet } from '../../base/churn-map.ts'
 import { countIn } from '../../base/count-in.ts'
 import { isCount } from '../../base/fields.ts'
+import { RingQueue } from '../../base/ring-queue.ts'
+import { NotDecodableError } from '../../ports/codec.ts'
+import { runTask } from '../../ports/environment.ts'
 import { invalidArgument } from '../../model/check-arguments.ts'
 import type { Envelope } from '../../model/envelope.ts'
 import { currentContext } from '../../ports/subscriber-context.ts'
@@ -13,12 +16,13 @@ import { MESSAGE, type Message, isHeaders, tryDecode } from '../association/pack
 import type { CallMeter } from '../call-meters.ts'
 import type { FlowCounters } from '../counters.ts'
 import type { Directory } from '../directory/directory.ts'
-import { quoteService } from './call.ts'
+import { Forecast } from './forecast.ts'
+import { type ServiceId, quoteService } from './service-id.ts'
+import { type Lane, PROVIDER_MARGIN, type Start, Starts } from './starts.ts'
 import { type Buffering, type ServedPeer, ServedStream } from './served-stream.ts'
 import { emitOrFail } from '../../messaging/sink.ts'
 import type { Limits } from '../../model/limits.ts'
 import type { Pid } from '../../model/pid.ts'
-import { PacedQueue } from '../pace.ts'
 import {
   ABANDONED_ADVICE,
   type CallSlots,
@@ -42,9 +46,7 @@ export function streamsMaxOf({ maxStreams = STREAMS_MAX }: Limits): number {
 
 /** One subscription of `serve` or `handle`. */
 export interface Service {
-  /** `stream ticks` or `request price`. */
-  readonly name: string
-  readonly isRequest: boolean
+  readonly id: ServiceId
   readonly offer: boolean
   /** Accepts a stream a little later, so that the reply of a quick async handler shares its frame. */
   readonly defersAccept?: boolean
@@ -61,7 +63,7 @@ export interface Service {
   readonly until: Observable<unknown> | undefined
   /**
    * Returns the values of one call, or throws. An error within `guarded` ends the service.
-   * It returns undefined if it calls `reply` or `fail` of the stream itself.
+   * It returns undefined if it feeds the stream itself.
    */
   readonly run: (
     request: Envelope,
@@ -75,8 +77,9 @@ interface Provider {
   readonly subscriber: Subscriber<never>
   /** The unfinished calls: those that are open, and those whose handler has not settled. */
   readonly streams: ChurnSet<ServedStream>
-  /** Of the subscription. A local packet has the `AsyncLocalStorage` of its first caller. */
+  /** The async context of `serve`. Handlers run in it, so that they do not inherit a local caller's. */
   readonly context: ReturnType<typeof currentContext>
+  readonly forecast: Forecast
   hasWarned: boolean
   ref: number
 }
@@ -84,7 +87,10 @@ interface Provider {
 /** One caller. */
 interface Caller extends ServedPeer {
   /** Its handlers start in the order of its calls. */
-  readonly starts: PacedQueue
+  readonly lane: Lane
+  /** The stream that it has cancelled since its last `open`, if its handler went on. */
+  cancelled: ServedStream | undefined
+  postponed: Message[] | undefined
 }
 
 type Refusal = readonly [code: string, message: string, mayWait?: true]
@@ -94,6 +100,7 @@ export class Providers implements Feature {
   readonly #mesh: Mesh
   readonly #directory: Directory
   readonly #counters: FlowCounters
+  readonly #starts: Starts
   readonly #callers = new Map<Association, Caller>()
   /**
    * Those that take new calls, by name; the offered one first. While the node closes, they take only
@@ -113,6 +120,7 @@ export class Providers implements Feature {
     this.#mesh = mesh
     this.#directory = directory
     this.#counters = counters
+    this.#starts = new Starts(mesh.environment, mesh.pace)
   }
 
   /** The services that take new calls. */
@@ -123,12 +131,14 @@ export class Providers implements Feature {
   /** Whether `close` would wait for a handler. */
   get hasCallsToDrain(): boolean {
     if (this.#draining.size > 0) return true
-    return [...this.#all].some(({ service, streams }) => service.isRequest && streams.size > 0)
+    return [...this.#all].some(
+      ({ service, streams }) => service.id.kind === 'request' && streams.size > 0,
+    )
   }
 
   /** Returns whether a request is handled on a channel, or with '' on the node itself. */
-  handles(name: string, channel: string): boolean {
-    return this.#find(name, channel) !== undefined
+  handles({ wire }: ServiceId, channel: string): boolean {
+    return this.#find(wire, channel) !== undefined
   }
 
   drainsOwn(name: string): boolean {
@@ -142,20 +152,22 @@ export class Providers implements Feature {
   /** Serves while subscribed, and completes once drained. */
   provide(service: Service): Observable<never> {
     return new Observable((subscriber) => {
-      if (this.#isClosing) return subscriber.complete()
-      const { name, offer, slots, until = NEVER } = service
+      if (this.#isClosing) return this.#mesh.late.end(() => subscriber.complete())
+      const { id, offer, slots, until = NEVER } = service
+      const name = id.wire
       const others = this.#active.get(name) ?? []
       if (offer && others[0]?.service.offer === true) {
         const problem =
-          `${quoteService(name)} is already served on node ${this.#mesh.pid}: ` +
+          `${quoteService(id)} is already served on node ${this.#mesh.pid}: ` +
           'subscribe only once'
-        throw invalidArgument(service.isRequest ? 'handle' : 'serve', [problem])
+        throw invalidArgument(id.kind === 'request' ? 'handle' : 'serve', [problem])
       }
       const provider: Provider = {
         service,
         subscriber,
         streams: new ChurnSet(),
         context: currentContext(),
+        forecast: new Forecast(PROVIDER_MARGIN),
         hasWarned: false,
         ref: 0,
       }
@@ -179,7 +191,7 @@ export class Providers implements Feature {
   close(onDrained: () => void): void {
     this.#isClosing = true
     for (const provider of [...this.#active.values()].flat()) {
-      if (provider.service.isRequest) {
+      if (provider.service.id.kind === 'request') {
         this.#stopOffering(provider)
         for (const stream of provider.streams) this.#awaited.add(stream)
         continue
@@ -200,7 +212,7 @@ export class Providers implements Feature {
     if (left.length === 0) return
     const { pid, environment } = this.#mesh
     const calls = left
-      .map(({ service }) => `${service.slots.running} for ${quoteService(service.name)}`)
+      .map(({ service }) => `${service.slots.running} for ${quoteService(service.id)}`)
       .join(', ')
     const advice = 'raise closeTimeoutMs, or end the calls when the node starts closing'
     environment.warn?.(`node ${pid} closed while calls were still running (${calls}): ${advice}`)
@@ -210,6 +222,7 @@ export class Providers implements Feature {
   complete(): void {
     this.#isClosing = true
     for (const { subscriber } of this.#all) subscriber.complete()
+    this.#starts.close()
   }
 
   opened(association: Association): void {
@@ -221,7 +234,9 @@ export class Providers implements Feature {
       counters: this.#counters,
       streams: new ChurnMap(),
       counts: new Map(),
-      starts: new PacedQueue(pace),
+      lane: new RingQueue(),
+      cancelled: undefined,
+      postponed: undefined,
       bytes: 0,
       lastOpened: 0,
     })
@@ -230,12 +245,15 @@ export class Providers implements Feature {
   received(association: Association, message: Message): boolean {
     const [type, id, limit, byteLimit] = message.fields
     const caller = this.#callers.get(association)
+    if (caller !== undefined && this.#postpones(caller, message)) return true
     if (typeof id === 'string' && isCount(limit)) return this.#onTurns(association, type, id, limit)
     if (caller === undefined || !isCount(id)) return false
     if (type === MESSAGE.open) return this.#open(caller, id, message)
     const stream = caller.streams.get(id)
-    if (type === MESSAGE.cancel) stream?.release()
-    else if (type !== MESSAGE.demand) return false
+    if (type === MESSAGE.cancel) {
+      stream?.release()
+      if (stream?.hasSettled === false) caller.cancelled = stream
+    } else if (type !== MESSAGE.demand) return false
     else if (isCount(limit) && isCount(byteLimit)) stream?.demand(limit, byteLimit)
     else {
       const problem = 'the request for more values is malformed'
@@ -268,6 +286,21 @@ export class Providers implements Feature {
     for (const stream of caller?.streams.values() ?? []) stream.release()
   }
 
+  *idleCounters(): Iterable<readonly [string, number]> {
+    for (const [{ pid }, { streams, bytes, counts }] of this.#callers) {
+      if (streams.size > 0) continue
+      yield [`bytes buffered for ${pid}`, bytes]
+      yield [`services called by ${pid}`, counts.size]
+    }
+    for (const { service, streams } of this.#all) {
+      const { running, ofInbox = 0, abandoned = 0, line } = service.slots
+      yield [`turns of ${service.id.wire}`, line?.unaccounted ?? 0]
+      if (streams.size > 0) continue
+      yield [`slots of ${service.id.wire}`, running - ofInbox]
+      yield [`abandoned calls of ${service.id.wire}`, abandoned]
+    }
+  }
+
   #find(name: string, channel?: unknown): Provider | undefined {
     const all = this.#active.get(name)
     return channel === undefined
@@ -287,12 +320,13 @@ export class Providers implements Feature {
   #open(caller: Caller, id: number, { fields, values }: Message): boolean {
     if (id <= caller.lastOpened) return false
     caller.lastOpened = id
-    const { association, pace } = caller
+    const { association } = caller
     const { pid, incarnation } = association
-    const [, , limit, byteLimit, name, graceMs, headers, channel] = fields
+    const [, , limit, byteLimit, name, graceMs, headers, channel, leftMs, isRetry] = fields
     const msg = tryDecode(caller.codec, values[0])
     const hasCounts = isCount(limit) && isCount(byteLimit) && isCount(graceMs)
-    if (!hasCounts || typeof name !== 'string' || !isHeaders(headers) || msg instanceof Error) {
+    const isUndecodable = msg instanceof NotDecodableError
+    if (!hasCounts || typeof name !== 'string' || !isHeaders(headers) || isUndecodable) {
       association.send([MESSAGE.end, id, 0, 'REQUEST_INVALID', 'the request is malformed'])
       return false
     }
@@ -302,26 +336,60 @@ export class Providers implements Feature {
       association.send([MESSAGE.refuse, id, ...provider])
       return true
     }
+    const { service, forecast } = provider
     const request = { pid, incarnation, msgId: id, ...(headers && { headers }), msg }
-    const stream = this.#createStream(provider, caller, request, graceMs)
+    const budget = isCount(leftMs) ? { ms: leftMs, isRetry: isRetry === 1, forecast } : undefined
+    const stream = this.#createStream(provider, caller, request, graceMs, () =>
+      this.#starts.ended(start),
+    )
+    const start: Start = {
+      stream,
+      arrivedMs: budget === undefined ? 0 : this.#mesh.environment.monotonicMs(),
+      budget,
+      startMs: undefined,
+      isAsync: false,
+      run: () => runHandler(provider, request, stream),
+      shed: (waitedMs) => this.#shed(service, stream, waitedMs),
+    }
     stream.demand(limit, byteLimit)
-    if (provider.service.defersAccept === true) this.#deferAccept(stream)
-    else if (!provider.service.isRequest) stream.accept()
-    const { meter } = provider.service
-    meter?.wait(1)
-    caller.starts.push(() => {
-      if (!stream.isRunning) return true
-      stream.isStarted = true
-      meter?.wait(-1)
-      // The handler may end its own call, before it has returned its promise.
-      const started = stream.hold()
-      provider.context.runInAsyncScope(() => runHandler(provider, request, stream))
-      started()
-      if (stream.hasSettled) pace.refund()
-      pace.spend()
-      return true
+    if (service.defersAccept === true) this.#deferAccept(stream)
+    else if (service.id.kind === 'stream') stream.accept()
+    service.meter?.wait(1)
+    this.#starts.push(caller.lane, start)
+    return true
+  }
+
+  /**
+   * A promise that obeys its signal settles only after the packet with its `cancel`. The call that
+   * replaces it, as with `switchMap`, waits that long for the slot, and so do the later messages.
+   */
+  #postpones(caller: Caller, message: Message): boolean {
+    if (caller.postponed !== undefined) return caller.postponed.push(message) > 0
+    const [type, , , , name] = message.fields
+    const { association, cancelled } = caller
+    if (type !== MESSAGE.open || cancelled === undefined) return false
+    caller.cancelled = undefined
+    const slots = this.#find(name as string)?.service.slots
+    if (cancelled.hasSettled || slots === undefined || slots.running < slots.concurrency)
+      return false
+    const postponed = (caller.postponed = [message])
+    runTask(this.#mesh.environment, () => {
+      caller.postponed = undefined
+      for (const one of postponed) {
+        if (association.isEnded || this.received(association, one)) continue
+        this.#mesh.reportMalformed(association.pid, one.fields[0])
+      }
     })
     return true
+  }
+
+  #shed({ id }: Service, stream: ServedStream, waitedMs: number): void {
+    const message =
+      `node ${this.#mesh.pid} is overloaded: a call to ${quoteService(id)} waited there for ` +
+      `${Math.round(waitedMs)} ms, and could no longer finish within its timeout`
+    this.#counters.streamsRefused++
+    stream.outcome = { error: { code: 'OVERLOADED', message } }
+    stream.release([MESSAGE.refuse, stream.setup.id, 'OVERLOADED', message, false, true])
   }
 
   #deferAccept(stream: ServedStream): void {
@@ -337,21 +405,24 @@ export class Providers implements Feature {
     const isOwn = association.pid === pid
     const provider = this.#find(name, isOwn ? channel : undefined)
     if (provider === undefined || (!isOwn && (this.#isClosing || !provider.service.offer))) {
-      const service = quoteService(name.slice(0, 300).toWellFormed())
+      // Only its wire name is known.
+      const service = name
+        .slice(0, 300)
+        .toWellFormed()
+        .replace(/^(stream|request) (.*)$/s, '$1 "$2"')
       return ['NOT_SERVED', `node ${pid} does not serve ${service}`]
     }
+    const { id, slots } = provider.service
     const open = counts.get(name) ?? 0
     if (open >= streamsMaxOf(limits)) {
       return [
         'OVERLOADED',
-        `node ${pid} accepts at most ${streamsMaxOf(limits)} open calls to ${quoteService(name)} ` +
+        `node ${pid} accepts at most ${streamsMaxOf(limits)} open calls to ${quoteService(id)} ` +
           `from each node: raise maxStreams on node ${pid}`,
       ]
     }
-    const { slots } = provider.service
     if (takeSlot(slots, association)) return provider
-    const service = quoteService(name)
-    const full = `${service} on node ${pid} is at its concurrency limit of ${slots.concurrency}`
+    const full = `${quoteService(id)} on node ${pid} is at its concurrency limit of ${slots.concurrency}`
     const message = full + describeHolders(slots)
     return slots.line === undefined ? ['OVERLOADED', message] : ['OVERLOADED', message, true]
   }
@@ -361,6 +432,7 @@ export class Providers implements Feature {
     caller: Caller,
     request: Envelope,
     graceMs: number,
+    onSettled: () => void,
   ): ServedStream {
     const { service, streams } = provider
     const { meter } = service
@@ -377,17 +449,18 @@ export class Providers implements Feature {
     const stream: ServedStream = new ServedStream(caller, {
       id: request.msgId,
       graceMs,
-      waitsIfBusy: service.isRequest || service.waitsIfBusy === true,
-      isRequest: service.isRequest,
+      waitsIfBusy: service.id.kind === 'request' || service.waitsIfBusy === true,
+      kind: service.id.kind,
       buffering: service.buffering,
       context: provider.context,
       onReleased: () => {
         this.#counters.streamsServed--
-        countIn(caller.counts, service.name, -1)
+        countIn(caller.counts, service.id.wire, -1)
         ended()
       },
       onSettled: () => {
         if (meter !== undefined) countEnd(meter, startMs, stream, request)
+        onSettled()
         endAbandonment?.()
         freeSlot(service.slots)
         ended()
@@ -398,7 +471,7 @@ export class Providers implements Feature {
       },
     })
     this.#counters.streamsServed++
-    countIn(caller.counts, service.name, 1)
+    countIn(caller.counts, service.id.wire, 1)
     streams.add(stream)
     caller.streams.set(request.msgId, stream)
     return stream
@@ -425,9 +498,9 @@ export class Providers implements Feature {
     if (provider.hasWarned) return
     provider.hasWarned = true
     const { pid, environment } = this.#mesh
-    const { name, slots } = provider.service
+    const { id, slots } = provider.service
     environment.warn?.(
-      `a handler of ${quoteService(name)} on node ${pid} is still running ` +
+      `a handler of ${quoteService(id)} on node ${pid} is still running ` +
         `${ABANDONED_WARNING_MS / 1_000} s after its caller left, and such handlers hold ` +
         `${slots.abandoned} of its ${slots.concurrency} slots: ${ABANDONED_ADVICE}`,
     )
@@ -440,7 +513,7 @@ export class Providers implements Feature {
   }
 
   #withdraw(provider: Provider): void {
-    const { name } = provider.service
+    const name = provider.service.id.wire
     const others = this.#active.get(name)?.filter((other) => other !== provider) ?? []
     if (others.length > 0) this.#active.set(name, others)
     else this.#active.delete(name)
@@ -462,7 +535,7 @@ export class Providers implements Feature {
     this.#all.delete(provider)
     this.#draining.delete(provider)
     this.#withdraw(provider)
-    const message = `node ${this.#mesh.pid} stopped serving ${quoteService(provider.service.name)}`
+    const message = `node ${this.#mesh.pid} stopped serving ${quoteService(provider.service.id)}`
     for (const stream of provider.streams) {
       this.#awaited.delete(stream)
       stream.abort({ code: 'NOT_SERVED', message })
@@ -494,12 +567,20 @@ function countEnd(
 }
 
 function runHandler(provider: Provider, request: Envelope, stream: ServedStream): void {
-  const guarded = (work: () => void): void => emitOrFail(provider.subscriber, work, undefined)
-  let values: Observable<unknown> | undefined
-  try {
-    values = provider.service.run(request, stream, guarded)
-  } catch (error) {
-    stream.fail(error)
-  }
-  if (values !== undefined) stream.start(values)
+  const { service, subscriber, context } = provider
+  const guarded = (work: () => void): void => emitOrFail(subscriber, work, undefined)
+  stream.isStarted = true
+  service.meter?.wait(-1)
+  // The handler may end its own call, before it has returned its promise.
+  const returned = stream.hold()
+  context.runInAsyncScope(() => {
+    let values: Observable<unknown> | undefined
+    try {
+      values = service.run(request, stream, guarded)
+    } catch (error) {
+      stream.fail(error)
+    }
+    if (values !== undefined) stream.start(values)
+  })
+  returned()
 }

@@ -7,10 +7,12 @@ import type { Mesh } from '../association/mesh.ts'
 import { MESSAGE } from '../association/packet.ts'
 import type { Directory } from '../directory/directory.ts'
 import type { DirectoryRecord, RecordIndex } from '../directory/record.ts'
-import { type Availability, Balancer, type Offer, PENALTY_MS } from './balancer.ts'
-import { type Call, quoteService } from './call.ts'
+import { type Availability, Balancer } from './balancer.ts'
+import type { Call } from './call.ts'
 import { CallQueue } from './call-queue.ts'
-import type { CallResult } from './outliers.ts'
+import type { Outcome, Placement } from './call-results.ts'
+import { type Offer, PENALTY_MS } from './offer.ts'
+import { quoteService } from './service-id.ts'
 
 /** The first calls wait this long for all offers, or they would all go to the quickest peer. */
 const FIRST_SYNC_MS_MAX = 1_000
@@ -23,10 +25,9 @@ export interface CallSender {
   drainsOwn(service: string): boolean
   /** The key of a running call has another owner now. */
   moved(call: Call, owner: Pid): void
+  /** A waiting call can no longer finish in time. */
+  shed(call: Call, message: string): void
 }
-
-/** How a call has left its provider. `full`: it was refused, and may ask for a turn. */
-export type Outcome = CallResult['outcome'] | 'refused' | 'full'
 
 /** Follows the offers of all nodes. */
 export class Router implements RecordIndex {
@@ -64,7 +65,8 @@ export class Router implements RecordIndex {
 
   /** Sends a call now, later, or ends it with the reason why no provider will take it. */
   route(call: Call): void {
-    const { target, name } = call.setup
+    const { target } = call.setup
+    const name = call.setup.service.wire
     if (target !== this.#mesh.pid) this.#mesh.connect()
     if (typeof target === 'number') this.#mesh.peers.get(target)?.probe()
     else this.#awaitOffers(name)
@@ -81,15 +83,15 @@ export class Router implements RecordIndex {
 
   /** Notes that a call waits no longer, or has left its provider. @param refusal the reason */
   release(call: Call, outcome: Outcome, refusal?: string): void {
-    const { name, target } = call.setup
     this.#dequeue(call)
     this.#bound.delete(call)
     this.#connecting.delete(call)
     this.#schedule()
-    const { offer } = call
-    if (offer === undefined) return
-    call.offer = undefined
-    call.stopFollowing?.()
+    const { placement } = call
+    if (placement === undefined) return
+    const { offer } = placement
+    call.placement = undefined
+    placement.stopFollowing?.()
     offer.pending--
     // The reason outlasts the calls that end while this node waits in line.
     if (refusal !== undefined || !offer.isFull) offer.refusal = refusal
@@ -97,15 +99,23 @@ export class Router implements RecordIndex {
       offer.isFull = true
       this.#inLine.add(offer)
     } else if (outcome === 'refused') this.#pause(offer)
-    else {
-      const { environment } = this.#mesh
-      const { startMs, answeredMs = environment.monotonicMs() } = call
-      if (outcome === 'failed') offer.failed(environment.monotonicMs())
-      if (offer.isRefusing) this.#resume(offer)
-      // Some keys fail or take longer than others, whichever provider has them.
-      if (typeof target === 'number' || target.key !== undefined) return
-      const result = { startMs, durationMs: answeredMs - startMs, outcome }
-      this.#balancers.get(name)?.ended(offer, result)
+    else if (offer.isRefusing) this.#resume(offer)
+    placement.results.ended(placement, outcome, this.#mesh.environment.monotonicMs())
+  }
+
+  /** Notes that a provider has accepted a stream, or has sent its first value. */
+  progressed({ placement }: Call, hasAnswered: boolean): void {
+    placement?.results.progressed(placement, hasAnswered, this.#mesh.environment.monotonicMs())
+  }
+
+  /** For tests, while no call is open. */
+  *idleCounters(): Iterable<readonly [string, number]> {
+    for (const [name, { offers }] of this.#balancers) {
+      for (const offer of offers.values()) {
+        yield [`pending calls of ${name} at ${offer.pid}`, offer.pending]
+        if (!this.#inLine.has(offer))
+          yield [`turns of ${name} at ${offer.pid}`, offer.turns + offer.askedTurns]
+      }
     }
   }
 
@@ -155,15 +165,17 @@ export class Router implements RecordIndex {
 
   /** Returns why no provider has taken a call. */
   timeoutError(call: Call): ClusterError {
-    const { name, target, timeoutMs } = call.setup
-    const service = quoteService(name)
+    const { service: id, target, timeoutMs } = call.setup
+    const service = quoteService(id)
     const within = `within ${timeoutMs} ms`
-    const balancer = this.#balancers.get(name)
+    const balancer = this.#balancers.get(id.wire)
     const pid =
       typeof target === 'number'
         ? target
-        : (call.offer ?? (target.key === undefined ? undefined : balancer?.ownerOf(target.key)))
-            ?.pid
+        : (
+            call.placement?.offer ??
+            (target.key === undefined ? undefined : balancer?.ownerOf(target.key))
+          )?.pid
     const peer = pid === undefined ? undefined : this.#mesh.peers.get(pid)
     if (peer !== undefined) {
       const code = peer.wasLost || peer.association !== undefined ? 'PEER_DOWN' : 'REQUEST_TIMEOUT'
@@ -173,15 +185,17 @@ export class Router implements RecordIndex {
         `could not reach peer ${pid} for ${service} ${within}: ${reason}`,
       )
     }
-    const reachable = [...(balancer?.offers.values() ?? [])].filter((one) => this.#isReachable(one))
-    if (reachable.length > 0) {
-      const reasons = reachable.slice(0, 3).map((one) => this.#whyFull(one))
-      const message = `no provider of ${service} had a free slot ${within}: ${reasons.join('; ')}`
-      return new ClusterError('OVERLOADED', message)
+    const full = this.#describeFull(balancer)
+    if (full !== undefined) {
+      return new ClusterError(
+        'OVERLOADED',
+        `no provider of ${service} had a free slot ${within}: ${full}`,
+      )
     }
-    const advice = name.startsWith('request')
-      ? ': check that a node calls handle() with { offer: true } and is not draining'
-      : ''
+    const advice =
+      id.kind === 'request'
+        ? ': check that a node calls handle() with { offer: true } and is not draining'
+        : ''
     return new ClusterError('NOT_SERVED', `no reachable node offered ${service} ${within}${advice}`)
   }
 
@@ -248,12 +262,7 @@ export class Router implements RecordIndex {
       for (const call of connecting) if (this.#connecting.delete(call)) this.#sendAgain(call)
       for (const call of bound)
         if (this.#bound.has(call) && this.#try(call)) this.#bound.delete(call)
-      for (const queue of this.#queues.values()) {
-        for (const call of queue) {
-          if (!this.#try(call)) break
-          this.#dequeue(call)
-        }
-      }
+      for (const [name, queue] of this.#queues) this.#sendWaiting(queue, this.#balancers.get(name))
       for (const offer of this.#inLine) this.#settleTurns(offer)
       for (const name of this.#changed) {
         this.#changed.delete(name)
@@ -262,8 +271,36 @@ export class Router implements RecordIndex {
     })
   }
 
+  /** Sends the calls of a queue in order, and sheds those in front that have waited too long. */
+  #sendWaiting(queue: CallQueue, balancer: Balancer | undefined): void {
+    for (const call of queue) {
+      if (balancer !== undefined && this.#shedIfLate(call, queue, balancer)) continue
+      if (!this.#try(call)) return
+      queue.sent(call)
+      this.#dequeue(call)
+    }
+  }
+
+  #shedIfLate(call: Call, queue: CallQueue, balancer: Balancer): boolean {
+    // A call that may have run must not end as refused.
+    if (!call.isSheddable || call.loss !== undefined) return false
+    const { waitedMs } = call
+    const { service, timeoutMs } = call.setup
+    const hasRivals = queue.size > 1 || this.#inLine.size > 0
+    if (!balancer.results.forecast.isTooLate(waitedMs, timeoutMs, hasRivals)) return false
+    const full = this.#describeFull(balancer)
+    if (full === undefined) return false
+    balancer.results.forecast.shed(timeoutMs, this.#mesh.environment.monotonicMs())
+    const problem = `no provider of ${quoteService(service)} had a free slot within ${Math.round(waitedMs)} ms`
+    this.#sender.shed(
+      call,
+      `${problem}, and the call could no longer finish within ${timeoutMs} ms: ${full}`,
+    )
+    return true
+  }
+
   #dequeue(call: Call): void {
-    const { name } = call.setup
+    const name = call.setup.service.wire
     const queue = this.#queues.get(name)
     queue?.delete(call)
     if (queue?.size === 0) this.#queues.delete(name)
@@ -303,7 +340,8 @@ export class Router implements RecordIndex {
 
   /** @returns false if the call has to wait */
   #try(call: Call): boolean {
-    const { target, name } = call.setup
+    const { target } = call.setup
+    const name = call.setup.service.wire
     if (typeof target === 'number') return this.#tryPid(call, target)
     if (!this.#hasOffers(name)) return false
     const balancer = this.#balancers.get(name)
@@ -314,21 +352,21 @@ export class Router implements RecordIndex {
     const { key } = target
     const offer =
       key === undefined
-        ? balancer.choose(this.#availability, nowMs, call.setup.attempts.tried)
+        ? balancer.choose(this.#availability, nowMs, call.setup)
         : balancer.ownerOf(key)
     if (offer === undefined || offer.isRefusing || !this.#isReachable(offer)) return false
     offer.pending++
-    call.offer = offer
-    call.startMs = nowMs
-    if (key !== undefined && call.setup.followKey === true) this.#follow(call, offer, key)
+    const placement = (call.placement = balancer.results.place(call, offer, nowMs))
+    if (key !== undefined && call.setup.followKey === true) this.#follow(call, placement, key)
     this.#sendTo(call, offer)
     return true
   }
 
-  #follow(call: Call, { record }: Offer, key: string): void {
-    call.stopFollowing = this.#watch(record.name, () => {
+  #follow(call: Call, placement: Placement, key: string): void {
+    const { record } = placement.offer
+    placement.stopFollowing = this.#watch(record.name, () => {
       const owner = this.#balancers.get(record.name)?.ownerOf(key)?.record
-      if (owner === undefined || call.offer?.record !== record) return
+      if (owner === undefined || call.placement !== placement) return
       const isSame =
         owner.ref === record.ref && owner.owner.incarnation === record.owner.incarnation
       if (!isSame) this.#sender.moved(call, owner.owner.pid)
@@ -343,9 +381,10 @@ export class Router implements RecordIndex {
   }
 
   #sendAgain(call: Call): void {
-    const offer = call.offer as Offer
-    const isOffered = this.#balancers.get(call.setup.name)?.offers.get(offer.pid) === offer
-    call.startMs = this.#mesh.environment.monotonicMs()
+    const placement = call.placement as Placement
+    const { offer } = placement
+    const isOffered = this.#balancers.get(offer.record.name)?.offers.get(offer.pid) === offer
+    placement.startMs = this.#mesh.environment.monotonicMs()
     if (isOffered && this.#isReachable(offer)) return this.#sendTo(call, offer)
     this.release(call, 'failed')
     this.route(call)
@@ -373,6 +412,13 @@ export class Router implements RecordIndex {
     return this.#sender.hasRoom(association, offer.record.name) ? 'ready' : 'full'
   }
 
+  /** Returns why the providers take no call; undefined if none is reachable. */
+  #describeFull(balancer: Balancer | undefined): string | undefined {
+    const reachable = [...(balancer?.offers.values() ?? [])].filter((one) => this.#isReachable(one))
+    const reasons = reachable.slice(0, 3).map((one) => this.#whyFull(one))
+    return reasons.length === 0 ? undefined : reasons.join('; ')
+  }
+
   #whyFull(offer: Offer): string {
     const { pid, pending, refusal, reputation } = offer
     if (reputation.ejectedAs === 'failing')
@@ -387,16 +433,19 @@ export class Router implements RecordIndex {
   }
 
   #tryPid(call: Call, pid: Pid): boolean {
-    const { name } = call.setup
+    const { service } = call.setup
     const peer = pid === this.#mesh.pid ? undefined : this.#mesh.reach(pid)
     if (pid === this.#mesh.pid) this.#sender.send(call, this.#mesh.self)
     else if (peer === undefined)
-      call.end(notSent(quoteService(name), 'unknown-pid', `node ${pid} is not a peer`))
+      call.end(notSent(quoteService(service), 'unknown-pid', `node ${pid} is not a peer`))
     else if (peer.state === 'unsupported')
-      call.end(notSent(quoteService(name), 'unsupported', `peer ${pid}: ${peer.reason}`))
+      call.end(notSent(quoteService(service), 'unsupported', `peer ${pid}: ${peer.reason}`))
     else if (peer.state === 'unopened')
-      call.end(new ClusterError('NOT_SERVED', `node ${pid} does not serve ${quoteService(name)}`))
-    else if (peer.association === undefined || peer.isAway) return false
+      call.end(
+        new ClusterError('NOT_SERVED', `node ${pid} does not serve ${quoteService(service)}`),
+      )
+    else if (peer.association === undefined || peer.isAway || this.#mesh.owesMessages(pid))
+      return false
     else this.#sender.send(call, peer.association)
     return true
   }

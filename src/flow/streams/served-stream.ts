@@ -18,6 +18,8 @@ import type { FlowCounters } from '../counters.ts'
 import type { currentContext } from '../../ports/subscriber-context.ts'
 import type { Pace } from '../pace.ts'
 import { replyErrorOf } from './handler-error.ts'
+import { adviceForFullBuffer } from './relay.ts'
+import type { ServiceId } from './service-id.ts'
 import type { Demand } from './source.ts'
 import { OpenValve } from './valve.ts'
 
@@ -59,7 +61,7 @@ export interface ServedSetup {
   readonly id: number
   readonly graceMs: number
   readonly waitsIfBusy: boolean
-  readonly isRequest: boolean
+  readonly kind: ServiceId['kind']
   readonly buffering: Buffering
   /** In which the source is torn down. */
   readonly context: ReturnType<typeof currentContext>
@@ -76,6 +78,8 @@ export class ServedStream implements Writer, Demand {
   /** Whether its handler has been called. */
   isStarted = false
   pull: (() => void) | undefined
+  /** The subscription to its handler's values. */
+  source: Unsubscribable | undefined
   /** `isLate`: the stream has ended, so its subscriber does not learn of the error. */
   onFailed: ((error: unknown, isLate: boolean) => void) | undefined
   /** Stays `cancelled` unless its source ends by itself. */
@@ -84,7 +88,7 @@ export class ServedStream implements Writer, Demand {
   readonly setup: ServedSetup
   readonly #peer: ServedPeer
   readonly #queue = new CellQueue()
-  #source: Unsubscribable | undefined
+  readonly #isRequest: boolean
   #phase: 'running' | 'ending' | 'ended' | 'released' = 'running'
   #error: ReplyError | undefined
   /** Why the provider has given up, if it has. */
@@ -105,6 +109,7 @@ export class ServedStream implements Writer, Demand {
   constructor(peer: ServedPeer, setup: ServedSetup) {
     this.#peer = peer
     this.setup = setup
+    this.#isRequest = setup.kind === 'request'
   }
 
   get pace(): Pace {
@@ -136,7 +141,7 @@ export class ServedStream implements Writer, Demand {
   }
 
   relayValve(): OpenValve | undefined {
-    if (this.setup.buffering.overflow !== 'error' || this.setup.isRequest) return undefined
+    if (this.setup.buffering.overflow !== 'error' || this.#isRequest) return undefined
     return (this.#relayValve ??= new OpenValve())
   }
 
@@ -154,19 +159,13 @@ export class ServedStream implements Writer, Demand {
 
   start(source: Observable<unknown>): void {
     // The subscriber also stops a source that emits before `subscribe` returns.
-    new Observable((subscriber) => void source.subscribe((this.#source = subscriber))).subscribe({
-      next: (value) => this.#next(value),
+    new Observable((subscriber) => void source.subscribe((this.source = subscriber))).subscribe({
+      next: (value) => this.next(value),
       error: (error: unknown) => this.fail(error),
-      complete: () => this.#complete(),
+      complete: () => this.complete(),
     })
-    // The handler of a request may have ended its own call before it returned the source.
+    // The handler may have ended its own call before it returned the source.
     if (!this.isRunning) this.#unsubscribe()
-  }
-
-  /** Sends the only value and the end, in place of `start`. */
-  reply(value: unknown): void {
-    this.#next(value)
-    this.#complete()
   }
 
   /** Ends the stream with the error of its handler. */
@@ -211,7 +210,7 @@ export class ServedStream implements Writer, Demand {
     if (phase === 'running') this.#tearDown()
     this.#resume()
     this.setup.onReleased()
-    if (phase === 'running' || !this.setup.isRequest) this.#settle()
+    if (phase === 'running' || !this.#isRequest) this.#settle()
     if (!this.hasSettled) this.setup.onAbandoned()
   }
 
@@ -297,25 +296,27 @@ export class ServedStream implements Writer, Demand {
     return bytes >= share * bufBytes || this.#peer.bytes >= share * this.#peerBytesMax
   }
 
-  #next(value: unknown): void {
+  /** Queues a value. */
+  next(value: unknown): void {
     if (this.pull === undefined && this.#isFull(1) && !this.#makeRoom()) return
     const { association, codec } = this.#peer
     const cell = codec.tryEncode(value, association.carrier.limits)
     if (this.#phase !== 'running') return
-    if ('reason' in cell) {
-      const code = this.setup.isRequest ? 'REPLY_NOT_SENT' : 'NOT_DELIVERED'
-      this.#giveUp(code, `a value was not sent: ${cell.reason} (${cell.detail})`)
-      return
-    }
+    if ('reason' in cell) return this.failToSend(`${cell.reason} (${cell.detail})`)
     const isNext = this.#queue.length === 0 && this.#sent < this.#limit
-    if (this.setup.isRequest || (isNext && this.#peer.bytes < UNCOPIED_BYTES_MAX))
+    if (this.#isRequest || (isNext && this.#peer.bytes < UNCOPIED_BYTES_MAX))
       this.#queue.share(cell)
     else this.#queue.push(cell)
     this.#peer.bytes += cell.end - cell.start
     if (this.#canSend) association.schedule(this)
-    if (this.#sent === 0 && !this.setup.isRequest && !this.isSmall) this.#acceptFirst()
+    if (this.#sent === 0 && !this.#isRequest && !this.isSmall) this.#acceptFirst()
     if (this.#relayValve !== undefined && this.#isFull(0.5))
       this.#paused ??= this.#relayValve.pause()
+  }
+
+  failToSend(problem: string): void {
+    const code = this.#isRequest ? 'REPLY_NOT_SENT' : 'NOT_DELIVERED'
+    this.#giveUp(code, `a value was not sent: ${problem}`)
   }
 
   /** Large first values may take longer than the subscriber waits for its stream to be accepted. */
@@ -343,8 +344,7 @@ export class ServedStream implements Writer, Demand {
         this.#peer.bytes >= this.#peerBytesMax
           ? `all streams to one node share ${this.#peerBytesMax / 2 ** 20} MiB of buffer space, ` +
             'so emit less data at once'
-          : 'have the serve() handler return a generator, which is pulled on demand, ' +
-            'or set the bufSize or overflow option'
+          : adviceForFullBuffer(this.#relayValve !== undefined)
       this.#giveUp(
         'BUFFER_FULL',
         `the buffer for the subscriber is full (values: ${length}, bytes: ${bytes}): ${advice}`,
@@ -364,7 +364,8 @@ export class ServedStream implements Writer, Demand {
     this.#tearDown()
   }
 
-  #complete(): void {
+  /** Ends the stream after its queued values. */
+  complete(): void {
     if (this.#phase === 'running') this.outcome = 'succeeded'
     this.#end()
   }
@@ -373,7 +374,7 @@ export class ServedStream implements Writer, Demand {
     if (this.#phase !== 'running') return
     this.#phase = 'ending'
     this.#peer.association.schedule(this)
-    if (this.setup.isRequest) this.#settle()
+    if (this.#isRequest) this.#settle()
   }
 
   #tearDown(): void {
@@ -386,7 +387,7 @@ export class ServedStream implements Writer, Demand {
 
   #unsubscribe(): void {
     try {
-      this.#source?.unsubscribe()
+      this.source?.unsubscribe()
     } catch (thrown) {
       const errors = thrown instanceof UnsubscriptionError ? thrown.errors : [thrown]
       for (const error of errors) this.onFailed?.(error, true)

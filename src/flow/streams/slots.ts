@@ -15,6 +15,10 @@ export interface CallSlots {
   abandoned?: number
   /** How long such a call keeps its slot. Undefined: until it settles, with a warning. */
   readonly abandonAfterMs?: number | undefined
+  /** How many are requests of the inbox, and how many of those go on after a reply. */
+  readonly ofInbox?: number
+  replied?: number
+  readonly onRefused?: () => void
   /** Both are set while a provider serves with these slots. */
   line?: Line | undefined
   onFreed?: (() => void) | undefined
@@ -22,9 +26,10 @@ export interface CallSlots {
 
 /** @param caller undefined for a request of the inbox @returns false if no slot is free for it */
 export function takeSlot(slots: CallSlots, caller?: Association): boolean {
-  if (!(slots.line?.admits(caller) ?? slots.running < slots.concurrency)) return false
-  slots.running++
-  return true
+  const isFree = slots.line?.admits(caller) ?? slots.running < slots.concurrency
+  if (isFree) slots.running++
+  else slots.onRefused?.()
+  return isFree
 }
 
 /** Frees a slot, and offers it to the caller whose turn it is. */
@@ -38,14 +43,20 @@ export function freeSlot(slots: CallSlots): void {
 export const ABANDONED_ADVICE =
   "stop a handler's work when its `signal` is aborted, or set the option abandonAfterMs"
 
-/** Returns the end of a refusal's message, which says if handlers without a caller hold slots. */
-export function describeHolders({ abandoned = 0 }: CallSlots): string {
-  if (abandoned === 0) return ''
-  const holders =
+/** What a user can do about sources that keep their slots after their reply. */
+export const FOLLOWED_ADVICE = 'end them with take(1), or set the option endAtFirstReply to true'
+
+/** Returns the end of a refusal's message, which names the handlers that no caller waits for. */
+export function describeHolders({ abandoned = 0, replied = 0 }: CallSlots): string {
+  const left =
     abandoned === 1
       ? '1 handler is still running for a caller that gave up'
       : `${abandoned} handlers are still running for callers that gave up`
-  return `, and ${holders}: ${ABANDONED_ADVICE}`
+  const followed = `sources that go on after their first reply hold slots (${replied})`
+  return (
+    (abandoned === 0 ? '' : `, and ${left}: ${ABANDONED_ADVICE}`) +
+    (replied === 0 ? '' : `, and ${followed}: ${FOLLOWED_ADVICE}`)
+  )
 }
 
 /**
@@ -76,6 +87,14 @@ export class Line {
 
   has(caller: Association): boolean {
     return this.#waiting.has(caller) || this.#granted.has(caller)
+  }
+
+  /** For tests: the reserved slots and the turns that no live caller accounts for. */
+  get unaccounted(): number {
+    let count = this.#reserved
+    for (const [caller, granted] of this.#granted) if (!caller.isEnded) count -= granted.count
+    for (const [caller, turns] of this.#waiting) if (caller.isEnded) count += turns
+    return count
   }
 
   admits(caller: Association | undefined): boolean {

@@ -65,8 +65,8 @@ export function sourceOf(
 
 /** The `return` of a stream's own iterator waits for the next chunk. */
 function iteratorOf(source: AsyncIterable<unknown>): AsyncIterator<unknown> {
-  if (source instanceof ReadableStream) {
-    const reader = source.getReader()
+  if (typeof (source as Partial<ReadableStream>).getReader === 'function') {
+    const reader = (source as ReadableStream).getReader()
     let hasFailed = false
     const failed = (error: unknown): never => {
       hasFailed = true

@@ -25,7 +25,7 @@ import {
 import type { DeadReason } from '../../model/dead-letter.ts'
 import type { EncodedEntry } from '../../protocol/wire/entry.ts'
 import type { Pid } from '../../model/pid.ts'
-import { Transfer } from './transfer.ts'
+import { Transfer } from '../../messaging/transfer.ts'
 
 /** For a stream of messages that feeds the outbox. */
 const ADVICE = ': use toPeer(pid) or broadcast() to wrap messages in envelopes'

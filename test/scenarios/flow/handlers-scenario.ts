@@ -1,6 +1,7 @@
 /**
  * Two callers and two workers whose handlers are slow, deaf, failing, endless or fatal. A run has
- * three parts: such calls under faults and restarts, a deploy on a calm network, and a full pool.
+ * four parts: such calls under faults and restarts, a deploy on a calm network, a full pool, and
+ * overload beside broken feeds.
  */
 import * as t from 'io-ts'
 import {
@@ -10,6 +11,7 @@ import {
   catchError,
   concatWith,
   defer,
+  filter,
   finalize,
   ignoreElements,
   interval,
@@ -38,6 +40,7 @@ import {
   serve,
 } from '../../../src/index.ts'
 import type { PlanCommand, Scenario, World } from '../../../src/testing.ts'
+import { LOAD_MS, isLoadCommand, loadCommands, loadProblem, loadProtocol } from './load-part.ts'
 
 const CALLERS = [1, 2]
 const WORKERS = [3, 4]
@@ -45,7 +48,8 @@ const FAULTS_END_MS = 12_000
 const DEPLOY_MS = 30_000
 const CROWD_MS = 46_000
 const CROWD_END_MS = 54_000
-const UNTIL_MS = 58_000
+const LOAD_START_MS = 58_000
+const UNTIL_MS = LOAD_START_MS + LOAD_MS
 const ATTEMPTS_MAX = 3
 /** How long the news of a close may take. A drain takes several seconds. */
 const NOTICE_MS_MAX = 1_500
@@ -200,6 +204,7 @@ function commandsOf(random: () => number): PlanCommand[] {
   for (let atMs = CROWD_MS + 500; atMs < CROWD_END_MS - 2_500; atMs += 1_000 + below(300)) {
     call(atMs, modest, { kind: 'slow', ms: 100, timeoutMs: 2_500, mustSucceed: true })
   }
+  commands.push(...loadCommands(LOAD_START_MS, pick))
   return commands.toSorted((a, b) => a.atMs - b.atMs)
 }
 
@@ -223,9 +228,13 @@ export const handlersScenario: Scenario = {
   protocol: (node, _, commands) => {
     const state = new State()
     states.set(node, state)
-    return (WORKERS.includes(node.pid) ? worker : caller)(node, state, commands)
+    const own = commands.pipe(filter((command) => !isLoadCommand(command)))
+    return merge(
+      (WORKERS.includes(node.pid) ? worker : caller)(node, state, own),
+      loadProtocol(node, commands.pipe(filter(isLoadCommand))),
+    )
   },
-  checks: (world, { healedMs }) => {
+  checks: (world, { healedMs, commands = [] }) => {
     world.at(200, () => {
       for (const pid of CALLERS) (states.get(world.node(pid)) as State).nowMs = () => world.nowMs
     })
@@ -264,6 +273,9 @@ export const handlersScenario: Scenario = {
     )
     if (healedMs === undefined) return
     always('no caller starves', CALLERS, ({ starved }) => starved)
+    let problem: string | undefined
+    world.at(UNTIL_MS - 500, () => (problem = loadProblem(world, commands)))
+    world.always('as many calls succeed as the healthy providers allow', () => problem ?? true)
     const closedMs = new Map<string, number>()
     always('a closing node ends its streams at once', CALLERS, ({ feeds }) => {
       if (world.nowMs < DEPLOY_MS) return undefined

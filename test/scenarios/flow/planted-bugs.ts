@@ -41,7 +41,16 @@ export const HANDLER_BUGS: Readonly<Record<string, readonly Edit[]>> = {
     ],
   ],
   'a full provider that keeps no line of callers': [
-    ['flow/streams/providers', 'slots.concurrency < Infinity', 'slots.concurrency < 0'],
+    ['flow/streams/providers', 'if (slots.concurrency < Infinity)', 'if (slots.concurrency < 0)'],
+  ],
+  'a queue that sheds no call': [
+    ['flow/streams/router', 'if (!call.isSheddable ||', 'if (call.isSheddable ||'],
+  ],
+  'retries that keep an overload alive': [
+    ['flow/streams/call', 'setup.history?.wasTooLate === true', 'false'],
+  ],
+  'streams that are judged only when they end': [
+    ['flow/streams/call-results', 'if (this.#open.size === 0 ||', 'if (this.#open.size >= 0 ||'],
   ],
   'a closing node that leaves its streams silent': [
     [

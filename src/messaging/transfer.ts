@@ -1,10 +1,10 @@
 /** Takes over the memory that an envelope hands over, as `postMessage` does. */
-import type { BinaryTaker, SeparateBinaries } from '../../ports/codec.ts'
-import { BINARIES_MAX } from '../../protocol/wire/separate-binaries.ts'
-import { SEPARATE_PART_BYTES } from '../../protocol/wire/entry.ts'
-import { describeValue } from '../../base/describe-value.ts'
-import { isDetached } from '../../base/is-detached.ts'
-import { noteLargeBuffer } from '../../base/large-buffers.ts'
+import type { BinaryTaker, SeparateBinaries } from '../ports/codec.ts'
+import { BINARIES_MAX } from '../protocol/wire/separate-binaries.ts'
+import { SEPARATE_PART_BYTES } from '../protocol/wire/entry.ts'
+import { describeValue } from '../base/describe-value.ts'
+import { isDetached } from '../base/is-detached.ts'
+import { noteLargeBuffer } from '../base/large-buffers.ts'
 
 /** Memory that cannot be handed over is not tried again: a failure may cost a copy of all of it. */
 const undetachable = new WeakSet<ArrayBufferLike>()

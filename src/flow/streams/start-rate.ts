@@ -1,0 +1,102 @@
+/**
+ * Limits how fast async handlers start while their work saturates the thread.
+ *
+ * What a handler does after an `await` cannot be timed at its start. Without a limit, the backlog
+ * would form inside the event loop, where no call can be shed and all of them become late.
+ */
+import type { Unsubscribable } from 'rxjs'
+import type { Environment } from '../../ports/environment.ts'
+
+const TICK_MS = 25
+/** The measuring ends this long after the last start. */
+const IDLE_MS = 1_000
+/** A turn of the event loop is long from this share of a call's timeout, within these bounds. */
+const [LONG_TURN, LONG_TURN_MS_MIN, LONG_TURN_MS_MAX] = [1 / 8, 20, 250]
+const SATURATED = 0.85
+/** How far back the utilisation, and the cost of a call, look. */
+const [UTILISATION_MS, COST_MS] = [300, 1_500]
+/** The gap between starts, as a share of their cost: after one long turn, and after another. */
+const [FIRST_BRAKE, FULL_BRAKE] = [0.4, 0.95]
+/** The brake wears off within about this time on a busy thread, and on an idle one. */
+const [BUSY_RELEASE_MS, IDLE_RELEASE_MS] = [4_000, 400]
+/** Timers are not finer than this. */
+const GAP_MS_MIN = 1
+
+type RateEnvironment = Pick<Environment, 'busyMs' | 'monotonicMs' | 'scheduler'>
+
+/** The async handlers of one node whose calls have a deadline. Simulated time has no such load. */
+export class StartRate {
+  readonly #environment: RateEnvironment
+  #timer: Unsubscribable | undefined
+  #running = 0
+  #startedMs = 0
+  #longTurnMs = LONG_TURN_MS_MAX
+  /** The clock, and the busy time, at the last tick. */
+  #tickMs = 0
+  #tickBusyMs = 0
+  #utilisation = 0
+  /** Sums in which the past fades. */
+  #busyMs = 0
+  #ended = 0
+  #brake = 0
+  #gapMs = 0
+  #nextMs = 0
+
+  constructor(environment: RateEnvironment) {
+    this.#environment = environment
+  }
+
+  /** Returns how long the next start has to wait. */
+  delayMs(nowMs: number): number {
+    return this.#gapMs === 0 || this.#running === 0 ? 0 : Math.max(0, this.#nextMs - nowMs)
+  }
+
+  /** Notes a handler that has returned without settling. `ended` must follow. */
+  started(timeoutMs: number, nowMs: number): void {
+    this.#running++
+    this.#startedMs = nowMs
+    this.#longTurnMs = Math.min(LONG_TURN_MS_MAX, Math.max(LONG_TURN_MS_MIN, LONG_TURN * timeoutMs))
+    // Starts may catch up on half a long turn, so the longer the turns, the fewer start per second.
+    const earliestMs = nowMs - Math.max(this.#gapMs, this.#longTurnMs / 2)
+    this.#nextMs = Math.min(nowMs, Math.max(this.#nextMs, earliestMs)) + this.#gapMs
+    if (this.#timer !== undefined || this.#environment.busyMs === undefined) return
+    this.#utilisation = this.#busyMs = this.#ended = this.#brake = 0
+    this.#tickMs = nowMs
+    this.#tickBusyMs = this.#environment.busyMs()
+    this.#timer = this.#environment.scheduler.schedule(this.#tick, TICK_MS)
+  }
+
+  ended(): void {
+    this.#running--
+    this.#ended++
+  }
+
+  close(): void {
+    this.#timer?.unsubscribe()
+    this.#timer = undefined
+    this.#gapMs = 0
+  }
+
+  readonly #tick = (): void => {
+    const environment = this.#environment
+    const [nowMs, allBusyMs] = [environment.monotonicMs(), environment.busyMs?.() ?? 0]
+    const elapsedMs = Math.max(1, nowMs - this.#tickMs)
+    const busyMs = Math.min(elapsedMs, allBusyMs - this.#tickBusyMs)
+    const fade = (overMs: number): number => Math.exp(-elapsedMs / overMs)
+    this.#utilisation += (busyMs / elapsedMs - this.#utilisation) * (1 - fade(UTILISATION_MS))
+    this.#busyMs += busyMs
+    const costMs = this.#busyMs / Math.max(1, this.#ended)
+    this.#busyMs *= fade(COST_MS)
+    this.#ended *= fade(COST_MS)
+    const isLong = elapsedMs - TICK_MS > this.#longTurnMs && this.#utilisation > SATURATED
+    if (isLong) this.#brake = this.#brake > FIRST_BRAKE / 2 ? FULL_BRAKE : FIRST_BRAKE
+    else this.#brake *= fade(BUSY_RELEASE_MS) * Math.exp((busyMs - elapsedMs) / IDLE_RELEASE_MS)
+    const gapMs = this.#brake * costMs
+    this.#gapMs = gapMs < GAP_MS_MIN ? 0 : gapMs
+    this.#nextMs = Math.min(this.#nextMs, nowMs + this.#gapMs)
+    if (!isLong && nowMs - this.#startedMs > IDLE_MS) return this.close()
+    this.#tickMs = nowMs
+    this.#tickBusyMs = allBusyMs
+    this.#timer = environment.scheduler.schedule(this.#tick, TICK_MS)
+  }
+}

@@ -1,0 +1,212 @@
+/** Starts the handlers of a node as its thread has time, and sheds the calls that wait too long. */
+import type { Unsubscribable } from 'rxjs'
+import { RingQueue } from '../../base/ring-queue.ts'
+import { type Environment, TASK_MS_MAX, runTask } from '../../ports/environment.ts'
+import type { Pace } from '../pace.ts'
+import { OVERTAKES_MAX } from './call-queue.ts'
+import { type Forecast, type Margin, isLongWait } from './forecast.ts'
+import type { ServedStream } from './served-stream.ts'
+import { StartRate } from './start-rate.ts'
+
+/**
+ * A provider cannot see the time that a call has spent in its socket, behind a running handler, nor
+ * how late a busy caller will read the reply.
+ */
+export const PROVIDER_MARGIN: Margin = { factor: 2.25, share: 0.25 }
+/** A call with a short timeout may wait behind others, and must learn of its refusal in time. */
+const SWEEP_MS = 40
+/** How many turns of the event loop are left to the sockets after a handler has blocked it. */
+const [READ_TURNS_MIN, READ_TURNS_MAX] = [2, 10]
+
+/** The time that a call has, counted from its arrival: no clocks of two hosts are compared. */
+export interface Budget {
+  readonly ms: number
+  readonly isRetry: boolean
+  readonly forecast: Forecast
+}
+
+/** A call that has a slot. */
+export interface Start {
+  readonly stream: ServedStream
+  readonly arrivedMs: number
+  /** Undefined if it must not be shed. */
+  readonly budget: Budget | undefined
+  /** When its handler was called, if it has a budget. */
+  startMs: number | undefined
+  isAsync: boolean
+  run(): void
+  shed(waitedMs: number): void
+}
+
+/** The calls of one caller that have not started, in their order. */
+export type Lane = RingQueue<Start>
+
+/** Callers take turns, so one that sends too much loses only its own calls. */
+export class Starts {
+  readonly #environment: Environment
+  readonly #pace: Pace
+  readonly #rate: StartRate
+  /** Those that are not empty. */
+  readonly #lanes = new RingQueue<Lane>()
+  readonly #retries: Lane = new RingQueue()
+  #overtakes = 0
+  /** Whether `#run` is running or due. */
+  #isBusy = false
+  #timer: Unsubscribable | undefined
+  #sweptMs = 0
+  #arrivals = 0
+  /** When a call with a budget has started last; Infinity if the sockets were read since. */
+  #startedMs = Infinity
+  /** The clock and the thread's busy time, at most one slice before that start. */
+  #markMs = -Infinity
+  #markBusyMs = 0
+
+  constructor(environment: Environment, pace: Pace) {
+    this.#environment = environment
+    this.#pace = pace
+    this.#rate = new StartRate(environment)
+  }
+
+  push(lane: Lane, start: Start): void {
+    this.#arrivals++
+    if (start.budget?.isRetry === true) this.#retries.push(start)
+    else {
+      if (lane.length === 0) this.#lanes.push(lane)
+      lane.push(start)
+    }
+    if (!this.#isBusy) this.#run(start)
+  }
+
+  /** Notes that a handler has settled, or that its call has ended before it started. */
+  ended({ stream, arrivedMs, budget, startMs, isAsync }: Start): void {
+    if (budget === undefined) return
+    if (isAsync) this.#rate.ended()
+    const { forecast, ms } = budget
+    const nowMs = this.#environment.monotonicMs()
+    if (stream.outcome === 'succeeded') return forecast.finished(startMs ?? nowMs, nowMs)
+    // The caller's timeout comes earlier than the budget says, by the time in the sockets.
+    const hasTimedOut = stream.outcome === 'cancelled' && nowMs - arrivedMs > ms / 2
+    if (!hasTimedOut) return
+    if (startMs === undefined) forecast.shed(ms, nowMs)
+    else if (isLongWait(startMs - arrivedMs, ms)) forecast.missed(startMs, ms, nowMs)
+  }
+
+  close(): void {
+    this.#timer?.unsubscribe()
+    this.#rate.close()
+  }
+
+  readonly #resume = (): void => this.#run(undefined)
+
+  /** @param arrived a call that has just arrived, and so has not waited */
+  #run(arrived: Start | undefined): void {
+    this.#isBusy = true
+    let delayMs = 0
+    let mustRead = false
+    try {
+      if (arrived === undefined) this.#sweep()
+      for (let lane = this.#nextLane(); lane !== undefined; lane = this.#nextLane()) {
+        const start = lane.at(0) as Start
+        const isTimed = start.budget !== undefined && start !== arrived
+        const nowMs = isTimed ? this.#environment.monotonicMs() : start.arrivedMs
+        if (!this.#isWanted(start, nowMs)) {
+          lane.shift()
+          if (lane.length === 0 && lane !== this.#retries) this.#lanes.shift()
+          continue
+        }
+        if (start.budget !== undefined) {
+          delayMs = this.#rate.delayMs(nowMs)
+          mustRead = this.#wasBlocked(nowMs)
+        }
+        if (delayMs > 0 || mustRead || !this.#pace.begin()) break
+        this.#takeTurn(lane)
+        this.#start(start, nowMs)
+      }
+    } finally {
+      this.#isBusy = this.#nextLane() !== undefined
+      if (delayMs > 0) {
+        this.#timer = this.#environment.scheduler.schedule(
+          this.#resume,
+          Math.min(delayMs, SWEEP_MS),
+        )
+      } else if (mustRead) this.#readSockets(1)
+      else if (this.#isBusy) this.#pace.defer(this.#resume)
+    }
+  }
+
+  /** Returns whether the thread has been busy for more than a slice since the last start. */
+  #wasBlocked(nowMs: number): boolean {
+    if (nowMs - this.#startedMs <= TASK_MS_MAX) return false
+    return (this.#environment.busyMs?.() ?? 0) - this.#markBusyMs > 0.8 * (nowMs - this.#markMs)
+  }
+
+  /**
+   * Lets the calls in that have come meanwhile. A transport yields after each slow handler, so they
+   * would otherwise arrive one by one, each seeming fresh, while the backlog grows in the socket.
+   */
+  #readSockets(turn: number): void {
+    const arrivals = this.#arrivals
+    this.#startedMs = Infinity
+    runTask(this.#environment, () => {
+      const isRead =
+        turn >= READ_TURNS_MAX || (turn >= READ_TURNS_MIN && this.#arrivals === arrivals)
+      if (isRead) this.#resume()
+      else this.#readSockets(turn + 1)
+    })
+  }
+
+  #nextLane(): Lane | undefined {
+    const isDue = this.#lanes.length === 0 || this.#overtakes >= OVERTAKES_MAX
+    return isDue && this.#retries.length > 0 ? this.#retries : this.#lanes.at(0)
+  }
+
+  #takeTurn(lane: Lane): void {
+    lane.shift()
+    const retries = this.#retries
+    this.#overtakes = lane === retries || retries.length === 0 ? 0 : this.#overtakes + 1
+    if (lane === retries) return
+    this.#lanes.shift()
+    if (lane.length > 0) this.#lanes.push(lane)
+  }
+
+  #start(start: Start, nowMs: number): void {
+    const { stream, budget, arrivedMs } = start
+    if (budget !== undefined) {
+      start.startMs = this.#startedMs = nowMs
+      if (nowMs - this.#markMs > TASK_MS_MAX) {
+        this.#markMs = nowMs
+        this.#markBusyMs = this.#environment.busyMs?.() ?? 0
+      }
+      if (!budget.isRetry) budget.forecast.started(nowMs - arrivedMs, budget.ms, nowMs)
+    }
+    start.run()
+    if (stream.hasSettled) this.#pace.refund()
+    else if (budget !== undefined) {
+      start.isAsync = true
+      this.#rate.started(budget.ms, nowMs)
+    }
+    this.#pace.spend()
+  }
+
+  /** Sheds a call that is too late. @returns false if it has ended */
+  #isWanted(start: Start, nowMs: number): boolean {
+    const { stream, budget, arrivedMs } = start
+    if (!stream.isRunning || budget === undefined) return stream.isRunning
+    const waitedMs = nowMs - arrivedMs
+    const mayOutlast = stream.setup.kind === 'stream'
+    if (!budget.forecast.isTooLate(waitedMs, budget.ms, true, mayOutlast)) return true
+    budget.forecast.shed(budget.ms, nowMs)
+    start.shed(waitedMs)
+    return false
+  }
+
+  #sweep(): void {
+    const nowMs = this.#environment.monotonicMs()
+    if (nowMs - this.#sweptMs < SWEEP_MS) return
+    this.#sweptMs = nowMs
+    for (let index = 0; index <= this.#lanes.length; index++) {
+      const lane = this.#lanes.at(index) ?? this.#retries
+      for (let at = 0; at < lane.length; at++) this.#isWanted(lane.at(at) as Start, nowMs)
+    }
+  }
+}
