@@ -1,0 +1,183 @@
+// @ts-check
+/** The provider or the caller, as the users of each contender would write it. */
+import { createRequire } from 'node:module'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { promisify } from 'node:util'
+import { library as rx, rxjs } from '../runner/adapters.js'
+import { nowMs, serve } from '../runner/worker-pool.js'
+
+/**
+ * @typedef {{ name: string, ports: number[], limit: import('./overload.js').Limit, timeoutMs: number }} Setup
+ * @typedef {(job: number) => Promise<unknown>} Call
+ * @typedef {{ provide(setup: Setup): Promise<unknown>, connect(setup: Setup): Promise<Call> }} Contender
+ */
+
+const HOST = '127.0.0.1'
+const require = createRequire(new URL('../package.json', import.meta.url))
+
+/** @param {Setup['limit']} limit @param {number} job @returns {number | Promise<number>} */
+function work({ workMs, concurrency }, job) {
+  if (concurrency !== undefined) return sleep(workMs, job)
+  for (const endMs = nowMs() + workMs; nowMs() < endMs;);
+  return job
+}
+
+/**
+ * Neither gRPC nor Nest limits its handlers, so their users put a queue such as p-limit in front.
+ *
+ * @param {Setup['limit']} limit
+ * @returns {(job: number, isWanted: () => boolean) => Promise<number>}
+ */
+function limited(limit) {
+  /** @type {((value?: unknown) => void)[]} */
+  const waiting = []
+  let free = limit.concurrency ?? Infinity
+  return async (job, isWanted) => {
+    if (free-- <= 0) await new Promise((resolve) => waiting.push(resolve))
+    try {
+      return isWanted() ? await work(limit, job) : -1
+    } finally {
+      free++
+      waiting.shift()?.()
+    }
+  }
+}
+
+/** @param {Setup} setup @param {number} pid */
+function openNode({ ports }, pid) {
+  const peers = ports.map((port, at) => ({ pid: at, endpoint: `tcp://${HOST}:${port}` }))
+  return rx.createNode({ cluster: 'bench', peers }, pid)
+}
+
+/** @param {unknown} value */
+const isNumber = (value) => typeof value === 'number'
+const Job = rx.defineRequest({ name: 'job', request: isNumber, reply: isNumber })
+
+/** @param {number} job */
+const serialize = (job) => Buffer.from(`${job}`)
+/** @param {Buffer} bytes */
+const deserialize = (bytes) => Number(`${bytes}`)
+const GRPC_JOB = {
+  path: '/Jobs/Run',
+  requestStream: false,
+  responseStream: false,
+  requestSerialize: serialize,
+  requestDeserialize: deserialize,
+  responseSerialize: serialize,
+  responseDeserialize: deserialize,
+}
+
+/** @type {Record<string, Contender>} */
+const CONTENDERS = {
+  'rx-cluster': {
+    provide: async (setup) => {
+      const options = { offer: true, concurrency: setup.limit.concurrency }
+      const handler = (/** @type {{ msg: number }} */ { msg }) => work(setup.limit, msg)
+      rx.handle(await openNode(setup, 0), Job, handler, options).subscribe()
+    },
+    connect: async (setup) => {
+      const node = await openNode(setup, 1)
+      const { timeoutMs } = setup
+      await rxjs.firstValueFrom(node.ready())
+      await rxjs.firstValueFrom(rx.synced(node))
+      return (job) => rxjs.firstValueFrom(rx.request(node, rx.oneOf(), Job, job, { timeoutMs }))
+    },
+  },
+  grpc: {
+    provide: ({ limit, ports }) => {
+      const grpc = require('@grpc/grpc-js')
+      const [server, runJob] = [new grpc.Server(), limited(limit)]
+      /** @param {any} call @param {Function} callback */
+      const run = async (call, callback) => {
+        const isWanted = () => !call.cancelled && Date.now() < call.getDeadline()
+        const result = await runJob(call.request, isWanted)
+        callback(result < 0 ? { code: grpc.status.DEADLINE_EXCEEDED } : null, result)
+      }
+      server.addService({ run: GRPC_JOB }, { run })
+      const credentials = grpc.ServerCredentials.createInsecure()
+      return promisify(server.bindAsync).call(server, `${HOST}:${ports[0]}`, credentials)
+    },
+    connect: async ({ ports, timeoutMs }) => {
+      const grpc = require('@grpc/grpc-js')
+      const Client = grpc.makeGenericClientConstructor({ run: GRPC_JOB }, 'Jobs')
+      const options = { 'grpc.enable_http_proxy': 0 }
+      const client = new Client(`${HOST}:${ports[0]}`, grpc.credentials.createInsecure(), options)
+      await promisify(client.waitForReady).call(client, Date.now() + 10_000)
+      const run = promisify(client.run).bind(client)
+      return (job) => run(job, { deadline: Date.now() + timeoutMs })
+    },
+  },
+  nest: {
+    provide: async ({ limit, ports }) => {
+      const { ServerTCP } = require('@nestjs/microservices')
+      const [server, runJob] = [new ServerTCP({ host: HOST, port: ports[0] }), limited(limit)]
+      // A handler cannot learn that its caller has left.
+      server.addHandler('job', (/** @type {number} */ job) => runJob(job, () => true))
+      await new Promise((resolve) => server.listen(resolve))
+    },
+    connect: async ({ ports, timeoutMs }) => {
+      const { ClientTCP } = require('@nestjs/microservices')
+      const client = new ClientTCP({ host: HOST, port: ports[0] })
+      await client.connect()
+      return (job) => rxjs.firstValueFrom(client.send('job', job).pipe(rxjs.timeout(timeoutMs)))
+    },
+  },
+}
+
+/** @type {{ call: Call, timeoutMs: number }} */
+let connection
+let sent = 0
+
+/**
+ * Calls at a fixed rate, whether or not answers come, and counts the calls after the warm-up.
+ *
+ * @param {{ perSecond: number, warmUpMs: number, seconds: number }} load
+ * @returns {Promise<import('./overload.js').Figures>}
+ */
+async function offerLoad({ perSecond, warmUpMs, seconds }) {
+  const { call, timeoutMs } = connection
+  /** @type {number[]} */
+  const latencies = []
+  /** @type {Record<string, number>} */
+  const errors = {}
+  /** @param {string} code */
+  const countError = (code) => void (errors[code] = (errors[code] ?? 0) + 1)
+  const fromMs = nowMs() + warmUpMs
+  const untilMs = fromMs + 1_000 * seconds
+  // By the time of the outcome: at the end of a load, a queue would bring more than the capacity.
+  const isMeasured = () => nowMs() >= fromMs && nowMs() < untilMs
+  for (let dueMs = nowMs(); dueMs < untilMs; dueMs += 1_000 / perSecond) {
+    if (dueMs > nowMs()) await sleep(dueMs - nowMs())
+    const sentMs = nowMs()
+    call(++sent).then(
+      () => {
+        if (!isMeasured()) return
+        if (nowMs() - sentMs <= timeoutMs) latencies.push(nowMs() - sentMs)
+        else countError('late')
+      },
+      (error) => isMeasured() && countError(`${error.code ?? error.name}`),
+    )
+  }
+  await sleep(Math.max(0, untilMs - nowMs()))
+  const p99Ms = latencies.toSorted((a, b) => a - b)[Math.ceil(0.99 * latencies.length) - 1]
+  return {
+    perSecond: Math.round(latencies.length / seconds),
+    p99Ms: p99Ms === undefined ? null : Math.round(p99Ms),
+    errors,
+  }
+}
+
+serve(
+  {
+    provide: async (/** @type {Setup} */ setup) =>
+      void (await CONTENDERS[setup.name]?.provide(setup)),
+    connect: async (/** @type {Setup} */ setup) => {
+      const call = await /** @type {Contender} */ (CONTENDERS[setup.name]).connect(setup)
+      // The first call loads code at both ends, and may miss its timeout.
+      await call(0).catch(() => call(0))
+      connection = { call, timeoutMs: setup.timeoutMs }
+    },
+    load: offerLoad,
+  },
+  () => sent,
+)
