@@ -180,6 +180,12 @@ export class Association {
     return this.#control.length + this.#writers.length === 0
   }
 
+  /** See `Feature.idleCounters`. */
+  *idleCounters(): Iterable<readonly [string, number]> {
+    if (this.#control.length === 0) yield [`control bytes for ${this.pid}`, this.controlBytes]
+    yield [`window for ${this.pid}`, this.window.idleCount]
+  }
+
   /** Queues a control message. It never expires, and passes the values that wait. */
   send(fields: Fields, value?: Bytes): void {
     if (this.#isEnded) return

@@ -50,6 +50,11 @@ export class SendWindow {
     return this.#bytes < this.#limitBytes
   }
 
+  /** For tests: the bytes and envelopes that it counts although nothing is in flight. */
+  get idleCount(): number {
+    return this.#inFlight.length === 0 ? Math.abs(this.#bytes) + Math.abs(this.#envelopes) : 0
+  }
+
   get isOpen(): boolean {
     return this.#envelopes < PACKETS_MAX && this.hasRoom
   }

@@ -135,6 +135,11 @@ export class Listeners implements Feature, Emitter {
     this.#reportLost(members, pid)
   }
 
+  *idleCounters(): Iterable<readonly [string, number]> {
+    for (const [pid, { isEmpty, bytes }] of this.#backlogs)
+      if (isEmpty) yield [`bytes of messages from ${pid}`, bytes]
+  }
+
   /** A listener or a publisher may have begun while the two nodes were apart. */
   #onBack(owner: Association): void {
     const { pid, incarnation } = owner

@@ -128,6 +128,11 @@ export class Publishers implements Feature, TopicSender {
     queue?.fail(loss)
   }
 
+  *idleCounters(): Iterable<readonly [string, number]> {
+    for (const [{ pid }, queue] of this.#queues)
+      yield [`topics queued for ${pid}`, queue.idleShares]
+  }
+
   #listenersOf(topic: string, subject: string): readonly Association[] {
     return this.#nodes.get(topic)?.match(subject) ?? []
   }

@@ -66,6 +66,11 @@ export class TopicQueue implements OrderedWriter {
     return this.#isHeld ? 0 : this.#queue.bytes
   }
 
+  /** For tests: the topics that have a share of the queue although it is empty. */
+  get idleShares(): number {
+    return this.#queue.length === 0 ? this.#shares.size : 0
+  }
+
   push(topic: string, cell: EncodedMessage): void {
     const problem = this.#shortageOf(topic) ?? excessOf(cell, this.#association.carrier.limits)
     if (problem !== undefined) {

@@ -37,6 +37,11 @@ export class NodeLoopback implements Loopback, DeliveryQueue {
     return this.#parts.dispatcher.late
   }
 
+  /** For tests: the bytes that count towards `bufBytes` although no envelope waits. */
+  get idleBytes(): number {
+    return this.#count === 0 ? this.#bytes : 0
+  }
+
   send(envelope: OutgoingEnvelope): MsgId | undefined {
     const encoded = this.#parts.dispatcher.encode(envelope)
     if (encoded !== undefined) this.#enqueue(encoded, undefined)
