@@ -18,13 +18,14 @@ it('a leaked counter fails a simulation, and an async one', async () => {
   await expect(simulateAsync(OPTIONS, async (world) => leak(world))).rejects.toThrow(message)
 })
 
-it('a node sends itself more than bufBytes over time', () =>
+it('a node sends itself more than bufBytes over time', () => {
+  let received = 0
   simulate({ ...OPTIONS, limits: { bufBytes: 100_000 } }, (world) => {
-    let received = 0
     world.as(1, (node) => node.inbox.subscribe(() => received++))
     for (let sent = 0; sent < 30; sent++) {
       world.as(1, (node) => withSelf(node).outbox.next({ pid: 1, msg: 'x'.repeat(10_000) }))
       world.run(1)
     }
-    expect(received).toBe(30)
-  }))
+  })
+  expect(received).toBe(30)
+})
