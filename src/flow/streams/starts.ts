@@ -1,10 +1,11 @@
 /** Starts the handlers of a node as its thread has time, and sheds the calls that wait too long. */
 import type { Unsubscribable } from 'rxjs'
 import { RingQueue } from '../../base/ring-queue.ts'
-import { type Environment, TASK_MS_MAX, runTask } from '../../ports/environment.ts'
+import type { Environment } from '../../ports/environment.ts'
 import type { Pace } from '../pace.ts'
 import { OVERTAKES_MAX } from './call-queue.ts'
 import { type Forecast, type Margin, isLongWait } from './forecast.ts'
+import { Intake } from './intake.ts'
 import type { ServedStream } from './served-stream.ts'
 import { StartRate } from './start-rate.ts'
 
@@ -15,8 +16,6 @@ import { StartRate } from './start-rate.ts'
 export const PROVIDER_MARGIN: Margin = { factor: 2.25, share: 0.25 }
 /** A call with a short timeout may wait behind others, and must learn of its refusal in time. */
 const SWEEP_MS = 40
-/** How many turns of the event loop are left to the sockets after a handler has blocked it. */
-const [READ_TURNS_MIN, READ_TURNS_MAX] = [2, 10]
 
 /** The time that a call has, counted from its arrival: no clocks of two hosts are compared. */
 export interface Budget {
@@ -46,6 +45,7 @@ export class Starts {
   readonly #environment: Environment
   readonly #pace: Pace
   readonly #rate: StartRate
+  readonly #intake: Intake
   /** Those that are not empty. */
   readonly #lanes = new RingQueue<Lane>()
   readonly #retries: Lane = new RingQueue()
@@ -54,21 +54,16 @@ export class Starts {
   #isBusy = false
   #timer: Unsubscribable | undefined
   #sweptMs = 0
-  #arrivals = 0
-  /** When a call with a budget has started last; Infinity if the sockets were read since. */
-  #startedMs = Infinity
-  /** The clock and the thread's busy time, at most one slice before that start. */
-  #markMs = -Infinity
-  #markBusyMs = 0
 
   constructor(environment: Environment, pace: Pace) {
     this.#environment = environment
     this.#pace = pace
     this.#rate = new StartRate(environment)
+    this.#intake = new Intake(environment)
   }
 
   push(lane: Lane, start: Start): void {
-    this.#arrivals++
+    if (start.budget !== undefined) this.#intake.arrived(start.arrivedMs)
     if (start.budget?.isRetry === true) this.#retries.push(start)
     else {
       if (lane.length === 0) this.#lanes.push(lane)
@@ -116,7 +111,9 @@ export class Starts {
         }
         if (start.budget !== undefined) {
           delayMs = this.#rate.delayMs(nowMs)
-          mustRead = this.#wasBlocked(nowMs)
+          // Beside running handlers, further turns are long, and would leave a gap in the starts.
+          const isPaced = start !== arrived && this.#rate.isPacing && !this.#intake.isBehind
+          mustRead = !isPaced && this.#intake.wasBlocked(nowMs)
         }
         if (delayMs > 0 || mustRead || !this.#pace.begin()) break
         this.#takeTurn(lane)
@@ -129,30 +126,9 @@ export class Starts {
           this.#resume,
           Math.min(delayMs, SWEEP_MS),
         )
-      } else if (mustRead) this.#readSockets(1)
+      } else if (mustRead) this.#intake.whenRead(this.#resume)
       else if (this.#isBusy) this.#pace.defer(this.#resume)
     }
-  }
-
-  /** Returns whether the thread has been busy for more than a slice since the last start. */
-  #wasBlocked(nowMs: number): boolean {
-    if (nowMs - this.#startedMs <= TASK_MS_MAX) return false
-    return (this.#environment.busyMs?.() ?? 0) - this.#markBusyMs > 0.8 * (nowMs - this.#markMs)
-  }
-
-  /**
-   * Lets the calls in that have come meanwhile. A transport yields after each slow handler, so they
-   * would otherwise arrive one by one, each seeming fresh, while the backlog grows in the socket.
-   */
-  #readSockets(turn: number): void {
-    const arrivals = this.#arrivals
-    this.#startedMs = Infinity
-    runTask(this.#environment, () => {
-      const isRead =
-        turn >= READ_TURNS_MAX || (turn >= READ_TURNS_MIN && this.#arrivals === arrivals)
-      if (isRead) this.#resume()
-      else this.#readSockets(turn + 1)
-    })
   }
 
   #nextLane(): Lane | undefined {
@@ -172,11 +148,8 @@ export class Starts {
   #start(start: Start, nowMs: number): void {
     const { stream, budget, arrivedMs } = start
     if (budget !== undefined) {
-      start.startMs = this.#startedMs = nowMs
-      if (nowMs - this.#markMs > TASK_MS_MAX) {
-        this.#markMs = nowMs
-        this.#markBusyMs = this.#environment.busyMs?.() ?? 0
-      }
+      start.startMs = nowMs
+      if (this.#intake.started(nowMs)) this.#rate.leaveTime()
       if (!budget.isRetry) budget.forecast.started(nowMs - arrivedMs, budget.ms, nowMs)
     }
     start.run()
