@@ -1,5 +1,5 @@
 /** What one node does arrives at another in the order of its program. */
-import { EMPTY, NEVER, type Observable, Subject, defer, ignoreElements, merge, of, tap } from 'rxjs'
+import { EMPTY, NEVER, type Observable, Subject, defer, ignoreElements, merge, of, take, tap } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import * as rx from '../../src/index.ts'
 import { seededRandom } from '../../src/base/seeded-random.ts'
@@ -189,3 +189,19 @@ describe.each([
     })
   })
 })
+
+it('listeners that leave or join during a message neither skip nor repeat another', () =>
+  cluster((on) => {
+    const log: string[] = []
+    const once = (node: rx.ClusterNode, n: number) =>
+      rx.listen(node, AnyNews).pipe(
+        take(1),
+        tap(({ msg }) => {
+          log.push(`${n} got ${msg}`)
+          see(rx.listen(node, AnyNews).pipe(tap((next) => log.push(`later got ${next.msg}`))))
+        }),
+      )
+    on(1, (node) => merge(once(node, 1), once(node, 2)))
+    on(2, (node) => merge(say(node, 'a'), say(node, 'b')))
+    expect(log).toEqual(['1 got a', '2 got a', 'later got b', 'later got b'])
+  }))

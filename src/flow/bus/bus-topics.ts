@@ -13,7 +13,13 @@ import type { FlowCounters } from '../counters.ts'
 import { type PacedWork, eachInTurn } from '../pace.ts'
 import { A_SUBJECT } from '../topics/subjects.ts'
 import { Backlog } from '../topics/backlog.ts'
-import { type Listener, type TopicCarrier, reportUnsent } from '../topics/topic-carrier.ts'
+import { copierOf } from '../topics/message-copies.ts'
+import {
+  type Listener,
+  type TopicCarrier,
+  type TopicMessage,
+  reportUnsent,
+} from '../topics/topic-carrier.ts'
 
 interface Member {
   readonly listener: Listener
@@ -136,7 +142,7 @@ export class BusTopics implements TopicCarrier {
     if (pid !== this.#mesh.pid && !channel.isPeer(pid)) return
     const decoded = tryDecode(codec, cell, false)
     const fields = Array.isArray(decoded) ? (decoded as unknown[]) : []
-    const [incarnation, subject, , headers, number] = fields
+    const [incarnation, subject, msg, headers, number] = fields
     const isSubject = typeof subject === 'string' && A_SUBJECT.accepts(subject)
     if (!isIncarnation(incarnation) || !isSubject || !isHeaders(headers)) {
       return channel.badMessage(pid, 'a topic message received over NATS is malformed')
@@ -144,13 +150,12 @@ export class BusTopics implements TopicCarrier {
     const msgId = ++this.#counters.heard
     const position =
       incarnation !== this.#mesh.incarnation ? Infinity : isCount(number) ? number : 0
+    const bare = { pid, incarnation, msgId, subject, msg }
+    const message = headers === undefined ? bare : { headers, ...bare }
+    let copy: (() => TopicMessage) | undefined
     return eachInTurn(pace, members, ({ listener, ownNumber }, isLast) => {
       if (position <= ownNumber) return
-      const own = isLast ? fields : (tryDecode(codec, cell, false) as unknown[])
-      const message = { pid, incarnation, msgId, subject, msg: own[2] }
-      listener.next(
-        headers === undefined ? message : { headers: own[3] as typeof headers, ...message },
-      )
+      listener.next(isLast ? message : (copy ??= copierOf(message, cell, codec))())
     })
   }
 }

@@ -1,6 +1,5 @@
 /** Turns records into the updates that one subscriber of `presence` gets. */
 import type { Subscriber } from 'rxjs'
-import { isPlainObject } from '../../base/built-ins.ts'
 import type { Decode } from '../../messaging/decode-with.ts'
 import { type Sink, emitOrFail } from '../../messaging/sink.ts'
 import type { RejectedMessage } from '../../operators/decode-message.ts'
@@ -9,6 +8,7 @@ import { currentContext } from '../../ports/subscriber-context.ts'
 import type { Mesh } from '../association/mesh.ts'
 import { tryDecode } from '../association/packet.ts'
 import type { DirectoryRecord } from '../directory/record.ts'
+import { copyOfFlat, isFlat } from '../flat-value.ts'
 import { type PacedWork, eachInTurn } from '../pace.ts'
 import type { PresenceChange, PresenceEntry, PresenceUpdate } from './presence-update.ts'
 import type { RecordChange, Viewer } from './audience.ts'
@@ -101,27 +101,20 @@ export class EntryViewer implements Viewer {
   }
 
   #copyOf(record: DirectoryRecord, { flat }: Original): unknown {
-    if (flat === undefined) return tryDecode(this.#mesh.codec, record.value)
-    return isPrimitive(flat.value) ? flat.value : { ...(flat.value as object) }
+    return flat === undefined ? tryDecode(this.#mesh.codec, record.value) : copyOfFlat(flat.value)
   }
 
   #originalOf(record: DirectoryRecord): Original {
     let original = ORIGINALS.get(record)
     if (original !== undefined) return original
     const value = tryDecode(this.#mesh.codec, record.value)
-    const isFlat =
-      isPrimitive(value) || (isPlainObject(value) && Object.values(value).every(isPrimitive))
     original = {
       ref: `${record.owner.incarnation}-${record.ref}`,
-      flat: isFlat ? { value } : undefined,
+      flat: isFlat(value) ? { value } : undefined,
     }
     ORIGINALS.set(record, original)
     return original
   }
-}
-
-function isPrimitive(value: unknown): boolean {
-  return typeof value !== 'object' || value === null
 }
 
 function entryOf(record: DirectoryRecord, { ref }: Original, value: unknown): PresenceEntry {

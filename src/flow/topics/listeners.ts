@@ -12,6 +12,7 @@ import type { Directory } from '../directory/directory.ts'
 import type { RecordOwner } from '../directory/record.ts'
 import { type PacedWork, eachInTurn } from '../pace.ts'
 import { Backlog } from './backlog.ts'
+import { copierOf } from './message-copies.ts'
 import type { Publishers } from './publishers.ts'
 import { A_SUBJECT, SubjectTrie } from './subjects.ts'
 import type { Listener } from './topic-carrier.ts'
@@ -184,16 +185,17 @@ export class Listeners implements Feature, Emitter {
     this.#lastSubject = subject
     const msgId = ++this.#counters.heard
     const members = topic?.matching.match(subject) ?? []
-    const canChange = headers !== undefined || (typeof msg === 'object' && msg !== null)
-    const give = ({ listener, ownPosition }: Member, isLast: boolean): void => {
-      if (position <= ownPosition) return
-      // Each has a copy of its own. The last gets the first one, which may be a view of the cell.
-      const own = (!isLast && canChange ? tryDecode(codec, cell, false) : fields) as unknown[]
-      const message = { pid, incarnation, msgId, subject, msg: own[2] }
-      listener.next(
-        headers === undefined ? message : { headers: own[3] as typeof headers, ...message },
-      )
+    const bare = { pid, incarnation, msgId, subject, msg }
+    const message = headers === undefined ? bare : { headers, ...bare }
+    if (members.length <= 1) {
+      const [only] = members
+      return only !== undefined && position > only.ownPosition
+        ? only.listener.next(message)
+        : undefined
     }
-    return members.length === 1 ? give(members[0] as Member, true) : eachInTurn(pace, members, give)
+    const copy = copierOf(message, cell, codec)
+    return eachInTurn(pace, members, ({ listener, ownPosition }, isLast) => {
+      if (position > ownPosition) listener.next(isLast ? message : copy())
+    })
   }
 }

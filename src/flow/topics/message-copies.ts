@@ -1,0 +1,20 @@
+/** Gives each listener its own copy of a message. */
+import type { Bytes, CellCodec } from '../association/cells.ts'
+import { copyOfFlat, isFlat } from '../flat-value.ts'
+import type { TopicMessage } from './topic-carrier.ts'
+
+/**
+ * Returns a function that makes one copy. The message itself goes to the last listener, so that no
+ * other can have changed it.
+ *
+ * @param cell has the value as its third field
+ */
+export function copierOf(message: TopicMessage, cell: Bytes, codec: CellCodec): () => TopicMessage {
+  const { pid, incarnation, msgId, subject, headers } = message
+  const isQuick = isFlat(message.msg)
+  return () => {
+    const msg = isQuick ? copyOfFlat(message.msg) : (codec.decode(cell) as unknown[])[2]
+    const copy = { pid, incarnation, msgId, subject, msg }
+    return headers === undefined ? copy : { headers: { ...headers }, ...copy }
+  }
+}
