@@ -257,6 +257,22 @@ describe('long streams', () => {
     )
   })
 
+  it('avoid two providers that break together, and again after they have recovered', () =>
+    cluster(
+      (on, world) => {
+        let isBroken = true
+        const open = feeds(on, 200, 5_000, (pid) => (pid > 2 && isBroken ? FAULTS['fails at once']() : atOnce()))
+        for (const _ of upTo(3)) {
+          isBroken = true
+          expect(at(2, open(200))).toBeGreaterThanOrEqual(160)
+          isBroken = false
+          open(60)
+          expect(world.node(1).stats().flow?.providersEjected).toBe(0)
+        }
+      },
+      { peers: 4 },
+    ))
+
   it.each([
     ['quiet', () => NEVER],
     ['quiet for half of the users', () => (Math.random() < 0.5 ? NEVER : atOnce())],

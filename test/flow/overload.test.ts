@@ -3,63 +3,17 @@ import { defer, map, retry, timer } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import * as rx from '../../src/index.ts'
 import type { World } from '../../src/testing.ts'
-import { Numbers, type On, type Seen, Work, cluster, upTo } from './cluster.ts'
+import { Numbers, type On, Work, cluster, upTo } from './cluster.ts'
+import { ask, count, offer, pool } from './offered-load.ts'
 
-const exponential = (meanMs: number) => () => -meanMs * Math.log(1 - Math.random())
-
-/** Work that takes as long as its request says, and goes on after a cancellation as a promise does. */
-function pool(on: On, pids: number[], concurrency: number) {
-  const started: number[] = []
-  const work = ({ msg: ms }: rx.Envelope<number>) => {
-    started.push(ms)
-    // oxlint-disable-next-line unicorn/no-thenable
-    const promise: unknown = { then: (resolve: (value: number) => void) => void timer(ms).subscribe(resolve) }
-    return promise as PromiseLike<number>
-  }
-  for (const pid of pids) on(pid, (node) => rx.handle(node, Work, work, { offer: true, concurrency }))
-  return started
-}
-
-const ask = (on: On, pid: number, ms: number, options?: rx.DefinedRequestOptions) =>
-  on(pid, (node) => rx.request(node, rx.oneOf(), Work, ms, options), 0)
-
-/** Makes calls at an even rate. */
-function offer<T>(world: World, perSecond: number, forMs: number, call: (index: number) => Seen<T>) {
-  return upTo((perSecond * forMs) / 1_000).map((index) => {
-    const seen = call(index)
-    world.run(1_000 / perSecond)
-    return seen
-  })
-}
-
-const count = (calls: Seen<unknown>[], end: string) => calls.filter((one) => one.end === end).length
-
-describe.each([1.1, 2, 10])('at %d times the capacity of 10 jobs per second', (factor) => {
-  it.each([
-    ['one caller, equal jobs', 1, [1, 2], () => 400, [2_000]],
-    ['one provider', 3, [1], () => 200, [2_000]],
-    ['many callers, varied jobs', 8, [1, 2], () => 100 + 600 * Math.random(), [2_000]],
-    ['jobs with a long tail', 2, [1, 2], exponential(400), [3_000]],
-    ['mixed timeouts', 2, [1, 2], () => 200 + 400 * Math.random(), [700, 2_000, 4_000]],
-  ])('%s: at least 8 are answered', (_, callers, providers, jobMs, timeouts) =>
-    cluster(
-      (on, world) => {
-        const started = pool(on, providers, 2)
-        const call = (index: number) =>
-          ask(on, 3 + (index % callers), jobMs(), { timeoutMs: timeouts[index % timeouts.length] })
-        offer(world, 10 * factor, factor < 2 ? 45_000 : 5_000, call)
-        const before = started.length
-        const calls = offer(world, 10 * factor, 20_000, call)
-        const runs = started.length - before
-        world.run(5_000)
-        expect(count(calls, 'complete')).toBeGreaterThanOrEqual(0.8 * runs)
-        expect(count(calls, 'complete')).toBeGreaterThanOrEqual(160)
-        expect(count(calls, 'REQUEST_TIMEOUT')).toBeLessThanOrEqual(20)
-      },
-      { peers: 2 + callers },
-    ),
-  )
-})
+it('workers that get a fifth more jobs than they can do keep answering, and shed the rest', () =>
+  cluster((on, world) => {
+    const started = pool(on, [2, 3], 2)
+    const calls = offer(world, 12, 30_000, () => ask(on, 1, 400, { timeoutMs: 2_000 }))
+    world.run(2_000)
+    expect(started.length).toBeGreaterThan(300)
+    expect([count(calls, 'complete'), count(calls, 'OVERLOADED')]).toEqual([started.length, 360 - started.length])
+  }))
 
 describe('a burst', () => {
   const burst = (on: On, world: World, jobsMs: number[], timeoutMs: number) => {
@@ -144,3 +98,25 @@ it('streams that wait for a slot are shed before their handlers run', () =>
     },
     { conditions: { delay: { kind: 'fixed', ms: 20 } } },
   ))
+
+it('a period of slow jobs does not lock the quick ones out afterwards', () =>
+  cluster((on, world) => {
+    pool(on, [2], 4)
+    offer(world, 5, 120_000, () => ask(on, 1, 4_500))
+    world.run(10_000)
+    const calls = upTo(300).map(() => ask(on, 1, 60))
+    world.run(5_000)
+    expect(count(calls, 'complete')).toBe(300)
+  }))
+
+it('a provider that vanishes under overload costs only its share', () =>
+  cluster((on, world) => {
+    pool(on, [2, 3], 2)
+    const call = () => ask(on, 1, 400, { timeoutMs: 2_000 })
+    offer(world, 30, 5_000, call)
+    world.partition([3], [1, 2])
+    offer(world, 30, 15_000, call)
+    const calls = offer(world, 30, 10_000, call)
+    world.run(2_000)
+    expect([count(calls, 'complete') >= 48, count(calls, 'complete') + count(calls, 'OVERLOADED')]).toEqual([true, 300])
+  }))

@@ -16,6 +16,8 @@ const STANDARD_ERRORS_MIN = 3.7
 const COMPARED_CALLS_MAX = 64
 /** The typical duration follows about this many calls. */
 const TYPICAL_CALLS = 16
+/** Failures that all providers have alike give one this many in a row, and another none, only rarely. */
+const STREAK_CALLS = 8
 const SLOW_FACTOR = 3
 /** Well above `SLOW_FACTOR`, because a silent stream is noted as if it had answered then. */
 const SILENT_FACTOR = 10
@@ -52,6 +54,10 @@ export class Reputation {
   ejectedAs: Fault | undefined
   failing: Comparison | undefined
   slow: Comparison | undefined
+  /** Its successes in a row, or if negative its failures, and when half of `STREAK_CALLS` had failed. */
+  streak = 0
+  streakMs = 0
+  failedMs = 0
   ejectedMs = 0
   /** The time of its ejection or its last probe, and the number of calls until then. */
   probedMs = 0
@@ -68,6 +74,8 @@ export class Outliers {
   #typical = 0
   #typicalCalls = 0
   #hasAnswers = false
+  /** The start of the last call that has continued a streak of successes. */
+  #healthyMs = -Infinity
   #calls = 0
 
   /** After how long a stream without a value is slow. Infinity until a call has been answered. */
@@ -98,7 +106,8 @@ export class Outliers {
   /** Notes a success or a failure. @param providers how many there are */
   counted(one: Reputation, result: CallResult, hasFailed: boolean, providers: number): void {
     if (one.ejectedAs === undefined) {
-      return this.#compare(one, 'failing', Number(hasFailed), hasFailed, result, providers - 1)
+      this.#compare(one, 'failing', Number(hasFailed), hasFailed, result, providers - 1)
+      return this.#followStreak(one, result, hasFailed, providers - 1)
     }
     // Older calls say nothing about the present.
     if (result.startMs < one.ejectedMs) return
@@ -143,11 +152,27 @@ export class Outliers {
     const verdict = one[fault]?.add(value, isBad, result)
     if (verdict === undefined) return
     one[fault] = undefined
-    if (verdict === 'alike' || this.ejected.size >= ejectedMax) return
+    if (verdict === 'outlier') this.#eject(one, fault, result, ejectedMax)
+  }
+
+  /** Providers that break together hide each other in a comparison with all the others. */
+  #followStreak(one: Reputation, result: CallResult, hasFailed: boolean, ejectedMax: number): void {
+    // Calls that were open together, and failed together, are one failure.
+    if (hasFailed && one.streak < 0 && result.startMs < one.failedMs) return
+    one.streak = hasFailed ? Math.min(one.streak, 0) - 1 : Math.max(one.streak, 0) + 1
+    if (hasFailed) one.failedMs = result.startMs + result.durationMs
+    if (one.streak >= STREAK_CALLS) this.#healthyMs = Math.max(this.#healthyMs, result.startMs)
+    if (one.streak === -STREAK_CALLS / 2) one.streakMs = one.failedMs
+    const isAlone = one.streak <= -STREAK_CALLS && this.#healthyMs > one.streakMs
+    if (isAlone && one.ejectedAs === undefined) this.#eject(one, 'failing', result, ejectedMax)
+  }
+
+  #eject(one: Reputation, fault: Fault, result: CallResult, ejectedMax: number): void {
+    if (this.ejected.size >= ejectedMax) return
     this.ejected.add(one)
     one.ejectedAs = fault
     one.failing = one.slow = undefined
-    one.quickProbes = 0
+    one.quickProbes = one.streak = 0
     one.isProbing = false
     one.ejectedMs = result.startMs + result.durationMs
     this.#awaitProbe(one, one.ejectedMs)
