@@ -152,6 +152,12 @@ describe.each(Object.entries(HANDLERS))('handlers that work %s', (name, handlerO
   })
 })
 
+it('the excess of a burst learns in time that it is shed', () => {
+  const { count } = serve(blocking, burst(300, 0, { timeoutMs: 1_000 }))
+  expect(count('answered')).toBeGreaterThan(92)
+  expect(count('late')).toBeLessThan(5)
+})
+
 it('calls without a timeout are never shed', () => {
   const calls = evenly(300, 0, 3_000, { timeoutMs: 500 }).map((call, at) => (at % 2 ? call : { atMs: call.atMs }))
   const { count } = serve(blocking, calls)

@@ -44,6 +44,11 @@ export class Forecast {
     this.#margin = margin
   }
 
+  /** The duration of the quickest recent call; 0 while that says too little. */
+  get quickestMs(): number {
+    return this.#rounds >= ROUNDS_MIN ? this.#quantile(0) : 0
+  }
+
   /** Notes that a call waits no longer. */
   started(waitedMs: number, timeoutMs: number, nowMs: number): void {
     if (isLongWait(waitedMs, timeoutMs)) {
@@ -94,7 +99,7 @@ export class Forecast {
     // The other calls say nothing about one whose whole timeout is shorter than they are.
     if ((mayOutlast ? slowMs : quickMs) >= timeoutMs)
       return leftMs <= (isStrict ? share * timeoutMs : 0)
-    if (leftMs <= (this.#rounds >= ROUNDS_MIN ? quickMs : 0)) return true
+    if (leftMs <= this.quickestMs) return true
     if (!isStrict) return false
     // A call may always wait a little, or a slot could stay empty.
     const waitMsMin = Math.max(timeoutMs - usualMs, timeoutMs / 10) / 4

@@ -344,7 +344,7 @@ export class Providers implements Feature {
     )
     const start: Start = {
       stream,
-      arrivedMs: budget === undefined ? 0 : this.#mesh.environment.monotonicMs(),
+      arrivedMs: this.#mesh.environment.monotonicMs(),
       budget,
       startMs: undefined,
       isAsync: false,

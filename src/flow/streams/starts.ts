@@ -54,6 +54,9 @@ export class Starts {
   #isBusy = false
   #timer: Unsubscribable | undefined
   #sweptMs = 0
+  /** Since when calls have been waiting, and how many have started meanwhile. */
+  #backlogSinceMs = 0
+  #backlogStarts = 0
 
   constructor(environment: Environment, pace: Pace) {
     this.#environment = environment
@@ -69,7 +72,10 @@ export class Starts {
       if (lane.length === 0) this.#lanes.push(lane)
       lane.push(start)
     }
-    if (!this.#isBusy) this.#run(start)
+    if (this.#isBusy) return
+    this.#backlogSinceMs = start.arrivedMs
+    this.#backlogStarts = 0
+    this.#run(start)
   }
 
   /** Notes that a handler has settled, or that its call has ended before it started. */
@@ -152,6 +158,7 @@ export class Starts {
       if (this.#intake.started(nowMs)) this.#rate.leaveTime()
       if (!budget.isRetry) budget.forecast.started(nowMs - arrivedMs, budget.ms, nowMs)
     }
+    this.#backlogStarts++
     start.run()
     if (stream.hasSettled) this.#pace.refund()
     else if (budget !== undefined) {
@@ -177,9 +184,34 @@ export class Starts {
     const nowMs = this.#environment.monotonicMs()
     if (nowMs - this.#sweptMs < SWEEP_MS) return
     this.#sweptMs = nowMs
+    const gapMs = (nowMs - this.#backlogSinceMs) / Math.max(1, this.#backlogStarts)
     for (let index = 0; index <= this.#lanes.length; index++) {
       const lane = this.#lanes.at(index) ?? this.#retries
-      for (let at = 0; at < lane.length; at++) this.#isWanted(lane.at(at) as Start, nowMs)
+      for (let at = 0, ahead = 0; at < lane.length; at++) {
+        const start = lane.at(at) as Start
+        if (!this.#isWanted(start, nowMs)) continue
+        if (this.#backlogStarts > 0 && isOutOfReach(start, ahead, gapMs, nowMs))
+          start.shed(nowMs - start.arrivedMs)
+        else ahead++
+      }
     }
   }
+}
+
+/**
+ * Returns whether the calls ahead leave no time for one whose timeout is near. The whole rest of a
+ * burst becomes too late at once, and a refusal at that moment would not reach its caller in time.
+ *
+ * @param gapMs the usual time between two starts
+ */
+function isOutOfReach(
+  { budget, arrivedMs }: Start,
+  ahead: number,
+  gapMs: number,
+  nowMs: number,
+): boolean {
+  if (budget === undefined) return false
+  const leftMs = arrivedMs + budget.ms - nowMs
+  if (leftMs > PROVIDER_MARGIN.share * budget.ms) return false
+  return ahead * Math.min(gapMs, budget.forecast.quickestMs) > leftMs
 }
