@@ -18,6 +18,11 @@ export function* readCheckedLine(
   } finally {
     yield* call((done) => file.close(done))
   }
+  return parseCheckedLine(bytes, checksum)
+}
+
+/** Returns the line in these bytes, which may end with blanks; undefined if its checksum is wrong. */
+export function parseCheckedLine(bytes: Uint8Array, checksum: Checksum): string | undefined {
   const end = bytes.indexOf(0x0a)
   const line = bytes.subarray(0, Math.max(end, 0))
   const found = new TextDecoder().decode(bytes.subarray(end + 1)).trim()
@@ -31,12 +36,11 @@ export function* replaceCheckedLine(
   text: string,
   checksum: Checksum,
 ): Steps<void> {
-  const line = new TextEncoder().encode(text)
-  const end = new TextEncoder().encode(`\n${hexOf(checksum(line, 0))}\n`)
+  const parts = checkedLine(text, checksum)
   const file = yield* call<OpenFile>((done) => files.open(`${name}.new`, true, done))
   try {
     yield* call((done) => file.truncate(0, done))
-    yield* call((done) => file.write(0, [line, end], done))
+    yield* call((done) => file.write(0, parts, done))
     yield* call((done) => file.sync(done))
   } finally {
     yield* call((done) => file.close(done))
@@ -45,6 +49,13 @@ export function* replaceCheckedLine(
   yield* call((done) => files.syncFolder(done))
 }
 
-function hexOf(checksum: number): string {
+/** Returns the bytes of a line, and those of its checksum. */
+export function checkedLine(text: string, checksum: Checksum): readonly Uint8Array[] {
+  const line = new TextEncoder().encode(text)
+  return [line, new TextEncoder().encode(`\n${hexOf(checksum(line, 0))}\n`)]
+}
+
+/** Returns a checksum as eight hexadecimal digits. */
+export function hexOf(checksum: number): string {
   return checksum.toString(16).padStart(8, '0')
 }

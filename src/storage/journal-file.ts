@@ -1,0 +1,221 @@
+/**
+ * The file of a durable log: two heads, and then lines that are only ever appended. Each write ends
+ * with a line that holds the CRC-32 of all lines so far, and begins once the last one is durable.
+ *
+ * Each write also notes in one of the heads, in turn, how many bytes were durable before it. That
+ * tells a torn last write from a file that has lost more, and a torn head leaves the other.
+ */
+import { crc32 } from 'node:zlib'
+import { isCount } from '../base/fields.ts'
+import type { FilesError, OpenFile } from '../ports/files.ts'
+import { checkedLine, hexOf, parseCheckedLine } from './checked-file.ts'
+import { type FilePlace, checkOwner, damagedFile, headOf, parseHead } from './file-head.ts'
+import { VALUE_BYTES_MAX } from './saved-value.ts'
+import { isShortage } from './shortage.ts'
+import { removeIfThere } from './space.ts'
+import { type Steps, call } from './steps.ts'
+
+/** A page each, so that no sector has parts of both heads, or of a head and of lines. */
+const HEAD_BYTES = 4_096
+const LINES_START = 2 * HEAD_BYTES
+/** Lines are read and written in pieces, between which the event loop runs. */
+const PIECE_BYTES = 262_144
+const CHECKSUM_SIGN = '='
+const NEWLINE = 0x0a
+
+/** The end of the lines in a file. */
+interface End {
+  readonly bytes: number
+  readonly checksum: number
+}
+
+const NO_LINES: End = { bytes: LINES_START, checksum: 0 }
+
+/** A file of lines. No line may start with `=`, or contain a newline. */
+export class JournalFile {
+  readonly #place: FilePlace
+  /** Undefined until the first write has created the file. */
+  #file: OpenFile | undefined
+  #end = NO_LINES
+  /** What each head says is durable; 0 for a damaged one. */
+  #heads: [number, number] = [0, 0]
+
+  constructor(place: FilePlace) {
+    this.#place = place
+  }
+
+  /**
+   * Opens the file if there is one, and passes on the lines of each whole write.
+   *
+   * @throws ClusterError `STORAGE_CORRUPT`, `STORAGE_VERSION`, `STORAGE_FOREIGN`
+   */
+  *read(onWrite: (lines: readonly string[]) => void): Steps<void> {
+    const { files, file: name } = this.#place
+    const names = yield* call<readonly string[]>((done) => files.list(done))
+    if (!names.includes(name)) return
+    const file = (this.#file = yield* call<OpenFile>((done) => files.open(name, false, done)))
+    const heads = yield* readAt(file, 0, LINES_START)
+    this.#heads = [this.#parseHead(heads, 0), this.#parseHead(heads, HEAD_BYTES)]
+    const durableBytes = Math.max(...this.#heads)
+    if (durableBytes === 0) throw damagedFile(this.#place, 'it has no valid head')
+    this.#end = yield* readLines(file, onWrite)
+    if (this.#end.bytes < durableBytes) {
+      const problem = `only ${this.#end.bytes} of its ${durableBytes} durable bytes are intact`
+      throw damagedFile(this.#place, problem)
+    }
+    // The last write may be in the page cache alone, where a failed sync has left it as clean.
+    for (let at = durableBytes; at < this.#end.bytes; at += PIECE_BYTES) {
+      const piece = yield* readAt(file, at, Math.min(PIECE_BYTES, this.#end.bytes - at))
+      yield* call((done) => file.write(at, [piece], done))
+    }
+    yield* call((done) => file.truncate(this.#end.bytes, done))
+    yield* call((done) => file.sync(done))
+    if (names.includes(`${name}.new`)) yield* removeIfThere(files, `${name}.new`)
+    // The former process may have died between its rename and its sync.
+    yield* call((done) => files.syncFolder(done))
+    yield* this.#seal(file)
+  }
+
+  /** Appends lines with one sync. After a power failure, the file has all of them or none. */
+  *append(lines: Iterable<string>): Steps<void> {
+    const file = this.#file
+    if (file === undefined) return yield* this.#switchTo(yield* this.#writeNew(lines))
+    const end = yield* writeLines(file, this.#end, lines)
+    yield* this.#writeHead(file)
+    yield* call((done) => file.sync(done))
+    this.#end = end
+  }
+
+  /** Replaces the file by one with fewer lines and the same meaning, if the disk has room for it. */
+  *compact(lines: Iterable<string>): Steps<void> {
+    let written: readonly [OpenFile, End]
+    try {
+      written = yield* this.#writeNew(lines)
+    } catch (error) {
+      if (!isShortage(error as FilesError)) throw error
+      return void (yield* removeIfThere(this.#place.files, `${this.#place.file}.new`))
+    }
+    yield* this.#switchTo(written)
+  }
+
+  *close(hasFailed: boolean): Steps<void> {
+    const file = this.#file
+    if (file === undefined) return
+    try {
+      if (!hasFailed) yield* this.#seal(file)
+    } finally {
+      yield* call((done) => file.close(done))
+    }
+  }
+
+  /** Notes that the last write is durable too, so that damage to it is no longer taken for a tear. */
+  *#seal(file: OpenFile): Steps<void> {
+    if (Math.max(...this.#heads) === this.#end.bytes) return
+    yield* this.#writeHead(file)
+    yield* call((done) => file.sync(done))
+  }
+
+  *#writeHead(file: OpenFile): Steps<void> {
+    const older = this.#heads[0] <= this.#heads[1] ? 0 : 1
+    this.#heads[older] = this.#end.bytes
+    yield* call((done) => file.write(older * HEAD_BYTES, [this.#headBytes(this.#end)], done))
+  }
+
+  *#writeNew(lines: Iterable<string>): Steps<readonly [OpenFile, End]> {
+    const { files, file: name } = this.#place
+    const file = yield* call<OpenFile>((done) => files.open(`${name}.new`, true, done))
+    try {
+      yield* call((done) => file.truncate(0, done))
+      const end = yield* writeLines(file, NO_LINES, lines)
+      yield* call((done) => file.write(0, [this.#headBytes(end), this.#headBytes(end)], done))
+      yield* call((done) => file.sync(done))
+      return [file, end]
+    } catch (error) {
+      yield* call((done) => file.close(done))
+      throw error
+    }
+  }
+
+  *#switchTo([file, end]: readonly [OpenFile, End]): Steps<void> {
+    const { files, file: name } = this.#place
+    const former = this.#file
+    this.#file = file
+    this.#end = end
+    this.#heads = [end.bytes, end.bytes]
+    // Windows cannot replace an open file.
+    if (former !== undefined) yield* call((done) => former.close(done))
+    yield* call((done) => files.rename(`${name}.new`, name, done))
+    yield* call((done) => files.syncFolder(done))
+  }
+
+  #headBytes({ bytes }: End): Uint8Array {
+    const head = Buffer.alloc(HEAD_BYTES, ' ')
+    head.set(Buffer.concat(checkedLine(headOf(this.#place, 'durableBytes', `${bytes}`), crc32)))
+    head[HEAD_BYTES - 1] = NEWLINE
+    return head
+  }
+
+  #parseHead(heads: Uint8Array, at: number): number {
+    const head = parseHead(
+      this.#place,
+      parseCheckedLine(heads.subarray(at, at + HEAD_BYTES), crc32),
+    )
+    const durableBytes = head?.['durableBytes']
+    if (head === undefined || !isCount(durableBytes) || durableBytes < LINES_START) return 0
+    checkOwner(this.#place, head)
+    return durableBytes
+  }
+}
+
+function readAt(file: OpenFile, position: number, bytes: number): Steps<Uint8Array> {
+  return call<Uint8Array>((done) => file.read(position, bytes, done))
+}
+
+/** Reads up to the first write that is not whole. */
+function* readLines(file: OpenFile, onWrite: (lines: readonly string[]) => void): Steps<End> {
+  let end = NO_LINES
+  let { bytes: position, checksum } = end
+  let lines: string[] = []
+  let rest: Buffer = Buffer.alloc(0)
+  // No line is longer than a value and its sign.
+  while (rest.length <= VALUE_BYTES_MAX + 1) {
+    const piece = yield* readAt(file, position + rest.length, PIECE_BYTES)
+    if (piece.length === 0) break
+    const bytes = Buffer.concat([rest, piece])
+    let from = 0
+    for (let to = 0; (to = bytes.indexOf(NEWLINE, from) + 1) > 0; from = to) {
+      const line = bytes.toString('utf8', from, to - 1)
+      if (!line.startsWith(CHECKSUM_SIGN)) {
+        checksum = crc32(bytes.subarray(from, to), checksum)
+        lines.push(line)
+        continue
+      }
+      if (line !== CHECKSUM_SIGN + hexOf(checksum)) return end
+      onWrite(lines)
+      lines = []
+      end = { bytes: position + to, checksum }
+    }
+    position += from
+    rest = bytes.subarray(from)
+  }
+  return end
+}
+
+function* writeLines(file: OpenFile, start: End, lines: Iterable<string>): Steps<End> {
+  let { bytes: position, checksum } = start
+  let text = ''
+  function* flush(isLast: boolean): Steps<void> {
+    const parts = text === '' ? [] : [Buffer.from(text)]
+    text = ''
+    for (const part of parts) checksum = crc32(part, checksum)
+    if (isLast) parts.push(Buffer.from(`${CHECKSUM_SIGN}${hexOf(checksum)}\n`))
+    yield* call((done) => file.write(position, parts, done))
+    for (const part of parts) position += part.length
+  }
+  for (const line of lines) {
+    text += `${line}\n`
+    if (text.length >= PIECE_BYTES) yield* flush(false)
+  }
+  yield* flush(true)
+  return { bytes: position, checksum }
+}
