@@ -26,6 +26,7 @@ const NAMES = [
   'deployed/deployed',
   'streams/streams',
   'streams/nestjs',
+  'overload/overload',
   'dashboard/dashboard',
   'resources/start',
   'resources/scale',
