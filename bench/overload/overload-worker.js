@@ -174,7 +174,7 @@ serve(
     connect: async (/** @type {Setup} */ setup) => {
       const call = await /** @type {Contender} */ (CONTENDERS[setup.name]).connect(setup)
       // The first call loads code at both ends, and may miss its timeout.
-      await call(0).catch(() => call(0))
+      await rxjs.firstValueFrom(rxjs.defer(() => call(++sent)).pipe(rxjs.retry(5)))
       connection = { call, timeoutMs: setup.timeoutMs }
     },
     load: offerLoad,
