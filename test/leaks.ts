@@ -33,7 +33,8 @@ export function checkLeaksOf({ prototype }: typeof SimWorld): void {
           .filter(([, count]) => count !== 0)
           .map(([name, count]) => `node ${pid}, ${name}: ${count}`),
       )
-      if (leaks.length > 0) throw new Error(`counters of idle parts are not zero: ${leaks.join('; ')}`)
+      if (leaks.length > 0)
+        throw new Error(`counters of idle parts are not zero: ${leaks.join('; ')}`)
     },
   })
 }

@@ -25,7 +25,8 @@ function setUp(hasBus = false) {
     maxBytes: 2 ** 20,
     publish: (subject, bytes) => {
       const copy = Buffer.from(bytes)
-      for (const [reader, one] of readers) if (one === subject) task(() => reader.message(pid, copy))
+      for (const [reader, one] of readers)
+        if (one === subject) task(() => reader.message(pid, copy))
       return undefined
     },
     subscribe: (pattern, reader) => {
@@ -36,7 +37,8 @@ function setUp(hasBus = false) {
   })
   const transport = Object.assign(rx.memoryTransport({ microtask: task }), hasBus && { bus })
   const peers = [1, 2].map((pid) => ({ pid, endpoint: `inproc://${pid}` }))
-  const open = (pid: number) => rx.openNode({ cluster: 'c', peers }, pid, { transport, environment })
+  const open = (pid: number) =>
+    rx.openNode({ cluster: 'c', peers }, pid, { transport, environment })
   const [one, two] = [open(1), open(2)]
   /** @returns the longest work between two turns of a task that keeps queueing itself */
   function run(ms = 50, onTurn = () => {}): number {
@@ -48,7 +50,7 @@ function setUp(hasBus = false) {
       onTurn()
       if (isWatching) task(watch)
     }
-    for (const untilMs = clock.nowMs + ms; ; ) {
+    for (const untilMs = clock.nowMs + ms; ;) {
       while (microtasks.length > 0) for (const work of microtasks.splice(0)) work()
       if (!isWatching && spentMs > lastMs) task(watch)
       isWatching ||= spentMs > lastMs
@@ -81,7 +83,11 @@ describe.each([undefined, 'bus' as const])('300 listeners of 4 ms, via %s,', (vi
     expect(run()).toBeLessThan(TURN_MS_MAX)
     const messages = all.map(({ values }) => values.map(({ msg }) => msg))
     expect(messages).toEqual(upTo(300).map(() => [{ n: 1 }, { n: [2] }]))
-    const parts = all.flatMap(({ values: [flat, nested] }) => [flat!.msg, flat!.headers, (nested!.msg as { n: unknown }).n])
+    const parts = all.flatMap(({ values: [flat, nested] }) => [
+      flat!.msg,
+      flat!.headers,
+      (nested!.msg as { n: unknown }).n,
+    ])
     expect(new Set(parts).size).toBe(900)
   })
 })
@@ -118,23 +124,26 @@ describe('subscribers of a presence', () => {
     expect(all.flatMap(({ values }) => viewOf(values))).toEqual([])
   })
 
-  it.each([{ flat: 1 }, { nested: [1] }])('have their own copies of %j, also at a leave', (value) => {
-    const { one, two, run } = setUp()
-    const seen: unknown[] = []
-    const spoil = (update: rx.PresenceUpdate) => {
-      for (const change of update.type === 'changes' ? update.changes : []) {
-        seen.push(structuredClone(change.value))
-        Object.assign((change.value as typeof value).nested ?? (change.value as object), [2])
+  it.each([{ flat: 1 }, { nested: [1] }])(
+    'have their own copies of %j, also at a leave',
+    (value) => {
+      const { one, two, run } = setUp()
+      const seen: unknown[] = []
+      const spoil = (update: rx.PresenceUpdate) => {
+        for (const change of update.type === 'changes' ? update.changes : []) {
+          seen.push(structuredClone(change.value))
+          Object.assign((change.value as typeof value).nested ?? (change.value as object), [2])
+        }
       }
-    }
-    for (const _ of upTo(2)) rx.presence(one, AnyOnline).subscribe(spoil)
-    run()
-    const member = enter(two, 1, () => value)
-    run()
-    member.subscription?.unsubscribe()
-    run()
-    expect(seen).toEqual([value, value, value, value])
-  })
+      for (const _ of upTo(2)) rx.presence(one, AnyOnline).subscribe(spoil)
+      run()
+      const member = enter(two, 1, () => value)
+      run()
+      member.subscription?.unsubscribe()
+      run()
+      expect(seen).toEqual([value, value, value, value])
+    },
+  )
 
   it('see an entry leave that their schema has stopped accepting', () => {
     const { one, two, run } = setUp()
@@ -152,7 +161,11 @@ describe('subscribers of a presence', () => {
     const { one, run, spend } = setUp()
     const random = seededRandom(seed)
     const pick = <T>(items: T[]) => items[Math.floor(random() * items.length)]!
-    const members = upTo(8).map((key) => ({ key, values: new BehaviorSubject(0), life: Subscription.EMPTY }))
+    const members = upTo(8).map((key) => ({
+      key,
+      values: new BehaviorSubject(0),
+      life: Subscription.EMPTY,
+    }))
     const watch = () => see(rx.presence(one, Online).pipe(tap(() => spend(4))))
     const all = upTo(60).map(watch)
     let steps = 0
@@ -168,10 +181,14 @@ describe('subscribers of a presence', () => {
     run(50, () => void (steps++ < 1_000 && change()))
     const present = members.filter(({ life }) => !life.closed)
     for (const { values } of all.filter(({ subscription }) => !subscription?.closed)) {
-      expect(viewOf(values)).toEqual(present.map((member) => `${member.key}=${member.values.value}`))
+      expect(viewOf(values)).toEqual(
+        present.map((member) => `${member.key}=${member.values.value}`),
+      )
       const refs = new Set<string>()
-      const changes = values.flatMap((update) =>
-        update.type === 'state' ? update.entries.map((entry) => ({ type: 'join', ...entry })) : update.changes,
+      const changes = values.flatMap<{ type: string; ref: string }>((update) =>
+        update.type === 'state'
+          ? update.entries.map((entry) => ({ type: 'join', ...entry }))
+          : update.changes,
       )
       for (const { type, ref } of changes) {
         if (refs.has(ref) === (type === 'join')) throw new Error(`a ${type} is out of order`)
@@ -198,9 +215,23 @@ describe('subscribers of a presence', () => {
   })
 })
 
-describe.each<[string, (node: rx.ClusterNode) => Observable<unknown>, (node: rx.ClusterNode) => Observable<unknown>]>([
-  ['a message', (node) => rx.listen(node, AnyNews), (node) => of(1).pipe(rx.publish(node, AnyNews, 'a'))],
-  ['an entry', (node) => rx.presence(node, Online), (node) => of(1).pipe(rx.track(node, Online, 'a'))],
+describe.each<
+  [
+    string,
+    (node: rx.ClusterNode) => Observable<unknown>,
+    (node: rx.ClusterNode) => Observable<unknown>,
+  ]
+>([
+  [
+    'a message',
+    (node) => rx.listen(node, AnyNews),
+    (node) => of(1).pipe(rx.publish(node, AnyNews, 'a')),
+  ],
+  [
+    'an entry',
+    (node) => rx.presence(node, Online),
+    (node) => of(1).pipe(rx.track(node, Online, 'a')),
+  ],
 ])('a call behind %s', (_, watch, act) => {
   /** Returns how many subscribers of 4 ms each were served before the handler ran. */
   function servedFirst(subscribers: number) {
@@ -224,7 +255,11 @@ describe.each<[string, (node: rx.ClusterNode) => Observable<unknown>, (node: rx.
 
 it('a reply that waits for listeners arrives although its provider closes', () => {
   const { one, two, run, spend } = setUp()
-  const answer = () => of(1).pipe(rx.publish(two, AnyNews, 'a'), tap(() => void two.close()))
+  const answer = () =>
+    of(1).pipe(
+      rx.publish(two, AnyNews, 'a'),
+      tap(() => void two.close()),
+    )
   see(rx.handle(two, Work, answer, { offer: true }))
   const all = upTo(30).map(() => see(rx.listen(one, AnyNews).pipe(tap(() => spend(4)))))
   run()

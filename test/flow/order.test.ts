@@ -1,5 +1,16 @@
 /** What one node does arrives at another in the order of its program. */
-import { EMPTY, NEVER, type Observable, Subject, defer, ignoreElements, merge, of, take, tap } from 'rxjs'
+import {
+  EMPTY,
+  NEVER,
+  type Observable,
+  Subject,
+  defer,
+  ignoreElements,
+  merge,
+  of,
+  take,
+  tap,
+} from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import * as rx from '../../src/index.ts'
 import { seededRandom } from '../../src/base/seeded-random.ts'
@@ -57,7 +68,9 @@ describe.each(CALLS)('%s', (_, call) => {
         const random = seededRandom(seed)
         // A node shows its own entries at once, and its messages in a later task.
         const kinds = pid === 2 ? ['call', 'publish'] : ['call', 'publish', 'track']
-        const program = upTo(25).map((n) => [kinds[Math.floor(random() * kinds.length)], n] as const)
+        const program = upTo(25).map(
+          (n) => [kinds[Math.floor(random() * kinds.length)], n] as const,
+        )
         const step = (node: rx.ClusterNode, [kind, n]: (typeof program)[number]) => {
           if (kind === 'track') return of(n).pipe(rx.track(node, Online, `${n}`))
           return kind === 'call' ? call(node, n) : say(node, n)
@@ -157,7 +170,9 @@ it('a message follows the listener for its answer', () =>
         .pipe(tap(({ msg }) => see(of(msg).pipe(rx.publish(node, Progress, `job${msg}`))))),
     )
     on(1, (node) => say(node, 0))
-    const heard = on(1, (node) => merge(say(node, 1), rx.listen(node, Progress, 'job2'), say(node, 2)))
+    const heard = on(1, (node) =>
+      merge(say(node, 1), rx.listen(node, Progress, 'job2'), say(node, 2)),
+    )
     expect(heard.values).toMatchObject([1, 2, { subject: 'job2' }])
   }))
 

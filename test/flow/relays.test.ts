@@ -39,23 +39,27 @@ describe('a relayed stream with a paused reader', () => {
     [
       'through the other operators that the manual names',
       (source) =>
-        rxjs.defer(() => rxjs.merge(rxjs.concat(source), rxjs.EMPTY)).pipe(
-          rxjs.filter(() => true),
-          rxjs.scan((_, value) => value, 0),
-          rxjs.tap(),
-          rxjs.distinctUntilChanged(),
-          rxjs.bufferCount(3),
-          rxjs.mergeMap((values) => values),
-          rxjs.startWith(-1),
-          rxjs.skip(1),
-          rxjs.take(ROWS + 1),
-          rxjs.takeUntil(rxjs.NEVER),
-          rxjs.catchError(() => rxjs.EMPTY),
-          rxjs.retry(1),
-          rx.retryBackoff({ count: 1, baseMs: 1 }),
-          rxjs.repeat(1),
-          rxjs.finalize(() => undefined),
-        ),
+        rxjs
+          .defer(() => rxjs.merge(rxjs.concat(source), rxjs.EMPTY))
+          .pipe(
+            rxjs.filter(() => true),
+            rxjs.scan((_, value) => value, 0),
+            rxjs.tap(),
+            rxjs.distinctUntilChanged(),
+            rxjs.bufferCount(3),
+            rxjs.mergeMap((values) => values),
+            rxjs.startWith(-1),
+            rxjs.skip(1),
+          )
+          .pipe(
+            rxjs.take(ROWS + 1),
+            rxjs.takeUntil(rxjs.NEVER),
+            rxjs.catchError(() => rxjs.EMPTY),
+            rxjs.retry(1),
+            rx.retryBackoff({ count: 1, baseMs: 1 }),
+            rxjs.repeat(1),
+            rxjs.finalize(() => undefined),
+          ),
     ],
     ['within switchMap', (source) => timer(5).pipe(rxjs.switchMap(() => source))],
     ['through connect', connect((shared) => shared.pipe(share()))],

@@ -5,7 +5,7 @@ import * as lib from '../../src/index.ts'
 import { simulate } from '../../src/testing.ts'
 import { News, Numbers, Online, Work, see, upTo } from '../flow/cluster.ts'
 import { withGroup } from '../store/simulated-group.ts'
-import type { ReplicatedStore } from '../../src/raft.ts'
+import type { Replica, ReplicatedStore } from '../../src/raft.ts'
 import { LateSubscriptions } from '../../src/ports/late-subscriptions.ts'
 import { VirtualClock } from '../../src/testing/simulation/time/virtual-clock.ts'
 import { VirtualScheduler } from '../../src/testing/simulation/time/virtual-scheduler.ts'
@@ -64,8 +64,8 @@ const OF_A_STORE: Sources<ReplicatedStore> = {
   singleton: (store) => store.singleton('a', () => rx.NEVER),
   closing: (store) => store.closing,
   status: ({ replica }) => replica.status,
-  applied: ({ replica }) => replica.applied,
-  read: ({ replica }) => replica.read(() => 1),
+  applied: ({ replica }) => (replica as Replica<unknown, never, unknown>).applied,
+  read: ({ replica }) => (replica as Replica<unknown, never, unknown>).read(() => 1),
   transfer: ({ replica }) => replica.transfer(),
   snapshot: ({ replica }) => replica.snapshot(),
 }
