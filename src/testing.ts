@@ -16,7 +16,14 @@ export type {
 export type { Files, FilesCallback, FilesError, OpenFile } from './ports/files.ts'
 export type { ByteRange } from './testing/simulation/disk/sim-file.ts'
 export type { DiskRange } from './testing/simulation/disk/sim-disk.ts'
-export type { Expectation, Expectations } from './testing/simulation/checks/expectations.ts'
+export type {
+  ColdObservable,
+  Expectation,
+  Expectations,
+  ObservableExpectation,
+  SubscriptionsExpectation,
+} from './testing/simulation/checks/expectations.ts'
+export { type TestNodes, type TestNodesOptions, testNodes } from './testing/marbles/test-nodes.ts'
 export type {
   Conditions,
   Delay,

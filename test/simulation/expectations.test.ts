@@ -223,7 +223,7 @@ describe('a failed expectation', () => {
     )
     expect(errors.map(String)).toEqual([
       'DrawingError [INVALID_ARGUMENT]: a group is not closed: add ")" (at 4 ms, seed 1)',
-      'DrawingError [INVALID_ARGUMENT]: a cluster lane may only contain letters and a final | (at 4 ms, seed 1)',
+      'DrawingError [INVALID_ARGUMENT]: a cluster lane may only contain letters and a final |: to expect an error, use expectObservable (at 4 ms, seed 1)',
       expect.stringContaining('"?" is not a mark'),
     ])
     expect(String(failureOf((world) => world.sends(1, '-|')))).toContain(

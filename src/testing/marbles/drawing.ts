@@ -41,14 +41,19 @@ nameErrors(DrawingError, 'DrawingError')
  *
  * @param text dashes, letters, signs, groups `(ab)` and times ` 10ms `; a space takes no time
  * @param tickMs the duration of a frame in milliseconds
+ * @param values `any` lets every other character stand for a value, as RxJS does
  * @throws DrawingError
  */
-export function parseDrawing(text: string, tickMs = 1): MarbleDrawing {
+export function parseDrawing(
+  text: string,
+  tickMs = 1,
+  values: 'letters' | 'any' = 'letters',
+): MarbleDrawing {
   const marks: MarbleMark[] = []
   let frame = 0
   let groupStart = -1
   for (let at = 0; at < text.length;) {
-    const character = text.charAt(at)
+    const character = String.fromCodePoint(text.codePointAt(at) as number)
     const time = at === 0 || text.charAt(at - 1) === ' ' ? TIME.exec(text.slice(at)) : null
     if (time !== null) {
       if (groupStart >= 0)
@@ -57,7 +62,7 @@ export function parseDrawing(text: string, tickMs = 1): MarbleDrawing {
       at += time[0].length
       continue
     }
-    at += 1
+    at += character.length
     if (character === ' ') continue
     if (character === '(') {
       if (groupStart >= 0) throw new DrawingError('a group cannot contain a group')
@@ -69,7 +74,7 @@ export function parseDrawing(text: string, tickMs = 1): MarbleDrawing {
       if (groupStart >= 0)
         throw new DrawingError('time cannot pass inside a group: close it with ")" first')
     } else {
-      marks.push(markOf(character, groupStart < 0 ? frame : groupStart))
+      marks.push(markOf(character, groupStart < 0 ? frame : groupStart, values === 'any'))
     }
     frame += 1
   }
@@ -105,7 +110,7 @@ export function renderDrawing(
     const signs = marks.map(signOf).join('')
     const token = marks.length > 1 ? `(${signs})` : signs
     text += renderIdle(frame - cursor, longIdleFrames, tickMs) + token
-    cursor = frame + token.length
+    cursor = frame + [...token].length
   }
   const rest = drawing.frames - cursor
   const isLong = rest >= Math.max(longIdleFrames, 2)
@@ -129,10 +134,10 @@ function frameUnit(tickMs: number): string {
   return tickMs === 1 ? 'milliseconds' : `ticks of ${tickMs} ms`
 }
 
-function markOf(character: string, frame: number): MarbleMark {
+function markOf(character: string, frame: number, isAnyValue: boolean): MarbleMark {
   const kind = KINDS[character]
   if (kind !== undefined) return { frame, kind: kind as MarbleSign }
-  if (LETTER.test(character)) return { frame, kind: 'next', letter: character }
+  if (isAnyValue || LETTER.test(character)) return { frame, kind: 'next', letter: character }
   throw new DrawingError(
     `"${character}" is not a mark: use a letter, one of "-|#^!", parentheses for a group, or a ` +
       'time such as " 10ms "',

@@ -296,6 +296,13 @@ export class SimWorld implements World {
     return this.#expectations.expectDead(pid)
   }
 
+  /** These three are bound, so that they can be destructured like the helpers of RxJS. */
+  readonly expectObservable: World['expectObservable'] = (...args) =>
+    this.#expectations.observables.expectObservable(...args)
+  readonly expectSubscriptions: World['expectSubscriptions'] = (...args) =>
+    this.#expectations.observables.expectSubscriptions(...args)
+  readonly cold: World['cold'] = (...args) => this.#expectations.observables.cold(...args)
+
   sends(...lane: Parameters<World['sends']>): void {
     this.#expectations.sends(...lane)
   }

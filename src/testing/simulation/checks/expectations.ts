@@ -1,4 +1,6 @@
 /** Expectations of a test: what nodes receive and emit, as marbles. */
+import type { Observable } from 'rxjs'
+import type { ClusterNode } from '../../../node/cluster-node.ts'
 import type { OutgoingEnvelope } from '../../../model/envelope.ts'
 import type { Pid } from '../../../model/pid.ts'
 
@@ -35,7 +37,7 @@ export interface Expectations {
    * @param channel use this channel's inbox; default: the node's own inbox
    */
   expectInbox(pid: Pid, from?: Pid, channel?: string): Expectation
-  /** Expects the values that a node's protocol emits. */
+  /** Expects the values that a node's protocol emits. For its end, use `expectObservable`. */
   expectOutput(pid: Pid): Expectation
   /**
    * Expects changes to a node's links, such as `{ 2: 'up' }`. Changes within one frame form one
@@ -55,4 +57,66 @@ export interface Expectations {
    *   value is not an envelope or its letter is not in the marbles
    */
   sends(pid: Pid, marbles: string, values?: Readonly<Record<string, OutgoingEnvelope>>): void
+  /**
+   * Subscribes to an Observable as one of the processes, and expects what it emits. The first frame
+   * begins now.
+   *
+   *     world.expectObservable(1, (node) => priceOf(node, 'gold')).toBe('--(a|)', { a: 4 })
+   *
+   * @param source an Observable, or a function that is called at the subscription
+   * @param subscription when to subscribe and unsubscribe, such as `'-^---!'`. Default: `'^'`
+   */
+  expectObservable(
+    pid: Pid,
+    source: Observable<unknown> | ((node: ClusterNode) => Observable<unknown>),
+    subscription?: string,
+  ): ObservableExpectation
+  /**
+   * Returns an Observable that plays marbles for each subscriber, on the clock of its process.
+   *
+   * @param values the value of each character. Default: the character itself
+   * @param error what `#` stands for. Default: `'error'`, as in RxJS
+   */
+  cold<T = string>(
+    marbles: string,
+    values?: Readonly<Record<string, T>> | readonly T[],
+    error?: unknown,
+  ): ColdObservable<T>
+  /** Expects the subscriptions to an Observable of `cold`, on any node. The first frame begins now. */
+  expectSubscriptions(
+    subscriptions: ColdObservable<unknown>['subscriptions'],
+  ): SubscriptionsExpectation
+}
+
+/** An expectation about all that one Observable emits. */
+export interface ObservableExpectation {
+  /**
+   * Sets the expected marbles, which are compared at the end of the simulation. As in RxJS, they
+   * must show everything: if they have no end, nothing may follow for at least 10 s.
+   *
+   * @param marbles as in RxJS: `|` is completion, and `#` an error
+   * @param values the value of each character, compared deeply; it may contain matchers such as
+   *   `expect.any(Number)`. Default: the character itself
+   * @param error the error, or some of its fields, such as `{ code: 'NOT_SERVED' }`. Default: any
+   */
+  toBe(
+    marbles: string,
+    values?: Readonly<Record<string, unknown>> | readonly unknown[],
+    error?: unknown,
+  ): void
+}
+
+/** An expectation about the subscriptions to an Observable of `cold`. */
+export interface SubscriptionsExpectation {
+  /** @param marbles one string such as `'--^--!'` for each subscription, in their order */
+  toBe(marbles: string | readonly string[]): void
+}
+
+/** The result of `cold`. */
+export interface ColdObservable<T> extends Observable<T> {
+  /** In milliseconds since the start. `unsubscribedMs` is Infinity while it is open. */
+  readonly subscriptions: readonly {
+    readonly subscribedMs: number
+    readonly unsubscribedMs: number
+  }[]
 }

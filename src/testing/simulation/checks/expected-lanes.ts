@@ -1,21 +1,16 @@
 /** Records the lanes that a test expects, and compares them at the end. */
-import type { Expectation, Expectations } from './expectations.ts'
+import type { Expectation } from './expectations.ts'
 import { type LaneKind, type LaneMark, frameAt, laneMarks } from '../../marbles/trace-lanes.ts'
 import {
   DrawingError,
   type MarbleDrawing,
   type MarbleMark,
   parseDrawing,
-  renderDrawing,
 } from '../../marbles/drawing.ts'
 import { BROADCAST, type Pid } from '../../../model/pid.ts'
 import type { OutgoingEnvelope } from '../../../model/envelope.ts'
 import { envelopeKeyProblem } from '../../../model/envelope-keys.ts'
 import type { TraceEvent, TraceEventOf } from '../../../recording/trace-event.ts'
-import type { MarbleDefinition } from '../../marbles/marble-test.ts'
-import { SimulationError } from './simulation-error.ts'
-import type { World } from '../world.ts'
-import { notationOf } from '../../marbles/values.ts'
 import { isDeepStrictEqual } from 'node:util'
 import { formatPath } from '../../../base/describe-value.ts'
 import {
@@ -26,21 +21,9 @@ import {
   checkArgument,
   invalidArgument,
 } from '../../../model/check-arguments.ts'
-import { unknownNode } from '../faults/check-fault.ts'
-import { assignLabels } from '../../marbles/labels.ts'
-import { renderDefinition } from '../../marbles/render.ts'
-
-/** The part of a world that expectations need. */
-type ExpectationHost = Pick<World, 'as' | 'at' | 'nowMs' | 'pids' | 'seed' | 'trace'>
-
-interface PendingExpectation {
-  readonly name: string
-  readonly untilMs: number
-  /** Its stack begins where `toBe` was called. */
-  readonly callSite: { readonly stack: string }
-  /** Returns what is wrong, if anything. */
-  evaluate(): string | undefined
-}
+import { ExpectedObservables } from './expected-observables.ts'
+import { lettersOf, renderDifference, valueOf } from './marble-difference.ts'
+import { type ExpectationHost, PendingExpectations } from './pending-expectations.ts'
 
 interface LaneQuery {
   readonly kind: LaneKind
@@ -62,21 +45,22 @@ const LANE_VALUES = {
 }
 
 /** The expectations of one simulation. */
-export class ExpectedLanes implements Expectations {
+export class ExpectedLanes {
+  readonly observables: ExpectedObservables
   readonly #host: ExpectationHost
   readonly #frameMs: number
-  readonly #expected: PendingExpectation[] = []
-  /** The names of expectations without marbles, which would always hold. */
-  readonly #unset = new Map<Expectation, string>()
+  readonly #pending: PendingExpectations
 
   constructor(host: ExpectationHost, frameMs: number) {
     this.#host = host
     this.#frameMs = frameMs
+    this.#pending = new PendingExpectations(host)
+    this.observables = new ExpectedObservables(host, this.#pending, frameMs)
   }
 
   /** The time at which all of them can be evaluated. */
   get untilMs(): number {
-    return Math.max(0, ...this.#expected.map(({ untilMs }) => untilMs))
+    return this.#pending.untilMs
   }
 
   expectInbox(pid: Pid, from?: Pid, channel?: string): Expectation {
@@ -97,7 +81,7 @@ export class ExpectedLanes implements Expectations {
 
   sends(pid: Pid, marbles: string, values: Readonly<Record<string, OutgoingEnvelope>> = {}): void {
     const { nowMs } = this.#host
-    this.#checkPid(pid)
+    this.#pending.checkPid(pid)
     checkArgument('sends', 'marbles', marbles, A_STRING)
     checkArgument('sends', 'values', values, AN_OBJECT)
     const { marks } = parseDrawing(marbles, this.#frameMs)
@@ -113,30 +97,14 @@ export class ExpectedLanes implements Expectations {
     }
   }
 
-  /**
-   * @throws SimulationError for the first violation, if any; its stack is that of its `toBe`;
-   *   ClusterError `INVALID_ARGUMENT` for an expectation without `toBe`
-   */
+  /** See `PendingExpectations.evaluate`. */
   evaluate(): void {
-    for (const name of this.#unset.values()) {
-      throw invalidArgument(name, [
-        'this expectation is incomplete: call toBe(marbles) on it, or remove it',
-      ])
-    }
-    for (const { name, callSite, evaluate } of this.#expected) {
-      const detail = evaluate()
-      if (detail === undefined) continue
-      const { nowMs: atMs, seed } = this.#host
-      const error = new SimulationError({ atMs, check: name, detail }, seed)
-      const frames = callSite.stack.split('\n').slice(1).join('\n')
-      error.stack = `${String(error)}\n${frames}`
-      throw error
-    }
+    this.#pending.evaluate()
   }
 
   #expect(query: LaneQuery): Expectation {
-    this.#checkPid(query.pid)
-    if (query.from !== undefined) this.#checkPid(query.from)
+    this.#pending.checkPid(query.pid)
+    if (query.from !== undefined) this.#pending.checkPid(query.from)
     const fromMs = this.#host.nowMs
     const events: TraceEvent[] = []
     const subscription = this.#host.trace.subscribe((event) => {
@@ -151,26 +119,15 @@ export class ExpectedLanes implements Expectations {
         const drawing = parseDrawing(marbles, this.#frameMs)
         for (const mark of drawing.marks) expectedMark(mark, values)
         checkValuesUsed(`${name}.toBe`, drawing.marks, values)
-        this.#unset.delete(expectation)
-        const callSite = { stack: '' }
-        Error.captureStackTrace(callSite, expectation.toBe)
         const evaluate = (): string | undefined => {
           subscription.unsubscribe()
           return this.#compare(query, drawing, values, events, fromMs)
         }
         const untilMs = fromMs + drawing.frames * this.#frameMs
-        this.#expected.push({ name, untilMs, callSite, evaluate })
+        this.#pending.add(expectation, untilMs, evaluate)
       },
     }
-    this.#unset.set(expectation, queryName(query))
-    return expectation
-  }
-
-  /** An expectation of a node that does not exist would always hold. */
-  #checkPid(pid: Pid): void {
-    const { pids } = this.#host
-    if (pids.includes(pid)) return
-    throw invalidArgument('world', [unknownNode(pid, pids)])
+    return this.#pending.announce(expectation, queryName(query))
   }
 
   #compare(
@@ -185,34 +142,9 @@ export class ExpectedLanes implements Expectations {
     const actual = all.filter((mark) => mark.frame < drawing.frames)
     const expected = drawing.marks.map((mark) => expectedMark(mark, values))
     if (isDeepStrictEqual(actual, expected)) return undefined
-    return this.#renderDifference(drawing, actual, Object.entries(values))
-  }
-
-  /** Renders both drawings below each other, with the values of new letters. */
-  #renderDifference(
-    drawing: MarbleDrawing,
-    actual: readonly LaneMark<unknown>[],
-    values: readonly (readonly [string, unknown])[],
-  ): string {
-    const ownLetters = drawing.marks.flatMap((mark) => (mark.kind === 'next' ? [mark.letter] : []))
-    const labelledValues = new Map<string, unknown>([
-      ...ownLetters.map((one) => [one, one] as const),
-      ...values,
-    ])
-    const labels = assignLabels([...labelledValues], [])
-    const marks = actual.map((mark): MarbleMark => {
-      if (mark.kind !== 'next') return mark
-      return { frame: mark.frame, kind: 'next', letter: labels.of(mark.value) }
-    })
-    const expected = renderDrawing(drawing, undefined, this.#frameMs)
-    const received = renderOrList({ marks, frames: drawing.frames }, this.#frameMs)
-    const lines = [
-      `expected ${expected}`,
-      `actual   ${received}`,
-      ...definitionLines(drawing.marks, marks, new Map(values), labels.assigned),
-      ...(expected === received ? [SAME_TEXT] : []),
-    ]
-    return ['', ...lines.map((line) => `  ${line}`), ' '].join('\n')
+    const difference = renderDifference(drawing, actual, { values, frameMs: this.#frameMs })
+    if (kind !== 'output' || expected.at(-1)?.kind !== 'complete') return difference
+    return `${difference} the outputs have no |: to expect a completion, use expectObservable\n `
   }
 }
 
@@ -255,54 +187,6 @@ function checkEnvelope(letter: string, envelope: OutgoingEnvelope): void {
   if (problem !== undefined) throw invalidArgument('sends', [`${name}.${problem}`])
 }
 
-const SAME_TEXT =
-  'the values print the same, but their types differ, or only one has a key set to undefined'
-
-/** Returns a line for the value of each letter, and says in which drawing it is. */
-function definitionLines(
-  expected: readonly MarbleMark[],
-  actual: readonly MarbleMark[],
-  values: ReadonlyMap<string, unknown>,
-  assigned: readonly MarbleDefinition[],
-): readonly string[] {
-  const actualLetters = new Set(lettersOf(actual))
-  const expectedLines = [...new Set(lettersOf(expected))].flatMap((letter) => {
-    const only = actualLetters.has(letter) ? '' : ' (expected only)'
-    const value = notationOf(values.has(letter) ? values.get(letter) : letter)
-    const definition = renderDefinition({ letter, value })
-    if (values.has(letter)) return [`${definition}${only}`]
-    if (only === '') return []
-    return [
-      `${definition}${only}; the letter is not defined in the values, so it stands for itself`,
-    ]
-  })
-  const used = new Set(lettersOf(expected))
-  const others = [...actualLetters].flatMap((letter) => {
-    if (used.has(letter)) return []
-    const found = assigned.find((definition) => definition.letter === letter)
-    const definition = found ?? { letter, value: notationOf(values.get(letter)) }
-    return [`${renderDefinition(definition)} (actual only)`]
-  })
-  return [...expectedLines, ...others]
-}
-
-function lettersOf(marks: readonly MarbleMark[]): readonly string[] {
-  return marks.flatMap((mark) => (mark.kind === 'next' ? [mark.letter] : []))
-}
-
-/** Renders a drawing; one that is too dense becomes a list. */
-function renderOrList(drawing: MarbleDrawing, frameMs: number): string {
-  try {
-    return renderDrawing(drawing, undefined, frameMs)
-  } catch {
-    const marks = drawing.marks.map((mark) => {
-      const sign = mark.kind === 'next' ? mark.letter : '|'
-      return `${sign} at ${mark.frame * frameMs} ms`
-    })
-    return marks.join(', ')
-  }
-}
-
 function expectedMark(
   mark: MarbleMark,
   values: Readonly<Record<string, unknown>>,
@@ -310,9 +194,11 @@ function expectedMark(
   const { frame } = mark
   if (mark.kind === 'complete') return { frame, kind: 'complete' }
   if (mark.kind !== 'next')
-    throw new DrawingError('a cluster lane may only contain letters and a final |')
+    throw new DrawingError(
+      'a cluster lane may only contain letters and a final |: to expect an error, use expectObservable',
+    )
   const { letter } = mark
-  return { frame, kind: 'next', value: letter in values ? values[letter] : letter }
+  return { frame, kind: 'next', value: valueOf(letter, values) }
 }
 
 function matches(event: TraceEvent, { kind, pid, from }: LaneQuery): boolean {

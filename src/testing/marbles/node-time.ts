@@ -1,0 +1,113 @@
+/** Runs the timers of nodes on a `TestScheduler`. */
+import type { Subscription } from 'rxjs'
+import type { TestScheduler } from 'rxjs/testing'
+import { type Timer, VirtualClock, type Work } from '../simulation/time/virtual-clock.ts'
+
+/** Longer than a node takes to close. */
+const CLOSE_MS = 20_000
+
+/** The actions by which nodes get their turns. All others are the test's. */
+const WAKE_UPS = new WeakSet<object>()
+
+/**
+ * The timers of the nodes. They have a queue of their own, because `flush` ends only once the
+ * scheduler's is empty, and heartbeats never end.
+ */
+export class NodeTime {
+  readonly #scheduler: TestScheduler
+  readonly #idleMs: number
+  readonly #clock = new VirtualClock()
+  readonly #microtasks: (() => void)[] = []
+  readonly #wakeUps = new Map<number, Subscription>()
+  /** The times for which the scheduler was not asked, because it was idle. */
+  readonly #suspended = new Set<number>()
+  #busyMs: number
+  #isRunning = false
+  #hasEnded = false
+
+  constructor(scheduler: TestScheduler, idleMs: number) {
+    this.#scheduler = scheduler
+    this.#idleMs = idleMs
+    this.#busyMs = scheduler.now()
+  }
+
+  get nowMs(): number {
+    return this.#hasEnded ? this.#clock.nowMs : this.#scheduler.now()
+  }
+
+  at(atMs: number, work: Work): Timer {
+    if (!this.#isRunning) this.resume()
+    if (!this.#isRunning || atMs > this.nowMs) this.#wakeAt(atMs)
+    return this.#clock.at(atMs, work)
+  }
+
+  microtask(work: () => void): void {
+    this.#microtasks.push(work)
+    if (this.#isRunning) return
+    this.resume()
+    this.#wakeAt(this.nowMs)
+    this.#moveToFront(this.#wakeUps.get(this.nowMs))
+  }
+
+  runDue(untilMs: number = this.nowMs): void {
+    this.#isRunning = true
+    try {
+      do for (let work; (work = this.#microtasks.shift()) !== undefined;) work()
+      while (this.#clock.step(untilMs))
+    } finally {
+      this.#isRunning = false
+    }
+  }
+
+  /** A test may call `flush` and then go on. */
+  resume(): void {
+    this.#busyMs = this.nowMs
+    const times = [...this.#suspended]
+    this.#suspended.clear()
+    for (const atMs of times) this.#wakeAt(atMs)
+  }
+
+  /** Runs the rest without the scheduler, whose assertions are over. */
+  end(close: () => void): void {
+    const { actions } = this.#scheduler
+    const others = new Set(actions)
+    this.#clock.advanceTo(this.nowMs)
+    this.#hasEnded = true
+    close()
+    this.runDue(this.nowMs + CLOSE_MS)
+    // Such as the report of `CLOSED` by a subscriber without an error handler.
+    for (const action of [...actions])
+      if (!others.has(action) || WAKE_UPS.has(action)) action.unsubscribe()
+  }
+
+  #wakeAt(dueMs: number): void {
+    const atMs = Math.max(dueMs, this.nowMs)
+    if (this.#hasEnded || this.#wakeUps.has(atMs)) return
+    const action = this.#scheduler.schedule(() => this.#onWakeUp(atMs), atMs - this.nowMs)
+    WAKE_UPS.add(action)
+    this.#wakeUps.set(atMs, action)
+  }
+
+  /** What one action of the test has sent arrives before the next one, as with a Subject. */
+  #moveToFront(wakeUp: Subscription | undefined): void {
+    const actions: Subscription[] = this.#scheduler.actions
+    if (wakeUp === undefined || actions[0] === wakeUp) return
+    // The scheduler sorts the actions of one frame by this field.
+    Object.assign(wakeUp, { index: -1 })
+    actions.unshift(...actions.splice(actions.indexOf(wakeUp), 1))
+  }
+
+  #onWakeUp(atMs: number): void {
+    this.#wakeUps.delete(atMs)
+    this.runDue()
+    const { actions } = this.#scheduler
+    if (actions.some((action) => !WAKE_UPS.has(action))) return void (this.#busyMs = atMs)
+    if (((actions[0] as { delay?: number } | undefined)?.delay ?? 0) <= this.#busyMs + this.#idleMs)
+      return
+    for (const [dueMs, action] of this.#wakeUps) {
+      action.unsubscribe()
+      this.#suspended.add(dueMs)
+    }
+    this.#wakeUps.clear()
+  }
+}

@@ -1,0 +1,127 @@
+/** `testNodes`: real nodes on the `TestScheduler` of RxJS. */
+import type { TestScheduler } from 'rxjs/testing'
+import { seededRandom } from '../../base/seeded-random.ts'
+import {
+  type Rule,
+  checkArgument,
+  checkOptions,
+  integerFrom,
+  numberFrom,
+  withMethods,
+} from '../../model/check-arguments.ts'
+import { ClusterError } from '../../model/cluster-error.ts'
+import type { ClusterNode } from '../../node/cluster-node.ts'
+import { openNode } from '../../node/open-node.ts'
+import type { Environment } from '../../ports/environment.ts'
+import { systemEnvironment } from '../../ports/system.ts'
+import { memoryTransport } from '../../transports/memory/memory-transport.ts'
+import { VirtualScheduler } from '../simulation/time/virtual-scheduler.ts'
+import { NodeTime } from './node-time.ts'
+
+/** Options for `testNodes`. */
+export interface TestNodesOptions {
+  /** The seed of the nodes' random choices, such as the first provider of `oneOf`. Default: 1. */
+  readonly seed?: number | undefined
+  /**
+   * For how long the nodes go on once the scheduler has nothing else to do, in virtual
+   * milliseconds. Raise it to see a longer timeout of a call. Default: 120,000.
+   */
+  readonly idleMs?: number | undefined
+}
+
+/** The result of `testNodes`: a tuple, if the count is a literal. */
+export type TestNodes<Count, Found extends ClusterNode[] = []> = number extends Count
+  ? ClusterNode[]
+  : Found['length'] extends Count
+    ? Found
+    : TestNodes<Count, [...Found, ClusterNode]>
+
+const A_TEST_SCHEDULER: Rule = withMethods('a TestScheduler of rxjs/testing', 'expectObservable')
+const OPTIONS = {
+  optional: { seed: integerFrom({ min: 0 }), idleMs: numberFrom({ min: 0, max: 2 ** 31 }) },
+}
+
+/**
+ * Opens connected nodes with the pids 1, 2 and so on, whose timers and network run on a
+ * `TestScheduler`. Messages take no time.
+ *
+ *     scheduler.run(({ cold, expectObservable }) => {
+ *       const [web, worker] = testNodes(scheduler, 2)
+ *       serve(worker, Ticks, () => cold('-a-b|')).subscribe()
+ *       expectObservable(observe(web, oneOf(), Ticks, 'ACME')).toBe('-a-b|')
+ *     })
+ *
+ * The nodes close when `run` ends, after its assertions, so no marbles show that. Outside `run`,
+ * they close at the end of `flush`. Promises do not run on a `TestScheduler`: for async handlers,
+ * and for network faults, use `simulateAsync`.
+ *
+ * @throws ClusterError `INVALID_ARGUMENT`
+ */
+export function testNodes<Count extends number>(
+  scheduler: TestScheduler,
+  count: Count,
+  options: TestNodesOptions = {},
+): TestNodes<Count> {
+  checkArgument('testNodes', 'scheduler', scheduler, A_TEST_SCHEDULER)
+  checkArgument('testNodes', 'count', count, integerFrom({ min: 1, max: 100 }))
+  checkOptions('testNodes', options, OPTIONS)
+  const { seed = 1, idleMs = 120_000 } = options
+  const time = new NodeTime(scheduler, idleMs)
+  const environment: Environment = {
+    scheduler: new VirtualScheduler(time),
+    random: seededRandom(seed),
+    monotonicMs: () => time.nowMs,
+    microtask: (work) => time.microtask(work),
+    warn: (message) => systemEnvironment.warn?.(message),
+  }
+  const transport = memoryTransport({ microtask: (work) => void time.at(time.nowMs, work) })
+  const pids = Array.from({ length: count }, (_, index) => index + 1)
+  const config = {
+    cluster: 'test',
+    peers: pids.map((pid) => ({ pid, endpoint: `inproc://${pid}` })),
+  }
+  const nodes = pids.map((pid) => openNode(config, pid, { transport, environment }))
+  time.runDue()
+  aroundFlush(
+    scheduler,
+    () => time.resume(),
+    () => time.end(() => nodes.forEach((node) => void node.close())),
+  )
+  return nodes as TestNodes<Count>
+}
+
+/** Calls back before each `flush`, and at the end of the present `run`, or else of the next `flush`. */
+function aroundFlush(scheduler: TestScheduler, onFlush: () => void, onEnd: () => void): void {
+  const { flush, assertDeepEqual } = scheduler
+  const runMode = Object.getOwnPropertyDescriptor(scheduler, 'runMode')
+  if (runMode === undefined) {
+    throw new ClusterError('RXJS_UNSUPPORTED', 'testNodes needs the TestScheduler of RxJS 7')
+  }
+  const isInRun = Reflect.get(scheduler, 'runMode') === true
+  const end = (): void => {
+    Object.assign(scheduler, { flush, assertDeepEqual })
+    onEnd()
+  }
+  // A test runner prints the difference later, when the nodes have closed and added to `actual`.
+  scheduler.assertDeepEqual = (actual: unknown[], expected) =>
+    assertDeepEqual.call(scheduler, [...actual], expected)
+  scheduler.flush = () => {
+    onFlush()
+    try {
+      flush.call(scheduler)
+    } finally {
+      if (!isInRun) end()
+    }
+  }
+  if (!isInRun) return
+  // `run` has no hook, but resets this field at its end, while the time of RxJS is still virtual.
+  Object.defineProperty(scheduler, 'runMode', {
+    configurable: true,
+    get: () => true,
+    set: (value: boolean) => {
+      Object.defineProperty(scheduler, 'runMode', runMode)
+      end()
+      Reflect.set(scheduler, 'runMode', value)
+    },
+  })
+}

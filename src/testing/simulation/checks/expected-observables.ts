@@ -1,0 +1,241 @@
+/** Marbles for the application's own Observables, with the meaning that RxJS gives them. */
+import { isDeepStrictEqual } from 'node:util'
+import { Observable, type Subscription, asyncScheduler, isObservable } from 'rxjs'
+import { isError, isPlainObject } from '../../../base/built-ins.ts'
+import {
+  AN_OBJECT,
+  AN_OBSERVABLE,
+  A_FUNCTION,
+  A_STRING,
+  type Rule,
+  anyOf,
+  checkArgument,
+} from '../../../model/check-arguments.ts'
+import type { Pid } from '../../../model/pid.ts'
+import { DrawingError, type MarbleDrawing, parseDrawing } from '../../marbles/drawing.ts'
+import { frameAt } from '../../marbles/trace-lanes.ts'
+import type { ExpectationHost, PendingExpectations } from './pending-expectations.ts'
+import { type ActualMark, renderDifference, valueOf } from './marble-difference.ts'
+import type {
+  ColdObservable,
+  Expectations,
+  ObservableExpectation,
+  SubscriptionsExpectation,
+} from './expectations.ts'
+
+/** For how long an Observable that is expected to stay open must then be silent. */
+const SILENCE_MS = 10_000
+
+const A_SOURCE = anyOf(AN_OBSERVABLE, A_FUNCTION)
+const SOME_VALUES = anyOf(AN_OBJECT, { expected: 'an array', accepts: Array.isArray })
+const SOME_MARBLES = anyOf(A_STRING, {
+  expected: 'an array of strings',
+  accepts: (value) => Array.isArray(value) && value.every((one) => typeof one === 'string'),
+})
+const A_LOG: Rule = {
+  expected: 'the subscriptions of world.cold()',
+  accepts: (value) => LOGS.has(value as object),
+}
+
+const LOGS = new WeakSet<object>()
+
+type Source = Parameters<Expectations['expectObservable']>[1]
+type Span = ColdObservable<unknown>['subscriptions'][number]
+
+/** The Observables that one simulation records. */
+export class ExpectedObservables {
+  readonly #host: ExpectationHost
+  readonly #pending: PendingExpectations
+  readonly #frameMs: number
+
+  constructor(host: ExpectationHost, pending: PendingExpectations, frameMs: number) {
+    this.#host = host
+    this.#pending = pending
+    this.#frameMs = frameMs
+  }
+
+  cold<T = string>(
+    marbles: string,
+    values: Readonly<Record<string, T>> | readonly T[] = {},
+    error: unknown = 'error',
+  ): ColdObservable<T> {
+    const { marks } = this.#parseValues('cold', marbles, values)
+    const subscriptions: Span[] = []
+    const source = new Observable<T>((subscriber) => {
+      const span = { subscribedMs: this.#host.nowMs, unsubscribedMs: Infinity }
+      subscriptions.push(span)
+      subscriber.add(() => (span.unsubscribedMs = this.#host.nowMs))
+      for (const mark of marks) {
+        const emit = (): void => {
+          if (mark.kind === 'next') subscriber.next(valueOf(mark.letter, values) as T)
+          else if (mark.kind === 'error') subscriber.error(error)
+          else subscriber.complete()
+        }
+        // The timer belongs to the subscriber's process, and follows its pauses and its crash.
+        subscriber.add(asyncScheduler.schedule(emit, mark.frame * this.#frameMs))
+      }
+    })
+    LOGS.add(subscriptions)
+    return Object.assign(source, { subscriptions })
+  }
+
+  expectObservable(pid: Pid, source: Source, subscription: string = '^'): ObservableExpectation {
+    const [call, host] = ['expectObservable', this.#host]
+    checkArgument(call, 'pid', pid, A_PID_FIRST)
+    this.#pending.checkPid(pid)
+    checkArgument(call, 'source', source, A_SOURCE)
+    checkArgument(call, 'subscription', subscription, A_STRING)
+    const [from, until] = this.#parseSubscription(subscription)
+    const [name, fromMs] = [`${call}(${pid})`, host.nowMs]
+    const { actual, stop } = this.#record(pid, source, fromMs + from * this.#frameMs)
+    if (until < Infinity) host.at(fromMs + until * this.#frameMs, stop)
+    const expectation: ObservableExpectation = {
+      toBe: (marbles, values = {}, error) => {
+        const drawing = this.#parseValues(`${name}.toBe`, marbles, values)
+        const isOpen = until === Infinity && drawing.marks.every(({ kind }) => kind === 'next')
+        const frames = Math.max(drawing.frames, from + 1, until === Infinity ? 0 : until + 1)
+        const untilMs = fromMs + frames * this.#frameMs + (isOpen ? SILENCE_MS : 0)
+        this.#pending.add(expectation, untilMs, () => {
+          stop()
+          return this.#compare(drawing, actual, values, error)
+        })
+      },
+    }
+    return this.#pending.announce(expectation, name)
+  }
+
+  expectSubscriptions(log: readonly Span[]): SubscriptionsExpectation {
+    const call = 'expectSubscriptions'
+    checkArgument(call, 'subscriptions', log, A_LOG)
+    const fromMs = this.#host.nowMs
+    const frameOf = (atMs: number): number => frameAt(atMs, fromMs, this.#frameMs)
+    const expectation: SubscriptionsExpectation = {
+      toBe: (marbles) => {
+        checkArgument(`${call}.toBe`, 'marbles', marbles, SOME_MARBLES)
+        const drawn = [marbles].flat().filter((one) => /[\^!]/.test(one))
+        const expected = drawn.map((one) => this.#parseSubscription(one))
+        const frames = Math.max(0, ...expected.flat().filter(Number.isFinite)) + 1
+        const isOpen = expected.length === 0 || expected.some(([, until]) => until === Infinity)
+        const untilMs = fromMs + frames * this.#frameMs + (isOpen ? SILENCE_MS : 0)
+        // First, because the end of `expectObservable` unsubscribes.
+        this.#pending.addFirst(expectation, untilMs, () => {
+          const actual = log.map((one) => [frameOf(one.subscribedMs), frameOf(one.unsubscribedMs)])
+          if (isDeepStrictEqual(actual, expected)) return undefined
+          return `expected ${renderSpans(expected)}, but got ${renderSpans(actual)}`
+        })
+      },
+    }
+    return this.#pending.announce(expectation, call)
+  }
+
+  #record(pid: Pid, source: Source, atMs: number): { actual: ActualMark[]; stop: () => void } {
+    const host = this.#host
+    const fromMs = host.nowMs
+    const actual: ActualMark[] = []
+    const frame = (): number => frameAt(host.nowMs, fromMs, this.#frameMs)
+    let running: { readonly restarts: number; readonly subscription: Subscription } | undefined
+    host.at(atMs, () =>
+      host.as(pid, (node, local) => {
+        const values = isObservable(source) ? source : source(node)
+        checkArgument('expectObservable', 'the result of source', values, AN_OBSERVABLE)
+        const subscription = values.subscribe({
+          next: (value) => actual.push({ frame: frame(), kind: 'next', value }),
+          error: (error: unknown) => actual.push({ frame: frame(), kind: 'error', error }),
+          complete: () => actual.push({ frame: frame(), kind: 'complete' }),
+        })
+        running = { restarts: local.restarts, subscription }
+      }),
+    )
+    const stop = (): void => {
+      // A process that has crashed runs no teardown.
+      if (!host.alive(pid)) return
+      host.as(pid, (_, { restarts }) => {
+        if (running?.restarts === restarts) running.subscription.unsubscribe()
+      })
+    }
+    return { actual, stop }
+  }
+
+  #compare(
+    drawing: MarbleDrawing,
+    actual: readonly ActualMark[],
+    values: object,
+    error: unknown,
+  ): string | undefined {
+    const isSame = (found: ActualMark, at: number): boolean => {
+      const mark = drawing.marks[at]
+      if (mark?.frame !== found.frame || mark.kind !== found.kind) return false
+      if (found.kind === 'error') return error === undefined || isExpectedError(found.error, error)
+      return found.kind !== 'next' || matches(found.value, valueOf((mark as Letter).letter, values))
+    }
+    if (actual.length === drawing.marks.length && actual.every(isSame)) return undefined
+    // A value that a matcher accepts is drawn with that matcher's letter.
+    const shown = actual.map((found, at): ActualMark => {
+      const mark = drawing.marks[at]
+      if (found.kind !== 'next' || mark?.kind !== 'next') return found
+      const value = valueOf(mark.letter, values)
+      return matches(found.value, value) ? { ...found, value } : found
+    })
+    return renderDifference(drawing, shown, { values, error, frameMs: this.#frameMs })
+  }
+
+  #parseValues(call: string, marbles: string, values: object): MarbleDrawing {
+    checkArgument(call, 'marbles', marbles, A_STRING)
+    checkArgument(call, 'values', values, SOME_VALUES)
+    const drawing = parseDrawing(marbles, this.#frameMs, 'any')
+    if (drawing.marks.some(({ kind }) => kind === 'subscribe' || kind === 'unsubscribe')) {
+      throw new DrawingError(`"${marbles}": ^ and ! belong in subscription marbles`)
+    }
+    return drawing
+  }
+
+  /** Returns the frames of `^` and `!`. As in RxJS, a missing `^` is the first frame. */
+  #parseSubscription(marbles: string): readonly [number, number] {
+    if (/[^-^!()\s\d.ms]/.test(marbles)) {
+      throw new DrawingError(`"${marbles}": subscription marbles may only contain ^ and !`)
+    }
+    const hasStart = marbles.includes('^')
+    const [start, end] = parseDrawing(hasStart ? marbles : `^ ${marbles}`, this.#frameMs).marks
+    return [start?.frame ?? 0, end === undefined ? Infinity : end.frame - (hasStart ? 0 : 1)]
+  }
+}
+
+type Letter = { readonly letter: string }
+
+const A_PID_FIRST: Rule = {
+  expected: 'the pid of the node that subscribes, as in expectObservable(1, (node) => source)',
+  accepts: (value) => typeof value === 'number',
+}
+
+/** Compares deeply, and applies the asymmetric matchers of Jest and Vitest. */
+function matches(actual: unknown, expected: unknown): boolean {
+  const { asymmetricMatch } = Object(expected) as { readonly asymmetricMatch?: unknown }
+  if (typeof asymmetricMatch === 'function') return asymmetricMatch.call(expected, actual) === true
+  const areArrays = Array.isArray(actual) && Array.isArray(expected)
+  if (!areArrays && !(isPlainObject(actual) && isPlainObject(expected))) {
+    return isDeepStrictEqual(actual, expected)
+  }
+  const [found, wanted] = [actual, expected] as [Record<string, unknown>, Record<string, unknown>]
+  const keys = Object.keys(wanted)
+  if (keys.length !== Object.keys(found).length) return false
+  return keys.every((key) => key in found && matches(found[key], wanted[key]))
+}
+
+/** An error has more fields than a test wants to list, so an object names only some of them. */
+function isExpectedError(actual: unknown, expected: unknown): boolean {
+  if (typeof actual !== 'object' || actual === null) return matches(actual, expected)
+  const fields = isError(expected)
+    ? { ...expected, name: expected.name, message: expected.message }
+    : expected
+  if (!isPlainObject(fields) || 'asymmetricMatch' in fields) return matches(actual, expected)
+  return Object.entries(fields).every(([key, value]) =>
+    isExpectedError((actual as Record<string, unknown>)[key], value),
+  )
+}
+
+function renderSpans(spans: readonly (readonly number[])[]): string {
+  const texts = spans.map(([from, until]) =>
+    until === Infinity ? `^ at frame ${from}` : `^ at frame ${from} and ! at frame ${until}`,
+  )
+  return texts.length === 0 ? 'no subscription' : texts.join('; ')
+}

@@ -1,0 +1,122 @@
+/** Shows how what has happened differs from the expected marbles. */
+import { isError } from '../../../base/built-ins.ts'
+import { type MarbleDrawing, type MarbleMark, renderDrawing } from '../../marbles/drawing.ts'
+import { assignLabels } from '../../marbles/labels.ts'
+import type { MarbleDefinition } from '../../marbles/marble-test.ts'
+import { renderDefinition } from '../../marbles/render.ts'
+import type { LaneMark } from '../../marbles/trace-lanes.ts'
+import { notationOf } from '../../marbles/values.ts'
+
+/** Something that has happened, with its frame. */
+export type ActualMark =
+  LaneMark<unknown> | { readonly frame: number; readonly kind: 'error'; readonly error: unknown }
+
+/** What the marks of a drawing stand for. */
+interface Legend {
+  readonly values: object
+  /** The expected error, if the test names one. */
+  readonly error?: unknown
+  readonly frameMs: number
+}
+
+/** An endless source is shown up to this many marks beyond the expected ones. */
+const EXTRA_MARKS_MAX = 5
+
+/** Returns what a letter stands for: its value, or else itself. */
+export function valueOf(letter: string, values: object): unknown {
+  return letter in values ? (values as Record<string, unknown>)[letter] : letter
+}
+
+/** Renders both drawings below each other, with the values of new letters. */
+export function renderDifference(
+  drawing: MarbleDrawing,
+  all: readonly ActualMark[],
+  { values, error, frameMs }: Legend,
+): string {
+  const later = all.filter(({ frame }) => frame >= drawing.frames).length
+  const actual = all.slice(0, all.length - Math.max(0, later - EXTRA_MARKS_MAX))
+  const ownLetters = lettersOf(drawing.marks).map((one) => [one, one] as const)
+  const labels = assignLabels(
+    [...new Map<string, unknown>([...ownLetters, ...Object.entries(values)])],
+    [],
+  )
+  const marks = actual.map((mark): MarbleMark => {
+    if (mark.kind !== 'next') return { frame: mark.frame, kind: mark.kind }
+    return { frame: mark.frame, kind: 'next', letter: labels.of(mark.value) }
+  })
+  const expected = renderDrawing(drawing, undefined, frameMs)
+  const received = renderOrList({ marks, frames: drawing.frames }, frameMs)
+  const errors = [
+    ...(error === undefined ? [] : [`# = ${describeError(error)} (expected)`]),
+    ...actual.flatMap((mark) =>
+      mark.kind === 'error' ? `# = ${describeError(mark.error)} (actual)` : [],
+    ),
+  ]
+  const lines = [
+    `expected ${expected}`,
+    `actual   ${received}${actual.length < all.length ? ` and ${all.length - actual.length} more` : ''}`,
+    ...definitionLines(drawing.marks, marks, new Map(Object.entries(values)), labels.assigned),
+    ...errors,
+    ...(expected === received && errors.length === 0 ? [SAME_TEXT] : []),
+    ...(actual.length < all.length ? [ENDLESS] : []),
+  ]
+  return ['', ...lines.map((line) => `  ${line}`), ' '].join('\n')
+}
+
+function describeError(error: unknown): string {
+  if (!isError(error)) return JSON.stringify(error) ?? String(error)
+  const { code = error.name } = error as { readonly code?: unknown }
+  return `${String(code)}: ${error.message}`
+}
+
+const ENDLESS =
+  "to test the start of an endless Observable, pass subscription marbles such as '^---!'"
+
+const SAME_TEXT =
+  'the values print the same, but their types differ, or only one has a key set to undefined'
+
+/** Returns a line for the value of each letter, and says in which drawing it is. */
+function definitionLines(
+  expected: readonly MarbleMark[],
+  actual: readonly MarbleMark[],
+  values: ReadonlyMap<string, unknown>,
+  assigned: readonly MarbleDefinition[],
+): readonly string[] {
+  const actualLetters = new Set(lettersOf(actual))
+  const expectedLines = [...new Set(lettersOf(expected))].flatMap((letter) => {
+    const only = actualLetters.has(letter) ? '' : ' (expected only)'
+    const value = notationOf(values.has(letter) ? values.get(letter) : letter)
+    const definition = renderDefinition({ letter, value })
+    if (values.has(letter)) return [`${definition}${only}`]
+    if (only === '') return []
+    return [
+      `${definition}${only}; the letter is not defined in the values, so it stands for itself`,
+    ]
+  })
+  const used = new Set(lettersOf(expected))
+  const others = [...actualLetters].flatMap((letter) => {
+    if (used.has(letter)) return []
+    const found = assigned.find((definition) => definition.letter === letter)
+    const definition = found ?? { letter, value: notationOf(values.get(letter)) }
+    return [`${renderDefinition(definition)} (actual only)`]
+  })
+  return [...expectedLines, ...others]
+}
+
+/** Returns the letters of the values among marks. */
+export function lettersOf(marks: readonly MarbleMark[]): readonly string[] {
+  return marks.flatMap((mark) => (mark.kind === 'next' ? [mark.letter] : []))
+}
+
+/** Renders a drawing; one that is too dense becomes a list. */
+function renderOrList(drawing: MarbleDrawing, frameMs: number): string {
+  try {
+    return renderDrawing(drawing, undefined, frameMs)
+  } catch {
+    const marks = drawing.marks.map((mark) => {
+      const sign = mark.kind === 'next' ? mark.letter : mark.kind === 'error' ? '#' : '|'
+      return `${sign} at ${mark.frame * frameMs} ms`
+    })
+    return marks.join(', ')
+  }
+}
