@@ -1,6 +1,7 @@
 /** `rx-cluster/testing`: simulated clusters, fault exploration, marble tests, and replay. */
 export { simulate } from './testing/simulation/simulate.ts'
 export { simulateAsync } from './testing/simulation/async/simulate-async.ts'
+export { fake, type Fake, type FakeOptions } from './testing/simulation/async/fakes/fake.ts'
 export { SimulationError } from './testing/simulation/checks/simulation-error.ts'
 export type {
   AsyncProtocol,
@@ -25,6 +26,7 @@ export type {
 } from './testing/simulation/checks/expectations.ts'
 export { type TestNodes, type TestNodesOptions, testNodes } from './testing/marbles/test-nodes.ts'
 export type {
+  CallFault,
   Conditions,
   Delay,
   DiskAction,

@@ -17,6 +17,8 @@ const SCENARIOS = {
   'async-locks': 'test/scenarios/async/locks.ts#locksScenario',
   'async-one-node': 'test/scenarios/async/one-node.ts#oneNodeScenario',
   'async-nest': 'test/scenarios/async/nest.ts#nestScenario',
+  shop: 'test/scenarios/planted/shop.ts#correctShop',
+  prices: 'test/scenarios/planted/prices.ts#correctPrices',
   delivery: 'test/scenarios/delivery/delivery-scenario.ts#deliveryScenario',
 }
 /** The examples import the built package, and so does the `explore` that runs them. */

@@ -5,7 +5,7 @@ import { median } from '../runner/contest.js'
 import { plantedCopy } from './planted-copy.js'
 
 export const about =
-  'bugs planted in protocols, replicated logs and their storage: the seed that finds each, and the events left after shrinking'
+  'bugs planted in protocols, async services, replicated logs and their storage: the seed that finds each, and the events left after shrinking'
 
 /** Compiles the sources once for each bug, and takes many minutes. */
 export const onlyByName = true
@@ -52,7 +52,7 @@ const SCENARIOS = [
 export async function run({ seeds, runs, only }, log) {
   compile()
   const bugs = []
-  const groups = [bugsOfProtocols, bugsOfExamples, bugsOfLibrary, bugsOfLogs]
+  const groups = [bugsOfProtocols, bugsOfExamples, bugsOfServices, bugsOfLibrary, bugsOfLogs]
   const all = (await Promise.all(groups.map((group) => group()))).flat()
   for (const { protocol, bug, find } of all) {
     if (!`${protocol}: ${bug}`.includes(only)) continue
@@ -99,33 +99,52 @@ async function bugsOfProtocols() {
   )
 }
 
-/** Each search of a consensus example begins at one of these seeds. */
+/** Each search of a consensus example or a service begins at one of these seeds. */
 const FIRST_SEEDS = [1, 10_001, 20_001, 30_001, 40_001]
 
-/** The consensus examples. `seed` is the median number of seeds that five searches need. */
+/** `seed` is the median number of seeds that five searches need. */
+async function findByMedian({ explore, renderPlan, replayAsync }, scenario, correct, seeds, runs) {
+  const needed = []
+  for (const firstSeed of FIRST_SEEDS) {
+    const result = await explore({ scenario, seeds, firstSeed, shrink: false, progress: false })
+    needed.push(result.failure === undefined ? Infinity : result.seeds)
+  }
+  if (median(needed) === Infinity) return undefined
+  const firstSeed = FIRST_SEEDS[needed.indexOf(median(needed))] + median(needed) - 1
+  const passes = ({ plan }) =>
+    replayAsync(renderPlan(plan), correct).then(
+      () => true,
+      () => false,
+    )
+  const found = await exploreFor(passes, { explore, scenario, firstSeed, seeds: 1, shrink: { runs } })
+  const lines = found.text.trimEnd().split('\n').length
+  const text = `after ${needed.join(', ')} seeds, in ${lines} lines\n${found.text}`
+  return { ...found, seed: median(needed), needed, lines, text }
+}
+
+/** The consensus examples. */
 async function bugsOfExamples() {
-  const { explore, renderPlan, replay } = await loadTesting()
+  const testing = await loadTesting()
   const { CONSENSUS_BUGS, consensusScenario } = await import(
     compiled('test/scenarios/consensus/planted-bugs.ts')
   )
-  const find = (example, bug) => async (seeds, runs) => {
-    const scenario = await consensusScenario(example, bug)
-    const needed = []
-    for (const firstSeed of FIRST_SEEDS) {
-      const result = await explore({ scenario, seeds, firstSeed, shrink: false, progress: false })
-      needed.push(result.failure === undefined ? Infinity : result.seeds)
-    }
-    if (median(needed) === Infinity) return undefined
-    const firstSeed = FIRST_SEEDS[needed.indexOf(median(needed))] + median(needed) - 1
-    const correct = await consensusScenario(example)
-    const passes = ({ plan }) => errorOf(() => replay(renderPlan(plan), correct)) === undefined
-    const found = await exploreFor(passes, { explore, scenario, firstSeed, seeds: 1, shrink: { runs } })
-    const lines = found.text.trimEnd().split('\n').length
-    const text = `after ${needed.join(', ')} seeds, in ${lines} lines\n${found.text}`
-    return { ...found, seed: median(needed), needed, lines, text }
-  }
+  const find = (example, bug) => async (seeds, runs) =>
+    findByMedian(testing, await consensusScenario(example, bug), await consensusScenario(example), seeds, runs)
   return Object.entries(CONSENSUS_BUGS).flatMap(([example, bugs]) =>
     Object.keys(bugs).map((bug) => ({ protocol: `example ${example}`, bug, find: find(example, bug) })),
+  )
+}
+
+/** Async services with fakes, which must come from the same copy of the library as `explore`. */
+async function bugsOfServices() {
+  const testing = await import(compiled('src/testing.ts'))
+  const { SERVICES } = await import(compiled('test/scenarios/planted/services.ts'))
+  return Object.entries(SERVICES).flatMap(([service, { bugs, scenarioOf }]) =>
+    bugs.map((bug) => ({
+      protocol: `service ${service}`,
+      bug,
+      find: (seeds, runs) => findByMedian(testing, scenarioOf(bug), scenarioOf(), seeds, runs),
+    })),
   )
 }
 
@@ -170,7 +189,7 @@ async function exploreFor(passes, { explore, ...options }) {
     after: failure.shrunk,
     whole: failure.whole,
     // The same plan must pass without the bug: then the bug was found, not a fault of the plan.
-    bugOnly: passes(failure),
+    bugOnly: await passes(failure),
     replay: failure.replay,
     text: `${failure}\n`,
   }

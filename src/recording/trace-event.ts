@@ -100,6 +100,28 @@ export type TraceEvent =
           }
         | undefined
     }
+  /** In an async simulation, a call of a fake has taken effect. */
+  | {
+      readonly atMs: number
+      readonly pid: Pid
+      readonly type: 'call'
+      /** The fake and its method, such as `db.insert`. */
+      readonly name: string
+      readonly args: readonly unknown[]
+      /** What the method returned. The process may never learn it. */
+      readonly result?: unknown
+      /** What the method threw, as text. */
+      readonly error?: string | undefined
+    }
+  /** In an async simulation, a fake has called a process back. */
+  | {
+      readonly atMs: number
+      readonly pid: Pid
+      readonly type: 'callback'
+      /** The fake and the method that was given the callback, such as `queue.subscribe`. */
+      readonly name: string
+      readonly args: readonly unknown[]
+    }
   /** A check failed. */
   | {
       readonly atMs: number

@@ -15,7 +15,7 @@ it(
   'finds the double charge that the page shows, and passes with its fix',
   { timeout: 180_000 },
   () => {
-    const cwd = createPackedProject(['vitest'])
+    const cwd = createPackedProject(['vitest', 'pg-mem'])
     onTestFinished(() => rmSync(cwd, { recursive: true }))
     const write = (edit: (code: string) => string) => {
       for (const code of blocks('js')) {
@@ -36,13 +36,13 @@ it(
     write((code) => code)
     const { output } = run('node_modules/vitest/vitest.mjs', 'run')
     expect(output).toContain(blocks('text')[0])
-    expect(output).toContain('2 failed')
-    const fix = blocks('js').at(-1)!
+    expect(output).toContain('2 failed | 1 passed')
+    const fix = blocks('js').find((code) => code.startsWith('await bank.charge'))!
     write((code) =>
       code
-        .replace(/if \(await db\.has[^]*?return 'paid'\n/, `${fix}\n`)
+        .replace('await bank.charge(order)', fix)
         .replace("'vitest'", "'node:test'"),
     )
-    expect(run('--test')).toMatchObject({ status: 0, output: expect.stringContaining('pass 2') })
+    expect(run('--import', 'rx-cluster/testing', '--test')).toMatchObject({ status: 0, output: expect.stringContaining('pass 3') })
   },
 )

@@ -298,7 +298,7 @@ describe('a drawing', () => {
       { atMs: 2, type: 'received', pid: 2, from: 1, incarnation: ID, msgId: 7, headers, msg: 'hi' },
     ]
     const plan = { seed: 1, peers: 2, untilMs: 9, faults: [], commands: [] }
-    const history = { events, faults: 0, sends: 0, timers: 0 }
+    const history = { events, faults: 0, sends: 0, timers: 0, calls: 0 }
     const lines = renderFailure(plan, { check: 'c', detail: 'd', atMs: 3 }, history).split('\n')
     expect(lines.filter((line) => / = |node 2/.test(line))).toEqual([
       'node 2  --    a-',
@@ -317,7 +317,7 @@ describe('a drawing', () => {
   const violation: Violation = { check: 'quiet', detail: 'too loud', atMs: 405.5 }
   const generated = (events: readonly TraceEvent[], peers = 3): readonly string[] => {
     const plan = { seed: 1, peers, untilMs: 406, faults: [], commands: [] }
-    return renderFailure(plan, violation, { events, faults: 0, sends: 0, timers: 0 }).split('\n')
+    return renderFailure(plan, violation, { events, faults: 0, sends: 0, timers: 0, calls: 0 }).split('\n')
   }
 
   it('has a letter for each message, where it is sent and where it is received', () => {

@@ -48,10 +48,12 @@ export const asAsync: AsyncProtocol<PlanCommand> = scenario.protocol
 simulate({ peers: 3, protocol: (node, local) => scenario.protocol(node, local, NEVER) }, () => {})
 declare const parts: Pick<Local, 'pid' | 'restarts' | 'scheduler' | 'random' | 'storage' | 'disk'>
 export const byHand: Local = parts
+simulate({ peers: 3 }, (world) => scenario.checks?.(world, plan))
 export const ofBoth: Scenario[] = [
   { ...scenario, protocol: asProtocol },
   { ...scenario, protocol: asAsync },
   { ...scenario, async: true, protocol: async (_node, { shared }) => shared.forEach((row) => row) },
+  { ...scenario, checks: async (world, { untilMs }) => world.sleep(untilMs) },
   // @ts-expect-error the arguments keep their types
   { ...scenario, protocol: (_node, local) => local.sharde },
 ]

@@ -10,6 +10,8 @@ export interface CausalHistory {
   readonly faults: number
   readonly sends: number
   readonly timers: number
+  /** The calls of fakes, and their callbacks. */
+  readonly calls: number
 }
 
 /** The envelope that a fault has hit. */
@@ -107,6 +109,8 @@ export function causalHistoryOf(
   let faults = 0
   let sends = 0
   let timers = 0
+  let calls = 0
+  const activeFakes = new Set<string>()
   for (const annotatedEvent of annotatedEvents.toReversed()) {
     const { event, messageKey = '' } = annotatedEvent
     if (event.type === 'violated') continue
@@ -117,6 +121,16 @@ export function causalHistoryOf(
       continue
     }
     if (includesAll || isRoot(annotatedEvent)) activePids.add(event.pid)
+    if (event.type === 'call' || event.type === 'callback') {
+      // A fake passes on what any process did to it before.
+      const [fake = ''] = event.name.split('.')
+      if (event.type === 'call' && activeFakes.has(fake)) activePids.add(event.pid)
+      if (!activePids.has(event.pid)) continue
+      activeFakes.add(fake)
+      calls++
+      events.push(event)
+      continue
+    }
     if (event.type === 'sent' && awaitedKeys.has(messageKey)) activePids.add(event.pid)
     // A message that was lost may be why the root's process received nothing later.
     const wasLost = lostKeys.has(messageKey) && rootPids.has(event.pid)
@@ -137,7 +151,7 @@ export function causalHistoryOf(
     }
     if (isRendered(event)) events.push(event)
   }
-  return { events: events.toReversed(), faults, sends, timers }
+  return { events: events.toReversed(), faults, sends, timers, calls }
 }
 
 function pidOf(event: TraceEvent): Pid | undefined {

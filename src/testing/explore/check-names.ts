@@ -20,20 +20,30 @@ export function* checkNames(scenario: Scenario, { plan, trace }: PlanRun): Runs<
   const names = new Set(namesIn(trace))
   let seed = 1
   for (const { fault } of plan.faults) {
-    if (fault.type !== 'envelope' || fault.name === undefined) continue
-    for (; !names.has(fault.name) && seed <= OTHER_SEEDS; seed++) {
+    if ((fault.type !== 'envelope' && fault.type !== 'call') || fault.name === undefined) continue
+    const name = fault.type === 'call' ? fakeOf(fault.name) : fault.name
+    for (; !names.has(name) && seed <= OTHER_SEEDS; seed++) {
       const other = yield* planRun(scenario, generatePlan(scenario, seed), {
         keepTrace: true,
         aims: [],
       })
-      for (const name of namesIn(other.trace)) names.add(name)
+      for (const one of namesIn(other.trace)) names.add(one)
     }
-    if (names.has(fault.name)) continue
+    if (names.has(name)) continue
+    if (fault.type === 'call') throw invalidFault(fault, `the scenario never calls ${name}`)
     const sent = [...names].slice(0, LISTED_MAX).join(', ') || 'nothing'
     throw invalidFault(fault, `the scenario never sends this message; it sends ${sent}`)
   }
 }
 
 function namesIn(trace: readonly TraceEvent[]): readonly string[] {
-  return trace.flatMap((event) => (event.type === 'sent' ? messageName(event) : []))
+  return trace.flatMap((event) => {
+    if (event.type === 'call') return fakeOf(event.name)
+    return event.type === 'sent' ? messageName(event) : []
+  })
+}
+
+/** Only the name of the fake is checked, because a fix often replaces one method by another. */
+function fakeOf(method: string): string {
+  return `the fake "${method.split('.')[0]}"`
 }

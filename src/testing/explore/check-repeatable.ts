@@ -1,29 +1,47 @@
-/** Runs a seed twice, which exposes state that an async scenario keeps between runs. */
+/** Runs a seed again, which exposes state that an async scenario keeps between runs. */
 import { inspect } from 'node:util'
 import { ClusterError } from '../../model/cluster-error.ts'
 import type { TraceEvent } from '../../recording/trace-event.ts'
+import { suspectPackages } from '../simulation/async/package-state.ts'
 import type { Runs } from './runs.ts'
 import type { Scenario } from './scenario.ts'
 import { seedRun } from './try-seeds.ts'
 
 const SHOWN_MAX = 300
 
-/** @throws ClusterError `NONDETERMINISTIC` with the first event in which the traces differ */
-export function* checkRepeatable(scenario: Scenario, seed: number): Runs<void> {
-  const first = (yield* seedRun(scenario, seed, { keepTrace: true })).trace.map(textOf)
-  const second = (yield* seedRun(scenario, seed, { keepTrace: true })).trace.map(textOf)
-  const longer = first.length < second.length ? second : first
-  const at = longer.findIndex((_, index) => first[index] !== second[index])
-  if (at < 0) return
-  const shown = (text = 'the end of the run'): string => text.slice(0, SHOWN_MAX)
-  const lines = [
-    `seed ${seed} produced a different trace on a second run, so its failures could not be ` +
-      'replayed',
-    `  first:  ${shown(first[at])}`,
-    `  second: ${shown(second[at])}`,
-    'Create counters, caches and fakes inside the protocol or the checks, not at module level.',
-  ]
-  throw new ClusterError('NONDETERMINISTIC', lines.join('\n'))
+/**
+ * Runs a seed. The function that it returns runs the seed again, and throws `NONDETERMINISTIC` with
+ * the first event in which the traces differ. Its argument says when that is, as in `on a second run`.
+ */
+export function* rememberRun(scenario: Scenario, seed: number): Runs<(when: string) => Runs<void>> {
+  suspectPackages.clear()
+  const first = yield* traceOf(scenario, seed)
+  return function* (when) {
+    const second = yield* traceOf(scenario, seed)
+    const longer = first.length < second.length ? second : first
+    const at = longer.findIndex((_, index) => first[index] !== second[index])
+    if (at < 0) return
+    const lines = [
+      `seed ${seed} produced a different trace ${when}, so its failures could not be replayed`,
+      `  first:  ${shown(first[at])}`,
+      `  second: ${shown(second[at])}`,
+      'Create counters, caches, locks and fakes inside the protocol, or with fake(name, create). ' +
+        'Import every module before the search.',
+      ...suspectPackages.advice(),
+    ]
+    throw new ClusterError('NONDETERMINISTIC', lines.join('\n'))
+  }
+}
+
+/** Says when a seed is repeated at the end. */
+export const AFTER_THE_SEARCH = 'after the other seeds, which have left something behind'
+
+function* traceOf(scenario: Scenario, seed: number): Runs<readonly string[]> {
+  return (yield* seedRun(scenario, seed, { keepTrace: true })).trace.map(textOf)
+}
+
+function shown(text = 'the end of the run'): string {
+  return text.slice(0, SHOWN_MAX)
 }
 
 function textOf(event: TraceEvent): string {

@@ -15,7 +15,7 @@ import { checkFaultOptions } from './chaos-options.ts'
 import type { Plan } from './plan.ts'
 import type { Scenario } from './scenario.ts'
 import { ClusterError } from '../../model/cluster-error.ts'
-import { checkFault, unknownNode } from '../simulation/faults/check-fault.ts'
+import { CALL_ACTIONS, checkFault, unknownNode } from '../simulation/faults/check-fault.ts'
 import { checkLimitsAndConditions } from '../simulation/check-options.ts'
 import { isRecord } from '../../config/strict-object.ts'
 
@@ -44,6 +44,12 @@ const ENVELOPE_FAULTS: Rule = {
     typeof value === 'boolean' ||
     (Array.isArray(value) && value.every((kind) => ENVELOPE_KINDS.includes(kind))),
 }
+const FAKE_FAULTS: Rule = {
+  expected: `true, false, or a list of ${CALL_ACTIONS.join(', ')}`,
+  accepts: (value) =>
+    typeof value === 'boolean' ||
+    (Array.isArray(value) && value.every((kind) => CALL_ACTIONS.includes(kind))),
+}
 
 /**
  * Checks a scenario.
@@ -65,12 +71,15 @@ export function checkScenario(call: string, scenario: Scenario): void {
       recoveryMs: MS,
       faults: FAULTS,
       envelopeFaults: ENVELOPE_FAULTS,
+      fakeFaults: FAKE_FAULTS,
       flippable: A_FUNCTION,
       commands: A_FUNCTION,
       checks: A_FUNCTION,
     },
   })
   checkLimitsAndConditions(name, scenario)
+  if (scenario.fakeFaults && scenario.async !== true)
+    throw invalidArgument(name, ['fakeFaults: fakes need async: true'])
   const { faults } = scenario
   if (faults === undefined || faults === false) return
   checkFaultOptions(`${name}.faults`, faults)

@@ -5,8 +5,9 @@ import type { MsgId } from '../../model/envelope.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { ReceivedEvent, TraceEvent } from '../../recording/trace-event.ts'
 import { fateOf, messageName } from '../simulation/envelopes/message-name.ts'
+import { parseCallFault } from '../simulation/faults/call-syntax.ts'
 import { renderFault } from '../simulation/faults/fault-syntax.ts'
-import type { EnvelopeFault } from '../simulation/faults/fault.ts'
+import type { Fault } from '../simulation/faults/fault.ts'
 import type { SimWorld } from '../simulation/sim-world.ts'
 
 /** Numbers of seeds, by the name of a situation or of a check of `sometimes`. */
@@ -22,6 +23,11 @@ export const NO_COUNTS: SeedCounts = { situations: new Map(), checks: new Map(),
 
 /** Reported even if no seed has them. */
 const ALWAYS_LISTED = ['contention', 'restart', 'output']
+const CALL_FATES: Readonly<Record<string, string>> = {
+  fail: 'failed',
+  lose: 'lost',
+  delay: 'delayed',
+}
 /** Messages that are words may each have a name of their own. */
 const SITUATIONS_MAX = 200
 
@@ -66,6 +72,11 @@ export function coverageOf({ situations, checks }: SeedCounts): Readonly<Record<
 export function checkFaultsMet({ faults, situations }: SeedCounts): void {
   const [fault] = [...faults].find(([, seeds]) => seeds === 0) ?? []
   if (fault === undefined) return
+  if (parseCallFault(fault) !== undefined) {
+    const called = [...situations.keys()].flatMap((key) => /^(\S+) called$/.exec(key)?.[1] ?? [])
+    const found = `the methods called were: ${called.join(', ') || 'none'}`
+    throw new ClusterError('FAULT_INVALID', `"${fault}": nothing matched in any seed; ${found}`)
+  }
   const names = [...situations.keys()].flatMap((key) => /^(\S+) received$/.exec(key)?.[1] ?? [])
   const advice =
     "check the fault's message name, path and time; the messages sent were: " +
@@ -86,7 +97,7 @@ interface Cause {
 export class RunCoverage {
   readonly #situations = new Set<string>()
   #checks: ReadonlyMap<string, boolean> = new Map()
-  #faults: ReadonlyMap<EnvelopeFault, boolean> = new Map()
+  #faults: readonly ReadonlyMap<Fault, boolean>[] = []
   /** In whose round each node acts now; absent: its own. */
   readonly #origins = new Map<Pid, Pid>()
   readonly #causes = new Map<Pid, Map<MsgId, Cause>>()
@@ -95,8 +106,8 @@ export class RunCoverage {
 
   observe(world: SimWorld): void {
     this.#checks = world.happened
-    this.#faults = world.envelopes.met
-    world.trace.subscribe((event) => this.#note(event))
+    this.#faults = [world.envelopes.met, world.calls.met]
+    world.wholeTrace.subscribe((event) => this.#note(event))
   }
 
   /** A node begins a round of its own. */
@@ -108,12 +119,17 @@ export class RunCoverage {
     return {
       situations: new Map([...this.#situations].map((name) => [name, 1])),
       checks: new Map([...this.#checks].map(([name, holds]) => [name, Number(holds)])),
-      faults: new Map([...this.#faults].map(([fault, met]) => [renderFault(fault), Number(met)])),
+      faults: new Map(
+        this.#faults
+          .flatMap((one) => [...one])
+          .map(([fault, met]) => [renderFault(fault), Number(met)]),
+      ),
     }
   }
 
   #note(event: TraceEvent): void {
     if (event.type === 'output') this.#situations.add('output')
+    else if (event.type === 'call') this.#situations.add(`${event.name} called`)
     else if (event.type === 'timer') this.commanded(event.pid)
     else if (event.type === 'started' && !event.isReopened) {
       // The trace begins when all processes run.
@@ -122,6 +138,9 @@ export class RunCoverage {
     } else if (event.type === 'fault' && event.envelope !== undefined) {
       const [, , name] = event.fault.split(' ')
       this.#situations.add(`${name} ${fateOf(event.fault)}`)
+    } else if (event.type === 'fault') {
+      const { action = '', name } = parseCallFault(event.fault) ?? {}
+      if (action in CALL_FATES) this.#situations.add(`${name} ${CALL_FATES[action]}`)
     } else if (event.type === 'sent' && !this.#situations.has('contention')) {
       const { pid, msgId, atMs: sentMs } = event
       const causes = this.#causes.get(pid) ?? new Map<MsgId, Cause>()

@@ -5,10 +5,13 @@ import { parentPort, workerData } from 'node:worker_threads'
 import { ClusterError } from '../../model/cluster-error.ts'
 import type { Scenario } from './scenario.ts'
 import { loadScenario } from './load-scenario.ts'
-import { finish } from './runs.ts'
+import { AFTER_THE_SEARCH, rememberRun } from './check-repeatable.ts'
+import { type Runs, finish } from './runs.ts'
 import { trySeeds } from './try-seeds.ts'
 
 let loading: Promise<Scenario> | undefined
+/** Repeats the first seed of this thread, which has its own copy of every module. */
+let repeat: ((when: string) => Runs<void>) | undefined
 
 async function runSeeds({ firstSeed, seeds }: SeedRange): Promise<WorkerReply> {
   let scenarioLoaded = false
@@ -17,6 +20,9 @@ async function runSeeds({ firstSeed, seeds }: SeedRange): Promise<WorkerReply> {
     loading ??= loadScenario(new URL(String(workerData)))
     const scenario = await loading
     scenarioLoaded = true
+    if (seeds === 0 && repeat) await finish(repeat(AFTER_THE_SEARCH))
+    if (seeds > 0 && scenario.async === true)
+      repeat ??= await finish(rememberRun(scenario, firstSeed))
     return { results: await finish(trySeeds(scenario, firstSeed, seeds)) }
   } catch (error) {
     const code = error instanceof ClusterError ? error.code : 'CHECK_FAILED'

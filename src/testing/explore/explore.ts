@@ -13,7 +13,7 @@ import {
   oneOf,
 } from '../../model/check-arguments.ts'
 import { A_SEED } from '../simulation/check-options.ts'
-import { checkRepeatable } from './check-repeatable.ts'
+import { AFTER_THE_SEARCH, rememberRun } from './check-repeatable.ts'
 import { finish } from './runs.ts'
 import { checkScenario } from './check-scenario.ts'
 import { isRecord } from '../../config/strict-object.ts'
@@ -127,7 +127,8 @@ const SLOW_RANGE_MS = 30_000
  *   range, or the module cannot be imported; `CHECK_FAILED` if a run throws something other than a
  *   violation (the error gives the time, seed and plan) or a thread dies (the error gives its
  *   seeds); `FAULT_INVALID` if one of the scenario's faults matches no envelope; `NONDETERMINISTIC`
- *   if the first seed of an async scenario produces a different trace on a second run
+ *   if the first seed of an async scenario produces a different trace when it is run again, which is done
+ *   before and after the search
  */
 export async function explore(options: ExploreOptions): Promise<Exploration> {
   checkOptions('explore', options, { required: { scenario: A_SCENARIO }, optional: OPTION_RULES })
@@ -136,7 +137,9 @@ export async function explore(options: ExploreOptions): Promise<Exploration> {
     checkOptions('explore: shrink', options.shrink, { optional: SHRINK_RULES })
   const scenario = await loadScenario(options.scenario)
   checkScenario('explore', scenario)
-  if (scenario.async === true) await finish(checkRepeatable(scenario, firstSeed))
+  const repeat =
+    scenario.async === true ? await finish(rememberRun(scenario, firstSeed)) : undefined
+  if (repeat) await finish(repeat('on a second run'))
   const reporter = new ProgressReporter(seeds, options.progress)
   const startMs = performance.now()
   const range = { firstSeed, seeds, chunkSize: CHUNK_SIZE }
@@ -147,6 +150,7 @@ export async function explore(options: ExploreOptions): Promise<Exploration> {
       : undefined
   const results = workerResults ?? (await runInThisThread(scenario, range, reporter))
   const seconds = (performance.now() - startMs) / 1_000
+  if (repeat && workerResults === undefined) await finish(repeat(AFTER_THE_SEARCH))
   const { failedSeed, ...counts } = results
   const coverage = coverageOf(counts.coverage)
   const summary = { ...counts, coverage, cores: workerResults === undefined ? 1 : workers, seconds }

@@ -11,7 +11,7 @@ import { SimulationError } from '../simulation/checks/simulation-error.ts'
 import { renderDelay } from '../simulation/faults/fault-parts.ts'
 import { checkNames } from './check-names.ts'
 import { renderFailure } from './render-failure.ts'
-import { generatePlan } from './generate-plan.ts'
+import { generatePlan, isAimed } from './generate-plan.ts'
 import { parsePlan, renderPlan } from './plan.ts'
 import { type PlanRun, planRun } from './run-plan.ts'
 import { type ShrinkOptions, type ShrinkResult, shrink } from './shrink.ts'
@@ -21,12 +21,14 @@ import { currentScenario } from '../../compat/simulation.ts'
 
 /** The number of events in a failure, by kind. */
 export interface FailureSize {
-  /** The total: `faults + commands + sends + timers`. */
+  /** The total: `faults + commands + sends + timers + calls`. */
   readonly events: number
   readonly faults: number
   readonly commands: number
   readonly sends: number
   readonly timers: number
+  /** The calls of fakes, and their callbacks. Absent if there are none. */
+  readonly calls?: number | undefined
 }
 
 /**
@@ -87,7 +89,7 @@ export function* failureAt(
   }
   const shrunk =
     options === false
-      ? unshrunk(firstRun, firstRun.violation)
+      ? unshrunk(firstRun, firstRun.violation, scenario.async)
       : yield* shrink(scenario, generated, firstRun.violation, options)
   const { plan, history, violation, runs, run } = shrunk
   const found = fullSize(firstRun, firstRun.violation)
@@ -125,7 +127,7 @@ export function* failureAt(
 
 /** Returns a generated plan with the faults that the search aims at its run. */
 function* completePlan(scenario: Scenario, plan: Plan): Runs<Plan> {
-  return scenario.envelopeFaults ? (yield* planRun(scenario, plan, { aims: [] })).plan : plan
+  return isAimed(scenario) ? (yield* planRun(scenario, plan, { aims: [] })).plan : plan
 }
 
 /** Returns the failure of a check of `sometimes` that has held in no seed. `seed` is the example. */
@@ -163,9 +165,15 @@ export function* missedFailure(
 }
 
 /** The failure as found: its history is the whole trace up to the violation. */
-function unshrunk(run: PlanRun, violation: Violation): ShrinkResult {
+function unshrunk(run: PlanRun, violation: Violation, keepsRecovery = false): ShrinkResult {
   const history = causalHistoryOf(annotate(run.trace), () => false)
-  return { plan: truncateAtViolation(run.plan, violation), violation, run, history, runs: 0 }
+  return {
+    plan: truncateAtViolation(run.plan, violation, keepsRecovery),
+    violation,
+    run,
+    history,
+    runs: 0,
+  }
 }
 
 /**
@@ -200,8 +208,12 @@ function* replayed(call: string, line: string, scenario: Scenario): Runs<PlanRun
   checkScenario(call, scenario)
   const plan = parsePlan(line)
   checkPlan(plan)
-  const run = yield* planRun(scenario, plan, { keepTrace: true })
-  if (run.violation !== undefined) throw new SimulationError(run.violation, plan.seed)
+  const {
+    cause,
+    lostCommands: _,
+    ...run
+  } = yield* planRun(scenario, plan, { keepTrace: true, isReplay: true })
+  if (run.violation !== undefined) throw new SimulationError(run.violation, plan.seed, cause)
   yield* checkNames(scenario, run)
   return run
 }
@@ -215,11 +227,12 @@ function plural(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? '' : 's'}`
 }
 
-function formatSize({ faults, commands, sends, timers }: FailureSize): string {
+function formatSize({ faults, commands, sends, timers, calls }: FailureSize): string {
   const commandText = commands === 0 ? [] : [plural(commands, 'command')]
   return [
     plural(faults, 'fault'),
     ...commandText,
+    ...(calls === undefined ? [] : [plural(calls, 'call')]),
     plural(sends, 'send'),
     plural(timers, 'timer'),
   ].join(', ')
@@ -234,8 +247,9 @@ function fullSize({ trace, plan }: PlanRun, violation: Violation): FailureSize {
 
 function sizeOf(
   { commands: planCommands }: Plan,
-  { faults, sends, timers }: CausalHistory,
+  { faults, sends, timers, calls }: CausalHistory,
 ): FailureSize {
   const commands = planCommands.length
-  return { events: faults + commands + sends + timers, faults, commands, sends, timers }
+  const events = faults + commands + sends + timers + calls
+  return { events, faults, commands, sends, timers, ...(calls === 0 ? {} : { calls }) }
 }

@@ -1,6 +1,7 @@
 /** Generates the plan of a seed. */
 import type { Plan } from './plan.ts'
 import type { Scenario } from './scenario.ts'
+import { arrangeAsyncPlan } from './aim/arrange-async-plan.ts'
 import { arrangePlan } from './aim/arrange-plan.ts'
 import { chaos } from './chaos.ts'
 import type { Delay } from '../simulation/faults/fault.ts'
@@ -55,7 +56,18 @@ export function generatePlan(scenario: Scenario, seed: number): Plan {
     commands: [],
   }
   const commanded = { ...plan, commands: scenario.commands?.(random, plan) ?? [] }
-  return scenario.envelopeFaults ? arrangePlan(scenario, commanded) : commanded
+  const arranged = scenario.envelopeFaults ? arrangePlan(scenario, commanded) : commanded
+  return scenario.async === true ? arrangeAsyncPlan(scenario, arranged) : arranged
+}
+
+/** Returns whether the search adds faults to a plan while it runs. */
+export function isAimed({ envelopeFaults, fakeFaults }: Scenario): boolean {
+  return Boolean(envelopeFaults) || Boolean(fakeFaults)
+}
+
+/** The processes of a service have roles, so without one of them even a correct service may fail. */
+export function minPeersOf(scenario: Scenario): number {
+  return scenario.minPeers ?? (scenario.async === true ? peerRange(scenario)[0] : 2)
 }
 
 /** Minimum time with faults in a small plan, in milliseconds. */
@@ -65,7 +77,7 @@ const FAULTS_MS_MIN = 100
 export function generateSmallPlan(scenario: Scenario, seed: number): Plan {
   const { untilMs } = scenario
   const maxPeers = peerRange(scenario)[1]
-  const minPeers = Math.min(maxPeers, scenario.minPeers ?? 2)
+  const minPeers = Math.min(maxPeers, minPeersOf(scenario))
   const recoveryMs = scenario.recoveryMs ?? Math.ceil(untilMs / 3)
   const random = seededRandom(seed + 2 * PLAN_SEED_OFFSET)
   const maxRatio = Math.max(1, (untilMs - recoveryMs) / FAULTS_MS_MIN)

@@ -18,7 +18,7 @@ import { jsonText } from '../../codec/json-message.ts'
 import { truncate } from '../../base/describe-value.ts'
 
 const NETWORK = 'network'
-/** Only the last moments of a longer failure are drawn. */
+/** Only so many moments of a longer failure are drawn. */
 const MOMENTS_MAX = 30
 const COLUMNS = 100
 /** Longer messages are truncated. */
@@ -36,8 +36,14 @@ const TEXT_LENGTH_MAX = 80
  * - `*` is a timer, and `#` the violation.
  */
 export function renderFailure(plan: Plan, violation: Violation, history: CausalHistory): string {
-  const marks = marksOf(plan, history)
-  const moments = [...new Set(marks.map(({ atMs }) => atMs))].toSorted((a, b) => a - b)
+  const events = withoutPolling(history.events)
+  const all = marksOf(plan, { ...history, events })
+  // A service's final state is checked long after the cause, which a shrunk plan has at its beginning.
+  const isFinal =
+    violation.check === 'assertion' || (history.calls > 0 && violation.atMs >= plan.untilMs)
+  const lastMs = isFinal ? momentsOf(all)[MOMENTS_MAX - 1] : undefined
+  const marks = all.filter(({ atMs }) => atMs <= (lastMs ?? Infinity))
+  const moments = momentsOf(marks)
   const firstMs = moments.at(-MOMENTS_MAX) ?? moments[0] ?? 0
   const omitted = Math.max(0, moments.length - MOMENTS_MAX)
   const lanes = [NETWORK, ...Array.from({ length: plan.peers }, (_, index) => laneName(index + 1))]
@@ -54,9 +60,33 @@ export function renderFailure(plan: Plan, violation: Violation, history: CausalH
           `from ${firstMs}ms on:`,
         ]),
     ...renderTimeline([...shown, end], { lanes, fromMs, columns: COLUMNS, keepsLetters: true }),
+    ...(marks.length < all.length ? [`… the moments after ${lastMs} ms are not drawn`] : []),
+    ...(events.length < history.events.length ? ['… calls that only repeat are drawn twice'] : []),
     ...(shown.some(({ sign }) => sign === '*') ? ['* = a timer fires'] : []),
     `# = ${truncated(violation.detail)}`,
   ].join('\n')
+}
+
+function momentsOf(marks: readonly TimelineMark[]): readonly number[] {
+  return [...new Set(marks.map(({ atMs }) => atMs))].toSorted((a, b) => a - b)
+}
+
+/** Leaves out a call, and the timer before it, if it was made twice with that result since the last fault. */
+function withoutPolling(events: readonly TraceEvent[]): readonly TraceEvent[] {
+  const counts = new Map<string, number>()
+  const timers = new Map<Pid, TraceEvent>()
+  const idle = new Set<TraceEvent | undefined>()
+  for (const event of events) {
+    if (event.type === 'timer') timers.set(event.pid, event)
+    if (event.type === 'fault') counts.clear()
+    if (event.type !== 'call') continue
+    const key = `${event.pid} ${callText(event)}`
+    const count = (counts.get(key) ?? 0) + 1
+    counts.set(key, count)
+    if (count > 2) idle.add(event).add(timers.get(event.pid))
+    timers.delete(event.pid)
+  }
+  return events.filter((event) => !idle.has(event))
 }
 
 function laneName(pid: Pid): string {
@@ -91,6 +121,8 @@ function marksOf(plan: Plan, { events }: CausalHistory): readonly TimelineMark[]
       if (messages.isFirst(event)) marks.push({ atMs, lane, meaning: messages.sentText(event) })
     } else if (event.type === 'received') {
       marks.push({ atMs, lane, meaning: messages.receivedText(event) })
+    } else if (event.type === 'call' || event.type === 'callback') {
+      marks.push({ atMs, lane, meaning: callText(event) })
     } else if (event.type === 'output') {
       marks.push({ atMs, lane, meaning: `output ${textOf(event.value)}` })
     } else if (event.type === 'failed') {
@@ -99,6 +131,14 @@ function marksOf(plan: Plan, { events }: CausalHistory): readonly TimelineMark[]
     // Starts, crashes and pauses are drawn as faults.
   }
   return marks
+}
+
+function callText(event: TraceEventOf<'call' | 'callback'>): string {
+  const args = event.args.map(textOf).join(', ')
+  if (event.type === 'callback') return `${event.name} calls back with (${args})`
+  const { name, result, error } = event
+  if (error !== undefined) return `${name}(${args}) throws ${truncated(error)}`
+  return `${name}(${args})${result === undefined ? '' : ` returns ${textOf(result)}`}`
 }
 
 /** Returns the pids of the nodes that a fault affects; none for a fault of the network. */

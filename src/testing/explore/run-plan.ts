@@ -1,24 +1,22 @@
 /** Runs a plan in a simulation, up to its end or its first violation. */
-import { type Observable, Subject, filter, isObservable, takeUntil } from 'rxjs'
-import type { PlanCommand, Plan } from './plan.ts'
+import { isObservable, takeUntil } from 'rxjs'
+import type { Plan } from './plan.ts'
 import type { RunCoverage } from './coverage.ts'
-import { DamagedDisks } from './damaged-disks.ts'
-import type { Fault, TimedFault } from '../simulation/faults/fault.ts'
+import type { CallFault, Fault, TimedFault } from '../simulation/faults/fault.ts'
 import type { Pid } from '../../model/pid.ts'
-import type {
-  AsyncProtocol,
-  Protocol,
-  SimulatedLocal,
-  Violation,
-  World,
-} from '../simulation/world.ts'
+import type { Protocol, Violation, World } from '../simulation/world.ts'
 import type { Scenario } from './scenario.ts'
 import type { TraceEvent } from '../../recording/trace-event.ts'
 import { SimulationError } from '../simulation/checks/simulation-error.ts'
 import { SimWorld } from '../simulation/sim-world.ts'
 import { AsyncSimWorld } from '../simulation/async/async-world.ts'
 import { runAsyncWorld } from '../simulation/async/simulate-async.ts'
-import { withoutPromise } from '../simulation/cluster/run-protocol.ts'
+import { isPromise } from '../../base/built-ins.ts'
+import { ClusterError } from '../../model/cluster-error.ts'
+import { describeThrown } from '../simulation/time/call-site.ts'
+import { FaultInjector } from './fault-injector.ts'
+import { CommandBus } from './command-bus.ts'
+import { aimAtCalls } from './aim/call-adversary.ts'
 import { type Runs, finishNow } from './runs.ts'
 import { runWorld } from '../simulation/simulate.ts'
 import { aimAt } from './aim/adversary.ts'
@@ -33,17 +31,27 @@ export interface PlanRun {
   readonly faults: number
 }
 
+/** A run, with what only the search needs to know. */
+export interface PlanOutcome extends PlanRun {
+  /** The error behind the violation, if there is one. */
+  readonly cause: unknown
+  /** The number of commands that no protocol received. */
+  readonly lostCommands: number
+}
+
 /** Options of `runPlan`. */
 export interface PlanRunOptions {
   readonly keepTrace?: boolean
   /**
-   * If the scenario has `envelopeFaults`, further faults are aimed at the run and added to this list.
+   * If the scenario has `envelopeFaults` or `fakeFaults`, further faults are aimed at the run and added to this list.
    * The plan of the result includes them, and gives the same run without this option.
    */
   readonly aims?: TimedFault[]
   readonly coverage?: RunCoverage
   /** Names of outputs that are hidden from the checks; see `outputName`. */
   readonly hiddenOutputs?: ReadonlySet<string>
+  /** Runs until the last deadline of `eventually`, even if all hold: saved lines rely on that. */
+  readonly isReplay?: boolean
 }
 
 /** Names an output by its process, that process's restarts, and its index there (from 0). */
@@ -61,7 +69,7 @@ export function* planRun(
   scenario: Scenario,
   plan: Plan,
   options: PlanRunOptions = {},
-): Runs<PlanRun> {
+): Runs<PlanOutcome> {
   const { limits, flippable } = scenario
   const { delay } = plan
   const conditions = { ...scenario.conditions, ...(delay === undefined ? {} : { delay }) }
@@ -69,92 +77,117 @@ export function* planRun(
   let events = 0
   let faults = 0
   const commandBus = new CommandBus((pid) => options.coverage?.commanded(pid))
-  const { aims } = options
+  const { aims, hiddenOutputs, isReplay = false } = options
+  const inTime = ({ atMs }: { readonly atMs: number }): boolean => atMs <= plan.untilMs
   let endMs = plan.untilMs
-  const prepare = (world: SimWorld): void => {
+  /** Sets up what a protocol may meet as it starts. */
+  const equip = (world: SimWorld): FaultInjector => {
+    if (hiddenOutputs !== undefined)
+      world.cluster.hidesOutput = (...output) => hiddenOutputs.has(outputName(...output))
+    if (aims !== undefined && scenario.fakeFaults) aimAtCalls(world, scenario, plan, aims)
+    for (const { atMs, fault } of plan.faults.filter(inTime))
+      if (isForOneCall(fault)) world.calls.add(fault, atMs)
+    return (world.search = new FaultInjector(world, commandBus))
+  }
+  /** @returns the result of `checks` */
+  const prepare = (world: SimWorld, injector: FaultInjector): unknown => {
     options.coverage?.observe(world)
-    world.trace.subscribe((event) => {
+    world.wholeTrace.subscribe((event) => {
       events++
       if (event.type === 'fault') faults++
       if (options.keepTrace === true) trace.push(event)
     })
     const extendTo = (atMs: number): void => void (endMs = Math.max(endMs, atMs))
-    scenario.checks?.(trackDeadlines(world, extendTo), plan)
-    const injector = new FaultInjector(world, commandBus)
-    world.search = injector
+    const checked = scenario.checks?.(worldForChecks(world, extendTo), plan)
     if (aims !== undefined && scenario.envelopeFaults) aimAt(world, scenario, plan, aims)
-    const inTime = ({ atMs }: { readonly atMs: number }): boolean => atMs <= plan.untilMs
     for (const { atMs, fault } of plan.faults.filter(inTime)) {
       // What a protocol sends to itself at its start is already under way.
       if (atMs === 0 && fault.type === 'envelope') injector.inject(fault)
-      else world.at(atMs, () => injector.inject(fault))
+      else if (!isForOneCall(fault)) world.at(atMs, () => injector.inject(fault))
     }
     for (const command of plan.commands.filter(inTime)) {
       world.at(command.atMs, () => commandBus.send(world, command))
     }
     const { healedMs } = plan
     if (healedMs !== undefined) world.at(healedMs, () => injector.healAll())
+    return checked
   }
-  const asyncBody = (world: AsyncSimWorld): Promise<void> => {
-    prepare(world)
-    return world.sleep(plan.untilMs)
+  const runAsync = (world: AsyncSimWorld): Promise<unknown> => {
+    const injector = equip(world)
+    world.endsEarly = !isReplay
+    return runAsyncWorld<unknown>(world, () => {
+      const checked = prepare(world, injector)
+      const ended = world.sleep(plan.untilMs)
+      if (!isPromise(checked)) return ended
+      return Promise.all([ended, checked.catch((error: unknown) => failAssertion(world, error))])
+    })
   }
-  const body = (world: SimWorld): void => {
-    prepare(world)
-    world.run(plan.untilMs)
-    // Deadlines of `eventually` may end after the plan: the processes still have to run.
-    world.run(Math.max(0, endMs - plan.untilMs))
-    commandBus.complete()
+  const runSync = (world: SimWorld): void => {
+    const injector = equip(world)
+    runWorld(world, () => {
+      const checked = prepare(world, injector)
+      // The run fails for the promise itself, so its rejection must not also end the process.
+      if (isPromise(checked)) checked.catch(() => undefined)
+      world.run(plan.untilMs)
+      // Deadlines of `eventually` may end after the plan: the processes still have to run.
+      const extraMs = Math.max(0, endMs - plan.untilMs)
+      if (isReplay) world.run(extraMs)
+      else world.runUntil(() => !world.isWaiting, extraMs)
+      commandBus.complete()
+    })
   }
-  let violation: Violation | undefined
+  let failed: SimulationError | undefined
   try {
     const setup = {
       seed: plan.seed,
       peers: plan.peers,
-      protocol: withCommands(scenario, commandBus, options.hiddenOutputs),
+      protocol: withCommands(scenario, commandBus),
       ...(limits === undefined ? {} : { limits }),
       ...(flippable === undefined ? {} : { flippable }),
       conditions,
     }
-    if (scenario.async === true) yield runAsyncWorld(new AsyncSimWorld(setup), asyncBody)
-    else runWorld(new SimWorld(setup), body)
+    if (scenario.async === true) yield runAsync(new AsyncSimWorld(setup))
+    else runSync(new SimWorld(setup))
   } catch (error) {
     if (!(error instanceof SimulationError)) throw error
-    violation = error.violation
+    failed = error
   }
   if (aims !== undefined) plan = { ...plan, faults: [...plan.faults, ...aims] }
-  return { plan, violation, trace, events, faults }
+  const { violation, cause } = failed ?? {}
+  return { plan, violation, trace, events, faults, cause, lostCommands: commandBus.lost }
 }
 
-/** Returns the protocol with the plan's commands, and without its hidden outputs. */
-function withCommands(
-  scenario: Scenario,
-  commandBus: CommandBus,
-  hiddenOutputs: ReadonlySet<string> | undefined,
-): Protocol {
+function isForOneCall(fault: Fault): fault is CallFault {
+  return fault.type === 'call' && fault.probability === undefined
+}
+
+/** An error of async `checks` is a failure to shrink, unless the checks have misused the world. */
+function failAssertion(world: SimWorld, error: unknown): void {
+  const code = error instanceof ClusterError ? error.code : undefined
+  if (code === 'INVALID_ARGUMENT' || code === 'FAULT_INVALID') throw error
+  world.violate('assertion', describeThrown(error), error)
+}
+
+/** Returns the protocol with the plan's commands. */
+function withCommands(scenario: Scenario, commandBus: CommandBus): Protocol {
   return (node, local) => {
-    const protocol: AsyncProtocol<PlanCommand> = scenario.protocol
-    const result = withoutPromise(
-      protocol(node, local as SimulatedLocal, commandBus.commandsFor(local.pid)),
+    const result: ReturnType<Protocol> = scenario.protocol(
+      node,
+      local,
+      commandBus.commandsFor(local.pid),
     )
-    if (!isObservable(result)) {
-      commandBus.ended.subscribe(() => result?.unsubscribe())
-      return result
-    }
-    const outputs: Observable<unknown> = result
-    return outputs.pipe(
-      takeUntil(commandBus.ended),
-      filter(
-        (_, index) => hiddenOutputs?.has(outputName(local.pid, local.restarts, index)) !== true,
-      ),
-    )
+    if (scenario.async === true) return result
+    if (isObservable(result)) return result.pipe(takeUntil(commandBus.ended))
+    commandBus.ended.subscribe(() => result?.unsubscribe())
+    return result
   }
 }
 
-/** Returns the world, and reports the deadline of each `eventually`. */
-function trackDeadlines(world: World, onDeadline: (atMs: number) => void): World {
+/** Returns the world with its whole trace, and reports the deadline of each `eventually`. */
+function worldForChecks(world: SimWorld, onDeadline: (atMs: number) => void): World {
   return new Proxy(world, {
     get: (target, key) => {
+      if (key === 'trace') return target.wholeTrace
       if (key === 'eventually') {
         return (name: string, withinMs: number, holds: (world: World) => boolean): void => {
           onDeadline(target.nowMs + withinMs)
@@ -165,137 +198,4 @@ function trackDeadlines(world: World, onDeadline: (atMs: number) => void): World
       return typeof value === 'function' ? (value.bind(target) as unknown) : value
     },
   })
-}
-
-/**
- * Delivers commands to processes. A paused process gets its commands when it resumes; those of a
- * dead process are dropped.
- */
-class CommandBus {
-  /** Emits at the end of the plan, to unsubscribe the protocols. */
-  readonly ended = new Subject<void>()
-  readonly #subjects = new Map<Pid, Subject<PlanCommand>>()
-  readonly #queued = new Map<Pid, PlanCommand[]>()
-  readonly #onCommand: (pid: Pid) => void
-
-  constructor(onCommand: (pid: Pid) => void) {
-    this.#onCommand = onCommand
-  }
-
-  commandsFor(pid: Pid): Observable<PlanCommand> {
-    const subject = new Subject<PlanCommand>()
-    this.#subjects.set(pid, subject)
-    return subject
-  }
-
-  send(world: World, command: PlanCommand): void {
-    const { pid } = command
-    const queued = this.#queued.get(pid)
-    if (queued !== undefined) queued.push(command)
-    else if (pid <= world.pids.length && world.alive(pid)) {
-      this.#onCommand(pid)
-      world.as(pid, () => this.#subjects.get(pid)?.next(command))
-    }
-  }
-
-  complete(): void {
-    this.ended.next()
-  }
-
-  isPaused(pid: Pid): boolean {
-    return this.#queued.has(pid)
-  }
-
-  pause(pid: Pid): void {
-    this.#queued.set(pid, [])
-  }
-
-  resume(world: World, pid: Pid): void {
-    const queued = this.#queued.get(pid) ?? []
-    this.#queued.delete(pid)
-    for (const command of queued) this.send(world, command)
-  }
-}
-
-/** Skips faults that make no sense in the current state: any subset of a plan must run. */
-class FaultInjector {
-  readonly #world: SimWorld
-  readonly #commandBus: CommandBus
-  readonly #skewed = new Set<Pid>()
-  readonly #damagedDisks: DamagedDisks
-  /** Processes that may have given up, because a sync has failed. */
-  readonly #failedDisks = new Set<Pid>()
-  #isFaulty = false
-
-  constructor(world: SimWorld, commandBus: CommandBus) {
-    this.#world = world
-    this.#commandBus = commandBus
-    this.#damagedDisks = new DamagedDisks(world.pids.length)
-  }
-
-  inject(fault: Fault): void {
-    const world = this.#world
-    const commandBus = this.#commandBus
-    switch (fault.type) {
-      case 'crash':
-      case 'power-off':
-        if (fault.type === 'crash' && !world.alive(fault.pid)) return
-        world.inject(fault)
-        this.#failedDisks.delete(fault.pid)
-        // Drops the commands that were queued during the pause.
-        if (commandBus.isPaused(fault.pid)) commandBus.resume(world, fault.pid)
-        return
-      case 'restart':
-        if (!world.alive(fault.pid)) world.inject(fault)
-        return
-      case 'pause':
-        if (!world.alive(fault.pid) || commandBus.isPaused(fault.pid)) return
-        world.inject(fault)
-        commandBus.pause(fault.pid)
-        return
-      case 'resume':
-        if (!commandBus.isPaused(fault.pid)) return
-        world.inject(fault)
-        commandBus.resume(world, fault.pid)
-        return
-      case 'skew':
-        if (!world.alive(fault.pid)) return
-        if (fault.rate === 1) this.#skewed.delete(fault.pid)
-        else this.#skewed.add(fault.pid)
-        world.inject(fault)
-        return
-      case 'heal':
-        if (this.#isFaulty) world.inject(fault)
-        this.#isFaulty = false
-        return
-      case 'disk':
-        if (!this.#damagedDisks.allows(fault, world.alive(fault.pid))) return
-        if (fault.action === 'fail') this.#failedDisks.add(fault.pid)
-        this.#isFaulty ||= ['slow', 'stall', 'full'].includes(fault.action)
-        world.inject(fault)
-        return
-      case 'envelope':
-        this.#isFaulty ||= fault.probability !== undefined
-        world.inject(fault)
-        return
-      default:
-        this.#isFaulty ||= fault.type !== 'reset'
-        world.inject(fault)
-    }
-  }
-
-  /**
-   * Heals the network and the disks, resumes and restarts all processes, and resets their clocks. A
-   * process whose disk has failed is restarted, too. Delayed envelopes arrive.
-   */
-  healAll(): void {
-    this.inject({ type: 'heal' })
-    for (const pid of this.#world.pids) {
-      this.inject({ type: 'resume', pid })
-      if (this.#failedDisks.has(pid)) this.inject({ type: 'crash', pid })
-      this.inject({ type: 'restart', pid })
-      if (this.#skewed.has(pid)) this.inject({ type: 'skew', pid, rate: 1, offsetMs: 0 })
-    }
-    this.#world.envelopes.stop()
-  }
 }

@@ -3,31 +3,38 @@ import type { Observable } from 'rxjs'
 import type { ClusterNode } from '../../node/cluster-node.ts'
 import type { ChaosOptions } from './chaos-options.ts'
 import type { PlanCommand, Plan } from './plan.ts'
-import type { Conditions } from '../simulation/faults/fault.ts'
+import type { CallFault, Conditions } from '../simulation/faults/fault.ts'
 import type { Limits } from '../../model/limits.ts'
 import type { OptionalFields } from '../../base/defined.ts'
-import type { SimulatedLocal, SimulationOptions, World } from '../simulation/world.ts'
+import type { AsyncWorld, SimulatedLocal, SimulationOptions } from '../simulation/world.ts'
 import type { Random } from '../../base/seeded-random.ts'
 import type { FormerScenario } from '../../compat/simulation.ts'
 import type { FormerLimits } from '../../compat/names.ts'
+
+/*
+ * The functions of a scenario see `Given`, which has what only an async run offers. It cannot be
+ * inferred, so their callers get `any`, and may pass a plain `Local` or `World`.
+ */
+/* oxlint-disable typescript/no-explicit-any */
 
 /** A protocol and its checks, which `explore` runs under many plans. */
 export interface Scenario extends FormerScenario {
   /** The number of nodes, or a range from which each seed picks a number. */
   readonly peers: number | readonly [min: number, max: number]
-  /** The smallest number of nodes that shrinking may reduce a failure to. Default: 2. */
+  /**
+   * The smallest number of nodes that shrinking may reduce a failure to. Default: 2, or in an async
+   * scenario the smallest number that `peers` allows.
+   */
   readonly minPeers?: number | undefined
   /**
    * A `Protocol`, or an `AsyncProtocol` if `async` is set. `local` is a `SimulatedLocal`. The type is
    * loose for callers, so that the field can also be used as either kind.
    */
-  /* oxlint-disable typescript/no-explicit-any -- no other type converts both ways */
   readonly protocol: <Given extends SimulatedLocal = any>(
     node: ClusterNode,
     local: [Given][Given extends unknown ? 0 : never],
     commands: Observable<PlanCommand>,
   ) => any
-  /* oxlint-enable typescript/no-explicit-any */
   /**
    * Runs the scenario as `simulateAsync` does, so it may use promises and timers. A command that
    * arrives before the protocol has subscribed is lost. Default: false.
@@ -65,12 +72,27 @@ export interface Scenario extends FormerScenario {
   readonly envelopeFaults?:
     boolean | readonly ('drop' | 'duplicate' | 'delay' | 'reorder' | 'self')[] | undefined
   /**
+   * Aims faults at the calls of each `fake`: a call fails, loses its answer or is delayed, or its
+   * caller crashes or pauses if `faults` allows that. Some seeds also move commands into bursts.
+   *
+   * Pass a list to allow only some of these faults. It needs `async`. Default: false.
+   */
+  readonly fakeFaults?: boolean | readonly CallFault['action'][] | undefined
+  /**
    * Generates the commands to send to the processes. Their times should be before `plan.healedMs`.
    */
   readonly commands?: ((random: Random, plan: Plan) => readonly PlanCommand[]) | undefined
   /**
    * Registers the checks at time 0. Faults end at `plan.healedMs`. If that is undefined, the faults
    * never end, so a check must not expect anything to happen eventually.
+   *
+   * In an async scenario it may be async. The run then lasts until it has finished, and an error
+   * fails the check `assertion`. For a final assertion, first `await world.sleep(plan.untilMs)`.
    */
-  readonly checks?: ((world: World, plan: Plan) => void) | undefined
+  readonly checks?:
+    | (<Given extends AsyncWorld = any>(
+        world: [Given][Given extends unknown ? 0 : never],
+        plan: Plan,
+      ) => void)
+    | undefined
 }

@@ -6,12 +6,12 @@ import {
   causalHistoryOf,
 } from './causal-history.ts'
 import type { Plan } from './plan.ts'
-import { type PlanRun, type PlanRunOptions, planRun } from './run-plan.ts'
+import { type PlanOutcome, type PlanRun, type PlanRunOptions, planRun } from './run-plan.ts'
 import type { Runs } from './runs.ts'
 import type { Scenario } from './scenario.ts'
 import type { Violation } from '../simulation/world.ts'
 import { ddmin } from './ddmin.ts'
-import { generateSmallPlan } from './generate-plan.ts'
+import { generateSmallPlan, isAimed, minPeersOf } from './generate-plan.ts'
 import {
   truncateAtViolation,
   compressTime,
@@ -25,6 +25,7 @@ import {
   simplifyFaults,
   withPlanEvents,
 } from './smaller-plans.ts'
+import { isFair, withoutLateCommands } from './fair-plans.ts'
 import { renderPlan } from './plan.ts'
 import { mutatePlan } from './mutate-plan.ts'
 import { seededRandom } from '../../base/seeded-random.ts'
@@ -56,7 +57,7 @@ export function shrink(
   violation: Violation,
   options: ShrinkOptions = {},
 ): Runs<ShrinkResult> {
-  const shrinker = new Shrinker(scenario, violation.check, options)
+  const shrinker = new Shrinker(scenario, violation, options)
   return shrinker.shrink(plan)
 }
 
@@ -69,7 +70,7 @@ const POLISH_RUNS_MAX = 500
 
 /** A run that violates the check, and its causal history. */
 interface FailingRun {
-  readonly run: PlanRun
+  readonly run: PlanOutcome
   readonly violation: Violation
   readonly annotatedEvents: readonly AnnotatedEvent[]
   readonly history: CausalHistory
@@ -79,7 +80,7 @@ interface FailingRun {
 
 class Shrinker {
   readonly #scenario: Scenario
-  readonly #check: string
+  readonly #identity: string
   readonly #seeds: number
   readonly #smallPlans: number
   readonly #budget: number
@@ -88,11 +89,15 @@ class Shrinker {
   readonly #cache = new Map<string, FailingRun | undefined>()
   /** Patterns of the outputs that the check needs to fail. Undefined: not known yet. */
   #patterns: ReadonlySet<string> | undefined
+  /** Set for an async scenario: the run that every smaller one must be as fair as. */
+  #original: PlanOutcome | undefined
+  /** Set if a check of the final state fails without any command, and so may expect them all. */
+  #commandCount: number | undefined
 
-  constructor(scenario: Scenario, check: string, options: ShrinkOptions) {
+  constructor(scenario: Scenario, violation: Violation, options: ShrinkOptions) {
     const { runs = 2_000, seeds = 40, small = 200 } = options
     this.#scenario = scenario
-    this.#check = check
+    this.#identity = identityOf(violation)
     this.#smallPlans = small
     this.#seeds = seeds
     this.#budget = runs
@@ -103,6 +108,13 @@ class Shrinker {
     const original = yield* this.#run(plan)
     if (original === undefined)
       throw new Error('cannot shrink a plan that does not make the check fail')
+    if (this.#scenario.async === true) {
+      const isFinal = original.violation.atMs >= (plan.healedMs ?? Infinity)
+      if (isFinal && (yield* this.#run({ ...plan, faults: [], commands: [] })) !== undefined)
+        this.#commandCount = plan.commands.length
+      this.#original = { ...original.run, plan }
+      this.#cache.clear()
+    }
     this.#patterns = yield* this.#neededPatterns(original)
     const starts = yield* this.#starts(original)
     let budget = this.#runsLeft
@@ -147,7 +159,7 @@ class Shrinker {
   /** Random search: accepts every mutation that does not cost more. */
   *#search(start: FailingRun): Runs<FailingRun> {
     const random = seededRandom(start.run.plan.seed)
-    const minPeers = this.#scenario.minPeers ?? 2
+    const minPeers = minPeersOf(this.#scenario)
     let best = start
     for (let steps = 0; this.#runsLeft > 0 && steps < IDLE_STEPS_MAX + cost(best); steps++) {
       const failing = yield* this.#run(mutatePlan(random, best.run.plan, minPeers))
@@ -178,7 +190,7 @@ class Shrinker {
     })
     const violation = run?.violation
     let failing: FailingRun | undefined
-    if (run !== undefined && violation?.check === this.#check) {
+    if (run !== undefined && violation !== undefined && this.#isSameFailure(run)) {
       const annotatedEvents = annotate(run.trace)
       const patterns = this.#patterns
       const isRoot = ({ pattern }: AnnotatedEvent): boolean =>
@@ -186,7 +198,7 @@ class Shrinker {
       const history = causalHistoryOf(annotatedEvents, isRoot)
       const fullHistory = causalHistoryOf(annotatedEvents, () => false)
       failing = {
-        run: { ...run, plan: truncateAtViolation(plan, violation) },
+        run: { ...run, plan: truncateAtViolation(plan, violation, this.#scenario.async) },
         violation,
         annotatedEvents,
         history,
@@ -197,18 +209,24 @@ class Shrinker {
     return failing
   }
 
+  #isSameFailure(run: PlanOutcome): boolean {
+    if (run.violation === undefined || identityOf(run.violation) !== this.#identity) return false
+    if (run.plan.commands.length < (this.#commandCount ?? 0)) return false
+    return this.#original === undefined || isFair(run, this.#original)
+  }
+
   /** Runs a plan with the faults that the search aims at it. */
   *#runAimed(plan: Plan): Runs<FailingRun | undefined> {
     if (this.#runsLeft <= 0) return undefined
     const run = yield* this.#tryRun(plan, { aims: [] })
-    if (run?.violation?.check === this.#check) return yield* this.#run(run.plan)
+    if (run !== undefined && this.#isSameFailure(run)) return yield* this.#run(run.plan)
     this.#runsLeft--
     this.#runs++
     return undefined
   }
 
   /** Returns undefined if the run throws: a check may, for a smaller plan or hidden outputs. */
-  *#tryRun(plan: Plan, options: PlanRunOptions): Runs<PlanRun | undefined> {
+  *#tryRun(plan: Plan, options: PlanRunOptions): Runs<PlanOutcome | undefined> {
     try {
       return yield* planRun(this.#scenario, plan, options)
     } catch {
@@ -220,10 +238,9 @@ class Shrinker {
   *#starts(original: FailingRun): Runs<readonly FailingRun[]> {
     const starts = [original]
     for (let seed = 1; seed <= this.#smallPlans; seed++) {
-      const plan = generateSmallPlan(this.#scenario, seed)
-      const failing = this.#scenario.envelopeFaults
-        ? yield* this.#runAimed(plan)
-        : yield* this.#run(plan)
+      const small = generateSmallPlan(this.#scenario, seed)
+      const plan = this.#original ? withoutLateCommands(small, this.#original.plan) : small
+      const failing = isAimed(this.#scenario) ? yield* this.#runAimed(plan) : yield* this.#run(plan)
       if (failing !== undefined) starts.push(failing)
     }
     return starts.toSorted((a, b) => cost(a) - cost(b)).slice(0, STARTS_MAX)
@@ -248,7 +265,7 @@ class Shrinker {
 
   *#fewerPeers(best: FailingRun): Runs<FailingRun> {
     const { peers } = best.run.plan
-    if (peers <= (this.#scenario.minPeers ?? 2)) return best
+    if (peers <= minPeersOf(this.#scenario)) return best
     for (const plan of fewerPeers(best.run.plan)) {
       const failing = yield* this.#run(plan)
       if (failing !== undefined) return yield* this.#fewerPeers(yield* this.#fewerEvents(failing))
@@ -317,6 +334,12 @@ class Shrinker {
   }
 }
 
+/** Every error fails the same few checks, so the line that threw it tells failures apart. */
+function identityOf({ check, detail }: Violation): string {
+  const isOfError = /^(assertion|no (errors|unhandled rejections|uncaught exceptions))$/.test(check)
+  return isOfError ? `${check} ${/\([^()]+:\d+\)$/.exec(detail)?.[0] ?? ''}` : check
+}
+
 /** How much a reader has to read. Faults and commands weigh more than their consequences. */
 function cost({ run, history, fullHistory }: FailingRun): number {
   const { faults, commands, delay } = run.plan
@@ -327,6 +350,7 @@ function cost({ run, history, fullHistory }: FailingRun): number {
     2 * interventions +
     history.sends +
     history.timers +
-    (fullHistory.sends + fullHistory.timers + moments) / 4
+    history.calls +
+    (fullHistory.sends + fullHistory.timers + fullHistory.calls + moments) / 4
   )
 }

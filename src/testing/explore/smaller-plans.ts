@@ -14,14 +14,21 @@ export type PlanEvent = { readonly fault: TimedFault } | { readonly command: Pla
 /**
  * Removes the events after a violation. A plan that was healed before keeps its end, because what
  * must happen after the recovery needs that time.
+ *
+ * @param keepsRecovery heals just after the violation, so that a fixed program can finish its work
  */
-export function truncateAtViolation(plan: Plan, { atMs }: Violation): Plan {
+export function truncateAtViolation(plan: Plan, { atMs }: Violation, keepsRecovery = false): Plan {
   const { healedMs, ...rest } = plan
   const healed = healedMs !== undefined && healedMs <= atMs
+  const nextMs = Math.min(Math.floor(atMs) + 1, healedMs ?? Infinity)
+  const end =
+    keepsRecovery && healedMs !== undefined
+      ? { healedMs: nextMs, untilMs: plan.untilMs - healedMs + nextMs }
+      : { untilMs: Math.min(plan.untilMs, Math.ceil(atMs)) }
   const isBeforeViolation = (event: { readonly atMs: number }): boolean => event.atMs <= atMs
   return {
     ...rest,
-    ...(healed ? { healedMs } : { untilMs: Math.min(plan.untilMs, Math.ceil(atMs)) }),
+    ...(healed ? { healedMs } : end),
     faults: plan.faults.filter(isBeforeViolation).toSorted(byTime),
     commands: plan.commands.filter(isBeforeViolation).toSorted(byTime),
   }
@@ -92,6 +99,11 @@ function renumberFault(fault: Fault, renumber: (pid: Pid) => Pid | undefined): F
       const pid = renumber(fault.pid)
       return pid === undefined ? undefined : { ...fault, path, pid }
     }
+    case 'call': {
+      if (fault.pid === undefined) return fault
+      const pid = renumber(fault.pid)
+      return pid === undefined ? undefined : { ...fault, pid }
+    }
     case 'cut':
     case 'restore':
     case 'reset': {
@@ -159,10 +171,10 @@ export function hasEnvelopeFaults({ faults }: Plan): boolean {
   return faults.some(({ fault }) => fault.type === 'envelope')
 }
 
-/** Yields plans in which one fault on an envelope has a shorter or rounder delay, or is armed at 0. */
+/** Yields plans in which one fault on an envelope or a call has a shorter or rounder delay, or is armed at 0. */
 export function* plainerEnvelopeFaults(plan: Plan): Iterable<Plan> {
   for (const [index, { atMs, fault }] of plan.faults.entries()) {
-    if (fault.type !== 'envelope') continue
+    if (fault.type !== 'envelope' && fault.type !== 'call') continue
     const replaced = (timed: TimedFault): Plan => ({
       ...plan,
       faults: plan.faults.with(index, timed),

@@ -4,7 +4,7 @@ import { ClusterError, type ErrorCode } from '../../model/cluster-error.ts'
 import { Worker } from 'node:worker_threads'
 import { isUnknownExtension } from './load-scenario.ts'
 
-/** The seeds `firstSeed` to `firstSeed + seeds - 1`. */
+/** The seeds `firstSeed` to `firstSeed + seeds - 1`. A worker gets no seeds at its end. */
 export interface SeedRange {
   readonly firstSeed: number
   readonly seeds: number
@@ -64,6 +64,7 @@ export class WorkerPool {
         results = mergeResults(results, chunkResults)
         onProgress(results)
       }
+      await runOnWorker(worker, { firstSeed, seeds: 0 })
     }
     await Promise.all(this.#workers.map(runChunks))
     return results
@@ -115,5 +116,5 @@ function runOnWorker(worker: Worker, range: SeedRange): Promise<SeedResults> {
 }
 
 function formatSeeds({ firstSeed, seeds }: SeedRange): string {
-  return seeds === 1 ? `seed ${firstSeed}` : `seeds ${firstSeed} to ${firstSeed + seeds - 1}`
+  return seeds <= 1 ? `seed ${firstSeed}` : `seeds ${firstSeed} to ${firstSeed + seeds - 1}`
 }

@@ -1,11 +1,12 @@
 /** The world behind `simulate`: runs the clock, applies faults and evaluates checks. */
-import { Observable, Subject, filter, take } from 'rxjs'
+import { Observable, Subject, concat, defer, filter, take } from 'rxjs'
 import type { DiskRange } from './disk/sim-disk.ts'
 import type { Expectation } from './checks/expectations.ts'
 import type { Conditions, Fault, TimedFault } from './faults/fault.ts'
 import type { SimulatedLocal, SimulationOptions, Violation, World } from './world.ts'
 import { IDEAL_CONDITIONS, NetworkConditions } from './network/conditions.ts'
-import { EnvelopeFaults } from './envelopes/envelope-faults.ts'
+import { CallFaults } from './faults/call-faults.ts'
+import { type EnvelopeHost, EnvelopeFaults } from './envelopes/envelope-faults.ts'
 import { Checks } from './checks/checks.ts'
 import { ExpectedLanes } from './checks/expected-lanes.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'
@@ -53,6 +54,10 @@ export const MILLISECONDS: Rule = numberFrom({ min: 0, max: Number.MAX_SAFE_INTE
 export interface Search {
   /** Applies a fault that an envelope has set off, unless it cannot happen now. */
   inject(fault: Fault): void
+  /** A process has ended itself, or a fault on a fake has kept it from starting. */
+  onExit(pid: Pid, cause: 'exit' | 'fault'): void
+  /** Returns true, once, for a process that the search has restarted after its exit. */
+  hasRestarted(pid: Pid): boolean
 }
 
 /** Implements `World`, and starts and ends the simulation. */
@@ -60,12 +65,15 @@ export class SimWorld implements World {
   readonly seed: number
   readonly pids: readonly Pid[]
   readonly trace: Observable<TraceEvent>
+  /** `trace`, after the events of the protocols' start if time has not passed yet. */
+  readonly wholeTrace: Observable<TraceEvent> = defer(() => concat(this.#startEvents, this.trace))
   readonly clock = new VirtualClock()
   readonly microtasks = new MicrotaskQueue()
   readonly conditions: NetworkConditions
   readonly network: SimNetwork
   readonly cluster: SimCluster
   readonly envelopes: EnvelopeFaults
+  readonly calls: CallFaults
   /** Whether each check of `sometimes` has held. */
   readonly happened = new Map<string, boolean>()
   /** Set if this run is one of many in a search. */
@@ -79,6 +87,7 @@ export class SimWorld implements World {
   readonly #expectations: ExpectedLanes
   readonly #trace = new Subject<TraceEvent>()
   readonly #checks: Checks
+  #startEvents: TraceEvent[] = []
 
   constructor(options: SimulationOptions) {
     options = currentSimulationOptions(options)
@@ -106,18 +115,20 @@ export class SimWorld implements World {
       (error) => this.fail(error),
     )
     const trace = this.#trace
-    this.envelopes = new EnvelopeFaults({
+    const host: EnvelopeHost = {
       clock: this.clock,
       seed,
-      trace: (event) => trace.next(event),
+      trace: (event) => this.emit(event),
       injectIfPossible: (fault) => this.#injectIfPossible(fault),
-    })
+    }
+    this.envelopes = new EnvelopeFaults(host)
+    this.calls = new CallFaults(host)
     this.cluster = new SimCluster(this, this.pids, options, seed, {
       get traced() {
         return trace.observed
       },
-      trace: (event) => trace.next(event),
-      violated: (check, detail) => this.#checks.fail(check, detail),
+      trace: (event) => this.emit(event),
+      violated: (check, detail, cause) => this.#checks.fail(check, detail, cause),
     })
     this.#expectations = new ExpectedLanes(this, frameMs)
     if (options.connected !== true) this.#scheduleFaults()
@@ -126,6 +137,15 @@ export class SimWorld implements World {
 
   get nowMs(): number {
     return this.clock.nowMs
+  }
+
+  get shared(): Map<unknown, unknown> {
+    return this.cluster.shared
+  }
+
+  /** Whether an `eventually` check has yet to hold. */
+  get isWaiting(): boolean {
+    return this.#checks.isWaiting
   }
 
   get violation(): Violation | undefined {
@@ -139,8 +159,14 @@ export class SimWorld implements World {
    */
   start(onBegin: () => void = () => undefined): void {
     if (this.#options.connected !== true) onBegin()
+    // Without `started`, by which checks recognise a restart.
+    const recording = this.trace.subscribe((event) => {
+      if (event.type !== 'started' && this.#options.connected !== true)
+        this.#startEvents.push(event)
+    })
     for (const pid of this.pids) this.cluster.start(pid)
     this.microtasks.drain()
+    recording.unsubscribe()
     if (this.#options.connected !== true) return
     this.awaitLinks()
     this.conditions.setInitial(this.#initialConditions)
@@ -177,6 +203,18 @@ export class SimWorld implements World {
     while (this.clock.step(untilMs)) this.#finishEvent()
     this.clock.advanceTo(untilMs)
     this.#finishEvent()
+  }
+
+  /** Adds an event to the trace. Checks run as the test: a crash must not end their timers. */
+  emit(event: TraceEvent): void {
+    const { microtasks } = this
+    const { process } = microtasks
+    microtasks.process = undefined
+    try {
+      this.#trace.next(event)
+    } finally {
+      microtasks.process = process
+    }
   }
 
   runUntil(condition: () => boolean, withinMs: number): boolean {
@@ -221,10 +259,13 @@ export class SimWorld implements World {
         : [currentFault<Fault>(fault)]
     for (const one of faults) checkFault(one, this.pids)
     for (const one of faults) {
+      // The checks of a scenario may act as a supervisor too.
+      if (one.type === 'restart' && this.search?.hasRestarted(one.pid) === true) continue
       const event = { atMs: this.nowMs, type: 'fault', fault: renderFault(one) } as const
-      // A fault for one envelope is traced when it hits.
-      const isArmed = one.type === 'envelope' && one.probability === undefined
-      if (this.#trace.observed && !isArmed) this.#trace.next(event)
+      // A fault for one envelope or call is traced when it hits.
+      const isArmed =
+        (one.type === 'envelope' || one.type === 'call') && one.probability === undefined
+      if (this.#trace.observed && !isArmed) this.emit(event)
       applyFault(this, one)
     }
   }
@@ -277,7 +318,7 @@ export class SimWorld implements World {
       if (result) checkArgument('sometimes', `the result of "${name}"`, result, A_BOOLEAN)
       return result
     }
-    this.trace.pipe(filter(holds), take(1)).subscribe(() => this.happened.set(name, true))
+    this.wholeTrace.pipe(filter(holds), take(1)).subscribe(() => this.happened.set(name, true))
   }
 
   expectInbox(pid: Pid, from?: Pid, channel?: string): Expectation {
@@ -310,7 +351,7 @@ export class SimWorld implements World {
   check(name: string, violations: (trace: Observable<TraceEvent>) => Observable<string>): void {
     checkArgument('check', 'name', name, A_STRING)
     checkArgument('check', 'violations', violations, A_FUNCTION)
-    const found = violations(this.trace)
+    const found = violations(this.wholeTrace)
     checkArgument('check', `the result of "${name}"`, found, AN_OBSERVABLE)
     this.#checks.check(name, found)
   }
@@ -321,13 +362,18 @@ export class SimWorld implements World {
   }
 
   /** Fails a check. */
-  protected violate(check: string, detail: string): void {
-    this.#checks.fail(check, detail)
+  violate(check: string, detail: string, cause?: unknown): void {
+    this.#checks.fail(check, detail, cause)
   }
 
   /** When the pending checks and expectations will be decided. */
   protected get settledMs(): number {
     return Math.max(this.#checks.deadlineMs, this.#expectations.untilMs)
+  }
+
+  /** When the expected marbles end. */
+  protected get expectedMs(): number {
+    return this.#expectations.untilMs
   }
 
   /** Evaluates what is only known at the end. */
@@ -366,6 +412,7 @@ export class SimWorld implements World {
 
   #checkAllHappened(): void {
     this.envelopes.checkAllHit()
+    this.calls.checkAllHit()
     for (const [check, hasHappened] of this.happened) {
       const violation = { atMs: this.nowMs, check, detail: 'did not happen' }
       if (!hasHappened) throw new SimulationError(violation, this.seed)
@@ -392,6 +439,7 @@ export class SimWorld implements World {
 
   /** Evaluates the checks after an event, and throws the first failure. */
   protected checkEvent(): void {
+    if (this.#startEvents.length > 0) this.#startEvents = []
     this.#livelock.onEvent(this.nowMs)
     if (this.#failure !== undefined) throw this.#failure.error
     this.#checks.evaluate()
@@ -399,7 +447,7 @@ export class SimWorld implements World {
     if (violation === undefined) return
     const { atMs, check, detail } = violation
     if (this.#trace.observed) this.#trace.next({ atMs, type: 'violated', check, detail })
-    throw new SimulationError(violation, this.seed)
+    throw new SimulationError(violation, this.seed, this.#checks.cause)
   }
 
   #audit(): void {

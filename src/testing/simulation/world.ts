@@ -119,8 +119,13 @@ export interface World extends Expectations, FormerWorld {
   readonly pids: readonly Pid[]
   /** Milliseconds since the start. */
   readonly nowMs: number
-  /** A hot stream of every event in the cluster. */
+  /**
+   * A hot stream of every event in the cluster. In the `checks` of a scenario, it begins with what
+   * the protocols did as they started.
+   */
   readonly trace: Observable<TraceEvent>
+  /** The map that processes have as `local.shared`. */
+  readonly shared: Map<unknown, unknown>
   /** The first check that failed. */
   readonly violation: Violation | undefined
   /**
@@ -189,7 +194,10 @@ export interface World extends Expectations, FormerWorld {
    * search reaches the cases that matter.
    */
   sometimes(name: string, happens: (event: TraceEvent) => boolean): void
-  /** Adds a check over the trace: each value that the Observable emits is a violation. */
+  /**
+   * Adds a check over the trace: each value that the Observable emits is a violation. If time has
+   * not passed yet, the trace begins with what the protocols did as they started.
+   */
   check(name: string, violations: (trace: Observable<TraceEvent>) => Observable<string>): void
 }
 

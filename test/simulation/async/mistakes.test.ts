@@ -1,8 +1,9 @@
 /** What fails an async simulation, and what the error says. */
 import { generateKeyPairSync, pbkdf2Sync, scrypt, scryptSync, sign } from 'node:crypto'
+import dns from 'node:dns'
 import { once } from 'node:events'
 import fs from 'node:fs'
-import { readFile } from 'node:fs/promises'
+import { readFile, readdir, writeFile } from 'node:fs/promises'
 import net from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
@@ -10,10 +11,11 @@ import zlib from 'node:zlib'
 import { throwError } from 'rxjs'
 import { expect, it } from 'vitest'
 import { type AsyncWorld, simulate, simulateAsync } from '../../../src/testing.ts'
+import { tempFolder } from '../../../harness/temp-folder.js'
 import { inProcess } from './in-process.ts'
 
 const FILE = new URL(import.meta.url)
-const saved = { scrypt, readFile, queueMicrotask, nextTick: process.nextTick }
+const saved = { mkdir: fs.mkdir, writeFile, scrypt, readFile, queueMicrotask, nextTick: process.nextTick }
 const boom = () => {
   throw new Error('boom')
 }
@@ -27,7 +29,8 @@ it.each<[string, () => unknown]>([
   ['server.listen was called', () => net.createServer().listen(0, '127.0.0.1')],
   ['I/O (SCRYPTREQUEST) was started', () => saved.scrypt('a', 'b', 8, () => {})],
   ['I/O (ZLIB) was started', () => promisify(zlib.gzip)('a')],
-  ['I/O (HASHREQUEST) was started', () => crypto.subtle.digest('SHA-256', new Uint8Array(1))],
+  ['crypto.subtle.generateKey was called', () => crypto.subtle.generateKey('Ed25519', true, ['sign'])],
+  ['dns.lookup was called', () => dns.lookup('localhost', () => {})],
 ])('names the line where %s', async (what, work) => {
   const error = await thenWait(work).catch((thrown) => thrown)
   expect(error.code).toBe('NONDETERMINISTIC')
@@ -52,6 +55,50 @@ it('refuses a connection, a fetch and a write to an open socket before they send
   socket.end('real')
   await once(server.close(), 'close')
   expect(received).toEqual(['real'])
+})
+
+it('starts no refused call, also through a saved reference, and continues none', async () => {
+  const folder = tempFolder()
+  let continued = 0
+  const go = () => continued++
+  for (const work of [
+    () => saved.mkdir(`${folder}/a`, go),
+    () => saved.writeFile(`${folder}/b`, '').then(go),
+    () => saved.scrypt('a', 'b', 8, go),
+  ]) {
+    await expect(thenWait(work)).rejects.toMatchObject({ code: 'NONDETERMINISTIC' })
+  }
+  await promisify(scrypt)('a', 'b', 8)
+  expect([await readdir(folder), continued]).toEqual([[], 0])
+})
+
+it('refuses the first import of a module, which works after the run', async () => {
+  const load = () => import('./imported-late.ts')
+  await expect(thenWait(load)).rejects.toThrow('import every module before the run')
+  expect((await load()).isLoaded).toBe(true)
+  expect(await inProcess(load)).toMatchObject({ isLoaded: true })
+})
+
+it('reports a start that waits for a promise from before the run, but not an endless loop', async () => {
+  const never = new Promise(() => {})
+  const run = (protocol: () => unknown) =>
+    simulateAsync({ peers: 1, protocol: protocol as never }, (world) => world.sleep(50))
+  await expect(run(async () => await never)).rejects.toThrow(
+    /process 1 is stalled: it waits for a promise from before the run .*mistakes\.test\.ts:\d+/,
+  )
+  await run(() => void never.then(boom))
+  await run(async () => {
+    for (;;) await sleep(10)
+  })
+})
+
+it('gives the line and the cause of an error of the protocol or a timer', async () => {
+  for (const protocol of [() => sleep(5).then(boom), () => void setTimeout(boom, 5)]) {
+    await expect(simulateAsync({ peers: 1, protocol }, (world) => world.sleep(9))).rejects.toMatchObject({
+      message: expect.stringMatching(/Error: boom \(mistakes\.test\.ts:\d+\)/),
+      cause: { message: 'boom' },
+    })
+  }
 })
 
 it('allows synchronous work of the same modules', async () => {

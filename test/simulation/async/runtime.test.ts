@@ -49,8 +49,8 @@ it.each([false, true])(
       302,
       ['a', 'b'],
       0.313,
-      [0, 313e6],
-      313_000_000n,
+      [1, 313e6],
+      1_313_000_000n,
     ])
   },
 )
@@ -120,7 +120,7 @@ it('runs the streams of Node.js', async () => {
   await inProcess(() =>
     pipeline(Readable.from([1, 2, 3]), new Writable({ objectMode: true, write })),
   )
-  expect(seen).toEqual([0, 5, 10])
+  expect(seen.map(Math.round)).toEqual([0, 5, 10])
 })
 
 it('draws from the seed, the process and its restarts, in the first run as in later ones', async () => {

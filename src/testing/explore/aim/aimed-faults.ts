@@ -17,12 +17,27 @@ export interface Hit {
   readonly index: number
 }
 
+/** Remembers when envelopes or calls came, to describe one as the nth from some time on. */
+export class Arrivals {
+  readonly #times = new Map<string, number[]>()
+
+  /** @returns when to arm a fault that is to hit this arrival, and its `nth` unless that is 1 */
+  note(key: string, nowMs: number): { readonly atMs: number; readonly nth: number | undefined } {
+    const times = this.#times.get(key) ?? []
+    this.#times.set(key, times)
+    const afterPreviousMs = Math.floor(times.at(-1) ?? -1) + 1
+    times.push(nowMs)
+    const atMs = Math.min(Math.floor(nowMs), Math.max(afterPreviousMs, Math.floor(nowMs) - LEAD_MS))
+    const nth = times.length - 1 - times.findLastIndex((arrivedMs) => arrivedMs < atMs)
+    return { atMs, nth: nth === 1 ? undefined : nth }
+  }
+}
+
 /** The faults of one run. */
 export class AimedFaults {
   readonly #world: SimWorld
   readonly #faults: TimedFault[]
-  /** The times of all arrivals, by route. */
-  readonly #arrivals = new Map<string, number[]>()
+  readonly #arrivals = new Arrivals()
 
   /** @param faults receives the faults */
   constructor(world: SimWorld, faults: TimedFault[]) {
@@ -41,19 +56,10 @@ export class AimedFaults {
     name,
   }: Route): (action: EnvelopeFault['action'], ms?: number, pid?: Pid) => Hit {
     const { nowMs } = this.#world
-    const key = `${name} ${from} ${to}`
-    const arrivals = this.#arrivals.get(key) ?? []
-    this.#arrivals.set(key, arrivals)
-    const afterPreviousMs = Math.floor(arrivals.at(-1) ?? -1) + 1
-    arrivals.push(nowMs)
+    const { atMs, nth } = this.#arrivals.note(`${name} ${from} ${to}`, nowMs)
     return (action, ms, pid) => {
-      const atMs = Math.min(
-        Math.floor(nowMs),
-        Math.max(afterPreviousMs, Math.floor(nowMs) - LEAD_MS),
-      )
-      const nth = arrivals.length - 1 - arrivals.findLastIndex((arrivedMs) => arrivedMs < atMs)
       const delay = ms === undefined ? undefined : ({ kind: 'fixed', ms } as const)
-      const details = defined({ nth: nth === 1 ? undefined : nth, delay, pid })
+      const details = defined({ nth, delay, pid })
       const fault: EnvelopeFault = {
         type: 'envelope',
         action,

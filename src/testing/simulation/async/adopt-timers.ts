@@ -10,11 +10,18 @@ export function inThisContext(work: () => void): () => void {
   return () => context.runInAsyncScope(work)
 }
 
+/** So many immediates in a row take no time. */
+const FREE_TURNS = 1_000
+/** After so many more, a turn takes twice as long: from a microsecond to a millisecond. */
+const TURNS_PER_DOUBLING = 2_000
+
 /** A real timer stays set until it is released, but cannot fire while the event loop stands still. */
 export class AdoptedTimers {
   readonly #set = new Set<NativeTimer>()
   readonly #time: RxTime
   readonly #tasks: NativeTasks
+  /** How many immediates in a row have led to this event. */
+  #turns = 0
 
   constructor(time: RxTime, tasks: NativeTasks) {
     this.#time = time
@@ -25,6 +32,11 @@ export class AdoptedTimers {
     const timer = nativeTimer(type, resource)
     const { owner } = this.#tasks
     const call = inThisContext(timer.call)
+    const turns = type === 'Immediate' ? this.#turns + 1 : 0
+    // A loop that only yields would otherwise keep every timer from firing.
+    const turnMs = Math.min(1, 0.001 * 2 ** Math.floor(turns / TURNS_PER_DOUBLING))
+    const delayMs = turns > FREE_TURNS ? turnMs : timer.delayMs
+    let hasId = false
     let due: { cancel(): void } | undefined
     const isWanted = (): boolean => {
       if (timer.isCleared()) this.#set.delete(timer)
@@ -32,7 +44,9 @@ export class AdoptedTimers {
     }
     const fire = (): void => {
       due = undefined
-      if (!timer.repeats && this.#set.delete(timer)) timer.release()
+      this.#turns = turns
+      // Node.js forgets the id of a released timer, which may yet be refreshed and then cleared by it.
+      if (!timer.repeats && !hasId && this.#set.delete(timer)) timer.release()
       try {
         call()
       } finally {
@@ -41,13 +55,22 @@ export class AdoptedTimers {
     }
     const start = (): object => {
       due?.cancel()
-      if (isWanted())
-        due = this.#tasks.as(owner, () => this.#time.after(timer.delayMs, fire, isWanted))
+      if (isWanted()) due = this.#tasks.as(owner, () => this.#time.after(delayMs, fire, isWanted))
       return resource
     }
-    if (type === 'Timeout') Object.defineProperty(resource, 'refresh', { value: start })
+    if (type === 'Timeout') {
+      const toId = Reflect.get(resource, Symbol.toPrimitive) as () => number
+      Object.defineProperties(resource, {
+        refresh: { value: start },
+        [Symbol.toPrimitive]: { value: () => ((hasId = true), toId.call(resource)) },
+      })
+    }
     this.#set.add(timer)
     start()
+  }
+
+  onEventEnd(): void {
+    this.#turns = 0
   }
 
   /** Takes all remaining timers off the real clock. */

@@ -14,9 +14,15 @@ import type { Replacements } from '../time/replacements.ts'
 import type { AsyncWorld, SimulatedLocal } from '../world.ts'
 import { AdoptedTimers, inThisContext } from './adopt-timers.ts'
 import { guardTicks, printOutside, useRealTimers } from './async-globals.ts'
-import { NativeTasks } from './native-tasks.ts'
+import { keepEarlyOutputs } from './early-outputs.ts'
+import { SimFakes, running } from './fakes/sim-fakes.ts'
+import { allowHarmlessCalls } from './harmless-calls.ts'
+import { useWebCrypto } from './web-crypto.ts'
+import { OutsideWaits } from './outside-waits.ts'
+import { ownListeners } from './owned-listeners.ts'
+import { NativeTasks, type Owner } from './native-tasks.ts'
 import { runQueuesNow } from './node-internals.ts'
-import { EXITED, isolateProcesses } from './process-calls.ts'
+import { EXITED, type ErrorListeners, isolateProcesses } from './process-calls.ts'
 import { refuseIo } from './refused-io.ts'
 import { seedRandomSources, useProcessClocks } from './seeded-sources.ts'
 import { standInsOf } from './stand-ins.ts'
@@ -35,6 +41,11 @@ export class AsyncSimWorld extends SimWorld implements AsyncWorld {
     onError: (owner, error, kind) => this.#onError(owner, error, kind),
     onNondeterminism: (error) => this.fail(error),
   })
+  /** Whether the run ends as soon as no `eventually` waits, and not at the last deadline. */
+  endsEarly = false
+  #tellProcess: ErrorListeners | undefined
+  readonly #fakes = new SimFakes(this, this.tasks)
+  readonly waits = new OutsideWaits()
   readonly #timers = new AdoptedTimers(
     { ...this.time, after: (...timer) => this.#after(...timer) },
     this.tasks,
@@ -61,23 +72,37 @@ export class AsyncSimWorld extends SimWorld implements AsyncWorld {
     useVirtualTime(time, replacements)
     guardTicks(replacements, tasks)
     refuseIo(replacements, () => tasks.owner === 'outside', fail)
-    seedRandomSources(replacements, () =>
-      tasks.owner === 'outside' ? '' : `${this.seed} ${current()?.pid} ${current()?.restarts}`,
-    )
-    useProcessClocks(replacements, time.nowMs, () => time.nowMs() - (current()?.startedMs ?? 0))
-    isolateProcesses(replacements, tasks, {
+    seedRandomSources(
+      replacements,
+      () =>
+        tasks.owner === 'outside' ? '' : `${this.seed} ${current()?.pid} ${current()?.restarts}`,
       fail,
-      crash: (process) => {
-        tasks.stopping.add(process)
-        if (process.alive) cluster.crash(process.pid)
-      },
+    )
+    const uptimeMs = (): number => time.nowMs() - (current()?.startedMs ?? 0)
+    useProcessClocks(replacements, time.nowMs, uptimeMs)
+    allowHarmlessCalls(replacements, () => `node-${current()?.pid ?? 0}`, uptimeMs)
+    useWebCrypto(replacements, fail)
+    ownListeners(replacements, tasks, this.#fakes.callbackOwners)
+    keepEarlyOutputs(replacements, tasks)
+    this.#tellProcess = isolateProcesses(replacements, tasks, {
+      fail,
+      crash: (process) => this.#exit(process, 'exit'),
     })
+    // A service that cannot reach its database as it starts rightly gives up.
+    cluster.excusesError = (process, error) => {
+      if (!process.isStarting || !this.#fakes.isInjected(error)) return false
+      this.#exit(process, 'fault')
+      return true
+    }
+    running.fakes = this.#fakes
     simulation.standIns = standInsOf(this)
     replacements.onRestore(() => {
       simulation.standIns = undefined
+      running.fakes = undefined
       this.#timers.release()
     })
     tasks.start(replacements)
+    this.waits.start(replacements, tasks)
   }
 
   /** Starts the processes, and lets time pass until the body and the pending checks have ended. */
@@ -91,9 +116,16 @@ export class AsyncSimWorld extends SimWorld implements AsyncWorld {
     this.#mayBlock = false
     const hasResult = (): boolean => result !== undefined
     while (!(yield* this.#passTime(this.#testMs + PATIENCE_MS, hasResult))) {
-      if (this.nowMs >= this.#testMs + PATIENCE_MS) throw unfinishedError()
+      if (this.nowMs >= this.#testMs + PATIENCE_MS) {
+        this.waits.check()
+        throw unfinishedError()
+      }
     }
-    yield* this.#passTime(Math.max(this.nowMs, this.settledMs))
+    if (this.endsEarly && this.isWaiting) {
+      yield* this.#passTime(this.settledMs, () => !this.isWaiting)
+      yield* this.#passTime(Math.max(this.nowMs, this.expectedMs))
+    } else yield* this.#passTime(Math.max(this.nowMs, this.settledMs))
+    this.waits.check()
     // The nodes stay open: closing them would fail the calls of an application that cannot be stopped.
     this.conclude()
     this.checkEvent()
@@ -142,6 +174,7 @@ export class AsyncSimWorld extends SimWorld implements AsyncWorld {
       this.#mayBlock = true
       tasks.onEmpty()
     }
+    this.#timers.onEventEnd()
     if (tasks.stopping.size > 0) tasks.stopping.clear()
     super.checkEvent()
   }
@@ -178,20 +211,36 @@ export class AsyncSimWorld extends SimWorld implements AsyncWorld {
   }
 
   #after(delayMs: number, work: () => void, isWanted?: () => boolean): { cancel(): void } {
+    const { tasks } = this
+    if (tasks.owner === 'fake')
+      return this.time.after(delayMs, () => tasks.as('fake', work), isWanted)
     if (this.microtasks.process === undefined) this.#awaitTest(delayMs)
     return this.time.after(delayMs, work, isWanted)
+  }
+
+  #exit(process: TimedProcess, cause: 'exit' | 'fault'): void {
+    this.tasks.stopping.add(process)
+    if (!process.alive) return
+    this.cluster.crash(process.pid)
+    this.search?.onExit(process.pid, cause)
   }
 
   #awaitTest(delayMs: number): void {
     if (delayMs < Infinity) this.#testMs = Math.max(this.#testMs, this.nowMs + delayMs)
   }
 
-  #onError(owner: TimedProcess | 'test', error: unknown, kind: 'rejection' | 'exception'): void {
-    if (error === EXITED || (owner !== 'test' && !owner.alive)) return
+  #onError(
+    owner: Exclude<Owner, 'outside'>,
+    error: unknown,
+    kind: 'rejection' | 'exception',
+  ): void {
+    const isProcess = typeof owner !== 'string'
+    if (error === EXITED || (isProcess && !owner.alive) || this.#fakes.isHangUp(error)) return
     if (owner === 'test' && kind === 'exception') return this.fail(error)
     const check = kind === 'rejection' ? 'no unhandled rejections' : 'no uncaught exceptions'
-    const name = owner === 'test' ? 'the test' : `process ${owner.pid}`
-    this.violate(check, `in ${name}: ${describeThrown(error)}`)
+    const name = isProcess ? `process ${owner.pid}` : owner === 'test' ? 'the test' : 'a fake'
+    this.violate(check, `in ${name}: ${describeThrown(error)}`, error)
+    if (isProcess) this.#tellProcess?.(owner, error, kind)
   }
 }
 

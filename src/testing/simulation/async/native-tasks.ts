@@ -6,13 +6,14 @@ import type { MicrotaskQueue, NativeQueue, TimedProcess } from '../time/microtas
 import type { Replacements } from '../time/replacements.ts'
 import { nondeterminismError } from '../time/nondeterminism.ts'
 import type { QueueObserver } from './node-queues.ts'
-import { ioError, isIo } from './refused-io.ts'
+import { ioError, isIo, stopRequest } from './refused-io.ts'
 
-/** `outside` is what the console does, which is no part of the run. */
-export type Owner = TimedProcess | 'test' | 'outside'
+/** `fake` is the code behind a `fake`. `outside` is the console, which is no part of the run. */
+export type Owner = TimedProcess | 'test' | 'fake' | 'outside'
 
-const OWNER = Symbol('owner')
-type Owned = { [OWNER]?: Owner }
+/** The field in which a promise or a tick has its owner. */
+export const OWNER = Symbol('owner')
+export type Owned = { [OWNER]?: Owner }
 
 const CONTINUATIONS_MAX = 1_000_000
 
@@ -22,7 +23,7 @@ export interface TaskObserver {
   /** Code of the test has continued. */
   onTestRan(): void
   /** An error that would end a real process. */
-  onError(owner: TimedProcess | 'test', error: unknown, kind: 'rejection' | 'exception'): void
+  onError(owner: Exclude<Owner, 'outside'>, error: unknown, kind: 'rejection' | 'exception'): void
   /** Something that a simulation cannot replay. */
   onNondeterminism(error: Error): void
 }
@@ -39,6 +40,8 @@ export class NativeTasks implements NativeQueue, QueueObserver {
   readonly #observer: TaskObserver
   readonly #previous: Owner[] = []
   #lastLeft: Owner = 'test'
+  /** Who runs while no process does. */
+  #role: 'test' | 'fake' = 'test'
   #isOutside = false
   #isUnowned = false
   #continuations = 0
@@ -49,11 +52,12 @@ export class NativeTasks implements NativeQueue, QueueObserver {
   }
 
   get owner(): Owner {
-    return this.#isOutside ? 'outside' : (this.#microtasks.process ?? 'test')
+    return this.#isOutside ? 'outside' : (this.#microtasks.process ?? this.#role)
   }
 
   set owner(owner: Owner) {
     this.#isOutside = owner === 'outside'
+    if (owner === 'test' || owner === 'fake') this.#role = owner
     this.#microtasks.process = typeof owner === 'string' ? undefined : owner
   }
 
@@ -77,6 +81,13 @@ export class NativeTasks implements NativeQueue, QueueObserver {
   onEmpty(): void {
     this.isPending = false
     this.#continuations = 0
+  }
+
+  /** Returns when a promise was created, as far as that is known. */
+  originOf(promise: object): 'this run' | 'an earlier run' | 'unknown' {
+    const owner = (promise as Owned)[OWNER]
+    if (owner === undefined) return 'unknown'
+    return typeof owner === 'string' || owner.isOf(this.#microtasks) ? 'this run' : 'an earlier run'
   }
 
   as<T>(owner: Owner, work: () => T): T {
@@ -123,7 +134,11 @@ export class NativeTasks implements NativeQueue, QueueObserver {
       this.isPending = true
     } else if (this.#isOutside) return
     else if (type === 'Timeout' || type === 'Immediate') this.#observer.onTimer(type, resource)
-    else if (isIo(type)) this.#observer.onNondeterminism(ioError(`I/O (${type}) was started`))
+    else if (isIo(type)) {
+      const error = ioError(`I/O (${type}) was started`)
+      stopRequest(resource, error)
+      this.#observer.onNondeterminism(error)
+    }
   }
 
   #enter(owner: Owner | undefined): void {
@@ -136,16 +151,26 @@ export class NativeTasks implements NativeQueue, QueueObserver {
       writeSync(2, `rx-cluster: ${found}: look for an async loop that never lets time pass\n`)
     }
     if (owner === 'test') this.#observer.onTestRan()
-    else if (owner !== 'outside' && (owner.paused || !owner.alive) && !this.stopping.has(owner))
+    else if (typeof owner === 'string') return
+    else if (!owner.isOf(this.#microtasks)) this.#observer.onNondeterminism(earlierRunError(owner))
+    else if ((owner.paused || !owner.alive) && !this.stopping.has(owner))
       this.#observer.onNondeterminism(wokenError(owner))
   }
+}
+
+function earlierRunError({ pid }: TimedProcess): Error {
+  return nondeterminismError(
+    `process ${pid} of an earlier run continued,`,
+    'because this run settled a promise that it was awaiting',
+    'create databases, queues and locks anew in each run, for example with fake(name, create)',
+  )
 }
 
 function wokenError({ pid, alive }: TimedProcess): Error {
   return nondeterminismError(
     `process ${pid} kept running after it ${alive ? 'was paused' : 'crashed'},`,
     'because a promise that it was awaiting resolved or rejected',
-    'do not share promises between processes, and await world.sleep(0) between calling into a ' +
+    'wrap what processes share with fake(), and await world.sleep(0) between calling into a ' +
       'process and injecting a fault',
   )
 }

@@ -1,5 +1,5 @@
 /**
- * The two undocumented parts of Node.js that a simulation uses.
+ * The undocumented parts of Node.js that a simulation uses.
  *
  * The private fields of timers: replacing `setTimeout` would miss every reference that was saved before the run, such as the
  * common `const sleep = promisify(setTimeout)`. `async_hooks` reports each new timer, but no public
@@ -7,6 +7,8 @@
  *
  * `process._tickCallback`, only for `world.run` at the start of a body: no public API runs the
  * pending microtasks within a synchronous call.
+ *
+ * `process.binding('fs')`: only there can a saved function of `fs/promises` be stopped before it starts.
  */
 /* oxlint-disable no-underscore-dangle -- the names are those of Node.js */
 import { createHook } from 'node:async_hooks'
@@ -99,6 +101,28 @@ export function hasReadableTimers(): boolean {
 export function runQueuesNow(): boolean {
   let hasRun = false
   runtime.queueMicrotask(() => (hasRun = true))
-  ;(realProcess as { _tickCallback?: () => void })._tickCallback?.()
+  withoutDeprecations(() => (realProcess as { _tickCallback?: () => void })._tickCallback?.())
   return hasRun
+}
+
+/** Returns the object whose functions all of `node:fs` calls; undefined if Node.js hides it. */
+export function fsBinding(): object | undefined {
+  const { binding } = realProcess as { binding?: (name: string) => object }
+  try {
+    return withoutDeprecations(() => binding?.call(realProcess, 'fs'))
+  } catch {
+    // The permission model refuses it.
+    return undefined
+  }
+}
+
+/** The user can do nothing about these warnings of `--pending-deprecation`. */
+function withoutDeprecations<T>(work: () => T): T {
+  const previous: unknown = Reflect.get(realProcess, 'noDeprecation')
+  Reflect.set(realProcess, 'noDeprecation', true)
+  try {
+    return work()
+  } finally {
+    Reflect.set(realProcess, 'noDeprecation', previous)
+  }
 }

@@ -3,7 +3,7 @@ import { EventEmitter } from 'node:events'
 import { ClusterError } from '../../../model/cluster-error.ts'
 import type { TimedProcess } from '../time/microtask-queue.ts'
 import type { Replacements } from '../time/replacements.ts'
-import type { NativeTasks } from './native-tasks.ts'
+import type { NativeTasks, Owner } from './native-tasks.ts'
 import { realProcess } from './node-queues.ts'
 import { ioError } from './refused-io.ts'
 
@@ -11,7 +11,7 @@ import { ioError } from './refused-io.ts'
 export const EXITED: Error = Object.freeze(new Error('the simulated process has exited'))
 
 const LISTENER_CALLS = `on once addListener prependListener prependOnceListener off removeListener
-  removeAllListeners listeners rawListeners listenerCount`.split(/\s+/)
+  removeAllListeners listeners rawListeners listenerCount emit`.split(/\s+/)
 
 /** What the calls of a process can cause. */
 export interface ProcessHost {
@@ -19,14 +19,25 @@ export interface ProcessHost {
   fail(error: Error): void
 }
 
+/** Node.js emits these on the real process, whoever is running. */
+const OF_THE_RUNTIME =
+  /^(unhandledRejection|rejectionHandled|uncaughtException.*|warning|(new|remove)Listener)$/
+
+/** Calls the listeners that a process has for its unhandled errors. */
+export type ErrorListeners = (
+  process: TimedProcess,
+  error: unknown,
+  kind: 'rejection' | 'exception',
+) => void
+
 /** Replaces the calls of `process` that would reach the test's own process. */
 export function isolateProcesses(
   replacements: Replacements,
   tasks: NativeTasks,
   host: ProcessHost,
-): void {
-  const emitters = new Map<TimedProcess | 'test', EventEmitter>()
-  const emitterOf = (owner: TimedProcess | 'test'): EventEmitter => {
+): ErrorListeners {
+  const emitters = new Map<Owner, EventEmitter>()
+  const emitterOf = (owner: Owner): EventEmitter => {
     if (!emitters.has(owner)) emitters.set(owner, new EventEmitter())
     return emitters.get(owner) as EventEmitter
   }
@@ -68,11 +79,25 @@ export function isolateProcesses(
     for (const key of LISTENER_CALLS) {
       replacements.around(object, key, (original, args) => {
         const { owner } = tasks
-        if (owner === 'outside') return original()
+        const isReal =
+          key === 'emit' && (typeof owner === 'string' || OF_THE_RUNTIME.test(String(args[0])))
+        if (owner === 'outside' || isReal) return original()
         const emitter = emitterOf(owner)
         const result: unknown = Reflect.apply(Reflect.get(emitter, key) as never, emitter, args)
         return result === emitter ? object : result
       })
     }
+  }
+  return (owner, error, kind) => {
+    const emitter = emitterOf(owner)
+    const isRejection = kind === 'rejection' && emitter.listenerCount('unhandledRejection') > 0
+    const event = isRejection ? 'unhandledRejection' : 'uncaughtException'
+    tasks.as(owner, () => {
+      try {
+        emitter.emit(event, error)
+      } catch {
+        // The check has failed already, with the first error.
+      }
+    })
   }
 }

@@ -2,8 +2,14 @@
 import { crc32 } from 'node:zlib'
 import { type Random, seededRandom } from '../../../base/seeded-random.ts'
 import { invalidArgument } from '../../../model/check-arguments.ts'
-import { type Below, isOwn } from '../time/call-site.ts'
+import { isOwn } from '../time/call-site.ts'
 import type { Replacements } from '../time/replacements.ts'
+import { type Target, forwardTo } from '../time/saved-references.ts'
+import { PackageState, callerFile } from './package-state.ts'
+
+/** A real monotonic clock is never 0, and packages take 0 for no time. Differences stay exact. */
+const FIRST_READING_MS = Number.EPSILON ** 2
+const HRTIME_ORIGIN_NS = 1_000_000_000n
 
 type Draw = (random: Random, ...args: never[]) => unknown
 type Done = (error: null, value: unknown) => void
@@ -16,22 +22,33 @@ type Done = (error: null, value: unknown) => void
  *
  * @param ownerName names the seed and the current process
  */
-export function seedRandomSources(replacements: Replacements, ownerName: () => string): void {
+export function seedRandomSources(
+  replacements: Replacements,
+  ownerName: () => string,
+  fail: (error: Error) => void,
+): void {
   const sequences = new Map<string, Random>()
+  const packages = new PackageState(replacements, ownerName)
+  const replace = (object: object, key: string, target: Target): void => {
+    const replaced = (...args: unknown[]): unknown => target(args, replaced)
+    replacements.replace(object, key, () => replaced)
+    forwardTo(replacements, key, target)
+  }
   const seeded = (object: object, key: string, draw: Draw): void =>
-    replacements.replace(object, key, () => {
-      const replaced = (...args: unknown[]): unknown => {
-        const name = `${ownerName()} ${callerName(replaced)}`
-        if (!sequences.has(name)) sequences.set(name, seededRandom(crc32(name)))
-        const random = sequences.get(name) as Random
-        // `Math.random` takes no callback, and may be passed to `map` or `then`.
-        if (object === Math) return draw(random)
-        const done = typeof args.at(-1) === 'function' ? (args.pop() as Done) : undefined
-        const value = draw(random, ...(args as never[]))
-        return done === undefined ? value : process.nextTick(done, null, value)
-      }
-      return replaced
+    replace(object, key, (args, below) => {
+      const file = callerFile(below)
+      const name = `${ownerName()} ${nameOf(file)}`
+      if (!sequences.has(name)) sequences.set(name, seededRandom(crc32(name)))
+      // `Math.random` takes no callback, and may be passed to `map` or `then`.
+      const done =
+        object !== Math && typeof args.at(-1) === 'function' ? (args.pop() as Done) : undefined
+      const value = draw(sequences.get(name) as Random, ...(args as never[]))
+      const error = packages.onDrawn(file, value)
+      if (error !== undefined) throw (fail(error), error)
+      return done === undefined ? value : process.nextTick(done, null, value)
     })
+  const { now } = Date
+  replace(Date, 'now', (_, below) => packages.timeFor(now(), below))
   const crypto = process.getBuiltinModule('node:crypto')
   const webCrypto = Object.getPrototypeOf(globalThis.crypto) as object
   seeded(Math, 'random', (random) => random())
@@ -70,38 +87,36 @@ function integer(random: Random, first: number, second?: number): number {
   return min + Math.floor(random() * (max - min))
 }
 
-/** Returns the caller's file without folder and extension, which differ between builds. */
-function callerName(below: Below): string {
-  const { prepareStackTrace, stackTraceLimit } = Error
-  Error.prepareStackTrace = (_, [site]) => site?.getFileName() ?? ''
-  Error.stackTraceLimit = 1
-  const captured = { stack: '' }
-  Error.captureStackTrace(captured, below)
-  const file = captured.stack
-  Object.assign(Error, { prepareStackTrace, stackTraceLimit })
+/** Returns a file's name without folder and extension, which differ between builds. */
+function nameOf(file: string): string {
   // The bundle groups the modules of this library into files whose names may change.
   if (isOwn(file)) return 'rx-cluster'
   return /([^/\\.]*)[^/\\]*$/.exec(file)?.[1] ?? ''
 }
 
-/** Replaces `process.hrtime`, `process.uptime` and `AbortSignal.timeout`. */
+/** Replaces `performance.now`, `process.hrtime`, `process.uptime` and `AbortSignal.timeout`. */
 export function useProcessClocks(
   replacements: Replacements,
   nowMs: () => number,
   uptimeMs: () => number,
 ): void {
-  const bigint = (): bigint => BigInt(Math.round(nowMs() * 1e6))
+  const bigint = (): bigint => HRTIME_ORIGIN_NS + BigInt(Math.round(nowMs() * 1e6))
   const hrtime = ([seconds, nanos]: readonly [number, number] = [0, 0]): number[] => {
     const elapsed = bigint() - BigInt(seconds) * 1_000_000_000n - BigInt(nanos)
     return [Number(elapsed / 1_000_000_000n), Number(elapsed % 1_000_000_000n)]
   }
+  replacements.replace(performance, 'now', () => () => nowMs() || FIRST_READING_MS)
   replacements.replace(process, 'hrtime', () => Object.assign(hrtime, { bigint }))
   replacements.replace(process, 'uptime', () => () => uptimeMs() / 1_000)
   replacements.replace(AbortSignal, 'timeout', () => abortAfter)
 }
 
+/** Throws the error of Node.js for a wrong delay. */
+const realTimeout = AbortSignal.timeout.bind(AbortSignal)
+
 /** Node.js keeps its own signal until it aborts, and with its listeners the whole simulation. */
 function abortAfter(ms: number): AbortSignal {
+  if (!(Number.isInteger(ms) && ms >= 0 && ms < 2 ** 32)) return realTimeout(ms)
   const controller = new AbortController()
   const text = 'The operation was aborted due to timeout'
   setTimeout(() => controller.abort(new DOMException(text, 'TimeoutError')), ms)

@@ -10,8 +10,14 @@ import { withMoment } from '../checks/with-moment.ts'
 import { Replacements } from '../time/replacements.ts'
 import type { AsyncSimulationOptions, AsyncWorld, SimulationOptions } from '../world.ts'
 import { AsyncSimWorld, type Pauses } from './async-world.ts'
+import { quarantine } from './quarantine.ts'
 import { hasReadableTimers } from './node-internals.ts'
 import { warnsOfEachRejection, watchEventLoop, watchQueues } from './node-queues.ts'
+import { onFilledOutside } from './package-state.ts'
+import { forwardSavedReferences } from '../time/saved-references.ts'
+
+// Now, because the packages that are imported next save these functions.
+forwardSavedReferences(onFilledOutside)
 
 const A_BODY: Rule = {
   ...A_FUNCTION,
@@ -89,6 +95,7 @@ function drive<T>(
     replacements.restore()
     syncBuiltinESMExports()
     observation.observer = undefined
+    if (world.waits.hasAny) quarantine()
     settle?.()
   }
   const step = (): void => {

@@ -16,6 +16,8 @@ interface EventualCheck {
 /** Evaluates all checks after every event, and keeps the first violation. */
 export class Checks {
   violation: Violation | undefined
+  /** The error behind the violation, if there is one. */
+  cause: unknown
   readonly #world: World
   readonly #always: { name: string; holds: (world: World) => boolean | string }[] = []
   #eventual: EventualCheck[] = []
@@ -27,6 +29,11 @@ export class Checks {
   /** The latest deadline of the pending `eventually` checks. */
   get deadlineMs(): number {
     return Math.max(0, ...this.#eventual.map(({ untilMs }) => untilMs))
+  }
+
+  /** Whether an `eventually` check has yet to hold. */
+  get isWaiting(): boolean {
+    return this.#eventual.length > 0
   }
 
   always(name: string, holds: (world: World) => boolean | string): void {
@@ -46,7 +53,8 @@ export class Checks {
   }
 
   /** Records a violation, unless there is one already. */
-  fail(check: string, detail: string): void {
+  fail(check: string, detail: string, cause?: unknown): void {
+    if (this.violation === undefined) this.cause = cause
     this.violation ??= { atMs: this.#world.nowMs, check, detail }
   }
 

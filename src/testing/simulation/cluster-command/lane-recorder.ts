@@ -40,7 +40,7 @@ export class LaneRecorder {
 
   record(event: TraceEvent): void {
     this.#events.push(event)
-    if (!('pid' in event)) return
+    if (!('pid' in event) || event.type === 'call' || event.type === 'callback') return
     this.envelopes.record(event)
     if (event.type === 'received') this.#labels.set(event, this.envelopes.received(event))
     if (event.type === 'dead') this.#labels.set(event, this.envelopes.dead(event))

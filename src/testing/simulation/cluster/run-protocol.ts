@@ -1,6 +1,6 @@
 /** Runs a protocol in a simulated process, with the environment of that process. */
 import { isError, isPromise } from '../../../base/built-ins.ts'
-import { EMPTY, Observable, Subscription, from, isObservable, mergeMap } from 'rxjs'
+import { EMPTY, Observable, Subscription, concat, from, isObservable, mergeMap } from 'rxjs'
 import type { ClusterNode } from '../../../node/cluster-node.ts'
 import type { Environment } from '../../../ports/environment.ts'
 import type { Protocol, SimulatedLocal } from '../world.ts'
@@ -16,7 +16,7 @@ const A_SUBSCRIPTION = withMethods('an Observable, a Subscription or nothing', '
 export interface ProtocolObserver {
   output(value: unknown): void
   /** The protocol threw, or its Observable errored. */
-  failed(text: string): void
+  failed(text: string, cause: unknown): void
 }
 
 /** Returns the environment for the node of a process. */
@@ -62,19 +62,24 @@ export function localOf(process: SimProcess, scheduler: VirtualScheduler): Simul
   }
 }
 
+/** The values that a `Subject` has emitted to nobody while its process was starting. */
+export const EARLY_OUTPUTS = new WeakMap<object, unknown[]>()
+
 /**
  * Turns the promise of an async protocol into an Observable: of its outputs if it resolves with
  * them, or one that owns its Subscription. Other values, such as the application, are no outputs.
  */
-export function withoutPromise<Result>(
-  result: Result | Promise<unknown>,
-): Result | Observable<unknown> {
-  if (!isPromise(result) || simulation.standIns === undefined) return result as Result
-  const outputsOf = (value: unknown): Observable<unknown> => {
-    if (isObservable(value)) return value
+function outputsOf(result: Promise<unknown>, process: SimProcess): Observable<unknown> {
+  const started = (value: unknown): Observable<unknown> => {
+    process.isStarting = false
+    if (isObservable(value)) {
+      const early = EARLY_OUTPUTS.get(value) ?? []
+      EARLY_OUTPUTS.delete(value)
+      return concat(early, value)
+    }
     return A_SUBSCRIPTION.accepts(value) ? new Observable(() => value as Subscription) : EMPTY
   }
-  return from(result).pipe(mergeMap(outputsOf))
+  return from(result).pipe(mergeMap(started))
 }
 
 /** Runs a protocol; call it as its process. Unsubscribing ends the protocol. */
@@ -88,10 +93,13 @@ export function runProtocol(
   const running = new Subscription()
   process.onOutput = (value) => observer.output(value)
   const error = (cause: unknown): void => {
-    observer.failed(isError(cause) ? `${cause.name}: ${cause.message}` : String(cause))
+    observer.failed(isError(cause) ? `${cause.name}: ${cause.message}` : String(cause), cause)
   }
   try {
-    const result = withoutPromise(protocol(node, localOf(process, scheduler)))
+    process.isStarting = true
+    const returned = protocol(node, localOf(process, scheduler))
+    process.isStarting = isPromise(returned) && simulation.standIns !== undefined
+    const result = process.isStarting ? outputsOf(returned as never, process) : returned
     const next = (value: unknown): void => observer.output(value)
     if (isObservable(result)) running.add(result.subscribe({ next, error }))
     else if (result !== undefined) {

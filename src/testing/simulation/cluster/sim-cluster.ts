@@ -1,4 +1,6 @@
 /** The processes of a simulated cluster, each with a real node and its protocol. */
+import { isError } from '../../../base/built-ins.ts'
+import { describeThrown } from '../time/call-site.ts'
 import type { NodeTraceEvent } from '../../../recording/trace-event.ts'
 import type { SimulationOptions } from '../world.ts'
 import { Subscription } from 'rxjs'
@@ -44,6 +46,11 @@ export class SimCluster {
   readonly instances = new Map<Pid, NodeInstance>()
   readonly disks: SimDisks
   readonly options: SimulationOptions
+  /** Decides which outputs the checks do not see, to find out which ones a failure needs. */
+  hidesOutput: ((pid: Pid, restarts: number, index: number) => boolean) | undefined
+  /** Returns true if it has dealt with the error of a protocol, which then fails no check. */
+  excusesError: ((process: SimProcess, error: unknown) => boolean) | undefined
+  readonly shared = new Map<unknown, unknown>()
   readonly #open = new Set<ClusterNode>()
   readonly #clock: VirtualClock
   readonly #microtasks: MicrotaskQueue
@@ -55,7 +62,6 @@ export class SimCluster {
   readonly #deliveryCheck: DeliveryCheck
   #protocolsStarted: boolean
   readonly #startCounts = new Map<Pid, number>()
-  readonly #shared = new Map<unknown, unknown>()
   readonly #storages = new Map<Pid, Map<string, unknown>>()
 
   constructor(
@@ -101,7 +107,7 @@ export class SimCluster {
       identity,
       storage,
       this.disks,
-      this.#shared,
+      this.shared,
     )
     process.runAs(() => this.#boot(process))
   }
@@ -286,16 +292,21 @@ export class SimCluster {
     if (protocol === undefined) return
     const { pid } = process
     // The continuations of an async process can outlast it, until the end of the event.
-    const isMuted = (): boolean => !process.alive && this.#microtasks.native !== undefined
+    const { native } = this.#microtasks
+    const isMuted = (): boolean => !process.alive && native !== undefined
+    let index = 0
     const observer = {
       output: (value: unknown) => {
-        if (isMuted()) return
+        // A fake may report through the `local` of a process that has ended.
+        if (isMuted() && this.#microtasks.process !== undefined) return
+        if (this.hidesOutput?.(pid, process.restarts, index++) === true) return
         this.#emit({ atMs: this.#clock.nowMs, pid, type: 'output', value })
       },
-      failed: (error: string) => {
-        if (isMuted()) return
+      failed: (error: string, cause: unknown) => {
+        if (isMuted() || this.excusesError?.(process, cause) === true) return
         this.#emit({ atMs: this.#clock.nowMs, pid, type: 'failed', error })
-        this.#sink.violated('no errors', `the protocol on node ${pid} failed: ${error}`)
+        const text = native !== undefined && isError(cause) ? describeThrown(cause) : error
+        this.#sink.violated('no errors', `the protocol on node ${pid} failed: ${text}`, cause)
       },
     }
     running.add(runProtocol(protocol, node, process, scheduler, observer))

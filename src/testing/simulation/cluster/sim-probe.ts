@@ -15,7 +15,7 @@ export interface TraceSink {
   /** False while nothing observes the trace: then no event need be built. */
   readonly traced: boolean
   trace(event: TraceEvent): void
-  violated(check: string, detail: string): void
+  violated(check: string, detail: string, cause?: unknown): void
 }
 
 /** Observes one node, from its start to its end. */

@@ -56,6 +56,9 @@ export class SimProcess implements TimedProcess {
   readonly shared: Map<unknown, unknown>
   /** Receives the values of `local.output`. */
   onOutput: ((value: unknown) => void) | undefined
+  /** Whether its protocol has yet to return, or to resolve. */
+  isStarting = false
+  #endings: (() => void)[] | undefined
   readonly #clock: VirtualClock
   readonly #microtasks: MicrotaskQueue
   readonly #disks: SimDisks
@@ -218,6 +221,17 @@ export class SimProcess implements TimedProcess {
     this.#state = 'dead'
     this.#takeDeferred()
     this.#diskCalls?.processDied()
+    for (const work of this.#endings?.splice(0) ?? []) work()
+  }
+
+  /** Calls `work` when the process ends. */
+  onEnd(work: () => void): void {
+    ;(this.#endings ??= []).push(work)
+  }
+
+  /** Returns whether it is a process of the simulation with this queue. */
+  isOf(microtasks: MicrotaskQueue): boolean {
+    return microtasks === this.#microtasks
   }
 
   /** Sets the rate of its clocks, and moves its wall clock ahead by `offsetMs`. */

@@ -5,6 +5,7 @@ import { isRecord } from '../../../config/strict-object.ts'
 
 const TYPES: Readonly<Record<Fault['type'], true>> = {
   envelope: true,
+  call: true,
   partition: true,
   heal: true,
   cut: true,
@@ -47,7 +48,8 @@ export const A_FAULT: Rule = {
     const { type, groups, path, conditions, action, delay } = fault
     if (typeof type !== 'string' || !Object.hasOwn(TYPES, type)) return false
     if (type === 'partition') return Array.isArray(groups) && groups.every(Array.isArray)
-    if (type === 'envelope') return [path, delay].every((one) => one === undefined || isRecord(one))
+    if (type === 'envelope' || type === 'call')
+      return [path, delay].every((one) => one === undefined || isRecord(one))
     if (type === 'disk') return isDiskAction(action) && (action !== 'slow' || isRecord(delay))
     return type !== 'shape' || (isRecord(path) && isRecord(conditions))
   },

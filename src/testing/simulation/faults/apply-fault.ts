@@ -1,6 +1,7 @@
 /** Applies a fault to a simulated cluster. */
 import type { DiskRange } from '../disk/sim-disk.ts'
 import type { EnvelopeFaults } from '../envelopes/envelope-faults.ts'
+import type { CallFaults } from './call-faults.ts'
 import type { Fault } from './fault.ts'
 import type { NodeInstance, SimCluster } from '../cluster/sim-cluster.ts'
 import type { Pid } from '../../../model/pid.ts'
@@ -14,6 +15,7 @@ export interface FaultTarget {
   readonly network: SimNetwork
   readonly cluster: SimCluster
   readonly envelopes: EnvelopeFaults
+  readonly calls: CallFaults
   /** Returns which bytes of a disk may be flipped; undefined: those that the disk selects. */
   flippable(pid: Pid): readonly DiskRange[] | undefined
 }
@@ -30,6 +32,8 @@ export function applyFault(target: FaultTarget, fault: Fault): void {
   switch (fault.type) {
     case 'envelope':
       return target.envelopes.add(fault)
+    case 'call':
+      return target.calls.add(fault)
     case 'partition':
       conditions.partition(fault.groups)
       return network.conditionsChanged()
@@ -37,6 +41,7 @@ export function applyFault(target: FaultTarget, fault: Fault): void {
       conditions.heal()
       cluster.disks.heal()
       target.envelopes.heal()
+      target.calls.heal()
       return network.conditionsChanged()
     case 'cut':
     case 'restore':

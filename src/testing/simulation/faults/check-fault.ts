@@ -1,5 +1,5 @@
 /** Checks a fault: its nodes exist, its groups do not overlap, its numbers are in range. */
-import type { Conditions, Delay, EnvelopeFault, Fault } from './fault.ts'
+import type { CallFault, Conditions, Delay, EnvelopeFault, Fault } from './fault.ts'
 import { A_FAULT } from './a-fault.ts'
 import { ClusterError } from '../../../model/cluster-error.ts'
 import type { OptionalFields } from '../../../base/defined.ts'
@@ -49,6 +49,8 @@ function problemOf(fault: Fault, pids: readonly Pid[]): string | undefined {
       return fault.from === fault.to ? 'a path must connect two different nodes' : undefined
     case 'envelope':
       return envelopeProblem(fault)
+    case 'call':
+      return callProblem(fault)
     case 'shape':
       return conditionsProblem(fault.conditions)
     case 'skew':
@@ -91,6 +93,37 @@ function envelopeProblem(fault: EnvelopeFault): string | undefined {
   return action === 'drop' ? 'a drop fault cannot have a duration' : conditionsProblem({ delay })
 }
 
+const CALL_FIELDS = ['type', 'action', 'leg', 'name', 'pid', 'nth', 'probability', 'delay']
+const LEGS = ['call', 'answer', 'callback']
+
+/** What a fault can do to a call of a fake. */
+export const CALL_ACTIONS: readonly string[] = ['fail', 'lose', 'delay', 'crash', 'pause']
+
+/** Returns whether a fault can name a fake or its method by this text. */
+export function isCallName(name: unknown): boolean {
+  return typeof name === 'string' && /^[^\s;()]+$/.test(name)
+}
+
+function callProblem(fault: CallFault): string | undefined {
+  const { action, leg, name, nth, probability, delay } = fault
+  const unknown = Object.keys(fault).find((key) => !CALL_FIELDS.includes(key))
+  if (unknown !== undefined)
+    return `${truncate(unknown)}: expected one of ${CALL_FIELDS.join(', ')}`
+  if (!CALL_ACTIONS.includes(action)) return `action: expected one of ${CALL_ACTIONS.join(', ')}`
+  if (!LEGS.includes(leg)) return `leg: expected one of ${LEGS.join(', ')}`
+  if (action === 'fail' ? leg !== 'call' : action === 'lose' && leg !== 'answer')
+    return 'only a call can fail, and only an answer can be lost'
+  if (!isCallName(name)) return 'name: expected one word'
+  if (nth !== undefined && probability !== undefined) return 'expected nth or probability, not both'
+  if (nth !== undefined && !(Number.isInteger(nth) && nth >= 1)) return 'calls are numbered from 1'
+  if (probability !== undefined && !isNumber(probability, 0, 1))
+    return 'expected a probability from 0% to 100%'
+  if (delay !== undefined) return conditionsProblem({ delay })
+  return action === 'delay' && probability !== 0
+    ? 'a duration is required, such as 50ms'
+    : undefined
+}
+
 /** Says that there is no such node, and which there are. */
 export function unknownNode(pid: Pid, pids: readonly Pid[]): string {
   if (!isPid(pid)) return `expected a pid, got ${describeValue(pid)}${textPidAdvice(pid)}`
@@ -109,6 +142,8 @@ function pidsOf(fault: Fault): readonly Pid[] {
       return [fault.from, fault.to]
     case 'envelope':
       return [fault.path?.from, fault.path?.to, fault.pid].filter((pid) => pid !== undefined)
+    case 'call':
+      return fault.pid === undefined ? [] : [fault.pid]
     case 'shape':
       return [fault.path.from, fault.path.to].filter((pid) => pid !== undefined)
     default:

@@ -2,15 +2,22 @@
 import { defined } from '../../../base/defined.ts'
 import { ANY_MESSAGE, isMessageName } from '../envelopes/message-name.ts'
 import type { EnvelopeFault } from './fault.ts'
-import { parseDelay, parsePath, renderDelay, renderPath, renderPercent } from './fault-parts.ts'
+import {
+  SELECTOR,
+  parseDelay,
+  parsePath,
+  renderDelay,
+  renderPath,
+  renderSelector,
+} from './fault-parts.ts'
 
-const SELECTOR = String.raw`(?:next|(?<nth>\d+)(?:st|nd|rd|th)|(?<percent>\d+(?:\.\d+)?)% of) (?<name>\S+)`
+const MESSAGE = String.raw`${SELECTOR} (?<name>\S+)`
 const PATH = String.raw`(?: (?<from>\d+|\*)>(?<to>\d+|\*))?`
 const OF_ENVELOPE = new RegExp(
-  String.raw`^(?<action>drop|duplicate|delay|reorder) ${SELECTOR}${PATH}(?: (?:by )?(?<delay>\S+))?$`,
+  String.raw`^(?<action>drop|duplicate|delay|reorder) ${MESSAGE}${PATH}(?: (?:by )?(?<delay>\S+))?$`,
 )
 const OF_PROCESS = new RegExp(
-  String.raw`^(?<action>crash|power-off|pause) (?<pid>\d+)(?: for (?<delay>\S+))? after ${SELECTOR}${PATH}$`,
+  String.raw`^(?<action>crash|power-off|pause) (?<pid>\d+)(?: for (?<delay>\S+))? after ${MESSAGE}${PATH}$`,
 )
 
 /** Parses a fault whose words are separated by one blank; undefined if it is not one on envelopes. */
@@ -35,17 +42,9 @@ export function parseEnvelopeFault(text: string): EnvelopeFault | undefined {
 
 /** Writes a fault so that `parseEnvelopeFault` reads it back. */
 export function renderEnvelopeFault(fault: EnvelopeFault): string {
-  const { action, name, path = {}, nth = 1, probability, delay, pid } = fault
-  const selector =
-    probability === undefined
-      ? `${nth === 1 ? 'next' : ordinal(nth)} ${name ?? 'envelope'}`
-      : `${renderPercent(probability)} of ${name ?? 'envelopes'}`
+  const { action, name, path = {}, probability, delay, pid } = fault
+  const selector = `${renderSelector(fault)} ${name ?? (probability === undefined ? 'envelope' : 'envelopes')}`
   const target = `${selector}${renderPath(path)}`
   if (pid === undefined) return `${action} ${target}${delay ? ` ${renderDelay(delay)}` : ''}`
   return `${action} ${pid}${delay ? ` for ${renderDelay(delay)}` : ''} after ${target}`
-}
-
-function ordinal(count: number): string {
-  const isTeen = Math.floor(count / 10) % 10 === 1
-  return `${count}${(isTeen ? undefined : ['th', 'st', 'nd', 'rd'][count % 10]) ?? 'th'}`
 }

@@ -1,9 +1,11 @@
 /** The text form of what several kinds of faults have: delays, paths and probabilities. */
 import { truncate } from '../../../base/describe-value.ts'
-import type { Delay, Path } from './fault.ts'
+import type { CallFault, Delay, Path } from './fault.ts'
 
 /** The pattern of a number, as one group. */
 export const NUMBER = String.raw`(\d+(?:\.\d+)?)`
+/** The pattern of what `renderSelector` writes. */
+export const SELECTOR = String.raw`(?:next|(?<nth>\d+)(?:st|nd|rd|th)|(?<percent>\d+(?:\.\d+)?)% of)`
 const QUOTED_LENGTH_MAX = 200
 const FIXED = new RegExp(`^${NUMBER}ms$`)
 const UNIFORM = new RegExp(String.raw`^${NUMBER}\.\.${NUMBER}ms$`)
@@ -53,4 +55,18 @@ export function renderPercent(probability: number): string {
 /** Quotes a fault or a part of a plan for an error, and cuts a long one. */
 export function quoted(text: string): string {
   return `"${truncate(text, QUOTED_LENGTH_MAX)}"`
+}
+
+/** Writes which envelopes or calls a fault hits: `next`, `2nd` or `30% of`. */
+export function renderSelector({
+  nth = 1,
+  probability,
+}: Pick<CallFault, 'nth' | 'probability'>): string {
+  if (probability !== undefined) return `${renderPercent(probability)} of`
+  return nth === 1 ? 'next' : ordinal(nth)
+}
+
+function ordinal(count: number): string {
+  const isTeen = Math.floor(count / 10) % 10 === 1
+  return `${count}${(isTeen ? undefined : ['th', 'st', 'nd', 'rd'][count % 10]) ?? 'th'}`
 }

@@ -4,6 +4,7 @@ import type { Conditions, Fault, Path } from './fault.ts'
 import { A_FAULT, isDiskAction } from './a-fault.ts'
 import { A_STRING, checkArgument } from '../../../model/check-arguments.ts'
 import { ClusterError } from '../../../model/cluster-error.ts'
+import { parseCallFault, renderCallFault } from './call-syntax.ts'
 import { parseEnvelopeFault, renderEnvelopeFault } from './envelope-syntax.ts'
 import {
   NUMBER,
@@ -30,7 +31,10 @@ where [path] is 1>2, 1-2, 1>*, *>2, or left out for all paths.
 To target a protocol's envelopes by name (here, "accept" and "promise"):
   drop next accept 1>2        drop 2nd accept *>2           drop 30% of envelopes
   delay next accept 1>2 50ms  duplicate next envelope 1>2   reorder 10% of accept
-  crash 2 for 5ms after next promise 2>1    (power-off or pause can replace crash)`
+  crash 2 for 5ms after next promise 2>1    (power-off or pause can replace crash)
+To target the calls of a fake (here, the method "insert" of "db"):
+  fail next call db.insert from 2    lose 30% of answers db    delay next answer db.insert 50ms
+  crash for 5ms before next answer db.insert to 2`
 
 const PERCENT = new RegExp(`^${NUMBER}%$`)
 const PAIR = /^(\d+)([->])(\d+)$/
@@ -49,8 +53,8 @@ const OFFSET = /^([+-]\d+(?:\.\d+)?)ms$/
 export function parseFault(text: string): readonly Fault[] {
   checkArgument('parseFault', 'text', text, A_STRING)
   const words = text.trim().split(/\s+/)
-  const ofEnvelopes = parseEnvelopeFault(words.join(' '))
-  if (ofEnvelopes !== undefined) return [ofEnvelopes]
+  const aimed = parseEnvelopeFault(words.join(' ')) ?? parseCallFault(words.join(' '))
+  if (aimed !== undefined) return [aimed]
   const faults = parseWords(words[0] ?? '', words.slice(1))
   if (faults !== undefined) return faults
   throw new ClusterError('FAULT_INVALID', `${quoted(text)} is not a fault; write one of:${WORDS}`)
@@ -201,6 +205,8 @@ export function renderFault(fault: Fault | FormerFault<Conditions>): string {
     }
     case 'envelope':
       return renderEnvelopeFault(fault)
+    case 'call':
+      return renderCallFault(fault)
     case 'shape':
       return renderShape(fault.path, fault.conditions)
   }

@@ -64,14 +64,43 @@ export interface EnvelopeFault {
   readonly pid?: Pid | undefined
 }
 
+/**
+ * A fault on what passes between a process and a `fake`. Examples: `fail next call db.insert from 2`,
+ * `lose 30% of answers bank`, `crash for 5ms before next answer db.insert`.
+ */
+export interface CallFault {
+  readonly type: 'call'
+  /**
+   * What the fault does.
+   *
+   * - `fail` rejects a call without its effect, and `lose` rejects it after its effect.
+   * - `delay` holds a call, an answer or a callback for `delay`.
+   * - `crash` and `pause` stop the process before it arrives. The process restarts or resumes after
+   *   `delay`, if that is given.
+   */
+  readonly action: 'fail' | 'lose' | 'delay' | 'crash' | 'pause'
+  /** A `call` is on its way to its effect, and an `answer` on its way back. */
+  readonly leg: 'call' | 'answer' | 'callback'
+  /** A method such as `db.insert`, or a fake such as `db` for all its methods. */
+  readonly name: string
+  /** The process. Default: any. */
+  readonly pid?: Pid | undefined
+  /** Hits the nth match from now on. Default: 1, unless `probability` is given. */
+  readonly nth?: number | undefined
+  /** Hits each match with this probability, until `heal`. */
+  readonly probability?: number | undefined
+  readonly delay?: Delay | undefined
+}
+
 /** A failure of the network, a process or a disk, or the recovery from one. */
 export type Fault =
   | EnvelopeFault
+  | CallFault
   /** Nodes can only reach nodes in the same group. A node that is in no group is isolated. */
   | { readonly type: 'partition'; readonly groups: readonly (readonly Pid[])[] }
   /**
    * Ends the partition and all cuts, and restores the initial conditions. Slow, stalled, small and
-   * full disks return to normal. Envelope faults that have a probability also end.
+   * full disks return to normal. Faults on envelopes and fakes that have a probability also end.
    */
   | { readonly type: 'heal' }
   /**

@@ -4,6 +4,7 @@ import { Replacements } from './replacements.ts'
 import { detectNondeterminism } from './nondeterminism.ts'
 import { refuseCalls } from './refused-calls.ts'
 import { syncBuiltinESMExports } from 'node:module'
+import { forwardTo } from './saved-references.ts'
 import { virtualDate } from './virtual-date.ts'
 import { virtualDateTimeFormat } from './virtual-intl.ts'
 
@@ -11,6 +12,8 @@ import { virtualDateTimeFormat } from './virtual-intl.ts'
 export interface VirtualTime extends RxTime {
   /** Uniform in [0, 1). */
   random(): number
+  /** For saved references to `Math.random`, which thus do not shift the numbers of `random`. */
+  readonly savedRandom?: () => number
   /**
    * Called when code uses a Promise, a real timer, I/O or another source of time or randomness. It
    * must not throw: it runs inside an `async_hooks` callback.
@@ -25,7 +28,7 @@ export interface VirtualTime extends RxTime {
  * `Intl.DateTimeFormat`, `performance.now()`, `performance.timeOrigin` and `Math.random()`.
  * `onNondeterminism` reports Promises, timers of Node.js, `setImmediate`, `queueMicrotask`,
  * `process.nextTick`, I/O, and the calls that `refuseCalls` lists. References that were taken
- * before (`const { random } = Math`) stay real.
+ * before `rx-cluster/testing` was imported (`const { random } = Math`) stay real.
  */
 export function inVirtualTime<T>(time: VirtualTime, body: () => T): T {
   const replacements = new Replacements()
@@ -47,7 +50,10 @@ export function useVirtualTime(time: VirtualTime, replacements: Replacements): v
   const originMs = time.wallMs() - time.nowMs()
   // For a reference to `Date` that was taken before.
   replacements.replace(Date, 'now', () => () => Math.floor(wallMs()))
+  forwardTo(replacements, 'now', () => Math.floor(wallMs()))
+  forwardTo(replacements, 'random', time.savedRandom ?? (() => time.random()))
   replacements.replace(globalThis, 'Date', (real) => virtualDate(real as DateConstructor, wallMs))
+  replacements.replace(Date.prototype, 'constructor', () => Date)
   replacements.replace(performance, 'now', () => () => time.nowMs())
   replacements.replace(performance, 'timeOrigin', () => originMs)
   replacements.replace(Math, 'random', () => () => time.random())

@@ -18,6 +18,8 @@ export interface TimedProcess {
   run(work: Work): void
   at(atMs: number, work: Work): Timer
   microtask(work: Work): void
+  /** Returns whether it is a process of the simulation with this queue. */
+  isOf(microtasks: MicrotaskQueue): boolean
 }
 
 /** The microtask queue of Node.js, in an async simulation. */

@@ -2,6 +2,7 @@
 import { createHook } from 'node:async_hooks'
 import { ClusterError } from '../../../model/cluster-error.ts'
 import { isHarmless, isNode, isOwn, stackLines, userLine } from './call-site.ts'
+import { isForwarding } from './saved-references.ts'
 
 interface NondeterminismSource {
   readonly what: (name: string) => string
@@ -104,7 +105,7 @@ interface CallSite {
 
 /** Returns the call in user code; undefined if Node.js or this library created the resource. */
 function findCallSite({ entryPoint, isDirect }: NondeterminismSource): CallSite | undefined {
-  const all = stackLines()
+  const all = stackLines().filter((line) => !isForwarding(line))
   // Only the hook's own frames: `AsyncLocalStorage.run` may stand further down, around the caller.
   const isHook = (line = ''): boolean => line.includes('async_hooks')
   const lines = all.slice(all.findIndex((line, at) => isHook(line) && !isHook(all[at + 1])) + 1)

@@ -10,6 +10,7 @@ import {
   userLine,
 } from './call-site.ts'
 import { nondeterminismError } from './nondeterminism.ts'
+import { isForwarding } from './saved-references.ts'
 import type { Replacements } from './replacements.ts'
 
 /** Functions of one object, and what to use instead. */
@@ -73,6 +74,7 @@ function findRefusedCalls(): readonly RefusedCalls[] {
     instead: string,
   ): RefusedCalls => ({ name, object, keys, instead })
   return [
+    ofObject('Atomics', Atomics, ['waitAsync'], TIMER),
     ofObject('crypto', process.getBuiltinModule('node:crypto'), words(CRYPTO), RANDOM),
     ofObject('crypto', process.getBuiltinModule('node:crypto'), words(KEY_DERIVATION), SYNC),
     ofObject(
@@ -125,7 +127,7 @@ export function refuseCalls(
     if (checking) return
     checking = true
     try {
-      const lines = stackLines(trap)
+      const lines = stackLines(trap).filter((line) => !isForwarding(line))
       const caller = lines.find((line) => !isBuiltin(line) && !FORWARDING.test(line))
       if (caller === undefined || isNode(caller) || isOwn(caller) || isHarmless(lines)) return
       const error = nondeterminismError(`${name} was called`, userLine(lines) ?? '', instead)

@@ -10,6 +10,7 @@ import { seededRandom } from '../../../base/seeded-random.ts'
 
 /** Virtual time starts at the beginning of 2020. */
 const EPOCH_MS = Date.UTC(2020, 0, 1)
+const SAVED_SEED_OFFSET = 2 ** 44
 
 /** The parts that the time of a world consists of. */
 export interface TimeSource {
@@ -32,6 +33,7 @@ export function worldTime(
     nowMs: () => microtasks.process?.nowMs ?? clock.nowMs,
     wallMs: () => epochMs + (microtasks.process?.wallMs ?? clock.nowMs),
     random: () => (microtasks.process?.random ?? random)(),
+    savedRandom: seededRandom(seed + SAVED_SEED_OFFSET),
     after(delayMs, work, isWanted) {
       const process = microtasks.process
       if (process === undefined)

@@ -1,0 +1,26 @@
+/**
+ * Keeps shrinking from making a failure of its own. A check of the final state fails for a correct
+ * service too, if the service has no time to finish or never gets its commands.
+ */
+import type { Plan } from './plan.ts'
+import type { PlanOutcome } from './run-plan.ts'
+
+/** Returns whether a smaller run treats the service as fairly as the one that the search found. */
+export function isFair(smaller: PlanOutcome, original: PlanOutcome): boolean {
+  if (smaller.lostCommands > 0 && original.lostCommands === 0) return false
+  if (smaller.plan.healedMs === undefined && original.plan.healedMs !== undefined) return false
+  // A fraction of a millisecond is lost where times are rounded.
+  return calmMsOf(smaller.plan) >= calmMsOf(original.plan) - 1
+}
+
+/** Returns the plan without the commands that come later before its end than any of `original`. */
+export function withoutLateCommands(plan: Plan, original: Plan): Plan {
+  const lastMs = plan.untilMs - calmMsOf(original)
+  return { ...plan, commands: plan.commands.filter(({ atMs }) => atMs <= lastMs) }
+}
+
+/** Returns for how long the end of a plan has neither faults nor commands. */
+function calmMsOf({ untilMs, healedMs = untilMs, commands }: Plan): number {
+  const times = commands.map(({ atMs }) => atMs).filter((atMs) => atMs <= untilMs)
+  return untilMs - times.reduce((last, atMs) => Math.max(last, atMs), healedMs)
+}

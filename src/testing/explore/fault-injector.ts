@@ -1,0 +1,113 @@
+/** Applies the faults of a plan, heals them, and restarts processes as a supervisor would. */
+import type { Pid } from '../../model/pid.ts'
+import type { Fault } from '../simulation/faults/fault.ts'
+import type { Search, SimWorld } from '../simulation/sim-world.ts'
+import type { CommandBus } from './command-bus.ts'
+import { DamagedDisks } from './damaged-disks.ts'
+
+/** How long a process that has exited stays down, in milliseconds. */
+const SUPERVISOR_MS = 100
+
+/** Skips faults that make no sense in the current state: any subset of a plan must run. */
+export class FaultInjector implements Search {
+  readonly #world: SimWorld
+  readonly #commandBus: CommandBus
+  readonly #skewed = new Set<Pid>()
+  readonly #damagedDisks: DamagedDisks
+  /** Processes that may have given up, because a sync has failed. */
+  readonly #failedDisks = new Set<Pid>()
+  /** Processes that were restarted after their exit. */
+  readonly #restarted = new Set<Pid>()
+  #isFaulty = false
+  #isHealed = false
+
+  constructor(world: SimWorld, commandBus: CommandBus) {
+    this.#world = world
+    this.#commandBus = commandBus
+    this.#damagedDisks = new DamagedDisks(world.pids.length)
+  }
+
+  inject(fault: Fault): void {
+    const world = this.#world
+    const commandBus = this.#commandBus
+    switch (fault.type) {
+      case 'crash':
+      case 'power-off':
+        if (fault.type === 'crash' && !world.alive(fault.pid)) return
+        world.inject(fault)
+        this.#failedDisks.delete(fault.pid)
+        // Drops the commands that were queued during the pause.
+        if (commandBus.isPaused(fault.pid)) commandBus.resume(world, fault.pid)
+        return
+      case 'restart':
+        if (!world.alive(fault.pid)) world.inject(fault)
+        return
+      case 'pause':
+        if (!world.alive(fault.pid) || commandBus.isPaused(fault.pid)) return
+        world.inject(fault)
+        commandBus.pause(fault.pid)
+        return
+      case 'resume':
+        if (!commandBus.isPaused(fault.pid)) return
+        world.inject(fault)
+        commandBus.resume(world, fault.pid)
+        return
+      case 'skew':
+        if (!world.alive(fault.pid)) return
+        if (fault.rate === 1) this.#skewed.delete(fault.pid)
+        else this.#skewed.add(fault.pid)
+        world.inject(fault)
+        return
+      case 'heal':
+        if (this.#isFaulty) world.inject(fault)
+        this.#isFaulty = false
+        return
+      case 'disk':
+        if (!this.#damagedDisks.allows(fault, world.alive(fault.pid))) return
+        if (fault.action === 'fail') this.#failedDisks.add(fault.pid)
+        this.#isFaulty ||= ['slow', 'stall', 'full'].includes(fault.action)
+        world.inject(fault)
+        return
+      case 'call':
+      case 'envelope':
+        this.#isFaulty ||= fault.probability !== undefined
+        world.inject(fault)
+        return
+      default:
+        this.#isFaulty ||= fault.type !== 'reset'
+        world.inject(fault)
+    }
+  }
+
+  /**
+   * Heals the network and the disks, resumes and restarts all processes, and resets their clocks. A
+   * process whose disk has failed is restarted, too. Delayed envelopes arrive.
+   */
+  healAll(): void {
+    this.#isHealed = true
+    this.inject({ type: 'heal' })
+    for (const pid of this.#world.pids) {
+      this.inject({ type: 'resume', pid })
+      if (this.#failedDisks.has(pid)) this.inject({ type: 'crash', pid })
+      this.inject({ type: 'restart', pid })
+      if (this.#skewed.has(pid)) this.inject({ type: 'skew', pid, rate: 1, offsetMs: 0 })
+    }
+    this.#world.envelopes.stop()
+    this.#world.calls.stop()
+  }
+
+  onExit(pid: Pid, cause: 'exit' | 'fault'): void {
+    // Until then, the plan decides when a process that has exited comes back.
+    if (cause === 'exit' && !this.#isHealed) return
+    const world = this.#world
+    world.at(world.nowMs + SUPERVISOR_MS, () => {
+      if (world.alive(pid)) return
+      world.inject({ type: 'restart', pid })
+      this.#restarted.add(pid)
+    })
+  }
+
+  hasRestarted(pid: Pid): boolean {
+    return this.#restarted.delete(pid) && this.#world.alive(pid)
+  }
+}

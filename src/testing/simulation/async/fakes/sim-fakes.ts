@@ -1,0 +1,316 @@
+/** Carries calls, answers and callbacks between the processes and the fakes of one run. */
+import { crc32 } from 'node:zlib'
+import { isError, isPromise } from '../../../../base/built-ins.ts'
+import { type Random, seededRandom } from '../../../../base/seeded-random.ts'
+import { toText } from '../../../../base/thrown-text.ts'
+import type { SimProcess } from '../../cluster/sim-process.ts'
+import type { CallFault } from '../../faults/fault.ts'
+import type { SimWorld } from '../../sim-world.ts'
+import type { NativeTasks } from '../native-tasks.ts'
+import { type AnyFunction, copyValue } from './copy-value.ts'
+
+/** Has the fakes of the simulation that runs now. */
+export const running: { fakes: SimFakes | undefined } = { fakes: undefined }
+
+/** The objects that `fake` has returned. */
+export const WRAPPERS = new WeakSet<object>()
+
+/** The options of one fake. */
+export interface FakeSettings {
+  readonly name: string
+  readonly latencyMs: number
+  readonly faults: readonly CallFault['action'][] | undefined
+  readonly error: (() => Error) | undefined
+}
+
+/** One call of a process. */
+interface Call {
+  readonly process: SimProcess
+  readonly settings: FakeSettings
+  readonly name: string
+  /** As the trace shows them. */
+  readonly args: readonly unknown[]
+}
+
+/** A callback on its way, which has `run` once it has arrived. */
+interface Delivery {
+  run?: () => void
+}
+
+/** What the fakes know of a process. */
+interface Client {
+  /** The function that stands for each of its callbacks, so that `off` finds what `on` got. */
+  readonly callbacks: WeakMap<AnyFunction, AnyFunction>
+  /** By the name of the fake, whose callbacks arrive in order. */
+  readonly deliveries: Map<string, Delivery[]>
+  /** Rejects the promises of its callbacks that have not finished. */
+  readonly unfinished: Set<(error: Error) => void>
+  /** By method, so that one call more or less does not change the waits of the others. */
+  readonly randoms: Map<string, Random>
+}
+
+/** The fakes of one run. Their own code belongs to no process, and no fault stops it. */
+export class SimFakes {
+  /** The process of each function that stands for a callback. */
+  readonly callbackOwners = new WeakMap<object, SimProcess>()
+  readonly #world: SimWorld
+  readonly #tasks: NativeTasks
+  readonly #instances = new Map<string, unknown>()
+  readonly #clients = new WeakMap<SimProcess, Client>()
+  readonly #wrappers = new WeakMap<object, object>()
+  /** The originals of objects with methods that a process has got, such as a message with `ack`. */
+  readonly #handles = new WeakMap<object, object>()
+  readonly #injected = new WeakSet<object>()
+  readonly #hangUps = new WeakSet<object>()
+  /** The callbacks of the call whose method is running. */
+  #atHand: ReadonlySet<AnyFunction> | undefined
+
+  constructor(world: SimWorld, tasks: NativeTasks) {
+    this.#world = world
+    this.#tasks = tasks
+  }
+
+  instanceOf(name: string, create: () => unknown): unknown {
+    if (!this.#instances.has(name)) this.#instances.set(name, this.#tasks.as('fake', create))
+    return this.#instances.get(name)
+  }
+
+  /** A method that returns its own object then gives the process the wrapper. */
+  noteWrapper(target: object, wrapper: object): void {
+    this.#wrappers.set(target, wrapper)
+  }
+
+  /** Returns whether a fault has caused an error, or one of its first causes. */
+  isInjected(error: unknown, depth = 8): boolean {
+    if (depth === 0 || !isError(error)) return false
+    return this.#injected.has(error) || this.isInjected(error.cause, depth - 1)
+  }
+
+  /** Returns whether an error only tells a fake that a process has ended. */
+  isHangUp(error: unknown): boolean {
+    return this.#hangUps.has(error as object)
+  }
+
+  /** Runs a method without a wait, a fault or an event. */
+  callNow(settings: FakeSettings, name: string, effect: AnyFunction, args: unknown[]): unknown {
+    const process = this.#world.microtasks.process as SimProcess | undefined
+    if (process === undefined) return effect(...args)
+    const sent = this.#toFake({ process, settings, name, args: [] }, args)
+    return this.#tasks.as('fake', () => effect(...sent))
+  }
+
+  call(
+    settings: FakeSettings,
+    name: string,
+    effect: AnyFunction,
+    args: unknown[],
+  ): Promise<unknown> {
+    const process = this.#world.microtasks.process as SimProcess | undefined
+    if (process === undefined) return new Promise((resolve) => resolve(effect(...args)))
+    const call: Call = { process, settings, name, args: shown(args) }
+    const site = {}
+    Error.captureStackTrace(site)
+    return new Promise((resolve, reject) => {
+      if (!process.alive) return
+      const callbacks = new Set<AnyFunction>()
+      const sent = this.#toFake(call, args, callbacks)
+      const fail = (): void => reject(this.#errorFor(call, site))
+      const answer = (
+        outcome: { result: unknown } | { error: string },
+        settle: () => void,
+      ): void => {
+        const { pid } = process
+        this.#world.emit({
+          atMs: this.#world.nowMs,
+          pid,
+          type: 'call',
+          name,
+          args: call.args,
+          ...outcome,
+        })
+        if (process.alive)
+          this.#pass(call, 'answer', (isLost) => process.run(isLost ? fail : settle))
+      }
+      const onResult = (value: unknown): void => {
+        const received = this.#toProcess(call, value)
+        answer({ result: shown(value) }, () => resolve(received))
+      }
+      const onError = (error: unknown): void =>
+        answer({ error: toText(error) }, () => reject(error))
+      const takeEffect = (): void =>
+        this.#tasks.as('fake', () => this.#run(() => effect(...sent), callbacks, onResult, onError))
+      this.#pass(call, 'call', (hasFailed) => {
+        if (hasFailed) process.run(fail)
+        // The method may run a callback at once, which a paused process cannot do.
+        else if (callbacks.size > 0) process.run(takeEffect)
+        else if (process.alive) takeEffect()
+      })
+    })
+  }
+
+  #run(
+    method: () => unknown,
+    callbacks: ReadonlySet<AnyFunction>,
+    onResult: (value: unknown) => void,
+    onError: (error: unknown) => void,
+  ): void {
+    let result: unknown
+    this.#atHand = callbacks
+    try {
+      result = method()
+    } catch (error) {
+      return onError(error)
+    } finally {
+      this.#atHand = undefined
+    }
+    const isThenable = typeof (result as PromiseLike<unknown> | undefined)?.then === 'function'
+    if (isThenable) Promise.resolve(result).then(onResult, onError)
+    else onResult(result)
+  }
+
+  #pass(call: Call, leg: CallFault['leg'], arrive: (isBroken: boolean) => void): void {
+    const { process, settings, name, args } = call
+    const { pid, restarts } = process
+    const { randoms } = this.#clientOf(process)
+    const key = `${leg} ${name}`
+    if (!randoms.has(key))
+      randoms.set(key, seededRandom(crc32(`${this.#world.seed} ${pid} ${restarts} ${key}`)))
+    // Mostly short, and in whole milliseconds, as diagrams show them.
+    const waitMs = Math.ceil((randoms.get(key) as Random)() ** 2 * settings.latencyMs)
+    this.#world.calls.pass({ leg, name, pid, args, allowed: settings.faults }, waitMs, arrive)
+  }
+
+  #errorFor({ settings, name }: Call, site: { readonly stack?: string }): Error {
+    const message = `${name}: the connection was reset (a simulated fault)`
+    const error = settings.error?.() ?? Object.assign(new Error(message), { code: 'ECONNRESET' })
+    if (!isError(error)) return error
+    // The line of the call says which `await` lacks its `catch`.
+    Reflect.set(error, 'stack', `${toText(error)}${site.stack?.replace(/^.*/, '')}`)
+    this.#injected.add(error)
+    return error
+  }
+
+  #toFake<T>(call: Call, value: T, found?: Set<AnyFunction>): T {
+    const { callbacks } = this.#clientOf(call.process)
+    return copyValue(value, {
+      object: (one) => (WRAPPERS.has(one) ? one : this.#handles.get(one)),
+      function: (callback, holder) => {
+        const standIn =
+          callbacks.get(callback) ?? ((...args) => this.#callBack(call, callback, holder, args))
+        callbacks.set(callback, standIn)
+        this.callbackOwners.set(standIn, call.process)
+        found?.add(callback)
+        return standIn
+      },
+    })
+  }
+
+  /** The functions that a fake hands out, such as `commit` or `ack`, are methods of it too. */
+  #toProcess<T>({ settings }: Call, value: T): T {
+    const copied = copyValue(value, {
+      object: (one) => (WRAPPERS.has(one) ? one : this.#wrappers.get(one)),
+      function: (method, holder, key = /^\w+$/.exec(method.name)?.[0] ?? 'function') => {
+        const effect: AnyFunction = (...args) => Reflect.apply(method, holder, args)
+        return (...args: unknown[]) => this.call(settings, `${settings.name}.${key}`, effect, args)
+      },
+    })
+    // A handle may come back as an argument, and be compared by identity.
+    const [originals, copies] = [[value].flat(), [copied].flat()] as [unknown[], unknown[]]
+    for (const [index, original] of originals.entries()) {
+      const isHandle = Object.values(original ?? {}).some((one) => typeof one === 'function')
+      if (isHandle && typeof original === 'object')
+        this.#handles.set(copies[index] as object, original as object)
+    }
+    return copied
+  }
+
+  /** Returns the callback's result, or a promise that rejects if the process ends before it has one. */
+  #callBack(call: Call, callback: AnyFunction, holder: unknown, args: unknown[]): unknown {
+    if (running.fakes !== this) return undefined
+    const { process, settings, name } = call
+    const received = this.#toProcess(call, args)
+    const run = (): unknown => Reflect.apply(callback, holder, received)
+    // A predicate, or the body of a transaction.
+    if (this.#atHand?.has(callback) === true) {
+      const result = process.runAs(run)
+      if (!isPromise(result)) return this.#toFake(call, result)
+      return this.#finished(call, (resolve) => resolve(result))
+    }
+    const event = { pid: process.pid, type: 'callback', name, args: shown(args) } as const
+    return this.#finished(call, (resolve) => {
+      const { deliveries } = this.#clientOf(process)
+      const queue = deliveries.get(settings.name) ?? []
+      const delivery: Delivery = {}
+      deliveries.set(settings.name, queue)
+      queue.push(delivery)
+      const deliver = (): void => {
+        this.#world.emit({ atMs: this.#world.nowMs, ...event })
+        resolve(new Promise((done) => done(run())))
+      }
+      this.#pass(call, 'callback', () => {
+        delivery.run = deliver
+        process.run(() => {
+          while (process.alive && queue[0]?.run !== undefined) queue.shift()?.run?.()
+        })
+      })
+    })
+  }
+
+  /** The promise belongs to the process: if the fake ignores it, an error is that process's. */
+  #finished(call: Call, start: (resolve: (result: unknown) => void) => void): Promise<unknown> {
+    const { process } = call
+    const { unfinished } = this.#clientOf(process)
+    return process.runAs(
+      () =>
+        new Promise((resolve, reject) => {
+          unfinished.add(reject)
+          if (!process.alive) return this.#hangUp(process)
+          start((result) => {
+            void Promise.resolve(result)
+              .then(
+                (value) => process.alive && resolve(this.#toFake(call, value)),
+                (error) => process.alive && reject(error),
+              )
+              .then(() => process.alive && unfinished.delete(reject))
+          })
+        }),
+    )
+  }
+
+  /** Tells the fakes that a process has ended, as a closed connection would. */
+  #hangUp(process: SimProcess): void {
+    const { clock } = this.#world
+    const { unfinished } = this.#clientOf(process)
+    // Not at once: a queue that delivers again at each failure must let time pass.
+    clock.at(clock.nowMs + 1, () => {
+      const error = Object.assign(new Error(`process ${process.pid} has ended`), {
+        code: 'ECONNRESET',
+      })
+      this.#hangUps.add(error)
+      for (const reject of unfinished) reject(error)
+      unfinished.clear()
+    })
+  }
+
+  #clientOf(process: SimProcess): Client {
+    let client = this.#clients.get(process)
+    if (client !== undefined) return client
+    client = {
+      callbacks: new WeakMap(),
+      deliveries: new Map(),
+      unfinished: new Set(),
+      randoms: new Map(),
+    }
+    this.#clients.set(process, client)
+    process.onEnd(() => this.#hangUp(process))
+    return client
+  }
+}
+
+/** Returns a value as it is now, for the trace. */
+function shown<T>(value: T): T {
+  return copyValue(value, {
+    function: () => '[function]',
+    object: (one) => (WRAPPERS.has(one) ? '[fake]' : undefined),
+  })
+}

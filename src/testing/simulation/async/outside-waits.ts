@@ -1,0 +1,68 @@
+/** Finds processes that wait for a promise that nothing in their run will settle. */
+import { promiseHooks } from 'node:v8'
+import type { SimProcess } from '../cluster/sim-process.ts'
+import { isOwn, userLine } from '../time/call-site.ts'
+import { nondeterminismError } from '../time/nondeterminism.ts'
+import type { Replacements } from '../time/replacements.ts'
+import type { NativeTasks } from './native-tasks.ts'
+
+interface Wait {
+  readonly process: SimProcess
+  readonly isOfEarlierRun: boolean
+  readonly site: { readonly stack?: string }
+}
+
+/** The waits of processes for promises that were created before the run. */
+export class OutsideWaits {
+  /** By the promise of the continuation. */
+  readonly #waits = new Map<object, Wait>()
+
+  /** Follows the waits until `replacements` are restored. */
+  start(replacements: Replacements, tasks: NativeTasks): void {
+    const stop = promiseHooks.createHook({
+      init: (promise, parent: Promise<unknown> | undefined) => {
+        if (parent === undefined) return
+        const { owner } = tasks
+        const origin = typeof owner === 'string' ? 'this run' : tasks.originOf(parent)
+        if (origin === 'this run') return
+        const site = {}
+        Error.captureStackTrace(site)
+        const isOfEarlierRun = origin === 'an earlier run'
+        this.#waits.set(promise, { process: owner as SimProcess, isOfEarlierRun, site })
+      },
+      before: (promise) => void (this.#waits.size > 0 && this.#waits.delete(promise)),
+    })
+    replacements.onRestore(() => stop())
+  }
+
+  /** Whether a continuation could still run after the run. */
+  get hasAny(): boolean {
+    return this.#waits.size > 0
+  }
+
+  /**
+   * Call it at the end of the run. A handler may wait for a promise of the test that never settles on
+   * purpose, so such a wait counts only while the process is still starting.
+   *
+   * @throws ClusterError `NONDETERMINISTIC`
+   */
+  check(): void {
+    for (const { process, isOfEarlierRun, site } of this.#waits.values()) {
+      if (!isOfEarlierRun && !(process.alive && process.isStarting)) continue
+      const lines = (site.stack ?? '').split('\n').slice(1)
+      const where = userLine(lines.filter((line) => !isOwn(line))) ?? 'in its protocol'
+      const what = `process ${process.pid} is stalled: it waits for a promise`
+      if (isOfEarlierRun)
+        throw nondeterminismError(
+          `${what} that an earlier run left pending, such as a lock,`,
+          where,
+          'create databases and locks anew in each run, for example with fake(name, create)',
+        )
+      throw nondeterminismError(
+        `${what} from before the run`,
+        where,
+        'await that promise before the run, or create it in the protocol',
+      )
+    }
+  }
+}

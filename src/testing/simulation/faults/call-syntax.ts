@@ -1,0 +1,41 @@
+/** The text form of faults on fakes: `fail next call db.insert from 2`. */
+import { defined } from '../../../base/defined.ts'
+import type { CallFault } from './fault.ts'
+import { SELECTOR, parseDelay, renderDelay, renderSelector } from './fault-parts.ts'
+
+const TARGET = String.raw`${SELECTOR} (?<leg>call|answer|callback)s? (?<name>\S+)(?: (?:from|to) (?<pid>\d+))?`
+const OF_CALL = new RegExp(
+  String.raw`^(?<action>fail|lose|delay) ${TARGET}(?: (?:by )?(?<delay>\S+))?$`,
+)
+const OF_PROCESS = new RegExp(
+  String.raw`^(?<action>crash|pause)(?: for (?<delay>\S+))? before ${TARGET}$`,
+)
+
+/** Parses a fault whose words are separated by one blank; undefined if it is not one on a fake. */
+export function parseCallFault(text: string): CallFault | undefined {
+  const groups = (OF_CALL.exec(text) ?? OF_PROCESS.exec(text))?.groups
+  if (groups === undefined) return undefined
+  const { action, leg, name, pid, nth, percent } = groups
+  const delay = groups['delay'] === undefined ? undefined : parseDelay(groups['delay'])
+  if (groups['delay'] !== undefined && delay === undefined) return undefined
+  return defined({
+    type: 'call',
+    action,
+    leg,
+    name,
+    pid: pid && Number(pid),
+    nth: nth && Number(nth),
+    probability: percent && Number(percent) / 100,
+    delay,
+  }) as CallFault
+}
+
+/** Writes a fault so that `parseCallFault` reads it back. */
+export function renderCallFault(fault: CallFault): string {
+  const { action, leg, name, pid, probability, delay } = fault
+  const process = pid === undefined ? '' : ` ${leg === 'call' ? 'from' : 'to'} ${pid}`
+  const target = `${renderSelector(fault)} ${leg}${probability === undefined ? '' : 's'} ${name}${process}`
+  if (action === 'crash' || action === 'pause')
+    return `${action}${delay ? ` for ${renderDelay(delay)}` : ''} before ${target}`
+  return `${action} ${target}${delay ? ` ${renderDelay(delay)}` : ''}`
+}
