@@ -1,6 +1,5 @@
 /** One subscription of `handle`: takes requests from the inbox and from `oneOf`, and drains both. */
 import { AsyncSubject, type Observable, type Subscriber, take } from 'rxjs'
-import { isError } from '../base/built-ins.ts'
 import { isLibraryCall } from '../flow/call-meters.ts'
 import { channelOf, findFlow } from '../flow/flow.ts'
 import type { Service } from '../flow/streams/providers.ts'
@@ -125,7 +124,7 @@ export class HandlerRun {
     if (offer) flow.warnOfChannel('handle() with { offer: true }', mailbox)
     const run: Service['run'] = (raw, stream) => {
       const request = this.#decode(raw, raw.msg)
-      if (isError(request)) throw refusal(request)
+      if (isRefused(request)) throw refusal(request)
       this.#answer(request, new StreamSink(stream), stream.context)
       return undefined
     }
@@ -157,7 +156,7 @@ export class HandlerRun {
     // A reply is no request, whatever it contains.
     if (envelope.re !== undefined || !isRequestMessage(envelope.msg, name)) return
     const request = this.#admit(envelope, envelope.msg.value)
-    if (isError(request)) mailbox.outbox.next(errorReply(envelope, request))
+    if (isRefused(request)) mailbox.outbox.next(errorReply(envelope, request))
     else this.#run(request)
   }
 
@@ -176,10 +175,10 @@ export class HandlerRun {
     try {
       request = this.#decode(envelope, value)
       const { meter } = this.#replier
-      if (isError(request)) meter?.fail(meter.start(), request)
+      if (isRefused(request)) meter?.fail(meter.start(), request)
       return request
     } finally {
-      if (request === undefined || isError(request)) freeSlot(slots)
+      if (request === undefined || isRefused(request)) freeSlot(slots)
     }
   }
 
@@ -229,4 +228,8 @@ export class HandlerRun {
     }
     this.#calls.clear()
   }
+}
+
+function isRefused(request: Envelope | Error): request is Error {
+  return !('msg' in request)
 }

@@ -1,5 +1,5 @@
 /** Handlers that do not settle after their callers have left. */
-import { Subject, take } from 'rxjs'
+import { type Observable, Subject, take } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import * as rx from '../../src/index.ts'
 import { Numbers, Work, cluster } from './cluster.ts'
@@ -7,7 +7,7 @@ import { warningsOf } from './warnings-of.ts'
 
 describe.each(['stream', 'request'] as const)('a %s whose handler never settles', (kind) => {
   const name = kind === 'stream' ? 'stream "numbers"' : 'request "work"'
-  const call = (node: rx.ClusterNode, target: rx.OneOf | number = rx.oneOf({ key: 'a' })) =>
+  const call = (node: rx.ClusterNode, target: rx.OneOf | number = rx.oneOf({ key: 'a' })): Observable<unknown> =>
     kind === 'stream'
       ? rx.observe(node, target, Numbers, 0, { timeoutMs: 500 }).pipe(take(1))
       : rx.request(node, target, Work, 0, { timeoutMs: 500 })
@@ -19,7 +19,7 @@ describe.each(['stream', 'request'] as const)('a %s whose handler never settles'
     // oxlint-disable-next-line unicorn/no-thenable
     const pending = { then: (resolve: () => void) => void (stuck.settle = resolve) }
     const handler = () => (stuck.settle ? [7] : (pending as unknown as PromiseLike<number>))
-    const provide = (node: rx.ClusterNode) =>
+    const provide = (node: rx.ClusterNode): Observable<unknown> =>
       kind === 'stream'
         ? rx.serve(node, Numbers, handler, options)
         : rx.handle(node, Work, handler, { ...options, offer: true })

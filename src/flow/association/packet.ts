@@ -18,8 +18,8 @@ import {
 /** The types of messages, each with the fields that follow it. */
 export const MESSAGE = {
   /**
-   * id, limit, byteLimit, service, graceMs, headers, within a node: channel, and if it may be shed:
-   * the milliseconds that are left, 1 for a retry; the request
+   * id, limit, byteLimit, service, graceMs, headers, and either the channel (for the own pid) or
+   * the milliseconds that are left (if it may be shed), and true for a retry; the request
    */
   open: 0,
   /** id, limit, byteLimit: totals since the stream began */

@@ -77,7 +77,7 @@ export class CallResults {
       isTimed: false,
       stopFollowing: undefined,
     }
-    if (service.kind === 'stream' && !isKeyed) this.#open.add(placement)
+    if (service.kind === 'stream' && !isKeyed && this.#offers.size > 1) this.#open.add(placement)
     return placement
   }
 
@@ -94,7 +94,7 @@ export class CallResults {
   ended(placement: Placement, outcome: Outcome, nowMs: number): void {
     const { offer, startMs, isAccepted } = placement
     const ageMs = nowMs - startMs
-    this.#open.delete(placement)
+    if (this.#open.size > 0) this.#open.delete(placement)
     if (outcome === 'full' || outcome === 'refused') return
     if (outcome === 'done' && !isAccepted) this.forecast.finished(startMs, nowMs)
     if (outcome === 'timed-out' && placement.hasWaitedLong) {

@@ -66,6 +66,8 @@ export class Call {
   #state: CallState = 'waiting'
   #timer: Unsubscribable | undefined
   #timerStartMs = 0
+  /** Whether its timeout has only just begun, which saves reading the clock. */
+  #isNew = false
   /** The last provider that has had it. */
   #provider: Association | undefined
   #backlog: CellQueue | undefined
@@ -120,16 +122,25 @@ export class Call {
 
   /** How much of its timeout has passed. */
   get waitedMs(): number {
-    return this.#scheduler.now() - this.#timerStartMs
+    return this.#isNew ? 0 : this.#scheduler.now() - this.#timerStartMs
   }
 
   /** Waits for a provider. A timeout that is running goes on. */
-  wait(): void {
+  wait(router: { route(call: Call): void }): void {
     this.#enter('waiting')
-    if (this.#timer !== undefined) return
-    const { deadlines, onTimeout } = this.#parts
-    this.#timerStartMs = this.#scheduler.now()
-    this.#timer = deadlines.after(this.#scheduler, this.setup.timeoutMs, () => onTimeout(this))
+    this.#isNew = this.#timer === undefined
+    if (this.#isNew) {
+      const { deadlines, onTimeout } = this.#parts
+      const nowMs = (this.#timerStartMs = this.#scheduler.now())
+      this.#timer = deadlines.after(
+        this.#scheduler,
+        this.setup.timeoutMs,
+        () => onTimeout(this),
+        nowMs,
+      )
+    }
+    router.route(this)
+    this.#isNew = false
   }
 
   /** If it has to wait again, it gets its whole timeout. */
@@ -142,17 +153,17 @@ export class Call {
     this.#enter('sent')
     const { service, demand, demandBytes, graceMs, headers, channel, policy, timeoutMs } =
       this.setup
-    const fields = [MESSAGE.open, id, demand, demandBytes, service.wire, graceMs, headers]
     this.association = this.#provider = association
     this.id = id
     this.#pieces = undefined
     // The timeout of a plain stream ends when its provider reads `open`.
-    if (this.isSheddable && (this.#isRequest || policy !== undefined)) {
-      const leftMs = Math.max(0, timeoutMs - this.waitedMs)
-      const travelMs = Math.min(association.window.roundTripMs, leftMs / 4)
-      fields.push(undefined, Math.round(leftMs - travelMs), Number(this.isRetry))
-    } else if (channel !== undefined) fields.push(channel)
-    association.send(fields, this.request)
+    const hasBudget = this.isSheddable && (this.#isRequest || policy !== undefined)
+    const leftMs = hasBudget ? Math.max(0, timeoutMs - this.waitedMs) : 0
+    const budgetMs = Math.round(leftMs - Math.min(association.window.roundTripMs, leftMs / 4))
+    const extra = hasBudget ? budgetMs : channel
+    const fields = [MESSAGE.open, id, demand, demandBytes, service.wire, graceMs, headers, extra]
+    if (extra === undefined) fields.pop()
+    association.send(hasBudget && this.isRetry ? [...fields, true] : fields, this.request)
   }
 
   accept(): void {

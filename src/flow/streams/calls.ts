@@ -92,7 +92,7 @@ export class Calls implements Feature, CallSender {
         else meter?.fail(startMs, call.outcome)
         this.#cancel(call, call.hasFailed ? 'failed' : call.received > 0 ? 'done' : 'cancelled')
       })
-      if (!subscriber.closed) this.#route(call)
+      if (!subscriber.closed) call.wait(this.router)
     })
   }
 
@@ -290,7 +290,7 @@ export class Calls implements Feature, CallSender {
       typeof target === 'number' || (target.key !== undefined && code === 'OVERLOADED')
     this.#release(call, isFinal ? 'failed' : mayWait ? 'full' : 'refused', message)
     if (isFinal) this.#fail(call, withoutStack(code, message))
-    else this.#route(call)
+    else call.wait(this.router)
   }
 
   #onLost(call: Call, message: string, mayHaveRun: boolean): void {
@@ -311,7 +311,7 @@ export class Calls implements Feature, CallSender {
       call.loss = error
       call.stopTimeout()
     }
-    this.#route(call)
+    call.wait(this.router)
   }
 
   /** Notes an attempt that may have run, and has brought no answer. */
@@ -322,11 +322,6 @@ export class Calls implements Feature, CallSender {
 
   #noteTried({ setup: { attempts } }: Call, pid: Pid): void {
     ;(attempts.tried ??= new Set()).add(pid)
-  }
-
-  #route(call: Call): void {
-    call.wait()
-    this.router.route(call)
   }
 
   #onTimeout(call: Call): void {

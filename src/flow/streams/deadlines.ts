@@ -17,9 +17,14 @@ export class Deadlines {
     this.#own = own
   }
 
-  /** Runs work after a delay, unless the result is unsubscribed. */
-  after(scheduler: SchedulerLike, delayMs: number, work: () => void): Unsubscribable {
-    const startMs = this.#startOn(scheduler)
+  /** Runs work after a delay, unless the result is unsubscribed. @param nowMs of the scheduler */
+  after(
+    scheduler: SchedulerLike,
+    delayMs: number,
+    work: () => void,
+    nowMs?: number,
+  ): Unsubscribable {
+    const startMs = this.#startOn(scheduler, nowMs)
     if (startMs === undefined) return scheduleAfter(scheduler, work, delayMs)
     if (this.#latest?.takes(scheduler, startMs, delayMs) !== true) {
       this.close()
@@ -34,12 +39,12 @@ export class Deadlines {
   }
 
   /** Returns the present millisecond; undefined in virtual time, where traces show each timer. */
-  #startOn(scheduler: SchedulerLike): number | undefined {
-    if (scheduler === runtimeScheduler) return Math.floor(scheduler.now())
-    if (scheduler === this.#own) return scheduler.now()
+  #startOn(scheduler: SchedulerLike, nowMs: number | undefined): number | undefined {
+    if (scheduler === runtimeScheduler) return Math.floor(nowMs ?? scheduler.now())
+    if (scheduler === this.#own) return nowMs ?? scheduler.now()
     // Fake timers advance the clock of RxJS. Virtual time lies in the past.
-    const nowMs = scheduler === defaultScheduler ? asyncScheduler.now() : 0
-    return nowMs < runtime.startedAtMs ? undefined : nowMs
+    const wallMs = scheduler === defaultScheduler ? asyncScheduler.now() : 0
+    return wallMs < runtime.startedAtMs ? undefined : wallMs
   }
 }
 
@@ -47,7 +52,7 @@ class SharedTimer {
   readonly #scheduler: SchedulerLike
   readonly #startMs: number
   readonly #delayMs: number
-  readonly #works: ((() => void) | undefined)[] = []
+  readonly #deadlines: Deadline[] = []
   #action: Unsubscribable
   #pending = 0
   #lingers: boolean
@@ -62,18 +67,19 @@ class SharedTimer {
   }
 
   takes(scheduler: SchedulerLike, startMs: number, delayMs: number): boolean {
-    if (this.#isOver || this.#works.length >= DEADLINES_MAX) return false
+    if (this.#isOver || this.#deadlines.length >= DEADLINES_MAX) return false
     return startMs === this.#startMs && delayMs === this.#delayMs && scheduler === this.#scheduler
   }
 
   add(work: () => void): Unsubscribable {
-    const index = this.#works.push(work) - 1
+    const deadline = new Deadline(this, work)
+    this.#deadlines.push(deadline)
     this.#pending++
-    return {
-      unsubscribe: () => {
-        if (this.#take(index) !== undefined) this.#stopIfUnused()
-      },
-    }
+    return deadline
+  }
+
+  cancel(deadline: Deadline): void {
+    if (this.#take(deadline) !== undefined) this.#stopIfUnused()
   }
 
   stopLingering(): void {
@@ -81,10 +87,10 @@ class SharedTimer {
     this.#stopIfUnused()
   }
 
-  #take(index: number): (() => void) | undefined {
-    const work = this.#works[index]
+  #take(deadline: Deadline): (() => void) | undefined {
+    const { work } = deadline
     if (work !== undefined) this.#pending--
-    this.#works[index] = undefined
+    deadline.work = undefined
     return work
   }
 
@@ -98,10 +104,24 @@ class SharedTimer {
     this.#isOver = true
     this.#lingers = false
     try {
-      for (const index of this.#works.keys()) this.#take(index)?.()
+      for (const deadline of this.#deadlines) this.#take(deadline)?.()
     } finally {
       // A caller's teardown has thrown, and the other calls still need their timeouts.
       if (this.#pending > 0) this.#action = this.#scheduler.schedule(() => this.#fire())
     }
+  }
+}
+
+class Deadline implements Unsubscribable {
+  work: (() => void) | undefined
+  readonly #timer: SharedTimer
+
+  constructor(timer: SharedTimer, work: () => void) {
+    this.#timer = timer
+    this.work = work
+  }
+
+  unsubscribe(): void {
+    this.#timer.cancel(this)
   }
 }

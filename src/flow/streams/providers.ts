@@ -322,7 +322,7 @@ export class Providers implements Feature {
     caller.lastOpened = id
     const { association } = caller
     const { pid, incarnation } = association
-    const [, , limit, byteLimit, name, graceMs, headers, channel, leftMs, isRetry] = fields
+    const [, , limit, byteLimit, name, graceMs, headers, extra, isRetry] = fields
     const msg = tryDecode(caller.codec, values[0])
     const hasCounts = isCount(limit) && isCount(byteLimit) && isCount(graceMs)
     const isUndecodable = msg instanceof NotDecodableError
@@ -330,7 +330,7 @@ export class Providers implements Feature {
       association.send([MESSAGE.end, id, 0, 'REQUEST_INVALID', 'the request is malformed'])
       return false
     }
-    const provider = this.#admit(caller, name, channel)
+    const provider = this.#admit(caller, name, typeof extra === 'string' ? extra : undefined)
     if (!('service' in provider)) {
       this.#counters.streamsRefused++
       association.send([MESSAGE.refuse, id, ...provider])
@@ -338,13 +338,13 @@ export class Providers implements Feature {
     }
     const { service, forecast } = provider
     const request = { pid, incarnation, msgId: id, ...(headers && { headers }), msg }
-    const budget = isCount(leftMs) ? { ms: leftMs, isRetry: isRetry === 1, forecast } : undefined
+    const budget = isCount(extra) ? { ms: extra, isRetry: isRetry === true, forecast } : undefined
     const stream = this.#createStream(provider, caller, request, graceMs, () =>
       this.#starts.ended(start),
     )
     const start: Start = {
       stream,
-      arrivedMs: this.#mesh.environment.monotonicMs(),
+      arrivedMs: budget === undefined ? 0 : this.#mesh.environment.monotonicMs(),
       budget,
       startMs: undefined,
       isAsync: false,
@@ -365,11 +365,10 @@ export class Providers implements Feature {
    */
   #postpones(caller: Caller, message: Message): boolean {
     if (caller.postponed !== undefined) return caller.postponed.push(message) > 0
-    const [type, , , , name] = message.fields
     const { association, cancelled } = caller
-    if (type !== MESSAGE.open || cancelled === undefined) return false
+    if (cancelled === undefined || message.fields[0] !== MESSAGE.open) return false
     caller.cancelled = undefined
-    const slots = this.#find(name as string)?.service.slots
+    const slots = this.#find(message.fields[4] as string)?.service.slots
     if (cancelled.hasSettled || slots === undefined || slots.running < slots.concurrency)
       return false
     const postponed = (caller.postponed = [message])

@@ -73,9 +73,10 @@ export class Starts {
       lane.push(start)
     }
     if (this.#isBusy) return
-    this.#backlogSinceMs = start.arrivedMs
-    this.#backlogStarts = 0
     this.#run(start)
+    if (!this.#isBusy) return
+    this.#backlogSinceMs = this.#environment.monotonicMs()
+    this.#backlogStarts = 0
   }
 
   /** Notes that a handler has settled, or that its call has ended before it started. */
