@@ -132,6 +132,20 @@ describe('in scheduler.run', () => {
   })
 })
 
+it('nodes that a beforeEach has opened last through the flushes of the next run', () => {
+  const scheduler = new TestScheduler(assertDeepEqual)
+  const [[one, two], [other]] = [testNodes(scheduler, 2), testNodes(scheduler, 1)]
+  scheduler.run(({ cold, expectObservable, expectSubscriptions, flush }) => {
+    const source = cold('-a|')
+    rx.serve(two, Anything, () => source).subscribe()
+    expectObservable(rx.observe(one, 2, Anything, 0)).toBe('-a|')
+    flush()
+    expectSubscriptions(source.subscriptions).toBe('^-!')
+    expect([one.isClosing, other.isClosing]).toEqual([false, false])
+  })
+  expect([one.isClosing, other.isClosing, scheduler.actions]).toEqual([true, true, []])
+})
+
 it.each([true, false])('rxjs-marbles works with run: %s', (isRun) => {
   const { marbles } = configure({ assertDeepEqual, run: isRun })
   let nodes: rx.ClusterNode[] = []
@@ -151,6 +165,6 @@ it.each([true, false])('rxjs-marbles works with run: %s', (isRun) => {
 it('wrong arguments are named', () => {
   const scheduler = new TestScheduler(assertDeepEqual)
   expect(() => testNodes({} as TestScheduler, 2)).toThrow('a TestScheduler of rxjs/testing')
-  expect(() => testNodes(scheduler, [1, 2] as never)).toThrow('count')
+  expect(() => testNodes(scheduler, [1, 2] as unknown as number)).toThrow('count')
   expect(() => testNodes(scheduler, 2, { idle: 1 } as never)).toThrow('idle')
 })

@@ -1,5 +1,5 @@
 /** `expectObservable`, `cold` and `expectSubscriptions` in a simulation. */
-import { NEVER, finalize, ignoreElements, interval, map, of, throwError } from 'rxjs'
+import { NEVER, finalize, ignoreElements, interval, map, of, shareReplay, throwError } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import * as rx from '../../src/index.ts'
 import { type World, simulate, simulateAsync } from '../../src/testing.ts'
@@ -54,6 +54,23 @@ describe('expectObservable passes for', () => {
       expect(isTornDown).toBe(false)
     }))
 
+  it('values that are undefined, null or otherwise falsy', () =>
+    run((world) => {
+      const values = { u: undefined, n: null, z: 0, e: '' }
+      world.expectObservable(1, world.cold('unze|', values)).toBe('unze|', values)
+    }))
+
+  it('a shared endless source, which stays subscribed', () =>
+    run((world) => world.expectObservable(1, interval(100).pipe(shareReplay(1)), '^--!').toBe('-01', [0, 1])))
+
+  it('subscriptions that are expected after time has passed', () =>
+    run((world) => {
+      const source = world.cold('-a|')
+      world.expectObservable(1, source).toBe('-a|')
+      world.run(1_000)
+      world.expectSubscriptions(source.subscriptions).toBe('^-!')
+    }))
+
   it('an async handler', () =>
     simulateAsync(OPTIONS, async (world) => {
       const slow = async () => (await world.sleep(200), 'r')
@@ -68,8 +85,8 @@ describe('expectObservable fails for', () => {
     ['another value', '-a|', '-a|', [{ a: 1 }], /a = 1 \(expected only\)/],
     ['a missing completion', '-a', '-a|', [], /actual {3}-a-/],
     ['a completion after the marbles', '-a 5s |', '-a', [], /actual {3}-a 5s \|/],
-    ['an error that is not drawn', '-#', '-|', [], /# = "error" \(actual\)/],
-    ['another error', '-#', '-#', [{}, { code: 'X' }], /# = \{"code":"X"\} \(expected\)/],
+    ['an error that is not drawn', '-#', '-|', [], /# = 'error' \(actual\)/],
+    ['another error', '-#', '-#', [{}, { code: 'X' }], /# = \{ code: 'X' \} \(expected\)/],
   ])('%s', (_, source, marbles, rest, message) => {
     const test = (world: World) =>
       world.expectObservable(1, world.cold(source)).toBe(marbles, ...(rest as []))
@@ -81,6 +98,25 @@ describe('expectObservable fails for', () => {
     expect(() => run((world) => world.expectObservable(1, error).toBe('#', {}, new Error('two')))).toThrow('Error: one (actual)')
     const value = of([{ a: 1, b: 2 }])
     expect(() => run((world) => world.expectObservable(1, value).toBe('(x|)', { x: [{ a: 1 }] }))).toThrow('actual only')
+  })
+
+  it.each<[string, unknown, unknown, string]>([
+    ['undefined in place of null', undefined, null, 'undefined (actual only)'],
+    ['a key that is set to undefined', { a: 1, b: undefined }, { a: 1 }, 'undefined'],
+    ['another Map', new Map([[1, 2]]), new Map([[1, 3]]), 'actual only'],
+    ['a bigint in place of a number', 1n, 1, 'actual'],
+  ])('%s', (_, actual, x, message) =>
+    expect(() => run((world) => world.expectObservable(1, of(actual)).toBe('(x|)', { x }))).toThrow(message),
+  )
+
+  it.each([
+    [{ foo: 1 }, { bar: 1 }],
+    [{ foo: 1 }, { bar: undefined, foo: 2 }],
+    [{ data: 1n }, { data: 2n }],
+    [new TypeError('x'), new RangeError('x')],
+  ])('the error %o in place of %o', (actual, expected) => {
+    const test = (world: World) => world.expectObservable(1, world.cold('#', {}, actual)).toBe('#', {}, expected)
+    expect(() => run(test)).toThrow('(actual)')
   })
 
   it('an endless source, and names the remedy', () => {

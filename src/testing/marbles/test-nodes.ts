@@ -93,19 +93,40 @@ export function testNodes<Count extends number>(
 /** Calls back before each `flush`, and at the end of the present `run`, or else of the next `flush`. */
 function aroundFlush(scheduler: TestScheduler, onFlush: () => void, onEnd: () => void): void {
   const { flush, assertDeepEqual } = scheduler
-  const runMode = Object.getOwnPropertyDescriptor(scheduler, 'runMode')
-  if (runMode === undefined) {
+  let [isHooked, hasEnded] = [false, false]
+  if (!Object.hasOwn(scheduler, 'runMode')) {
     throw new ClusterError('RXJS_UNSUPPORTED', 'testNodes needs the TestScheduler of RxJS 7')
   }
-  const isInRun = Reflect.get(scheduler, 'runMode') === true
   const end = (): void => {
-    Object.assign(scheduler, { flush, assertDeepEqual })
+    // Several calls of `testNodes` may end in any order.
+    hasEnded = true
+    if (scheduler.flush === ownFlush) Object.assign(scheduler, { flush, assertDeepEqual })
     onEnd()
   }
   // A test runner prints the difference later, when the nodes have closed and added to `actual`.
   scheduler.assertDeepEqual = (actual: unknown[], expected) =>
     assertDeepEqual.call(scheduler, [...actual], expected)
-  scheduler.flush = () => {
+  /** @returns whether `run` is in progress, and will now end the nodes */
+  const endWithRun = (): boolean => {
+    if (Reflect.get(scheduler, 'runMode') !== true) return false
+    if (isHooked) return true
+    isHooked = true
+    const former = Object.getOwnPropertyDescriptor(scheduler, 'runMode') as PropertyDescriptor
+    // `run` has no hook, but resets this field at its end, while the time of RxJS is still virtual.
+    Object.defineProperty(scheduler, 'runMode', {
+      configurable: true,
+      get: () => true,
+      set: (value: boolean) => {
+        Object.defineProperty(scheduler, 'runMode', former)
+        end()
+        Reflect.set(scheduler, 'runMode', value)
+      },
+    })
+    return true
+  }
+  const ownFlush = (): void => {
+    if (hasEnded) return flush.call(scheduler)
+    const isInRun = endWithRun()
     onFlush()
     try {
       flush.call(scheduler)
@@ -113,15 +134,6 @@ function aroundFlush(scheduler: TestScheduler, onFlush: () => void, onEnd: () =>
       if (!isInRun) end()
     }
   }
-  if (!isInRun) return
-  // `run` has no hook, but resets this field at its end, while the time of RxJS is still virtual.
-  Object.defineProperty(scheduler, 'runMode', {
-    configurable: true,
-    get: () => true,
-    set: (value: boolean) => {
-      Object.defineProperty(scheduler, 'runMode', runMode)
-      end()
-      Reflect.set(scheduler, 'runMode', value)
-    },
-  })
+  scheduler.flush = ownFlush
+  endWithRun()
 }

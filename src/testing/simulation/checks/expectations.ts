@@ -82,7 +82,10 @@ export interface Expectations {
     values?: Readonly<Record<string, T>> | readonly T[],
     error?: unknown,
   ): ColdObservable<T>
-  /** Expects the subscriptions to an Observable of `cold`, on any node. The first frame begins now. */
+  /**
+   * Expects the subscriptions to an Observable of `cold`, on any node. Frames count from the latest
+   * call of `expectObservable`, or else from now.
+   */
   expectSubscriptions(
     subscriptions: ColdObservable<unknown>['subscriptions'],
   ): SubscriptionsExpectation

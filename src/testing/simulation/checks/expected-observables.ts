@@ -47,6 +47,8 @@ export class ExpectedObservables {
   readonly #host: ExpectationHost
   readonly #pending: PendingExpectations
   readonly #frameMs: number
+  /** When `expectObservable` was called last. Subscriptions are drawn below its marbles. */
+  #lastFromMs: number | undefined
 
   constructor(host: ExpectationHost, pending: PendingExpectations, frameMs: number) {
     this.#host = host
@@ -87,6 +89,7 @@ export class ExpectedObservables {
     checkArgument(call, 'subscription', subscription, A_STRING)
     const [from, until] = this.#parseSubscription(subscription)
     const [name, fromMs] = [`${call}(${pid})`, host.nowMs]
+    this.#lastFromMs = fromMs
     const { actual, stop } = this.#record(pid, source, fromMs + from * this.#frameMs)
     if (until < Infinity) host.at(fromMs + until * this.#frameMs, stop)
     const expectation: ObservableExpectation = {
@@ -107,7 +110,7 @@ export class ExpectedObservables {
   expectSubscriptions(log: readonly Span[]): SubscriptionsExpectation {
     const call = 'expectSubscriptions'
     checkArgument(call, 'subscriptions', log, A_LOG)
-    const fromMs = this.#host.nowMs
+    const fromMs = this.#lastFromMs ?? this.#host.nowMs
     const frameOf = (atMs: number): number => frameAt(atMs, fromMs, this.#frameMs)
     const expectation: SubscriptionsExpectation = {
       toBe: (marbles) => {

@@ -1,4 +1,5 @@
 /** Shows how what has happened differs from the expected marbles. */
+import { inspect } from 'node:util'
 import { isError } from '../../../base/built-ins.ts'
 import { type MarbleDrawing, type MarbleMark, renderDrawing } from '../../marbles/drawing.ts'
 import { assignLabels } from '../../marbles/labels.ts'
@@ -64,7 +65,7 @@ export function renderDifference(
 }
 
 function describeError(error: unknown): string {
-  if (!isError(error)) return JSON.stringify(error) ?? String(error)
+  if (!isError(error)) return inspect(error, { breakLength: Infinity })
   const { code = error.name } = error as { readonly code?: unknown }
   return `${String(code)}: ${error.message}`
 }
