@@ -82,12 +82,16 @@ describe('in scheduler.run', () => {
   it('a topic reaches its listener from the first frame, and after ten minutes', () =>
     run(({ cold, expectObservable }, one, two) => {
       expectObservable(rx.listen(two, AnyNews).pipe(toMsg)).toBe('a-b 10m c')
-      cold('a-b 10m c').pipe(rx.publish(one, AnyNews, 's')).subscribe()
+      cold('a-b 10m c')
+        .pipe(rx.publish(one, AnyNews, 's'))
+        .subscribe()
     }))
 
   it('presence shows a join, an update and the leave of a node that closes', () =>
     run(({ cold, expectObservable }, one, two) => {
-      cold('--a-b', { a: 1, b: 2 }).pipe(rx.track(one, Online, 'ann')).subscribe()
+      cold('--a-b', { a: 1, b: 2 })
+        .pipe(rx.track(one, Online, 'ann'))
+        .subscribe()
       timer(7).subscribe(() => void one.close())
       const types = map((update: rx.PresenceUpdate) =>
         update.type === 'state' ? 's' : update.changes[0]!.type[0],
@@ -98,7 +102,9 @@ describe('in scheduler.run', () => {
   it('the nodes work on after flush', () =>
     run(({ flush }, one, two) => {
       const replies: unknown[] = []
-      rx.handle(two, AnyWork, ({ msg }) => timer(7_000).pipe(map(() => msg)), { offer: true }).subscribe()
+      rx.handle(two, AnyWork, ({ msg }) => timer(7_000).pipe(map(() => msg)), {
+        offer: true,
+      }).subscribe()
       for (const n of [1, 2]) {
         const reply = rx.request(one, rx.oneOf(), AnyWork, n, { timeoutMs: 8_000 })
         reply.subscribe(({ msg }) => replies.push(msg))
@@ -111,14 +117,22 @@ describe('in scheduler.run', () => {
     run(({ cold, flush }, one, two) => {
       let count = 0
       rx.listen(two, AnyNews).subscribe(() => count++)
-      cold('-a').pipe(mergeMap(() => Array(3_000).keys()), rx.publish(one, AnyNews, 's'), ignoreElements()).subscribe()
+      cold('-a')
+        .pipe(
+          mergeMap(() => Array(3_000).keys()),
+          rx.publish(one, AnyNews, 's'),
+          ignoreElements(),
+        )
+        .subscribe()
       flush()
       expect(count).toBe(3_000)
     }))
 
   it('wrong marbles fail, the nodes close, and the scheduler can be used again', () => {
     let shown: unknown
-    const scheduler = new TestScheduler((actual, expected) => assertDeepEqual((shown = actual), expected))
+    const scheduler = new TestScheduler((actual, expected) =>
+      assertDeepEqual((shown = actual), expected),
+    )
     const nodes: rx.ClusterNode[] = []
     const test = () =>
       scheduler.run(({ expectObservable }) => {

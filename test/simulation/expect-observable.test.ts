@@ -12,7 +12,9 @@ const ask = (node: rx.ClusterNode) => rx.request(node, rx.oneOf(), AnyWork, 1)
 describe('expectObservable passes for', () => {
   it('a reply and its completion, with matchers', () =>
     run(({ cold, expectObservable }) => {
-      expectObservable(2, (node) => rx.handle(node, AnyWork, () => cold('--r'), { offer: true }).pipe(ignoreElements())).toBe('')
+      expectObservable(2, (node) =>
+        rx.handle(node, AnyWork, () => cold('--r'), { offer: true }).pipe(ignoreElements()),
+      ).toBe('')
       const r = expect.objectContaining({ pid: 2, msg: 'r' })
       expectObservable(1, ask).toBe('--(r|)', { r })
     }))
@@ -29,7 +31,9 @@ describe('expectObservable passes for', () => {
   it('a stream that is subscribed to and unsubscribed on both nodes', () =>
     run((world) => {
       const source = world.cold('-1-2-#', ['zero', 'one', 'two'], new Error('broken'))
-      world.as(2, (node) => rx.serve(node, Anything, () => source, { failed: () => {} }).subscribe())
+      world.as(2, (node) =>
+        rx.serve(node, Anything, () => source, { failed: () => {} }).subscribe(),
+      )
       const values = (node: rx.ClusterNode) => rx.observe(node, 2, Anything, 0)
       const error = { code: 'REMOTE_ERROR', cause: { message: 'broken' } }
       world.expectObservable(1, values).toBe('-a-b-#', { a: 'one', b: 'two' }, error)
@@ -42,7 +46,8 @@ describe('expectObservable passes for', () => {
 
   it('a cold Observable whose process pauses, and then crashes without a teardown', () =>
     run((world) => {
-      const at = (ms: number, fault: string) => world.at(world.nowMs + ms, () => world.inject(fault))
+      const at = (ms: number, fault: string) =>
+        world.at(world.nowMs + ms, () => world.inject(fault))
       at(50, 'pause 1')
       at(250, 'resume 1')
       at(450, 'crash 1')
@@ -61,7 +66,9 @@ describe('expectObservable passes for', () => {
     }))
 
   it('a shared endless source, which stays subscribed', () =>
-    run((world) => world.expectObservable(1, interval(100).pipe(shareReplay(1)), '^--!').toBe('-01', [0, 1])))
+    run((world) =>
+      world.expectObservable(1, interval(100).pipe(shareReplay(1)), '^--!').toBe('-01', [0, 1]),
+    ))
 
   it('subscriptions that are expected after time has passed', () =>
     run((world) => {
@@ -95,9 +102,13 @@ describe('expectObservable fails for', () => {
 
   it('an Error with another message, and a nested value with a further key', () => {
     const error = throwError(() => new Error('one'))
-    expect(() => run((world) => world.expectObservable(1, error).toBe('#', {}, new Error('two')))).toThrow('Error: one (actual)')
+    expect(() =>
+      run((world) => world.expectObservable(1, error).toBe('#', {}, new Error('two'))),
+    ).toThrow('Error: one (actual)')
     const value = of([{ a: 1, b: 2 }])
-    expect(() => run((world) => world.expectObservable(1, value).toBe('(x|)', { x: [{ a: 1 }] }))).toThrow('actual only')
+    expect(() =>
+      run((world) => world.expectObservable(1, value).toBe('(x|)', { x: [{ a: 1 }] })),
+    ).toThrow('actual only')
   })
 
   it.each<[string, unknown, unknown, string]>([
@@ -106,7 +117,9 @@ describe('expectObservable fails for', () => {
     ['another Map', new Map([[1, 2]]), new Map([[1, 3]]), 'actual only'],
     ['a bigint in place of a number', 1n, 1, 'actual'],
   ])('%s', (_, actual, x, message) =>
-    expect(() => run((world) => world.expectObservable(1, of(actual)).toBe('(x|)', { x }))).toThrow(message),
+    expect(() => run((world) => world.expectObservable(1, of(actual)).toBe('(x|)', { x }))).toThrow(
+      message,
+    ),
   )
 
   it.each([
@@ -115,7 +128,8 @@ describe('expectObservable fails for', () => {
     [{ data: 1n }, { data: 2n }],
     [new TypeError('x'), new RangeError('x')],
   ])('the error %o in place of %o', (actual, expected) => {
-    const test = (world: World) => world.expectObservable(1, world.cold('#', {}, actual)).toBe('#', {}, expected)
+    const test = (world: World) =>
+      world.expectObservable(1, world.cold('#', {}, actual)).toBe('#', {}, expected)
     expect(() => run(test)).toThrow('(actual)')
   })
 

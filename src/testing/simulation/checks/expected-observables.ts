@@ -1,6 +1,6 @@
 /** Marbles for the application's own Observables, with the meaning that RxJS gives them. */
 import { isDeepStrictEqual } from 'node:util'
-import { Observable, type Subscription, asyncScheduler, isObservable } from 'rxjs'
+import { Observable, type Subscription, isObservable, timer } from 'rxjs'
 import { isError, isPlainObject } from '../../../base/built-ins.ts'
 import {
   AN_OBJECT,
@@ -74,7 +74,7 @@ export class ExpectedObservables {
           else subscriber.complete()
         }
         // The timer belongs to the subscriber's process, and follows its pauses and its crash.
-        subscriber.add(asyncScheduler.schedule(emit, mark.frame * this.#frameMs))
+        subscriber.add(timer(mark.frame * this.#frameMs).subscribe(emit))
       }
     })
     LOGS.add(subscriptions)
