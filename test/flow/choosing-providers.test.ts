@@ -7,6 +7,7 @@ import {
   catchError,
   concat,
   map,
+  merge,
   mergeMap,
   of,
   range,
@@ -256,6 +257,23 @@ describe('long streams', () => {
       ),
     )
   })
+
+  it.each(['end', 'go on'])('avoid a provider that breaks after ten minutes, while its old streams %s', (old) =>
+    cluster(
+      (on, world) => {
+        const broke = new Subject<void>()
+        let isBroken = false
+        const feed = () => merge(atOnce(), old === 'end' ? broke.pipe(switchMap(FAULTS['fails at once'])) : NEVER)
+        const open = feeds(on, 500, 7_200_000, (pid) => (pid < 4 ? atOnce() : isBroken ? FAULTS['fails at once']() : feed()))
+        open(60)
+        world.run(600_000)
+        isBroken = true
+        world.as(4, () => broke.next())
+        expect(at(4, open(150))).toBeLessThanOrEqual(15)
+      },
+      { peers: 4 },
+    ),
+  )
 
   it('avoid two providers that break together, and again after they have recovered', () =>
     cluster(

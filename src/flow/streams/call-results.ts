@@ -103,7 +103,8 @@ export class CallResults {
     const hasFailed = outcome === 'failed' || outcome === 'timed-out'
     if (hasFailed) offer.failed(nowMs)
     if (placement.isKeyed) return
-    if (hasFailed) this.#failureAgeMs = Math.max(ageMs, this.#failureAgeMs / 2)
+    if (hasFailed)
+      this.#failureAgeMs = Math.max(Math.min(ageMs, JUDGED_MS_MAX / 2), this.#failureAgeMs / 2)
     const hasLasted = outcome === 'done' || (isAccepted && ageMs >= 2 * this.#failureAgeMs)
     if (hasFailed || (hasLasted && !placement.isCounted)) this.#count(placement, ageMs, hasFailed)
     if (hasFailed || placement.isTimed) return
@@ -117,7 +118,7 @@ export class CallResults {
   judgeOpenStreams(nowMs: number): void {
     if (this.#open.size === 0 || nowMs - this.#judgedMs < JUDGE_EVERY_MS) return
     this.#judgedMs = nowMs
-    const provenMs = Math.min(JUDGED_MS_MAX, Math.max(JUDGED_MS_MIN, 2 * this.#failureAgeMs))
+    const provenMs = Math.max(JUDGED_MS_MIN, 2 * this.#failureAgeMs)
     const silentMs = Math.max(JUDGED_MS_MIN, this.#outliers.silentMs)
     for (const placement of this.#open) {
       const ageMs = nowMs - placement.startMs
