@@ -2,7 +2,7 @@
 import { AsyncSubject, type Observable, type Subscriber, take } from 'rxjs'
 import { isLibraryCall } from '../flow/call-meters.ts'
 import { channelOf, findFlow } from '../flow/flow.ts'
-import type { Service } from '../flow/streams/providers.ts'
+import type { Service } from '../flow/streams/service.ts'
 import { DEFAULT_BUFFERING } from '../flow/streams/served-stream.ts'
 import { serviceId } from '../flow/streams/service-id.ts'
 import {

@@ -19,57 +19,21 @@ import type { Directory } from '../directory/directory.ts'
 import { Forecast } from './forecast.ts'
 import { type ServiceId, quoteService } from './service-id.ts'
 import { type Lane, PROVIDER_MARGIN, type Start, Starts } from './starts.ts'
-import { type Buffering, type ServedPeer, ServedStream } from './served-stream.ts'
+import { type ServedPeer, ServedStream } from './served-stream.ts'
 import { emitOrFail } from '../../messaging/sink.ts'
 import type { Limits } from '../../model/limits.ts'
 import type { Pid } from '../../model/pid.ts'
-import {
-  ABANDONED_ADVICE,
-  type CallSlots,
-  Line,
-  describeHolders,
-  freeSlot,
-  takeSlot,
-} from './slots.ts'
-import { scheduleAfter } from '../../ports/long-timer.ts'
+import { Line, describeHolders, freeSlot, takeSlot } from './slots.ts'
+import { AbandonedCalls } from './abandoned-calls.ts'
+import type { Service } from './service.ts'
 
 const STREAMS_MAX = 4_096
 /** Longer than a usual database query. */
 const ACCEPT_DELAY_MS = 20
-/** A handler that keeps its slot this long without a caller causes a warning. */
-const ABANDONED_WARNING_MS = 10_000
 
 /** Returns how many calls of one service may be open between two nodes, in each direction. */
 export function streamsMaxOf({ maxStreams = STREAMS_MAX }: Limits): number {
   return maxStreams
-}
-
-/** One subscription of `serve` or `handle`. */
-export interface Service {
-  readonly id: ServiceId
-  readonly offer: boolean
-  /** Accepts a stream a little later, so that the reply of a quick async handler shares its frame. */
-  readonly defersAccept?: boolean
-  /** Peers can call it by pid, but it stays out of the directory, which connects to all of them. */
-  readonly isUnlisted?: boolean
-  /** Whether its streams outlast `graceMs` while their subscriber is connected but busy. */
-  readonly waitsIfBusy?: boolean
-  /** For a request: the channel that it is handled on, or '' for the node. */
-  readonly channel?: string
-  /** Counts its calls, unless they are the library's, or `run` counts them. */
-  readonly meter?: CallMeter | undefined
-  readonly slots: CallSlots
-  readonly buffering: Buffering
-  readonly until: Observable<unknown> | undefined
-  /**
-   * Returns the values of one call, or throws. An error within `guarded` ends the service.
-   * It returns undefined if it feeds the stream itself.
-   */
-  readonly run: (
-    request: Envelope,
-    stream: ServedStream,
-    guarded: (work: () => void) => void,
-  ) => Observable<unknown> | undefined
 }
 
 interface Provider {
@@ -80,7 +44,7 @@ interface Provider {
   /** The async context of `serve`. Handlers run in it, so that they do not inherit a local caller's. */
   readonly context: ReturnType<typeof currentContext>
   readonly forecast: Forecast
-  hasWarned: boolean
+  readonly abandoned: AbandonedCalls
   ref: number
 }
 
@@ -168,7 +132,7 @@ export class Providers implements Feature {
         streams: new ChurnSet(),
         context: currentContext(),
         forecast: new Forecast(PROVIDER_MARGIN),
-        hasWarned: false,
+        abandoned: new AbandonedCalls(service, subscriber, this.#mesh),
         ref: 0,
       }
       this.#active.set(name, offer ? [provider, ...others] : [...others, provider])
@@ -465,8 +429,7 @@ export class Providers implements Feature {
         ended()
       },
       onAbandoned: () => {
-        if (service.slots.abandonAfterMs === 0) stream.stopWaiting()
-        else endAbandonment = this.#watchAbandoned(provider, stream)
+        endAbandonment = provider.abandoned.add(stream)
       },
     })
     this.#counters.streamsServed++
@@ -474,35 +437,6 @@ export class Providers implements Feature {
     streams.add(stream)
     caller.streams.set(request.msgId, stream)
     return stream
-  }
-
-  /** Counts a handler that runs without a caller. @returns what to call when it has ended */
-  #watchAbandoned(provider: Provider, stream: ServedStream): () => void {
-    const { slots } = provider.service
-    const { scheduler } = this.#mesh.environment
-    const mayWarn = slots.concurrency < Infinity && !provider.hasWarned
-    const delayMs = slots.abandonAfterMs ?? (mayWarn ? ABANDONED_WARNING_MS : Infinity)
-    const onDue = (): void =>
-      slots.abandonAfterMs === undefined ? this.#warnOfAbandoned(provider) : stream.stopWaiting()
-    const timer = delayMs < Infinity ? scheduleAfter(scheduler, onDue, delayMs) : undefined
-    provider.subscriber.add(timer)
-    slots.abandoned = (slots.abandoned ?? 0) + 1
-    return () => {
-      timer?.unsubscribe()
-      ;(slots.abandoned as number)--
-    }
-  }
-
-  #warnOfAbandoned(provider: Provider): void {
-    if (provider.hasWarned) return
-    provider.hasWarned = true
-    const { pid, environment } = this.#mesh
-    const { id, slots } = provider.service
-    environment.warn?.(
-      `a handler of ${quoteService(id)} on node ${pid} is still running ` +
-        `${ABANDONED_WARNING_MS / 1_000} s after its caller left, and such handlers hold ` +
-        `${slots.abandoned} of its ${slots.concurrency} slots: ${ABANDONED_ADVICE}`,
-    )
   }
 
   #stopOffering({ service: { slots }, ref }: Provider): void {
