@@ -61,6 +61,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     packages: [
       'rxjs',
       'node:async_hooks',
+      'node:crypto',
       'node:events',
       'node:fs',
       'node:module',
@@ -71,6 +72,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
       'node:url',
       'node:util',
       'node:util/types',
+      'node:v8',
       'node:vm',
       'node:worker_threads',
       'node:zlib',

@@ -49,6 +49,8 @@ const BANNED: Record<string, string> = {
   '\\bconsole\\.(log|error|warn)': 'an event of the node; only src/cli prints',
   '\\.add\\(\\s*[\\w.#]+\\.schedule\\(':
     'timer(ms, scheduler).subscribe(…): a Subscription keeps an action that has run',
+  'instanceof (?:Error|Uint8Array|Date|Map|Set|Promise|URL)\\b':
+    'a function of base/built-ins.ts, which also recognises values of another realm',
   '\\bextends Subscri(?:ption|ber)\\b': 'a field with one; `ports/runtime.ts` says why',
 }
 
@@ -80,6 +82,7 @@ function problemsIn({ path, text }: TextFile): string[] {
   }
   for (const [pattern, instead] of Object.entries(BANNED)) {
     if (pattern.includes('console') && path.startsWith('src/cli/')) continue
+    if (pattern.includes('instanceof') && path === 'src/base/built-ins.ts') continue
     // A simulation has no other actions; there it is the fourth class.
     if (pattern.includes('Subscri') && path.endsWith('/virtual-scheduler.ts')) continue
     const [word] = new RegExp(pattern).exec(code) ?? []

@@ -20,10 +20,10 @@ for (const name of ['folder', 'folder'.repeat(30)]) {
 it.each([
   [{ bsize: 1_048_576, frsize: 4_096 }, 'frsize'],
   [{ bsize: 4_096 }, 'bsize'],
-])('counts the free blocks of %o in %s', async (sizes) => {
+])('counts the free blocks of %o in %s', async (sizes, _) => {
   const answer = (_: unknown, done: (error: null, stats: object) => void) => done(null, { ...sizes, blocks: 100, bavail: 10 })
   const statfs = vi.spyOn(fs, 'statfs').mockImplementation(answer as never)
   onTestFinished(() => statfs.mockRestore())
-  const freeBytes = await new Promise((resolve) => nodeFiles(tmpdir()).freeBytes((_, bytes) => resolve(bytes)))
+  const freeBytes = await new Promise((resolve) => nodeFiles(tmpdir()).freeBytes?.((_, bytes) => resolve(bytes)))
   expect(freeBytes).toBe(40_960)
 })
