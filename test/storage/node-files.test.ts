@@ -17,10 +17,7 @@ for (const name of ['folder', 'folder'.repeat(30)]) {
   })
 }
 
-it.each([
-  [{ bsize: 1_048_576, frsize: 4_096 }, 'frsize'],
-  [{ bsize: 4_096 }, 'bsize'],
-])('counts the free blocks of %o in %s', async (sizes, _) => {
+it.each([{ bsize: 1_048_576, frsize: 4_096 }, { bsize: 4_096 }])('counts free blocks of 4 KiB with %o', async (sizes) => {
   const answer = (_: unknown, done: (error: null, stats: object) => void) => done(null, { ...sizes, blocks: 100, bavail: 10 })
   const statfs = vi.spyOn(fs, 'statfs').mockImplementation(answer as never)
   onTestFinished(() => statfs.mockRestore())
