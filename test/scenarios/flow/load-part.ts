@@ -82,10 +82,11 @@ const overloadMs = ({ factor }: Load) =>
 function offer(node: ClusterNode, load: Load, tally: Tally) {
   const { factor, callers, spread, retry } = load
   const endMs = overloadMs(load)
-  const job = () =>
+  // A call that must succeed has to do so at its first attempt.
+  const job = (mustSucceed: boolean) =>
     request(node, oneOf(), Job, JOB_MS * (1 + spread * (2 * Math.random() - 1)), {
       timeoutMs: TIMEOUT_MS,
-      retry,
+      retry: mustSucceed ? 0 : retry,
     })
   const arrivals = (share: number, ms: number) =>
     interval(callers / (share * CAPACITY)).pipe(takeUntil(timer(ms)))
@@ -102,7 +103,7 @@ function offer(node: ClusterNode, load: Load, tally: Tally) {
     ),
     isCalm.pipe(
       mergeMap((mustSucceed) =>
-        job().pipe(
+        job(mustSucceed).pipe(
           tap(() => isMeasured && tally.answered++),
           catchError(() => (mustSucceed && tally.failedWhenCalm++, EMPTY)),
         ),
