@@ -182,6 +182,17 @@ describe('fakeFaults', () => {
     expect(trace.map(({ type }) => type).slice(0, 5)).toEqual(['fault', 'crashed', 'fault', 'started', 'call'])
   })
 
+  it('draw the calls that follow the output which an assertion needs', async () => {
+    const protocol: Scenario['protocol'] = (_, { output }) => (output(1), db.ping())
+    const checks: Scenario['checks'] = (world) => {
+      let hasOutput = false
+      world.trace.subscribe(({ type }) => (hasOutput ||= type === 'output'))
+      return world.sleep(800).then(() => assert(!hasOutput))
+    }
+    const { failure } = await search({ ...polling, protocol, checks })
+    expect(failure!.marbles).toContain('db.ping()')
+  })
+
   it('leave polling out of a diagram', async () => {
     const checks: Scenario['checks'] = (world) => world.sleep(800).then(() => assert.fail())
     const { failure } = await search({ ...polling, checks })

@@ -1,7 +1,4 @@
-/**
- * Planted bugs of the small protocols: `explore` finds, shrinks and replays them. Here is every other
- * one; `npm run -s bench -- planted` has all.
- */
+/** Planted bugs of the small protocols: `explore` finds, shrinks and replays them. */
 import { BUGS, PROTOCOL_NAMES, plantedScenario } from '../scenarios/planted/planted.ts'
 import { describe, expect, it } from 'vitest'
 import { expectFound } from './expect-found.ts'
@@ -21,7 +18,7 @@ describe.each(SMALL_PROTOCOLS)('%s', (protocolName) => {
     expect(faults / seeds).toBeGreaterThan(5)
   })
 
-  it.each(BUGS[protocolName].filter((_, at) => at % 2 === 0))(
+  it.each(BUGS[protocolName])(
     '%s',
     { timeout: 60_000 },
     async (bug) => {

@@ -101,7 +101,9 @@ export function causalHistoryOf(
   isRoot: (annotatedEvent: AnnotatedEvent) => boolean,
 ): CausalHistory {
   const rootPids = new Set(annotatedEvents.filter(isRoot).map(({ event }) => pidOf(event)))
-  const includesAll = rootPids.size === 0
+  // A check that fails later than its outputs may have read what any process did to a fake since.
+  const lastCall = annotatedEvents.findLastIndex(({ event }) => event.type === 'call')
+  const includesAll = rootPids.size === 0 || lastCall > annotatedEvents.findLastIndex(isRoot)
   const activePids = new Set<Pid>()
   const awaitedKeys = new Set<string>()
   const lostKeys = lostMessageKeys(annotatedEvents)

@@ -11,7 +11,7 @@ const run = (name: string, ...flags: string[]) => {
 }
 
 it('gives the same ids for a seed, and none twice, whatever ran before', () => {
-  const names = ['nanoid', 'v4', 'v7', 'saved randomUUID', 'saved randomBytes', 'lodash']
+  const names = ['nanoid with a text pool', 'nanoid', 'v4', 'v7', 'saved randomUUID', 'saved randomBytes', 'lodash']
   const lines = names.map((name) => `${name}: repeatable, 600 of 600 distinct, real afterwards\n`)
   expect(run('ids')).toBe(`${lines.join('')}v7 has the virtual time, in order\n`)
 })

@@ -1,5 +1,6 @@
 /** Deals with the state that packages for ids keep in their modules, and so from run to run. */
 import { crc32 } from 'node:zlib'
+import { type Random, seededRandom } from '../../../base/seeded-random.ts'
 import type { Below } from '../time/call-site.ts'
 import { nondeterminismError } from '../time/nondeterminism.ts'
 import type { Replacements } from '../time/replacements.ts'
@@ -59,18 +60,35 @@ export function packageOf(file: string): string | undefined {
 
 /** Call it for a buffer that is filled outside any run: no run may use its bytes. */
 export function onFilledOutside(buffer: unknown, below: Below): void {
-  if (isPool(buffer) && MEASURE_THEIR_POOL.has(packageOf(callerFile(below)) ?? '')) reserve(buffer)
+  const name = packageOf(callerFile(below)) ?? ''
+  if (name === 'nanoid') reserveTextPool(() => undefined)
+  if (isPool(buffer) && MEASURE_THEIR_POOL.has(name)) reserve(buffer)
 }
 
 /** The packages of one run. */
 export class PackageState {
   readonly #run = ++runs
+  /** By the sequence that has seeded it. */
+  readonly #poolSequences = new Map<Random, Random>()
   #hasResetClock = false
 
   /** @param ownerName names the current process */
   constructor(replacements: Replacements, ownerName: () => string) {
     drawer = () => `${this.#run} ${ownerName()}`
     replacements.onRestore(() => (drawer = () => ''))
+  }
+
+  /**
+   * Returns the sequence for a draw. The size of nanoid's pool depends on earlier runs, so each pool
+   * has a sequence of its own, which `sequence` seeds.
+   */
+  sequenceFor(file: string, sequence: Random): Random {
+    if (packageOf(file) !== 'nanoid') return sequence
+    const own =
+      this.#poolSequences.get(sequence) ?? seededRandom(sequence() * 2 ** 32 + sequence() * 2 ** 52)
+    this.#poolSequences.set(sequence, own)
+    reserveTextPool(() => this.#poolSequences.delete(sequence))
+    return own
   }
 
   /**
@@ -118,4 +136,33 @@ function reserve(pool: Uint8Array): undefined {
     Object.defineProperty(pool, 'length', { get, configurable: true })
   }
   filledBy.set(pool, drawer())
+}
+
+let onTextPool: (() => void) | undefined
+
+/**
+ * nanoid 6 turns the bytes that it has just drawn into a string, which is its pool. It gets a stand-in
+ * that looks empty in every run, and afterwards if a run has filled it.
+ */
+function reserveTextPool(onReserved: () => void): void {
+  const isArmed = onTextPool !== undefined
+  onTextPool = onReserved
+  if (isArmed) return
+  const prototype = Buffer.prototype as { toString: (this: Buffer, ...args: unknown[]) => unknown }
+  const { toString } = prototype
+  prototype.toString = function once(...args) {
+    const notify = onTextPool
+    prototype.toString = toString
+    onTextPool = undefined
+    const text = toString.apply(this, args) as string
+    if (packageOf(callerFile(once)) !== 'nanoid') return text
+    notify?.()
+    const isReal = drawer() === ''
+    return {
+      substring: (from: number, to: number) => text.slice(from, to),
+      get length() {
+        return isReal && drawer() === '' ? text.length : 0
+      },
+    }
+  }
 }

@@ -42,7 +42,10 @@ export function seedRandomSources(
       // `Math.random` takes no callback, and may be passed to `map` or `then`.
       const done =
         object !== Math && typeof args.at(-1) === 'function' ? (args.pop() as Done) : undefined
-      const value = draw(sequences.get(name) as Random, ...(args as never[]))
+      const value = draw(
+        packages.sequenceFor(file, sequences.get(name) as Random),
+        ...(args as never[]),
+      )
       const error = packages.onDrawn(file, value)
       if (error !== undefined) throw (fail(error), error)
       return done === undefined ? value : process.nextTick(done, null, value)

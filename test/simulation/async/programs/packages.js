@@ -12,7 +12,21 @@ import pino from 'pino'
 import { v4, v7 } from 'uuid'
 
 const saved = { randomUUID, randomBytes: promisify(randomBytes), pbkdf2: promisify(pbkdf2) }
+/** Evaluates code as if it were the file of a package. */
+const packaged = (name, code) => runInThisContext(code, `/app/node_modules/${name}/index.js`)
+/** As in version 6 of nanoid, the pool is a string that grows. */
+const TEXT_POOL = `{
+  let [text, used, bytes] = ['', 0, 2]
+  ;() => {
+    if (used + 16 > text.length) {
+      text = crypto.getRandomValues(Buffer.alloc((bytes = Math.min(bytes * 4, 512)))).toString('hex')
+      used = 0
+    }
+    return text.substring(used, (used += 16))
+  }
+}`
 const GENERATORS = {
+  'nanoid with a text pool': packaged('nanoid', TEXT_POOL),
   nanoid: () => nanoid(),
   v4: () => v4(),
   v7: () => v7(),
@@ -35,8 +49,6 @@ async function idsOf(generate, seed = 1) {
   return ids
 }
 
-/** Evaluates code as if it were the file of a package. */
-const packaged = (name, code) => runInThisContext(code, `/app/node_modules/${name}/index.js`)
 const outputting = (generate) => ({
   async: true,
   peers: 1,
