@@ -25,9 +25,15 @@ export function isDate(value: unknown): value is Date {
   return tagOf(value) === '[object Date]'
 }
 
-/** Returns whether a value is a `Map`. */
+/** Returns whether a value is a `Map`, and does not merely inherit from one. */
 export function isMap(value: unknown): value is ReadonlyMap<unknown, unknown> {
-  return value instanceof Map || tagOf(value) === '[object Map]'
+  if (!(value instanceof Map) && tagOf(value) !== '[object Map]') return false
+  try {
+    Map.prototype.has.call(value, undefined)
+    return true
+  } catch {
+    return false
+  }
 }
 
 /** Returns whether a value is a `Set`. */

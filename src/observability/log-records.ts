@@ -43,10 +43,7 @@ const ROUTINE = new Set<DeadLetter['reason']>(['closed', 'expired', 'peer-restar
 export function recordOfDeadLetter(deadLetter: DeadLetter): LogRecord {
   const { envelope, reason, outcome, detail } = deadLetter
   // An invalid envelope may be anything.
-  const given = (envelope ?? {}) as Partial<DeadLetter['envelope']>
-  const [peer, msgId] = [given.pid, given.msgId].map((id) =>
-    typeof id === 'number' ? id : undefined,
-  )
+  const { pid: peer, msgId } = (envelope ?? {}) as Partial<DeadLetter['envelope']>
   const fields = { peer, msgId, reason, outcome, ...(detail === undefined ? {} : { detail }) }
   // Groups repeat their messages, and lose some at every restart of a member.
   const isRoutine = GROUP_CHANNELS.includes(deadLetter.channel ?? '') && ROUTINE.has(reason)
