@@ -69,5 +69,7 @@ it('sheds no Nest event, no Nest request without a timeout, and no request by pi
     id % 3 === 0 ? hasty!.emit('event', id) : id % 3 === 1 ? patient!.send('job', id) : rx.request(node, 2, Job, id, { timeoutMs }),
   )
   expect([...outcomes.values()]).not.toContain('OVERLOADED')
-  await vi.waitFor(async () => expect(await ran()).toHaveLength(240), { timeout: 30_000 })
+  // A client withdraws an event that a blocked instance has not accepted within `timeoutMs`, and says so.
+  const due = [...outcomes].filter(([id, outcome]) => id % 3 !== 0 || outcome !== 'REQUEST_TIMEOUT').map(([id]) => id)
+  await vi.waitFor(async () => expect(await ran()).toEqual(expect.arrayContaining(due)), { timeout: 30_000 })
 })
