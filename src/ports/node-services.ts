@@ -4,6 +4,7 @@ import type { Limits } from '../model/limits.ts'
 import type { Pid } from '../model/pid.ts'
 import type { LateSubscriptions } from './late-subscriptions.ts'
 import type { Channel, Mailbox } from './mailbox.ts'
+import type { Tallies } from './tallies.ts'
 import type { TapPoint } from './tap.ts'
 
 /** The open streams of each dashboard. It gets no broadcasts, and its streams are not recorded. */
@@ -18,6 +19,7 @@ export interface NodeServices {
   readonly limits: Limits
   readonly watchers: Watchers
   readonly late: LateSubscriptions
+  readonly tallies?: Tallies
   /** Whether `joinCluster` has chosen the pid, which a later process may get too. */
   readonly hasChosenPid: boolean
   /** Returns whether DNS, a seed or `admit` has brought a peer, and the config does not list it. */

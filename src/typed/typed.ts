@@ -10,6 +10,8 @@ import { isRequestMessage } from '../requests/request-message.ts'
 import { A_SINK, checkArgument, checkOptions } from '../model/check-arguments.ts'
 import type { Envelope } from '../model/envelope.ts'
 import type { Mailbox } from '../ports/mailbox.ts'
+import { emitTo } from '../messaging/sink.ts'
+import { servicesOf } from '../ports/node-services.ts'
 import type { AnySchema, InputOf, OutputOf } from '../ports/schema.ts'
 
 const OPTIONS = { optional: { rejected: A_SINK } }
@@ -73,7 +75,13 @@ export function typed<S extends AnySchema>(
   checkArgument('typed', 'mailbox', mailbox, A_MAILBOX)
   checkArgument('typed', 'schema', schema, A_SCHEMA)
   checkOptions('typed', options, OPTIONS)
-  const decode = decodeMessage(schema, options)
+  const tallies = servicesOf(mailbox)?.tallies
+  const decode = decodeMessage(schema, {
+    rejected: (message) => {
+      tallies?.add('rejected', 'mailbox inbox')
+      emitTo(options.rejected, message)
+    },
+  })
   const requests = PendingRequests.of(mailbox)
   const passesUndecoded = ({ pid, re, msg }: Envelope): boolean =>
     isRequestMessage(msg) || (re !== undefined && requests.expects(pid, re))

@@ -1,0 +1,134 @@
+/** Counts what happens at a node, by type and name, for its metrics and its list of problems. */
+import { Subject } from 'rxjs'
+import type { NodeEvent } from '../model/node-event.ts'
+import type { Pid } from '../model/pid.ts'
+
+/** What is counted. The comments say what the names are. */
+export type TallyType =
+  /** The type of a node's event. */
+  | 'event'
+  /** A pid. */
+  | 'peer-restarted'
+  | 'link-lost'
+  /** A topic. */
+  | 'published'
+  | 'heard'
+  /** What has the schema: `topic orders`, `presence users`, `store stock` or `mailbox inbox`. */
+  | 'rejected'
+  /** A job of `singleton` or `onOneNode`. All jobs of `withLock` share the name `withLock`. */
+  | 'job-started'
+  | 'job-ended'
+  | 'job-failed'
+  /** A group. */
+  | 'leader-changed'
+  | 'election'
+  | 'message-ignored'
+  | 'snapshot-failed'
+  | 'state-mismatch'
+  | 'state-repaired'
+  | 'lock-lost'
+  | 'lease-lost'
+  | 'member-missed'
+
+/** Occurrences that are closer together than this belong to one episode. */
+export const EPISODE_GAP_MS = 120_000
+/** Names may be made from data. Beyond these limits they are counted as `_OTHER`. */
+const NAMES_MAX = 256
+const NAME_LENGTH_MAX = 512
+
+/** A tally as plain data. Ages are relative, because the clocks of machines differ. */
+export interface TallyReport {
+  readonly type: TallyType
+  readonly name: string
+  readonly total: number
+  /** The episode that has not ended: its occurrences, and the ages of the first and the last. */
+  readonly episode?: readonly [count: number, firstAgeMs: number, lastAgeMs: number] | undefined
+}
+
+/** One counter. A hot path increments `total` itself, which reads no clock and starts no episode. */
+export class Tally {
+  total = 0
+  count = 0
+  firstMs = -Infinity
+  lastMs = -Infinity
+}
+
+/** The tallies of one node. */
+export class Tallies {
+  readonly nowMs: () => number
+  /** Emits each occurrence that `add` counts. */
+  readonly added = new Subject<{ readonly type: TallyType; readonly name: string }>()
+  readonly #byType = new Map<TallyType, Map<string, Tally>>()
+  readonly #up = new Set<Pid>()
+
+  constructor(nowMs: () => number) {
+    this.nowMs = nowMs
+  }
+
+  /** Creates the tally at 0: Prometheus sees no increase in the first value of a series. */
+  of(type: TallyType, given: string): Tally {
+    let names = this.#byType.get(type)
+    if (names === undefined) this.#byType.set(type, (names = new Map()))
+    const known = names.get(given)
+    if (known !== undefined) return known
+    if (type === 'peer-restarted' || type === 'link-lost') forgetOldest(names)
+    const fits = names.size < NAMES_MAX && given.length <= NAME_LENGTH_MAX
+    const name = fits ? given.toWellFormed() : '_OTHER'
+    const tally = names.get(name) ?? new Tally()
+    names.set(name, tally)
+    return tally
+  }
+
+  add(type: TallyType, name: string): void {
+    const tally = this.of(type, name)
+    const nowMs = this.nowMs()
+    if (nowMs >= tally.lastMs + EPISODE_GAP_MS) {
+      tally.count = 0
+      tally.firstMs = nowMs
+    }
+    tally.total++
+    tally.count++
+    tally.lastMs = nowMs
+    if (this.added.observed) this.added.next({ type, name })
+  }
+
+  /** Counts the start of a job. Call the result once, when the job has ended. */
+  startJob(name: string): (hasFailed: boolean) => void {
+    this.of('job-started', name).total++
+    this.of('job-failed', name)
+    const ended = this.of('job-ended', name)
+    return (hasFailed) => {
+      ended.total++
+      if (hasFailed) this.add('job-failed', name)
+    }
+  }
+
+  onEvent(event: NodeEvent): void {
+    this.of('event', event.type).total++
+    if (event.channel !== undefined) return
+    if (event.type === 'peer-restarted') this.add('peer-restarted', `${event.pid}`)
+    if (event.type !== 'link' || event.occasional || event.state === 'connecting') return
+    if (event.state === 'up') this.#up.add(event.pid)
+    else if (this.#up.delete(event.pid) && event.state !== 'idle' && !('goodbye' in event)) {
+      this.add('link-lost', `${event.pid}`)
+    }
+  }
+
+  report(): TallyReport[] {
+    const nowMs = this.nowMs()
+    return [...this.#byType].flatMap(([type, names]) =>
+      [...names].map(([name, { total, count, firstMs, lastMs }]): TallyReport => {
+        if (nowMs >= lastMs + EPISODE_GAP_MS) return { type, name, total }
+        const episode = [count, Math.round(nowMs - firstMs), Math.round(nowMs - lastMs)] as const
+        return { type, name, total, episode }
+      }),
+    )
+  }
+}
+
+/** Pids come and go with deploys, so a new one takes the place of the one that is quiet longest. */
+function forgetOldest(names: Map<string, Tally>): void {
+  if (names.size < NAMES_MAX) return
+  const [oldest] = [...names].reduce((a, b) => (b[1].lastMs < a[1].lastMs ? b : a))
+  names.delete(oldest)
+}
