@@ -10,7 +10,7 @@ export interface OperatorSource {
 /** Every operator, in the order in which a reader needs them. */
 export const GROUPS: Readonly<Record<string, readonly string[]>> = {
   Send: ['broadcast', 'toPeer', 'heartbeat'],
-  Receive: ['fromPeer', 'groupByPeer', 'decodeMessage', 'dedupe', 'boundedMergeMap'],
+  Receive: ['fromPeer', 'byType', 'groupByPeer', 'decodeMessage', 'dedupe', 'boundedMergeMap'],
   'Request and reply': ['request', 'replyWith', 'handle', 'retryBackoff'],
   'Decide together': ['withSelf', 'quorum', 'majority'],
   'Detect failures': ['detectFailures'],

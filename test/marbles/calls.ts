@@ -36,6 +36,7 @@ const WRITERS: Readonly<Record<string, Write>> = {
   dns: ({ options }) =>
     `dns('orders', ${objectText(["srv: '_cluster._tcp'", ...pairs(members(options))])})`,
   fromPeer: ({ args }) => `fromPeer(${args.join(', ')})`,
+  byType: ({ args }) => `byType(${args.map((type) => `'${type}'`).join(', ')})`,
   groupByPeer: () => 'groupByPeer(peers)',
   handle: (call, test) =>
     `handle(node, Length, ${workOr('({ msg }) => msg.length', call)}` +

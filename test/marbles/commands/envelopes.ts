@@ -5,6 +5,7 @@ import { broadcast } from '../../../src/operators/broadcast.ts'
 import { groupByPeer } from '../../../src/operators/group-by-peer.ts'
 import { dedupe } from '../../../src/operators/dedupe.ts'
 import { fromPeer } from '../../../src/operators/from-peer.ts'
+import { byType } from '../../../src/operators/by-type.ts'
 import { decodeMessage } from '../../../src/operators/decode-message.ts'
 import type { RejectedMessage } from '../../../src/operators/decode-message.ts'
 import type { Decoder } from '../../../src/ports/schema.ts'
@@ -41,6 +42,13 @@ export const ENVELOPE_COMMANDS: readonly MarbleCommand[] = [
       const pids = context.args().map(Number)
       return { result: context.envelopes('source').pipe(fromPeer(...pids)) }
     },
+  },
+  {
+    name: 'byType',
+    usage: 'byType <type> <type> …, with the lane source',
+    build: (context) => ({
+      result: context.envelopes('source').pipe(byType(...(context.args() as [string]))),
+    }),
   },
   {
     name: 'groupByPeer',

@@ -1,0 +1,49 @@
+/** The operator `byType`. */
+import { filter } from 'rxjs'
+import type { OperatorFunction } from 'rxjs'
+import { A_STRING, checkArgument } from '../model/check-arguments.ts'
+
+/**
+ * Keeps the envelopes whose message has one of the given values in its field `type`, and narrows
+ * the type of the message.
+ *
+ * ```ts usage
+ * const Ask = t.type({ type: t.literal('ask') })
+ * node.inbox
+ *   .pipe(decodeMessage(t.union([Ask, Vote])), byType('vote'))
+ *   .subscribe(({ msg }) => console.log(msg.term))
+ * ```
+ *
+ * ```marbles
+ * # votes pass, and other messages are dropped
+ * byType vote
+ * source  -a-b-c-d-|
+ * a = 2: {"type":"vote","term":1}
+ * b = 3: {"type":"ask"}
+ * c = 3: "vote"
+ * d = 4: {"type":"vote","term":2}
+ * ----
+ * result  -a-----d-|
+ * ```
+ *
+ * If the messages are a union, a name that none of its members has is a compile error. No other
+ * field is checked, so an `unknown` message becomes `{ type }`. Completion and errors pass through.
+ *
+ * @param types the values of `type` to keep, at least one
+ * @see {@link decodeMessage} checks a whole message against a schema.
+ */
+export function byType<
+  E extends { readonly msg: unknown },
+  const Type extends (unknown extends E['msg']
+    ? string
+    : Extract<E['msg'], { readonly type: string }>['type']),
+>(
+  ...types: readonly [Type, ...Type[]]
+): OperatorFunction<E, E & { readonly msg: { readonly type: Type } }> {
+  for (let index = 0; index < Math.max(1, types.length); index++)
+    checkArgument('byType', `types[${index}]`, types[index], A_STRING)
+  const kept = new Set<unknown>(types)
+  return filter((envelope): envelope is E & { readonly msg: { readonly type: Type } } =>
+    kept.has((envelope.msg as { readonly type?: unknown } | null | undefined)?.type),
+  )
+}
