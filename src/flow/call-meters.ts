@@ -92,13 +92,20 @@ export class CallMeter implements Identity {
 
   fail(startMs: number, error: unknown, endMs: number = this.nowMs()): void {
     const errors = this.#errors
-    const given = codeOf(error).toWellFormed()
-    const fits = errors.has(given) || (errors.size < CODES_MAX && given.length <= CODE_LENGTH_MAX)
+    const { expected, failures } = this.#all
+    const own = codeOf(error).toWellFormed()
+    // A caller counts an expected error under the provider's code, apart from the other ones.
+    const remote = own === 'REMOTE_ERROR' ? codeOf((error as Error).cause) : own
+    const isExpected = expected.has(remote)
+    const given = isExpected ? remote : own
+    const hasRoom = errors.size < CODES_MAX && given.length <= CODE_LENGTH_MAX
+    const fits = errors.has(given) || isExpected || hasRoom
     const code = fits ? given : OTHER
     errors.set(code, (errors.get(code) ?? 0) + 1)
-    this.lastError = messageOf(error).slice(0, MESSAGE_LENGTH_MAX)
+    if (!isExpected) this.lastError = messageOf(error).slice(0, MESSAGE_LENGTH_MAX)
     this.#failed++
     this.#end(endMs - startMs, code)
+    if (!isExpected && failures.observed) failures.next({ meter: this, code })
   }
 
   /** Shows an error to a dashboard, which cannot see it in the envelope that carries it. */
@@ -139,6 +146,10 @@ export class CallMeters {
   /** In the order of their first use. */
   readonly list: CallMeter[] = []
   readonly failedAnswers = new Subject<FailedAnswer>()
+  /** The error codes that are no sign of a fault: see `expectErrors`. */
+  readonly expected = new Set<string>(['KEY_MOVED'])
+  /** Emits each call that fails with any other code. */
+  readonly failures = new Subject<{ readonly meter: CallMeter; readonly code: string }>()
   /** Gets each call that ends, and the code of one that has failed. It must not throw. */
   onEnded: ((meter: CallMeter, durationMs: number, code: string | undefined) => void) | undefined
   readonly #sides = { caller: byKind(), provider: byKind() }

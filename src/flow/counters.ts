@@ -7,6 +7,7 @@ export class FlowCounters implements FlowStats {
   streamsObserved = 0
   streamsRefused = 0
   streamsFailed = 0
+  callsShed = 0
   valuesSent = 0
   valuesReceived = 0
   valuesDropped = 0

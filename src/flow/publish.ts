@@ -5,6 +5,7 @@ import type { RejectedMessage } from '../operators/decode-message.ts'
 import { traceHandler } from '../messaging/trace-calls.ts'
 import { type Sink, emitOrFail } from '../messaging/sink.ts'
 import type { Mailbox } from '../ports/mailbox.ts'
+import { servicesOf } from '../ports/node-services.ts'
 import type { AnySchema, InputOf, OutputOf } from '../ports/schema.ts'
 import { currentContext } from '../ports/subscriber-context.ts'
 import { type TopicDefinition, checkDefinition, decoderOf } from './definitions.ts'
@@ -56,9 +57,11 @@ export function publish<Value extends AnySchema, T extends InputOf<Value> = Inpu
   checkArgument('publish', 'subject', subject, SUBJECTS)
   checkOptions('publish', options, { optional: PUBLISH_RULES })
   const topics = flow.topicsOf(definition)
+  const published = servicesOf(node)?.tallies?.of('published', definition.name)
   const send = (value: T): void => {
     const to = typeof subject === 'string' ? subject : subject(value)
     if (to !== subject) checkArgument('publish', 'subject', to, A_SUBJECT)
+    if (published !== undefined) published.total++
     topics.publish(definition.name, to, value, headersOf('publish', node, options, value))
   }
   return (source) =>
@@ -91,9 +94,16 @@ export function listen<Value extends AnySchema>(
   const { ready, missed, rejected = flow.warnOfRejected(definition) } = options
   const decode = decoderOf(definition.value)
   return flow.whileOpen<TopicMessage>((subscriber) => {
+    const tallies = servicesOf(node)?.tallies
+    const heard = tallies?.of('heard', definition.name)
+    tallies?.of('rejected', `topic ${definition.name}`)
     const next = (envelope: TopicMessage): void => {
       const decoded = decode(envelope.msg)
-      if (!('value' in decoded)) return emitOrFail(subscriber, rejected, { envelope, ...decoded })
+      if (!('value' in decoded)) {
+        tallies?.add('rejected', `topic ${definition.name}`)
+        return emitOrFail(subscriber, rejected, { envelope, ...decoded })
+      }
+      if (heard !== undefined) heard.total++
       const message =
         decoded.value === envelope.msg ? envelope : { ...envelope, msg: decoded.value }
       if (message.headers === undefined) subscriber.next(message)

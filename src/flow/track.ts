@@ -2,7 +2,8 @@
 import { type MonoTypeOperatorFunction, NEVER, type Observable, concatWith, tap } from 'rxjs'
 import { A_SINK, checkArgument, checkOptions } from '../model/check-arguments.ts'
 import type { RejectedMessage } from '../operators/decode-message.ts'
-import type { Sink } from '../messaging/sink.ts'
+import { type Sink, emitTo } from '../messaging/sink.ts'
+import { servicesOf } from '../ports/node-services.ts'
 import type { Mailbox } from '../ports/mailbox.ts'
 import type { AnySchema, InputOf, OutputOf } from '../ports/schema.ts'
 import { LENGTH_BYTES, copyOf } from './association/cells.ts'
@@ -102,7 +103,10 @@ export function presence<Value extends AnySchema>(
   const { rejected = flow.warnOfRejected(definition) } = options
   const decode = decoderOf(definition.value)
   return flow.whileOpen<PresenceUpdate>((subscriber) => {
-    const viewer = new EntryViewer(flow.mesh, subscriber, decode, rejected)
+    const viewer = new EntryViewer(flow.mesh, subscriber, decode, (message) => {
+      servicesOf(node)?.tallies?.add('rejected', `presence ${definition.name}`)
+      emitTo(rejected, message)
+    })
     subscriber.add(flow.directory.follow('presence', definition.name, flow.presences))
     return flow.directory
       .synced(definition)

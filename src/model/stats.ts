@@ -133,6 +133,8 @@ export interface FlowStats {
   readonly streamsRefused: number
   /** Streams observed by this node that were refused, timed out, or failed at the provider. */
   readonly streamsFailed: number
+  /** Calls of this node that were shed, here or at a provider, because they had waited too long. */
+  readonly callsShed?: number | undefined
   /**
    * The providers that `oneOf` is currently avoiding, because they are failing or slow while others
    * are healthy.

@@ -145,6 +145,7 @@ export class Calls implements Feature, CallSender {
   }
 
   shed(call: Call, message: string): void {
+    this.#counters.callsShed++
     this.#fail(call, withoutStack('OVERLOADED', message))
   }
 
