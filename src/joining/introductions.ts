@@ -1,19 +1,6 @@
 /** Asks other processes for their members, and answers those that ask. */
-import {
-  EMPTY,
-  type Observable,
-  Subject,
-  Subscription,
-  catchError,
-  defer,
-  finalize,
-  map,
-  of,
-  retry,
-  share,
-  throwError,
-  timer,
-} from 'rxjs'
+import { EMPTY, type Observable, Subject, Subscription, catchError, defer, finalize } from 'rxjs'
+import { map, of, retry, share, tap, throwError, timer } from 'rxjs'
 import { endpointError, transportOf } from '../model/endpoint.ts'
 import type { ClusterError } from '../model/cluster-error.ts'
 import type { Incarnation } from '../model/envelope.ts'
@@ -50,6 +37,8 @@ export interface Twin {
 export class Introductions {
   /** Emits whenever a twin has answered. */
   readonly twins: Subject<Twin> = new Subject()
+  /** Emits when the phase of the node may have changed. */
+  readonly changes: Subject<void> = new Subject()
   /** Owns the questions that no caller waits for. */
   readonly running: Subscription = new Subscription()
   /** Whether `joinCluster` has returned the node. */
@@ -68,7 +57,15 @@ export class Introductions {
     this.#endpoint = endpoint
     this.#roster = roster
     this.#environment = environment
+    const doubts = new AskQueue(({ pid, endpoint }) =>
+      roster.isPresent(pid) || !roster.peers.has(pid)
+        ? EMPTY
+        : this.ask(endpoint).pipe(tap(({ type }) => type === 'closed' && roster.portClosed(pid))),
+    )
     this.running.add(this.#named.running)
+    this.running.add(doubts.running)
+    this.running.add(roster.doubted.subscribe((peer) => doubts.add(peer)))
+    node.closing.subscribe(() => this.running.unsubscribe())
   }
 
   /** Whether every member that an answer has named has been asked. */
@@ -96,7 +93,10 @@ export class Introductions {
       const asking =
         this.#asking.get(endpoint) ??
         this.#askNow(endpoint).pipe(
-          finalize(() => this.#asking.delete(endpoint)),
+          finalize(() => {
+            this.#asking.delete(endpoint)
+            this.changes.next()
+          }),
           share(),
         )
       this.#asking.set(endpoint, asking)

@@ -58,13 +58,14 @@ async function join(options: JoinOptions, isClient: boolean): Promise<ClusterNod
   const { shared, dns, seeds, host, endpoint } = settings
   const clusterSecret = await secretOf(settings, process.env)
   if (clusterSecret === undefined) allowNoSecret(settings)
-  const isLocal = dns === undefined && seeds.length === 0
-  const address = isLocal && !endpoint ? (host ?? LOOPBACK) : await addressOf(settings, process.env)
+  const hasNoSource = dns === undefined && seeds.length === 0
+  const address =
+    hasNoSource && !endpoint ? (host ?? LOOPBACK) : await addressOf(settings, process.env)
   const plan: MemberPlan = { settings, host: hostOf(address), clusterSecret, isClient }
   const config = memberConfig(plan)
   const { transport = (await loadTransport(config, shared)).transport } = shared
   const node = await firstValueFrom(openMember(plan, transport))
-  if (isLocal && host === undefined && endpoint === undefined && !isClient) {
+  if (hasNoSource && host === undefined && endpoint === undefined && !isClient) {
     const { environment = systemEnvironment } = shared
     const joined = `node ${node.pid} joined "${node.cluster}" on this host only`
     const advice =

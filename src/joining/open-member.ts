@@ -11,9 +11,11 @@ import type { ClusterNode } from '../node/cluster-node.ts'
 import { openConfigured } from '../node/open-configured.ts'
 import { systemEnvironment } from '../ports/system.ts'
 import type { Transport } from '../ports/transport.ts'
+import { Introductions } from './introductions.ts'
 import type { JoinSettings } from './join-options.ts'
-import { Membership, PidTaken } from './membership.ts'
+import { PidTaken, joinMembers } from './membership.ts'
 import { choosePid } from './pids.ts'
+import { Roster } from './roster.ts'
 
 /** A process on another host has a link here, a question, and both again while it restarts. */
 const CONNECTIONS_PER_PROCESS = 4
@@ -86,19 +88,22 @@ function openAt(
   checkTransport(config, transport)
   const node = openNode(config, environment, transport, {
     joining: {
-      onAsker: (asker) => membership.onAsker(asker),
+      onAsker: (asker) => introductions.onAsker(asker),
+      onCall: () => introductions.changes.next(),
       hasChosenPid: !settings.isPermanent(config.pid),
       hasOtherPorts: settings.portCount > 1,
     },
   })
-  const membership: Membership = new Membership(
+  const [, own] = addressesOf(plan, slot)
+  const roster = new Roster(node, settings, environment)
+  const introductions: Introductions = new Introductions(
     node,
-    addressesOf(plan, slot)[1],
-    settings,
+    formatEndpoint(own),
+    roster,
     environment,
   )
   return node.bound().pipe(
-    concatMap(() => membership.join()),
+    concatMap(() => joinMembers({ node, own, settings, environment, roster, introductions })),
     map(() => node),
     catchError((error: unknown) => {
       void node.close()

@@ -1,5 +1,5 @@
 /** Adds the peers of a node that has joined, and forgets those that have left. */
-import { Subject, Subscription, interval } from 'rxjs'
+import { Subject, interval, takeUntil } from 'rxjs'
 import { ClusterError } from '../model/cluster-error.ts'
 import type { Link, Peer, Peers } from '../model/peer.ts'
 import type { Pid } from '../model/pid.ts'
@@ -7,6 +7,7 @@ import type { ClusterNode } from '../node/cluster-node.ts'
 import { internalsOf } from '../node/node-internals.ts'
 import type { PeersSubject } from '../node/peers-subject.ts'
 import type { Environment } from '../ports/environment.ts'
+import type { JoinSettings } from './join-options.ts'
 import { isClient } from './pids.ts'
 
 const TICK_MS = 1_000
@@ -27,10 +28,14 @@ export class Roster {
   /** The peers whose link has never been up, and whether it has failed yet. */
   readonly #unreached = new Map<Pid, 'connecting' | 'failed'>()
 
-  constructor(node: ClusterNode, isPermanent: (pid: Pid) => boolean) {
+  /** Runs until the node has closed, so that `close` does not wait for a peer that has left. */
+  constructor(node: ClusterNode, { isPermanent, graceMs }: JoinSettings, env: Environment) {
     this.isPermanent = isPermanent
     this.#node = node
     this.#peers = internalsOf(node).peers
+    node.links.subscribe((links) => links.forEach(this.#onLink))
+    const ticks = interval(TICK_MS, env.scheduler).pipe(takeUntil(node.closed))
+    ticks.subscribe(() => this.#tick(graceMs))
   }
 
   /** The peers that are not clients. */
@@ -45,14 +50,6 @@ export class Roster {
   /** Returns whether a pid is a peer whose link is not down. */
   isPresent(pid: Pid): boolean {
     return (this.#node.links.value.get(pid)?.state ?? 'down') !== 'down'
-  }
-
-  /** Runs until the node has closed, so that `close` does not wait for a peer that has left. */
-  start({ scheduler }: Environment, graceMs: number): Subscription {
-    const running = new Subscription()
-    running.add(this.#node.links.subscribe((links) => links.forEach(this.#onLink)))
-    running.add(interval(TICK_MS, scheduler).subscribe(() => this.#tick(graceMs)))
-    return running
   }
 
   /**

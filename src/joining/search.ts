@@ -1,22 +1,6 @@
 /** Looks for members that a node does not know yet: in DNS, at seeds, and on neighbouring ports. */
-import {
-  EMPTY,
-  type Observable,
-  catchError,
-  concatMap,
-  defer,
-  filter,
-  forkJoin,
-  from,
-  ignoreElements,
-  map,
-  merge,
-  mergeMap,
-  of,
-  repeat,
-  tap,
-  toArray,
-} from 'rxjs'
+import { EMPTY, type Observable, catchError, concatMap, defer, filter, forkJoin, from } from 'rxjs'
+import { ignoreElements, map, merge, mergeMap, of, repeat, tap, toArray } from 'rxjs'
 import { backOffDelayMs } from '../base/back-off.ts'
 import { remember } from '../base/remember.ts'
 import { shuffled } from '../discovery/shuffled.ts'
@@ -96,6 +80,7 @@ export class Search {
   constructor(parts: SearchParts) {
     this.#parts = parts
     this.#lookUps = new SourceReports(discoveringNodeOf(parts.node.peers))
+    parts.roster.lost.subscribe(({ endpoint }) => this.keepAsking(endpoint))
   }
 
   /** Emits the result of each round. */

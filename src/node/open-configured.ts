@@ -63,6 +63,8 @@ export interface Setup {
   /** Present for a node of `joinCluster`. */
   readonly joining?: {
     readonly onAsker: AdmissionParts['onAsker']
+    /** Called when a peer has connected to this node. */
+    readonly onCall: () => void
     readonly hasChosenPid: boolean
     /** Whether it tries another port if this one is in use. */
     readonly hasOtherPorts: boolean
@@ -149,6 +151,7 @@ class OpenNode implements ClusterNode {
       config,
       incarnation,
       admitsOthers: admit !== undefined || joining !== undefined,
+      onCall: joining?.onCall,
       pool,
       listener,
       codec,

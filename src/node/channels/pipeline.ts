@@ -44,6 +44,7 @@ export interface SharedParts {
   readonly config: NodeConfig
   readonly incarnation: Incarnation
   readonly admitsOthers: boolean
+  readonly onCall?: (() => void) | undefined
   readonly pool: LinkPool
   readonly listener: Listener
   readonly codec: Codec

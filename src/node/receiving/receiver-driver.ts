@@ -95,6 +95,8 @@ export interface ReceiverParts {
     Required<Pick<ReceiverContext, 'mayClaim'>> & { forget(connection: ConnectionId): void }
   readonly receiver: Receiver
   readonly senders: SenderObserver
+  /** Called after a sender was accepted. */
+  readonly onCall?: (() => void) | undefined
   readonly events: Pick<Subject<NodeEvent>, 'next'>
 }
 
@@ -109,6 +111,7 @@ export class ReceiverDriver {
   readonly #environment: Environment
   readonly #binding: ReceiverParts['binding']
   readonly #senders: SenderObserver
+  readonly #onCall: ReceiverParts['onCall']
   readonly #events: Pick<Subject<NodeEvent>, 'next'>
   readonly #queue = new SerialQueue<Work, ReceiverDriver>(ReceiverDriver.#run, this)
   readonly #context: ReceiverContext
@@ -126,6 +129,7 @@ export class ReceiverDriver {
     this.#environment = parts.environment
     this.#binding = parts.binding
     this.#senders = parts.senders
+    this.#onCall = parts.onCall
     this.#events = parts.events
     this.#receiver = parts.receiver
     const { monotonicMs } = parts.environment
@@ -376,6 +380,7 @@ export class ReceiverDriver {
     if (effect.type === 'send') this.#binding.send(effect.connection, effect.frame)
     else if (effect.type === 'accepted-sender') {
       this.#senders.senderAccepted(effect.pid, effect.incarnation)
+      this.#onCall?.()
     } else if (effect.type === 'asked') {
       const { question } = effect
       const answer = this.#askers?.answer(question.asker)
