@@ -55,4 +55,6 @@ export interface NodeConfig extends Limits {
   readonly keys?: KeyRing | undefined
   /** @internal Replaces `keys` for a `tls://` node that has the cluster secret. */
   readonly preSharedKeyOf?: PreSharedKeyOf | undefined
+  /** Of the cluster secret in use, and of the one that is only accepted. */
+  readonly secretFingerprints?: readonly string[] | undefined
 }

@@ -10,7 +10,8 @@ import { PID_RANGE, WITHOUT_KEYS, isSamePeer } from './check-peers.ts'
 import { type Pid, isPid, textPidAdvice } from '../model/pid.ts'
 import { frozenMap } from '../base/frozen-map.ts'
 import { isLoopback, provesPids } from '../model/endpoint.ts'
-import { nodeKeys, publicKeyOf, tlsKeys } from './node-keys.ts'
+import { nodeKeys, publicKeyOf, secretsOf, tlsKeys } from './node-keys.ts'
+import { fingerprintOfSecret } from '../keys/cluster-secret.ts'
 import type { Secrets } from '../keys/read-secrets.ts'
 
 const PIDS_LISTED_MAX = 20
@@ -50,12 +51,17 @@ export function nodeConfig(
   const own = { ...config, ...defined(settings), pid, bind: self.bind, peers }
   if (provesPids(self.bind) && (secretKey ?? clusterSecret) !== undefined) {
     const preSharedKeyOf = tlsKeys(config, self, { secretKey, clusterSecret })
-    return Object.freeze({ ...own, preSharedKeyOf })
+    return Object.freeze({ ...own, ...fingerprintsOf(clusterSecret), preSharedKeyOf })
   }
   const keys = nodeKeys(config, self, peers, { secretKey, clusterSecret })
-  if (keys !== undefined) return Object.freeze({ ...own, keys })
+  if (keys !== undefined) return Object.freeze({ ...own, ...fingerprintsOf(clusterSecret), keys })
   if (!own.insecure && !provesPids(self.bind)) refuseExposure(self, peers)
   return Object.freeze(own)
+}
+
+function fingerprintsOf(text: string | undefined): Pick<NodeConfig, 'secretFingerprints'> {
+  if (text === undefined) return {}
+  return { secretFingerprints: Object.freeze(secretsOf(text).map(fingerprintOfSecret)) }
 }
 
 /** Makes `pid` the only member of a config that names none. Its key follows from its secret. */

@@ -2,7 +2,7 @@
 import type { Config, Member } from './config.ts'
 import { type Secrets, givenSources, requireOne } from '../keys/read-secrets.ts'
 import { clusterSecretProblem, secretKeyProblem } from '../keys/secret-problems.ts'
-import { derivation, parseClusterSecret } from '../keys/cluster-secret.ts'
+import { type ClusterSecrets, derivation, parseClusterSecrets } from '../keys/cluster-secret.ts'
 import { fingerprint, formatKey, parseKey } from '../keys/key-text.ts'
 import { publicKeyTexts, publicKeysOf } from '../keys/peer-keys.ts'
 import { ClusterError } from '../model/cluster-error.ts'
@@ -70,7 +70,9 @@ function fromClusterSecret(config: Config, { pid }: Member, text: string): KeyRi
     const message = `the config lists public keys, but a cluster secret was given: ${advice}`
     throw new ClusterError('KEYS_CONFLICT', message)
   }
-  return derivedKeys(derivation(secretOf(text), config.cluster), pid)
+  const [used, ...others] = secretsOf(text)
+  const accepted = others.map((secret) => derivation(secret, config.cluster))
+  return derivedKeys(derivation(used, config.cluster), pid, accepted)
 }
 
 /**
@@ -90,12 +92,15 @@ export function tlsKeys(config: Config, { pid, bind }: Member, secrets: Secrets)
     throw new ClusterError('KEYS_CONFLICT', message)
   }
   refuseCertificates({ pid, tls: config.tls }, undefined, {})
-  return preSharedKeys(secretOf(secrets.clusterSecret), config.cluster)
+  const [used, ...others] = secretsOf(secrets.clusterSecret)
+  const accepted = others.map((secret) => preSharedKeys(secret, config.cluster))
+  return Object.assign(preSharedKeys(used, config.cluster), { accepted })
 }
 
-function secretOf(text: string): Uint8Array {
-  const secret = parseClusterSecret(text)
-  if (secret !== undefined) return secret
+/** @throws ClusterError `CLUSTER_SECRET_INVALID` */
+export function secretsOf(text: string): ClusterSecrets {
+  const secrets = parseClusterSecrets(text)
+  if (secrets !== undefined) return secrets
   throw new ClusterError('CLUSTER_SECRET_INVALID', clusterSecretProblem('clusterSecret', text))
 }
 

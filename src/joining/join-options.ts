@@ -46,6 +46,8 @@ export interface JoinOptions
   /**
    * The secret that `rx-cluster keygen --shared` writes. It is required between machines and with
    * TLS. Default: `$RX_CLUSTER_SECRET`, or the contents of the file at `$RX_CLUSTER_SECRET_FILE`.
+   * To rotate it, pass two secrets, separated by a comma or white space: the node uses the first,
+   * and also accepts the second.
    */
   readonly clusterSecret?: string | undefined
   /** The file that holds the secret. It must not be readable by other users. */

@@ -12,6 +12,9 @@ const CLUSTERS_MAX = 16
 /** More than the members of a cluster. A member can name any pid. */
 const PAIRS_MAX = 4_096
 
+/** The secret in use, and those that are only accepted. */
+export type ClusterSecrets = readonly [Uint8Array, ...Uint8Array[]]
+
 /** What messages say where they expect the secret of a cluster. */
 export const EXPECTED_CLUSTER_SECRET =
   '"rxcs1_" followed by 43 base64url characters, as written by rx-cluster keygen --shared'
@@ -27,6 +30,30 @@ export function parseClusterSecret(text: string): Uint8Array | undefined {
   const bytes = Buffer.from(encoded, 'base64url')
   // The last of the 43 characters has two bits to spare: only one spelling is accepted.
   return encoded !== '' && bytes.toString('base64url') === encoded ? bytes : undefined
+}
+
+/** A rotation needs two. */
+export const SECRETS_MAX = 2
+
+/** Splits a list of secrets at white space and commas. */
+export function splitSecrets(text: string): readonly string[] {
+  return text.split(/[\s,]+/)
+}
+
+/**
+ * Returns the secret that a node uses, and then the one that it only accepts, if any. Undefined
+ * unless the text has one secret, or two different ones.
+ */
+export function parseClusterSecrets(text: string): ClusterSecrets | undefined {
+  const parts = splitSecrets(text)
+  const [used, ...accepted] = [...new Set(parts)].flatMap((part) => parseClusterSecret(part) ?? [])
+  const isValid = used !== undefined && accepted.length + 1 === parts.length
+  return isValid && parts.length <= SECRETS_MAX ? [used, ...accepted] : undefined
+}
+
+/** Returns eight hexadecimal digits that tell secrets apart, and may be published. */
+export function fingerprintOfSecret(secret: Uint8Array): string {
+  return Buffer.from(hkdfSync('sha256', secret, '', 'rx-cluster/1/fingerprint', 4)).toString('hex')
 }
 
 /** In the place of a pid: the pair that all nodes of the cluster have besides their own. */

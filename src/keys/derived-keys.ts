@@ -5,17 +5,27 @@ import { OwnPair } from './own-pair.ts'
 import { ANY_PID, type PairOf } from './cluster-secret.ts'
 import type { Pid } from '../model/pid.ts'
 
-/** Returns the keys of a node whose cluster has one secret. */
-export function derivedKeys(pairOf: PairOf, self: Pid): KeyRing {
-  return new DerivedKeys(pairOf, self)
+/**
+ * Returns the keys of a node whose cluster has one secret.
+ *
+ * @param accepted the derivations of other secrets, while the secret is rotated
+ */
+export function derivedKeys(pairOf: PairOf, self: Pid, accepted: readonly PairOf[] = []): KeyRing {
+  return new DerivedKeys(
+    pairOf,
+    self,
+    accepted.map((other) => derivedKeys(other, self)),
+  )
 }
 
 class DerivedKeys extends OwnPair implements KeyRing {
   readonly isDerived = true
+  readonly accepted: readonly KeyRing[]
   readonly #pairOf: PairOf
 
-  constructor(pairOf: PairOf, self: Pid) {
+  constructor(pairOf: PairOf, self: Pid, accepted: readonly KeyRing[]) {
     super(pairOf(self))
+    this.accepted = accepted
     this.#pairOf = pairOf
   }
 
@@ -36,6 +46,7 @@ class DerivedKeys extends OwnPair implements KeyRing {
   }
 
   removePeer(pid: Pid): void {
+    for (const keys of this.accepted) keys.removePeer(pid)
     const pair = this.#pairOf.forget(pid)
     if (pair !== undefined) this.forgetSharedSecret(pair.publicKey)
   }

@@ -13,7 +13,11 @@ export interface Direction {
 }
 
 /** Returns the key of one direction. A function, so that printing a config shows no secret. */
-export type PreSharedKeyOf = (direction: Direction) => Uint8Array
+export interface PreSharedKeyOf {
+  (direction: Direction): Uint8Array
+  /** The keys from another secret, with which a node also calls while the secret is rotated. */
+  readonly accepted?: readonly PreSharedKeyOf[]
+}
 
 /** A key per direction keeps a handshake from being reflected or rerouted (RFC 9257, section 4.1). */
 export function preSharedKeys(secret: Uint8Array, cluster: string): PreSharedKeyOf {

@@ -5,7 +5,7 @@ import { ClusterError, type ErrorCode } from '../model/cluster-error.ts'
 import { type FileHandle, open } from 'node:fs/promises'
 import { constants } from 'node:fs'
 import { describeHidden, looksSecret } from '../base/secret-text.ts'
-import { parseClusterSecret } from './cluster-secret.ts'
+import { parseClusterSecrets } from './cluster-secret.ts'
 import { clusterSecretProblem, secretKeyProblem } from './secret-problems.ts'
 import { parseKey } from './key-text.ts'
 import { decodeUtf8 } from '../base/decode-utf8.ts'
@@ -84,7 +84,7 @@ async function readSecretKey(path: string | URL): Promise<Secrets> {
 
 async function readClusterSecret(path: string | URL): Promise<Secrets> {
   const clusterSecret = await readKeyFile(path, 'CLUSTER_SECRET_INVALID')
-  if (parseClusterSecret(clusterSecret) !== undefined) return { clusterSecret }
+  if (parseClusterSecrets(clusterSecret) !== undefined) return { clusterSecret }
   const problem = clusterSecretProblem(`the file ${nameOf(path)}`, clusterSecret)
   throw new ClusterError('CLUSTER_SECRET_INVALID', problem)
 }

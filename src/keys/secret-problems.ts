@@ -1,5 +1,6 @@
 /** Describes texts that are no secret, without any part of them. */
-import { EXPECTED_CLUSTER_SECRET, parseClusterSecret } from './cluster-secret.ts'
+import { EXPECTED_CLUSTER_SECRET, SECRETS_MAX } from './cluster-secret.ts'
+import { parseClusterSecret, parseClusterSecrets, splitSecrets } from './cluster-secret.ts'
 import { KEY_CHARACTERS, parseKey } from './key-text.ts'
 
 const EXPECTED_SECRET_KEY = `${KEY_CHARACTERS} characters of Z85, as written by rx-cluster keygen`
@@ -7,7 +8,7 @@ const EXPECTED_SECRET_KEY = `${KEY_CHARACTERS} characters of Z85, as written by 
 /** Describes a text that is no secret key. */
 export function secretKeyProblem(source: string, text: string): string {
   const advice =
-    parseClusterSecret(text) === undefined
+    parseClusterSecrets(text) === undefined
       ? ''
       : ', which look like a cluster secret: use clusterSecret or clusterSecretFile'
   const problem = `${source} does not contain a valid secret key`
@@ -16,6 +17,19 @@ export function secretKeyProblem(source: string, text: string): string {
 
 /** Describes a text that is no secret of a cluster. */
 export function clusterSecretProblem(source: string, text: string): string {
+  const parts = splitSecrets(text)
+  const invalid = parts.findIndex((part) => parseClusterSecret(part) === undefined)
+  if (parts.length > 1 && invalid < 0) {
+    const found = parts.length > SECRETS_MAX ? `${parts.length} secrets` : 'the same secret twice'
+    return `${source} contains ${found}: expected the secret to use, and at most one other to accept`
+  }
+  if (
+    parts.length > 1 &&
+    parts[invalid] !== '' &&
+    parts.some((part) => parseClusterSecret(part) !== undefined)
+  ) {
+    return clusterSecretProblem(`item ${invalid + 1} of ${source}`, parts[invalid] as string)
+  }
   const advice =
     parseKey(text) === undefined
       ? ''

@@ -46,6 +46,8 @@ export type NodeEvent = {
         readonly reason?: string | undefined
         /** True for an occasional client, whose link is expected to go down. */
         readonly occasional?: boolean | undefined
+        /** True if the link is down because the peer has closed its node. */
+        readonly goodbye?: boolean | undefined
       }
     /**
      * This process has run out of file descriptors for the link (`DESCRIPTORS_EXHAUSTED`). The node

@@ -72,6 +72,11 @@ export interface Stats extends Counters {
   readonly calls?: readonly CallStats[] | undefined
   /** The node's TLS certificate. Absent unless the node uses TLS. */
   readonly certificate?: CertificateStats | undefined
+  /**
+   * The fingerprint of the cluster secret that the node uses, followed during a rotation by that of
+   * the secret which it only accepts. Absent without a cluster secret.
+   */
+  readonly secrets?: readonly string[] | undefined
 }
 
 /** Statistics for the calls that a node has made or served for one definition or NestJS pattern. */

@@ -6,6 +6,7 @@ import { Observable } from 'rxjs'
 import { EventLimit, isBounded } from './event-limit.ts'
 import type { NodeEvent } from '../model/node-event.ts'
 import { publishEvent } from '../ports/diagnostics.ts'
+import { Tallies } from '../ports/tallies.ts'
 import { OrderedSubject } from './subjects/ordered-subject.ts'
 import { inSubscriberContext } from '../ports/subscriber-context.ts'
 
@@ -14,6 +15,8 @@ type ErrorEvent = Extract<NodeEvent, { readonly type: 'peers-refused' | 'outbox-
 
 /** The recorder subscribes to it directly, the application to `published`. */
 export class NodeEvents extends OrderedSubject<NodeEvent> {
+  /** They count the events too that the limit suppresses. */
+  readonly tallies: Tallies
   readonly #node: object
   readonly #limit: EventLimit
   #listeners = 0
@@ -21,6 +24,7 @@ export class NodeEvents extends OrderedSubject<NodeEvent> {
   /** @param node stands in the messages of `rx-cluster:link` and `rx-cluster:event` */
   constructor(node: object, monotonicMs: () => number) {
     super()
+    this.tallies = new Tallies(monotonicMs)
     this.#node = node
     this.#limit = new EventLimit(monotonicMs)
   }
@@ -38,6 +42,7 @@ export class NodeEvents extends OrderedSubject<NodeEvent> {
   }
 
   override next(event: NodeEvent): void {
+    this.tallies.onEvent(event)
     const emitted = isBounded(event) ? this.#limit.admit(event) : event
     if (emitted === undefined) return
     publishEvent(this.#node, emitted)

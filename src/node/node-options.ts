@@ -28,7 +28,8 @@ export interface NodeOptions extends LimitOptions, FormerLimits {
   readonly secretKey?: string | undefined
   /**
    * The secret that all nodes share, as written by `rx-cluster keygen --shared`. It works with
-   * ZeroMQ and with TLS. Anyone who has it can act as any node.
+   * ZeroMQ and with TLS. Anyone who has it can act as any node. To rotate it, pass two secrets,
+   * separated by a comma or white space: the node uses the first, and also accepts the second.
    */
   readonly clusterSecret?: string | undefined
   /**

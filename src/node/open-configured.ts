@@ -136,7 +136,7 @@ class OpenNode implements ClusterNode {
       environment,
       transport,
       endpoint: config.bind,
-      options: bindOptionsOf(config),
+      options: { ...bindOptionsOf(config), ...(joining && { expectsStrangers: true }) },
       failsFast: joining?.hasOtherPorts,
       events,
       bound: this.#bound,
@@ -175,6 +175,7 @@ class OpenNode implements ClusterNode {
       limits: config,
       watchers: shared.watchers,
       late,
+      tallies: events.tallies,
       hasChosenPid: joining?.hasChosenPid === true,
       isDiscovered: (peer) => this.peers.isDiscovered(peer),
       measureRoundTrips: () => main.dispatcher.outboxes.forEach((one) => one.measureRoundTrip()),
@@ -303,6 +304,8 @@ class OpenNode implements ClusterNode {
     const stats = aliased(main, { unheard: 'unobserved' })
     const certificate = this.#asker.transport.certificate?.()
     if (certificate !== undefined) Object.assign(stats, { certificate })
+    const { secretFingerprints: secrets } = this.#config
+    if (secrets !== undefined) Object.assign(stats, { secrets })
     const calls = this.#flow?.meters.stats()
     if (calls !== undefined) Object.assign(stats, { calls })
     const open = [...this.#channels.open]

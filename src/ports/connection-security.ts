@@ -25,13 +25,17 @@ export interface BindingSecurity {
 export interface ConnectionSecurity {
   readonly keys: KeyPair
   readonly serverKey: Uint8Array
+  /** @internal Whether both come from a cluster secret, which messages then name instead. */
+  readonly isDerived?: boolean | undefined
 }
 
 /** Why a connection was refused; `error.code` as in `ConnectionHandler.closed`. */
 export type KeyRefusal = Error & { readonly code: 'EACCES' | 'EPIPE' | 'EPROTO' }
 
 /** The binding does not admit the key of the connection. */
-export function keyNotAdmitted(endpoint: string): KeyRefusal {
+export function keyNotAdmitted(endpoint: string, isDerived = false): KeyRefusal {
+  // The handshake has come this far, so the secret is right.
+  if (isDerived) return refusal('EACCES', `${endpoint} does not have this node among its peers`)
   return refusal('EACCES', `${endpoint} refused the public key of this node`)
 }
 
@@ -46,7 +50,9 @@ export function requiresKeys(endpoint: string): KeyRefusal {
 }
 
 /** The binding has another key pair than the connection expects. */
-export function hasAnotherKey(endpoint: string): KeyRefusal {
+export function hasAnotherKey(endpoint: string, isDerived = false): KeyRefusal {
+  if (isDerived)
+    return refusal('EPIPE', `${endpoint} has a different cluster secret or cluster name`)
   return refusal('EPIPE', `${endpoint} has a different public key than the one configured for it`)
 }
 
@@ -58,8 +64,9 @@ export function keyRefusal(
 ): KeyRefusal | undefined {
   if (binding === undefined) return connection === undefined ? undefined : hasNoKeys(endpoint)
   if (connection === undefined) return requiresKeys(endpoint)
-  if (!isSameKey(binding.keys.publicKey, connection.serverKey)) return hasAnotherKey(endpoint)
-  return isAdmitted(binding, connection.keys.publicKey) ? undefined : keyNotAdmitted(endpoint)
+  const { keys, serverKey, isDerived } = connection
+  if (!isSameKey(binding.keys.publicKey, serverKey)) return hasAnotherKey(endpoint, isDerived)
+  return isAdmitted(binding, keys.publicKey) ? undefined : keyNotAdmitted(endpoint, isDerived)
 }
 
 /** Returns whether a binding admits a key; false if that could not be found out. */

@@ -18,6 +18,11 @@ export interface NodeKeys {
    * derived. Then a caller need not know which pid listens at an address.
    */
   readonly listenerPair: KeyPair
+  /**
+   * The keys from another secret, while the secret is rotated. A socket has one key, so a node
+   * listens with its first secret only, and calls each peer with the secret that the peer uses.
+   */
+  readonly accepted?: readonly NodeKeys[] | undefined
   /** Returns the public keys of a pid, several while a key is rotated; none if it has no key. */
   publicKeysOf(pid: Pid): readonly Uint8Array[]
   /** Returns the 32 bytes that the holders of both pairs share: X25519 (RFC 7748, section 5). */

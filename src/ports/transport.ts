@@ -144,6 +144,8 @@ export interface BindOptions extends TransportOptions {
    * callers may connect.
    */
   readonly admitsPid?: ((pid: Pid) => boolean) | undefined
+  /** @internal The address may have been another cluster's, whose calls are not worth a report. */
+  readonly expectsStrangers?: boolean | undefined
   /**
    * The connections that are exempt from `hardening.maxConnectionsPerAddress`, namely channel
    * connections.

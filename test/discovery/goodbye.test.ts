@@ -50,3 +50,17 @@ it.each(['dns', 'seeds'])('keeps a closed peer of %s, which health does not coun
     },
   ),
 )
+
+it('does not hand on a peer that has left to a node that starts later', () =>
+  simulate(
+    { peers: 4, peersOf: () => [], admit: () => 'add', protocol: SOURCES['seeds'] },
+    (world) => {
+      world.run(5_000)
+      for (const pid of [2, 3, 4]) world.as(pid, (node) => void node.close())
+      world.run(100)
+      world.restart(4)
+      world.run(10_000)
+      expect([...world.node(4).peers.value.keys()]).toEqual([1])
+      expect(health(world.node(4)).ready).toBe(true)
+    },
+  ))

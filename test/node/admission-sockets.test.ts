@@ -86,7 +86,7 @@ describe('a node that asks over sockets', () => {
     await expect(firstValueFrom(two.askMembers({ endpoint: endpointOf(1) }))).rejects.toMatchObject(
       {
         code: 'NOT_ADMITTED',
-        message: expect.stringContaining('refused the public key of this node'),
+        message: expect.stringContaining('does not have this node among its peers'),
       },
     )
     expect(events).toEqual([])

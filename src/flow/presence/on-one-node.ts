@@ -138,7 +138,9 @@ class Candidate<T> {
     const { signal } = controller
     const run = (this.#run = new Subscription(() => controller.abort()))
     const release = this.#flow.jobs.add(this.#name)
+    const countEnd = servicesOf(this.#node)?.tallies?.startJob(this.#name)
     const onEnded = (): void => {
+      countEnd?.(isReported)
       this.#run = undefined
       if (this.#isLeaving) this.#entry.unsubscribe()
       else place.next({ ...place.value, isRunning: false })

@@ -19,7 +19,7 @@ import type { Pid } from '../../model/pid.ts'
 import { currentContext } from '../../ports/subscriber-context.ts'
 
 /**
- * A peer whose link is down for longer is not named to others: members that ask each other would
+ * A peer that has left, or whose link is down for longer, is not named to others: members that ask each other would
  * never forget it.
  */
 const GONE_MS = 60_000
@@ -137,7 +137,9 @@ export class Admissions {
       const link = links.value.get(pid)
       if (link?.state !== 'down') return false
       // A node that joins waits for every member that is named.
-      return onAsker !== undefined || monotonicMs() - link.sinceMs > GONE_MS
+      return (
+        onAsker !== undefined || link.goodbye === true || monotonicMs() - link.sinceMs > GONE_MS
+      )
     }
     const self = config.members.get(config.pid)
     const members: WireMember[] = []

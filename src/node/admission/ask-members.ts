@@ -19,6 +19,8 @@ import { invalidArgument } from '../../model/check-arguments.ts'
 import { connectOptionsOf } from '../transport-options.ts'
 import type { Pid } from '../../model/pid.ts'
 import { publicKeysOf } from '../../keys/peer-keys.ts'
+import type { NodeKeys } from '../../ports/keys.ts'
+import { keysFor } from '../../protocol/link/listener-key.ts'
 import { provesPids } from '../../model/endpoint.ts'
 
 /** A question that is not answered fails after this. */
@@ -79,7 +81,12 @@ export function askAsStranger(parts: AskerParts, endpoint: string): Observable<A
     const problem = `node ${parts.config.pid} does not connect to ${endpoint}: it is not local, and this node has no secret`
     return throwError(() => new ClusterError('NO_ANSWER', problem))
   }
-  return askOnce(parts, { endpoint }, securitiesOf(parts.config, { endpoint }).at(-1))
+  const { keys } = parts.config
+  return askInTurn(
+    parts,
+    { endpoint },
+    keys === undefined ? [undefined] : derived(keys, 'listenerPair'),
+  )
 }
 
 /**
@@ -92,9 +99,17 @@ function securitiesOf(
   seed: Seed,
 ): readonly (ConnectionSecurity | undefined)[] {
   if (keys === undefined) return [undefined]
-  const { pair, listenerPair, isDerived } = keys
-  if (!isDerived) return publicKeysOf(seed as Peer).map((serverKey) => ({ keys: pair, serverKey }))
-  return [pair, listenerPair].map((own) => ({ keys: own, serverKey: listenerPair.publicKey }))
+  if (keys.isDerived) return [...derived(keys, 'pair'), ...derived(keys, 'listenerPair')]
+  return publicKeysOf(seed as Peer).map((serverKey) => ({ keys: keys.pair, serverKey }))
+}
+
+/** Returns one pair of this node for each secret that the listener may use. */
+function derived(keys: NodeKeys, pair: 'pair' | 'listenerPair'): readonly ConnectionSecurity[] {
+  return [keys, ...(keys.accepted ?? [])].map((one) => ({
+    keys: one[pair],
+    serverKey: one.listenerPair.publicKey,
+    isDerived: true,
+  }))
 }
 
 /** Tries the next keys where the first are refused. */
@@ -107,7 +122,11 @@ function askInTurn(
     catchError((error: ClusterError) => {
       const { code } = (error.cause ?? {}) as Partial<KeyRefusal>
       const isKeyRefused = code === 'EACCES' || code === 'EPIPE'
-      if (isKeyRefused && others.length > 0) return askInTurn(parts, seed, others)
+      // A listener that refuses this node's pair has shown which key it has.
+      const isOfListener = (other: ConnectionSecurity | undefined): boolean =>
+        other?.serverKey === security?.serverKey
+      const next = code === 'EACCES' && security?.isDerived ? others.filter(isOfListener) : others
+      if (isKeyRefused && next.length > 0) return askInTurn(parts, seed, next)
       return throwError(() => error)
     }),
   )
@@ -119,7 +138,8 @@ function askOnce(
   security: ConnectionSecurity | undefined,
 ): Observable<Answer> {
   return new Observable((subscriber) => {
-    const { cluster, pid, keys } = config
+    const { cluster, pid } = config
+    const keys = config.keys && keysFor(config.keys, security?.serverKey)
     const own = { cluster, pid, incarnation, keys, listenerKey: security?.serverKey }
     let asking = createAsking({ ...own, endpoint: config.members.get(pid)?.endpoint ?? '' })
     let listener: Incarnation | undefined

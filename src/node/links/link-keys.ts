@@ -1,7 +1,7 @@
 /** Chooses the keys of the next connection of a link. */
 import type { ConnectionSecurity } from '../../ports/connection-security.ts'
 import type { OutboundSession } from '../../protocol/session/outbound-session.ts'
-import { connectionKeysOf } from '../../protocol/link/listener-key.ts'
+import { connectionKeysOf, keysFor } from '../../protocol/link/listener-key.ts'
 import { isEqual } from '../../protocol/proof.ts'
 
 /**
@@ -14,16 +14,22 @@ export class LinkKeys {
   #serverKeyIndex = 0
   /** Connections that the peer has refused since the last `tryAll`. */
   #refused = 0
+  /** How many keys the peer may listen with, and how many in a row have turned out wrong. */
+  #serverKeys = 0
+  #mismatches = 0
 
   /** Returns the keys to connect with; undefined without keys. */
   next(sessions: Iterable<OutboundSession>): ConnectionSecurity | undefined {
     const all = [...sessions]
     const serverKeys = distinct(all.flatMap(connectionKeysOf))
+    this.#serverKeys = serverKeys.length
     const serverKey = serverKeys[this.#serverKeyIndex % serverKeys.length]
     if (serverKey === undefined) return undefined
     const knowing = all.filter((session) => includes(connectionKeysOf(session), serverKey))
     const keys = knowing[this.#pairIndex % knowing.length]?.localNode.keys
-    return keys && { keys: keys.pair, serverKey }
+    if (keys === undefined) return undefined
+    const security = { keys: keysFor(keys, serverKey).pair, serverKey }
+    return keys.isDerived ? { ...security, isDerived: true } : security
   }
 
   /**
@@ -31,12 +37,15 @@ export class LinkKeys {
    *
    * @param code that of its error, if any
    * @param pairs the number of local nodes
-   * @returns whether to try the next keys at once: the peer runs, and may admit another local node
+   * @returns whether to try the next keys at once: the peer runs, and may admit another local node,
+   *   or listen with another key
    */
   failed(code: string | undefined, pairs: number): boolean {
     if (code !== 'EACCES') {
       this.#serverKeyIndex++
-      return false
+      const hasNext = code === 'EPIPE' && ++this.#mismatches < this.#serverKeys
+      if (!hasNext) this.#mismatches = 0
+      return hasNext
     }
     this.#pairIndex++
     this.#refused++
@@ -46,6 +55,7 @@ export class LinkKeys {
   /** Lets the pair of each local node be tried once more without a delay. */
   tryAll(): void {
     this.#refused = 0
+    this.#mismatches = 0
   }
 }
 

@@ -283,8 +283,12 @@ export class PeerOutbox implements SessionObserver {
 
   linkState(state: LinkState, reason: string | undefined): void {
     const { pid } = this
+    const details = {
+      ...(reason !== undefined && { reason }),
+      ...(this.saidGoodbye && { goodbye: true }),
+    }
     this.#parts.linkStates.set(pid, state, reason)
-    const event = { type: 'link', pid, state, ...(reason === undefined ? {} : { reason }) } as const
+    const event = { type: 'link', pid, state, ...details } as const
     if (!this.#peer.occasional) return this.#parts.events.next(event)
     if (!this.#isAbsent) this.#parts.events.next({ ...event, occasional: true })
     if (this.saidGoodbye) {

@@ -9,7 +9,7 @@ import type { OutboundSession } from '../session/outbound-session.ts'
 import { EMPTY_LIST, append } from '../../base/list.ts'
 import { FEATURES } from '../wire/features.ts'
 import { PIDS_PER_FRAME_MAX, PROTOCOL_VERSION } from '../wire/frames.ts'
-import { describeUnknownKey, knowsListener } from './listener-key.ts'
+import { describeUnknownKey, keysFor, knowsListener } from './listener-key.ts'
 import { prove } from '../proof.ts'
 import { encodeFrame } from '../wire/encode-frame.ts'
 import { backOffDelayMs } from '../../base/back-off.ts'
@@ -155,7 +155,7 @@ function sendOffers(
   const frame =
     recipient === undefined
       ? ({ type: 'join', nonce, offers: sessions.map(sessionOffer) } as const)
-      : ({ type: 'proof', nonce, offers: provenOffers(sessions, recipient) } as const)
+      : ({ type: 'proof', nonce, offers: provenOffers(link, sessions, recipient) } as const)
   effects.push({ type: 'send', frame: [encodeFrame(frame)] })
   for (const session of sessions) {
     markRequested(session, nonce, context.nowMs)
@@ -164,6 +164,7 @@ function sendOffers(
 }
 
 function provenOffers(
+  { connectionKey }: Link,
   sessions: readonly OutboundSession[],
   recipient: LinkRecipient,
 ): ProvenOffer[] {
@@ -171,7 +172,8 @@ function provenOffers(
   for (const session of sessions) {
     const { keys } = session.localNode
     if (keys === undefined) continue
-    offers.push(prove(keys, sessionOffer(session), recipient.publicKey, recipient))
+    const own = keysFor(keys, connectionKey)
+    offers.push(prove(own, sessionOffer(session), recipient.publicKey, recipient))
   }
   return offers
 }

@@ -2,6 +2,7 @@
  * The key of the listener of a link. Each local node has its own list of keys for the peer: while a
  * key is replaced, some of them may know it, and others not yet, or not any more.
  */
+import type { NodeKeys } from '../../ports/keys.ts'
 import type { Link } from './link-state.ts'
 import type { OutboundSession } from '../session/outbound-session.ts'
 import { EMPTY_LIST } from '../../base/list.ts'
@@ -13,7 +14,14 @@ export function connectionKeysOf({
   to,
 }: OutboundSession): readonly Uint8Array[] {
   if (keys === undefined) return EMPTY_LIST
-  return keys.isDerived ? [keys.listenerPair.publicKey] : keys.publicKeysOf(to)
+  if (!keys.isDerived) return keys.publicKeysOf(to)
+  return [keys, ...(keys.accepted ?? EMPTY_LIST)].map(({ listenerPair }) => listenerPair.publicKey)
+}
+
+/** Returns the keys from the secret that a listener uses, which its connection key tells. */
+export function keysFor(keys: NodeKeys, connectionKey: Uint8Array | undefined): NodeKeys {
+  if (connectionKey === undefined) return keys
+  return keys.accepted?.find((one) => isEqual(one.listenerPair.publicKey, connectionKey)) ?? keys
 }
 
 /**
@@ -22,11 +30,12 @@ export function connectionKeysOf({
  */
 export function knowsListener(
   { recipient, connectionKey }: Link,
-  { localNode: { keys }, to }: OutboundSession,
+  { localNode: { keys: all }, to }: OutboundSession,
 ): boolean {
   if (recipient === undefined) return true
-  if (keys === undefined || connectionKey === undefined || recipient.to !== to) return false
+  if (all === undefined || connectionKey === undefined || recipient.to !== to) return false
   const { publicKey } = recipient
+  const keys = keysFor(all, connectionKey)
   if (!isKeyOfConnection(keys, to, publicKey, connectionKey)) return false
   return keys.publicKeysOf(to).some((key) => isEqual(key, publicKey))
 }

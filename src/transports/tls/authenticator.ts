@@ -12,7 +12,10 @@ export interface Authenticator {
   readonly causes: readonly (readonly [reason: RegExp, cause: string])[]
   /** Creates a server that does not listen. `owner` ends when the binding closes. */
   createServer(owner: Subscription): Server
-  dialOptions(options: ConnectOptions): ConnectionOptions
+  /** How many secrets a caller tries in turn. Default: 1. */
+  readonly secrets?: number
+  /** @param secret the index of the secret to try */
+  dialOptions(options: ConnectOptions, secret?: number): ConnectionOptions
   /** Returns the pids that an admitted caller has proven, or why it is refused. */
   checkCaller(socket: TLSSocket, options: BindOptions): readonly Pid[] | string
   /** Returns why the listener is refused, if it is. */

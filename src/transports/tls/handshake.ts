@@ -11,6 +11,9 @@ import type { Authenticator } from './authenticator.ts'
 /** OpenSSL ignores fake timers, so this clock must too. */
 export const wallMs = Date.now
 
+/** Why a handshake with a pre-shared key fails, at both ends. */
+export const OTHER_SECRET = 'it has a different cluster secret or cluster name'
+
 const CHAIN_LENGTH_MAX = 10
 const UNTRUSTED = 'a certificate from an untrusted CA'
 const VERIFY_ERRORS: Readonly<Record<string, string>> = {

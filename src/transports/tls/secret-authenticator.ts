@@ -8,7 +8,7 @@ import { directionOf, identityOf } from '../../keys/pre-shared-keys.ts'
 import type { Pid } from '../../model/pid.ts'
 import { ALPN_PROTOCOL } from '../net/framing.ts'
 import type { Authenticator } from './authenticator.ts'
-import { alpnProblem } from './handshake.ts'
+import { OTHER_SECRET, alpnProblem } from './handshake.ts'
 
 /**
  * Node.js binds a pre-shared key to SHA-256: with another suite, OpenSSL would ignore the key. It
@@ -23,10 +23,7 @@ const CONTEXT_OPTIONS: SecureContextOptions = {
 /** The checks below decide, so that a refusal can name its cause. */
 const SOCKET_OPTIONS = { ALPNProtocols: [ALPN_PROTOCOL], rejectUnauthorized: false }
 const CAUSES: Authenticator['causes'] = [
-  [
-    /binder does not verify|alert (illegal parameter|decrypt error)/,
-    'it has a different cluster secret or cluster name',
-  ],
+  [/binder does not verify|alert (illegal parameter|decrypt error)/, OTHER_SECRET],
   [
     /no suitable signature algorithm|no shared cipher/,
     'it does not offer a key derived from a cluster secret, and may be using certificates instead',
@@ -36,6 +33,7 @@ const CAUSES: Authenticator['causes'] = [
 /** @param pid the node's pid, unless the options of a binding or a connection name another */
 export function secretAuthenticator(keyOf: PreSharedKeyOf, pid: Pid): Authenticator {
   const secureContext = createSecureContext(CONTEXT_OPTIONS)
+  const keyring = [keyOf, ...(keyOf.accepted ?? [])]
   const claims = new WeakMap<TLSSocket, Direction | undefined>()
   /** OpenSSL stops at the first identity that gets a key, so the last claim is the verified one. */
   const pskCallback = (socket: TLSSocket, identity: string): Uint8Array | null => {
@@ -47,9 +45,10 @@ export function secretAuthenticator(keyOf: PreSharedKeyOf, pid: Pid): Authentica
     distrusted: NEVER,
     causes: CAUSES,
     createServer: () => createServer({ ...CONTEXT_OPTIONS, ...SOCKET_OPTIONS, pskCallback }),
-    dialOptions({ self, to }) {
+    secrets: keyring.length,
+    dialOptions({ self, to }, secret = 0) {
       const direction = { from: self?.pid ?? pid, to }
-      const offer = { identity: identityOf(direction), psk: keyOf(direction) }
+      const offer = { identity: identityOf(direction), psk: (keyring[secret] ?? keyOf)(direction) }
       return { ...SOCKET_OPTIONS, secureContext, pskCallback: () => offer }
     },
     // Every identity gets its key, so only a holder of the secret learns why it is refused.

@@ -10,7 +10,7 @@ import { HANDSHAKE_TICKS, INITIAL_WINDOW_BYTES, WasteBudget } from '../net/conne
 import { closeOf } from '../net/socket-end.ts'
 import { TickTimer } from '../net/tick-timer.ts'
 import { FramedSocket } from './framed-socket.ts'
-import { describeTlsError } from './handshake.ts'
+import { OTHER_SECRET, describeTlsError } from './handshake.ts'
 import type { ServerHandshakes } from './server-handshakes.ts'
 import type { TlsParts } from './tls-parts.ts'
 
@@ -63,7 +63,7 @@ export class TlsCaller implements Accepted {
   readonly start = (): void => {
     if (this.#socket.destroyed) return
     this.#parts.handshakes.start(this.#socket, (result) => {
-      if (isError(result)) this.#failure ??= describeTlsError(result, this.#parts.authenticator)
+      if (isError(result)) this.#onHandshakeError(result)
       else this.#onSecure(result)
     })
   }
@@ -89,6 +89,14 @@ export class TlsCaller implements Accepted {
   close(lingerMs: number): void {
     if (this.#framed === undefined) this.#socket.destroy()
     else this.#framed.close(lingerMs)
+  }
+
+  /** Callers try both secrets during a rotation, and report it themselves if neither fits. */
+  #onHandshakeError(error: Error): void {
+    const { authenticator, options } = this.#parts
+    const failure = describeTlsError(error, authenticator)
+    const expectsOthers = (authenticator.secrets ?? 1) > 1 || options.expectsStrangers === true
+    if (!expectsOthers || failure?.includes(OTHER_SECRET) !== true) this.#failure ??= failure
   }
 
   #onSecure(socket: TLSSocket): void {

@@ -15,7 +15,7 @@ import { closeOf } from '../net/socket-end.ts'
 import { type SystemError, systemError, toSystemError } from '../net/system-error.ts'
 import { TickTimer } from '../net/tick-timer.ts'
 import { FramedSocket } from './framed-socket.ts'
-import { describeTlsError } from './handshake.ts'
+import { OTHER_SECRET, describeTlsError } from './handshake.ts'
 import { type TlsParts, parseTlsAddress } from './tls-parts.ts'
 
 const VERDICT_BYTES_MAX = 4_096
@@ -36,6 +36,8 @@ export class TlsConnection implements Connection {
   #framed: FramedSocket | undefined
   #handshakeTimer: TickTimer | undefined
   #isOpen = false
+  /** The index of the secret to try. */
+  #secret = 0
   #end: { readonly reason: string; readonly error?: SystemError | undefined } | undefined
 
   constructor(
@@ -64,7 +66,9 @@ export class TlsConnection implements Connection {
     try {
       const endpoint = parseTlsAddress(this.#endpoint, 'connect', this.#options.security)
       const address = await this.#turn.wait(endpoint, true)
-      if (this.#end === undefined) await this.#dial(endpoint, address)
+      for (let tried = 0; this.#end === undefined && tried === this.#secret; tried++) {
+        await this.#dial(endpoint, address)
+      }
     } catch (thrown) {
       const error = toSystemError(thrown)
       this.#closeWith(error.message, error)
@@ -80,14 +84,15 @@ export class TlsConnection implements Connection {
     const { authenticator, handshakeMs } = this.#parts
     const socket = connect({
       ...netAddressOf(address),
-      ...authenticator.dialOptions(this.#options),
+      ...authenticator.dialOptions(this.#options, this.#secret),
       // RFC 6066 forbids the final dot of an absolute name.
       ...(hasHostName(endpoint) && { servername: endpoint.host.replace(/\.$/, '') }),
       // The pid identifies a node, not its host: `#onSecure` checks it.
       checkServerIdentity: () => undefined,
     })
     this.#socket = socket.setNoDelay()
-    socket.on('error', (error: Error) => this.#onError(error))
+    const secret = this.#secret
+    socket.on('error', (error: Error) => secret === this.#secret && this.#onError(error))
     socket.once('connect', () => callHandler(() => this.#handler.progressed?.()))
     socket.once('secureConnect', () => this.#onSecure(socket))
     this.#handshakeTimer = new TickTimer(handshakeMs, HANDSHAKE_TICKS, () =>
@@ -138,8 +143,12 @@ export class TlsConnection implements Connection {
 
   #onError(error: SystemError): void {
     if (this.#isOpen) return
-    const failure = describeTlsError(error, this.#parts.authenticator)
-    if (failure !== undefined) this.#fail('EPROTO', failure)
+    const { authenticator } = this.#parts
+    const failure = describeTlsError(error, authenticator)
+    if (failure?.includes(OTHER_SECRET) && this.#secret + 1 < (authenticator.secrets ?? 1)) {
+      this.#secret++
+      this.#socket?.destroy()
+    } else if (failure !== undefined) this.#fail('EPROTO', failure)
     else if (error.code === 'ECONNRESET' || error.code === 'EPIPE') {
       const causes =
         'either it is shutting down, it has too many connections, or it is a ZeroMQ node (tcp://)'

@@ -9,7 +9,7 @@ import { dialRelay } from './hardened/dial-relay.ts'
 import { DialTurn } from '../net/dial-turn.ts'
 import type { Sockets } from './sockets.ts'
 import { callHandler } from '../net/call-handler.ts'
-import { endedHandshake, handshakeFailure } from './handshake-failure.ts'
+import { type KeyKind, endedHandshake, handshakeFailure } from './handshake-failure.ts'
 import { type SystemError, toSystemError } from '../net/system-error.ts'
 import { readFrames } from './read-frames.ts'
 import { monitorEvents } from './monitor-events.ts'
@@ -31,7 +31,7 @@ export class ZmqConnection implements Connection {
   /** Set once; from then on `closed` is the only callback. */
   #closeReason: string | undefined
   #closeError: SystemError | undefined
-  readonly #isKeyed: boolean
+  readonly #keys: KeyKind
   #tcpConnected = false
   readonly #turn: DialTurn
   #handshakeTimer: NodeJS.Timeout | undefined
@@ -45,7 +45,8 @@ export class ZmqConnection implements Connection {
     this.#sockets = sockets
     this.#endpoint = endpoint
     this.#handler = handler
-    this.#isKeyed = options.security !== undefined
+    const { security } = options
+    this.#keys = security === undefined ? 'none' : security.isDerived ? 'derived' : 'listed'
     this.#turn = new DialTurn(sockets, handler)
     sockets.pendingConnections++
     runtime.queueMicrotask(() => void this.#run(options))
@@ -89,7 +90,7 @@ export class ZmqConnection implements Connection {
   /** Returns the address once its socket may be opened. */
   async #readyAddress(): Promise<Endpoint> {
     try {
-      return await this.#turn.wait(parseAddress(this.#endpoint, 'connect'), this.#isKeyed)
+      return await this.#turn.wait(parseAddress(this.#endpoint, 'connect'), this.#keys !== 'none')
     } finally {
       // Its socket is opened in this same task, or never.
       this.#sockets.pendingConnections--
@@ -158,7 +159,7 @@ export class ZmqConnection implements Connection {
       case 'handshake:error:protocol':
       case 'handshake:error:auth':
       case 'handshake:error:other':
-        return this.#failWith(handshakeFailure(this.#endpoint, event, this.#isKeyed))
+        return this.#failWith(handshakeFailure(this.#endpoint, event, this.#keys))
       default:
     }
   }
@@ -206,7 +207,7 @@ export class ZmqConnection implements Connection {
   }
 
   #onEndedHandshake(): void {
-    if (this.#tcpConnected) this.#failWith(endedHandshake(this.#endpoint, this.#isKeyed))
+    if (this.#tcpConnected) this.#failWith(endedHandshake(this.#endpoint, this.#keys))
     else this.#closeWith(`no answer from ${this.#endpoint}`, 0)
   }
 
