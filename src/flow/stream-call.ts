@@ -1,5 +1,5 @@
 /** Opens a stream, for `observe` and `iterate`. */
-import { Observable } from 'rxjs'
+import type { Observable } from 'rxjs'
 import { A_PID, anyOf, checkArgument, invalidArgument } from '../model/check-arguments.ts'
 import type { EnvelopeHeaders } from '../model/envelope.ts'
 import type { Pid } from '../model/pid.ts'
@@ -71,13 +71,13 @@ export function streamOf<Value extends AnySchema>(
   const history = { wasTooLate: false }
   const decode = decoderOf(definition.value)
   const traced = { target, name: definition.name, value, headers: options.headers }
-  return new Observable<unknown>((subscriber) => {
+  return traceCall(node, traced, (subscriber, headers) => {
     const meter = isLibraryCall(definition.name)
       ? undefined
       : meters.of('caller', 'stream', definition.name)
     const valve = options.valve as OpenValve | undefined
-    traceCall(node, traced, (headers) =>
-      calls.call({
+    calls.start(
+      {
         target,
         service,
         value,
@@ -96,7 +96,8 @@ export function streamOf<Value extends AnySchema>(
         channel: undefined,
         policy: undefined,
         meter,
-      }),
-    ).subscribe(subscriber)
+      },
+      subscriber,
+    )
   }) as Observable<OutputOf<Value>>
 }

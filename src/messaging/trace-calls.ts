@@ -1,5 +1,5 @@
 /** Publishes calls and their handlers on the diagnostics channels. */
-import { type Observable, defer } from 'rxjs'
+import { Observable, type Subscriber, defer } from 'rxjs'
 import type { Envelope, EnvelopeHeaders } from '../model/envelope.ts'
 import { BROADCAST } from '../model/pid.ts'
 import { type FailOperation, OPERATIONS, traceSubscriptions } from '../ports/diagnostics.ts'
@@ -7,22 +7,30 @@ import type { FlowRequest } from '../ports/flow-port.ts'
 import { rawMailboxOf } from './raw-mailbox.ts'
 import { plainHeaders } from './service-rules.ts'
 
+/** Makes one call, which ends with its subscriber. */
+export type StartCall<T> = (
+  subscriber: Subscriber<T>,
+  headers: EnvelopeHeaders | undefined,
+  fail?: FailOperation,
+) => void
+
 /** Publishes each subscription on the diagnostics channel of requests, which may add headers. */
 export function traceCall<T>(
   mailbox: object,
   { target, name, value, headers }: Pick<FlowRequest, 'target' | 'name' | 'value' | 'headers'>,
-  call: (headers: EnvelopeHeaders | undefined, fail?: FailOperation) => Observable<T>,
+  start: StartCall<T>,
   called: string = name,
 ): Observable<T> {
-  return defer(() => {
-    if (!OPERATIONS.request.hasSubscribers) return call(plainHeaders(headers))
+  return new Observable((subscriber) => {
+    if (!OPERATIONS.request.hasSubscribers) return start(subscriber, plainHeaders(headers))
     const pid = typeof target === 'number' ? target : BROADCAST
     const envelope = { pid, msg: { request: name, value }, headers }
     return traceSubscriptions(
       OPERATIONS.request,
       { mailbox, envelope, name: called },
-      (traced, fail) => call(plainHeaders(traced.headers), fail),
-    )
+      (traced, fail) =>
+        new Observable<T>((inner) => start(inner, plainHeaders(traced.headers), fail)),
+    ).subscribe(subscriber)
   })
 }
 

@@ -24,13 +24,12 @@ import { oneOf, synced } from '../flow/one-of.ts'
 import { publish } from '../flow/publish.ts'
 import { A_BOOLEAN, checkOptions, integerFrom, invalidArgument } from '../model/check-arguments.ts'
 import { ClusterError } from '../model/cluster-error.ts'
-import type { EnvelopeHeaders } from '../model/envelope.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
 import { TIMER_MS_MAX } from '../ports/long-timer.ts'
 import { CapturedContext } from '../ports/subscriber-context.ts'
 import { defaultScheduler } from '../ports/system.ts'
 import type { FailOperation } from '../ports/diagnostics.ts'
-import { traceCall } from '../messaging/trace-calls.ts'
+import { type StartCall, traceCall } from '../messaging/trace-calls.ts'
 import { LateRequests } from './late-requests.ts'
 import { logToNest } from './log-to-nest.ts'
 import { EventWindow } from './event-window.ts'
@@ -263,16 +262,14 @@ export class ClusterClient extends ClientProxy {
       value,
       headers: undefined,
     }
-    const call = (
-      headers: EnvelopeHeaders | undefined,
-      fail?: FailOperation,
-    ): Observable<unknown> => {
+    const call: StartCall<unknown> = (subscriber, headers, fail) => {
       onTraced?.(fail)
       const usual = meter.kind === 'event' ? this.#policies.event : this.#policies.request
       // A span ends in its own context.
       const policy = fail === undefined ? usual : { ...usual, needsContext: true }
-      return this.#flow.calls.call(
+      this.#flow.calls.start(
         callSetup(this.#service, request, headers, this.#timing, policy, meter, history),
+        subscriber,
       )
     }
     return traceCall(node, request, call, `${service}/${pattern}`) as Observable<string>

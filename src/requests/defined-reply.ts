@@ -1,5 +1,5 @@
 /** The end of a request that has a definition: decodes its reply, and counts its outcome. */
-import { Observable, type Observer, type Subscriber } from 'rxjs'
+import { Observable, type Observer, type Subscriber, type TeardownLogic } from 'rxjs'
 import type { CallMeter } from '../flow/call-meters.ts'
 import { ClusterError } from '../model/cluster-error.ts'
 import type { Envelope } from '../model/envelope.ts'
@@ -14,12 +14,15 @@ export function definedReply(
   return new Observable((subscriber) => {
     if (subscriber.closed) return undefined
     const reader = new ReplyReader(subscriber, definition, meter)
-    subscriber.add(replies.subscribe(reader))
+    replies.subscribe(reader)
     return reader
   })
 }
 
-/** One object does the work of `map` and `tap`, which would each cost a subscription. */
+/**
+ * One object does the work of `map` and `tap`, which would each cost a subscription. It has the
+ * members of a subscriber, so that RxJS does not wrap it in one.
+ */
 class ReplyReader implements Observer<Envelope> {
   readonly #subscriber: Subscriber<Envelope>
   readonly #definition: RequestDefinition
@@ -38,7 +41,12 @@ class ReplyReader implements Observer<Envelope> {
     this.#startMs = meter?.start() ?? 0
   }
 
+  get closed(): boolean {
+    return this.#subscriber.closed
+  }
+
   next(reply: Envelope): void {
+    if (this.closed) return
     let decoded: Envelope
     try {
       decoded = decodeReply(this.#definition, reply)
@@ -58,8 +66,17 @@ class ReplyReader implements Observer<Envelope> {
     this.#subscriber.complete()
   }
 
+  add(teardown: TeardownLogic): void {
+    if (teardown !== this) this.#subscriber.add(teardown)
+  }
+
+  remove(teardown: Exclude<TeardownLogic, void>): void {
+    this.#subscriber.remove(teardown)
+  }
+
   unsubscribe(): void {
     this.#takeMeter()?.cancel(this.#startMs)
+    this.#subscriber.unsubscribe()
   }
 
   #takeMeter(): CallMeter | undefined {
@@ -71,7 +88,8 @@ class ReplyReader implements Observer<Envelope> {
 
 function decodeReply({ name, decodeReply: decode }: RequestDefinition, reply: Envelope): Envelope {
   const decoded = decode(reply.msg)
-  if ('value' in decoded) return { ...reply, msg: decoded.value }
+  if ('value' in decoded)
+    return decoded.value === reply.msg ? reply : { ...reply, msg: decoded.value }
   const { issues } = decoded
   const what = `the reply to "${name}" from peer ${reply.pid}`
   const message = `${what} does not match its schema: ${issues[0]}`

@@ -184,7 +184,8 @@ export class HandlerRun {
 
   #decode(envelope: Envelope, value: unknown): Envelope | Error {
     const decoded = this.#setup.definition.decodeRequest(value)
-    if ('value' in decoded) return { ...envelope, msg: decoded.value }
+    if ('value' in decoded)
+      return decoded.value === envelope.msg ? envelope : { ...envelope, msg: decoded.value }
     emitOrFail(this.#subscriber, this.#setup.rejected, { envelope, issues: decoded.issues })
     return invalidRequest(decoded.issues)
   }

@@ -52,27 +52,30 @@ export function serviceRequest(
     request
   const history: History = { wasTooLate: false }
   const attempt = (shared?: Attempts): Observable<Envelope> =>
-    traceCall(mailbox, request, (headers) =>
-      calls.call({
-        target,
-        service,
-        value,
-        headers,
-        timeoutMs,
-        scheduler,
-        idempotent,
-        attempts: shared ?? { left: maxAttempts },
-        history,
-        decode: undefined,
-        demand: 1,
-        demandBytes: 1,
-        graceMs: GRACE_MS,
-        valve: undefined,
-        followKey: undefined,
-        channel,
-        policy: undefined,
-        meter,
-      }),
+    traceCall(mailbox, request, (subscriber, headers) =>
+      calls.start(
+        {
+          target,
+          service,
+          value,
+          headers,
+          timeoutMs,
+          scheduler,
+          idempotent,
+          attempts: shared ?? { left: maxAttempts },
+          history,
+          decode: undefined,
+          demand: 1,
+          demandBytes: 1,
+          graceMs: GRACE_MS,
+          valve: undefined,
+          followKey: undefined,
+          channel,
+          policy: undefined,
+          meter,
+        },
+        subscriber,
+      ),
     ) as Observable<Envelope>
   if (retry === undefined) return unhandled ? defer(() => unhandled() ?? attempt()) : attempt()
   return defer(() => {

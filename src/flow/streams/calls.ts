@@ -1,5 +1,5 @@
 /** The calls of a node: sends them, reads the answers, and moves them on when a provider is lost. */
-import { Observable, type Unsubscribable } from 'rxjs'
+import { Observable, type Subscriber, type Unsubscribable } from 'rxjs'
 import { ChurnMap, ChurnSet } from '../../base/churn-map.ts'
 import { countIn } from '../../base/count-in.ts'
 import { isCount, isObject } from '../../base/fields.ts'
@@ -66,34 +66,37 @@ export class Calls implements Feature, CallSender {
 
   /** @param setup for one subscription */
   call(setup: CallSetup): Observable<unknown> {
-    return new Observable((subscriber) => {
-      const meter = setup.meter?.kind === 'stream' ? setup.meter : undefined
-      const startMs = meter?.start() ?? 0
-      const request = this.#isClosed
-        ? undefined
-        : this.#mesh.codec.tryEncode(setup.value, this.#mesh.limits)
-      if (request === undefined || 'reason' in request) {
-        const error = request
-          ? notSent(quoteService(setup.service), request.reason, request.detail)
-          : this.#closedError()
-        meter?.fail(startMs, error)
-        return request
-          ? subscriber.error(error)
-          : this.#mesh.late.end(() => subscriber.error(error))
-      }
-      const call = new Call(setup, subscriber, request, (this.#parts ??= this.#createParts()))
-      this.#counters.streamsObserved = this.#all.add(call).size
-      subscriber.add(() => {
-        this.#all.delete(call)
-        this.#counters.streamsObserved = this.#all.size
-        call.leave()
-        if (call.outcome === 'cancelled') meter?.cancel(startMs)
-        else if (call.outcome === 'succeeded') meter?.succeed(startMs)
-        else meter?.fail(startMs, call.outcome)
-        this.#cancel(call, call.hasFailed ? 'failed' : call.received > 0 ? 'done' : 'cancelled')
-      })
-      if (!subscriber.closed) call.wait(this.router)
+    return new Observable((subscriber) => this.start(setup, subscriber))
+  }
+
+  /** Makes a call, which ends with its subscriber. */
+  start(setup: CallSetup, subscriber: Subscriber<unknown>): void {
+    const meter = setup.meter?.kind === 'stream' ? setup.meter : undefined
+    const startMs = meter?.start() ?? 0
+    const request = this.#isClosed
+      ? undefined
+      : this.#mesh.codec.tryEncode(setup.value, this.#mesh.limits)
+    if (request === undefined || 'reason' in request) {
+      const error = request
+        ? notSent(quoteService(setup.service), request.reason, request.detail)
+        : this.#closedError()
+      meter?.fail(startMs, error)
+      if (request) subscriber.error(error)
+      else this.#mesh.late.end(() => subscriber.error(error))
+      return
+    }
+    const call = new Call(setup, subscriber, request, (this.#parts ??= this.#createParts()))
+    this.#counters.streamsObserved = this.#all.add(call).size
+    subscriber.add(() => {
+      this.#all.delete(call)
+      this.#counters.streamsObserved = this.#all.size
+      call.leave()
+      if (call.outcome === 'cancelled') meter?.cancel(startMs)
+      else if (call.outcome === 'succeeded') meter?.succeed(startMs)
+      else meter?.fail(startMs, call.outcome)
+      this.#cancel(call, call.hasFailed ? 'failed' : call.received > 0 ? 'done' : 'cancelled')
     })
+    if (!subscriber.closed) call.wait(this.router)
   }
 
   close(): void {
