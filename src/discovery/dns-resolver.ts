@@ -1,6 +1,13 @@
 /** Look-ups of DNS records, which a test or a simulation can replace. */
 import { promises as system } from 'node:dns'
-import { Observable, type ObservableInput, catchError, from, throwError } from 'rxjs'
+import { EMPTY, Observable, type ObservableInput, ReplaySubject, catchError, defer } from 'rxjs'
+import { first, from, merge, mergeMap, race, throwError, timer } from 'rxjs'
+import { defaultScheduler } from '../ports/system.ts'
+
+/** The next name server is asked too, if one has not answered after this time. */
+const NEXT_SERVER_MS = 500
+/** A fallback may not know a private name, so its denial waits this long for the server before it. */
+const DENIAL_MS = 750
 
 /** The target of an SRV record. */
 export interface SrvRecord {
@@ -14,8 +21,11 @@ export interface SrvRecord {
  */
 export interface DnsResolver {
   srv(name: string): ObservableInput<readonly SrvRecord[]>
-  /** Returns the IPv4 addresses of a name, or its IPv6 addresses if it has no IPv4 address. */
-  addresses(name: string): ObservableInput<readonly string[]>
+  /**
+   * Returns the IPv4 addresses of a name, or its IPv6 addresses if it has no IPv4 address. With
+   * `family` 6, which a node that listens on IPv6 passes, it is the other way round.
+   */
+  addresses(name: string, family?: 4 | 6): ObservableInput<readonly string[]>
 }
 
 /**
@@ -24,22 +34,53 @@ export interface DnsResolver {
  */
 export const systemResolver: DnsResolver = {
   srv: (name) => query((resolver) => resolver.resolveSrv(name)),
-  addresses: (name) =>
-    query((resolver) => resolver.resolve4(name)).pipe(
-      catchError((error: NodeJS.ErrnoException) =>
-        // Only NODATA says that the name exists and has no IPv4 address.
-        error.code === 'ENODATA'
-          ? query((resolver) => resolver.resolve6(name))
-          : throwError(() => error),
-      ),
-    ),
+  addresses(name, family = 4) {
+    const ipv4 = query((resolver) => resolver.resolve4(name))
+    const ipv6 = query((resolver) => resolver.resolve6(name))
+    const [preferred, other] = family === 4 ? [ipv4, ipv6] : [ipv6, ipv4]
+    // Only NODATA says that the name exists and has no address of this family.
+    return preferred.pipe(
+      catchError((error: DnsError) => (error.code === 'ENODATA' ? other : throwError(() => error))),
+    )
+  },
+}
+
+type DnsError = NodeJS.ErrnoException
+type Ask<T> = (resolver: system.Resolver) => Promise<T>
+
+function query<T>(ask: Ask<T>): Observable<T> {
+  return defer(() => askInTurn(system.getServers(), ask))
+}
+
+/** Asks the servers in order, without waiting for the timeout of one that is dead. */
+function askInTurn<T>(servers: readonly string[], ask: Ask<T>): Observable<T> {
+  if (servers.length <= 1) return askServers(servers, ask)
+  const failed = new ReplaySubject<void>(1)
+  const own = askServers(servers.slice(0, 1), ask).pipe(
+    catchError((error: DnsError) => {
+      if (error.code === 'ENOTFOUND' || error.code === 'ENODATA') throw error
+      failed.next()
+      return EMPTY
+    }),
+  )
+  const after = (ms: number): Observable<unknown> =>
+    race(failed, timer(ms, defaultScheduler)).pipe(first())
+  const others = after(NEXT_SERVER_MS).pipe(
+    mergeMap(() => askInTurn(servers.slice(1), ask)),
+    catchError((error: DnsError) => {
+      if (error.code === 'ENODATA') throw error
+      const waited = error.code === 'ENOTFOUND' ? after(DENIAL_MS) : failed.pipe(first())
+      return waited.pipe(mergeMap(() => throwError(() => error)))
+    }),
+  )
+  return merge(own, others).pipe(first())
 }
 
 /** The shared resolver cannot be cancelled, and some versions of Node.js cache its answers. */
-function query<T>(ask: (resolver: system.Resolver) => Promise<T>): Observable<T> {
+function askServers<T>(servers: readonly string[], ask: Ask<T>): Observable<T> {
   return new Observable((subscriber) => {
     const resolver = new system.Resolver()
-    resolver.setServers(system.getServers())
+    resolver.setServers(servers)
     from(ask(resolver)).subscribe(subscriber)
     return () => resolver.cancel()
   })

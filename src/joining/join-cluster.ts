@@ -12,14 +12,15 @@ import { type JoinOptions, type JoinSettings, joinSettings } from './join-option
 import { joinSimulated } from './join-simulated.ts'
 import { hostOf, lookUp } from './look-up.ts'
 import { type MemberPlan, memberConfig, openMember } from './open-member.ts'
-import { ownAddress } from './own-address.ts'
+import { externalAddresses, locator, ownAddress } from './own-address.ts'
 import { LOOPBACK } from './pids.ts'
 
 const SECRET_VARIABLE = 'RX_CLUSTER_SECRET'
 
 /**
  * Opens a node that chooses its own port and pid, and joins the other processes of a cluster.
- * Resolves once the node can reach them. The first process starts alone.
+ * Resolves once the node can reach them. The first process starts alone: at once if it finds that
+ * nobody is there, and after 35 s if the name server or a listed address does not answer.
  *
  * ```ts no-run
  * import { joinCluster } from 'rx-cluster'
@@ -59,9 +60,12 @@ async function join(options: JoinOptions, isClient: boolean): Promise<ClusterNod
   const clusterSecret = await secretOf(settings, process.env)
   if (clusterSecret === undefined) allowNoSecret(settings)
   const hasNoSource = dns === undefined && seeds.length === 0
-  const address =
-    hasNoSource && !endpoint ? (host ?? LOOPBACK) : await addressOf(settings, process.env)
-  const plan: MemberPlan = { settings, host: hostOf(address), clusterSecret, isClient }
+  const startMs = (shared.environment ?? systemEnvironment).monotonicMs()
+  const place =
+    hasNoSource && !endpoint
+      ? { host: hostOf(host ?? LOOPBACK) }
+      : await placeOf(settings, process.env)
+  const plan: MemberPlan = { settings, ...place, clusterSecret, isClient, startMs }
   const config = memberConfig(plan)
   const { transport = (await loadTransport(config, shared)).transport } = shared
   const node = await firstValueFrom(openMember(plan, transport))
@@ -103,13 +107,24 @@ function allowNoSecret(settings: JoinSettings): void {
   throw new ClusterError('KEYS_MISSING', `joining "${cluster}" ${how} needs a secret: ${advice}`)
 }
 
-async function addressOf(settings: JoinSettings, { POD_IP }: NodeJS.ProcessEnv): Promise<string> {
+async function placeOf(
+  settings: JoinSettings,
+  { POD_IP }: NodeJS.ProcessEnv,
+): Promise<Pick<MemberPlan, 'host' | 'isPod' | 'locate' | 'salt'>> {
   const { host, endpoint, dns, seeds, shared } = settings
-  if (host !== undefined) return host
-  if (endpoint !== undefined) return endpoint.host.startsWith('[') ? '::' : '*'
-  if (POD_IP) return POD_IP
+  if (host !== undefined) return { host: hostOf(host), isPod: host === POD_IP }
+  if (endpoint !== undefined) return { host: endpoint.host.startsWith('[') ? hostOf('::') : '*' }
+  if (POD_IP) return { host: hostOf(POD_IP), isPod: true }
   const { scheduler } = shared.environment ?? systemEnvironment
   // The node looks the name up again, and reports a failure then.
-  const listed = dns === undefined ? of([]) : lookUp(dns, settings, scheduler)
-  return ownAddress([...(await firstValueFrom(listed.pipe(catchError(() => of([]))))), ...seeds])
+  const listed = dns === undefined ? of([]) : lookUp(dns, settings, { scheduler })
+  const members = [...(await firstValueFrom(listed.pipe(catchError(() => of([]))))), ...seeds]
+  const own = await ownAddress(members, { canMove: dns !== undefined })
+  // Machines may share an address that is of no use to the others, such as that of docker0.
+  const others = externalAddresses().filter((address) => address !== own.address)
+  return {
+    host: hostOf(own.address),
+    locate: locator(own),
+    salt: own.basis === 'guess' ? others.join() : '',
+  }
 }

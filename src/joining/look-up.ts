@@ -6,7 +6,22 @@ import { ClusterError } from '../model/cluster-error.ts'
 import type { HostEndpoint } from '../model/endpoint.ts'
 import type { JoinSettings } from './join-options.ts'
 
-const TIMEOUT_MS = 3_000
+/** How long a look-up may take, unless the one before it has timed out. */
+export const LOOK_UP_MS = 3_000
+
+/** How to look a name up. */
+export interface LookUpOptions {
+  readonly scheduler: SchedulerLike
+  readonly timeoutMs?: number
+  /** The family in which the node listens. */
+  readonly family?: 4 | 6
+}
+
+/** Returns whether a look-up has failed without saying that the name has no records. */
+export function isUnanswered({ cause }: { readonly cause?: unknown }): boolean {
+  const text = `${(cause as { readonly code?: unknown } | undefined)?.code} ${messageOf(cause)}`
+  return !/ENOTFOUND|ENODATA|EBADNAME|NXDOMAIN|it has no records/.test(text)
+}
 
 /** Returns whether a name has SRV records, which name a process instead of a host. */
 export function isService(name: string): boolean {
@@ -22,16 +37,16 @@ export function hostOf(address: string): string {
 export function lookUp(
   name: string,
   { resolver, scheme, port }: JoinSettings,
-  scheduler: SchedulerLike,
+  { scheduler, timeoutMs = LOOK_UP_MS, family = 4 }: LookUpOptions,
 ): Observable<readonly HostEndpoint[]> {
   const records = isService(name)
     ? defer(() => resolver.srv(name))
-    : defer(() => resolver.addresses(name)).pipe(
+    : defer(() => (family === 6 ? resolver.addresses(name, 6) : resolver.addresses(name))).pipe(
         map((addresses) => addresses.map((address) => ({ name: address, port }))),
       )
   return records.pipe(
     first(),
-    timeout({ first: TIMEOUT_MS, scheduler, with: () => fail('no name server answered') }),
+    timeout({ first: timeoutMs, scheduler, with: () => fail('no name server answered') }),
     // The target "." means that there is no such service. Node.js reports it as "".
     map((found) => found.filter((one) => one.name !== '' && one.name !== '.')),
     map((found) => (found.length > 0 ? found : fail('it has no records'))),
@@ -39,9 +54,10 @@ export function lookUp(
       found.map((one): HostEndpoint => ({ scheme, host: hostOf(one.name), port: one.port })),
     ),
     catchError((cause: unknown) => {
-      const advice =
-        'pass the fully qualified name, and make sure that DNS also lists processes that are ' +
-        'not ready yet'
+      const advice = isUnanswered({ cause })
+        ? 'check the name servers of this machine'
+        : 'pass the fully qualified name, and make sure that DNS also lists processes that are ' +
+          'not ready yet'
       const message = `cannot look up the members at "${name}" (${messageOf(cause)}): ${advice}`
       throw new ClusterError('DISCOVERY_FAILED', message, { cause })
     }),

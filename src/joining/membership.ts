@@ -1,17 +1,14 @@
 /** Takes a node that listens into the cluster, and keeps it there. */
 import { EMPTY, type Observable, auditTime, concat, defer, filter } from 'rxjs'
-import { first, ignoreElements, last, map, merge, mergeMap, of } from 'rxjs'
+import { first, ignoreElements, last, map, merge, mergeMap, from, startWith } from 'rxjs'
 import { switchMap, take, takeUntil, tap, timer } from 'rxjs'
 import { shuffled } from '../discovery/shuffled.ts'
-import { SourceReports } from '../discovery/source-reports.ts'
 import { synced } from '../flow/one-of.ts'
 import { ClusterError } from '../model/cluster-error.ts'
-import { formatEndpoint } from '../model/endpoint.ts'
 import { internalsOf } from '../node/node-internals.ts'
-import { discoveringNodeOf } from '../ports/discovering-node.ts'
 import type { Twin } from './introductions.ts'
-import { type Progress, SINCE_MEMBER_MS, SINCE_START_MS, describeFailures } from './phase.ts'
-import { phaseOf, refusalOf, refusalsAmong, turnedAway } from './phase.ts'
+import { Notices } from './notices.ts'
+import { type Progress, SINCE_MEMBER_MS, SINCE_START_MS, phaseOf, refusalOf } from './phase.ts'
 import { type Round, Search, type SearchParts } from './search.ts'
 
 /** Processes that start together find each other within this time. */
@@ -29,14 +26,16 @@ export class PidTaken extends Error {}
  * Emits once the node can call the members and knows their services. The search goes on until the
  * node closes.
  */
-export function joinMembers(parts: SearchParts): Observable<void> {
-  const { node, own, settings, environment, roster, introductions } = parts
+export function joinMembers(
+  parts: SearchParts,
+  startMs = parts.environment.monotonicMs(),
+): Observable<void> {
+  const { node, place, settings, environment, roster, introductions } = parts
   const { scheduler, random, monotonicMs } = environment
   const { running, changes } = introductions
-  const { pid, cluster } = node
+  const { pid } = node
   const search = new Search(parts)
-  const reports = (): SourceReports => new SourceReports(discoveringNodeOf(node.peers))
-  const [refusals, waits, startMs] = [reports(), reports(), monotonicMs()]
+  const notices = new Notices(parts, search)
   const time = { sinceStartMs: 0, sinceMemberMs: -1 }
   let round: Round | undefined
   let twin: (Twin & { readonly sinceMs: number }) | undefined
@@ -45,23 +44,32 @@ export function joinMembers(parts: SearchParts): Observable<void> {
     const links = [...node.links.value].filter(([, link]) => !link.occasional && !link.goodbye)
     const { hasCalled } = internalsOf(node)
     const connected = links.filter(([peer, { state }]) => state === 'up' && hasCalled(peer)).length
-    const { isIdle } = introductions
-    return { pid, own, settings, round, members: links.length, connected, isIdle, ...time }
+    const { isIdle, hasMetCluster } = introductions
+    // An answer counts only once its addresses have been asked.
+    const { isDnsUnanswered } = round ?? search
+    const found = { round, isDnsUnanswered, isIdle, hasMetCluster }
+    return {
+      pid,
+      own: place.endpoint,
+      settings,
+      members: links.length,
+      connected,
+      ...found,
+      ...time,
+    }
   }
 
   function onRound(next: Round): void {
     // This host is scanned only in the first round, whose result the join still needs.
     round = { ...next, neighbours: (round ?? next).neighbours }
     changes.next()
-    const refused = refusalsAmong([...next.listed, ...next.neighbours])
-    if (refused.length > 0 && (introductions.hasJoined || !refusalOf(progress()))) {
-      refusals.failed(turnedAway(pid, cluster, refused), 'refused')
-    }
+    if (introductions.hasJoined || !refusalOf(progress())) notices.refusals(next)
+    if (introductions.hasJoined) noteIfAlone()
+  }
+
+  function noteIfAlone(): void {
     const isAlone = time.sinceMemberMs < 0 && monotonicMs() - startMs >= ALONE_MS
-    if (!isAlone || !introductions.hasJoined) return
-    if (next.listed.length === refusalsAmong(next.listed).length) return
-    const message = `node ${pid} is running alone because it could not reach any other member: ${describeFailures(next.listed)}`
-    waits.failed(new ClusterError('NO_ANSWER', message), 'alone')
+    if (isAlone) notices.alone(round)
   }
 
   /** Two that have joined apart cannot change their pids. The one that sorts last closes. */
@@ -69,8 +77,8 @@ export function joinMembers(parts: SearchParts): Observable<void> {
     const isNew = twin?.endpoint !== endpoint || twin.incarnation !== incarnation
     if (isNew) twin = { endpoint, incarnation, sinceMs: monotonicMs() }
     if (!introductions.hasJoined) return
-    if (isNew) waits.pidTaken(pid, [formatEndpoint(own), endpoint])
-    if (`${formatEndpoint(own)} ${node.incarnation}` < `${endpoint} ${incarnation}`) return
+    if (isNew) notices.pidTaken(endpoint)
+    if (`${introductions.endpoint} ${node.incarnation}` < `${endpoint} ${incarnation}`) return
     search.keepAsking(endpoint)
     if (monotonicMs() - (twin?.sinceMs ?? Infinity) < TWIN_MS) return
     const problem = `node ${pid} is closing because the process at ${endpoint} has the same pid`
@@ -81,7 +89,7 @@ export function joinMembers(parts: SearchParts): Observable<void> {
   /** @throws ClusterError if another process has the pid of this node */
   function refuseTwin(): void {
     if (twin === undefined) return
-    if (twin.endpoint === formatEndpoint(own)) {
+    if (twin.endpoint === introductions.endpoint) {
       const problem = `another process already joined at ${twin.endpoint}`
       throw new ClusterError('ADDRESS_IN_USE', `${problem}: give each process its own endpoint`)
     }
@@ -90,18 +98,19 @@ export function joinMembers(parts: SearchParts): Observable<void> {
     throw new ClusterError('NOT_ADMITTED', message, { cause: new PidTaken() })
   }
 
-  const count = (clock: keyof typeof time, marks: Record<string, number>): Observable<unknown> =>
-    merge(
-      of(0),
-      ...Object.values(marks).map((ms) => timer(ms, scheduler).pipe(map(() => ms))),
-    ).pipe(tap((ms) => (time[clock] = ms)))
+  const count = (clock: keyof typeof time, marks: object, passedMs = 0): Observable<unknown> =>
+    from<number[]>(Object.values(marks)).pipe(
+      mergeMap((ms) => timer(Math.max(0, ms - passedMs), scheduler).pipe(map(() => ms))),
+      startWith(0),
+      tap((ms) => (time[clock] = Math.max(time[clock], ms))),
+    )
   const met = node.links.pipe(first(() => roster.members.length > 0, undefined))
   const sinceMember = met.pipe(switchMap(() => count('sinceMemberMs', SINCE_MEMBER_MS)))
-  const clocks = merge(count('sinceStartMs', SINCE_START_MS), sinceMember)
+  const clocks = merge(count('sinceStartMs', SINCE_START_MS, monotonicMs() - startMs), sinceMember)
   running.add(clocks.subscribe(() => changes.next()))
   running.add(introductions.twins.subscribe(onTwin))
   // Binding proves nothing about a mapped port: it may lead to another process.
-  const ownEndpoint = settings.endpoint ? introductions.ask(formatEndpoint(own)) : EMPTY
+  const ownEndpoint = settings.endpoint ? introductions.ask(introductions.endpoint) : EMPTY
   const checked = ownEndpoint.pipe(takeUntil(timer(OWN_ENDPOINT_MS, scheduler)), ignoreElements())
   const rounds = defer(() => (twin === undefined ? search.rounds() : EMPTY))
   running.add(concat(checked, rounds).subscribe(onRound))
@@ -113,8 +122,7 @@ export function joinMembers(parts: SearchParts): Observable<void> {
       const phase = phaseOf(progress())
       if (phase.type === 'refused') throw phase.error
       if (phase.type === 'joined' || phase.obstacle === undefined) return phase.type === 'joined'
-      const message = `node ${pid} is waiting to join "${cluster}": ${phase.obstacle}`
-      waits.failed(new ClusterError('NOT_READY', message), phase.type)
+      notices.waiting(phase.type, phase.obstacle)
       return false
     }),
   )
@@ -122,7 +130,7 @@ export function joinMembers(parts: SearchParts): Observable<void> {
   const askedAgain = defer(() => shuffled(roster.members, random)).pipe(
     filter((peer) => roster.isPresent(peer.pid)),
     take(ASKED_AGAIN_MAX),
-    mergeMap(({ endpoint }) => introductions.ask(endpoint)),
+    mergeMap((peer) => introductions.askPeer(peer)),
     takeUntil(timer(SINCE_MEMBER_MS.stragglers, scheduler)),
   )
   return concat(joined, askedAgain, joined, synced(node)).pipe(
@@ -130,6 +138,7 @@ export function joinMembers(parts: SearchParts): Observable<void> {
     map(() => {
       refuseTwin()
       introductions.hasJoined = true
+      if (time.sinceStartMs >= SINCE_START_MS.patience) noteIfAlone()
     }),
   )
 }

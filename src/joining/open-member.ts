@@ -14,6 +14,8 @@ import type { Transport } from '../ports/transport.ts'
 import { Introductions } from './introductions.ts'
 import type { JoinSettings } from './join-options.ts'
 import { PidTaken, joinMembers } from './membership.ts'
+import type { Locate } from './own-address.ts'
+import { OwnPlace } from './own-place.ts'
 import { choosePid } from './pids.ts'
 import { Roster } from './roster.ts'
 
@@ -29,6 +31,14 @@ export interface MemberPlan {
   readonly clusterSecret: string | undefined
   /** Whether it is a command: an occasional client, which needs a running cluster. */
   readonly isClient: boolean
+  /** When the call began, if that was earlier. */
+  readonly startMs?: number
+  /** Whether `host` is `POD_IP`, which other processes rarely share. */
+  readonly isPod?: boolean
+  /** Present if the node has chosen `host` itself. */
+  readonly locate?: Locate
+  /** See `choosePid`. */
+  readonly salt?: string
 }
 
 /** Emits the node once it has joined. A node that fails is closed before the error. */
@@ -57,7 +67,7 @@ export function memberConfig(plan: MemberPlan, slot = 0, attempt = 0): NodeConfi
   const { settings, clusterSecret, isClient } = plan
   const { transport: _, environment: __, ...overrides } = settings.shared
   const [bind, own] = addressesOf(plan, slot)
-  const { cluster, pid = choosePid(own, attempt, isClient) } = settings
+  const { cluster, pid = choosePid(own, attempt, isClient, plan.salt) } = settings
   const self = { cluster, endpoint: formatEndpoint(own), bind: formatEndpoint(bind) }
   const config = nodeConfig(decodeConfig(self), pid, { ...overrides, clusterSecret })
   if (hardeningOf(config) === undefined || typeof config.hardened === 'object') return config
@@ -88,22 +98,29 @@ function openAt(
   checkTransport(config, transport)
   const node = openNode(config, environment, transport, {
     joining: {
-      onAsker: (asker) => introductions.onAsker(asker),
+      greeter: () => introductions,
       onCall: () => introductions.changes.next(),
       hasChosenPid: !settings.isPermanent(config.pid),
       hasOtherPorts: settings.portCount > 1,
     },
   })
-  const [, own] = addressesOf(plan, slot)
-  const roster = new Roster(node, settings, environment)
-  const introductions: Introductions = new Introductions(
+  const place = new OwnPlace(
     node,
-    formatEndpoint(own),
-    roster,
-    environment,
+    addressesOf(plan, slot)[1],
+    settings,
+    plan.isClient ? undefined : plan.locate,
   )
+  const parts = {
+    node,
+    place,
+    settings,
+    environment,
+    roster: new Roster(node, settings, environment),
+  }
+  const introductions: Introductions = new Introductions(parts)
+  const expectsNeighbours = plan.isPod !== true || slot > 0 || plan.isClient
   return node.bound().pipe(
-    concatMap(() => joinMembers({ node, own, settings, environment, roster, introductions })),
+    concatMap(() => joinMembers({ ...parts, introductions, expectsNeighbours }, plan.startMs)),
     map(() => node),
     catchError((error: unknown) => {
       void node.close()

@@ -48,6 +48,10 @@ export interface Progress {
   readonly connected: number
   /** Whether every member that an answer has named has been asked. */
   readonly isIdle: boolean
+  /** Whether the look-up has not been answered yet, or has failed without saying anything. */
+  readonly isDnsUnanswered: boolean
+  /** Whether one of the members had joined before. */
+  readonly hasMetCluster: boolean
   readonly sinceStartMs: number
   readonly sinceMemberMs: number
 }
@@ -58,7 +62,9 @@ export function phaseOf(progress: Progress): Phase {
   const error = refusalOf(progress)
   if (error !== undefined) return { type: 'refused', error }
   const type = members > connected ? 'connecting' : 'searching'
-  if (round === undefined && sinceMemberMs < SINCE_MEMBER_MS.stragglers) return { type }
+  const hasWaited =
+    sinceMemberMs >= SINCE_MEMBER_MS.stragglers || sinceStartMs >= SINCE_START_MS.patience
+  if (round === undefined && !hasWaited) return { type }
   const obstacle = obstacleOf(progress)
   if (obstacle === undefined) {
     const isComplete = progress.isIdle && connected === members
@@ -78,22 +84,41 @@ export function phaseOf(progress: Progress): Phase {
 /** Returns what keeps the node from starting, if anything. */
 function obstacleOf(progress: Progress): string | undefined {
   const { own, settings, members, connected } = progress
-  const { listed = [], neighbours = [], isDnsStale = false } = progress.round ?? {}
+  const { listed = [], neighbours = [] } = progress.round ?? {}
   const contested = [...listed, ...neighbours].filter(({ type }) => type === 'contested')
-  const { minPeers, dns } = settings
+  const { minPeers } = settings
   if (members === 0 && contested.length > 0) return describeFailures(contested)
   if (members > 0 && connected === 0) {
     const problem = `no member has connected to this node at ${formatEndpoint(own)}`
-    return `${problem}. Open that port, or correct the host or endpoint option`
+    return `${problem}. Open that port, or correct the host or endpoint option, unless the machines are overloaded`
   }
-  const mayBeCached = isDnsStale && progress.sinceStartMs < SINCE_START_MS.patience
-  if (members === 0 && listed.length > 0 && mayBeCached && minPeers === undefined) {
-    const problem = `the DNS name "${dns}" does not list ${own.host} yet`
-    return `${problem}, and none of the listed addresses responds`
+  if (minPeers === undefined && progress.sinceStartMs < SINCE_START_MS.patience) {
+    const doubt = doubtOf(progress)
+    return (
+      doubt &&
+      `${doubt}. It keeps trying for ${SINCE_START_MS.patience / 1_000} s before it starts alone`
+    )
   }
   if (connected >= (minPeers ?? 0)) return undefined
   const failures = listed.length === 0 ? '' : `; ${describeFailures(listed)}`
   return `too few peers are connected (${connected}, but minPeers is ${minPeers})${failures}`
+}
+
+/** Returns why a cluster may be running although the node has not found it. */
+function doubtOf(progress: Progress): string | undefined {
+  const { own, settings, round, isDnsUnanswered, members, hasMetCluster } = progress
+  const { dns } = settings
+  // Processes that start together on one host find each other without a name server.
+  if (isDnsUnanswered && !hasMetCluster) return `no name server has answered for "${dns}"`
+  const { listed = [], isDnsStale = false } = round ?? {}
+  if (members > 0 || listed.length === 0) return undefined
+  if (isDnsStale) {
+    return `the DNS name "${dns}" does not list ${own.host} yet, and none of the listed addresses responds`
+  }
+  const silent = listed.filter(({ type }) => type === 'silent')
+  return silent.length === 0
+    ? undefined
+    : `listed addresses are silent: ${describeFailures(silent)}`
 }
 
 /** Returns the error of a node that only meets refusals, or of a command that meets nobody. */
@@ -108,7 +133,8 @@ export function refusalOf(
   if (refused.length > 0) return turnedAway(pid, cluster, refused)
   if (!isClient(pid) || !isIdle) return undefined
   const ports = `no member is listening on ports ${port} to ${port + portCount - 1} of this host`
-  const reason = listed.length > 0 ? describeFailures(listed) : ports
+  const failures = [...listed, ...neighbours.filter(({ type }) => type === 'apart')]
+  const reason = failures.length > 0 ? describeFailures(failures) : ports
   return new ClusterError('NO_ANSWER', `cannot reach the cluster "${cluster}": ${reason}`)
 }
 

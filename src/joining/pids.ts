@@ -26,11 +26,17 @@ export function isClient(pid: Pid): boolean {
  * an endpoint gets the same pid, so the peers take it for a restart.
  *
  * @param attempt how many pids for this endpoint have turned out to be taken
+ * @param salt tells machines apart that may have the same endpoint
  */
-export function choosePid(endpoint: HostEndpoint, attempt: number, isOfClient: boolean): Pid {
+export function choosePid(
+  endpoint: HostEndpoint,
+  attempt: number,
+  isOfClient: boolean,
+  salt = '',
+): Pid {
   const { host, port } = endpoint
   if (host === LOOPBACK && attempt === 0 && !isOfClient && !isPermanent(port)) return port
-  const text = `${formatEndpoint(endpoint)} ${attempt}`
+  const text = `${formatEndpoint(endpoint)} ${attempt}${salt}`
   const hash = createHash('sha256').update(text).digest().readUIntBE(0, 6)
   const [min, end] = isOfClient ? [CLIENT_PID_MIN, PID_MAX] : [HASHED_PID_MIN, CLIENT_PID_MIN]
   return min + (hash % (end - min))

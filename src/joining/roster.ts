@@ -1,6 +1,7 @@
 /** Adds the peers of a node that has joined, and forgets those that have left. */
 import { Subject, interval, takeUntil } from 'rxjs'
 import { ClusterError } from '../model/cluster-error.ts'
+import type { Incarnation } from '../model/envelope.ts'
 import type { Link, Peer, Peers } from '../model/peer.ts'
 import type { Pid } from '../model/pid.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
@@ -19,7 +20,7 @@ export class Roster {
   /** Emits a peer whose link is down: it may have forgotten this node, or never known it. */
   readonly doubted: Subject<Peer> = new Subject()
   /** Emits a peer that is forgotten without a goodbye: it may be behind a partition. */
-  readonly lost: Subject<Peer> = new Subject()
+  readonly lost: Subject<Peer & { readonly incarnation: Incarnation | undefined }> = new Subject()
   readonly isPermanent: (pid: Pid) => boolean
   readonly #node: ClusterNode
   readonly #peers: PeersSubject
@@ -82,6 +83,11 @@ export class Roster {
     if (this.#unreached.has(pid) && !this.isPresent(pid)) this.#forget(pid)
   }
 
+  /** Notes that the address of a peer has passed to a process of another cluster. */
+  replaced(pid: Pid): void {
+    if (!this.isPermanent(pid) && !this.isPresent(pid)) this.#forget(pid)
+  }
+
   readonly #onLink = ({ goodbye, state }: Link, pid: Pid): void => {
     const peer = this.peers.get(pid)
     if (peer === undefined) return
@@ -105,8 +111,9 @@ export class Roster {
       const ticks = (this.#absentTicks.get(pid) ?? 0) + 1
       this.#absentTicks.set(pid, ticks)
       if ((ticks - 1) * TICK_MS >= graceMs && !this.isPermanent(pid)) {
+        const incarnation = internalsOf(this.#node).incarnationOf(pid)
         this.#forget(pid)
-        if (!occasional) this.lost.next(peer)
+        if (!occasional) this.lost.next({ ...peer, incarnation })
       } else if (!occasional && (ticks < EAGER_TICKS || ticks % EAGER_TICKS === 0)) {
         this.doubted.next(peer)
       }

@@ -1,6 +1,15 @@
 /** Looks for members that a node does not know yet: in DNS, at seeds, and on neighbouring ports. */
-import { EMPTY, type Observable, catchError, concatMap, defer, filter, forkJoin, from } from 'rxjs'
-import { ignoreElements, map, merge, mergeMap, of, repeat, tap, toArray } from 'rxjs'
+import {
+  EMPTY,
+  type Observable,
+  Subject,
+  catchError,
+  concatMap,
+  defer,
+  filter,
+  forkJoin,
+} from 'rxjs'
+import { from, ignoreElements, map, merge, mergeMap, of, repeat, tap, toArray } from 'rxjs'
 import { backOffDelayMs } from '../base/back-off.ts'
 import { remember } from '../base/remember.ts'
 import { shuffled } from '../discovery/shuffled.ts'
@@ -12,19 +21,20 @@ import {
   formatEndpoint,
   parseHostEndpoint,
 } from '../model/endpoint.ts'
+import type { Peer } from '../model/peer.ts'
 import type { Pid } from '../model/pid.ts'
-import type { ClusterNode } from '../node/cluster-node.ts'
+import { internalsOf } from '../node/node-internals.ts'
 import { discoveringNodeOf } from '../ports/discovering-node.ts'
-import type { Environment } from '../ports/environment.ts'
 import { delayOf } from '../ports/long-timer.ts'
-import { ASKS_AT_ONCE } from './ask-queue.ts'
-import type { Introductions, Outcome } from './introductions.ts'
-import type { JoinSettings } from './join-options.ts'
-import { isService, lookUp } from './look-up.ts'
-import type { Roster } from './roster.ts'
+import { ASKS_AT_ONCE, AskQueue } from './ask-queue.ts'
+import type { IntroductionParts, Introductions, Outcome } from './introductions.ts'
+import { LOOK_UP_MS, isService, isUnanswered, lookUp } from './look-up.ts'
+import type { Lead } from './profile.ts'
 
 const FIRST_WAIT_MS = 250
 const WAIT_MS_MAX = 5_000
+/** The time limit of a look-up doubles up to this, for name servers that are slow. */
+const LOOK_UP_MS_MAX = 12_000
 const JITTER = 0.4
 /** Of the listed endpoints, one round asks this many. Their answers name the others. */
 const LISTED_MAX = 8
@@ -40,6 +50,7 @@ const PORTS_AT_ONCE = 16
 const LOST_MAX = 32
 const LOST_PER_ROUND = 3
 const LOST_MS = 24 * 60 * 60 * 1_000
+const SCANNED: Lead = { lead: 'scanned' }
 
 /** An endpoint that has brought no peer. */
 export type Failure = Exclude<Outcome, { readonly type: 'answered' }>
@@ -52,20 +63,22 @@ export interface Round {
   readonly neighbours: readonly Failure[]
   /** Whether DNS lists addresses, but not this node's: newer members may be missing too. */
   readonly isDnsStale: boolean
+  readonly isDnsUnanswered: boolean
 }
 
 /** What a search uses. */
-export interface SearchParts {
-  readonly node: ClusterNode
-  readonly own: HostEndpoint
-  readonly settings: JoinSettings
-  readonly environment: Environment
-  readonly roster: Roster
+export interface SearchParts extends IntroductionParts {
   readonly introductions: Introductions
+  /** If not, this host is scanned only if nobody else is found. */
+  readonly expectsNeighbours: boolean
 }
 
 /** Asks in rounds, often at first and then every 5 s. */
 export class Search {
+  /** Emits an address that is not joined, because it belongs to another group. */
+  readonly apart: Subject<Failure> = new Subject()
+  /** Whether no name server has answered the latest look-up, or the first one yet. */
+  isDnsUnanswered: boolean
   readonly #parts: SearchParts
   readonly #lookUps: SourceReports
   /** Who has answered at a listed endpoint, which need not be the one that it calls its own. */
@@ -74,13 +87,23 @@ export class Search {
   #scanDueMs = new Map<string, number>()
   #hasScannedOwnHost = false
   /** The endpoints of lost peers, each with the time of the loss. */
-  readonly #lost = new Map<string, number>()
+  readonly #lost = new Map<string, { readonly sinceMs: number; readonly lead: Lead | undefined }>()
+  /** What `dns` and `seeds` have listed last. */
+  #listing: ReadonlySet<string> = new Set()
+  #lookUpMs = LOOK_UP_MS
   #isDnsStale = false
 
   constructor(parts: SearchParts) {
     this.#parts = parts
     this.#lookUps = new SourceReports(discoveringNodeOf(parts.node.peers))
-    parts.roster.lost.subscribe(({ endpoint }) => this.keepAsking(endpoint))
+    this.isDnsUnanswered = parts.settings.dns !== undefined
+    const { roster, introductions } = parts
+    const doubts = new AskQueue((peer) => this.#doubt(peer))
+    introductions.running.add(doubts.running)
+    introductions.running.add(roster.doubted.subscribe((peer) => doubts.add(peer)))
+    roster.lost.subscribe(({ endpoint, incarnation }) =>
+      this.keepAsking(endpoint, { lead: 'remembered', incarnation }),
+    )
   }
 
   /** Emits the result of each round. */
@@ -94,13 +117,33 @@ export class Search {
   }
 
   /** Keeps asking an endpoint now and then, until something answers there. */
-  keepAsking(endpoint: string): void {
-    const sinceMs = this.#lost.get(endpoint) ?? this.#parts.environment.monotonicMs()
-    remember(this.#lost, endpoint, sinceMs, LOST_MAX)
+  keepAsking(endpoint: string, lead?: Lead): void {
+    const sinceMs = this.#lost.get(endpoint)?.sinceMs ?? this.#parts.environment.monotonicMs()
+    remember(this.#lost, endpoint, { sinceMs, lead }, LOST_MAX)
+  }
+
+  #doubt({ pid, endpoint }: Peer): Observable<unknown> {
+    const { node, roster } = this.#parts
+    if (roster.isPresent(pid) || !roster.peers.has(pid)) return EMPTY
+    const incarnation = internalsOf(node).incarnationOf(pid)
+    return this.#askAgain(endpoint, { lead: 'remembered', incarnation }).pipe(
+      tap(({ type }) => {
+        if (type === 'closed') roster.portClosed(pid)
+        if (type === 'apart') roster.replaced(pid)
+      }),
+    )
+  }
+
+  #askAgain(endpoint: string, lead: Lead | undefined): Observable<Outcome> {
+    const asked = this.#parts.introductions.ask(
+      endpoint,
+      this.#listing.has(endpoint) ? undefined : lead,
+    )
+    return asked.pipe(tap((outcome) => outcome.type === 'apart' && this.apart.next(outcome)))
   }
 
   #round(): Observable<Round> {
-    const { environment } = this.#parts
+    const { environment, roster, expectsNeighbours } = this.#parts
     const onOtherHosts = this.#listed().pipe(
       concatMap((all) => {
         const unknown = shuffled(this.#unknownAmong(all), environment.random).slice(0, LISTED_MAX)
@@ -112,29 +155,54 @@ export class Search {
       failures(),
       concatMap((listed) => forkJoin([of(listed), this.#scan(this.#dueAmong(listed))])),
     )
-    return forkJoin([this.#scanOwnHost(), onOtherHosts]).pipe(
-      map(([neighbours, [listed, scanned]]) => {
-        return {
-          listed: [...listed, ...scanned.filter(({ type }) => type !== 'closed')],
-          neighbours: neighbours.filter(({ type }) => type !== 'closed'),
-          isDnsStale: this.#isDnsStale,
-        }
+    // Members on other hosts name the neighbours too.
+    const ifAlone = (): Observable<readonly Failure[]> => {
+      this.#hasScannedOwnHost ||= roster.members.length > 0
+      return this.#scanOwnHost()
+    }
+    const all = expectsNeighbours
+      ? forkJoin([this.#scanOwnHost(), onOtherHosts])
+      : onOtherHosts.pipe(concatMap((found) => forkJoin([ifAlone(), of(found)])))
+    return all.pipe(
+      map(([ports, [listed, scanned]]) => {
+        // A neighbour with another first port is a member if it is also listed, or named.
+        const neighbours = ports.filter(
+          ({ type, endpoint }) =>
+            type !== 'closed' && (type !== 'apart' || !this.#isKnown(endpoint)),
+        )
+        for (const one of neighbours) if (one.type === 'apart') this.apart.next(one)
+        const open = scanned.filter(({ type }) => type !== 'closed')
+        const dns = { isDnsStale: this.#isDnsStale, isDnsUnanswered: this.isDnsUnanswered }
+        return { listed: [...listed, ...open], neighbours, ...dns }
       }),
     )
   }
 
   #listed(): Observable<readonly HostEndpoint[]> {
-    const { own, settings, environment } = this.#parts
+    const { place, settings, environment } = this.#parts
     const { dns, seeds } = settings
-    if (dns === undefined) return of(seeds)
-    return lookUp(dns, settings, environment.scheduler).pipe(
-      tap((found) => {
+    const list = (found: readonly HostEndpoint[]): void => {
+      this.#listing = new Set([...seeds, ...found].map(formatEndpoint))
+    }
+    if (dns === undefined) return of(seeds).pipe(tap(list))
+    const family = place.endpoint.host.startsWith('[') ? 6 : 4
+    const options = { scheduler: environment.scheduler, timeoutMs: this.#lookUpMs, family } as const
+    return lookUp(dns, settings, options).pipe(
+      concatMap((found) => place.follow(found).pipe(map((hasMoved) => ({ found, hasMoved })))),
+      map(({ found, hasMoved }) => {
+        this.#isDnsStale =
+          !isService(dns) && !found.some(({ host }) => host === place.endpoint.host)
+        this.isDnsUnanswered = false
         this.#lookUps.works()
-        this.#isDnsStale = !isService(dns) && !found.some(({ host }) => host === own.host)
+        if (hasMoved) this.#hasScannedOwnHost = false
+        list(found)
+        return [...seeds, ...(isService(dns) ? found : this.#onOtherHosts(found))]
       }),
-      map((found) => [...seeds, ...(isService(dns) ? found : this.#onOtherHosts(found))]),
       catchError((error: ClusterError) => {
+        this.isDnsUnanswered = isUnanswered(error)
+        if (this.isDnsUnanswered) this.#lookUpMs = Math.min(2 * this.#lookUpMs, LOOK_UP_MS_MAX)
         this.#lookUps.failed(error, 'no answer')
+        list([])
         return of(seeds)
       }),
     )
@@ -142,12 +210,12 @@ export class Search {
 
   /** An address names a host. If one process there is known, the others are known through it. */
   #onOtherHosts(found: readonly HostEndpoint[]): readonly HostEndpoint[] {
-    const hosts = new Set([this.#parts.own.host, ...this.#memberHosts()])
+    const hosts = new Set([this.#parts.place.endpoint.host, ...this.#memberHosts()])
     return found.filter(({ host }) => !hosts.has(host))
   }
 
   #unknownAmong(listed: readonly HostEndpoint[]): readonly string[] {
-    const { node, own, roster, environment } = this.#parts
+    const { node, introductions, roster, environment } = this.#parts
     const endpoints = new Set(listed.map(formatEndpoint))
     const isKnown = (pid: Pid): boolean => pid === node.pid || roster.isPresent(pid)
     this.#aliases = new Map(
@@ -155,21 +223,21 @@ export class Search {
     )
     // One is asked again, because it may be a load balancer that leads to other members too.
     const aliases = shuffled([...this.#aliases.keys()], environment.random).slice(1)
-    for (const endpoint of [formatEndpoint(own), ...aliases]) endpoints.delete(endpoint)
+    for (const endpoint of [introductions.endpoint, ...aliases]) endpoints.delete(endpoint)
     for (const { endpoint } of roster.members) endpoints.delete(endpoint)
     return [...endpoints]
   }
 
   /** Once is enough: a neighbour that starts later finds this node. */
   #scanOwnHost(): Observable<readonly Failure[]> {
-    const { own, settings } = this.#parts
+    const { place, settings } = this.#parts
     if (this.#hasScannedOwnHost || settings.endpoint) return of([])
     this.#hasScannedOwnHost = true
-    return this.#scan([formatEndpoint({ ...own, port: settings.port })]).pipe(
+    return this.#scan([formatEndpoint({ ...place.endpoint, port: settings.port })], SCANNED).pipe(
       tap((failed) => {
         // A neighbour may be too busy to answer.
         const alive = failed.filter(({ type }) => type === 'silent' || type === 'contested')
-        for (const { endpoint } of alive) this.keepAsking(endpoint)
+        for (const { endpoint } of alive) this.keepAsking(endpoint, SCANNED)
       }),
     )
   }
@@ -182,7 +250,7 @@ export class Search {
     const { roster, environment } = this.#parts
     const nowMs = environment.monotonicMs()
     const dueMs = nowMs + (roster.members.length < FEW_MEMBERS ? 0 : SCAN_DELAY_MS)
-    const hosts = new Set([this.#parts.own.host, ...this.#memberHosts()])
+    const hosts = new Set([this.#parts.place.endpoint.host, ...this.#memberHosts()])
     const closed = listed.filter(
       ({ type, endpoint }) => type === 'closed' && !hosts.has(parseHostEndpoint(endpoint)?.host),
     )
@@ -194,9 +262,9 @@ export class Search {
     return due.map(([first]) => first)
   }
 
-  #scan(firsts: readonly string[]): Observable<readonly Failure[]> {
+  #scan(firsts: readonly string[], lead?: Lead): Observable<readonly Failure[]> {
     return from(firsts.flatMap((first) => this.#rangeFrom(first))).pipe(
-      mergeMap((one) => this.#askIfUnknown(one), PORTS_AT_ONCE),
+      mergeMap((one) => this.#askIfUnknown(one, lead), PORTS_AT_ONCE),
       failures(),
     )
   }
@@ -211,14 +279,14 @@ export class Search {
       .map((port) => formatEndpoint({ ...parsed, port }))
   }
 
-  #askIfUnknown(endpoint: string): Observable<Outcome> {
-    return this.#isKnown(endpoint) ? EMPTY : this.#parts.introductions.ask(endpoint)
+  #askIfUnknown(endpoint: string, lead?: Lead): Observable<Outcome> {
+    return this.#isKnown(endpoint) ? EMPTY : this.#parts.introductions.ask(endpoint, lead)
   }
 
   #isKnown(endpoint: string): boolean {
-    const { own, roster } = this.#parts
+    const { introductions, roster } = this.#parts
     return (
-      endpoint === formatEndpoint(own) || roster.members.some((one) => one.endpoint === endpoint)
+      endpoint === introductions.endpoint || roster.members.some((one) => one.endpoint === endpoint)
     )
   }
 
@@ -230,18 +298,20 @@ export class Search {
   #revisit(): Observable<never> {
     const { roster, environment, introductions } = this.#parts
     const nowMs = environment.monotonicMs()
-    for (const [endpoint, sinceMs] of this.#lost) {
+    for (const [endpoint, { sinceMs }] of this.#lost) {
       if (nowMs - sinceMs >= LOST_MS || this.#isKnown(endpoint)) this.#lost.delete(endpoint)
     }
-    const lost = [...this.#lost.keys()].slice(0, LOST_PER_ROUND)
-    for (const endpoint of lost) this.keepAsking(endpoint)
+    const lost = [...this.#lost].slice(0, LOST_PER_ROUND)
+    for (const [endpoint, { lead }] of lost) this.keepAsking(endpoint, lead)
     const present = roster.members.filter(({ pid }) => roster.isPresent(pid))
     const [peer] = shuffled(present, environment.random)
-    return from(peer === undefined ? lost : [...lost, peer.endpoint]).pipe(
-      mergeMap((endpoint) => introductions.ask(endpoint)),
+    const asked = from(lost).pipe(
+      mergeMap(([endpoint, { lead }]) => this.#askAgain(endpoint, lead)),
       tap(({ type, endpoint }) => {
-        if (type === 'answered' || type === 'refused') this.#lost.delete(endpoint)
+        if (['answered', 'refused', 'apart'].includes(type)) this.#lost.delete(endpoint)
       }),
+    )
+    return merge(asked, peer === undefined ? EMPTY : introductions.askPeer(peer)).pipe(
       ignoreElements(),
     )
   }

@@ -1,8 +1,9 @@
 /** What the layers above need of a node beyond its API. */
 import type { Observable } from 'rxjs'
+import type { Incarnation } from '../model/envelope.ts'
 import type { NodeEvent } from '../model/node-event.ts'
 import type { Pid } from '../model/pid.ts'
-import type { Answer } from './admission/ask-members.ts'
+import type { Answer, Greeting } from './admission/ask-members.ts'
 import type { ClusterNode } from './cluster-node.ts'
 import type { PeersSubject } from './peers-subject.ts'
 
@@ -11,8 +12,11 @@ export interface NodeInternals {
   readonly peers: PeersSubject
   /** Unlike one of `node.events`, a subscriber does not silence warnings and errors. */
   readonly events: Observable<NodeEvent>
-  /** Asks a node that admits others for its members. */
-  ask(endpoint: string): Observable<Answer>
+  /** Asks a node that admits others for its members: over the link to `peer`, if that can. */
+  ask(endpoint: string, greeting: Greeting, peer?: Pid): Observable<Answer>
+  /** Listens at another address instead, and emits then. After an error, nothing has changed. */
+  move(bind: string): Observable<void>
+  incarnationOf(pid: Pid): Incarnation | undefined
   /** Returns whether a peer has connected to this node. */
   hasCalled(pid: Pid): boolean
 }

@@ -1,5 +1,6 @@
 /** Creates the parts of a node and connects them. */
-import { AsyncSubject, type Observable, ReplaySubject, takeUntil, throwIfEmpty } from 'rxjs'
+import { AsyncSubject, type Observable, ReplaySubject, defer, map } from 'rxjs'
+import { takeUntil, throwIfEmpty } from 'rxjs'
 import type { Admit } from '../model/admission.ts'
 import { type AdmissionParts, Admissions } from './admission/admissions.ts'
 import type { NodeConfig } from '../config/config.ts'
@@ -62,7 +63,7 @@ export interface Setup {
   readonly bindsFirst?: boolean
   /** Present for a node of `joinCluster`. */
   readonly joining?: {
-    readonly onAsker: AdmissionParts['onAsker']
+    readonly greeter: AdmissionParts['greeter']
     /** Called when a peer has connected to this node. */
     readonly onCall: () => void
     readonly hasChosenPid: boolean
@@ -112,6 +113,7 @@ class OpenNode implements ClusterNode {
   readonly #stopObservingLag: () => void
   /** By how much this process stalled, in all. */
   #lagMs = 0
+  #movedTo: string | undefined
   #flow: Flow | undefined
   readonly #shutdown: Shutdown
 
@@ -222,19 +224,25 @@ class OpenNode implements ClusterNode {
     const { peers } = this
     const { monotonicMs } = environment
     this.#asker = { config, environment, transport, incarnation, peers: () => peers.current }
+    const { outboxes } = main.dispatcher
     provideInternals(this, {
       peers,
       events,
-      ask: (endpoint) => askAsStranger(this.#asker, endpoint),
-      hasCalled: (peer) => main.dispatcher.outboxes.get(peer)?.hasCalled === true,
+      ask: (endpoint, greeting, peer) =>
+        defer(() => {
+          const link = peer === undefined ? undefined : outboxes.get(peer)?.linkForQuestions
+          return askAsStranger({ ...this.#asker, greeting, link }, endpoint)
+        }),
+      move: (bind) => listener.move(bind).pipe(map((at) => void (this.#movedTo = at))),
+      incarnationOf: (peer) => outboxes.get(peer)?.incarnation,
+      hasCalled: (peer) => outboxes.get(peer)?.hasCalled === true,
     })
-    const onAsker = joining?.onAsker
     main.receiver.start(
       main.inbox,
       new Admissions({
         config,
         admit,
-        onAsker,
+        greeter: joining?.greeter,
         peers,
         links: this.links,
         events,
@@ -295,7 +303,7 @@ class OpenNode implements ClusterNode {
   }
 
   bound(): Observable<string> {
-    return this.#guard(inSubscriberContext(this.#bound))
+    return this.#guard(inSubscriberContext(this.#bound.pipe(map((at) => this.#movedTo ?? at))))
   }
 
   stats(): Stats {

@@ -1,6 +1,6 @@
 /**
  * The step of a node that asks a listener for the members of the cluster, on a connection of its
- * own. `receiver/askers.ts` is the other end.
+ * own or on that of its link. `receiver/askers.ts` is the other end.
  */
 import type { Frame } from '../ports/transport.ts'
 import type { Incarnation } from '../model/envelope.ts'
@@ -27,6 +27,9 @@ export interface Asking {
   readonly keys: NodeKeys | undefined
   /** The key that the listener has proven to the transport; undefined without keys. */
   readonly listenerKey: Uint8Array | undefined
+  readonly profile?: string | undefined
+  /** Whether the connection carries a session of this node, which has proven its pid already. */
+  readonly isOnLink?: boolean
   nonce: number
   /** The members that have arrived. */
   readonly members: WireMember[]
@@ -39,7 +42,11 @@ export type AskingEvent =
 /** What the driver must do after a step. After `answered` or `refused` the connection is closed. */
 export type AskingEffect =
   | { readonly type: 'send'; readonly frame: Frame }
-  | { readonly type: 'answered'; readonly members: readonly WireMember[] }
+  | {
+      readonly type: 'answered'
+      readonly members: readonly WireMember[]
+      readonly profile?: string | undefined
+    }
   | { readonly type: 'refused'; readonly detail: string }
 
 /** Creates a node that has not asked yet. */
@@ -62,7 +69,7 @@ export function stepAsking(
       if (frame.nonce !== asking.nonce) return [asking, []]
       asking.members.push(...frame.members.slice(0, MEMBERS_MAX - asking.members.length))
       if (frame.more && asking.members.length < MEMBERS_MAX) return [asking, []]
-      return [asking, [{ type: 'answered', members: asking.members }]]
+      return [asking, [{ type: 'answered', members: asking.members, profile: frame.profile }]]
     }
     case 'refused':
       if (frame.nonce !== asking.nonce && frame.nonce !== 0) return [asking, []]
@@ -94,7 +101,8 @@ function sendQuestion(asking: Asking, context: StepContext): AskingEffect {
     endpoint,
     keyed,
     asks: true,
-    offers: keyed ? [] : [identityOf(asking)],
+    offers: keyed && !asking.isOnLink ? [] : [identityOf(asking)],
+    profile: asking.profile,
   })
   return { type: 'send', frame: [frame] }
 }

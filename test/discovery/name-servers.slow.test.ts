@@ -1,5 +1,5 @@
 /** `dns` against name servers that cache, fail or stay silent. */
-import { VirtualTimeScheduler, firstValueFrom, from, map, of, range, take } from 'rxjs'
+import { VirtualTimeScheduler, firstValueFrom, from, map, of, range, take, timeout } from 'rxjs'
 import { dns, steady } from '../../src/discovery.ts'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { NameServer } from '../../harness/name-server.js'
@@ -9,9 +9,9 @@ import { pidOfHost } from '../../src/discovery/ordinal-pid.ts'
 import system from 'node:dns'
 import { systemResolver } from '../../src/discovery/dns-resolver.ts'
 
-function useServer(address: string) {
+function useServer(...servers: string[]) {
   const former = system.getServers()
-  system.setServers([address])
+  system.setServers(servers)
   onTestFinished(() => {
     system.setServers(former)
     vi.restoreAllMocks()
@@ -30,6 +30,35 @@ it('asks again within the TTL, and takes IPv6 only for a name without IPv4', asy
   expect(await addresses()).toEqual(['::1'])
   server.failing.add('A')
   await expect(addresses()).rejects.toMatchObject({ code: 'ESERVFAIL' })
+})
+
+it('prefers the family in which the node listens', async () => {
+  await using server = new NameServer()
+  useServer(await server.start())
+  server.addresses.set('orders.test', ['127.0.0.2', '::1']).set('old.test', ['127.0.0.3'])
+  const asIpv6 = (name: string) => firstValueFrom(from(systemResolver.addresses(name, 6)))
+  expect([await asIpv6('orders.test'), await asIpv6('old.test')]).toEqual([['::1'], ['127.0.0.3']])
+})
+
+it('skips name servers that are dead or fail, but not one that denies the name', async () => {
+  await using silent = createSocket('udp4').bind(0, '127.0.0.1')
+  await once(silent, 'listening')
+  await using failing = new NameServer()
+  await using empty = new NameServer()
+  await using working = new NameServer()
+  failing.failing.add('A')
+  working.addresses.set('orders.test', ['127.0.0.2'])
+  const dead = `127.0.0.1:${silent.address().port}`
+  const [fails, denies, works] = [await failing.start(), await empty.start(), await working.start()]
+  useServer(dead, fails, works)
+  const inTime = () => firstValueFrom(from(addresses()).pipe(timeout(3_000)))
+  expect(await inTime()).toEqual(['127.0.0.2'])
+  for (const servers of [[denies, works], [dead, denies]]) {
+    system.setServers(servers)
+    await expect(inTime()).rejects.toMatchObject({ code: 'ENOTFOUND' })
+  }
+  system.setServers([fails, fails])
+  await expect(inTime()).rejects.toMatchObject({ code: 'ESERVFAIL' })
 })
 
 it('cancels a query to a silent server when unsubscribed', async () => {

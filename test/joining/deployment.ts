@@ -17,6 +17,8 @@ export interface Replica {
   readonly host: number
   readonly process: SimProcess
   readonly warnings: string[]
+  /** The endpoint of every connection that it has dialled. */
+  readonly dials: string[]
   readonly local: Local
   /** Present once it has joined. */
   node: ClusterNode
@@ -27,6 +29,7 @@ export interface Replica {
 
 type Options = Partial<JoinOptions> & {
   readonly isClient?: boolean
+  readonly isPod?: boolean
   readonly main?: (node: ClusterNode, replica: Replica) => void
 }
 
@@ -42,11 +45,11 @@ export class Deployment {
     this.world = world
   }
 
-  start(host: number, { main, isClient = false, ...options }: Options = {}): Replica {
+  start(host: number, { main, isClient = false, isPod = false, ...options }: Options = {}): Replica {
     const { clock, microtasks, network, seed, nowMs } = this.world
     const process = new SimProcess(clock, microtasks, { pid: host, restarts: this.#starts++, seed })
     const local = localOf(process, new VirtualScheduler(process))
-    const replica = { host, process, local, warnings: [] } as unknown as Replica
+    const replica = { host, process, local, warnings: [], dials: [] } as unknown as Replica
     const environment = {
       ...environmentOf(process),
       warn: (text: string) => void replica.warnings.push(text),
@@ -55,10 +58,13 @@ export class Deployment {
     const common = { cluster: 'shop', dns: 'shop.test', portCount: 4, resolver, environment }
     const settings = joinSettings({ ...common, ...options })
     const { clusterSecret = secretOf(1) } = options
-    const plan = { settings, host: `node-${host}`, clusterSecret, isClient }
+    const plan = { settings, host: `node-${host}`, clusterSecret, isClient, isPod }
+    const transport = simTransport(network, process)
+    const connect = transport.connect.bind(transport)
+    transport.connect = (endpoint, ...rest) => (replica.dials.push(endpoint), connect(endpoint, ...rest))
     this.replicas.add(replica)
     process.runAs(() =>
-      openMember(plan, simTransport(network, process)).subscribe({
+      openMember(plan, transport).subscribe({
         next: (node) => {
           Object.assign(replica, { node, tookMs: this.world.nowMs - nowMs })
           main?.(node, replica)

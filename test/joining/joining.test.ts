@@ -324,28 +324,27 @@ describe('bad input', () => {
       expect(pods.join(2, { clusterSecret: secretOf(2) }).error?.code).toBe('NOT_ADMITTED')
     }))
 
-  it('joins despite a stale address that another cluster has now, and names it', () =>
+  it('joins despite a stale address that another cluster has now, and names it if it stays listed', () =>
     deploy((pods, world) => {
       const stranger = pods.join(1, { cluster: 'other', dns: undefined })
       pods.joinAll([2])
       pods.listed = [1, 2]
       const joined = pods.join(3)
-      world.run(2_000)
+      world.run(30_000)
+      expect(joined.warnings).toEqual([])
+      world.run(15_000)
       expect(joined.warnings).toEqual([expect.stringContaining(at(1))])
       expect([joined.node.peers.value.size, stranger.node.peers.value.size]).toEqual([1, 0])
     }))
 
-  it.each([
-    ['ENOTFOUND', () => throwError(() => new Error('ENOTFOUND'))],
-    ['no name server answered', () => NEVER],
-  ])('names a failed look-up (%s), and joins when DNS works', (reason, failing) =>
+  it('names a name that does not exist, and joins when it does', () =>
     deploy((pods, world) => {
       pods.joinAll([1])
       const { lookUp } = pods
-      pods.lookUp = failing
+      pods.lookUp = () => throwError(() => new Error('ENOTFOUND'))
       const alone = pods.join(2)
       expect(alone.tookMs).toBeLessThan(4_000)
-      expect(alone.warnings).toEqual([expect.stringContaining(`"shop.test" (${reason})`)])
+      expect(alone.warnings).toEqual([expect.stringContaining('"shop.test" (ENOTFOUND)')])
       pods.lookUp = lookUp
       expect(world.runUntil(() => pods.areOneCluster(), 8_000)).toBe(true)
     }),

@@ -90,6 +90,24 @@ describe('in a simulation', () => {
       expect(cron.running.size).toBe(1)
     }))
 
+  it('keeps the job that has run longest when three sides meet, whatever the tickets and clocks say', () =>
+    deploy((pods, world) => {
+      const cron = new Cron()
+      const [first, holder] = pods.joinAll([1, 2], { main: cron.main })
+      pods.close(first)
+      pods.partition([2], [3], [4])
+      world.run(5_000)
+      const others = [3, 4].map((host) => pods.join(host, { main: cron.main, minPeers: 0 }))
+      others[0]!.process.skew(1, -3_600_000)
+      world.run(1_000)
+      expect([cron.running.size, cron.starts]).toEqual([3, 4])
+      pods.listed = [2, 3, 4]
+      world.heal()
+      expect(world.runUntil(() => pods.areOneCluster(), 15_000)).toBe(true)
+      world.run(1_000)
+      expect([[...cron.running].map(({ pid }) => pid), cron.starts]).toEqual([[holder.node.pid], 4])
+    }))
+
   it('ends as its job does, and passes the job on', () => {
     const seen: unknown[] = []
     const jobs = [throwError(() => 'failed'), of('done'), NEVER]

@@ -12,6 +12,9 @@ import { openClient } from '../../src/cli/open-client.ts'
 import { ClusterWatch } from '../../src/dashboard/server/cluster-watch.ts'
 import { serveDashboard } from '../../src/dashboard.ts'
 import { type JoinOptions, health, joinCluster } from '../../src/index.ts'
+import { joinSettings } from '../../src/joining/join-options.ts'
+import { memberConfig, openMember } from '../../src/joining/open-member.ts'
+import { loadTransport } from '../../src/node/create-node.ts'
 import { systemEnvironment } from '../../src/ports/system.ts'
 import { directory } from '../cli/command.ts'
 import { secretOf } from './deployment.ts'
@@ -79,9 +82,33 @@ it('takes the secret from either variable, and needs one between machines', asyn
 it('does not dial an address beyond this host without a secret, whoever names it', async () => {
   const node = await join({ host: '127.0.0.1' })
   // The name is reserved, and never resolves.
-  await expect(firstValueFrom(internalsOf(node).ask('tcp://outside.invalid:7200'))).rejects.toThrow(
+  await expect(firstValueFrom(internalsOf(node).ask('tcp://outside.invalid:7200', { endpoint: '', profile: '' }))).rejects.toThrow(
     'it is not local, and this node has no secret',
   )
+})
+
+it.each(['tcp', 'tls'] as const)('moves to the address that DNS lists later, and keeps its pid (%s)', async (scheme) => {
+  const [guessed, listed, other] = ['127.0.0.5', '127.0.0.6', '127.0.0.7']
+  let records: string[] = []
+  const resolver = { srv: () => of([]), addresses: () => of(records) }
+  const options = { cluster: 'chat', dns: 'chat.test', port, portCount: 4, scheme, resolver, hardened: true }
+  const settings = joinSettings({ ...options, environment: { ...systemEnvironment, warn() {} } })
+  const plan = { settings, host: guessed, clusterSecret, isClient: false, locate: async () => listed }
+  const node = await firstValueFrom(openMember(plan, (await loadTransport(memberConfig(plan), {})).transport))
+  onTestFinished(() => node.close())
+  const { pid } = node
+  const neighbour = await join({ ...options, host: guessed, clusterSecret })
+  await using taken = createServer((socket) => socket.destroy()).listen(port, listed)
+  await once(taken, 'listening')
+  records = [listed, other]
+  const endpoint = `${scheme}://${listed}:${port + 1}`
+  await expect.poll(() => firstValueFrom(node.bound()), PATIENT).toBe(endpoint)
+  const later = await join({ ...options, host: other, clusterSecret, minPeers: 2 })
+  for (const peer of [later, neighbour]) {
+    await expect.poll(() => peer.peers.value.get(pid)?.endpoint, PATIENT).toBe(endpoint)
+    await firstValueFrom(peer.ready())
+  }
+  await expect(once(connect(port, guessed), 'connect')).rejects.toMatchObject({ code: 'ECONNREFUSED' })
 })
 
 it('joins over IPv6', async ({ skip }) => {

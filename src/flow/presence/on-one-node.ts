@@ -26,13 +26,17 @@ import { JobQueue, PLACES, type Place } from './job-queue.ts'
 const BUS_SETTLE_MS = 1_000
 
 /**
- * Runs a job on just one of the subscribing nodes, and emits the job's values on that node. This is
- * not a lock: each side of a network partition runs the job. For a lock, use `store.singleton`.
+ * Runs a job on just one of the subscribing nodes, and emits the job's values on that node. A job
+ * that completes or fails starts on the next node. This is not a lock: each side of a network
+ * partition runs the job. For a lock, use `store.singleton`.
  *
- *     onOneNode(node, 'report', () => interval(60_000)).subscribe(sendReport)
+ *     onOneNode(node, 'report', () => interval(60_000).pipe(concatMap(sendReport)))
+ *       .pipe(tap({ error: console.error }), retry({ delay: 5_000 }))
+ *       .subscribe()
  *
  * Subscribers wait in line. The next subscriber takes over when the job ends, when the current
- * subscriber unsubscribes or its node closes, or 5 s after that node becomes unreachable.
+ * subscriber unsubscribes or its node closes, or 5 s after that node becomes unreachable. When the
+ * sides of a partition meet, the job that has run longer stays.
  *
  * @param name up to 255 bytes, the same on all nodes
  * @param job returns an Observable, a promise or anything else that `from` accepts. Its `signal` is
@@ -70,6 +74,7 @@ class Candidate<T> {
   #isSettled = false
   /** Stops the job; present until the job has ended. */
   #run: Subscription | undefined
+  #startedMs = 0
   #isLeaving = false
 
   constructor(
@@ -127,9 +132,18 @@ class Candidate<T> {
 
   #decide(): void {
     const place = this.#place
-    if (place === undefined || !this.#isSettled || this.#isLeaving) return
+    if (place === undefined || !this.#isSettled) return
+    if (place.value.isRunning) this.#publishTimes(place)
+    if (this.#isLeaving) return
     if (!this.#queue.isTurnOf(place.value)) this.#run?.unsubscribe()
     else if (this.#run === undefined) this.#context.runInAsyncScope(() => this.#runJob(place))
+  }
+
+  /** A job that is only winding down has no claim to stay. */
+  #publishTimes(place: BehaviorSubject<Place>): void {
+    const ranMs = this.#flow.mesh.environment.monotonicMs() - this.#startedMs
+    const next = this.#queue.withTimes(place.value, this.#run?.closed ? 0 : Math.ceil(ranMs))
+    if (next !== place.value) place.next(next)
   }
 
   #runJob(place: BehaviorSubject<Place>): void {
@@ -143,9 +157,10 @@ class Candidate<T> {
       countEnd?.(isReported)
       this.#run = undefined
       if (this.#isLeaving) this.#entry.unsubscribe()
-      else place.next({ ...place.value, isRunning: false })
+      else place.next({ ...place.value, isRunning: false, ranMs: {} })
       release()
     }
+    this.#startedMs = this.#flow.mesh.environment.monotonicMs()
     place.next({ ...place.value, isRunning: true })
     let promise: Promise<T> | undefined
     let isReported = false

@@ -26,13 +26,21 @@ const GONE_MS = 60_000
 
 const AN_ADMISSION = oneOf(...ADMISSIONS)
 
+/** Replaces `admit` in a node of `joinCluster`. */
+export interface Greeter {
+  /** Where the node listens now, as its peers connect. */
+  readonly endpoint: string
+  /** @returns why the asker is refused, if it is */
+  onAsker(asker: Peer, profile: string | undefined): string | undefined
+  profileFor(asker: Peer, profile: string): string
+}
+
 /** What the answers depend on. */
 export interface AdmissionParts {
   readonly config: NodeConfig
   /** The option of the application; without it only peers are answered. */
   readonly admit: Admit | undefined
-  /** Replaces `admit` in a node of `joinCluster`. @returns why the asker is refused, if it is */
-  readonly onAsker?: ((asker: Peer) => string | undefined) | undefined
+  readonly greeter?: (() => Greeter) | undefined
   readonly peers: PeersSubject
   readonly links: { readonly value: Links }
   readonly events: Pick<Subject<NodeEvent>, 'next'>
@@ -52,8 +60,8 @@ export class Admissions {
   }
 
   mayAdmit(pid: Pid): boolean {
-    const { admit, onAsker, peers } = this.#parts
-    return (admit ?? onAsker) !== undefined && !peers.wasRemoved(pid)
+    const { admit, greeter, peers } = this.#parts
+    return (admit ?? greeter) !== undefined && !peers.wasRemoved(pid)
   }
 
   /**
@@ -62,23 +70,28 @@ export class Admissions {
    * A refusal does not count: non-members, which can claim any pid, would use up the answers to
    * those that may join.
    */
-  answer(asker: WireMember): readonly WireMember[] | string | undefined {
+  answer(asker: WireMember, profile?: string): readonly WireMember[] | string | undefined {
     if (!this.#limit.allows(asker.pid)) return undefined
     // A node that joins then waits until this one has closed, and does not overlap with its jobs.
-    if (this.#parts.onAsker !== undefined && this.#parts.isClosing()) return undefined
-    const answer = this.#decide(asker)
+    if (this.#parts.greeter !== undefined && this.#parts.isClosing()) return undefined
+    const answer = this.#decide(asker, profile)
     if (typeof answer !== 'string') this.#limit.count(asker.pid)
     return answer
+  }
+
+  profileFor({ pid, endpoint }: WireMember, profile: string): string | undefined {
+    return this.#parts.greeter?.().profileFor({ pid, endpoint }, profile)
   }
 
   /**
    * A peer always gets the members. Where it has another address now, the application decides
    * whether its link moves there, as about a node that is no peer.
    */
-  #decide(asker: WireMember): readonly WireMember[] | string {
+  #decide(asker: WireMember, profile: string | undefined): readonly WireMember[] | string {
     const { pid, endpoint } = asker
-    const { config, onAsker } = this.#parts
-    if (onAsker !== undefined) return onAsker({ pid, endpoint }) ?? this.#members()
+    const { config, greeter } = this.#parts
+    if (greeter !== undefined)
+      return greeter().onAsker({ pid, endpoint }, profile) ?? this.#members()
     // A name of this node is in its list of seeds.
     if (pid === config.pid && endpoint === config.members.get(pid)?.endpoint) return this.#members()
     const present = this.#parts.peers.current.get(pid)
@@ -132,16 +145,19 @@ export class Admissions {
 
   /** This node first, then its peers, but for those that are gone. */
   #members(): readonly WireMember[] {
-    const { config, peers, links, monotonicMs, onAsker } = this.#parts
+    const { config, peers, links, monotonicMs, greeter } = this.#parts
     const isGone = ({ pid }: Peer): boolean => {
       const link = links.value.get(pid)
       if (link?.state !== 'down') return false
       // A node that joins waits for every member that is named.
       return (
-        onAsker !== undefined || link.goodbye === true || monotonicMs() - link.sinceMs > GONE_MS
+        greeter !== undefined || link.goodbye === true || monotonicMs() - link.sinceMs > GONE_MS
       )
     }
-    const self = config.members.get(config.pid)
+    const { pid } = config
+    const self: Peer | undefined = greeter
+      ? { pid, endpoint: greeter().endpoint }
+      : config.members.get(pid)
     const members: WireMember[] = []
     for (const peer of [...(self === undefined ? [] : [self]), ...peers.current.values()]) {
       if (members.length === MEMBERS_MAX) break

@@ -1,9 +1,9 @@
-/** Asks a listener for the members of the cluster, on a connection of its own. */
+/** Asks a listener for the members of the cluster. */
 import { Observable, catchError, concatMap, defer, map, of, reduce, scheduled } from 'rxjs'
 import { throwError, timer } from 'rxjs'
 import type { ConnectionSecurity, KeyRefusal } from '../../ports/connection-security.ts'
 import type { Environment } from '../../ports/environment.ts'
-import type { Frame, Transport } from '../../ports/transport.ts'
+import type { Connection, Frame, Transport } from '../../ports/transport.ts'
 import type { Incarnation } from '../../model/envelope.ts'
 import type { NodeConfig } from '../../config/config.ts'
 import type { Peer, Peers } from '../../model/peer.ts'
@@ -21,6 +21,10 @@ import type { Pid } from '../../model/pid.ts'
 import { publicKeysOf } from '../../keys/peer-keys.ts'
 import type { NodeKeys } from '../../ports/keys.ts'
 import { keysFor } from '../../protocol/link/listener-key.ts'
+import type { SpareConnection } from '../links/borrowed-connection.ts'
+import { LinkConnection } from '../links/link-connection.ts'
+import type { LinkDriver } from '../links/link-driver.ts'
+import { LinkPool } from '../links/link-pool.ts'
 import { provesPids } from '../../model/endpoint.ts'
 
 /** A question that is not answered fails after this. */
@@ -38,6 +42,16 @@ export interface Answer {
   readonly members: readonly WireMember[]
   /** The incarnation of the listener, which only a node with keys names. */
   readonly incarnation: Incarnation | undefined
+  readonly profile: string | undefined
+  /** Runs `addPeer`, whose link may take over the connection. Only while the answer is emitted. */
+  withConnection<T>(addPeer: () => T): T
+}
+
+/** What a node of `joinCluster` says when it asks. */
+export interface Greeting {
+  /** Where it listens now. */
+  readonly endpoint: string
+  readonly profile: string
 }
 
 /** The node that asks. */
@@ -48,6 +62,9 @@ export interface AskerParts {
   readonly incarnation: Incarnation
   /** The present peers. */
   readonly peers: () => Peers
+  readonly greeting?: Greeting
+  /** The link whose connection to use. */
+  readonly link?: LinkDriver | undefined
 }
 
 /**
@@ -82,6 +99,7 @@ export function askAsStranger(parts: AskerParts, endpoint: string): Observable<A
     return throwError(() => new ClusterError('NO_ANSWER', problem))
   }
   const { keys } = parts.config
+  if (parts.link !== undefined) return askOnce(parts, { endpoint }, undefined)
   return askInTurn(
     parts,
     { endpoint },
@@ -133,7 +151,7 @@ function askInTurn(
 }
 
 function askOnce(
-  { config, environment, transport, incarnation }: AskerParts,
+  { config, environment, transport, incarnation, greeting, link }: AskerParts,
   { endpoint, pid: to }: Seed & { readonly pid?: Pid },
   security: ConnectionSecurity | undefined,
 ): Observable<Answer> {
@@ -141,7 +159,11 @@ function askOnce(
     const { cluster, pid } = config
     const keys = config.keys && keysFor(config.keys, security?.serverKey)
     const own = { cluster, pid, incarnation, keys, listenerKey: security?.serverKey }
-    let asking = createAsking({ ...own, endpoint: config.members.get(pid)?.endpoint ?? '' })
+    const self = greeting ?? { endpoint: config.members.get(pid)?.endpoint ?? '' }
+    let asking = createAsking({ ...own, ...self, isOnLink: link !== undefined })
+    let spare: SpareConnection | undefined
+    const withConnection = <T>(addPeer: () => T): T =>
+      spare === undefined ? addPeer() : LinkPool.of(transport).withSpare(spare, addPeer)
     let listener: Incarnation | undefined
     const fail = (code: 'NOT_ADMITTED' | 'NO_ANSWER', reason: string, cause?: unknown): void => {
       const message = `node ${pid} could not get the member list from ${endpoint}: ${reason}`
@@ -157,7 +179,8 @@ function askOnce(
         if (effect.type === 'send') connection.send(effect.frame)
         else if (effect.type === 'refused') fail('NOT_ADMITTED', effect.detail)
         else {
-          subscriber.next({ members: effect.members, incarnation: listener })
+          const { members, profile } = effect
+          subscriber.next({ members, incarnation: listener, profile, withConnection })
           subscriber.complete()
         }
       }
@@ -171,17 +194,26 @@ function askOnce(
         fail('NO_ANSWER', `it sent an invalid frame: ${error.message}`)
       }
     }
-    const options = { ...connectOptionsOf(config), to }
-    const connection = transport.connect(
-      endpoint,
-      security === undefined ? options : { ...options, security },
-      {
+    const dial = (): Connection => {
+      const dialled = new LinkConnection({
         opened: () => step({ type: 'opened' }),
         frame: onFrame,
         closed: (reason, error) =>
           fail(error?.code === 'EACCES' ? 'NOT_ADMITTED' : 'NO_ANSWER', reason, error),
-      },
-    )
+      })
+      spare = { endpoint, connection: dialled, serverKey: security?.serverKey, isTaken: false }
+      dialled.dial(transport, endpoint, {
+        ...connectOptionsOf(config),
+        to,
+        ...(security && { security }),
+      })
+      return {
+        send: (frame) => dialled.send(frame),
+        close: (ms) => spare?.isTaken || dialled.detach(ms),
+      }
+    }
+    const connection = link?.lend({ frame: onFrame }) ?? dial()
+    if (link !== undefined) step({ type: 'opened' })
     subscriber.add(() => connection.close(0))
     subscriber.add(
       timer(TIMEOUT_MS, environment.scheduler).subscribe(() =>

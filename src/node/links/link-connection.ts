@@ -31,6 +31,11 @@ export class LinkConnection implements ConnectionHandler {
     this.#connection?.send(frame)
   }
 
+  /** Passes all further events to another handler. */
+  handOver(handler: ConnectionHandler): void {
+    this.#handler = handler
+  }
+
   /** Closes the connection; sent frames have `lingerMs` to leave. */
   detach(lingerMs: number): void {
     this.#handler = undefined

@@ -6,12 +6,13 @@ import {
   createLink,
 } from '../../protocol/link/link-state.ts'
 import type {
+  Connection,
   ConnectionHandler,
   Frame,
   Transport,
   TransportOptions,
 } from '../../ports/transport.ts'
-import type { Acknowledgement, WireFrame } from '../../protocol/wire/frames.ts'
+import { type Acknowledgement, FRAME_TYPE, type WireFrame } from '../../protocol/wire/frames.ts'
 import type { Incarnation } from '../../model/envelope.ts'
 import { ClusterError } from '../../model/cluster-error.ts'
 import type { Environment } from '../../ports/environment.ts'
@@ -21,6 +22,7 @@ import type { RefusalReason } from '../../model/node-event.ts'
 import type { Settlement } from '../../protocol/session/entries.ts'
 import type { Pid } from '../../model/pid.ts'
 import { AnswerBudget, answerCost } from './answer-budget.ts'
+import { Borrowers, type SpareConnection } from './borrowed-connection.ts'
 import { DeadlineTimer } from './deadline-timer.ts'
 import { FlushScheduler } from './flush-scheduler.ts'
 import { EMPTY_LIST, append } from '../../base/list.ts'
@@ -93,6 +95,10 @@ export class LinkDriver implements ConnectionHandler {
   /** The key that the listener of the present connection must have; undefined without keys. */
   #connectionKey: Uint8Array | undefined
   #closed = false
+  /** Present only while the first session is added. */
+  #spare: SpareConnection | undefined
+  /** Undefined until a question has used the connection. */
+  #borrowers: Borrowers | undefined
 
   /** @param onLag called when this process stalled for `lagMs` */
   constructor(
@@ -168,11 +174,22 @@ export class LinkDriver implements ConnectionHandler {
     return this.#attaching.some(({ localNode }) => localNode.pid === pid)
   }
 
-  add(session: OutboundSession): void {
+  /** @param spare replaces the dial, if the link dials now */
+  add(session: OutboundSession, spare?: SpareConnection): void {
     this.#attaching = append(this.#attaching, session)
     this.#keys.tryAll()
+    this.#spare = spare
     this.#queue.run({ type: 'add', session })
+    this.#spare = undefined
     this.#flusher.schedule()
+  }
+
+  /** Lends the open connection to a question for the members. */
+  lend(handler: Pick<ConnectionHandler, 'frame'>): Connection {
+    const connection = this.#connection
+    return (this.#borrowers ??= new Borrowers()).add(handler, (frame) => {
+      if (connection === this.#connection) connection?.send(frame)
+    })
   }
 
   remove(session: OutboundSession, migrates: boolean): void {
@@ -243,6 +260,9 @@ export class LinkDriver implements ConnectionHandler {
   }
 
   frame(parts: Frame): void {
+    if (this.#borrowers !== undefined && parts[0]?.[0] === FRAME_TYPE.members) {
+      return this.#borrowers.frame(parts)
+    }
     const frame = this.#decode(parts)
     const cost = answerCost(frame, parts[0]?.length ?? 0, this.#link)
     // Also beyond the budget: a correct listener with many rejections still settles its entries.
@@ -366,6 +386,14 @@ export class LinkDriver implements ConnectionHandler {
   }
 
   #dial(): void {
+    const spare = this.#spare
+    if (spare?.isTaken === false) {
+      spare.isTaken = true
+      this.#connectionKey = spare.serverKey
+      this.#connection = spare.connection
+      spare.connection.handOver(this)
+      return this.opened()
+    }
     const security = this.#keys.next(this.#link.sessions.values())
     if (security === undefined && this.#link.keyed) {
       // Never without keys: any process that answers would get the envelopes unencrypted.

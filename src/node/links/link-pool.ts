@@ -1,4 +1,5 @@
 /** The links of a transport, shared by the nodes of a process: one per address and expected pid. */
+import type { SpareConnection } from './borrowed-connection.ts'
 import { LinkDriver, type LinkTarget } from './link-driver.ts'
 import type { Environment } from '../../ports/environment.ts'
 import { ClusterError } from '../../model/cluster-error.ts'
@@ -21,6 +22,7 @@ export class LinkPool {
   readonly #drivers = new Map<string, LinkDriver[]>()
   readonly #lagObservers = new Set<(lagMs: number) => void>()
   #lagReportedAtMs = -Infinity
+  #spare: SpareConnection | undefined
   /** Shared by all links. */
   readonly #onLag = (lagMs: number, environment: Environment): void =>
     this.#emitLag(lagMs, environment)
@@ -78,6 +80,16 @@ export class LinkPool {
     return new ClusterError('DESCRIPTORS_EXHAUSTED', message)
   }
 
+  /** Offers a connection to the main link that `open` attaches to its endpoint. */
+  withSpare<T>(spare: SpareConnection, open: () => T): T {
+    this.#spare = spare
+    try {
+      return open()
+    } finally {
+      this.#spare = undefined
+    }
+  }
+
   /** Adds a session to the link to an address. The first session opens the link. */
   attach(environment: Environment, target: LinkTarget, session: OutboundSession): LinkDriver {
     const { pid } = session.localNode
@@ -88,7 +100,8 @@ export class LinkPool {
       driver = new LinkDriver(environment, this.#transport, target, this.#onLag)
       this.#drivers.set(target.endpoint, append(drivers, driver))
     }
-    driver.add(session)
+    const isSpareFor = target.channel === undefined && target.endpoint === this.#spare?.endpoint
+    driver.add(session, isSpareFor ? this.#spare : undefined)
     return driver
   }
 

@@ -1,10 +1,12 @@
 /** The binding of a node: listens, and assigns each connection to the receiver of one channel. */
-import type { Subject } from 'rxjs'
+import { Observable, type Subject } from 'rxjs'
 import { remember } from '../../base/remember.ts'
 import { ClusterError } from '../../model/cluster-error.ts'
 import type { NodeEvent } from '../../model/node-event.ts'
 import type { Environment } from '../../ports/environment.ts'
-import type { BindOptions, Binding, ConnectionId, Frame, Transport } from '../../ports/transport.ts'
+import type { BindOptions, Binding, BindingHandler } from '../../ports/transport.ts'
+import type { ConnectionId, Frame, Transport } from '../../ports/transport.ts'
+import { isSilence } from '../../transports/net/connection-limits.ts'
 import { HANDSHAKES_MAX } from '../../protocol/receiver/caller-frames.ts'
 import { channelOfHello } from '../../protocol/wire/decode-frame.ts'
 import type { ReceiverDriver } from './receiver-driver.ts'
@@ -57,22 +59,35 @@ export class Listener {
   }
 
   bind(): void {
-    const { transport, endpoint, options, events, receiverOf } = this.#parts
-    const handler = withGone({
-      bound: (at) => this.#onBound(at),
-      failed: (error) => this.#onBindFailed(error),
-      frame: (connection, frame) => this.#route(connection, frame).frame(connection, frame),
-      disconnected: (connection) => this.forget(connection),
-      limited: (detail) => events.next({ type: 'bad-frame', detail }),
-      closed: () => {
-        // A binding that failed closes too, during or after the next attempt.
-        if (this.#binding !== binding) return
-        this.#binding = undefined
-        this.#onClosed?.()
-      },
+    const { endpoint } = this.#parts
+    this.#binding = this.#bindAt(
+      endpoint,
+      (at) => this.#onBound(at),
+      (error) => this.#onBindFailed(error),
+    )
+  }
+
+  /** Binds another endpoint, and then closes the present one with its connections. */
+  move(endpoint: string): Observable<string> {
+    return new Observable((subscriber) => {
+      const onBound = (at: string): void => {
+        const connections = [...this.#routes.keys(), ...this.#parts.receiverOf().connections]
+        const former = this.#binding
+        this.#binding = next
+        former?.close(0)
+        // The new binding may give out the same ids.
+        for (const connection of connections) this.forget(connection)
+        this.#parts.events.next({ type: 'bound', endpoint: at })
+        subscriber.next(at)
+        subscriber.complete()
+      }
+      const next = this.#bindAt(endpoint, onBound, (cause) =>
+        subscriber.error(bindError(endpoint, cause)),
+      )
+      return () => {
+        if (this.#binding !== next) next.close(0)
+      }
     })
-    const binding: Binding = transport.bind(endpoint, receiverOf().withSecurity(options), handler)
-    this.#binding = binding
   }
 
   send(connection: ConnectionId, frame: Frame): void {
@@ -117,6 +132,30 @@ export class Listener {
     else this.#binding.close(lingerMs)
   }
 
+  #bindAt(
+    endpoint: string,
+    bound: BindingHandler['bound'],
+    failed: BindingHandler['failed'],
+  ): Binding {
+    const { transport, options, events, receiverOf } = this.#parts
+    const handler = withGone({
+      bound,
+      failed,
+      frame: (connection, frame) => this.#route(connection, frame).frame(connection, frame),
+      disconnected: (connection) => this.forget(connection),
+      // A host that vanishes has sent nothing invalid, and its link reports the loss.
+      limited: (detail) => isSilence(detail) || events.next({ type: 'bad-frame', detail }),
+      closed: () => {
+        // A binding that failed closes too, during or after the next attempt.
+        if (this.#binding !== binding) return
+        this.#binding = undefined
+        this.#onClosed?.()
+      },
+    })
+    const binding: Binding = transport.bind(endpoint, receiverOf().withSecurity(options), handler)
+    return binding
+  }
+
   #route(connection: ConnectionId, frame: Frame): ReceiverDriver {
     const known = this.#routes.size === 0 ? undefined : this.#routes.get(connection)
     if (known !== undefined) return known.receiver
@@ -147,16 +186,20 @@ export class Listener {
         if (this.#onClosed === undefined) this.bind()
       }, BIND_RETRY_MS)
     } else {
-      // On NATS, a second name would only let two processes compete for the pid.
-      const isNats = transportOf(endpoint) === 'nats'
-      const advice = isNats ? 'use a different pid' : 'give this pid a different address'
-      const message = inUse
-        ? `${endpoint} is in use: stop the process that is using it, or ${advice}`
-        : `cannot listen at ${endpoint}: ${cause.message}`
-      const code = BIND_ERRORS.get(cause.code) ?? 'BIND_FAILED'
-      const error = new ClusterError(code, message, { cause })
+      const error = bindError(endpoint, cause)
       events.next({ type: 'bind-failed', error })
       bound.error(error)
     }
   }
+}
+
+function bindError(endpoint: string, cause: Parameters<BindingHandler['failed']>[0]): ClusterError {
+  // On NATS, a second name would only let two processes compete for the pid.
+  const isNats = transportOf(endpoint) === 'nats'
+  const advice = isNats ? 'use a different pid' : 'give this pid a different address'
+  const message =
+    cause.code === 'EADDRINUSE'
+      ? `${endpoint} is in use: stop the process that is using it, or ${advice}`
+      : `cannot listen at ${endpoint}: ${cause.message}`
+  return new ClusterError(BIND_ERRORS.get(cause.code) ?? 'BIND_FAILED', message, { cause })
 }

@@ -74,7 +74,9 @@ export interface BatchConsumer {
 export interface AskerConsumer {
   /** Returns whether a pid that is no peer could be admitted. */
   mayAdmit(pid: Pid): boolean
-  answer(asker: WireMember): readonly WireMember[] | string | undefined
+  answer(asker: WireMember, profile?: string): readonly WireMember[] | string | undefined
+  /** Returns the profile for an asker that has given its own, and has just been answered. */
+  profileFor?(asker: WireMember, profile: string): string | undefined
 }
 
 /** Learns which incarnations connect to this node, and what their DATA acknowledges. */
@@ -169,6 +171,11 @@ export class ReceiverDriver {
   /** Returns whether a connection has sent this receiver a valid HELLO. */
   knows(connection: ConnectionId): boolean {
     return this.#receiver.handshakes.has(connection) || this.#receiver.askers.has(connection)
+  }
+
+  /** The connections that have sent this receiver a valid HELLO. */
+  get connections(): readonly ConnectionId[] {
+    return [...this.#receiver.handshakes.keys(), ...this.#receiver.askers.keys()]
   }
 
   /** Asks a connection that it does not know for a HELLO. */
@@ -383,8 +390,11 @@ export class ReceiverDriver {
       this.#onCall?.()
     } else if (effect.type === 'asked') {
       const { question } = effect
-      const answer = this.#askers?.answer(question.asker)
-      if (answer !== undefined) this.#queue.run({ type: 'answer', question, answer })
+      const { asker, profile: theirs } = question
+      const answer = this.#askers?.answer(asker, theirs)
+      if (answer === undefined) return
+      const profile = theirs === undefined ? undefined : this.#askers?.profileFor?.(asker, theirs)
+      this.#queue.run({ type: 'answer', question, answer, profile })
     } else this.#events.next(effect)
   }
 

@@ -129,6 +129,12 @@ export class PeerOutbox implements SessionObserver {
     return status === 'established' && (accepts.features & FEATURE.channels) === 0
   }
 
+  /** The link, if it is connected to a process that answers questions on it. */
+  get linkForQuestions(): LinkDriver | undefined {
+    const answers = (this.accepts.features & FEATURE.profiles) !== 0
+    return answers && this.connectedTo !== undefined ? this.#link : undefined
+  }
+
   /** Whether the peer has refused the session, because it has not opened the channel. */
   get isUnopened(): boolean {
     return this.#session.status === 'refused' && this.#session.lastRefusal?.reason === 'no-channel'

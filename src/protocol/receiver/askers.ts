@@ -4,7 +4,7 @@
  *     HELLO that asks ── keys ──► CHALLENGE ── PROOF ──► asked ── answer ──► MEMBERS, REFUSED
  *            └───────────────── no keys ────────────────►
  *
- * A connection may ask once, and carries no sessions. A node that is no member gets the same short
+ * A connection may ask once, and carries no sessions, unless both ends give a profile. A node that is no member gets the same short
  * REFUSED for whatever it says, until it is proven and the application has decided.
  */
 import type { ConnectionId } from '../../ports/transport.ts'
@@ -35,19 +35,24 @@ const MEMBERS_PER_FRAME = 256
 export function onQuestion(
   receiver: Receiver,
   connection: ConnectionId,
-  { nonce, endpoint, offers }: HelloFrame,
+  { nonce, endpoint, offers, profile }: HelloFrame,
   context: ReceiverContext,
   effects: ReceiverEffect[],
 ): void {
   const { askers, keys, pid, incarnation } = receiver
-  const challenge = keys === undefined ? undefined : context.challenge()
   const known = possibleEndpoint(endpoint)
+  const asker = offers[0] && { pid: offers[0].pid, endpoint: known, publicKeys: EMPTY_LIST }
+  if (profile !== undefined && receiver.handshakes.has(connection)) {
+    const isProven = asker && receiver.sessions.get(asker.pid)?.connection === connection
+    if (isProven) ask(receiver, { connection, nonce, profile }, asker, effects)
+    return
+  }
+  const challenge = keys === undefined ? undefined : context.challenge()
   const askedMs = context.monotonicMs?.() ?? 0
-  remember(askers, connection, { endpoint: known, askedMs, challenge }, ASKERS_MAX)
+  remember(askers, connection, { endpoint: known, askedMs, challenge, profile }, ASKERS_MAX)
   if (keys === undefined || challenge === undefined) {
     if (refuseOlder(receiver, connection, nonce, offers[0], context, effects)) return
-    const asker = offers[0] && { pid: offers[0].pid, endpoint: known, publicKeys: EMPTY_LIST }
-    ask(receiver, connection, nonce, asker, effects)
+    ask(receiver, { connection, nonce, profile }, asker, effects)
     return
   }
   const { publicKey } = keys.pair
@@ -69,7 +74,7 @@ export function onAskerFrame(
   const asker = receiver.askers.get(connection)
   const { keys, cluster, pid: to, incarnation: toIncarnation } = receiver
   if (frame.type !== 'proof' || asker?.challenge === undefined || keys === undefined) return
-  const { challenge, endpoint } = asker
+  const { challenge, endpoint, profile } = asker
   const { nonce } = frame
   asker.challenge = undefined
   const [offer] = frame.offers
@@ -81,7 +86,7 @@ export function onAskerFrame(
     reportRefusal(receiver, pid, 'not-proven', detail, effects)
   } else if (!refuseOlder(receiver, connection, nonce, offer, context, effects)) {
     const member = offer && { pid: offer.pid, endpoint, publicKeys: [offer.publicKey] }
-    ask(receiver, connection, nonce, member, effects)
+    ask(receiver, { connection, nonce, profile }, member, effects)
   }
 }
 
@@ -106,8 +111,7 @@ function refuseOlder(
 
 function ask(
   receiver: Receiver,
-  connection: ConnectionId,
-  nonce: number,
+  hello: Omit<Question, 'asker'>,
   asker: WireMember | undefined,
   effects: ReceiverEffect[],
 ): void {
@@ -118,7 +122,7 @@ function ask(
     })
     return
   }
-  const question = { connection, nonce, asker }
+  const question = { ...hello, asker }
   if (mayAsk(receiver, asker.pid)) effects.push({ type: 'asked', question })
   else answerQuestion(receiver, question, `it is not a peer of node ${receiver.pid}`, effects)
 }
@@ -137,6 +141,7 @@ export function answerQuestion(
   { connection, nonce, asker: { pid, endpoint } }: Question,
   answer: readonly WireMember[] | string,
   effects: ReceiverEffect[],
+  profile?: string,
 ): void {
   if (typeof answer === 'string') {
     // The reason is for this node only: it may name a peer.
@@ -147,10 +152,11 @@ export function answerQuestion(
     reportRefusal(receiver, pid, 'not-a-member', detail, effects)
     return
   }
+  if (profile !== undefined) receiver.askers.delete(connection)
   for (let from = 0; from === 0 || from < answer.length; from += MEMBERS_PER_FRAME) {
     const members = answer.slice(from, from + MEMBERS_PER_FRAME)
     const more = from + MEMBERS_PER_FRAME < answer.length
-    const frame = encodeFrame({ type: 'members', nonce, more, members })
+    const frame = encodeFrame({ type: 'members', nonce, more, members, profile })
     effects.push({ type: 'send', connection, frame: [frame] })
   }
 }

@@ -89,6 +89,7 @@ export interface Asker {
   /** Where the node that asks listens. */
   readonly endpoint: string
   readonly askedMs: number
+  readonly profile?: string | undefined
   /** What it must prove; undefined without keys, and once it has answered. */
   challenge: Uint8Array | undefined
 }
@@ -124,6 +125,8 @@ export type ReceiverEvent =
       readonly type: 'answer'
       readonly question: Question
       readonly answer: readonly WireMember[] | string
+      /** Answers the profile of the question. */
+      readonly profile?: string | undefined
     }
   /**
    * The inbox has settled the next `count` entries of a session, `rejections` among them. Where
@@ -162,6 +165,7 @@ export interface Question {
   readonly nonce: number
   /** The node that asks, with the key that it has proven. */
   readonly asker: WireMember
+  readonly profile?: string | undefined
 }
 
 /** What the driver must do after a step, in order. */

@@ -69,7 +69,7 @@ export function stepReceiver(
       removeMember(receiver, event.pid, effects)
       break
     case 'answer':
-      answerQuestion(receiver, event.question, event.answer, effects)
+      answerQuestion(receiver, event.question, event.answer, effects, event.profile)
       break
     case 'settled': {
       const { session, count, bytes, rejections } = event

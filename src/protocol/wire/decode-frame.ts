@@ -33,6 +33,9 @@ import {
 import {
   HELLO_ASKS,
   HELLO_KEYED,
+  HELLO_PROFILE,
+  MEMBERS_MORE,
+  MEMBERS_PROFILE,
   REFUSED_ALL,
   REFUSED_FINAL,
   REFUSED_TRUE_PID,
@@ -123,7 +126,9 @@ function decodeControl(type: number, reader: FrameReader): WireFrame {
       const keyed = (flags & HELLO_KEYED) !== 0
       const asks = (flags & HELLO_ASKS) !== 0
       const offers = readOffers(reader)
-      return { type: 'hello', version, nonce, cluster, to, features, endpoint, keyed, asks, offers }
+      const hello = { version, nonce, cluster, to, features, endpoint, keyed, asks, offers }
+      const hasProfile = asks && (flags & HELLO_PROFILE) !== 0
+      return { type: 'hello', ...hello, ...(hasProfile && { profile: reader.text() }) }
     }
     case FRAME_TYPE.challenge:
       return {
@@ -159,13 +164,13 @@ function decodeControl(type: number, reader: FrameReader): WireFrame {
       return { type: 'ping', token: reader.u64(), requestsReports: reader.u8() === 1 }
     case FRAME_TYPE.pong:
       return { type: 'pong', token: reader.u64() }
-    case FRAME_TYPE.members:
-      return {
-        type: 'members',
-        nonce: reader.u64(),
-        more: reader.u8() === 1,
-        members: readList(reader, MEMBERS_PER_FRAME_MAX, () => readMember(reader)),
-      }
+    case FRAME_TYPE.members: {
+      const nonce = reader.u64()
+      const flags = reader.u8()
+      const members = readList(reader, MEMBERS_PER_FRAME_MAX, () => readMember(reader))
+      const profile = (flags & MEMBERS_PROFILE) !== 0 && { profile: reader.text() }
+      return { type: 'members', nonce, more: (flags & MEMBERS_MORE) !== 0, members, ...profile }
+    }
     case FRAME_TYPE.taken:
       return {
         type: 'taken',

@@ -12,6 +12,11 @@ const REJECTION_TEXT_LENGTH_MAX = 100
 export const HELLO_KEYED = 1
 /** A flag of HELLO: it asks for the members. */
 export const HELLO_ASKS = 2
+/** A flag of HELLO: a profile follows the offers. */
+export const HELLO_PROFILE = 4
+/** Flags of MEMBERS: another frame follows; a profile follows the members. */
+export const MEMBERS_MORE = 1
+export const MEMBERS_PROFILE = 2
 /** A flag of REFUSED: the final position follows. */
 export const REFUSED_FINAL = 1
 /** A flag of REFUSED: the pid that listens follows. */
@@ -39,8 +44,13 @@ export function encodeFrame(frame: ControlFrame): Uint8Array {
         .u32(frame.to)
         .u32(frame.features)
         .text(frame.endpoint)
-        .u8((frame.keyed ? HELLO_KEYED : 0) | (frame.asks ? HELLO_ASKS : 0))
-      return writeOffers(writer, frame.offers).finish()
+        .u8(
+          (frame.keyed ? HELLO_KEYED : 0) |
+            (frame.asks ? HELLO_ASKS : 0) |
+            (frame.profile === undefined ? 0 : HELLO_PROFILE),
+        )
+      writeOffers(writer, frame.offers)
+      return (frame.profile === undefined ? writer : writer.text(frame.profile)).finish()
     case 'join':
       return writeOffers(writer.u64(frame.nonce), frame.offers).finish()
     case 'challenge':
@@ -82,13 +92,15 @@ export function encodeFrame(frame: ControlFrame): Uint8Array {
     case 'pong':
       return writer.u64(frame.token).finish()
     case 'members':
-      writer.u64(frame.nonce).u8(frame.more ? 1 : 0)
+      writer
+        .u64(frame.nonce)
+        .u8((frame.more ? MEMBERS_MORE : 0) | (frame.profile === undefined ? 0 : MEMBERS_PROFILE))
       writer.u16(frame.members.length)
       for (const { pid, endpoint, publicKeys } of frame.members) {
         writer.u32(pid).text(endpoint).u8(publicKeys.length)
         for (const key of publicKeys) writer.bytes(key)
       }
-      return writer.finish()
+      return (frame.profile === undefined ? writer : writer.text(frame.profile)).finish()
   }
 }
 

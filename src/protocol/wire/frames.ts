@@ -167,6 +167,8 @@ export interface HelloFrame {
    */
   readonly asks: boolean
   readonly offers: readonly SessionOffer[]
+  /** What a node of `joinCluster` says about itself when it asks. */
+  readonly profile?: string | undefined
 }
 
 /** Answers HELLO of nodes with keys: every offer on this connection must prove its key. */
@@ -345,6 +347,8 @@ export interface MembersFrame {
   /** Whether another MEMBERS follows. */
   readonly more: boolean
   readonly members: readonly WireMember[]
+  /** Answers the profile of the question. The connection may then carry sessions. */
+  readonly profile?: string | undefined
 }
 
 /** A frame of the protocol, by `type`. */

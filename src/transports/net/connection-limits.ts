@@ -36,3 +36,15 @@ export class WasteBudget {
     return Math.max(0, this.#bucket.readyMs - nowMs)
   }
 }
+
+const SILENCE = 'was silent for'
+
+/** Returns why a silent connection is closed. */
+export function describeSilence(silenceMs: number): string {
+  return `${SILENCE} ${silenceMs / 1_000} s`
+}
+
+/** Returns whether a text says that a connection was closed for its silence. */
+export function isSilence(detail: string): boolean {
+  return detail.includes(SILENCE)
+}

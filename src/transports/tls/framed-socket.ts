@@ -1,5 +1,6 @@
 /** Sends and receives frames on an authenticated socket. Both ends of a connection use it. */
 import type { Socket } from 'node:net'
+import { describeSilence } from '../net/connection-limits.ts'
 import { runtime } from '../../ports/runtime.ts'
 import type { Frame } from '../../ports/transport.ts'
 import { ignoreErrors } from '../net/socket-end.ts'
@@ -115,7 +116,7 @@ export class FramedSocket {
   #tick(): void {
     if (this.#isClosing) return
     if (!this.#socket.isPaused() && ++this.#ticksSinceRead > SILENCE_TICKS) {
-      return this.#handler.failed(`was silent for ${this.#limits.silenceMs / 1_000} s`)
+      return this.#handler.failed(describeSilence(this.#limits.silenceMs))
     }
     this.#ticker.refresh()
     if (this.#isWriting && this.#ticksSinceWrite === 0) this.#handler.progressed?.()

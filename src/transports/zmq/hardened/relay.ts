@@ -10,6 +10,7 @@ import { type Socket, createServer } from 'node:net'
 import type { Frame } from '../../../ports/transport.ts'
 import { listenPrivately } from './inner-address.ts'
 import { ReceiveWindow, type WindowLimits } from './receive-window.ts'
+import { describeSilence } from '../../net/connection-limits.ts'
 import { TickTimer } from '../../net/tick-timer.ts'
 import type { ZmqTuning } from '../sockets.ts'
 import { closeOf, ignoreErrors } from '../../net/socket-end.ts'
@@ -63,7 +64,7 @@ export class Relay {
     const silenceMs = tuning.heartbeatMs + tuning.heartbeatTimeoutMs
     // One tick more, for the one in which the last byte has arrived.
     this.#silenceTimer = new TickTimer(silenceMs + silenceMs / TICKS, TICKS + 1, () =>
-      this.#fail(`was silent for ${silenceMs / 1_000} s`),
+      this.#fail(describeSilence(silenceMs)),
     )
     this.closed = this.#waitUntilClosed()
   }
