@@ -93,7 +93,7 @@ export class Balancer {
   }
 
   #rankOf({ reputation, turns, pid, order }: Offer, nowMs: number, setup: CallSetup): number {
-    const { ejectedAs, failing, slow } = reputation
+    const { ejectedAs, failing, slow, streak } = reputation
     const isStream = setup.service.kind === 'stream'
     if (setup.attempts.tried?.has(pid) === true)
       return ejectedAs === 'failing' ? RANK.failing : RANK.tried
@@ -104,8 +104,8 @@ export class Balancer {
     }
     if (turns > 0) return RANK.turn
     // Beside long streams, a provider that loses its own always has the fewest. It would get all
-    // new ones, and leave none to compare it with.
-    const isSuspect = isStream && (failing ?? slow) !== undefined
+    // new ones, and leave none to compare it with. Two that fail alike have no comparison, but a streak.
+    const isSuspect = isStream && ((failing ?? slow) !== undefined || streak < 0)
     return isSuspect && this.#lastOrder - order < this.offers.size - 1 ? RANK.suspect : RANK.usual
   }
 }
