@@ -146,6 +146,7 @@ export * from './flow/serve.ts'
 export * from './flow/track.ts'
 export type { PublishOptions } from './flow/outgoing-headers.ts'
 export { type Valve, createValve } from './flow/streams/valve.ts'
+export * from './flow/topics/subject-token.ts'
 export type { Missed, TopicMessage } from './flow/topics/topic-carrier.ts'
 export type { HandlerContext, OneOf } from './ports/flow-port.ts'
 

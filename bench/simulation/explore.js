@@ -13,6 +13,7 @@ const SCENARIOS = {
   leases: 'test/scenarios/store-scenario.ts#leasesScenario',
   flow: 'test/scenarios/flow/flow-scenario.ts#flowScenario',
   handlers: 'test/scenarios/flow/handlers-scenario.ts#handlersScenario',
+  retained: 'test/scenarios/flow/retained-scenario.ts#retainedScenario',
   'async-calls': 'test/scenarios/async/calls.ts#callsScenario',
   'async-locks': 'test/scenarios/async/locks.ts#locksScenario',
   'async-one-node': 'test/scenarios/async/one-node.ts#oneNodeScenario',

@@ -1,8 +1,16 @@
 /** The definitions of streams, topics and presences, which both ends share. */
-import { type Rule, checkOptions, invalidArgument, oneOf } from '../model/check-arguments.ts'
+import {
+  type Rule,
+  checkOptions,
+  integerFrom,
+  invalidArgument,
+  numberFrom,
+  oneOf,
+} from '../model/check-arguments.ts'
 import { describeValue } from '../base/describe-value.ts'
 import { A_SCHEMA, type Decode, decodeWith } from '../messaging/decode-with.ts'
 import type { AnySchema } from '../ports/schema.ts'
+import { conflictOf } from '../model/topic-options.ts'
 import { A_TEXT } from '../messaging/service-rules.ts'
 
 /** The definition of a stream, created by `defineStream`. */
@@ -26,6 +34,15 @@ export interface TopicDefinition<Value extends AnySchema = AnySchema> {
    * lost message does not become a dead letter. Other transports ignore this option.
    */
   readonly via?: 'bus' | undefined
+  /**
+   * How many messages of each subject the nodes keep in memory, from 1 to 10,000. A new listener gets
+   * them first. It cannot be combined with `via`. Default: none.
+   */
+  readonly retain?: number | undefined
+  /** How much memory the retained messages may take on each node, in bytes. Default: 32 MiB. */
+  readonly retainBytes?: number | undefined
+  /** How long a message is retained, in milliseconds, or Infinity. Default: 24 hours. */
+  readonly retainMs?: number | undefined
 }
 
 /** The definition of a kind of presence, created by `definePresence`. */
@@ -39,6 +56,12 @@ type Definition = StreamDefinition | TopicDefinition | PresenceDefinition
 
 const CREATORS = { stream: 'defineStream', topic: 'defineTopic', presence: 'definePresence' }
 const PARTS: Readonly<Record<string, Rule>> = { name: A_TEXT, value: A_SCHEMA }
+const TOPIC_OPTIONS = {
+  via: oneOf('bus'),
+  retain: integerFrom({ min: 1, max: 10_000 }),
+  retainBytes: integerFrom({ min: 4_096 }),
+  retainMs: numberFrom({ min: 1 }),
+}
 const decoders = new WeakMap<AnySchema, Decode<unknown>>()
 
 /**
@@ -62,12 +85,17 @@ export function defineStream<Request extends AnySchema, Value extends AnySchema>
  *
  *     const Orders = defineTopic({ name: 'orders', value: t.type({ id: t.number }) })
  *
+ * With `retain: n`, a new listener first gets the last n messages of each subject.
+ *
  * @param definition a name of up to 255 bytes that is unique among topics, and a schema
  */
 export function defineTopic<Value extends AnySchema>(
   definition: Omit<TopicDefinition<Value>, 'kind'>,
 ): TopicDefinition<Value> {
-  return define('topic', definition, PARTS)
+  const defined = define('topic', definition, PARTS)
+  const conflict = conflictOf(definition)
+  if (conflict !== undefined) throw invalidArgument(CREATORS.topic, [conflict])
+  return defined
 }
 
 /**
@@ -108,7 +136,7 @@ function define<Kind extends Definition['kind'], Parts extends Pick<Definition, 
 ): Parts & { readonly kind: Kind } {
   checkOptions(CREATORS[kind], parts, {
     required,
-    optional: kind === 'topic' ? { via: oneOf('bus') } : {},
+    optional: kind === 'topic' ? TOPIC_OPTIONS : {},
   })
   decoderOf(parts.value, [CREATORS[kind], 'value'])
   return { ...parts, kind }

@@ -45,6 +45,8 @@ export class Flow {
   readonly providers: Providers
   readonly calls: Calls
   readonly presences: Presences
+  readonly publishers: Publishers
+  readonly listeners: Listeners
   readonly jobs: RunningJobs = new RunningJobs()
   readonly meters: CallMeters
   readonly #topics: TopicCarrier
@@ -69,6 +71,8 @@ export class Flow {
     )
     this.#rendezvous = publishers.rendezvous
     const listeners = new Listeners(mesh, directory, publishers, counters)
+    this.publishers = publishers
+    this.listeners = listeners
     this.#topics = {
       announce: publishers.announce.bind(publishers),
       publish: publishers.publish.bind(publishers),
@@ -81,7 +85,12 @@ export class Flow {
     mesh.features.push(publishers, listeners, directory, this.calls, this.providers)
   }
 
-  /** Returns what carries a topic. */
+  /** Whether the node has closed, or is sending its last messages. */
+  get isEnded(): boolean {
+    return this.#isEnded
+  }
+
+  /** Returns what carries a topic that is not retained. */
   topicsOf({ via }: TopicDefinition): TopicCarrier {
     return via === 'bus' ? this.#fanOut : this.#topics
   }

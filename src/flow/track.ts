@@ -1,5 +1,13 @@
-/** The operator `track` and the creation function `presence`. */
-import { type MonoTypeOperatorFunction, NEVER, type Observable, concatWith, tap } from 'rxjs'
+/** The operator `track` and the creation functions `presence` and `presenceList`. */
+import {
+  type MonoTypeOperatorFunction,
+  NEVER,
+  type Observable,
+  concatWith,
+  defer,
+  map,
+  tap,
+} from 'rxjs'
 import { A_SINK, checkArgument, checkOptions } from '../model/check-arguments.ts'
 import type { RejectedMessage } from '../operators/decode-message.ts'
 import { type Sink, emitTo } from '../messaging/sink.ts'
@@ -12,7 +20,7 @@ import { RECORD_BYTES_MAX } from './directory/record.ts'
 import { flowOf } from './flow.ts'
 import { PUBLISH_RULES, type PublishOptions, headersOf } from './outgoing-headers.ts'
 import { EntryViewer } from './presence/entry-viewer.ts'
-import type { PresenceUpdate } from './presence/presence-update.ts'
+import type { PresenceEntry, PresenceUpdate } from './presence/presence-update.ts'
 import { notSent } from './streams/router.ts'
 import { A_TEXT } from '../messaging/service-rules.ts'
 
@@ -97,9 +105,50 @@ export function presence<Value extends AnySchema>(
   definition: PresenceDefinition<Value>,
   options: PresenceOptions = {},
 ): Observable<PresenceUpdate<OutputOf<Value>>> {
-  const flow = flowOf('presence', node)
-  checkDefinition('presence', definition, 'presence')
-  checkOptions('presence', options, { optional: { key: A_TEXT, rejected: A_SINK } })
+  return updatesOf('presence', node, definition, options)
+}
+
+/**
+ * Emits the current entries as a list: first all of them, and then a new list after each change.
+ * Entries keep their place, and new ones are added at the end.
+ *
+ *     presenceList(node, Online).subscribe((entries) => show(entries.map(({ key }) => key)))
+ *
+ * Each subscriber keeps a list of its own, so let many connections share one with `shareReplay`.
+ *
+ * @returns an Observable that completes when the node closes
+ */
+export function presenceList<Value extends AnySchema>(
+  node: Mailbox<unknown, never>,
+  definition: PresenceDefinition<Value>,
+  options: PresenceOptions = {},
+): Observable<readonly PresenceEntry<OutputOf<Value>>[]> {
+  const updates = updatesOf('presenceList', node, definition, options)
+  return defer(() => {
+    const entries = new Map<string, PresenceEntry<OutputOf<Value>>>()
+    const apply = (update: PresenceUpdate<OutputOf<Value>>): PresenceEntry<OutputOf<Value>>[] => {
+      if (update.type === 'state') for (const entry of update.entries) entries.set(entry.ref, entry)
+      else {
+        for (const { type, ...entry } of update.changes) {
+          if (type === 'leave') entries.delete(entry.ref)
+          else entries.set(entry.ref, entry)
+        }
+      }
+      return [...entries.values()]
+    }
+    return updates.pipe(map(apply))
+  })
+}
+
+function updatesOf<Value extends AnySchema>(
+  call: string,
+  node: Mailbox<unknown, never>,
+  definition: PresenceDefinition<Value>,
+  options: PresenceOptions,
+): Observable<PresenceUpdate<OutputOf<Value>>> {
+  const flow = flowOf(call, node)
+  checkDefinition(call, definition, 'presence')
+  checkOptions(call, options, { optional: { key: A_TEXT, rejected: A_SINK } })
   const { rejected = flow.warnOfRejected(definition) } = options
   const decode = decoderOf(definition.value)
   return flow.whileOpen<PresenceUpdate>((subscriber) => {

@@ -39,7 +39,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   config: { rank: 4, packages: ['io-ts', 'fp-ts', 'node:fs/promises', 'node:path', 'node:url'] },
   messaging: { rank: 4, packages: ['rxjs'] },
   operators: { rank: 5, packages: ['rxjs'] },
-  flow: { rank: 6, packages: ['rxjs'] },
+  flow: { rank: 6, packages: ['rxjs', 'node:crypto'] },
   requests: { rank: 7, packages: ['rxjs'] },
   typed: { rank: 8, packages: ['rxjs'] },
   replication: { rank: 8, packages: ['rxjs'] },

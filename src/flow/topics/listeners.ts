@@ -1,5 +1,5 @@
 /** The receiving end of topics: gives each message and each gap to the listeners of a node. */
-import { Subscription, switchMap } from 'rxjs'
+import { Subscription, noop, switchMap } from 'rxjs'
 import { isCount } from '../../base/fields.ts'
 import type { Incarnation } from '../../model/envelope.ts'
 import type { Pid } from '../../model/pid.ts'
@@ -28,6 +28,8 @@ interface Member {
   readonly told: Set<Pid>
 }
 
+type Tap = (from: RecordOwner, fields: readonly unknown[], cell: Bytes) => void
+
 class Topic {
   readonly matching = new SubjectTrie<Member>()
   readonly listeners = new Set<Member>()
@@ -37,6 +39,8 @@ class Topic {
 
 /** The listeners of a node. */
 export class Listeners implements Feature, Emitter {
+  /** By retained topic, what takes its messages before they are matched. */
+  readonly taps = new Map<string, Tap>()
   readonly #mesh: Mesh
   readonly #directory: Directory
   readonly #publishers: Publishers
@@ -95,6 +99,11 @@ export class Listeners implements Feature, Emitter {
       topic.patterns.delete(pattern)
       this.#directory.remove(record.ref)
     }
+  }
+
+  /** Counts a message for the listeners of this node. @returns its `msgId` */
+  countHeard(): number {
+    return ++this.#counters.heard
   }
 
   opened(association: Association): void {
@@ -166,6 +175,17 @@ export class Listeners implements Feature, Emitter {
     if (backlog.isEmpty) this.#backlogs.delete(pid)
   }
 
+  /** @returns whether only listeners of a retained topic want the message */
+  #tap(from: RecordOwner, fields: readonly unknown[], cell: Bytes): boolean {
+    const name = (fields[6] ?? fields[0]) as string
+    const tap = this.taps.get(name)
+    if (tap === undefined) return false
+    // Its own retained messages have reached it without a packet.
+    if (from.pid !== this.#mesh.pid || fields[4] === undefined) tap(from, fields, cell)
+    const members = this.#topics.get(name)?.matching.match(fields[1] as string) ?? []
+    return members.every(({ listener }) => listener.next === noop)
+  }
+
   #deliver({ pid, incarnation }: Association, cell: Bytes): PacedWork | void {
     const { codec, pace } = this.#mesh
     const position =
@@ -183,6 +203,7 @@ export class Listeners implements Feature, Emitter {
       typeof subject === 'string' && (subject === this.#lastSubject || A_SUBJECT.accepts(subject))
     if (!isSubject || !isHeaders(headers)) return this.#mesh.reportMalformed(pid, MESSAGE.publish)
     this.#lastSubject = subject
+    if (this.taps.size > 0 && this.#tap({ pid, incarnation }, fields as unknown[], cell)) return
     const msgId = ++this.#counters.heard
     const members = topic?.matching.match(subject) ?? []
     const bare = { pid, incarnation, msgId, subject, msg }

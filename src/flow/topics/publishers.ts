@@ -85,11 +85,14 @@ export class Publishers implements Feature, TopicSender {
     const cell = codec.tryEncode(fields, limits)
     if ('reason' in cell) return reportUnsent(this.#mesh, cell, { topic, subject, value })
     if (!isFinding) return this.#queueFor(nodes, topic, cell)
-    if (this.rendezvous.keep({ topic, subject, cell })) return
-    const detail =
-      'this node is still finding out which nodes listen to the topic, ' +
-      'and its queue of waiting messages is full (bufBytes)'
-    reportUnsent(this.#mesh, { reason: 'queue-full', detail }, { topic, subject, value })
+    this.#keep({ topic, subject, cell }, value)
+  }
+
+  /** Sends a message that is encoded already. */
+  publishCell(message: Published, value: unknown): void {
+    this.#counters.published++
+    if (this.rendezvous.isFinding(message.topic)) this.#keep(message, value)
+    else this.send(message)
   }
 
   send({ topic, subject, cell }: Published, only?: Association | 'peers'): boolean {
@@ -131,6 +134,15 @@ export class Publishers implements Feature, TopicSender {
   *idleCounters(): Iterable<readonly [string, number]> {
     for (const [{ pid }, queue] of this.#queues)
       yield [`topics queued for ${pid}`, queue.idleShares]
+  }
+
+  #keep(message: Published, value: unknown): void {
+    if (this.rendezvous.keep(message)) return
+    const { topic, subject } = message
+    const detail =
+      'this node is still finding out which nodes listen to the topic, ' +
+      'and its queue of waiting messages is full (bufBytes)'
+    reportUnsent(this.#mesh, { reason: 'queue-full', detail }, { topic, subject, value })
   }
 
   #listenersOf(topic: string, subject: string): readonly Association[] {

@@ -14,6 +14,10 @@ export interface TopicMessage<T = unknown> {
   readonly subject: string
   readonly headers?: EnvelopeHeaders | undefined
   readonly msg: T
+  /** On a topic with `retain`: whether the message comes from history instead of its publisher. */
+  readonly replayed?: boolean | undefined
+  /** Identifies a retained message. It is the same on all nodes, so a client can drop repeats. */
+  readonly id?: string | undefined
 }
 
 /** A gap in the messages from one publisher. */

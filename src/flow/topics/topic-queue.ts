@@ -188,8 +188,8 @@ export class TopicQueue implements OrderedWriter {
   #deadLetter(fate: Omit<DeadLetter, 'envelope'>, cell: Bytes): void {
     const { pid } = this.#association
     const envelope = (): DeadLetter['envelope'] => {
-      const [topic, subject, value] = this.#mesh.codec.decode(cell) as unknown[]
-      return { pid, msg: { topic, subject, value } }
+      const [topic, subject, value, , , , cleared] = this.#mesh.codec.decode(cell) as unknown[]
+      return { pid, msg: { topic: cleared ?? topic, subject, value } }
     }
     this.#mesh.losses.report(fate, envelope, pid)
   }
