@@ -19,10 +19,11 @@ const Double = rx.defineRequest({ name: 'double', request: isNumber, reply: isNu
 const Beats = rx.defineTopic({ name: 'beats', value: isNumber })
 
 const node = await rx.joinCluster(options)
-// A new process on a reused port gets the last frames for its predecessor, whatever the builds are.
-const LEFT_OVER = 'before completing the handshake'
+// Builds before 0.5.0 report the frames that cross their request for a new handshake.
+const isExcused = (/** @type {string} */ detail) =>
+  !('publishOne' in rx) && detail.includes('before completing the handshake')
 node.events.subscribe((event) => {
-  if (event.type === 'bad-frame' && !event.detail.includes(LEFT_OVER)) report({ problem: event.detail })
+  if (event.type === 'bad-frame' && !isExcused(event.detail)) report({ problem: event.detail })
 })
 process.on('warning', ({ message }) => /malformed|schema/.test(message) && report({ problem: message }))
 rx.handle(node, Double, ({ msg }) => sleep(5, 2 * msg), { offer: true }).subscribe()

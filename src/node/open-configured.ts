@@ -134,6 +134,7 @@ class OpenNode implements ClusterNode {
     const events = new NodeEvents(this, () => environment.monotonicMs())
     this.#events = events
     const { pid, cluster } = config
+    if (cluster !== cluster.trim()) environment.warn?.(paddedName(cluster))
     const listener = new Listener({
       environment,
       transport,
@@ -411,6 +412,11 @@ class OpenNode implements ClusterNode {
     this.#closed.next()
     this.#closed.complete()
   }
+}
+
+function paddedName(cluster: string): string {
+  const problem = `the cluster name ${JSON.stringify(cluster)} begins or ends with white space`
+  return `${problem}, which counts: nodes that spell it without are in another cluster`
 }
 
 /** `deadLetters` and `events` have completed by then. */

@@ -4,10 +4,18 @@ import { JobQueue, type Place } from '../../src/flow/presence/job-queue.ts'
 /** Returns the ids of the places that go on running. */
 function survivors(...places: Place[]): string[] {
   const queue = new JobQueue()
-  queue.apply({ type: 'state', entries: places.map((value) => ({ ref: value.id, value })) } as never)
+  queue.apply({
+    type: 'state',
+    entries: places.map((value) => ({ ref: value.id, value })),
+  } as never)
   return places.filter((place) => queue.isTurnOf(place)).map(({ id }) => id)
 }
-const running = (id: string, ticket: number, ranMs?: Place['ranMs']): Place => ({ id, ticket, isRunning: true, ...(ranMs && { ranMs }) })
+const running = (id: string, ticket: number, ranMs?: Place['ranMs']): Place => ({
+  id,
+  ticket,
+  isRunning: true,
+  ...(ranMs && { ranMs }),
+})
 
 it('keeps the job that has run longer, once both have published their times', () => {
   expect(survivors(running('a', 1, {}), running('b', 2, { a: 900 }))).toEqual(['a', 'b'])

@@ -1,5 +1,5 @@
 import * as t from 'io-ts'
-import { NEVER, throwError } from 'rxjs'
+import { NEVER, mergeMap, throwError, timer } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import {
   BROADCAST,
@@ -85,6 +85,28 @@ describe('joining', () => {
       pods.listed = [9]
       for (behind of [1, 2]) expect(pods.join(behind).tookMs).toBeLessThan(200)
       expect(world.runUntil(() => pods.areOneCluster(), 6_000)).toBe(true)
+    }))
+
+  it('merges with a seed that starts last and knows nobody, on another port', () =>
+    deploy((pods, world) => {
+      pods.join(1, { dns: undefined, port: 7300, seeds: [at(1)] })
+      pods.join(1, { dns: undefined, port: 7400, seeds: [at(1), at(1, 7300)] })
+      world.run(20_000)
+      pods.join(1, { dns: undefined })
+      expect(world.runUntil(() => pods.areOneCluster(), 12_000)).toBe(true)
+    }))
+
+  it('waits for a name server that is not running yet', () =>
+    deploy((pods, world) => {
+      pods.joinAll([1])
+      const { lookUp } = pods
+      pods.lookUp = () => throwError(() => Object.assign(new Error('refused'), { code: 'ECONNREFUSED' }))
+      const waiting = pods.start(2)
+      world.run(20_000)
+      expect(waiting.node).toBeUndefined()
+      pods.lookUp = () => timer(5_000, waiting.local.scheduler).pipe(mergeMap(lookUp))
+      world.run(11_000)
+      expect(pods.areOneCluster()).toBe(true)
     }))
 
   it('takes the ports of SRV records', () =>
@@ -318,6 +340,18 @@ describe('bad input', () => {
     }),
   )
 
+  it('admits a process with either current secret during a rotation, and names the secret to one that is behind', () =>
+    deploy((pods) => {
+      const [old, next] = [secretOf(1), secretOf(2)]
+      pods.joinAll([1], { clusterSecret: `${next} ${old}` })
+      expect(pods.join(2, { clusterSecret: old }).error?.message).toContain('a different secret')
+      for (const clusterSecret of [next, `${old} ${next}`]) {
+        const joined = pods.join(2, { clusterSecret })
+        expect(health(joined.node).up).toBe(1)
+        pods.close(joined)
+      }
+    }))
+
   it('fails with a wrong secret if the member is not on the first port', () =>
     deploy((pods) => {
       pods.close(pods.joinAll([1, 1])[0])
@@ -356,6 +390,12 @@ describe('bad input', () => {
       const alone = pods.join(2)
       world.run(4_500)
       expect(alone.warnings).toEqual([expect.stringMatching(/is running alone because .*: .*node-1:7200/)])
+    }))
+
+  it('warns of white space around the cluster name', () =>
+    deploy((pods) => {
+      const [{ node, warnings }] = pods.joinAll([1], { cluster: 'shop ' })
+      expect([node.cluster, warnings]).toEqual(['shop ', [expect.stringContaining('white space')]])
     }))
 
   it('names the range if no port is free', () =>

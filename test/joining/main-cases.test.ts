@@ -1,10 +1,12 @@
 /** Joining neither starts alone nor merges by accident. These cases are part of the quick suite. */
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { NEVER, of, throwError } from 'rxjs'
-import { describe, expect, it } from 'vitest'
-import { logTo } from '../../src/index.ts'
+import { describe, expect, it, onTestFinished } from 'vitest'
+import { type NodeEvent, logTo, onOneNode } from '../../src/index.ts'
 import { type Deployment, type Replica, at, deploy, secretOf } from './deployment.ts'
 
-const servfail = () => throwError(() => Object.assign(new Error('queryA ESERVFAIL'), { code: 'ESERVFAIL' }))
+const servfail = () =>
+  throwError(() => Object.assign(new Error('queryA ESERVFAIL'), { code: 'ESERVFAIL' }))
 const peersOf = (...instances: Replica[]) => instances.map(({ node }) => node.peers.value.size)
 /** The options of another Deployment with the same cluster name and secret. */
 const green = (...hosts: number[]) => ({
@@ -19,7 +21,9 @@ describe('no answer', () => {
       const { lookUp } = pods
       pods.lookUp = servfail
       const peersAtStart: number[] = []
-      const [first] = [2, 2].map((host) => pods.start(host, { main: (node) => peersAtStart.push(node.peers.value.size) }))
+      const [first] = [2, 2].map((host) =>
+        pods.start(host, { main: (node) => peersAtStart.push(node.peers.value.size) }),
+      )
       world.run(7_000)
       expect(first!.warnings).toEqual([
         expect.stringMatching(/"shop.test" \(queryA ESERVFAIL\): check the name servers/),
@@ -54,20 +58,22 @@ describe('no answer', () => {
 })
 
 describe('clusters stay apart', () => {
-  it.each([1_000, 20_000])('if a preview gets the address of an instance %i ms after its crash', (ms) =>
-    deploy((pods, world) => {
-      const [blue, crashed] = pods.joinAll([1, 2])
-      pods.kill(crashed)
-      pods.listed = [1]
-      world.run(ms + 5_000)
-      const preview = pods.join(2, green(2))
-      world.run(20_000)
-      expect(peersOf(blue, preview)).toEqual([0, 0])
-      expect([blue.warnings, preview.warnings]).toEqual([
-        [expect.stringMatching(/stays apart from the node at tcp:..node-2:7200, .*"green.test"/)],
-        [],
-      ])
-    }),
+  it.each([1_000, 20_000])(
+    'if a preview gets the address of an instance %i ms after its crash',
+    (ms) =>
+      deploy((pods, world) => {
+        const [blue, crashed] = pods.joinAll([1, 2])
+        pods.kill(crashed)
+        pods.listed = [1]
+        world.run(ms + 5_000)
+        const preview = pods.join(2, green(2))
+        world.run(20_000)
+        expect(peersOf(blue, preview)).toEqual([0, 0])
+        expect([blue.warnings, preview.warnings]).toEqual([
+          [expect.stringMatching(/stays apart from the node at tcp:..node-2:7200, .*"green.test"/)],
+          [],
+        ])
+      }),
   )
 
   it('but take back a remembered address whose new process has the same name', () =>
@@ -93,7 +99,9 @@ describe('clusters stay apart', () => {
       expect(world.runUntil(() => pods.areOneCluster(), 12_000)).toBe(true)
       for (const { warnings } of [blue, other]) {
         const merged = warnings.filter((text) => !text.includes('running alone'))
-        expect(merged).toEqual([expect.stringMatching(/"(shop|green).test" and "(green|shop).test" have formed one/)])
+        expect(merged).toEqual([
+          expect.stringMatching(/"(shop|green).test" and "(green|shop).test" have formed one/),
+        ])
       }
     }))
 
@@ -102,13 +110,20 @@ describe('clusters stay apart', () => {
       const staging = pods.join(1, { dns: undefined, port: 7202 })
       const production = [1, 1].map((host) => pods.join(host, { dns: undefined }))
       expect(peersOf(staging, ...production)).toEqual([0, 1, 1])
-      expect(production[0]!.warnings).toEqual([expect.stringContaining('its first port is 7202, not 7200')])
+      expect(production[0]!.warnings).toEqual([
+        expect.stringContaining('its first port is 7202, not 7200'),
+      ])
       // Staging takes the port of a process of production that has crashed.
       const third = pods.join(1, { dns: undefined })
       pods.kill(third)
       const successor = pods.join(1, { dns: undefined, port: 7202 })
       world.run(3_000)
-      expect([successor.node.pid, ...peersOf(successor, ...production)]).toEqual([third.node.pid, 1, 1, 1])
+      expect([successor.node.pid, ...peersOf(successor, ...production)]).toEqual([
+        third.node.pid,
+        1,
+        1,
+        1,
+      ])
       pods.join(2, { dns: undefined, port: 7201 })
       const seeded = pods.join(2, { dns: undefined, seeds: [at(2, 7201)] })
       expect([...peersOf(seeded), seeded.warnings]).toEqual([1, []])
@@ -134,11 +149,16 @@ it('rolls a new secret out in three steps, without a warning', () =>
     const logged: unknown[] = []
     // A simulated handshake takes no round trip, so a member's call may overtake its own answer.
     const isEarly = ({ reason = '' }) => reason.endsWith('does not have this node among its peers')
-    const warn = (fields: object, text: string) => 'goodbye' in fields || isEarly(fields) || logged.push([text, fields])
-    const main = (node: Replica['node'], { local }: Replica) => logTo(node, { info() {}, warn, error: warn }, { scheduler: local.scheduler })
+    const warn = (fields: object, text: string) =>
+      'goodbye' in fields || isEarly(fields) || logged.push([text, fields])
+    const main = (node: Replica['node'], { local }: Replica) =>
+      logTo(node, { info() {}, warn, error: warn }, { scheduler: local.scheduler })
     const running = pods.joinAll([1, 2], { main }) as Replica[]
     let host = 2
-    for (const clusterSecret of [`${old},${next}`, `${next},${old}`, next].flatMap((one) => [one, one])) {
+    for (const clusterSecret of [`${old},${next}`, `${next},${old}`, next].flatMap((one) => [
+      one,
+      one,
+    ])) {
       running.push(pods.join(++host, { clusterSecret, main }))
       pods.listed = [host - 1, host]
       expect(pods.areOneCluster()).toBe(true)
@@ -147,6 +167,26 @@ it('rolls a new secret out in three steps, without a warning', () =>
     }
     expect(logged).toEqual([])
     expect(pods.join(20, { clusterSecret: old }).error?.message).toContain('a different secret')
+  }))
+
+it('reports no invalid frame when a port is reused', () =>
+  deploy((pods, world) => {
+    const details: string[] = []
+    // `node.events` is out of reach until the node has joined.
+    const onEvent = (message: unknown) => {
+      const { event } = message as { event: NodeEvent }
+      if (event.type === 'bad-frame') details.push(event.detail)
+    }
+    subscribe('rx-cluster:event', onEvent)
+    onTestFinished(() => void unsubscribe('rx-cluster:event', onEvent))
+    const main = (node: Replica['node']) => onOneNode(node, 'job', () => NEVER).subscribe()
+    const running = pods.joinAll([1, 1, 1], { main }) as Replica[]
+    for (let turn = 0; turn < 12; turn++) {
+      pods[turn % 3 ? 'close' : 'kill'](running.shift()!)
+      running.push(pods.join(1, { main }))
+      world.run(50)
+    }
+    expect(details).toEqual([])
   }))
 
 describe('a pod', () => {

@@ -90,6 +90,31 @@ describe('in a simulation', () => {
       expect(cron.running.size).toBe(1)
     }))
 
+  it.each(SEEDS)('never aborts the oldest job, nor keeps another, through repeated splits (seed %i)', (seed) =>
+    deploy((pods, world) => {
+      const [cron, random] = [new Cron(), seededRandom(seed)]
+      const [first] = pods.joinAll([1, 2, 3], { main: cron.main })
+      for (let split = 0; split < 4; split++) {
+        pods.partition(...(random() < 0.5 ? [[1], [2], [3]] : [[1, 2], [3]]))
+        world.run(8_000 + 25_000 * random())
+        world.heal()
+        world.run(split < 3 ? 8_000 * random() : 15_000)
+        expect(cron.running.has(first.node)).toBe(true)
+      }
+      expect(cron.running.size).toBe(1)
+    }, seed),
+  )
+
+  it('settles on one of two jobs that started together', () =>
+    deploy((pods, world) => {
+      const cron = new Cron()
+      for (const host of [1, 2]) pods.start(host, { main: cron.main })
+      world.run(1_000)
+      pods.listed = [1, 2]
+      world.run(6_000)
+      expect([cron.starts, cron.running.size]).toEqual([2, 1])
+    }))
+
   it('keeps the job that has run longest when three sides meet, whatever the tickets and clocks say', () =>
     deploy((pods, world) => {
       const cron = new Cron()

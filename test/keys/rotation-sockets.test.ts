@@ -15,7 +15,8 @@ async function clusterOf(scheme: string) {
   async function open(pid: number, clusterSecret: string) {
     const node = await createNode({ peers }, pid, { clusterSecret })
     onTestFinished(() => node.close())
-    const warn = (fields: object, text: string) => warnings.push(`${text} ${JSON.stringify(fields)}`)
+    const warn = (fields: object, text: string) =>
+      warnings.push(`${text} ${JSON.stringify(fields)}`)
     logTo(node, { info() {}, warn, error: warn }, { repeatMs: 0 })
     node.inbox.subscribe()
     return node
@@ -37,12 +38,19 @@ describe.each(['tcp', 'tls'])('over %s', (scheme) => {
         await nodes[pid].close()
         nodes[pid] = await open(pid, secrets)
         const other = nodes[1 - pid]!
-        expect([...(await firstValueFrom(nodes[pid].askMembers(nodes[pid].peers.value.get(other.pid)!))).keys()]).toEqual([other.pid])
+        expect([
+          ...(
+            await firstValueFrom(nodes[pid].askMembers(nodes[pid].peers.value.get(other.pid)!))
+          ).keys(),
+        ]).toEqual([other.pid])
       }
       seen.push(nodes[0].stats().secrets)
     }
     const [old, next] = seen[1]!
-    expect([old, next]).toEqual([expect.stringMatching(/^[\da-f]{8}$/), expect.not.stringMatching(old!)])
+    expect([old, next]).toEqual([
+      expect.stringMatching(/^[\da-f]{8}$/),
+      expect.not.stringMatching(old!),
+    ])
     expect(seen).toEqual([[old], [old, next], [next, old], [next]])
     await reaches(nodes[0], nodes[1])
     const ofRestarts = /the peer shut down|no answer from|"goodbye":true/
@@ -50,7 +58,10 @@ describe.each(['tcp', 'tls'])('over %s', (scheme) => {
 
     await nodes[1].close()
     const stale = await open(1, OLD)
-    for (const [node, peer] of [[stale, 0], [nodes[0], 1]] as const) {
+    for (const [node, peer] of [
+      [stale, 0],
+      [nodes[0], 1],
+    ] as const) {
       await expect
         .poll(() => node.links.value.get(peer)?.reason, { timeout: 10_000 })
         .toContain('a different cluster secret')
@@ -64,6 +75,9 @@ it.each([
   [`${OLD},${NEW.slice(0, -1)}`, 'item 2 of clusterSecret does not contain a valid cluster secret'],
 ])('refuses a faulty list of secrets without showing it (%#)', async (secrets, problem) => {
   const error = await (await clusterOf('tcp')).open(0, secrets).catch((thrown) => thrown)
-  expect(error).toMatchObject({ code: 'CLUSTER_SECRET_INVALID', message: expect.stringContaining(problem) })
+  expect(error).toMatchObject({
+    code: 'CLUSTER_SECRET_INVALID',
+    message: expect.stringContaining(problem),
+  })
   expect(error.message).not.toContain(OLD.slice(6, 20))
 })

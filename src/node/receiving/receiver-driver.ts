@@ -36,6 +36,8 @@ const GROUP_ACK_DELAY_MS = 25
 /** The shortest time between two searches for abandoned connections. */
 const SWEEP_MS = 1_000
 
+const BEFORE_HANDSHAKE = 'the connection sent frames before completing the handshake'
+
 const NO_MEMBERS: ReadonlySet<Pid> = new Set()
 
 /**
@@ -122,6 +124,8 @@ export class ReceiverDriver {
   #inbox: BatchConsumer | undefined
   #askers: AskerConsumer | undefined
   #heard: Set<ConnectionId | undefined> | undefined
+  /** The connections that have been taken over from another receiver, until their new HELLO. */
+  #handedOver: Set<ConnectionId> | undefined
   #sweptMs = -Infinity
   #flushScheduled = false
   #flushDelayed = false
@@ -180,6 +184,7 @@ export class ReceiverDriver {
 
   /** Asks a connection that it does not know for a HELLO. */
   requireHello(connection: ConnectionId): void {
+    this.#handedOver = (this.#handedOver ?? new Set()).add(connection)
     this.#queue.run({ type: 'unexpected', connection })
   }
 
@@ -195,7 +200,9 @@ export class ReceiverDriver {
     this.#heard?.add(connection)
     const detail = this.#reasonToDrop(connection, parts)
     if (detail !== undefined) {
-      this.#drop(connection, parts, detail)
+      if (detail === BEFORE_HANDSHAKE && this.#isLeftOver(connection))
+        this.#binding.throttle?.(connection, parts)
+      else this.#drop(connection, parts, detail)
       return
     }
     try {
@@ -209,6 +216,7 @@ export class ReceiverDriver {
 
   disconnected(connection: ConnectionId): void {
     this.#budgets.forget(connection)
+    this.#handedOver?.delete(connection)
     this.#queue.run({ type: 'disconnected', connection })
   }
 
@@ -264,6 +272,12 @@ export class ReceiverDriver {
     if (report !== undefined) this.#queue.run(report)
   }
 
+  /** A correct caller's frames may cross the request for a new HELLO, or the end of its session. */
+  #isLeftOver(connection: ConnectionId): boolean {
+    const hadSessions = (this.#receiver.handshakes.get(connection)?.pids.length ?? 0) > 0
+    return hadSessions || this.#handedOver?.has(connection) === true
+  }
+
   #drop(connection: ConnectionId, parts: Frame, detail: string): void {
     this.#binding.throttle?.(connection, parts)
     this.#events.next({ type: 'bad-frame', detail })
@@ -288,7 +302,7 @@ export class ReceiverDriver {
         unexpected.spend(connection, 1, monotonicMs())
         this.#queue.run({ type: 'unexpected', connection })
       }
-      return 'the connection sent frames before completing the handshake'
+      return BEFORE_HANDSHAKE
     }
     if (first === undefined || type === FRAME_TYPE.data) return undefined
     if (control.isExceeded(connection, monotonicMs)) {
@@ -329,7 +343,10 @@ export class ReceiverDriver {
 
   #noteCallers({ connection, frame }: Extract<ReceiverEvent, { readonly type: 'frame' }>): void {
     if (frame.type !== 'hello' && frame.type !== 'proof') return
-    if (frame.type === 'hello') this.#forgetAbandoned()
+    if (frame.type === 'hello') {
+      this.#handedOver?.delete(connection)
+      this.#forgetAbandoned()
+    }
     for (const { pid } of frame.offers) {
       const isAccepted = this.#receiver.sessions.get(pid)?.connection === connection
       if (isAccepted) this.#senders.senderConnected?.(pid)

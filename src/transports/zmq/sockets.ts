@@ -88,6 +88,12 @@ const CALLER_PINGS = 2
  */
 const LISTENER_PINGS = 2
 
+/**
+ * The PINGs of a relayed caller per limit of silence. The relay counts every byte, and the listener's
+ * PINGs and their PONGs are enough for it. These matter only if the listener sends none.
+ */
+const RELAYED_CALLER_PINGS = 1.25
+
 /** A relayed handshake has its time limit once for each of its steps. */
 const RELAYED_HANDSHAKE_FACTOR = 6
 
@@ -156,7 +162,7 @@ export class Sockets {
     requireDescriptors(RESERVED_DESCRIPTORS)
     const dealer = new Dealer({
       ...this.#listenerOptions(options, zapDomain),
-      ...relayedTimes(this.tuning),
+      ...relayedTimes(this.tuning, LISTENER_PINGS),
       reconnectInterval: RECONNECT_DISABLED_MS,
     })
     this.#openInThread?.add(dealer)
@@ -187,7 +193,7 @@ export class Sockets {
       heartbeatTimeout: heartbeatMs + heartbeatTimeoutMs,
       heartbeatTimeToLive: 2 * heartbeatMs + heartbeatTimeoutMs,
       maxMessageSize: maxMessageSize(options),
-      ...(options.hardening === undefined ? {} : relayedTimes(this.tuning)),
+      ...(options.hardening === undefined ? {} : relayedTimes(this.tuning, RELAYED_CALLER_PINGS)),
       ...(options.security === undefined ? {} : clientOptions(options.security)),
     })
     this.#openInThread?.add(dealer)
@@ -251,10 +257,11 @@ export class Sockets {
 }
 
 /** Behind a relay libzmq only sends heartbeats: the relay knows whether the peer is silent. */
-function relayedTimes({ handshakeMs, heartbeatMs }: ZmqTuning): SocketOptions<Dealer> {
+function relayedTimes(tuning: ZmqTuning, pings: number): SocketOptions<Dealer> {
+  const { handshakeMs, heartbeatMs, heartbeatTimeoutMs } = tuning
   return {
     handshakeInterval: RELAYED_HANDSHAKE_FACTOR * handshakeMs,
-    heartbeatInterval: heartbeatMs,
+    heartbeatInterval: Math.ceil((heartbeatMs + heartbeatTimeoutMs) / pings),
     heartbeatTimeout: 0,
     heartbeatTimeToLive: 0,
   }
