@@ -1,5 +1,5 @@
 /**
- * Runs replicas as workers of `node:cluster`. They share the HTTP port, and each joins by itself.
+ * Runs instances as workers of `node:cluster`. They share the HTTP port, and each joins by itself.
  * SIGHUP replaces them one at a time.
  *
  *     CLUSTER_HOST=127.0.0.1 WORKERS=4 node cluster.js

@@ -1,4 +1,4 @@
-# Replicas that find each other by the addresses of their service name.
+# Instances that find each other by the addresses of their service name.
 #
 #   rx-cluster keygen --shared --out cluster.secret
 #   sudo chown 1000 cluster.secret
@@ -11,7 +11,11 @@ services:
     command: [node, express.js]
     # Compose mounts the secret with its owner and mode on the host, so this user must own it.
     user: '1000:1000'
+    # Joining ends the process if the members turn it away.
+    restart: unless-stopped
     environment:
+      # A running cluster must keep its name: instances with different names never meet.
+      CLUSTER_NAME: orders.${COMPOSE_PROJECT_NAME}
       CLUSTER_DNS: orders
       RX_CLUSTER_SECRET_FILE: /run/secrets/cluster
     secrets: [cluster]

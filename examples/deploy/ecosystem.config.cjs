@@ -1,4 +1,4 @@
-// Replicas under pm2, which find each other on this host.
+// Instances under pm2, which find each other on this host.
 //
 //   pm2 start ecosystem.config.cjs
 //   pm2 scale orders 6
@@ -12,7 +12,9 @@ module.exports = {
       script: 'express.js',
       exec_mode: 'cluster',
       instances: 4,
-      env: { CLUSTER_HOST: '127.0.0.1' },
+      // Give another cluster on this host its own name, and a first port at least 64 away.
+      // A running cluster must keep both: instances that differ in either never meet.
+      env: { CLUSTER_NAME: 'orders.production', CLUSTER_HOST: '127.0.0.1', CLUSTER_PORT: '7200' },
       // A reload stops the old process only when the new one has joined and listens.
       wait_ready: true,
       listen_timeout: 65_000,

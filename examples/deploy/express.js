@@ -1,5 +1,5 @@
 /** The same service as `fastify.js`, behind Express. */
-import { BROADCAST, health, joinCluster, metricsText } from 'rx-cluster'
+import { defineTopic, health, joinCluster, listen, metricsText, publish } from 'rx-cluster'
 import { Subject, takeUntil } from 'rxjs'
 import express from 'express'
 
@@ -9,9 +9,15 @@ const UNREAD_BYTES_MAX = 1_000_000
 const HTTP_DRAIN_MS = 3_000
 
 const { CLUSTER_DNS: dns, CLUSTER_HOST: host, CLUSTER_PORT = 7200, HOST, PORT = 8080 } = process.env
-const node = await joinCluster({ cluster: 'orders', dns, host, port: Number(CLUSTER_PORT) })
-// Discards events until a client listens: they would otherwise back up at their senders.
+// Instances with different names never meet, so a running cluster must keep its name.
+const { CLUSTER_NAME: cluster = 'orders' } = process.env
+const node = await joinCluster({ cluster, dns, host, port: Number(CLUSTER_PORT) })
+// Discards broadcasts, which would otherwise back up at their senders.
 node.inbox.subscribe()
+// Unlike a broadcast, a topic also reaches the clients of the instance that publishes.
+const Events = defineTopic({ name: 'events', value: (value) => value !== undefined })
+const posted = new Subject()
+posted.pipe(publish(node, Events, 'posted')).subscribe()
 const app = express()
 const draining = new Subject()
 let isDraining = false
@@ -23,19 +29,23 @@ app.use((request, response, next) => {
 })
 
 app.post('/events', express.json(), (request, response) => {
-  node.outbox.next({ pid: BROADCAST, msg: request.body })
+  posted.next(request.body ?? null)
   response.sendStatus(202)
 })
 
 app.get('/events', (request, response) => {
-  response.writeHead(200, { 'content-type': 'text/event-stream' }).flushHeaders()
-  const events = node.inbox.pipe(takeUntil(draining)).subscribe({
-    next: ({ pid, msg }) => {
-      response.write(`data: ${JSON.stringify({ pid, msg })}\n\n`)
-      if (response.writableLength > UNREAD_BYTES_MAX) response.destroy()
-    },
-    complete: () => response.end(),
-  })
+  response.writeHead(200, { 'content-type': 'text/event-stream' })
+  // A client that has the headers hears every event that is posted afterwards, on any instance.
+  const ready = () => response.flushHeaders()
+  const events = listen(node, Events, 'posted', { ready })
+    .pipe(takeUntil(draining))
+    .subscribe({
+      next: ({ pid, msg }) => {
+        response.write(`data: ${JSON.stringify({ pid, msg })}\n\n`)
+        if (response.writableLength > UNREAD_BYTES_MAX) response.destroy()
+      },
+      complete: () => response.end(),
+    })
   response.on('close', () => events.unsubscribe())
 })
 
@@ -44,7 +54,7 @@ app.get('/metrics', (request, response) => {
 })
 app.get('/livez', (request, response) => response.sendStatus(200))
 app.get('/readyz', (request, response) => {
-  // A replica without state needs no majority: it is ready however many others there are.
+  // An instance without state needs no majority: it is ready however many others there are.
   const state = health(node, { min: 0 })
   response.status(state.ready ? 200 : 503).json(state)
 })
@@ -61,8 +71,10 @@ function stop() {
   setTimeout(() => server.closeAllConnections(), HTTP_DRAIN_MS).unref()
   server.close(async () => {
     await node.close()
-    const { sent, delivered, dead } = node.stats()
-    console.log(JSON.stringify({ type: 'closed', pid: node.pid, sent, delivered, dead }))
+    const { flow, deadLetters } = node.stats()
+    console.log(
+      JSON.stringify({ type: 'closed', pid: node.pid, published: flow.published, deadLetters }),
+    )
     process.exit()
   })
   server.closeIdleConnections()

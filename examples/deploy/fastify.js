@@ -1,5 +1,5 @@
 /**
- * A service behind Fastify: an event that one instance takes reaches the clients of the others.
+ * A service behind Fastify: an event that one instance takes reaches the clients of all instances.
  *
  * It needs `"type": "module"` in package.json, and the packages that it imports. To try it, start
  * two instances, each in a terminal:
@@ -9,7 +9,7 @@
  *     curl -N localhost:8082/events
  *     curl localhost:8081/events -H 'content-type: application/json' -d '{"lamps":9}'
  */
-import { BROADCAST, health, joinCluster, logTo, metricsText } from 'rx-cluster'
+import { defineTopic, health, joinCluster, listen, logTo, metricsText, publish } from 'rx-cluster'
 import Fastify from 'fastify'
 import { Subject, takeUntil } from 'rxjs'
 
@@ -19,30 +19,40 @@ const UNREAD_BYTES_MAX = 1_000_000
 const HTTP_DRAIN_MS = 3_000
 
 const { CLUSTER_DNS: dns, CLUSTER_HOST: host, CLUSTER_PORT = 7200, HOST, PORT = 8080 } = process.env
-const node = await joinCluster({ cluster: 'orders', dns, host, port: Number(CLUSTER_PORT) })
-// Discards events until a client listens: they would otherwise back up at their senders.
+// Instances with different names never meet, so a running cluster must keep its name.
+const { CLUSTER_NAME: cluster = 'orders' } = process.env
+const node = await joinCluster({ cluster, dns, host, port: Number(CLUSTER_PORT) })
+// Discards broadcasts, which would otherwise back up at their senders.
 node.inbox.subscribe()
+// Unlike a broadcast, a topic also reaches the clients of the instance that publishes.
+const Events = defineTopic({ name: 'events', value: (value) => value !== undefined })
+const posted = new Subject()
+posted.pipe(publish(node, Events, 'posted')).subscribe()
 // Where its output fails, as on a full disk, `stream` ends the process; pino alone would block it.
 const app = Fastify({ logger: { level: 'warn', stream: process.stdout } })
 const draining = new Subject()
 logTo(node, app.log)
 
 app.post('/events', (request, reply) => {
-  node.outbox.next({ pid: BROADCAST, msg: request.body })
+  posted.next(request.body ?? null)
   return reply.code(202).send()
 })
 
 app.get('/events', (request, reply) => {
   reply.hijack()
   const { raw } = reply
-  raw.writeHead(200, { 'content-type': 'text/event-stream' }).flushHeaders()
-  const events = node.inbox.pipe(takeUntil(draining)).subscribe({
-    next: ({ pid, msg }) => {
-      raw.write(`data: ${JSON.stringify({ pid, msg })}\n\n`)
-      if (raw.writableLength > UNREAD_BYTES_MAX) raw.destroy()
-    },
-    complete: () => raw.end(),
-  })
+  raw.writeHead(200, { 'content-type': 'text/event-stream' })
+  // A client that has the headers hears every event that is posted afterwards, on any instance.
+  const ready = () => raw.flushHeaders()
+  const events = listen(node, Events, 'posted', { ready })
+    .pipe(takeUntil(draining))
+    .subscribe({
+      next: ({ pid, msg }) => {
+        raw.write(`data: ${JSON.stringify({ pid, msg })}\n\n`)
+        if (raw.writableLength > UNREAD_BYTES_MAX) raw.destroy()
+      },
+      complete: () => raw.end(),
+    })
   raw.on('close', () => events.unsubscribe())
 })
 
@@ -51,7 +61,7 @@ app.get('/metrics', (request, reply) =>
 )
 app.get('/livez', () => 'ok')
 app.get('/readyz', (request, reply) => {
-  // A replica without state needs no majority: it is ready however many others there are.
+  // An instance without state needs no majority: it is ready however many others there are.
   const state = health(node, { min: 0 })
   return reply.code(state.ready ? 200 : 503).send(state)
 })
@@ -62,8 +72,10 @@ async function stop() {
   setTimeout(() => app.server.closeAllConnections(), HTTP_DRAIN_MS).unref()
   await app.close()
   await node.close()
-  const { sent, delivered, dead } = node.stats()
-  console.log(JSON.stringify({ type: 'closed', pid: node.pid, sent, delivered, dead }))
+  const { flow, deadLetters } = node.stats()
+  console.log(
+    JSON.stringify({ type: 'closed', pid: node.pid, published: flow.published, deadLetters }),
+  )
   process.exit()
 }
 

@@ -12,6 +12,7 @@ metadata:
   name: store
 data:
   # Each pod has an occasional client for the command line. Add the nodes that use connectStore.
+  # In a new installation, add the namespace to the name of the cluster. A running one must keep it.
   cluster.json: |
     {
       "cluster": "store",
@@ -62,6 +63,7 @@ spec:
         # Lets this user write to the volume and read the Secret, which belong to root.
         fsGroup: 1000
         fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: { type: RuntimeDefault }
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -110,3 +112,20 @@ metadata:
 spec:
   maxUnavailable: 1
   selector: { matchLabels: { app: store } }
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: store
+spec:
+  podSelector: { matchLabels: { app: store } }
+  # If the namespace denies egress by default, also let these pods reach each other, their clients,
+  # and the name server on port 53, by UDP and TCP.
+  policyTypes: [Ingress]
+  ingress:
+    # Label the pods that use connectStore before you apply this. The replicas connect to them too.
+    - from:
+        - podSelector: { matchLabels: { app: store } }
+        - podSelector: { matchLabels: { store-client: 'true' } }
+      ports: [{ protocol: TCP, port: 7000 }, { protocol: TCP, port: 7100 }]
+    - ports: [{ protocol: TCP, port: 8080 }]

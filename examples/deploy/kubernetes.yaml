@@ -1,4 +1,4 @@
-# Identical replicas that find each other by a headless Service, and scale with their load.
+# Identical instances that find each other by a headless Service, and scale with their load.
 #
 #   rx-cluster keygen --shared --out cluster.secret
 #   kubectl create secret generic orders-cluster --from-file=cluster.secret
@@ -33,7 +33,7 @@ kind: Deployment
 metadata:
   name: orders
 spec:
-  # The autoscaler sets the number of replicas.
+  # The autoscaler sets the number of pods.
   strategy: { rollingUpdate: { maxUnavailable: 0 } }
   selector: { matchLabels: { app: orders } }
   template:
@@ -42,7 +42,12 @@ spec:
     spec:
       # Covers preStop, 3 s for HTTP requests, then closeTimeoutMs (5 s) for jobs and messages.
       terminationGracePeriodSeconds: 20
-      securityContext: { runAsNonRoot: true, runAsUser: 1000, runAsGroup: 1000 }
+      # With that of the container, this meets the Pod Security level "restricted".
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 1000
+        runAsGroup: 1000
+        seccompProfile: { type: RuntimeDefault }
       containers:
         - name: orders
           image: registry.example/orders:1
@@ -50,18 +55,24 @@ spec:
           env:
             - { name: POD_IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
             - { name: POD_NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
+            # The Deployment and its namespace, so that no other one merges with it through a reused
+            # address. A running cluster must keep its name: pods with different names never meet.
+            - { name: CLUSTER_NAME, value: 'orders.$(POD_NAMESPACE)' }
             - { name: CLUSTER_DNS, value: 'orders.$(POD_NAMESPACE).svc.cluster.local' }
             - name: RX_CLUSTER_SECRET
               valueFrom: { secretKeyRef: { name: orders-cluster, key: cluster.secret } }
           ports:
             - { name: cluster, containerPort: 7200 }
             - { name: http, containerPort: 8080 }
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities: { drop: [ALL] }
           resources: { requests: { cpu: 250m, memory: 256Mi } }
-          # Joining may wait up to a minute, for example for a DNS cache.
+          # Joining may wait up to a minute, for example for a name server.
           startupProbe:
             { httpGet: { path: /livez, port: 8080 }, periodSeconds: 1, failureThreshold: 75 }
           # Neither probe depends on peers, so scaling and partitions leave running pods alone.
-          livenessProbe: { httpGet: { path: /livez, port: 8080 }, periodSeconds: 5 }
+          livenessProbe: { httpGet: { path: /livez, port: 8080 }, timeoutSeconds: 5 }
           readinessProbe: { httpGet: { path: /readyz, port: 8080 }, periodSeconds: 2 }
           # Lets the Service stop routing to the pod before it gets SIGTERM.
           lifecycle: { preStop: { exec: { command: [node, -e, 'setTimeout(() => {}, 3000)'] } } }
@@ -85,3 +96,18 @@ metadata:
 spec:
   maxUnavailable: 1
   selector: { matchLabels: { app: orders } }
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: orders
+spec:
+  podSelector: { matchLabels: { app: orders } }
+  # If the namespace denies egress by default, also let these pods reach each other on the same
+  # ports, and the name server on port 53, by UDP and TCP.
+  policyTypes: [Ingress]
+  ingress:
+    # A command such as the dashboard listens at the end of the range.
+    - from: [{ podSelector: { matchLabels: { app: orders } } }]
+      ports: [{ protocol: TCP, port: 7200, endPort: 7263 }]
+    - ports: [{ protocol: TCP, port: 8080 }]

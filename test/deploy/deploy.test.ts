@@ -151,13 +151,15 @@ describe('kubernetes.yaml', () => {
       const [sender, receiver] = (await add(2)) as [Instance, Instance]
       await Promise.all([sender, receiver].map((one) => one.connected(3)))
       const seen: number[] = []
+      const seenAtSender: number[] = []
       await receiver.events(({ msg }) => seen.push(msg.index))
+      await sender.events(({ msg }) => seenAtSender.push(msg.index))
       const traffic = new Traffic([sender])
       await terminate(...old)
       await terminate(...(await add(2)))
       await traffic.stop()
       const posted = Array.from({ length: traffic.to(sender) }, (_, index) => index)
-      await expect.poll(() => seen, { timeout: 20_000 }).toEqual(posted)
+      await expect.poll(() => [seen, seenAtSender], { timeout: 20_000 }).toEqual([posted, posted])
       await terminate(sender)
       const health = async () => (await fetch(receiver.url('/readyz'))).json()
       await expect.poll(health, { timeout: 10_000 }).toMatchObject({ ready: true, peers: 0 })
@@ -190,7 +192,7 @@ it('compose.yaml: instances find each other by the name of the service', async (
   const finish = await askOnOneConnection(one)
   const ended = one.terminate()
   expect(await finish()).toBe('close')
-  expect(await ended).toMatchObject({ code: 0, sent: 2, delivered: 2, dead: 0 })
+  expect(await ended).toMatchObject({ code: 0, published: 2, deadLetters: [] })
 })
 
 it('names a DNS name that does not resolve, and closes despite an unused connection', async () => {
@@ -208,7 +210,7 @@ it('names a DNS name that does not resolve, and closes despite an unused connect
       const unused = connect(8080, host).on('error', () => undefined)
       await once(unused, 'connect')
       expect(one.output).toContain('cannot look up the members at "nowhere.test"')
-      expect(await one.terminate()).toMatchObject({ code: 0, sent: 0 })
+      expect(await one.terminate()).toMatchObject({ code: 0, published: 0 })
       unused.destroy()
     }),
   )

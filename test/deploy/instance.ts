@@ -26,10 +26,9 @@ function serviceUser() {
 export interface Ended {
   readonly code: number | null
   readonly milliseconds: number
-  /** Its last line: what it has sent. */
-  readonly sent: number
-  readonly delivered: number
-  readonly dead: number
+  /** Its last line: what it has published, and lost. */
+  readonly published: number
+  readonly deadLetters: readonly unknown[]
 }
 
 /** An event as the clients of an instance get it. */
