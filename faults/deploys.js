@@ -1,11 +1,12 @@
-/** A service of identical replicas is scaled, replaced and killed under steady load. */
-import { randomBytes } from 'node:crypto'
+/** A service of identical instances is scaled, replaced, killed and troubled under steady load. */
+import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { freePortRange } from '../harness/port-range.js'
 import { Load } from './deploys/load.js'
 import { Pm2, findPm2 } from './deploys/pm2.js'
 import { Pods } from './deploys/pods.js'
+import { TROUBLES, writeSecrets, newSecret } from './deploys/troubles.js'
 import { withHarness } from './run-harness.js'
 import { withDirectory } from '../harness/temp-folder.js'
 
@@ -16,9 +17,10 @@ const SETTLE_MS = 60_000
 const STEADY_MS = 1_500
 const PROBLEMS_SHOWN_MAX = 20
 /** Of a cluster on one host, a stale DNS cache, and a busy machine. */
-const EXPECTED_WARNINGS = /on this host only|is waiting to join|is closing, and will wait|--trace-warnings/
-/** Of messages to the killed process. Under pm2, its successor gets the same port and pid. */
-const WARNINGS_OF_THE_KILL = /letter \(peer-(timeout|restarted)/
+const EXPECTED_WARNINGS =
+  /on this host only|is waiting to join|is closing, and will wait|--trace-warnings|^this process stalled/
+/** Expected only about a killed process. Under pm2, its successor gets the same port and pid. */
+const WARNINGS_OF_THE_KILL = /^(link down|dead letter|refused by peer) /
 
 /**
  * @typedef {object} Setup
@@ -29,13 +31,19 @@ const WARNINGS_OF_THE_KILL = /letter \(peer-(timeout|restarted)/
  * @property {(id: number) => Promise<void>} untilListening
  */
 
-export const about = 'identical replicas scale, are replaced and killed, as pods and under pm2'
+export const about =
+  'identical instances scale, are replaced, killed and troubled, as pods and under pm2'
 
 export const options = {
-  under: { default: 'both', choices: ['both', 'pods', 'pm2'], about: 'what runs the replicas' },
+  under: { default: 'both', choices: ['both', 'pods', 'pm2'], about: 'what runs the instances' },
   scheme: { default: 'tcp', choices: ['tcp', 'tls'], about: 'ZeroMQ, or TLS with the secret' },
   cache: { default: 30, about: 'seconds for which the name server caches' },
-  replacements: { default: 3, about: 'how often all replicas are replaced' },
+  replacements: { default: 3, about: 'how often all instances are replaced' },
+  trouble: {
+    default: 'all',
+    choices: ['all', 'none', ...Object.keys(TROUBLES)],
+    about: 'what else goes wrong',
+  },
 }
 
 export const variants = [{}]
@@ -44,7 +52,7 @@ export function absence() {
   return process.platform === 'linux' ? undefined : 'it needs the loopback addresses of Linux'
 }
 
-/** @param {{ under: string, scheme: string, cache: number, replacements: number }} settings */
+/** @param {{ under: string, scheme: string, cache: number, replacements: number, trouble: string }} settings */
 export async function run(settings) {
   const runs = []
   for (const under of settings.under === 'both' ? ['pods', 'pm2'] : [settings.under]) {
@@ -58,7 +66,7 @@ export async function run(settings) {
   return { ok: problems.length === 0, problems, ...figures, runs }
 }
 
-async function runUnder(under, directory, { scheme, cache, replacements }) {
+async function runUnder(under, directory, { scheme, cache, replacements, trouble }) {
   let program
   try {
     program = under === 'pm2' ? await findPm2(directory) : undefined
@@ -71,44 +79,54 @@ async function runUnder(under, directory, { scheme, cache, replacements }) {
     CLUSTER_DNS: '',
     CLUSTER_PORT: `${await freePortRange(PORT_COUNT)}`,
     CLUSTER_SCHEME: scheme,
-    RX_CLUSTER_SECRET: `rxcs1_${randomBytes(32).toString('base64url')}`,
-    RX_CLUSTER_SECRET_FILE: '',
+    RX_CLUSTER_SECRET: '',
+    RX_CLUSTER_SECRET_FILE: join(directory, 'cluster.secret'),
+    OUTAGE_FILE: join(directory, 'outage'),
   }
+  writeSecrets(env, newSecret())
   const load = new Load()
   const until = async (what, holds) => {
     for (const endMs = Date.now() + SETTLE_MS; !(await holds()); await sleep(100)) {
       if (Date.now() > endMs) throw new Error([`${under}: ${what}`, ...load.unexpected].join('\n'))
     }
   }
-  let hasKilled = false
+  const expected = [EXPECTED_WARNINGS]
+  const namesKilled = (line) =>
+    [...load.replicas.values()].some(
+      ({ isKilled, pid }) => isKilled && line.includes(`"peer":${pid}`),
+    )
   const isExpected = (line) =>
-    EXPECTED_WARNINGS.test(line) || (hasKilled && WARNINGS_OF_THE_KILL.test(line))
+    expected.some((pattern) => pattern.test(line)) ||
+    (WARNINGS_OF_THE_KILL.test(line) && namesKilled(line))
   const setup = {
     service: SERVICE,
     env,
     cacheMs: cache * 1_000,
     onLine: (line) => isExpected(line) || load.onLine(line),
-    untilListening: (id) => until('a replica does not start', () => load.replicas.has(id)),
+    untilListening: (id) => until('an instance does not start', () => load.replicas.has(id)),
   }
   const replicas = program === undefined ? new Pods(setup) : new Pm2(setup, program, directory)
   const step = async (name, count, change) => {
     const startMs = Date.now()
     await change()
-    await until(`the replicas do not agree after ${name}`, () => load.isSettled(count))
+    await until(`the instances do not agree after ${name}`, () => load.isSettled(count))
     console.error(`  ${under}: ${name}, ${((Date.now() - startMs) / 1_000).toFixed(1)} s`)
     await sleep(STEADY_MS)
   }
   try {
-    await withHarness(600, async () => {
+    await withHarness(900, async () => {
       for (const count of [2, 6, 1, 4]) {
         await step(`scaling to ${count}`, count, () => replicas.scale(count))
       }
       for (let round = 1; round <= replacements; round++) {
         await step(`replacement ${round}`, 4, () => replicas.replace())
       }
+      const scene = { pods: replicas, load, env, step, until, expected, cacheMs: setup.cacheMs }
+      for (const [name, { needsPods, run: cause }] of Object.entries(TROUBLES)) {
+        if (['all', name].includes(trouble) && (under === 'pods' || !needsPods)) await cause(scene)
+      }
       await step('the kill', 4, () => {
         const { cronReplica } = load
-        hasKilled = true
         load.kill(cronReplica)
         return replicas.killed(cronReplica.id)
       })

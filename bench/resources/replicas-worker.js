@@ -1,9 +1,14 @@
-/** One replica of the benchmark `replicas`. */
+/** One instance of the benchmark `replicas`. */
 import { setServers } from 'node:dns'
-import { firstValueFrom } from 'rxjs'
-import { joinCluster, synced } from '../../dist/index.js'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { NEVER, firstValueFrom } from 'rxjs'
 import { nowMs, serve } from '../runner/worker-pool.js'
 
+const build = process.env['RX_CLUSTER_BENCH_BUILD']
+const entry =
+  build === undefined ? '../../dist/index.js' : pathToFileURL(join(build, 'dist/index.js')).href
+const { joinCluster, onOneNode, synced } = await import(entry)
 const loaded = process.cpuUsage()
 let node
 let replaced = 0
@@ -14,7 +19,18 @@ serve(
       setServers([nameServer])
       node = await joinCluster(options)
     },
-    /** @param {number} count the other replicas */
+    /** Joins as a pod does, and waits in line for a job. */
+    async joinAsPod({ nameServer, options, host }) {
+      setServers([nameServer])
+      process.env['POD_IP'] = host
+      node = await joinCluster(options)
+      onOneNode(node, 'job', () => NEVER).subscribe()
+    },
+    cpuMs() {
+      const { user, system } = process.cpuUsage(loaded)
+      return (user + system) / 1_000
+    },
+    /** @param {number} count the other instances */
     async meet(count) {
       await firstValueFrom(node.ready({ count }))
       await firstValueFrom(synced(node))

@@ -15,6 +15,7 @@ const CALL_TIMEOUT_MS = 20_000
  * @property {number} id its process id
  * @property {number} pid
  * @property {string} url
+ * @property {string[]} secrets their fingerprints
  * @property {number} endedAt when it began to stop or was killed; Infinity while it runs
  * @property {boolean} isKilled
  * @property {boolean} listens
@@ -37,6 +38,8 @@ export class Load {
   replicas = new Map()
   /** @type {string[]} */
   unexpected = []
+  /** When the second job last worked, and how often it has failed. */
+  sweeps = { lastAt: 0, failures: 0 }
   #calls = []
   #pending = new Set()
   /** @type {{ id: number, from: number, to: number }[]} */
@@ -57,8 +60,10 @@ export class Load {
   /** Takes a line of a replica's output. @param {string} line */
   onLine(line) {
     if (!line.startsWith('{')) return void this.unexpected.push(line)
-    const { type, id, at, pid, url } = JSON.parse(line)
-    if (type === 'listening') this.#add({ id, pid, url })
+    const { type, id, at, pid, url, secrets } = JSON.parse(line)
+    if (type === 'listening') this.#add({ id, pid, url, secrets })
+    else if (type === 'swept') this.sweeps.lastAt = at
+    else if (type === 'sweep-failed') this.sweeps.failures++
     else if (type === 'stopping') this.replicas.get(id).endedAt = at
     else if (type === 'cron') this.#runs.push({ id, from: at, to: Infinity })
     else this.#endRun(id, at)
@@ -139,9 +144,9 @@ export class Load {
     for (const run of this.#runs) if (run.id === id) run.to = Math.min(run.to, at)
   }
 
-  #add({ id, pid, url }) {
+  #add({ id, pid, url, secrets }) {
     const state = { endedAt: Infinity, isKilled: false, listens: false, heard: new Set() }
-    const replica = { id, pid, url, ...state }
+    const replica = { id, pid, url, secrets, ...state }
     this.replicas.set(id, replica)
     const onError = ({ message }) => {
       if (!replica.isKilled) this.unexpected.push(`the listener at ${pid} failed: ${message}`)
