@@ -5,13 +5,13 @@ import { writeFile } from 'node:fs/promises'
 import { connect, createServer } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import { join as joinPath } from 'node:path'
-import { firstValueFrom, of } from 'rxjs'
+import { Observable, firstValueFrom, of } from 'rxjs'
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest'
 import { freePortRange } from '../../harness/port-range.js'
 import { openClient } from '../../src/cli/open-client.ts'
 import { ClusterWatch } from '../../src/dashboard/server/cluster-watch.ts'
 import { serveDashboard } from '../../src/dashboard.ts'
-import { type JoinOptions, health, joinCluster } from '../../src/index.ts'
+import { type JoinOptions, health, joinCluster, onOneNode } from '../../src/index.ts'
 import { joinSettings } from '../../src/joining/join-options.ts'
 import { memberConfig, openMember } from '../../src/joining/open-member.ts'
 import { loadTransport } from '../../src/node/create-node.ts'
@@ -109,6 +109,26 @@ it.each(['tcp', 'tls'] as const)('moves to the address that DNS lists later, and
     await firstValueFrom(peer.ready())
   }
   await expect(once(connect(port, guessed), 'connect')).rejects.toMatchObject({ code: 'ECONNREFUSED' })
+})
+
+it('rolls from ZeroMQ to TLS on another port, as two clusters in between', async () => {
+  const records: string[] = []
+  const resolver = { srv: () => of([]), addresses: () => of(records) }
+  let jobs = 0
+  const start = async (last: number, options: Partial<JoinOptions> = {}) => {
+    const host = `127.0.0.${last}`
+    records.push(host)
+    const node = await join({ dns: 'chat.test', resolver, host, clusterSecret, ...options })
+    onOneNode(node, 'job', () => new Observable(() => (jobs++, () => jobs--))).subscribe()
+    return node
+  }
+  const tls = { scheme: 'tls', port: port + 4 } as const
+  const old = [await start(2), await start(3)]
+  const next = [await start(4, tls), await start(5, tls)]
+  await expect.poll(() => jobs, PATIENT).toBe(2)
+  expect([...old, ...next].map((node) => health(node).up)).toEqual([1, 1, 1, 1])
+  for (const node of old) await node.close()
+  expect([jobs, warnings.filter((text) => !text.includes('is running alone'))]).toEqual([1, []])
 })
 
 it('joins over IPv6', async ({ skip }) => {
