@@ -11,7 +11,7 @@ const SEEN_WITHIN_MS = 15_000
 const SCRAPE_MS = 1_000
 const WELL = 'No problems found.'
 
-export const about = 'each planted problem shows in the metrics, the dashboard and an alert'
+export const about = 'each planted problem shows in the metrics, the dashboard, health and an alert'
 
 export const options = {
   problem: {
@@ -96,14 +96,23 @@ async function plant(cluster, problem) {
   const problems = problem.isInMetrics(scrapes[0])
     ? ['the metrics show it before it is planted']
     : []
-  await problem.plant(cluster)
+  const { witness } = problem
+  const isInHealth = async () =>
+    witness === undefined ||
+    (await cluster.node(witness).ask('problems')).some((one) => problem.sentence.test(one))
+  let isWitnessed = (await isInHealth()) && witness === undefined
+  // What comes and goes takes a while to plant, and the alerts need to see it grow.
+  const planting = problem.plant(cluster).then(() => false)
+  while (await Promise.race([planting, sleep(SCRAPE_MS / 2, true)])) {
+    scrapes.push(await cluster.scrape())
+  }
   const startMs = performance.now()
   const elapsedMs = () => Math.round(performance.now() - startMs)
   let metricsMs, dashboardMs, sentence
   // The alerts need a few scrapes with the problem, to know how its counters grow.
   for (
     let shown = 0;
-    elapsedMs() < SEEN_WITHIN_MS && (shown < RATE_SCRAPES || sentence === undefined);
+    elapsedMs() < SEEN_WITHIN_MS && (shown < RATE_SCRAPES || sentence === undefined || !isWitnessed);
   ) {
     await sleep(SCRAPE_MS / 2)
     scrapes.push(await cluster.scrape())
@@ -111,6 +120,7 @@ async function plant(cluster, problem) {
     if (metricsMs !== undefined) shown++
     sentence ??= (await cluster.firstScreen()).find((one) => problem.sentence.test(one))
     if (sentence !== undefined) dashboardMs ??= elapsedMs()
+    isWitnessed ||= await isInHealth()
   }
   if (!(metricsMs <= SEEN_WITHIN_MS)) problems.push('the metrics do not show it in time')
   if (!(dashboardMs <= SEEN_WITHIN_MS)) {
@@ -118,6 +128,7 @@ async function plant(cluster, problem) {
       `the dashboard does not show it in time: ${(await cluster.firstScreen()).join(' ')}`,
     )
   }
+  if (!isWitnessed) problems.push(`the health of node ${witness} does not show it in time`)
   const isReady = await cluster.node(3).ask('isReady')
   if (isReady !== (problem.isReady ?? isReady)) problems.push(`node 3 has ready: ${isReady}`)
   return { problems, scrapes, metricsMs, dashboardMs, sentence }

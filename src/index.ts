@@ -31,7 +31,9 @@ export type {
   PeerStats,
   Stats,
 } from './model/stats.ts'
+export { expectErrors } from './observability/expect-errors.ts'
 export { type Health, type HealthOptions, health } from './observability/health.ts'
+export type { HealthProblem } from './observability/node-problems.ts'
 export { type Logger, type LogOptions, logTo } from './observability/log-to.ts'
 export { type MetricsOptions, metricsText } from './observability/metrics-text.ts'
 export type { MeasuredNode } from './observability/metrics.ts'

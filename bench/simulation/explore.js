@@ -8,6 +8,7 @@ const SCENARIOS = {
   replicas: 'test/scenarios/store-scenario.ts#storeScenario',
   members: 'test/scenarios/store-scenario.ts#membersScenario',
   store: 'test/scenarios/whole-store-scenario.ts#wholeStoreScenario',
+  'slow-store': 'test/scenarios/slow-store-scenario.ts#slowStoreScenario',
   mistakes: 'test/scenarios/store-scenario.ts#mistakesScenario',
   copies: 'test/scenarios/store-scenario.ts#copiesScenario',
   leases: 'test/scenarios/store-scenario.ts#leasesScenario',

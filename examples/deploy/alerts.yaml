@@ -1,4 +1,5 @@
 # Prometheus alert rules for rx-cluster. List this file under `rule_files`.
+# Severity: `critical` means that work is failing or about to; `warning` can wait for the morning.
 groups:
   - name: rx-cluster
     rules:
@@ -11,17 +12,80 @@ groups:
             rx_cluster_dead_letters_total{reason!="expired", channel!~"rx/(raft|store)"} > 0
             unless last_over_time(rx_cluster_dead_letters_total[1h] offset 5m)
           )
+        labels:
+          severity: warning
         annotations:
           summary: 'Node {{ $labels.pid }} has dead letters ({{ $labels.reason }}): see its log'
+      # Raise the threshold if your heartbeats to a peer that is down exceed it.
+      - alert: EnvelopesExpire
+        expr: increase(rx_cluster_dead_letters_total{reason="expired", channel!~"rx/(raft|store)"}[10m]) > 500
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Node {{ $labels.pid }} drops many envelopes whose ttlMs has run out: check its links'
       - alert: PeerDown
         expr: rx_cluster_links{state="down"} > 0
         for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Node {{ $labels.pid }} cannot reach a peer: see its log'
       - alert: PeerUnresponsive
         expr: rx_cluster_links{state="unresponsive"} > 0
         for: 30s
+        labels:
+          severity: warning
+        annotations:
+          summary: 'A peer of node {{ $labels.pid }} is connected, but does not respond'
+      # A gauge misses what comes and goes. A deploy restarts each node once.
+      - alert: PeerRestartsOften
+        expr: max by (cluster, peer) (increase(rx_cluster_peer_restarts_total[10m])) > 2.5
+        labels:
+          severity: critical
+        annotations:
+          summary: 'Node {{ $labels.peer }} keeps restarting: see its log'
+      - alert: LinkFlaps
+        expr: max by (cluster, peer) (increase(rx_cluster_links_lost_total[10m])) > 2.5
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Links to node {{ $labels.peer }} keep failing: check the network and its log'
+      - alert: InstanceAlone
+        expr: |
+          sum without (state) (rx_cluster_links) == 0
+          and on (cluster) count by (cluster) (rx_cluster_links{state="up"}) > 1
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'Node {{ $labels.pid }} has no peers although its cluster has other nodes, so it runs every job itself: check DNS and the NetworkPolicy'
+      - alert: NodeReportsErrors
+        expr: rate(rx_cluster_events_total{type=~"bad-frame|link-failed|admit-failed|peers-refused|discovery-failed|outbox-error"}[2m]) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Node {{ $labels.pid }} keeps reporting {{ $labels.type }}: see its log'
+      - alert: ValuesRejected
+        expr: |
+          increase(rx_cluster_values_rejected_total[5m]) > 0
+          or (rx_cluster_values_rejected_total > 0 unless last_over_time(rx_cluster_values_rejected_total[1h] offset 5m))
+        labels:
+          severity: critical
+        annotations:
+          summary: 'The schema of {{ $labels.kind }} {{ $labels.name }} rejects values on node {{ $labels.pid }}'
+      - alert: JobFails
+        expr: increase(rx_cluster_jobs_failed_total[10m]) > 2.5
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The job {{ $labels.name }} keeps failing on node {{ $labels.pid }}'
       - alert: DuplicatePid
         expr: rx_cluster_superseded == 1
         for: 1m
+        labels:
+          severity: critical
         annotations:
           summary: 'Two processes run as node {{ $labels.pid }}: stop one, or give it its own pid'
       # Fires at the sender. The second half finds envelopes that take over 2 s to be acknowledged.
@@ -33,37 +97,62 @@ groups:
             and rx_cluster_envelopes_unacknowledged > 2 * rate(rx_cluster_envelopes_delivered_total[5m])
           )
         for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Envelopes of node {{ $labels.pid }} wait for a slow receiver'
       - alert: ListenerTooSlow
         expr: rate(rx_cluster_topic_messages_missed_total[5m]) > 0
+        labels:
+          severity: warning
         annotations:
           summary: 'Publishers drop messages for node {{ $labels.pid }}, which does not keep up'
       - alert: InboxStopped
         expr: rx_cluster_pauses > 0
         for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The inbox of node {{ $labels.pid }} has been paused for minutes'
       # OpenTelemetry's Prometheus exporter for JavaScript omits the unit from the name.
       - alert: ProcessStalls
         expr: |
           rate(rx_cluster_event_loop_lag_seconds_total[5m]) > 0.05
           or rate(rx_cluster_event_loop_lag_total[5m]) > 0.05
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The event loop of node {{ $labels.pid }} keeps being blocked'
       # Lower the threshold if your certificates are short-lived.
       - alert: CertificateExpires
         expr: |
           (rx_cluster_certificate_expiry_timestamp_seconds or rx_cluster_certificate_expiry_timestamp)
           - time() < 14 * 86400
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The {{ $labels.certificate }} certificate of node {{ $labels.pid }} expires within 14 days'
       - alert: CertificateReloadFails
         expr: rx_cluster_certificate_reload_failed == 1
         for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Node {{ $labels.pid }} cannot load its new TLS files'
   # Adjust the thresholds to your services, and exclude those that are slow by design.
   - name: rx-cluster-calls
     rules:
       # The window is shorter than `for`, so one burst does not fire. Every deploy ends some streams.
+      # `expectErrors` sets the label `expected`.
       - alert: CallsFail
         expr: |
           sum without (code) (
-            rate(rx_cluster_call_errors_total[2m])
+            rate(rx_cluster_call_errors_total{expected!="true", code!="KEY_MOVED"}[2m])
             unless rx_cluster_call_errors_total{kind="stream", code="PEER_DOWN"}
           ) / sum without (outcome) (rate(rx_cluster_calls_total[2m])) > 0.05
         for: 5m
+        labels:
+          severity: critical
         annotations:
           summary: 'Calls of {{ $labels.name }} fail at the {{ $labels.side }} on node {{ $labels.pid }}'
       # Over a tenth of the calls take more than a second. Prometheus 3 stores le="1" as "1.0".
@@ -75,6 +164,8 @@ groups:
             rate({__name__=~"rpc_server_call_duration(_seconds)?_bucket", rpc_system_name="rx_cluster", kind!="stream", le=~"1|1.0"}[5m])
           ) / sum without (error_type) (rate({__name__=~"rpc_server_call_duration(_seconds)?_count"}[5m])) < 0.9
         for: 5m
+        labels:
+          severity: warning
         annotations:
           summary: 'Calls of {{ or $labels.name $labels.rpc_method }} are slow on node {{ $labels.pid }}'
       - alert: CallsStuck
@@ -82,6 +173,8 @@ groups:
           rx_cluster_calls_running{side="provider", kind!="stream"} > 0
           and sum without (outcome) (rate(rx_cluster_calls_total[5m])) == 0
         for: 5m
+        labels:
+          severity: critical
         annotations:
           summary: 'Calls of {{ $labels.name }} run on node {{ $labels.pid }}, and none ends'
   - name: rx-cluster-replicas
@@ -89,6 +182,8 @@ groups:
       - alert: GroupHasNoLeader
         expr: max by (cluster, group) (rx_cluster_replica_role{role="leader"}) == 0
         for: 1m
+        labels:
+          severity: critical
         annotations:
           summary: 'Group {{ $labels.group }} cannot write: run rx-cluster store status'
       # Also finds a member whose process is gone, and so has no series.
@@ -99,31 +194,71 @@ groups:
             rx_cluster_replica_voters and ignoring (role) rx_cluster_replica_role{role="leader"} == 1
           )
         for: 5m
+        labels:
+          severity: warning
         annotations:
           summary: 'Group {{ $labels.group }} lacks a voter: run rx-cluster store status'
       - alert: ReplicaNeedsRepair
         expr: rx_cluster_replica_state{state=~"excluded|foreign|failed|disk-full|stalled"} == 1
         for: 1m
+        labels:
+          severity: critical
         annotations:
           summary: 'Replica {{ $labels.pid }} is {{ $labels.state }}: run rx-cluster store status'
       # A repair ends the state, so a faulty build may have it only for moments.
       - alert: ReplicaDiverged
         expr: max_over_time(rx_cluster_replica_state{state="diverged"}[10m]) == 1
+        labels:
+          severity: critical
         annotations:
           summary: 'Replica {{ $labels.pid }} differs from its group: run rx-cluster store status'
       - alert: ReplicaWarns
         expr: rx_cluster_replica_warning == 1
         for: 2m
+        labels:
+          severity: warning
         annotations:
           summary: 'Replica {{ $labels.pid }} warns of {{ $labels.warning }}: run rx-cluster store status'
+      - alert: StoreCallsFail
+        expr: |
+          sum without (code) (rate(rx_cluster_store_call_errors_total{expected!="true"}[2m]))
+          / sum without (outcome) (rate(rx_cluster_store_calls_total[2m])) > 0.05
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'Calls of {{ $labels.call }} to the store {{ $labels.group }} fail on node {{ $labels.pid }}'
+      - alert: StoreDoesNotAnswer
+        expr: rate(rx_cluster_store_retries_total[1m]) > 0
+        for: 3m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'The store {{ $labels.group }} keeps leaving requests of node {{ $labels.pid }} unserved: run rx-cluster store status'
+      - alert: LocksLost
+        expr: |
+          sum by (cluster, group) (
+            increase(rx_cluster_store_locks_lost_total[15m])
+            or label_replace(increase(rx_cluster_store_leases_lost_total[15m]), "what", "lease", "", "")
+          ) > 2.5
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Locks or leases of {{ $labels.group }} keep being lost: check for stalls and elections, or raise ttlMs'
       - alert: LockStuck
         expr: |
           max by (cluster, group) (rx_cluster_store_lock_blocked_seconds or rx_cluster_store_lock_blocked) > 300
+        labels:
+          severity: warning
         annotations:
           summary: 'One holder keeps others waiting for a lock of {{ $labels.group }}: run rx-cluster store locks'
       # A rolling restart of five members can cause five.
       - alert: FrequentLeaderChanges
         expr: max by (cluster, group) (increase(rx_cluster_replica_leader_changes_total[15m])) > 6
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Group {{ $labels.group }} keeps changing its leader: run rx-cluster store status'
       - alert: SlowDisk
         expr: |
           (
@@ -133,8 +268,14 @@ groups:
           or rx_cluster_replica_sync_pending_seconds > 2
           or rx_cluster_replica_sync_pending > 2
         for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The disk of replica {{ $labels.pid }} of {{ $labels.group }} is slow'
       - alert: StoreNearlyFull
         expr: max by (cluster, group) (rx_cluster_store_size_bytes / rx_cluster_store_limit_bytes) > 0.8
         for: 5m
+        labels:
+          severity: warning
         annotations:
           summary: 'Store {{ $labels.group }} is nearly full: delete keys or raise maxStoreBytes'

@@ -105,6 +105,21 @@ export class WatchedCluster {
     await this.node(pid).ask('load')
   }
 
+  /** Kills a node, and starts it again. @param {number} pid */
+  async crash(pid) {
+    const node = this.node(pid)
+    this.#nodes.delete(`node-${pid}`)
+    await node.kill()
+    await this.#startNode(pid)
+    await this.#untilReady(pid)
+  }
+
+  /** Lets a node dial a peer at an address where nothing listens, or again at the right one. @param {number} pid @param {number} peer @param {boolean} isCut */
+  setCut(pid, peer, isCut) {
+    const right = this.#config.peers.find((one) => one.pid === peer).endpoint
+    return this.node(pid).ask('move', { pid: peer, endpoint: isCut ? this.spareEndpoint : right })
+  }
+
   /** Starts a second process with the pid of a node, at another address. @param {number} pid */
   async startTwin(pid) {
     const endpoint = this.spareEndpoint

@@ -1,5 +1,6 @@
 /** A process of `visible`: a service, a consumer, two replicas, and a caller of all of them. */
-import { appendFileSync, statfsSync } from 'node:fs'
+import fs, { appendFileSync, statfsSync } from 'node:fs'
+import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import {
   EMPTY,
@@ -16,7 +17,7 @@ import {
 } from 'rxjs'
 import { serveDashboard } from '../../dist/dashboard.js'
 import * as rx from '../../dist/index.js'
-import { fileStorage, openReplica, openStore } from '../../dist/raft.js'
+import { connectStore, fileStorage, openReplica, openStore } from '../../dist/raft.js'
 import { disconnect, serveCommands, settings } from '../../harness/child-commands.js'
 
 const MEMBERS = [1, 2, 3]
@@ -24,9 +25,15 @@ const isNumber = (value) => typeof value === 'number'
 const Price = rx.defineRequest({ name: 'price', request: isNumber, reply: isNumber })
 const Ticks = rx.defineStream({ name: 'ticks', request: isNumber, value: isNumber })
 
+const Orders = rx.defineTopic({ name: 'orders', value: isNumber })
+const Frames = rx.defineTopic({ name: 'frames', value: (value) => value instanceof Uint8Array })
+const NewOrders = rx.defineTopic({ name: 'orders', value: (value) => typeof value === 'string' })
+
 const { pid, config, folder } = settings
 const node = await rx.createNode(config, pid)
 const planted = new Set()
+// A tenth of the calls end with it, which must look healthy.
+rx.expectErrors(node, ['NOT_FOUND'])
 const untilClosing = takeUntil(node.closing)
 const machine = {
   initial: () => ({ total: 0 }),
@@ -35,7 +42,7 @@ const machine = {
 }
 const on = (group) => ({ group, members: MEMBERS, storage: fileStorage(join(folder, group)) })
 // A twin has no folder.
-const store = folder && openStore(node, on('stock'))
+const store = folder && openStore(node, { ...on('stock'), maxStoreBytes: 8_000_000 })
 const replica = folder && openReplica(node, { ...on('total'), machine })
 
 /** @param {{ msg: number }} request */
@@ -43,6 +50,7 @@ function price({ msg }) {
   if (planted.has('failing') && msg % 2 === 0) {
     throw Object.assign(new Error('the database does not answer'), { code: 'NO_DATABASE' })
   }
+  if (msg % 10 === 1) throw Object.assign(new Error('no such item'), { code: 'NOT_FOUND' })
   return timer(planted.has('slow') ? 3_000 : Math.random() * 20).pipe(map(() => msg))
 }
 
@@ -69,6 +77,7 @@ function load() {
     every(200, exhaustMap, () => replica.propose(5)),
     every(300, exhaustMap, () => store.withLock('invoice', invoice)),
     store.singleton('report', () => NEVER),
+    interval(200).pipe(rx.publish(node, Orders, 'eu')),
     rx.observe(node, (pid % MEMBERS.length) + 1, Ticks, 0).pipe(retry({ delay: 100 })),
     pid === 1 ? interval(100).pipe(map(send)) : EMPTY,
   )
@@ -95,10 +104,43 @@ function fill({ leftBytes }) {
   ).subscribe()
 }
 
+/** What goes wrong from now on. @type {Record<string, () => import('rxjs').Observable<unknown>>} */
+const TROUBLES = {
+  'full-store': () =>
+    every(50, exhaustMap, (count) => store.put(`large/${count}`, new Uint8Array(200_000))),
+  'failing-job': () =>
+    store
+      .singleton('cleanup', () => Promise.reject(new Error('no database')))
+      .pipe(retry({ delay: 500 })),
+  'new-schema': () => rx.listen(node, NewOrders, '>', { rejected: () => {} }),
+  'short-lock': () =>
+    every(100, exhaustMap, () =>
+      store.withLock('export', () => timer(10).pipe(map(() => block(350)), mergeMap(() => NEVER)), { ttlMs: 300 }),
+    ),
+  'short-ttl': () =>
+    interval(20).pipe(map((msg) => node.outbox.next({ pid: 3, msg, ttlMs: 100 }))),
+  'hand-over': () => every(700, exhaustMap, () => store.replica.transfer()),
+  'wrong-group': () => connectStore(node, { group: 'stokc', members: [1, 2] }).watch(''),
+  'flood-topic': () =>
+    interval(20).pipe(
+      mergeMap(() => Array.from({ length: 4 }, () => new Uint8Array(200_000))),
+      rx.publish(node, Frames, 'eu'),
+    ),
+  'slow-listener': () => rx.listen(node, Frames).pipe(map(() => block(25))),
+  'slow-disk': () => {
+    const { fdatasync } = fs
+    fs.fdatasync = (descriptor, done) => void setTimeout(() => fdatasync(descriptor, done), 600)
+    syncBuiltinESMExports()
+    return EMPTY
+  },
+  'short-blocks': () => interval(3_000).pipe(map(() => block(1_600))),
+}
+
 merge(
   serveDashboard(node, { name: 'shop' }),
   rx.handle(node, Price, price, { offer: true, until: node.closing }),
   rx.serve(node, Ticks, () => interval(200)),
+  rx.listen(node, Orders),
   node.deadLetters,
   replica?.events ?? EMPTY,
   node.inbox.pipe(
@@ -117,7 +159,11 @@ merge(
 serveCommands({
   load,
   fill,
-  plant: ({ problem }) => void planted.add(problem),
+  plant: ({ problem }) => {
+    planted.add(problem)
+    TROUBLES[problem]?.().pipe(untilClosing).subscribe()
+  },
+  problems: () => rx.health(node).problems?.map(({ text }) => text) ?? [],
   move: (peer) => node.addPeer(peer),
   metrics: () => rx.metricsText(node),
   isReady: () => rx.health(node).ready,

@@ -1,4 +1,5 @@
 /** The problems that `visible` plants, and how each must show. */
+import { setTimeout as sleep } from 'node:timers/promises'
 import { valuesOf } from './alerts.js'
 
 /**
@@ -9,6 +10,7 @@ import { valuesOf } from './alerts.js'
  * @property {string} alert
  * @property {'small-disk' | 'tls'} [needs]
  * @property {RegExp} [growing] a gauge that keeps rising while the problem lasts
+ * @property {number} [witness] a node whose `health` must have the sentence too
  * @property {boolean} [isReady] what `health` must say at node 3
  */
 
@@ -19,6 +21,8 @@ const above =
   (limit, name, ...labels) =>
   (scrape) =>
     valuesOf(scrape, name, ...labels).some((value) => value > limit)
+/** @type {(pid: number, problem: string) => Problem['plant']} */
+const at = (pid, problem) => (cluster) => cluster.node(pid).ask('plant', { problem })
 const PRICE = ['pid="3"', 'side="provider"', 'name="price"']
 
 /** @type {Record<string, Problem>} */
@@ -28,6 +32,7 @@ export const PROBLEMS = {
     isInMetrics: above(0, 'call_errors_total', ...PRICE, 'code="NO_DATABASE"'),
     sentence: /calls to “price” on node 3 are failing with NO_DATABASE\./,
     alert: 'CallsFail',
+    witness: 3,
   },
   'slow-handler': {
     plant: atNode3('slow'),
@@ -83,6 +88,7 @@ export const PROBLEMS = {
     isInMetrics: above(0, 'replica_warning', 'pid="3"', 'warning="disk-nearly-full"'),
     sentence: /replica of “stock” on node 3 has a nearly full disk/,
     alert: 'ReplicaWarns',
+    witness: 3,
     isReady: true,
   },
   'full-disk': {
@@ -92,6 +98,103 @@ export const PROBLEMS = {
     sentence: /replica of “stock” on node 3 cannot write/,
     alert: 'ReplicaNeedsRepair',
     isReady: false,
+  },
+  'crash-loop': {
+    plant: async (cluster) => {
+      for (let count = 0; count < 4; count++) await cluster.crash(3)
+    },
+    isInMetrics: above(2, 'peer_restarts_total', 'peer="3"'),
+    sentence: /Node 3 has restarted \d times in/,
+    alert: 'PeerRestartsOften',
+    witness: 1,
+  },
+  'flapping-link': {
+    plant: async (cluster) => {
+      for (let step = 0; step < 8; step++) {
+        await cluster.setCut(1, 3, step % 2 === 0)
+        await sleep(1_000)
+      }
+    },
+    isInMetrics: above(2, 'links_lost_total', 'pid="1"', 'peer="3"'),
+    sentence: /link from node 1 to node 3 has failed \d times in/,
+    alert: 'LinkFlaps',
+    witness: 1,
+  },
+  'expiring-envelopes': {
+    plant: async (cluster) => {
+      await cluster.setCut(2, 3, true)
+      await at(2, 'short-ttl')(cluster)
+    },
+    isInMetrics: above(50, 'dead_letters_total', 'pid="2"', 'reason="expired",outcome="not-delivered",instance'),
+    sentence: /Node 2 recently could not send \d+ envelopes/,
+    alert: 'EnvelopesExpire',
+    witness: 2,
+  },
+  'full-store': {
+    plant: atNode3('full-store'),
+    isInMetrics: above(0, 'store_call_errors_total', 'pid="3"', 'code="STORE_FULL"'),
+    sentence: /store “stock” has reached 9\d% of its size limit/,
+    alert: 'StoreCallsFail',
+    witness: 3,
+  },
+  'failing-job': {
+    plant: atNode3('failing-job'),
+    isInMetrics: above(0, 'jobs_failed_total', 'pid="3"', 'name="cleanup"'),
+    sentence: /job “cleanup” has failed .* on node 3/,
+    alert: 'JobFails',
+    witness: 3,
+  },
+  'lost-locks': {
+    plant: atNode3('short-lock'),
+    isInMetrics: above(0, 'store_locks_lost_total', 'pid="3"'),
+    sentence: /lock in the store “stock” was lost .* on node 3/,
+    alert: 'LocksLost',
+    witness: 3,
+  },
+  'rejected-messages': {
+    plant: atNode3('new-schema'),
+    isInMetrics: above(0, 'values_rejected_total', 'pid="3"', 'name="orders"'),
+    sentence: /schema of the topic “orders” has rejected \d+ values? on node 3/,
+    alert: 'ValuesRejected',
+    witness: 3,
+  },
+  'changing-leader': {
+    plant: atNode3('hand-over'),
+    isInMetrics: above(4, 'replica_leader_changes_total', 'group="stock"'),
+    sentence: /group “stock” has had \d+ leaders in/,
+    alert: 'FrequentLeaderChanges',
+    witness: 1,
+  },
+  'slow-disk': {
+    plant: atNode3('slow-disk'),
+    isInMetrics: above(0, 'replica_warning', 'pid="3"', 'warning="disk-slow"'),
+    sentence: /replica of “stock” on node 3 has a slow disk/,
+    alert: 'SlowDisk',
+    witness: 3,
+  },
+  'recurring-blocks': {
+    plant: atNode3('short-blocks'),
+    isInMetrics: above(0.5, 'event_loop_lag_seconds_total', 'pid="3"'),
+    sentence: /event loop of node 3 was blocked/,
+    alert: 'ProcessStalls',
+    witness: 3,
+  },
+  'slow-listener': {
+    plant: async (cluster) => {
+      await at(3, 'slow-listener')(cluster)
+      await at(1, 'flood-topic')(cluster)
+    },
+    isInMetrics: above(0, 'topic_messages_missed_total', 'pid="3"'),
+    sentence: /Node 3 is a slow consumer: publishers recently dropped/,
+    alert: 'ListenerTooSlow',
+    witness: 3,
+  },
+  'wrong-group': {
+    plant: atNode3('wrong-group'),
+    isInMetrics: above(0, 'store_retries_total', 'pid="3"', 'group="stokc"'),
+    sentence: /store “stokc” has left \d+ requests from node 3 unserved/,
+    alert: 'StoreDoesNotAnswer',
+    witness: 3,
   },
   certificate: {
     needs: 'tls',

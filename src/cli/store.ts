@@ -55,6 +55,10 @@ export function storeCommand(): Command {
     sub('delete', 'remove a key')
       .argument('<key>')
       .option('--prefix', 'atomically remove all keys that begin with <key>')
+      .option(
+        '--in-parts',
+        'with --prefix: remove many keys without pausing the store, not atomically',
+      )
       .option('--force', 'allow the empty prefix, which removes every key')
       .action(remove),
     sub('list', 'print the keys that begin with a prefix').argument('[prefix]').action(list),
@@ -126,15 +130,26 @@ function put(config: string, key: string, text: string, options: StoreOptions): 
 function remove(
   config: string,
   key: string,
-  options: StoreOptions & { readonly prefix?: boolean; readonly force?: boolean },
+  options: StoreOptions & {
+    readonly prefix?: boolean
+    readonly inParts?: boolean
+    readonly force?: boolean
+  },
 ): Promise<void> {
+  if (options.inParts === true && options.prefix !== true) {
+    throw new CommandError('--in-parts requires --prefix')
+  }
   if (options.prefix === true && key === '' && options.force !== true) {
     throw new CommandError('the empty prefix removes every key: pass --force if that is intended')
   }
   return useStore(config, options, async ({ store, first }) => {
     if (options.prefix !== true)
       return printRevision(await first(store.delete(key), UNCERTAIN), options)
-    const done = await first(store.deletePrefix(key), UNCERTAIN)
+    // The timeout applies to reaching the store: many parts take longer as a whole.
+    if (options.inParts === true) await first(store.list(key, { limit: 1 }))
+    const done = await (options.inParts === true
+      ? firstValueFrom(store.deletePrefix(key, { atomic: false }))
+      : first(store.deletePrefix(key), UNCERTAIN))
     const text = `${formatCount(done.deleted, 'key')} removed, revision ${done.revision}`
     console.log(options.json === true ? jsonLine(done) : text)
   })

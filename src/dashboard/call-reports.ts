@@ -23,7 +23,9 @@ export class CallReports {
       const { side, kind, name, running, waiting } = now
       const durations = increases(before?.durations, now.durations)
       if (durations.length + running + waiting === 0) return []
-      const errors = increases(before?.errors, now.errors)
+      const errors = increases(before?.errors, now.errors).filter(
+        ([code]) => !this.#meters.expected.has(code),
+      )
       const durationMs = now.durationMs - (before?.durationMs ?? 0)
       const isShown = this.#allowsPayloads && errors.length > 0
       const lastError = isShown ? meter.lastError?.toWellFormed() : undefined

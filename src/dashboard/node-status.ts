@@ -19,25 +19,20 @@ import {
   timeout,
   timer,
 } from 'rxjs'
-import { FLOW_CHANNEL, isGroupChannel } from '../model/channel.ts'
 import type { DeadLetter } from '../model/dead-letter.ts'
 import type { Peers } from '../model/peer.ts'
 import { type Pid, isPid } from '../model/pid.ts'
-import type { Stats } from '../model/stats.ts'
-import { replicaReports, replicasOfNode } from '../replication/admin/node-replicas.ts'
+import { replicasOfNode } from '../replication/admin/node-replicas.ts'
 import type { LockReport } from '../replication/admin/report.ts'
 import { watchEvents } from '../ports/watch-events.ts'
-import { Backlogs } from './backlogs.ts'
-import { CallReports } from './call-reports.ts'
+import { StatusReader } from './status-reader.ts'
 import { RELEASE } from './release.ts'
 import { preview, shorten } from './preview.ts'
 import {
   type DeadSample,
-  type LinkStatus,
   type LockList,
   type NodeStatus,
   type ProcessStatus,
-  type ReplicaSummary,
   STATUS_MS,
 } from './protocol.ts'
 import type { WatchedNode } from './watched-node.ts'
@@ -55,18 +50,15 @@ const PAUSE_MS_PER_LEASE = 0.2
 
 /** Emits the status of a node every second. */
 export function nodeStatus(watched: WatchedNode): Observable<NodeStatus> {
-  const { node, services, flow, environment, allowsPayloads } = watched
+  const { node, services, environment, allowsPayloads } = watched
   const { scheduler } = environment
   return defer(() => {
     const deadLetters: DeadSample[] = []
     const locks = new Map<string, LockList | undefined>()
     const commitIndexes = new Map<string, number>()
-    const dashboards = new Set<Pid>()
     const claims = new Map<Pid, readonly string[]>()
-    const calls = new CallReports(flow.meters, allowsPayloads)
-    const backlogs = new Backlogs()
-    let reportedMs = environment.monotonicMs()
-    let probedMs = reportedMs
+    const reader = new StatusReader(node, allowsPayloads)
+    let probedMs = environment.monotonicMs()
     let delayMs = 0
     const probe = (): void => {
       const nowMs = environment.monotonicMs()
@@ -78,42 +70,21 @@ export function nodeStatus(watched: WatchedNode): Observable<NodeStatus> {
       const hasNewPeers = peers !== node.peers.value
       peers = node.peers.value
       services.measureRoundTrips()
-      const stats = node.stats()
-      const all = [stats, ...(stats.channels?.values() ?? [])]
-      // Those that have left stay in the set, or their traffic would appear all at once.
-      for (const pid of services.watchers.keys()) dashboards.add(pid)
-      const own = [...dashboards].map((pid) => stats.channels?.get(FLOW_CHANNEL)?.peers.get(pid))
-      const total = (key: 'sent' | 'received' | 'inFlight'): number =>
-        sum(all.map((one) => one[key])) - sum(own.map((one) => one?.[key]))
-      const atMs = environment.monotonicMs()
-      const { certificate } = stats
+      const read = reader.next()
+      const replicas = read.replicas.map((one) => {
+        const earlierCommitIndex = commitIndexes.get(one.group) ?? 0
+        commitIndexes.set(one.group, one.commitIndex ?? 0)
+        return { ...one, earlierCommitIndex, locks: locks.get(one.group) }
+      })
       const status: NodeStatus = {
-        atMs,
-        periodMs: atMs - reportedMs,
+        ...read,
         process: processOf(watched, delayMs),
-        allowsPayloads,
-        isRecording: services.limits.recordEvents > 0,
-        sent: total('sent'),
-        received: total('received'),
-        inFlight: total('inFlight'),
-        links: linksOf(watched, all),
         peers: hasNewPeers ? [...peers.values()].filter((one) => !one.occasional) : undefined,
-        deadCounts: all.flatMap((one) => one.deadLetters),
         deadLetters: deadLetters.splice(0),
-        replicas: replicasOf(watched, locks, commitIndexes),
+        replicas,
         services: servicesOf(watched).slice(0, SERVICES_MAX),
-        calls: calls.next(),
-        backlogs: backlogs.next(stats, node.links.value),
-        lost: lostOf(stats),
-        missed: stats.flow?.missed ?? 0,
         claims: [...claims],
-        certificate: certificate && {
-          expiresAtMs: certificate.expiresAtMs,
-          caExpiresAtMs: certificate.caExpiresAtMs,
-          hasReloadFailed: certificate.reloadError !== undefined,
-        },
       }
-      reportedMs = atMs
       delayMs = 0
       claims.clear()
       return status
@@ -157,47 +128,6 @@ function servicesOf({ flow }: WatchedNode): NodeStatus['services'] {
     return flow.meters.list
       .filter((one) => one.side === 'provider' && one.name.startsWith(`${service}/`))
       .map((one) => [`${one.kind} ${one.name}`, one.stats().running])
-  })
-}
-
-function lostOf(stats: Stats): number {
-  const channels = [...(stats.channels ?? [])].filter(([name]) => !isGroupChannel(name))
-  const counts = [stats, ...channels.map(([, one]) => one)].flatMap((one) => one.deadLetters)
-  return sum(
-    counts.map(({ reason, count }) => (reason === 'expired' || reason === 'cancelled' ? 0 : count)),
-  )
-}
-
-function linksOf({ node, services }: WatchedNode, all: readonly Stats[]): LinkStatus[] {
-  return [...node.links.value]
-    .filter(([pid, { occasional }]) => occasional !== true && !services.watchers.has(pid))
-    .map(([pid, { state, reason = null }]) => {
-      const peers = all.map((stats) => stats.peers.get(pid))
-      const roundTripMs = state === 'up' ? peers[0]?.roundTripMs : undefined
-      const rounded = roundTripMs === undefined ? null : Math.round(roundTripMs * 100) / 100
-      return [pid, state, sum(peers.map((peer) => peer?.inFlight)), rounded, reason]
-    })
-}
-
-function replicasOf(
-  { node, allowsPayloads }: WatchedNode,
-  locks: ReadonlyMap<string, LockList | undefined>,
-  commitIndexes: Map<string, number>,
-): ReplicaSummary[] {
-  return replicaReports(node).map((report) => {
-    const { group, role, state, term, voters, commitIndex, appliedIndex } = report
-    const problem = allowsPayloads && report.problem ? shorten(report.problem, TEXT_MAX) : undefined
-    const lag = report.commitLag + commitIndex - appliedIndex
-    const progress = { term, appliedIndex, lag, earlierCommitIndex: commitIndexes.get(group) ?? 0 }
-    commitIndexes.set(group, commitIndex)
-    const warnings = report.warnings.map(({ type, problem: text }) =>
-      // Only the error of a snapshot can quote the state.
-      allowsPayloads || type !== 'snapshot-failed'
-        ? { type, problem: shorten(text, TEXT_MAX) }
-        : { type },
-    )
-    const known = { problem, warnings, differsFrom: report.differsFrom }
-    return { group, role, state, voters, ...progress, ...known, locks: locks.get(group) }
   })
 }
 
@@ -247,8 +177,4 @@ function sampleOf(deadLetter: DeadLetter, allowsPayloads: boolean): DeadSample {
   if (!allowsPayloads) return sample
   const content = preview(envelope, TEXT_MAX)
   return { ...sample, content, detail: detail && shorten(detail, TEXT_MAX) }
-}
-
-function sum(values: readonly (number | undefined)[]): number {
-  return values.reduce((total: number, value = 0) => total + value, 0)
 }

@@ -7,6 +7,7 @@ import type { EnvelopeHeaders } from '../model/envelope.ts'
 import type { LinkState, Peer } from '../model/peer.ts'
 import type { Pid } from '../model/pid.ts'
 import type { CallStats, DeadLetterCount } from '../model/stats.ts'
+import type { TallyReport } from '../ports/tallies.ts'
 import type { LockReport, ReplicaReport, ReplicaWarning } from '../replication/admin/report.ts'
 
 /** How often a node reports its status. */
@@ -46,6 +47,7 @@ export interface CallReport extends Pick<
   'side' | 'kind' | 'name' | 'running' | 'waiting' | 'durationMs'
 > {
   readonly durations: readonly (readonly [upperMs: number, count: number])[]
+  /** Without the codes of `expectErrors`. */
   readonly errors: readonly (readonly [code: string, count: number])[]
   readonly lastError?: string | undefined
 }
@@ -68,11 +70,12 @@ export interface LockList {
   readonly blocking?: readonly LockReport[]
 }
 
-/** A replica. `problem` is a payload, since it can quote a command. Only a leader has `locks`. */
-export interface ReplicaSummary extends Pick<
-  ReplicaReport,
-  'group' | 'role' | 'state' | 'term' | 'voters' | 'appliedIndex' | 'problem'
-> {
+/** What every release reports of a replica. */
+type Always = 'group' | 'role' | 'state' | 'term' | 'voters' | 'appliedIndex' | 'problem'
+
+/** A replica. The `problem` of one that has failed is a payload. Only a leader has `locks`. */
+export interface ReplicaSummary
+  extends Pick<ReplicaReport, Always>, Partial<Omit<ReplicaReport, Always | 'warnings'>> {
   /** Entries that it knows of and has not applied. */
   readonly lag: number
   /** As of the previous status, and so older than the latest status of any other member. */
@@ -81,8 +84,8 @@ export interface ReplicaSummary extends Pick<
   readonly warnings?: readonly {
     readonly type: ReplicaWarning['type']
     readonly problem?: string
+    readonly ageMs?: number
   }[]
-  readonly differsFrom?: readonly Pid[]
 }
 
 /** One node at one moment. Counters cover all channels since its start, without dashboards. */
@@ -110,6 +113,11 @@ export interface NodeStatus {
   readonly backlogs?: readonly Backlog[]
   /** Dead letters that are a loss: neither expired nor cancelled, nor messages of a group. */
   readonly lost?: number
+  /** Dead letters of the application that have expired. */
+  readonly expired?: number
+  /** How long the process has stalled. */
+  readonly lagMs?: number
+  readonly tallies?: readonly TallyReport[]
   /** Messages of topics that publishers have dropped for it. */
   readonly missed?: number
   /** The pids that a second process has claimed since the previous status, and where if known. */

@@ -1,23 +1,62 @@
-/** The metrics of calls, with the labels `side`, `kind` and `name`. */
+/** The metrics of calls: those of services, and those of stores. */
 import type { CallStats } from '../model/stats.ts'
-import type { Metric, Sample } from './metric.ts'
+import { storeCallOf } from '../replication/admin/store-meters.ts'
+import type { Metric, Sample, Snapshot } from './metric.ts'
 
 const OUTCOMES = ['succeeded', 'failed', 'cancelled'] as const
 
+type Labelled = readonly [calls: CallStats, labels: Readonly<Record<string, string>>]
+
 /** They have no values at a node without calls and handlers. */
-export const CALL_METRICS: readonly Metric[] = [
-  ofCalls('counter', 'calls', 'Finished calls by outcome', (calls) =>
-    OUTCOMES.map((outcome) => ({ labels: { outcome }, value: calls[outcome] })),
-  ),
-  ofCalls('counter', 'call.errors', 'Failed calls by error code', ({ errors }) =>
-    [...errors].map(([code, value]) => ({ labels: { code }, value })),
-  ),
-  { ...ofCalls('histogram', 'call.duration', 'The duration of calls', histogramOf), unit: 's' },
-  ofCalls('gauge', 'calls.running', 'Calls that are running', (one) => [{ value: one.running }]),
-  ofCalls('gauge', 'calls.waiting', 'Calls that are waiting to start', (one) => [
-    { value: one.waiting },
-  ]),
-]
+export const CALL_METRICS: readonly Metric[] = metricsOf('', 'calls', ({ stats: { calls = [] } }) =>
+  calls.map((one) => [one, { side: one.side, kind: one.kind, name: one.name }]),
+)
+
+/** They have no values until a store of the node is used. Its calls never count as waiting. */
+export const STORE_CALL_METRICS: readonly Metric[] = metricsOf(
+  'store.',
+  'store calls',
+  ({ storeCalls }) => storeCalls.map((one) => [one, storeCallOf(one.name)]),
+).filter(({ name }) => !name.endsWith('.waiting'))
+
+function metricsOf(
+  prefix: string,
+  noun: string,
+  select: (snapshot: Snapshot) => readonly Labelled[],
+): readonly Metric[] {
+  const metric = (
+    type: Metric['type'],
+    name: string,
+    help: string,
+    samplesOf: (calls: CallStats, snapshot: Snapshot) => readonly Sample[],
+  ): Metric => ({
+    name: `rx_cluster.${prefix}${name}`,
+    type,
+    help,
+    read: (snapshot) =>
+      select(snapshot).flatMap(([calls, labels]) =>
+        samplesOf(calls, snapshot).map((one) => ({ ...one, labels: { ...labels, ...one.labels } })),
+      ),
+  })
+  const capitalized = noun.replace(/^./, (first) => first.toUpperCase())
+  return [
+    metric('counter', 'calls', `Finished ${noun} by outcome`, (calls) =>
+      OUTCOMES.map((outcome) => ({ labels: { outcome }, value: calls[outcome] })),
+    ),
+    metric('counter', 'call.errors', `Failed ${noun} by error code`, ({ errors }, { expected }) =>
+      [...errors].map(([code, value]) => {
+        return { labels: { code, ...(expected.has(code) && { expected: 'true' }) }, value }
+      }),
+    ),
+    { ...metric('histogram', 'call.duration', `The duration of ${noun}`, histogramOf), unit: 's' },
+    metric('gauge', 'calls.running', `${capitalized} that are running`, (one) => [
+      { value: one.running },
+    ]),
+    metric('gauge', 'calls.waiting', `${capitalized} that are waiting to start`, (one) => [
+      { value: one.waiting },
+    ]),
+  ]
+}
 
 function histogramOf({ durations, durationMs }: CallStats): readonly Sample[] {
   let total = 0
@@ -30,24 +69,4 @@ function histogramOf({ durations, durationMs }: CallStats): readonly Sample[] {
     { suffix: '_sum', value: durationMs / 1_000 },
     { suffix: '_count', value: total },
   ]
-}
-
-function ofCalls(
-  type: Metric['type'],
-  metric: string,
-  help: string,
-  samplesOf: (calls: CallStats) => readonly Sample[],
-): Metric {
-  return {
-    name: `rx_cluster.${metric}`,
-    type,
-    help,
-    read: ({ stats: { calls = [] } }) =>
-      calls.flatMap((one) => {
-        const { side, kind, name } = one
-        return samplesOf(one).map((sample) => {
-          return { ...sample, labels: { side, kind, name, ...sample.labels } }
-        })
-      }),
-  }
 }

@@ -8,6 +8,7 @@ import {
 } from '../model/check-arguments.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
 import { replicaReports } from '../replication/admin/node-replicas.ts'
+import { type HealthProblem, problemsOf } from './node-problems.ts'
 import { isUsable } from '../model/peer.ts'
 import { servicesOf } from '../ports/node-services.ts'
 
@@ -46,6 +47,11 @@ export interface Health {
    * down.
    */
   readonly peers: number
+  /**
+   * What is wrong as far as this node can see, the gravest first, by the same rules as on the
+   * dashboard. They do not affect `ready`. Absent if there are none.
+   */
+  readonly problems?: readonly HealthProblem[] | undefined
   /** The node's store and state machine replicas. Absent if the node has none. */
   readonly replicas?: readonly {
     readonly group: string
@@ -65,7 +71,7 @@ export interface Health {
     readonly problem: string | undefined
     /**
      * Problems that need attention but do not affect `ready`. Absent if there are none. The types
-     * are `state-mismatch`, `snapshot-failed`, `disk-nearly-full` and `disk-stalled`.
+     * are `state-mismatch`, `snapshot-failed`, `disk-nearly-full`, `disk-stalled` and `disk-slow`.
      */
     readonly warnings?: readonly { readonly type: string; readonly problem: string }[]
   }[]
@@ -92,17 +98,25 @@ export function health(
   checkOptions('health', options, OPTIONS)
   const { isClosing } = node
   const services = servicesOf(node.links)
-  const links = [...node.links.value]
-    .filter(([pid, link]) => !link.occasional && !(link.goodbye && services?.isDiscovered(pid)))
-    .map(([, link]) => link)
+  const counted = [...node.links.value].filter(
+    ([pid, link]) => !link.occasional && !(link.goodbye && services?.isDiscovered(pid)),
+  )
+  const links = counted.map(([, link]) => link)
   const { min = Math.floor((links.length + 1) / 2) } = options
   const up = links.filter(({ state }) => isUsable(state)).length
   const replicas = replicaReports(node).map(({ group, state, role, leader, problem, warnings }) => {
     const replica = { group, ready: state === 'current', state, role, leader, problem }
-    return warnings.length === 0 ? replica : { ...replica, warnings }
+    return warnings.length === 0
+      ? replica
+      : {
+          ...replica,
+          warnings: warnings.map(({ type, problem: text }) => ({ type, problem: text })),
+        }
   })
   const areReady = options.replicas === false || replicas.every(({ ready }) => ready)
   const ready = up >= min && areReady && !isClosing
-  const ofNode = { live: true, ready, isClosing, up, min, peers: links.length } as const
+  const problems = isClosing ? [] : problemsOf(node, new Map(counted))
+  const figures = { live: true, ready, isClosing, up, min, peers: links.length } as const
+  const ofNode = problems.length === 0 ? figures : { ...figures, problems }
   return replicas.length === 0 ? ofNode : { ...ofNode, replicas }
 }

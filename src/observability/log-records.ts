@@ -1,5 +1,7 @@
 /** What a log says about the events and dead letters of a node. */
 import type { DeadLetter } from '../model/dead-letter.ts'
+import type { CallMeter } from '../flow/call-meters.ts'
+import type { TallyType } from '../ports/tallies.ts'
 import type { NodeEvent } from '../model/node-event.ts'
 import { GROUP_CHANNELS, channelField } from '../model/channel.ts'
 import type { ReplicaNews } from '../replication/admin/node-replicas.ts'
@@ -54,6 +56,24 @@ export function recordOfDeadLetter(deadLetter: DeadLetter): LogRecord {
   }
 }
 
+/** Returns the record of a failed call, without its message: that may quote a payload. */
+export function recordOfCall({ side, kind, name }: CallMeter, code: string): LogRecord {
+  return { level: 'warn', text: 'call failed', fields: { side, kind, name, reason: code } }
+}
+
+const TALLY_TEXTS: Partial<Record<TallyType, string>> = {
+  rejected: 'a value does not match its schema',
+  'job-failed': 'job failed',
+  'lock-lost': 'lock lost',
+  'lease-lost': 'lease lost',
+}
+
+/** Returns undefined for what has a record of its own, or needs none. */
+export function recordOfTally(type: TallyType, name: string): LogRecord | undefined {
+  const text = TALLY_TEXTS[type]
+  return text === undefined ? undefined : { level: 'warn', text, fields: { name } }
+}
+
 const STATE_LEVELS: Partial<Record<ReplicaState, LogLevel>> = {
   current: 'info',
   starting: 'info',
@@ -104,7 +124,7 @@ function levelAndText(event: NodeEvent): readonly [LogLevel, string] {
       if (event.state === 'connecting' || event.state === 'idle')
         return ['debug', `link ${event.state}`]
       if (event.occasional) return ['debug', `link ${event.state}`]
-      return [event.state === 'up' ? 'info' : 'warn', `link ${event.state}`]
+      return [event.state === 'up' || event.goodbye ? 'info' : 'warn', `link ${event.state}`]
     case 'bound':
       return ['info', 'node listening']
     case 'closed':

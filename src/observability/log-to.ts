@@ -14,10 +14,15 @@ import { TIMER_MS_MAX } from '../ports/long-timer.ts'
 import { defaultScheduler, systemEnvironment } from '../ports/system.ts'
 import {
   type LogRecord,
+  recordOfCall,
   recordOfDeadLetter,
   recordOfEvent,
   recordOfReplica,
+  recordOfTally,
 } from './log-records.ts'
+import { findFlow } from '../flow/flow.ts'
+import { servicesOf } from '../ports/node-services.ts'
+import { storeMetersOf } from '../replication/admin/store-meters.ts'
 import { RepeatLimit } from './repeat-limit.ts'
 import { replicasOfNode } from '../replication/admin/node-replicas.ts'
 
@@ -47,7 +52,7 @@ export interface LogOptions {
 }
 
 /**
- * Logs a node's events, its dead letters, and changes in its replicas.
+ * Logs a node's events, its dead letters, changes in its replicas, and failed calls and jobs.
  *
  * ```ts no-run
  * import { createNode, logTo } from 'rx-cluster'
@@ -101,6 +106,15 @@ export function logRecords(
   const log = new Subscription(() => limit.end())
   log.add(events.subscribe((event) => limit.add(recordOfEvent(event))))
   log.add(replicasOfNode(node).news.subscribe((news) => limit.add(recordOfReplica(news))))
+  for (const meters of [findFlow(node)?.meters, storeMetersOf(node)]) {
+    log.add(meters?.failures.subscribe(({ meter, code }) => limit.add(recordOfCall(meter, code))))
+  }
+  log.add(
+    servicesOf(node)?.tallies?.added.subscribe(({ type, name }) => {
+      const record = recordOfTally(type, name)
+      if (record !== undefined) limit.add(record)
+    }),
+  )
   log.add(
     node.deadLetters.subscribe({
       next: (deadLetter) => limit.add(recordOfDeadLetter(deadLetter)),

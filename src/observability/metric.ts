@@ -1,7 +1,8 @@
 /** What a metric is, and what it is read from. */
 import type { Link } from '../model/peer.ts'
 import type { ReplicaReport } from '../replication/admin/report.ts'
-import type { Stats } from '../model/stats.ts'
+import type { CallStats, Stats } from '../model/stats.ts'
+import type { TallyReport } from '../ports/tallies.ts'
 
 /** One value of a metric, and the labels that distinguish it. */
 export interface Sample {
@@ -17,6 +18,10 @@ export interface Snapshot {
   /** Without those to occasional clients. */
   readonly links: readonly Link[]
   readonly replicas: readonly ReplicaReport[]
+  readonly tallies: readonly TallyReport[]
+  readonly storeCalls: readonly CallStats[]
+  /** See `expectErrors`. */
+  readonly expected: ReadonlySet<string>
 }
 
 /** A metric, by the name that OpenTelemetry gives it. */

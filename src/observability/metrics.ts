@@ -1,7 +1,10 @@
 /** The metrics of a node: one table for the text of Prometheus and for OpenTelemetry. */
 import type { ClusterNode } from '../node/cluster-node.ts'
 import type { LinkState } from '../model/peer.ts'
-import { CALL_METRICS } from './call-metrics.ts'
+import { servicesOf } from '../ports/node-services.ts'
+import { storeMetersOf } from '../replication/admin/store-meters.ts'
+import { TALLY_METRICS } from './tally-metrics.ts'
+import { CALL_METRICS, STORE_CALL_METRICS } from './call-metrics.ts'
 import { deadLetterSamples } from './dead-letter-samples.ts'
 import { isSuperseded } from '../model/superseded.ts'
 import type { FlowStats, PeerStats, Stats } from '../model/stats.ts'
@@ -85,6 +88,15 @@ export const NODE_METRICS: readonly Metric[] = [
       ),
   },
   {
+    name: 'rx_cluster.secret',
+    type: 'gauge',
+    help: '1 for the cluster secret that is used, and for one that is only accepted',
+    read: ({ stats: { secrets = [] } }) =>
+      secrets.map((fingerprint, at) => {
+        return { labels: { fingerprint, role: at === 0 ? 'used' : 'accepted' }, value: 1 }
+      }),
+  },
+  {
     name: 'rx_cluster.certificate.reload_failed',
     type: 'gauge',
     help: 'Whether the last reload of the TLS files failed',
@@ -98,7 +110,18 @@ export const FLOW_METRICS: readonly Metric[] = [
   ofFlow('gauge', 'streams.served', 'Streams that this node is serving', 'streamsServed'),
   ofFlow('gauge', 'streams.observed', 'Streams that this node is subscribed to', 'streamsObserved'),
   ofFlow('counter', 'streams.refused', 'Streams that this node refused', 'streamsRefused'),
-  ofFlow('counter', 'streams.failed', 'Observed streams that have failed', 'streamsFailed'),
+  ofFlow(
+    'counter',
+    'streams.failed',
+    'Observed streams and requests to oneOf that have failed',
+    'streamsFailed',
+  ),
+  ofFlow(
+    'counter',
+    'calls.shed',
+    'Calls that were shed because they had waited too long',
+    'callsShed',
+  ),
   ofFlow(
     'gauge',
     'providers.ejected',
@@ -153,7 +176,14 @@ export const PEER_METRICS: readonly Metric[] = [
 
 /** Returns the metrics that `peers` asks for. */
 export function metricsFor(peers: boolean): readonly Metric[] {
-  const always = [...NODE_METRICS, ...CALL_METRICS, ...FLOW_METRICS, ...REPLICA_METRICS]
+  const always = [
+    ...NODE_METRICS,
+    ...CALL_METRICS,
+    ...FLOW_METRICS,
+    ...REPLICA_METRICS,
+    ...STORE_CALL_METRICS,
+    ...TALLY_METRICS,
+  ]
   const metrics = peers ? [...always, ...PEER_METRICS] : always
   return metrics.map((metric) => (BY_CHANNEL.test(metric.name) ? withChannels(metric) : metric))
 }
@@ -174,7 +204,16 @@ function withChannels(metric: Metric): Metric {
 /** Reads everything at one moment, so that the values fit each other. */
 export function takeSnapshot(node: MeasuredNode): Snapshot {
   const links = [...node.links.value.values()].filter(({ occasional }) => !occasional)
-  return { stats: node.stats(), links, replicas: replicaReports(node) }
+  const stats = node.stats()
+  return {
+    stats,
+    links,
+    replicas: replicaReports(node),
+    tallies: servicesOf(node.links)?.tallies?.report() ?? [],
+    storeCalls: storeMetersOf(node.links)?.stats() ?? [],
+    // Only the application's own: a released series keeps its labels.
+    expected: servicesOf(node.links)?.tallies?.expected ?? new Set(),
+  }
 }
 
 /** Returns the labels that every value of a node has: a process may run several nodes. */

@@ -27,8 +27,8 @@ export class RepeatLimit {
 
   add(record: LogRecord): void {
     const { level, text, fields } = record
-    const { peer, reason, group, leader, voters } = fields
-    const about = `${reason} ${group} ${leader} ${voters}`
+    const { peer, reason, group, leader, voters, name, side } = fields
+    const about = `${reason} ${group} ${leader} ${voters} ${name} ${side}`
     // The pid of an invalid envelope may be anything, also what JSON cannot express.
     const key = `${level} ${text} ${typeof peer === 'number' ? peer : typeof peer} ${about}`
     const repetitions = this.#repetitions.get(key)

@@ -3,6 +3,7 @@ import type { Attributes, Histogram, Meter } from '@opentelemetry/api'
 import { type CallMeter, DURATION_BOUNDS_MS } from '../flow/call-meters.ts'
 import { findFlow } from '../flow/flow.ts'
 import { type MeasuredNode, labelsOf } from '../observability/metrics.ts'
+import { storeCallOf, storeMetersOf } from '../replication/admin/store-meters.ts'
 import { guarded } from './guarded.ts'
 import { ATTRIBUTE, CALL_DURATION, SYSTEM } from './names.ts'
 
@@ -29,7 +30,31 @@ export function recordDurations(node: MeasuredNode, meter: Meter): () => void {
     histogram.record(durationMs / 1_000, all)
   }
   meters.onEnded = guarded(record, 'the duration of a call')
-  return () => void (meters.onEnded = undefined)
+  const store = storeMetersOf(node)
+  if (store !== undefined)
+    store.onEnded = guarded(storeRecorder(node, meter), 'the duration of a call')
+  return () => {
+    meters.onEnded = undefined
+    if (store !== undefined) store.onEnded = undefined
+  }
+}
+
+function storeRecorder(
+  node: MeasuredNode,
+  meter: Meter,
+): (call: CallMeter, durationMs: number) => void {
+  let histogram: Histogram | undefined
+  const known = new Map<CallMeter, Attributes>()
+  return (call, durationMs) => {
+    histogram ??= meter.createHistogram('rx_cluster.store.call.duration', {
+      description: 'The duration of store calls',
+      unit: 's',
+      advice: { explicitBucketBoundaries: BOUNDS_S },
+    })
+    const attributes = known.get(call) ?? { ...labelsOf(node), ...storeCallOf(call.name) }
+    known.set(call, attributes)
+    histogram.record(durationMs / 1_000, attributes)
+  }
 }
 
 function createHistogram(meter: Meter, side: CallMeter['side']): Histogram {

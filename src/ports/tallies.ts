@@ -58,6 +58,8 @@ export class Tallies {
   readonly nowMs: () => number
   /** Emits each occurrence that `add` counts. */
   readonly added = new Subject<{ readonly type: TallyType; readonly name: string }>()
+  /** The error codes that are no failure of a job: see `expectErrors`. */
+  readonly expected = new Set<string>()
   readonly #byType = new Map<TallyType, Map<string, Tally>>()
   readonly #up = new Set<Pid>()
 
@@ -109,7 +111,7 @@ export class Tallies {
     if (event.type === 'peer-restarted') this.add('peer-restarted', `${event.pid}`)
     if (event.type !== 'link' || event.occasional || event.state === 'connecting') return
     if (event.state === 'up') this.#up.add(event.pid)
-    else if (this.#up.delete(event.pid) && event.state !== 'idle' && !('goodbye' in event)) {
+    else if (this.#up.delete(event.pid) && event.state !== 'idle' && !event.goodbye) {
       this.add('link-lost', `${event.pid}`)
     }
   }

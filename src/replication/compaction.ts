@@ -10,6 +10,7 @@ import { type SnapshotDone, type SnapshotWriter, isOutOfSpace } from './snapshot
 import { ClusterError } from '../model/cluster-error.ts'
 import type { Raft, RaftEvent } from '../consensus/raft/raft-state.ts'
 import type { SavedSnapshot } from '../consensus/log/saved-state.ts'
+import { slackMs } from '../consensus/raft/pace.ts'
 import type { SchedulerLike } from 'rxjs'
 
 /** A snapshot that is being sent may make the log this many times longer. */
@@ -150,10 +151,11 @@ export class Compaction {
   /** The next snapshot would replace the file that a follower is taking. */
   #isSending(): boolean {
     const { raft, scheduler } = this.#setup
-    const sinceMs = scheduler.now() - raft.tuning.electionTimeoutMs
+    const nowMs = scheduler.now()
+    const sinceMs = nowMs - raft.tuning.electionTimeoutMs - slackMs(raft, nowMs)
     return [...raft.followers.values()].some(
       ({ state, transfer, answeredMs }) =>
-        state === 'snapshot' && (transfer?.acknowledged ?? 0) > 0 && answeredMs > sinceMs,
+        state === 'snapshot' && (transfer?.next ?? 0) > 0 && answeredMs > sinceMs,
     )
   }
 

@@ -62,6 +62,7 @@ import { ReplicaDisk } from './replica-disk.ts'
 import { ReplicaLife } from './replica-life.ts'
 import { ReplicaMonitor } from './replica-monitor.ts'
 import type { ReplicaReport } from './admin/report.ts'
+import { SLOW_LINK_MS } from './replica-problems.ts'
 import { ReplicaReports } from './replica-reports.ts'
 import type { ReplicaStatus } from '../consensus/raft/status.ts'
 import type { Storage } from '../consensus/log/storage.ts'
@@ -101,6 +102,8 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
   /** Whether it keeps up with its group. Completes when the replica ends. */
   readonly standing: ReadOnlySubject<Standing>
   readonly disk: ReplicaDisk
+  /** False once it has failed or begun to close. */
+  isLive = true
   /** Set if the state machine is a store. */
   store: ManagedStore | undefined
   readonly #tuning: RaftTuning
@@ -128,12 +131,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
   #monitor: ReplicaMonitor | undefined
   #removal: ClusterError | undefined
 
-  /** @param onEnding called once, when the replica fails or begins to close */
-  constructor(
-    mailbox: GroupMailbox,
-    options: ReplicaOptions<State, Command, Result>,
-    onEnding: () => void,
-  ) {
+  constructor(mailbox: GroupMailbox, options: ReplicaOptions<State, Command, Result>) {
     const { group, machine, random = systemRandom, scheduler = defaultScheduler } = options
     const { maxPending, snapshotBytes = SNAPSHOT_BYTES } = options
     const { pid } = mailbox
@@ -154,12 +152,14 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     this.#peers = new MemberPeers(mailbox.peers.value)
     this.#condition = new ReplicaCondition({
       ...{ pid, reports },
+      nowMs: () => scheduler.now(),
       raft: () => this.#raft,
       problems: () => this.#monitor?.problems,
       figures: () => this.#figures(),
     })
     this.#life = new ReplicaLife({
-      ...{ group, scheduler, onEnding, handOverMs: electionTimeoutMs },
+      ...{ group, scheduler, handOverMs: electionTimeoutMs },
+      onEnding: () => (this.isLive = false),
       handOver: () => this.#handOver(),
       finish: (error) => this.#finish(error),
       release: (done) => this.#release(done),
@@ -167,6 +167,10 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     this.#commands = new ReplicaCommands({
       ...{ pid, group, machine, limits, scheduler, random, maxPending },
       retryMs: 2 * electionTimeoutMs,
+      // Copies would only lengthen the queue that the command waits in.
+      mayBeSlow: (waitedMs) =>
+        waitedMs < 2 * this.#driver.slackMs ||
+        (waitedMs < SLOW_LINK_MS && this.#driver.hasMovedWithin(2 * electionTimeoutMs)),
       isShared: () => (this.#raft?.log.membership.identities.size || members.length) > 1,
       refusal: () => this.#removal,
       propose: (proposals) => this.#driver.propose(proposals),
@@ -288,7 +292,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     const transfer = handOver(to, {
       status: concat(this.#condition.status, refuse),
       ask: () => this.#driver.transfer(to),
-      waitMs: 3 * this.#tuning.electionTimeoutMs,
+      waitMs: 3 * (this.#tuning.electionTimeoutMs + this.#driver.slackMs),
       scheduler: this.#scheduler,
     })
     return defer(() =>
@@ -356,6 +360,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     return {
       group: this.group,
       problem: judge?.obstacle(this.#mailbox.peers.value),
+      absences: this.#absences(),
       version: this.version,
       supportedVersion: this.#tuning.version,
       leaderCommit: judge?.leaderCommit ?? 0,
@@ -364,6 +369,16 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
       pendingSyncMs: this.#driver.pendingSyncMs,
       store: this.store?.report(),
     }
+  }
+
+  #absences(): ReplicaReport['absences'] {
+    const nowMs = servicesOf(this.#mailbox)?.tallies?.nowMs()
+    if (nowMs === undefined || this.#raft === undefined) return []
+    return replicasOf(this.#raft.log.membership).flatMap((pid) => {
+      const link = this.#mailbox.links.value.get(pid)
+      const isAbsent = link?.state === 'down' || link?.state === 'unresponsive'
+      return isAbsent ? [[pid, Math.round(nowMs - link.sinceMs)] as const] : []
+    })
   }
 
   #onOpened(running: RunningReplica): void {

@@ -4,10 +4,8 @@ import { checkArgument, invalidArgument } from '../model/check-arguments.ts'
 import { A_MAILBOX } from '../messaging/mailbox-rules.ts'
 import { OpenReplica } from './live-replica.ts'
 import { checkReplicaOptions } from './replica-options.ts'
+import { replicasOfNode } from './admin/node-replicas.ts'
 import { servicesOf } from '../ports/node-services.ts'
-
-/** The groups that have a live replica, by node. Two would answer as one member. */
-const LIVE_GROUPS = new WeakMap<object, Set<string>>()
 
 /**
  * Opens this node's replica of a state machine. All replicas apply the same commands in the same
@@ -53,14 +51,11 @@ export function openReplica<State, Command = unknown, Result = unknown>(
   }
   checkReplicaOptions(options, mailbox.pid)
   const { group } = options
-  const node = servicesOf(mailbox) ?? mailbox
-  const live = LIVE_GROUPS.get(node) ?? new Set()
-  if (live.has(group)) {
+  // Two would answer as one member.
+  if (replicasOfNode(mailbox).byGroup.get(group)?.isLive) {
     const advice = 'use that replica, or close it first'
     const issue = `group: this node already has a replica of "${group}": ${advice}`
     throw invalidArgument('openReplica', [issue])
   }
-  const replica = new OpenReplica(mailbox, options, () => live.delete(group))
-  LIVE_GROUPS.set(node, live.add(group))
-  return replica
+  return new OpenReplica(mailbox, options)
 }

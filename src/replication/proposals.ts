@@ -15,6 +15,7 @@ import { type CommandHeader, encodeCommandHeader, encodeSession } from '../conse
 import { ENTRY_KIND, type LogEntry, encodeEntries } from '../consensus/log/entries.ts'
 import { ClusterError } from '../model/cluster-error.ts'
 import type { CommandOutcome } from './applier.ts'
+import { CommandWindow } from './command-window.ts'
 import type { Index } from '../consensus/raft/raft-log.ts'
 import type { Proposal } from '../consensus/raft/raft-state.ts'
 
@@ -47,6 +48,7 @@ export class Proposals {
   size = 0
   bytes = 0
   readonly #budget: () => BlockBudget
+  readonly #window: CommandWindow
   #sentBytes = 0
   readonly #propose: Propose
   readonly #newNonce: () => number
@@ -66,12 +68,15 @@ export class Proposals {
   #missed = 0
   /** What had waited longest at the last `checkProgress`: a nonce, or a command. */
   #oldestSeen: number | PendingCommand | undefined
+  #stuckChecks = 0
 
   constructor(
     propose: Propose,
     newNonce: () => number,
     budget = (): BlockBudget => blockBudget(DEFAULT_LIMITS, ''),
+    nowMs = (): number => 0,
   ) {
+    this.#window = new CommandWindow(nowMs)
     this.#propose = propose
     this.#newNonce = newNonce
     this.#budget = budget
@@ -109,7 +114,7 @@ export class Proposals {
     }
     const { blockBytes, blockCommands } = this.#budget()
     const windowBytes = Math.min(WINDOW_BYTES, WINDOW_BLOCKS * blockBytes)
-    const windowCommands = WINDOW_BLOCKS * blockCommands
+    const windowCommands = Math.min(WINDOW_BLOCKS * blockCommands, this.#window.commands)
     const numbers: number[] = []
     for (const command of this.#queued) {
       if (this.#sentBytes >= windowBytes || this.#numbered.size >= windowCommands) break
@@ -133,11 +138,14 @@ export class Proposals {
   }
 
   /** Sends everything again if the oldest command is that of the last call: later ones may pass. */
-  checkProgress(): void {
+  checkProgress(mayBeSlow = (_checks: number): boolean => false): void {
     const [oldest = this.#nonce] = this.#numbered.values()
     const isStuck = oldest === this.#oldestSeen && this.#isOpen
     this.#oldestSeen = oldest
-    if (isStuck) this.#resend()
+    this.#stuckChecks = isStuck ? this.#stuckChecks + 1 : 0
+    if (!isStuck || mayBeSlow(this.#stuckChecks)) return
+    this.#stuckChecks = 0
+    this.#resend()
   }
 
   /** Sends those of these commands again that have no result. */
@@ -182,7 +190,9 @@ export class Proposals {
     this.#numbered.delete(number)
     this.#sentBytes -= command.payload.length
     this.#count(command, -1)
+    const beganMs = this.#window.beginResult()
     command.settle(outcome)
+    this.#window.endResult(beganMs, this.size)
   }
 
   /** Ends all commands, because the replica has ended. */

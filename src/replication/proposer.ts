@@ -35,6 +35,8 @@ export interface ProposerSetup {
   readonly maxPending?: number | undefined
   /** Commands are sent again if the oldest has no result after this time. Default: never. */
   readonly retryMs?: number
+  /** Returns whether a command that has waited this long may just be slow, and not lost. */
+  readonly mayBeSlow?: (waitedMs: number) => boolean
   /** Default: that of the default limits. */
   readonly budget?: () => BlockBudget
   /** Returns why no command is taken at present. */
@@ -61,6 +63,7 @@ export class Proposer<Command, Result> {
       setup.propose,
       () => Math.floor(setup.random() * NONCES),
       setup.budget,
+      () => setup.scheduler.now(),
     )
   }
 
@@ -165,12 +168,12 @@ export class Proposer<Command, Result> {
   }
 
   #watchProgress(): void {
-    const { scheduler, retryMs } = this.#setup
+    const { scheduler, retryMs, mayBeSlow } = this.#setup
     if (retryMs === undefined) return
     this.#progressTimer ??= scheduler.schedule(() => {
       this.#progressTimer = undefined
       if (this.proposals.isIdle || this.#end !== undefined) return
-      this.proposals.checkProgress()
+      this.proposals.checkProgress((checks) => mayBeSlow?.(checks * retryMs) === true)
       this.#watchProgress()
     }, retryMs)
   }

@@ -14,6 +14,7 @@ export type ReportFigures = Omit<
   ReplicaReport,
   | keyof ReplicaStatus
   | 'state'
+  | 'stateAgeMs'
   | 'leaderChanges'
   | 'commitIndex'
   | 'commitLag'
@@ -27,6 +28,7 @@ export type ReportFigures = Omit<
 export interface ConditionSource {
   readonly pid: Pid
   readonly reports: ReplicaReports
+  nowMs(): number
   /** Returns undefined until the storage is open. */
   raft(): Raft | undefined
   /** Returns undefined unless the replica runs. */
@@ -51,12 +53,15 @@ export class ReplicaCondition {
   /** Why it has failed, and its status until then. */
   #failure: { readonly error: ClusterError; readonly status: ReplicaStatus } | undefined
   #announcedState: ReplicaState = 'starting'
+  #stateSinceMs: number
   #leaderChanges = 0
+  #stoodTerm = -1
   /** The latest term in which it has known a leader. */
   #ledTerm = -1
 
   constructor(source: ConditionSource) {
     this.#source = source
+    this.#stateSinceMs = source.nowMs()
   }
 
   get hasFailed(): boolean {
@@ -73,6 +78,8 @@ export class ReplicaCondition {
     return {
       group,
       state,
+      stateAgeMs:
+        state === this.#announcedState ? Math.round(this.#source.nowMs() - this.#stateSinceMs) : 0,
       problem: error
         ? `has failed with ${error.code}: ${error.message}`
         : (problems?.describe(state) ?? problem),
@@ -92,6 +99,11 @@ export class ReplicaCondition {
     if (status.leader !== undefined && status.term !== this.#ledTerm) {
       this.#ledTerm = status.term
       this.#leaderChanges++
+      this.#source.reports.count('leader-changed')
+    }
+    if (status.role === 'candidate' && status.term !== this.#stoodTerm) {
+      this.#stoodTerm = status.term
+      this.#source.reports.count('election')
     }
     this.status.next(status)
   }
@@ -103,6 +115,7 @@ export class ReplicaCondition {
   }
 
   announce(): void {
+    if (this.#state !== this.#announcedState) this.#stateSinceMs = this.#source.nowMs()
     this.#announcedState = this.#state
     this.#source.reports.onReport(this.report())
   }

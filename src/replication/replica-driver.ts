@@ -34,6 +34,7 @@ import type { SchedulerLike } from 'rxjs'
 import { SerialQueue } from '../base/serial-queue.ts'
 import type { Storage } from '../consensus/log/storage.ts'
 import { createRaft } from '../consensus/raft/raft-state.ts'
+import { slackMs } from '../consensus/raft/pace.ts'
 import { observation } from './replica-observer.ts'
 
 /** What a replica runs on. */
@@ -136,6 +137,16 @@ export class ReplicaDriver {
     return Math.max(0, this.#setup.scheduler.now() - (sentMs ?? Infinity))
   }
 
+  /** How much longer than on a fast network a write or an election may take. */
+  get slackMs(): number {
+    return this.#raft === undefined ? 0 : slackMs(this.#raft, this.#setup.scheduler.now())
+  }
+
+  /** Returns whether a slow link has carried a part of a long message within this time. */
+  hasMovedWithin(ms: number): boolean {
+    return this.#setup.scheduler.now() < (this.#link?.movedMs ?? -Infinity) + ms
+  }
+
   open(): void {
     const { group, mailbox, storage, tuning } = this.#setup
     storage.open({ group, pid: mailbox.pid }, tuning.memoryBytesMax, {
@@ -214,6 +225,7 @@ export class ReplicaDriver {
   #stop(): void {
     this.#isClosed = true
     this.#updater?.close()
+    this.#link?.close()
     this.#snapshots?.cancel('the replica is closed')
     this.#subscriptions.unsubscribe()
     this.#timer?.unsubscribe()
@@ -247,8 +259,9 @@ export class ReplicaDriver {
   }
 
   #openState(raft: Raft, wasClosed: boolean): void {
-    const { storage, scheduler, state, mailbox, group, limits } = this.#setup
-    const link = new GroupLink(mailbox, group, raft, limits)
+    const { storage, scheduler, state } = this.#setup
+    const onHeard = (pid: Pid): void => this.#run({ type: 'heard', pid })
+    const link = new GroupLink({ ...this.#setup, onHeard }, raft)
     this.#link = link
     const updater = new StateUpdater(raft, storage, scheduler, state, {
       onApplied: (bytes) => this.#compaction?.onGrown(bytes),
@@ -286,9 +299,9 @@ export class ReplicaDriver {
       this.#handler.onIgnored(from, 'conflict')
     } else {
       const { identity, message } = arrival.packet
-      const { version, origin } = arrival
+      const { version, origin, pace } = arrival
       if (!areForeign(raft.origin, origin ?? [])) this.#handler.onMessage(from, message)
-      this.#run({ type: 'message', from, identity, message, version, origin })
+      this.#run({ type: 'message', from, identity, message, version, origin, pace })
     }
   }
 
@@ -370,8 +383,11 @@ export class ReplicaDriver {
       }
       case 'read-snapshot': {
         const { to, id, offset } = effect
-        storage.readSnapshot(id, offset, effect.bytes, (bytes) =>
-          this.#run({ type: 'snapshot-read', to, id, offset, bytes }),
+        // Heartbeats wait behind one part at most, and a broken connection loses little.
+        this.#link?.whenFree(to, (windowBytes) =>
+          storage.readSnapshot(id, offset, Math.min(effect.bytes, windowBytes), (bytes) =>
+            this.#run({ type: 'snapshot-read', to, id, offset, bytes }),
+          ),
         )
         return
       }

@@ -1,5 +1,6 @@
 /** The problems of a replica that hold now. Each ends by itself once its cause is gone. */
 import { replicasOf } from '../consensus/raft/membership.ts'
+import { ownSyncMs, slackMs } from '../consensus/raft/pace.ts'
 import { voteResult } from '../consensus/raft/quorum.ts'
 import type { ClusterError } from '../model/cluster-error.ts'
 import type { Pid } from '../model/pid.ts'
@@ -9,7 +10,10 @@ import { type Standing, TICK_MS } from './standing.ts'
 
 /** A commit may wait this long, or three election timeouts if that is longer. */
 const STALL_MS = 5_000
+/** A commit may wait this long while a slow link is carrying entries. */
+export const SLOW_LINK_MS = 60_000
 const STALL_TICKS = STALL_MS / TICK_MS
+const SLOW_SYNCS = 3
 const MEASURE_TICKS = 4
 /** A disk with this much free space cannot fill up quickly, and is measured less often. */
 const ROOMY = { bytes: 10 * 2 ** 30, measureTicks: 20 } as const
@@ -37,6 +41,8 @@ export class ReplicaProblems {
   #write: { readonly number: number | undefined; ticks: number } = { number: undefined, ticks: 0 }
   #ticksToMeasure = 0
   #isNearlyFull = false
+  /** Since when each warning holds. */
+  #warnedMs = new Map<ReplicaWarning['type'], number>()
   /** The latest failure, and the snapshot that the replica had then. */
   #failedSnapshot: { readonly message: string; readonly id: number | undefined } | undefined
 
@@ -58,8 +64,11 @@ export class ReplicaProblems {
 
   /** Whether it has a leader, and entries that are not being committed. */
   get isStalled(): boolean {
-    const { tuning, commitIndex } = this.#replica.raft
-    const limitMs = Math.max(STALL_MS, 3 * tuning.electionTimeoutMs)
+    const { raft, link, scheduler } = this.#replica
+    const { tuning, commitIndex } = raft
+    const nowMs = scheduler.now()
+    const usualMs = Math.max(STALL_MS, 3 * tuning.electionTimeoutMs) + slackMs(raft, nowMs)
+    const limitMs = nowMs < link.movedMs + STALL_MS ? Math.max(usualMs, SLOW_LINK_MS) : usualMs
     return commitIndex === this.#commitIndex && this.#stalledTicks * TICK_MS >= limitMs
   }
 
@@ -67,12 +76,28 @@ export class ReplicaProblems {
   describe(state: ReplicaState): string | undefined {
     if (state === 'diverged') return this.#mismatch()
     if (state === 'disk-full') return 'cannot write: it is out of disk space or file descriptors'
+    const { receiving } = this.#replica.raft
+    if (receiving !== undefined && state !== 'cut-off' && state !== 'stalled') {
+      const [arrived, size] = [receiving.arrived, receiving.size].map(mebibytes)
+      return `is receiving a snapshot from replica ${receiving.from}: ${arrived} of ${size} MiB`
+    }
     if (state !== 'stalled') return undefined
     const seconds = Math.floor((this.#stalledTicks * TICK_MS) / 1_000)
     return `has committed nothing for ${seconds} s, although entries are waiting`
   }
 
   warnings(): ReplicaWarning[] {
+    const [nowMs, before] = [this.#replica.scheduler.now(), this.#warnedMs]
+    const warnings = this.#present()
+    this.#warnedMs = new Map(warnings.map(({ type }) => [type, before.get(type) ?? nowMs]))
+    return warnings.map((one) => ({
+      ...one,
+      ageMs: Math.round(nowMs - (before.get(one.type) ?? nowMs)),
+    }))
+  }
+
+  #present(): ReplicaWarning[] {
+    const { raft, scheduler } = this.#replica
     const warnings: ReplicaWarning[] = []
     if (this.differsFrom.length > 0 && !this.isDiverged) {
       warnings.push({ type: 'state-mismatch', problem: this.#mismatch() })
@@ -87,6 +112,11 @@ export class ReplicaProblems {
     if (this.#isNearlyFull) warnings.push({ type: 'disk-nearly-full', problem: this.#shortage() })
     if (this.#write.ticks >= STALL_TICKS) {
       warnings.push({ type: 'disk-stalled', problem: this.#stall() })
+    }
+    const syncMs = ownSyncMs(raft, scheduler.now())
+    if (raft.pace.slowSyncs >= SLOW_SYNCS && syncMs > 0) {
+      const problem = `has a slow disk: a sync takes ${(syncMs / 1_000).toFixed(1)} s`
+      warnings.push({ type: 'disk-slow', problem })
     }
     return warnings
   }
@@ -103,6 +133,7 @@ export class ReplicaProblems {
     const isWaiting = isLed && log.last.index > commitIndex && commitIndex === this.#commitIndex
     this.#stalledTicks = isWaiting ? this.#stalledTicks + 1 : 0
     this.#commitIndex = commitIndex
+    this.warnings()
     // A full disk has a state of its own.
     const number = raft.disk === 'ready' ? raft.writesInFlight.at(0)?.number : undefined
     if (number === undefined || number !== this.#write.number) this.#write = { number, ticks: 0 }
@@ -135,7 +166,10 @@ export class ReplicaProblems {
   }
 
   #shortage(): string {
-    const mebibytes = ((this.freeBytes ?? 0) / 2 ** 20).toFixed(1)
-    return `has a nearly full disk: ${mebibytes} MiB are free`
+    return `has a nearly full disk: ${mebibytes(this.freeBytes ?? 0)} MiB are free`
   }
+}
+
+function mebibytes(bytes: number): string {
+  return (bytes / 2 ** 20).toFixed(1)
 }

@@ -7,6 +7,15 @@ import { systemEnvironment } from '../ports/system.ts'
 import { type ReplicaNews, replicasOfNode } from './admin/node-replicas.ts'
 import type { ReplicaReport } from './admin/report.ts'
 
+const COUNTED = [
+  'leader-changed',
+  'election',
+  'message-ignored',
+  'snapshot-failed',
+  'state-mismatch',
+  'state-repaired',
+] as const
+
 /** Emits events, and turns those that need action into warnings if they have no subscriber. */
 export class ReplicaReports {
   readonly events = new Subject<ReplicaEvent>()
@@ -21,6 +30,11 @@ export class ReplicaReports {
     this.#mailbox = mailbox
     this.#group = group
     this.#news = replicasOfNode(mailbox).news
+    for (const type of COUNTED) servicesOf(mailbox)?.tallies?.of(type, group)
+  }
+
+  count(type: (typeof COUNTED)[number]): void {
+    servicesOf(this.#mailbox)?.tallies?.add(type, this.#group)
   }
 
   /** Tells the node's log what has changed since the last report. */
@@ -61,6 +75,7 @@ export class ReplicaReports {
   }
 
   emit(event: ReplicaEvent): void {
+    if (event.type !== 'message-ignored') this.count(event.type)
     const text = this.events.observed ? undefined : warningOf(event)
     if (text !== undefined) this.#print(text)
     this.#news.next({ ...event, group: this.#group })
@@ -69,6 +84,7 @@ export class ReplicaReports {
 
   /** Reports an ignored message, once per sender and reason. */
   onIgnored(pid: Pid, reason: MessageProblem): void {
+    this.count('message-ignored')
     const key = `${pid} ${reason}`
     if (this.#ignored.has(key)) return
     this.#ignored.add(key)

@@ -28,13 +28,16 @@ export interface ReplicaOptions<State, Command, Result> {
   readonly machine: StateMachine<State, Command, Result>
   /**
    * A replica starts an election after hearing nothing from a leader for one to two times this
-   * timeout. The timeout must be longer than the longest event loop delay on any member. Default:
-   * 1,000.
+   * timeout. The timeout must be longer than the longest event loop delay on any member. On slow
+   * links and disks, a replica waits longer by itself. Default: 1,000.
    */
   readonly electionTimeoutMs?: number | undefined
   /** How often the leader sends heartbeats. Default: a quarter of `electionTimeoutMs`. */
   readonly heartbeatMs?: number | undefined
-  /** A replica does not act as leader if a disk write takes longer than this. Default: 2,000. */
+  /**
+   * A replica does not act as leader if a disk write takes longer than this, unless the other disks
+   * are slow too. Default: 2,000.
+   */
   readonly diskStallMs?: number | undefined
   /**
    * How much faster one member's clock may run than another's, as a fraction. Use 0.01 if clock

@@ -5,6 +5,10 @@ import type { Peers } from '../model/peer.ts'
 import type { Pid } from '../model/pid.ts'
 import type { RaftMessage } from '../consensus/raft/raft-message.ts'
 import type { RunningReplica } from './replica-driver.ts'
+import { ownSyncMs, peersMs, slackMs } from '../consensus/raft/pace.ts'
+import type { HINDRANCES } from '../consensus/raft/raft-state.ts'
+import { hindranceOf } from '../consensus/raft/election.ts'
+import { voteResult } from '../consensus/raft/quorum.ts'
 import { replicasOf } from '../consensus/raft/membership.ts'
 
 /**
@@ -21,6 +25,13 @@ export type Standing =
 export const TICK_MS = 500
 /** Longer than an election after a crash takes. */
 const PATIENCE_MS = 2_000
+
+const HINDRANCE_TEXTS: Readonly<Record<(typeof HINDRANCES)[number], string>> = {
+  recovering: 'has lost entries from its disk, and votes only for a member that has them',
+  excluded: 'has a folder that the group does not recognize',
+  'disk-full': 'cannot write to its disk',
+  'disk-stalled': 'has a disk that takes longer than diskStallMs to sync',
+}
 
 function pidsText(pids: readonly Pid[]): string {
   return `${pids.length === 1 ? 'pid' : 'pids'} ${pids.join(', ')}`
@@ -170,9 +181,40 @@ export class StandingJudge {
         ? ''
         : `, and some members (${pidsText(others)}) have folders from a different group`
     const stale = this.hasState && this.mayBeStale ? `; ${STALE_READS}` : ''
+    return `has no leader${cause}: ${calls} wait until ${this.#missing(members)}${stale}`
+  }
+
+  /** Returns what an election waits for. */
+  #missing(members: readonly Pid[]): string {
+    const { raft, link, scheduler } = this.#replica
+    const { pid, log, pace, foreigners } = raft
+    const nowMs = scheduler.now()
+    const isPresent = (one: Pid): boolean =>
+      one === pid || (link.reaches(one) && !foreigners.has(one))
+    const present = members.filter(isPresent)
+    const absent = members.filter((one) => !isPresent(one))
+    if (voteResult(log.membership, isPresent) !== 'won') {
+      return `a majority of the members (${members.join(', ')}) is connected`
+    }
+    const hindered = present.flatMap((one) => {
+      const hindrance = one === pid ? hindranceOf(raft, nowMs) : pace.peers.get(one)?.hindrance
+      return hindrance === undefined ? [] : [`replica ${one} ${HINDRANCE_TEXTS[hindrance]}`]
+    })
+    const orBack = absent.length === 0 ? '' : `, or until the others (${pidsText(absent)}) are back`
+    if (hindered.length > 0) return `a majority can vote${orBack} (${hindered.join('; ')})`
+    // In whole seconds, because each new text is a new warning.
+    const seconds = (ms: number): string => `up to ${Math.ceil(ms / 1_000)} s`
+    const syncMs = Math.max(ownSyncMs(raft, nowMs), peersMs(raft, 'syncMs', nowMs))
+    const roundTripMs = peersMs(raft, 'roundTripMs', nowMs)
+    const slowMs = raft.tuning.electionTimeoutMs / 4
+    if (syncMs >= slowMs)
+      return `an election ends, which is slow: disks take ${seconds(syncMs)} to sync`
+    if (roundTripMs >= slowMs) {
+      return `an election ends, which is slow: round trips take ${seconds(roundTripMs)}`
+    }
     return (
-      `has no leader${cause}: ${calls} wait until a majority of the members ` +
-      `(${members.join(', ')}) is connected${stale}`
+      `the connected members (${present.join(', ')}) elect one: check that each of them runs its ` +
+      'replica, and reaches the others'
     )
   }
 
@@ -185,7 +227,8 @@ export class StandingJudge {
     const { raft, scheduler } = this.#replica
     const canFollow = !raft.isExcluded && raft.disk === 'ready'
     const sinceMs = Math.max(this.#openedMs, canFollow ? this.#contactMs : -Infinity)
-    return scheduler.now() < sinceMs + PATIENCE_MS + 3 * raft.tuning.electionTimeoutMs
+    const nowMs = scheduler.now()
+    return nowMs < sinceMs + PATIENCE_MS + 3 * raft.tuning.electionTimeoutMs + slackMs(raft, nowMs)
   }
 
   #isForeign(): boolean {

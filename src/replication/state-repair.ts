@@ -10,6 +10,7 @@ import type { NoteOf } from './notes.ts'
 import type { Pid } from '../model/pid.ts'
 import type { RunningReplica } from './replica-driver.ts'
 import { TICK_MS } from './standing.ts'
+import { slackMs } from '../consensus/raft/pace.ts'
 import { replicasOf } from '../consensus/raft/membership.ts'
 
 /** A repair that does not move for this time is given up. */
@@ -69,7 +70,10 @@ export class StateRepair {
   tick(): void {
     const fetch = this.#fetch
     if (fetch === undefined || fetch.isWriting) return
-    const silentMs = this.#replica.scheduler.now() - fetch.movedMs
+    const { raft, link, scheduler } = this.#replica
+    const nowMs = scheduler.now()
+    // A chunk may be on its way over a slow link.
+    const silentMs = nowMs - Math.max(fetch.movedMs, link.movedMs) - slackMs(raft, nowMs)
     if (silentMs >= SILENCE_MS) this.stop()
     else if (silentMs >= TICK_MS / 2) this.#ask(fetch)
   }

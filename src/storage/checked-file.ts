@@ -24,7 +24,8 @@ export function* readCheckedLine(
 /** Returns the line in these bytes, which may end with blanks; undefined if its checksum is wrong. */
 export function parseCheckedLine(bytes: Uint8Array, checksum: Checksum): string | undefined {
   const end = bytes.indexOf(0x0a)
-  const line = bytes.subarray(0, Math.max(end, 0))
+  // Git or an editor may have changed the line ends.
+  const line = bytes.subarray(0, Math.max(bytes[end - 1] === 0x0d ? end - 1 : end, 0))
   const found = new TextDecoder().decode(bytes.subarray(end + 1)).trim()
   return found === hexOf(checksum(line, 0)) ? new TextDecoder().decode(line) : undefined
 }

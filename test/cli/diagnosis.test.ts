@@ -1,6 +1,7 @@
 /** What `store status` advises, and which changes `store member` refuses. */
 import { expect, it } from 'vitest'
-import { diagnose, objectionTo } from '../../src/cli/store/diagnosis.ts'
+import { diagnose } from '../../src/dashboard/server/group-findings.ts'
+import { objectionTo } from '../../src/cli/store/diagnosis.ts'
 import type { Survey, Surveyed } from '../../src/cli/store/survey.ts'
 
 /** The states of nodes 1, 2, …; `+` marks a node that is no member. A current node 1 leads. */

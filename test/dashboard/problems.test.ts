@@ -3,7 +3,8 @@ import { readFileSync } from 'node:fs'
 import { NEVER, catchError, EMPTY, interval, mergeMap, of, throwError, timer } from 'rxjs'
 import { expect, it } from 'vitest'
 import { ClusterWatch } from '../../src/dashboard/server/cluster-watch.ts'
-import { clusterProblems } from '../../src/dashboard/server/problems.ts'
+import { ProblemLog } from '../../src/dashboard/server/problem-log.ts'
+import { allProblems, clusterProblems } from '../../src/dashboard/server/problems.ts'
 import { serveDashboard } from '../../src/dashboard.ts'
 import { ENVELOPES, type NodeStatus } from '../../src/dashboard/protocol.ts'
 import { RELEASE } from '../../src/dashboard/release.ts'
@@ -120,7 +121,11 @@ const lock = { name: 'a', holder: 1, heldMs: 90_000, blockedMs: 60_000, waiting:
 it.each([
   [replica({ state: 'stalled' }), 'replica of “g” on node 1 is not committing'],
   [replica({ state: 'diverged' }), 'has diverged'],
-  [replica({ state: 'foreign' }), 'has a folder from a different group'],
+  [
+    replica({ state: 'foreign', role: 'follower', voters: [1, 2, 3], leader: 2 }),
+    'has a folder from a different group',
+  ],
+  [replica({ store: { bytes: 98, maxBytes: 100 } }), 'The store “g” has reached 98% of its size limit'],
   [replica({ state: 'cut-off', role: 'follower' }), 'The group “g” has no leader'],
   [replica({ warnings: [{ type: 'snapshot-failed' }] }), 'cannot save a snapshot'],
   [
@@ -141,6 +146,38 @@ it.each([
   const evidence = { recent: new Map([[1, [status]]]), claims: new Map(), nowMs: 0 }
   const problems = clusterProblems({ ...evidence, nodes: [{ pid: 1, state: 'up', status }] })
   expect(problems.map(({ text }) => text)).toEqual([expect.stringContaining(sentence)])
+})
+
+it('says nothing of expected errors, and counts them under their own label', () => {
+  watched((on, after, _, world) => {
+    for (const pid of [1, 2]) world.as(pid, (node) => rx.expectErrors(node, ['DOWN']))
+    on(2, (node) => rx.handle(node, Work, fail, { offer: true }))
+    on(1, calling(rx.oneOf()))
+    expect(after(3_000)).toEqual([])
+    for (const pid of [1, 2]) {
+      expect(world.as(pid, (node) => rx.metricsText(node))).toMatch(/code="DOWN",expected="true"} \d\d/)
+      expect(world.as(pid, (node) => rx.health(node).problems)).toBeUndefined()
+    }
+  })
+})
+
+it('keeps past problems, and names one that comes and goes', () => {
+  const log = new ProblemLog()
+  const problem = { type: 'blocked', tone: 'warn', pids: [1], text: 'Blocked.' } as const
+  for (const atMs of [0, 30_000, 60_000]) {
+    log.update([problem], atMs)
+    log.update([problem], atMs + 1_000)
+    expect(log.present[0]?.sinceMs).toBe(atMs)
+    log.update([], atMs + 2_000)
+  }
+  const text = 'Blocked. This comes and goes: 3 times in 1 min.'
+  expect(log.past).toEqual([{ ...problem, text, sinceMs: 60_000, untilMs: 62_000 }])
+})
+
+it('names a group whose members are all down', () => {
+  const evidence = { recent: new Map(), claims: new Map(), groups: new Map([['g', [1]]]), nowMs: 0 }
+  const problems = allProblems({ ...evidence, nodes: [{ pid: 1, state: 'down' }] }, new Map())
+  expect(problems.map(({ type }) => type)).toEqual(['no-leader', 'node-down'])
 })
 
 it('names a node whose reports fail, but not one that has not opted in', () => {

@@ -50,12 +50,12 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   backup: { rank: 10, packages: ['rxjs', 'node:*'] },
   'dashboard/server': { rank: 11, packages: ['rxjs', 'node:*'] },
   dashboard: { rank: 10, packages: ['rxjs', 'node:os', 'node:util'] },
-  observability: { rank: 10, packages: ['rxjs'] },
+  observability: { rank: 12, packages: ['rxjs'] },
   nestjs: {
-    rank: 12,
+    rank: 13,
     packages: ['rxjs', 'node:*', '@nestjs/common', '@nestjs/core', '@nestjs/microservices'],
   },
-  otel: { rank: 11, packages: ['rxjs', 'node:diagnostics_channel', '@opentelemetry/api'] },
+  otel: { rank: 13, packages: ['rxjs', 'node:diagnostics_channel', '@opentelemetry/api'] },
   testing: {
     rank: 10,
     packages: [
@@ -87,7 +87,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     packages: ['rxjs', 'node:crypto', 'node:dgram', 'node:events', 'node:net', 'node:os'],
   },
   deprecated: { rank: 11, packages: ['rxjs'] },
-  cli: { rank: 12, packages: ['rxjs', 'commander', 'node:*'] },
+  cli: { rank: 13, packages: ['rxjs', 'commander', 'node:*'] },
 }
 
 /** The files at the top of `src`: they only re-export. */

@@ -55,3 +55,37 @@ tests:
           - { labels: '{alertname="ReplicaNeedsRepair",pid="3"}', value: 1 }
           - { labels: '{alertname="ReplicaWarns",pid="1"}', value: 1 }
           - { labels: '{alertname="LockStuck"}', value: 1 }
+  - name: what comes and goes fires by its rate, and a deploy or an expected error does not
+    interval: 1m
+    input_series:
+      - { series: 'rx_cluster_peer_restarts_total{pid="1",peer="3"}', values: '0+1x15' }
+      - { series: 'rx_cluster_peer_restarts_total{pid="1",peer="2"}', values: '0x8 1x3 2x3' }
+      - { series: 'rx_cluster_links_lost_total{pid="1",peer="4"}', values: '0+1x15' }
+      - { series: 'rx_cluster_values_rejected_total{pid="1"}', values: '_x12 1 1 1' }
+      - { series: 'rx_cluster_values_rejected_total{pid="2"}', values: '0x15' }
+      - { series: 'rx_cluster_jobs_failed_total{pid="1"}', values: '0+1x15' }
+      - { series: 'rx_cluster_events_total{pid="1",type="bad-frame"}', values: '0+1x15' }
+      - { series: 'rx_cluster_events_total{pid="2",type="link"}', values: '0+1x15' }
+      - { series: 'rx_cluster_store_leases_lost_total{pid="1",group="s"}', values: '0+1x15' }
+      - { series: 'rx_cluster_store_locks_lost_total{pid="1",group="s"}', values: '0x15' }
+      - { series: 'rx_cluster_call_errors_total{pid="2",code="NOT_FOUND",expected="true"}', values: '0+10x15' }
+      - { series: 'rx_cluster_call_errors_total{pid="2",code="KEY_MOVED"}', values: '0+10x15' }
+      - { series: 'rx_cluster_call_errors_total{pid="1",code="NOT_FOUND",expected="true"}', values: '0+10x15' }
+      - { series: 'rx_cluster_call_errors_total{pid="1",code="X"}', values: '0+10x15' }
+      - { series: 'rx_cluster_calls_total{pid="1",outcome="failed"}', values: '0+20x15' }
+      - { series: 'rx_cluster_calls_total{pid="2",outcome="failed"}', values: '0+20x15' }
+      - { series: 'rx_cluster_links{cluster="a",pid="1",state="up"}', values: '0x15' }
+      - { series: 'rx_cluster_links{cluster="a",pid="2",state="up"}', values: '1x15' }
+      - { series: 'rx_cluster_links{cluster="b",pid="2",state="up"}', values: '0x15' }
+    promql_expr_test:
+      - expr: count by (alertname, pid, peer) (ALERTS{alertstate="firing"})
+        eval_time: 14m
+        exp_samples:
+          - { labels: '{alertname="PeerRestartsOften",peer="3"}', value: 1 }
+          - { labels: '{alertname="LinkFlaps",peer="4"}', value: 1 }
+          - { labels: '{alertname="ValuesRejected",pid="1"}', value: 1 }
+          - { labels: '{alertname="JobFails",pid="1"}', value: 1 }
+          - { labels: '{alertname="NodeReportsErrors",pid="1"}', value: 1 }
+          - { labels: '{alertname="LocksLost"}', value: 1 }
+          - { labels: '{alertname="CallsFail",pid="1"}', value: 1 }
+          - { labels: '{alertname="InstanceAlone",pid="1"}', value: 1 }

@@ -37,7 +37,7 @@ describe('logTo', () => {
     const common = { cluster: 'test', node: 1 }
     const dead = { msgId: 3, reason: 'unknown-pid', outcome: 'not-delivered' }
     expect(lines[0]).toEqual(['warn', 'dead letter', { ...common, peer: 7, ...dead }])
-    expect(lines[1]).toMatchObject(['warn', 'link down', { ...common, peer: 2 }])
+    expect(lines[1]).toMatchObject(['info', 'link down', { ...common, goodbye: true, peer: 2 }])
     expect(lines.at(-1)).toEqual(['info', 'node closed', common])
     expect(JSON.stringify(lines)).not.toContain('secret')
     world.end()

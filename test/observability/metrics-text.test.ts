@@ -2,7 +2,8 @@
 import { BROADCAST } from '../../src/model/pid.ts'
 import { describe, expect, it } from 'vitest'
 import { FLOW_METRICS, NODE_METRICS, PEER_METRICS } from '../../src/observability/metrics.ts'
-import { CALL_METRICS } from '../../src/observability/call-metrics.ts'
+import { TALLY_METRICS } from '../../src/observability/tally-metrics.ts'
+import { CALL_METRICS, STORE_CALL_METRICS } from '../../src/observability/call-metrics.ts'
 import { World } from '../node/world.ts'
 import { metricsText } from '../../src/observability/metrics-text.ts'
 import { parseMetrics, valueOf } from './parse-metrics.ts'
@@ -87,7 +88,7 @@ describe('metricsText', () => {
     world.end()
     const path = new URL('../../docs/reference/metrics.md', import.meta.url)
     const rows = [...readFileSync(path, 'utf8').matchAll(/^\| `(rx_cluster_\w+)` \| (\w+) \|/gm)]
-    expect(types).toHaveLength(NODE_METRICS.length + CALL_METRICS.length + FLOW_METRICS.length + REPLICA_METRICS.length + PEER_METRICS.length)
+    expect(types).toHaveLength(NODE_METRICS.length + CALL_METRICS.length + FLOW_METRICS.length + REPLICA_METRICS.length + STORE_CALL_METRICS.length + TALLY_METRICS.length + PEER_METRICS.length)
     expect(rows.map(([, name, type]) => [name, type])).toEqual(
       types.map(([, name, type]) => [name, type]),
     )

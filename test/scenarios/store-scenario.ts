@@ -41,6 +41,7 @@ import type { Local } from '../../src/testing.ts'
 import type { Pid } from '../../src/model/pid.ts'
 import type { Replica } from '../../src/raft.ts'
 import { Operator, REPLICAS } from './operator.ts'
+import { replicaReports } from '../../src/replication/admin/node-replicas.ts'
 import { copyFolder } from './folders.ts'
 import { openReplica } from '../../src/raft.ts'
 
@@ -439,11 +440,23 @@ function checkRecovery(
   let broken: readonly Pid[] = []
   const isHealthy = (pid: Pid): boolean => !broken.includes(pid) && !forgetful.has(pid)
   const states = new Map<Pid, Extract<Output, { readonly type: 'state' }>>()
+  const flipped = new Set<Pid>()
+  world.trace.subscribe((event) => {
+    const [, pid] = (event.type === 'fault' && /^disk (\d+) flip/.exec(event.fault)) || []
+    if (pid !== undefined) flipped.add(Number(pid))
+  })
+  const mayBeRecovering = (pid: Pid): boolean => {
+    if (!flipped.has(pid)) return false
+    const report = world.alive(pid) ? replicaReports(world.node(pid))[0] : undefined
+    return report?.state !== 'current'
+  }
   world.at(healedMs + 1, () => {
     const isBootstrapped = [...states.values()].some(({ leader }) => leader !== undefined)
     if (!mayBreak || seed % 2 === 0 || !isBootstrapped) return
-    const minority = Math.ceil(pids.length / 2) - 1 - forgetful.size
-    broken = pids.filter((pid) => !forgetful.has(pid)).slice(0, Math.max(0, minority))
+    // A replica that has lost entries needs the members that have them, and counts as broken itself.
+    const damaged = pids.filter((pid) => forgetful.has(pid) || mayBeRecovering(pid))
+    const minority = Math.ceil(pids.length / 2) - 1 - damaged.length
+    broken = pids.filter((pid) => !damaged.includes(pid)).slice(0, Math.max(0, minority))
     const breakage = BREAKAGES[(seed >> 1) % BREAKAGES.length]
     const others = (pid: Pid): readonly Pid[] => pids.filter((other) => other !== pid)
     const faults = broken.flatMap((pid) => others(pid).map((other) => breakage?.(pid, other)))

@@ -7,7 +7,7 @@ import { askCompaction } from '../../replication/admin/admin-requests.ts'
 import { escapeText, jsonLine } from '../../base/escape-text.ts'
 import { formatInteger } from '../numbers.ts'
 import { messageOf } from '../../base/thrown-text.ts'
-import { outageOf } from './diagnosis.ts'
+import { outageOf } from '../../dashboard/server/group-findings.ts'
 import { surveyUntil } from './survey.ts'
 
 /** Compacts one member after another. It needs no majority, and exits with 1 if one fails. */

@@ -8,7 +8,7 @@ import { contactOf } from './member.ts'
 import { firstValueFrom } from 'rxjs'
 import { formatInteger } from '../numbers.ts'
 import { jsonLine } from '../../base/escape-text.ts'
-import { outageOf } from './diagnosis.ts'
+import { outageOf } from '../../dashboard/server/group-findings.ts'
 import { surveyUntil } from './survey.ts'
 
 const COLUMNS: readonly Column<LockReport>[] = [

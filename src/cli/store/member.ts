@@ -1,6 +1,7 @@
 /** `rx-cluster store member`: adds, removes or replaces one member of a group. */
 import { ClusterError, isClusterError } from '../../model/cluster-error.ts'
-import { type MemberAction, objectionTo, workingOf } from './diagnosis.ts'
+import { type MemberAction, workingOf } from '../../dashboard/server/group-findings.ts'
+import { objectionTo } from './diagnosis.ts'
 import { PID_MAX, type Pid } from '../../model/pid.ts'
 import { type StoreOptions, useNode, withStoreOptions } from './connection.ts'
 import { type Survey, surveyUntil } from './survey.ts'

@@ -1,11 +1,18 @@
 /** `rx-cluster store status`: whether a group is healthy, and what to do if it is not. */
-import { type CommandOf, type Finding, diagnose, warningsOf } from './diagnosis.ts'
+import {
+  type CommandOf,
+  type Finding,
+  diagnose,
+  warningsOf,
+} from '../../dashboard/server/group-findings.ts'
 import { type Column, printTable } from '../table.ts'
 import { type StoreOptions, useNode } from './connection.ts'
-import { type Surveyed, surveyUntil } from './survey.ts'
+import { type Survey, type Surveyed, surveyUntil } from './survey.ts'
 import { escapeText, jsonLine } from '../../base/escape-text.ts'
 import { formatCount, formatInteger } from '../numbers.ts'
 import { programName, quoted } from '../invocation.ts'
+import { duration } from '../../dashboard/server/format.ts'
+import { tallyProblems } from '../../dashboard/server/tally-problems.ts'
 import { EXIT } from '../exit-codes.ts'
 import { paint } from '../colors.ts'
 
@@ -38,13 +45,13 @@ export function status(
     )
     const { group, leader, voters, learners } = survey
     const problems = diagnose(survey, commandOf)
-    const warnings = warningsOf(survey)
+    const warnings = [...warningsOf(survey), ...recentOf(survey)]
     const healthy = problems.length === 0
     const replicas = survey.nodes
       .map((one): Row => {
         const isMember = voters.length === 0 || [...voters, ...learners].includes(one.pid)
         const lag = Math.max(0, (leader?.commitIndex ?? NaN) - (one.appliedIndex ?? NaN))
-        return { ...one, isMember, lag: isMember && lag >= 0 ? lag : undefined }
+        return { ...one, tallies: undefined, isMember, lag: isMember && lag >= 0 ? lag : undefined }
       })
       .filter(({ isMember, role }) => isMember || role !== undefined)
     if (!healthy) process.exitCode = EXIT.failed
@@ -65,9 +72,20 @@ export function status(
   })
 }
 
-function printFinding(mark: string, { problem, next }: Finding): void {
+/** Returns what comes and goes at the members. It does not make the group unhealthy. */
+function recentOf({ group, nodes, voters }: Survey): Finding[] {
+  const counts = new Map([[group, voters.length]])
+  const witnesses = nodes.map(({ pid, tallies = [] }) => ({ pid, tallies, voters: counts }))
+  const clause = (text = ''): string => text.charAt(0).toLowerCase() + text.slice(1, -1)
+  return tallyProblems(witnesses).map(({ type, text, next, ageMs }) => {
+    return { problem: clause(text), next: clause(next), type, ageMs }
+  })
+}
+
+function printFinding(mark: string, { problem, next, ageMs }: Finding): void {
+  const since = ageMs === undefined ? '' : `\n  since: ${duration(Math.max(1_000, ageMs))} ago`
   const painted = paint('problem', mark, process.stdout)
-  console.log(`\n${painted} ${escapeText(problem)}\n  next: ${escapeText(next)}`)
+  console.log(`\n${painted} ${escapeText(problem)}\n  next: ${escapeText(next)}${since}`)
 }
 
 function versionText({ version, supportedVersion = 0 }: Row): string | number | undefined {

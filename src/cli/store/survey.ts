@@ -14,7 +14,7 @@ import {
   tap,
   timer,
 } from 'rxjs'
-import type { ReplicaReport, ReplicaState, StoreReport } from '../../replication/admin/report.ts'
+import { type Survey, type Surveyed, membershipOf } from '../../dashboard/server/group-findings.ts'
 import type { StoreReply } from '../../store/client/store-requests.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'
 import type { Pid } from '../../model/pid.ts'
@@ -23,29 +23,12 @@ import { regularPids } from '../../model/peer.ts'
 import { askStatus } from './ask-status.ts'
 import { setTimeout as sleep } from 'node:timers/promises'
 
+export type { Survey, Surveyed }
+
 /** Nodes without replicas never reply. They get this long once all members have. */
 const GRACE_MS = 500
 const ANSWER_MS_MAX = 5_000
 const POLL_MS = 250
-
-/** A node's replica as far as it is known. An older release reports only some fields. */
-export interface Surveyed extends Partial<Omit<ReplicaReport, 'state' | 'store'>> {
-  readonly pid: Pid
-  readonly state: ReplicaState | 'unreachable' | 'no-replica'
-  readonly store?: Partial<StoreReport> | undefined
-}
-
-/** A group, seen from outside. */
-export interface Survey {
-  readonly group: string
-  readonly leader: Surveyed | undefined
-  readonly voters: readonly Pid[]
-  readonly learners: readonly Pid[]
-  /** All members and all peers, by pid. */
-  readonly nodes: readonly Surveyed[]
-  /** The other groups that those nodes have. */
-  readonly otherGroups: readonly string[]
-}
 
 /** Surveys until `isDone` holds or the time is up, and returns the last survey. */
 export async function surveyUntil(
@@ -139,17 +122,4 @@ function silent(node: ClusterNode, pid: Pid): Surveyed {
     problem = `no reply: the node has no replica, or cannot connect back to this client, pid ${node.pid}`
   }
   return { pid, state: 'unreachable', problem }
-}
-
-/** Believes the leader with the most followers, or else the replica that has committed most. */
-function membershipOf(nodes: readonly Surveyed[]): Pick<Survey, 'leader' | 'voters' | 'learners'> {
-  const followers = ({ pid }: Surveyed): number => nodes.filter((one) => one.leader === pid).length
-  const [leader] = nodes
-    .filter(({ role }) => role === 'leader')
-    .sort((a, b) => followers(b) - followers(a) || (b.term ?? 0) - (a.term ?? 0))
-  const [furthest] = nodes
-    .filter(({ voters = [] }) => voters.length > 0)
-    .sort((a, b) => (b.commitIndex ?? 0) - (a.commitIndex ?? 0))
-  const { voters = [], learners = [] } = leader ?? furthest ?? {}
-  return { leader, voters, learners }
 }

@@ -1,12 +1,13 @@
 /** Elections: who stands, who votes for whom, and who has won (thesis, sections 3.4 and 9.6). */
 import type { Pid } from '../../model/pid.ts'
-import type { Raft, RaftEffect } from './raft-state.ts'
+import type { PeerPace, Raft, RaftEffect } from './raft-state.ts'
 import type { StepContext } from '../../protocol/step.ts'
 import type { VoteAnswer, VoteRequest } from './raft-message.ts'
 import { becomeFollower, enterTerm, patienceMs, postponeElection, setLeader } from './roles.ts'
 import { isAsNew } from './raft-log.ts'
 import { isVoter, replicasOf } from './membership.ts'
 import { lead } from './leadership.ts'
+import { slackMs, turnMs } from './pace.ts'
 import { promise, saveTerm, stallsAtMs } from './writes.ts'
 import { voteResult } from './quorum.ts'
 
@@ -35,7 +36,21 @@ function mayLead(raft: Raft, nowMs: number): boolean {
 }
 
 function hasDisk(raft: Raft, nowMs: number): boolean {
-  return raft.disk === 'ready' && nowMs < stallsAtMs(raft)
+  return raft.disk === 'ready' && nowMs < stallsAtMs(raft, nowMs)
+}
+
+/** Returns why this replica cannot take its full part in an election, for the messages of others. */
+export function hindranceOf(raft: Raft, nowMs: number): PeerPace['hindrance'] {
+  if (raft.isExcluded) return 'excluded'
+  if (!hasDisk(raft, nowMs)) return raft.disk === 'ready' ? 'disk-stalled' : 'disk-full'
+  return raft.recovering === undefined ? undefined : 'recovering'
+}
+
+/** Gives an election that is under way the time that its disks and links need. */
+export function extendElection(raft: Raft, nowMs: number): void {
+  const neededMs = slackMs(raft, nowMs)
+  if (neededMs === 0) return
+  raft.electionAtMs = Math.max(raft.electionAtMs, nowMs + neededMs + turnMs(raft, nowMs))
 }
 
 /**
@@ -150,6 +165,7 @@ function countVote(raft: Raft, from: Pid, granted: boolean, context: StepContext
   else if (raft.role === 'pre-candidate') {
     // A real vote waits for disks, and gets its whole time.
     if (raft.lostLeader !== undefined) postponeElection(raft, context)
+    extendElection(raft, context.nowMs)
     standForElection(raft, false)
   } else lead(raft, context)
 }
@@ -164,6 +180,8 @@ function isSplit({ log, votes, lostLeader }: Raft): boolean {
 /** All followers miss a dead leader at once, so their attempts often collide. */
 function retrySoon(raft: Raft, { nowMs, random }: StepContext): void {
   const { electionTimeoutMs } = raft.tuning
-  if (raft.lostLeader === undefined || nowMs >= raft.lostLeader.atMs + electionTimeoutMs) return
-  raft.electionAtMs = nowMs + (electionTimeoutMs / 10) * (0.5 + 2 * random())
+  const untilMs = (raft.lostLeader?.atMs ?? -Infinity) + electionTimeoutMs + slackMs(raft, nowMs)
+  if (nowMs >= untilMs) return
+  const delayMs = (electionTimeoutMs / 10) * (0.5 + 2 * random())
+  raft.electionAtMs = nowMs + delayMs + turnMs(raft, nowMs)
 }

@@ -14,6 +14,7 @@ import { becomeFollower, setCommit, setLeader } from './roles.ts'
 import { countMatch, countSent, createProgress, probeAt, startReplicating } from './progress.ts'
 import { type Index, lastIndexOf } from './raft-log.ts'
 import { membershipBlock } from '../log/block.ts'
+import { peersMs } from './pace.ts'
 import { quorumValue } from './quorum.ts'
 import { checkTransfer, lacksEntries, sendSnapshot } from './snapshots.ts'
 import { replicasOf } from './membership.ts'
@@ -21,6 +22,8 @@ import { withIncarnation } from './identity.ts'
 
 /** Upkeep, such as the renewal of a lease, is recognised by its size. */
 const UPKEEP_BLOCK_BYTES = 1024
+/** Copies of a larger probe would fill a narrow link. */
+const REPEATED_PROBE_BYTES = 2 * 1024
 const EMPTY_ENTRY = encodeEntries([{ kind: ENTRY_KIND.empty, payload: new Uint8Array() }])
 
 /** Begins to lead the term, with an empty entry: committing it commits all entries before it. */
@@ -118,9 +121,10 @@ export function checkLeadership(raft: Raft, context: StepContext): void {
 /** Returns when a leader steps down if nothing arrives. */
 export function stepsDownAtMs(raft: Raft, nowMs: number): number {
   const { checkQuorum, electionTimeoutMs } = raft.tuning
-  if (!checkQuorum) return stallsAtMs(raft)
+  if (!checkQuorum) return stallsAtMs(raft, nowMs)
   const quorumMs = quorumOf(raft, nowMs, ({ answeredMs }) => answeredMs)
-  return Math.min(stallsAtMs(raft), quorumMs + electionTimeoutMs)
+  const patienceMs = electionTimeoutMs + peersMs(raft, 'roundTripMs', nowMs)
+  return Math.min(stallsAtMs(raft, nowMs), quorumMs + patienceMs)
 }
 
 /** Returns what a quorum has reached, of which the leader itself has reached `own`. */
@@ -140,7 +144,7 @@ export function sendHeartbeats(raft: Raft, nowMs: number, effects: RaftEffect[])
   for (const [to, progress] of raft.followers) {
     sendRequest(raft, to, progress, [], effects)
     // A probe or its answer may be lost. The answer to this heartbeat takes its place.
-    progress.isProbed = false
+    if (progress.probedBytes <= REPEATED_PROBE_BYTES) progress.isProbed = false
   }
 }
 
@@ -210,11 +214,12 @@ function sendBlocks(
   sendRequest(raft, to, progress, blocks, effects)
   const last = blocks.at(-1)
   if (last === undefined) return
+  const bytes = blocks.reduce((sum, block) => sum + block.bytes.length, 0)
   if (progress.state === 'probe') {
     progress.isProbed = true
+    progress.probedBytes = bytes
     progress.probedTo = lastIndexOf(last)
   } else {
-    const bytes = blocks.reduce((sum, block) => sum + block.bytes.length, 0)
     countSent(progress, { last: lastIndexOf(last), bytes })
   }
 }

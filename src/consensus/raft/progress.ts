@@ -27,6 +27,7 @@ export interface Progress {
   isProbed: boolean
   /** The last entry of the latest probe, which need not be sent again if the probe fits. */
   probedTo: Index
+  probedBytes: number
   /** Whether the next entries are being read from the disk. */
   isFetching: boolean
   /** How much of a snapshot the follower has. It is kept where the connection breaks. */
@@ -63,8 +64,10 @@ export interface SnapshotTransfer {
   next: number
   /** Whether the next bytes are being read from the disk. */
   isReading: boolean
-  /** When `acknowledged` has last changed. */
+  /** When `acknowledged` has last changed, or the bytes behind it were last known to be on their way. */
   movedMs: number
+  /** A heartbeat of a later round follows those bytes: its answer shows that they had time to arrive. */
+  round: number
 }
 
 /** The entries of one append request. */
@@ -84,6 +87,7 @@ export function createProgress(next: Index, nowMs: number, firstRound: number): 
     inFlightBytes: 0,
     isProbed: false,
     probedTo: 0,
+    probedBytes: 0,
     isFetching: false,
     transfer: undefined,
     catchUp: undefined,

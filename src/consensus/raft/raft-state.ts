@@ -66,7 +66,8 @@ export interface Raft {
   /** What is known of the others while there is no group; undefined afterwards. */
   bootstrap: Bootstrap | undefined
 
-  /** When the last request of the leader arrived. */
+  readonly pace: Pace
+  /** When the last request of the leader, or a part of one, arrived. */
   leaderSeenMs: number
   /** When a follower or candidate stands for election. */
   electionAtMs: number
@@ -117,6 +118,27 @@ export interface Raft {
   status: ReplicaStatus
 }
 
+/** Why a replica that runs gives no vote, or cannot be elected. */
+export const HINDRANCES = ['recovering', 'excluded', 'disk-full', 'disk-stalled'] as const
+
+/** What a packet, and the link that has carried it, say about its sender. */
+export interface PeerPace {
+  readonly roundTripMs: number
+  readonly syncMs: number
+  readonly hindrance: (typeof HINDRANCES)[number] | undefined
+}
+
+/** The measurements of one replica: see `pace.ts`. */
+export interface Pace {
+  /** How long the latest syncs of its disk have taken, and when the last one ended. */
+  syncMs: number
+  syncedMs: number
+  /** How many syncs in a row have been slow enough to delay every write noticeably. */
+  slowSyncs: number
+  /** Only the replicas that are slow or hindered. */
+  readonly peers: Map<Pid, PeerPace & { readonly atMs: number }>
+}
+
 /** A group that does not exist yet: see `bootstrap.ts`. */
 export interface Bootstrap {
   /** The replicas that found the group, by pid, this one included. */
@@ -154,6 +176,7 @@ export interface ReceivedSnapshot {
   readonly id: number
   readonly last: LogPosition
   readonly from: Pid
+  readonly size: number
   /** How many bytes have arrived, and how many of them are written. */
   arrived: number
   written: number
@@ -227,7 +250,10 @@ export type RaftEvent =
       /** The highest version of the state machine that the sender supports. Default: 1. */
       readonly version?: number | undefined
       readonly origin?: Origin | undefined
+      readonly pace?: PeerPace | undefined
     }
+  /** A part of a long message has crossed the link with a replica, whose heartbeats wait behind it. */
+  | { readonly type: 'heard'; readonly pid: Pid }
   /** `nextTimerMs` was reached. */
   | { readonly type: 'timer' }
   /** Appends entries, or forwards them to the leader. Those of one turn should be one event. */
@@ -373,6 +399,7 @@ export function createRaft(
     foreigners: new Map(),
     claim: undefined,
     bootstrap: log.membership.voters.length > 0 ? undefined : createBootstrap(pid, members, nowMs),
+    pace: { syncMs: 0, syncedMs: -Infinity, slowSyncs: 0, peers: new Map() },
     leaderSeenMs: -Infinity,
     lostLeader: undefined,
     electionAtMs: nowMs + firstElectionMs(tuning) * (1 + random()),

@@ -31,12 +31,13 @@ import {
 } from './leadership.ts'
 import { answerLeader, checkRecovery, onAppendRequest } from './following.ts'
 import { awaitedBy, checkBootstrap, introduce, onIntroduction } from './bootstrap.ts'
-import { becomeFollower } from './roles.ts'
-import { campaign, onVoteAnswer, onVoteRequest } from './election.ts'
+import { notePeer, noteSync, turnMs } from './pace.ts'
+import { becomeFollower, postponeElection } from './roles.ts'
+import { campaign, extendElection, onVoteAnswer, onVoteRequest } from './election.ts'
 import { advanceChange, onChangeRequest } from './reconfiguration.ts'
 import { advanceTransfer, onTimeoutNow, resign, startTransfer } from './transfer.ts'
 import { checkExclusion, checkIdentity, onExclusion } from './exclusion.ts'
-import { emitWrite, noteWritten, stallsAtMs } from './writes.ts'
+import { emitWrite, noteWritten, stallsAtMs, syncBeganMs } from './writes.ts'
 import {
   compactFully,
   onSnapshotAnswer,
@@ -94,7 +95,11 @@ function apply(raft: Raft, event: RaftEvent, context: StepContext, effects: Raft
       if (!checkOrigin(raft, event.from, event.origin, event.message, context.nowMs, effects))
         return
       raft.versions.set(event.from, event.version ?? 1)
+      notePeer(raft, event.from, event.pace, context.nowMs)
       onMessage(raft, event, context, effects)
+      return
+    case 'heard':
+      onHeard(raft, event.pid, context)
       return
     case 'timer':
       onTimer(raft, context, effects)
@@ -214,7 +219,7 @@ function onTimer(raft: Raft, context: StepContext, effects: RaftEffect[]): void 
     if (nowMs >= raft.electionAtMs) campaign(raft, context, effects)
     return
   }
-  if (nowMs >= stallsAtMs(raft)) {
+  if (nowMs >= stallsAtMs(raft, nowMs)) {
     resign(raft, context, effects)
     return
   }
@@ -226,13 +231,26 @@ function onTimer(raft: Raft, context: StepContext, effects: RaftEffect[]): void 
 /** Lets the promises leave that are on the disk now. */
 function onWritten(raft: Raft, number: number, context: StepContext, effects: RaftEffect[]): void {
   const before = raft.log.durableIndex
+  const beganMs = syncBeganMs(raft)
+  if (beganMs < Infinity) noteSync(raft, context.nowMs - beganMs, context.nowMs)
   const released = noteWritten(raft, number)
   if (raft.log.durableIndex > before) raft.answerDue = true
   checkRecovery(raft)
+  // The time for a vote begins when it leaves, and the disk may just have turned out to be slow.
+  if (released.length > 0 && raft.leader === undefined) extendElection(raft, context.nowMs)
   for (const { to, message } of released) {
     if (to !== raft.pid) effects.push({ type: 'send', to, message })
     else if (message.type === 'vote-answer') onVoteAnswer(raft, to, message, context)
   }
+}
+
+/** A slow link is no silence. The lease of a leader depends on its rounds alone, and not on this. */
+function onHeard(raft: Raft, pid: Pid, context: StepContext): void {
+  const progress = raft.followers.get(pid)
+  if (progress !== undefined) progress.answeredMs = context.nowMs
+  if (raft.role !== 'follower' || raft.leader !== pid) return
+  raft.leaderSeenMs = context.nowMs
+  postponeElection(raft, context)
 }
 
 /**
@@ -247,7 +265,8 @@ function onPeerLost(raft: Raft, pid: Pid, context: StepContext): void {
   becomeFollower(raft, raft.term, undefined, context)
   raft.lostLeader = { pid, atMs: context.nowMs }
   // A short random delay: the others notice at the same time.
-  raft.electionAtMs = context.nowMs + (raft.tuning.electionTimeoutMs / 10) * context.random()
+  const delayMs = (raft.tuning.electionTimeoutMs / 10) * context.random()
+  raft.electionAtMs = context.nowMs + delayMs + turnMs(raft, context.nowMs)
 }
 
 /** Returns when the caller must step a `timer` event; it changes with every step. */

@@ -66,17 +66,16 @@ export function serveReads(raft: Raft, nowMs: number, effects: RaftEffect[]): vo
 function forwardReads(raft: Raft, nowMs: number, effects: RaftEffect[]): void {
   const { reads, leader, tuning } = raft
   if (leader === undefined || !isRecorded(raft)) return
-  if (reads.inFlight.length > 0) {
-    if (nowMs < reads.requestedMs + tuning.electionTimeoutMs) return
-    reads.waiting = [...reads.inFlight, ...reads.waiting]
-    reads.inFlight = EMPTY_LIST
-  }
-  if (reads.waiting.length === 0) return
-  reads.inFlight = reads.waiting
-  reads.waiting = EMPTY_LIST
+  if (reads.inFlight.length === 0) {
+    if (reads.waiting.length === 0) return
+    reads.inFlight = reads.waiting
+    reads.waiting = EMPTY_LIST
+    reads.requestId++
+  } else if (nowMs < reads.requestedMs + tuning.electionTimeoutMs) return
+  // A repetition has the same id and the same reads, so that a late answer still counts.
   reads.requestedMs = nowMs
   const lease = reads.inFlight.every((read) => read.lease)
-  const request = { type: 'read-request', id: ++reads.requestId, lease } as const
+  const request = { type: 'read-request', id: reads.requestId, lease } as const
   effects.push({ type: 'send', to: leader, message: request })
 }
 

@@ -16,6 +16,7 @@ import { type MemberOperation, changeAtOnce, enterJoint, leaveJoint } from './ch
 import { appendMembership, createFollower } from './leadership.ts'
 import type { ChangeOutcome, LostDisk, MembershipChange } from './raft-message.ts'
 import type { Membership } from './membership.ts'
+import { slackMs } from './pace.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { Progress } from './progress.ts'
 import type { Raft, RaftEffect, RequestedChange } from './raft-state.ts'
@@ -208,11 +209,12 @@ function settle(raft: Raft, changed: Membership | string, nowMs: number): Member
 
 /** Returns whether a learner has what the leader had when the last round began. */
 function catchUp(
-  { log, tuning }: Raft,
+  raft: Raft,
   progress: Progress | undefined,
   nowMs: number,
 ): 'behind' | 'ready' | 'failed' {
-  const { electionTimeoutMs } = tuning
+  const { log, tuning } = raft
+  const electionTimeoutMs = tuning.electionTimeoutMs + slackMs(raft, nowMs)
   if (progress === undefined) return 'behind'
   if (nowMs >= progress.answeredMs + GONE_TIMEOUTS * electionTimeoutMs) return 'failed'
   const round = (progress.catchUp ??= { number: 1, until: log.last.index, sinceMs: nowMs })

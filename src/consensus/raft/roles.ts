@@ -5,6 +5,7 @@ import type { Raft, RaftEffect } from './raft-state.ts'
 import type { StepContext } from '../../protocol/step.ts'
 import type { Index, Term } from './raft-log.ts'
 import { EMPTY_LIST } from '../../base/list.ts'
+import { slackMs, turnMs } from './pace.ts'
 import { saveTerm } from './writes.ts'
 
 /**
@@ -58,7 +59,10 @@ export function setLeader(raft: Raft, leader: Pid | undefined): void {
 
 /** Lets an election timeout pass; its random part makes two candidates at once unlikely. */
 export function postponeElection(raft: Raft, { nowMs, random }: StepContext): void {
-  raft.electionAtMs = nowMs + patienceMs(raft) * (1 + random())
+  // Heartbeats wait for no disk and no answer, but an election does.
+  const isElecting = raft.leader === undefined
+  const extraMs = turnMs(raft, nowMs) + (isElecting ? slackMs(raft, nowMs) : 0)
+  raft.electionAtMs = nowMs + patienceMs(raft) * (1 + random()) + extraMs
 }
 
 /** Returns how long the leader may be silent: briefly, if its connection has just closed. */

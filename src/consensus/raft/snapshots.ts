@@ -6,7 +6,7 @@
  *     follower                    write-snapshot ─► snapshot-answer     restore, and its log
  *                                                                       begins behind it
  *
- * The leader sends what `inFlightBytesMax` allows, and goes on where the follower says that it is.
+ * The leader sends a window of parts, and goes on where the follower says that it is.
  */
 import type { Pid } from '../../model/pid.ts'
 import type { SavedSnapshot } from '../log/saved-state.ts'
@@ -17,8 +17,12 @@ import type { Progress } from './progress.ts'
 import type { StepContext } from '../../protocol/step.ts'
 import { acceptLeader, checkRecovery } from './following.ts'
 import { becomeFollower } from './roles.ts'
+import { slackMs } from './pace.ts'
 import { probeAt } from './progress.ts'
 import { restartLog } from './writes.ts'
+
+/** The window of a snapshot, in those of entries. The link decides how much of it is on its way. */
+const WINDOWS = 8
 
 type Event<Type extends RaftEvent['type']> = Extract<RaftEvent, { readonly type: Type }>
 
@@ -67,17 +71,25 @@ export function sendSnapshot(
     progress.state = 'snapshot'
     const acknowledged = progress.transfer?.id === id ? progress.transfer.acknowledged : 0
     const next = acknowledged
-    progress.transfer = { id, acknowledged, next, isReading: false, movedMs: nowMs }
+    progress.transfer = {
+      id,
+      acknowledged,
+      next,
+      isReading: false,
+      movedMs: nowMs,
+      round: raft.round,
+    }
   }
   const { transfer } = progress
-  if (nowMs >= transfer.movedMs + tuning.electionTimeoutMs) {
+  if (progress.round <= transfer.round) transfer.movedMs = nowMs
+  if (nowMs >= transfer.movedMs + tuning.electionTimeoutMs + 2 * slackMs(raft, nowMs)) {
     // Something was lost: the rest, or all of it, if the follower has ended after the last part.
     if (transfer.acknowledged === size) transfer.acknowledged = 0
     transfer.next = transfer.acknowledged
     transfer.isReading = false
     transfer.movedMs = nowMs
   }
-  const isFull = transfer.next - transfer.acknowledged >= tuning.inFlightBytesMax
+  const isFull = transfer.next - transfer.acknowledged >= WINDOWS * tuning.inFlightBytesMax
   if (transfer.isReading || isFull || transfer.next === size) return
   transfer.isReading = true
   const bytes = Math.min(tuning.appendBytesMax, size - transfer.next)
@@ -95,6 +107,7 @@ export function onSnapshotRead(
   if (transfer?.id !== id || transfer.next !== offset || !transfer.isReading) return
   transfer.isReading = false
   if (snapshot?.id !== id || bytes.length === 0) return
+  if (transfer.next === transfer.acknowledged) transfer.round = raft.round
   transfer.next += bytes.length
   const { last, bytes: size } = snapshot
   const part = { type: 'snapshot-part', term, id, last, size, offset, bytes } as const
@@ -124,6 +137,7 @@ export function onSnapshotAnswer(
   }
   transfer.acknowledged = offset
   transfer.movedMs = context.nowMs
+  transfer.round = raft.round
 }
 
 /** Ends the transfer once the follower has all entries that the leader lacks. */
@@ -156,7 +170,7 @@ export function onSnapshotPart(
   }
   if (raft.disk !== 'ready') return
   if (offset === 0 && raft.receiving?.id !== id) {
-    raft.receiving = { id, last, from, arrived: 0, written: 0 }
+    raft.receiving = { id, last, from, size, arrived: 0, written: 0 }
   }
   const { receiving } = raft
   if (receiving?.id !== id || receiving.arrived !== offset) {

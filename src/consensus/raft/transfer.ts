@@ -13,6 +13,7 @@ import type { StepContext } from '../../protocol/step.ts'
 import type { Term } from './raft-log.ts'
 import { becomeFollower } from './roles.ts'
 import { campaignAtOnce } from './election.ts'
+import { slackMs } from './pace.ts'
 
 /** Begins to hand over: to `to`, or to the voter with the most entries. */
 export function startTransfer(
@@ -38,7 +39,8 @@ export function startTransfer(
   const target = to ?? bestFollower(raft, nowMs)
   if (target === undefined || raft.transfer !== undefined) return
   if (target === pid || !raft.log.membership.voters.includes(target)) return
-  raft.transfer = { to: target, untilMs: nowMs + tuning.electionTimeoutMs, isSent: false }
+  const untilMs = nowMs + tuning.electionTimeoutMs + slackMs(raft, nowMs)
+  raft.transfer = { to: target, untilMs, isSent: false }
 }
 
 /** Returns the voter that can lead soonest. */

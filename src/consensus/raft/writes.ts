@@ -10,6 +10,10 @@ import type { Membership } from './membership.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { Promised, Raft, RaftEffect, Unsaved } from './raft-state.ts'
 import type { RaftMessage } from './raft-message.ts'
+import { peersMs } from './pace.ts'
+
+/** A write that begins a new file takes up to this many syncs. */
+const SYNCS_PER_WRITE = 5
 
 /** Notes that the term or the vote has changed. */
 export function saveTerm(raft: Raft): void {
@@ -101,7 +105,16 @@ export function noteWritten(raft: Raft, number: number): readonly Promised[] {
   return released
 }
 
-/** Returns when the oldest write counts as stalled; Infinity where none is in flight. */
-export function stallsAtMs({ writesInFlight, tuning }: Raft): number {
-  return (writesInFlight.at(0)?.sentMs ?? Infinity) + tuning.diskStallMs
+/** Returns when the disk could begin with the oldest write; Infinity where none is in flight. */
+export function syncBeganMs({ writesInFlight, pace }: Raft): number {
+  return Math.max(writesInFlight.at(0)?.sentMs ?? Infinity, pace.syncedMs)
+}
+
+/**
+ * Returns when the oldest write counts as stalled; Infinity where none is in flight. Where the other
+ * disks are as slow, another leader would be no better.
+ */
+export function stallsAtMs(raft: Raft, nowMs: number): number {
+  const usualMs = SYNCS_PER_WRITE * peersMs(raft, 'syncMs', nowMs)
+  return syncBeganMs(raft) + Math.max(raft.tuning.diskStallMs, usualMs)
 }

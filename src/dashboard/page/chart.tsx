@@ -2,7 +2,7 @@
 import type { VNode } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import Plot from 'uplot'
-import { amount, clock } from '../server/format.ts'
+import { amount, clock, percent } from '../server/format.ts'
 
 const HEIGHT_PX = 116
 const SPAN_MS_MIN = 30_000
@@ -87,7 +87,7 @@ function optionsOf(
     hooks: { setCursor: [({ cursor }) => onHover(cursor.idx ?? -1)] },
     scales: {
       x: { range: (_, min, max) => [Math.min(min, max - SPAN_MS_MIN), max] },
-      y: { range: (_, _min, max) => [0, max > 0 ? max * 1.15 : 1] },
+      y: { range: (_, _min, max) => [0, Math.max(max * 1.15, format === percent ? 10 : 0) || 1] },
     },
     axes: [
       { ...axis, size: 22, space: 80, grid: { show: false }, values: (_, all) => all.map(clock) },

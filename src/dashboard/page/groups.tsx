@@ -1,9 +1,9 @@
 /** The leader, lag and locks of each group. */
 import type { VNode } from 'preact'
 import type { LockList } from '../protocol.ts'
-import { duration } from '../server/format.ts'
+import { duration, percent, size } from '../server/format.ts'
 import type { Group, Member } from '../server/model.ts'
-import type { LockReport } from '../../replication/admin/report.ts'
+import { type LockReport, NEARLY_FULL } from '../../replication/admin/report.ts'
 import { Badge, Panel, Scroll } from './parts.tsx'
 import { type Column, Filter, Table, measure } from './table.tsx'
 
@@ -18,15 +18,13 @@ const LOCK_COLUMNS: readonly Column<LockReport>[] = [
 export function Groups({ groups }: { readonly groups: readonly Group[] }): VNode {
   return (
     <Panel title="Groups" note="Lag in log entries" tools={<Filter name="groups" />}>
-      {groups.length === 0 ? (
-        <p class="empty">No node reports a replica.</p>
-      ) : (
-        <Scroll>
+      <Scroll>
+        <div class="groups">
           {groups.map((group) => (
             <Replicas key={group.name} {...group} />
           ))}
-        </Scroll>
-      )}
+        </div>
+      </Scroll>
     </Panel>
   )
 }
@@ -61,10 +59,22 @@ function Replicas({ name, leader, members, pids }: Group): VNode {
         ) : (
           <Badge tone="bad">no report from a leader</Badge>
         )}
+        <Size store={(leader ?? members[0])?.store} />
       </h3>
       <Table name="groups" columns={columns} rows={pids} keyOf={(pid) => pid} />
       {leader?.locks && <Locks {...leader.locks} />}
     </article>
+  )
+}
+
+function Size({ store }: Pick<Member, 'store'>): VNode | null {
+  if (store === undefined) return null
+  const { bytes, maxBytes } = store
+  return (
+    <span class={bytes >= NEARLY_FULL * maxBytes ? 'bad' : 'muted'}>
+      {' '}
+      · {size(bytes)} of {size(maxBytes)} ({percent((100 * bytes) / maxBytes)})
+    </span>
   )
 }
 

@@ -3,6 +3,7 @@ import { type VNode, render } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import type { ClusterView } from '../server/view.ts'
 import { isPid } from '../../model/pid.ts'
+import { Jobs, Topics } from './activity.tsx'
 import { useChoice } from './choices.tsx'
 import { DeadLetters } from './dead-letters.tsx'
 import { plural } from '../server/format.ts'
@@ -47,6 +48,7 @@ function Page(): VNode {
   if (feed === undefined) return <p class="empty">{isLost ? LOST : 'Connecting…'}</p>
   const { view, source } = feed
   const { nodes } = view
+  const groups = groupsOf(nodes)
   const node = nodes.find((one) => one.pid === view.chosen)
   return (
     <>
@@ -67,6 +69,7 @@ function Page(): VNode {
       <main class={isLost ? 'stale' : ''}>
         <Problems view={view} />
         <Nodes view={view} chosen={chosen ?? view.chosen} choose={(one) => choose(`${one}`)} />
+        {groups.length > 0 && <Groups groups={groups} />}
         <div class="overview">
           <Links nodes={nodes} matrix={matrixOf(nodes)} />
           <Services view={view} />
@@ -74,12 +77,13 @@ function Page(): VNode {
         {view.service && (
           <Calls service={view.service} times={view.history.map(({ atMs }) => atMs)} />
         )}
+        <div class="halves">
+          <Topics nodes={nodes} />
+          <Jobs nodes={nodes} />
+        </div>
         {node && <Messages key={node.pid} node={node} source={source} />}
         <Traffic view={view} />
-        <div class="halves">
-          <Groups groups={groupsOf(nodes)} />
-          <DeadLetters view={view} />
-        </div>
+        <DeadLetters view={view} />
       </main>
     </>
   )

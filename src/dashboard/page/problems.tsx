@@ -1,11 +1,15 @@
 /** What is wrong, in sentences. */
 import type { VNode } from 'preact'
-import { nodesText } from '../server/format.ts'
+import { clock, nodesText, plural } from '../server/format.ts'
 import type { ClusterView } from '../server/view.ts'
 import { useChoice } from './choices.tsx'
 import { Scroll } from './parts.tsx'
 
-export function Problems({ view: { problems, nodes } }: { readonly view: ClusterView }): VNode {
+export function Problems({
+  view: { problems, pastProblems, nodes },
+}: {
+  readonly view: ClusterView
+}): VNode {
   const [, chooseService] = useChoice('service')
   const silent = nodes.filter(({ status }) => status === undefined).map(({ pid }) => pid)
   const tone = problems[0]?.tone ?? (silent.length > 0 ? 'quiet' : 'good')
@@ -23,7 +27,7 @@ export function Problems({ view: { problems, nodes } }: { readonly view: Cluster
       ) : (
         <Scroll>
           <ul>
-            {problems.map(({ tone: own, text, next, service }) => (
+            {problems.map(({ tone: own, text, next, service, sinceMs }) => (
               <li>
                 <b class={own}>{own === 'bad' ? 'Error' : 'Warning'}</b>
                 <p>
@@ -32,10 +36,32 @@ export function Problems({ view: { problems, nodes } }: { readonly view: Cluster
                     <button onClick={() => chooseService(service)}>Show the calls</button>
                   )}
                 </p>
+                <span class="muted">since {clock(sinceMs)}</span>
               </li>
             ))}
           </ul>
         </Scroll>
+      )}
+      {pastProblems.length > 0 && (
+        <details>
+          <summary class="muted">
+            {plural(pastProblems.length, 'earlier problem')}, until{' '}
+            {clock(pastProblems[0]?.untilMs ?? 0)}
+          </summary>
+          <Scroll>
+            <ul>
+              {pastProblems.map(({ tone: own, text, sinceMs, untilMs = sinceMs }) => (
+                <li>
+                  <b class="muted">{own === 'bad' ? 'Error' : 'Warning'}</b>
+                  <span>{text}</span>
+                  <span class="muted">
+                    {clock(sinceMs)} to {clock(untilMs)}
+                  </span>
+                </li>
+              ))}
+            </ul>
+          </Scroll>
+        </details>
       )}
     </section>
   )

@@ -25,6 +25,8 @@ export function callProblems(services: ReadonlyMap<string, readonly NodeCalls[]>
       if (pids.length === 0) return []
       return [
         {
+          type: mark.replace(/^(\w+)( calls)?$/, 'calls-$1'),
+          about: service,
           tone,
           pids,
           service,

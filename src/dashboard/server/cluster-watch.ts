@@ -5,8 +5,9 @@ import { regularPids } from '../../model/peer.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'
 import type { ClusterView, DeadLetterView, Measures, NodeView, Point, Problem } from './view.ts'
-import { callProblems } from './call-problems.ts'
-import { clusterProblems } from './problems.ts'
+import { groupsOf, hasFailed } from './model.ts'
+import { ProblemLog } from './problem-log.ts'
+import { allProblems } from './problems.ts'
 import { ServiceWatch } from './service-watch.ts'
 import { roundTrips } from './watch-node.ts'
 import { hasJoined, watchMembers } from './watch-members.ts'
@@ -35,7 +36,9 @@ export class ClusterWatch {
     { readonly endpoints: readonly string[]; readonly atMs: number }
   >()
   readonly #services = new ServiceWatch()
-  #problems: readonly Problem[] = []
+  readonly #log = new ProblemLog()
+  /** The members of each group, which matter most when none of them reports. */
+  readonly #groups = new Map<string, readonly Pid[]>()
   #lastId = 0
 
   constructor(client: ClusterNode) {
@@ -56,10 +59,12 @@ export class ClusterWatch {
     const provided = services
       .filter(({ side }) => side === 'provider')
       .sort((a, b) => a.name.localeCompare(b.name))
-    const key = wanted ?? this.#problems.find(({ service }) => service)?.service ?? provided[0]?.key
+    const key =
+      wanted ?? this.#log.present.find(({ service }) => service)?.service ?? provided[0]?.key
     return {
       name: this.#client.cluster,
-      problems: this.#problems,
+      problems: this.#log.present,
+      pastProblems: this.#log.past,
       nodes: this.#sortedNodes(),
       services,
       service: key === undefined ? undefined : this.#services.detailsOf(key),
@@ -113,7 +118,7 @@ export class ClusterWatch {
     for (const { pid, measures } of this.#nodes.values()) add(pid, measures)
     add('all', totalOf([...this.#nodes.values()]))
     this.#services.tick(this.#recent, atMs, atMs - POINTS_MAX * STATUS_MS)
-    this.#problems = this.#findProblems(atMs)
+    this.#log.update(this.#findProblems(atMs), atMs)
     this.ticks.next()
   }
 
@@ -121,10 +126,13 @@ export class ClusterWatch {
     for (const [pid, { atMs }] of this.#claims)
       if (atMs < nowMs - CLAIM_MS) this.#claims.delete(pid)
     const claims = new Map([...this.#claims].map(([pid, { endpoints }]) => [pid, endpoints]))
-    return [
-      ...clusterProblems({ nodes: this.#sortedNodes(), recent: this.#recent, claims, nowMs }),
-      ...callProblems(this.#services.calls),
-    ].sort((a, b) => Number(b.tone === 'bad') - Number(a.tone === 'bad'))
+    const nodes = this.#sortedNodes()
+    for (const [name, pids] of this.#groups) {
+      if (!pids.some((pid) => hasFailed(this.#nodes.get(pid)?.state))) this.#groups.delete(name)
+    }
+    for (const { name, pids } of groupsOf(nodes)) this.#groups.set(name, pids)
+    const evidence = { nodes, recent: this.#recent, claims, groups: this.#groups, nowMs }
+    return allProblems(evidence, this.#services.calls)
   }
 }
 

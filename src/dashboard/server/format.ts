@@ -1,10 +1,12 @@
 /** Numbers, times and lists as the page writes them. */
 
-const COMPACT = new Intl.NumberFormat('en', { notation: 'compact', maximumSignificantDigits: 3 })
+/** Created at the first use, because that loads the locale data. */
+let compact: Intl.NumberFormat | undefined
 
 /** Formats 12345 as 12.3K, and a missing value as a dash. */
 export function amount(value: number | null | undefined, unit = ''): string {
-  return value === null || value === undefined ? '–' : COMPACT.format(value) + unit
+  compact ??= new Intl.NumberFormat('en', { notation: 'compact', maximumSignificantDigits: 3 })
+  return value === null || value === undefined ? '–' : compact.format(value) + unit
 }
 
 export function plural(count: number, noun: string): string {
@@ -52,4 +54,10 @@ export function duration(ms: number | null | undefined): string {
 export function percent(value: number | null | undefined): string {
   if (value === null || value === undefined) return '–'
   return value > 0 && value < 1 ? '<1%' : `${Math.round(value)}%`
+}
+
+/** Formats bytes in the largest unit that they fill, such as `1.5 MiB`. */
+export function size(bytes: number): string {
+  const power = Math.min(3, Math.floor(Math.log2(Math.max(1, bytes)) / 10))
+  return `${Number((bytes / 1024 ** power).toFixed(1))} ${['B', 'KiB', 'MiB', 'GiB'][power]}`
 }

@@ -26,6 +26,8 @@ export interface NodeView {
   readonly pid: Pid
   readonly state: NodeState
   readonly problem?: string | undefined
+  /** How long it has been absent, if that is known. */
+  readonly ageMs?: number
   readonly status?: NodeStatus
   readonly measures?: Measures | undefined
 }
@@ -74,6 +76,11 @@ export interface ChosenService {
 
 /** Something that is wrong now. */
 export interface Problem {
+  /** With `about`, or else with `pids`, it names the problem for as long as that lasts. */
+  readonly type: string
+  readonly about?: string
+  /** How long it has held, if a node knows that. */
+  readonly ageMs?: number | undefined
   readonly tone: 'bad' | 'warn'
   readonly text: string
   readonly next?: string | undefined
@@ -84,11 +91,19 @@ export interface Problem {
   readonly service?: string
 }
 
+/** A problem with its beginning, and its end once it is over. */
+export interface DatedProblem extends Problem {
+  readonly sinceMs: number
+  readonly untilMs?: number
+}
+
 /** The event `cluster`. Each is complete, so a slow browser can skip any of them. */
 export interface ClusterView {
   readonly name: string
   /** The gravest first. */
-  readonly problems: readonly Problem[]
+  readonly problems: readonly DatedProblem[]
+  /** The last problems that have ended, newest first. */
+  readonly pastProblems: readonly DatedProblem[]
   readonly nodes: readonly NodeView[]
   readonly services: readonly ServiceView[]
   readonly service: ChosenService | undefined

@@ -9,6 +9,7 @@ import { ClusterError } from '../../model/cluster-error.ts'
 import type { Mailbox } from '../../ports/mailbox.ts'
 import type { RequestDefinition } from '../../requests/request-definition.ts'
 import type { TypeGuard } from '../../ports/schema.ts'
+import type { TallyReport } from '../../ports/tallies.ts'
 import { handle } from '../../requests/handle.ts'
 import { isObject } from '../../base/fields.ts'
 import { request } from '../../requests/request.ts'
@@ -48,7 +49,7 @@ export function askReports(
   node: Mailbox,
   pid: Pid,
   timeoutMs: number,
-): Observable<readonly ReplicaReport[]> {
+): Observable<readonly (ReplicaReport & { readonly tallies?: readonly TallyReport[] })[]> {
   return ask(node, pid, { type: 'reports' }, timeoutMs)
 }
 
@@ -106,7 +107,12 @@ function ask<T>(
 }
 
 function answer(node: Mailbox, message: AdminRequest): Observable<readonly unknown[]> {
-  if (message.type === 'reports') return of(replicaReports(node))
+  if (message.type === 'reports') {
+    const tallies = servicesOf(node)
+      ?.tallies?.report()
+      .filter(({ episode }) => episode)
+    return of(replicaReports(node).map((report) => ({ ...report, tallies })))
+  }
   const { group } = message
   const replica = replicasOfNode(node).byGroup.get(group)
   if (replica === undefined) {

@@ -7,6 +7,7 @@ export const WARNING_ADVICE: Readonly<Partial<Record<ReplicaWarning['type'], str
     'fix the cause, then run "rx-cluster store compact": the log keeps growing until a ' +
     'snapshot succeeds',
   'disk-nearly-full': 'free up disk space on that node, or run "rx-cluster store compact"',
+  'disk-slow': 'move the folder to a faster disk, or one that no other program keeps busy',
   'disk-stalled':
     'check the disk of that node: until it responds, the replica does not count toward a majority',
 }

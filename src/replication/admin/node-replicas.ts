@@ -6,6 +6,7 @@ import { servicesOf } from '../../ports/node-services.ts'
 
 /** What can be seen of a replica, and done to it, from outside. */
 export interface ManagedReplica {
+  readonly isLive: boolean
   report(): ReplicaReport
   change(change: MemberChange): Observable<GroupMembers>
   readonly disk: { compact(): Observable<CompactionReport> }

@@ -30,18 +30,25 @@ export const REPLICA_WARNINGS = [
   'snapshot-failed',
   'disk-nearly-full',
   'disk-stalled',
+  'disk-slow',
 ] as const
 
 /** A warning that holds now. `problem` is the rest of a sentence about the replica. */
 export interface ReplicaWarning {
   readonly type: (typeof REPLICA_WARNINGS)[number]
   readonly problem: string
+  /** How long it has held. Releases before 0.5.0 do not say. */
+  readonly ageMs?: number
 }
 
 /** One replica at one moment. Indexes and lags count log entries. */
 export interface ReplicaReport extends Omit<ReplicaStatus, 'isExcluded' | 'isRecovering'> {
   readonly group: string
   readonly state: ReplicaState
+  /** How long it has been in this state. */
+  readonly stateAgeMs: number
+  /** How long its links to peers have been down. */
+  readonly absences: readonly (readonly [pid: Pid, ageMs: number])[]
   /** Why it has failed, or what it waits for, as the rest of a sentence about the replica. */
   readonly problem: string | undefined
   readonly warnings: readonly ReplicaWarning[]
@@ -66,11 +73,16 @@ export interface ReplicaReport extends Omit<ReplicaStatus, 'isExcluded' | 'isRec
   readonly store?: StoreReport | undefined
 }
 
+/** The share of its limit from which a store is nearly full. */
+export const NEARLY_FULL = 0.95
+
 /** What the replica of a store adds. */
 export interface StoreReport {
   readonly revision: number
   readonly bytes: number
   readonly maxBytes: number
+  /** How long it has been nearly full, if it is. */
+  readonly fullAgeMs?: number | undefined
   readonly leases: number
   /** The longest time for which one holder has kept others waiting, without singletons. */
   readonly lockBlockedMs: number

@@ -5,6 +5,7 @@ import {
   CHANGES_MS,
   PAGE_BYTES_MAX,
   type PackedReply,
+  SLOW_ANSWER_MS,
   type StoreReply,
   type StoreRequest,
   storeRequests,
@@ -25,18 +26,21 @@ import {
   type Subscriber,
   Subscription,
   map,
-  tap,
   timer,
 } from 'rxjs'
 import { type RequestMailbox, request } from '../../requests/request.ts'
+import { Patience } from './patience.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { Random } from '../../base/seeded-random.ts'
+import { servicesOf } from '../../ports/node-services.ts'
 import { messageOf } from '../../base/thrown-text.ts'
 import { type Warn, warnerOf } from './store-access.ts'
 
 /** After a round of all members without an answer. */
 export const PAUSE_MS = 200
 const PAGE_BYTES_MIN = 16 * 1024
+/** A reply counts for this many times as long as the client waits before it asks elsewhere. */
+const LATE_FACTOR = 8
 const WARN_MS = 5_000
 /** An older member holds a request for changes this long. */
 const PLAIN_CHANGES_MS = 5_000
@@ -44,6 +48,7 @@ const PLAIN_CHANGES_MS = 5_000
 const GONE = new Set<unknown>(['CLOSED', 'STORAGE_FAILED', 'STORAGE_CORRUPT', 'SNAPSHOT_FAILED'])
 /** Sending the same request again would not help. */
 const UNSENDABLE = new Set<unknown>(['too-large', 'too-complex', 'not-encodable'])
+const NOT_RESPONDING = 'is not responding (is it running a group with this name?)'
 const STANDINGS: Readonly<Record<string, string>> = {
   starting: 'is starting, or is waiting for the other founding members',
   'cut-off': 'has no leader',
@@ -64,6 +69,13 @@ export interface MemberReply {
   readonly pid: Pid
   readonly plain: StoreReply
   readonly packed: PackedReply | undefined
+}
+
+/** Learns what becomes of a request to one member. A reply may follow `late`. */
+interface AttemptHandler {
+  next(reply: MemberReply): void
+  late?(): void
+  error?(error: unknown): void
 }
 
 /** The requests of one client. */
@@ -88,6 +100,7 @@ export class GroupRequests {
   readonly #rewound = new Set<Pid>()
   readonly #subscribers = new Set<Subscriber<MemberReply>>()
   readonly #attempts = new Set<Subscription>()
+  readonly #patience = new Patience()
   #founding: number | undefined
   /** Follows the speed of the link, so that a page arrives well within the timeout. */
   #pageBytes = PAGE_BYTES_MAX / 4
@@ -107,7 +120,8 @@ export class GroupRequests {
   }
 
   /**
-   * Asks one member after another until one serves the request.
+   * Asks one member after another until one serves the request. A late reply counts too: on a slow
+   * link or disk, every reply may be late.
    *
    * @param target a pid has a pinned page, and gets two tries before `REVISION_COMPACTED`
    */
@@ -117,6 +131,7 @@ export class GroupRequests {
       if (this.#end !== undefined) throw this.#end
       const sinceMs = scheduler.now()
       let misses = 0
+      let timeouts = 0
       const onMiss = (): void => {
         if (subscriber.closed) return
         if (typeof target === 'number' && (misses > 0 || !this.#members.isUp(target))) {
@@ -124,6 +139,7 @@ export class GroupRequests {
           return
         }
         if (value.type === 'propose') this.#onMissed()
+        servicesOf(this.#mailbox)?.tallies?.add('member-missed', this.#options.group)
         this.#onOutage(sinceMs)
         const pauseMs = ++misses % this.#members.all.length === 0 ? PAUSE_MS : 0
         subscriber.add(timer(pauseMs, scheduler).subscribe(attempt))
@@ -131,17 +147,30 @@ export class GroupRequests {
       const attempt = (): void => {
         const pid = typeof target === 'number' ? target : this.#members.choose(target)
         if (pid === undefined) return onMiss()
-        const onReply = (reply: MemberReply): void => {
-          if (!this.#accept(value, reply, typeof target === 'number')) return onMiss()
-          this.#endOutage()
-          subscriber.next(reply)
-          subscriber.complete()
-        }
-        this.#send(pid, value, onReply, (error) => {
-          const final = finalError(error)
-          if (final !== undefined) return subscriber.error(final)
-          this.#members.onFailure(pid, reasonOf(error), scheduler.now())
+        let isGivenUp = false
+        const giveUp = (reason?: string): void => {
+          if (isGivenUp) return
+          isGivenUp = true
+          if (reason !== undefined) this.#members.onFailure(pid, reason, scheduler.now())
           onMiss()
+        }
+        this.#send(pid, value, timeouts, {
+          next: (reply) => {
+            if (isGivenUp && subscriber.closed) return
+            if (!this.#accept(value, reply, typeof target === 'number')) return giveUp()
+            this.#endOutage()
+            subscriber.next(reply)
+            subscriber.complete()
+          },
+          late: () => {
+            if (this.#members.isUp(pid)) timeouts++
+            giveUp(NOT_RESPONDING)
+          },
+          error: (error) => {
+            const final = finalError(error)
+            if (final === undefined) giveUp(`could not serve the request (${messageOf(error)})`)
+            else if (!isGivenUp) subscriber.error(final)
+          },
         })
       }
       this.#subscribers.add(subscriber)
@@ -161,35 +190,49 @@ export class GroupRequests {
   }
 
   /** An attempt runs to its end even if its caller leaves: cancelling would make a dead letter. */
-  #send(
-    pid: Pid,
-    value: StoreRequest,
-    next: (reply: MemberReply) => void,
-    error: (error: unknown) => void,
-  ): void {
+  #send(pid: Pid, value: StoreRequest, timeouts: number, handler: AttemptHandler): void {
     const waits = value.type === 'changes' && value.wait === true
     const isOlder = this.#older.has(pid)
-    const client = [this.limits.maxMessageBytes, this.#founding, this.#pageBytes] as const
+    const { waitMs, end } = this.#patience.begin(value, timeouts)
+    const lateMs = waitMs + (!waits ? 0 : isOlder ? PLAIN_CHANGES_MS : CHANGES_MS)
+    const timeoutMs = Math.min(SLOW_ANSWER_MS, LATE_FACTOR * lateMs)
+    const { maxMessageBytes } = this.limits
+    const client = [maxMessageBytes, this.#founding, this.#pageBytes, Math.ceil(timeoutMs)] as const
     // `last` makes an older member answer at once, until it is known to need a longer timeout.
     const sent = waits && isOlder ? { ...value, client, last: undefined } : { client, ...value }
-    const timeoutMs = ANSWER_MS + (!waits ? 0 : isOlder ? PLAIN_CHANGES_MS : CHANGES_MS)
     const { scheduler } = this.#options
-    const options = { timeoutMs, scheduler }
     const sentMs = scheduler.now()
-    const attempt = request(this.#mailbox, pid, this.#definition, sent, options)
-      .pipe(
-        tap({
-          next: ({ msg }) => {
-            const isFull = (msg.packed?.length ?? 0) >= this.#pageBytes / 8
-            if (isFull && !waits) this.#fitPages(scheduler.now() - sentMs)
-          },
-          error: () => this.#fitPages(Infinity),
-        }),
-        map(({ msg }) => replyOf(pid, msg)),
-      )
-      .subscribe({ next, error })
+    const attempt = new Subscription()
+    let servedMs: number | undefined
     this.#attempts.add(attempt)
-    attempt.add(() => this.#attempts.delete(attempt))
+    attempt.add(() => {
+      lateTimer.unsubscribe()
+      this.#attempts.delete(attempt)
+      end(servedMs)
+    })
+    const onLate = (): void => {
+      this.#fitPages(Infinity)
+      handler.late?.()
+    }
+    const lateTimer = scheduler.schedule(onLate, lateMs)
+    const replies = request(this.#mailbox, pid, this.#definition, sent, { timeoutMs, scheduler })
+    attempt.add(
+      replies.pipe(map(({ msg }) => replyOf(pid, msg))).subscribe({
+        next: (reply) => {
+          const tookMs = scheduler.now() - sentMs
+          const isFull = (reply.plain.packed?.length ?? 0) >= this.#pageBytes / 8
+          if (isFull && !waits) this.#fitPages(tookMs)
+          if (value.type in (reply.packed ?? reply.plain)) servedMs = tookMs
+          handler.next(reply)
+        },
+        error: (error: unknown) => {
+          attempt.unsubscribe()
+          this.#fitPages(Infinity)
+          handler.error?.(error)
+        },
+        complete: () => attempt.unsubscribe(),
+      }),
+    )
   }
 
   #fitPages(tookMs: number): void {
@@ -274,7 +317,7 @@ export class GroupRequests {
       if (probed.has(pid) || !this.#members.isUp(pid)) continue
       probed.add(pid)
       // Most peers have no replica, so a failure is the usual answer.
-      this.#send(pid, { type: 'read', mode: 'local', queries: [] }, learn, () => undefined)
+      this.#send(pid, { type: 'read', mode: 'local', queries: [] }, 0, { next: learn })
     }
   }
 }
@@ -292,12 +335,6 @@ function replacedError(group: string): ClusterError {
   const what = `the group ${JSON.stringify(group)} has been recreated`
   const advice = "this client's revisions, leases and tokens no longer apply: connect again"
   return new ClusterError('GROUP_REPLACED', `${what}, so ${advice}`)
-}
-
-function reasonOf(error: unknown): string {
-  return isClusterError(error, 'REQUEST_TIMEOUT')
-    ? 'is not responding (is it running a group with this name?)'
-    : `could not serve the request (${messageOf(error)})`
 }
 
 /** Returns the error of a request that no other member would answer either. */

@@ -24,7 +24,9 @@ import type { StoreAccess } from './store-access.ts'
 import type { Pid } from '../../model/pid.ts'
 import { LockWaiters } from './lock-waiters.ts'
 import type { WriteGate } from './write-gate.ts'
-import { isClusterError } from '../../model/cluster-error.ts'
+import type { Tallies } from '../../ports/tallies.ts'
+import { ClusterError, isClusterError } from '../../model/cluster-error.ts'
+import { codeOf } from '../../flow/call-meters.ts'
 import { isPromiseLike } from './awaitable.ts'
 import { messageOf } from '../../base/thrown-text.ts'
 import { currentContext, inSubscriberContext } from '../../ports/subscriber-context.ts'
@@ -40,6 +42,8 @@ interface Holding {
   readonly fail: (error: unknown) => void
   /** The subscriber holds a lock and runs its own work, which only an error can stop. */
   isBare: boolean
+  /** Whether it has got the lock that it has asked for. */
+  hasLock: boolean
 }
 
 /** Everything that one store handle holds. */
@@ -50,6 +54,7 @@ export class Holdings {
   /** Goes with the commands of a lock, so that `store locks` can name its node. */
   readonly #signature: { readonly pid: Pid | undefined }
   readonly #waiters: LockWaiters
+  readonly #tallies: Tallies | undefined
   readonly #subscribed = new Set<Holding>()
   readonly #unreleased = new Set<Holding>()
   /** The names of jobs whose promise has not settled. */
@@ -59,7 +64,14 @@ export class Holdings {
   #isClosing = false
   #error: unknown
 
-  constructor(access: StoreAccess, gate: WriteGate, scheduler: SchedulerLike, pid?: Pid) {
+  constructor(
+    access: StoreAccess,
+    gate: WriteGate,
+    scheduler: SchedulerLike,
+    pid?: Pid,
+    tallies?: Tallies,
+  ) {
+    this.#tallies = tallies
     this.#signature = { pid }
     this.#access = access
     this.#gate = gate
@@ -104,12 +116,21 @@ export class Holdings {
             else void this.#await(promise, name, signal).then(() => this.#onSettled(holding))
           }
         })
-        holding.work.add(() => controller.abort())
+        // The names of locks are often made from data.
+        const countEnd = this.#tallies?.startJob(isSingleton ? name : 'withLock')
+        let hasFailed = false
+        holding.work.add(() => {
+          controller.abort()
+          countEnd?.(hasFailed)
+        })
         // An observer of its own: stopping the job must not unsubscribe the subscriber.
         const stopped = new Observable<void>((stop) => holding.work.add(() => stop.next()))
         values.pipe(takeUntil(stopped)).subscribe({
           next: (value) => observer.next(value),
-          error: (error) => signal.aborted || observer.error(error),
+          error: (error) => {
+            hasFailed = !signal.aborted && this.#tallies?.expected.has(codeOf(error)) !== true
+            if (!signal.aborted) observer.error(error)
+          },
           complete: () => signal.aborted || observer.complete(),
         })
       },
@@ -169,7 +190,10 @@ export class Holdings {
     use: (lock: HeldLock, holding: Holding, observer: Observer<T>) => void,
   ): Observable<T> {
     return this.#hold(begin, (lease, holding, observer) => {
-      const next = (token: number): void => use({ lease, token }, holding, observer)
+      const next = (token: number): void => {
+        holding.hasLock = true
+        use({ lease, token }, holding, observer)
+      }
       const tokens = inSubscriberContext(this.#waiters.tokenOf(begin.name, lease))
       holding.work.add(tokens.subscribe({ next, error: holding.fail }))
     })
@@ -181,6 +205,7 @@ export class Holdings {
   ): Observable<T> {
     return new Observable((subscriber) => {
       if (this.#error !== undefined) throw this.#error
+      this.#tallies?.of(begin.type === 'lock' ? 'lock-lost' : 'lease-lost', this.#access.group)
       const context = currentContext()
       const fail = (error: unknown): void => {
         // The job stops first: the subscriber may start another one.
@@ -195,10 +220,16 @@ export class Holdings {
         propose: (command) =>
           this.#propose(begin.type === 'lock' ? { ...command, ...signature } : command),
         onGranted: (lease) => context.runInAsyncScope(() => use(lease, holding, subscriber)),
-        onError: fail,
+        onError: (error) => fail(this.#onLost(error, holding, begin)),
         onReleased: (error) => this.#onReleased(holding, error),
       })
-      const holding: Holding = { holder, fail, work: new Subscription(), isBare: false }
+      const holding: Holding = {
+        holder,
+        fail,
+        work: new Subscription(),
+        isBare: false,
+        hasLock: false,
+      }
       this.#subscribed.add(holding)
       if (!this.#isClosing) {
         this.#unreleased.add(holding)
@@ -209,6 +240,16 @@ export class Holdings {
         this.#stop(holding)
       }
     })
+  }
+
+  /** Counts a loss, and returns the error for the subscriber. */
+  #onLost(error: unknown, { hasLock }: Holding, begin: Grant): unknown {
+    if (!isClusterError(error, 'LOCK_LOST', 'LEASE_LOST')) return error
+    this.#tallies?.add(hasLock ? 'lock-lost' : 'lease-lost', this.#access.group)
+    if (hasLock || begin.type !== 'lock') return error
+    const what = `the wait for the lock ${JSON.stringify(begin.name)} has ended without getting it`
+    const reason = 'its place in the queue was not renewed in time'
+    return new ClusterError('LOCK_LOST', `${what}: ${reason}. Subscribe again to wait anew`)
   }
 
   #propose(command: StoreCommand): ReturnType<StoreAccess['upkeep']> {

@@ -1,5 +1,6 @@
 /** The calls on keys, of a whole store or a view, as commands and queries of its group. */
 import {
+  A_BOOLEAN,
   A_FUNCTION,
   A_STRING,
   checkArgument,
@@ -60,6 +61,8 @@ import type { ChangeBatch, ListQuery } from '../state/store-query.ts'
 import type { WriteGate } from './write-gate.ts'
 import { decodeValue } from '../state/stored-value.ts'
 import { isObject } from '../../base/fields.ts'
+import type { Metered } from '../../replication/admin/store-meters.ts'
+import { deleteInParts } from './delete-in-parts.ts'
 import { liveMap } from './live-map.ts'
 import { lostError } from './hold-lease.ts'
 import { inSubscriberContext, mapInSubscriberContext } from '../../ports/subscriber-context.ts'
@@ -75,6 +78,9 @@ export interface KeySetup extends ClientSetup, WriteSetup {
   readonly gate: WriteGate
   readonly turns: KeyTurns
   readonly guard: LateGuard
+  readonly metered: Metered
+  /** Counts a stored value that does not match the schema. */
+  readonly onInvalid: () => void
   readonly rejected?: Sink<RejectedEntry> | undefined
 }
 
@@ -100,12 +106,17 @@ export class KeyCalls implements StoreView {
     return this.#write('delete', { then: [{ delete: key }] })
   }
 
-  deletePrefix(prefix: string): ReturnType<StoreView['deletePrefix']> {
+  deletePrefix(prefix: string, options?: unknown): ReturnType<StoreView['deletePrefix']> {
     const { access, gate, maxPending } = this.#setup
     const command = {
       type: 'delete-prefix',
       prefix: fullPrefix('deletePrefix', this.#setup.prefix, prefix),
     } as const
+    // As a callback of `map`, it gets an index.
+    if (isObject(options) && 'atomic' in options) {
+      checkOptions('deletePrefix', options, { optional: { atomic: A_BOOLEAN } })
+      if (options['atomic'] === false) return this.#deleteInParts(command.prefix)
+    }
     const unsupported = (): never => {
       const advice = 'upgrade all members, and make sure that they are all running at the same time'
       throw new ClusterError(
@@ -124,7 +135,15 @@ export class KeyCalls implements StoreView {
         return { revision, deleted }
       }),
       this.#setup.guard,
+      this.#setup.metered('deletePrefix'),
     )
+  }
+
+  #deleteInParts(fullName: string): ReturnType<StoreView['deletePrefix']> {
+    const { access, guard, prefix } = this.#setup
+    const remove = (keys: readonly string[]): Observable<Written> =>
+      this.#write('transact', { then: keys.map((key) => ({ delete: key.slice(prefix.length) })) })
+    return inSubscriberContext(guard(deleteInParts(access, fullName, remove)))
   }
 
   /** A JavaScript caller's `lease` is honoured in either object. */
@@ -185,9 +204,10 @@ export class KeyCalls implements StoreView {
     const query = { type: 'get', key: fullKey('get', prefix, key) } as const
     checkOptions('get', options, { optional: READ_OPTIONS })
     const { read = 'linearizable' } = options
-    return mapInSubscriberContext(guard(access.read(query, read)), ({ records }) =>
+    const entry = mapInSubscriberContext(guard(access.read(query, read)), ({ records }) =>
       this.#entry(records[0], rejected),
     )
+    return this.#setup.metered<StoreEntry | undefined>('get')(entry)
   }
 
   list(
@@ -204,7 +224,9 @@ export class KeyCalls implements StoreView {
       first: this.#setup.prefix + first,
       limit: isFiltered ? Infinity : limit,
     }
-    return mapInSubscriberContext(this.#list(query, read, limit), ({ entries }) => entries)
+    return mapInSubscriberContext(this.#list(query, read, limit), ({ entries }) => entries).pipe(
+      this.#setup.metered('list'),
+    )
   }
 
   watch(prefix: string, options: Parameters<StoreView['watch']>[1] = {}): Observable<StoreChange> {
@@ -221,7 +243,9 @@ export class KeyCalls implements StoreView {
         next: ({ revision }) => {
           const first = from ?? revision + 1
           if (first <= revision + 1) {
-            return subscriber.add(feed.watch(query.prefix, first).subscribe(batches))
+            return subscriber.add(
+              feed.watch(query.prefix, first).pipe(this.#setup.metered('watch')).subscribe(batches),
+            )
           }
           const issue = `from: revision ${first} does not exist yet; the latest revision is ${revision}`
           subscriber.error(invalidArgument('watch', [issue]))
@@ -288,7 +312,7 @@ export class KeyCalls implements StoreView {
     const { access, gate, guard, maxPending } = this.#setup
     const command = writeCommand(call, transaction, this.#setup, access.version)
     const written = guard(gate.pass(access.propose(command), maxPending))
-    return mapInSubscriberContext(written, ({ result }) => {
+    const outcomes = mapInSubscriberContext(written, ({ result }) => {
       const { outcome, revision } = result as TransactResult
       if (outcome === 'full') {
         const advice = 'delete keys, or raise maxStoreBytes on every replica'
@@ -297,6 +321,7 @@ export class KeyCalls implements StoreView {
       if (outcome === 'no-lease') throw lostError('lease')
       return { isDone: outcome === 'then', revision }
     })
+    return this.#setup.metered<TransactionResult>(call)(outcomes)
   }
 
   /** Returns undefined for no record, a deletion, and a value that goes to `rejected`. */
@@ -308,6 +333,7 @@ export class KeyCalls implements StoreView {
     const decoded = decode?.(value) ?? { value }
     if ('value' in decoded) return entryOf(record, decoded.value, key)
     const issues = decoded.issues.map(ofValue)
+    this.#setup.onInvalid()
     if (rejected === undefined) {
       const stored = `the value of "${record.key}" at revision ${record.revision}`
       const what = `${stored} does not match the schema`

@@ -32,6 +32,7 @@ import { WriteGate } from './write-gate.ts'
 import { awaitable } from './awaitable.ts'
 import { closedForOthers } from '../../replication/closed-for-others.ts'
 import { type LateGuard, lateGuard } from '../../ports/late-subscriptions.ts'
+import { meteredFor } from '../../replication/admin/store-meters.ts'
 import { promiseOf } from '../../base/promise-of.ts'
 import { servicesOf } from '../../ports/node-services.ts'
 import { inSubscriberContext } from '../../ports/subscriber-context.ts'
@@ -70,13 +71,21 @@ export class StoreClient extends KeyCalls implements Store {
       ...shared,
       access,
       prefix: '',
+      metered: meteredFor(mailbox, access.group),
+      onInvalid: () => services?.tallies?.add('rejected', `store ${access.group}`),
       onIgnored: warnOncePerOption(access.warn),
     }
     super(setup)
     this.#holdingGuard = lateGuard(services?.late, () => this.#released !== undefined)
     this.#setup = setup
     this.#pid = mailbox.pid
-    this.#holdings = new Holdings(access, setup.gate, setup.scheduler, mailbox.pid)
+    this.#holdings = new Holdings(
+      access,
+      setup.gate,
+      setup.scheduler,
+      mailbox.pid,
+      services?.tallies,
+    )
     this.#closeTimeoutMs = (services?.limits ?? DEFAULT_LIMITS).closeTimeoutMs
     this.closing = this.#holdingGuard(inSubscriberContext(this.#closing))
     this.#subscriptions.add(

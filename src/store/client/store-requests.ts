@@ -26,6 +26,8 @@ import { messagePack } from '../../codec/message-pack.ts'
 
 /** A client asks again after this time, maybe another member. */
 export const ANSWER_MS = 2_000
+/** A client waits this long at most for a member that is slow, and alive. */
+export const SLOW_ANSWER_MS = 60_000
 /** A request for changes waits this long for one. */
 export const CHANGES_MS = 1_000
 /** The size of a page at most: a larger one would delay the heartbeats behind it. */
@@ -50,7 +52,14 @@ export interface MemberStatus {
 /** What a node asks a replica. */
 export type StoreRequest = {
   readonly client?:
-    readonly [maxMessageBytes: number, founding: number | undefined, pageBytes: number] | undefined
+    | readonly [
+        maxMessageBytes: number,
+        founding: number | undefined,
+        pageBytes: number,
+        /** How long the client may wait for the reply. Default: `ANSWER_MS`. */
+        patienceMs?: number,
+      ]
+    | undefined
 } & (
   | ({ readonly type: 'propose' } & Proposal)
   | { readonly type: 'read'; readonly mode: ReadMode; readonly queries: readonly StoreQuery[] }

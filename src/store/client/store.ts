@@ -243,8 +243,16 @@ export interface StoreView<Value = unknown, Input = Value> extends Omit<
    *
    * It fails with the same errors as `delete`, and with `NOT_READY` until every member runs a
    * release that supports it.
+   *
+   * Every replica pauses for some microseconds per key, which can cost a leader or a lock. Beyond
+   * 50,000 keys, pass `{ atomic: false }`. It then lists and deletes the keys in parts, and emits
+   * once at the end. Readers see the parts, a key that is written meanwhile may stay, and an error
+   * or unsubscribing leaves the rest in place.
    */
-  deletePrefix(prefix: string): Observable<Written & { readonly deleted: number }>
+  deletePrefix(
+    prefix: string,
+    options?: { readonly atomic?: boolean | undefined },
+  ): Observable<Written & { readonly deleted: number }>
   /**
    * Emits the values under a prefix as a map in key order, and emits a new map whenever they
    * change. Each map reflects a state that the store was actually in. It fails with the same errors

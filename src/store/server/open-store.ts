@@ -26,6 +26,7 @@ import { serveStore } from './serve-store.ts'
 import { servicesOf } from '../../ports/node-services.ts'
 import { storeUpkeep } from './store-upkeep.ts'
 import { warnerOf } from '../client/store-access.ts'
+import { NEARLY_FULL } from '../../replication/admin/report.ts'
 import { LockTable } from './lock-table.ts'
 import { A_MAILBOX } from '../../messaging/mailbox-rules.ts'
 
@@ -87,7 +88,17 @@ export function openStore(mailbox: GroupMailbox, options: StoreOptions): Replica
     // After a repair, the same revision may have other entries.
     server.pins.sweep(scheduler.now(), 0)
   }
+  let fullSinceMs: number | undefined
+  const fullAgeMs = (): number | undefined => {
+    const {
+      bytes,
+      limits: { maxBytes },
+    } = replica.state
+    fullSinceMs = bytes >= NEARLY_FULL * maxBytes ? (fullSinceMs ?? scheduler.now()) : undefined
+    return fullSinceMs === undefined ? undefined : Math.round(scheduler.now() - fullSinceMs)
+  }
   const sweep = (): void => {
+    fullAgeMs()
     source.sweep()
     locks.sweep(replica.state)
     server.pins.sweep(scheduler.now())
@@ -117,6 +128,7 @@ export function openStore(mailbox: GroupMailbox, options: StoreOptions): Replica
       revision: replica.state.revision,
       bytes: replica.state.bytes,
       maxBytes: replica.state.limits.maxBytes,
+      fullAgeMs: fullAgeMs(),
       leases: replica.state.leases.size,
       lockBlockedMs: locks.ages.longestBlockedMs(replica.state.leases),
       watchers: StoreClient.watchersOf(client),

@@ -1,7 +1,9 @@
 /** Answers the requests of nodes that have no replica of a store. */
+import { isCount } from '../../base/fields.ts'
 import {
   ANSWER_MS,
   CHANGES_MS,
+  SLOW_ANSWER_MS,
   PAGE_BYTES_MAX,
   type PackedAnswer,
   type PackedReply,
@@ -82,7 +84,9 @@ export class StoreServer {
   /** Emits the reply, or nothing if the client has stopped waiting by then. */
   answer(request: StoreRequest, from: Pid): Observable<StoreReply> {
     if (request.type === 'changes') this.#polledMs.set(from, this.#scheduler.now())
-    const patienceMs = request.type === 'transfer' ? 5 * ANSWER_MS : ANSWER_MS
+    const askedMs = request.client?.[3]
+    const usualMs = request.type === 'transfer' ? 5 * ANSWER_MS : ANSWER_MS
+    const patienceMs = isCount(askedMs) ? Math.min(askedMs, SLOW_ANSWER_MS) : usualMs
     return defer(() => this.#answer(request)).pipe(
       map((reply): StoreReply => ({ leader: this.#replica.status.value.leader ?? null, ...reply })),
       catchError((error: unknown) =>

@@ -1,4 +1,5 @@
 /** The checks of replicated state machines in a simulation. */
+import { createHash } from 'node:crypto'
 import { isBytes } from '../../base/built-ins.ts'
 import { checkArgument, withMethods } from '../../model/check-arguments.ts'
 import type { CommandHeader } from '../../consensus/log/command.ts'
@@ -6,6 +7,7 @@ import type { Index } from '../../consensus/raft/raft-log.ts'
 import { Subject, filter, ignoreElements, merge, tap } from 'rxjs'
 import type { Pid } from '../../model/pid.ts'
 import type { Raft, RaftEffect, RaftEvent } from '../../consensus/raft/raft-state.ts'
+import { LateInvariants } from './late-invariants.ts'
 import { RaftInvariants } from './raft-invariants.ts'
 import type { World } from '../simulation/world.ts'
 import { observation } from '../../replication/replica-observer.ts'
@@ -13,6 +15,7 @@ import { observation } from '../../replication/replica-observer.ts'
 const A_WORLD = withMethods('the world provided by simulate or explore', 'check', 'inject')
 /** A fault after which a disk has forgotten what was durable. */
 const FORGETS = /^disk (\d+) (?:wipe|rewind)$/
+const PRINTED_BYTES_MAX = 1024
 
 /**
  * Checks Raft's safety properties at every step of every replica in a simulation:
@@ -30,13 +33,17 @@ const FORGETS = /^disk (\d+) (?:wipe|rewind)$/
  * })
  * ```
  *
- * Call it before letting any time pass. Source: Ongaro, "Consensus: Bridging Theory and Practice",
+ * Call it before letting any time pass. For a group that has already held an election, it cannot
+ * know what is on the disks, and leaves out the checks of votes and acknowledgements.
+ *
+ * Source: Ongaro, "Consensus: Bridging Theory and Practice",
  * 2014, figure 3.2.
  */
 export function raftSafety(world: World): void {
   checkArgument('raftSafety', 'world', world, A_WORLD)
   const violations = new Subject<string>()
   const groups: GroupChecks[] = []
+  const mayBeLate = world.nowMs > 0
   const byReplica = new Map<string, GroupChecks>()
   const checksOf = (group: string, raft: Raft): GroupChecks => {
     const key = `${raft.pid} ${group}`
@@ -49,6 +56,8 @@ export function raftSafety(world: World): void {
       })
       groups.push(checks)
     }
+    const hasPast = raft.term > 1 || raft.votedFor !== undefined || raft.commitIndex > 0
+    if (mayBeLate && hasPast && !byReplica.has(key)) checks.beginLate()
     byReplica.set(key, checks.add(raft))
     return checks
   }
@@ -91,6 +100,7 @@ class GroupChecks {
   readonly #appliedIndex = new Map<Pid, Index>()
 
   readonly #disks = new Set<number>()
+  #late: LateInvariants | undefined
 
   constructor(group: string, fail: (violation: string) => void) {
     this.group = group
@@ -110,13 +120,18 @@ class GroupChecks {
     return this
   }
 
+  /** A replica has a past that was not seen. */
+  beginLate(): void {
+    this.#late ??= new LateInvariants(this.#fail)
+  }
+
   started(raft: Raft): void {
-    this.invariants.started(raft)
+    if (this.#late === undefined) this.invariants.started(raft)
     this.#appliedIndex.set(raft.pid, raft.snapshot?.last.index ?? 0)
   }
 
   stepped(raft: Raft, event: RaftEvent, effects: readonly RaftEffect[], nowMs: number): void {
-    this.invariants.stepped(raft, event, effects, nowMs)
+    ;(this.#late ?? this.invariants).stepped(raft, event, effects, nowMs)
     for (const effect of effects) {
       if (effect.type === 'restore') {
         this.#appliedIndex.set(raft.pid, effect.snapshot.last.index)
@@ -150,6 +165,9 @@ function disksOf({ identity, log }: Raft): readonly number[] {
 
 /** JSON has no bigint, and would write a key for every byte. */
 function printable(_key: string, value: unknown): unknown {
+  if (isBytes(value) && value.length > PRINTED_BYTES_MAX) {
+    return `${value.length} bytes with the SHA-1 ${createHash('sha1').update(value).digest('hex')}`
+  }
   if (isBytes(value)) return `0x${Buffer.from(value).toString('hex')}`
   return typeof value === 'bigint' ? `${value}n` : value
 }

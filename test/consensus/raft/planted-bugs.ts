@@ -73,8 +73,8 @@ export const PLANTED_BUGS: Readonly<Record<string, readonly Edit[]>> = {
   'a leader that does not need a quorum': [
     [
       'leadership',
-      'if (!checkQuorum) return stallsAtMs(raft)',
-      'if (checkQuorum) return stallsAtMs(raft)',
+      'if (!checkQuorum) return stallsAtMs(raft, nowMs)',
+      'if (checkQuorum) return stallsAtMs(raft, nowMs)',
     ],
   ],
   'an entry of a former term committed by counting': [

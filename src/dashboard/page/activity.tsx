@@ -1,0 +1,92 @@
+/** The topics and the jobs of all nodes. */
+import type { VNode } from 'preact'
+import type { TallyType } from '../../ports/tallies.ts'
+import { amount, ranges, sum } from '../server/format.ts'
+import type { NodeView } from '../server/view.ts'
+import { Panel, Scroll } from './parts.tsx'
+import { type Column, Filter, Table, measure } from './table.tsx'
+
+interface Props {
+  readonly nodes: readonly NodeView[]
+}
+
+/** The totals of each node, by type and name. */
+type Totals = Map<string, Map<number, number>>
+
+const NOTE = 'Since the start of each node'
+const badIfAny = (value: number | null | undefined): VNode => (
+  <span class={value ? 'bad' : ''}>{amount(value)}</span>
+)
+
+export function Topics({ nodes }: Props): VNode {
+  const totals = totalsOf(nodes)
+  const pidsOf = (key: string): string => ranges([...(totals.get(key)?.keys() ?? [])]) || '–'
+  const columns: Column<string>[] = [
+    { title: 'Topic', value: (name) => name },
+    { title: 'Publishers', value: (name) => pidsOf(`published ${name}`) },
+    { title: 'Listeners', value: (name) => pidsOf(`heard ${name}`) },
+    measure('Published', (name) => total(totals, `published ${name}`)),
+    measure('Delivered', (name) => total(totals, `heard ${name}`)),
+    measure('Rejected', (name) => total(totals, `rejected topic ${name}`), badIfAny),
+  ]
+  const rows = namesOf(nodes, 'published', 'heard')
+  return <List title="Topics" empty="No node reports a topic." columns={columns} rows={rows} />
+}
+
+export function Jobs({ nodes }: Props): VNode {
+  const totals = totalsOf(nodes)
+  const runningOn = (name: string): number[] =>
+    [...(totals.get(`job-started ${name}`) ?? [])]
+      .filter(([pid, started]) => started > (totals.get(`job-ended ${name}`)?.get(pid) ?? 0))
+      .map(([pid]) => pid)
+  const columns: Column<string>[] = [
+    { title: 'Job', value: (name) => name },
+    { title: 'Running on', value: (name) => ranges(runningOn(name)) || '–' },
+    measure('Started', (name) => total(totals, `job-started ${name}`)),
+    measure('Failed', (name) => total(totals, `job-failed ${name}`), badIfAny),
+  ]
+  const rows = namesOf(nodes, 'job-started')
+  return <List title="Jobs" empty="No node has run a job." columns={columns} rows={rows} />
+}
+
+interface ListProps {
+  readonly title: string
+  readonly empty: string
+  readonly columns: readonly Column<string>[]
+  readonly rows: readonly string[]
+}
+
+function List({ title, empty, columns, rows }: ListProps): VNode {
+  const name = title.toLowerCase()
+  return (
+    <Panel title={title} note={NOTE} tools={<Filter name={name} />}>
+      {rows.length === 0 ? (
+        <p class="empty">{empty}</p>
+      ) : (
+        <Scroll>
+          <Table name={name} columns={columns} rows={rows} keyOf={(row) => row} />
+        </Scroll>
+      )}
+    </Panel>
+  )
+}
+
+function totalsOf(nodes: readonly NodeView[]): Totals {
+  const totals: Totals = new Map()
+  for (const { pid, status } of nodes) {
+    for (const { type, name, total: count } of status?.tallies ?? []) {
+      const key = `${type} ${name}`
+      totals.set(key, (totals.get(key) ?? new Map<number, number>()).set(pid, count))
+    }
+  }
+  return totals
+}
+
+function total(totals: Totals, key: string): number {
+  return sum([...(totals.get(key)?.values() ?? [])])
+}
+
+function namesOf(nodes: readonly NodeView[], ...types: readonly TallyType[]): string[] {
+  const all = nodes.flatMap(({ status }) => status?.tallies ?? [])
+  return [...new Set(all.filter(({ type }) => types.includes(type)).map(({ name }) => name))].sort()
+}

@@ -1,0 +1,53 @@
+/** Follows problems over time: since when each holds, which come and go, and which have ended. */
+import { duration } from './format.ts'
+import type { DatedProblem, Problem } from './view.ts'
+
+const PAST_MAX = 20
+/** A problem that returns within this time has come again, and keeps its beginning. */
+const RETURN_MS = 300_000
+const FLAPPING_TIMES = 3
+
+interface Known extends DatedProblem {
+  readonly times: number
+  readonly firstMs: number
+}
+
+/** The problems of one observer. All times are on its clock. */
+export class ProblemLog {
+  /** The gravest first. */
+  present: readonly DatedProblem[] = []
+  #present = new Map<string, Known>()
+  /** Oldest first. */
+  readonly #past = new Map<string, Known>()
+
+  /** The last problems that have ended, newest first. */
+  get past(): readonly DatedProblem[] {
+    return [...this.#past.values()].toReversed().map(shown)
+  }
+
+  update(problems: readonly Problem[], nowMs: number): void {
+    const before = this.#present
+    this.#present = new Map()
+    for (const problem of problems) {
+      let key = `${problem.type} ${problem.about ?? problem.pids}`
+      while (this.#present.has(key)) key += '+'
+      const [held, ended] = [before.get(key), this.#past.get(key)]
+      const earlier = nowMs < (ended?.untilMs ?? -Infinity) + RETURN_MS ? ended : undefined
+      const sinceMs = held?.sinceMs ?? nowMs - (problem.ageMs ?? 0)
+      const times = held?.times ?? (earlier?.times ?? 0) + 1
+      const firstMs = (held ?? earlier)?.firstMs ?? sinceMs
+      this.#present.set(key, { ...problem, sinceMs, times, firstMs })
+      before.delete(key)
+      this.#past.delete(key)
+    }
+    for (const [key, ended] of before) this.#past.set(key, { ...ended, untilMs: nowMs })
+    for (const key of [...this.#past.keys()].slice(0, -PAST_MAX)) this.#past.delete(key)
+    this.present = [...this.#present.values()].map(shown)
+  }
+}
+
+function shown({ times, firstMs, ...problem }: Known): DatedProblem {
+  if (times < FLAPPING_TIMES) return problem
+  const span = duration(Math.max(1_000, problem.sinceMs - firstMs))
+  return { ...problem, text: `${problem.text} This comes and goes: ${times} times in ${span}.` }
+}

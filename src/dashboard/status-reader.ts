@@ -1,0 +1,142 @@
+/** Reads the part of a node's status that needs no subscription, for dashboards and for `health`. */
+import { type Flow, findFlow } from '../flow/flow.ts'
+import { FLOW_CHANNEL, isGroupChannel } from '../model/channel.ts'
+import type { DeadReason } from '../model/dead-letter.ts'
+import type { Pid } from '../model/pid.ts'
+import type { Stats } from '../model/stats.ts'
+import type { ClusterNode } from '../node/cluster-node.ts'
+import { type NodeServices, servicesOf } from '../ports/node-services.ts'
+import type { TallyType } from '../ports/tallies.ts'
+import { replicaReports } from '../replication/admin/node-replicas.ts'
+import { storeMetersOf } from '../replication/admin/store-meters.ts'
+import { Backlogs } from './backlogs.ts'
+import { CallReports } from './call-reports.ts'
+import { shorten } from './preview.ts'
+import type { LinkStatus, NodeStatus, ReplicaSummary } from './protocol.ts'
+
+const TEXT_MAX = 1_000
+/** The page shows their totals. Of the others, only an episode that has not ended matters. */
+const TOTALS = new Set<TallyType>([
+  'published',
+  'heard',
+  'rejected',
+  'job-started',
+  'job-ended',
+  'job-failed',
+])
+
+/** Each status has the calls since the one before it. */
+export class StatusReader {
+  readonly #node: ClusterNode
+  readonly #flow: Flow
+  readonly #allowsPayloads: boolean
+  readonly #calls: readonly CallReports[]
+  readonly #backlogs = new Backlogs()
+  readonly #dashboards = new Set<Pid>()
+  #reportedMs: number
+
+  constructor(node: ClusterNode, allowsPayloads: boolean) {
+    this.#node = node
+    this.#flow = findFlow(node) as Flow
+    this.#allowsPayloads = allowsPayloads
+    this.#calls = [this.#flow.meters, storeMetersOf(node)].flatMap((meters) =>
+      meters === undefined ? [] : new CallReports(meters, allowsPayloads),
+    )
+    this.#reportedMs = this.#flow.meters.nowMs()
+  }
+
+  next(): NodeStatus {
+    const node = this.#node
+    const services = servicesOf(node) as NodeServices
+    const stats = node.stats()
+    const all = [stats, ...(stats.channels?.values() ?? [])]
+    // Those that have left stay in the set, or their traffic would appear all at once.
+    for (const pid of services.watchers.keys()) this.#dashboards.add(pid)
+    const own = [...this.#dashboards].map((pid) =>
+      stats.channels?.get(FLOW_CHANNEL)?.peers.get(pid),
+    )
+    const total = (key: 'sent' | 'received' | 'inFlight'): number =>
+      sum(all.map((one) => one[key])) - sum(own.map((one) => one?.[key]))
+    const atMs = this.#flow.meters.nowMs()
+    const periodMs = atMs - this.#reportedMs
+    this.#reportedMs = atMs
+    const { certificate } = stats
+    return {
+      ...presentOf(node, this.#allowsPayloads, all),
+      atMs,
+      periodMs,
+      allowsPayloads: this.#allowsPayloads,
+      isRecording: services.limits.recordEvents > 0,
+      sent: total('sent'),
+      received: total('received'),
+      inFlight: total('inFlight'),
+      deadCounts: all.flatMap((one) => one.deadLetters),
+      deadLetters: [],
+      services: [],
+      calls: this.#calls.flatMap((reports) => reports.next()),
+      backlogs: this.#backlogs.next(stats, node.links.value),
+      lost: deadOf(stats, (reason) => reason !== 'expired' && reason !== 'cancelled'),
+      expired: deadOf(stats, (reason) => reason === 'expired'),
+      missed: stats.flow?.missed ?? 0,
+      lagMs: stats.lagMs,
+      certificate: certificate && {
+        expiresAtMs: certificate.expiresAtMs,
+        caExpiresAtMs: certificate.caExpiresAtMs,
+        hasReloadFailed: certificate.reloadError !== undefined,
+      },
+    }
+  }
+}
+
+/**
+ * Returns what holds at this moment, and is cheap to read.
+ *
+ * @param all the counters of the node and its channels, for the figures of its links
+ */
+export function presentOf(
+  node: ClusterNode,
+  allowsPayloads: boolean,
+  all: readonly Stats[] = [],
+): Pick<NodeStatus, 'links' | 'replicas' | 'tallies'> {
+  const { tallies, watchers } = servicesOf(node) as NodeServices
+  const links = [...node.links.value]
+    .filter(([pid, { occasional }]) => occasional !== true && !watchers.has(pid))
+    .map(([pid, { state, reason = null }]): LinkStatus => {
+      const peers = all.map((stats) => stats.peers.get(pid))
+      const roundTripMs = state === 'up' ? peers[0]?.roundTripMs : undefined
+      const rounded = roundTripMs === undefined ? null : Math.round(roundTripMs * 100) / 100
+      return [pid, state, sum(peers.map((peer) => peer?.inFlight)), rounded, reason]
+    })
+  return {
+    links,
+    replicas: replicasOf(node, allowsPayloads),
+    tallies: tallies?.report().filter(({ type, episode }) => episode ?? TOTALS.has(type)) ?? [],
+  }
+}
+
+/** Groups repeat their messages, so their dead letters are no loss. */
+function deadOf(stats: Stats, counts: (reason: DeadReason) => boolean): number {
+  const channels = [...(stats.channels ?? [])].filter(([name]) => !isGroupChannel(name))
+  const all = [stats, ...channels.map(([, one]) => one)].flatMap((one) => one.deadLetters)
+  return sum(all.map(({ reason, count }) => (counts(reason) ? count : 0)))
+}
+
+function replicasOf(node: ClusterNode, allowsPayloads: boolean): ReplicaSummary[] {
+  return replicaReports(node).map((report) => {
+    const { state, commitIndex, appliedIndex, commitLag } = report
+    // Only the errors of a replica and of a snapshot can quote a command or the state.
+    const isShown = allowsPayloads || state !== 'failed'
+    const problem = isShown && report.problem ? shorten(report.problem, TEXT_MAX) : undefined
+    const warnings = report.warnings.map(({ problem: text, ...warning }) =>
+      allowsPayloads || warning.type !== 'snapshot-failed'
+        ? { ...warning, problem: shorten(text, TEXT_MAX) }
+        : warning,
+    )
+    const lag = commitLag + commitIndex - appliedIndex
+    return { ...report, problem, warnings, lag, earlierCommitIndex: 0, locks: undefined }
+  })
+}
+
+function sum(values: readonly (number | undefined)[]): number {
+  return values.reduce((total: number, value = 0) => total + value, 0)
+}

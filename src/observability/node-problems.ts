@@ -1,0 +1,77 @@
+/** The problems that one node can see, by the rules of the dashboard. */
+import { type NodeStatus, STATUS_MS } from '../dashboard/protocol.ts'
+import { groupBy } from '../dashboard/server/model.ts'
+import { ProblemLog } from '../dashboard/server/problem-log.ts'
+import { allProblems } from '../dashboard/server/problems.ts'
+import { callsOf, keyOf } from '../dashboard/server/recent-calls.ts'
+import type { NodeView } from '../dashboard/server/view.ts'
+import { StatusReader, presentOf } from '../dashboard/status-reader.ts'
+import type { Link } from '../model/peer.ts'
+import type { Pid } from '../model/pid.ts'
+import type { ClusterNode } from '../node/cluster-node.ts'
+import { servicesOf } from '../ports/node-services.ts'
+import { systemDate } from '../ports/system.ts'
+
+/** Rates are those of the last samples. A sample is taken when it is asked for. */
+const SAMPLES = { max: 10, ageMsMax: 60_000 } as const
+
+/** Something that is wrong now. */
+export interface HealthProblem {
+  /** The kind of problem, such as `no-leader` or `peer-restarted`. Later releases may add more. */
+  readonly type: string
+  readonly severity: 'error' | 'warning'
+  /** One or two sentences for a person. */
+  readonly text: string
+  /** What to do about it, if that is known. */
+  readonly next?: string | undefined
+  /** How long ago the problem began or was first seen, in milliseconds. */
+  readonly ageMs: number
+}
+
+interface Observer {
+  readonly reader: StatusReader
+  readonly log: ProblemLog
+  samples: NodeStatus[]
+}
+
+const OBSERVERS = new WeakMap<object, Observer>()
+
+/**
+ * Returns the gravest problem first, and none for an object that only looks like a node.
+ *
+ * @param links those that count
+ */
+export function problemsOf(given: object, links: ReadonlyMap<Pid, Link>): HealthProblem[] {
+  const tallies = servicesOf(given)?.tallies
+  if (tallies === undefined || !('stats' in given)) return []
+  const node = given as ClusterNode
+  const observer = OBSERVERS.get(tallies) ?? {
+    reader: new StatusReader(node, false),
+    log: new ProblemLog(),
+    samples: [],
+  }
+  OBSERVERS.set(tallies, observer)
+  const nowMs = tallies.nowMs()
+  const last = observer.samples.at(-1)
+  const isDue = last === undefined || nowMs >= last.atMs + STATUS_MS
+  const status = isDue ? observer.reader.next() : { ...last, ...presentOf(node, false) }
+  const earlier = observer.samples.filter(({ atMs }) => nowMs < atMs + SAMPLES.ageMsMax)
+  const samples = [...(isDue ? earlier : earlier.slice(0, -1)), status].slice(-SAMPLES.max)
+  observer.samples = samples
+  const peers = [...links].map(([pid, { state, reason, sinceMs }]): NodeView => {
+    if (state !== 'down' && state !== 'unresponsive') return { pid, state: 'not opted in' }
+    return { pid, state, problem: reason, ageMs: nowMs - sinceMs }
+  })
+  const evidence = {
+    nodes: [{ pid: node.pid, state: 'up', status } as const, ...peers],
+    recent: new Map([[node.pid, samples]]),
+    claims: new Map(),
+    // Certificates expire by the calendar.
+    nowMs: systemDate().getTime(),
+  }
+  observer.log.update(allProblems(evidence, groupBy(callsOf(node.pid, samples), keyOf)), nowMs)
+  return observer.log.present.map(({ type, tone, text, next, sinceMs }) => {
+    const severity = tone === 'bad' ? 'error' : 'warning'
+    return { type, severity, text, ...(next && { next }), ageMs: Math.round(nowMs - sinceMs) }
+  })
+}
