@@ -91,6 +91,11 @@ export {
 export type { ShrinkOptions } from './testing/explore/shrink.ts'
 export type { PlanRun } from './testing/explore/run-plan.ts'
 
+export { type CallRecord, recordCalls } from './testing/log-checks/record-calls.ts'
+export { linearizableCalls } from './testing/log-checks/linearizable-calls.ts'
+export { answersEveryCall } from './testing/log-checks/answers-every-call.ts'
+export { type AppliedEntry, oneEntryPerIndex } from './testing/log-checks/one-entry-per-index.ts'
+
 export { raftSafety } from './testing/raft-safety/raft-safety.ts'
 export { simStorage } from './testing/simulation/disk/sim-storage.ts'
 export { linearizable } from './testing/linearizable/linearizable.ts'

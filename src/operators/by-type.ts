@@ -39,11 +39,14 @@ export function byType<
     : Extract<E['msg'], { readonly type: string }>['type']),
 >(
   ...types: readonly [Type, ...Type[]]
-): OperatorFunction<E, E & { readonly msg: { readonly type: Type } }> {
+): OperatorFunction<
+  E,
+  E & { readonly msg: Exclude<E['msg'], string | number | boolean> & { readonly type: Type } }
+> {
   for (let index = 0; index < Math.max(1, types.length); index++)
     checkArgument('byType', `types[${index}]`, types[index], A_STRING)
   const kept = new Set<unknown>(types)
-  return filter((envelope): envelope is E & { readonly msg: { readonly type: Type } } =>
-    kept.has((envelope.msg as { readonly type?: unknown } | null | undefined)?.type),
-  )
+  const isKept = ({ msg }: E): boolean =>
+    kept.has((msg as { readonly type?: unknown } | null | undefined)?.type)
+  return filter(isKept) as OperatorFunction<E, never>
 }

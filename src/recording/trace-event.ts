@@ -5,7 +5,7 @@ import type { LinkState, Peer } from '../model/peer.ts'
 import type { Pid } from '../model/pid.ts'
 
 /** An event that happened on one node. */
-export type NodeTraceEvent = { readonly atMs: number; readonly pid: Pid } & (
+export type NodeTraceEvent<Output = unknown> = { readonly atMs: number; readonly pid: Pid } & (
   | {
       readonly type: 'started'
       readonly incarnation: Incarnation
@@ -65,7 +65,7 @@ export type NodeTraceEvent = { readonly atMs: number; readonly pid: Pid } & (
   /** The node's peers changed. */
   | { readonly type: 'peers'; readonly peers: readonly Peer[] }
   /** The node's protocol emitted a value. */
-  | { readonly type: 'output'; readonly value: unknown }
+  | { readonly type: 'output'; readonly value: Output }
   /** The node's protocol threw, or errored. */
   | { readonly type: 'failed'; readonly error: string }
   /** A timer set by the node's protocol fired. */
@@ -81,16 +81,16 @@ export type ReceivedEvent = TraceEventOf<'received'>
 
 /**
  * An event in a trace, as plain data. The union is closed, so `switch (event.type)` can be
- * exhaustive.
+ * exhaustive. `Output` is the type of the protocol's outputs.
  */
-export type TraceEvent =
-  | NodeTraceEvent
+export type TraceEvent<Output = unknown> =
+  | NodeTraceEvent<Output>
   /** A fault was applied. It is written in the syntax that `parseFault` reads. */
   | {
       readonly atMs: number
       readonly type: 'fault'
       readonly fault: string
-      /** The envelope that the fault dropped, duplicated or delayed. */
+      /** The envelope that the fault dropped, duplicated or delayed, or that `isolate` kept out. */
       readonly envelope?:
         | {
             readonly from: Pid

@@ -30,7 +30,7 @@ describe('aimed faults', () => {
     const scenario: Scenario = { ...commitScenario, envelopeFaults: ['drop'], faults: false }
     const faults = seeds(30).flatMap((seed) => aimed(scenario, seed).plan.faults)
     const words = faults.map(({ fault }) =>
-      fault.type === 'envelope' && fault.path?.from !== fault.path?.to ? fault.action : fault,
+      fault.type === 'isolate' ? 'drop' : fault.type === 'envelope' && fault.path?.from !== fault.path?.to ? fault.action : fault,
     )
     expect(new Set(words)).toEqual(new Set(['drop']))
   })

@@ -349,15 +349,15 @@ describe('a drawing', () => {
   })
 
   it('shows the end of a long failure, and the beginning of a long message', () => {
-    const events = Array.from({ length: 100 }, (_, count) => [
-      sent(4 * count, 1, 2, count, 'x'.repeat(500)),
-      sent(4 * count, 1, 3, 1_000 + count, `${count}`),
-      received(4 * count + 1, 1, 2, count, 'x'.repeat(500)),
+    const events = Array.from({ length: 200 }, (_, count) => [
+      sent(2 * count, 1, 2, count, 'x'.repeat(500)),
+      sent(2 * count, 1, 3, 1_000 + count, `${count}`),
+      received(2 * count + 1, 1, 2, count, 'x'.repeat(500)),
     ]).flat()
     const lines = generated(events)
-    expect(lines[0]).toBe('… 170 moments before 340 ms are not drawn')
+    expect(lines).toContain('… 2 moments from 0 to 1 ms are not drawn')
     expect(Math.max(...lines.map(({ length }) => length))).toBeLessThanOrEqual(100)
-    expect(lines).toContain('from 340ms on:')
+    expect(lines).toContainEqual(expect.stringMatching(/^. = 1 to 2: "x+…" \(500 characters\)$/))
     expect(lines.at(-1)).toBe('# = too loud')
   })
 

@@ -2,6 +2,7 @@
 import type { Incarnation } from '../../model/envelope.ts'
 import type { NodeTraceEvent, TraceEvent, TraceEventOf } from '../../recording/trace-event.ts'
 import type { Pid } from '../../model/pid.ts'
+import { isLostToIsolation } from '../simulation/envelopes/message-name.ts'
 import { outputName } from './run-plan.ts'
 
 /** The events that a violation depends on, in the order of time, and their number. */
@@ -117,7 +118,7 @@ export function causalHistoryOf(
     const { event, messageKey = '' } = annotatedEvent
     if (event.type === 'violated') continue
     if (event.type === 'fault') {
-      faults++
+      if (!isLostToIsolation(event)) faults++
       if (event.envelope !== undefined) awaitedKeys.add(messageKey)
       events.push(event)
       continue

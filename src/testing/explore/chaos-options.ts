@@ -67,7 +67,10 @@ export interface ChaosOptions extends FormerChaosOptions {
   readonly durationMs?: number | undefined
   /** Maximum delay of a frame, in milliseconds. Default: 100. */
   readonly delayMs?: number | undefined
-  /** Maximum deviation of a clock's rate from 1. Default: 0.05. */
+  /**
+   * Maximum deviation of a clock's rate from 1. In most seeds of `explore`, the clocks drift for the
+   * whole run, usually by this much. Default: 0.05.
+   */
   readonly skew?: number | undefined
   /**
    * Enables swarm testing (Groce et al. 2012), in which each seed uses a random subset of `kinds`,

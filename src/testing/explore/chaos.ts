@@ -20,6 +20,8 @@ import { defined } from '../../base/defined.ts'
 import type { Pid } from '../../model/pid.ts'
 import { currentChaosOptions } from '../../compat/simulation.ts'
 
+/** The default of the option `skew`. */
+export const SKEW = 0.05
 const QUICK_RESTART_MS = 30
 const CRASHES: ReadonlySet<ChaosKind> = new Set(['crash', 'blackout', 'power-off'])
 
@@ -165,7 +167,7 @@ function faultPair(kind: ChaosKind, random: Random, options: ChaosOptions): Faul
     }
     case 'skew': {
       const pid = randomItem(random, pids)
-      const rate = 1 + Math.round((2 * random() - 1) * (options.skew ?? 0.05) * 100) / 100
+      const rate = 1 + Math.round((2 * random() - 1) * (options.skew ?? SKEW) * 100) / 100
       const skew = { type: 'skew', pid, offsetMs: 0 } as const
       return [[{ ...skew, rate }], [{ ...skew, rate: 1 }]]
     }

@@ -34,6 +34,10 @@ const PEERS: Rule = {
       value.every(COUNT.accepts) &&
       isAscending(value)),
 }
+const PIDS: Rule = {
+  expected: 'a list of pids',
+  accepts: (value) => Array.isArray(value) && value.every(COUNT.accepts),
+}
 const FAULTS: Rule = {
   expected: 'fault options, or false',
   accepts: (value) => value === false || isRecord(value),
@@ -72,6 +76,9 @@ export function checkScenario(call: string, scenario: Scenario): void {
       faults: FAULTS,
       envelopeFaults: ENVELOPE_FAULTS,
       fakeFaults: FAKE_FAULTS,
+      maxDown: integerFrom({ min: 0 }),
+      isRecovered: A_FUNCTION,
+      spared: PIDS,
       flippable: A_FUNCTION,
       commands: A_FUNCTION,
       checks: A_FUNCTION,
@@ -80,7 +87,13 @@ export function checkScenario(call: string, scenario: Scenario): void {
   checkLimitsAndConditions(name, scenario)
   if (scenario.fakeFaults && scenario.async !== true)
     throw invalidArgument(name, ['fakeFaults: fakes need async: true'])
-  const { faults } = scenario
+  if (scenario.isRecovered !== undefined && scenario.maxDown === undefined)
+    throw invalidArgument(name, ['isRecovered: it has no effect without maxDown'])
+  const { faults, peers, spared = [] } = scenario
+  const lastPid = typeof peers === 'number' ? peers : peers[1]
+  const unknown = spared.find((pid) => pid > lastPid)
+  if (unknown !== undefined)
+    throw invalidArgument(name, [`spared: there is no node ${unknown}, the last is ${lastPid}`])
   if (faults === undefined || faults === false) return
   checkFaultOptions(`${name}.faults`, faults)
 }
@@ -91,9 +104,13 @@ export function checkScenario(call: string, scenario: Scenario): void {
  * @throws ClusterError `PLAN_INVALID`, `FAULT_INVALID`
  */
 export function checkPlan(plan: Plan): void {
-  const { peers, untilMs, faults, commands } = plan
+  const { peers, untilMs, drift, faults, commands } = plan
   if (!COUNT.accepts(peers)) throw invalidPlan(`peers ${peers}: expected at least 1`)
   if (!(untilMs >= 0)) throw invalidPlan(`until ${untilMs}: expected milliseconds`)
+  if (drift !== undefined && (drift.length !== peers || !drift.every((rate) => rate > 0)))
+    throw invalidPlan(
+      `drift ${drift.join(',')}: expected a rate above 0 for each of ${peers} nodes`,
+    )
   const pids = Array.from({ length: peers }, (_, index) => index + 1)
   for (const { atMs, fault } of faults) checkFault(fault, pids, `at ${atMs} ms: `)
   for (const { atMs, pid, name } of commands) {

@@ -4,7 +4,7 @@ import { ClusterError } from '../../model/cluster-error.ts'
 import type { MsgId } from '../../model/envelope.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { ReceivedEvent, TraceEvent } from '../../recording/trace-event.ts'
-import { fateOf, messageName } from '../simulation/envelopes/message-name.ts'
+import { fateOf, isLostToIsolation, messageName } from '../simulation/envelopes/message-name.ts'
 import { parseCallFault } from '../simulation/faults/call-syntax.ts'
 import { renderFault } from '../simulation/faults/fault-syntax.ts'
 import type { Fault } from '../simulation/faults/fault.ts'
@@ -22,7 +22,9 @@ export interface SeedCounts {
 export const NO_COUNTS: SeedCounts = { situations: new Map(), checks: new Map(), faults: new Map() }
 
 /** Reported even if no seed has them. */
-const ALWAYS_LISTED = ['contention', 'restart', 'output']
+const ALWAYS_LISTED = ['contention', 'restart', 'output', 'partition', 'pause', 'skew']
+const SEPARATES = /^(partition|cut|isolate) \d/
+const DRIFTS = /^skew \d+ (?!x1 \+0ms)/
 const CALL_FATES: Readonly<Record<string, string>> = {
   fail: 'failed',
   lose: 'lost',
@@ -130,6 +132,7 @@ export class RunCoverage {
   #note(event: TraceEvent): void {
     if (event.type === 'output') this.#situations.add('output')
     else if (event.type === 'call') this.#situations.add(`${event.name} called`)
+    else if (event.type === 'paused') this.#situations.add('pause')
     else if (event.type === 'timer') this.commanded(event.pid)
     else if (event.type === 'started' && !event.isReopened) {
       // The trace begins when all processes run.
@@ -137,8 +140,10 @@ export class RunCoverage {
       this.commanded(event.pid)
     } else if (event.type === 'fault' && event.envelope !== undefined) {
       const [, , name] = event.fault.split(' ')
-      this.#situations.add(`${name} ${fateOf(event.fault)}`)
+      if (!isLostToIsolation(event)) this.#situations.add(`${name} ${fateOf(event.fault)}`)
     } else if (event.type === 'fault') {
+      if (SEPARATES.test(event.fault)) this.#situations.add('partition')
+      if (DRIFTS.test(event.fault)) this.#situations.add('skew')
       const { action = '', name } = parseCallFault(event.fault) ?? {}
       if (action in CALL_FATES) this.#situations.add(`${name} ${CALL_FATES[action]}`)
     } else if (event.type === 'sent' && !this.#situations.has('contention')) {

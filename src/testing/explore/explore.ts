@@ -10,6 +10,7 @@ import {
   anyOf,
   checkOptions,
   integerFrom,
+  numberFrom,
   oneOf,
 } from '../../model/check-arguments.ts'
 import { A_SEED } from '../simulation/check-options.ts'
@@ -20,13 +21,14 @@ import { isRecord } from '../../config/strict-object.ts'
 import { libraryModule } from '../library-folder.ts'
 import { WorkerPool, type ChunkedSeedRange, ScenarioLoadError } from './worker-pool.ts'
 import { loadScenario } from './load-scenario.ts'
+import type { PlanCommand } from './plan.ts'
 import type { Scenario } from './scenario.ts'
 import type { ShrinkOptions } from './shrink.ts'
 import { EXPLORATION_NAMES, type FormerExploration } from '../../compat/simulation.ts'
 import { aliased } from '../../compat/names.ts'
 
 /** Options for `explore`. */
-export interface ExploreOptions {
+export interface ExploreOptions<Explored = Scenario> {
   /**
    * A scenario, which runs in this thread, or the URL of a module that exports one, which runs on
    * all cores.
@@ -35,7 +37,7 @@ export interface ExploreOptions {
    * URL('./trials.js#election', import.meta.url)`. Worker threads import the module. If they cannot
    * (Node 20 does not run TypeScript), this thread runs the scenario, and `progress` reports why.
    */
-  readonly scenario: Scenario | URL
+  readonly scenario: Explored | URL
   /** The maximum number of seeds to run, at least 1. Default: 1,000. */
   readonly seeds?: number | undefined
   /** The first seed to run. Later seeds count up from it. Default: 1. */
@@ -98,6 +100,7 @@ const SHRINK_RULES: Readonly<Record<string, Rule>> = {
   runs: NUMBER_OR_0,
   seeds: NUMBER_OR_0,
   small: NUMBER_OR_0,
+  seconds: numberFrom({ min: 0 }),
 }
 
 const CHUNK_SIZE = 8
@@ -115,8 +118,8 @@ const SLOW_RANGE_MS = 30_000
  * ```
  *
  * One seed with five nodes and 30 s of virtual time takes about 40 ms on one core. Shrinking takes
- * a few seconds, bounded by `shrink.runs`. This thread yields between seeds, but not while
- * shrinking.
+ * up to 2,500 shorter runs, unless `shrink` limits the runs or the seconds. This thread yields
+ * between runs.
  *
  * A protocol that schedules work endlessly without letting virtual time pass fails with an error. A
  * protocol that loops within a single event blocks its thread; `progress` then reports which seeds
@@ -130,6 +133,11 @@ const SLOW_RANGE_MS = 30_000
  *   if the first seed of an async scenario produces a different trace when it is run again, which is done
  *   before and after the search
  */
+export function explore(options: ExploreOptions): Promise<Exploration>
+/** Explores a scenario whose commands and outputs have types. */
+export function explore<Command extends Pick<PlanCommand, 'name' | 'args'>, Output>(
+  options: ExploreOptions<Scenario<Command, Output>>,
+): Promise<Exploration>
 export async function explore(options: ExploreOptions): Promise<Exploration> {
   checkOptions('explore', options, { required: { scenario: A_SCENARIO }, optional: OPTION_RULES })
   const { seeds = 1_000, firstSeed = 1, cores = availableParallelism() } = options
@@ -162,7 +170,11 @@ export async function explore(options: ExploreOptions): Promise<Exploration> {
     return aliased({ ...summary, failure }, EXPLORATION_NAMES)
   }
   reporter.log(`explore: seed ${failedSeed} failed; shrinking it`)
-  const failure = await finish(failureAt(scenario, failedSeed, options.shrink))
+  const failure = await finish(
+    failureAt(scenario, failedSeed, options.shrink, (runs, events) =>
+      reporter.shrinking(runs, events),
+    ),
+  )
   return aliased({ ...summary, failure }, EXPLORATION_NAMES)
 }
 
@@ -234,6 +246,17 @@ class ProgressReporter {
     this.#seeds = seeds
     const toStderr = (line: string): void => void process.stderr.write(`${line}\n`)
     this.log = progress === false ? () => undefined : (progress ?? toStderr)
+  }
+
+  /** @returns a promise to wait for now and then, so that the thread is not blocked */
+  shrinking(runs: number, events: number): Promise<unknown> | undefined {
+    const nowMs = performance.now()
+    if (runs <= 1) this.#lastUpdateMs = nowMs
+    if (nowMs - this.#lastUpdateMs >= PROGRESS_MS) {
+      this.#lastUpdateMs = nowMs
+      this.log(`explore: shrinking, ${events} events left after ${runs} runs`)
+    }
+    return runs % CHUNK_SIZE === 0 ? new Promise((resolve) => setImmediate(resolve)) : undefined
   }
 
   update({ seeds, events, faults }: SeedResults): void {

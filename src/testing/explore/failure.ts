@@ -1,7 +1,7 @@
 /** A failure that `explore` found: the shrunk plan, its drawing, and the line that replays it. */
 import type { TraceEvent } from '../../recording/trace-event.ts'
 import type { Violation } from '../simulation/world.ts'
-import type { Plan } from './plan.ts'
+import type { Plan, PlanCommand } from './plan.ts'
 import { type Runs, finish, finishNow } from './runs.ts'
 import type { Scenario } from './scenario.ts'
 import { invalidArgument } from '../../model/check-arguments.ts'
@@ -11,10 +11,13 @@ import { SimulationError } from '../simulation/checks/simulation-error.ts'
 import { renderDelay } from '../simulation/faults/fault-parts.ts'
 import { checkNames } from './check-names.ts'
 import { renderFailure } from './render-failure.ts'
+import { NodeStates } from './report/node-states.ts'
+import { renderPage } from './report/render-page.ts'
+import { storyOf } from './report/story.ts'
 import { generatePlan, isAimed } from './generate-plan.ts'
 import { parsePlan, renderPlan } from './plan.ts'
 import { type PlanRun, planRun } from './run-plan.ts'
-import { type ShrinkOptions, type ShrinkResult, shrink } from './shrink.ts'
+import { type ShrinkOptions, type ShrinkProgress, type ShrinkResult, shrink } from './shrink.ts'
 import { type CausalHistory, annotate, causalHistoryOf } from './causal-history.ts'
 import { truncateAtViolation } from './smaller-plans.ts'
 import { currentScenario } from '../../compat/simulation.ts'
@@ -66,6 +69,11 @@ export interface ExploreFailure {
   /** The call that replays the shrunk plan: `replay('…', scenario)`. */
   readonly replay: string
   toString(): string
+  /**
+   * Returns one self-contained HTML page with a sequence diagram of the failure. It steps through
+   * the run, and shows each whole message and what each node has saved or reported.
+   */
+  toHtml(): string
 }
 
 /**
@@ -77,6 +85,7 @@ export function* failureAt(
   scenario: Scenario,
   seed: number,
   options: ShrinkOptions | false = {},
+  onProgress?: ShrinkProgress,
 ): Runs<ExploreFailure> {
   const generated = yield* completePlan(scenario, generatePlan(scenario, seed))
   const firstRun = yield* planRun(scenario, generated, { keepTrace: true })
@@ -90,21 +99,24 @@ export function* failureAt(
   const shrunk =
     options === false
       ? unshrunk(firstRun, firstRun.violation, scenario.async)
-      : yield* shrink(scenario, generated, firstRun.violation, options)
+      : yield* shrink(scenario, generated, firstRun.violation, options, onProgress)
   const { plan, history, violation, runs, run } = shrunk
   const found = fullSize(firstRun, firstRun.violation)
   const whole = fullSize(run, violation)
   const size = sizeOf(plan, history)
   const replayCall = formatReplayCall(plan, scenario)
-  const marbles = renderFailure(plan, violation, history)
+  const marbles = renderFailure(plan, violation, history, run.trace)
   const shrinkNote =
     options === false ? 'not shrunk' : `shrunk from ${found.events} events to ${size.events}`
   const omitted = whole.events - size.events
+  const summary =
+    `seed ${seed}, ${shrinkNote}: ${formatSize(size)}` +
+    (omitted === 0 ? '' : `; ${plural(omitted, 'unrelated event')} omitted`) +
+    (plan.delay === undefined ? '' : `; every path has a delay of ${renderDelay(plan.delay)}`) +
+    (shrunk.isOutOfTime ? '; shrinking ran out of time' : '')
   const text = [
     `${violation.check}: ${violation.detail}`,
-    `seed ${seed}, ${shrinkNote}: ${formatSize(size)}` +
-      (omitted === 0 ? '' : `; ${plural(omitted, 'unrelated event')} omitted`) +
-      (plan.delay === undefined ? '' : `; every path has a delay of ${renderDelay(plan.delay)}`),
+    summary,
     '',
     marbles,
     '',
@@ -122,6 +134,23 @@ export function* failureAt(
     marbles,
     replay: replayCall,
     toString: () => text,
+    toHtml: yield* pageOf(scenario, shrunk, summary),
+  }
+}
+
+/** Runs a failure once more to see the states of its nodes, which would slow a search down. */
+function* pageOf(
+  scenario: Scenario,
+  { plan, violation, history, run }: ShrinkResult,
+  summary: string,
+): Runs<() => string> {
+  const states = new NodeStates()
+  yield* planRun(scenario, plan, { states })
+  const changes = states.changes.filter(({ atMs }) => atMs <= violation.atMs)
+  const replay = formatReplayCall(plan, scenario)
+  return () => {
+    const story = storyOf(plan, history.events, run.trace)
+    return renderPage({ plan, violation, story, changes, summary, replay })
   }
 }
 
@@ -145,6 +174,7 @@ export function* missedFailure(
     detail: `never happened in ${plural(seeds, 'seed')}`,
   }
   const size = fullSize(run, violation)
+  const example = { ...unshrunk(run, violation), plan }
   const text = [
     `${check}: ${violation.detail}; number of seeds that reached each situation:`,
     ...Object.entries(coverage).map(([name, count]) => `${String(count).padStart(7)} ${name}`),
@@ -158,9 +188,10 @@ export function* missedFailure(
     shrunk: size,
     whole: size,
     runs: 0,
-    marbles: renderFailure(plan, violation, unshrunk(run, violation).history),
+    marbles: renderFailure(plan, violation, example.history, trace),
     replay: formatReplayCall(plan, scenario),
     toString: () => text,
+    toHtml: yield* pageOf(scenario, example, `seed ${seed}, as an example`),
   }
 }
 
@@ -173,6 +204,7 @@ function unshrunk(run: PlanRun, violation: Violation, keepsRecovery = false): Sh
     run,
     history,
     runs: 0,
+    isOutOfTime: false,
   }
 }
 
@@ -185,6 +217,12 @@ function unshrunk(run: PlanRun, violation: Violation, keepsRecovery = false): Sh
  * @throws SimulationError if a check does not hold; ClusterError `PLAN_INVALID` if the line is not
  *   a plan, or `FAULT_INVALID` if a fault refers to a message that the scenario does not send
  */
+export function replay(line: string, scenario: Scenario): PlanRun
+/** Replays a plan in a scenario whose commands and outputs have types. */
+export function replay<Command extends Pick<PlanCommand, 'name' | 'args'>, Output>(
+  line: string,
+  scenario: Scenario<Command, Output>,
+): PlanRun
 export function replay(line: string, scenario: Scenario): PlanRun {
   if (scenario?.async === true)
     throw invalidArgument('replay', [
@@ -199,6 +237,12 @@ export function replay(line: string, scenario: Scenario): PlanRun {
  * @returns a promise that resolves with the run if every check holds, and otherwise rejects with
  *   the error that `replay` would throw
  */
+export function replayAsync(line: string, scenario: Scenario): Promise<PlanRun>
+/** Replays a plan in an async scenario whose commands and outputs have types. */
+export function replayAsync<Command extends Pick<PlanCommand, 'name' | 'args'>, Output>(
+  line: string,
+  scenario: Scenario<Command, Output>,
+): Promise<PlanRun>
 export function replayAsync(line: string, scenario: Scenario): Promise<PlanRun> {
   return finish(replayed('replayAsync', line, scenario))
 }

@@ -3,6 +3,8 @@ import type { Pid } from '../../model/pid.ts'
 import type { Fault } from '../simulation/faults/fault.ts'
 import type { Search, SimWorld } from '../simulation/sim-world.ts'
 import type { CommandBus } from './command-bus.ts'
+import { Outages } from './outages.ts'
+import type { Scenario } from './scenario.ts'
 import { DamagedDisks } from './damaged-disks.ts'
 
 /** How long a process that has exited stays down, in milliseconds. */
@@ -14,6 +16,7 @@ export class FaultInjector implements Search {
   readonly #commandBus: CommandBus
   readonly #skewed = new Set<Pid>()
   readonly #damagedDisks: DamagedDisks
+  readonly #outages: Outages
   /** Processes that may have given up, because a sync has failed. */
   readonly #failedDisks = new Set<Pid>()
   /** Processes that were restarted after their exit. */
@@ -21,7 +24,8 @@ export class FaultInjector implements Search {
   #isFaulty = false
   #isHealed = false
 
-  constructor(world: SimWorld, commandBus: CommandBus) {
+  constructor(world: SimWorld, commandBus: CommandBus, scenario: Scenario) {
+    this.#outages = new Outages(world, scenario)
     this.#world = world
     this.#commandBus = commandBus
     this.#damagedDisks = new DamagedDisks(world.pids.length)
@@ -30,7 +34,11 @@ export class FaultInjector implements Search {
   inject(fault: Fault): void {
     const world = this.#world
     const commandBus = this.#commandBus
+    if (!this.#outages.allows(fault)) return
     switch (fault.type) {
+      case 'timeout':
+        if (world.alive(fault.pid)) world.inject(fault)
+        return
       case 'crash':
       case 'power-off':
         if (fault.type === 'crash' && !world.alive(fault.pid)) return

@@ -3,7 +3,7 @@ import type { Plan } from './plan.ts'
 import type { Scenario } from './scenario.ts'
 import { arrangeAsyncPlan } from './aim/arrange-async-plan.ts'
 import { arrangePlan } from './aim/arrange-plan.ts'
-import { chaos } from './chaos.ts'
+import { SKEW, chaos } from './chaos.ts'
 import type { Delay } from '../simulation/faults/fault.ts'
 import { type Random, seededRandom } from '../../base/seeded-random.ts'
 
@@ -30,6 +30,25 @@ function baseDelay(random: Random): Delay | undefined {
   return { kind: 'exponential', meanMs: upTo(EXPONENTIAL_MS_MAX) }
 }
 
+const DRIFT_SEED_OFFSET = 11 * PLAN_SEED_OFFSET
+
+/**
+ * Draws the rate of each clock, for two of three seeds of a scenario with `skew`. A margin that is
+ * too small shows only if one clock is as fast as it may be and another as slow, for a whole lease.
+ */
+function driftOf({ faults, spared }: Scenario, seed: number, peers: number): number[] | undefined {
+  if (!faults || faults.kinds?.includes('skew') !== true) return undefined
+  const random = seededRandom(seed + DRIFT_SEED_OFFSET)
+  const choice = random()
+  if (choice < 1 / 3) return undefined
+  const share = (): number =>
+    choice < 0.85 ? (random() < 0.5 ? -1 : 1) : Math.round(20 * random() - 10) / 10
+  const rates = Array.from({ length: peers }, (_, index) =>
+    spared?.includes(index + 1) ? 1 : Number((1 + share() * (faults.skew ?? SKEW)).toFixed(9)),
+  )
+  return rates.every((rate) => rate === 1) ? undefined : rates
+}
+
 /** Generates the plan of a seed: the same scenario and seed give the same plan. */
 export function generatePlan(scenario: Scenario, seed: number): Plan {
   const { untilMs, faults = {}, conditions } = scenario
@@ -46,13 +65,16 @@ export function generatePlan(scenario: Scenario, seed: number): Plan {
     faults === false
       ? []
       : chaos(random, { conditions: normal, ...faults, peers, untilMs: healedMs })
+  const drift = driftOf(scenario, seed, peers)
   const plan: Plan = {
     seed,
     peers,
     untilMs,
     healedMs,
     ...(delay === undefined ? {} : { delay }),
-    faults: generated,
+    ...(drift === undefined ? {} : { drift }),
+    faults:
+      drift === undefined ? generated : generated.filter(({ fault }) => fault.type !== 'skew'),
     commands: [],
   }
   const commanded = { ...plan, commands: scenario.commands?.(random, plan) ?? [] }
@@ -93,6 +115,22 @@ export function generateSmallPlan(scenario: Scenario, seed: number): Plan {
     faults: plan.faults.filter(({ fault }) => !('pid' in fault) || Number(fault.pid) <= peerCount),
     commands: plan.commands.filter(({ pid }) => pid <= peerCount),
   }
+}
+
+/**
+ * Generates a plan that leaves all faults to the aimed ones, on a steady network, with earlier
+ * commands. A failure with several elections shrinks badly, because any change moves their timeouts.
+ *
+ * @param isCutShort ends the run with its faults
+ */
+export function generateCalmPlan(scenario: Scenario, seed: number, isCutShort: boolean): Plan {
+  const { delay: _, ...plan } = generatePlan(scenario, seed)
+  const { healedMs = plan.untilMs } = plan
+  const haste = 2 ** (seed % 4)
+  const commands = plan.commands.map((command) =>
+    command.atMs < healedMs ? { ...command, atMs: Math.ceil(command.atMs / haste) } : command,
+  )
+  return { ...plan, untilMs: isCutShort ? healedMs : plan.untilMs, faults: [], commands }
 }
 
 function peerRange({ peers }: Scenario): readonly [number, number] {

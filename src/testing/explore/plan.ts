@@ -36,6 +36,8 @@ export interface Plan {
   readonly healedMs?: number | undefined
   /** The delay on every path that has no fault. Defaults to the scenario's delay, or 1 ms. */
   readonly delay?: Delay | undefined
+  /** The rate of each node's clocks for the whole run, from node 1 on. Default: 1 for all. */
+  readonly drift?: readonly number[] | undefined
   readonly faults: readonly TimedFault[]
   readonly commands: readonly PlanCommand[]
 }
@@ -55,13 +57,14 @@ const A_PLAN: Rule = {
  */
 export function renderPlan(plan: Plan): string {
   checkArgument('renderPlan', 'plan', plan, A_PLAN)
-  const { seed, peers, untilMs, healedMs, delay, faults, commands } = plan
+  const { seed, peers, untilMs, healedMs, delay, drift, faults, commands } = plan
   return [
     `seed ${seed}`,
     `peers ${peers}`,
     `until ${untilMs}`,
     ...(healedMs === undefined ? [] : [`healed ${healedMs}`]),
     ...(delay === undefined ? [] : [`delay ${renderDelay(delay)}`]),
+    ...(drift === undefined ? [] : [`drift ${drift.join(',')}`]),
     ...faults.map(({ atMs, fault }) => `${atMs} ${renderFault(fault)}`),
     ...commands.map(renderCommand),
   ].join('; ')
@@ -78,6 +81,7 @@ function renderCommand({ atMs, pid, name, args }: PlanCommand): string {
 /** `tell` is the deprecated word. */
 const COMMAND = /^(?:command|tell) (\d+) (\S+)(?: (.+))?$/
 const TIMED = /^(\d+(?:\.\d+)?) (.+)$/
+const DRIFT = /^drift \d+(\.\d+)?(,\d+(\.\d+)?)*$/
 const SETTING = /^(seed|peers|until|healed) (-?\d+(?:\.\d+)?)$/
 
 /**
@@ -90,6 +94,7 @@ export function parsePlan(line: string): Plan {
   checkArgument('parsePlan', 'line', line, A_STRING)
   const settings = new Map<string, number>()
   let delay: Delay | undefined
+  let drift: readonly number[] | undefined
   const faults: TimedFault[] = []
   const commands: PlanCommand[] = []
   for (const raw of line.split(';')) {
@@ -106,6 +111,8 @@ export function parsePlan(line: string): Plan {
     } else if (part.startsWith('delay ')) {
       delay = parseDelay(part.slice('delay '.length))
       if (delay === undefined) throw invalidPlan(`unknown delay: ${quoted(part)}`)
+    } else if (DRIFT.test(part)) {
+      drift = part.slice('drift '.length).split(',').map(Number)
     } else if (part !== '') {
       throw invalidPlan(`unknown part of a plan: ${quoted(part)}`)
     }
@@ -122,6 +129,7 @@ export function parsePlan(line: string): Plan {
     untilMs: required('until'),
     ...(healedMs === undefined ? {} : { healedMs }),
     ...(delay === undefined ? {} : { delay }),
+    ...(drift === undefined ? {} : { drift }),
     faults,
     commands,
   }

@@ -15,6 +15,9 @@ import { isPromise } from '../../base/built-ins.ts'
 import { ClusterError } from '../../model/cluster-error.ts'
 import { describeThrown } from '../simulation/time/call-site.ts'
 import { FaultInjector } from './fault-injector.ts'
+import type { NodeStates } from './report/node-states.ts'
+import { isLostToIsolation } from '../simulation/envelopes/message-name.ts'
+import { renderFault } from '../simulation/faults/fault-syntax.ts'
 import { CommandBus } from './command-bus.ts'
 import { aimAtCalls } from './aim/call-adversary.ts'
 import { type Runs, finishNow } from './runs.ts'
@@ -48,6 +51,7 @@ export interface PlanRunOptions {
    */
   readonly aims?: TimedFault[]
   readonly coverage?: RunCoverage
+  readonly states?: NodeStates
   /** Names of outputs that are hidden from the checks; see `outputName`. */
   readonly hiddenOutputs?: ReadonlySet<string>
   /** Runs until the last deadline of `eventually`, even if all hold: saved lines rely on that. */
@@ -71,7 +75,7 @@ export function* planRun(
   options: PlanRunOptions = {},
 ): Runs<PlanOutcome> {
   const { limits, flippable } = scenario
-  const { delay } = plan
+  const { delay, drift = [] } = plan
   const conditions = { ...scenario.conditions, ...(delay === undefined ? {} : { delay }) }
   const trace: TraceEvent[] = []
   let events = 0
@@ -87,18 +91,24 @@ export function* planRun(
     if (aims !== undefined && scenario.fakeFaults) aimAtCalls(world, scenario, plan, aims)
     for (const { atMs, fault } of plan.faults.filter(inTime))
       if (isForOneCall(fault)) world.calls.add(fault, atMs)
-    return (world.search = new FaultInjector(world, commandBus))
+    for (const [index, rate] of drift.entries()) world.cluster.rates.set(index + 1, rate)
+    return (world.search = new FaultInjector(world, commandBus, scenario))
   }
   /** @returns the result of `checks` */
   const prepare = (world: SimWorld, injector: FaultInjector): unknown => {
     options.coverage?.observe(world)
     world.wholeTrace.subscribe((event) => {
       events++
-      if (event.type === 'fault') faults++
+      if (event.type === 'fault' && !isLostToIsolation(event)) faults++
       if (options.keepTrace === true) trace.push(event)
     })
+    options.states?.observe(world, () => events)
     const extendTo = (atMs: number): void => void (endMs = Math.max(endMs, atMs))
     const checked = scenario.checks?.(worldForChecks(world, extendTo), plan)
+    for (const [index, rate] of drift.entries()) {
+      const fault = renderFault({ type: 'skew', pid: index + 1, rate, offsetMs: 0 })
+      if (rate !== 1) world.at(0, () => world.emit({ atMs: world.nowMs, type: 'fault', fault }))
+    }
     if (aims !== undefined && scenario.envelopeFaults) aimAt(world, scenario, plan, aims)
     for (const { atMs, fault } of plan.faults.filter(inTime)) {
       // What a protocol sends to itself at its start is already under way.

@@ -1,5 +1,7 @@
 /** A scenario: a protocol, the nodes, faults and commands that it runs with, and the checks. */
-import type { Observable } from 'rxjs'
+import type { Observable, Subscription } from 'rxjs'
+import type { Pid } from '../../model/pid.ts'
+import type { TraceEvent } from '../../recording/trace-event.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'
 import type { ChaosOptions } from './chaos-options.ts'
 import type { PlanCommand, Plan } from './plan.ts'
@@ -17,8 +19,16 @@ import type { FormerLimits } from '../../compat/names.ts'
  */
 /* oxlint-disable typescript/no-explicit-any */
 
-/** A protocol and its checks, which `explore` runs under many plans. */
-export interface Scenario extends FormerScenario {
+/**
+ * A protocol and its checks, which `explore` runs under many plans.
+ *
+ * `Command` has the `name` and `args` of the commands, and is usually a union. `Output` is what the
+ * protocol emits, and what the checks find in the `output` events of the trace.
+ */
+export interface Scenario<
+  Command extends Pick<PlanCommand, 'name' | 'args'> = PlanCommand,
+  Output = unknown,
+> extends FormerScenario {
   /** The number of nodes, or a range from which each seed picks a number. */
   readonly peers: number | readonly [min: number, max: number]
   /**
@@ -33,8 +43,8 @@ export interface Scenario extends FormerScenario {
   readonly protocol: <Given extends SimulatedLocal = any>(
     node: ClusterNode,
     local: [Given][Given extends unknown ? 0 : never],
-    commands: Observable<PlanCommand>,
-  ) => any
+    commands: Observable<PlanCommand & Command>,
+  ) => unknown extends Output ? any : Observable<Output> | Subscription | Promise<unknown> | void
   /**
    * Runs the scenario as `simulateAsync` does, so it may use promises and timers. A command that
    * arrives before the protocol has subscribed is lost. Default: false.
@@ -79,9 +89,26 @@ export interface Scenario extends FormerScenario {
    */
   readonly fakeFaults?: boolean | readonly CallFault['action'][] | undefined
   /**
+   * The largest number of nodes that may be down at once. A crash or a power failure that would
+   * exceed it is left out. A paused node is not down. Default: no limit.
+   */
+  readonly maxDown?: number | undefined
+  /**
+   * Recognizes the event by which a restarted node shows that it has its memory back, such as an
+   * output. Until then the node is blank, and counts as down for `maxDown`. By default, the restart
+   * is enough.
+   */
+  readonly isRecovered?: ((event: TraceEvent<Output>) => boolean) | undefined
+  /**
+   * Nodes, such as clients, whose processes, disks and clocks get no faults. Their messages can
+   * still be lost or late.
+   */
+  readonly spared?: readonly Pid[] | undefined
+  /**
    * Generates the commands to send to the processes. Their times should be before `plan.healedMs`.
    */
-  readonly commands?: ((random: Random, plan: Plan) => readonly PlanCommand[]) | undefined
+  readonly commands?:
+    ((random: Random, plan: Plan) => readonly (PlanCommand & Command)[]) | undefined
   /**
    * Registers the checks at time 0. Faults end at `plan.healedMs`. If that is undefined, the faults
    * never end, so a check must not expect anything to happen eventually.
@@ -90,7 +117,7 @@ export interface Scenario extends FormerScenario {
    * fails the check `assertion`. For a final assertion, first `await world.sleep(plan.untilMs)`.
    */
   readonly checks?:
-    | (<Given extends AsyncWorld = any>(
+    | (<Given extends AsyncWorld<Output> = any>(
         world: [Given][Given extends unknown ? 0 : never],
         plan: Plan,
       ) => void)

@@ -11,8 +11,10 @@ import type { Runs } from './runs.ts'
 import type { Scenario } from './scenario.ts'
 import type { Violation } from '../simulation/world.ts'
 import { ddmin } from './ddmin.ts'
-import { generateSmallPlan, isAimed, minPeersOf } from './generate-plan.ts'
+import { seedsLike } from './aim/turnover-tactics.ts'
+import { generateCalmPlan, generateSmallPlan, isAimed, minPeersOf } from './generate-plan.ts'
 import {
+  FAULT_SORTS,
   truncateAtViolation,
   compressTime,
   earlierRounds,
@@ -38,7 +40,15 @@ export interface ShrinkOptions {
   readonly seeds?: number | undefined
   /** How many small plans to generate as alternative starting points. Default: 200. */
   readonly small?: number | undefined
+  /**
+   * Maximum real time, after which the smallest failure so far is returned. The result then depends
+   * on the speed of the machine. Default: no limit.
+   */
+  readonly seconds?: number | undefined
 }
+
+/** Told of each run, with the size of the smallest failure so far. Shrinking waits for its result. */
+export type ShrinkProgress = (runs: number, events: number) => Promise<unknown> | undefined
 
 /** A shrunk failure. */
 export interface ShrinkResult {
@@ -48,6 +58,8 @@ export interface ShrinkResult {
   readonly history: CausalHistory
   /** Number of runs that it took. */
   readonly runs: number
+  /** Whether `seconds` has cut a stage short. */
+  readonly isOutOfTime: boolean
 }
 
 /** Shrinks a plan under which a check fails, always to a violation of the same check. */
@@ -56,8 +68,9 @@ export function shrink(
   plan: Plan,
   violation: Violation,
   options: ShrinkOptions = {},
+  onProgress: ShrinkProgress = () => undefined,
 ): Runs<ShrinkResult> {
-  const shrinker = new Shrinker(scenario, violation, options)
+  const shrinker = new Shrinker(scenario, violation, options, onProgress)
   return shrinker.shrink(plan)
 }
 
@@ -67,6 +80,10 @@ const STARTS_MAX = 3
 const IDLE_STEPS_MAX = 300
 /** Number of additional runs for polishing, and to find out which outputs matter. */
 const POLISH_RUNS_MAX = 500
+/** So few faults are removed as quickly one by one. */
+const FEW_FAULTS = 8
+/** The part of `seconds` by which each stage ends. */
+const STAGE_ENDS = { patterns: 0.1, starts: 0.25, search: 0.8, polish: 0.92, outputs: 1 }
 
 /** A run that violates the check, and its causal history. */
 interface FailingRun {
@@ -86,6 +103,12 @@ class Shrinker {
   readonly #budget: number
   #runsLeft: number
   #runs = 0
+  readonly #onProgress: ShrinkProgress
+  readonly #startMs = performance.now()
+  readonly #budgetMs: number
+  #deadlineMs = Infinity
+  #isOutOfTime = false
+  #fewestEvents = Infinity
   readonly #cache = new Map<string, FailingRun | undefined>()
   /** Patterns of the outputs that the check needs to fail. Undefined: not known yet. */
   #patterns: ReadonlySet<string> | undefined
@@ -94,14 +117,22 @@ class Shrinker {
   /** Set if a check of the final state fails without any command, and so may expect them all. */
   #commandCount: number | undefined
 
-  constructor(scenario: Scenario, violation: Violation, options: ShrinkOptions) {
-    const { runs = 2_000, seeds = 40, small = 200 } = options
+  constructor(
+    scenario: Scenario,
+    violation: Violation,
+    options: ShrinkOptions,
+    onProgress: ShrinkProgress,
+  ) {
+    const { runs = 2_000, seeds = 40, small = 200, seconds = Infinity } = options
+    this.#onProgress = onProgress
+    this.#budgetMs = seconds * 1_000
     this.#scenario = scenario
     this.#identity = identityOf(violation)
     this.#smallPlans = small
     this.#seeds = seeds
     this.#budget = runs
-    this.#runsLeft = runs
+    // The first run is needed whatever the budget.
+    this.#runsLeft = Math.max(1, runs)
   }
 
   *shrink(plan: Plan): Runs<ShrinkResult> {
@@ -115,7 +146,9 @@ class Shrinker {
       this.#original = { ...original.run, plan }
       this.#cache.clear()
     }
+    this.#endBy(STAGE_ENDS.patterns)
     this.#patterns = yield* this.#neededPatterns(original)
+    this.#endBy(STAGE_ENDS.starts)
     const starts = yield* this.#starts(original)
     let budget = this.#runsLeft
     let best: FailingRun | undefined
@@ -123,12 +156,16 @@ class Shrinker {
       // Each start gets its share of the budget, plus what earlier ones did not use.
       const budgetShare = Math.max(1, Math.floor(budget / (starts.length - index)))
       this.#runsLeft = budgetShare
+      // One start that is shrunk to the end is better than three that are not.
+      this.#endBy(STAGE_ENDS.search)
       const candidate = yield* this.#search(yield* this.#minimize(start))
       if (best === undefined || cost(candidate) < cost(best)) best = candidate
       budget -= budgetShare - this.#runsLeft
     }
+    this.#endBy(STAGE_ENDS.polish)
     const polished = yield* this.#polish(best as FailingRun)
     // The history of the outputs that the check needs, and of no others.
+    this.#endBy(STAGE_ENDS.outputs)
     const roots = yield* this.#neededOutputs(polished)
     const { run, violation } = polished
     return {
@@ -137,13 +174,32 @@ class Shrinker {
       run,
       history: this.#historyOf(polished, roots),
       runs: this.#runs,
+      isOutOfTime: this.#isOutOfTime,
     }
+  }
+
+  #endBy(part: number): void {
+    this.#deadlineMs = this.#startMs + part * this.#budgetMs
+  }
+
+  /** Whether the runs or the time of this stage are used up. */
+  get #isSpent(): boolean {
+    if (this.#runsLeft <= 0) return true
+    const isLate = performance.now() >= this.#deadlineMs
+    this.#isOutOfTime ||= isLate
+    return isLate
+  }
+
+  *#countRun(): Runs<void> {
+    this.#runsLeft--
+    const pause = this.#onProgress(++this.#runs, this.#fewestEvents)
+    if (pause !== undefined) yield pause
   }
 
   /** Applies each reduction until none helps. */
   *#minimize(start: FailingRun): Runs<FailingRun> {
-    let best = yield* this.#fewerEvents(start)
-    for (let improved = true; improved && this.#runsLeft > 0;) {
+    let best = yield* this.#fewerEvents(yield* this.#fewerSorts(start))
+    for (let improved = true; improved && !this.#isSpent;) {
       const previous = best
       best = yield* this.#fewerPeers(best)
       best = yield* this.#improve(best, compressTime)
@@ -161,7 +217,7 @@ class Shrinker {
     const random = seededRandom(start.run.plan.seed)
     const minPeers = minPeersOf(this.#scenario)
     let best = start
-    for (let steps = 0; this.#runsLeft > 0 && steps < IDLE_STEPS_MAX + cost(best); steps++) {
+    for (let steps = 0; !this.#isSpent && steps < IDLE_STEPS_MAX + cost(best); steps++) {
       const failing = yield* this.#run(mutatePlan(random, best.run.plan, minPeers))
       if (failing === undefined || cost(failing) > cost(best)) continue
       if (cost(failing) < cost(best)) steps = 0
@@ -174,16 +230,19 @@ class Shrinker {
   *#polish(best: FailingRun): Runs<FailingRun> {
     this.#runsLeft += Math.min(POLISH_RUNS_MAX, this.#budget)
     const plainer = yield* this.#improve(yield* this.#fewerEvents(best), plainerEnvelopeFaults)
-    return yield* this.#improve(yield* this.#improve(plainer, compressTime), roundTimes)
+    const rounded = yield* this.#improve(yield* this.#improve(plainer, compressTime), roundTimes)
+    // Two isolations that are now at the same time are one.
+    return rounded.run.plan.faults.some(({ fault }) => fault.type === 'isolate')
+      ? yield* this.#fewerEvents(rounded)
+      : rounded
   }
 
   /** Runs a plan. Returns undefined if the check does not fail, or the budget is spent. */
   *#run(plan: Plan, hidden?: ReadonlySet<string>): Runs<FailingRun | undefined> {
     const key = hidden === undefined ? renderPlan(plan) : undefined
     if (key !== undefined && this.#cache.has(key)) return this.#cache.get(key)
-    if (this.#runsLeft <= 0) return undefined
-    this.#runsLeft--
-    this.#runs++
+    if (this.#isSpent) return undefined
+    yield* this.#countRun()
     const run = yield* this.#tryRun(plan, {
       keepTrace: true,
       ...(hidden && { hiddenOutputs: hidden }),
@@ -204,6 +263,9 @@ class Shrinker {
         history,
         fullHistory,
       }
+      const { faults, sends, timers, calls } = history
+      const events = failing.run.plan.commands.length + faults + sends + timers + calls
+      if (hidden === undefined) this.#fewestEvents = Math.min(this.#fewestEvents, events)
     }
     if (key !== undefined) this.#cache.set(key, failing)
     return failing
@@ -217,11 +279,10 @@ class Shrinker {
 
   /** Runs a plan with the faults that the search aims at it. */
   *#runAimed(plan: Plan): Runs<FailingRun | undefined> {
-    if (this.#runsLeft <= 0) return undefined
+    if (this.#isSpent) return undefined
     const run = yield* this.#tryRun(plan, { aims: [] })
     if (run !== undefined && this.#isSameFailure(run)) return yield* this.#run(run.plan)
-    this.#runsLeft--
-    this.#runs++
+    yield* this.#countRun()
     return undefined
   }
 
@@ -237,13 +298,34 @@ class Shrinker {
   /** Returns the cheapest failures to start from: small plans often fail as they are generated. */
   *#starts(original: FailingRun): Runs<readonly FailingRun[]> {
     const starts = [original]
+    const { faults, healedMs, seed: failedSeed } = original.run.plan
+    const like = faults.some(({ fault }) => fault.type === 'isolate')
+      ? seedsLike(failedSeed)
+      : undefined
+    const isCutShort = healedMs === undefined
     for (let seed = 1; seed <= this.#smallPlans; seed++) {
-      const small = generateSmallPlan(this.#scenario, seed)
+      const small =
+        like !== undefined && seed % 4 !== 0
+          ? generateCalmPlan(this.#scenario, like.next().value, isCutShort)
+          : generateSmallPlan(this.#scenario, seed)
       const plan = this.#original ? withoutLateCommands(small, this.#original.plan) : small
       const failing = isAimed(this.#scenario) ? yield* this.#runAimed(plan) : yield* this.#run(plan)
       if (failing !== undefined) starts.push(failing)
     }
     return starts.toSorted((a, b) => cost(a) - cost(b)).slice(0, STARTS_MAX)
+  }
+
+  /** Removes all faults of a sort at once: a style may have duplicated hundreds of envelopes in vain. */
+  *#fewerSorts(start: FailingRun): Runs<FailingRun> {
+    let best = start
+    for (const sortOf of start.run.plan.faults.length > FEW_FAULTS ? FAULT_SORTS : []) {
+      for (const sort of new Set(best.run.plan.faults.map(sortOf))) {
+        const { plan } = best.run
+        const faults = plan.faults.filter((one) => sortOf(one) !== sort)
+        best = (yield* this.#run({ ...plan, faults })) ?? best
+      }
+    }
+    return best
   }
 
   *#fewerEvents(best: FailingRun): Runs<FailingRun> {
@@ -279,7 +361,7 @@ class Shrinker {
     candidates: (plan: Plan, run: PlanRun) => Iterable<Plan>,
   ): Runs<FailingRun> {
     for (const plan of candidates(best.run.plan, best.run)) {
-      if (this.#runsLeft <= 0) return best
+      if (this.#isSpent) return best
       const failing = yield* this.#run(plan)
       if (failing !== undefined && cost(failing) <= cost(best)) {
         return yield* this.#improve(failing, candidates)
@@ -298,14 +380,15 @@ class Shrinker {
   }
 
   /** Returns the patterns of outputs that the check needs to fail; none if it misses outputs. */
-  *#neededPatterns({ run, annotatedEvents }: FailingRun): Runs<ReadonlySet<string>> {
+  *#neededPatterns(original: FailingRun): Runs<ReadonlySet<string>> {
+    const { annotatedEvents } = original
     const patterns = [...new Set(annotatedEvents.flatMap(({ pattern }) => pattern ?? []))]
     const needed = yield* ddmin(patterns, (subset) => {
       const visible = new Set(subset)
       const hidden = annotatedEvents.flatMap(({ outputName, pattern = '' }) =>
         outputName === undefined || visible.has(pattern) ? [] : [outputName],
       )
-      return this.#failsWithout(run.plan, new Set(hidden))
+      return this.#failsWithout(original, new Set(hidden))
     })
     return new Set(needed)
   }
@@ -318,13 +401,15 @@ class Shrinker {
     const needed = yield* ddmin(outputNames, (subset) => {
       const visible = new Set(subset)
       const hidden = new Set(outputNames.filter((name) => !visible.has(name)))
-      return this.#failsWithout(best.run.plan, hidden)
+      return this.#failsWithout(best, hidden)
     })
     return new Set(needed)
   }
 
-  *#failsWithout(plan: Plan, hidden: ReadonlySet<string>): Runs<boolean> {
-    return (yield* this.#run(plan, hidden)) !== undefined
+  /** Another violation does not count: with a write hidden, a correct read would be wrong. */
+  *#failsWithout({ run, violation }: FailingRun, hidden: ReadonlySet<string>): Runs<boolean> {
+    const other = (yield* this.#run(run.plan, hidden))?.violation
+    return other?.atMs === violation.atMs && other.detail === violation.detail
   }
 
   #historyOf({ annotatedEvents }: FailingRun, roots: ReadonlySet<string>): CausalHistory {

@@ -6,6 +6,7 @@ import type { PlanCommand, Plan } from './plan.ts'
 import type { Delay, Fault, TimedFault } from '../simulation/faults/fault.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { TraceEvent } from '../../recording/trace-event.ts'
+import { toMicros } from '../simulation/time/micros.ts'
 import type { Violation } from '../simulation/world.ts'
 
 /** A fault or a command of a plan. */
@@ -43,6 +44,18 @@ export function planEventsOf({ faults, commands }: Plan): readonly PlanEvent[] {
   return [...faults.map((fault) => ({ fault })), ...commands.map((command) => ({ command }))]
 }
 
+const actionOf = ({ fault }: TimedFault): string => {
+  if ('action' in fault) return `${fault.type} ${fault.action}`
+  // A crash is of no use without its restart.
+  return ['crash', 'power-off', 'restart'].includes(fault.type) ? 'crash' : fault.type
+}
+
+/** Ways to sort faults, from coarse to fine. */
+export const FAULT_SORTS: readonly ((timed: TimedFault) => string)[] = [
+  actionOf,
+  (timed) => `${actionOf(timed)} ${'name' in timed.fault ? timed.fault.name : ''}`,
+]
+
 /** Returns the time of an event, in milliseconds from the start. */
 export function timeOf(event: PlanEvent): number {
   return 'fault' in event ? event.fault.atMs : event.command.atMs
@@ -65,6 +78,7 @@ export function* fewerPeers(plan: Plan): Iterable<Plan> {
     yield {
       ...plan,
       peers: plan.peers - 1,
+      ...(plan.drift && { drift: plan.drift.toSpliced(removed - 1, 1) }),
       faults: plan.faults.flatMap(({ atMs, fault }) => {
         const renumbered = renumberFault(fault, renumber)
         return renumbered === undefined ? [] : [{ atMs, fault: renumbered }]
@@ -80,7 +94,10 @@ export function* fewerPeers(plan: Plan): Iterable<Plan> {
 function renumberFault(fault: Fault, renumber: (pid: Pid) => Pid | undefined): Fault | undefined {
   switch (fault.type) {
     case 'heal':
+    case 'role':
       return fault
+    case 'isolate':
+      return { ...fault, pids: fault.pids.flatMap((pid) => renumber(pid) ?? []) }
     case 'partition': {
       const groups = fault.groups.map((group) =>
         group.map(renumber).filter((pid) => pid !== undefined),
@@ -168,7 +185,7 @@ const FIRST_ROUNDS = 3
 
 /** Returns whether a plan has faults on envelopes. */
 export function hasEnvelopeFaults({ faults }: Plan): boolean {
-  return faults.some(({ fault }) => fault.type === 'envelope')
+  return faults.some(({ fault }) => fault.type === 'envelope' || fault.type === 'isolate')
 }
 
 /** Yields plans in which one fault on an envelope or a call has a shorter or rounder delay, or is armed at 0. */
@@ -211,6 +228,12 @@ export function* simplifyFaults(plan: Plan): Iterable<Plan> {
   if (delay !== undefined) {
     yield withoutDelay
     if (delay.kind !== 'fixed') yield { ...plan, delay: fixedDelay(delay) }
+  }
+  const { drift, ...withoutDrift } = plan
+  if (drift !== undefined) {
+    yield withoutDrift
+    for (const [index, rate] of drift.entries())
+      if (rate !== 1) yield { ...plan, drift: drift.with(index, 1) }
   }
   for (const [index, timed] of plan.faults.entries()) {
     for (const fault of simplerVariants(timed.fault)) {
@@ -257,7 +280,7 @@ function mapTimes(plan: Plan, mapTime: (atMs: number) => number): Plan {
   const { healedMs, ...rest } = plan
   const withMappedTime = <T extends TimedFault | PlanCommand>(event: T): T => ({
     ...event,
-    atMs: mapTime(event.atMs),
+    atMs: toMicros(mapTime(event.atMs)),
   })
   const healed = healedMs === undefined ? {} : { healedMs: mapTime(healedMs) }
   const savedMs = healedMs === undefined ? 0 : healedMs - mapTime(healedMs)

@@ -20,7 +20,8 @@ import { MicrotaskQueue } from './time/microtask-queue.ts'
 import type { VirtualTime } from './time/in-virtual-time.ts'
 import { VirtualClock } from './time/virtual-clock.ts'
 import { applyFault } from './faults/apply-fault.ts'
-import { checkFault, unknownNode } from './faults/check-fault.ts'
+import { Roles } from './faults/roles.ts'
+import { checkFault, invalidFault, unknownNode } from './faults/check-fault.ts'
 import { checkSimulationOptions } from './check-options.ts'
 import { defined } from '../../base/defined.ts'
 import { describeValue } from '../../base/describe-value.ts'
@@ -87,6 +88,7 @@ export class SimWorld implements World {
   readonly #expectations: ExpectedLanes
   readonly #trace = new Subject<TraceEvent>()
   readonly #checks: Checks
+  readonly #roles: Roles
   #startEvents: TraceEvent[] = []
 
   constructor(options: SimulationOptions) {
@@ -122,6 +124,7 @@ export class SimWorld implements World {
       injectIfPossible: (fault) => this.#injectIfPossible(fault),
     }
     this.envelopes = new EnvelopeFaults(host)
+    this.#roles = new Roles(this.envelopes, this.clock, (fault) => this.inject(fault))
     this.calls = new CallFaults(host)
     this.cluster = new SimCluster(this, this.pids, options, seed, {
       get traced() {
@@ -259,6 +262,10 @@ export class SimWorld implements World {
         : [currentFault<Fault>(fault)]
     for (const one of faults) checkFault(one, this.pids)
     for (const one of faults) {
+      if (one.type === 'role') {
+        this.#roles.apply(one)
+        continue
+      }
       // The checks of a scenario may act as a supervisor too.
       if (one.type === 'restart' && this.search?.hasRestarted(one.pid) === true) continue
       const event = { atMs: this.nowMs, type: 'fault', fault: renderFault(one) } as const
@@ -413,6 +420,11 @@ export class SimWorld implements World {
   #checkAllHappened(): void {
     this.envelopes.checkAllHit()
     this.calls.checkAllHit()
+    this.#roles.checkAllHit()
+    for (const [pid, { process }] of this.cluster.instances) {
+      if (process.awaitsTimer)
+        throw invalidFault({ type: 'timeout', pid }, `the protocol on node ${pid} has set no timer`)
+    }
     for (const [check, hasHappened] of this.happened) {
       const violation = { atMs: this.nowMs, check, detail: 'did not happen' }
       if (!hasHappened) throw new SimulationError(violation, this.seed)

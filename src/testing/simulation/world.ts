@@ -42,6 +42,11 @@ export interface SimulatedLocal extends Local {
   readonly shared: Map<unknown, unknown>
   /** Adds an `output` event to the trace. It works at any time, also while the process starts. */
   readonly output: (value: unknown) => void
+  /**
+   * Sets the state that the page of a failure shows for this process, beside what it has saved. Pass
+   * a value whenever it changes, or once a function that returns it. No check sees it.
+   */
+  readonly report: (state: unknown) => void
 }
 
 /**
@@ -113,8 +118,8 @@ export interface Violation {
   readonly detail: string
 }
 
-/** A simulated cluster, controlled by a test. */
-export interface World extends Expectations, FormerWorld {
+/** A simulated cluster, controlled by a test. `Output` is the type of the protocol's outputs. */
+export interface World<Output = unknown> extends Expectations, FormerWorld {
   readonly seed: number
   readonly pids: readonly Pid[]
   /** Milliseconds since the start. */
@@ -123,7 +128,7 @@ export interface World extends Expectations, FormerWorld {
    * A hot stream of every event in the cluster. In the `checks` of a scenario, it begins with what
    * the protocols did as they started.
    */
-  readonly trace: Observable<TraceEvent>
+  readonly trace: Observable<TraceEvent<Output>>
   /** The map that processes have as `local.shared`. */
   readonly shared: Map<unknown, unknown>
   /** The first check that failed. */
@@ -193,19 +198,22 @@ export interface World extends Expectations, FormerWorld {
    * happen in one seed, and `coverage` counts the seeds in which it did. Use it to show that a
    * search reaches the cases that matter.
    */
-  sometimes(name: string, happens: (event: TraceEvent) => boolean): void
+  sometimes(name: string, happens: (event: TraceEvent<Output>) => boolean): void
   /**
    * Adds a check over the trace: each value that the Observable emits is a violation. If time has
    * not passed yet, the trace begins with what the protocols did as they started.
    */
-  check(name: string, violations: (trace: Observable<TraceEvent>) => Observable<string>): void
+  check(
+    name: string,
+    violations: (trace: Observable<TraceEvent<Output>>) => Observable<string>,
+  ): void
 }
 
 /**
  * The world provided by `simulateAsync`. After the body's first `await`, use `sleep` to let time
  * pass, because `run`, `runUntil` and `awaitLinks` will throw.
  */
-export interface AsyncWorld extends World {
+export interface AsyncWorld<Output = unknown> extends World<Output> {
   /** Resolves after `ms` of virtual time. Inside a process, it uses that process's timers. */
   sleep(ms: number): Promise<void>
 }

@@ -1,4 +1,4 @@
-/** Aims faults at a run while it goes on, by the tactics of its seed. Of a message it reads only the name. */
+/** Aims faults at a run while it goes on, by the tactics of its seed. It knows no field of a message. */
 import type { Random } from '../../../base/seeded-random.ts'
 import type { Pid } from '../../../model/pid.ts'
 import type { Route } from '../../simulation/envelopes/envelope-faults.ts'
@@ -9,6 +9,8 @@ import type { Plan } from '../plan.ts'
 import type { Scenario } from '../scenario.ts'
 import { AimedFaults, type Hit } from './aimed-faults.ts'
 import { rivalsOf, startMsOf, stepMsOf } from './arrange-plan.ts'
+import { Turnover } from './turnover.ts'
+import { turnoverOf } from './turnover-tactics.ts'
 import { type Send, Sends } from './sends.ts'
 import { type Release, type Tactics, allowedKinds, crashKindOf, tacticsOf } from './tactics.ts'
 
@@ -32,7 +34,6 @@ interface Hold {
 
 /** What a seed does to the messages of one name. */
 interface NameTactics {
-  count: number
   readonly withhold: number
   readonly strike: number
 }
@@ -56,10 +57,19 @@ interface Turn {
 
 /** Aims faults at the envelopes of a world. @param faults receives them, as a plan would have them */
 export function aimAt(world: SimWorld, scenario: Scenario, plan: Plan, faults: TimedFault[]): void {
+  const aimed = new AimedFaults(world, faults, plan.healedMs ?? plan.untilMs)
+  const style = turnoverOf(scenario, plan.seed)
+  const turnover = style && new Turnover(world, scenario, plan, aimed, style)
   const sends = new Sends()
-  const adversary = new Adversary(world, scenario, plan, new AimedFaults(world, faults))
-  world.trace.subscribe((event) => sends.note(event))
-  world.envelopes.aim = (route) => adversary.faultsFor(route, sends.of(route))
+  const adversary = new Adversary(world, scenario, plan, aimed)
+  world.trace.subscribe((event) => {
+    turnover?.note(event)
+    if (turnover?.isActive !== true) sends.note(event)
+  })
+  world.envelopes.aim = (route) =>
+    turnover?.isActive === true
+      ? turnover.faultsFor(route)
+      : adversary.faultsFor(route, sends.of(route), sends.kindOf(route))
 }
 
 class Adversary {
@@ -75,6 +85,8 @@ class Adversary {
   /** The side of each node but the bridge; empty without a bridge. */
   readonly #sides = new Map<Pid, number>()
   readonly #names = new Map<string, NameTactics>()
+  /** The envelopes of each kind so far. An empty heartbeat and a message with entries may share a name. */
+  readonly #counts = new Map<string, number>()
   readonly #fates = new Map<Send, SendFate>()
   /** Whom the last send of each node has missed, until the node gets an answer. */
   readonly #unanswered = new Map<Pid, readonly Pid[]>()
@@ -109,11 +121,13 @@ class Adversary {
     for (const [index, pid] of pids.slice(0, -1).entries()) this.#sides.set(pid, index % 2)
   }
 
-  faultsFor(route: Route, send: Send | undefined): readonly EnvelopeFault[] {
+  faultsFor(route: Route, send: Send | undefined, kind: string): readonly EnvelopeFault[] {
     const add = this.#faults.arrived(route)
     if (this.#world.nowMs < this.#startMs || this.#faults.count >= FAULTS_MAX) return []
     const ofName = this.#tacticsFor(route.name)
-    const damping = Math.min(1, this.#tactics.patience / ++ofName.count)
+    const count = (this.#counts.get(kind) ?? 0) + 1
+    this.#counts.set(kind, count)
+    const damping = Math.min(1, this.#tactics.patience / count)
     const hits: Hit[] = []
     const turn: Turn = {
       route,
@@ -141,7 +155,6 @@ class Adversary {
     const { names, withhold, strike } = this.#tactics
     const draw = (probability: number): number => (this.#random() < names ? probability : 0)
     const tactics = this.#names.get(name) ?? {
-      count: 0,
       withhold: draw(withhold),
       strike: draw(strike),
     }

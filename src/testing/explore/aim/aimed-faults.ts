@@ -2,7 +2,7 @@
 import { defined } from '../../../base/defined.ts'
 import type { Pid } from '../../../model/pid.ts'
 import type { Route } from '../../simulation/envelopes/envelope-faults.ts'
-import type { EnvelopeFault, TimedFault } from '../../simulation/faults/fault.ts'
+import type { EnvelopeFault, Fault, TimedFault } from '../../simulation/faults/fault.ts'
 import type { SimWorld } from '../../simulation/sim-world.ts'
 import { toMicros } from '../../simulation/time/micros.ts'
 
@@ -37,10 +37,12 @@ export class Arrivals {
 export class AimedFaults {
   readonly #world: SimWorld
   readonly #faults: TimedFault[]
+  readonly #endMs: number
   readonly #arrivals = new Arrivals()
 
   /** @param faults receives the faults */
-  constructor(world: SimWorld, faults: TimedFault[]) {
+  constructor(world: SimWorld, faults: TimedFault[], endMs: number) {
+    this.#endMs = endMs
     this.#world = world
     this.#faults = faults
   }
@@ -69,6 +71,23 @@ export class AimedFaults {
       }
       return { fault, sinceMs: nowMs, index: this.#faults.push({ atMs, fault }) - 1 }
     }
+  }
+
+  /**
+   * Applies faults after about `inMs`, unless all faults have ended by then.
+   *
+   * @returns when
+   */
+  inject(faults: readonly Fault[], inMs: number): number {
+    const { nowMs, clock, search } = this.#world
+    let atMs = toMicros(Math.floor((nowMs + inMs) * 10 + 1) / 10)
+    // A replay sets these timers first, which would change their order among tasks of the same moment.
+    while (clock.hasTaskAt(atMs)) atMs = toMicros(atMs + 0.001)
+    for (const fault of atMs < this.#endMs ? faults : []) {
+      this.#faults.push({ atMs, fault })
+      clock.at(atMs, () => search?.inject(fault))
+    }
+    return atMs
   }
 
   /** Lets a held envelope arrive after about `inMs`, instead of when it was due. @returns when */

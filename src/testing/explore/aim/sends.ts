@@ -3,6 +3,7 @@ import type { Pid } from '../../../model/pid.ts'
 import type { TraceEvent } from '../../../recording/trace-event.ts'
 import type { Route } from '../../simulation/envelopes/envelope-faults.ts'
 import { messageName } from '../../simulation/envelopes/message-name.ts'
+import { kindOf } from './news.ts'
 
 /** Messages of one name that a node has sent in a row, each to another receiver. */
 export interface Send {
@@ -15,6 +16,7 @@ export interface Send {
 /** Follows the trace. */
 export class Sends {
   readonly #byEnvelope = new Map<string, Send>()
+  readonly #kinds = new Map<string, string>()
   #current: Send | undefined
 
   note(event: TraceEvent): void {
@@ -29,7 +31,13 @@ export class Sends {
       !last.receivers.includes(to)
     const send = (this.#current = continues ? last : { from, name, atMs, receivers: [] as Pid[] })
     send.receivers.push(to)
+    this.#kinds.set(`${from} ${to} ${msgId}`, kindOf(event.msg).kind)
     this.#byEnvelope.set(`${from} ${to} ${msgId}`, send)
+  }
+
+  /** Returns the kind of an arriving envelope. */
+  kindOf({ from, to, msgId, name }: Route): string {
+    return this.#kinds.get(`${from} ${to} ${msgId}`) ?? name
   }
 
   /** Returns the send of an arriving envelope, if it went to several nodes. */

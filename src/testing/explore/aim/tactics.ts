@@ -54,7 +54,7 @@ export interface Tactics {
   readonly outage: number
   /** `withhold` and `strike` apply to the messages of a name. */
   readonly names: number
-  /** After this many messages of a name, faults on them become rarer: heartbeats would take them all. */
+  /** After this many messages of a kind, faults on them become rarer: heartbeats would take them all. */
   readonly patience: number
   /** Whether the first commands of two nodes are moved together. */
   readonly hasRivals: boolean
@@ -66,7 +66,12 @@ export interface Tactics {
   readonly amnesia: number
 }
 
-type OneOf = <T>(...items: readonly T[]) => T
+/** Draws one of its arguments. */
+export type OneOf = <T>(...items: readonly T[]) => T
+
+export function oneOfFrom(random: Random): OneOf {
+  return (...items) => items[Math.floor(random() * items.length)] as never
+}
 
 /** The styles, each with its share of the seeds. */
 const STYLES: readonly (readonly [number, (oneOf: OneOf) => Partial<Tactics>])[] = [
@@ -147,7 +152,7 @@ const STYLES: readonly (readonly [number, (oneOf: OneOf) => Partial<Tactics>])[]
 /** Returns the tactics of a seed, and the random numbers for what else is drawn for it. */
 export function tacticsOf(seed: number): { readonly tactics: Tactics; readonly random: Random } {
   const random = seededRandom(seed + SEED_OFFSET)
-  const oneOf: OneOf = (...items) => items[Math.floor(random() * items.length)] as never
+  const oneOf = oneOfFrom(random)
   let choice = random()
   const [, style] = STYLES.find(([share]) => (choice -= share) < 0) ?? []
   const tactics: Tactics = {

@@ -46,6 +46,7 @@ const SHAPE_TYPES = ['drop', 'duplicate', 'reorder', 'delay', 'bandwidth']
 const STYLES: Readonly<Record<string, FaultSpan['style']>> = {
   partition: 'cut',
   cut: 'cut',
+  isolate: 'cut',
   reset: 'cut',
   crash: 'dead',
   'power-off': 'dead',
@@ -57,13 +58,29 @@ const STYLES: Readonly<Record<string, FaultSpan['style']>> = {
     ['slow', 'stall', 'full', 'fail'].map((action) => [`disk ${action}`, 'slow' as const]),
   ),
 }
-const NODE_FAULTS = new Set(['crash', 'power-off', 'pause', 'skew', 'cut', 'reset'])
-const END_TYPES = new Set(['heal', 'restore', 'resume', 'restart', 'disk run', 'disk room'])
-const MOMENTARY_TYPES = new Set(['reset', 'disk flip', 'disk wipe', 'disk rewind'])
+const NODE_FAULTS = new Set(['crash', 'power-off', 'pause', 'skew', 'cut', 'reset', 'isolate'])
+const END_TYPES = new Set([
+  'heal',
+  'isolate none',
+  'restore',
+  'resume',
+  'restart',
+  'disk run',
+  'disk room',
+])
+const MOMENTARY_TYPES = new Set([
+  'reset',
+  'timeout',
+  'name',
+  'disk flip',
+  'disk wipe',
+  'disk rewind',
+])
 
 const HEALED_TYPES = new Set([
   'partition',
   'cut',
+  'isolate',
   ...SHAPE_TYPES,
   'disk slow',
   'disk stall',
@@ -120,7 +137,8 @@ function momentarySpan({ text, frame }: FaultText): FaultSpan {
 
 function pidsOf({ type, args }: FaultText): readonly number[] {
   const [nodes = ''] = args.split(' ')
-  return NODE_FAULTS.has(type) ? nodes.split(/[->]/).map(Number) : []
+  // A role gives NaN, so no lane is shaded: only the run knows the node.
+  return NODE_FAULTS.has(type) ? nodes.split(/[->,]/).map(Number) : []
 }
 
 function parseFaultText(frame: number, text: string): FaultText {
@@ -129,6 +147,7 @@ function parseFaultText(frame: number, text: string): FaultText {
     return { frame, text, type: ONE_ENVELOPE, args: '' }
   // Its process is down only for moments, so no lane is shaded.
   if (args.includes('after')) return { frame, text, type: 'delay', args: text }
+  if (text === 'isolate none') return { frame, text, type: text, args: '' }
   if (type !== 'disk') return { frame, text, type, args: args.join(' ') }
   const [pid = '', action = ''] = args
   return { frame, text, type: `disk ${action}`, args: pid }
@@ -140,6 +159,8 @@ function isEndedBy(fault: FaultText, later: FaultText): boolean {
   switch (fault.type) {
     case 'partition':
       return later.type === 'partition'
+    case 'isolate':
+      return later.type.startsWith('isolate')
     case 'cut':
       return later.type === 'restore' && pairOf(later) === pairOf(fault)
     case 'pause':

@@ -24,9 +24,9 @@ export interface Leadership {
  *   output has none
  * @returns an Observable that emits once for each additional leader in a term
  */
-export function oneLeaderPerTerm(
-  leadershipOf: (value: unknown, pid: Pid) => Leadership | undefined,
-): (trace: Observable<TraceEvent>) => Observable<string> {
+export function oneLeaderPerTerm<Output = unknown>(
+  leadershipOf: (value: Output, pid: Pid) => Leadership | undefined,
+): (trace: Observable<TraceEvent<Output>>) => Observable<string> {
   return (trace) => {
     const leaders = new Map<number, Set<Pid>>()
     return trace.pipe(

@@ -33,10 +33,10 @@ export function environmentOf(process: SimProcess): Environment {
 export function protocolScheduler(process: SimProcess, onFired: () => void): VirtualScheduler {
   return new VirtualScheduler({
     get nowMs() {
-      return process.nowMs
+      return process.protocolMs
     },
     at: (atMs, work) =>
-      process.at(atMs, () => {
+      process.protocolAt(atMs, () => {
         onFired()
         runWork(work)
       }),
@@ -56,6 +56,7 @@ export function localOf(process: SimProcess, scheduler: VirtualScheduler): Simul
     storage,
     shared,
     output: (value) => process.onOutput?.(value),
+    report: (state) => void (process.reported = state),
     get disk() {
       return process.disk
     },

@@ -50,6 +50,10 @@ export class SimCluster {
   hidesOutput: ((pid: Pid, restarts: number, index: number) => boolean) | undefined
   /** Returns true if it has dealt with the error of a protocol, which then fails no check. */
   excusesError: ((process: SimProcess, error: unknown) => boolean) | undefined
+  /** The rate of each node's clocks in all its processes; default: 1. */
+  readonly rates = new Map<Pid, number>()
+  /** The `local.storage` of each node. */
+  readonly storages = new Map<Pid, Map<string, unknown>>()
   readonly shared = new Map<unknown, unknown>()
   readonly #open = new Set<ClusterNode>()
   readonly #clock: VirtualClock
@@ -62,7 +66,6 @@ export class SimCluster {
   readonly #deliveryCheck: DeliveryCheck
   #protocolsStarted: boolean
   readonly #startCounts = new Map<Pid, number>()
-  readonly #storages = new Map<Pid, Map<string, unknown>>()
 
   constructor(
     world: {
@@ -98,9 +101,9 @@ export class SimCluster {
   start(pid: Pid): void {
     const restarts = this.#startCounts.get(pid) ?? 0
     this.#startCounts.set(pid, restarts + 1)
-    const storage = this.#storages.get(pid) ?? new Map<string, unknown>()
-    this.#storages.set(pid, storage)
-    const identity = { pid, restarts, seed: this.#seed }
+    const storage = this.storages.get(pid) ?? new Map<string, unknown>()
+    this.storages.set(pid, storage)
+    const identity = { pid, restarts, seed: this.#seed, rate: this.rates.get(pid) }
     const process = new SimProcess(
       this.#clock,
       this.#microtasks,

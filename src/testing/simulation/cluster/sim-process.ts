@@ -13,7 +13,7 @@ import { type Random, seededRandom } from '../../../base/seeded-random.ts'
 import type { Pid } from '../../../model/pid.ts'
 import { ProcessFiles } from '../disk/process-files.ts'
 import { SimDisks } from '../disk/sim-disk.ts'
-import { atOrAfter } from '../time/micros.ts'
+import { atOrAfter, toMicros } from '../time/micros.ts'
 
 /** A timer that belongs to a process. */
 class ProcessTimer extends ScheduledTask {
@@ -42,6 +42,33 @@ class ProcessTimer extends ScheduledTask {
   }
 }
 
+/** A timer of the protocol, which `fireNextTimer` can bring forward. */
+class ProtocolTimer implements Timer {
+  readonly #pending: Set<ProtocolTimer>
+  readonly #work: Work
+  timer: Timer
+
+  constructor(process: SimProcess, pending: Set<ProtocolTimer>, atMs: number, work: Work) {
+    this.#pending = pending.add(this)
+    this.#work = work
+    this.timer = process.at(atMs, this)
+  }
+
+  get atMs(): number {
+    return this.timer.atMs
+  }
+
+  run(): void {
+    this.#pending.delete(this)
+    runWork(this.#work)
+  }
+
+  cancel(): void {
+    this.#pending.delete(this)
+    this.timer.cancel()
+  }
+}
+
 /**
  * A process, from its start to its end. All its work runs through `run`, which defers it while the
  * process is paused, and drops it when the process is dead.
@@ -58,6 +85,13 @@ export class SimProcess implements TimedProcess {
   onOutput: ((value: unknown) => void) | undefined
   /** Whether its protocol has yet to return, or to resolve. */
   isStarting = false
+  /** The argument of the last `local.report`. */
+  reported: unknown
+  /** Whether `fireNextTimer` has found no timer, and waits for the protocol to set one. */
+  awaitsTimer = false
+  #protocolTimers: Set<ProtocolTimer> | undefined
+  /** How far `fireNextTimer` has moved the protocol's clocks ahead of those of its node. */
+  #aheadMs = 0
   #endings: (() => void)[] | undefined
   readonly #clock: VirtualClock
   readonly #microtasks: MicrotaskQueue
@@ -73,7 +107,7 @@ export class SimProcess implements TimedProcess {
   /** How many deferred packets have not been received since the process was resumed. */
   #backlog = 0
   /** Local time is `#localMs + (now - #worldMs) * #rate`, where `now` is the time of the world. */
-  #rate = 1
+  #rate: number
   #localMs = 0
   #worldMs = 0
   #offsetMs = 0
@@ -81,7 +115,13 @@ export class SimProcess implements TimedProcess {
   constructor(
     clock: VirtualClock,
     microtasks: MicrotaskQueue,
-    identity: { readonly pid: Pid; readonly restarts: number; readonly seed: number },
+    identity: {
+      readonly pid: Pid
+      readonly restarts: number
+      readonly seed: number
+      /** The rate of its machine's clocks since time 0. Default: 1. */
+      readonly rate?: number | undefined
+    },
     storage = new Map<string, unknown>(),
     disks = new SimDisks(clock, identity.seed),
     shared = new Map<unknown, unknown>(),
@@ -94,7 +134,8 @@ export class SimProcess implements TimedProcess {
     this.storage = storage
     this.shared = shared
     this.#disks = disks
-    this.startedMs = this.#localMs = clock.nowMs
+    this.#rate = identity.rate ?? 1
+    this.startedMs = this.#localMs = clock.nowMs * this.#rate
     this.#worldMs = clock.nowMs
   }
 
@@ -119,7 +160,38 @@ export class SimProcess implements TimedProcess {
 
   /** Its wall clock, which `skew` may set wrong. */
   get wallMs(): number {
-    return this.nowMs + this.#offsetMs
+    return this.protocolMs + this.#offsetMs
+  }
+
+  /** Its monotonic clock, as the protocol reads it. */
+  get protocolMs(): number {
+    return this.nowMs + this.#aheadMs
+  }
+
+  /** Sets a timer of the protocol, at `atMs` of the protocol's clock. */
+  protocolAt(atMs: number, work: Work): Timer {
+    if (this.awaitsTimer)
+      this.#clock.at(this.#clock.nowMs, () => this.awaitsTimer && this.fireNextTimer())
+    return new ProtocolTimer(this, (this.#protocolTimers ??= new Set()), atMs - this.#aheadMs, work)
+  }
+
+  /**
+   * Moves the protocol's clocks ahead to its next timer. Firing the timer alone would not do:
+   * operators such as `debounceTime` read the clock, and wait again.
+   */
+  fireNextTimer(): void {
+    const timers = [...(this.#protocolTimers ?? [])]
+      .filter(({ atMs }) => atMs < Infinity)
+      .toSorted((a, b) => a.atMs - b.atMs)
+    this.awaitsTimer = timers[0] === undefined
+    if (timers[0] === undefined) return
+    const { nowMs } = this.#clock
+    const skippedMs = Math.max(0, timers[0].atMs - nowMs)
+    this.#aheadMs += skippedMs * this.#rate
+    for (const one of timers) {
+      one.timer.cancel()
+      one.timer = this.#clock.schedule(toMicros(one.atMs - skippedMs), new ProcessTimer(this, one))
+    }
   }
 
   /** Schedules `work` at `atMs` of its own clock. */

@@ -17,6 +17,7 @@ const REORDER_MS = 100
 /** Other random numbers than those of the network, which stay the same without these faults. */
 const SEED_OFFSET = 2 ** 42
 const LISTED_MAX = 12
+const NAMES_MAX = 10_000
 
 /** An envelope that a session has carried to a process. */
 export interface Arrival {
@@ -57,6 +58,11 @@ export class EnvelopeFaults {
   aim: ((route: Route) => readonly EnvelopeFault[]) | undefined
   /** Whether each fault that names an envelope has met one. */
   readonly met = new Map<EnvelopeFault, boolean>()
+  /** The last envelope of each name that has arrived from another node. */
+  readonly latest = new Map<string, Route>()
+  /** Told of each envelope that arrives from another node, before the faults on it. */
+  onArrival: ((route: Route) => void) | undefined
+  #isolated: readonly Pid[] = []
   readonly #host: EnvelopeHost
   readonly #random: Random
   /** Faults that hit once, and how many envelopes each still waits for. */
@@ -88,8 +94,23 @@ export class EnvelopeFaults {
     else this.#standing.set(key, fault)
   }
 
-  /** Ends the faults that have a probability. */
+  /** The nodes that exchange no envelopes with the others. */
+  get isolated(): readonly Pid[] {
+    return this.#isolated
+  }
+
+  isolate(pids: readonly Pid[]): void {
+    this.#isolated = pids
+  }
+
+  /** Returns whether the isolation loses an envelope. */
+  separates({ from, to }: Route): boolean {
+    return this.#isolated.includes(from) !== this.#isolated.includes(to)
+  }
+
+  /** Ends the isolation, and the faults that have a probability. */
   heal(): void {
+    this.#isolated = []
     this.#standing.clear()
   }
 
@@ -110,10 +131,17 @@ export class EnvelopeFaults {
 
   /** Applies the faults to an envelope. @returns whether the inbox gets it now */
   admit(arrival: Arrival): boolean {
-    if (this.#phase === 'stopped' || (this.#phase === 'unused' && this.aim === undefined))
-      return true
+    if (this.#phase === 'stopped') return true
     const { envelope, to } = arrival
     const route = { from: envelope.pid, to, name: messageName(envelope), msgId: envelope.msgId }
+    if (route.from !== to) {
+      // Messages that are words may each have a name of their own.
+      if (this.latest.size >= NAMES_MAX && !this.latest.has(route.name)) this.latest.clear()
+      this.latest.set(route.name, route)
+      this.onArrival?.(route)
+    }
+    const isSeparated = this.separates(route)
+    if (this.#phase === 'unused' && this.aim === undefined && !isSeparated) return true
     const faults = [...this.#hits(route), ...(this.aim?.(route) ?? [])]
     const withholding =
       faults.find(({ action }) => action === 'drop') ??
@@ -122,6 +150,10 @@ export class EnvelopeFaults {
       if (fault.pid !== undefined) this.#disturbProcess(fault, fault.pid)
       else if (fault === withholding || fault.action === 'duplicate')
         this.#hit(fault, arrival, route)
+    }
+    if (withholding === undefined && isSeparated) {
+      this.#trace({ type: 'isolate', pids: this.#isolated }, arrival)
+      return false
     }
     if (withholding === undefined) this.#releaseOvertaken(route)
     return withholding === undefined
@@ -163,13 +195,7 @@ export class EnvelopeFaults {
     const { action } = fault
     const ms = fault.delay && sampleDelayMs(fault.delay, this.#random)
     const delay = ms === undefined ? undefined : ({ kind: 'fixed', ms } as const)
-    const { incarnation, msgId } = arrival.envelope
-    this.#host.trace({
-      atMs: clock.nowMs,
-      type: 'fault',
-      fault: renderFault({ type: 'envelope', action, name, path: { from, to }, delay }),
-      envelope: { from, to, incarnation, msgId },
-    })
+    this.#trace({ type: 'envelope', action, name, path: { from, to }, delay }, arrival)
     if (action === 'drop') return
     // The application may change the envelope that it gets first.
     const envelope = fromJson(toJson(arrival.envelope)) as Envelope
@@ -177,6 +203,12 @@ export class EnvelopeFaults {
     const timer = clock.at(atMs, () => this.#release(held))
     const held: Held = { arrival: { ...arrival, envelope }, fault, sinceMs: clock.nowMs, timer }
     this.#held.add(held)
+  }
+
+  #trace(fault: Fault, { envelope: { pid: from, incarnation, msgId }, to }: Arrival): void {
+    const envelope = { from, to, incarnation, msgId }
+    const atMs = this.#host.clock.nowMs
+    this.#host.trace({ atMs, type: 'fault', fault: renderFault(fault), envelope })
   }
 
   #disturbProcess({ action, delay }: EnvelopeFault, pid: Pid): void {

@@ -5,6 +5,7 @@ import type { Envelope } from '../../../model/envelope.ts'
 const TAGS = ['type', 'kind', 'request', 'tag', '_tag', 'op', 'cmd', 'action', 'method', 't']
 const FATES: Readonly<Record<string, string>> = {
   drop: 'dropped',
+  isolate: 'lost',
   duplicate: 'duplicated',
   delay: 'delayed',
   reorder: 'reordered',
@@ -40,4 +41,12 @@ function candidatesOf(msg: unknown): readonly unknown[] {
 export function fateOf(fault: string): string {
   const [action = ''] = fault.split(' ')
   return FATES[action] ?? action
+}
+
+/** Returns whether a `fault` event is an envelope that met an isolation, and no new fault. */
+export function isLostToIsolation(event: {
+  readonly fault: string
+  readonly envelope?: unknown
+}): boolean {
+  return event.envelope !== undefined && event.fault.startsWith('isolate ')
 }

@@ -19,6 +19,9 @@ const TYPES: Readonly<Record<Fault['type'], true>> = {
   'power-off': true,
   disk: true,
   skew: true,
+  isolate: true,
+  timeout: true,
+  role: true,
 }
 
 const DISK_ACTIONS: Readonly<Record<DiskAction | 'slow' | 'size', true>> = {
@@ -48,6 +51,8 @@ export const A_FAULT: Rule = {
     const { type, groups, path, conditions, action, delay } = fault
     if (typeof type !== 'string' || !Object.hasOwn(TYPES, type)) return false
     if (type === 'partition') return Array.isArray(groups) && groups.every(Array.isArray)
+    if (type === 'isolate') return Array.isArray(fault['pids'])
+    if (type === 'role') return typeof fault['text'] === 'string'
     if (type === 'envelope' || type === 'call')
       return [path, delay].every((one) => one === undefined || isRecord(one))
     if (type === 'disk') return isDiskAction(action) && (action !== 'slow' || isRecord(delay))

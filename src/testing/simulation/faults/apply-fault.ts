@@ -27,13 +27,20 @@ export interface FaultTarget {
  * @throws ClusterError `FAULT_INVALID` for one that cannot happen: a restart of a running process,
  *   a pause of a dead one
  */
-export function applyFault(target: FaultTarget, fault: Fault): void {
+export function applyFault(
+  target: FaultTarget,
+  fault: Exclude<Fault, { readonly type: 'role' }>,
+): void {
   const { conditions, network, cluster } = target
   switch (fault.type) {
     case 'envelope':
       return target.envelopes.add(fault)
     case 'call':
       return target.calls.add(fault)
+    case 'isolate':
+      return target.envelopes.isolate(fault.pids)
+    case 'timeout':
+      return runningInstance(cluster, fault, fault.pid).process.fireNextTimer()
     case 'partition':
       conditions.partition(fault.groups)
       return network.conditionsChanged()

@@ -8,6 +8,7 @@ import { describeValue, truncate } from '../../../base/describe-value.ts'
 import { isRecord } from '../../../config/strict-object.ts'
 import { type Pid, isPid, textPidAdvice } from '../../../model/pid.ts'
 import { isMessageName } from '../envelopes/message-name.ts'
+import { withExamplePids } from './role-syntax.ts'
 import { quoted } from './fault-parts.ts'
 import { renderFault } from './fault-syntax.ts'
 
@@ -49,6 +50,10 @@ function problemOf(fault: Fault, pids: readonly Pid[]): string | undefined {
       return fault.from === fault.to ? 'a path must connect two different nodes' : undefined
     case 'envelope':
       return envelopeProblem(fault)
+    case 'role':
+      return withExamplePids(fault.text) === undefined
+        ? 'expected a fault with a role, such as crash sender[accept]'
+        : undefined
     case 'call':
       return callProblem(fault)
     case 'shape':
@@ -133,7 +138,10 @@ export function unknownNode(pid: Pid, pids: readonly Pid[]): string {
 function pidsOf(fault: Fault): readonly Pid[] {
   switch (fault.type) {
     case 'heal':
+    case 'role':
       return []
+    case 'isolate':
+      return fault.pids
     case 'partition':
       return fault.groups.flat()
     case 'cut':

@@ -15,6 +15,7 @@ import {
   renderPath,
   renderPercent,
 } from './fault-parts.ts'
+import { withExamplePids } from './role-syntax.ts'
 import type { Pid } from '../../../model/pid.ts'
 import { type FormerFault, currentFault } from '../../../compat/simulation.ts'
 
@@ -24,7 +25,7 @@ const WORDS = `
   drop 30% [path]    duplicate 5% …    reorder 10% …
   delay 5ms [path]   delay 1..100ms …  delay ~20ms …    bandwidth 1000000 … (bytes/s)
   pause 2            resume 2          crash 3          restart 3
-  skew 2 x1.1 +500ms                    power-off 2
+  skew 2 x1.1 +500ms                    power-off 2      timeout 2 (fires its next timer)
   disk 2 slow 5..50ms    disk 2 stall      disk 2 run        disk 2 full    disk 2 room
   disk 2 fail            disk 2 flip       disk 2 wipe       disk 2 rewind  disk 2 size 500000 (bytes)
 where [path] is 1>2, 1-2, 1>*, *>2, or left out for all paths.
@@ -32,6 +33,10 @@ To target a protocol's envelopes by name (here, "accept" and "promise"):
   drop next accept 1>2        drop 2nd accept *>2           drop 30% of envelopes
   delay next accept 1>2 50ms  duplicate next envelope 1>2   reorder 10% of accept
   crash 2 for 5ms after next promise 2>1    (power-off or pause can replace crash)
+  isolate 2    isolate 1,2    isolate none
+To name a node by its role, in place of any pid:
+  crash sender[accept]    name receiver[promise] old    restart [old]
+  crash sender after next accept    pause receiver for 5ms after next promise
 To target the calls of a fake (here, the method "insert" of "db"):
   fail next call db.insert from 2    lose 30% of answers db    delay next answer db.insert 50ms
   crash for 5ms before next answer db.insert to 2`
@@ -53,11 +58,18 @@ const OFFSET = /^([+-]\d+(?:\.\d+)?)ms$/
 export function parseFault(text: string): readonly Fault[] {
   checkArgument('parseFault', 'text', text, A_STRING)
   const words = text.trim().split(/\s+/)
+  const example = withExamplePids(words.join(' '))
+  if (example !== undefined && isFault(example)) return [{ type: 'role', text: words.join(' ') }]
   const aimed = parseEnvelopeFault(words.join(' ')) ?? parseCallFault(words.join(' '))
   if (aimed !== undefined) return [aimed]
   const faults = parseWords(words[0] ?? '', words.slice(1))
   if (faults !== undefined) return faults
   throw new ClusterError('FAULT_INVALID', `${quoted(text)} is not a fault; write one of:${WORDS}`)
+}
+
+function isFault(text: string): boolean {
+  const [type = '', ...rest] = text.split(' ')
+  return (parseEnvelopeFault(text) ?? parseCallFault(text) ?? parseWords(type, rest)) !== undefined
 }
 
 function parseWords(type: string, rest: readonly string[]): readonly Fault[] | undefined {
@@ -67,6 +79,12 @@ function parseWords(type: string, rest: readonly string[]): readonly Fault[] | u
       return rest.length === 0 ? [{ type }] : undefined
     case 'partition':
       return rest.length === 1 ? parsePartition(first) : undefined
+    case 'isolate': {
+      const pids = first === 'none' ? [] : first.split(',').map(pidOf)
+      return more.length === 0 && pids.every((pid) => pid !== undefined)
+        ? [{ type, pids }]
+        : undefined
+    }
     case 'mend': // deprecated
       return parseWords('restore', rest)
     case 'cut':
@@ -77,6 +95,7 @@ function parseWords(type: string, rest: readonly string[]): readonly Fault[] | u
     case 'resume':
     case 'crash':
     case 'restart':
+    case 'timeout':
     case 'power-off': {
       const pid = more.length === 0 ? pidOf(first) : undefined
       return pid === undefined ? undefined : [{ type, pid }]
@@ -192,8 +211,13 @@ export function renderFault(fault: Fault | FormerFault<Conditions>): string {
     case 'resume':
     case 'crash':
     case 'restart':
+    case 'timeout':
     case 'power-off':
       return `${fault.type} ${fault.pid}`
+    case 'isolate':
+      return `isolate ${fault.pids.join(',') || 'none'}`
+    case 'role':
+      return fault.text
     case 'skew': {
       const sign = fault.offsetMs < 0 ? '' : '+'
       return `skew ${fault.pid} x${fault.rate} ${sign}${fault.offsetMs}ms`

@@ -117,6 +117,18 @@ export type Fault =
   | { readonly type: 'reset'; readonly from: Pid; readonly to: Pid }
   /** Sets conditions for future frames on the paths. */
   | { readonly type: 'shape'; readonly path: Path; readonly conditions: OptionalFields<Conditions> }
+  /**
+   * Loses every envelope between these nodes and the others, while their connections stay up. It
+   * replaces the last such fault, and ends with an empty list or `heal`.
+   */
+  | { readonly type: 'isolate'; readonly pids: readonly Pid[] }
+  /** Moves the clocks of a protocol ahead to its next timer, or to the first that it sets. */
+  | { readonly type: 'timeout'; readonly pid: Pid }
+  /**
+   * A fault whose text has roles in place of pids, such as `crash sender[append]`, or that gives a
+   * node a name. The pids are found when it is applied.
+   */
+  | { readonly type: 'role'; readonly text: string }
   /** Like SIGSTOP and SIGCONT: work that is due during the pause runs after it. */
   | { readonly type: 'pause' | 'resume'; readonly pid: Pid }
   /** Like SIGKILL; `restart` starts a process with a new incarnation and the same storage. */

@@ -17,6 +17,9 @@ export interface TimedProcess {
   /** Runs `work` as this process: now, after its resume, or never if it is dead. */
   run(work: Work): void
   at(atMs: number, work: Work): Timer
+  /** Its monotonic clock as the protocol reads it, which the fault `timeout` moves ahead. */
+  readonly protocolMs: number
+  protocolAt(atMs: number, work: Work): Timer
   microtask(work: Work): void
   /** Returns whether it is a process of the simulation with this queue. */
   isOf(microtasks: MicrotaskQueue): boolean

@@ -30,7 +30,7 @@ export function worldTime(
 ): VirtualTime {
   const random = seededRandom(seed + 0.5)
   return {
-    nowMs: () => microtasks.process?.nowMs ?? clock.nowMs,
+    nowMs: () => microtasks.process?.protocolMs ?? clock.nowMs,
     wallMs: () => epochMs + (microtasks.process?.wallMs ?? clock.nowMs),
     random: () => (microtasks.process?.random ?? random)(),
     savedRandom: seededRandom(seed + SAVED_SEED_OFFSET),
@@ -38,7 +38,7 @@ export function worldTime(
       const process = microtasks.process
       if (process === undefined)
         return clock.at(clock.nowMs + delayMs, () => isWanted?.() === false || work())
-      return process.at(process.nowMs + delayMs, () => {
+      return process.protocolAt(process.protocolMs + delayMs, () => {
         if (isWanted?.() === false) return
         timer(process.pid)
         work()

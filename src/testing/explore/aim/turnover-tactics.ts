@@ -1,0 +1,99 @@
+/** The styles that force one change of leader after another. */
+import { type Random, seededRandom } from '../../../base/seeded-random.ts'
+import type { Scenario } from '../scenario.ts'
+import { type OneOf, allowedKinds, oneOfFrom } from './tactics.ts'
+
+const SEED_OFFSET = 13 * 2 ** 40
+
+/** When a node is isolated: before its news arrives, before the answers do, or just after them. */
+export type Moment = 'unheard' | 'unanswered' | 'answered'
+
+/** The tactics of a seed. A number is a probability unless it says otherwise. */
+export interface TurnoverTactics {
+  /** Whether the seed follows its other style until a node sends heartbeats, and so seems to lead. */
+  readonly needsLeader: boolean
+  /** News with cargo gets its sender hit. */
+  readonly cargo: number
+  /** So does a new answer to it. */
+  readonly answers: number
+  /** Any other kind of news is one that does so, too. */
+  readonly kinds: number
+  /** The sender loses its power while its news is under way, and the isolation moves to a receiver. */
+  readonly forget: number
+  /** Otherwise the isolation moves to the sender, at one of these moments. */
+  readonly moments: readonly Moment[]
+  /** The isolated node also restarts, and so stops leading. */
+  readonly restart: number
+  /** The isolation then stays for up to this part of the time with faults. */
+  readonly dwell: number
+  /** Whether some node is isolated from the start, so that the others are a bare majority. */
+  readonly startsIsolated: boolean
+  /** A new answer comes again when its receiver says something of the same kind much later. */
+  readonly echo: number
+}
+
+/** The styles, each with its share of the seeds. The other seeds have none of them. */
+const STYLES: readonly (readonly [number, (oneOf: OneOf) => Partial<TurnoverTactics>])[] = [
+  // Each leader is cut off with entries that few or none of the others have.
+  [0.14, (oneOf) => ({ cargo: oneOf(0.5, 1, 1) })],
+  // The same, and a leader that comes back gets the answers to what it sent in its earlier term.
+  [0.14, (oneOf) => ({ cargo: 1, echo: 1, forget: oneOf(0, 0.5, 0.5), startsIsolated: true })],
+  // A leader is cut off after its work, and believes for long that it still leads.
+  [
+    0.09,
+    (oneOf) => ({ cargo: 1, kinds: oneOf(0, 0.3), moments: ['answered'], restart: 0, dwell: 1 }),
+  ],
+  // Some kinds of news are fatal: which ones matter is not known.
+  [0.09, (oneOf) => ({ cargo: oneOf(0, 0.5), kinds: oneOf(0.2, 0.4), echo: oneOf(0, 0, 1) })],
+  // A node forgets what it has just said, and the one who heard it is cut off.
+  [
+    0.1,
+    (oneOf) => ({
+      needsLeader: false,
+      answers: oneOf(0.5, 1),
+      kinds: oneOf(0.1, 0.3, 0.6),
+      forget: 1,
+      dwell: oneOf(0, 0.5),
+      startsIsolated: oneOf(true, false),
+    }),
+  ],
+]
+
+function styleAt(choice: number): (typeof STYLES)[number][1] | undefined {
+  return STYLES.find(([share]) => (choice -= share) < 0)?.[1]
+}
+
+/** Yields the seeds from 1 on that have the same style as this one. */
+export function* seedsLike(seed: number): Generator<number, never> {
+  const styleOf = (one: number): unknown => styleAt(seededRandom(one + SEED_OFFSET)())
+  for (let other = 1; ; other++) if (styleOf(other) === styleOf(seed)) yield other
+}
+
+/** Returns the tactics of a seed and its further random numbers; undefined if it has no such style. */
+export function turnoverOf(
+  scenario: Scenario,
+  seed: number,
+): { readonly tactics: TurnoverTactics; readonly random: Random } | undefined {
+  const random = seededRandom(seed + SEED_OFFSET)
+  const style = styleAt(random())
+  if (style === undefined || !allowedKinds(scenario).has('drop')) return undefined
+  const oneOf = oneOfFrom(random)
+  const tactics: TurnoverTactics = {
+    needsLeader: true,
+    cargo: 0,
+    answers: 0,
+    kinds: 0,
+    forget: 0,
+    moments: oneOf<readonly Moment[]>(
+      ['unheard', 'unheard', 'answered'],
+      ['unheard', 'unheard', 'unanswered', 'answered'],
+      ['unheard', 'answered'],
+    ),
+    restart: oneOf(0, 0, 0.4),
+    dwell: 0,
+    startsIsolated: false,
+    echo: 0,
+    ...style(oneOf),
+  }
+  return { tactics, random }
+}

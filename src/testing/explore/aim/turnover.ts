@@ -1,0 +1,195 @@
+/** Hands an isolation from one node to the next, at the moments when a node says something new. */
+import type { Random } from '../../../base/seeded-random.ts'
+import { isLibraryChannel } from '../../../model/channel.ts'
+import type { Pid } from '../../../model/pid.ts'
+import type { SentEvent, TraceEvent } from '../../../recording/trace-event.ts'
+import type { Route } from '../../simulation/envelopes/envelope-faults.ts'
+import type { EnvelopeFault, Fault } from '../../simulation/faults/fault.ts'
+import type { SimWorld } from '../../simulation/sim-world.ts'
+import { shuffled } from '../chaos.ts'
+import type { Plan } from '../plan.ts'
+import type { Scenario } from '../scenario.ts'
+import type { AimedFaults, Hit } from './aimed-faults.ts'
+import { stepMsOf } from './arrange-plan.ts'
+import { Heartbeats, type News, Said, kindOf } from './news.ts'
+import { type OneOf, allowedKinds, crashKindOf, oneOfFrom } from './tactics.ts'
+import type { Moment, TurnoverTactics } from './turnover-tactics.ts'
+
+/** A longer plan takes too long to shrink. */
+const FAULTS_MAX = 200
+/** A round trip, with a save at each end, takes at most this many network delays. */
+const ROUND_STEPS = 10
+/** After so many news of one kind, they count for less. */
+const PATIENCE = 24
+/** The chance that any other news gets its sender hit. */
+const RARE = 0.02
+const STEPS: Readonly<Record<Moment, number>> = {
+  unheard: 0,
+  unanswered: 1.5,
+  answered: ROUND_STEPS,
+}
+
+/** The copy of an answer, which waits for a later question of the same kind. */
+interface Echo {
+  readonly hit: Hit
+  readonly to: Pid
+  readonly question: string
+}
+
+/** Aims the faults of a seed with a style of turnover. */
+export class Turnover {
+  /** Whether it has taken over from the other style of the seed. */
+  isActive: boolean
+  readonly #heartbeats = new Heartbeats()
+  readonly #world: SimWorld
+  readonly #faults: AimedFaults
+  readonly #tactics: TurnoverTactics
+  readonly #random: Random
+  readonly #oneOf: OneOf
+  readonly #allowed: ReadonlySet<string>
+  readonly #targets: readonly Pid[]
+  readonly #stepMs: number
+  readonly #endMs: number
+  readonly #said = new Said()
+  readonly #kinds = new Map<string, { readonly fatal: number | undefined; count: number }>()
+  /** Until when a move of the isolation is under way. */
+  #busyUntilMs = 0
+  /** The last envelope on each path, and the envelopes that are new answers to one. */
+  readonly #heard = new Map<string, { readonly msg: unknown; readonly atMs: number }>()
+  readonly #questions = new Map<string, string>()
+  #echoes: readonly Echo[] = []
+
+  constructor(
+    world: SimWorld,
+    scenario: Scenario,
+    plan: Plan,
+    faults: AimedFaults,
+    { tactics, random }: { readonly tactics: TurnoverTactics; readonly random: Random },
+  ) {
+    this.#world = world
+    this.#faults = faults
+    this.#tactics = tactics
+    this.#random = random
+    this.#oneOf = oneOfFrom(random)
+    this.#allowed = allowedKinds(scenario)
+    this.#targets = world.pids.filter((pid) => scenario.spared?.includes(pid) !== true)
+    this.#stepMs = stepMsOf(scenario, plan)
+    this.#endMs = plan.healedMs ?? plan.untilMs
+    this.isActive = !tactics.needsLeader
+    const first = this.#oneOf(...this.#targets)
+    if (this.isActive && tactics.startsIsolated && first !== undefined) this.#isolate(first, 0)
+  }
+
+  note(event: TraceEvent): void {
+    if (event.atMs >= this.#endMs || this.#faults.count >= FAULTS_MAX) return
+    if ('channel' in event && isLibraryChannel(event.channel)) return
+    if (event.type === 'started') this.#said.forget(event.pid)
+    else if (event.type === 'received') this.#heard.set(`${event.from} ${event.pid}`, event)
+    else if (event.type === 'sent' && event.to !== event.pid) this.#sent(event)
+    else if (event.type === 'output' && this.isActive) {
+      const news = this.#said.note(event.pid, event.value)
+      if (news !== undefined) this.#react(event.pid, `output ${news.kind}`, 0)
+    }
+  }
+
+  faultsFor(route: Route): readonly EnvelopeFault[] {
+    const add = this.#faults.arrived(route)
+    const { from, to, msgId } = route
+    const question = this.#questions.get(`${from} ${to} ${msgId}`)
+    this.#questions.delete(`${from} ${to} ${msgId}`)
+    if (question === undefined || this.#random() >= this.#tactics.echo) return []
+    // A late copy is repeated and out of order. Across the isolation, it is the only one to arrive.
+    const action = this.#world.envelopes.separates(route) ? 'delay' : 'duplicate'
+    if (!this.#allowed.has(action) || !this.#allowed.has('delay')) return []
+    const hit = add(action, Math.ceil(this.#endMs - this.#world.nowMs))
+    this.#echoes = [...this.#echoes, { hit, to, question }]
+    return [hit.fault]
+  }
+
+  #sent(event: SentEvent): void {
+    const { pid, to, msgId, msg, atMs } = event
+    const { cargo, answers, kinds, startsIsolated } = this.#tactics
+    const news = this.#said.note(pid, msg)
+    const heard = this.#heard.get(`${to} ${pid}`)
+    const isAnswer = heard !== undefined && atMs - heard.atMs <= ROUND_STEPS * this.#stepMs
+    const isBeat = this.#heartbeats.note(event, isAnswer)
+    if (!this.isActive) {
+      this.isActive = this.#heartbeats.areSeen
+      if (this.isActive && startsIsolated && this.#targets.includes(to)) this.#isolate(to, 0)
+      return
+    }
+    // A heartbeat with a counter is always new.
+    if (news === undefined || (isBeat && !news.hasCargo)) return
+    const question = isAnswer ? kindOf(heard.msg) : undefined
+    const answersCargo = question !== undefined && this.#hasCargo(question)
+    if (question !== undefined && (answersCargo || kinds > 0))
+      this.#questions.set(`${pid} ${to} ${msgId}`, question.kind)
+    if (this.#releaseEchoes(pid, news)) {
+      if (this.#targets.includes(pid)) this.#isolate(pid, 0)
+      return
+    }
+    const usual = Math.max(this.#hasCargo(news) ? cargo : 0, answersCargo ? answers : 0)
+    this.#react(pid, answersCargo ? `${news.kind} to cargo` : news.kind, usual, to)
+  }
+
+  #hasCargo({ kind, hasCargo }: News): boolean {
+    return hasCargo || this.#heartbeats.isWork(kind)
+  }
+
+  /** @returns whether an old answer is on its way */
+  #releaseEchoes(pid: Pid, { kind }: News): boolean {
+    const oldMs = this.#world.nowMs - 4 * ROUND_STEPS * this.#stepMs
+    const due = this.#echoes.filter(
+      ({ hit, to, question }) => to === pid && question === kind && hit.sinceMs < oldMs,
+    )
+    if (due.length === 0 || this.#random() < 0.3) return false
+    this.#echoes = this.#echoes.filter((echo) => !due.includes(echo))
+    for (const { hit } of due) this.#faults.release(hit, (ROUND_STEPS / 2) * this.#stepMs)
+    return true
+  }
+
+  /** @param usual the chance of a hit, unless the kind is one of the fatal ones */
+  #react(pid: Pid, kind: string, usual: number, receiver?: Pid): void {
+    const { nowMs, envelopes } = this.#world
+    const { kinds, moments, restart, forget, dwell } = this.#tactics
+    const random = this.#random
+    if (nowMs < this.#busyUntilMs || !this.#targets.includes(pid)) return
+    if (envelopes.isolated.includes(pid)) return
+    const ofKind = this.#kinds.get(kind) ?? {
+      fatal: random() < kinds ? this.#oneOf(0.3, 1) : undefined,
+      count: 0,
+    }
+    this.#kinds.set(kind, ofKind)
+    if (random() >= (ofKind.fatal ?? (usual || RARE)) * Math.min(1, PATIENCE / ++ofKind.count))
+      return
+    const type = crashKindOf(this.#allowed)
+    const restarts: readonly Fault[] =
+      type === undefined
+        ? []
+        : [
+            { type, pid },
+            { type: 'restart', pid },
+          ]
+    if (random() < forget) {
+      this.#faults.inject(restarts, 0)
+      const witnesses = this.#targets.filter(
+        (one) => one !== pid && !envelopes.isolated.includes(one),
+      )
+      const witness = witnesses.find((one) => one === receiver) ?? this.#oneOf(...witnesses)
+      if (witness !== undefined)
+        this.#isolate(witness, this.#oneOf(STEPS.unanswered, 3 * ROUND_STEPS))
+    } else this.#isolate(pid, STEPS[this.#oneOf(...moments)], random() < restart ? restarts : [])
+    this.#busyUntilMs += dwell * (0.2 + random()) * this.#endMs
+  }
+
+  /** In a larger cluster the node may take others along, so that the rest is a bare majority. */
+  #isolate(pid: Pid, inSteps: number, further: readonly Fault[] = []): void {
+    const room = Math.max(0, Math.floor((this.#targets.length - 1) / 2) - 1)
+    const others = shuffled(this.#random, this.#targets).filter((other) => other !== pid)
+    const pids = [pid, ...others.slice(0, this.#oneOf(0, room, room))].toSorted((a, b) => a - b)
+    this.#busyUntilMs = this.#faults.inject(
+      [{ type: 'isolate', pids }, ...further],
+      inSteps * this.#stepMs,
+    )
+  }
+}

@@ -1,0 +1,99 @@
+/** Shortens long values so that what tells them from their likes stays visible. */
+import { escapeText } from '../../../base/escape-text.ts'
+
+/** A value up to this length is written whole. */
+const WHOLE_MAX = 160
+/** So is a part of a longer value up to this length. */
+const PART_MAX = 48
+/** The characters of a long string that are shown at its start and around a difference. */
+const WINDOW = 16
+const FIELDS_MAX = 12
+const LIKES_MAX = 200
+
+/** The keys that lead to a part of a value. In a string, the key is an offset. */
+type Place = readonly string[]
+
+/** Knows the values of a diagram, as JSON has them, in groups such as the messages of one name. */
+export class Abbreviations {
+  readonly #groups = new Map<string, Map<string, unknown>>()
+
+  /** @returns a function that writes the value; call it once all values have been added */
+  add(group: string, json: unknown): () => string {
+    const text = JSON.stringify(json)
+    const likes = this.#groups.get(group) ?? new Map<string, unknown>()
+    this.#groups.set(group, likes.set(text, json))
+    return () => {
+      if (text.length <= WHOLE_MAX) return escapeText(text)
+      const at = [...likes.keys()].indexOf(text)
+      const near = [...likes.values()].slice(Math.max(0, at - LIKES_MAX), at + LIKES_MAX)
+      return escapeText(
+        shortened(
+          json,
+          near.flatMap((like) => differences(json, like)),
+        ),
+      )
+    }
+  }
+}
+
+/** Returns the first place in each field at which two values differ. */
+function differences(a: unknown, b: unknown): readonly Place[] {
+  if (!isContainer(a) || !isContainer(b) || Array.isArray(a)) return firstDifference(a, b)
+  return Object.keys(a).flatMap((key) =>
+    firstDifference(a[key], b[key]).map((place) => [key, ...place]),
+  )
+}
+
+function firstDifference(a: unknown, b: unknown): readonly Place[] {
+  if (a === b) return []
+  if (typeof a === 'string' && typeof b === 'string') {
+    let at = 0
+    while (a[at] === b[at]) at++
+    return [[`${at}`]]
+  }
+  if (!isContainer(a) || !isContainer(b)) return [[]]
+  for (const key of Object.keys(a)) {
+    const [place] = firstDifference(a[key], b[key])
+    if (place !== undefined) return [[key, ...place]]
+  }
+  return []
+}
+
+function shortened(json: unknown, places: readonly Place[]): string {
+  const text = JSON.stringify(json)
+  if (text.length <= PART_MAX) return text
+  const needed = new Set(places.map(([key]) => key))
+  if (typeof json === 'string')
+    return shortenedString(
+      json,
+      [...needed].map((key) => Number(key ?? 0)),
+    )
+  if (!isContainer(json)) return text
+  const isList = Array.isArray(json)
+  const keys = Object.keys(json)
+  const parts: (string | number)[] = []
+  for (const [at, key] of keys.entries()) {
+    if (needed.has(key) || (isList ? at === 0 || at === keys.length - 1 : at < FIELDS_MAX)) {
+      const inner = places.flatMap(([first, ...rest]) => (first === key ? [rest] : []))
+      parts.push(`${isList ? '' : `${JSON.stringify(key)}:`}${shortened(json[key], inner)}`)
+    } else parts.push(typeof parts.at(-1) === 'number' ? Number(parts.pop()) + 1 : 1)
+  }
+  const body = parts.map((part) => (typeof part === 'number' ? `…${part} more` : part)).join(',')
+  return isList ? `[${body}]` : `{${body}}`
+}
+
+function shortenedString(text: string, offsets: readonly number[]): string {
+  let [shown, end] = ['', 0]
+  for (const offset of [0, ...offsets].toSorted((a, b) => a - b)) {
+    const from = Math.max(end, offset - WINDOW)
+    shown += (from > end ? '…' : '') + text.slice(from, offset + WINDOW)
+    end = offset + WINDOW
+  }
+  return end >= text.length
+    ? JSON.stringify(shown)
+    : `${JSON.stringify(`${shown}…`)} (${text.length} characters)`
+}
+
+function isContainer(json: unknown): json is Readonly<Record<string, unknown>> {
+  return typeof json === 'object' && json !== null
+}

@@ -1,0 +1,95 @@
+/** Follows each envelope of a run from its send to its faults and arrivals. */
+import { toJson } from '../../../codec/json-message.ts'
+import { FLOW_CHANNEL, isLibraryChannel } from '../../../model/channel.ts'
+import type {
+  ReceivedEvent,
+  SentEvent,
+  TraceEvent,
+  TraceEventOf,
+} from '../../../recording/trace-event.ts'
+import { messageName } from '../../simulation/envelopes/message-name.ts'
+import { flowMessagesOf } from './flow-messages.ts'
+
+/** An envelope, and what became of it. */
+export interface TracedEnvelope {
+  readonly sent: SentEvent
+  readonly name: string
+  /** The message or the error, as JSON has it. */
+  readonly json: unknown
+  /** Equal for envelopes with the same channel, content and headers. */
+  readonly text: string
+  readonly hits: TraceEventOf<'fault'>[]
+  readonly arrivals: ReceivedEvent[]
+}
+
+/**
+ * Returns the envelope of each send, arrival and hit among the events. The library's handshakes have
+ * none.
+ *
+ * @param trace the whole run, which has the earlier parts of a packet and the names of calls
+ */
+export function envelopesOf(
+  events: readonly TraceEvent[],
+  trace: readonly TraceEvent[],
+): ReadonlyMap<TraceEvent, TracedEnvelope> {
+  const flow = flowMessagesOf(trace)
+  const envelopes = new Map<TraceEvent, TracedEnvelope>()
+  const latest = new Map<string, TracedEnvelope>()
+  /** The key contains the message, because a restarted process uses the same `msgId` again. */
+  const byContent = new Map<string, TracedEnvelope>()
+  for (const event of events) {
+    let envelope: TracedEnvelope | undefined
+    if (event.type === 'sent') {
+      const route = `${event.pid} ${event.to} ${event.msgId}`
+      envelope = envelopeOf(event, flow.get(event))
+      if (envelope === undefined) continue
+      if (!isLibraryChannel(event.channel)) latest.set(route, envelope)
+      byContent.set(`${route} ${textOf(event)}`, envelope)
+    } else if (event.type === 'received') {
+      const { from, pid, msgId, channel } = event
+      envelope = byContent.get(`${from} ${pid} ${msgId} ${textOf(event)}`)
+      // Its send was before the trace began.
+      if (channel !== FLOW_CHANNEL)
+        envelope ??= envelopeOf({ ...event, type: 'sent', pid: from, to: pid })
+      envelope?.arrivals.push(event)
+    } else if (event.type === 'fault' && event.envelope !== undefined) {
+      const { from, to, msgId } = event.envelope
+      envelope = latest.get(`${from} ${to} ${msgId}`)
+      envelope?.hits.push(event)
+    }
+    if (envelope !== undefined) envelopes.set(event, envelope)
+  }
+  return envelopes
+}
+
+function envelopeOf(sent: SentEvent, flow?: readonly object[]): TracedEnvelope | undefined {
+  const fates = { sent, hits: [], arrivals: [] }
+  if (flow === undefined)
+    return {
+      ...fates,
+      name: messageName(sent),
+      json: jsonOf(sent.error ?? sent.msg),
+      text: textOf(sent),
+    }
+  if (flow[0] === undefined) return undefined
+  const json = jsonOf(flow.length === 1 ? flow[0] : flow)
+  return {
+    ...fates,
+    name: Object.entries(flow[0])[0]?.join(' ') ?? '',
+    json,
+    text: JSON.stringify(json),
+  }
+}
+
+function textOf({ channel, msg, error, headers }: SentEvent | ReceivedEvent): string {
+  return JSON.stringify([channel, jsonOf(msg), jsonOf(error), headers])
+}
+
+/** The protocol may have made a value that is no JSON, such as a circular one. */
+export function jsonOf(value: unknown): unknown {
+  try {
+    return JSON.parse(JSON.stringify(toJson(value)))
+  } catch {
+    return String(value)
+  }
+}

@@ -1,0 +1,106 @@
+/** Reads the packets of streams, services, topics and presence as what the application has sent. */
+import { isBytes, isError } from '../../../base/built-ins.ts'
+import { CellCodec } from '../../../flow/association/cells.ts'
+import { MESSAGE, type Message, readPacket, tryDecode } from '../../../flow/association/packet.ts'
+import { KINDS } from '../../../flow/directory/record.ts'
+import { FLOW_CHANNEL } from '../../../model/channel.ts'
+import { DEFAULT_LIMITS } from '../../../model/limits.ts'
+import type { Pid } from '../../../model/pid.ts'
+import type { SentEvent, TraceEvent } from '../../../recording/trace-event.ts'
+
+/**
+ * Returns the content of each envelope of the flow channel. It is empty for handshakes, demand and
+ * the like, and for all but the last envelope of a packet.
+ */
+export function flowMessagesOf(
+  trace: readonly TraceEvent[],
+): ReadonlyMap<TraceEvent, readonly object[]> {
+  const reader = new FlowReader()
+  return new Map(
+    trace.flatMap((event) =>
+      event.type === 'sent' && event.channel === FLOW_CHANNEL
+        ? [[event, reader.read(event)] as const]
+        : [],
+    ),
+  )
+}
+
+class FlowReader {
+  readonly #codec = new CellCodec({ ...DEFAULT_LIMITS, maxMessageValues: 2 ** 30 })
+  readonly #parts = new Map<string, Uint8Array[]>()
+  /** The service of each call, such as `request pay`, by its caller, provider and id. */
+  readonly #services = new Map<string, string>()
+  /** What each record has announced, by its owner and ref. */
+  readonly #records = new Map<string, object>()
+
+  read({ pid, to, msg }: SentEvent): readonly object[] {
+    const [, , number, isLast, bytes] = Array.isArray(msg) ? (msg as unknown[]) : []
+    const parts = (number === 0 ? undefined : this.#parts.get(`${pid} ${to}`)) ?? []
+    this.#parts.set(`${pid} ${to}`, parts)
+    if (isBytes(bytes)) parts.push(bytes)
+    if (isLast !== true) return []
+    const messages = readPacket(Buffer.concat(parts.splice(0)), this.#codec) ?? []
+    return messages.flatMap((message) => this.#contentOf(message, pid, to))
+  }
+
+  #contentOf(
+    { fields: [type, id, ...rest], values: cells }: Message,
+    from: Pid,
+    to: Pid,
+  ): readonly object[] {
+    const values =
+      type === MESSAGE.part ? [] : cells.map((cell) => tryDecode(this.#codec, cell, false))
+    if (values.some(isError)) return [{ unreadable: type }]
+    if (type === MESSAGE.open) this.#services.set(`${from} ${to} ${id}`, String(rest[2]))
+    const isOfCaller = type === MESSAGE.open || type === MESSAGE.cancel
+    const service = this.#services.get(isOfCaller ? `${from} ${to} ${id}` : `${to} ${from} ${id}`)
+    const [, kind = 'stream', name = '?'] = /^(\S+) (.*)$/s.exec(service ?? '') ?? []
+    switch (type) {
+      case MESSAGE.open:
+        return [{ [kind]: name, id, value: values[0], ...(rest[4] ? { headers: rest[4] } : {}) }]
+      case MESSAGE.values:
+        return values.map((value) => ({ [kind === 'request' ? 'reply' : 'next']: name, id, value }))
+      case MESSAGE.part:
+        return rest[0] === true ? [{ next: name, id, value: 'a large value, sent in parts' }] : []
+      case MESSAGE.end:
+        if (rest[1] !== undefined) return [{ failed: name, id, code: rest[1], message: rest[2] }]
+        return kind === 'request' ? [] : [{ complete: name, id }]
+      case MESSAGE.refuse:
+        return [{ refused: name, id, code: rest[0], message: rest[1] }]
+      case MESSAGE.abort:
+        return [{ aborted: name, id, message: rest[0] }]
+      case MESSAGE.cancel:
+        return id === 0 ? [] : [{ cancel: name, id }]
+      case MESSAGE.publish:
+        return values.map(publicationOf)
+      case MESSAGE.record:
+        return this.#recordOf(`${from} ${to} ${id}`, rest, values[0])
+      default:
+        return []
+    }
+  }
+
+  #recordOf(
+    ref: string,
+    [index, name, key]: readonly unknown[],
+    value: unknown,
+  ): readonly object[] {
+    const kind = KINDS[index as number]
+    if (kind === undefined) {
+      const withdrawn = this.#records.get(ref)
+      return withdrawn === undefined ? [] : [{ ...withdrawn, withdrawn: true }]
+    }
+    this.#records.delete(ref)
+    if (kind === 'publisher') return []
+    const details = { offer: {}, listener: { pattern: key }, presence: { key, value } }[kind]
+    const record = { [kind]: name, ...details }
+    this.#records.set(ref, record)
+    return [record]
+  }
+}
+
+function publicationOf(cell: unknown): object {
+  const [topic, subject, value, headers] = cell as unknown[]
+  if (typeof subject === 'number') return { topic, dropped: subject }
+  return { topic, ...(subject ? { subject } : {}), value, ...(headers ? { headers } : {}) }
+}

@@ -1,0 +1,203 @@
+/** Finds the events of a run that only repeat: heartbeats, their answers and their timers, and polling. */
+import type { Pid } from '../../../model/pid.ts'
+import type { TraceEvent } from '../../../recording/trace-event.ts'
+import { fateOf, isLostToIsolation } from '../../simulation/envelopes/message-name.ts'
+import { kindOf } from '../aim/news.ts'
+import type { PlanCommand } from '../plan.ts'
+import { type TracedEnvelope, jsonOf } from './envelopes.ts'
+
+/** A shorter series is drawn whole: the bug may be that something happens three times. */
+const SERIES_MIN = 4
+/** What a node does this soon after an event, with a save between, is taken for its reaction. */
+const REACTION_MS = 5
+
+/** What a diagram leaves out. */
+export interface Folding {
+  readonly idle: ReadonlySet<TraceEvent>
+  /** For the first send or output of a series, the number of those that are left out. */
+  readonly repeats: ReadonlyMap<TraceEvent, number>
+}
+
+/** A send or an output. */
+interface Item {
+  readonly event: TraceEvent & { readonly pid: Pid }
+  readonly json: unknown
+  /** What became of it. */
+  readonly fate: string
+  /** Whether a timer has led to it, directly or through other messages. */
+  readonly isTimed: boolean
+  readonly envelope: TracedEnvelope | undefined
+}
+
+/**
+ * Folds each series of equal messages on a path, or of equal outputs, to its first and its last. A
+ * message stays if a fault was aimed at it, or if its receiver has done something new with it.
+ */
+export function foldIdleRounds(
+  events: readonly TraceEvent[],
+  envelopes: ReadonlyMap<TraceEvent, TracedEnvelope>,
+  commands: readonly PlanCommand[],
+): Folding {
+  const series = streamsOf(events, envelopes, commands)
+    .flatMap(seriesOf)
+    .filter(
+      (items) =>
+        new Set(items.map(({ event }) => Math.floor(event.atMs))).size >=
+        (isLost(items[0]) ? 2 : SERIES_MIN),
+    )
+  const repeating = new Set<TraceEvent>(series.flat().map(({ event }) => event))
+  const momentOf = ({ pid, atMs }: { pid: Pid; atMs: number }): string =>
+    `${pid} ${Math.floor(atMs)}`
+  const eventful = new Set([
+    ...commands.map(momentOf),
+    ...events.flatMap((event) =>
+      isAction(event, envelopes) && !repeating.has(event) ? momentOf(event) : [],
+    ),
+  ])
+  const idle = new Set(pollingIn(events))
+  const repeats = new Map<TraceEvent, number>()
+  for (const [first, ...later] of series) {
+    for (const { event, envelope: { hits = [], arrivals = [] } = {} } of isLost(first)
+      ? later
+      : later.slice(0, -1)) {
+      if ((event.type === 'sent' ? arrivals : [event]).some((one) => eventful.has(momentOf(one))))
+        continue
+      for (const one of [event, ...hits, ...arrivals]) idle.add(one)
+      const head = (first as Item).event
+      repeats.set(head, (repeats.get(head) ?? 0) + 1)
+    }
+  }
+  for (const timer of idleTimersIn(events, envelopes, idle)) idle.add(timer)
+  return { idle, repeats }
+}
+
+/** Of what an isolation loses again and again, only the first tells anything. */
+function isLost(item: Item | undefined): boolean {
+  return item?.envelope?.hits.some(isLostToIsolation) === true
+}
+
+function isAction(
+  event: TraceEvent,
+  envelopes: ReadonlyMap<TraceEvent, TracedEnvelope>,
+): event is Item['event'] {
+  return event.type === 'sent'
+    ? envelopes.has(event)
+    : ['output', 'failed', 'call'].includes(event.type)
+}
+
+/** Groups the sends by path and kind, and the outputs by node. A restart begins new groups. */
+function streamsOf(
+  events: readonly TraceEvent[],
+  envelopes: ReadonlyMap<TraceEvent, TracedEnvelope>,
+  commands: readonly PlanCommand[],
+): readonly (readonly Item[])[] {
+  const streams = new Map<string, Item[]>()
+  const lives = new Map<Pid, number>()
+  const timedSinceMs = new Map<Pid, number | undefined>()
+  const timed = new Set<TraceEvent | undefined>()
+  const standing = new Set<string>()
+  for (const [position, event] of events.entries()) {
+    const envelope = envelopes.get(event)
+    if (event.type === 'fault' && event.fault.includes('% of ')) standing.add(fateOf(event.fault))
+    if (!('pid' in event)) continue
+    const { type, pid, atMs } = event
+    if (type === 'started') lives.set(pid, position)
+    if (type === 'timer' || type === 'received')
+      timedSinceMs.set(pid, type === 'timer' || timed.has(envelope?.sent) ? atMs : undefined)
+    if (type !== 'output' && (type !== 'sent' || envelope === undefined)) continue
+    const sinceMs = timedSinceMs.get(pid) ?? -Infinity
+    const isTimed =
+      atMs - sinceMs <= REACTION_MS &&
+      !commands.some((one) => one.pid === pid && one.atMs >= sinceMs && one.atMs <= atMs)
+    if (isTimed) timed.add(event)
+    const { hits = [], arrivals = [] } = envelope ?? {}
+    const isAimed = hits.some((hit) => !isLostToIsolation(hit) && !standing.has(fateOf(hit.fault)))
+    const fate = isAimed
+      ? `${position}`
+      : `${hits.map(({ fault }) => fateOf(fault))} ${arrivals.length}`
+    const json = event.type === 'output' ? jsonOf(event.value) : envelope?.json
+    const to = event.type === 'sent' ? [event.to, lives.get(event.to), event.channel] : []
+    const key = [pid, lives.get(pid), ...to, envelope?.name, kindOf(json).kind].join(' ')
+    const stream = streams.get(key) ?? []
+    streams.set(key, stream)
+    stream.push({ event, json, fate, isTimed: isTimed && type === 'sent', envelope })
+  }
+  return [...streams.values()]
+}
+
+/** Splits a stream where an item differs from the one before, in more than a counter or a time. */
+function seriesOf(stream: readonly Item[]): readonly (readonly Item[])[] {
+  const timed = stream
+    .filter(({ isTimed }) => isTimed)
+    .map(({ json }) => Object(json) as Record<string, unknown>)
+  const isCounter = (key: string): boolean =>
+    timed.every(
+      (json, at) =>
+        typeof json[key] === 'number' && !(Number(json[key]) <= Number(timed[at - 1]?.[key])),
+    )
+  const counters =
+    timed.length < 2 * SERIES_MIN ? [] : Object.keys(timed[0] ?? {}).filter(isCounter)
+  const series: Item[][] = []
+  let last: string | undefined
+  for (const item of stream) {
+    const { json, fate, isTimed, envelope } = item
+    const masked =
+      isTimed && counters.length > 0
+        ? { ...(json as object), ...Object.fromEntries(counters.map((key) => [key, 0])) }
+        : json
+    const text = JSON.stringify([masked, fate, envelope?.sent.headers])
+    if (text === last) series.at(-1)?.push(item)
+    else series.push([item])
+    last = text
+  }
+  return series
+}
+
+/** Returns each call that was made twice with that result since the last fault. */
+function pollingIn(events: readonly TraceEvent[]): readonly TraceEvent[] {
+  const counts = new Map<string, number>()
+  return events.filter((event) => {
+    if (event.type === 'fault') counts.clear()
+    if (event.type !== 'call') return false
+    const key = JSON.stringify(
+      jsonOf([event.pid, event.name, event.args, event.result, event.error]),
+    )
+    const count = (counts.get(key) ?? 0) + 1
+    counts.set(key, count)
+    return count > 2
+  })
+}
+
+/** Returns the timers that led only to idle events, and the middle of a series that led to nothing. */
+function idleTimersIn(
+  events: readonly TraceEvent[],
+  envelopes: ReadonlyMap<TraceEvent, TracedEnvelope>,
+  idle: ReadonlySet<TraceEvent>,
+): readonly TraceEvent[] {
+  const found: TraceEvent[] = []
+  /** The timers of each node since its last action. */
+  const silent = new Map<Pid, TraceEvent[]>()
+  const lastTimers = new Map<Pid, TraceEvent>()
+  const busy = new Set<TraceEvent>()
+  const endSilence = (timers: readonly TraceEvent[]): void => {
+    if (timers.length >= SERIES_MIN) for (const timer of timers.slice(1, -1)) found.push(timer)
+  }
+  for (const event of events) {
+    if (event.type === 'timer') {
+      const timers = silent.get(event.pid) ?? []
+      silent.set(event.pid, timers)
+      timers.push(event)
+      lastTimers.set(event.pid, event)
+    } else if (isAction(event, envelopes)) {
+      const timer = lastTimers.get(event.pid)
+      const isReaction =
+        timer !== undefined && (event.type === 'call' || event.atMs - timer.atMs <= REACTION_MS)
+      if (isReaction && idle.has(event)) found.push(timer)
+      else if (isReaction) busy.add(timer)
+      if (event.type === 'call') lastTimers.delete(event.pid)
+      if (!idle.has(event)) endSilence(silent.get(event.pid)?.splice(0) ?? [])
+    }
+  }
+  for (const timers of silent.values()) endSilence(timers)
+  return found.filter((timer) => !busy.has(timer))
+}

@@ -1,0 +1,102 @@
+/** What each node has saved and reported during a run, for the page of a failure. */
+import { toJson } from '../../../codec/json-message.ts'
+import type { Pid } from '../../../model/pid.ts'
+import { LogEntries } from '../../../storage/log-entries.ts'
+import type { SimWorld } from '../../simulation/sim-world.ts'
+
+/** A part of a node's state has changed. */
+export interface StateChange {
+  /** The number of trace events before it. */
+  readonly position: number
+  readonly atMs: number
+  readonly pid: Pid
+  /** `reported`, `storage`, or the name of a file. */
+  readonly part: string
+  /** As JSON has it; undefined if the part is gone. */
+  readonly value: unknown
+}
+
+/** The part that `local.report` sets. */
+export const REPORTED = 'reported'
+/** The heads of a durable log. */
+const HEADS_BYTES = 8_192
+
+/** Looks at every node after each event of a run. */
+export class NodeStates {
+  readonly changes: StateChange[] = []
+  readonly #texts = new Map<Pid, Map<string, string>>()
+  readonly #files = new WeakMap<object, readonly (readonly [string, unknown])[]>()
+
+  /** @param position returns the number of trace events so far */
+  observe(world: SimWorld, position: () => number): void {
+    const look = (): void => {
+      for (const pid of world.pids) {
+        const before = this.#texts.get(pid) ?? new Map<string, string>()
+        const now = new Map(this.#partsOf(world, pid).map(([part, one]) => [part, textOf(one)]))
+        this.#texts.set(pid, now)
+        for (const part of new Set([...now.keys(), ...before.keys()])) {
+          const text = now.get(part)
+          if (text === before.get(part)) continue
+          const value: unknown = text === undefined ? undefined : JSON.parse(text)
+          this.changes.push({ position: position(), atMs: world.nowMs, pid, part, value })
+        }
+      }
+    }
+    world.always('states', () => (look(), true))
+    // A save comes before the answer that has waited for it, although both are in one event.
+    world.trace.subscribe(({ type }) => (type === 'sent' || type === 'output') && look())
+  }
+
+  #partsOf(world: SimWorld, pid: Pid): (readonly [string, unknown])[] {
+    const files = world.durableFiles(pid)
+    const saved =
+      this.#files.get(files) ??
+      [...files]
+        .filter(([name]) => !name.endsWith('.new'))
+        .map(([name, bytes]) => [name, contentOf(name, Buffer.from(bytes))] as const)
+    this.#files.set(files, saved)
+    const parts = saved.filter(([, content]) => content !== undefined)
+    const storage = world.cluster.storages.get(pid)
+    if (storage?.size) parts.push(['storage', Object.fromEntries(storage)])
+    const process = world.cluster.instances.get(pid)?.process
+    const reported = process?.reported
+    if (typeof reported === 'function')
+      parts.push([REPORTED, () => process?.runAs(reported as () => unknown)])
+    else if (reported !== undefined) parts.push([REPORTED, reported])
+    return parts
+  }
+}
+
+/** A state that cannot be shown must not hide the failure. */
+function textOf(state: unknown): string {
+  try {
+    const value: unknown = typeof state === 'function' ? state() : state
+    return JSON.stringify(toJson(value)) ?? 'null'
+  } catch (error) {
+    return JSON.stringify(`cannot be shown: ${String(error)}`)
+  }
+}
+
+/** Reads a durable state or log, without its checksums. Of any other file it gives the size. */
+function contentOf(name: string, bytes: Buffer): unknown {
+  try {
+    if (name.endsWith('.state')) return JSON.parse(`${bytes}`.split('\n', 1)[0] ?? '').value
+    if (name.endsWith('.log') && bytes.subarray(0, HEADS_BYTES).includes('"durableBytes"'))
+      return entriesOf(`${bytes.subarray(HEADS_BYTES)}`.split('\n'))
+  } catch {
+    return `${bytes.length} bytes that cannot be read`
+  }
+  return bytes.length === 0 ? undefined : `${bytes.length} bytes`
+}
+
+/** Returns the entries by their index. */
+function entriesOf(lines: readonly string[]): unknown {
+  const isChecksum = (line: string): boolean => line.startsWith('=')
+  const entries = new LogEntries()
+  for (const line of lines.slice(0, lines.findLastIndex(isChecksum) + 1))
+    if (!isChecksum(line)) entries.apply(line)
+  const { firstIndex } = entries
+  return Object.fromEntries(
+    entries.jsonOf(firstIndex, Infinity).map((json, at) => [firstIndex + at, JSON.parse(json)]),
+  )
+}

@@ -1,0 +1,183 @@
+/** The rows of a failure's page: each step, save and violation, with the words that describe it. */
+import type { Pid } from '../../../model/pid.ts'
+import { fateOf } from '../../simulation/envelopes/message-name.ts'
+import type { Violation } from '../../simulation/world.ts'
+import type { TracedEnvelope } from './envelopes.ts'
+import { REPORTED, type StateChange } from './node-states.ts'
+import type { Message, Step } from './story.ts'
+
+/** A row of the sequence diagram, and a step of the page. */
+export interface Row {
+  readonly kind: Step['kind'] | 'save' | 'violation'
+  readonly atMs: number
+  readonly pids: readonly Pid[]
+  /** What stands in the diagram: a word in bold, and the rest. */
+  readonly label: readonly [name: string, rest: string]
+  /** What stands above the value while the row is selected. */
+  readonly title: string
+  readonly json?: unknown
+  /** Of an arrival or a hit: the send that an arrow comes from. */
+  readonly source?: Row | undefined
+  /** Of a fault: its text. Of a hit: what became of the envelope. */
+  readonly fault?: string
+  /** The number of state changes that have happened with this row. */
+  changes: number
+}
+
+/** An envelope that takes longer has its name at its arrival, too. */
+const PROMPT_ROWS = 8
+
+/** Merges the steps with the saves of the nodes. */
+export function rowsOf(
+  steps: readonly Step[],
+  changes: readonly StateChange[],
+  violation: Violation,
+): readonly Row[] {
+  const rows: Row[] = []
+  const sends = new Map<Message, number>()
+  const values = new Map<string, unknown>()
+  let count = 0
+  const addChanges = (position: number): void => {
+    for (let change; (change = changes[count]) !== undefined && change.position <= position;) {
+      const { atMs, pid, part, value } = change
+      const before = values.get(`${pid} ${part}`)
+      values.set(`${pid} ${part}`, value)
+      count++
+      const last = rows.at(-1)
+      if (part === REPORTED) {
+        if (last?.atMs === atMs) last.changes = count
+        continue
+      }
+      const title =
+        value === undefined ? `Node ${pid} loses ${part}` : `Node ${pid} has saved ${part}`
+      const label =
+        value === undefined
+          ? (['loses', part] as const)
+          : (['saved', changeText(before, value)] as const)
+      rows.push({ kind: 'save', atMs, pids: [pid], label, title, json: value, changes: count })
+    }
+  }
+  for (const [at, step] of steps.entries()) {
+    if (isTimerOf(step, steps[at + 1])) continue
+    // A change is noticed just after the send or the output that has waited for it.
+    addChanges(step.position + (step.kind === 'send' || step.kind === 'output' ? 1 : 0.5))
+    const { kind, atMs, pids } = step
+    const sentAt = 'envelope' in step ? sends.get(step.message) : undefined
+    if (step.kind === 'send') sends.set(step.message, rows.length)
+    const isLate = rows.length - (sentAt ?? -Infinity) > PROMPT_ROWS
+    const words = wordsOf(step, isLate)
+    const title = isTimerOf(steps[at - 1], step) ? `On a timer: ${words.title}` : words.title
+    rows.push({ kind, atMs, pids, source: rows[sentAt ?? -1], changes: count, ...words, title })
+  }
+  addChanges(Infinity)
+  const { atMs, check, detail } = violation
+  const title = `The check "${check}" fails: ${detail}`
+  return [
+    ...rows,
+    { kind: 'violation', atMs, pids: [], label: [check, detail], title, changes: count },
+  ]
+}
+
+/** A timer that only sends has no row of its own. */
+function isTimerOf(timer: Step | undefined, send: Step | undefined): boolean {
+  return (
+    timer?.kind === 'timer' &&
+    send?.kind === 'send' &&
+    timer.atMs === send.atMs &&
+    timer.pids[0] === send.pids[0]
+  )
+}
+
+function wordsOf(
+  step: Step,
+  isLate: boolean,
+): Pick<Row, 'label' | 'title' | 'json' | 'fault'> & { pids?: readonly Pid[] } {
+  const node = `Node ${step.pids[0]}`
+  const more = step.repeats === 0 ? '' : `×${step.repeats} more: `
+  const folded =
+    step.repeats === 0 ? '' : `. ${step.repeats} more like it follow, and are not drawn`
+  if (!('message' in step)) {
+    const { kind, json } = step
+    const text = step.text()
+    if (kind === 'fault') return { label: [text, ''], title: `Fault: ${text}`, fault: text }
+    if (kind === 'timer')
+      return { label: ['', 'timer'], title: `A timer of node ${step.pids[0]} fires` }
+    if (kind === 'output')
+      return {
+        label: ['output', more + compact(json)],
+        title: `${node} emits an output${folded}`,
+        json,
+      }
+    if (kind !== 'command') return { label: ['', text], title: `${node}: ${text}`, json }
+    const name = text.split(' ', 2).join(' ')
+    return {
+      label: [name, json === undefined ? '' : compact(json)],
+      title: `${node} is sent the ${name}`,
+      json,
+    }
+  }
+  const { envelopes } = step.message
+  const envelope = 'envelope' in step ? step.envelope : envelopes[0]
+  const { name, sent } = envelope
+  const json = wholeOf(envelope)
+  if (step.kind === 'send') {
+    const to = envelopes.map((one) => one.sent.to).join(', ')
+    const isLost = envelopes.every(({ hits, arrivals }) => hits.length + arrivals.length === 0)
+    const rest = `${more}${fieldsOf(envelope)}`
+    const title = `${node} sends ${name} to ${to}${isLost ? ', which does not arrive in time' : ''}${folded}`
+    return { label: [name, isLost ? `(to ${to}, does not arrive) ${rest}` : rest], title, json }
+  }
+  const origin = `${name} from ${sent.pid}`
+  if (step.kind === 'receive') {
+    const sentText = `sent at ${timeText(sent.atMs)} ms`
+    const label = isLate ? ([name, `from ${sent.pid}, ${sentText}`] as const) : (['', ''] as const)
+    return { label, title: `${node} receives ${origin}, ${sentText}`, json }
+  }
+  const fate = fateOf(step.fault)
+  const title = `${origin} to ${sent.to} is ${fate} (${step.fault})`
+  return { label: ['', fate], title, json, fault: fate, pids: [sent.to] }
+}
+
+function wholeOf({ json, sent: { headers, error } }: TracedEnvelope): unknown {
+  if (error !== undefined) return { error: json, headers }
+  return headers === undefined ? json : { msg: json, headers }
+}
+
+/** Leaves out the field that is the name. */
+function fieldsOf({ json, name }: TracedEnvelope): string {
+  if (json === name) return ''
+  if (!isRecord(json)) return compact(json)
+  const fields = Object.entries(json).filter(
+    ([key, value], at) => value !== name && (at > 0 || `${key} ${value}` !== name),
+  )
+  return compact(Object.fromEntries(fields)).slice(1, -1)
+}
+
+/** Writes the fields that a save has changed. */
+function changeText(before: unknown, after: unknown): string {
+  if (!isRecord(before) || !isRecord(after))
+    return isRecord(after) ? compact(after).slice(1, -1) : compact(after)
+  return Object.keys({ ...before, ...after })
+    .filter((key) => JSON.stringify(before[key]) !== JSON.stringify(after[key]))
+    .map((key) => `${key}:${key in after ? compact(after[key]) : '(removed)'}`)
+    .join(' ')
+}
+
+/** Writes JSON without the quotes of keys, which would fill the row. */
+function compact(json: unknown): string {
+  if (Array.isArray(json)) return `[${json.map(compact).join(', ')}]`
+  if (!isRecord(json)) return JSON.stringify(json)
+  if (json['$undefined'] === true) return 'undefined'
+  return `{${Object.entries(json)
+    .map(([key, value]) => `${key}:${compact(value)}`)
+    .join(' ')}}`
+}
+
+function isRecord(json: unknown): json is Readonly<Record<string, unknown>> {
+  return typeof json === 'object' && json !== null && !Array.isArray(json)
+}
+
+/** Writes a time with at most one decimal place. */
+export function timeText(atMs: number): string {
+  return `${Math.floor(atMs * 10 + 1e-6) / 10}`
+}

@@ -1,0 +1,214 @@
+/** The steps of a failure, which its text and its page both draw. */
+import { truncate } from '../../../base/describe-value.ts'
+import { escapeText } from '../../../base/escape-text.ts'
+import { FLOW_CHANNEL } from '../../../model/channel.ts'
+import type { Pid } from '../../../model/pid.ts'
+import type { TraceEvent, TraceEventOf } from '../../../recording/trace-event.ts'
+import { fateOf, messageName } from '../../simulation/envelopes/message-name.ts'
+import { parseFault } from '../../simulation/faults/fault-syntax.ts'
+import type { Plan } from '../plan.ts'
+import { Abbreviations } from './abbreviations.ts'
+import { type TracedEnvelope, envelopesOf, jsonOf } from './envelopes.ts'
+import { foldIdleRounds } from './idle-rounds.ts'
+
+const ERROR_LENGTH_MAX = 160
+
+/** The same content, sent by one node to one or more at the same moment. */
+export interface Message {
+  readonly envelopes: [TracedEnvelope, ...TracedEnvelope[]]
+  /** Writes the content on one line. */
+  readonly text: () => string
+}
+
+/** Something that happened. */
+export type Step = {
+  readonly atMs: number
+  /** The number of events of the whole trace before it. */
+  readonly position: number
+  /** The nodes in whose lanes it stands. */
+  readonly pids: readonly Pid[]
+  /** How many like it follow, and are left out. */
+  repeats: number
+} & (
+  | { readonly kind: 'send'; readonly message: Message }
+  | { readonly kind: 'receive'; readonly message: Message; readonly envelope: TracedEnvelope }
+  /** A fault has hit an envelope. */
+  | {
+      readonly kind: 'hit'
+      readonly message: Message
+      readonly envelope: TracedEnvelope
+      readonly fault: string
+    }
+  | {
+      readonly kind: 'fault' | 'command' | 'timer' | 'output' | 'call' | 'failed'
+      readonly text: () => string
+      /** Its whole value, as JSON has it. */
+      readonly json?: unknown
+    }
+)
+
+/** The steps in the order of time, without idle rounds. */
+export interface Story {
+  readonly steps: readonly Step[]
+  readonly hasPolling: boolean
+}
+
+/** Tells these events of a trace, and the commands of the plan. */
+export function storyOf(
+  plan: Plan,
+  events: readonly TraceEvent[],
+  trace: readonly TraceEvent[],
+): Story {
+  const envelopes = envelopesOf(events, trace)
+  const { idle, repeats } = foldIdleRounds(events, envelopes, plan.commands)
+  const positions = new Map(trace.map((event, position) => [event, position]))
+  const abbreviations = new Abbreviations()
+  const messages = new Map<TracedEnvelope, Message>()
+  const messageOf = (envelope: TracedEnvelope): Message => {
+    const message = messages.get(envelope) ?? {
+      envelopes: [envelope],
+      text: contentOf(envelope, abbreviations),
+    }
+    messages.set(envelope, message)
+    return message
+  }
+  const sends = new Map<string, Step & { readonly kind: 'send' }>()
+  const steps = plan.commands.map(({ atMs, pid, name, args }): Step => {
+    const json = args === undefined ? undefined : jsonOf(args)
+    const argsText = json === undefined ? undefined : abbreviations.add(`command ${name}`, json)
+    const text = (): string => escapeText(`command ${name}${argsText ? ` ${argsText()}` : ''}`)
+    // The faults of a plan come before its commands.
+    const next = trace.findIndex(
+      (event) => event.atMs > atMs || (event.atMs === atMs && !isFaultOrEffect(event)),
+    )
+    const position = (next < 0 ? trace.length : next) - 0.5
+    return { kind: 'command', atMs, position, pids: [pid], repeats: 0, text, json }
+  })
+  for (const event of events.filter((one) => !idle.has(one))) {
+    const { atMs } = event
+    const pids = 'pid' in event ? [event.pid] : []
+    const stamp = {
+      atMs,
+      position: positions.get(event) ?? 0,
+      pids,
+      repeats: repeats.get(event) ?? 0,
+    }
+    const envelope = envelopes.get(event)
+    if (envelope === undefined) {
+      const step = plainStepOf(event, abbreviations)
+      if (step !== undefined) steps.push({ ...stamp, ...step })
+    } else if (event.type === 'sent') {
+      const key = `${event.pid} ${Math.floor(atMs)} ${envelope.text}`
+      const same = sends.get(key)
+      if (same?.message.envelopes.every(({ sent }) => sent.to !== event.to) === true) {
+        same.message.envelopes.push(envelope)
+        same.repeats = Math.max(same.repeats, stamp.repeats)
+        messages.set(envelope, same.message)
+        continue
+      }
+      const step = { ...stamp, kind: 'send', message: messageOf(envelope) } as const
+      sends.set(key, step)
+      steps.push(step)
+    } else {
+      const about = { ...stamp, message: messageOf(envelope), envelope }
+      steps.push(
+        event.type === 'fault'
+          ? { ...about, kind: 'hit', fault: event.fault }
+          : { ...about, kind: 'receive' },
+      )
+    }
+  }
+  const hasPolling = [...idle].some(({ type }) => type === 'call')
+  return { steps: steps.toSorted((a, b) => a.position - b.position), hasPolling }
+}
+
+/** Returns whether a diagram has to show a step, however long it is. */
+export function isCause(step: Step): boolean {
+  return step.kind === 'hit'
+    ? fateOf(step.fault) !== 'lost'
+    : step.kind === 'fault' || step.kind === 'command'
+}
+
+function isFaultOrEffect({ type }: TraceEvent): boolean {
+  return ['fault', 'crashed', 'started', 'paused', 'resumed'].includes(type)
+}
+
+function contentOf(
+  { sent: { error, headers, channel }, name, json }: TracedEnvelope,
+  abbreviations: Abbreviations,
+): () => string {
+  const body = abbreviations.add(`message ${name}`, json)
+  const hasHeaders = Object.keys(headers ?? {}).length > 0
+  const headersText = hasHeaders ? abbreviations.add('headers', headers) : undefined
+  const isNamed = channel !== undefined && channel !== FLOW_CHANNEL
+  return () =>
+    `${error === undefined ? '' : 'error '}${body()}` +
+    `${headersText ? ` with ${headersText()}` : ''}${isNamed ? ` on ${channel}` : ''}`
+}
+
+type PlainStep = Pick<Extract<Step, { readonly text: unknown }>, 'kind' | 'text' | 'json'> & {
+  readonly pids?: readonly Pid[]
+}
+
+/** Starts, crashes and pauses have no step, because their faults do. */
+function plainStepOf(event: TraceEvent, abbreviations: Abbreviations): PlainStep | undefined {
+  switch (event.type) {
+    case 'fault':
+      return { kind: 'fault', text: () => event.fault, pids: pidsOf(event.fault) }
+    case 'timer':
+      return { kind: 'timer', text: () => 'a timer fires' }
+    case 'output': {
+      const json = jsonOf(event.value)
+      const text = abbreviations.add(
+        `output ${typeof json === 'string' ? '' : messageName({ msg: json })}`,
+        json,
+      )
+      return { kind: 'output', text: () => `output ${text()}`, json }
+    }
+    case 'failed':
+      return { kind: 'failed', text: () => `fails: ${oneLine(event.error)}`, json: event.error }
+    case 'call':
+    case 'callback':
+      return callStepOf(event, abbreviations)
+    default:
+      return undefined
+  }
+}
+
+function callStepOf(
+  event: TraceEventOf<'call' | 'callback'>,
+  abbreviations: Abbreviations,
+): PlainStep {
+  const { name } = event
+  const { result, error } = event.type === 'call' ? event : {}
+  const json = {
+    args: event.args.map(jsonOf),
+    ...(result === undefined ? {} : { result: jsonOf(result) }),
+    ...(error === undefined ? {} : { error }),
+  }
+  const args = json.args.map((arg, at) => abbreviations.add(`${name} ${at}`, arg))
+  const resultText = result === undefined ? undefined : abbreviations.add(name, json.result)
+  const text = (): string => {
+    const list = args.map((arg) => arg()).join(', ')
+    if (event.type === 'callback') return `${name} calls back with (${list})`
+    if (error !== undefined) return `${name}(${list}) throws ${oneLine(error)}`
+    return `${name}(${list})${resultText ? ` returns ${resultText()}` : ''}`
+  }
+  return { kind: 'call', text, json }
+}
+
+/** Returns the pids of the nodes that a fault affects; none for a fault of the network. */
+function pidsOf(text: string): readonly Pid[] {
+  return text
+    .split(';')
+    .flatMap(parseFault)
+    .flatMap((fault) => {
+      if (fault.type === 'isolate') return fault.pids
+      return 'pid' in fault ? (fault.pid ?? []) : []
+    })
+}
+
+/** Writes an error or a violation on one line of bounded length. */
+export function oneLine(text: string): string {
+  return truncate(escapeText(text.replaceAll(/\s+/g, ' ')), ERROR_LENGTH_MAX)
+}

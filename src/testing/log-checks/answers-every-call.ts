@@ -1,0 +1,60 @@
+/** Liveness of the calls of `recordCalls`. */
+import { Subject } from 'rxjs'
+import {
+  AN_OBJECT,
+  checkArgument,
+  checkOptions,
+  numberFrom,
+  withMethods,
+} from '../../model/check-arguments.ts'
+import type { World } from '../simulation/world.ts'
+import { type TracedCall, TracedCalls, describeCall } from './record-calls.ts'
+
+const NAME = 'every call is answered'
+const A_WORLD = withMethods('the world of a simulation', 'check', 'eventually')
+const OPTIONS = { optional: { withinMs: numberFrom({ min: 0, max: 2 ** 40 }) } }
+
+/**
+ * Checks that each call of `recordCalls` is answered once the faults have ended, unless its process
+ * has crashed. It also requires that some call is answered, in a search under any seed, so that a
+ * scenario without a working client does not pass.
+ *
+ * ```ts
+ * checks: (world, plan) => answersEveryCall(world, plan)
+ * ```
+ *
+ * @param plan says when the faults end. Without `healedMs`, no answer is due
+ * @param options `withinMs` is the time for an answer, from the call or from the end of the faults,
+ *   whichever is later. Default: 10,000, because a link may take 7 s to reconnect
+ */
+export function answersEveryCall(
+  world: World,
+  plan: { readonly healedMs?: number | undefined },
+  options: { readonly withinMs?: number | undefined } = {},
+): void {
+  checkArgument('answersEveryCall', 'world', world, A_WORLD)
+  checkArgument('answersEveryCall', 'plan', plan, AN_OBJECT)
+  checkOptions('answersEveryCall', options, OPTIONS)
+  const { healedMs } = plan
+  const { withinMs = 10_000 } = options
+  const calls = new TracedCalls()
+  const problems = new Subject<string>()
+  const awaitAnswer = (call: TracedCall): void => {
+    if (!calls.isAwaited(call)) return
+    const problem = `${describeCall(call)} has no answer after ${withinMs} ms without faults`
+    world.at(world.nowMs + withinMs, () => calls.isAwaited(call) && problems.next(problem))
+    // Keeps the run going. It is due later, because its failure would not name the call.
+    world.eventually(NAME, withinMs + 1, () => !calls.isAwaited(call))
+  }
+  let isAnswered = false
+  world.check(NAME, (trace) => {
+    trace.subscribe((event) => {
+      const call = calls.note(event)
+      if (call === undefined) return
+      if (call.end < Infinity) isAnswered = true
+      else if (healedMs !== undefined) world.at(healedMs, () => awaitAnswer(call))
+    })
+    return problems
+  })
+  world.sometimes('a call is answered', () => isAnswered)
+}

@@ -1,0 +1,61 @@
+/** State machine safety, the same entry at each index on all nodes, as a check over the trace. */
+import { isDeepStrictEqual } from 'node:util'
+import { type Observable, defer, mergeMap } from 'rxjs'
+import { fromJson, toJson } from '../../codec/json-message.ts'
+import { A_FUNCTION, type Rule, checkArgument } from '../../model/check-arguments.ts'
+import type { Pid } from '../../model/pid.ts'
+import type { TraceEvent } from '../../recording/trace-event.ts'
+import { textOf } from '../linearizable/text-of.ts'
+
+/** An entry of a replicated log that a node has applied. */
+export interface AppliedEntry<Entry = unknown> {
+  readonly index: number
+  readonly entry: Entry
+}
+
+const AN_ENTRY: Rule = {
+  expected: '{ index, entry } with a number as the index, or undefined',
+  accepts: (value) => typeof Object(value).index === 'number' && 'entry' in Object(value),
+}
+
+/**
+ * Creates a check, for use with `world.check`, that verifies that no two nodes apply different
+ * entries at the same index, and that no node does so after a restart.
+ *
+ * ```ts
+ * world.check('agreement', oneEntryPerIndex((value) => ('entry' in value ? value : undefined)))
+ * ```
+ *
+ * This is state machine safety (Ongaro and Ousterhout 2014, figure 3). Entries are compared by
+ * value. A node may skip indexes, as it does when it installs a snapshot.
+ *
+ * @param appliedOf extracts the entry from a protocol's output, or returns undefined if the output
+ *   has none
+ */
+export function oneEntryPerIndex<Output = unknown>(
+  appliedOf: (value: Output, pid: Pid) => AppliedEntry | undefined,
+): (trace: Observable<TraceEvent<Output>>) => Observable<string> {
+  checkArgument('oneEntryPerIndex', 'appliedOf', appliedOf, A_FUNCTION)
+  return (trace) =>
+    defer(() => {
+      const firsts = new Map<number, { readonly pid: Pid; readonly entry: unknown }>()
+      return trace.pipe(
+        mergeMap((event) => {
+          if (event.type !== 'output') return []
+          const { pid, value } = event
+          const applied = appliedOf(value, pid)
+          if (applied === undefined) return []
+          checkArgument('oneEntryPerIndex', 'the result of appliedOf', applied, AN_ENTRY)
+          // A copy, because the protocol may go on to change its entry.
+          const entry = fromJson(toJson(applied.entry))
+          const first = firsts.get(applied.index) ?? { pid, entry }
+          firsts.set(applied.index, first)
+          if (isDeepStrictEqual(first.entry, entry)) return []
+          return [
+            `at index ${applied.index}, node ${first.pid} applied ${textOf(first.entry)} ` +
+              `and node ${pid} applied ${textOf(entry)}`,
+          ]
+        }),
+      )
+    })
+}
