@@ -14,6 +14,8 @@ const SHARED = new Set([
   'election',
   'local-config',
   'paxos',
+  'raft',
+  'raft-scenario',
   'register',
   'two-phase-commit',
 ])

@@ -27,6 +27,7 @@ const SCENARIOS = {
 const EXAMPLES = 'test/scenarios/consensus/examples.ts'
 SCENARIOS.paxos = `${EXAMPLES}#paxosScenario`
 SCENARIOS.commit = `${EXAMPLES}#commitScenario`
+SCENARIOS.raft = `${EXAMPLES}#raftScenario`
 SCENARIOS.votes = `${EXAMPLES}#electionScenario`
 const NAMES = Object.keys(SCENARIOS).join(', ')
 

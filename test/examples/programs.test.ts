@@ -52,6 +52,7 @@ describe('npm run example', () => {
       'one-job',
       'own-state-machine',
       'quorum',
+      'raft-processes',
       'replicated-counter',
       'request-and-reply',
       'service-registry',
@@ -104,6 +105,12 @@ describe('npm run example', () => {
     expect(lines.filter((line) => line.endsWith('%'))).toEqual(['1 %', '2 %', '3 %'])
     expect(lines).toContainEqual(expect.stringMatching(/^[1-9]\d* jobs during 2 restarts, and 0 lost$/))
     expect(lines).toContainEqual(expect.stringMatching(/^[1-9]\d* quick, [1-9]\d* slow and [1-9]/))
+  })
+
+  it('raft-processes: three processes apply the same entries through kills', async () => {
+    const lines = await linesOf(55_000, 'examples/.built/examples/raft-processes.js', '6000')
+    expect(lines.filter((line) => line.includes('killing node'))).toHaveLength(5)
+    expect(lines).toContain('all nodes have applied the same 6000 entries')
   })
 
   it('consensus: three processes agree, and are bound by that after they were killed', async () => {

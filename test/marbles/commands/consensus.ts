@@ -2,6 +2,7 @@
 import * as rx from 'rxjs'
 import { election } from '../../../examples/election.ts'
 import { paxos } from '../../../examples/paxos.ts'
+import { raft } from '../../../examples/raft.ts'
 import { twoPhaseCommit } from '../../../examples/two-phase-commit.ts'
 import { BROADCAST, type OutgoingEnvelope, majority, withSelf } from '../../../src/index.ts'
 import type { MarbleCommand } from '../../../src/testing/marbles/command.ts'
@@ -27,6 +28,10 @@ export const CONSENSUS_PROTOCOLS: Readonly<Record<string, Protocol<unknown>>> = 
     const begin = commands.pipe(rx.filter((command) => command === 'begin'))
     return twoPhaseCommit(node, disk, { begin, canCommit: () => agrees })
   },
+  paperRaft: (node, { disk }, commands) =>
+    raft(node, disk, commands).pipe(
+      rx.map((output) => ('leader' in output ? `leads term ${output.term}` : output.entry.command)),
+    ),
   durableElection: (node, { disk }) =>
     election(node, disk).pipe(rx.map(({ leader, term }) => `node ${leader} leads term ${term}`)),
 }

@@ -2,8 +2,11 @@
 import * as scenarios from '../../../examples/consensus-scenarios.ts'
 import { election } from '../../../examples/election.ts'
 import { paxos } from '../../../examples/paxos.ts'
+import { raftScenario as scenarioOfRaft } from '../../../examples/raft-scenario.ts'
+import { raft } from '../../../examples/raft.ts'
 import { twoPhaseCommit } from '../../../examples/two-phase-commit.ts'
 
 export const paxosScenario = scenarios.paxosScenario(paxos)
+export const raftScenario = scenarioOfRaft(raft)
 export const commitScenario = scenarios.commitScenario(twoPhaseCommit)
 export const electionScenario = scenarios.electionScenario(election)

@@ -6,7 +6,7 @@ import { transformSync } from 'rolldown/utils'
 import type { Scenario } from 'rx-cluster/testing'
 
 type Edit = readonly [find: string, replacement: string]
-export type Example = 'paxos' | 'two-phase-commit' | 'election'
+export type Example = 'paxos' | 'two-phase-commit' | 'election' | 'raft'
 
 /** Lets a process start with a part of its state lost. */
 const forgets = (fields: string): Edit => [
@@ -64,20 +64,51 @@ export const CONSENSUS_BUGS: Readonly<Record<Example, Readonly<Record<string, Ed
       'state.save(',
     ],
   },
+  raft: {
+    'an entry of an earlier term is committed by counting': ['termAt(index) === term', 'true'],
+    'answers of an earlier term count': ['      rx.filter(({ msg }) => msg.term === term),\n', ''],
+    'an answer is sent before it is durable': [
+      'rx.forkJoin([state.save(state.value), log.append([])])',
+      'rx.of(0)',
+    ],
+    'a follower commits entries that it has not compared': [
+      'Math.min(msg.commit, index)',
+      'Math.min(msg.commit, log.lastIndex)',
+    ],
+    'an append clears the vote': [
+      '      follow()\n      heard.next()',
+      '      follow()\n      heard.next()\n      state.save({ term, votedFor: null })',
+    ],
+    'a voter does not compare the logs': [' && isUpToDate', ''],
+    'a longer log wins the vote': ['msg.lastTerm - termAt(log.lastIndex) || ', ''],
+    'a late append cuts off later entries': [
+      'if (firstNew >= 0) {\n        log.truncateAfter(prevIndex + firstNew)\n        log.append(entries.slice(firstNew))',
+      '{\n        log.truncateAfter(prevIndex)\n        log.append(entries)',
+    ],
+    'a follower does not compare the previous term': ['termAt(prevIndex) !== prevTerm', 'prevIndex > log.lastIndex'],
+    'a candidate does not save its own vote': ['votedFor: mailbox.pid', 'votedFor: null'],
+    'a conflicting entry is kept': ['        log.truncateAfter(prevIndex + firstNew)\n', ''],
+    'a deposed leader is obeyed': ['      if (msg.term < term) return refuse()\n', ''],
+  },
 }
 
 const SCENARIOS = {
   paxos: ['paxosScenario', 'paxos'],
   'two-phase-commit': ['commitScenario', 'twoPhaseCommit'],
   election: ['electionScenario', 'election'],
+  raft: ['raftScenario', 'raft', 'raft-scenario'],
 } as const
 
 /** Returns the scenario of an example, with a bug if one is named. Run it from the root folder. */
 export async function consensusScenario(example: Example, bug?: string): Promise<Scenario> {
-  const [scenario, protocol] = SCENARIOS[example]
+  const [scenario, , file = 'consensus-scenarios'] = SCENARIOS[example]
+  return (await importExample(file))[scenario](await plantedExample(example, bug))
+}
+
+/** Returns the protocol of an example, with a bug if one is named. */
+export async function plantedExample(example: Example, bug?: string) {
   const edit = bug === undefined ? undefined : CONSENSUS_BUGS[example][bug]
-  const scenarios = await importExample('consensus-scenarios')
-  return scenarios[scenario]((await importExample(example, edit, bug))[protocol])
+  return (await importExample(example, edit, bug))[SCENARIOS[example][1]]
 }
 
 function importExample(name: string, edit?: Edit, bug = '') {

@@ -1,0 +1,58 @@
+/** The Raft example: its story of Figure 8, its search, and its tutorial. */
+import { execFileSync } from 'node:child_process'
+import { readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { transformSync } from 'rolldown/utils'
+import * as rx from 'rxjs'
+import { expect, it, onTestFinished } from 'vitest'
+import type { raft } from '../../examples/raft.ts'
+import { clusterCommand, explore, runMarbleTests } from '../../src/testing.ts'
+import { absolute } from '../docs/documents.ts'
+import { fencesOf } from '../docs/fences.ts'
+import { createPackedProject } from '../docs/packed-project.ts'
+import { raftScenario } from '../scenarios/consensus/examples.ts'
+import { plantedExample } from '../scenarios/consensus/planted-bugs.ts'
+
+const read = (path: string) => readFileSync(absolute(path), 'utf8')
+
+it('Figure 8 is the same story under every seed, and fails without the commit rule', async () => {
+  const differences = async (bug?: string) => {
+    const protocol: typeof raft = await plantedExample('raft', bug)
+    const cluster = clusterCommand({
+      paperRaft: (node, { disk }, commands) =>
+        protocol(node, disk, commands).pipe(rx.map((one) => ('leader' in one ? `leads term ${one.term}` : one.entry.command))),
+    })
+    const story = (seed: number) => read('marbles/cluster/figure-8.txt').replace('cluster 3', `cluster 3 seed=${seed}`)
+    return [1, 2, 3, 4, 5, 6].map((seed) => runMarbleTests(story(seed), 'figure-8.txt', [cluster])[0]!.difference)
+  }
+  expect(await differences()).toEqual(Array(6).fill(undefined))
+  expect(await differences('an entry of an earlier term is committed by counting')).toEqual(
+    Array(6).fill(expect.stringMatching(/output1 +p-+q\S*x|\(qx\)/)),
+  )
+})
+
+it('the example passes a short search, in which calls are answered', async () => {
+  const { failure, coverage } = await explore({ scenario: raftScenario, seeds: 15, progress: false })
+  expect([failure?.toString(), coverage['a call is answered']]).toEqual([undefined, 15])
+})
+
+it('the tutorial quotes the example, and finds Figure 8', { timeout: 240_000 }, () => {
+  const text = read('docs/tutorial/raft-as-streams.md')
+  const blocks = (language: string) => fencesOf(text).filter(({ info }) => info === language).map(({ body }) => body)
+  const cwd = createPackedProject(['rxjs', 'io-ts', 'fp-ts'])
+  onTestFinished(() => rmSync(cwd, { recursive: true, maxRetries: 5 }))
+  const [protocol, scenario] = ['raft', 'raft-scenario'].map((name) => read(`examples/${name}.ts`)) as [string, string]
+  const squeezed = (code: string) => code.replaceAll(/\s+/g, ' ')
+  for (const excerpt of blocks('typescript')) expect(squeezed(protocol + scenario)).toContain(squeezed(excerpt))
+  expect(read('marbles/cluster/figure-8.txt')).toContain(blocks('txt')[0])
+
+  const removed = blocks('diff')[0]!.split('\n').find((line) => line.startsWith('-'))!.slice(1)
+  writeFileSync(join(cwd, 'raft.mjs'), transformSync('a.ts', protocol.replace(removed, '')).code)
+  writeFileSync(join(cwd, 'raft-scenario.mjs'), transformSync('a.ts', scenario).code)
+  writeFileSync(join(cwd, 'explore.mjs'), blocks('js')[0]!.replaceAll(".ts'", ".mjs'").replace('seconds: 30', 'seconds: 3'))
+  const printed = execFileSync(process.execPath, ['explore.mjs'], { cwd, encoding: 'utf8', stdio: 'pipe' })
+  for (const output of [blocks('text')[0], printed])
+    expect(output).toMatch(/^agreement: at index \d, node \d applied .* and node \d applied .*\nseed \d+, shrunk from \d+ events/)
+  expect(printed).toMatch(/^replay\(.* isolate /m)
+  expect(readFileSync(join(cwd, 'failure.html'), 'utf8')).toContain('<title>Failed: agreement</title>')
+})
