@@ -170,11 +170,7 @@ export async function explore(options: ExploreOptions): Promise<Exploration> {
     return aliased({ ...summary, failure }, EXPLORATION_NAMES)
   }
   reporter.log(`explore: seed ${failedSeed} failed; shrinking it`)
-  const failure = await finish(
-    failureAt(scenario, failedSeed, options.shrink, (runs, events) =>
-      reporter.shrinking(runs, events),
-    ),
-  )
+  const failure = await finish(failureAt(scenario, failedSeed, options.shrink, reporter))
   return aliased({ ...summary, failure }, EXPLORATION_NAMES)
 }
 
@@ -246,6 +242,10 @@ class ProgressReporter {
     this.#seeds = seeds
     const toStderr = (line: string): void => void process.stderr.write(`${line}\n`)
     this.log = progress === false ? () => undefined : (progress ?? toStderr)
+  }
+
+  nowMs(): number {
+    return performance.now()
   }
 
   /** @returns a promise to wait for now and then, so that the thread is not blocked */

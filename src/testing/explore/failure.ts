@@ -85,7 +85,7 @@ export function* failureAt(
   scenario: Scenario,
   seed: number,
   options: ShrinkOptions | false = {},
-  onProgress?: ShrinkProgress,
+  progress?: ShrinkProgress,
 ): Runs<ExploreFailure> {
   const generated = yield* completePlan(scenario, generatePlan(scenario, seed))
   const firstRun = yield* planRun(scenario, generated, { keepTrace: true })
@@ -99,7 +99,7 @@ export function* failureAt(
   const shrunk =
     options === false
       ? unshrunk(firstRun, firstRun.violation, scenario.async)
-      : yield* shrink(scenario, generated, firstRun.violation, options, onProgress)
+      : yield* shrink(scenario, generated, firstRun.violation, options, progress)
   const { plan, history, violation, runs, run } = shrunk
   const found = fullSize(firstRun, firstRun.violation)
   const whole = fullSize(run, violation)

@@ -47,8 +47,12 @@ export interface ShrinkOptions {
   readonly seconds?: number | undefined
 }
 
-/** Told of each run, with the size of the smallest failure so far. Shrinking waits for its result. */
-export type ShrinkProgress = (runs: number, events: number) => Promise<unknown> | undefined
+/** Watches shrinking in real time. */
+export interface ShrinkProgress {
+  nowMs(): number
+  /** Told of each run, with the size of the smallest failure so far. Shrinking waits for the result. */
+  shrinking(runs: number, events: number): Promise<unknown> | undefined
+}
 
 /** A shrunk failure. */
 export interface ShrinkResult {
@@ -68,9 +72,9 @@ export function shrink(
   plan: Plan,
   violation: Violation,
   options: ShrinkOptions = {},
-  onProgress: ShrinkProgress = () => undefined,
+  progress: ShrinkProgress = { nowMs: () => 0, shrinking: () => undefined },
 ): Runs<ShrinkResult> {
-  const shrinker = new Shrinker(scenario, violation, options, onProgress)
+  const shrinker = new Shrinker(scenario, violation, options, progress)
   return shrinker.shrink(plan)
 }
 
@@ -103,8 +107,8 @@ class Shrinker {
   readonly #budget: number
   #runsLeft: number
   #runs = 0
-  readonly #onProgress: ShrinkProgress
-  readonly #startMs = performance.now()
+  readonly #progress: ShrinkProgress
+  readonly #startMs: number
   readonly #budgetMs: number
   #deadlineMs = Infinity
   #isOutOfTime = false
@@ -121,10 +125,11 @@ class Shrinker {
     scenario: Scenario,
     violation: Violation,
     options: ShrinkOptions,
-    onProgress: ShrinkProgress,
+    progress: ShrinkProgress,
   ) {
     const { runs = 2_000, seeds = 40, small = 200, seconds = Infinity } = options
-    this.#onProgress = onProgress
+    this.#progress = progress
+    this.#startMs = progress.nowMs()
     this.#budgetMs = seconds * 1_000
     this.#scenario = scenario
     this.#identity = identityOf(violation)
@@ -185,14 +190,14 @@ class Shrinker {
   /** Whether the runs or the time of this stage are used up. */
   get #isSpent(): boolean {
     if (this.#runsLeft <= 0) return true
-    const isLate = performance.now() >= this.#deadlineMs
+    const isLate = this.#progress.nowMs() >= this.#deadlineMs
     this.#isOutOfTime ||= isLate
     return isLate
   }
 
   *#countRun(): Runs<void> {
     this.#runsLeft--
-    const pause = this.#onProgress(++this.#runs, this.#fewestEvents)
+    const pause = this.#progress.shrinking(++this.#runs, this.#fewestEvents)
     if (pause !== undefined) yield pause
   }
 

@@ -13,7 +13,7 @@ import type { FaultBand } from './network.ts'
 import { lastFrameOf, rowsOf } from './layout.ts'
 import type { FontFace } from './text.ts'
 import { element, escapeXml, px, textAt, textWidth, wrap } from './text.ts'
-import { STYLE, nodeClass } from './theme.ts'
+import { nodeClass, styleFor } from './theme.ts'
 import { AXIS_HEIGHT, type LaneGeometry, renderAxis, renderGrid, timeScale } from './time.ts'
 import { LINE_END } from '../../../base/text-position.ts'
 
@@ -288,9 +288,14 @@ function svgDocument(
       `viewBox="0 0 ${w} ${h}" role="img">`,
     `<title>${escapeXml(title)}</title>`,
     `<desc>${escapeXml(description.split(LINE_END).join('\n'))}</desc>`,
-    `<style>${STYLE}</style>`,
+    `<style>${styleFor(['p', ...classesIn(parts)])}</style>`,
     element('rect', { ...panel, rx: 10, class: 'p' }),
     ...parts.filter((part) => part !== ''),
     '</svg>\n',
   ].join('\n')
+}
+
+function classesIn(parts: readonly string[]): readonly string[] {
+  const lists = [...parts.join('').matchAll(/ class="([^"]*)"/g)]
+  return lists.flatMap(([, list = '']) => list.split(' '))
 }

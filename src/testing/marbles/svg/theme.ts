@@ -144,6 +144,14 @@ const FIXED =
 /** The style sheet of every picture. */
 export const STYLE = `${FIXED}${rules(LIGHT)}@media(prefers-color-scheme:dark){${rules(DARK)}}`
 
+/** Returns the style sheet without the rules of other classes, which are a fifth of a picture. */
+export function styleFor(classes: readonly string[]): string {
+  const used = new Set(classes)
+  return STYLE.replaceAll(/(?<=[{}])\.(\w+)\{[^}]*\}/g, (rule, name: string) =>
+    used.has(name) ? rule : '',
+  )
+}
+
 function rules(scheme: Scheme): string {
   const { panel, frame, ink, soft, line, faint, grid, box, group, error, subscription, lane } =
     scheme
