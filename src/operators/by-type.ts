@@ -8,9 +8,8 @@ import { A_STRING, checkArgument } from '../model/check-arguments.ts'
  * the type of the message.
  *
  * ```ts usage
- * const Ask = t.type({ type: t.literal('ask') })
  * node.inbox
- *   .pipe(decodeMessage(t.union([Ask, Vote])), byType('vote'))
+ *   .pipe(decodeMessage(t.union([Vote, t.string])), byType('vote'))
  *   .subscribe(({ msg }) => console.log(msg.term))
  * ```
  *
