@@ -388,3 +388,23 @@ describe('streams, topics, services and presence', () => {
     world.end()
   })
 })
+
+it('a node whose first handshakes are lost still meets a peer that had found it without streams', () =>
+  cluster(
+    (on, world) => {
+      const heard = on(1, (node) => listen(node, News), 1_000)
+      const loseFor = (ms: number) => {
+        world.inject({ type: 'shape', path: { from: 2, to: 1 }, conditions: { drop: 1 } })
+        world.run(ms)
+        world.inject({ type: 'shape', path: { from: 2, to: 1 }, conditions: { drop: 0 } })
+      }
+      on(2, (node) => listen(node, News), 0)
+      loseFor(100)
+      world.run(4_800)
+      loseFor(600)
+      world.run(15_000)
+      on(2, (node) => of(7).pipe(publish(node, News, 'a')), 1_000)
+      expect(heard.values).toMatchObject([{ msg: 7 }])
+    },
+    { peers: 2 },
+  ))

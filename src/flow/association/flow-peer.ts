@@ -114,9 +114,11 @@ export class FlowPeer implements Carrier {
     this.isBusy = link.isUnresponsive
     this.#isWaking &&= this.state === 'connecting'
     if (this.#idle === undefined && this.state !== 'unsupported') this.#channel.connect(pid)
+    // A peer that has found this node without a flow stays silent until it is introduced.
+    const isStranger = this.state === 'away' && link.state === 'up' && !this.wasLost
+    if (!this.#isIntroduced && (isStranger || !this.isAway)) this.send(NO_BYTES)
     if (!this.isAway) {
       this.#stopGrace()
-      if (!this.#isIntroduced) this.send(NO_BYTES)
       this.association?.wake()
     } else if (this.#graceTimer === undefined && !this.#isWaking) this.#onAway(0)
   }
