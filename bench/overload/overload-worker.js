@@ -13,10 +13,14 @@ import { nowMs, serve } from '../runner/worker-pool.js'
  */
 
 const HOST = '127.0.0.1'
+const NO_WORK = 0
+/** V8 compiles a path after thousands of calls, which would take a minute at the capacity. */
+const WARM_UP_CALLS = 6_000
 const require = createRequire(new URL('../package.json', import.meta.url))
 
 /** @param {Setup['limit']} limit @param {number} job @returns {number | Promise<number>} */
 function work({ workMs, concurrency }, job) {
+  if (job === NO_WORK) return job
   if (concurrency !== undefined) return sleep(workMs, job)
   for (const endMs = nowMs() + workMs; nowMs() < endMs;);
   return job
@@ -175,6 +179,10 @@ serve(
       const call = await /** @type {Contender} */ (CONTENDERS[setup.name]).connect(setup)
       // The first call loads code at both ends, and may miss its timeout.
       await rxjs.firstValueFrom(rxjs.defer(() => call(++sent)).pipe(rxjs.retry(5)))
+      const callers = [1, 2, 3, 4].map(async () => {
+        for (let count = 0; count < WARM_UP_CALLS / 4; count++) await call(NO_WORK)
+      })
+      await Promise.all(callers)
       connection = { call, timeoutMs: setup.timeoutMs }
     },
     load: offerLoad,

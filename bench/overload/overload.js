@@ -37,7 +37,7 @@ export const options = {
   redraw: { default: false, about: 'draw docs/reference/overload.json without measuring' },
 }
 
-/** It takes about three minutes. */
+/** It takes about four minutes. */
 export const onlyByName = true
 
 /**
