@@ -99,6 +99,22 @@ export async function bundle(root, entries) {
 }
 
 /**
+ * Bundles an entry point for browsers, without the helpers that the others share: those need Node.js.
+ *
+ * @param {string} root
+ * @param {string} entry
+ */
+export async function bundleAlone(root, entry) {
+  await build({
+    input: join(root, 'src', `${entry}.ts`),
+    platform: 'browser',
+    transform: { target: 'es2020' },
+    onLog: (level, log, handle) => handle(level === 'warn' ? 'error' : level, log),
+    output: { file: join(root, 'dist', `${entry}.js`), comments: { jsdoc: false } },
+  })
+}
+
+/**
  * Returns the modules that load before `entry` runs.
  *
  * @param {string} entry

@@ -1,5 +1,5 @@
 /** Runs an example: `npm run example hello`. Compiles changed files first. */
-import { mkdirSync, readFileSync, readdirSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, readFileSync, readdirSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { spawnSync } from 'node:child_process'
 
@@ -51,6 +51,7 @@ function build() {
   }
   const self = { name: 'rx-cluster', type: 'module', exports }
   writeFileSync(new URL('package.json', BUILT), JSON.stringify(self))
+  cpSync(new URL('board/page.html', HERE), new URL('examples/board/page.html', BUILT))
   return run(tsc, '-p', path(new URL('tsconfig.json', HERE)))
 }
 

@@ -57,7 +57,8 @@ const ITERATE = { optional: { ...SHARED, signal: withMethods('an AbortSignal', '
  * - `NOT_SERVED`, `OVERLOADED` or `REQUEST_TIMEOUT` if no provider accepted the stream,
  * - `KEY_MOVED` if `followKey` is set and the key moves to another provider,
  * - `REPLY_INVALID` if a value does not match the schema,
- * - `NOT_DELIVERED` if the request cannot be sent, and `CLOSED` if this node closes.
+ * - `NOT_DELIVERED` if the request cannot be sent,
+ * - `CLOSED` if this node closes. To complete instead, add `takeUntil(node.closing)`.
  *
  * @param target a pid, or `oneOf()`
  */

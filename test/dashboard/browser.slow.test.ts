@@ -3,8 +3,8 @@
  * payloads and has a wrong address for node 1. Node 5 has not opted in. The cases run in order.
  */
 import { type ChildProcess, execFile, fork } from 'node:child_process'
-import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
-import { delimiter, join } from 'node:path'
+import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { type Browser, type Page, chromium } from 'playwright-core'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
@@ -13,16 +13,11 @@ import { RELEASE } from '../../src/dashboard/release.ts'
 import { parseRecording } from '../../src/index.ts'
 import { RunningCommand, command, directory } from '../cli/command.ts'
 import { ROOT } from '../guards/sources.ts'
+import { executablePath } from '../chromium.ts'
 
 const TAG = '<img src=x onerror=alert(1)></script>'
 const MARKUP = `${TAG} '"\`\${process.exit(1)} */ \\ \u2028 é`
 const PATIENCE = { timeout: 45_000, interval: 200 }
-const executablePath =
-  process.env['PATH']
-    ?.split(delimiter)
-    .map((folder) => join(folder, 'chromium'))
-    .find(existsSync) ?? ''
-if (executablePath === '') console.warn('The browser tests are skipped: install chromium.')
 
 describe.skipIf(executablePath === '')('the dashboard', () => {
   const children: ChildProcess[] = []

@@ -7,8 +7,8 @@ import { documents } from './documents.ts'
 import { fencesOf } from './fences.ts'
 import { createPackedProject } from './packed-project.ts'
 
-// The others need three processes: see test/store/tutorial.slow.test.ts and test/examples/{tutorial,raft}.test.ts.
-const TUTORIALS = documents().filter(({ path }) => /^docs\/tutorial\/(?!first-store|first-consensus|raft-as-streams)/.test(path))
+// The others need several processes: see test/store/tutorial.slow.test.ts and the tests in test/examples.
+const TUTORIALS = documents().filter(({ path }) => /^docs\/tutorial\/(?!first-service|first-store|first-consensus|raft-as-streams)/.test(path))
 
 it.each(TUTORIALS)('$path prints what it shows', { timeout: 120_000 }, ({ text }) => {
   const code = (language: string) =>

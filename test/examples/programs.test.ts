@@ -42,6 +42,7 @@ describe('npm run example', () => {
     const { stdout } = await execute(process.execPath, ['examples/run.js'], { cwd: ROOT })
     const names = [...stdout.matchAll(/^ {2}([\w-]+) {2}/gm)].map(([, name]) => name)
     expect(names).toEqual([
+      'board',
       'changing-members',
       'chat',
       'consensus',

@@ -1,6 +1,6 @@
 /** The page of a failure, in Chromium. */
-import { existsSync, writeFileSync } from 'node:fs'
-import { delimiter, join } from 'node:path'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { chromium } from 'playwright-core'
 import * as rx from 'rxjs'
@@ -8,11 +8,10 @@ import { expect, it, onTestFinished } from 'vitest'
 import { tempFolder } from '../../harness/temp-folder.js'
 import { durableLog, durableState } from '../../src/index.ts'
 import { type Scenario, explore } from '../../src/testing.ts'
+import { executablePath } from '../chromium.ts'
 
 const MARKUP = `<img src=x onerror=alert(1)></script></text><!-- & '" é`
 const LONG = `${'long '.repeat(200)}end`
-const executablePath = process.env['PATH']?.split(delimiter).map((folder) => join(folder, 'chromium')).find(existsSync) ?? ''
-if (executablePath === '') console.warn('The browser tests are skipped: install chromium.')
 
 /** Node 2 saves what it is sent, and finds it again after a crash. */
 const scenario: Scenario = {

@@ -275,6 +275,17 @@ describe('long streams', () => {
     ),
   )
 
+  it.each(upTo(8))('avoid two providers that break together soon, beside a quiet one (seed %i)', (seed) =>
+    cluster(
+      (on) => {
+        const open = feeds(on, 200, 3_600_000, (pid) => (pid > 2 ? FAULTS['fails at once']() : NEVER))
+        const reached = open(160)
+        expect(at(2, reached.slice(0, 24))).toBeGreaterThanOrEqual(7)
+        expect(at(2, reached)).toBeGreaterThanOrEqual(128)
+      },
+      { peers: 4, seed },
+    ))
+
   it('avoid two providers that break together, and again after they have recovered', () =>
     cluster(
       (on, world) => {

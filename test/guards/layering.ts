@@ -93,6 +93,8 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
 /** The files at the top of `src`: they only re-export. */
 const ENTRY_FILES = new Set([
   'src/dashboard.ts',
+  'src/definitions-browser.ts',
+  'src/definitions.ts',
   'src/discovery.ts',
   'src/index.ts',
   'src/nestjs.ts',

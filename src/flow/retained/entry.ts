@@ -7,7 +7,7 @@ import { isHeaders } from '../association/packet.ts'
 import { A_SUBJECT } from '../topics/subjects.ts'
 
 /** What an entry is counted as, beside its cell. */
-const ENTRY_BYTES = 384
+const ENTRY_BYTES = 512
 
 /** The process that has published a message. */
 export interface Origin {

@@ -1,5 +1,5 @@
 /** One retained topic on one node: its history, and a feed for each pattern that the node follows. */
-import { BehaviorSubject, type Observable, Subscription, noop } from 'rxjs'
+import { BehaviorSubject, type Observable, Subscription, noop, timer } from 'rxjs'
 import type { EnvelopeHeaders, Incarnation } from '../../model/envelope.ts'
 import type { Pid } from '../../model/pid.ts'
 import type { Mailbox } from '../../ports/mailbox.ts'
@@ -286,6 +286,6 @@ export class RetainedTopic implements RoundsHost {
 
   #after(delayMs: number, work: () => void): void {
     const { flow, life } = this.#shared
-    if (!life.closed) life.add(flow.mesh.environment.scheduler.schedule(work, delayMs))
+    if (!life.closed) life.add(timer(delayMs, flow.mesh.environment.scheduler).subscribe(work))
   }
 }

@@ -9,6 +9,7 @@ import {
   mergeMap,
   tap,
   timeout,
+  timer,
 } from 'rxjs'
 import { messageOf } from '../../base/thrown-text.ts'
 import { isClusterError } from '../../model/cluster-error.ts'
@@ -125,7 +126,7 @@ export class Rounds {
       const retry = (): void => {
         for (const pid of failed) if (host.keepers.has(pid)) feed.want(pid)
       }
-      if (failed.size > 0) state.life.add(scheduler.schedule(retry, state.retryMs / 2))
+      if (failed.size > 0) state.life.add(timer(state.retryMs / 2, scheduler).subscribe(retry))
     }
     state.isRunning = true
     this.#running++

@@ -49,9 +49,10 @@ class View {
     const mustFollow = this.#topic === Lines && subject !== CLEARED && gapless.has(key)
     assert(!mustFollow || msg.n === last + 1, `${msg.name} follows ${last} without a report`)
     assert(this.#topic === Lines || !this.#replaced.has(msg.name), `${msg.name} follows its successor`)
-    // The node that has kept one subject of a lost publisher may be reached later than another.
+    // A third node may supply some subjects of a publisher that is out of reach, ahead of the others.
     assert(replayed === true || msg.all > (this.#last.get(incarnation) ?? 0), `${msg.name} follows a later message of its publisher`)
-    this.#last.set(key, msg.n).set(incarnation, Math.max(msg.all, this.#last.get(incarnation) ?? 0))
+    this.#last.set(key, msg.n)
+    if (replayed !== true) this.#last.set(incarnation, msg.all)
     this.#gapless.set(pid, gapless.add(key))
     this.#replaced.add(msg.after)
     this.bySubject.set(subject, [...(this.bySubject.get(subject) ?? []), msg.name])

@@ -1,0 +1,51 @@
+/** Board: three instances behind one address, with a live feed, chat and presence in a browser. */
+import cluster, { type Worker } from 'node:cluster'
+import { once } from 'node:events'
+import { createInterface } from 'node:readline'
+
+const INSTANCES = 3
+
+const running = (): Worker[] => Object.values(cluster.workers ?? {}).filter((one) => one !== undefined)
+
+async function start(): Promise<void> {
+  const worker = cluster.fork()
+  const failed = once(worker, 'exit').then(() => 'failed')
+  if ((await Promise.race([once(worker, 'listening'), failed])) !== 'failed') return
+  console.error('An instance could not start. If a port is taken, set PORT or CLUSTER_PORT.')
+  process.exit(1)
+}
+
+async function stop(worker: Worker, signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
+  worker.process.kill(signal)
+  await once(worker, 'exit')
+}
+
+async function restartAll(): Promise<void> {
+  for (const worker of running()) {
+    await stop(worker, 'SIGTERM')
+    await start()
+  }
+  console.log('All instances are new.')
+}
+
+async function killOldest(): Promise<void> {
+  await Promise.all(
+    running()
+      .slice(0, 1)
+      .map((worker) => stop(worker, 'SIGKILL')),
+  )
+  await start()
+  console.log('One instance was killed and replaced.')
+}
+
+if (cluster.isWorker) await import('./board/server.ts')
+else {
+  for (let count = 0; count < INSTANCES; count++) await start()
+  console.log(`Open http://127.0.0.1:${process.env['PORT'] ?? 8080} in several tabs.`)
+  console.log('Enter r for a rolling restart, k to kill an instance, or q to quit.')
+  for await (const line of createInterface({ input: process.stdin })) {
+    if (line === 'r') await restartAll()
+    else if (line === 'k') await killOldest()
+    else if (line === 'q') process.exit()
+  }
+}

@@ -1,0 +1,2 @@
+/** `rx-cluster/definitions` outside Node.js. */
+export * from './requests/browser-definitions.ts'

@@ -1,0 +1,79 @@
+/** `npm run example board` in Chromium, from the packed package. */
+import { cpSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { type Page, chromium } from 'playwright-core'
+import { build } from 'rolldown'
+import { expect, it, onTestFinished } from 'vitest'
+import { freePorts } from '../../harness/ports.js'
+import { executablePath } from '../chromium.ts'
+import { absolute } from '../docs/documents.ts'
+import { createPackedProject } from '../docs/packed-project.ts'
+import { startNode } from '../processes.ts'
+
+const MARKUP = '<img src=x onerror=alert(1)>'
+const PATIENCE = { timeout: 40_000, interval: 100 }
+
+it.skipIf(executablePath === '')('the board survives a late joiner, a closed tab, a rolling restart and a kill', { timeout: 240_000 }, async () => {
+  const cwd = createPackedProject(['zod'])
+  onTestFinished(() => rmSync(cwd, { recursive: true }))
+  const input = absolute('examples/board.ts')
+  await build({ input, platform: 'node', tsconfig: false, external: /^[a-z]/, output: { dir: cwd, entryFileNames: '[name].mjs', chunkFileNames: '[name].mjs' } })
+  cpSync(absolute('examples/board/page.html'), join(cwd, 'page.html'))
+  const [port, clusterPort] = (await freePorts(9)) as [number, number]
+  const board = startNode(['board.mjs'], { cwd, env: { ...process.env, PORT: `${port}`, CLUSTER_PORT: `${clusterPort}` } })
+  const browser = await chromium.launch({ executablePath })
+  onTestFinished(() => browser.close())
+  await board.line((line) => line.startsWith('Enter r'))
+  const complaints: string[] = []
+  const open = async (user: string) => {
+    const page = await browser.newPage({ viewport: { width: 960, height: 560 } })
+    page.on('pageerror', ({ message }) => complaints.push(message)).on('dialog', () => complaints.push('a dialog'))
+    await page.goto(`http://127.0.0.1:${port}/?user=${encodeURIComponent(user)}`)
+    return page
+  }
+  const say = async (page: Page, text: string) => {
+    await page.getByLabel('Message').fill(text)
+    await page.keyboard.press('Enter')
+  }
+  const confirmed = (page: Page) => page.locator('#lines li:not(.pending) span').allTextContents()
+  const users = (page: Page) => expect.poll(() => page.locator('#users li').allTextContents(), PATIENCE)
+  const feedGoesOn = async (page: Page) => {
+    const chart = () => page.locator('polyline').getAttribute('points')
+    await expect.poll(chart, PATIENCE).not.toBe(await chart())
+  }
+
+  const ann = await open('ann')
+  const said = ['hello', MARKUP]
+  for (const text of said) await say(ann, text)
+  await expect.poll(() => confirmed(ann), PATIENCE).toEqual(said)
+  const [bob, tab] = [await open('bob'), await open('<b>cy</b>')]
+  await expect.poll(async () => (await confirmed(bob)).toSorted(), PATIENCE).toEqual(said.toSorted())
+  await users(ann).toEqual(['<b>cy</b>', 'ann', 'bob'])
+  await tab.close()
+  await users(ann).toEqual(['ann', 'bob'])
+
+  board.child.stdin.write('r\n')
+  while (!board.out.includes('All instances are new')) {
+    // Fewer lines than the room retains.
+    if (said.length < 80) await say(said.length % 2 === 0 ? ann : bob, said[said.push(`line ${said.length}`) - 1] as string)
+    await sleep(100)
+  }
+  for (const page of [ann, bob, await open('dee')]) {
+    await expect.poll(async () => (await confirmed(page)).toSorted(), PATIENCE).toEqual(said.toSorted())
+  }
+  await feedGoesOn(ann)
+
+  board.child.stdin.write('k\n')
+  await board.line((line) => line.includes('was killed'))
+  await say(ann, 'after the kill')
+  await expect.poll(() => confirmed(bob), PATIENCE).toContain('after the kill')
+  await users(bob).toEqual(['ann', 'bob', 'dee'])
+  await feedGoesOn(bob)
+  await feedGoesOn(bob)
+  await ann.getByRole('button', { name: '#help' }).click()
+  await users(bob).toEqual(['bob', 'dee'])
+  expect([await confirmed(ann), complaints]).toEqual([[], []])
+  board.child.stdin.write('q\n')
+  expect(await board.ended).toMatchObject({ code: 0, err: '' })
+})

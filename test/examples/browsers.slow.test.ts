@@ -1,0 +1,140 @@
+/** The recipes of docs/how-to/browsers.md, each with the client that its users have. */
+import 'reflect-metadata'
+import { once } from 'node:events'
+import { connect } from 'node:net'
+import { setImmediate as turn, setTimeout as sleep } from 'node:timers/promises'
+import { createTRPCClient, httpSubscriptionLink } from '@trpc/client'
+import { EventSource } from 'eventsource'
+import { Observable, distinct, repeat, retry } from 'rxjs'
+import { webSocket } from 'rxjs/webSocket'
+import { describe, expect, it, onTestFinished } from 'vitest'
+import { WebSocket } from 'ws'
+import { Chat, type Line } from '../../examples/browsers/lines.ts'
+import * as nest from '../../examples/browsers/nest.ts'
+import * as sse from '../../examples/browsers/sse.ts'
+import * as trpc from '../../examples/browsers/trpc.ts'
+import * as ws from '../../examples/browsers/web-socket.ts'
+import { freePorts } from '../../harness/ports.js'
+import { type ClusterNode, createNode, publishOne } from '../../src/index.ts'
+
+const PATIENCE = { timeout: 20_000 }
+
+const overSse = (port: number, room: string) =>
+  new Observable<Line>((subscriber) => {
+    const source = new EventSource(`http://127.0.0.1:${port}/?room=${room}`)
+    source.addEventListener('message', ({ data }) => subscriber.next(JSON.parse(data)))
+    source.addEventListener('error', ({ code }) => code === 403 && subscriber.error(new Error('forbidden')))
+    return () => source.close()
+  })
+
+const overWebSocket = (port: number, room: string) =>
+  new Observable<Line>((subscriber) => {
+    const closeObserver = { next: ({ code }: { code: number }) => code === 1008 && subscriber.error(new Error('forbidden')) }
+    return webSocket<Line>({ url: `ws://127.0.0.1:${port}/?room=${room}`, WebSocketCtor: WebSocket as never, closeObserver })
+      .pipe(retry({ delay: 200 }), repeat({ delay: 200 }))
+      .subscribe(subscriber)
+  })
+
+const overTrpc = (port: number, room: string) =>
+  new Observable<Line>((subscriber) => {
+    const links = [httpSubscriptionLink({ url: `http://127.0.0.1:${port}`, EventSource })]
+    return createTRPCClient<typeof trpc.router>({ links }).lines.subscribe(room, {
+      onData: (line) => subscriber.next(line as Line),
+      onError: ({ message }) => subscriber.error(new Error(message.toLowerCase())),
+    })
+  })
+
+const UPGRADE = `Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: ${'A'.repeat(22)}==\r\n`
+
+describe.each([
+  ['SSE', sse.serve, overSse, '/?room=lobby', ''],
+  ['rxjs/webSocket', ws.serve, overWebSocket, '/?room=lobby', UPGRADE],
+  ['tRPC', trpc.serve, overTrpc, '/lines?input=%22lobby%22', ''],
+  ['NestJS', nest.serve, overSse, '/?room=lobby', ''],
+] as const)('%s', (name, serve, client, path, headers) => {
+  async function setUp() {
+    const [port] = (await freePorts(1)) as [number]
+    const peers = [1, 2, 3].map((pid) => ({ pid, endpoint: `inproc://browsers-${port}-${pid}` }))
+    const nodes = await Promise.all(peers.map(({ pid }) => createNode({ cluster: name.replace(/\W/, ''), peers }, pid)))
+    onTestFinished(async () => void (await Promise.all(nodes.map((node) => node.close()))))
+    const [publisher, first, second] = nodes as [ClusterNode, ClusterNode, ClusterNode]
+    const start = async (node: ClusterNode) => {
+      await serve(node, () => ['lobby'], port)
+      await sleep(50)
+    }
+    const read = (room: string) => {
+      const seen: string[] = []
+      const subscription = client(port, room)
+        .pipe(distinct(({ id }) => id))
+        .subscribe({ next: ({ text }) => seen.push(text), error: ({ message }) => seen.push(message) })
+      onTestFinished(() => subscription.unsubscribe())
+      return { seen, subscription }
+    }
+    /** Opens a connection that stops reading after the server's first answer. */
+    const stall = async () => {
+      const socket = connect(port, '127.0.0.1').on('error', () => undefined)
+      onTestFinished(() => void socket.destroy())
+      socket.write(`GET ${path} HTTP/1.1\r\nHost: 127.0.0.1\r\n${headers}\r\n`)
+      await once(socket, 'readable')
+      return socket
+    }
+    const say = (text: string) => publishOne(publisher, Chat, 'room.lobby', text)
+    /** Whether a message still reaches a listener of the first node. */
+    const isListening = async (text = 'probe') => {
+      const before = first.stats().flow?.heard
+      say(text)
+      await sleep(100)
+      return first.stats().flow?.heard !== before
+    }
+    await start(first)
+    return { first, second, start, read, stall, say, isListening }
+  }
+
+  it('refuses other rooms and patterns', async () => {
+    const { read } = await setUp()
+    for (const { seen } of [read('secret'), read('*')]) await expect.poll(() => seen, PATIENCE).toEqual(['forbidden'])
+  })
+
+  it('stops listening when the tab closes', async () => {
+    const { read, say, isListening } = await setUp()
+    say('one')
+    const { seen, subscription } = read('lobby')
+    await expect.poll(() => seen, PATIENCE).toEqual(['one'])
+    expect(await isListening()).toBe(true)
+    subscription.unsubscribe()
+    await expect.poll(isListening, PATIENCE).toBe(false)
+  })
+
+  it('ends with its node, also beside a stalled reader, and the page catches up at the next', async () => {
+    const { first, second, start, read, stall, say } = await setUp()
+    say('one')
+    const { seen } = read('lobby')
+    const stalled = await stall()
+    await expect.poll(() => seen, PATIENCE).toEqual(['one'])
+    await first.close()
+    await once(stalled.resume(), 'close')
+    say('two')
+    await start(second)
+    await expect.poll(() => seen, PATIENCE).toEqual(['one', 'two'])
+    say('three')
+    await expect.poll(() => seen, PATIENCE).toEqual(['one', 'two', 'three'])
+  })
+
+  it('hangs up on a reader that has stopped, and serves the others', async () => {
+    const { read, stall, say, isListening } = await setUp()
+    say('one')
+    await stall()
+    await expect.poll(() => isListening(), PATIENCE).toBe(true)
+    const { seen, subscription } = read('lobby')
+    await expect.poll(() => seen.length, PATIENCE).toBeGreaterThan(0)
+    // More than the buffers of the kernel, and the limit behind them.
+    for (let count = 0; count < 4_000; count++) {
+      const length = seen.length
+      say('x'.repeat(4_000))
+      if (count % 20 === 0) while (seen.length === length) await turn()
+    }
+    await expect.poll(() => seen.filter(({ length }) => length === 4_000).length, PATIENCE).toBe(4_000)
+    subscription.unsubscribe()
+    await expect.poll(isListening, PATIENCE).toBe(false)
+  })
+})
