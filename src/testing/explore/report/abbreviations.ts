@@ -72,8 +72,14 @@ function shortened(json: unknown, places: readonly Place[]): string {
   const isList = Array.isArray(json)
   const keys = Object.keys(json)
   const parts: (string | number)[] = []
+  // "…1 more" would be no shorter than such an item.
+  const isTiny = isList && keys.length === 3 && JSON.stringify(json[1]).length <= '…1 more'.length
   for (const [at, key] of keys.entries()) {
-    if (needed.has(key) || (isList ? at === 0 || at === keys.length - 1 : at < FIELDS_MAX)) {
+    if (
+      isTiny ||
+      needed.has(key) ||
+      (isList ? at === 0 || at === keys.length - 1 : at < FIELDS_MAX)
+    ) {
       const inner = places.flatMap(([first, ...rest]) => (first === key ? [rest] : []))
       parts.push(`${isList ? '' : `${JSON.stringify(key)}:`}${shortened(json[key], inner)}`)
     } else parts.push(typeof parts.at(-1) === 'number' ? Number(parts.pop()) + 1 : 1)
