@@ -16,7 +16,7 @@ export function createPackedProject(packages: readonly string[] = []): string {
   const tarball = execFileSync('npm', pack, { cwd: absolute('.'), encoding: 'utf8' }).trim()
   execFileSync('tar', ['-xzf', join(project, tarball), '--strip-components=1', '-C', installed])
   const { dependencies } = JSON.parse(readFileSync(join(installed, 'package.json'), 'utf8'))
-  for (const name of [...Object.keys(dependencies), 'rxjs', ...packages]) {
+  for (const name of new Set([...Object.keys(dependencies), 'rxjs', ...packages])) {
     const link = join(project, 'node_modules', name)
     mkdirSync(dirname(link), { recursive: true })
     symlinkSync(absolute(`node_modules/${name}`), link)

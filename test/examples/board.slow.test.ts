@@ -18,7 +18,7 @@ it.skipIf(executablePath === '')('the board survives a late joiner, a closed tab
   const cwd = createPackedProject(['zod'])
   onTestFinished(() => rmSync(cwd, { recursive: true }))
   const input = absolute('examples/board.ts')
-  await build({ input, platform: 'node', tsconfig: false, external: /^[a-z]/, output: { dir: cwd, entryFileNames: '[name].mjs', chunkFileNames: '[name].mjs' } })
+  await build({ input, platform: 'node', tsconfig: false, treeshake: false, external: /^[a-z]/, output: { dir: cwd, entryFileNames: '[name].mjs', chunkFileNames: '[name].mjs' } })
   cpSync(absolute('examples/board/page.html'), join(cwd, 'page.html'))
   const [port, clusterPort] = (await freePorts(9)) as [number, number]
   const board = startNode(['board.mjs'], { cwd, env: { ...process.env, PORT: `${port}`, CLUSTER_PORT: `${clusterPort}` } })
