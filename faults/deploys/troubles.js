@@ -62,7 +62,8 @@ async function secondDeployment({ pods, step, until }) {
 }
 
 /** @param {Scene} scene */
-async function failingJob({ load, env, step, until }) {
+async function failingJob({ load, env, step, until, expected }) {
+  expected.push(/^job failed .*"sweep"/)
   await step('a job whose database is away', 4, async () => {
     writeFileSync(env.OUTAGE_FILE, '')
     await sleep(DATABASE_OUTAGE_MS)

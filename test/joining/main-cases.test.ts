@@ -150,7 +150,7 @@ it('rolls a new secret out in three steps, without a warning', () =>
     // A simulated handshake takes no round trip, so a member's call may overtake its own answer.
     const isEarly = ({ reason = '' }) => reason.endsWith('does not have this node among its peers')
     const warn = (fields: object, text: string) =>
-      'goodbye' in fields || isEarly(fields) || logged.push([text, fields])
+      isEarly(fields) || logged.push([text, fields])
     const main = (node: Replica['node'], { local }: Replica) =>
       logTo(node, { info() {}, warn, error: warn }, { scheduler: local.scheduler })
     const running = pods.joinAll([1, 2], { main }) as Replica[]
