@@ -8,6 +8,8 @@ const PART_MAX = 48
 /** The characters of a long string that are shown at its start and around a difference. */
 const WINDOW = 16
 const FIELDS_MAX = 12
+/** The items within this many characters of a list's or an object's start are never hidden. */
+const BEGINNING = 20
 const LIKES_MAX = 200
 
 /** The keys that lead to a part of a value. In a string, the key is an offset. */
@@ -72,16 +74,16 @@ function shortened(json: unknown, places: readonly Place[]): string {
   const isList = Array.isArray(json)
   const keys = Object.keys(json)
   const parts: (string | number)[] = []
-  // "…1 more" would be no shorter than such an item.
-  const isTiny = isList && keys.length === 3 && JSON.stringify(json[1]).length <= '…1 more'.length
+  let shownLength = 0
   for (const [at, key] of keys.entries()) {
     if (
-      isTiny ||
+      shownLength < BEGINNING ||
       needed.has(key) ||
       (isList ? at === 0 || at === keys.length - 1 : at < FIELDS_MAX)
     ) {
       const inner = places.flatMap(([first, ...rest]) => (first === key ? [rest] : []))
       parts.push(`${isList ? '' : `${JSON.stringify(key)}:`}${shortened(json[key], inner)}`)
+      shownLength += `${parts.at(-1)},`.length
     } else parts.push(typeof parts.at(-1) === 'number' ? Number(parts.pop()) + 1 : 1)
   }
   const body = parts.map((part) => (typeof part === 'number' ? `…${part} more` : part)).join(',')
