@@ -144,7 +144,7 @@ describe.skipIf(executablePath === '')('the dashboard', () => {
     const services = [{ side: 'provider', kind: 'stream', name: 'billing.'.repeat(12), pids: [1] }]
     const status = { links: [], replicas: [], deadCounts: [] }
     const nodes = Array.from({ length: count }, (_, n) => ({ pid: firstPid + n, status }))
-    const view = { nodes, services, problems: [], deadLetters: [], history: [], chosenHistory: [] }
+    const view = { nodes, services, problems: [], pastProblems: [], deadLetters: [], history: [], chosenHistory: [] }
     const body = `event: cluster\ndata: ${JSON.stringify(view)}\n\n`
     await using other = await browser.newPage({ viewport: { width, height: 900 } })
     await other.route('**/events', (one) => one.fulfill({ contentType: 'text/event-stream', body }))

@@ -11,7 +11,7 @@ tests:
       - eval_time: 10m
         alertname: EnvelopesLost
         exp_alerts:
-          - exp_labels: { pid: '1', reason: queue-full }
+          - exp_labels: { pid: '1', reason: queue-full, severity: warning }
             exp_annotations: { summary: 'Node 1 has dead letters (queue-full): see its log' }
       - { eval_time: 17m, alertname: EnvelopesLost, exp_alerts: [] }
   - name: a loss before the first scrape
@@ -23,7 +23,7 @@ tests:
       - eval_time: 1m
         alertname: EnvelopesLost
         exp_alerts:
-          - exp_labels: { pid: '1', reason: queue-full }
+          - exp_labels: { pid: '1', reason: queue-full, severity: warning }
             exp_annotations: { summary: 'Node 1 has dead letters (queue-full): see its log' }
       - { eval_time: 7m, alertname: EnvelopesLost, exp_alerts: [] }
   - name: expired heartbeats
@@ -50,7 +50,8 @@ tests:
       - eval_time: 2m
         alertname: PeerDown
         exp_alerts:
-          - exp_labels: { pid: '1', state: down }
+          - exp_labels: { pid: '1', state: down, severity: warning }
+            exp_annotations: { summary: 'Node 1 cannot reach a peer: see its log' }
   - name: a long queue
     interval: 1m
     input_series:
@@ -61,7 +62,8 @@ tests:
       - eval_time: 5m
         alertname: ReceiverTooSlow
         exp_alerts:
-          - exp_labels: { pid: '1' }
+          - exp_labels: { pid: '1', severity: warning }
+            exp_annotations: { summary: 'Envelopes of node 1 wait for a slow receiver' }
   - name: a long pause
     interval: 1m
     input_series:
@@ -72,7 +74,8 @@ tests:
       - eval_time: 5m
         alertname: InboxStopped
         exp_alerts:
-          - exp_labels: { pid: '1' }
+          - exp_labels: { pid: '1', severity: warning }
+            exp_annotations: { summary: 'The inbox of node 1 has been paused for minutes' }
   - name: stalls
     interval: 1m
     input_series:
@@ -83,7 +86,8 @@ tests:
       - eval_time: 10m
         alertname: ProcessStalls
         exp_alerts:
-          - exp_labels: { pid: '1' }
+          - exp_labels: { pid: '1', severity: warning }
+            exp_annotations: { summary: 'The event loop of node 1 keeps being blocked' }
   - name: stalls, exported without the unit
     interval: 1m
     input_series:
@@ -93,7 +97,8 @@ tests:
       - eval_time: 5m
         alertname: ProcessStalls
         exp_alerts:
-          - exp_labels: { pid: '1' }
+          - exp_labels: { pid: '1', severity: warning }
+            exp_annotations: { summary: 'The event loop of node 1 keeps being blocked' }
   - name: a handover, then no leader
     interval: 1m
     input_series:
@@ -106,7 +111,7 @@ tests:
       - eval_time: 6m
         alertname: GroupHasNoLeader
         exp_alerts:
-          - exp_labels: { group: s }
+          - exp_labels: { group: s, severity: critical }
             exp_annotations: { summary: 'Group s cannot write: run rx-cluster store status' }
   - name: a member that disappears, beside a removed one that remembers more voters
     interval: 1m
@@ -128,7 +133,7 @@ tests:
       - eval_time: 15m
         alertname: GroupDegraded
         exp_alerts:
-          - exp_labels: { group: s }
+          - exp_labels: { group: s, severity: warning }
             exp_annotations: { summary: 'Group s lacks a voter: run rx-cluster store status' }
   - name: a wiped replica
     interval: 1m
@@ -142,7 +147,7 @@ tests:
       - eval_time: 6m
         alertname: ReplicaNeedsRepair
         exp_alerts:
-          - exp_labels: { group: s, pid: '3', state: excluded }
+          - exp_labels: { group: s, pid: '3', state: excluded, severity: critical }
             exp_annotations: { summary: 'Replica 3 is excluded: run rx-cluster store status' }
   - name: a rolling restart, then constant elections
     interval: 1m
@@ -154,7 +159,8 @@ tests:
       - eval_time: 50m
         alertname: FrequentLeaderChanges
         exp_alerts:
-          - exp_labels: { group: s }
+          - exp_labels: { group: s, severity: warning }
+            exp_annotations: { summary: 'Group s keeps changing its leader: run rx-cluster store status' }
   - name: a slow disk and a stalled one
     interval: 1m
     input_series:
@@ -169,8 +175,10 @@ tests:
       - eval_time: 18m
         alertname: SlowDisk
         exp_alerts:
-          - exp_labels: { group: s, pid: '1' }
-          - exp_labels: { group: s, pid: '2' }
+          - exp_labels: { group: s, pid: '1', severity: warning }
+            exp_annotations: { summary: 'The disk of replica 1 of s is slow' }
+          - exp_labels: { group: s, pid: '2', severity: warning }
+            exp_annotations: { summary: 'The disk of replica 2 of s is slow' }
   - name: a growing store
     interval: 1m
     input_series:
@@ -183,12 +191,12 @@ tests:
       - eval_time: 16m
         alertname: StoreNearlyFull
         exp_alerts:
-          - exp_labels: { group: s }
+          - exp_labels: { group: s, severity: warning }
             exp_annotations: { summary: 'Store s is nearly full: delete keys or raise maxStoreBytes' }
   - name: a certificate with 14 days and 5 minutes left, whose successor does not load
     interval: 1m
     input_series:
-      - series: 'rx_cluster_certificate_expiry_timestamp_seconds{pid="1"}'
+      - series: 'rx_cluster_certificate_expiry_timestamp_seconds{pid="1",certificate="node"}'
         values: '1209900x9'
       - series: 'rx_cluster_certificate_reload_failed{pid="1"}'
         values: '1x9'
@@ -197,9 +205,11 @@ tests:
       - eval_time: 6m
         alertname: CertificateExpires
         exp_alerts:
-          - exp_labels: { pid: '1' }
+          - exp_labels: { pid: '1', certificate: node, severity: warning }
+            exp_annotations: { summary: 'The node certificate of node 1 expires within 14 days' }
       - { eval_time: 4m, alertname: CertificateReloadFails, exp_alerts: [] }
       - eval_time: 6m
         alertname: CertificateReloadFails
         exp_alerts:
-          - exp_labels: { pid: '1' }
+          - exp_labels: { pid: '1', severity: warning }
+            exp_annotations: { summary: 'Node 1 cannot load its new TLS files' }

@@ -124,8 +124,8 @@ export const PLANTED_BUGS: Readonly<Record<string, readonly Edit[]>> = {
   'a leader whose disk is stalled': [
     [
       'writes',
-      '(writesInFlight.at(0)?.sentMs ?? Infinity) + tuning.diskStallMs',
-      'Infinity + tuning.diskStallMs + writesInFlight.length',
+      'return syncBeganMs(raft) + Math.max(raft.tuning.diskStallMs, usualMs)',
+      'return Infinity + usualMs',
     ],
   ],
   'a snapshot that removes the entries behind it': [
