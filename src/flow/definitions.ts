@@ -10,7 +10,6 @@ import {
 import { describeValue } from '../base/describe-value.ts'
 import { A_SCHEMA, type Decode, decodeWith } from '../messaging/decode-with.ts'
 import type { AnySchema } from '../ports/schema.ts'
-import { conflictOf } from '../model/topic-options.ts'
 import { A_TEXT } from '../messaging/service-rules.ts'
 
 /** The definition of a stream, created by `defineStream`. */
@@ -96,6 +95,16 @@ export function defineTopic<Value extends AnySchema>(
   const conflict = conflictOf(definition)
   if (conflict !== undefined) throw invalidArgument(CREATORS.topic, [conflict])
   return defined
+}
+
+/** Returns why the options of a topic do not go together, if they do not. */
+function conflictOf(topic: Omit<TopicDefinition, 'kind'>): string | undefined {
+  const { via, retain, retainBytes, retainMs } = topic
+  if (retain !== undefined && via !== undefined)
+    return 'retain: cannot be used with via "bus", which does not report lost messages'
+  if (retain === undefined && (retainBytes ?? retainMs) !== undefined)
+    return `${retainBytes === undefined ? 'retainMs' : 'retainBytes'}: requires retain`
+  return undefined
 }
 
 /**

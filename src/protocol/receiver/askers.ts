@@ -4,8 +4,9 @@
  *     HELLO that asks ── keys ──► CHALLENGE ── PROOF ──► asked ── answer ──► MEMBERS, REFUSED
  *            └───────────────── no keys ────────────────►
  *
- * A connection may ask once, and carries no sessions, unless both ends give a profile. A node that is no member gets the same short
- * REFUSED for whatever it says, until it is proven and the application has decided.
+ * A connection may ask once, and carries no sessions, unless both ends give a profile. A node that
+ * is no member gets the same short REFUSED for whatever it says, until it is proven and the
+ * application has decided.
  */
 import type { ConnectionId } from '../../ports/transport.ts'
 import type { HelloFrame, SessionOffer, WireFrame, WireMember } from '../wire/frames.ts'
