@@ -11,13 +11,13 @@ const ALONE = [
   'test/discovery/config-file.test.ts',
   'test/node/{create-node,fake-timers,lifecycle,link-reasons}.test.ts',
   'test/**/*sockets.test.ts',
-  'test/transports/{tls,zmq}*.test.ts',
+  'test/node/transports/{tls,zmq}*.test.ts',
 ]
 
 /** Multi-process, fault and seed suites. A new one is named `*.slow.test.ts`. */
 const SLOW = [
   'test/**/*.slow.test.ts',
-  'test/{bench,deploy,examples,explore,faults}/**/*.test.ts',
+  'test/{bench,deploy,examples,testing/explore,faults}/**/*.test.ts',
   'test/**/{planted-bugs,random-runs,power-failures,every-byte,fuzz}.test.ts',
   'test/**/*process*.test.ts',
   'test/cli/{check,completion,demo,init,keygen,metrics-server,show,store,up}.test.ts',
@@ -26,31 +26,31 @@ const SLOW = [
   'test/discovery/seeds.test.ts',
   'test/node/{amplification,channel-sockets,contract,transfer}.test.ts',
   'test/node/{keyed,tls}-sockets.test.ts',
-  'test/joining/sockets.test.ts',
-  'test/replay/replay-recording.test.ts',
-  'test/transports/{tls-contract,tls-secret-contract,zmq-contract,zmq-hardened}.test.ts',
-  'test/protocol/{acknowledged-by-data,many-sessions,send-buffer}.test.ts',
-  'test/simulation/{determinism,disk,one-leader-per-term}.test.ts',
-  'test/linearizable/porcupine.test.ts',
-  'test/replication/{store,whole-store,replaced-disks}.test.ts',
+  'test/discovery/joining/sockets.test.ts',
+  'test/testing/replay/replay-recording.test.ts',
+  'test/node/transports/{tls-contract,tls-secret-contract,zmq-contract,zmq-hardened}.test.ts',
+  'test/node/protocol/{acknowledged-by-data,many-sessions,send-buffer}.test.ts',
+  'test/testing/simulation/{determinism,disk,one-leader-per-term}.test.ts',
+  'test/testing/linearizable/porcupine.test.ts',
+  'test/raft/replication/{store,whole-store,replaced-disks}.test.ts',
 ]
 
 /** They need no process of their own, but take too long for `npm test`. */
 const LONG = [
-  'test/codec/{foreign-realm,message-pack,untrusted}.test.ts',
+  'test/common/codec/{foreign-realm,message-pack,untrusted}.test.ts',
   'test/dashboard/problems.test.ts',
-  'test/flow/{bus,busy-providers,choosing-providers,faults,streams}.test.ts',
-  'test/joining/{joining,one-node}.test.ts',
-  'test/marbles/svg.test.ts',
+  'test/services/flow/{bus,busy-providers,choosing-providers,faults,streams}.test.ts',
+  'test/discovery/joining/{joining,one-node}.test.ts',
+  'test/testing/marbles/svg.test.ts',
   'test/nestjs/{joining,transport}.test.ts',
   'test/node/{channels,large,lost-hosts,occasional,replies,replies-model}.test.ts',
   'test/observability/{replica-problems,replicas}.test.ts',
-  'test/recording/recorder.test.ts',
-  'test/replication/{mistakes,standing,versions,write-path}.test.ts',
-  'test/simulation/{durable-state,go-cluster,pauses,simulate}.test.ts',
-  'test/storage/file-storage.test.ts',
-  'test/store/{closing,connect-store,frames,open-store}.test.ts',
-  'test/transports/memory.test.ts',
+  'test/node/recording/recorder.test.ts',
+  'test/raft/replication/{mistakes,standing,versions,write-path}.test.ts',
+  'test/testing/simulation/{durable-state,go-cluster,pauses,simulate}.test.ts',
+  'test/raft/storage/file-storage.test.ts',
+  'test/raft/store/{closing,connect-store,frames,open-store}.test.ts',
+  'test/node/transports/memory.test.ts',
 ]
 
 /** The project `slow` breaks real servers and disks, so its warnings depend on timing. */

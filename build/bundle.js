@@ -10,29 +10,32 @@ import { build } from 'rolldown'
 /** The programs that the library starts in a thread or process of their own. */
 const WORKERS = ['cli/demo/shop-worker', 'cli/demo/worker', 'testing/explore/explore-worker']
 
-/** Not public: the modules that benchmarks, faults and checks import from `dist` by path. */
-const FOR_TOOLS = [
-  'base/seeded-random',
-  'cli/certificate-files',
-  'codec/message-pack',
-  'keys/certificate-names',
-  'keys/cluster-secret',
-  'keys/key-text',
-  'keys/x25519',
-  'ports/codec',
-  'ports/system',
-  'protocol/proof',
-  'protocol/wire/data-frame',
-  'protocol/wire/decode-frame',
-  'protocol/wire/encode-frame',
-  'protocol/wire/entry',
-  'protocol/wire/frame-bytes',
-  'protocol/wire/frames',
-  'storage/log-storage',
-  'storage/node-files',
-  'testing/simulation/time/virtual-clock',
-  'transports/zmq/zmq-transport',
-]
+/**
+ * Not public: the modules that benchmarks, faults and checks import by path, with their sources. The
+ * paths in `dist` are those of earlier releases, whose builds the same tools load.
+ */
+const FOR_TOOLS = {
+  'base/seeded-random': 'common/base/seeded-random',
+  'cli/certificate-files': 'cli/certificate-files',
+  'codec/message-pack': 'common/codec/message-pack',
+  'keys/certificate-names': 'common/keys/certificate-names',
+  'keys/cluster-secret': 'common/keys/cluster-secret',
+  'keys/key-text': 'common/keys/key-text',
+  'keys/x25519': 'common/keys/x25519',
+  'ports/codec': 'common/ports/codec',
+  'ports/system': 'common/ports/system',
+  'protocol/proof': 'node/protocol/proof',
+  'protocol/wire/data-frame': 'node/protocol/wire/data-frame',
+  'protocol/wire/decode-frame': 'node/protocol/wire/decode-frame',
+  'protocol/wire/encode-frame': 'node/protocol/wire/encode-frame',
+  'protocol/wire/entry': 'node/protocol/wire/entry',
+  'protocol/wire/frame-bytes': 'common/codec/bytes/frame-bytes',
+  'protocol/wire/frames': 'node/protocol/wire/frames',
+  'storage/log-storage': 'raft/storage/log-storage',
+  'storage/node-files': 'common/files/node-files',
+  'testing/simulation/time/virtual-clock': 'testing/simulation/time/virtual-clock',
+  'transports/zmq/zmq-transport': 'node/transports/zmq/zmq-transport',
+}
 
 /** Tells by its own file name whether an application has bundled the library. */
 const LIBRARY_FOLDER = 'testing/library-folder'
@@ -54,7 +57,9 @@ export async function bundle(root, entries) {
   const { output } = await build({
     cwd: root,
     input: Object.fromEntries(
-      [...entries, ...WORKERS, ...FOR_TOOLS].map((name) => [name, fileOf(name)]),
+      [...[...entries, ...WORKERS].map((name) => [name, name]), ...Object.entries(FOR_TOOLS)].map(
+        ([name, source = '']) => [name, fileOf(source)],
+      ),
     ),
     platform: 'node',
     tsconfig: join(root, 'tsconfig.build.json'),

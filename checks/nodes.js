@@ -12,11 +12,11 @@ const ROOT = fileURLToPath(new URL('..', import.meta.url))
 const MAJORS = ['20', '22', '24', '26']
 /** By name: the folders of `test/`. */
 const SUITES = {
-  simulation: ['simulation', 'explore', 'replay'],
+  simulation: ['testing/simulation', 'testing/explore', 'testing/replay'],
   async: ['docs/async-code'],
-  marbles: ['marbles'],
+  marbles: ['testing/marbles'],
   contract: ['contract'],
-  contexts: ['ports'],
+  contexts: ['common/ports'],
 }
 /** These tests have no deadline of their own; a busy machine must not fail them. */
 const TEST_TIMEOUT_MS = 120_000

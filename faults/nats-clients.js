@@ -54,6 +54,6 @@ function passes(directory, version, major) {
   )
   console.error(`  client ${installed.version} on Node.js ${major}`)
   const env = { ...process.env, PATH: [dirname(node), process.env.PATH].join(delimiter) }
-  const args = [join(modules, 'vitest', 'vitest.mjs'), 'run', 'test/nats', '--maxWorkers=1']
+  const args = [join(modules, 'vitest', 'vitest.mjs'), 'run', 'test/node/transports/nats', '--maxWorkers=1']
   return spawnSync(node, args, { cwd: directory, env, stdio: ['ignore', 2, 2] }).status === 0
 }

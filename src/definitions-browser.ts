@@ -1,2 +1,2 @@
 /** `rx-cluster/definitions` outside Node.js. */
-export * from './requests/browser-definitions.ts'
+export * from './services/requests/browser-definitions.ts'

@@ -9,7 +9,7 @@ export {
   definePresence,
   defineStream,
   defineTopic,
-} from './flow/definitions.ts'
-export type { InputOf, OutputOf } from './ports/schema.ts'
-export { defineRequest } from './requests/define-request.ts'
-export type { RequestDefinition } from './requests/request-definition.ts'
+} from './services/flow/definitions.ts'
+export type { InputOf, OutputOf } from './common/ports/schema.ts'
+export { defineRequest } from './services/requests/define-request.ts'
+export type { RequestDefinition } from './services/requests/request-definition.ts'

@@ -1,2 +1,2 @@
 /** `rx-cluster/nats`: runs nodes over a NATS connection that the application owns. */
-export { natsTransport } from './transports/nats/nats-transport.ts'
+export { natsTransport } from './node/transports/nats/nats-transport.ts'

@@ -14,7 +14,7 @@ export type {
   Violation,
   World,
 } from './testing/simulation/world.ts'
-export type { Files, FilesCallback, FilesError, OpenFile } from './ports/files.ts'
+export type { Files, FilesCallback, FilesError, OpenFile } from './common/ports/files.ts'
 export type { ByteRange } from './testing/simulation/disk/sim-file.ts'
 export type { DiskRange } from './testing/simulation/disk/sim-disk.ts'
 export type {
@@ -41,12 +41,12 @@ export type {
   TraceEventOf,
   SentEvent,
   TraceEvent,
-} from './recording/trace-event.ts'
+} from './node/recording/trace-event.ts'
 export {
   type Leadership,
   oneLeaderPerTerm,
 } from './testing/simulation/checks/one-leader-per-term.ts'
-export type { OptionalFields } from './base/defined.ts'
+export type { OptionalFields } from './common/base/defined.ts'
 export { parseFault, renderFault } from './testing/simulation/faults/fault-syntax.ts'
 export { parseNetwork } from './testing/simulation/faults/parse-network.ts'
 

@@ -1,9 +1,9 @@
 /** Fails a simulation that ends with a byte, slot or turn counter which nothing accounts for. */
-import { findFlow } from '../src/flow/flow.ts'
+import { findFlow } from '../src/services/flow/flow.ts'
 import type { ClusterNode } from '../src/node/cluster-node.ts'
 import type { NodeLoopback } from '../src/node/sending/node-loopback.ts'
-import { LOOPBACKS } from '../src/ports/loopback.ts'
-import { servicesOf } from '../src/ports/node-services.ts'
+import { LOOPBACKS } from '../src/common/ports/loopback.ts'
+import { servicesOf } from '../src/common/ports/node-services.ts'
 import type { SimWorld } from '../src/testing/simulation/sim-world.ts'
 
 /** Test files that share a process run the setup again. */

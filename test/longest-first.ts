@@ -6,16 +6,16 @@ const LONGEST = [
   'faults/raft',
   'faults/soak',
   'docs/code-blocks',
-  'consensus/raft/planted-bugs',
-  'explore/explore',
+  'raft/consensus/raft/planted-bugs',
+  'testing/explore/explore',
   'bench/bench',
   'examples/programs',
   'faults/scenarios',
-  'replication/store',
-  'explore/planted',
-  'explore/planted-election',
+  'raft/replication/store',
+  'testing/explore/planted',
+  'testing/explore/planted-election',
   'guards/toolchain.slow',
-  'marbles/files',
+  'testing/marbles/files',
 ]
 
 /** Returns the place of a file in the list, or the number after the last for all others. */

@@ -22,7 +22,7 @@ export const options = {
   },
 }
 
-const REPLICA_BUGS = 'test/replication/planted-bugs.ts'
+const REPLICA_BUGS = 'test/raft/replication/planted-bugs.ts'
 
 /** The scenarios in which bugs of the library are looked for. */
 const SCENARIOS = [
@@ -201,23 +201,23 @@ async function exploreFor(passes, { explore, ...options }) {
  */
 async function bugsOfLogs() {
   const { randomRun, replayRun, shrinkRun } = await import(
-    compiled('test/consensus/raft/random-run.ts')
+    compiled('test/raft/consensus/raft/random-run.ts')
   )
-  const { powerRun } = await import(compiled('test/storage/power-run.ts'))
-  const { logStorage } = await import(compiled('src/storage/log-storage.ts'))
+  const { powerRun } = await import(compiled('test/raft/storage/power-run.ts'))
+  const { logStorage } = await import(compiled('src/raft/storage/log-storage.ts'))
   const bugsOf = async (file) => Object.entries((await import(compiled(file))).PLANTED_BUGS)
   const correct = await coreFrom(compiled)
-  const ofRaft = await bugsOf('test/consensus/raft/planted-bugs.ts')
-  const ofStorage = await bugsOf('test/storage/planted-bugs.ts')
-  const { leaseRun } = await import(compiled('test/store/state/lease-run.ts'))
-  const { StoreState } = await import(compiled('src/store/state/store-state.ts'))
-  const ofLeases = await bugsOf('test/store/state/planted-bugs.ts')
+  const ofRaft = await bugsOf('test/raft/consensus/raft/planted-bugs.ts')
+  const ofStorage = await bugsOf('test/raft/storage/planted-bugs.ts')
+  const { leaseRun } = await import(compiled('test/raft/store/state/lease-run.ts'))
+  const { StoreState } = await import(compiled('src/raft/store/state/store-state.ts'))
+  const ofLeases = await bugsOf('test/raft/store/state/planted-bugs.ts')
   return [
     ...ofRaft.map(([bug, edits]) => ({
       protocol: 'raft',
       bug,
       find: (seeds, runs) =>
-        withCopy(edits.map(inRaft), 'src/consensus/raft/raft.ts', async (url) => {
+        withCopy(edits.map(inRaft), 'src/raft/consensus/raft/raft.ts', async (url) => {
           const core = await coreFrom(url)
           const found = firstFailure(seeds, (seed) => randomRun(core, seed))
           if (found === undefined) return undefined
@@ -232,8 +232,8 @@ async function bugsOfLogs() {
       protocol: 'storage',
       bug,
       find: (seeds) =>
-        withCopy(edits, 'src/storage/log-storage.ts', async (url) => {
-          const copy = await import(url('src/storage/log-storage.ts'))
+        withCopy(edits, 'src/raft/storage/log-storage.ts', async (url) => {
+          const copy = await import(url('src/raft/storage/log-storage.ts'))
           const found = firstFailure(seeds, (seed) => powerRun(copy.logStorage, seed))
           if (found === undefined) return undefined
           const { seed, error } = found
@@ -251,8 +251,8 @@ async function bugsOfLogs() {
       protocol: 'leases',
       bug,
       find: (seeds) =>
-        withCopy(edits, 'src/store/state/store-state.ts', async (url) => {
-          const copy = await import(url('src/store/state/store-state.ts'))
+        withCopy(edits, 'src/raft/store/state/store-state.ts', async (url) => {
+          const copy = await import(url('src/raft/store/state/store-state.ts'))
           const found = firstFailure(seeds, (seed) => leaseRun(new copy.StoreState(), seed))
           if (found === undefined) return undefined
           const { seed, error } = found
@@ -264,11 +264,11 @@ async function bugsOfLogs() {
 }
 
 const SHORT_SEEDS = 300
-const inRaft = ([name, ...texts]) => [`consensus/raft/${name}`, ...texts]
+const inRaft = ([name, ...texts]) => [`raft/consensus/raft/${name}`, ...texts]
 
 /** The functions that a random run of a group needs. */
 async function coreFrom(url) {
-  const load = (name) => import(url(`src/consensus/raft/${name}.ts`))
+  const load = (name) => import(url(`src/raft/consensus/raft/${name}.ts`))
   const { stepRaft, nextTimerMs } = await load('raft')
   const { createRaft } = await load('raft-state')
   const { RaftLog } = await load('raft-log')

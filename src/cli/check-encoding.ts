@@ -1,6 +1,6 @@
 /** Finds arguments that are not UTF-8. Node.js replaces their invalid bytes with U+FFFD. */
 import { UsageError } from './errors.ts'
-import { decodeUtf8 } from '../base/decode-utf8.ts'
+import { decodeUtf8 } from '../common/base/decode-utf8.ts'
 import { readFile } from 'node:fs/promises'
 
 /** Refuses such an argument. Warns where the original bytes are gone: outside Linux, or under npx. */

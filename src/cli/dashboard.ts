@@ -1,9 +1,9 @@
 /** `rx-cluster dashboard`: shows a running cluster in a browser. */
 import { Command } from 'commander'
 import { defer, tap } from 'rxjs'
-import { escapeLines } from '../base/escape-text.ts'
-import { PORT_MAX } from '../model/endpoint.ts'
-import { PID_MAX } from '../model/pid.ts'
+import { escapeLines } from '../common/base/escape-text.ts'
+import { PORT_MAX } from '../common/model/endpoint.ts'
+import { PID_MAX } from '../common/model/pid.ts'
 import { runDashboard, stateChanges } from './run-dashboard.ts'
 import type { NodeView } from '../dashboard/server/view.ts'
 import { EXIT_HELP } from './exit-codes.ts'

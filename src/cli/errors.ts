@@ -1,6 +1,6 @@
 /** Formats the error of a failed command, and returns the exit code for it. */
-import { isError } from '../base/built-ins.ts'
-import { ClusterError, type ErrorCode } from '../model/cluster-error.ts'
+import { isError } from '../common/base/built-ins.ts'
+import { ClusterError, type ErrorCode } from '../common/model/cluster-error.ts'
 import { dirname } from 'node:path'
 import { EXIT } from './exit-codes.ts'
 import { rename, writeFile } from 'node:fs/promises'

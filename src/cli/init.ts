@@ -4,24 +4,24 @@ import { CommandError, replaceFile } from './errors.ts'
 import { createKeyFiles, keyFileOf, writeSecret } from './key-files.ts'
 import { integerParser } from './numbers.ts'
 import { isIP, isIPv6 } from 'node:net'
-import { isLoopback, parseHostEndpoint, PORT_MAX, transportOf } from '../model/endpoint.ts'
+import { isLoopback, parseHostEndpoint, PORT_MAX, transportOf } from '../common/model/endpoint.ts'
 import { programName, quoted } from './invocation.ts'
 import { EXIT_HELP } from './exit-codes.ts'
-import type { ConfigInput, ListConfig, MemberConfig } from '../config/config-input.ts'
-import type { Pid } from '../model/pid.ts'
+import type { ConfigInput, ListConfig, MemberConfig } from '../node/config/config-input.ts'
+import type { Pid } from '../common/model/pid.ts'
 import { access, mkdir, rm } from 'node:fs/promises'
 import { basename, dirname, isAbsolute, join, relative } from 'node:path'
-import { decodeConfig } from '../config/decode-config.ts'
-import { readConfig, readConfigJson } from '../config/read-config.ts'
-import { escapeText, jsonLine } from '../base/escape-text.ts'
+import { decodeConfig } from '../node/config/decode-config.ts'
+import { readConfig, readConfigJson } from '../node/config/read-config.ts'
+import { escapeText, jsonLine } from '../common/base/escape-text.ts'
 import {
   certificateDirectory,
   certificateFilesIn,
   createCertificates,
 } from './certificate-files.ts'
-import { withPid } from '../keys/certificate-names.ts'
-import { generateClusterSecret } from '../keys/cluster-secret.ts'
-import { resolvePaths } from '../config/resolve-paths.ts'
+import { withPid } from '../common/keys/certificate-names.ts'
+import { generateClusterSecret } from '../common/keys/cluster-secret.ts'
+import { resolvePaths } from '../node/config/resolve-paths.ts'
 
 const LOCAL_HOST = '127.0.0.1'
 const NODES_MAX = 500

@@ -1,9 +1,9 @@
 /** The argument `join:…`, by which a command reaches a cluster that has no config. */
 import { existsSync } from 'node:fs'
 import { isIP } from 'node:net'
-import { joinAsClient } from '../joining/join-cluster.ts'
-import { JOIN_PORT, type JoinOptions } from '../joining/join-options.ts'
-import type { Pid } from '../model/pid.ts'
+import { joinAsClient } from '../discovery/joining/join-cluster.ts'
+import { JOIN_PORT, type JoinOptions } from '../discovery/joining/join-options.ts'
+import type { Pid } from '../common/model/pid.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
 import { UsageError } from './errors.ts'
 

@@ -1,9 +1,9 @@
 /** The files of secrets that `keygen` and `init` write. */
 import { mkdir, rm, stat, writeFile } from 'node:fs/promises'
 import { CommandError } from './errors.ts'
-import type { Pid } from '../model/pid.ts'
-import { formatKey } from '../keys/key-text.ts'
-import { generateKeyPair } from '../keys/x25519.ts'
+import type { Pid } from '../common/model/pid.ts'
+import { formatKey } from '../common/keys/key-text.ts'
+import { generateKeyPair } from '../common/keys/x25519.ts'
 import { join } from 'node:path'
 
 const SECRET_MODE = 0o600

@@ -2,13 +2,13 @@
 import { Command } from 'commander'
 import { CommandError, replaceFile } from './errors.ts'
 import { createKeyFiles, keyFileOf, writeSecret } from './key-files.ts'
-import type { Config } from '../config/config.ts'
+import type { Config } from '../node/config/config.ts'
 import { EXIT_HELP } from './exit-codes.ts'
-import { formatKey } from '../keys/key-text.ts'
-import { generateClusterSecret } from '../keys/cluster-secret.ts'
-import { generateKeyPair } from '../keys/x25519.ts'
-import { listsKeys } from '../config/node-keys.ts'
-import { readConfig, readConfigJson } from '../config/read-config.ts'
+import { formatKey } from '../common/keys/key-text.ts'
+import { generateClusterSecret } from '../common/keys/cluster-secret.ts'
+import { generateKeyPair } from '../common/keys/x25519.ts'
+import { listsKeys } from '../node/config/node-keys.ts'
+import { readConfig, readConfigJson } from '../node/config/read-config.ts'
 import { existsSync } from 'node:fs'
 import {
   certificateDirectory,
@@ -18,10 +18,10 @@ import {
   signerOf,
 } from './certificate-files.ts'
 import { addCa, dropOldCas } from './replace-ca.ts'
-import { quoteName } from '../keys/chain-problems.ts'
+import { quoteName } from '../common/keys/chain-problems.ts'
 import { namedNodes } from './check/named-nodes.ts'
-import { transportOf } from '../model/endpoint.ts'
-import { withPid } from '../keys/certificate-names.ts'
+import { transportOf } from '../common/model/endpoint.ts'
+import { withPid } from '../common/keys/certificate-names.ts'
 
 const HELP = `
 Examples:

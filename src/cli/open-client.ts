@@ -1,19 +1,19 @@
 /** Opens the node with which a command joins a running cluster. */
 import { dirname, join } from 'node:path'
 import { existsSync } from 'node:fs'
-import { ClusterError, type ErrorCode } from '../model/cluster-error.ts'
+import { ClusterError, type ErrorCode } from '../common/model/cluster-error.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
-import type { Peer } from '../model/peer.ts'
-import type { Pid } from '../model/pid.ts'
+import type { Peer } from '../common/model/peer.ts'
+import type { Pid } from '../common/model/pid.ts'
 import { UsageError } from './errors.ts'
 import { createNode } from '../node/create-node.ts'
 import { type ClientIdentity, isJoinTarget, openJoinedClient } from './join-target.ts'
 import { keyFileOf } from './key-files.ts'
-import { readConfig } from '../config/read-config.ts'
+import { readConfig } from '../node/config/read-config.ts'
 import { hostname } from 'node:os'
 import { createServer } from 'node:net'
 import { once } from 'node:events'
-import { parseEndpoint } from '../model/endpoint.ts'
+import { parseEndpoint } from '../common/model/endpoint.ts'
 
 /** Who a command is. */
 export interface ClientOptions extends ClientIdentity {

@@ -1,8 +1,8 @@
 /** Parses the JSON that users give to commands. */
-import { DEPTH_MAX } from '../codec/limits.ts'
-import { isTooDeep } from '../codec/json-message.ts'
+import { DEPTH_MAX } from '../common/codec/limits.ts'
+import { isTooDeep } from '../common/codec/json-message.ts'
 import { CommandError } from './errors.ts'
-import { inexactNumber } from '../base/exact-json.ts'
+import { inexactNumber } from '../common/base/exact-json.ts'
 
 /** @throws SyntaxError for invalid JSON, CommandError for a value that no message can hold */
 export function parseExactJson(text: string): unknown {

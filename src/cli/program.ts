@@ -2,11 +2,11 @@
 import { Command, CommanderError } from 'commander'
 import { describeError, exitCodeOf } from './errors.ts'
 import { EXIT } from './exit-codes.ts'
-import { hideSecrets } from '../base/secret-text.ts'
+import { hideSecrets } from '../common/base/secret-text.ts'
 import { paintLines } from './colors.ts'
 import { readFileSync } from 'node:fs'
 import { checkEncoding } from './check-encoding.ts'
-import { escapeLines } from '../base/escape-text.ts'
+import { escapeLines } from '../common/base/escape-text.ts'
 
 /** In the order of the help. Each loads its own modules: all of them take half a second. */
 const COMMANDS: Readonly<Record<string, () => Promise<Command>>> = {

@@ -1,18 +1,18 @@
 /** `rx-cluster show`: draws the recording of a node as marbles. */
-import { messageOf } from '../base/thrown-text.ts'
-import { ClusterError } from '../model/cluster-error.ts'
+import { messageOf } from '../common/base/thrown-text.ts'
+import { ClusterError } from '../common/model/cluster-error.ts'
 import { Command } from 'commander'
 import { EXIT_HELP } from './exit-codes.ts'
-import type { Recording } from '../recording/recording.ts'
+import type { Recording } from '../node/recording/recording.ts'
 import { renderRecordingTimeline } from './show/render-recording.ts'
-import { parseRecording } from '../recording/recording-text.ts'
+import { parseRecording } from '../node/recording/recording-text.ts'
 import { readFile } from 'node:fs/promises'
 import { renderRecordingSvg } from './show/recording-svg.ts'
-import { contentToJson } from '../codec/json-envelope.ts'
+import { contentToJson } from '../common/codec/json-envelope.ts'
 import { integerParser } from './numbers.ts'
 import { writeOutput } from './errors.ts'
-import { decodeUtf8 } from '../base/decode-utf8.ts'
-import { jsonLine } from '../base/escape-text.ts'
+import { decodeUtf8 } from '../common/base/decode-utf8.ts'
+import { jsonLine } from '../common/base/escape-text.ts'
 
 const COLUMNS_DEFAULT = 100
 const COLUMNS_MIN = 40

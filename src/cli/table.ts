@@ -1,5 +1,5 @@
 /** Prints rows as aligned columns. */
-import { escapeText } from '../base/escape-text.ts'
+import { escapeText } from '../common/base/escape-text.ts'
 import { paint } from './colors.ts'
 
 /** A column's title and cell. A title that begins with `>` aligns its column to the right. */

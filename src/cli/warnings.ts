@@ -1,6 +1,6 @@
 /** Prints the library's warnings in the form of the command's own. */
-import { escapeLines } from '../base/escape-text.ts'
-import { hideSecrets } from '../base/secret-text.ts'
+import { escapeLines } from '../common/base/escape-text.ts'
+import { hideSecrets } from '../common/base/secret-text.ts'
 import { paintLines } from './colors.ts'
 
 /** Other warnings, `--no-warnings` and `--trace-warnings` stay with Node.js. */

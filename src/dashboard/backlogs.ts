@@ -1,7 +1,7 @@
 /** Finds the peers that take their envelopes too slowly. */
-import { isGroupChannel } from '../model/channel.ts'
-import type { Links } from '../model/peer.ts'
-import type { Stats } from '../model/stats.ts'
+import { isGroupChannel } from '../common/model/channel.ts'
+import type { Links } from '../common/model/peer.ts'
+import type { Stats } from '../common/model/stats.ts'
 import { BACKLOG_REPORTS, type Backlog } from './protocol.ts'
 
 /** A queue is a backlog if it still holds envelopes that it held some reports ago. */

@@ -1,6 +1,6 @@
 /** Reports what the calls of a node have done since the previous status. */
-import type { CallMeter, CallMeters } from '../flow/call-meters.ts'
-import type { CallStats } from '../model/stats.ts'
+import type { CallMeter, CallMeters } from '../services/flow/call-meters.ts'
+import type { CallStats } from '../common/model/stats.ts'
 import type { CallReport } from './protocol.ts'
 
 /** The first report has no ended calls: it only sets the starting point. */

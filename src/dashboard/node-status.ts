@@ -19,12 +19,12 @@ import {
   timeout,
   timer,
 } from 'rxjs'
-import type { DeadLetter } from '../model/dead-letter.ts'
-import type { Peers } from '../model/peer.ts'
-import { type Pid, isPid } from '../model/pid.ts'
-import { replicasOfNode } from '../replication/admin/node-replicas.ts'
-import type { LockReport } from '../replication/admin/report.ts'
-import { watchEvents } from '../ports/watch-events.ts'
+import type { DeadLetter } from '../common/model/dead-letter.ts'
+import type { Peers } from '../common/model/peer.ts'
+import { type Pid, isPid } from '../common/model/pid.ts'
+import { replicasOfNode } from '../raft/replication/admin/node-replicas.ts'
+import type { LockReport } from '../raft/replication/admin/report.ts'
+import { watchEvents } from '../common/ports/watch-events.ts'
 import { StatusReader } from './status-reader.ts'
 import { RELEASE } from './release.ts'
 import { preview, shorten } from './preview.ts'

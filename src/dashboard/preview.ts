@@ -1,6 +1,6 @@
 /** Values as text of a bounded length. */
 import { inspect } from 'node:util'
-import { messageOf } from '../base/thrown-text.ts'
+import { messageOf } from '../common/base/thrown-text.ts'
 
 /** Formats any value, even one that could not be encoded. */
 export function preview(value: unknown, length: number): string {

@@ -1,14 +1,14 @@
 /** The streams that a node serves to dashboards. Later releases may only add optional fields. */
-import { isBytes } from '../base/built-ins.ts'
-import { isObject } from '../base/fields.ts'
-import { defineStream } from '../flow/definitions.ts'
-import type { DeadReason, Outcome } from '../model/dead-letter.ts'
-import type { EnvelopeHeaders } from '../model/envelope.ts'
-import type { LinkState, Peer } from '../model/peer.ts'
-import type { Pid } from '../model/pid.ts'
-import type { CallStats, DeadLetterCount } from '../model/stats.ts'
-import type { TallyReport } from '../ports/tallies.ts'
-import type { LockReport, ReplicaReport, ReplicaWarning } from '../replication/admin/report.ts'
+import { isBytes } from '../common/base/built-ins.ts'
+import { isObject } from '../common/base/fields.ts'
+import { defineStream } from '../services/flow/definitions.ts'
+import type { DeadReason, Outcome } from '../common/model/dead-letter.ts'
+import type { EnvelopeHeaders } from '../common/model/envelope.ts'
+import type { LinkState, Peer } from '../common/model/peer.ts'
+import type { Pid } from '../common/model/pid.ts'
+import type { CallStats, DeadLetterCount } from '../common/model/stats.ts'
+import type { TallyReport } from '../common/ports/tallies.ts'
+import type { LockReport, ReplicaReport, ReplicaWarning } from '../raft/replication/admin/report.ts'
 
 /** How often a node reports its status. */
 export const STATUS_MS = 1_000

@@ -1,17 +1,22 @@
 /** The creation function `serveDashboard`. */
 import { type Observable, type ObservableInput, defer, finalize, merge, share } from 'rxjs'
-import type { StreamDefinition } from '../flow/definitions.ts'
-import { flowOf } from '../flow/flow.ts'
-import { type Buffering, DEFAULT_BUFFERING } from '../flow/streams/served-stream.ts'
-import { serviceId } from '../flow/streams/service-id.ts'
-import { sourceOf } from '../flow/streams/source.ts'
-import { A_BOOLEAN, checkArgument, checkOptions, withMethods } from '../model/check-arguments.ts'
-import { ClusterError } from '../model/cluster-error.ts'
+import type { StreamDefinition } from '../services/flow/definitions.ts'
+import { flowOf } from '../services/flow/flow.ts'
+import { type Buffering, DEFAULT_BUFFERING } from '../services/flow/streams/served-stream.ts'
+import { serviceId } from '../services/flow/streams/service-id.ts'
+import { sourceOf } from '../services/flow/streams/source.ts'
+import {
+  A_BOOLEAN,
+  checkArgument,
+  checkOptions,
+  withMethods,
+} from '../common/model/check-arguments.ts'
+import { ClusterError } from '../common/model/cluster-error.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
-import { A_TEXT } from '../messaging/service-rules.ts'
-import { type NodeServices, servicesOf } from '../ports/node-services.ts'
-import { isFlowWith } from '../recording/recorder.ts'
-import { renderRecording } from '../recording/recording-text.ts'
+import { A_TEXT } from '../common/handlers/service-rules.ts'
+import { type NodeServices, servicesOf } from '../common/ports/node-services.ts'
+import { isFlowWith } from '../node/recording/recorder.ts'
+import { renderRecording } from '../node/recording/recording-text.ts'
 import { nodeStatus } from './node-status.ts'
 import { ENVELOPES, RECORDING, STATUS } from './protocol.ts'
 import { sampleEnvelopes } from './sample-envelopes.ts'

@@ -1,8 +1,8 @@
 /** What the dashboard's streams need of their node. */
-import type { Flow } from '../flow/flow.ts'
+import type { Flow } from '../services/flow/flow.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
-import type { Environment } from '../ports/environment.ts'
-import type { NodeServices } from '../ports/node-services.ts'
+import type { Environment } from '../common/ports/environment.ts'
+import type { NodeServices } from '../common/ports/node-services.ts'
 
 /** A node that has opted in. */
 export interface WatchedNode {

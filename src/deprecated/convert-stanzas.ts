@@ -2,7 +2,7 @@
 import type { MarbleCommand, MarbleRunner } from '../testing/marbles/command.ts'
 import type { MarbleContext } from '../testing/marbles/context.ts'
 import type { LocatedMarbleTest, MarblePart, MarbleTest } from '../testing/marbles/marble-test.ts'
-import { currentLimits } from '../compat/names.ts'
+import { currentLimits } from '../common/compat/names.ts'
 import type { Bench, Part, PlacedStanza, Stanza, StanzaRunner, Verb } from './testing-types.ts'
 
 export function formerPart(part: MarblePart): Part {

@@ -1,6 +1,11 @@
 /** The default limits, readable under their former names too. */
-import { DEFAULT_LIMITS as CURRENT, type Limits } from '../model/limits.ts'
-import { type FormerLimits, type FormerValue, LIMIT_NAMES, aliased } from '../compat/names.ts'
+import { DEFAULT_LIMITS as CURRENT, type Limits } from '../common/model/limits.ts'
+import {
+  type FormerLimits,
+  type FormerValue,
+  LIMIT_NAMES,
+  aliased,
+} from '../common/compat/names.ts'
 
 /** The limits that apply if the config does not set them. */
 export const DEFAULT_LIMITS: Limits & { [Name in keyof FormerLimits]: FormerValue } = aliased(

@@ -7,10 +7,10 @@ import type {
   OperatorFunction,
   SchedulerLike,
 } from 'rxjs'
-import { AN_OBJECT, checkArgument, withMethods } from '../model/check-arguments.ts'
-import type { Envelope } from '../model/envelope.ts'
-import type { Peers } from '../model/peer.ts'
-import type { Pid } from '../model/pid.ts'
+import { AN_OBJECT, checkArgument, withMethods } from '../common/model/check-arguments.ts'
+import type { Envelope } from '../common/model/envelope.ts'
+import type { Peers } from '../common/model/peer.ts'
+import type { Pid } from '../common/model/pid.ts'
 import { type Pausable, boundedMergeMap } from '../operators/bounded-merge-map.ts'
 import { type RejectedMessage, decodeMessage } from '../operators/decode-message.ts'
 import {
@@ -19,7 +19,7 @@ import {
   detectFailures,
 } from '../operators/detect-failures.ts'
 import { groupByPeer } from '../operators/group-by-peer.ts'
-import type { Decoder } from '../ports/schema.ts'
+import type { Decoder } from '../common/ports/schema.ts'
 
 /** @deprecated Use `overflow: { pause: node }`. */
 export interface PushBack {

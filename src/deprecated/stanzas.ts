@@ -1,6 +1,6 @@
 /** The former functions for marble tests. */
-import { isRecord } from '../config/strict-object.ts'
-import { type Rule, checkArgument } from '../model/check-arguments.ts'
+import { isRecord } from '../node/config/strict-object.ts'
+import { type Rule, checkArgument } from '../common/model/check-arguments.ts'
 import { MarbleTestError } from '../testing/marbles/marble-test.ts'
 import { parseMarbleTests } from '../testing/marbles/parse.ts'
 import { compareMarbleTest, rewriteMarbleTests } from '../testing/marbles/rewrite.ts'

@@ -1,12 +1,12 @@
 /** The former types of `rx-cluster`. */
-import type { ComputedAddresses } from '../config/config.ts'
-import type { Counters } from '../model/stats.ts'
+import type { ComputedAddresses } from '../node/config/config.ts'
+import type { Counters } from '../common/model/stats.ts'
 import type { RejectedMessage } from '../operators/decode-message.ts'
 import type { FailureDetectorOptions } from '../operators/detect-failures.ts'
-import type { FailedReply } from '../messaging/reply-error.ts'
-import type { RequestMailbox } from '../requests/request.ts'
-import type { Mailbox } from '../ports/mailbox.ts'
-import type { BindingHandler, ConnectionHandler, ConnectionId } from '../ports/transport.ts'
+import type { FailedReply } from '../common/handlers/reply-error.ts'
+import type { RequestMailbox } from '../services/requests/request.ts'
+import type { Mailbox } from '../common/ports/mailbox.ts'
+import type { BindingHandler, ConnectionHandler, ConnectionId } from '../common/ports/transport.ts'
 
 /** @deprecated Use `Counters`. */
 export type Tally = Counters

@@ -15,7 +15,7 @@ import {
   tap,
 } from 'rxjs'
 import type { SchedulerLike } from 'rxjs'
-import { isUrl } from '../base/built-ins.ts'
+import { isUrl } from '../common/base/built-ins.ts'
 import {
   AN_OBSERVABLE,
   A_SCHEDULER,
@@ -23,17 +23,17 @@ import {
   anyOf,
   checkArgument,
   checkOptions,
-} from '../model/check-arguments.ts'
-import { ClusterError } from '../model/cluster-error.ts'
+} from '../common/model/check-arguments.ts'
+import { ClusterError } from '../common/model/cluster-error.ts'
 import { PeerSource } from './peer-source.ts'
-import type { Peers } from '../model/peer.ts'
+import type { Peers } from '../common/model/peer.ts'
 import { SourceReports } from './source-reports.ts'
-import { defaultScheduler } from '../ports/system.ts'
+import { defaultScheduler } from '../common/ports/system.ts'
 import { fileChanges } from './file-changes.ts'
 import { fileURLToPath } from 'node:url'
-import { frozenPeer } from '../model/peer.ts'
-import { frozenMap } from '../base/frozen-map.ts'
-import { readConfig } from '../config/read-config.ts'
+import { frozenPeer } from '../common/model/peer.ts'
+import { frozenMap } from '../common/base/frozen-map.ts'
+import { readConfig } from '../node/config/read-config.ts'
 import { samePeers } from './same-peers.ts'
 
 /** A file is written in several steps. */

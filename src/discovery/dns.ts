@@ -1,7 +1,7 @@
 /** The source `dns`: the peers that a name stands for. */
 import { type Observable, catchError, defer, from, map, throwError } from 'rxjs'
 import type { SchedulerLike } from 'rxjs'
-import { messageOf } from '../base/thrown-text.ts'
+import { messageOf } from '../common/base/thrown-text.ts'
 import {
   A_FUNCTION,
   A_SCHEDULER,
@@ -14,18 +14,18 @@ import {
   numberFrom,
   oneOf,
   withMethods,
-} from '../model/check-arguments.ts'
+} from '../common/model/check-arguments.ts'
 import { type DnsResolver, systemResolver } from './dns-resolver.ts'
-import type { Peer, Peers } from '../model/peer.ts'
-import { type Pid, isPid } from '../model/pid.ts'
+import type { Peer, Peers } from '../common/model/peer.ts'
+import { type Pid, isPid } from '../common/model/pid.ts'
 import { STEADY_OPTIONS, type SteadyOptions, steady } from './steady.ts'
-import { defaultScheduler, systemRandom } from '../ports/system.ts'
-import { ClusterError } from '../model/cluster-error.ts'
+import { defaultScheduler, systemRandom } from '../common/ports/system.ts'
+import { ClusterError } from '../common/model/cluster-error.ts'
 import { PeerSource } from './peer-source.ts'
-import { PORT_MAX } from '../model/endpoint.ts'
-import type { Random } from '../base/seeded-random.ts'
+import { PORT_MAX } from '../common/model/endpoint.ts'
+import type { Random } from '../common/base/seeded-random.ts'
 import { SourceReports } from './source-reports.ts'
-import { describeValue } from '../base/describe-value.ts'
+import { describeValue } from '../common/base/describe-value.ts'
 import { isIPv6 } from 'node:net'
 import { mergerOf } from './merge-peers.ts'
 import { pidOfAddress } from './ipv4-pid.ts'

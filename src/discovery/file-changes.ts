@@ -3,7 +3,7 @@ import { watch } from 'node:fs'
 import { dirname } from 'node:path'
 import { Observable, fromEvent, merge, skip } from 'rxjs'
 import type { SchedulerLike } from 'rxjs'
-import { everyInterval } from '../ports/long-timer.ts'
+import { everyInterval } from '../common/ports/long-timer.ts'
 
 /** Network file systems send no events. */
 const POLL_MS = 30_000

@@ -1,10 +1,10 @@
 /** The source `fixed`: peers that do not change. */
 import { NEVER, concat, of } from 'rxjs'
 import type { Observable } from 'rxjs'
-import { isMap } from '../base/built-ins.ts'
-import type { Peer, Peers } from '../model/peer.ts'
-import { checkArgument } from '../model/check-arguments.ts'
-import { frozenMap } from '../base/frozen-map.ts'
+import { isMap } from '../common/base/built-ins.ts'
+import type { Peer, Peers } from '../common/model/peer.ts'
+import { checkArgument } from '../common/model/check-arguments.ts'
+import { frozenMap } from '../common/base/frozen-map.ts'
 
 /**
  * Emits a fixed set of peers once, and never completes. Use it to add known peers to discovered

@@ -1,9 +1,9 @@
 /** Pids from IPv4 addresses, for members that all have the same name. */
 import { isIPv4 } from 'node:net'
 import { networkInterfaces } from 'node:os'
-import { describeValue } from '../base/describe-value.ts'
-import { ClusterError } from '../model/cluster-error.ts'
-import type { Pid } from '../model/pid.ts'
+import { describeValue } from '../common/base/describe-value.ts'
+import { ClusterError } from '../common/model/cluster-error.ts'
+import type { Pid } from '../common/model/pid.ts'
 
 /**
  * Returns the pid of an IPv4 address: its last three numbers, as 24 bits. 10.0.1.2 is 258.

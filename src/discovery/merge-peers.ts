@@ -1,8 +1,8 @@
 /** Merges lists of peers, in which two members may claim one pid. */
-import type { Peer, Peers } from '../model/peer.ts'
-import type { Pid } from '../model/pid.ts'
+import type { Peer, Peers } from '../common/model/peer.ts'
+import type { Pid } from '../common/model/pid.ts'
 import type { SourceReports } from './source-reports.ts'
-import { frozenMap } from '../base/frozen-map.ts'
+import { frozenMap } from '../common/base/frozen-map.ts'
 
 /**
  * Returns a function that makes a map of a list: the first peer with a pid counts. Others with

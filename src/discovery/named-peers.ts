@@ -1,10 +1,10 @@
 /** Decides what a node believes of the peers that one member names. */
-import { ClusterError } from '../model/cluster-error.ts'
-import type { Links, Peer, Peers } from '../model/peer.ts'
-import type { Pid } from '../model/pid.ts'
+import { ClusterError } from '../common/model/cluster-error.ts'
+import type { Links, Peer, Peers } from '../common/model/peer.ts'
+import type { Pid } from '../common/model/pid.ts'
 import type { Seed } from '../node/admission/ask-members.ts'
-import { frozenMap } from '../base/frozen-map.ts'
-import { isSamePeer } from '../config/check-peers.ts'
+import { frozenMap } from '../common/base/frozen-map.ts'
+import { isSamePeer } from '../node/config/check-peers.ts'
 
 /** One member can name this many peers whose links have never been up, and no more until one is. */
 export const UNREACHED_MAX = 128

@@ -1,8 +1,8 @@
 /** Pids from the numbers that a StatefulSet gives to its pods. */
 import { hostname } from 'node:os'
-import { ClusterError } from '../model/cluster-error.ts'
-import { PID_MAX, type Pid, isPid } from '../model/pid.ts'
-import { describeValue } from '../base/describe-value.ts'
+import { ClusterError } from '../common/model/cluster-error.ts'
+import { PID_MAX, type Pid, isPid } from '../common/model/pid.ts'
+import { describeValue } from '../common/base/describe-value.ts'
 import { isIPv6 } from 'node:net'
 
 /**

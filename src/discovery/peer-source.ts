@@ -1,10 +1,10 @@
 /** A cold stream of peers that knows the node which subscribes to it. */
 import { Observable, Subscription, map, takeUntil } from 'rxjs'
 import type { Observer, Operator } from 'rxjs'
-import type { DiscoveringNode } from '../ports/discovering-node.ts'
-import type { Peers } from '../model/peer.ts'
+import type { DiscoveringNode } from '../common/ports/discovering-node.ts'
+import type { Peers } from '../common/model/peer.ts'
 import { SourceReports } from './source-reports.ts'
-import { discoveringNodeOf } from '../ports/discovering-node.ts'
+import { discoveringNodeOf } from '../common/ports/discovering-node.ts'
 
 /** Returns the stream for one subscriber; without a node for one that is not `node.peers`. */
 export type ObservePeers<T = Peers> = (node: DiscoveringNode | undefined) => Observable<T>

@@ -1,11 +1,11 @@
 /** Asks for the peers again and again. */
 import { Observable, type ObservableInput, catchError, defer, EMPTY, from, repeat, tap } from 'rxjs'
 import type { SchedulerLike } from 'rxjs'
-import type { ClusterError } from '../model/cluster-error.ts'
-import type { Peers } from '../model/peer.ts'
-import type { Random } from '../base/seeded-random.ts'
+import type { ClusterError } from '../common/model/cluster-error.ts'
+import type { Peers } from '../common/model/peer.ts'
+import type { Random } from '../common/base/seeded-random.ts'
 import type { SourceReports } from './source-reports.ts'
-import { delayOf } from '../ports/long-timer.ts'
+import { delayOf } from '../common/ports/long-timer.ts'
 
 /** Members that start together should not ask together for ever. */
 const JITTER = 0.2

@@ -1,6 +1,6 @@
 /** Compares what sources emit. */
-import type { Peers } from '../model/peer.ts'
-import { isSamePeer } from '../config/check-peers.ts'
+import type { Peers } from '../common/model/peer.ts'
+import { isSamePeer } from '../node/config/check-peers.ts'
 
 /** Returns whether two maps hold the same peers, in any order. */
 export function samePeers(one: Peers, other: Peers): boolean {

@@ -8,20 +8,20 @@ import {
   invalidArgument,
   numberFrom,
   withMethods,
-} from '../model/check-arguments.ts'
-import type { Peer, Peers } from '../model/peer.ts'
+} from '../common/model/check-arguments.ts'
+import type { Peer, Peers } from '../common/model/peer.ts'
 import { STEADY_OPTIONS, type SteadyOptions, steady } from './steady.ts'
-import { defaultScheduler, systemRandom } from '../ports/system.ts'
-import type { ClusterError } from '../model/cluster-error.ts'
+import { defaultScheduler, systemRandom } from '../common/ports/system.ts'
+import type { ClusterError } from '../common/model/cluster-error.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
 import { type AskedMember, NamedPeers, tooManyUnreached } from './named-peers.ts'
 import { PeerSource, observedBy } from './peer-source.ts'
-import type { Random } from '../base/seeded-random.ts'
+import type { Random } from '../common/base/seeded-random.ts'
 import type { Seed } from '../node/admission/ask-members.ts'
 import { SourceReports } from './source-reports.ts'
-import { backOffDelayMs } from '../base/back-off.ts'
+import { backOffDelayMs } from '../common/base/back-off.ts'
 import { shuffled } from './shuffled.ts'
-import { delayOf } from '../ports/long-timer.ts'
+import { delayOf } from '../common/ports/long-timer.ts'
 
 /** The part of a node that `seeds` uses. */
 export type AskingNode = Pick<ClusterNode, 'askMembers' | 'links' | 'peers'>

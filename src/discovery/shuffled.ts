@@ -1,5 +1,5 @@
 /** Random orders, for choosing whom to ask. */
-import type { Random } from '../base/seeded-random.ts'
+import type { Random } from '../common/base/seeded-random.ts'
 
 /** Returns the items in a random order, by the method of Fisher and Yates. */
 export function shuffled<T>(items: readonly T[], random: Random): readonly T[] {

@@ -1,9 +1,9 @@
 /** Reports each failure of a source once. */
-import type { DiscoveringNode, DiscoveryEvent } from '../ports/discovering-node.ts'
-import type { ClusterError } from '../model/cluster-error.ts'
-import { describePidTaken } from '../model/node-event.ts'
-import { describeDiscovery } from '../ports/discovering-node.ts'
-import { systemEnvironment } from '../ports/system.ts'
+import type { DiscoveringNode, DiscoveryEvent } from '../common/ports/discovering-node.ts'
+import type { ClusterError } from '../common/model/cluster-error.ts'
+import { describePidTaken } from '../common/model/node-event.ts'
+import { describeDiscovery } from '../common/ports/discovering-node.ts'
+import { systemEnvironment } from '../common/ports/system.ts'
 
 /** What one subscription of a source has reported. */
 export class SourceReports {

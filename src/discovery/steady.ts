@@ -1,13 +1,18 @@
 /** The operator `steady`: peers come at once, and leave reluctantly. */
 import { type Observable, defer, distinctUntilChanged, filter, map } from 'rxjs'
 import type { MonoTypeOperatorFunction, SchedulerLike } from 'rxjs'
-import { A_SCHEDULER, checkOptions, countFrom, numberFrom } from '../model/check-arguments.ts'
-import type { DiscoveringNode } from '../ports/discovering-node.ts'
-import type { Peer, Peers } from '../model/peer.ts'
+import {
+  A_SCHEDULER,
+  checkOptions,
+  countFrom,
+  numberFrom,
+} from '../common/model/check-arguments.ts'
+import type { DiscoveringNode } from '../common/ports/discovering-node.ts'
+import type { Peer, Peers } from '../common/model/peer.ts'
 import { PeerSource, observedBy } from './peer-source.ts'
-import type { Pid } from '../model/pid.ts'
-import { defaultScheduler } from '../ports/system.ts'
-import { frozenMap } from '../base/frozen-map.ts'
+import type { Pid } from '../common/model/pid.ts'
+import { defaultScheduler } from '../common/ports/system.ts'
+import { frozenMap } from '../common/base/frozen-map.ts'
 import { samePeers } from './same-peers.ts'
 
 /** Options for `steady`. */

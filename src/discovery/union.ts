@@ -1,7 +1,7 @@
 /** The source `union`: the peers of several sources. */
 import { type Observable, combineLatest, filter, map, startWith } from 'rxjs'
-import type { Peers } from '../model/peer.ts'
-import { AN_OBSERVABLE, invalidArgument } from '../model/check-arguments.ts'
+import type { Peers } from '../common/model/peer.ts'
+import { AN_OBSERVABLE, invalidArgument } from '../common/model/check-arguments.ts'
 import { PeerSource, observedBy } from './peer-source.ts'
 import { SourceReports } from './source-reports.ts'
 import { mergerOf } from './merge-peers.ts'

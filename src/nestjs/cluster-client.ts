@@ -14,22 +14,27 @@ import {
   throwIfEmpty,
   timer,
 } from 'rxjs'
-import { ChurnSet } from '../base/churn-map.ts'
-import { promiseOf } from '../base/promise-of.ts'
-import { messageOf } from '../base/thrown-text.ts'
-import type { CallMeter } from '../flow/call-meters.ts'
-import { type Flow, flowOf } from '../flow/flow.ts'
-import type { CallPolicy, History } from '../flow/streams/call-setup.ts'
-import { oneOf, synced } from '../flow/one-of.ts'
-import { publish } from '../flow/publish.ts'
-import { A_BOOLEAN, checkOptions, integerFrom, invalidArgument } from '../model/check-arguments.ts'
-import { ClusterError } from '../model/cluster-error.ts'
+import { ChurnSet } from '../common/base/churn-map.ts'
+import { promiseOf } from '../common/base/promise-of.ts'
+import { messageOf } from '../common/base/thrown-text.ts'
+import type { CallMeter } from '../services/flow/call-meters.ts'
+import { type Flow, flowOf } from '../services/flow/flow.ts'
+import type { CallPolicy, History } from '../services/flow/streams/call-setup.ts'
+import { oneOf, synced } from '../services/flow/one-of.ts'
+import { publish } from '../services/flow/publish.ts'
+import {
+  A_BOOLEAN,
+  checkOptions,
+  integerFrom,
+  invalidArgument,
+} from '../common/model/check-arguments.ts'
+import { ClusterError } from '../common/model/cluster-error.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
-import { TIMER_MS_MAX } from '../ports/long-timer.ts'
-import { CapturedContext } from '../ports/subscriber-context.ts'
-import { defaultScheduler } from '../ports/system.ts'
-import type { FailOperation } from '../ports/diagnostics.ts'
-import { type StartCall, traceCall } from '../messaging/trace-calls.ts'
+import { TIMER_MS_MAX } from '../common/ports/long-timer.ts'
+import { CapturedContext } from '../common/ports/subscriber-context.ts'
+import { defaultScheduler } from '../common/ports/system.ts'
+import type { FailOperation } from '../common/ports/diagnostics.ts'
+import { type StartCall, traceCall } from '../common/handlers/trace-calls.ts'
 import { LateRequests } from './late-requests.ts'
 import { logToNest } from './log-to-nest.ts'
 import { EventWindow } from './event-window.ts'
@@ -44,7 +49,7 @@ import {
   callSetup,
   defineService,
 } from './service.ts'
-import { closedForGood } from '../model/closed-error.ts'
+import { closedForGood } from '../common/model/closed-error.ts'
 
 /** Options for `ClusterClient`. */
 export interface ClusterClientOptions {

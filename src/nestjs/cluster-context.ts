@@ -1,7 +1,7 @@
 /** The class `ClusterContext`. */
 import { BaseRpcContext } from '@nestjs/microservices'
-import type { Pid } from '../model/pid.ts'
-import type { HandlerContext } from '../ports/flow-port.ts'
+import type { Pid } from '../common/model/pid.ts'
+import type { HandlerContext } from '../common/ports/flow-port.ts'
 
 /**
  * The context that `@Ctx()` injects into a `ClusterServer` handler.

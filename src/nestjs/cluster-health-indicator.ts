@@ -14,15 +14,20 @@ import {
   timeout,
   timer,
 } from 'rxjs'
-import { messageOf } from '../base/thrown-text.ts'
-import { flowOf } from '../flow/flow.ts'
-import { providers } from '../flow/one-of.ts'
-import { A_STRING, checkArgument, checkOptions, integerFrom } from '../model/check-arguments.ts'
-import type { Pid } from '../model/pid.ts'
+import { messageOf } from '../common/base/thrown-text.ts'
+import { flowOf } from '../services/flow/flow.ts'
+import { providers } from '../services/flow/one-of.ts'
+import {
+  A_STRING,
+  checkArgument,
+  checkOptions,
+  integerFrom,
+} from '../common/model/check-arguments.ts'
+import type { Pid } from '../common/model/pid.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
 import { type Health, type HealthOptions, health } from '../observability/health.ts'
-import { TIMER_MS_MAX } from '../ports/long-timer.ts'
-import { defaultScheduler } from '../ports/system.ts'
+import { TIMER_MS_MAX } from '../common/ports/long-timer.ts'
+import { defaultScheduler } from '../common/ports/system.ts'
 import { CLUSTER_NODE } from './cluster-module.ts'
 import { PING, type Packet, SERVICE_RULES, callSetup, defineService } from './service.ts'
 

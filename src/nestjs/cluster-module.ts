@@ -1,8 +1,8 @@
 /** The class `ClusterModule` and its injection tokens. */
 import type { DynamicModule, FactoryProvider, ModuleMetadata } from '@nestjs/common'
-import type { ConfigInput } from '../config/config-input.ts'
-import { joinCluster } from '../joining/join-cluster.ts'
-import type { JoinOptions } from '../joining/join-options.ts'
+import type { ConfigInput } from '../node/config/config-input.ts'
+import { joinCluster } from '../discovery/joining/join-cluster.ts'
+import type { JoinOptions } from '../discovery/joining/join-options.ts'
 import {
   AN_OBJECT,
   A_BOOLEAN,
@@ -12,12 +12,12 @@ import {
   type Rule,
   anyOf,
   checkOptions,
-} from '../model/check-arguments.ts'
-import type { Pid } from '../model/pid.ts'
+} from '../common/model/check-arguments.ts'
+import type { Pid } from '../common/model/pid.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
 import { createNode } from '../node/create-node.ts'
 import type { NodeOptions } from '../node/node-options.ts'
-import type { ClientOptions, Store } from '../store/client/store.ts'
+import type { ClientOptions, Store } from '../raft/store/client/store.ts'
 import { drainModule } from './drain-module.ts'
 import { OwnedNode } from './owned-node.ts'
 

@@ -1,10 +1,10 @@
 /** Limits the events in flight, so that the end of a long burst does not time out while it waits. */
 import { Observable, type Subscriber, retry, throwError, timer } from 'rxjs'
-import { RingQueue } from '../base/ring-queue.ts'
-import type { CallMeter } from '../flow/call-meters.ts'
-import { isClusterError } from '../model/cluster-error.ts'
-import { type Context, contextForOneRun } from '../ports/subscriber-context.ts'
-import { defaultScheduler } from '../ports/system.ts'
+import { RingQueue } from '../common/base/ring-queue.ts'
+import type { CallMeter } from '../services/flow/call-meters.ts'
+import { isClusterError } from '../common/model/cluster-error.ts'
+import { type Context, contextForOneRun } from '../common/ports/subscriber-context.ts'
+import { defaultScheduler } from '../common/ports/system.ts'
 
 /** Half of the streams to one peer, which leaves room for calls. */
 const IN_FLIGHT_MAX = 2_048

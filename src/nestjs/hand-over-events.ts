@@ -12,8 +12,8 @@ import {
   repeat,
   timer,
 } from 'rxjs'
-import { isClusterError } from '../model/cluster-error.ts'
-import { defaultScheduler } from '../ports/system.ts'
+import { isClusterError } from '../common/model/cluster-error.ts'
+import { defaultScheduler } from '../common/ports/system.ts'
 import type { EventQueues } from './event-queues.ts'
 import type { Packet } from './service.ts'
 

@@ -1,9 +1,9 @@
 /** Counts and traces the outcome of one message or event, which Nest passes on as a value. */
 import type { Subscription } from 'rxjs'
-import { messageOf } from '../base/thrown-text.ts'
-import { type CallMeter, codeOf } from '../flow/call-meters.ts'
-import type { Envelope } from '../model/envelope.ts'
-import type { FailOperation } from '../ports/diagnostics.ts'
+import { messageOf } from '../common/base/thrown-text.ts'
+import { type CallMeter, codeOf } from '../services/flow/call-meters.ts'
+import type { Envelope } from '../common/model/envelope.ts'
+import type { FailOperation } from '../common/ports/diagnostics.ts'
 import type { Results } from './replies.ts'
 
 /** It waits from its creation until `start`. Its duration ends with the handler's first result. */

@@ -1,12 +1,12 @@
 /** Writes the warnings and errors of a node to Nest's logger. */
 import { Logger } from '@nestjs/common'
 import { filter, fromEvent, share, tap } from 'rxjs'
-import { messageOf } from '../base/thrown-text.ts'
+import { messageOf } from '../common/base/thrown-text.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
 import type { LogRecord } from '../observability/log-records.ts'
 import { logRecords } from '../observability/log-to.ts'
-import { simulation } from '../ports/stand-ins.ts'
-import { watchEvents } from '../ports/watch-events.ts'
+import { simulation } from '../common/ports/stand-ins.ts'
+import { watchEvents } from '../common/ports/watch-events.ts'
 
 /** The log has these as records of the replica already. */
 const OF_REPLICA = /^node \d+: the replica of /

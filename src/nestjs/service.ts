@@ -2,23 +2,27 @@
  * A Nest service is one stream and one topic. The pattern travels in the request, so an unknown one
  * is answered at once. Payloads are JSON, so they are converted exactly as over Nest's TCP transport.
  */
-import { isObject } from '../base/fields.ts'
-import type { CallMeter } from '../flow/call-meters.ts'
-import { type StreamDefinition, type TopicDefinition, decoderOf } from '../flow/definitions.ts'
+import { isObject } from '../common/base/fields.ts'
+import type { CallMeter } from '../services/flow/call-meters.ts'
+import {
+  type StreamDefinition,
+  type TopicDefinition,
+  decoderOf,
+} from '../services/flow/definitions.ts'
 import {
   ATTEMPTS_MAX,
   type CallPolicy,
   type CallSetup,
   type History,
-} from '../flow/streams/call-setup.ts'
-import { type ServiceId, serviceId } from '../flow/streams/service-id.ts'
-import { DEMAND, DEMAND_BYTES } from '../flow/stream-call.ts'
-import type { EnvelopeHeaders } from '../model/envelope.ts'
-import type { FlowRequest } from '../ports/flow-port.ts'
-import { type Rule, withMethods } from '../model/check-arguments.ts'
-import { A_TEXT } from '../messaging/service-rules.ts'
+} from '../services/flow/streams/call-setup.ts'
+import { type ServiceId, serviceId } from '../services/flow/streams/service-id.ts'
+import { DEMAND, DEMAND_BYTES } from '../services/flow/stream-call.ts'
+import type { EnvelopeHeaders } from '../common/model/envelope.ts'
+import type { FlowRequest } from '../common/ports/flow-port.ts'
+import { type Rule, withMethods } from '../common/model/check-arguments.ts'
+import { A_TEXT } from '../common/handlers/service-rules.ts'
 import { ClientProxy } from '@nestjs/microservices'
-import { ClusterError } from '../model/cluster-error.ts'
+import { ClusterError } from '../common/model/cluster-error.ts'
 
 /** A call of `send` or `emit`. */
 export interface Packet {

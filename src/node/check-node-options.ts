@@ -1,5 +1,5 @@
 /** Checks the options of a node. */
-import { isUrl } from '../base/built-ins.ts'
+import { isUrl } from '../common/base/built-ins.ts'
 import {
   AN_OBJECT,
   A_FUNCTION,
@@ -10,19 +10,14 @@ import {
   checkArgument,
   checkOptions,
   withMethods,
-} from '../model/check-arguments.ts'
-import type { Admit } from '../model/admission.ts'
-import { ClusterError } from '../model/cluster-error.ts'
-import {
-  HARDENED_FIELD,
-  INSECURE_FIELD,
-  LIMIT_FIELDS,
-  TLS_FIELDS,
-} from '../config/config-codecs.ts'
-import type { Environment } from '../ports/environment.ts'
-import type { NodeConfig } from '../config/config.ts'
-import { provesPids } from '../model/endpoint.ts'
-import type { TlsOptions } from '../model/tls.ts'
+} from '../common/model/check-arguments.ts'
+import type { Admit } from '../common/model/admission.ts'
+import { ClusterError } from '../common/model/cluster-error.ts'
+import { HARDENED_FIELD, INSECURE_FIELD, LIMIT_FIELDS, TLS_FIELDS } from './config/config-codecs.ts'
+import type { Environment } from '../common/ports/environment.ts'
+import type { NodeConfig } from './config/config.ts'
+import { provesPids } from '../common/model/endpoint.ts'
+import type { TlsOptions } from '../common/model/tls.ts'
 
 const TRANSPORT = withMethods('a transport', 'bind', 'connect')
 const TEXT: Rule = { expected: 'text', accepts: (value) => typeof value === 'string' }

@@ -1,9 +1,9 @@
 /** Refuses a transport that would ignore the keys or the certificates of a node. */
-import type { NodeConfig } from '../config/config.ts'
-import { ClusterError } from '../model/cluster-error.ts'
-import { provesPids } from '../model/endpoint.ts'
-import { plainServerError } from '../model/nats.ts'
-import type { Transport } from '../ports/transport.ts'
+import type { NodeConfig } from './config/config.ts'
+import { ClusterError } from '../common/model/cluster-error.ts'
+import { provesPids } from '../common/model/endpoint.ts'
+import { plainServerError } from '../common/model/nats.ts'
+import type { Transport } from '../common/ports/transport.ts'
 
 /** @throws ClusterError `KEYS_CONFLICT`, `INSECURE_CONNECT` */
 export function checkTransport(

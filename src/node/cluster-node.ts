@@ -1,17 +1,23 @@
 /** The type of a node, as `createNode` and `openNode` return it. */
 /// <reference lib="esnext.disposable" preserve="true" />
 import type { BehaviorSubject, Observable, Subject, Subscription } from 'rxjs'
-import type { DeadLetter } from '../model/dead-letter.ts'
-import type { Envelope, Incarnation, MsgId, OutgoingEnvelope } from '../model/envelope.ts'
-import type { NodeEvent } from '../model/node-event.ts'
-import type { Links, Peer, Peers } from '../model/peer.ts'
-import type { Pid } from '../model/pid.ts'
-import type { Recording } from '../recording/recording.ts'
+import type { DeadLetter } from '../common/model/dead-letter.ts'
+import type { Envelope, Incarnation, MsgId, OutgoingEnvelope } from '../common/model/envelope.ts'
+import type { NodeEvent } from '../common/model/node-event.ts'
+import type { Links, Peer, Peers } from '../common/model/peer.ts'
+import type { Pid } from '../common/model/pid.ts'
+import type { Recording } from './recording/recording.ts'
 import type { Seed } from './admission/ask-members.ts'
-import type { Stats } from '../model/stats.ts'
-import type { Channel, Mailbox, ReadyOptions, Receipts, ReplyConsumer } from '../ports/mailbox.ts'
-import type { ChannelLimits } from '../model/channel.ts'
-import type { FormerNode, FormerResume, FormerStats } from '../compat/node.ts'
+import type { Stats } from '../common/model/stats.ts'
+import type {
+  Channel,
+  Mailbox,
+  ReadyOptions,
+  Receipts,
+  ReplyConsumer,
+} from '../common/ports/mailbox.ts'
+import type { ChannelLimits } from '../common/model/channel.ts'
+import type { FormerNode, FormerResume, FormerStats } from '../common/compat/node.ts'
 
 /** A node in a cluster. Its inbox, outbox and peers are all streams. */
 export interface ClusterNode extends Mailbox, AsyncDisposable, FormerNode {

@@ -1,6 +1,6 @@
 /** Counts the envelopes of each peer, for the sending and the receiving side of a node. */
-import type { Counters, PeerStats } from '../model/stats.ts'
-import type { Pid } from '../model/pid.ts'
+import type { Counters, PeerStats } from '../common/model/stats.ts'
+import type { Pid } from '../common/model/pid.ts'
 
 /**
  * Envelopes of one peer. Invariant: `sent = delivered + dead + in flight`, where the outbound

@@ -1,30 +1,30 @@
 /** Opens a node from a config file or an object, and waits until it listens. */
-import { isUrl } from '../base/built-ins.ts'
-import type { Config, NodeConfig } from '../config/config.ts'
-import type { ConfigInput } from '../config/config-input.ts'
+import { isUrl } from '../common/base/built-ins.ts'
+import type { Config, NodeConfig } from './config/config.ts'
+import type { ConfigInput } from './config/config-input.ts'
 import type { ClusterNode } from './cluster-node.ts'
-import type { Pid } from '../model/pid.ts'
-import type { Transport } from '../ports/transport.ts'
-import { ClusterError } from '../model/cluster-error.ts'
+import type { Pid } from '../common/model/pid.ts'
+import type { Transport } from '../common/ports/transport.ts'
+import { ClusterError } from '../common/model/cluster-error.ts'
 import { checkAdmit, checkNodeOptions } from './check-node-options.ts'
 import { firstValueFrom } from 'rxjs'
-import { decodeConfig } from '../config/decode-config.ts'
-import { nodeConfig } from '../config/node-config.ts'
+import { decodeConfig } from './config/decode-config.ts'
+import { nodeConfig } from './config/node-config.ts'
 import type { NodeOptions } from './node-options.ts'
 import { openConfigured } from './open-configured.ts'
-import { requireDescriptors } from '../ports/free-descriptors.ts'
-import { standInFor } from '../ports/stand-ins.ts'
-import { systemEnvironment } from '../ports/system.ts'
-import { readConfig } from '../config/read-config.ts'
-import { readSecrets } from '../keys/read-secrets.ts'
-import { type FormerOptions, currentNodeOptions } from '../compat/node.ts'
+import { requireDescriptors } from '../common/ports/free-descriptors.ts'
+import { standInFor } from '../common/ports/stand-ins.ts'
+import { systemEnvironment } from '../common/ports/system.ts'
+import { readConfig } from './config/read-config.ts'
+import { readSecrets } from '../common/keys/read-secrets.ts'
+import { type FormerOptions, currentNodeOptions } from '../common/compat/node.ts'
 import { checkTransport } from './check-transport.ts'
-import { credentialSourceOf, refuseCertificates } from '../config/tls-settings.ts'
-import { natsAccessOf, requireServers } from '../config/nats-settings.ts'
-import { type OnDemand, isInproc, zmqOnDemand } from '../transports/net/on-demand.ts'
-import { memoryTransport } from '../transports/memory/memory-transport.ts'
-import { runtime } from '../ports/runtime.ts'
-import { transportOf } from '../model/endpoint.ts'
+import { credentialSourceOf, refuseCertificates } from './config/tls-settings.ts'
+import { natsAccessOf, requireServers } from './config/nats-settings.ts'
+import { type OnDemand, isInproc, zmqOnDemand } from './transports/net/on-demand.ts'
+import { memoryTransport } from './transports/memory/memory-transport.ts'
+import { runtime } from '../common/ports/runtime.ts'
+import { transportOf } from '../common/model/endpoint.ts'
 
 /** Node opens all files of the transport at once, and never again one that it could not open. */
 const DESCRIPTORS_TO_LOAD = 32
@@ -146,7 +146,7 @@ export async function loadTransport(config: NodeConfig, options: NodeOptions): P
     case 'nats': {
       const access = natsAccessOf(config, process.env)
       requireServers(access)
-      const { leaseNats } = await import('../transports/nats/shared-connections.ts')
+      const { leaseNats } = await import('./transports/nats/shared-connections.ts')
       return leaseNats(access, warn)
     }
   }
@@ -160,9 +160,9 @@ function requireDescriptorsToLoad(): void {
   }
 }
 
-function importTls(): Promise<typeof import('../transports/tls/tls-transport.ts')> {
+function importTls(): Promise<typeof import('./transports/tls/tls-transport.ts')> {
   requireDescriptorsToLoad()
-  return import('../transports/tls/tls-transport.ts')
+  return import('./transports/tls/tls-transport.ts')
 }
 
 async function importZeromq(): Promise<Transport> {
@@ -175,7 +175,7 @@ async function importZeromq(): Promise<Transport> {
   }
   requireDescriptorsToLoad()
   try {
-    const { zmqTransport } = await import('../transports/zmq/zmq-transport.ts')
+    const { zmqTransport } = await import('./transports/zmq/zmq-transport.ts')
     return zmqTransport()
   } catch (cause) {
     const { platform, arch } = process

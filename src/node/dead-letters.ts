@@ -1,9 +1,9 @@
 /** Emits the dead letters of a node, counts them, and warns where nothing receives them. */
-import type { DeadLetter, DeadReason, Outcome } from '../model/dead-letter.ts'
-import type { DeadLetterCount } from '../model/stats.ts'
-import { CHANNELS } from '../ports/diagnostics.ts'
+import type { DeadLetter, DeadReason, Outcome } from '../common/model/dead-letter.ts'
+import type { DeadLetterCount } from '../common/model/stats.ts'
+import { CHANNELS } from '../common/ports/diagnostics.ts'
 import { OrderedSubject } from './subjects/ordered-subject.ts'
-import { SerialQueue } from '../base/serial-queue.ts'
+import { SerialQueue } from '../common/base/serial-queue.ts'
 
 /** The application has ended these envelopes on purpose: it closed the node, or unsubscribed. */
 const EXPECTED_REASONS = new Set<DeadReason>(['closed', 'cancelled'])

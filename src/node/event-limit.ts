@@ -1,8 +1,8 @@
 /** Bounds the events that a peer, or any process where there are no keys, can cause at will. */
-import type { NodeEvent } from '../model/node-event.ts'
-import type { Pid } from '../model/pid.ts'
-import { TokenBucket } from '../base/token-bucket.ts'
-import { remember } from '../base/remember.ts'
+import type { NodeEvent } from '../common/model/node-event.ts'
+import type { Pid } from '../common/model/pid.ts'
+import { TokenBucket } from '../common/base/token-bucket.ts'
+import { remember } from '../common/base/remember.ts'
 
 const BOUNDED_TYPES = [
   'bad-frame',

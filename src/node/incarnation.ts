@@ -1,6 +1,6 @@
 /** Incarnations: the random ids of process lifetimes. */
-import type { Environment } from '../ports/environment.ts'
-import type { Incarnation } from '../model/envelope.ts'
+import type { Environment } from '../common/ports/environment.ts'
+import type { Incarnation } from '../common/model/envelope.ts'
 
 /** Returns 64 random bits as 16 hex digits. */
 export function randomIncarnation({ random }: Pick<Environment, 'random'>): Incarnation {

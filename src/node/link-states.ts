@@ -1,17 +1,17 @@
 /** The states of all links of a node, published at most once per task of the event loop. */
 import { Observable } from 'rxjs'
-import type { Link, LinkState, Links, Peer, Peers } from '../model/peer.ts'
-import { ClusterError } from '../model/cluster-error.ts'
-import type { ReadyOptions } from '../ports/mailbox.ts'
-import { checkOptions, integerFrom, numberFrom } from '../model/check-arguments.ts'
-import type { Environment } from '../ports/environment.ts'
+import type { Link, LinkState, Links, Peer, Peers } from '../common/model/peer.ts'
+import { ClusterError } from '../common/model/cluster-error.ts'
+import type { ReadyOptions } from '../common/ports/mailbox.ts'
+import { checkOptions, integerFrom, numberFrom } from '../common/model/check-arguments.ts'
+import type { Environment } from '../common/ports/environment.ts'
 import { LazySubject } from './subjects/lazy-subject.ts'
-import { ReadOnlySubject } from '../messaging/read-only-subject.ts'
-import type { Pid } from '../model/pid.ts'
-import { scheduleAfter } from '../ports/long-timer.ts'
-import { frozenMap } from '../base/frozen-map.ts'
-import { describeLink, isUsable } from '../model/peer.ts'
-import { closedForGood } from '../model/closed-error.ts'
+import { ReadOnlySubject } from '../common/handlers/read-only-subject.ts'
+import type { Pid } from '../common/model/pid.ts'
+import { scheduleAfter } from '../common/ports/long-timer.ts'
+import { frozenMap } from '../common/base/frozen-map.ts'
+import { describeLink, isUsable } from '../common/model/peer.ts'
+import { closedForGood } from '../common/model/closed-error.ts'
 
 const READY_OPTIONS = {
   optional: { count: integerFrom({ min: 0 }), timeoutMs: numberFrom({ min: 0 }) },

@@ -4,11 +4,11 @@
  */
 import { Observable } from 'rxjs'
 import { EventLimit, isBounded } from './event-limit.ts'
-import type { NodeEvent } from '../model/node-event.ts'
-import { publishEvent } from '../ports/diagnostics.ts'
-import { Tallies } from '../ports/tallies.ts'
+import type { NodeEvent } from '../common/model/node-event.ts'
+import { publishEvent } from '../common/ports/diagnostics.ts'
+import { Tallies } from '../common/ports/tallies.ts'
 import { OrderedSubject } from './subjects/ordered-subject.ts'
-import { inSubscriberContext } from '../ports/subscriber-context.ts'
+import { inSubscriberContext } from '../common/ports/subscriber-context.ts'
 
 /** An event that carries an error which the caller can handle, too. */
 type ErrorEvent = Extract<NodeEvent, { readonly type: 'peers-refused' | 'outbox-error' }>

@@ -1,8 +1,8 @@
 /** What the layers above need of a node beyond its API. */
 import type { Observable } from 'rxjs'
-import type { Incarnation } from '../model/envelope.ts'
-import type { NodeEvent } from '../model/node-event.ts'
-import type { Pid } from '../model/pid.ts'
+import type { Incarnation } from '../common/model/envelope.ts'
+import type { NodeEvent } from '../common/model/node-event.ts'
+import type { Pid } from '../common/model/pid.ts'
 import type { Answer, Greeting } from './admission/ask-members.ts'
 import type { ClusterNode } from './cluster-node.ts'
 import type { PeersSubject } from './peers-subject.ts'

@@ -1,12 +1,12 @@
 /** The options of `createNode` and `openNode`. */
-import type { Admit } from '../model/admission.ts'
-import type { Environment } from '../ports/environment.ts'
-import type { Hardening } from '../model/hardening.ts'
-import type { LimitOptions } from '../model/limits.ts'
-import type { Probe } from '../ports/probe.ts'
-import type { Transport } from '../ports/transport.ts'
-import type { FormerLimits } from '../compat/names.ts'
-import type { TlsOptions } from '../model/tls.ts'
+import type { Admit } from '../common/model/admission.ts'
+import type { Environment } from '../common/ports/environment.ts'
+import type { Hardening } from '../common/model/hardening.ts'
+import type { LimitOptions } from '../common/model/limits.ts'
+import type { Probe } from '../common/ports/probe.ts'
+import type { Transport } from '../common/ports/transport.ts'
+import type { FormerLimits } from '../common/compat/names.ts'
+import type { TlsOptions } from '../common/model/tls.ts'
 
 /** Options for `createNode`. Limits that are set here override the config. */
 export interface NodeOptions extends LimitOptions, FormerLimits {

@@ -1,15 +1,15 @@
 /** Opens a node synchronously, over any transport. */
-import { isUrl } from '../base/built-ins.ts'
-import type { Config } from '../config/config.ts'
-import type { ConfigInput } from '../config/config-input.ts'
-import { decodeConfig, invalidConfig } from '../config/decode-config.ts'
+import { isUrl } from '../common/base/built-ins.ts'
+import type { Config } from './config/config.ts'
+import type { ConfigInput } from './config/config-input.ts'
+import { decodeConfig, invalidConfig } from './config/decode-config.ts'
 import type { ClusterNode } from './cluster-node.ts'
-import type { Pid } from '../model/pid.ts'
+import type { Pid } from '../common/model/pid.ts'
 import type { OpenNodeOptions } from './node-options.ts'
 import { checkAdmit, checkNodeOptions } from './check-node-options.ts'
-import { nodeConfig } from '../config/node-config.ts'
+import { nodeConfig } from './config/node-config.ts'
 import { openConfigured } from './open-configured.ts'
-import { systemEnvironment } from '../ports/system.ts'
+import { systemEnvironment } from '../common/ports/system.ts'
 import {
   type FormerOpenArguments,
   currentEnvironment,
@@ -17,7 +17,7 @@ import {
   currentNodeOptions,
   currentProbe,
   isFormerOpen,
-} from '../compat/node.ts'
+} from '../common/compat/node.ts'
 import { checkTransport } from './check-transport.ts'
 
 /**

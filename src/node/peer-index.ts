@@ -1,8 +1,8 @@
 /** A mutable map of peers, in which one change takes constant time, with indexes. */
-import type { Peer, Peers } from '../model/peer.ts'
-import type { Pid } from '../model/pid.ts'
-import { type TakenByPeers, endpointKey } from '../config/check-peers.ts'
-import { publicKeyTexts } from '../keys/peer-keys.ts'
+import type { Peer, Peers } from '../common/model/peer.ts'
+import type { Pid } from '../common/model/pid.ts'
+import { type TakenByPeers, endpointKey } from './config/check-peers.ts'
+import { publicKeyTexts } from '../common/keys/peer-keys.ts'
 
 /** A mutable copy of `Peers`: a change takes constant time. */
 export class PeerIndex implements TakenByPeers {

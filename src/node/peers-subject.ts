@@ -1,20 +1,20 @@
 /** The peers of a node: a BehaviorSubject; each new map opens and closes links. */
-import { type Peer, type Peers, frozenPeer } from '../model/peer.ts'
-import { frozenMap, isFrozenMap } from '../base/frozen-map.ts'
-import { ClusterError } from '../model/cluster-error.ts'
+import { type Peer, type Peers, frozenPeer } from '../common/model/peer.ts'
+import { frozenMap, isFrozenMap } from '../common/base/frozen-map.ts'
+import { ClusterError } from '../common/model/cluster-error.ts'
 import {
   DISCOVERING_NODE,
   type DiscoveringNode,
   type DiscoveryEvent,
   type UsablePeers,
   describeDiscovery,
-} from '../ports/discovering-node.ts'
+} from '../common/ports/discovering-node.ts'
 import { LazySubject } from './subjects/lazy-subject.ts'
 import type { NodeEvents } from './node-events.ts'
 import { PeerIndex } from './peer-index.ts'
-import type { Pid } from '../model/pid.ts'
-import { SerialQueue } from '../base/serial-queue.ts'
-import { toText } from '../base/thrown-text.ts'
+import type { Pid } from '../common/model/pid.ts'
+import { SerialQueue } from '../common/base/serial-queue.ts'
+import { toText } from '../common/base/thrown-text.ts'
 import type { Shutdown } from './shutdown.ts'
 import {
   PID_RANGE,
@@ -23,12 +23,12 @@ import {
   checkPeer,
   checkPeers,
   isSamePeer,
-} from '../config/check-peers.ts'
-import { describeValue } from '../base/describe-value.ts'
-import { isMap } from '../base/built-ins.ts'
-import { isPid, textPidAdvice } from '../model/pid.ts'
+} from './config/check-peers.ts'
+import { describeValue } from '../common/base/describe-value.ts'
+import { isMap } from '../common/base/built-ins.ts'
+import { isPid, textPidAdvice } from '../common/model/pid.ts'
 import type { Channels } from './channels/channels.ts'
-import { parseHostEndpoint } from '../model/endpoint.ts'
+import { parseHostEndpoint } from '../common/model/endpoint.ts'
 
 /** The parts of a node that follow its peers, and those that limit them. */
 export interface PeersParts {

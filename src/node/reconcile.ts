@@ -1,6 +1,6 @@
 /** Computes which links to open, close and move, from present and wanted peers. */
-import type { Peer, Peers } from '../model/peer.ts'
-import type { Pid } from '../model/pid.ts'
+import type { Peer, Peers } from '../common/model/peer.ts'
+import type { Pid } from '../common/model/pid.ts'
 
 /** The changes: `move` are peers with a new address. */
 export interface Reconciliation {

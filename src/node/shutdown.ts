@@ -2,11 +2,11 @@
  * Closes a node: waits up to `closeTimeoutMs` until nothing is in flight, disconnects, completes
  * the streams.
  */
-import { closePromise } from '../base/promise-of.ts'
+import { closePromise } from '../common/base/promise-of.ts'
 import { AsyncSubject, type Observable, Subscription, finalize } from 'rxjs'
 import type { Channels } from './channels/channels.ts'
 import { warnOfSlowClose } from './sending/slow-close.ts'
-import type { Environment } from '../ports/environment.ts'
+import type { Environment } from '../common/ports/environment.ts'
 
 /** How long `close` waits for the folders of replicas, in case a disk has stalled. */
 const RELEASE_MS_MAX = 5_000

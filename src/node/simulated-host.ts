@@ -1,9 +1,9 @@
 /** What an async simulation gives `joinCluster` in place of a machine. */
-import type { NodeConfig } from '../config/config.ts'
-import type { LimitOptions } from '../model/limits.ts'
-import type { Pid } from '../model/pid.ts'
-import type { Environment } from '../ports/environment.ts'
-import type { Transport } from '../ports/transport.ts'
+import type { NodeConfig } from './config/config.ts'
+import type { LimitOptions } from '../common/model/limits.ts'
+import type { Pid } from '../common/model/pid.ts'
+import type { Environment } from '../common/ports/environment.ts'
+import type { Transport } from '../common/ports/transport.ts'
 import type { ClusterNode } from './cluster-node.ts'
 import type { Setup } from './open-configured.ts'
 

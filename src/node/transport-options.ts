@@ -1,10 +1,10 @@
 /** The limits that a node sets to its binding and its connections. */
-import { CONTROL_FRAME_BYTES_MAX } from '../protocol/wire/frames.ts'
-import type { Limits } from '../model/limits.ts'
-import type { BindOptions, TransportOptions } from '../ports/transport.ts'
-import { type HardeningSettings, hardeningOf } from '../model/hardening.ts'
-import { CHANNELS_MAX, LIBRARY_CHANNELS } from '../model/channel.ts'
-import { channelOfHello } from '../protocol/wire/decode-frame.ts'
+import { CONTROL_FRAME_BYTES_MAX } from './protocol/wire/frames.ts'
+import type { Limits } from '../common/model/limits.ts'
+import type { BindOptions, TransportOptions } from '../common/ports/transport.ts'
+import { type HardeningSettings, hardeningOf } from '../common/model/hardening.ts'
+import { CHANNELS_MAX, LIBRARY_CHANNELS } from '../common/model/channel.ts'
+import { channelOfHello } from './protocol/wire/decode-frame.ts'
 
 /**
  * A part exceeds the message in it by headers, or by a batch of small messages beside it. Peers

@@ -1,6 +1,6 @@
 /** The metrics of calls: those of services, and those of stores. */
-import type { CallStats } from '../model/stats.ts'
-import { storeCallOf } from '../replication/admin/store-meters.ts'
+import type { CallStats } from '../common/model/stats.ts'
+import { storeCallOf } from '../raft/replication/admin/store-meters.ts'
 import type { Metric, Sample, Snapshot } from './metric.ts'
 
 const OUTCOMES = ['succeeded', 'failed', 'cancelled'] as const

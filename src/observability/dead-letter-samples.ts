@@ -1,6 +1,6 @@
 /** The series of the dead letter counter. */
-import type { DeadReason, Outcome } from '../model/dead-letter.ts'
-import type { Stats } from '../model/stats.ts'
+import type { DeadReason, Outcome } from '../common/model/dead-letter.ts'
+import type { Stats } from '../common/model/stats.ts'
 
 const NEVER_SENT: readonly Outcome[] = ['not-delivered']
 /** With `onRestart: 'resend'`, even a queued envelope may have been sent before. */

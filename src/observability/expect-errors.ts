@@ -1,9 +1,9 @@
 /** The function `expectErrors`. */
-import { flowOf } from '../flow/flow.ts'
-import { type Rule, checkArgument } from '../model/check-arguments.ts'
+import { flowOf } from '../services/flow/flow.ts'
+import { type Rule, checkArgument } from '../common/model/check-arguments.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
-import { servicesOf } from '../ports/node-services.ts'
-import { storeMetersOf } from '../replication/admin/store-meters.ts'
+import { servicesOf } from '../common/ports/node-services.ts'
+import { storeMetersOf } from '../raft/replication/admin/store-meters.ts'
 
 const CODES: Rule = {
   expected: 'an array of error codes, such as ["NOT_FOUND"]',

@@ -5,12 +5,12 @@ import {
   checkOptions,
   integerFrom,
   withMethods,
-} from '../model/check-arguments.ts'
+} from '../common/model/check-arguments.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
-import { replicaReports } from '../replication/admin/node-replicas.ts'
+import { replicaReports } from '../raft/replication/admin/node-replicas.ts'
 import { type HealthProblem, problemsOf } from './node-problems.ts'
-import { isUsable } from '../model/peer.ts'
-import { servicesOf } from '../ports/node-services.ts'
+import { isUsable } from '../common/model/peer.ts'
+import { servicesOf } from '../common/ports/node-services.ts'
 
 const A_LINKED_NODE = withMethods('a node', 'close')
 const OPTIONS = { optional: { min: integerFrom({ min: 0 }), replicas: A_BOOLEAN } }

@@ -1,11 +1,11 @@
 /** What a log says about the events and dead letters of a node. */
-import type { DeadLetter } from '../model/dead-letter.ts'
-import type { CallMeter } from '../flow/call-meters.ts'
-import type { TallyType } from '../ports/tallies.ts'
-import type { NodeEvent } from '../model/node-event.ts'
-import { GROUP_CHANNELS, channelField } from '../model/channel.ts'
-import type { ReplicaNews } from '../replication/admin/node-replicas.ts'
-import type { ReplicaState } from '../replication/admin/report.ts'
+import type { DeadLetter } from '../common/model/dead-letter.ts'
+import type { CallMeter } from '../services/flow/call-meters.ts'
+import type { TallyType } from '../common/ports/tallies.ts'
+import type { NodeEvent } from '../common/model/node-event.ts'
+import { GROUP_CHANNELS, channelField } from '../common/model/channel.ts'
+import type { ReplicaNews } from '../raft/replication/admin/node-replicas.ts'
+import type { ReplicaState } from '../raft/replication/admin/report.ts'
 
 /** The levels that `logTo` uses. */
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error'

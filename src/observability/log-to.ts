@@ -1,7 +1,7 @@
 /** Writes what happens to a node to the logger of an application. */
 import { Subscription } from 'rxjs'
 import type { Observable, SchedulerLike } from 'rxjs'
-import type { NodeEvent } from '../model/node-event.ts'
+import type { NodeEvent } from '../common/model/node-event.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
 import {
   A_SCHEDULER,
@@ -9,9 +9,9 @@ import {
   checkOptions,
   numberFrom,
   withMethods,
-} from '../model/check-arguments.ts'
-import { TIMER_MS_MAX } from '../ports/long-timer.ts'
-import { defaultScheduler, systemEnvironment } from '../ports/system.ts'
+} from '../common/model/check-arguments.ts'
+import { TIMER_MS_MAX } from '../common/ports/long-timer.ts'
+import { defaultScheduler, systemEnvironment } from '../common/ports/system.ts'
 import {
   type LogRecord,
   recordOfCall,
@@ -20,11 +20,11 @@ import {
   recordOfReplica,
   recordOfTally,
 } from './log-records.ts'
-import { findFlow } from '../flow/flow.ts'
-import { servicesOf } from '../ports/node-services.ts'
-import { storeMetersOf } from '../replication/admin/store-meters.ts'
+import { findFlow } from '../services/flow/flow.ts'
+import { servicesOf } from '../common/ports/node-services.ts'
+import { storeMetersOf } from '../raft/replication/admin/store-meters.ts'
 import { RepeatLimit } from './repeat-limit.ts'
-import { replicasOfNode } from '../replication/admin/node-replicas.ts'
+import { replicasOfNode } from '../raft/replication/admin/node-replicas.ts'
 
 const A_NODE = withMethods('a node', 'close')
 const A_LOGGER = withMethods('a logger with info, warn and error methods', 'info', 'warn', 'error')

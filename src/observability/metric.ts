@@ -1,8 +1,8 @@
 /** What a metric is, and what it is read from. */
-import type { Link } from '../model/peer.ts'
-import type { ReplicaReport } from '../replication/admin/report.ts'
-import type { CallStats, Stats } from '../model/stats.ts'
-import type { TallyReport } from '../ports/tallies.ts'
+import type { Link } from '../common/model/peer.ts'
+import type { ReplicaReport } from '../raft/replication/admin/report.ts'
+import type { CallStats, Stats } from '../common/model/stats.ts'
+import type { TallyReport } from '../common/ports/tallies.ts'
 
 /** One value of a metric, and the labels that distinguish it. */
 export interface Sample {

@@ -1,5 +1,10 @@
 /** Formats the metrics of a node for Prometheus. */
-import { A_BOOLEAN, checkArgument, checkOptions, withMethods } from '../model/check-arguments.ts'
+import {
+  A_BOOLEAN,
+  checkArgument,
+  checkOptions,
+  withMethods,
+} from '../common/model/check-arguments.ts'
 import { type MeasuredNode, labelsOf, metricsFor, takeSnapshot } from './metrics.ts'
 import type { Metric } from './metric.ts'
 

@@ -1,16 +1,16 @@
 /** The metrics of a node: one table for the text of Prometheus and for OpenTelemetry. */
 import type { ClusterNode } from '../node/cluster-node.ts'
-import type { LinkState } from '../model/peer.ts'
-import { servicesOf } from '../ports/node-services.ts'
-import { storeMetersOf } from '../replication/admin/store-meters.ts'
+import type { LinkState } from '../common/model/peer.ts'
+import { servicesOf } from '../common/ports/node-services.ts'
+import { storeMetersOf } from '../raft/replication/admin/store-meters.ts'
 import { TALLY_METRICS } from './tally-metrics.ts'
 import { CALL_METRICS, STORE_CALL_METRICS } from './call-metrics.ts'
 import { deadLetterSamples } from './dead-letter-samples.ts'
-import { isSuperseded } from '../model/superseded.ts'
-import type { FlowStats, PeerStats, Stats } from '../model/stats.ts'
+import { isSuperseded } from '../common/model/superseded.ts'
+import type { FlowStats, PeerStats, Stats } from '../common/model/stats.ts'
 import type { Metric, Sample, Snapshot } from './metric.ts'
 import { REPLICA_METRICS } from './replica-metrics.ts'
-import { replicaReports } from '../replication/admin/node-replicas.ts'
+import { replicaReports } from '../raft/replication/admin/node-replicas.ts'
 
 /** The part of a node that its metrics are read from. */
 export type MeasuredNode = Pick<ClusterNode, 'cluster' | 'pid' | 'links' | 'stats'>

@@ -6,11 +6,11 @@ import { allProblems } from '../dashboard/server/problems.ts'
 import { callsOf, keyOf } from '../dashboard/server/recent-calls.ts'
 import type { NodeView } from '../dashboard/server/view.ts'
 import { StatusReader, presentOf } from '../dashboard/status-reader.ts'
-import type { Link } from '../model/peer.ts'
-import type { Pid } from '../model/pid.ts'
+import type { Link } from '../common/model/peer.ts'
+import type { Pid } from '../common/model/pid.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
-import { servicesOf } from '../ports/node-services.ts'
-import { systemDate } from '../ports/system.ts'
+import { servicesOf } from '../common/ports/node-services.ts'
+import { systemDate } from '../common/ports/system.ts'
 
 /** Rates are those of the last samples. A sample is taken when it is asked for. */
 const SAMPLES = { max: 10, ageMsMax: 60_000 } as const

@@ -4,7 +4,7 @@ import {
   REPLICA_WARNINGS,
   type ReplicaReport,
   type StoreReport,
-} from '../replication/admin/report.ts'
+} from '../raft/replication/admin/report.ts'
 import type { Metric } from './metric.ts'
 
 const ROLES = ['leader', 'follower', 'pre-candidate', 'candidate']

@@ -1,7 +1,7 @@
 /** The operator `boundedMergeMap`. */
 import { defer, finalize, from, ignoreElements, merge, mergeMap, Subject, tap } from 'rxjs'
 import type { ObservableInput, ObservedValueOf, OperatorFunction, Unsubscribable } from 'rxjs'
-import { RingQueue } from '../base/ring-queue.ts'
+import { RingQueue } from '../common/base/ring-queue.ts'
 import {
   A_FUNCTION,
   A_SINK,
@@ -9,12 +9,12 @@ import {
   checkOptions,
   countFrom,
   integerFrom,
-} from '../model/check-arguments.ts'
-import { ClusterError } from '../model/cluster-error.ts'
-import { emitTo } from '../messaging/sink.ts'
-import type { Sink } from '../messaging/sink.ts'
-import { AN_OVERFLOW } from '../messaging/service-rules.ts'
-import { type Context, contextForOneRun } from '../ports/subscriber-context.ts'
+} from '../common/model/check-arguments.ts'
+import { ClusterError } from '../common/model/cluster-error.ts'
+import { emitTo } from '../common/handlers/sink.ts'
+import type { Sink } from '../common/handlers/sink.ts'
+import { AN_OVERFLOW } from '../common/handlers/service-rules.ts'
+import { type Context, contextForOneRun } from '../common/ports/subscriber-context.ts'
 
 const OPTIONS = {
   required: { bufSize: integerFrom({ min: 0 }) },

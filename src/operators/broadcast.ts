@@ -1,8 +1,8 @@
 /** The operator `broadcast`. */
 import { map } from 'rxjs'
 import type { OperatorFunction } from 'rxjs'
-import type { OutgoingEnvelope } from '../model/envelope.ts'
-import { BROADCAST } from '../model/pid.ts'
+import type { OutgoingEnvelope } from '../common/model/envelope.ts'
+import { BROADCAST } from '../common/model/pid.ts'
 
 /**
  * Wraps each value in an envelope addressed to all peers.

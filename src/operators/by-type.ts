@@ -1,7 +1,7 @@
 /** The operator `byType`. */
 import { filter } from 'rxjs'
 import type { OperatorFunction } from 'rxjs'
-import { A_STRING, checkArgument } from '../model/check-arguments.ts'
+import { A_STRING, checkArgument } from '../common/model/check-arguments.ts'
 
 /**
  * Keeps the envelopes whose message has one of the given values in its field `type`, and narrows

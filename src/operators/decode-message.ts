@@ -1,12 +1,12 @@
 /** The operator `decodeMessage`. */
 import { filter, map } from 'rxjs'
 import type { OperatorFunction } from 'rxjs'
-import { emitTo } from '../messaging/sink.ts'
-import type { Sink } from '../messaging/sink.ts'
-import { decodeWith } from '../messaging/decode-with.ts'
-import { A_SINK, checkOptions } from '../model/check-arguments.ts'
-import type { Envelope } from '../model/envelope.ts'
-import type { AnySchema, OutputOf } from '../ports/schema.ts'
+import { emitTo } from '../common/handlers/sink.ts'
+import type { Sink } from '../common/handlers/sink.ts'
+import { decodeWith } from '../common/handlers/decode-with.ts'
+import { A_SINK, checkOptions } from '../common/model/check-arguments.ts'
+import type { Envelope } from '../common/model/envelope.ts'
+import type { AnySchema, OutputOf } from '../common/ports/schema.ts'
 
 const OPTIONS = { optional: { rejected: A_SINK } }
 

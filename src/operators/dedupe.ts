@@ -1,9 +1,9 @@
 /** The operator `dedupe`. */
 import { defer, filter } from 'rxjs'
 import type { MonoTypeOperatorFunction } from 'rxjs'
-import { checkArgument, integerFrom } from '../model/check-arguments.ts'
+import { checkArgument, integerFrom } from '../common/model/check-arguments.ts'
 import { DedupeWindow } from './internal/dedupe-window.ts'
-import type { Envelope } from '../model/envelope.ts'
+import type { Envelope } from '../common/model/envelope.ts'
 
 /**
  * Drops an envelope if it duplicates one of the last `window` distinct envelopes.

@@ -4,11 +4,16 @@ import type { OperatorFunction, SchedulerLike, Subscription } from 'rxjs'
 import { ObserverClock } from './internal/observer-clock.ts'
 import { phi, HeartbeatHistory } from './internal/phi.ts'
 import type { IntervalStats } from './internal/phi.ts'
-import { A_SCHEDULER, checkOptions, integerFrom, numberFrom } from '../model/check-arguments.ts'
-import type { Envelope } from '../model/envelope.ts'
-import type { Pid } from '../model/pid.ts'
-import { scheduleAfter } from '../ports/long-timer.ts'
-import { defaultScheduler } from '../ports/system.ts'
+import {
+  A_SCHEDULER,
+  checkOptions,
+  integerFrom,
+  numberFrom,
+} from '../common/model/check-arguments.ts'
+import type { Envelope } from '../common/model/envelope.ts'
+import type { Pid } from '../common/model/pid.ts'
+import { scheduleAfter } from '../common/ports/long-timer.ts'
+import { defaultScheduler } from '../common/ports/system.ts'
 
 const OPTIONS = {
   optional: {

@@ -1,9 +1,9 @@
 /** The operator `fromPeer`. */
 import { filter } from 'rxjs'
 import type { MonoTypeOperatorFunction } from 'rxjs'
-import { A_PID, checkArgument } from '../model/check-arguments.ts'
-import type { Envelope } from '../model/envelope.ts'
-import type { Pid } from '../model/pid.ts'
+import { A_PID, checkArgument } from '../common/model/check-arguments.ts'
+import type { Envelope } from '../common/model/envelope.ts'
+import type { Pid } from '../common/model/pid.ts'
 
 /**
  * Keeps the envelopes from the given senders.

@@ -1,10 +1,10 @@
 /** The operator `groupByPeer`. */
 import { NEVER, concat, defer, filter, groupBy, map, share, withLatestFrom } from 'rxjs'
 import type { GroupedObservable, Observable, OperatorFunction } from 'rxjs'
-import { AN_OBSERVABLE, checkArgument } from '../model/check-arguments.ts'
-import type { Envelope } from '../model/envelope.ts'
-import type { Peers } from '../model/peer.ts'
-import type { Pid } from '../model/pid.ts'
+import { AN_OBSERVABLE, checkArgument } from '../common/model/check-arguments.ts'
+import type { Envelope } from '../common/model/envelope.ts'
+import type { Peers } from '../common/model/peer.ts'
+import type { Pid } from '../common/model/pid.ts'
 
 /**
  * Groups envelopes by sender. A group completes when its peer is removed.

@@ -1,9 +1,14 @@
 /** The creation function `heartbeat`. */
 import { map } from 'rxjs'
 import type { Observable, SchedulerLike } from 'rxjs'
-import { A_FUNCTION, A_SCHEDULER, checkArgument, numberFrom } from '../model/check-arguments.ts'
-import { everyInterval } from '../ports/long-timer.ts'
-import { defaultScheduler } from '../ports/system.ts'
+import {
+  A_FUNCTION,
+  A_SCHEDULER,
+  checkArgument,
+  numberFrom,
+} from '../common/model/check-arguments.ts'
+import { everyInterval } from '../common/ports/long-timer.ts'
+import { defaultScheduler } from '../common/ports/system.ts'
 
 /**
  * Emits a value immediately, and then once per interval.

@@ -1,9 +1,14 @@
 /** The operator `majority`. */
 import { defer, tap } from 'rxjs'
 import type { Observable, OperatorFunction } from 'rxjs'
-import { A_BOOLEAN, AN_OBSERVABLE, checkArgument, checkOptions } from '../model/check-arguments.ts'
-import type { Envelope } from '../model/envelope.ts'
-import type { Peers } from '../model/peer.ts'
+import {
+  A_BOOLEAN,
+  AN_OBSERVABLE,
+  checkArgument,
+  checkOptions,
+} from '../common/model/check-arguments.ts'
+import type { Envelope } from '../common/model/envelope.ts'
+import type { Peers } from '../common/model/peer.ts'
 import { includesSelf } from './internal/own-peer.ts'
 import { quorum } from './quorum.ts'
 import type { Quorum } from './quorum.ts'

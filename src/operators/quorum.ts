@@ -1,5 +1,5 @@
 /** The operator `quorum`. */
-import { isSet } from '../base/built-ins.ts'
+import { isSet } from '../common/base/built-ins.ts'
 import { concat, defer, filter, map, merge, NEVER, of, take, throwError } from 'rxjs'
 import type { Observable, OperatorFunction } from 'rxjs'
 import {
@@ -11,11 +11,11 @@ import {
   checkArgument,
   checkOptions,
   integerFrom,
-} from '../model/check-arguments.ts'
-import { ClusterError } from '../model/cluster-error.ts'
-import type { Envelope } from '../model/envelope.ts'
-import { type Peers, regularPids } from '../model/peer.ts'
-import { type Pid, textPidAdvice } from '../model/pid.ts'
+} from '../common/model/check-arguments.ts'
+import { ClusterError } from '../common/model/cluster-error.ts'
+import type { Envelope } from '../common/model/envelope.ts'
+import { type Peers, regularPids } from '../common/model/peer.ts'
+import { type Pid, textPidAdvice } from '../common/model/pid.ts'
 
 const NEEDED = anyOf(integerFrom({ min: 0 }), A_FUNCTION)
 const ADVICE = ': pass pids as numbers, with Number(pid)'

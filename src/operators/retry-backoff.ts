@@ -1,8 +1,8 @@
 /** The operator `retryBackoff`. */
 import { retry, throwError } from 'rxjs'
 import type { MonoTypeOperatorFunction, SchedulerLike } from 'rxjs'
-import { backOffDelayMs } from '../base/back-off.ts'
-import type { Random } from '../base/seeded-random.ts'
+import { backOffDelayMs } from '../common/base/back-off.ts'
+import type { Random } from '../common/base/seeded-random.ts'
 import {
   A_BOOLEAN,
   A_FUNCTION,
@@ -10,11 +10,11 @@ import {
   checkOptions,
   countFrom,
   numberFrom,
-} from '../model/check-arguments.ts'
-import { isClosedForGood } from '../model/closed-error.ts'
-import { delayOf } from '../ports/long-timer.ts'
-import { defaultScheduler, systemRandom } from '../ports/system.ts'
-import { type FormerTiming, withTiming } from '../compat/operators.ts'
+} from '../common/model/check-arguments.ts'
+import { isClosedForGood } from '../common/model/closed-error.ts'
+import { delayOf } from '../common/ports/long-timer.ts'
+import { defaultScheduler, systemRandom } from '../common/ports/system.ts'
+import { type FormerTiming, withTiming } from '../common/compat/operators.ts'
 
 const OPTIONS = {
   required: { count: countFrom({ min: 0 }), baseMs: numberFrom({ min: 0 }) },

@@ -1,9 +1,9 @@
 /** The operator `toPeer`. */
 import { map } from 'rxjs'
 import type { OperatorFunction } from 'rxjs'
-import { A_RECEIVER, checkArgument } from '../model/check-arguments.ts'
-import type { OutgoingEnvelope } from '../model/envelope.ts'
-import type { Pid } from '../model/pid.ts'
+import { A_RECEIVER, checkArgument } from '../common/model/check-arguments.ts'
+import type { OutgoingEnvelope } from '../common/model/envelope.ts'
+import type { Pid } from '../common/model/pid.ts'
 
 /**
  * Wraps each value in an envelope addressed to one peer.

@@ -1,15 +1,15 @@
 /** The function `withSelf`. */
 import { EMPTY, Observable, catchError, concat, defer, map, merge, throwError } from 'rxjs'
-import { checkArgument } from '../model/check-arguments.ts'
-import type { Envelope, OutgoingEnvelope } from '../model/envelope.ts'
-import type { Link } from '../model/peer.ts'
-import { BROADCAST, type Pid } from '../model/pid.ts'
-import { LOOPBACKS, type Loopback } from '../ports/loopback.ts'
-import type { Channel, Mailbox, Receipts } from '../ports/mailbox.ts'
-import { A_MAILBOX } from '../messaging/mailbox-rules.ts'
+import { checkArgument } from '../common/model/check-arguments.ts'
+import type { Envelope, OutgoingEnvelope } from '../common/model/envelope.ts'
+import type { Link } from '../common/model/peer.ts'
+import { BROADCAST, type Pid } from '../common/model/pid.ts'
+import { LOOPBACKS, type Loopback } from '../common/ports/loopback.ts'
+import type { Channel, Mailbox, Receipts } from '../common/ports/mailbox.ts'
+import { A_MAILBOX } from '../common/handlers/mailbox-rules.ts'
 import { ownPeer } from './internal/own-peer.ts'
 import { PlainLoopback } from './internal/plain-loopback.ts'
-import { rawMailboxOf, setRawMailbox } from '../messaging/raw-mailbox.ts'
+import { rawMailboxOf, setRawMailbox } from '../common/handlers/raw-mailbox.ts'
 
 const UP: Link = Object.freeze({ state: 'up', sinceMs: 0 })
 const RESULTS = new WeakMap<object, Mailbox>()

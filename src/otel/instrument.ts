@@ -8,7 +8,7 @@ import {
   invalidArgument,
   oneOf,
   withMethods,
-} from '../model/check-arguments.ts'
+} from '../common/model/check-arguments.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
 import { SCOPE } from './names.ts'
 import { observeMetrics } from './observe-metrics.ts'

@@ -1,7 +1,7 @@
 /** Tells the library's own messages from the application's. */
 import { type Context, trace } from '@opentelemetry/api'
-import type { Fields } from '../base/fields.ts'
-import { isLibraryChannel } from '../model/channel.ts'
+import type { Fields } from '../common/base/fields.ts'
+import { isLibraryChannel } from '../common/model/channel.ts'
 
 /** Returns whether a message is Raft's, a store's or a stream's. Hand-made mailboxes have no channel. */
 export function isLibraryTraffic(mailbox: { readonly name?: string }, msg: unknown): boolean {

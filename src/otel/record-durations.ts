@@ -1,9 +1,9 @@
 /** Records the duration of each call. OpenTelemetry has no histogram that is read on collection. */
 import type { Attributes, Histogram, Meter } from '@opentelemetry/api'
-import { type CallMeter, DURATION_BOUNDS_MS } from '../flow/call-meters.ts'
-import { findFlow } from '../flow/flow.ts'
+import { type CallMeter, DURATION_BOUNDS_MS } from '../services/flow/call-meters.ts'
+import { findFlow } from '../services/flow/flow.ts'
 import { type MeasuredNode, labelsOf } from '../observability/metrics.ts'
-import { storeCallOf, storeMetersOf } from '../replication/admin/store-meters.ts'
+import { storeCallOf, storeMetersOf } from '../raft/replication/admin/store-meters.ts'
 import { guarded } from './guarded.ts'
 import { ATTRIBUTE, CALL_DURATION, SYSTEM } from './names.ts'
 

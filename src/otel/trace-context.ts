@@ -7,8 +7,8 @@ import {
   propagation,
   trace,
 } from '@opentelemetry/api'
-import type { EnvelopeHeaders } from '../model/envelope.ts'
-import { encodeHeaders } from '../protocol/wire/headers.ts'
+import type { EnvelopeHeaders } from '../common/model/envelope.ts'
+import { encodeHeaders } from '../common/codec/bytes/headers.ts'
 
 /**
  * Returns headers with the context of a trace; undefined where an envelope could not carry them:

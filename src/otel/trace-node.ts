@@ -11,16 +11,16 @@ import {
   trace,
 } from '@opentelemetry/api'
 import type { Channel, ChannelListener } from 'node:diagnostics_channel'
-import type { OperationMessage, SendMessage } from '../model/diagnostic-message.ts'
-import type { Envelope, EnvelopeHeaders, OutgoingEnvelope } from '../model/envelope.ts'
-import { parseHostEndpoint } from '../model/endpoint.ts'
-import { BROADCAST } from '../model/pid.ts'
+import type { OperationMessage, SendMessage } from '../common/model/diagnostic-message.ts'
+import type { Envelope, EnvelopeHeaders, OutgoingEnvelope } from '../common/model/envelope.ts'
+import { parseHostEndpoint } from '../common/model/endpoint.ts'
+import { BROADCAST } from '../common/model/pid.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
-import { CHANNELS, OPERATIONS } from '../ports/diagnostics.ts'
+import { CHANNELS, OPERATIONS } from '../common/ports/diagnostics.ts'
 import { guarded } from './guarded.ts'
 import { ATTRIBUTE, OPERATION, SYSTEM } from './names.ts'
 import { extractContext, hasContext, injectContext, validSpanOf } from './trace-context.ts'
-import { servicesOf } from '../ports/node-services.ts'
+import { servicesOf } from '../common/ports/node-services.ts'
 import { isLibraryTraffic, isUpkeep } from './library-traffic.ts'
 
 type TracedNode = Pick<ClusterNode, 'cluster' | 'pid' | 'peers'>

@@ -2,8 +2,8 @@
 import { describe, expect, it } from 'vitest'
 import { command, commandHere, directory } from './command.ts'
 import { createHash } from 'node:crypto'
-import { formatKey } from '../../src/keys/key-text.ts'
-import { generateClusterSecret } from '../../src/keys/cluster-secret.ts'
+import { formatKey } from '../../src/common/keys/key-text.ts'
+import { generateClusterSecret } from '../../src/common/keys/cluster-secret.ts'
 import { join } from 'node:path'
 
 const COMPUTED_CONFIG = {

@@ -6,7 +6,7 @@ import { programName, quoted } from '../../src/cli/invocation.ts'
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { readConfig } from '../../src/config/read-config.ts'
+import { readConfig } from '../../src/node/config/read-config.ts'
 
 const execute = promisify(execFile)
 

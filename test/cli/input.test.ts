@@ -4,8 +4,8 @@ import { describe, expect, it } from 'vitest'
 import { Readable } from 'node:stream'
 import { join } from 'node:path'
 import { parseExactJson } from '../../src/cli/parse-json.ts'
-import { readConfig } from '../../src/config/read-config.ts'
-import { readLines } from '../../src/backup/read-lines.ts'
+import { readConfig } from '../../src/node/config/read-config.ts'
+import { readLines } from '../../src/raft/backup/read-lines.ts'
 import { writeFile } from 'node:fs/promises'
 
 async function linesOf(chunks: Uint8Array[], bytesMax?: number) {

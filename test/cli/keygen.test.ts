@@ -2,8 +2,8 @@
 import { chmod, readFile, stat, writeFile } from 'node:fs/promises'
 import { command, commandHere, directory } from './command.ts'
 import { describe, expect, it } from 'vitest'
-import { keyPairOf } from '../../src/keys/x25519.ts'
-import { fingerprint, formatKey, parseKey } from '../../src/keys/key-text.ts'
+import { keyPairOf } from '../../src/common/keys/x25519.ts'
+import { fingerprint, formatKey, parseKey } from '../../src/common/keys/key-text.ts'
 import { join } from 'node:path'
 
 const PEERS = [1, 2].map((pid) => ({ pid, endpoint: `tcp://10.0.0.${pid}:7000` }))

@@ -1,6 +1,6 @@
 /** The plain lines of `rx-cluster up`: the text of a peer cannot imitate other output. */
 import { describe, expect, it } from 'vitest'
-import type { Envelope, Incarnation } from '../../src/model/envelope.ts'
+import type { Envelope, Incarnation } from '../../src/common/model/envelope.ts'
 import { JSON_LINES, PLAIN } from '../../src/cli/up/line-format.ts'
 
 const CONTROLS = 'a\u001B[2J\n* link to 9 is up'

@@ -1,13 +1,13 @@
 /** `rx-cluster show`: draws the recording of a node. */
-import type { Incarnation } from '../../src/model/envelope.ts'
+import type { Incarnation } from '../../src/common/model/envelope.ts'
 import { describe, expect, it } from 'vitest'
 import { command, directory } from './command.ts'
-import { DEFAULT_LIMITS } from '../../src/model/limits.ts'
-import type { NodeTraceEvent } from '../../src/recording/trace-event.ts'
-import type { Recording } from '../../src/recording/recording.ts'
+import { DEFAULT_LIMITS } from '../../src/common/model/limits.ts'
+import type { NodeTraceEvent } from '../../src/node/recording/trace-event.ts'
+import type { Recording } from '../../src/node/recording/recording.ts'
 import { join } from 'node:path'
 import { readFile } from 'node:fs/promises'
-import { renderRecording } from '../../src/recording/recording-text.ts'
+import { renderRecording } from '../../src/node/recording/recording-text.ts'
 
 const incarnation = (digit: string): Incarnation => digit.repeat(16) as Incarnation
 const stamp = (atMs: number) => ({ atMs, pid: 1 })

@@ -5,7 +5,7 @@ import { expect, it } from 'vitest'
 import { tempFolder } from '../../harness/temp-folder.js'
 import * as library from '../../src/index.ts'
 import * as testing from '../../src/testing.ts'
-import { COMMANDS } from '../marbles/commands/registry.ts'
+import { COMMANDS } from '../testing/marbles/commands/registry.ts'
 import { VALUES, fixture } from './fixtures.ts'
 import { scenariosOf, verdictOf } from './fixtures/scenarios.js'
 

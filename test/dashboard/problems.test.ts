@@ -10,7 +10,7 @@ import { ENVELOPES, type NodeStatus } from '../../src/dashboard/protocol.ts'
 import { RELEASE } from '../../src/dashboard/release.ts'
 import * as rx from '../../src/index.ts'
 import type { World } from '../../src/testing.ts'
-import { type On, Work, cluster } from '../flow/cluster.ts'
+import { type On, Work, cluster } from '../services/flow/cluster.ts'
 
 const fail = () => throwError(() => Object.assign(new Error('secret'), { code: 'DOWN' }))
 

@@ -8,7 +8,7 @@ import { serveDashboard } from '../../src/dashboard.ts'
 import { ENVELOPES, RECORDING, STATUS } from '../../src/dashboard/protocol.ts'
 import * as rx from '../../src/index.ts'
 import { type World, replayRecording } from '../../src/testing.ts'
-import { Numbers, Work, cluster, see } from '../flow/cluster.ts'
+import { Numbers, Work, cluster, see } from '../services/flow/cluster.ts'
 import { withoutChannels } from '../node/without-channels.ts'
 import { World as MemoryWorld } from '../node/world.ts'
 

@@ -13,7 +13,7 @@ import {
   toArray,
 } from 'rxjs'
 import { mkdir, rename, rm, symlink, writeFile } from 'node:fs/promises'
-import type { DiscoveryEvent } from '../../src/ports/discovering-node.ts'
+import type { DiscoveryEvent } from '../../src/common/ports/discovering-node.ts'
 import type { Subscription } from 'rxjs'
 import { configFile } from '../../src/discovery.ts'
 import { join } from 'node:path'

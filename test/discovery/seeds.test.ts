@@ -2,14 +2,14 @@
 import { describe, expect, it } from 'vitest'
 import type { ClusterNode } from '../../src/node/cluster-node.ts'
 import type { Local } from '../../src/testing/simulation/world.ts'
-import type { Pid } from '../../src/model/pid.ts'
+import type { Pid } from '../../src/common/model/pid.ts'
 import { BehaviorSubject, NEVER, type Subscription, VirtualTimeScheduler, of } from 'rxjs'
 import {
   DISCOVERING_NODE,
   type DiscoveringNode,
   type DiscoveryEvent,
-} from '../../src/ports/discovering-node.ts'
-import type { Links, Peer, Peers } from '../../src/model/peer.ts'
+} from '../../src/common/ports/discovering-node.ts'
+import type { Links, Peer, Peers } from '../../src/common/model/peer.ts'
 import type { Seed } from '../../src/node/admission/ask-members.ts'
 import type { World } from '../../src/testing.ts'
 import { collect } from '../node/collect.ts'

@@ -3,10 +3,10 @@ import { BehaviorSubject, NEVER, Subject, defer, map, merge, of, throwError } fr
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { dns, fixed, ipv4Pid, ordinalPid, seeds, steady, union } from '../../src/discovery.ts'
 import type { ClusterNode } from '../../src/node/cluster-node.ts'
-import type { Peer, Peers } from '../../src/model/peer.ts'
+import type { Peer, Peers } from '../../src/common/model/peer.ts'
 import { World, endpointOf } from '../node/world.ts'
 import { collect } from '../node/collect.ts'
-import { clusterErrorOf } from '../config/sample-configs.ts'
+import { clusterErrorOf } from '../node/config/sample-configs.ts'
 import { openNode } from '../../src/node/open-node.ts'
 import { allowWarnings } from '../warnings.ts'
 

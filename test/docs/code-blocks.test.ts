@@ -12,7 +12,7 @@ import {
   removeBlocks,
   writeBlocks,
 } from './code-blocks.ts'
-import { decodeConfig } from '../../src/config/decode-config.ts'
+import { decodeConfig } from '../../src/node/config/decode-config.ts'
 import { documentsWith } from './documents.ts'
 import { fencesOf } from './fences.ts'
 import type { CodeBlock } from './code-blocks.ts'

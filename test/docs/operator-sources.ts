@@ -7,7 +7,7 @@ const paths = [
   ...readdirSync(new URL('src/operators/', ROOT))
     .filter((file) => file.endsWith('.ts'))
     .map((file) => `src/operators/${file}`),
-  ...['handle', 'reply-with', 'request'].map((name) => `src/requests/${name}.ts`),
+  ...['handle', 'reply-with', 'request'].map((name) => `src/services/requests/${name}.ts`),
 ]
 
 export const OPERATOR_SOURCES = paths

@@ -1,10 +1,10 @@
 /** The drawing in `docs/how-to/recording.md` is the one that `rx-cluster show` prints. */
-import type { Incarnation } from '../../src/model/envelope.ts'
+import type { Incarnation } from '../../src/common/model/envelope.ts'
 import { readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
 import { renderRecordingTimeline } from '../../src/cli/show/render-recording.ts'
-import { DEFAULT_LIMITS } from '../../src/model/limits.ts'
-import type { NodeTraceEvent } from '../../src/recording/trace-event.ts'
+import { DEFAULT_LIMITS } from '../../src/common/model/limits.ts'
+import type { NodeTraceEvent } from '../../src/node/recording/trace-event.ts'
 import { absolute } from './documents.ts'
 
 const COMMAND = '$ npx rx-cluster show node-1.jsonl'

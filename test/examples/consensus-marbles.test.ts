@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
 import { runMarbleTests } from '../../src/testing.ts'
-import { COMMANDS } from '../marbles/commands/registry.ts'
+import { COMMANDS } from '../testing/marbles/commands/registry.ts'
 
 it('the consensus examples behave as drawn', () => {
   const text = readFileSync(new URL('consensus-marbles.txt', import.meta.url), 'utf8')

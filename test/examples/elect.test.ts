@@ -4,10 +4,10 @@ import { Real, until } from '../node/real.ts'
 import { World } from '../node/world.ts'
 import { afterEach, describe, expect, it } from 'vitest'
 import type { ClusterNode } from '../../src/node/cluster-node.ts'
-import type { Peers } from '../../src/model/peer.ts'
-import type { Pid } from '../../src/model/pid.ts'
+import type { Peers } from '../../src/common/model/peer.ts'
+import type { Pid } from '../../src/common/model/pid.ts'
 import { EMPTY, type Observable, ReplaySubject } from 'rxjs'
-import { seededRandom } from '../../src/base/seeded-random.ts'
+import { seededRandom } from '../../src/common/base/seeded-random.ts'
 
 interface Claim {
   readonly term: number

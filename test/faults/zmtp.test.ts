@@ -1,9 +1,9 @@
 /** ZMTP and CURVE by hand against a binding: what an outsider reaches, and a member. */
 import { afterEach, describe, expect, it } from 'vitest'
-import { AllowList, keyPairOf } from '../transports/keyed-transport.ts'
-import { LIMITS, type TestBinding, bindTo } from '../transports/recorded-ends.ts'
+import { AllowList, keyPairOf } from '../node/transports/keyed-transport.ts'
+import { LIMITS, type TestBinding, bindTo } from '../node/transports/recorded-ends.ts'
 import { type Mechanism, ZmtpClient, curveMechanism, nullMechanism } from './zmtp-client.ts'
-import { zmqTransport } from '../../src/transports/zmq/zmq-transport.ts'
+import { zmqTransport } from '../../src/node/transports/zmq/zmq-transport.ts'
 
 const MEMBER = keyPairOf('member')
 const UNKNOWN = keyPairOf('unknown')

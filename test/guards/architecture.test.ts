@@ -37,7 +37,7 @@ describe('the layers of src', () => {
   it('keep the native addon out of what index.ts loads', () => {
     const { files, packages } = closureOf(SOURCES, 'src/index.ts')
     expect(files).toContain('src/node/open-node.ts')
-    expect(files.filter((path) => path.startsWith('src/transports/zmq/'))).toEqual([])
+    expect(files.filter((path) => path.startsWith('src/node/transports/zmq/'))).toEqual([])
     expect(
       packages.filter((name) => !name.startsWith('node:') && !INDEX_PACKAGES.has(name)),
     ).toEqual([])
@@ -51,30 +51,30 @@ describe('the guard of the layers', () => {
 
   it('reports an import of a higher layer, of types too', () => {
     const importOfPort = "import type { Mailbox } from '../ports/mailbox.ts'"
-    expect(problemsOf('src/model/a.ts', importOfPort)).toEqual([
-      ':1 model may not import ports, of a higher rank: move what both need down',
+    expect(problemsOf('src/common/model/a.ts', importOfPort)).toEqual([
+      ':1 common/model may not import common/ports, of a higher rank: move what both need down',
     ])
     const inlineImport = "type M = import('../ports/mailbox.ts').Mailbox"
-    expect(problemsOf('src/model/a.ts', inlineImport)).toHaveLength(1)
-    const reExport = "export * from '../node/open-node.ts'"
-    expect(problemsOf('src/protocol/a.ts', '', reExport)[0]).toContain(':2 protocol')
+    expect(problemsOf('src/common/model/a.ts', inlineImport)).toHaveLength(1)
+    const reExport = "export * from '../open-node.ts'"
+    expect(problemsOf('src/node/protocol/a.ts', '', reExport)[0]).toContain(':2 node/protocol')
   })
 
   it('reports an import within a layer', () => {
     const importOfMemory = "import { MemoryNetwork } from '../memory/memory-network.ts'"
-    expect(problemsOf('src/transports/zmq/a.ts', importOfMemory)).toHaveLength(1)
-    expect(problemsOf('src/codec/a.ts', "import { Config } from '../config/config.ts'")).toEqual([
-      ':1 codec may not import config, of the same rank: move what both need down',
+    expect(problemsOf('src/node/transports/zmq/a.ts', importOfMemory)).toHaveLength(1)
+    expect(problemsOf('src/common/codec/a.ts', "import { Config } from '../../node/config/config.ts'")).toEqual([
+      ':1 common/codec may not import node/config, of the same rank: move what both need down',
     ])
   })
 
   it('reports a package that is not listed, and a builtin', () => {
-    expect(problemsOf('src/protocol/a.ts', "import { of } from 'rxjs'")).toEqual([
-      ':1 protocol may not use rxjs, only: no package',
+    expect(problemsOf('src/node/protocol/a.ts', "import { of } from 'rxjs'")).toEqual([
+      ':1 node/protocol may not use rxjs, only: no package',
     ])
     expect(problemsOf('src/operators/a.ts', "import 'node:fs'")).toHaveLength(1)
     const importOfRouter = "import { Router } from 'zeromq'"
-    expect(problemsOf('src/transports/memory/a.ts', importOfRouter)).toHaveLength(1)
+    expect(problemsOf('src/node/transports/memory/a.ts', importOfRouter)).toHaveLength(1)
     expect(problemsOf('src/cli/a.ts', "const a = require('zeromq')")).toHaveLength(1)
     const scoped = "await import('@types/node/fs')"
     expect(problemsOf('src/node/a.ts', scoped)[0]).toContain('@types/node,')
@@ -83,8 +83,8 @@ describe('the guard of the layers', () => {
   it('reports an unknown folder, a missing file, and a computed import', () => {
     expect(problemsOf('src/shared/a.ts', '')[0]).toContain('is in no layer')
     expect(problemsOf('src/other.ts', '')[0]).toContain('is in no layer')
-    expect(problemsOf('src/transports/other.ts', '')[0]).toContain('is in no layer')
-    expect(problemsOf('src/base/a.ts', "import './b.ts'")).toEqual([
+    expect(problemsOf('src/common/other.ts', '')[0]).toContain('is in no layer')
+    expect(problemsOf('src/common/base/a.ts', "import './b.ts'")).toEqual([
       ':1 ./b.ts: there is no such file',
     ])
     expect(problemsOf('src/node/a.ts', 'await import(name)')).toEqual([
@@ -94,18 +94,18 @@ describe('the guard of the layers', () => {
   })
 
   it('reports the ZeroMQ transport anywhere but in one import()', () => {
-    const path = '../transports/zmq/zmq-transport.ts'
+    const path = './transports/zmq/zmq-transport.ts'
     expect(problemsOf('src/node/create-node.ts', `await import('${path}')`)).toEqual([])
     expect(problemsOf('src/node/create-node.ts', `import '${path}'`)).toHaveLength(1)
     expect(problemsOf('src/node/open-node.ts', `await import('${path}')`)).toHaveLength(1)
-    expect(problemsOf('src/cli/up.ts', `import type { A } from '${path}'`)).toHaveLength(1)
+    expect(problemsOf('src/cli/up.ts', `import type { A } from '../node/${path}'`)).toHaveLength(1)
   })
 
   it('reports more than re-exports at the top', () => {
     const problem = [' may hold nothing but `export … from`']
-    expect(problemsOf('src/index.ts', "export * from './model/pid.ts'")).toEqual([])
+    expect(problemsOf('src/index.ts', "export * from './common/model/pid.ts'")).toEqual([])
     expect(problemsOf('src/index.ts', 'export const a = 1')).toEqual(problem)
-    expect(problemsOf('src/index.ts', "import './model/pid.ts'")).toEqual(problem)
+    expect(problemsOf('src/index.ts', "import './common/model/pid.ts'")).toEqual(problem)
     const command = "export * from './cli/up.ts'"
     expect(problemsOf('src/index.ts', command)[0]).toContain('may not re-export')
     expect(problemsOf('src/index.ts', "export * from 'rxjs'")[0]).toContain('may not re-export')
@@ -113,20 +113,20 @@ describe('the guard of the layers', () => {
 
   it('reports runtime globals in the pure layers, and not in comments', () => {
     const harmless = ['// process', "const a = 'process' + b.process"]
-    expect(problemsOf('src/protocol/a.ts', ...harmless)).toEqual([])
-    expect(problemsOf('src/protocol/a.ts', 'process.exit()')).toEqual([
-      ':1 protocol uses process: pass it in',
+    expect(problemsOf('src/node/protocol/a.ts', ...harmless)).toEqual([])
+    expect(problemsOf('src/node/protocol/a.ts', 'process.exit()')).toEqual([
+      ':1 node/protocol uses process: pass it in',
     ])
-    expect(problemsOf('src/base/a.ts', 'setImmediate(f)')).toHaveLength(1)
+    expect(problemsOf('src/common/base/a.ts', 'setImmediate(f)')).toHaveLength(1)
   })
 
   it('reports a circle, of types too', () => {
     const pair = (words: string): readonly string[] =>
       cyclesOf([
-        sourceOf('src/base/b.ts', "import { a } from './a.ts'"),
-        sourceOf('src/base/a.ts', `${words} { b } from './b.ts'`),
+        sourceOf('src/common/base/b.ts', "import { a } from './a.ts'"),
+        sourceOf('src/common/base/a.ts', `${words} { b } from './b.ts'`),
       ])
-    const circle = ['src/base/a.ts → src/base/b.ts → src/base/a.ts']
+    const circle = ['src/common/base/a.ts → src/common/base/b.ts → src/common/base/a.ts']
     expect(pair('import')).toEqual(circle)
     expect(pair('import type')).toEqual(circle)
     expect(pair('export type')).toEqual(circle)
@@ -138,7 +138,7 @@ describe('the guard of the layers', () => {
       'const d = /[/\'"`]/.test(a) ? 4 / 2 / 1 : /import "zeromq"/',
       'import "zeromq" // import "rxjs"',
     ]
-    expect(problemsOf('src/model/a.ts', ...tricky)).toEqual([
+    expect(problemsOf('src/common/model/a.ts', ...tricky)).toEqual([
       ':3 model may not use zeromq, only: no package',
     ])
   })

@@ -15,7 +15,7 @@ const modulesIn = (text: string) => text.match(/(?<=^\/\/ )src\/.*/gm) ?? []
 describe('the bundle', () => {
   it('has one copy of each module', () => {
     const modules = filesBelow('dist', '.js').flatMap(({ text }) => modulesIn(text))
-    expect(modules).toContain('src/model/cluster-error.ts')
+    expect(modules).toContain('src/common/model/cluster-error.ts')
     expect(modules.length).toBe(new Set(modules).size)
   })
 

@@ -1,7 +1,7 @@
 /** Whatever fails, is dropped or restarts has a metric, or a reason why it needs none. */
 import { readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
-import { ERROR_CODES } from '../../src/model/cluster-error.ts'
+import { ERROR_CODES } from '../../src/common/model/cluster-error.ts'
 import { metricsFor } from '../../src/observability/metrics.ts'
 
 /** A metric, or a reason that begins with `none:`, and what it stands for. */
@@ -69,9 +69,9 @@ const TYPE = /readonly type: '([\w-]+)'/g
 
 it.each([
   ['error code', ERRORS, ERROR_CODES],
-  ['event of a node', NODE_EVENTS, membersOf('model/node-event.ts', 'NodeEvent', TYPE)],
-  ['event of a replica', REPLICA_EVENTS, membersOf('replication/replica.ts', 'ReplicaEvent', TYPE)],
-  ['dead letter', DEAD_REASONS, membersOf('model/dead-letter.ts', 'DeadReason', /\| '([\w-]+)'/g)],
+  ['event of a node', NODE_EVENTS, membersOf('common/model/node-event.ts', 'NodeEvent', TYPE)],
+  ['event of a replica', REPLICA_EVENTS, membersOf('raft/replication/replica.ts', 'ReplicaEvent', TYPE)],
+  ['dead letter', DEAD_REASONS, membersOf('common/model/dead-letter.ts', 'DeadReason', /\| '([\w-]+)'/g)],
 ])('lists each %s once, under a metric that exists or a reason', (_, table, all) => {
   const metrics = new Set(metricsFor(false).map(({ name }) => name))
   const listed = Object.values(table).flatMap((names) => names.split(' '))

@@ -4,8 +4,8 @@ import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { ROOT, filesBelow } from './sources.ts'
-import { DEFAULT_LIMITS, IDLE_MS } from '../../src/model/limits.ts'
-import { ERROR_CODES } from '../../src/model/cluster-error.ts'
+import { DEFAULT_LIMITS, IDLE_MS } from '../../src/common/model/limits.ts'
+import { ERROR_CODES } from '../../src/common/model/cluster-error.ts'
 import { anchorsOf, documents, linksOf } from '../docs/documents.ts'
 
 const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8')
@@ -115,7 +115,7 @@ describe('docs/explanation/guarantees.md', () => {
       '## Reasons of a dead letter',
     )
     const [table = ''] = section.split('\n## ')
-    const source = read('src/model/dead-letter.ts').split('export type DeadReason')[1] ?? ''
+    const source = read('src/common/model/dead-letter.ts').split('export type DeadReason')[1] ?? ''
     const reasons = [...(source.split('\n\n')[0] ?? '').matchAll(/\| '([a-z-]+)'/g)]
     expect(namesOf(table)).toEqual(reasons.map(([, reason]) => reason))
   })
@@ -125,7 +125,7 @@ describe('docs/reference/events.md', () => {
   it('lists every event', () => {
     const [, section = ''] = read('docs/reference/events.md').split('## Node events')
     const [table = ''] = section.split('\n## ')
-    const events = [...read('src/model/node-event.ts').matchAll(/type: '([a-z-]+)'/g)]
+    const events = [...read('src/common/model/node-event.ts').matchAll(/type: '([a-z-]+)'/g)]
     expect(namesOf(table)).toEqual(events.map(([, name]) => name))
   })
 })

@@ -9,9 +9,9 @@ interface Layer {
 
 /** Every folder of `src`, lowest layer first. A folder that is not listed is a failure. */
 export const LAYERS: Readonly<Record<string, Layer>> = {
-  base: { rank: 0, packages: ['leven'] },
-  model: { rank: 1, packages: [] },
-  ports: {
+  'common/base': { rank: 0, packages: ['leven'] },
+  'common/model': { rank: 1, packages: [] },
+  'common/ports': {
     rank: 2,
     packages: [
       'rxjs',
@@ -23,31 +23,33 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
       'node:timers',
     ],
   },
-  protocol: { rank: 3, packages: [] },
-  keys: {
+  'common/codec/bytes': { rank: 2, packages: [] },
+  'node/protocol': { rank: 3, packages: [] },
+  'common/keys': {
     rank: 3,
     packages: ['node:crypto', 'node:fs', 'node:fs/promises', 'node:stream', 'node:tls'],
   },
-  'transports/net': { rank: 3, packages: ['node:*'] },
-  compat: { rank: 3, packages: ['rxjs'] },
-  consensus: { rank: 4, packages: [] },
-  codec: { rank: 4, packages: ['node:buffer'] },
-  'transports/memory': { rank: 4, packages: ['rxjs'] },
-  'transports/nats': { rank: 4, packages: ['rxjs', 'node:*', '@nats-io/transport-node'] },
-  'transports/tls': { rank: 4, packages: ['rxjs', 'node:*'] },
-  'transports/zmq': { rank: 4, packages: ['rxjs', 'zeromq', 'node:*'] },
-  config: { rank: 4, packages: ['io-ts', 'fp-ts', 'node:fs/promises', 'node:path', 'node:url'] },
-  messaging: { rank: 4, packages: ['rxjs'] },
+  'node/transports/net': { rank: 3, packages: ['node:*'] },
+  'common/compat': { rank: 3, packages: ['rxjs'] },
+  'raft/consensus': { rank: 4, packages: [] },
+  'common/codec': { rank: 4, packages: ['node:buffer'] },
+  'node/transports/memory': { rank: 4, packages: ['rxjs'] },
+  'node/transports/nats': { rank: 4, packages: ['rxjs', 'node:*', '@nats-io/transport-node'] },
+  'node/transports/tls': { rank: 4, packages: ['rxjs', 'node:*'] },
+  'node/transports/zmq': { rank: 4, packages: ['rxjs', 'zeromq', 'node:*'] },
+  'node/config': { rank: 4, packages: ['io-ts', 'fp-ts', 'node:fs/promises', 'node:path', 'node:url'] },
+  'common/handlers': { rank: 4, packages: ['rxjs'] },
+  'common/files': { rank: 5, packages: ['rxjs', 'node:*'] },
   operators: { rank: 5, packages: ['rxjs'] },
-  flow: { rank: 6, packages: ['rxjs', 'node:crypto'] },
-  requests: { rank: 7, packages: ['rxjs'] },
-  typed: { rank: 8, packages: ['rxjs'] },
-  replication: { rank: 8, packages: ['rxjs'] },
-  recording: { rank: 6, packages: ['rxjs', 'io-ts', 'fp-ts'] },
-  storage: { rank: 6, packages: ['rxjs', 'node:*'] },
-  store: { rank: 9, packages: ['rxjs'] },
+  'services/flow': { rank: 6, packages: ['rxjs', 'node:crypto'] },
+  'services/requests': { rank: 7, packages: ['rxjs'] },
+  'services/typed': { rank: 8, packages: ['rxjs'] },
+  'raft/replication': { rank: 8, packages: ['rxjs'] },
+  'node/recording': { rank: 6, packages: ['rxjs', 'io-ts', 'fp-ts'] },
+  'raft/storage': { rank: 6, packages: ['rxjs', 'node:*'] },
+  'raft/store': { rank: 9, packages: ['rxjs'] },
   node: { rank: 9, packages: ['rxjs'] },
-  backup: { rank: 10, packages: ['rxjs', 'node:*'] },
+  'raft/backup': { rank: 10, packages: ['rxjs', 'node:*'] },
   'dashboard/server': { rank: 11, packages: ['rxjs', 'node:*'] },
   dashboard: { rank: 10, packages: ['rxjs', 'node:os', 'node:util'] },
   observability: { rank: 12, packages: ['rxjs'] },
@@ -82,7 +84,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     rank: 10,
     packages: ['rxjs', 'node:dns', 'node:fs', 'node:net', 'node:os', 'node:path', 'node:url'],
   },
-  joining: {
+  'discovery/joining': {
     rank: 11,
     packages: ['rxjs', 'node:crypto', 'node:dgram', 'node:events', 'node:net', 'node:os'],
   },
@@ -104,12 +106,12 @@ const ENTRY_FILES = new Set([
   'src/testing.ts',
 ])
 /** The folder of the native addon, and the one file that imports it, at run time. */
-const ADDON_LAYER = 'transports/zmq'
+const ADDON_LAYER = 'node/transports/zmq'
 const ADDON_IMPORTER = 'src/node/create-node.ts'
 /** The one file that imports a user's module, whose name is known only at run time. */
 const SCENARIO_IMPORTER = 'src/testing/explore/load-scenario.ts'
 /** Folders without any runtime dependency. */
-const PURE_LAYERS = new Set(['base', 'model', 'protocol', 'consensus'])
+const PURE_LAYERS = new Set(['common/base', 'common/model', 'common/codec/bytes', 'node/protocol', 'raft/consensus'])
 
 /**
  * Returns what is wrong with the imports of `src`, one line per problem.
@@ -183,5 +185,6 @@ function entryFileProblems({ path, imports, hasOnlyReExports }: Source): readonl
 
 /** Returns the layer of a file of `src`. */
 function layerOf(path: string): string | undefined {
-  return Object.keys(LAYERS).find((name) => path.startsWith(`src/${name}/`))
+  const matching = Object.keys(LAYERS).filter((name) => path.startsWith(`src/${name}/`))
+  return matching.toSorted((a, b) => b.length - a.length)[0]
 }

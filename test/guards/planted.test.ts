@@ -1,7 +1,7 @@
 /** `bench -- planted` is too slow for CI, so its edits would go stale unnoticed. */
 import { readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
-import { PLANTED_BUGS, STORE_BUGS } from '../replication/planted-bugs.ts'
+import { PLANTED_BUGS, STORE_BUGS } from '../raft/replication/planted-bugs.ts'
 import { DELIVERY_BUGS } from '../scenarios/delivery/planted-bugs.ts'
 import { FLOW_BUGS, HANDLER_BUGS } from '../scenarios/flow/planted-bugs.ts'
 

@@ -8,7 +8,7 @@ export const ROOT = dirname(dirname(dirname(fileURLToPath(import.meta.url))))
 
 /** A file as text. */
 export interface TextFile {
-  /** From the root of the repository, with slashes: `src/model/pid.ts`. */
+  /** From the root of the repository, with slashes: `src/common/model/pid.ts`. */
   readonly path: string
   readonly text: string
 }

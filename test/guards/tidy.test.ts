@@ -19,19 +19,19 @@ const AMBIENT: Record<string, string> = {
 const AMBIENT_ALLOWED = [
   'src/cli/',
   'src/dashboard/server/',
-  'src/transports/nats/',
-  'src/transports/net/',
-  'src/transports/tls/',
-  'src/transports/zmq/',
-  'src/ports/system.ts',
-  'src/ports/runtime.ts',
+  'src/node/transports/nats/',
+  'src/node/transports/net/',
+  'src/node/transports/tls/',
+  'src/node/transports/zmq/',
+  'src/common/ports/system.ts',
+  'src/common/ports/runtime.ts',
   'src/node/create-node.ts',
-  'src/config/read-config.ts',
-  'src/keys/trial-handshake.ts',
+  'src/node/config/read-config.ts',
+  'src/common/keys/trial-handshake.ts',
   // The promise of `close` is made here.
-  'src/base/promise-of.ts',
+  'src/common/base/promise-of.ts',
   // `iterate` exists to return promises.
-  'src/flow/streams/stream-iterator.ts',
+  'src/services/flow/streams/stream-iterator.ts',
   // These replace ambient time by virtual time.
   'src/testing/simulation/time/in-virtual-time.ts',
   'src/testing/simulation/time/rx-time.ts',
@@ -51,22 +51,22 @@ const BANNED: Record<string, string> = {
     'timer(ms, scheduler).subscribe(…): a Subscription keeps an action that has run',
   'instanceof (?:Error|Uint8Array|Date|Map|Set|Promise|URL)\\b':
     'a function of base/built-ins.ts, which also recognises values of another realm',
-  '\\bextends Subscri(?:ption|ber)\\b': 'a field with one; `ports/runtime.ts` says why',
+  '\\bextends Subscri(?:ption|ber)\\b': 'a field with one; `common/ports/runtime.ts` says why',
 }
 
 /** Errors without a code never reach a caller of the library from these files. */
 const PLAIN_ERRORS_ALLOWED = new Set([
   // The receiver rejects the envelope with the message.
-  'src/codec/message-reader.ts',
-  'src/codec/decoder.ts',
-  'src/base/frozen-map.ts',
+  'src/common/codec/message-reader.ts',
+  'src/common/codec/decoder.ts',
+  'src/common/base/frozen-map.ts',
   // Bugs of the library itself.
-  'src/protocol/wire/id-cache.ts',
+  'src/common/codec/bytes/id-cache.ts',
   'src/testing/replay/replay-world.ts',
   'src/testing/explore/shrink.ts',
   'src/testing/explore/runs.ts',
-  'src/keys/key-text.ts',
-  'src/transports/zmq/sockets.ts',
+  'src/common/keys/key-text.ts',
+  'src/node/transports/zmq/sockets.ts',
 ])
 
 /** Returns every problem of one file of src. */
@@ -82,7 +82,7 @@ function problemsIn({ path, text }: TextFile): string[] {
   }
   for (const [pattern, instead] of Object.entries(BANNED)) {
     if (pattern.includes('console') && path.startsWith('src/cli/')) continue
-    if (pattern.includes('instanceof') && path === 'src/base/built-ins.ts') continue
+    if (pattern.includes('instanceof') && path === 'src/common/base/built-ins.ts') continue
     // A simulation has no other actions; there it is the fourth class.
     if (pattern.includes('Subscri') && path.endsWith('/virtual-scheduler.ts')) continue
     const [word] = new RegExp(pattern).exec(code) ?? []

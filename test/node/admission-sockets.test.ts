@@ -4,12 +4,12 @@ import { firstValueFrom } from 'rxjs'
 import { tempFolder } from '../../harness/temp-folder.js'
 import type { ClusterNode } from '../../src/node/cluster-node.ts'
 import type { NodeOptions } from '../../src/node/node-options.ts'
-import type { Pid } from '../../src/model/pid.ts'
+import type { Pid } from '../../src/common/model/pid.ts'
 import { createNode } from '../../src/node/create-node.ts'
-import { formatKey } from '../../src/keys/key-text.ts'
-import { generateClusterSecret } from '../../src/keys/cluster-secret.ts'
-import { generateKeyPair } from '../../src/keys/x25519.ts'
-import { zmqTransport } from '../../src/transports/zmq/zmq-transport.ts'
+import { formatKey } from '../../src/common/keys/key-text.ts'
+import { generateClusterSecret } from '../../src/common/keys/cluster-secret.ts'
+import { generateKeyPair } from '../../src/common/keys/x25519.ts'
+import { zmqTransport } from '../../src/node/transports/zmq/zmq-transport.ts'
 
 const pairs = Array.from({ length: 5 }, generateKeyPair)
 const publicKey = (pid: Pid): string => formatKey(pairs[pid]!.publicKey)

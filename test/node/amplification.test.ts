@@ -1,16 +1,16 @@
 /** The bounds of what a hostile sender can make a receiver store and send. */
-import { PLAIN_HELLO } from '../protocol/plain.ts'
-import type { Incarnation } from '../../src/model/envelope.ts'
+import { PLAIN_HELLO } from './protocol/plain.ts'
+import type { Incarnation } from '../../src/common/model/envelope.ts'
 import { afterEach, describe, expect, it } from 'vitest'
 import { runInNewContext } from 'node:vm'
 import { setFlagsFromString } from 'node:v8'
 import { World, endpointOf } from './world.ts'
-import { entryWith, batchOf } from '../protocol/entries.ts'
-import type { Connection } from '../../src/ports/transport.ts'
-import { decodeFrame } from '../../src/protocol/wire/decode-frame.ts'
-import { encodeDataFrame } from '../../src/protocol/wire/data-frame.ts'
-import { encodeFrame } from '../../src/protocol/wire/encode-frame.ts'
-import type { WireFrame } from '../../src/protocol/wire/frames.ts'
+import { entryWith, batchOf } from './protocol/entries.ts'
+import type { Connection } from '../../src/common/ports/transport.ts'
+import { decodeFrame } from '../../src/node/protocol/wire/decode-frame.ts'
+import { encodeDataFrame } from '../../src/node/protocol/wire/data-frame.ts'
+import { encodeFrame } from '../../src/node/protocol/wire/encode-frame.ts'
+import type { WireFrame } from '../../src/node/protocol/wire/frames.ts'
 
 setFlagsFromString('--expose_gc')
 const gc = runInNewContext('gc') as () => void

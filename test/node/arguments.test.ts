@@ -1,10 +1,10 @@
 /** Arguments of functions that no operator is: refused at the call, with INVALID_ARGUMENT. */
 import { describe, expect, it } from 'vitest'
 import { createNode } from '../../src/node/create-node.ts'
-import { memoryTransport } from '../../src/transports/memory/memory-transport.ts'
+import { memoryTransport } from '../../src/node/transports/memory/memory-transport.ts'
 import { openNode } from '../../src/node/open-node.ts'
-import { reply } from '../../src/model/envelope.ts'
-import { systemEnvironment } from '../../src/ports/system.ts'
+import { reply } from '../../src/common/model/envelope.ts'
+import { systemEnvironment } from '../../src/common/ports/system.ts'
 
 const CONFIG = { peers: [{ pid: 1, endpoint: 'inproc://arguments' }] }
 const transport = memoryTransport(systemEnvironment)

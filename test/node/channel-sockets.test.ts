@@ -11,10 +11,10 @@ import {
   createNode,
   replyWith,
 } from '../../src/index.ts'
-import { formatKey } from '../../src/keys/key-text.ts'
-import { generateKeyPair } from '../../src/keys/x25519.ts'
+import { formatKey } from '../../src/common/keys/key-text.ts'
+import { generateKeyPair } from '../../src/common/keys/x25519.ts'
 import { connectStore, fileStorage, openStore } from '../../src/raft.ts'
-import { zmqTransport } from '../../src/transports/zmq/zmq-transport.ts'
+import { zmqTransport } from '../../src/node/transports/zmq/zmq-transport.ts'
 import { collect } from './collect.ts'
 import { until } from './real.ts'
 import { withoutChannels } from './without-channels.ts'

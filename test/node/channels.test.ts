@@ -12,8 +12,8 @@ import {
   request,
   typed,
 } from '../../src/index.ts'
-import { servicesOf } from '../../src/ports/node-services.ts'
-import { renderRecording, parseRecording } from '../../src/recording/recording-text.ts'
+import { servicesOf } from '../../src/common/ports/node-services.ts'
+import { renderRecording, parseRecording } from '../../src/node/recording/recording-text.ts'
 import { replayRecording, simulate } from '../../src/testing.ts'
 import { collect } from './collect.ts'
 import { withoutChannels } from './without-channels.ts'

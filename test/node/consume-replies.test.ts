@@ -21,9 +21,9 @@ import type { ClusterNode } from '../../src/node/cluster-node.ts'
 import { World } from './world.ts'
 import { boundedMergeMap } from '../../src/operators/bounded-merge-map.ts'
 import { collect } from './collect.ts'
-import { replyWith } from '../../src/requests/reply-with.ts'
-import { reply } from '../../src/model/envelope.ts'
-import { request } from '../../src/requests/request.ts'
+import { replyWith } from '../../src/services/requests/reply-with.ts'
+import { reply } from '../../src/common/model/envelope.ts'
+import { request } from '../../src/services/requests/request.ts'
 import { simulate } from '../../src/testing.ts'
 
 let world: World

@@ -4,12 +4,12 @@ import { bufferCount, firstValueFrom, from, mergeMap, take, toArray } from 'rxjs
 import { type Counts, countingTransport } from './counting.ts'
 import { Real, until } from './real.ts'
 import type { ClusterNode } from '../../src/node/cluster-node.ts'
-import { systemEnvironment } from '../../src/ports/system.ts'
+import { systemEnvironment } from '../../src/common/ports/system.ts'
 import type { Settings } from './world.ts'
-import type { Transport } from '../../src/ports/transport.ts'
-import { memoryTransport } from '../../src/transports/memory/memory-transport.ts'
+import type { Transport } from '../../src/common/ports/transport.ts'
+import { memoryTransport } from '../../src/node/transports/memory/memory-transport.ts'
 import { tempFolder } from '../../harness/temp-folder.js'
-import { zmqTransport } from '../../src/transports/zmq/zmq-transport.ts'
+import { zmqTransport } from '../../src/node/transports/zmq/zmq-transport.ts'
 
 interface Setup {
   readonly transport: () => Transport

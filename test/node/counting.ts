@@ -1,5 +1,5 @@
 /** A transport that counts connections and frames. */
-import type { ConnectionHandler, BindingHandler, Transport } from '../../src/ports/transport.ts'
+import type { ConnectionHandler, BindingHandler, Transport } from '../../src/common/ports/transport.ts'
 
 export interface Counts {
   opened: number

@@ -4,9 +4,9 @@ import { pathToFileURL } from 'node:url'
 import { tempFolder } from '../../harness/temp-folder.js'
 import { join } from 'node:path'
 import { beforeEach, describe, expect, it, vi } from 'vitest'
-import type { ConfigInput } from '../../src/config/config-input.ts'
+import type { ConfigInput } from '../../src/node/config/config-input.ts'
 import { createNode } from '../../src/node/create-node.ts'
-import { isClusterError } from '../../src/model/cluster-error.ts'
+import { isClusterError } from '../../src/common/model/cluster-error.ts'
 
 let directory: string
 beforeEach(() => void (directory = tempFolder()))
@@ -99,12 +99,12 @@ describe('an address that cannot be bound', () => {
 
 it('advises what to do where ZeroMQ cannot be loaded: a bundle, or another platform', async () => {
   vi.resetModules()
-  vi.doMock('../../src/transports/zmq/zmq-transport.ts', () => {
+  vi.doMock('../../src/node/transports/zmq/zmq-transport.ts', () => {
     throw new Error('no addon')
   })
   const fresh = await import('../../src/node/create-node.ts')
   const failed = await fresh.createNode(configWith(`ipc://${directory}/1`), 1).catch(String)
-  vi.doUnmock('../../src/transports/zmq/zmq-transport.ts')
+  vi.doUnmock('../../src/node/transports/zmq/zmq-transport.ts')
   vi.resetModules()
   expect(failed).toMatch(/\[TRANSPORT_UNAVAILABLE\].*is bundled, mark zeromq as external/)
   expect(failed).toMatch(/install zeromq again on this platform/)

@@ -4,8 +4,8 @@ import { firstValueFrom, map } from 'rxjs'
 import type { ClusterNode } from '../../src/node/cluster-node.ts'
 import { createNode } from '../../src/node/create-node.ts'
 import { heartbeat } from '../../src/operators/heartbeat.ts'
-import { request } from '../../src/requests/request.ts'
-import { replyWith } from '../../src/requests/reply-with.ts'
+import { request } from '../../src/services/requests/request.ts'
+import { replyWith } from '../../src/services/requests/reply-with.ts'
 
 /** `nextTick` cannot be faked in a child process, which tests run in. */
 const FAKED = [

@@ -1,11 +1,11 @@
 /** Batches in one frame: each reads only its own bytes and parts. */
 import { describe, expect, it } from 'vitest'
-import { EntryCursor } from '../../src/protocol/wire/entry.ts'
-import type { DataFrame } from '../../src/protocol/wire/frames.ts'
-import { MalformedFrame } from '../../src/protocol/wire/frame-bytes.ts'
-import { decodeFrame } from '../../src/protocol/wire/decode-frame.ts'
-import { BATCH_HEADER_BYTES, encodeDataFrame } from '../../src/protocol/wire/data-frame.ts'
-import { entryWith, batchOf } from '../protocol/entries.ts'
+import { EntryCursor } from '../../src/node/protocol/wire/entry.ts'
+import type { DataFrame } from '../../src/node/protocol/wire/frames.ts'
+import { MalformedFrame } from '../../src/common/codec/bytes/frame-bytes.ts'
+import { decodeFrame } from '../../src/node/protocol/wire/decode-frame.ts'
+import { BATCH_HEADER_BYTES, encodeDataFrame } from '../../src/node/protocol/wire/data-frame.ts'
+import { entryWith, batchOf } from './protocol/entries.ts'
 
 const large = (byte: number): ReturnType<typeof entryWith> =>
   entryWith(new Uint8Array(40_000).fill(byte), byte)

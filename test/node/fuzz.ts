@@ -1,13 +1,13 @@
 /** Random faults in a cluster of three nodes, from a seed, and the checks of what follows. */
 import type { Unsubscribable, Observable } from 'rxjs'
 import { World } from './world.ts'
-import type { ClusterError } from '../../src/model/cluster-error.ts'
+import type { ClusterError } from '../../src/common/model/cluster-error.ts'
 import type { ClusterNode } from '../../src/node/cluster-node.ts'
 import { Killable } from './killable.ts'
-import type { Peers } from '../../src/model/peer.ts'
-import type { Pid } from '../../src/model/pid.ts'
+import type { Peers } from '../../src/common/model/peer.ts'
+import type { Pid } from '../../src/common/model/pid.ts'
 import { openNode } from '../../src/node/open-node.ts'
-import { seededRandom } from '../../src/base/seeded-random.ts'
+import { seededRandom } from '../../src/common/base/seeded-random.ts'
 
 /** The faults beside cuts and pauses. */
 export interface FuzzOptions {

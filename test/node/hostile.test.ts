@@ -1,18 +1,18 @@
 /** Nodes under unusual conditions: callbacks that call the node, duplicate pids, forged frames, early closes. */
-import { PLAIN_HELLO } from '../protocol/plain.ts'
+import { PLAIN_HELLO } from './protocol/plain.ts'
 import { afterEach, describe, expect, it } from 'vitest'
 import { EMPTY, catchError } from 'rxjs'
 import { collect, msgs } from './collect.ts'
 import { World, endpointOf } from './world.ts'
-import type { ClusterError } from '../../src/model/cluster-error.ts'
+import type { ClusterError } from '../../src/common/model/cluster-error.ts'
 import type { ClusterNode } from '../../src/node/cluster-node.ts'
-import type { Connection } from '../../src/ports/transport.ts'
-import { SessionHarness } from '../protocol/session-harness.ts'
-import type { Incarnation, OutgoingEnvelope } from '../../src/model/envelope.ts'
-import type { SessionReport } from '../../src/protocol/wire/frames.ts'
-import { decodeFrame } from '../../src/protocol/wire/decode-frame.ts'
-import { dataFrameOf, entryWith } from '../protocol/entries.ts'
-import { encodeFrame } from '../../src/protocol/wire/encode-frame.ts'
+import type { Connection } from '../../src/common/ports/transport.ts'
+import { SessionHarness } from './protocol/session-harness.ts'
+import type { Incarnation, OutgoingEnvelope } from '../../src/common/model/envelope.ts'
+import type { SessionReport } from '../../src/node/protocol/wire/frames.ts'
+import { decodeFrame } from '../../src/node/protocol/wire/decode-frame.ts'
+import { dataFrameOf, entryWith } from './protocol/entries.ts'
+import { encodeFrame } from '../../src/node/protocol/wire/encode-frame.ts'
 
 let world: World
 afterEach(() => world?.end())

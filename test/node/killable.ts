@@ -1,5 +1,5 @@
 /** A transport that can be killed like a process: it sends no BYE or LEAVE, and receives nothing more. */
-import type { Transport } from '../../src/ports/transport.ts'
+import type { Transport } from '../../src/common/ports/transport.ts'
 
 export class Killable implements Transport {
   readonly name = 'killable'

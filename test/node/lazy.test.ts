@@ -2,10 +2,10 @@
 import { filter, map, timer } from 'rxjs'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import * as rx from '../../src/index.ts'
-import { parseRecording, renderRecording } from '../../src/recording/recording-text.ts'
+import { parseRecording, renderRecording } from '../../src/node/recording/recording-text.ts'
 import type { SimWorld } from '../../src/testing/simulation/sim-world.ts'
-import { Work, cluster, upTo } from '../flow/cluster.ts'
-import { withGroup } from '../store/simulated-group.ts'
+import { Work, cluster, upTo } from '../services/flow/cluster.ts'
+import { withGroup } from '../raft/store/simulated-group.ts'
 import { SimConnection } from '../../src/testing/simulation/network/sim-connection.ts'
 
 const limits = { connect: 'lazy', idleMs: 1_000, recordEvents: 50 } as const

@@ -4,7 +4,7 @@ import { afterEach, describe, expect, it, vi } from 'vitest'
 import { collect, msgs } from './collect.ts'
 import { World, endpointOf } from './world.ts'
 import type { ClusterNode } from '../../src/node/cluster-node.ts'
-import { ClusterError } from '../../src/model/cluster-error.ts'
+import { ClusterError } from '../../src/common/model/cluster-error.ts'
 import { createNode } from '../../src/node/create-node.ts'
 import { simulate } from '../../src/testing/simulation/simulate.ts'
 

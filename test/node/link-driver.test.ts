@@ -1,21 +1,21 @@
 /** A link driver over a hand-made transport. */
-import { PLAIN_LINK } from '../protocol/plain.ts'
+import { PLAIN_LINK } from './protocol/plain.ts'
 import { describe, expect, it } from 'vitest'
-import type { ConnectionHandler, Connection, Frame, Transport } from '../../src/ports/transport.ts'
-import { entryOf, localNodeOf } from '../protocol/session-harness.ts'
+import type { ConnectionHandler, Connection, Frame, Transport } from '../../src/common/ports/transport.ts'
+import { entryOf, localNodeOf } from './protocol/session-harness.ts'
 import {
   type OutboundSession,
   enqueue,
   createOutboundSession,
-} from '../../src/protocol/session/outbound-session.ts'
+} from '../../src/node/protocol/session/outbound-session.ts'
 import { LinkDriver, type SessionObserver } from '../../src/node/links/link-driver.ts'
 import { World } from './world.ts'
-import { configuredKeys } from '../../src/keys/configured-keys.ts'
-import { formatKey } from '../../src/keys/key-text.ts'
-import { generateKeyPair } from '../../src/keys/x25519.ts'
-import type { Incarnation } from '../../src/model/envelope.ts'
-import type { SessionReport } from '../../src/protocol/wire/frames.ts'
-import { encodeFrame } from '../../src/protocol/wire/encode-frame.ts'
+import { configuredKeys } from '../../src/common/keys/configured-keys.ts'
+import { formatKey } from '../../src/common/keys/key-text.ts'
+import { generateKeyPair } from '../../src/common/keys/x25519.ts'
+import type { Incarnation } from '../../src/common/model/envelope.ts'
+import type { SessionReport } from '../../src/node/protocol/wire/frames.ts'
+import { encodeFrame } from '../../src/node/protocol/wire/encode-frame.ts'
 
 /** A transport that keeps each connection with the frames sent on it. */
 function handMadeTransport(): {

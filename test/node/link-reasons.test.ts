@@ -5,9 +5,9 @@ import { afterEach, describe, expect, it } from 'vitest'
 import { Real, until } from './real.ts'
 import { World, endpointOf, peerOf } from './world.ts'
 import type { ClusterNode } from '../../src/node/cluster-node.ts'
-import type { NodeEvent } from '../../src/model/node-event.ts'
+import type { NodeEvent } from '../../src/common/model/node-event.ts'
 import { collect } from './collect.ts'
-import { zmqTransport } from '../../src/transports/zmq/zmq-transport.ts'
+import { zmqTransport } from '../../src/node/transports/zmq/zmq-transport.ts'
 
 type LinkEvent = Extract<NodeEvent, { readonly type: 'link' }>
 

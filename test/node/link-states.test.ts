@@ -1,11 +1,11 @@
 /** Link states, OrderedSubject and CoarseClock by themselves. */
 import { afterEach, describe, expect, it } from 'vitest'
-import type { Links } from '../../src/model/peer.ts'
+import type { Links } from '../../src/common/model/peer.ts'
 import { World } from './world.ts'
 import { LinkStates } from '../../src/node/link-states.ts'
 import { OrderedSubject } from '../../src/node/subjects/ordered-subject.ts'
 import { CoarseClock } from '../../src/node/sending/coarse-clock.ts'
-import type { Environment } from '../../src/ports/environment.ts'
+import type { Environment } from '../../src/common/ports/environment.ts'
 import { openNode } from '../../src/node/open-node.ts'
 
 let world: World

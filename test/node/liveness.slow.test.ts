@@ -2,9 +2,9 @@
 import { firstValueFrom, interval, takeUntil } from 'rxjs'
 import { expect, it } from 'vitest'
 import { freePorts } from '../../harness/ports.js'
-import { eventually, open, server, withNats } from '../nats/servers.ts'
+import { eventually, open, server, withNats } from './transports/nats/servers.ts'
 import { startNode } from '../processes.ts'
-import { testAuthority } from '../transports/certificates.ts'
+import { testAuthority } from './transports/certificates.ts'
 
 const { tls } = await testAuthority([1, 2, 3])
 const LOADS = { idle: undefined, steady: [500, 10], flood: [20, 200_000] } as const

@@ -4,7 +4,7 @@ import { beforeEach, describe, expect, it, vi } from 'vitest'
 import { seeds } from '../../src/discovery/seeds.ts'
 import type { ClusterNode } from '../../src/node/cluster-node.ts'
 import { openNode } from '../../src/node/open-node.ts'
-import type { ConnectionHandler, Transport } from '../../src/ports/transport.ts'
+import type { ConnectionHandler, Transport } from '../../src/common/ports/transport.ts'
 import { collect } from './collect.ts'
 import { type Settings, World, endpointOf } from './world.ts'
 

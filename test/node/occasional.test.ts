@@ -4,7 +4,7 @@ import { expect, it } from 'vitest'
 import { type Observable, interval, of, takeUntil } from 'rxjs'
 import * as rx from '../../src/index.ts'
 import { type World, simulate } from '../../src/testing.ts'
-import { parseRecording, renderRecording } from '../../src/recording/recording-text.ts'
+import { parseRecording, renderRecording } from '../../src/node/recording/recording-text.ts'
 
 const Chat = rx.defineTopic({ name: 'chat', value: t.number })
 const Online = rx.definePresence({ name: 'online', value: t.string })

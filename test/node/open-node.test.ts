@@ -1,11 +1,11 @@
 /** `openNode`: the configs that it takes, and its defaults. */
 import { describe, expect, it } from 'vitest'
 import { World, endpointOf } from './world.ts'
-import { decodeConfig } from '../../src/config/decode-config.ts'
+import { decodeConfig } from '../../src/node/config/decode-config.ts'
 import { firstValueFrom } from 'rxjs'
-import { memoryTransport } from '../../src/transports/memory/memory-transport.ts'
+import { memoryTransport } from '../../src/node/transports/memory/memory-transport.ts'
 import { openNode } from '../../src/node/open-node.ts'
-import { systemEnvironment } from '../../src/ports/system.ts'
+import { systemEnvironment } from '../../src/common/ports/system.ts'
 
 const FILE_CONTENT = {
   peers: [1, 2].map((pid) => ({ pid, endpoint: endpointOf(pid) })),

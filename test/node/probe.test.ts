@@ -1,13 +1,13 @@
 /** The probe: its calls, in order. */
 import { describe, expect, it } from 'vitest'
 import type { ClusterNode } from '../../src/node/cluster-node.ts'
-import type { Limits } from '../../src/model/limits.ts'
-import type { Probe } from '../../src/ports/probe.ts'
-import { BROADCAST } from '../../src/model/pid.ts'
+import type { Limits } from '../../src/common/model/limits.ts'
+import type { Probe } from '../../src/common/ports/probe.ts'
+import { BROADCAST } from '../../src/common/model/pid.ts'
 import { World } from './world.ts'
-import { messagePack } from '../../src/codec/message-pack.ts'
+import { messagePack } from '../../src/common/codec/message-pack.ts'
 import { openNode } from '../../src/node/open-node.ts'
-import { reply } from '../../src/model/envelope.ts'
+import { reply } from '../../src/common/model/envelope.ts'
 
 type Notification = readonly [what: string, ...rest: unknown[]]
 

@@ -1,13 +1,13 @@
 /** Nodes in real time, with sockets on loopback and ports that the system chooses. */
 import { type Observable, filter, firstValueFrom, timeout } from 'rxjs'
 import type { ClusterNode } from '../../src/node/cluster-node.ts'
-import { DEFAULT_LIMITS } from '../../src/model/limits.ts'
-import type { Config } from '../../src/config/config.ts'
+import { DEFAULT_LIMITS } from '../../src/common/model/limits.ts'
+import type { Config } from '../../src/node/config/config.ts'
 import { type Settings, membersOf } from './world.ts'
-import type { Pid } from '../../src/model/pid.ts'
-import type { Transport } from '../../src/ports/transport.ts'
+import type { Pid } from '../../src/common/model/pid.ts'
+import type { Transport } from '../../src/common/ports/transport.ts'
 import { openNode } from '../../src/node/open-node.ts'
-import { zmqTransport } from '../../src/transports/zmq/zmq-transport.ts'
+import { zmqTransport } from '../../src/node/transports/zmq/zmq-transport.ts'
 
 /** Nodes that share one transport and are closed together. */
 export class Real {

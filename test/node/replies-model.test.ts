@@ -3,8 +3,8 @@ import fc from 'fast-check'
 import type { Subscription } from 'rxjs'
 import { expect, it } from 'vitest'
 import { World, endpointOf } from './world.ts'
-import { replyWith } from '../../src/requests/reply-with.ts'
-import { request } from '../../src/requests/request.ts'
+import { replyWith } from '../../src/services/requests/reply-with.ts'
+import { request } from '../../src/services/requests/request.ts'
 
 const actions = fc.array(
   fc.oneof(

@@ -2,13 +2,13 @@
 import { fileURLToPath } from 'node:url'
 import { type Observable, Subject, delayWhen, filter, firstValueFrom, map, of, take } from 'rxjs'
 import { afterEach, describe, expect, it } from 'vitest'
-import type { DeadLetter } from '../../src/model/dead-letter.ts'
-import type { Envelope } from '../../src/model/envelope.ts'
+import type { DeadLetter } from '../../src/common/model/dead-letter.ts'
+import type { Envelope } from '../../src/common/model/envelope.ts'
 import { Real } from './real.ts'
 import { startNode } from '../processes.ts'
-import { reply } from '../../src/model/envelope.ts'
-import { replyWith } from '../../src/requests/reply-with.ts'
-import { request } from '../../src/requests/request.ts'
+import { reply } from '../../src/common/model/envelope.ts'
+import { replyWith } from '../../src/services/requests/reply-with.ts'
+import { request } from '../../src/services/requests/request.ts'
 import { simulate } from '../../src/testing.ts'
 
 const PROGRAM = fileURLToPath(new URL('programs/asking.js', import.meta.url))

@@ -2,12 +2,12 @@
 import { ignoreElements, timer } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import type { ClusterNode } from '../../src/node/cluster-node.ts'
-import type { LimitOptions } from '../../src/model/limits.ts'
-import type { Peer } from '../../src/model/peer.ts'
-import type { OutgoingEnvelope } from '../../src/model/envelope.ts'
-import { replyWith } from '../../src/requests/reply-with.ts'
-import { request } from '../../src/requests/request.ts'
-import type { RequestOptions } from '../../src/requests/request.ts'
+import type { LimitOptions } from '../../src/common/model/limits.ts'
+import type { Peer } from '../../src/common/model/peer.ts'
+import type { OutgoingEnvelope } from '../../src/common/model/envelope.ts'
+import { replyWith } from '../../src/services/requests/reply-with.ts'
+import { request } from '../../src/services/requests/request.ts'
+import type { RequestOptions } from '../../src/services/requests/request.ts'
 import { simulate } from '../../src/testing.ts'
 
 interface Course {

@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import { collect, msgs } from './collect.ts'
 import { World, endpointOf } from './world.ts'
-import { SerialQueue } from '../../src/base/serial-queue.ts'
+import { SerialQueue } from '../../src/common/base/serial-queue.ts'
 
 let world: World
 afterEach(() => world?.end())

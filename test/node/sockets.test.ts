@@ -1,11 +1,11 @@
 /** Nodes over sockets: large clusters, ports in use, and invalid frames. */
-import type { Incarnation } from '../../src/model/envelope.ts'
+import type { Incarnation } from '../../src/common/model/envelope.ts'
 import { afterEach, describe, expect, it } from 'vitest'
 import { bufferCount, firstValueFrom, from, mergeMap, scan, take, toArray } from 'rxjs'
 import { Real, until } from './real.ts'
-import { BROADCAST } from '../../src/model/pid.ts'
+import { BROADCAST } from '../../src/common/model/pid.ts'
 import type { ClusterNode } from '../../src/node/cluster-node.ts'
-import type { NodeEvent } from '../../src/model/node-event.ts'
+import type { NodeEvent } from '../../src/common/model/node-event.ts'
 import { Dealer } from 'zeromq'
 import { createConnection } from 'node:net'
 import { tempFolder } from '../../harness/temp-folder.js'
@@ -151,9 +151,9 @@ describe('a hostile connection', () => {
   it('that has a session and sends entries that cannot be decoded gets rejections', () =>
     expectUndisturbed(async (endpoint, victim) => {
       victim.addPeer({ pid: 9, endpoint: 'tcp://127.0.0.1:9' })
-      const { encodeFrame } = await import('../../src/protocol/wire/encode-frame.ts')
-      const { decodeFrame } = await import('../../src/protocol/wire/decode-frame.ts')
-      const { dataFrameOf: batchOf, entryWith } = await import('../protocol/entries.ts')
+      const { encodeFrame } = await import('../../src/node/protocol/wire/encode-frame.ts')
+      const { decodeFrame } = await import('../../src/node/protocol/wire/decode-frame.ts')
+      const { dataFrameOf: batchOf, entryWith } = await import('./protocol/entries.ts')
       const socket = new Dealer({ linger: 0, receiveTimeout: 5_000 })
       socket.connect(endpoint)
       const incarnation = '0123456789abcdef' as Incarnation

@@ -2,11 +2,11 @@
 import { BehaviorSubject, Subject, config, of, tap } from 'rxjs'
 import { runInNewContext } from 'node:vm'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import { BROADCAST } from '../../src/model/pid.ts'
+import { BROADCAST } from '../../src/common/model/pid.ts'
 import { World, endpointOf, peerOf } from './world.ts'
 import type { ClusterNode } from '../../src/node/cluster-node.ts'
-import type { OutgoingEnvelope } from '../../src/model/envelope.ts'
-import type { Peers } from '../../src/model/peer.ts'
+import type { OutgoingEnvelope } from '../../src/common/model/envelope.ts'
+import type { Peers } from '../../src/common/model/peer.ts'
 import { collect } from './collect.ts'
 
 let world: World

@@ -8,11 +8,11 @@ import { type ClusterNode, type NodeOptions, createNode, memoryTransport } from 
 import { defineStream, observe, serve } from 'rx-cluster'
 import { dns, seeds } from 'rx-cluster/discovery'
 import { fileStorage, openStore } from 'rx-cluster/raft'
-import { credentialSourceOf } from '../../src/config/tls-settings.ts'
-import { identifier, namesOf } from '../../src/keys/certificate-names.ts'
-import { generateClusterSecret } from '../../src/keys/cluster-secret.ts'
-import { tlsTransport } from '../../src/transports/tls/tls-transport.ts'
-import { testAuthority } from '../transports/certificates.ts'
+import { credentialSourceOf } from '../../src/node/config/tls-settings.ts'
+import { identifier, namesOf } from '../../src/common/keys/certificate-names.ts'
+import { generateClusterSecret } from '../../src/common/keys/cluster-secret.ts'
+import { tlsTransport } from '../../src/node/transports/tls/tls-transport.ts'
+import { testAuthority } from './transports/certificates.ts'
 // @ts-ignore The harness is JavaScript without declarations.
 import { freePort } from '../../harness/ports.js'
 

@@ -1,5 +1,5 @@
 /** The limits that a node sets to its transport; peers read the sizes in `docs/reference/wire.md`. */
-import { CONTROL_FRAME_BYTES_MAX } from '../../src/protocol/wire/frames.ts'
+import { CONTROL_FRAME_BYTES_MAX } from '../../src/node/protocol/wire/frames.ts'
 import { expect, it } from 'vitest'
 import { bindOptionsOf, connectOptionsOf } from '../../src/node/transport-options.ts'
 import { readFileSync } from 'node:fs'

@@ -1,6 +1,6 @@
 /** The senders whose entries wait for their next turn. */
 import { expect, it } from 'vitest'
-import type { InboundSession } from '../../src/protocol/session/inbound-session.ts'
+import type { InboundSession } from '../../src/node/protocol/session/inbound-session.ts'
 import { WaitingSenders } from '../../src/node/receiving/waiting-senders.ts'
 
 it('all sessions of a pid wait in one queue: a later one does not overtake', () => {

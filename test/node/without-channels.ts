@@ -1,8 +1,8 @@
 /** Makes a node look like one of a release without channels. */
-import type { Frame, Transport } from '../../src/ports/transport.ts'
-import { decodeFrame } from '../../src/protocol/wire/decode-frame.ts'
-import { encodeFrame } from '../../src/protocol/wire/encode-frame.ts'
-import { FEATURE } from '../../src/protocol/wire/features.ts'
+import type { Frame, Transport } from '../../src/common/ports/transport.ts'
+import { decodeFrame } from '../../src/node/protocol/wire/decode-frame.ts'
+import { encodeFrame } from '../../src/node/protocol/wire/encode-frame.ts'
+import { FEATURE } from '../../src/node/protocol/wire/features.ts'
 
 function masked(parts: Frame): Frame {
   const frame = decodeFrame(parts)

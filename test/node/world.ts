@@ -1,16 +1,16 @@
 /** Virtual time, seeded random numbers and a network in memory: whole clusters run synchronously. */
 import { VirtualAction, VirtualTimeScheduler } from 'rxjs'
 import type { ClusterNode } from '../../src/node/cluster-node.ts'
-import { DEFAULT_LIMITS } from '../../src/model/limits.ts'
-import type { Environment } from '../../src/ports/environment.ts'
-import { MemoryNetwork } from '../../src/transports/memory/memory-network.ts'
-import type { Config, Member } from '../../src/config/config.ts'
-import type { Peer, Peers } from '../../src/model/peer.ts'
-import type { Pid } from '../../src/model/pid.ts'
-import type { Transport } from '../../src/ports/transport.ts'
-import { memoryTransport } from '../../src/transports/memory/memory-transport.ts'
+import { DEFAULT_LIMITS } from '../../src/common/model/limits.ts'
+import type { Environment } from '../../src/common/ports/environment.ts'
+import { MemoryNetwork } from '../../src/node/transports/memory/memory-network.ts'
+import type { Config, Member } from '../../src/node/config/config.ts'
+import type { Peer, Peers } from '../../src/common/model/peer.ts'
+import type { Pid } from '../../src/common/model/pid.ts'
+import type { Transport } from '../../src/common/ports/transport.ts'
+import { memoryTransport } from '../../src/node/transports/memory/memory-transport.ts'
 import { openNode } from '../../src/node/open-node.ts'
-import { seededRandom } from '../../src/base/seeded-random.ts'
+import { seededRandom } from '../../src/common/base/seeded-random.ts'
 
 /** Overrides of the config of one node. `peers` are its members, without itself. */
 export interface Settings extends Partial<Config> {

@@ -4,8 +4,8 @@ import { NEVER, concat, map, of, throwError, timer } from 'rxjs'
 import { expect, it } from 'vitest'
 import * as rx from '../../src/index.ts'
 import type { World } from '../../src/testing.ts'
-import { AnyWork, Numbers, Work, cluster, upTo } from '../flow/cluster.ts'
-import { withGroup } from '../store/simulated-group.ts'
+import { AnyWork, Numbers, Work, cluster, upTo } from '../services/flow/cluster.ts'
+import { withGroup } from '../raft/store/simulated-group.ts'
 import { parseMetrics, valueOf } from './parse-metrics.ts'
 
 const failure = (code: string) => Object.assign(new Error('secret'), { code })

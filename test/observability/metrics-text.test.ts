@@ -1,5 +1,5 @@
 /** `metricsText`: the counters of a node as Prometheus reads them. */
-import { BROADCAST } from '../../src/model/pid.ts'
+import { BROADCAST } from '../../src/common/model/pid.ts'
 import { describe, expect, it } from 'vitest'
 import { FLOW_METRICS, NODE_METRICS, PEER_METRICS } from '../../src/observability/metrics.ts'
 import { TALLY_METRICS } from '../../src/observability/tally-metrics.ts'

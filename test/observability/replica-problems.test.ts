@@ -5,10 +5,10 @@ import { diagnose, warningsOf } from '../../src/dashboard/server/group-findings.
 import { surveyGroup } from '../../src/cli/store/survey.ts'
 import { health, metricsText } from '../../src/index.ts'
 import { openReplica } from '../../src/raft.ts'
-import { askLocks } from '../../src/replication/admin/admin-requests.ts'
+import { askLocks } from '../../src/raft/replication/admin/admin-requests.ts'
 import { type World, simStorage, simulate } from '../../src/testing.ts'
-import { see } from '../flow/cluster.ts'
-import { withGroup } from '../store/simulated-group.ts'
+import { see } from '../services/flow/cluster.ts'
+import { withGroup } from '../raft/store/simulated-group.ts'
 
 type Total = { total: number; extra?: unknown }
 const add = (state: Total, by: number) => (state.total += by)

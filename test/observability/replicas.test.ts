@@ -2,8 +2,8 @@
 import { expect, it } from 'vitest'
 import { merge, takeUntil } from 'rxjs'
 import { health, logTo, metricsText } from '../../src/index.ts'
-import { askLocks } from '../../src/replication/admin/admin-requests.ts'
-import { type SimulatedGroup, withGroup } from '../store/simulated-group.ts'
+import { askLocks } from '../../src/raft/replication/admin/admin-requests.ts'
+import { type SimulatedGroup, withGroup } from '../raft/store/simulated-group.ts'
 
 function metric({ world }: SimulatedGroup, pid: number, name: string, label = '') {
   const line = new RegExp(`^rx_cluster_${name}{.*group="s".*${label}} (.+)$`, 'm')

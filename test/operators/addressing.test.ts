@@ -2,7 +2,7 @@
 import fc from 'fast-check'
 import { from, of } from 'rxjs'
 import { describe, expect, expectTypeOf, it } from 'vitest'
-import type { Envelope, OutgoingEnvelope } from '../../src/model/envelope.ts'
+import type { Envelope, OutgoingEnvelope } from '../../src/common/model/envelope.ts'
 import { broadcast } from '../../src/operators/broadcast.ts'
 import { fromPeer } from '../../src/operators/from-peer.ts'
 import { toPeer } from '../../src/operators/to-peer.ts'

@@ -2,7 +2,7 @@
 import fc from 'fast-check'
 import { from } from 'rxjs'
 import { describe, expect, it } from 'vitest'
-import type { Envelope } from '../../src/model/envelope.ts'
+import type { Envelope } from '../../src/common/model/envelope.ts'
 import { dedupe } from '../../src/operators/dedupe.ts'
 import { operatorContract } from './operator-contract.ts'
 import { envelopeFrom, recordNotifications } from './operator-harness.ts'

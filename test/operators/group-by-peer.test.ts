@@ -2,8 +2,8 @@
 import fc from 'fast-check'
 import { BehaviorSubject, Subject, map, mergeMap, of, throwError } from 'rxjs'
 import { describe, expect, it } from 'vitest'
-import type { Envelope } from '../../src/model/envelope.ts'
-import type { Peers } from '../../src/model/peer.ts'
+import type { Envelope } from '../../src/common/model/envelope.ts'
+import type { Peers } from '../../src/common/model/peer.ts'
 import { groupByPeer } from '../../src/operators/group-by-peer.ts'
 import { operatorContract } from './operator-contract.ts'
 import {

@@ -1,9 +1,9 @@
 /** A mailbox for tests that is driven by hand. */
 import { BehaviorSubject, NEVER, Observable, Subject } from 'rxjs'
 import type { Subscriber } from 'rxjs'
-import type { Envelope, OutgoingEnvelope, Receipt } from '../../src/model/envelope.ts'
-import type { LinkState, Links, Peers } from '../../src/model/peer.ts'
-import type { Mailbox } from '../../src/ports/mailbox.ts'
+import type { Envelope, OutgoingEnvelope, Receipt } from '../../src/common/model/envelope.ts'
+import type { LinkState, Links, Peers } from '../../src/common/model/peer.ts'
+import type { Mailbox } from '../../src/common/ports/mailbox.ts'
 import { envelopeFrom, peersOf } from './operator-harness.ts'
 
 /** One call of `deliver`. */

@@ -3,9 +3,9 @@ import { Observable, VirtualTimeScheduler } from 'rxjs'
 import type { SchedulerLike } from 'rxjs'
 import { TestScheduler } from 'rxjs/testing'
 import { expect } from 'vitest'
-import type { Incarnation, Envelope } from '../../src/model/envelope.ts'
-import type { Peers } from '../../src/model/peer.ts'
-import type { Pid } from '../../src/model/pid.ts'
+import type { Incarnation, Envelope } from '../../src/common/model/envelope.ts'
+import type { Peers } from '../../src/common/model/peer.ts'
+import type { Pid } from '../../src/common/model/pid.ts'
 
 /** An envelope as an inbox emits it. */
 export function envelopeFrom<T>(

@@ -2,8 +2,8 @@
 import fc from 'fast-check'
 import { Observable, concat, defer, of, throwError } from 'rxjs'
 import { describe, expect, it } from 'vitest'
-import { backOffDelayMs } from '../../src/base/back-off.ts'
-import { seededRandom } from '../../src/base/seeded-random.ts'
+import { backOffDelayMs } from '../../src/common/base/back-off.ts'
+import { seededRandom } from '../../src/common/base/seeded-random.ts'
 import { retryBackoff } from '../../src/operators/retry-backoff.ts'
 import {
   Clock,

@@ -4,11 +4,11 @@ import { from } from 'rxjs'
 import { describe, expect, expectTypeOf, it, vi } from 'vitest'
 import { z } from 'zod'
 import { VOTES, type Vote } from './schemas.ts'
-import type { Envelope } from '../../src/model/envelope.ts'
+import type { Envelope } from '../../src/common/model/envelope.ts'
 import type { RejectedMessage } from '../../src/operators/decode-message.ts'
 import { decodeMessage } from '../../src/operators/decode-message.ts'
 import { envelopeFrom, recordNotifications } from './operator-harness.ts'
-import type { InputOf, OutputOf } from '../../src/ports/schema.ts'
+import type { InputOf, OutputOf } from '../../src/common/ports/schema.ts'
 
 const good = { type: 'vote', terms: [{ term: 1 }, { term: 2 }] }
 const bad = { type: 'vote', terms: [{ term: 1 }, { term: 'two' }] }

@@ -1,10 +1,10 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { NEVER, VirtualTimeScheduler, filter, firstValueFrom } from 'rxjs'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { Deadlines } from '../../src/flow/streams/deadlines.ts'
+import { Deadlines } from '../../src/services/flow/streams/deadlines.ts'
 import { type RequestOptions, createNode, handle, oneOf, providers, request } from '../../src/index.ts'
-import { defaultScheduler } from '../../src/ports/system.ts'
-import { Work, see } from '../flow/cluster.ts'
+import { defaultScheduler } from '../../src/common/ports/system.ts'
+import { Work, see } from '../services/flow/cluster.ts'
 
 it('gives the timeouts of one millisecond one timer, which ends with the last of them', () => {
   vi.useFakeTimers()

@@ -13,7 +13,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, expect, it, onTestFinished,
 import * as rx from '../../src/index.ts'
 import { ClusterClient, ClusterServer } from '../../src/nestjs.ts'
 import { type InstrumentOptions, instrument } from '../../src/otel.ts'
-import { Numbers, Work } from '../flow/cluster.ts'
+import { Numbers, Work } from '../services/flow/cluster.ts'
 import { QUIET, outcomeOf } from '../nestjs/applications.ts'
 
 const exporter = new InMemorySpanExporter()

@@ -25,14 +25,14 @@ import {
 } from '@opentelemetry/sdk-trace-node'
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest'
 import type { ClusterNode } from '../../src/node/cluster-node.ts'
-import type { EnvelopeHeaders } from '../../src/model/envelope.ts'
+import type { EnvelopeHeaders } from '../../src/common/model/envelope.ts'
 import { World } from '../node/world.ts'
 import { instrument } from '../../src/otel/instrument.ts'
-import { replyWith } from '../../src/requests/reply-with.ts'
-import { request } from '../../src/requests/request.ts'
+import { replyWith } from '../../src/services/requests/reply-with.ts'
+import { request } from '../../src/services/requests/request.ts'
 import { of } from 'rxjs'
 import { listen, observe, presence, publish, serve, track } from '../../src/index.ts'
-import { News, Numbers, Online, see } from '../flow/cluster.ts'
+import { News, Numbers, Online, see } from '../services/flow/cluster.ts'
 
 const exporter = new InMemorySpanExporter()
 const provider = new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] })

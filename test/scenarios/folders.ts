@@ -1,6 +1,6 @@
 /** Moves folders between simulated disks, as an operator does by mistake. */
 import { type FolderImage, SimFolder } from '../../src/testing/simulation/disk/sim-folder.ts'
-import type { Pid } from '../../src/model/pid.ts'
+import type { Pid } from '../../src/common/model/pid.ts'
 import type { SimWorld } from '../../src/testing/simulation/sim-world.ts'
 import type { World } from '../../src/testing.ts'
 

@@ -1,10 +1,10 @@
 /** What an operator does during a run: replaces lost disks, changes the members, hands over. */
 import { type FolderImage, restartOn } from './folders.ts'
 import type { ClusterNode } from '../../src/index.ts'
-import type { Pid } from '../../src/model/pid.ts'
+import type { Pid } from '../../src/common/model/pid.ts'
 import type { Replica } from '../../src/raft.ts'
 import type { World } from '../../src/testing.ts'
-import { seededRandom } from '../../src/base/seeded-random.ts'
+import { seededRandom } from '../../src/common/base/seeded-random.ts'
 
 type AnyReplica = Pick<
   Replica<unknown, never, unknown>,

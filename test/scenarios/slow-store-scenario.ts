@@ -3,10 +3,10 @@
  * in the time that the link and the disks allow.
  */
 import { type Observable, Subject, concat, defer, from, mergeMap, tap } from 'rxjs'
-import { seededRandom } from '../../src/base/seeded-random.ts'
+import { seededRandom } from '../../src/common/base/seeded-random.ts'
 import type { ClusterNode } from '../../src/index.ts'
 import { type ReplicatedStore, type Store, connectStore, openStore } from '../../src/raft.ts'
-import { replicaReports } from '../../src/replication/admin/node-replicas.ts'
+import { replicaReports } from '../../src/raft/replication/admin/node-replicas.ts'
 import { type Scenario, type World, raftSafety, simStorage } from '../../src/testing.ts'
 
 const MEMBERS = [1, 2, 3]

@@ -38,10 +38,10 @@ import {
 } from '../../src/testing.ts'
 import { type ClusterNode, isClusterError } from '../../src/index.ts'
 import type { Local } from '../../src/testing.ts'
-import type { Pid } from '../../src/model/pid.ts'
+import type { Pid } from '../../src/common/model/pid.ts'
 import type { Replica } from '../../src/raft.ts'
 import { Operator, REPLICAS } from './operator.ts'
-import { replicaReports } from '../../src/replication/admin/node-replicas.ts'
+import { replicaReports } from '../../src/raft/replication/admin/node-replicas.ts'
 import { copyFolder } from './folders.ts'
 import { openReplica } from '../../src/raft.ts'
 

@@ -42,7 +42,7 @@ import {
 import type { Store, StoreChange, TransactionResult } from '../../src/raft.ts'
 import { connectStore, openStore } from '../../src/raft.ts'
 import type { ClusterNode } from '../../src/index.ts'
-import type { Pid } from '../../src/model/pid.ts'
+import type { Pid } from '../../src/common/model/pid.ts'
 
 const MEMBERS = [1, 2, 3]
 const ELECTION_MS = 1_000

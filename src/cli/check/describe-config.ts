@@ -1,12 +1,17 @@
 /** Describes a config in lines of text. */
-import type { Config } from '../../config/config.ts'
+import type { Config } from '../../node/config/config.ts'
 import type { KeysOf } from './member-keys.ts'
-import { DEFAULT_LIMITS, IDLE_MS, type Limits, UNLIMITED_PER_SECOND } from '../../model/limits.ts'
+import {
+  DEFAULT_LIMITS,
+  IDLE_MS,
+  type Limits,
+  UNLIMITED_PER_SECOND,
+} from '../../common/model/limits.ts'
 import { type NamedNode, exposedNodes, namedNodes } from './named-nodes.ts'
-import { fingerprint } from '../../keys/key-text.ts'
-import { regularPids } from '../../model/peer.ts'
+import { fingerprint } from '../../common/keys/key-text.ts'
+import { regularPids } from '../../common/model/peer.ts'
 import { formatCount, formatInteger } from '../numbers.ts'
-import { hardeningOf } from '../../model/hardening.ts'
+import { hardeningOf } from '../../common/model/hardening.ts'
 
 /** The limits of a config, in the order in which they are printed. */
 export const LIMIT_KEYS = Object.keys(DEFAULT_LIMITS) as readonly (keyof Limits)[]

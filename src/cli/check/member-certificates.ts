@@ -1,11 +1,11 @@
 /** Checks the certificates of a config that are on this machine. */
 import { existsSync } from 'node:fs'
-import type { Config } from '../../config/config.ts'
-import { credentialSourceOf } from '../../config/tls-settings.ts'
-import { readCredentials } from '../../keys/read-credentials.ts'
-import { isClusterError } from '../../model/cluster-error.ts'
-import { transportOf } from '../../model/endpoint.ts'
-import type { Pid } from '../../model/pid.ts'
+import type { Config } from '../../node/config/config.ts'
+import { credentialSourceOf } from '../../node/config/tls-settings.ts'
+import { readCredentials } from '../../common/keys/read-credentials.ts'
+import { isClusterError } from '../../common/model/cluster-error.ts'
+import { transportOf } from '../../common/model/endpoint.ts'
+import type { Pid } from '../../common/model/pid.ts'
 
 /** A valid certificate. */
 export interface MemberCertificate {

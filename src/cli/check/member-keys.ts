@@ -1,12 +1,12 @@
 /** The public keys of the nodes that a config names, by what it lists or by a secret. */
-import type { Config, Member } from '../../config/config.ts'
+import type { Config, Member } from '../../node/config/config.ts'
 import type { NamedNode } from './named-nodes.ts'
-import type { Secrets } from '../../keys/read-secrets.ts'
-import { formatKey, parseKey } from '../../keys/key-text.ts'
-import { keyPairOf } from '../../keys/x25519.ts'
-import { listsKeys } from '../../config/node-keys.ts'
-import { nodeConfig } from '../../config/node-config.ts'
-import { publicKeyTexts, publicKeysOf } from '../../keys/peer-keys.ts'
+import type { Secrets } from '../../common/keys/read-secrets.ts'
+import { formatKey, parseKey } from '../../common/keys/key-text.ts'
+import { keyPairOf } from '../../common/keys/x25519.ts'
+import { listsKeys } from '../../node/config/node-keys.ts'
+import { nodeConfig } from '../../node/config/node-config.ts'
+import { publicKeyTexts, publicKeysOf } from '../../common/keys/peer-keys.ts'
 
 /** The public keys of a node. */
 export type KeysOf = (pid: NamedNode['pid']) => readonly Uint8Array[]

@@ -1,7 +1,7 @@
 /** The nodes that a config names. */
-import type { Config, Member } from '../../config/config.ts'
-import type { Pid } from '../../model/pid.ts'
-import { isLoopback, provesPids } from '../../model/endpoint.ts'
+import type { Config, Member } from '../../node/config/config.ts'
+import type { Pid } from '../../common/model/pid.ts'
+import { isLoopback, provesPids } from '../../common/model/endpoint.ts'
 
 /** A node that the config names. One that it names alone may have any pid. */
 export type NamedNode = Omit<Member, 'pid'> & { readonly pid: Pid | 'any' }

@@ -1,8 +1,8 @@
 /** Checks the setting `nats` of a config, without connecting. */
-import type { Config } from '../../config/config.ts'
-import { natsAccessOf } from '../../config/nats-settings.ts'
-import { transportOf } from '../../model/endpoint.ts'
-import { usesTls } from '../../model/nats.ts'
+import type { Config } from '../../node/config/config.ts'
+import { natsAccessOf } from '../../node/config/nats-settings.ts'
+import { transportOf } from '../../common/model/endpoint.ts'
+import { usesTls } from '../../common/model/nats.ts'
 
 /** How the nodes reach NATS. */
 export interface NatsServers {

@@ -3,7 +3,7 @@ import { type BroadcastResult, DemoRun, type RestartResult, victimOf } from './r
 import { EXIT, EXIT_HELP } from '../exit-codes.ts'
 import { formatInteger, integerParser } from '../numbers.ts'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { ClusterError } from '../../model/cluster-error.ts'
+import { ClusterError } from '../../common/model/cluster-error.ts'
 import { Command, Option } from 'commander'
 import { join } from 'node:path'
 import { localConfig } from './local-config.ts'

@@ -2,7 +2,7 @@
 import { type ChildProcess, fork } from 'node:child_process'
 import type { ParentMessage, SentEnvelopes, SequenceRange, WorkerMessage } from './ipc.ts'
 import { Subject, debounceTime, filter, firstValueFrom, map, merge, startWith } from 'rxjs'
-import { ClusterError } from '../../model/cluster-error.ts'
+import { ClusterError } from '../../common/model/cluster-error.ts'
 import { CommandError } from '../errors.ts'
 import { DeliveryCount } from './delivery-count.ts'
 import type { PeerProgress } from './progress.ts'

@@ -14,19 +14,19 @@ import {
   retry,
   timer,
 } from 'rxjs'
-import { isObject } from '../../base/fields.ts'
+import { isObject } from '../../common/base/fields.ts'
 import { serveDashboard } from '../../dashboard/serve-dashboard.ts'
-import { defineStream } from '../../flow/definitions.ts'
-import { observe } from '../../flow/observe.ts'
-import { serve } from '../../flow/serve.ts'
-import { regularPids } from '../../model/peer.ts'
+import { defineStream } from '../../services/flow/definitions.ts'
+import { observe } from '../../services/flow/observe.ts'
+import { serve } from '../../services/flow/serve.ts'
+import { regularPids } from '../../common/model/peer.ts'
 import { createNode } from '../../node/create-node.ts'
-import { handle } from '../../requests/handle.ts'
-import { request } from '../../requests/request.ts'
-import { fileStorage } from '../../storage/file-storage.ts'
-import { connectStore } from '../../store/client/connect-store.ts'
-import { openStore } from '../../store/server/open-store.ts'
-import { defineRequest } from '../../requests/define-request.ts'
+import { handle } from '../../services/requests/handle.ts'
+import { request } from '../../services/requests/request.ts'
+import { fileStorage } from '../../raft/storage/file-storage.ts'
+import { connectStore } from '../../raft/store/client/connect-store.ts'
+import { openStore } from '../../raft/store/server/open-store.ts'
+import { defineRequest } from '../../services/requests/define-request.ts'
 
 const ITEMS = ['lamp', 'chair', 'desk', 'shelf']
 const Order = defineRequest({ name: 'order', request: isObject, reply: isObject })

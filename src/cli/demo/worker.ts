@@ -1,5 +1,5 @@
 /** The program of a demo process: broadcasts numbers, and reports those that it receives. */
-import { messageOf } from '../../base/thrown-text.ts'
+import { messageOf } from '../../common/base/thrown-text.ts'
 import {
   type ParentMessage,
   type SentEnvelopes,
@@ -7,8 +7,8 @@ import {
   type WorkerMessage,
   wallClockMs,
 } from './ipc.ts'
-import { BROADCAST } from '../../model/pid.ts'
-import { ClusterError } from '../../model/cluster-error.ts'
+import { BROADCAST } from '../../common/model/pid.ts'
+import { ClusterError } from '../../common/model/cluster-error.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'
 import { createNode } from '../../node/create-node.ts'
 import { firstValueFrom } from 'rxjs'

@@ -1,11 +1,11 @@
 /** Converts the events of a recording to marks in the lanes of the node and its peers. */
-import type { NodeTraceEvent, ReceivedEvent, SentEvent } from '../../recording/trace-event.ts'
-import type { Pid } from '../../model/pid.ts'
-import type { Recording } from '../../recording/recording.ts'
+import type { NodeTraceEvent, ReceivedEvent, SentEvent } from '../../node/recording/trace-event.ts'
+import type { Pid } from '../../common/model/pid.ts'
+import type { Recording } from '../../node/recording/recording.ts'
 import type { TimelineMark } from '../../testing/marbles/timeline.ts'
-import { applyToLinks } from '../../recording/link-states.ts'
+import { applyToLinks } from '../../node/recording/link-states.ts'
 import { createHash } from 'node:crypto'
-import { contentText } from '../../codec/json-envelope.ts'
+import { contentText } from '../../common/codec/json-envelope.ts'
 
 /** A longer message is truncated; a digest keeps different messages apart. */
 const TEXT_LENGTH_MAX = 2_000

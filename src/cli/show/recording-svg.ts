@@ -3,11 +3,11 @@ import { renderRecordingTimeline, headerLines } from './render-recording.ts'
 import type { MarbleDefinition, MarbleLane, MarbleTest } from '../../testing/marbles/marble-test.ts'
 import { CommandError } from '../errors.ts'
 import type { MarbleMark } from '../../testing/marbles/drawing.ts'
-import type { Recording } from '../../recording/recording.ts'
+import type { Recording } from '../../node/recording/recording.ts'
 import type { TimelineMark } from '../../testing/marbles/timeline.ts'
 import { recordingTimeline } from './recording-marks.ts'
 import { renderSvg } from '../../testing/marbles/svg/document.ts'
-import { escapeText } from '../../base/escape-text.ts'
+import { escapeText } from '../../common/base/escape-text.ts'
 
 const LETTERS = [...'abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ']
 /** A longer meaning is truncated. */

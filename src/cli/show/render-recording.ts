@@ -1,9 +1,9 @@
 /** Renders a recording as text: a lane for the node, and one for each peer. */
-import type { Recording } from '../../recording/recording.ts'
+import type { Recording } from '../../node/recording/recording.ts'
 import { renderTimeline } from '../../testing/marbles/timeline.ts'
 import { formatCount, formatInteger } from '../numbers.ts'
 import { recordingTimeline } from './recording-marks.ts'
-import { escapeText } from '../../base/escape-text.ts'
+import { escapeText } from '../../common/base/escape-text.ts'
 
 /** How much of a recording is rendered, and how wide. */
 export interface RecordingLayout {

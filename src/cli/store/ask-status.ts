@@ -1,10 +1,10 @@
 /** The request by which commands find and describe the members of a store. */
 import type { Observable } from 'rxjs'
-import type { Pid } from '../../model/pid.ts'
+import type { Pid } from '../../common/model/pid.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'
-import { groupChannel } from '../../ports/node-services.ts'
-import { request } from '../../requests/request.ts'
-import { type StoreReply, storeRequests } from '../../store/client/store-requests.ts'
+import { groupChannel } from '../../common/ports/node-services.ts'
+import { request } from '../../services/requests/request.ts'
+import { type StoreReply, storeRequests } from '../../raft/store/client/store-requests.ts'
 
 /** Asks a node for the status of its replica. A node without a replica never replies. */
 export function askStatus(

@@ -1,12 +1,12 @@
 /** `store backup` and `store restore`. */
 import { type StoreOptions, useStore } from './connection.ts'
-import type { BackupOptions } from '../../backup/store-link.ts'
-import { backupStore } from '../../backup/backup-store.ts'
+import type { BackupOptions } from '../../raft/backup/store-link.ts'
+import { backupStore } from '../../raft/backup/backup-store.ts'
 import { constants } from 'node:os'
 import { formatCount } from '../numbers.ts'
-import { isStandardOutput } from '../../backup/safe-files.ts'
-import { jsonLine } from '../../base/escape-text.ts'
-import { restoreStore } from '../../backup/restore-store.ts'
+import { isStandardOutput } from '../../raft/backup/safe-files.ts'
+import { jsonLine } from '../../common/base/escape-text.ts'
+import { restoreStore } from '../../raft/backup/restore-store.ts'
 import { withProgress } from './progress-bar.ts'
 
 const SIGNALS = ['SIGINT', 'SIGTERM'] as const

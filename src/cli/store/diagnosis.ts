@@ -10,7 +10,7 @@ import {
   splitOf,
   workingOf,
 } from '../../dashboard/server/group-findings.ts'
-import type { Pid } from '../../model/pid.ts'
+import type { Pid } from '../../common/model/pid.ts'
 import { formatCount } from '../numbers.ts'
 
 /** Why a change must not begin. */

@@ -1,9 +1,9 @@
 /** `store inspect` and `store recover`, which work on the folder of a stopped replica. */
 import { Command, Option } from 'commander'
-import { type FolderReport, inspectReplica } from '../../backup/inspect-replica.ts'
-import { PID_MAX, type Pid } from '../../model/pid.ts'
-import { type RecoverOptions, recoverReplica } from '../../backup/recover-replica.ts'
-import { escapeText, jsonLine } from '../../base/escape-text.ts'
+import { type FolderReport, inspectReplica } from '../../raft/backup/inspect-replica.ts'
+import { PID_MAX, type Pid } from '../../common/model/pid.ts'
+import { type RecoverOptions, recoverReplica } from '../../raft/backup/recover-replica.ts'
+import { escapeText, jsonLine } from '../../common/base/escape-text.ts'
 import { EXIT } from '../exit-codes.ts'
 import { UsageError } from '../errors.ts'
 import { integerParser } from '../numbers.ts'

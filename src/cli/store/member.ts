@@ -1,17 +1,17 @@
 /** `rx-cluster store member`: adds, removes or replaces one member of a group. */
-import { ClusterError, isClusterError } from '../../model/cluster-error.ts'
+import { ClusterError, isClusterError } from '../../common/model/cluster-error.ts'
 import { type MemberAction, workingOf } from '../../dashboard/server/group-findings.ts'
 import { objectionTo } from './diagnosis.ts'
-import { PID_MAX, type Pid } from '../../model/pid.ts'
+import { PID_MAX, type Pid } from '../../common/model/pid.ts'
 import { type StoreOptions, useNode, withStoreOptions } from './connection.ts'
 import { type Survey, surveyUntil } from './survey.ts'
-import { escapeText, jsonLine } from '../../base/escape-text.ts'
+import { escapeText, jsonLine } from '../../common/base/escape-text.ts'
 import { filter, firstValueFrom, ignoreElements, map, merge, tap, timer } from 'rxjs'
 import type { ClusterNode } from '../../node/cluster-node.ts'
 import { Command } from 'commander'
 import { CommandError } from '../errors.ts'
-import type { MemberChange } from '../../replication/replica.ts'
-import { askChange } from '../../replication/admin/admin-requests.ts'
+import type { MemberChange } from '../../raft/replication/replica.ts'
+import { askChange } from '../../raft/replication/admin/admin-requests.ts'
 import { integerParser } from '../numbers.ts'
 
 const NOTICE_MS = 3_000

@@ -1,5 +1,5 @@
 /** The progress of a backup or restore: a bar on a terminal, and an occasional line elsewhere. */
-import type { BackupProgress } from '../../backup/store-link.ts'
+import type { BackupProgress } from '../../raft/backup/store-link.ts'
 import { formatInteger } from '../numbers.ts'
 import { renderBar } from '../demo/progress.ts'
 

@@ -8,7 +8,7 @@ import {
 import { type Column, printTable } from '../table.ts'
 import { type StoreOptions, useNode } from './connection.ts'
 import { type Survey, type Surveyed, surveyUntil } from './survey.ts'
-import { escapeText, jsonLine } from '../../base/escape-text.ts'
+import { escapeText, jsonLine } from '../../common/base/escape-text.ts'
 import { formatCount, formatInteger } from '../numbers.ts'
 import { programName, quoted } from '../invocation.ts'
 import { duration } from '../../dashboard/server/format.ts'

@@ -15,11 +15,11 @@ import {
   timer,
 } from 'rxjs'
 import { type Survey, type Surveyed, membershipOf } from '../../dashboard/server/group-findings.ts'
-import type { StoreReply } from '../../store/client/store-requests.ts'
+import type { StoreReply } from '../../raft/store/client/store-requests.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'
-import type { Pid } from '../../model/pid.ts'
-import { askReports } from '../../replication/admin/admin-requests.ts'
-import { regularPids } from '../../model/peer.ts'
+import type { Pid } from '../../common/model/pid.ts'
+import { askReports } from '../../raft/replication/admin/admin-requests.ts'
+import { regularPids } from '../../common/model/peer.ts'
 import { askStatus } from './ask-status.ts'
 import { setTimeout as sleep } from 'node:timers/promises'
 

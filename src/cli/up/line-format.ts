@@ -1,14 +1,14 @@
 /** The two formats of `rx-cluster up`: plain lines for users, JSON lines for programs. */
-import { contentFromJson, contentToJson, headersText } from '../../codec/json-envelope.ts'
+import { contentFromJson, contentToJson, headersText } from '../../common/codec/json-envelope.ts'
 import { paintLines } from '../colors.ts'
-import { jsonText, toJson } from '../../codec/json-message.ts'
-import { describeDiscovery } from '../../ports/discovering-node.ts'
-import { BROADCAST } from '../../model/pid.ts'
-import type { DeadLetter } from '../../model/dead-letter.ts'
-import { isReplyError } from '../../model/envelope.ts'
-import type { Envelope, OutgoingEnvelope, ReplyError } from '../../model/envelope.ts'
-import type { NodeEvent } from '../../model/node-event.ts'
-import { escapeText, jsonLine } from '../../base/escape-text.ts'
+import { jsonText, toJson } from '../../common/codec/json-message.ts'
+import { describeDiscovery } from '../../common/ports/discovering-node.ts'
+import { BROADCAST } from '../../common/model/pid.ts'
+import type { DeadLetter } from '../../common/model/dead-letter.ts'
+import { isReplyError } from '../../common/model/envelope.ts'
+import type { Envelope, OutgoingEnvelope, ReplyError } from '../../common/model/envelope.ts'
+import type { NodeEvent } from '../../common/model/node-event.ts'
+import { escapeText, jsonLine } from '../../common/base/escape-text.ts'
 import { parseExactJson } from '../parse-json.ts'
 
 /** What one line of input means. */

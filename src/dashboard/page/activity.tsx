@@ -1,6 +1,6 @@
 /** The topics and the jobs of all nodes. */
 import type { VNode } from 'preact'
-import type { TallyType } from '../../ports/tallies.ts'
+import type { TallyType } from '../../common/ports/tallies.ts'
 import { amount, ranges, sum } from '../server/format.ts'
 import type { NodeView } from '../server/view.ts'
 import { Panel, Scroll } from './parts.tsx'

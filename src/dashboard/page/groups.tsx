@@ -3,7 +3,7 @@ import type { VNode } from 'preact'
 import type { LockList } from '../protocol.ts'
 import { duration, percent, size } from '../server/format.ts'
 import type { Group, Member } from '../server/model.ts'
-import { type LockReport, NEARLY_FULL } from '../../replication/admin/report.ts'
+import { type LockReport, NEARLY_FULL } from '../../raft/replication/admin/report.ts'
 import { Badge, Panel, Scroll } from './parts.tsx'
 import { type Column, Filter, Table, measure } from './table.tsx'
 

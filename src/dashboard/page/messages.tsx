@@ -2,7 +2,7 @@
 import type { VNode } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { Marble, MarbleBatch, NodeView } from '../server/view.ts'
-import { isGroupChannel } from '../../model/channel.ts'
+import { isGroupChannel } from '../../common/model/channel.ts'
 import { useChoice } from './choices.tsx'
 import { Downloads } from './downloads.tsx'
 import { clock, plural } from '../server/format.ts'

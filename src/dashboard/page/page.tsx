@@ -2,7 +2,7 @@
 import { type VNode, render } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import type { ClusterView } from '../server/view.ts'
-import { isPid } from '../../model/pid.ts'
+import { isPid } from '../../common/model/pid.ts'
 import { Jobs, Topics } from './activity.tsx'
 import { useChoice } from './choices.tsx'
 import { DeadLetters } from './dead-letters.tsx'

@@ -1,8 +1,8 @@
 /** Keeps the latest reports of all nodes, and a short history. */
 import { type Observable, Subject, ignoreElements, interval, merge, tap } from 'rxjs'
 import { type NodeStatus, STATUS_MS } from '../protocol.ts'
-import { regularPids } from '../../model/peer.ts'
-import type { Pid } from '../../model/pid.ts'
+import { regularPids } from '../../common/model/peer.ts'
+import type { Pid } from '../../common/model/pid.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'
 import type { ClusterView, DeadLetterView, Measures, NodeView, Point, Problem } from './view.ts'
 import { groupsOf, hasFailed } from './model.ts'

@@ -1,14 +1,14 @@
 /** Judges a group by the reports of its replicas, for `store status`, the dashboard and `health`. */
-import { areForeign } from '../../consensus/raft/origin.ts'
-import type { Pid } from '../../model/pid.ts'
-import type { TallyReport } from '../../ports/tallies.ts'
-import { WARNING_ADVICE } from '../../replication/admin/advice.ts'
+import { areForeign } from '../../raft/consensus/raft/origin.ts'
+import type { Pid } from '../../common/model/pid.ts'
+import type { TallyReport } from '../../common/ports/tallies.ts'
+import { WARNING_ADVICE } from '../../raft/replication/admin/advice.ts'
 import {
   NEARLY_FULL,
   type ReplicaReport,
   type ReplicaState,
   type StoreReport,
-} from '../../replication/admin/report.ts'
+} from '../../raft/replication/admin/report.ts'
 
 export const SET_ASIDE = 'stop the node, move its folder aside, and restart it with an empty folder'
 const UNDECIDED =

@@ -1,5 +1,5 @@
 /** Turns what `store status` would say about each group into problems, and adds stuck locks. */
-import type { Pid } from '../../model/pid.ts'
+import type { Pid } from '../../common/model/pid.ts'
 import { duration, plural } from './format.ts'
 import {
   type Finding,

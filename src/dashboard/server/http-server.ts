@@ -4,8 +4,8 @@ import { once } from 'node:events'
 import { type IncomingMessage, type ServerResponse, createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import type { Observable } from 'rxjs'
-import { messageOf } from '../../base/thrown-text.ts'
-import { ClusterError } from '../../model/cluster-error.ts'
+import { messageOf } from '../../common/base/thrown-text.ts'
+import { ClusterError } from '../../common/model/cluster-error.ts'
 
 /** Answers a request that has the token. `path` is what follows it. */
 export type Route = (path: string, query: URLSearchParams, response: ServerResponse) => void

@@ -1,16 +1,21 @@
 /** Turns the sampled envelopes of a node into marbles with readable messages. */
 import { type Observable, bufferTime, catchError, map, of, repeat, share } from 'rxjs'
-import { isBytes } from '../../base/built-ins.ts'
-import { messageOf } from '../../base/thrown-text.ts'
-import { messagePack } from '../../codec/message-pack.ts'
+import { isBytes } from '../../common/base/built-ins.ts'
+import { messageOf } from '../../common/base/thrown-text.ts'
+import { messagePack } from '../../common/codec/message-pack.ts'
 import { preview, shorten } from '../preview.ts'
 import { ENVELOPES, type EnvelopeSample, SAMPLE_MS } from '../protocol.ts'
-import { CellCodec } from '../../flow/association/cells.ts'
-import { type Fields, MESSAGE, readPacket, tryDecode } from '../../flow/association/packet.ts'
-import { observe } from '../../flow/observe.ts'
-import { FLOW_CHANNEL } from '../../model/channel.ts'
-import { DEFAULT_LIMITS } from '../../model/limits.ts'
-import type { Pid } from '../../model/pid.ts'
+import { CellCodec } from '../../services/flow/association/cells.ts'
+import {
+  type Fields,
+  MESSAGE,
+  readPacket,
+  tryDecode,
+} from '../../services/flow/association/packet.ts'
+import { observe } from '../../services/flow/observe.ts'
+import { FLOW_CHANNEL } from '../../common/model/channel.ts'
+import { DEFAULT_LIMITS } from '../../common/model/limits.ts'
+import type { Pid } from '../../common/model/pid.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'
 import type { Marble, MarbleBatch } from './view.ts'
 

@@ -1,8 +1,8 @@
 /** The list of problems: what is wrong with the nodes, links, groups and calls of a cluster. */
 import { BACKLOG_REPORTS, type NodeStatus, STATUS_MS } from '../protocol.ts'
-import { FLOW_CHANNEL } from '../../model/channel.ts'
-import type { Pid } from '../../model/pid.ts'
-import { isSuperseded } from '../../model/superseded.ts'
+import { FLOW_CHANNEL } from '../../common/model/channel.ts'
+import type { Pid } from '../../common/model/pid.ts'
+import { isSuperseded } from '../../common/model/superseded.ts'
 import { callProblems } from './call-problems.ts'
 import { groupProblems } from './group-problems.ts'
 import type { NodeCalls } from './recent-calls.ts'

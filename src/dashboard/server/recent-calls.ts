@@ -1,7 +1,7 @@
 /** Turns the call reports of the last seconds into rates, error shares and percentiles. */
 import type { CallReport, NodeStatus } from '../protocol.ts'
-import { DURATION_BOUNDS_MS } from '../../flow/call-meters.ts'
-import type { Pid } from '../../model/pid.ts'
+import { DURATION_BOUNDS_MS } from '../../services/flow/call-meters.ts'
+import type { Pid } from '../../common/model/pid.ts'
 import { sum } from './format.ts'
 import type { CallMeasures, CallName } from './view.ts'
 

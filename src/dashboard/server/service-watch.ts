@@ -1,6 +1,6 @@
 /** The calls of all nodes by service, and their history. */
 import type { NodeStatus } from '../protocol.ts'
-import type { Pid } from '../../model/pid.ts'
+import type { Pid } from '../../common/model/pid.ts'
 import { groupBy } from './model.ts'
 import { type NodeCalls, callsOf, keyOf, measuresOf } from './recent-calls.ts'
 import type { CallPoint, ChosenService, ServiceView } from './view.ts'

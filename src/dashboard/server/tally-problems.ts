@@ -1,6 +1,6 @@
 /** Finds the problems that come and go: restarts, lost links and locks, failed jobs, bad values. */
-import type { Pid } from '../../model/pid.ts'
-import type { TallyReport, TallyType } from '../../ports/tallies.ts'
+import type { Pid } from '../../common/model/pid.ts'
+import type { TallyReport, TallyType } from '../../common/ports/tallies.ts'
 import { duration, nodesText, plural, sum } from './format.ts'
 import { groupBy } from './model.ts'
 import type { Problem } from './view.ts'

@@ -1,6 +1,6 @@
 /** What the command sends to its page. Times are in milliseconds since 1970, by its own clock. */
 import type { CallReport, DeadSample, EnvelopeSample, NodeStatus } from '../protocol.ts'
-import type { Pid } from '../../model/pid.ts'
+import type { Pid } from '../../common/model/pid.ts'
 
 /** A node as the dashboard sees it. Only one that is `up` has a status. */
 export type NodeState =

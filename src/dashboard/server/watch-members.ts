@@ -1,9 +1,9 @@
 /** Follows the members of a cluster that the dashboard has joined: its peers come and go. */
 import { type Observable, endWith, filter, finalize, mergeMap, takeUntil } from 'rxjs'
-import { regularPids } from '../../model/peer.ts'
-import type { Pid } from '../../model/pid.ts'
+import { regularPids } from '../../common/model/peer.ts'
+import type { Pid } from '../../common/model/pid.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'
-import { servicesOf } from '../../ports/node-services.ts'
+import { servicesOf } from '../../common/ports/node-services.ts'
 import type { NodeView } from './view.ts'
 import { watchNode } from './watch-node.ts'
 

@@ -11,11 +11,11 @@ import {
   startWith,
   switchMap,
 } from 'rxjs'
-import { messageOf, textProperty } from '../../base/thrown-text.ts'
+import { messageOf, textProperty } from '../../common/base/thrown-text.ts'
 import { type NodeStatus, STATUS, STATUS_MS } from '../protocol.ts'
-import { observe } from '../../flow/observe.ts'
-import { ClusterError, isClusterError } from '../../model/cluster-error.ts'
-import type { Pid } from '../../model/pid.ts'
+import { observe } from '../../services/flow/observe.ts'
+import { ClusterError, isClusterError } from '../../common/model/cluster-error.ts'
+import type { Pid } from '../../common/model/pid.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'
 import type { Measures, NodeView } from './view.ts'
 

@@ -1,9 +1,9 @@
 /** Follows the nodes of the config, and every node that one of them knows. */
 import { Observable, Subscription, interval } from 'rxjs'
-import { messageOf } from '../../base/thrown-text.ts'
+import { messageOf } from '../../common/base/thrown-text.ts'
 import { STATUS_MS } from '../protocol.ts'
-import { type Peer, regularPids } from '../../model/peer.ts'
-import type { Pid } from '../../model/pid.ts'
+import { type Peer, regularPids } from '../../common/model/peer.ts'
+import type { Pid } from '../../common/model/pid.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'
 import type { NodeView } from './view.ts'
 import { watchNode } from './watch-node.ts'

@@ -1,5 +1,5 @@
 /** Bounds how often nodes get the members that they ask for. */
-import type { Pid } from '../../model/pid.ts'
+import type { Pid } from '../../common/model/pid.ts'
 
 const WINDOW_MS = 1_000
 /** One pid is answered this often in a window. */

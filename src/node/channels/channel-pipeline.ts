@@ -1,8 +1,8 @@
 /** The pipeline of a channel: connects at first use, and follows the main link of each peer. */
-import type { NodeConfig } from '../../config/config.ts'
-import { GROUP_CHANNELS } from '../../model/channel.ts'
-import type { Link, Peers } from '../../model/peer.ts'
-import type { Pid } from '../../model/pid.ts'
+import type { NodeConfig } from '../config/config.ts'
+import { GROUP_CHANNELS } from '../../common/model/channel.ts'
+import type { Link, Peers } from '../../common/model/peer.ts'
+import type { Pid } from '../../common/model/pid.ts'
 import { describeLackOfChannels } from '../sending/rerouting.ts'
 import type { PeerOutbox } from '../sending/peer-outbox.ts'
 import { Pipeline, type PipelineSetup, type SharedParts } from './pipeline.ts'

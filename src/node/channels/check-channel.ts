@@ -1,20 +1,20 @@
 /** Checks the arguments of `node.channel`. */
-import { describeValue } from '../../base/describe-value.ts'
-import { limitIssues } from '../../config/decode-limits.ts'
+import { describeValue } from '../../common/base/describe-value.ts'
+import { limitIssues } from '../config/decode-limits.ts'
 import {
   CHANNELS_MAX,
   CHANNEL_LIMIT_KEYS,
   type ChannelLimits,
   isChannelName,
   isLibraryChannel,
-} from '../../model/channel.ts'
+} from '../../common/model/channel.ts'
 import {
   type Rule,
   checkArgument,
   checkOptions,
   invalidArgument,
-} from '../../model/check-arguments.ts'
-import type { Limits } from '../../model/limits.ts'
+} from '../../common/model/check-arguments.ts'
+import type { Limits } from '../../common/model/limits.ts'
 import type { Channels } from './channels.ts'
 
 const A_NAME: Rule = {

@@ -1,10 +1,10 @@
 /** The channel `rx/flow`, as streams, topics and presence use it. */
-import { FLOW_CHANNEL } from '../../model/channel.ts'
-import type { FlowChannel, FlowHandler, FlowLink } from '../../ports/flow-port.ts'
+import { FLOW_CHANNEL } from '../../common/model/channel.ts'
+import type { FlowChannel, FlowHandler, FlowLink } from '../../common/ports/flow-port.ts'
 import type { NodeEvents } from '../node-events.ts'
 import type { PeerOutbox } from '../sending/peer-outbox.ts'
 import type { Channels } from './channels.ts'
-import type { Pid } from '../../model/pid.ts'
+import type { Pid } from '../../common/model/pid.ts'
 
 /** Opens the channel. Until then, peers are refused with `no-channel`. */
 export function openFlowChannel(

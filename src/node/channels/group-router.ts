@@ -4,17 +4,17 @@
  * hand-made mailbox, they arrive on the main link.
  */
 import { Observable } from 'rxjs'
-import type { Fields } from '../../base/fields.ts'
-import { remember } from '../../base/remember.ts'
-import type { Envelope, OutgoingEnvelope } from '../../model/envelope.ts'
-import type { Mailbox } from '../../ports/mailbox.ts'
+import type { Fields } from '../../common/base/fields.ts'
+import { remember } from '../../common/base/remember.ts'
+import type { Envelope, OutgoingEnvelope } from '../../common/model/envelope.ts'
+import type { Mailbox } from '../../common/ports/mailbox.ts'
 import {
   type GroupTraffic,
   type NodeServices,
   isHandMadeGroup,
   provideServices,
-} from '../../ports/node-services.ts'
-import type { Pid } from '../../model/pid.ts'
+} from '../../common/ports/node-services.ts'
+import type { Pid } from '../../common/model/pid.ts'
 import { OrderedSubject } from '../subjects/ordered-subject.ts'
 import type { Pipeline } from './pipeline.ts'
 

@@ -5,9 +5,9 @@
  * are settled, and the next one has a higher epoch, so no envelope can fall between the two.
  */
 import type { Unsubscribable } from 'rxjs'
-import { IDLE_MS } from '../../model/limits.ts'
-import type { Peer, Peers } from '../../model/peer.ts'
-import type { Pid } from '../../model/pid.ts'
+import { IDLE_MS } from '../../common/model/limits.ts'
+import type { Peer, Peers } from '../../common/model/peer.ts'
+import type { Pid } from '../../common/model/pid.ts'
 import type { IdlePeers } from '../sending/idle-peers.ts'
 import type { ChannelPipeline } from './channel-pipeline.ts'
 import type { Pipeline, SharedParts } from './pipeline.ts'

@@ -1,7 +1,7 @@
 /** Bounds the work that a listener can cause a link, apart from settling its entries. */
-import { TokenBucket } from '../../base/token-bucket.ts'
-import type { Link } from '../../protocol/link/link-state.ts'
-import type { WireFrame } from '../../protocol/wire/frames.ts'
+import { TokenBucket } from '../../common/base/token-bucket.ts'
+import type { Link } from '../protocol/link/link-state.ts'
+import type { WireFrame } from '../protocol/wire/frames.ts'
 
 /** Twice what the budgets of a receiver let it send. */
 const BYTES_PER_SECOND = 1024 * 1024

@@ -1,5 +1,5 @@
 /** Lets a question for the members share the connection of a link, which saves a handshake. */
-import type { Connection, ConnectionHandler, Frame } from '../../ports/transport.ts'
+import type { Connection, ConnectionHandler, Frame } from '../../common/ports/transport.ts'
 import type { LinkConnection } from './link-connection.ts'
 
 /** The open connection of a question that has been answered, which a new link may take over. */

@@ -1,5 +1,5 @@
 /** A timer for one deadline that moves often. */
-import type { Environment } from '../../ports/environment.ts'
+import type { Environment } from '../../common/ports/environment.ts'
 import type { Subscription } from 'rxjs'
 
 /** A nearer deadline is kept exactly. */

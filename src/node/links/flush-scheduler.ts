@@ -1,5 +1,5 @@
 /** Decides when the queued entries of a link are written. */
-import type { Environment } from '../../ports/environment.ts'
+import type { Environment } from '../../common/ports/environment.ts'
 
 /** Fewer envelopes take less time than the frame that would carry them. */
 const EAGER_COUNT = 32

@@ -8,7 +8,7 @@ import type {
   Connection,
   Frame,
   Transport,
-} from '../../ports/transport.ts'
+} from '../../common/ports/transport.ts'
 
 /**
  * Lies between a link and its transport: callbacks of a connection that the link has given up must

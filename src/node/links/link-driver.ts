@@ -4,35 +4,35 @@ import {
   type LinkEffect,
   type LinkEvent,
   createLink,
-} from '../../protocol/link/link-state.ts'
+} from '../protocol/link/link-state.ts'
 import type {
   Connection,
   ConnectionHandler,
   Frame,
   Transport,
   TransportOptions,
-} from '../../ports/transport.ts'
-import { type Acknowledgement, FRAME_TYPE, type WireFrame } from '../../protocol/wire/frames.ts'
-import type { Incarnation } from '../../model/envelope.ts'
-import { ClusterError } from '../../model/cluster-error.ts'
-import type { Environment } from '../../ports/environment.ts'
-import type { OutboundSession } from '../../protocol/session/outbound-session.ts'
-import type { LinkState } from '../../model/peer.ts'
-import type { RefusalReason } from '../../model/node-event.ts'
-import type { Settlement } from '../../protocol/session/entries.ts'
-import type { Pid } from '../../model/pid.ts'
+} from '../../common/ports/transport.ts'
+import { type Acknowledgement, FRAME_TYPE, type WireFrame } from '../protocol/wire/frames.ts'
+import type { Incarnation } from '../../common/model/envelope.ts'
+import { ClusterError } from '../../common/model/cluster-error.ts'
+import type { Environment } from '../../common/ports/environment.ts'
+import type { OutboundSession } from '../protocol/session/outbound-session.ts'
+import type { LinkState } from '../../common/model/peer.ts'
+import type { RefusalReason } from '../../common/model/node-event.ts'
+import type { Settlement } from '../protocol/session/entries.ts'
+import type { Pid } from '../../common/model/pid.ts'
 import { AnswerBudget, answerCost } from './answer-budget.ts'
 import { Borrowers, type SpareConnection } from './borrowed-connection.ts'
 import { DeadlineTimer } from './deadline-timer.ts'
 import { FlushScheduler } from './flush-scheduler.ts'
-import { EMPTY_LIST, append } from '../../base/list.ts'
-import { LINK_TUNING, type LinkTuning } from '../../protocol/link/tuning.ts'
+import { EMPTY_LIST, append } from '../../common/base/list.ts'
+import { LINK_TUNING, type LinkTuning } from '../protocol/link/tuning.ts'
 import { LinkConnection } from './link-connection.ts'
 import { LinkKeys } from './link-keys.ts'
-import { SerialQueue } from '../../base/serial-queue.ts'
-import { MalformedFrame } from '../../protocol/wire/frame-bytes.ts'
-import { stepLink } from '../../protocol/link/link.ts'
-import { decodeFrame } from '../../protocol/wire/decode-frame.ts'
+import { SerialQueue } from '../../common/base/serial-queue.ts'
+import { MalformedFrame } from '../../common/codec/bytes/frame-bytes.ts'
+import { stepLink } from '../protocol/link/link.ts'
+import { decodeFrame } from '../protocol/wire/decode-frame.ts'
 
 /** How long LEAVE may take to leave. */
 const LINGER_MS = 200

@@ -1,8 +1,8 @@
 /** Chooses the keys of the next connection of a link. */
-import type { ConnectionSecurity } from '../../ports/connection-security.ts'
-import type { OutboundSession } from '../../protocol/session/outbound-session.ts'
-import { connectionKeysOf, keysFor } from '../../protocol/link/listener-key.ts'
-import { isEqual } from '../../protocol/proof.ts'
+import type { ConnectionSecurity } from '../../common/ports/connection-security.ts'
+import type { OutboundSession } from '../protocol/session/outbound-session.ts'
+import { connectionKeysOf, keysFor } from '../protocol/link/listener-key.ts'
+import { isEqual } from '../protocol/proof.ts'
 
 /**
  * The keys of the connections of a link. The connection is made with the pair of one local node,

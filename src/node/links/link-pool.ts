@@ -1,14 +1,14 @@
 /** The links of a transport, shared by the nodes of a process: one per address and expected pid. */
 import type { SpareConnection } from './borrowed-connection.ts'
 import { LinkDriver, type LinkTarget } from './link-driver.ts'
-import type { Environment } from '../../ports/environment.ts'
-import { ClusterError } from '../../model/cluster-error.ts'
-import { EMPTY_LIST, append } from '../../base/list.ts'
-import { type HardeningSettings, hardeningOf } from '../../model/hardening.ts'
-import type { OutboundSession } from '../../protocol/session/outbound-session.ts'
-import type { Transport } from '../../ports/transport.ts'
-import { formerBudget } from '../../compat/node.ts'
-import type { Limits } from '../../model/limits.ts'
+import type { Environment } from '../../common/ports/environment.ts'
+import { ClusterError } from '../../common/model/cluster-error.ts'
+import { EMPTY_LIST, append } from '../../common/base/list.ts'
+import { type HardeningSettings, hardeningOf } from '../../common/model/hardening.ts'
+import type { OutboundSession } from '../protocol/session/outbound-session.ts'
+import type { Transport } from '../../common/ports/transport.ts'
+import { formerBudget } from '../../common/compat/node.ts'
+import type { Limits } from '../../common/model/limits.ts'
 
 /** Up to this many new links are opened without a check of the budget. */
 const LINKS_UNCHECKED_MAX = 3

@@ -1,7 +1,7 @@
 /** Bounds what each connection may use of something, per second and at once. */
-import type { ConnectionId } from '../../ports/transport.ts'
-import { TokenBucket } from '../../base/token-bucket.ts'
-import { remember } from '../../base/remember.ts'
+import type { ConnectionId } from '../../common/ports/transport.ts'
+import { TokenBucket } from '../../common/base/token-bucket.ts'
+import { remember } from '../../common/base/remember.ts'
 
 /** The oldest connection beyond this begins again. */
 const CONNECTIONS_MAX = 4_096

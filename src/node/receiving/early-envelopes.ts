@@ -1,7 +1,7 @@
 /** The envelopes that an inbox has taken before anything subscribed to it. */
-import type { Envelope } from '../../model/envelope.ts'
-import type { Limits } from '../../model/limits.ts'
-import { RingQueue } from '../../base/ring-queue.ts'
+import type { Envelope } from '../../common/model/envelope.ts'
+import type { Limits } from '../../common/model/limits.ts'
+import { RingQueue } from '../../common/base/ring-queue.ts'
 
 interface EarlyEnvelope {
   readonly envelope: Envelope

@@ -1,9 +1,9 @@
 /** The batches that an inbox has to take, and whose turn it is. */
-import { type Environment, runTask } from '../../ports/environment.ts'
+import { type Environment, runTask } from '../../common/ports/environment.ts'
 import type { Subscription } from 'rxjs'
-import type { InboundSession } from '../../protocol/session/inbound-session.ts'
+import type { InboundSession } from '../protocol/session/inbound-session.ts'
 import type { PendingBatch } from './pending-batch.ts'
-import { RingQueue } from '../../base/ring-queue.ts'
+import { RingQueue } from '../../common/base/ring-queue.ts'
 import { TimeSlice } from './time-slice.ts'
 import { type WaitingSender, WaitingSenders } from './waiting-senders.ts'
 

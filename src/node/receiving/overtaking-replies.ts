@@ -1,9 +1,9 @@
 /** Finds replies in batches that have to wait, so that they pass the entries in front of them. */
-import type { RingQueue } from '../../base/ring-queue.ts'
-import { type InboundSession, wasTaken } from '../../protocol/session/inbound-session.ts'
-import type { EntryCursor } from '../../protocol/wire/entry.ts'
-import { MalformedFrame } from '../../protocol/wire/frame-bytes.ts'
-import type { SequenceRange } from '../../protocol/wire/frames.ts'
+import type { RingQueue } from '../../common/base/ring-queue.ts'
+import { type InboundSession, wasTaken } from '../protocol/session/inbound-session.ts'
+import type { EntryCursor } from '../protocol/wire/entry.ts'
+import { MalformedFrame } from '../../common/codec/bytes/frame-bytes.ts'
+import type { SequenceRange } from '../protocol/wire/frames.ts'
 import type { PendingBatch, PendingRange } from './pending-batch.ts'
 import type { InboxReport } from './receiver-driver.ts'
 

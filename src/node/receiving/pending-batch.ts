@@ -4,10 +4,10 @@ import {
   type InboundSession,
   bufferedBytes,
   mayRepeatTaken,
-} from '../../protocol/session/inbound-session.ts'
-import { EMPTY_LIST } from '../../base/list.ts'
-import { EntryCursor, type EntryRange } from '../../protocol/wire/entry.ts'
-import type { Rejection } from '../../protocol/wire/frames.ts'
+} from '../protocol/session/inbound-session.ts'
+import { EMPTY_LIST } from '../../common/base/list.ts'
+import { EntryCursor, type EntryRange } from '../protocol/wire/entry.ts'
+import type { Rejection } from '../protocol/wire/frames.ts'
 
 const NO_REJECTIONS: readonly Rejection[] = []
 

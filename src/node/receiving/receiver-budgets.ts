@@ -1,5 +1,5 @@
 /** What one connection can cost a receiver, apart from the entries of its sessions. */
-import type { ConnectionId } from '../../ports/transport.ts'
+import type { ConnectionId } from '../../common/ports/transport.ts'
 import { ConnectionBudget } from './connection-budget.ts'
 
 /** The PROOF of 700 nodes has 60 KiB; a correct connection sends little more than that. */

@@ -1,33 +1,33 @@
 /** Drives the receiver of one channel: passes it frames, and performs its effects. */
-import type { BindOptions, Binding, ConnectionId, Frame } from '../../ports/transport.ts'
+import type { BindOptions, Binding, ConnectionId, Frame } from '../../common/ports/transport.ts'
 import type {
   Receiver,
   ReceiverContext,
   ReceiverEffect,
   ReceiverEvent,
-} from '../../protocol/receiver/receiver-state.ts'
-import type { Environment } from '../../ports/environment.ts'
-import type { Incarnation } from '../../model/envelope.ts'
-import type { InboundBatch } from '../../protocol/session/inbound-session.ts'
-import { MalformedFrame } from '../../protocol/wire/frame-bytes.ts'
-import type { NodeEvent } from '../../model/node-event.ts'
-import type { Pid } from '../../model/pid.ts'
+} from '../protocol/receiver/receiver-state.ts'
+import type { Environment } from '../../common/ports/environment.ts'
+import type { Incarnation } from '../../common/model/envelope.ts'
+import type { InboundBatch } from '../protocol/session/inbound-session.ts'
+import { MalformedFrame } from '../../common/codec/bytes/frame-bytes.ts'
+import type { NodeEvent } from '../../common/model/node-event.ts'
+import type { Pid } from '../../common/model/pid.ts'
 import {
   type Acknowledgement,
   CHALLENGE_BYTES,
   FRAME_TYPE,
   type WireMember,
-} from '../../protocol/wire/frames.ts'
-import { randomBytes } from '../../ports/environment.ts'
+} from '../protocol/wire/frames.ts'
+import { randomBytes } from '../../common/ports/environment.ts'
 import { FRAME_COST_BYTES, ReceiverBudgets } from './receiver-budgets.ts'
-import { SerialQueue } from '../../base/serial-queue.ts'
+import { SerialQueue } from '../../common/base/serial-queue.ts'
 import type { Subject } from 'rxjs'
-import { decodeFrame } from '../../protocol/wire/decode-frame.ts'
-import { abandonedConnections } from '../../protocol/receiver/abandoned.ts'
-import { admitsKey } from '../../protocol/receiver/receiver-keys.ts'
-import { isExpected } from '../../protocol/receiver/caller-frames.ts'
-import { stepReceiver } from '../../protocol/receiver/receiver.ts'
-import { isGroupChannel } from '../../model/channel.ts'
+import { decodeFrame } from '../protocol/wire/decode-frame.ts'
+import { abandonedConnections } from '../protocol/receiver/abandoned.ts'
+import { admitsKey } from '../protocol/receiver/receiver-keys.ts'
+import { isExpected } from '../protocol/receiver/caller-frames.ts'
+import { stepReceiver } from '../protocol/receiver/receiver.ts'
+import { isGroupChannel } from '../../common/model/channel.ts'
 
 /** How long an acknowledgement may wait for others, unless it is urgent. */
 const ACK_DELAY_MS = 5

@@ -1,8 +1,8 @@
 /** The consumers of replies of a node, by the peer whose replies they expect. */
 import { EndedRequests } from './ended-requests.ts'
-import type { Incarnation, MsgId } from '../../model/envelope.ts'
-import type { Pid } from '../../model/pid.ts'
-import type { ReplyConsumer } from '../../ports/mailbox.ts'
+import type { Incarnation, MsgId } from '../../common/model/envelope.ts'
+import type { Pid } from '../../common/model/pid.ts'
+import type { ReplyConsumer } from '../../common/ports/mailbox.ts'
 
 const NO_CONSUMERS: readonly ReplyConsumer[] = []
 

@@ -1,7 +1,7 @@
 /** The rates at which an inbox takes messages of each sender. */
-import { type Limits, UNLIMITED_PER_SECOND } from '../../model/limits.ts'
-import type { Pid } from '../../model/pid.ts'
-import { TokenBucket } from '../../base/token-bucket.ts'
+import { type Limits, UNLIMITED_PER_SECOND } from '../../common/model/limits.ts'
+import type { Pid } from '../../common/model/pid.ts'
+import { TokenBucket } from '../../common/base/token-bucket.ts'
 
 /** What a second allows may be taken at once, but no message more. */
 const BURST_MS = 1_000

@@ -1,5 +1,5 @@
 /** Measures the time that one task uses, while it reads the clock as rarely as possible. */
-import { type Environment, TASK_MS_MAX } from '../../ports/environment.ts'
+import { type Environment, TASK_MS_MAX } from '../../common/ports/environment.ts'
 
 /** A turn that has waited for a slow event loop may use this share of that time, up to a limit. */
 const WAITED_SHARE = 0.1

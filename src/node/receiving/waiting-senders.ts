@@ -5,9 +5,9 @@
  * 1996), one turn per iteration of the event loop. All other senders are served as soon as their
  * frames are read.
  */
-import type { InboundSession, PidBuffer } from '../../protocol/session/inbound-session.ts'
+import type { InboundSession, PidBuffer } from '../protocol/session/inbound-session.ts'
 import type { PendingBatch } from './pending-batch.ts'
-import { RingQueue } from '../../base/ring-queue.ts'
+import { RingQueue } from '../../common/base/ring-queue.ts'
 
 /** A sender that has used up its time or its rate, and its batches. */
 export interface WaitingSender {

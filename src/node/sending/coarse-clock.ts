@@ -2,7 +2,7 @@
  * Reads the system clock once per task, and again after 16 calls, because a reading costs as much
  * as a send.
  */
-import type { Environment } from '../../ports/environment.ts'
+import type { Environment } from '../../common/ports/environment.ts'
 
 /** Bounds the error of a task that sends in an endless loop. */
 const READINGS_MAX = 16

@@ -1,5 +1,5 @@
 /** A delivery: an envelope to one receiver, and the subscribers that wait for its receipt. */
-import type { DeadEntry, Entry } from '../../protocol/session/entries.ts'
+import type { DeadEntry, Entry } from '../protocol/session/entries.ts'
 import {
   EMPTY,
   Observable,
@@ -10,14 +10,14 @@ import {
   merge,
   throwError,
 } from 'rxjs'
-import { ClusterError } from '../../model/cluster-error.ts'
-import type { DeadLetter } from '../../model/dead-letter.ts'
+import { ClusterError } from '../../common/model/cluster-error.ts'
+import type { DeadLetter } from '../../common/model/dead-letter.ts'
 import type { EncodedEnvelope } from './envelope-encoder.ts'
-import type { Pid } from '../../model/pid.ts'
-import type { MsgId, Receipt } from '../../model/envelope.ts'
-import { EMPTY_LIST, append } from '../../base/list.ts'
-import type { LateSubscriptions } from '../../ports/late-subscriptions.ts'
-import { type Context, contextForOneRun } from '../../ports/subscriber-context.ts'
+import type { Pid } from '../../common/model/pid.ts'
+import type { MsgId, Receipt } from '../../common/model/envelope.ts'
+import { EMPTY_LIST, append } from '../../common/base/list.ts'
+import type { LateSubscriptions } from '../../common/ports/late-subscriptions.ts'
+import { type Context, contextForOneRun } from '../../common/ports/subscriber-context.ts'
 
 /** Puts the entries of deliveries into the queues of their receivers. */
 export interface DeliveryQueue {

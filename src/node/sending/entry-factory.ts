@@ -1,6 +1,6 @@
 /** Turns encoded envelopes into the entries of a session. */
-import type { Environment } from '../../ports/environment.ts'
-import { COUNTED_VALUES_MIN, type Entry } from '../../protocol/session/entries.ts'
+import type { Environment } from '../../common/ports/environment.ts'
+import { COUNTED_VALUES_MIN, type Entry } from '../protocol/session/entries.ts'
 import type { CoarseClock } from './coarse-clock.ts'
 import type { Delivery } from './delivery.ts'
 import type { EncodedEnvelope } from './envelope-encoder.ts'

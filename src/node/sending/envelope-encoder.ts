@@ -6,14 +6,19 @@ import {
   type ReplyError,
   toReplyError,
   isMsgId,
-} from '../../model/envelope.ts'
-import { describeValue } from '../../base/describe-value.ts'
-import { toText } from '../../base/thrown-text.ts'
-import { envelopeKeyProblem } from '../../model/envelope-keys.ts'
-import { BROADCAST, isPid, textPidAdvice } from '../../model/pid.ts'
-import type { BinaryTaker, Codec, EncodedMessage, SeparateBinaries } from '../../ports/codec.ts'
-import { NotEncodableError } from '../../ports/codec.ts'
-import { encodeHeaders } from '../../protocol/wire/headers.ts'
+} from '../../common/model/envelope.ts'
+import { describeValue } from '../../common/base/describe-value.ts'
+import { toText } from '../../common/base/thrown-text.ts'
+import { envelopeKeyProblem } from '../../common/model/envelope-keys.ts'
+import { BROADCAST, isPid, textPidAdvice } from '../../common/model/pid.ts'
+import type {
+  BinaryTaker,
+  Codec,
+  EncodedMessage,
+  SeparateBinaries,
+} from '../../common/ports/codec.ts'
+import { NotEncodableError } from '../../common/ports/codec.ts'
+import { encodeHeaders } from '../../common/codec/bytes/headers.ts'
 import {
   bodyStart,
   headroom,
@@ -21,11 +26,11 @@ import {
   readEntryHeader,
   wholeBody,
   writeEntryHeader,
-} from '../../protocol/wire/entry.ts'
-import type { DeadReason } from '../../model/dead-letter.ts'
-import type { EncodedEntry } from '../../protocol/wire/entry.ts'
-import type { Pid } from '../../model/pid.ts'
-import { Transfer } from '../../messaging/transfer.ts'
+} from '../protocol/wire/entry.ts'
+import type { DeadReason } from '../../common/model/dead-letter.ts'
+import type { EncodedEntry } from '../protocol/wire/entry.ts'
+import type { Pid } from '../../common/model/pid.ts'
+import { Transfer } from '../../common/handlers/transfer.ts'
 
 /** For a stream of messages that feeds the outbox. */
 const ADVICE = ': use toPeer(pid) or broadcast() to wrap messages in envelopes'

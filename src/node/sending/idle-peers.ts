@@ -1,7 +1,7 @@
 /** What the sending side knows of the peers of a lazy node. */
-import type { Incarnation } from '../../model/envelope.ts'
-import type { Peers } from '../../model/peer.ts'
-import type { Pid } from '../../model/pid.ts'
+import type { Incarnation } from '../../common/model/envelope.ts'
+import type { Peers } from '../../common/model/peer.ts'
+import type { Pid } from '../../common/model/pid.ts'
 
 /** The peers of a lazy node, of which only those in use have an outbox. */
 export interface IdlePeers {

@@ -1,7 +1,7 @@
 /** Occasional clients get broadcasts only while they are connected, and nothing waits for them. */
-import type { Pid } from '../../model/pid.ts'
-import type { Watchers } from '../../ports/node-services.ts'
-import type { Entry } from '../../protocol/session/entries.ts'
+import type { Pid } from '../../common/model/pid.ts'
+import type { Watchers } from '../../common/ports/node-services.ts'
+import type { Entry } from '../protocol/session/entries.ts'
 import type { CoarseClock } from './coarse-clock.ts'
 import type { PeerOutbox } from './peer-outbox.ts'
 

@@ -2,9 +2,9 @@
 import { type Observer, Subject, Subscription } from 'rxjs'
 import type { Dispatcher } from './dispatcher.ts'
 import type { NodeEvents } from '../node-events.ts'
-import type { OutgoingEnvelope } from '../../model/envelope.ts'
-import { CHANNELS, publishSend } from '../../ports/diagnostics.ts'
-import { SerialQueue } from '../../base/serial-queue.ts'
+import type { OutgoingEnvelope } from '../../common/model/envelope.ts'
+import { CHANNELS, publishSend } from '../../common/ports/diagnostics.ts'
+import { SerialQueue } from '../../common/base/serial-queue.ts'
 import { hasObserver } from '../subjects/has-observer.ts'
 
 /** In the queue, the end of the outbox. */

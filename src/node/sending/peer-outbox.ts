@@ -1,5 +1,5 @@
 /** Sends to one peer: holds the outbound session to it, and puts the session on a link. */
-import type { DeadEntry, Entry, Settlement } from '../../protocol/session/entries.ts'
+import type { DeadEntry, Entry, Settlement } from '../protocol/session/entries.ts'
 import {
   type LocalNode,
   type OutboundSession,
@@ -8,26 +8,26 @@ import {
   enqueue,
   inFlight,
   noteIncarnation,
-} from '../../protocol/session/outbound-session.ts'
+} from '../protocol/session/outbound-session.ts'
 import type { LinkDriver, SessionObserver } from '../links/link-driver.ts'
-import type { Link, LinkState, Peer } from '../../model/peer.ts'
-import type { NodeEvent, RefusalReason } from '../../model/node-event.ts'
+import type { Link, LinkState, Peer } from '../../common/model/peer.ts'
+import type { NodeEvent, RefusalReason } from '../../common/model/node-event.ts'
 import type { NodeCounters, PeerCounters } from '../counters.ts'
-import type { Acknowledgement } from '../../protocol/wire/frames.ts'
-import type { ClusterError } from '../../model/cluster-error.ts'
-import type { Environment } from '../../ports/environment.ts'
-import type { Incarnation } from '../../model/envelope.ts'
+import type { Acknowledgement } from '../protocol/wire/frames.ts'
+import type { ClusterError } from '../../common/model/cluster-error.ts'
+import type { Environment } from '../../common/ports/environment.ts'
+import type { Incarnation } from '../../common/model/envelope.ts'
 import type { LinkPool } from '../links/link-pool.ts'
 import type { LinkStates } from '../link-states.ts'
 import type { ReplyConsumers } from '../receiving/reply-consumers.ts'
-import type { PeerStats } from '../../model/stats.ts'
-import type { Pid } from '../../model/pid.ts'
+import type { PeerStats } from '../../common/model/stats.ts'
+import type { Pid } from '../../common/model/pid.ts'
 import type { Subject } from 'rxjs'
-import type { TransportOptions } from '../../ports/transport.ts'
-import { EMPTY_LIST, append } from '../../base/list.ts'
-import { failAll } from '../../protocol/session/settlement.ts'
-import { FEATURE } from '../../protocol/wire/features.ts'
-import { FORMER_INCARNATIONS_MAX, addPredecessor } from '../../protocol/session/succession.ts'
+import type { TransportOptions } from '../../common/ports/transport.ts'
+import { EMPTY_LIST, append } from '../../common/base/list.ts'
+import { failAll } from '../protocol/session/settlement.ts'
+import { FEATURE } from '../protocol/wire/features.ts'
+import { FORMER_INCARNATIONS_MAX, addPredecessor } from '../protocol/session/succession.ts'
 
 /** Handles what becomes of the entries of any peer. */
 export interface SettlementHandler {

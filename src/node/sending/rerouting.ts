@@ -1,8 +1,8 @@
 /** The messages of a group take the main link to a peer whose implementation has no channels. */
-import { GROUP_CHANNELS } from '../../model/channel.ts'
-import type { Pid } from '../../model/pid.ts'
-import type { DeadEntry, Entry } from '../../protocol/session/entries.ts'
-import { readEntryHeader } from '../../protocol/wire/entry.ts'
+import { GROUP_CHANNELS } from '../../common/model/channel.ts'
+import type { Pid } from '../../common/model/pid.ts'
+import type { DeadEntry, Entry } from '../protocol/session/entries.ts'
+import { readEntryHeader } from '../protocol/wire/entry.ts'
 import type { NodeCounters } from '../counters.ts'
 import type { ReplyConsumers } from '../receiving/reply-consumers.ts'
 

@@ -1,8 +1,8 @@
 /** Says for whom a closing node waits. */
 import type { Unsubscribable } from 'rxjs'
-import { describeLink } from '../../model/peer.ts'
-import type { Pid } from '../../model/pid.ts'
-import type { Environment } from '../../ports/environment.ts'
+import { describeLink } from '../../common/model/peer.ts'
+import type { Pid } from '../../common/model/pid.ts'
+import type { Environment } from '../../common/ports/environment.ts'
 import type { Dispatcher } from './dispatcher.ts'
 
 const SLOW_MS = 1_000

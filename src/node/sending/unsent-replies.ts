@@ -1,8 +1,8 @@
 /** Error replies in place of replies that cannot be sent, so that the requester need not time out. */
-import type { OutgoingEnvelope } from '../../model/envelope.ts'
-import { BROADCAST, type Pid } from '../../model/pid.ts'
-import type { DeadEntry } from '../../protocol/session/entries.ts'
-import { isErrorReply, readEntryHeader } from '../../protocol/wire/entry.ts'
+import type { OutgoingEnvelope } from '../../common/model/envelope.ts'
+import { BROADCAST, type Pid } from '../../common/model/pid.ts'
+import type { DeadEntry } from '../protocol/session/entries.ts'
+import { isErrorReply, readEntryHeader } from '../protocol/wire/entry.ts'
 import type { InvalidEnvelope } from './envelope-encoder.ts'
 
 /** Returns the error reply for a value that cannot be encoded, if that was a reply. */

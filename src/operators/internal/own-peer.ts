@@ -1,6 +1,6 @@
 /** The entry by which a node is one of its own peers. */
-import type { Peer, Peers } from '../../model/peer.ts'
-import type { Pid } from '../../model/pid.ts'
+import type { Peer, Peers } from '../../common/model/peer.ts'
+import type { Pid } from '../../common/model/pid.ts'
 
 /** Marks the entry and not the map, so that the mark survives a filter of the peers. */
 const OWN_PEERS = new WeakSet<Peer>()

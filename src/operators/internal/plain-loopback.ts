@@ -1,9 +1,9 @@
 /** The loopback of a hand-made mailbox, which has no node to carry its envelopes. */
 import { Observable, Subject, asapScheduler, shareReplay } from 'rxjs'
-import type { Envelope, Incarnation, MsgId, OutgoingEnvelope } from '../../model/envelope.ts'
-import { type Receipt, optionalFields } from '../../model/envelope.ts'
-import type { Loopback } from '../../ports/loopback.ts'
-import type { Mailbox, Receipts } from '../../ports/mailbox.ts'
+import type { Envelope, Incarnation, MsgId, OutgoingEnvelope } from '../../common/model/envelope.ts'
+import { type Receipt, optionalFields } from '../../common/model/envelope.ts'
+import type { Loopback } from '../../common/ports/loopback.ts'
+import type { Mailbox, Receipts } from '../../common/ports/mailbox.ts'
 
 const INCARNATION = '1'.padStart(16, '0') as Incarnation
 /** Far above the ids that the mailbox itself is likely to assign. */

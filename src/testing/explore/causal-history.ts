@@ -1,7 +1,7 @@
 /** The causal history of a violation: the events that happened before it (Lamport, 1978). */
-import type { Incarnation } from '../../model/envelope.ts'
-import type { NodeTraceEvent, TraceEvent, TraceEventOf } from '../../recording/trace-event.ts'
-import type { Pid } from '../../model/pid.ts'
+import type { Incarnation } from '../../common/model/envelope.ts'
+import type { NodeTraceEvent, TraceEvent, TraceEventOf } from '../../node/recording/trace-event.ts'
+import type { Pid } from '../../common/model/pid.ts'
 import { isLostToIsolation } from '../simulation/envelopes/message-name.ts'
 import { outputName } from './run-plan.ts'
 

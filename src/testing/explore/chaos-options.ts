@@ -5,11 +5,11 @@ import {
   checkOptions,
   integerFrom,
   numberFrom,
-} from '../../model/check-arguments.ts'
+} from '../../common/model/check-arguments.ts'
 import type { Conditions } from '../simulation/faults/fault.ts'
-import type { OptionalFields } from '../../base/defined.ts'
+import type { OptionalFields } from '../../common/base/defined.ts'
 import { checkLimitsAndConditions } from '../simulation/check-options.ts'
-import type { FormerChaosOptions } from '../../compat/simulation.ts'
+import type { FormerChaosOptions } from '../../common/compat/simulation.ts'
 
 /** The kinds of faults that `chaos` generates by default. Every protocol has to cope with them. */
 export const DEFAULT_KINDS = [

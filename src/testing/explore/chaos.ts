@@ -6,7 +6,7 @@ import {
   checkChaosOptions,
 } from './chaos-options.ts'
 import { IDEAL_CONDITIONS } from '../simulation/network/conditions.ts'
-import type { Random } from '../../base/seeded-random.ts'
+import type { Random } from '../../common/base/seeded-random.ts'
 import type {
   Conditions,
   Delay,
@@ -16,9 +16,9 @@ import type {
   Path,
 } from '../simulation/faults/fault.ts'
 import { DamagedDisks } from './damaged-disks.ts'
-import { defined } from '../../base/defined.ts'
-import type { Pid } from '../../model/pid.ts'
-import { currentChaosOptions } from '../../compat/simulation.ts'
+import { defined } from '../../common/base/defined.ts'
+import type { Pid } from '../../common/model/pid.ts'
+import { currentChaosOptions } from '../../common/compat/simulation.ts'
 
 /** The default of the option `skew`. */
 export const SKEW = 0.05

@@ -1,5 +1,5 @@
 /** Checks the names of messages in a plan, so that a renamed message does not make a test pass. */
-import type { TraceEvent } from '../../recording/trace-event.ts'
+import type { TraceEvent } from '../../node/recording/trace-event.ts'
 import { messageName } from '../simulation/envelopes/message-name.ts'
 import { invalidFault } from '../simulation/faults/check-fault.ts'
 import { generatePlan } from './generate-plan.ts'

@@ -1,7 +1,7 @@
 /** Runs a seed again, which exposes state that an async scenario keeps between runs. */
 import { inspect } from 'node:util'
-import { ClusterError } from '../../model/cluster-error.ts'
-import type { TraceEvent } from '../../recording/trace-event.ts'
+import { ClusterError } from '../../common/model/cluster-error.ts'
+import type { TraceEvent } from '../../node/recording/trace-event.ts'
 import { suspectPackages } from '../simulation/async/package-state.ts'
 import type { Runs } from './runs.ts'
 import type { Scenario } from './scenario.ts'

@@ -1,5 +1,5 @@
 /** Checks a scenario, so that a misspelt name does not make a test pass. */
-import { truncate } from '../../base/describe-value.ts'
+import { truncate } from '../../common/base/describe-value.ts'
 import {
   A_BOOLEAN,
   A_FUNCTION,
@@ -9,15 +9,15 @@ import {
   integerFrom,
   invalidArgument,
   numberFrom,
-} from '../../model/check-arguments.ts'
+} from '../../common/model/check-arguments.ts'
 import { ENVELOPE_KINDS } from './aim/tactics.ts'
 import { checkFaultOptions } from './chaos-options.ts'
 import type { Plan } from './plan.ts'
 import type { Scenario } from './scenario.ts'
-import { ClusterError } from '../../model/cluster-error.ts'
+import { ClusterError } from '../../common/model/cluster-error.ts'
 import { CALL_ACTIONS, checkFault, unknownNode } from '../simulation/faults/check-fault.ts'
 import { checkLimitsAndConditions } from '../simulation/check-options.ts'
-import { isRecord } from '../../config/strict-object.ts'
+import { isRecord } from '../../node/config/strict-object.ts'
 
 /** Longer runs take hours of real time. */
 const MS_MAX = 2 ** 40

@@ -1,6 +1,6 @@
 /** Delivers the commands of a plan to its processes. */
 import { type Observable, Subject } from 'rxjs'
-import type { Pid } from '../../model/pid.ts'
+import type { Pid } from '../../common/model/pid.ts'
 import type { World } from '../simulation/world.ts'
 import type { PlanCommand } from './plan.ts'
 

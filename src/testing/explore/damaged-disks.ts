@@ -1,6 +1,6 @@
 /** Leaves most disks undamaged: a protocol cannot restore what no disk has. */
 import type { Fault } from '../simulation/faults/fault.ts'
-import type { Pid } from '../../model/pid.ts'
+import type { Pid } from '../../common/model/pid.ts'
 
 const DAMAGE: ReadonlySet<string> = new Set(['flip', 'wipe', 'rewind'])
 

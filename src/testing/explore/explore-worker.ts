@@ -1,8 +1,8 @@
 /** The program of a worker thread: runs the seeds that the main thread sends. */
-import { isError } from '../../base/built-ins.ts'
+import { isError } from '../../common/base/built-ins.ts'
 import type { WorkerReply, SeedRange } from './worker-pool.ts'
 import { parentPort, workerData } from 'node:worker_threads'
-import { ClusterError } from '../../model/cluster-error.ts'
+import { ClusterError } from '../../common/model/cluster-error.ts'
 import type { Scenario } from './scenario.ts'
 import { loadScenario } from './load-scenario.ts'
 import { AFTER_THE_SEARCH, rememberRun } from './check-repeatable.ts'

@@ -1,5 +1,5 @@
 /** `explore`: runs a scenario under many seeds, and shrinks the first failure. */
-import { isUrl } from '../../base/built-ins.ts'
+import { isUrl } from '../../common/base/built-ins.ts'
 import { type ExploreFailure, failureAt, missedFailure } from './failure.ts'
 import { NO_RESULTS, type SeedResults, mergeResults, trySeeds } from './try-seeds.ts'
 import { checkFaultsMet, coverageOf } from './coverage.ts'
@@ -12,20 +12,20 @@ import {
   integerFrom,
   numberFrom,
   oneOf,
-} from '../../model/check-arguments.ts'
+} from '../../common/model/check-arguments.ts'
 import { A_SEED } from '../simulation/check-options.ts'
 import { AFTER_THE_SEARCH, rememberRun } from './check-repeatable.ts'
 import { finish } from './runs.ts'
 import { checkScenario } from './check-scenario.ts'
-import { isRecord } from '../../config/strict-object.ts'
+import { isRecord } from '../../node/config/strict-object.ts'
 import { libraryModule } from '../library-folder.ts'
 import { WorkerPool, type ChunkedSeedRange, ScenarioLoadError } from './worker-pool.ts'
 import { loadScenario } from './load-scenario.ts'
 import type { PlanCommand } from './plan.ts'
 import type { Scenario } from './scenario.ts'
 import type { ShrinkOptions } from './shrink.ts'
-import { EXPLORATION_NAMES, type FormerExploration } from '../../compat/simulation.ts'
-import { aliased } from '../../compat/names.ts'
+import { EXPLORATION_NAMES, type FormerExploration } from '../../common/compat/simulation.ts'
+import { aliased } from '../../common/compat/names.ts'
 
 /** Options for `explore`. */
 export interface ExploreOptions<Explored = Scenario> {

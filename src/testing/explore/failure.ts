@@ -1,11 +1,11 @@
 /** A failure that `explore` found: the shrunk plan, its drawing, and the line that replays it. */
-import type { TraceEvent } from '../../recording/trace-event.ts'
+import type { TraceEvent } from '../../node/recording/trace-event.ts'
 import type { Violation } from '../simulation/world.ts'
 import type { Plan, PlanCommand } from './plan.ts'
 import { type Runs, finish, finishNow } from './runs.ts'
 import type { Scenario } from './scenario.ts'
-import { invalidArgument } from '../../model/check-arguments.ts'
-import { ClusterError } from '../../model/cluster-error.ts'
+import { invalidArgument } from '../../common/model/check-arguments.ts'
+import { ClusterError } from '../../common/model/cluster-error.ts'
 import { checkPlan, checkScenario } from './check-scenario.ts'
 import { SimulationError } from '../simulation/checks/simulation-error.ts'
 import { renderDelay } from '../simulation/faults/fault-parts.ts'
@@ -20,7 +20,7 @@ import { type PlanRun, planRun } from './run-plan.ts'
 import { type ShrinkOptions, type ShrinkProgress, type ShrinkResult, shrink } from './shrink.ts'
 import { type CausalHistory, annotate, causalHistoryOf } from './causal-history.ts'
 import { truncateAtViolation } from './smaller-plans.ts'
-import { currentScenario } from '../../compat/simulation.ts'
+import { currentScenario } from '../../common/compat/simulation.ts'
 
 /** The number of events in a failure, by kind. */
 export interface FailureSize {

@@ -1,5 +1,5 @@
 /** Applies the faults of a plan, heals them, and restarts processes as a supervisor would. */
-import type { Pid } from '../../model/pid.ts'
+import type { Pid } from '../../common/model/pid.ts'
 import type { Fault } from '../simulation/faults/fault.ts'
 import type { Search, SimWorld } from '../simulation/sim-world.ts'
 import type { CommandBus } from './command-bus.ts'

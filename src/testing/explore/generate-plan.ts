@@ -5,7 +5,7 @@ import { arrangeAsyncPlan } from './aim/arrange-async-plan.ts'
 import { arrangePlan } from './aim/arrange-plan.ts'
 import { SKEW, chaos } from './chaos.ts'
 import type { Delay } from '../simulation/faults/fault.ts'
-import { type Random, seededRandom } from '../../base/seeded-random.ts'
+import { type Random, seededRandom } from '../../common/base/seeded-random.ts'
 
 /** A plan and its run use different random numbers, although they have the same seed. */
 const PLAN_SEED_OFFSET = 2 ** 40

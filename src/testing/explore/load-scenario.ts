@@ -1,8 +1,8 @@
 /** Returns the scenario that is passed to `explore`, or imports it from a module. */
-import { isError, isUrl } from '../../base/built-ins.ts'
+import { isError, isUrl } from '../../common/base/built-ins.ts'
 import type { Scenario } from './scenario.ts'
 import { invalidScenario } from './check-scenario.ts'
-import { currentScenario } from '../../compat/simulation.ts'
+import { currentScenario } from '../../common/compat/simulation.ts'
 
 /**
  * Returns the scenario itself, or imports the export of a module that a URL names.

@@ -1,5 +1,5 @@
 /** Mutates a plan: one step of the random search for a smaller failure. */
-import type { Random } from '../../base/seeded-random.ts'
+import type { Random } from '../../common/base/seeded-random.ts'
 import {
   type PlanEvent,
   fewerPeers,

@@ -1,5 +1,5 @@
 /** Keeps the faults of a run within a scenario's `maxDown` and `spared`. */
-import type { Pid } from '../../model/pid.ts'
+import type { Pid } from '../../common/model/pid.ts'
 import type { Fault } from '../simulation/faults/fault.ts'
 import type { SimWorld } from '../simulation/sim-world.ts'
 import type { Scenario } from './scenario.ts'

@@ -1,9 +1,9 @@
 /** A plan: everything that is done to a simulated cluster, as data and as one line of text. */
-import type { Pid } from '../../model/pid.ts'
+import type { Pid } from '../../common/model/pid.ts'
 import type { Delay, TimedFault } from '../simulation/faults/fault.ts'
-import { A_STRING, type Rule, checkArgument } from '../../model/check-arguments.ts'
-import { ClusterError } from '../../model/cluster-error.ts'
-import { isRecord } from '../../config/strict-object.ts'
+import { A_STRING, type Rule, checkArgument } from '../../common/model/check-arguments.ts'
+import { ClusterError } from '../../common/model/cluster-error.ts'
+import { isRecord } from '../../node/config/strict-object.ts'
 import { parseDelay, quoted, renderDelay } from '../simulation/faults/fault-parts.ts'
 import { parseFault, renderFault } from '../simulation/faults/fault-syntax.ts'
 

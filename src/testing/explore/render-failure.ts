@@ -1,6 +1,6 @@
 /** Renders a failure as marbles: a lane for the network, and one for each node. */
-import type { Pid } from '../../model/pid.ts'
-import type { TraceEvent } from '../../recording/trace-event.ts'
+import type { Pid } from '../../common/model/pid.ts'
+import type { TraceEvent } from '../../node/recording/trace-event.ts'
 import { type TimelineMark, renderTimeline } from '../marbles/timeline.ts'
 import { fateOf } from '../simulation/envelopes/message-name.ts'
 import type { Violation } from '../simulation/world.ts'

@@ -1,17 +1,17 @@
 /** A scenario: a protocol, the nodes, faults and commands that it runs with, and the checks. */
 import type { Observable, Subscription } from 'rxjs'
-import type { Pid } from '../../model/pid.ts'
-import type { TraceEvent } from '../../recording/trace-event.ts'
+import type { Pid } from '../../common/model/pid.ts'
+import type { TraceEvent } from '../../node/recording/trace-event.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'
 import type { ChaosOptions } from './chaos-options.ts'
 import type { PlanCommand, Plan } from './plan.ts'
 import type { CallFault, Conditions } from '../simulation/faults/fault.ts'
-import type { Limits } from '../../model/limits.ts'
-import type { OptionalFields } from '../../base/defined.ts'
+import type { Limits } from '../../common/model/limits.ts'
+import type { OptionalFields } from '../../common/base/defined.ts'
 import type { AsyncWorld, SimulatedLocal, SimulationOptions } from '../simulation/world.ts'
-import type { Random } from '../../base/seeded-random.ts'
-import type { FormerScenario } from '../../compat/simulation.ts'
-import type { FormerLimits } from '../../compat/names.ts'
+import type { Random } from '../../common/base/seeded-random.ts'
+import type { FormerScenario } from '../../common/compat/simulation.ts'
+import type { FormerLimits } from '../../common/compat/names.ts'
 
 /*
  * The functions of a scenario see `Given`, which has what only an async run offers. It cannot be

@@ -30,7 +30,7 @@ import {
 import { isFair, withoutLateCommands } from './fair-plans.ts'
 import { renderPlan } from './plan.ts'
 import { mutatePlan } from './mutate-plan.ts'
-import { seededRandom } from '../../base/seeded-random.ts'
+import { seededRandom } from '../../common/base/seeded-random.ts'
 
 /** How much work to spend on shrinking. More runs take longer, but produce a smaller failure. */
 export interface ShrinkOptions {

@@ -4,8 +4,8 @@
  */
 import type { PlanCommand, Plan } from './plan.ts'
 import type { Delay, Fault, TimedFault } from '../simulation/faults/fault.ts'
-import type { Pid } from '../../model/pid.ts'
-import type { TraceEvent } from '../../recording/trace-event.ts'
+import type { Pid } from '../../common/model/pid.ts'
+import type { TraceEvent } from '../../node/recording/trace-event.ts'
 import { toMicros } from '../simulation/time/micros.ts'
 import type { Violation } from '../simulation/world.ts'
 

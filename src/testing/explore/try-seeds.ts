@@ -1,8 +1,8 @@
 /** Runs seeds one after the other, up to the first that fails. */
-import { isError } from '../../base/built-ins.ts'
+import { isError } from '../../common/base/built-ins.ts'
 import type { Runs } from './runs.ts'
 import type { Scenario } from './scenario.ts'
-import { ClusterError } from '../../model/cluster-error.ts'
+import { ClusterError } from '../../common/model/cluster-error.ts'
 import { checkPlan } from './check-scenario.ts'
 import { NO_COUNTS, RunCoverage, type SeedCounts, addCounts } from './coverage.ts'
 import { generatePlan } from './generate-plan.ts'

@@ -1,6 +1,6 @@
 /** Worker threads that run the seeds of one scenario. */
 import { NO_RESULTS, type SeedResults, mergeResults } from './try-seeds.ts'
-import { ClusterError, type ErrorCode } from '../../model/cluster-error.ts'
+import { ClusterError, type ErrorCode } from '../../common/model/cluster-error.ts'
 import { Worker } from 'node:worker_threads'
 import { isUnknownExtension } from './load-scenario.ts'
 

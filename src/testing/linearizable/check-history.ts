@@ -6,7 +6,7 @@ import {
   checkOptions,
   numberFrom,
   withMethods,
-} from '../../model/check-arguments.ts'
+} from '../../common/model/check-arguments.ts'
 import type { Operation } from './history.ts'
 
 const A_HISTORY: Rule = {

@@ -1,8 +1,8 @@
 /** The model of a whole store, for `linearizable`. */
 import { textOf } from './text-of.ts'
-import type { Transaction, TransactionResult } from '../../store/client/store.ts'
+import type { Transaction, TransactionResult } from '../../raft/store/client/store.ts'
 import type { Model } from './history.ts'
-import type { StoreEntry } from '../../store/state/store-command.ts'
+import type { StoreEntry } from '../../raft/store/state/store-command.ts'
 
 /** An operation on a store. `put`, `cas` and `delete` are transactions with one write. */
 export type StoreInput =

@@ -1,5 +1,5 @@
 /** The text by which the checker compares and shows the values of a history. */
-import { jsonText } from '../../codec/json-message.ts'
+import { jsonText } from '../../common/codec/json-message.ts'
 
 /** Returns plain JSON, which honours the `toJSON` of a model's state, unless it holds a bigint. */
 export function textOf(value: unknown): string {

@@ -6,7 +6,7 @@ import {
   checkOptions,
   numberFrom,
   withMethods,
-} from '../../model/check-arguments.ts'
+} from '../../common/model/check-arguments.ts'
 import type { World } from '../simulation/world.ts'
 import { type TracedCall, TracedCalls, describeCall } from './record-calls.ts'
 

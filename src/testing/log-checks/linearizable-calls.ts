@@ -1,7 +1,7 @@
 /** Linearizability of the calls of `recordCalls`, as a check over the trace. */
 import { type Observable, defer, mergeMap } from 'rxjs'
-import { ClusterError } from '../../model/cluster-error.ts'
-import type { TraceEvent } from '../../recording/trace-event.ts'
+import { ClusterError } from '../../common/model/cluster-error.ts'
+import type { TraceEvent } from '../../node/recording/trace-event.ts'
 import { checkModelAndOptions } from '../linearizable/check-history.ts'
 import type { Model } from '../linearizable/history.ts'
 import { type LinearizableOptions, linearizable } from '../linearizable/linearizable.ts'

@@ -1,10 +1,10 @@
 /** State machine safety, the same entry at each index on all nodes, as a check over the trace. */
 import { isDeepStrictEqual } from 'node:util'
 import { type Observable, defer, mergeMap } from 'rxjs'
-import { fromJson, toJson } from '../../codec/json-message.ts'
-import { A_FUNCTION, type Rule, checkArgument } from '../../model/check-arguments.ts'
-import type { Pid } from '../../model/pid.ts'
-import type { TraceEvent } from '../../recording/trace-event.ts'
+import { fromJson, toJson } from '../../common/codec/json-message.ts'
+import { A_FUNCTION, type Rule, checkArgument } from '../../common/model/check-arguments.ts'
+import type { Pid } from '../../common/model/pid.ts'
+import type { TraceEvent } from '../../node/recording/trace-event.ts'
 import { textOf } from '../linearizable/text-of.ts'
 
 /** An entry of a replicated log that a node has applied. */

@@ -1,8 +1,8 @@
 /** The operator `recordCalls`, and the calls that its outputs leave in a trace. */
 import { type Observable, type OperatorFunction, defer, map, mergeMap, startWith, take } from 'rxjs'
-import { A_FUNCTION, checkArgument, invalidArgument } from '../../model/check-arguments.ts'
-import type { Pid } from '../../model/pid.ts'
-import type { TraceEvent } from '../../recording/trace-event.ts'
+import { A_FUNCTION, checkArgument, invalidArgument } from '../../common/model/check-arguments.ts'
+import type { Pid } from '../../common/model/pid.ts'
+import type { TraceEvent } from '../../node/recording/trace-event.ts'
 import { textOf } from '../linearizable/text-of.ts'
 
 /**

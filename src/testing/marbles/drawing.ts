@@ -1,5 +1,5 @@
 /** Drawings: the marks of one lane in virtual time, and their text form. */
-import { ClusterError, nameErrors } from '../../model/cluster-error.ts'
+import { ClusterError, nameErrors } from '../../common/model/cluster-error.ts'
 
 /** One mark on a lane. A frame lasts one millisecond, unless the command sets `tick=`. */
 export type MarbleMark =

@@ -1,5 +1,5 @@
 /** Splits a marble file into lines, however an editor or a web page has stored it. */
-import { LINE_END } from '../../base/text-position.ts'
+import { LINE_END } from '../../common/base/text-position.ts'
 
 /** Returns the lines without a byte order mark and trailing white space. */
 export function marbleLines(text: string): readonly string[] {

@@ -1,7 +1,7 @@
 /** The data model of marble tests, which are parsed, run, and drawn as text or as pictures. */
-import type { Rule } from '../../model/check-arguments.ts'
-import { isRecord } from '../../config/strict-object.ts'
-import { ClusterError, nameErrors } from '../../model/cluster-error.ts'
+import type { Rule } from '../../common/model/check-arguments.ts'
+import { isRecord } from '../../node/config/strict-object.ts'
+import { ClusterError, nameErrors } from '../../common/model/cluster-error.ts'
 import type { MarbleDrawing } from './drawing.ts'
 import type { MarbleNotation } from './notation.ts'
 

@@ -5,8 +5,8 @@
  * with arguments, input lines, `----`, and the expected output, which a rewrite replaces. Here both
  * parts are marble lanes.
  */
-import { isError } from '../../base/built-ins.ts'
-import { A_STRING, checkArgument } from '../../model/check-arguments.ts'
+import { isError } from '../../common/base/built-ins.ts'
+import { A_STRING, checkArgument } from '../../common/model/check-arguments.ts'
 import { DrawingError, parseDrawing } from './drawing.ts'
 import { parseNotation } from './notation.ts'
 import { MarbleTestError, tickMsOf } from './marble-test.ts'
@@ -18,10 +18,10 @@ import type {
   MarblePart,
   LocatedMarbleTest,
 } from './marble-test.ts'
-import { escapeText } from '../../base/escape-text.ts'
-import { inexactNumber } from '../../base/exact-json.ts'
+import { escapeText } from '../../common/base/escape-text.ts'
+import { inexactNumber } from '../../common/base/exact-json.ts'
 import { marbleLines } from './lines.ts'
-import { systemEnvironment } from '../../ports/system.ts'
+import { systemEnvironment } from '../../common/ports/system.ts'
 
 const SEPARATOR = '----'
 const FAILURE = /^#(?: in ([A-Za-z]\w*))? = (.+)$/s

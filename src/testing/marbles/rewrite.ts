@@ -1,17 +1,17 @@
 /** Runs files of marble tests: compares expected with actual output, or rewrites the file. */
-import { isError } from '../../base/built-ins.ts'
+import { isError } from '../../common/base/built-ins.ts'
 import { sideBySide } from './diff.ts'
 import { LONG_IDLE_FRAMES, shortestTime } from './drawing.ts'
 import { parseMarbleTests } from './parse.ts'
 import { columnFor, renderPart } from './render.ts'
 import { runMarbleTest } from './run.ts'
 import { A_MARBLE_TEST, MarbleTestError, tickMsOf } from './marble-test.ts'
-import { A_STRING, type Rule, checkArgument } from '../../model/check-arguments.ts'
-import { isRecord } from '../../config/strict-object.ts'
+import { A_STRING, type Rule, checkArgument } from '../../common/model/check-arguments.ts'
+import { isRecord } from '../../node/config/strict-object.ts'
 import type { LocatedMarbleTest } from './marble-test.ts'
 import type { MarbleRunner, MarbleCommand } from './command.ts'
-import { LINE_END } from '../../base/text-position.ts'
-import { escapeText } from '../../base/escape-text.ts'
+import { LINE_END } from '../../common/base/text-position.ts'
+import { escapeText } from '../../common/base/escape-text.ts'
 import { marbleLines, withPlainSpaces } from './lines.ts'
 
 const COMMANDS: Rule = {

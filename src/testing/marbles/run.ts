@@ -1,5 +1,5 @@
 /** Runs a marble test on RxJS's TestScheduler, and returns its output as marbles. */
-import { isError } from '../../base/built-ins.ts'
+import { isError } from '../../common/base/built-ins.ts'
 import type { Observable } from 'rxjs'
 import { TestScheduler } from 'rxjs/testing'
 import { RESULT_LANES, createContext } from './context.ts'

@@ -1,6 +1,6 @@
 /** `testNodes`: real nodes on the `TestScheduler` of RxJS. */
 import type { TestScheduler } from 'rxjs/testing'
-import { seededRandom } from '../../base/seeded-random.ts'
+import { seededRandom } from '../../common/base/seeded-random.ts'
 import {
   type Rule,
   checkArgument,
@@ -8,13 +8,13 @@ import {
   integerFrom,
   numberFrom,
   withMethods,
-} from '../../model/check-arguments.ts'
-import { ClusterError } from '../../model/cluster-error.ts'
+} from '../../common/model/check-arguments.ts'
+import { ClusterError } from '../../common/model/cluster-error.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'
 import { openNode } from '../../node/open-node.ts'
-import type { Environment } from '../../ports/environment.ts'
-import { systemEnvironment } from '../../ports/system.ts'
-import { memoryTransport } from '../../transports/memory/memory-transport.ts'
+import type { Environment } from '../../common/ports/environment.ts'
+import { systemEnvironment } from '../../common/ports/system.ts'
+import { memoryTransport } from '../../node/transports/memory/memory-transport.ts'
 import { VirtualScheduler } from '../simulation/time/virtual-scheduler.ts'
 import { NodeTime } from './node-time.ts'
 

@@ -1,10 +1,10 @@
 /**
  * Converts the trace events of one node to the marks of one lane (inbox, output, links or dead).
  */
-import type { NodeTraceEvent, TraceEvent, TraceEventOf } from '../../recording/trace-event.ts'
-import type { LinkState } from '../../model/peer.ts'
-import type { Pid } from '../../model/pid.ts'
-import { applyToLinks } from '../../recording/link-states.ts'
+import type { NodeTraceEvent, TraceEvent, TraceEventOf } from '../../node/recording/trace-event.ts'
+import type { LinkState } from '../../common/model/peer.ts'
+import type { Pid } from '../../common/model/pid.ts'
+import { applyToLinks } from '../../node/recording/link-states.ts'
 
 /** The kinds of lanes of a node. */
 export type LaneKind = 'inbox' | 'output' | 'links' | 'dead'

@@ -1,16 +1,16 @@
 /** Converts between the notation of values and values at run time. */
-import { isError, isMap, isSet } from '../../base/built-ins.ts'
+import { isError, isMap, isSet } from '../../common/base/built-ins.ts'
 import { marbleProblem } from './marble-test.ts'
-import type { Incarnation } from '../../model/envelope.ts'
-import { ClusterError, ERROR_CODES } from '../../model/cluster-error.ts'
-import type { ErrorCode } from '../../model/cluster-error.ts'
+import type { Incarnation } from '../../common/model/envelope.ts'
+import { ClusterError, ERROR_CODES } from '../../common/model/cluster-error.ts'
+import type { ErrorCode } from '../../common/model/cluster-error.ts'
 import type {
   Envelope,
   EnvelopeHeaders,
   OutgoingEnvelope,
   ReplyError,
-} from '../../model/envelope.ts'
-import { BROADCAST } from '../../model/pid.ts'
+} from '../../common/model/envelope.ts'
+import { BROADCAST } from '../../common/model/pid.ts'
 import { isObservable } from 'rxjs'
 import type { ContentNotation, MarbleNotation, MarbleReference } from './notation.ts'
 

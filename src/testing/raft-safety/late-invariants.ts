@@ -1,7 +1,7 @@
 /** The checks of a group that was already running: they need nothing from before their start. */
-import type { Index, Term } from '../../consensus/raft/raft-log.ts'
-import type { Raft, RaftEffect, RaftEvent } from '../../consensus/raft/raft-state.ts'
-import type { Pid } from '../../model/pid.ts'
+import type { Index, Term } from '../../raft/consensus/raft/raft-log.ts'
+import type { Raft, RaftEffect, RaftEvent } from '../../raft/consensus/raft/raft-state.ts'
+import type { Pid } from '../../common/model/pid.ts'
 
 /** Checks leaders, committed entries and reads, but not disks and votes. */
 export class LateInvariants {

@@ -1,16 +1,16 @@
 /** The checks of replicated state machines in a simulation. */
 import { createHash } from 'node:crypto'
-import { isBytes } from '../../base/built-ins.ts'
-import { checkArgument, withMethods } from '../../model/check-arguments.ts'
-import type { CommandHeader } from '../../consensus/log/command.ts'
-import type { Index } from '../../consensus/raft/raft-log.ts'
+import { isBytes } from '../../common/base/built-ins.ts'
+import { checkArgument, withMethods } from '../../common/model/check-arguments.ts'
+import type { CommandHeader } from '../../raft/consensus/log/command.ts'
+import type { Index } from '../../raft/consensus/raft/raft-log.ts'
 import { Subject, filter, ignoreElements, merge, tap } from 'rxjs'
-import type { Pid } from '../../model/pid.ts'
-import type { Raft, RaftEffect, RaftEvent } from '../../consensus/raft/raft-state.ts'
+import type { Pid } from '../../common/model/pid.ts'
+import type { Raft, RaftEffect, RaftEvent } from '../../raft/consensus/raft/raft-state.ts'
 import { LateInvariants } from './late-invariants.ts'
 import { RaftInvariants } from './raft-invariants.ts'
 import type { World } from '../simulation/world.ts'
-import { observation } from '../../replication/replica-observer.ts'
+import { observation } from '../../raft/replication/replica-observer.ts'
 
 const A_WORLD = withMethods('the world provided by simulate or explore', 'check', 'inject')
 /** A fault after which a disk has forgotten what was durable. */

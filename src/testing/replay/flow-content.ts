@@ -2,12 +2,12 @@
  * What an application has sent through streams, services, topics and presence. Their packets cannot
  * be compared: timing decides how values are batched, and when demand and records are exchanged.
  */
-import { isBytes } from '../../base/built-ins.ts'
-import { CellCodec } from '../../flow/association/cells.ts'
-import { MESSAGE, type Message, readPacket } from '../../flow/association/packet.ts'
-import { FLOW_CHANNEL } from '../../model/channel.ts'
-import type { Recording } from '../../recording/recording.ts'
-import type { NodeTraceEvent, SentEvent } from '../../recording/trace-event.ts'
+import { isBytes } from '../../common/base/built-ins.ts'
+import { CellCodec } from '../../services/flow/association/cells.ts'
+import { MESSAGE, type Message, readPacket } from '../../services/flow/association/packet.ts'
+import { FLOW_CHANNEL } from '../../common/model/channel.ts'
+import type { Recording } from '../../node/recording/recording.ts'
+import type { NodeTraceEvent, SentEvent } from '../../node/recording/trace-event.ts'
 import { type Differences, differencesOf } from './differences.ts'
 
 /** One value, or the completion of a stream. */

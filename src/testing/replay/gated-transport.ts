@@ -7,8 +7,8 @@ import type {
   BindingHandler,
   Transport,
   TransportOptions,
-} from '../../ports/transport.ts'
-import type { Pid } from '../../model/pid.ts'
+} from '../../common/ports/transport.ts'
+import type { Pid } from '../../common/model/pid.ts'
 import { scriptedPeerEndpoint } from './scripted-peer.ts'
 
 type ScheduleMicrotask = (work: () => void) => void

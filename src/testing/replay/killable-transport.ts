@@ -1,5 +1,5 @@
 /** A transport that can be closed at once, as when its process crashes. */
-import type { Binding, Connection, Transport } from '../../ports/transport.ts'
+import type { Binding, Connection, Transport } from '../../common/ports/transport.ts'
 
 /** A transport, and a function that closes everything it has opened. */
 export interface KillableTransport {

@@ -1,8 +1,8 @@
 /** The incarnations of the peers in a recording, and when each one starts. */
-import type { Incarnation } from '../../model/envelope.ts'
-import type { Peer } from '../../model/peer.ts'
-import type { Pid } from '../../model/pid.ts'
-import type { Recording } from '../../recording/recording.ts'
+import type { Incarnation } from '../../common/model/envelope.ts'
+import type { Peer } from '../../common/model/peer.ts'
+import type { Pid } from '../../common/model/pid.ts'
+import type { Recording } from '../../node/recording/recording.ts'
 
 /** An incarnation that starts just after the event with index `afterIndex`; -1: at the start. */
 export interface PeerIncarnation {

@@ -1,6 +1,6 @@
 /** Random sources of a replay. */
-import type { Random } from '../../base/seeded-random.ts'
-import type { Incarnation } from '../../model/envelope.ts'
+import type { Random } from '../../common/base/seeded-random.ts'
+import type { Incarnation } from '../../common/model/envelope.ts'
 
 const HALF_LENGTH = 8
 

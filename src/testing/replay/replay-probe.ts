@@ -1,13 +1,13 @@
 /** The probe of a replayed node: emits its envelopes as trace events. */
-import type { DeadReason, Outcome } from '../../model/dead-letter.ts'
-import { type Envelope, type MsgId, type ReplyError } from '../../model/envelope.ts'
-import { optionalFields, toReplyError } from '../../model/envelope.ts'
-import type { NodeEvent } from '../../model/node-event.ts'
-import type { NodeTraceEvent } from '../../recording/trace-event.ts'
-import type { Pid } from '../../model/pid.ts'
-import type { Probe, SentHeader } from '../../ports/probe.ts'
-import { messagePack } from '../../codec/message-pack.ts'
-import { channelField } from '../../model/channel.ts'
+import type { DeadReason, Outcome } from '../../common/model/dead-letter.ts'
+import { type Envelope, type MsgId, type ReplyError } from '../../common/model/envelope.ts'
+import { optionalFields, toReplyError } from '../../common/model/envelope.ts'
+import type { NodeEvent } from '../../common/model/node-event.ts'
+import type { NodeTraceEvent } from '../../node/recording/trace-event.ts'
+import type { Pid } from '../../common/model/pid.ts'
+import type { Probe, SentHeader } from '../../common/ports/probe.ts'
+import { messagePack } from '../../common/codec/message-pack.ts'
+import { channelField } from '../../common/model/channel.ts'
 
 /** Emits a trace event for each envelope that is sent, dead-lettered or delivered. */
 export class ReplayProbe implements Probe {

@@ -1,18 +1,18 @@
 /** A scripted peer: a real node that sends what a peer sent in a recording. */
-import type { Incarnation, OutgoingEnvelope } from '../../model/envelope.ts'
+import type { Incarnation, OutgoingEnvelope } from '../../common/model/envelope.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'
-import { DEFAULT_LIMITS } from '../../model/limits.ts'
-import type { MemoryNetwork } from '../../transports/memory/memory-network.ts'
-import type { Pid } from '../../model/pid.ts'
-import type { Recording } from '../../recording/recording.ts'
+import { DEFAULT_LIMITS } from '../../common/model/limits.ts'
+import type { MemoryNetwork } from '../../node/transports/memory/memory-network.ts'
+import type { Pid } from '../../common/model/pid.ts'
+import type { Recording } from '../../node/recording/recording.ts'
 import type { SimProcess } from '../simulation/cluster/sim-process.ts'
 import { presetRandom } from './preset-random.ts'
 import { environmentOf } from '../simulation/cluster/run-protocol.ts'
-import { memoryTransport } from '../../transports/memory/memory-transport.ts'
+import { memoryTransport } from '../../node/transports/memory/memory-transport.ts'
 import { killableTransport } from './killable-transport.ts'
 import { openConfigured } from '../../node/open-configured.ts'
-import { servicesOf } from '../../ports/node-services.ts'
-import type { Mailbox } from '../../ports/mailbox.ts'
+import { servicesOf } from '../../common/ports/node-services.ts'
+import type { Mailbox } from '../../common/ports/mailbox.ts'
 
 /** No timeout: everything that was received must be received again. */
 const NEVER_MS = 2 ** 31 - 1

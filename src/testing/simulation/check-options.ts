@@ -8,11 +8,11 @@ import {
   integerFrom,
   invalidArgument,
   numberFrom,
-} from '../../model/check-arguments.ts'
-import type { Pid } from '../../model/pid.ts'
+} from '../../common/model/check-arguments.ts'
+import type { Pid } from '../../common/model/pid.ts'
 import type { SimulationOptions } from './world.ts'
 import { conditionsProblem } from './faults/check-fault.ts'
-import { limitIssues } from '../../config/decode-limits.ts'
+import { limitIssues } from '../../node/config/decode-limits.ts'
 
 /** Pids of a simulation are below 2^20: a path between two of them is one number. */
 const SIM_PID_MAX = 2 ** 20 - 1

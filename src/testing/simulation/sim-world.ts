@@ -10,12 +10,12 @@ import { type EnvelopeHost, EnvelopeFaults } from './envelopes/envelope-faults.t
 import { Checks } from './checks/checks.ts'
 import { ExpectedLanes } from './checks/expected-lanes.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'
-import type { Pid } from '../../model/pid.ts'
+import type { Pid } from '../../common/model/pid.ts'
 import { type NodeInstance, SimCluster } from './cluster/sim-cluster.ts'
 import { SimNetwork } from './network/sim-network.ts'
 import { LivelockDetector } from './time/livelock.ts'
 import { SimulationError } from './checks/simulation-error.ts'
-import type { TraceEvent } from '../../recording/trace-event.ts'
+import type { TraceEvent } from '../../node/recording/trace-event.ts'
 import { MicrotaskQueue } from './time/microtask-queue.ts'
 import type { VirtualTime } from './time/in-virtual-time.ts'
 import { VirtualClock } from './time/virtual-clock.ts'
@@ -23,8 +23,8 @@ import { applyFault } from './faults/apply-fault.ts'
 import { Roles } from './faults/roles.ts'
 import { checkFault, invalidFault, unknownNode } from './faults/check-fault.ts'
 import { checkSimulationOptions } from './check-options.ts'
-import { defined } from '../../base/defined.ts'
-import { describeValue } from '../../base/describe-value.ts'
+import { defined } from '../../common/base/defined.ts'
+import { describeValue } from '../../common/base/describe-value.ts'
 import {
   AN_OBSERVABLE,
   A_BOOLEAN,
@@ -34,14 +34,14 @@ import {
   checkArgument,
   invalidArgument,
   numberFrom,
-} from '../../model/check-arguments.ts'
+} from '../../common/model/check-arguments.ts'
 import { awaitLinks } from './cluster/await-links.ts'
 import { localOf } from './cluster/run-protocol.ts'
 import { parseFault, renderFault } from './faults/fault-syntax.ts'
 import { parseNetwork } from './faults/parse-network.ts'
 import { worldTime } from './time/world-time.ts'
-import { seededRandom } from '../../base/seeded-random.ts'
-import { currentFault, currentSimulationOptions } from '../../compat/simulation.ts'
+import { seededRandom } from '../../common/base/seeded-random.ts'
+import { currentFault, currentSimulationOptions } from '../../common/compat/simulation.ts'
 
 /** The interval of the accounting check, in virtual milliseconds. */
 const AUDIT_INTERVAL_MS = 5_000

@@ -1,10 +1,10 @@
 /** `simulate`: runs a cluster of real nodes in virtual time. */
-import { isPromise } from '../../base/built-ins.ts'
+import { isPromise } from '../../common/base/built-ins.ts'
 import type { SimulationOptions, World } from './world.ts'
 import { SimWorld } from './sim-world.ts'
-import { A_FUNCTION, type Rule, checkArgument } from '../../model/check-arguments.ts'
-import { ClusterError } from '../../model/cluster-error.ts'
-import { observation } from '../../replication/replica-observer.ts'
+import { A_FUNCTION, type Rule, checkArgument } from '../../common/model/check-arguments.ts'
+import { ClusterError } from '../../common/model/cluster-error.ts'
+import { observation } from '../../raft/replication/replica-observer.ts'
 import { withMoment } from './checks/with-moment.ts'
 import { inVirtualTime } from './time/in-virtual-time.ts'
 

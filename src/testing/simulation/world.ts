@@ -1,22 +1,22 @@
 /** Public types of `simulate`: its options, the world that a test controls, and protocols. */
 import type { Observable, SchedulerLike, Subscription } from 'rxjs'
-import type { Admit } from '../../model/admission.ts'
+import type { Admit } from '../../common/model/admission.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'
 import type { DiskRange } from './disk/sim-disk.ts'
-import type { Files } from '../../ports/files.ts'
+import type { Files } from '../../common/ports/files.ts'
 import type { Expectations } from './checks/expectations.ts'
 import type { Conditions, Fault, TimedFault } from './faults/fault.ts'
-import type { Limits } from '../../model/limits.ts'
-import type { OptionalFields } from '../../base/defined.ts'
-import type { Pid } from '../../model/pid.ts'
-import type { TraceEvent } from '../../recording/trace-event.ts'
+import type { Limits } from '../../common/model/limits.ts'
+import type { OptionalFields } from '../../common/base/defined.ts'
+import type { Pid } from '../../common/model/pid.ts'
+import type { TraceEvent } from '../../node/recording/trace-event.ts'
 import type {
   FormerFault,
   FormerLocal,
   FormerSimulationOptions,
   FormerWorld,
-} from '../../compat/simulation.ts'
-import type { FormerLimits } from '../../compat/names.ts'
+} from '../../common/compat/simulation.ts'
+import type { FormerLimits } from '../../common/compat/names.ts'
 
 /** The resources that a simulated process has in addition to its node. */
 export interface Local extends FormerLocal {

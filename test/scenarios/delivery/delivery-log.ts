@@ -1,8 +1,8 @@
 /** Follows every envelope from its outbox to its end, and reports what no node may do. */
 import type { ClusterNode } from '../../../src/node/cluster-node.ts'
-import type { Envelope, Incarnation, MsgId } from '../../../src/model/envelope.ts'
-import type { Outcome } from '../../../src/model/dead-letter.ts'
-import type { Pid } from '../../../src/model/pid.ts'
+import type { Envelope, Incarnation, MsgId } from '../../../src/common/model/envelope.ts'
+import type { Outcome } from '../../../src/common/model/dead-letter.ts'
+import type { Pid } from '../../../src/common/model/pid.ts'
 
 interface Sent {
   /** The incarnations whose inbox has taken it. */

@@ -3,16 +3,16 @@
  * and peers: all of it as commands, so that `explore` shrinks them.
  */
 import { Subject } from 'rxjs'
-import type { Limits } from '../../../src/model/limits.ts'
-import type { Pid } from '../../../src/model/pid.ts'
+import type { Limits } from '../../../src/common/model/limits.ts'
+import type { Pid } from '../../../src/common/model/pid.ts'
 import type { Plan, PlanCommand, Scenario } from '../../../src/testing.ts'
-import type { Random } from '../../../src/base/seeded-random.ts'
+import type { Random } from '../../../src/common/base/seeded-random.ts'
 import type { SimWorld } from '../../../src/testing/simulation/sim-world.ts'
-import { BROADCAST } from '../../../src/model/pid.ts'
-import { DEFAULT_LIMITS } from '../../../src/model/limits.ts'
+import { BROADCAST } from '../../../src/common/model/pid.ts'
+import { DEFAULT_LIMITS } from '../../../src/common/model/limits.ts'
 import { IDEAL_CONDITIONS } from '../../../src/testing/simulation/network/conditions.ts'
 import { Processes } from './processes.ts'
-import { seededRandom } from '../../../src/base/seeded-random.ts'
+import { seededRandom } from '../../../src/common/base/seeded-random.ts'
 
 const FAULTS_MS = 20_000
 /** A process that gave way to a newer one tries again after 30 s. */

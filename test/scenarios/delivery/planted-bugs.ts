@@ -1,7 +1,7 @@
 /** Known mistakes in the session layer, as edits of the sources. `deliveryScenario` finds them. */
-import type { Edit } from '../../consensus/edited-copy.ts'
+import type { Edit } from '../../raft/consensus/edited-copy.ts'
 
-const ANSWERS = 'protocol/link/answers'
+const ANSWERS = 'node/protocol/link/answers'
 
 /** The edits of bugs by their names. */
 export const DELIVERY_BUGS: Readonly<Record<string, readonly Edit[]>> = {
@@ -13,28 +13,28 @@ export const DELIVERY_BUGS: Readonly<Record<string, readonly Edit[]>> = {
   ],
   'an end that does not say which replies were taken early': [
     [
-      'protocol/receiver/acks',
+      'node/protocol/receiver/acks',
       '    sendTaken(receiver, session, effects)\n    const reports',
       '    const reports',
     ],
   ],
   'entries in doubt that count as not delivered': [
     [
-      'protocol/session/entries',
+      'node/protocol/session/entries',
       "return inDoubt?.has(entry) === true ? 'unknown' : 'not-delivered'",
       "return 'not-delivered'",
     ],
   ],
   'a window that replies taken early never give back': [
     [
-      'protocol/session/settlement',
+      'node/protocol/session/settlement',
       '    if (index < takenOfWritten) session.writtenBytes -= sizeOf(entry)\n',
       '',
     ],
   ],
   'an end that reports entries as delivered which the inbox still has': [
     [
-      'protocol/receiver/acks',
+      'node/protocol/receiver/acks',
       'append(reports, sessionReport(session, 0, 0))',
       'append(reports, sessionReport({ ...session, settled: session.received }, 0, 0))',
     ],

@@ -1,23 +1,23 @@
 /** One mistake in each of the four, as edits of the sources. `flowScenario` finds them. */
-import type { Edit } from '../../consensus/edited-copy.ts'
+import type { Edit } from '../../raft/consensus/edited-copy.ts'
 
 export const FLOW_BUGS: Readonly<Record<string, readonly Edit[]>> = {
   'a stream that ends before its buffered values': [
     [
-      'flow/streams/served-stream',
+      'services/flow/streams/served-stream',
       "this.#phase !== 'ending' || this.#queue.length > 0",
       "this.#phase !== 'ending'",
     ],
   ],
   'a request that moves to another provider although it may have run': [
-    ['flow/streams/calls', 'call.id <= lastOpened', 'call.id > lastOpened'],
+    ['services/flow/streams/calls', 'call.id <= lastOpened', 'call.id > lastOpened'],
   ],
   'a listener that is not told of a lost publisher': [
-    ['flow/topics/listeners', 'loss.lastOpened !== undefined', 'loss.lastOpened === undefined'],
+    ['services/flow/topics/listeners', 'loss.lastOpened !== undefined', 'loss.lastOpened === undefined'],
   ],
   'presence that outlives a restart of its owner': [
     [
-      'flow/directory/directory',
+      'services/flow/directory/directory',
       "this.#setState(view, 'loading')",
       'this.#setState(view, view.state)',
     ],
@@ -28,33 +28,33 @@ export const FLOW_BUGS: Readonly<Record<string, readonly Edit[]>> = {
 export const HANDLER_BUGS: Readonly<Record<string, readonly Edit[]>> = {
   'an idempotent call that never gives up': [
     [
-      'flow/streams/calls',
+      'services/flow/streams/calls',
       'canMove && attempts.left <= 0',
       'canMove && attempts.left <= -Infinity',
     ],
   ],
   'a slot that is freed while its handler still runs': [
     [
-      'flow/streams/served-stream',
+      'services/flow/streams/served-stream',
       'return () => this.#settle()',
       'return this.#settle(), () => {}',
     ],
   ],
   'a full provider that keeps no line of callers': [
-    ['flow/streams/providers', 'if (slots.concurrency < Infinity)', 'if (slots.concurrency < 0)'],
+    ['services/flow/streams/providers', 'if (slots.concurrency < Infinity)', 'if (slots.concurrency < 0)'],
   ],
   'a queue that sheds no call': [
-    ['flow/streams/router', 'if (!call.isSheddable ||', 'if (call.isSheddable ||'],
+    ['services/flow/streams/router', 'if (!call.isSheddable ||', 'if (call.isSheddable ||'],
   ],
   'retries that keep an overload alive': [
-    ['flow/streams/call', 'setup.history?.wasTooLate === true', 'false'],
+    ['services/flow/streams/call', 'setup.history?.wasTooLate === true', 'false'],
   ],
   'streams that are judged only when they end': [
-    ['flow/streams/call-results', 'if (this.#open.size === 0 ||', 'if (this.#open.size >= 0 ||'],
+    ['services/flow/streams/call-results', 'if (this.#open.size === 0 ||', 'if (this.#open.size >= 0 ||'],
   ],
   'a closing node that leaves its streams silent': [
     [
-      'flow/streams/served-stream',
+      'services/flow/streams/served-stream',
       'this.#abortion = reason',
       "if (reason) return (this.#phase = 'ended'), this.#tearDown()",
     ],

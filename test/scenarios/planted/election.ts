@@ -1,7 +1,7 @@
 /** An election with terms, stored votes and a lease, and the bugs that can be enabled in it. */
 import { Observable, type Subscription } from 'rxjs'
-import { BROADCAST } from '../../../src/model/pid.ts'
-import type { Pid } from '../../../src/model/pid.ts'
+import { BROADCAST } from '../../../src/common/model/pid.ts'
+import type { Pid } from '../../../src/common/model/pid.ts'
 import type { Protocol, World } from '../../../src/testing/simulation/world.ts'
 import {
   type Leadership,

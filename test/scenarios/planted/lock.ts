@@ -2,7 +2,7 @@
 import { EMPTY, Observable, type Subscription } from 'rxjs'
 import type { ClusterNode } from '../../../src/node/cluster-node.ts'
 import type { Local, World } from '../../../src/testing/simulation/world.ts'
-import type { Pid } from '../../../src/model/pid.ts'
+import type { Pid } from '../../../src/common/model/pid.ts'
 import { violations, outputs } from './outputs.ts'
 
 export type LockBug =

@@ -1,8 +1,8 @@
 /** Outputs of protocols in a trace. */
 import { type OperatorFunction, filter, map } from 'rxjs'
 import type { Observable } from 'rxjs'
-import type { Pid } from '../../../src/model/pid.ts'
-import type { TraceEvent } from '../../../src/recording/trace-event.ts'
+import type { Pid } from '../../../src/common/model/pid.ts'
+import type { TraceEvent } from '../../../src/node/recording/trace-event.ts'
 
 export interface Output<T> {
   readonly pid: Pid

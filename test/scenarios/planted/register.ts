@@ -1,9 +1,9 @@
 /** A log of writes at a primary and its backups, on slow disks, and the bugs in it. */
 import { EMPTY, Observable } from 'rxjs'
-import { BROADCAST } from '../../../src/model/pid.ts'
+import { BROADCAST } from '../../../src/common/model/pid.ts'
 import type { ClusterNode } from '../../../src/node/cluster-node.ts'
 import type { Local, World } from '../../../src/testing/simulation/world.ts'
-import type { Pid } from '../../../src/model/pid.ts'
+import type { Pid } from '../../../src/common/model/pid.ts'
 import { violations, outputs } from './outputs.ts'
 
 export type RegisterBug =

@@ -1,6 +1,6 @@
 /** Aims faults at a run while it goes on, by the tactics of its seed. It knows no field of a message. */
-import type { Random } from '../../../base/seeded-random.ts'
-import type { Pid } from '../../../model/pid.ts'
+import type { Random } from '../../../common/base/seeded-random.ts'
+import type { Pid } from '../../../common/model/pid.ts'
 import type { Route } from '../../simulation/envelopes/envelope-faults.ts'
 import type { EnvelopeFault, TimedFault } from '../../simulation/faults/fault.ts'
 import type { SimWorld } from '../../simulation/sim-world.ts'

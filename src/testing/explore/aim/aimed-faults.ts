@@ -1,6 +1,6 @@
 /** Writes down the faults that are aimed at a run, so that a plan repeats the run without aiming. */
-import { defined } from '../../../base/defined.ts'
-import type { Pid } from '../../../model/pid.ts'
+import { defined } from '../../../common/base/defined.ts'
+import type { Pid } from '../../../common/model/pid.ts'
 import type { Route } from '../../simulation/envelopes/envelope-faults.ts'
 import type { EnvelopeFault, Fault, TimedFault } from '../../simulation/faults/fault.ts'
 import type { SimWorld } from '../../simulation/sim-world.ts'

@@ -1,5 +1,5 @@
 /** What a seed of an async scenario does around its commands, where a service has work half done. */
-import { seededRandom } from '../../../base/seeded-random.ts'
+import { seededRandom } from '../../../common/base/seeded-random.ts'
 import type { TimedFault } from '../../simulation/faults/fault.ts'
 import type { Plan } from '../plan.ts'
 import type { Scenario } from '../scenario.ts'

@@ -1,5 +1,5 @@
 /** The part of the tactics that is known before a run: the times of commands, and restarts. */
-import type { Pid } from '../../../model/pid.ts'
+import type { Pid } from '../../../common/model/pid.ts'
 import type { TimedFault } from '../../simulation/faults/fault.ts'
 import type { Plan, PlanCommand } from '../plan.ts'
 import type { Scenario } from '../scenario.ts'

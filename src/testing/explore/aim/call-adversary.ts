@@ -4,8 +4,8 @@
  * A bug of a service needs one or two faults at the right call, and enough calm to show its effect. So
  * each seed picks a few kinds of faults, a few methods to apply them to, and a rate.
  */
-import { defined } from '../../../base/defined.ts'
-import { type Random, seededRandom } from '../../../base/seeded-random.ts'
+import { defined } from '../../../common/base/defined.ts'
+import { type Random, seededRandom } from '../../../common/base/seeded-random.ts'
 import type { Passage } from '../../simulation/faults/call-faults.ts'
 import { CALL_ACTIONS } from '../../simulation/faults/check-fault.ts'
 import type { CallFault, TimedFault } from '../../simulation/faults/fault.ts'

@@ -1,8 +1,8 @@
 /** Tells the messages that carry something new from those that repeat, without knowing any field. */
-import { isBytes } from '../../../base/built-ins.ts'
-import { jsonText } from '../../../codec/json-message.ts'
-import type { Pid } from '../../../model/pid.ts'
-import type { SentEvent } from '../../../recording/trace-event.ts'
+import { isBytes } from '../../../common/base/built-ins.ts'
+import { jsonText } from '../../../common/codec/json-message.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import type { SentEvent } from '../../../node/recording/trace-event.ts'
 import { messageName } from '../../simulation/envelopes/message-name.ts'
 
 /** A message or an output that its process has not given before. */

@@ -1,6 +1,6 @@
 /** Finds the envelopes that belong to one send: a broadcast, or a loop over the peers. */
-import type { Pid } from '../../../model/pid.ts'
-import type { TraceEvent } from '../../../recording/trace-event.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import type { TraceEvent } from '../../../node/recording/trace-event.ts'
 import type { Route } from '../../simulation/envelopes/envelope-faults.ts'
 import { messageName } from '../../simulation/envelopes/message-name.ts'
 import { kindOf } from './news.ts'

@@ -2,7 +2,7 @@
  * How one seed attacks a protocol. A bug of a quorum protocol needs several faults that fit together,
  * which independent draws rarely give. So each seed follows one style, and draws only its details.
  */
-import { type Random, seededRandom } from '../../../base/seeded-random.ts'
+import { type Random, seededRandom } from '../../../common/base/seeded-random.ts'
 import type { Scenario } from '../scenario.ts'
 
 /** What `envelopeFaults` may list. */

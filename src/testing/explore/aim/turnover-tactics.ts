@@ -1,5 +1,5 @@
 /** The styles that force one change of leader after another. */
-import { type Random, seededRandom } from '../../../base/seeded-random.ts'
+import { type Random, seededRandom } from '../../../common/base/seeded-random.ts'
 import type { Scenario } from '../scenario.ts'
 import { type OneOf, allowedKinds, oneOfFrom } from './tactics.ts'
 

@@ -1,8 +1,8 @@
 /** Hands an isolation from one node to the next, at the moments when a node says something new. */
-import type { Random } from '../../../base/seeded-random.ts'
-import { isLibraryChannel } from '../../../model/channel.ts'
-import type { Pid } from '../../../model/pid.ts'
-import type { SentEvent, TraceEvent } from '../../../recording/trace-event.ts'
+import type { Random } from '../../../common/base/seeded-random.ts'
+import { isLibraryChannel } from '../../../common/model/channel.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import type { SentEvent, TraceEvent } from '../../../node/recording/trace-event.ts'
 import type { Route } from '../../simulation/envelopes/envelope-faults.ts'
 import type { EnvelopeFault, Fault } from '../../simulation/faults/fault.ts'
 import type { SimWorld } from '../../simulation/sim-world.ts'

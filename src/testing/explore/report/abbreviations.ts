@@ -1,5 +1,5 @@
 /** Shortens long values so that what tells them from their likes stays visible. */
-import { escapeText } from '../../../base/escape-text.ts'
+import { escapeText } from '../../../common/base/escape-text.ts'
 
 /** A value up to this length is written whole. */
 const WHOLE_MAX = 160

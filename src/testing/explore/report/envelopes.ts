@@ -1,12 +1,12 @@
 /** Follows each envelope of a run from its send to its faults and arrivals. */
-import { toJson } from '../../../codec/json-message.ts'
-import { FLOW_CHANNEL, isLibraryChannel } from '../../../model/channel.ts'
+import { toJson } from '../../../common/codec/json-message.ts'
+import { FLOW_CHANNEL, isLibraryChannel } from '../../../common/model/channel.ts'
 import type {
   ReceivedEvent,
   SentEvent,
   TraceEvent,
   TraceEventOf,
-} from '../../../recording/trace-event.ts'
+} from '../../../node/recording/trace-event.ts'
 import { messageName } from '../../simulation/envelopes/message-name.ts'
 import { flowMessagesOf } from './flow-messages.ts'
 

@@ -1,12 +1,17 @@
 /** Reads the packets of streams, services, topics and presence as what the application has sent. */
-import { isBytes, isError } from '../../../base/built-ins.ts'
-import { CellCodec } from '../../../flow/association/cells.ts'
-import { MESSAGE, type Message, readPacket, tryDecode } from '../../../flow/association/packet.ts'
-import { KINDS } from '../../../flow/directory/record.ts'
-import { FLOW_CHANNEL } from '../../../model/channel.ts'
-import { DEFAULT_LIMITS } from '../../../model/limits.ts'
-import type { Pid } from '../../../model/pid.ts'
-import type { SentEvent, TraceEvent } from '../../../recording/trace-event.ts'
+import { isBytes, isError } from '../../../common/base/built-ins.ts'
+import { CellCodec } from '../../../services/flow/association/cells.ts'
+import {
+  MESSAGE,
+  type Message,
+  readPacket,
+  tryDecode,
+} from '../../../services/flow/association/packet.ts'
+import { KINDS } from '../../../services/flow/directory/record.ts'
+import { FLOW_CHANNEL } from '../../../common/model/channel.ts'
+import { DEFAULT_LIMITS } from '../../../common/model/limits.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import type { SentEvent, TraceEvent } from '../../../node/recording/trace-event.ts'
 
 /**
  * Returns the content of each envelope of the flow channel. It is empty for handshakes, demand and

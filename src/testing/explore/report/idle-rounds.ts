@@ -1,6 +1,6 @@
 /** Finds the events of a run that only repeat: heartbeats, their answers and their timers, and polling. */
-import type { Pid } from '../../../model/pid.ts'
-import type { TraceEvent } from '../../../recording/trace-event.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import type { TraceEvent } from '../../../node/recording/trace-event.ts'
 import { fateOf, isLostToIsolation } from '../../simulation/envelopes/message-name.ts'
 import { kindOf } from '../aim/news.ts'
 import type { PlanCommand } from '../plan.ts'

@@ -1,7 +1,7 @@
 /** What each node has saved and reported during a run, for the page of a failure. */
-import { toJson } from '../../../codec/json-message.ts'
-import type { Pid } from '../../../model/pid.ts'
-import { LogEntries } from '../../../storage/log-entries.ts'
+import { toJson } from '../../../common/codec/json-message.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import { LogEntries } from '../../../common/files/log-entries.ts'
 import type { SimWorld } from '../../simulation/sim-world.ts'
 
 /** A part of a node's state has changed. */

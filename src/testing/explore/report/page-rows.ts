@@ -1,5 +1,5 @@
 /** The rows of a failure's page: each step, save and violation, with the words that describe it. */
-import type { Pid } from '../../../model/pid.ts'
+import type { Pid } from '../../../common/model/pid.ts'
 import { fateOf } from '../../simulation/envelopes/message-name.ts'
 import type { Violation } from '../../simulation/world.ts'
 import type { TracedEnvelope } from './envelopes.ts'

@@ -1,6 +1,6 @@
 /** Draws the rows of a failure as a sequence diagram, with a column for each node. */
-import { truncate } from '../../../base/describe-value.ts'
-import type { Pid } from '../../../model/pid.ts'
+import { truncate } from '../../../common/base/describe-value.ts'
+import type { Pid } from '../../../common/model/pid.ts'
 import { element, escapeXml, px, textAt } from '../../marbles/svg/text.ts'
 import { nodeClass } from '../../marbles/svg/theme.ts'
 import { parseFault } from '../../simulation/faults/fault-syntax.ts'

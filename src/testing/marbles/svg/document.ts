@@ -3,7 +3,7 @@
  * lanes that it reads and those that it makes; the lanes of a cluster are grouped by node.
  */
 import { renderCall, renderMarbleTest } from '../render.ts'
-import { checkArgument } from '../../../model/check-arguments.ts'
+import { checkArgument } from '../../../common/model/check-arguments.ts'
 import { A_MARBLE_TEST, type MarbleCall, type MarbleTest, tickMsOf } from '../marble-test.ts'
 import { type PlacedMarble, messagesOf, renderArrows } from './arrows.ts'
 import { type LaneRow, type RenderedLane, marblePoints, renderLane } from './lane.ts'
@@ -15,7 +15,7 @@ import type { FontFace } from './text.ts'
 import { element, escapeXml, px, textAt, textWidth, wrap } from './text.ts'
 import { nodeClass, styleFor } from './theme.ts'
 import { AXIS_HEIGHT, type LaneGeometry, renderAxis, renderGrid, timeScale } from './time.ts'
-import { LINE_END } from '../../../base/text-position.ts'
+import { LINE_END } from '../../../common/base/text-position.ts'
 
 const MARGIN = 24
 const WIDTH_MIN = 720

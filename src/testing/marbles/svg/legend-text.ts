@@ -1,7 +1,7 @@
 /** The sentence in which a legend explains a letter or an error. */
 import type { ContentNotation, MarbleNotation, MarbleReference } from '../notation.ts'
 import { renderNotation } from '../notation.ts'
-import { isRecord } from '../../../config/strict-object.ts'
+import { isRecord } from '../../../node/config/strict-object.ts'
 
 const LINKS = /^\{("\d+":"[a-z]+",?)+\}$/
 const LINK_STATE = /^([\d, ]+) (up|down|connecting|unresponsive)$/

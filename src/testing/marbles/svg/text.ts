@@ -1,5 +1,5 @@
 /** Text in pictures: width, line breaks, and XML. */
-import { escapeLines, escapeText } from '../../../base/escape-text.ts'
+import { escapeLines, escapeText } from '../../../common/base/escape-text.ts'
 
 /** The font of a text; `code` is monospaced. */
 export type FontFace = 'title' | 'prose' | 'code'

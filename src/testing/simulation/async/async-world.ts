@@ -1,9 +1,9 @@
 /** The world behind `simulateAsync`: time passes while the body waits. */
-import { checkArgument, invalidArgument } from '../../../model/check-arguments.ts'
-import { ClusterError } from '../../../model/cluster-error.ts'
-import type { Pid } from '../../../model/pid.ts'
+import { checkArgument, invalidArgument } from '../../../common/model/check-arguments.ts'
+import { ClusterError } from '../../../common/model/cluster-error.ts'
+import type { Pid } from '../../../common/model/pid.ts'
 import type { ClusterNode } from '../../../node/cluster-node.ts'
-import { simulation } from '../../../ports/stand-ins.ts'
+import { simulation } from '../../../common/ports/stand-ins.ts'
 import type { SimProcess } from '../cluster/sim-process.ts'
 import type { Fault } from '../faults/fault.ts'
 import { MILLISECONDS, SimWorld } from '../sim-world.ts'

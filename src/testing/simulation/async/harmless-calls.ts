@@ -1,5 +1,5 @@
 /** Lets the calls run that read the machine or print, with results that are the same in every run. */
-import { textProperty } from '../../../base/thrown-text.ts'
+import { textProperty } from '../../../common/base/thrown-text.ts'
 import type { Replacements } from '../time/replacements.ts'
 
 type AnyFunction = (...args: unknown[]) => unknown

@@ -1,6 +1,6 @@
 /** Deals with the state that packages for ids keep in their modules, and so from run to run. */
 import { crc32 } from 'node:zlib'
-import { type Random, seededRandom } from '../../../base/seeded-random.ts'
+import { type Random, seededRandom } from '../../../common/base/seeded-random.ts'
 import type { Below } from '../time/call-site.ts'
 import { nondeterminismError } from '../time/nondeterminism.ts'
 import type { Replacements } from '../time/replacements.ts'

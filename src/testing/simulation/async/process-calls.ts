@@ -1,6 +1,6 @@
 /** Gives each simulated process its own `process.exit`, signals and listeners. */
 import { EventEmitter } from 'node:events'
-import { ClusterError } from '../../../model/cluster-error.ts'
+import { ClusterError } from '../../../common/model/cluster-error.ts'
 import type { TimedProcess } from '../time/microtask-queue.ts'
 import type { Replacements } from '../time/replacements.ts'
 import type { NativeTasks, Owner } from './native-tasks.ts'

@@ -1,6 +1,6 @@
 /** Refuses I/O before it starts, because a write to a socket or a file cannot be taken back. */
 import asyncHooks from 'node:async_hooks'
-import type { ClusterError } from '../../../model/cluster-error.ts'
+import type { ClusterError } from '../../../common/model/cluster-error.ts'
 import { isOwn, stackLines, userLine } from '../time/call-site.ts'
 import { nondeterminismError } from '../time/nondeterminism.ts'
 import type { Replacements } from '../time/replacements.ts'

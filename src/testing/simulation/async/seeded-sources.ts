@@ -1,7 +1,7 @@
 /** The random sources and clocks of Node.js that only an async simulation provides. */
 import { crc32 } from 'node:zlib'
-import { type Random, seededRandom } from '../../../base/seeded-random.ts'
-import { invalidArgument } from '../../../model/check-arguments.ts'
+import { type Random, seededRandom } from '../../../common/base/seeded-random.ts'
+import { invalidArgument } from '../../../common/model/check-arguments.ts'
 import { isOwn } from '../time/call-site.ts'
 import type { Replacements } from '../time/replacements.ts'
 import { type Target, forwardTo } from '../time/saved-references.ts'

@@ -1,7 +1,7 @@
 /** Gives each path that an application uses its own folder on the simulated disk of its process. */
 import { resolve } from 'node:path'
-import type { Pid } from '../../../model/pid.ts'
-import type { Files } from '../../../ports/files.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import type { Files } from '../../../common/ports/files.ts'
 import type { SimProcess } from '../cluster/sim-process.ts'
 
 /** The first path of a disk is its own folder, which `flip` damages; others are `1/`, `2/`, … in it. */

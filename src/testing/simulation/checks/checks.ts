@@ -1,8 +1,8 @@
 /** The checks of a simulation: `always`, `eventually`, and checks over the trace. */
 import type { Violation, World } from '../world.ts'
 import type { Observable } from 'rxjs'
-import { A_BOOLEAN, A_STRING, anyOf, checkArgument } from '../../../model/check-arguments.ts'
-import { describeValue } from '../../../base/describe-value.ts'
+import { A_BOOLEAN, A_STRING, anyOf, checkArgument } from '../../../common/model/check-arguments.ts'
+import { describeValue } from '../../../common/base/describe-value.ts'
 
 const A_VERDICT = anyOf(A_BOOLEAN, { ...A_STRING, expected: 'a string that describes the problem' })
 

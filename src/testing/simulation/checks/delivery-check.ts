@@ -2,9 +2,9 @@
  * Follows each envelope to an inbox or a dead letter; reports duplicates, wrong order and wrong
  * outcomes.
  */
-import type { Incarnation, MsgId } from '../../../model/envelope.ts'
-import type { Outcome } from '../../../model/dead-letter.ts'
-import { EMPTY_LIST, append } from '../../../base/list.ts'
+import type { Incarnation, MsgId } from '../../../common/model/envelope.ts'
+import type { Outcome } from '../../../common/model/dead-letter.ts'
+import { EMPTY_LIST, append } from '../../../common/base/list.ts'
 
 /** Rare state of a pair, created on demand. */
 interface Anomalies {

@@ -1,8 +1,8 @@
 /** Expectations of a test: what nodes receive and emit, as marbles. */
 import type { Observable } from 'rxjs'
 import type { ClusterNode } from '../../../node/cluster-node.ts'
-import type { OutgoingEnvelope } from '../../../model/envelope.ts'
-import type { Pid } from '../../../model/pid.ts'
+import type { OutgoingEnvelope } from '../../../common/model/envelope.ts'
+import type { Pid } from '../../../common/model/pid.ts'
 
 /** An expectation about one lane of one node. Recording starts when the expectation is created. */
 export interface Expectation {

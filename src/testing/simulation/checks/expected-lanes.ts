@@ -7,12 +7,12 @@ import {
   type MarbleMark,
   parseDrawing,
 } from '../../marbles/drawing.ts'
-import { BROADCAST, type Pid } from '../../../model/pid.ts'
-import type { OutgoingEnvelope } from '../../../model/envelope.ts'
-import { envelopeKeyProblem } from '../../../model/envelope-keys.ts'
-import type { TraceEvent, TraceEventOf } from '../../../recording/trace-event.ts'
+import { BROADCAST, type Pid } from '../../../common/model/pid.ts'
+import type { OutgoingEnvelope } from '../../../common/model/envelope.ts'
+import { envelopeKeyProblem } from '../../../common/model/envelope-keys.ts'
+import type { TraceEvent, TraceEventOf } from '../../../node/recording/trace-event.ts'
 import { isDeepStrictEqual } from 'node:util'
-import { formatPath } from '../../../base/describe-value.ts'
+import { formatPath } from '../../../common/base/describe-value.ts'
 import {
   AN_OBJECT,
   A_RECEIVER,
@@ -20,7 +20,7 @@ import {
   type Rule,
   checkArgument,
   invalidArgument,
-} from '../../../model/check-arguments.ts'
+} from '../../../common/model/check-arguments.ts'
 import { ExpectedObservables } from './expected-observables.ts'
 import { lettersOf, renderDifference, valueOf } from './marble-difference.ts'
 import { type ExpectationHost, PendingExpectations } from './pending-expectations.ts'

@@ -1,7 +1,7 @@
 /** Marbles for the application's own Observables, with the meaning that RxJS gives them. */
 import { isDeepStrictEqual } from 'node:util'
 import { Observable, type Subscription, isObservable, timer } from 'rxjs'
-import { isError, isPlainObject } from '../../../base/built-ins.ts'
+import { isError, isPlainObject } from '../../../common/base/built-ins.ts'
 import {
   AN_OBJECT,
   AN_OBSERVABLE,
@@ -10,8 +10,8 @@ import {
   type Rule,
   anyOf,
   checkArgument,
-} from '../../../model/check-arguments.ts'
-import type { Pid } from '../../../model/pid.ts'
+} from '../../../common/model/check-arguments.ts'
+import type { Pid } from '../../../common/model/pid.ts'
 import { DrawingError, type MarbleDrawing, parseDrawing } from '../../marbles/drawing.ts'
 import { frameAt } from '../../marbles/trace-lanes.ts'
 import type { ExpectationHost, PendingExpectations } from './pending-expectations.ts'

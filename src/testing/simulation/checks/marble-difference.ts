@@ -1,6 +1,6 @@
 /** Shows how what has happened differs from the expected marbles. */
 import { inspect } from 'node:util'
-import { isError } from '../../../base/built-ins.ts'
+import { isError } from '../../../common/base/built-ins.ts'
 import { type MarbleDrawing, type MarbleMark, renderDrawing } from '../../marbles/drawing.ts'
 import { assignLabels } from '../../marbles/labels.ts'
 import type { MarbleDefinition } from '../../marbles/marble-test.ts'

@@ -1,7 +1,7 @@
 /** Election safety, at most one leader per term, as a check over the trace. */
 import { type Observable, filter, map } from 'rxjs'
-import type { Pid } from '../../../model/pid.ts'
-import type { TraceEvent } from '../../../recording/trace-event.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import type { TraceEvent } from '../../../node/recording/trace-event.ts'
 
 /** The leader of a term. */
 export interface Leadership {

@@ -1,6 +1,6 @@
 /** The expectations of a simulation, which are evaluated at its end. */
-import { invalidArgument } from '../../../model/check-arguments.ts'
-import type { Pid } from '../../../model/pid.ts'
+import { invalidArgument } from '../../../common/model/check-arguments.ts'
+import type { Pid } from '../../../common/model/pid.ts'
 import { unknownNode } from '../faults/check-fault.ts'
 import type { World } from '../world.ts'
 import { SimulationError } from './simulation-error.ts'

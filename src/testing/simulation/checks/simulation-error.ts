@@ -1,5 +1,5 @@
 /** The error of a simulation with a failed check. */
-import { ClusterError, nameErrors } from '../../../model/cluster-error.ts'
+import { ClusterError, nameErrors } from '../../../common/model/cluster-error.ts'
 import type { Violation } from '../world.ts'
 
 /**

@@ -1,10 +1,10 @@
 /**
  * Adds the virtual time and the seed to the message of an error that was thrown in a simulation.
  */
-import { isError } from '../../../base/built-ins.ts'
-import { ClusterError } from '../../../model/cluster-error.ts'
+import { isError } from '../../../common/base/built-ins.ts'
+import { ClusterError } from '../../../common/model/cluster-error.ts'
 import { SimulationError } from './simulation-error.ts'
-import { describeValue } from '../../../base/describe-value.ts'
+import { describeValue } from '../../../common/base/describe-value.ts'
 
 /**
  * Returns the error with ` (at 5 ms, seed 7)` at the end of its message: the same object, so that

@@ -1,5 +1,5 @@
 /** Describes frames of the link protocol, as marble tests show them. */
-import type { SequenceRange, SessionReport, WireFrame } from '../../../protocol/wire/frames.ts'
+import type { SequenceRange, SessionReport, WireFrame } from '../../../node/protocol/wire/frames.ts'
 
 /** Describes a frame without its pids, which the lanes show. */
 export function describeFrame(frame: WireFrame): string {

@@ -1,10 +1,10 @@
 /** Waits until the links of a simulated cluster are up. */
 import type { NodeInstance } from './sim-cluster.ts'
-import type { Pid } from '../../../model/pid.ts'
+import type { Pid } from '../../../common/model/pid.ts'
 import { SimulationError } from '../checks/simulation-error.ts'
 import { Subscription } from 'rxjs'
 import type { World } from '../world.ts'
-import { isUsable } from '../../../model/peer.ts'
+import { isUsable } from '../../../common/model/peer.ts'
 
 /** Without faults all links are up much earlier. */
 const LINKS_UP_TIMEOUT_MS = 10_000

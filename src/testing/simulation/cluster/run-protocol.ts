@@ -1,12 +1,12 @@
 /** Runs a protocol in a simulated process, with the environment of that process. */
-import { isError, isPromise } from '../../../base/built-ins.ts'
+import { isError, isPromise } from '../../../common/base/built-ins.ts'
 import { EMPTY, Observable, Subscription, concat, from, isObservable, mergeMap } from 'rxjs'
 import type { ClusterNode } from '../../../node/cluster-node.ts'
-import type { Environment } from '../../../ports/environment.ts'
+import type { Environment } from '../../../common/ports/environment.ts'
 import type { Protocol, SimulatedLocal } from '../world.ts'
 import type { SimProcess } from './sim-process.ts'
-import { checkArgument, withMethods } from '../../../model/check-arguments.ts'
-import { simulation } from '../../../ports/stand-ins.ts'
+import { checkArgument, withMethods } from '../../../common/model/check-arguments.ts'
+import { simulation } from '../../../common/ports/stand-ins.ts'
 import { runWork } from '../time/virtual-clock.ts'
 import { VirtualScheduler } from '../time/virtual-scheduler.ts'
 

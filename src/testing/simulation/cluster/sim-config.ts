@@ -1,9 +1,9 @@
 /** Builds the config of a simulated cluster. */
-import type { Config, Member } from '../../../config/config.ts'
-import { DEFAULT_LIMITS } from '../../../model/limits.ts'
-import type { Pid } from '../../../model/pid.ts'
+import type { Config, Member } from '../../../node/config/config.ts'
+import { DEFAULT_LIMITS } from '../../../common/model/limits.ts'
+import type { Pid } from '../../../common/model/pid.ts'
 import type { SimulationOptions } from '../world.ts'
-import { defined } from '../../../base/defined.ts'
+import { defined } from '../../../common/base/defined.ts'
 
 /** Every simulated process listens on this port. */
 export const SIM_PORT = 7000

@@ -1,14 +1,14 @@
 /** The probe of a simulated node: checks every envelope, and traces it if the trace is observed. */
-import type { DeadReason, Outcome } from '../../../model/dead-letter.ts'
-import type { Envelope, Incarnation, MsgId } from '../../../model/envelope.ts'
-import type { NodeEvent } from '../../../model/node-event.ts'
-import { optionalFields } from '../../../model/envelope.ts'
+import type { DeadReason, Outcome } from '../../../common/model/dead-letter.ts'
+import type { Envelope, Incarnation, MsgId } from '../../../common/model/envelope.ts'
+import type { NodeEvent } from '../../../common/model/node-event.ts'
+import { optionalFields } from '../../../common/model/envelope.ts'
 import type { DeliveryCheck } from '../checks/delivery-check.ts'
-import type { Pid } from '../../../model/pid.ts'
-import type { Probe, SentHeader } from '../../../ports/probe.ts'
-import type { TraceEvent } from '../../../recording/trace-event.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import type { Probe, SentHeader } from '../../../common/ports/probe.ts'
+import type { TraceEvent } from '../../../node/recording/trace-event.ts'
 import type { VirtualClock } from '../time/virtual-clock.ts'
-import { channelField } from '../../../model/channel.ts'
+import { channelField } from '../../../common/model/channel.ts'
 
 /** Where trace events and violations of a simulated cluster go. */
 export interface TraceSink {

@@ -7,10 +7,10 @@ import {
   runWork,
 } from '../time/virtual-clock.ts'
 import { DiskCalls } from '../disk/disk-calls.ts'
-import type { Files } from '../../../ports/files.ts'
+import type { Files } from '../../../common/ports/files.ts'
 import type { MicrotaskQueue, TimedProcess } from '../time/microtask-queue.ts'
-import { type Random, seededRandom } from '../../../base/seeded-random.ts'
-import type { Pid } from '../../../model/pid.ts'
+import { type Random, seededRandom } from '../../../common/base/seeded-random.ts'
+import type { Pid } from '../../../common/model/pid.ts'
 import { ProcessFiles } from '../disk/process-files.ts'
 import { SimDisks } from '../disk/sim-disk.ts'
 import { atOrAfter, toMicros } from '../time/micros.ts'

@@ -1,5 +1,5 @@
 /** The calls of one process on its disk, and the time that they take. */
-import type { FilesCallback } from '../../../ports/files.ts'
+import type { FilesCallback } from '../../../common/ports/files.ts'
 import type { SimDisk } from './sim-disk.ts'
 import type { VirtualClock, Work } from '../time/virtual-clock.ts'
 import { toMicros } from '../time/micros.ts'

@@ -1,5 +1,5 @@
 /** The files port of one simulated process. */
-import type { Files, FilesCallback, FilesError, OpenFile } from '../../../ports/files.ts'
+import type { Files, FilesCallback, FilesError, OpenFile } from '../../../common/ports/files.ts'
 import { CallQueue, type CallResult, type DiskCalls } from './disk-calls.ts'
 import type { SimDisk } from './sim-disk.ts'
 import type { SimFile } from './sim-file.ts'

@@ -1,7 +1,7 @@
 /** The disk of a simulated process: its files, its page cache, and its faults. */
 import type { Delay } from '../faults/fault.ts'
-import { type Random, seededRandom } from '../../../base/seeded-random.ts'
-import type { Pid } from '../../../model/pid.ts'
+import { type Random, seededRandom } from '../../../common/base/seeded-random.ts'
+import type { Pid } from '../../../common/model/pid.ts'
 import { type ByteRange, type SectorFate } from './sim-file.ts'
 import { type FolderImage, SimFolder } from './sim-folder.ts'
 import type { VirtualClock } from '../time/virtual-clock.ts'

@@ -4,7 +4,7 @@
  * Both are maps of pages. They share the pages that are in sync, so that a sync, a snapshot and a
  * restart copy no bytes.
  */
-import type { Random } from '../../../base/seeded-random.ts'
+import type { Random } from '../../../common/base/seeded-random.ts'
 
 const PAGE_BYTES = 4_096
 /** What a disk writes at once. */

@@ -1,9 +1,9 @@
 /** The storage of a replica on a simulated disk. */
-import { AN_OBJECT, type Rule, checkArgument } from '../../../model/check-arguments.ts'
+import { AN_OBJECT, type Rule, checkArgument } from '../../../common/model/check-arguments.ts'
 import type { Local } from '../world.ts'
-import type { ReplicaStorage } from '../../../consensus/log/storage.ts'
+import type { ReplicaStorage } from '../../../raft/consensus/log/storage.ts'
 import { crc32 } from 'node:zlib'
-import { logStorage } from '../../../storage/log-storage.ts'
+import { logStorage } from '../../../raft/storage/log-storage.ts'
 
 const A_LOCAL: Rule = {
   expected: "the protocol's second argument",

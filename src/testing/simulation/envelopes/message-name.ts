@@ -1,5 +1,5 @@
 /** The name of a message, by which faults and the coverage of a search refer to it. */
-import type { Envelope } from '../../../model/envelope.ts'
+import type { Envelope } from '../../../common/model/envelope.ts'
 
 /** Fields that say what kind of message it is, in the order in which they are tried. */
 const TAGS = ['type', 'kind', 'request', 'tag', '_tag', 'op', 'cmd', 'action', 'method', 't']

@@ -1,7 +1,7 @@
 /** Connects the inboxes of simulated nodes to the faults on envelopes. */
-import { isLibraryChannel } from '../../../model/channel.ts'
-import type { Envelope } from '../../../model/envelope.ts'
-import type { GateFactory } from '../../../ports/loopback.ts'
+import { isLibraryChannel } from '../../../common/model/channel.ts'
+import type { Envelope } from '../../../common/model/envelope.ts'
+import type { GateFactory } from '../../../common/ports/loopback.ts'
 import type { SimProbe } from '../cluster/sim-probe.ts'
 import type { SimProcess } from '../cluster/sim-process.ts'
 import type { EnvelopeFaults } from './envelope-faults.ts'

@@ -1,7 +1,7 @@
 /** The rule of a fault as an argument: its fields are there, whatever their values. */
 import type { DiskAction, Fault } from './fault.ts'
-import type { Rule } from '../../../model/check-arguments.ts'
-import { isRecord } from '../../../config/strict-object.ts'
+import type { Rule } from '../../../common/model/check-arguments.ts'
+import { isRecord } from '../../../node/config/strict-object.ts'
 
 const TYPES: Readonly<Record<Fault['type'], true>> = {
   envelope: true,

@@ -1,6 +1,6 @@
 /** Applies faults to what passes between a process and a fake. */
-import { type Random, seededRandom } from '../../../base/seeded-random.ts'
-import type { Pid } from '../../../model/pid.ts'
+import { type Random, seededRandom } from '../../../common/base/seeded-random.ts'
+import type { Pid } from '../../../common/model/pid.ts'
 import type { EnvelopeHost } from '../envelopes/envelope-faults.ts'
 import { sampleDelayMs } from '../network/sample-delay.ts'
 import { toMicros } from '../time/micros.ts'

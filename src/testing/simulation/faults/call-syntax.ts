@@ -1,5 +1,5 @@
 /** The text form of faults on fakes: `fail next call db.insert from 2`. */
-import { defined } from '../../../base/defined.ts'
+import { defined } from '../../../common/base/defined.ts'
 import type { CallFault } from './fault.ts'
 import { SELECTOR, parseDelay, renderDelay, renderSelector } from './fault-parts.ts'
 

@@ -1,5 +1,5 @@
 /** The text form of faults on envelopes: `drop next accept 1>2`, `delay 30% of envelopes 1..50ms`. */
-import { defined } from '../../../base/defined.ts'
+import { defined } from '../../../common/base/defined.ts'
 import { ANY_MESSAGE, isMessageName } from '../envelopes/message-name.ts'
 import type { EnvelopeFault } from './fault.ts'
 import {

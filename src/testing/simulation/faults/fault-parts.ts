@@ -1,5 +1,5 @@
 /** The text form of what several kinds of faults have: delays, paths and probabilities. */
-import { truncate } from '../../../base/describe-value.ts'
+import { truncate } from '../../../common/base/describe-value.ts'
 import type { CallFault, Delay, Path } from './fault.ts'
 
 /** The pattern of a number, as one group. */

@@ -1,9 +1,9 @@
 /** The text form of faults, in network lanes and in `world.inject`. */
-import { type OptionalFields, defined } from '../../../base/defined.ts'
+import { type OptionalFields, defined } from '../../../common/base/defined.ts'
 import type { Conditions, Fault, Path } from './fault.ts'
 import { A_FAULT, isDiskAction } from './a-fault.ts'
-import { A_STRING, checkArgument } from '../../../model/check-arguments.ts'
-import { ClusterError } from '../../../model/cluster-error.ts'
+import { A_STRING, checkArgument } from '../../../common/model/check-arguments.ts'
+import { ClusterError } from '../../../common/model/cluster-error.ts'
 import { parseCallFault, renderCallFault } from './call-syntax.ts'
 import { parseEnvelopeFault, renderEnvelopeFault } from './envelope-syntax.ts'
 import {
@@ -16,8 +16,8 @@ import {
   renderPercent,
 } from './fault-parts.ts'
 import { withExamplePids } from './role-syntax.ts'
-import type { Pid } from '../../../model/pid.ts'
-import { type FormerFault, currentFault } from '../../../compat/simulation.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import { type FormerFault, currentFault } from '../../../common/compat/simulation.ts'
 
 const WORDS = `
   partition 1,2|3    heal    reset 1-2

@@ -1,6 +1,6 @@
 /** The faults of the network and of the processes of a simulated cluster. */
-import type { OptionalFields } from '../../../base/defined.ts'
-import type { Pid } from '../../../model/pid.ts'
+import type { OptionalFields } from '../../../common/base/defined.ts'
+import type { Pid } from '../../../common/model/pid.ts'
 
 /** The distribution of the delay of a frame, in milliseconds. */
 export type Delay =

@@ -1,6 +1,11 @@
 /** Parses network lanes: faults as marbles on virtual time. */
-import { A_STRING, checkArgument, numberFrom, withMethods } from '../../../model/check-arguments.ts'
-import { ClusterError } from '../../../model/cluster-error.ts'
+import {
+  A_STRING,
+  checkArgument,
+  numberFrom,
+  withMethods,
+} from '../../../common/model/check-arguments.ts'
+import { ClusterError } from '../../../common/model/cluster-error.ts'
 import type { TimedFault } from './fault.ts'
 import { quoted } from './fault-parts.ts'
 import { parseFault } from './fault-syntax.ts'

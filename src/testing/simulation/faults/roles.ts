@@ -1,5 +1,5 @@
 /** Finds the nodes that the roles in a fault stand for. */
-import type { Pid } from '../../../model/pid.ts'
+import type { Pid } from '../../../common/model/pid.ts'
 import type { EnvelopeFaults, Route } from '../envelopes/envelope-faults.ts'
 import { ANY_MESSAGE } from '../envelopes/message-name.ts'
 import type { VirtualClock } from '../time/virtual-clock.ts'

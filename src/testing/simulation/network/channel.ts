@@ -4,8 +4,8 @@
  */
 import type { Packet } from './packets.ts'
 import type { NetworkConditions } from './conditions.ts'
-import type { Pid } from '../../../model/pid.ts'
-import type { Random } from '../../../base/seeded-random.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import type { Random } from '../../../common/base/seeded-random.ts'
 import { ScheduledTask, type VirtualClock } from '../time/virtual-clock.ts'
 import { sampleDelayMs } from './sample-delay.ts'
 import { toMicros } from '../time/micros.ts'

@@ -2,9 +2,9 @@
  * The current delay, loss, duplication, reordering, bandwidth and blocking of every path between
  * two nodes.
  */
-import { type OptionalFields, defined } from '../../../base/defined.ts'
+import { type OptionalFields, defined } from '../../../common/base/defined.ts'
 import type { Conditions, Path } from '../faults/fault.ts'
-import type { Pid } from '../../../model/pid.ts'
+import type { Pid } from '../../../common/model/pid.ts'
 
 /** The default conditions of every path, and those after a heal. */
 export const IDEAL_CONDITIONS: Conditions = {

@@ -1,6 +1,6 @@
 /** Samples the delay of a frame from its distribution. */
 import type { Delay } from '../faults/fault.ts'
-import type { Random } from '../../../base/seeded-random.ts'
+import type { Random } from '../../../common/base/seeded-random.ts'
 import { toMicros } from '../time/micros.ts'
 
 /** Returns a delay in milliseconds, rounded to microseconds. */

@@ -5,14 +5,14 @@ import type {
   Connection,
   ConnectionId,
   Frame,
-} from '../../../ports/transport.ts'
+} from '../../../common/ports/transport.ts'
 import {
   type BindingSecurity,
   type ConnectionSecurity,
   type KeyRefusal,
   keyRefusal,
-} from '../../../ports/connection-security.ts'
-import type { Pid } from '../../../model/pid.ts'
+} from '../../../common/ports/connection-security.ts'
+import type { Pid } from '../../../common/model/pid.ts'
 import { FramePacket, ControlPacket } from './packets.ts'
 import { type Medium, SimChannel } from './channel.ts'
 import type { SimProcess } from '../cluster/sim-process.ts'

@@ -1,7 +1,7 @@
 /** The simulated network: its listeners, its connections, and the faults that break them. */
-import type { Frame } from '../../../ports/transport.ts'
-import type { Random } from '../../../base/seeded-random.ts'
-import type { Pid } from '../../../model/pid.ts'
+import type { Frame } from '../../../common/ports/transport.ts'
+import type { Random } from '../../../common/base/seeded-random.ts'
+import type { Pid } from '../../../common/model/pid.ts'
 import type { SimProcess } from '../cluster/sim-process.ts'
 import type { NetworkConditions } from './conditions.ts'
 import type { VirtualClock } from '../time/virtual-clock.ts'

@@ -1,5 +1,5 @@
 /** The transport of a simulated process. */
-import type { Binding, Connection, Transport } from '../../../ports/transport.ts'
+import type { Binding, Connection, Transport } from '../../../common/ports/transport.ts'
 import type { SimListener } from './sim-connection.ts'
 import type { SimNetwork } from './sim-network.ts'
 import type { SimProcess } from '../cluster/sim-process.ts'

@@ -1,7 +1,7 @@
 /** Finds the line of user code that called a function of Node.js. */
-import { CLOSE_PROMISE } from '../../../base/promise-of.ts'
+import { CLOSE_PROMISE } from '../../../common/base/promise-of.ts'
 import { LIBRARY_FOLDER } from '../../library-folder.ts'
-import { describeValue } from '../../../base/describe-value.ts'
+import { describeValue } from '../../../common/base/describe-value.ts'
 import { isNativeError } from 'node:util/types'
 import { fileURLToPath } from 'node:url'
 

@@ -1,5 +1,5 @@
 /** Detects code that schedules work without a delay for ever, so that virtual time stands still. */
-import { ClusterError } from '../../../model/cluster-error.ts'
+import { ClusterError } from '../../../common/model/cluster-error.ts'
 
 /** No correct simulation has more events at one moment. */
 const EVENTS_PER_MOMENT_MAX = 5_000_000

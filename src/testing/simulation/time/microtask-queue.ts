@@ -1,7 +1,7 @@
 /** The microtasks of a simulation: work that runs after the current event. */
-import { ClusterError } from '../../../model/cluster-error.ts'
-import type { Pid } from '../../../model/pid.ts'
-import type { Random } from '../../../base/seeded-random.ts'
+import { ClusterError } from '../../../common/model/cluster-error.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import type { Random } from '../../../common/base/seeded-random.ts'
 import { type Timer, type Work, runWork } from './virtual-clock.ts'
 
 /** A simulated process, as far as virtual time needs it. */

@@ -1,6 +1,6 @@
 /** Detects Promises, timers, channels and I/O of Node.js, which virtual time cannot control. */
 import { createHook } from 'node:async_hooks'
-import { ClusterError } from '../../../model/cluster-error.ts'
+import { ClusterError } from '../../../common/model/cluster-error.ts'
 import { isHarmless, isNode, isOwn, stackLines, userLine } from './call-site.ts'
 import { isForwarding } from './saved-references.ts'
 

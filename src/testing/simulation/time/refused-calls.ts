@@ -1,5 +1,5 @@
 /** Refuses functions of Node.js that return real time or random numbers, or read the machine. */
-import type { ClusterError } from '../../../model/cluster-error.ts'
+import type { ClusterError } from '../../../common/model/cluster-error.ts'
 import {
   type Below,
   isBuiltin,

@@ -1,6 +1,6 @@
 /** Loads RxJS's internal time providers, the same ones that its TestScheduler replaces. */
 import { asyncScheduler } from 'rxjs'
-import { ClusterError } from '../../../model/cluster-error.ts'
+import { ClusterError } from '../../../common/model/cluster-error.ts'
 import { MODULE_URL } from '../../library-folder.ts'
 import Module from 'node:module'
 

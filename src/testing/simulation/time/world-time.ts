@@ -2,11 +2,11 @@
  * The virtual time that code sees: that of the running process, or of the simulation outside any
  * process.
  */
-import type { Pid } from '../../../model/pid.ts'
+import type { Pid } from '../../../common/model/pid.ts'
 import type { MicrotaskQueue } from './microtask-queue.ts'
 import type { VirtualClock } from './virtual-clock.ts'
 import type { VirtualTime } from './in-virtual-time.ts'
-import { seededRandom } from '../../../base/seeded-random.ts'
+import { seededRandom } from '../../../common/base/seeded-random.ts'
 
 /** Virtual time starts at the beginning of 2020. */
 const EPOCH_MS = Date.UTC(2020, 0, 1)

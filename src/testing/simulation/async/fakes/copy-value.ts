@@ -1,6 +1,6 @@
 /** Copies what passes between a process and a fake, as a wire would. */
-import { isBytes, isDate, isMap, isPlainObject, isSet } from '../../../../base/built-ins.ts'
-import { defineOwn } from '../../../../base/define-own.ts'
+import { isBytes, isDate, isMap, isPlainObject, isSet } from '../../../../common/base/built-ins.ts'
+import { defineOwn } from '../../../../common/base/define-own.ts'
 
 export type AnyFunction = (...args: unknown[]) => unknown
 

@@ -1,5 +1,5 @@
 /** `fake`: turns a plain object into a database, queue or API that takes part in a simulation. */
-import { isPlainObject, isPromise } from '../../../../base/built-ins.ts'
+import { isPlainObject, isPromise } from '../../../../common/base/built-ins.ts'
 import {
   A_FUNCTION,
   type Rule,
@@ -7,7 +7,7 @@ import {
   checkOptions,
   invalidArgument,
   numberFrom,
-} from '../../../../model/check-arguments.ts'
+} from '../../../../common/model/check-arguments.ts'
 import { CALL_ACTIONS, isCallName } from '../../faults/check-fault.ts'
 import type { CallFault } from '../../faults/fault.ts'
 import type { AnyFunction } from './copy-value.ts'

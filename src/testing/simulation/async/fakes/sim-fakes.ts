@@ -1,8 +1,8 @@
 /** Carries calls, answers and callbacks between the processes and the fakes of one run. */
 import { crc32 } from 'node:zlib'
-import { isError, isPromise } from '../../../../base/built-ins.ts'
-import { type Random, seededRandom } from '../../../../base/seeded-random.ts'
-import { toText } from '../../../../base/thrown-text.ts'
+import { isError, isPromise } from '../../../../common/base/built-ins.ts'
+import { type Random, seededRandom } from '../../../../common/base/seeded-random.ts'
+import { toText } from '../../../../common/base/thrown-text.ts'
 import type { SimProcess } from '../../cluster/sim-process.ts'
 import type { CallFault } from '../../faults/fault.ts'
 import type { SimWorld } from '../../sim-world.ts'

@@ -1,0 +1,83 @@
+/** What `services/flow/` needs of a node, and the types that it shares with operators. */
+import type { Observable } from 'rxjs'
+import type { DeadLetter } from '../model/dead-letter.ts'
+import type { Envelope, EnvelopeHeaders, Incarnation, OutgoingEnvelope } from '../model/envelope.ts'
+import type { Limits } from '../model/limits.ts'
+import type { Pid } from '../model/pid.ts'
+
+/** The largest message that a node accepts. */
+export type MessageLimits = Pick<Limits, 'maxMessageBytes' | 'maxMessageValues'>
+
+/** The link to a peer on the channel `rx/flow`. */
+export interface FlowLink {
+  /**
+   * `away`: down or unresponsive. `closed`: the peer has said BYE. `unopened`: it uses nothing of
+   * `services/flow/`. `unsupported`: it has no channels. `idle`: a lazy node has no session with it.
+   */
+  readonly state: 'connecting' | 'up' | 'away' | 'closed' | 'unopened' | 'unsupported' | 'idle'
+  readonly reason: string | undefined
+  /** Whether the peer is silent although its connection stands. */
+  readonly isUnresponsive: boolean
+  /** The process that the main link is connected to. */
+  readonly incarnation: Incarnation | undefined
+  readonly accepts: MessageLimits
+}
+
+/** The callbacks of the channel `rx/flow`. */
+export interface FlowHandler {
+  received(envelope: Envelope): void
+  /** The link of a peer has changed, or the peer was added or removed. */
+  changed(pid: Pid): void
+  /** Envelopes to a peer were delivered, or else some were lost. */
+  settled(pid: Pid, isLost: boolean): void
+  /** Returns whether a lazy node must stay connected to a peer. */
+  needs(pid: Pid): boolean
+}
+
+/** The channel `rx/flow`. */
+export interface FlowChannel {
+  /** Emits each new peer, even one that stays idle. */
+  readonly added: Observable<Pid>
+  pids(): Iterable<Pid>
+  /** Undefined for a pid that is not a peer. */
+  link(pid: Pid): FlowLink | undefined
+  isPeer(pid: Pid): boolean
+  /** Opens the main link to a peer that is idle. */
+  wake(pid: Pid): void
+  connect(pid: Pid): void
+  /** Closes the connection to a peer. What is in flight is lost. */
+  hangUp(pid: Pid): void
+  send(envelope: OutgoingEnvelope): void
+  /** Writes what was sent to a peer now, instead of at the end of the task. */
+  flush(pid: Pid): void
+  inFlight(pid: Pid): number
+  /** Returns the peers that have sent any frame since the last call. */
+  takeHeard(): ReadonlySet<Pid>
+  /** @param envelope called only if something receives dead letters; undefined only counts */
+  deadLetter(
+    fate: Omit<DeadLetter, 'envelope'>,
+    envelope: (() => OutgoingEnvelope) | undefined,
+    to?: Pid,
+  ): void
+  badMessage(pid: Pid, detail: string): void
+}
+
+/** A target that stands for any node that offers a service. Created by `oneOf`. */
+export interface OneOf {
+  readonly type: 'one-of'
+  readonly key: string | undefined
+}
+
+/** The context that a handler receives along with its request. */
+export interface HandlerContext {
+  /** Aborted if the call is cancelled, or either node goes away, before the handler finishes. */
+  readonly signal: AbortSignal
+}
+
+/** A stream, or a request that travels as a stream of one value. */
+export interface FlowRequest {
+  readonly target: Pid | OneOf
+  readonly name: string
+  readonly value: unknown
+  readonly headers: EnvelopeHeaders | undefined
+}

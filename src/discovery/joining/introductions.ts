@@ -1,0 +1,256 @@
+/** Asks other processes for their members, and answers those that ask. */
+import { EMPTY, type Observable, Subject, Subscription, catchError, defer, finalize } from 'rxjs'
+import { map, of, retry, share, throwError, timer } from 'rxjs'
+import { endpointError, formatEndpoint, transportOf } from '../../common/model/endpoint.ts'
+import type { ClusterError } from '../../common/model/cluster-error.ts'
+import type { Incarnation } from '../../common/model/envelope.ts'
+import type { Peer } from '../../common/model/peer.ts'
+import type { Pid } from '../../common/model/pid.ts'
+import type { Greeter } from '../../node/admission/admissions.ts'
+import type { Answer } from '../../node/admission/ask-members.ts'
+import type { ClusterNode } from '../../node/cluster-node.ts'
+import { internalsOf } from '../../node/node-internals.ts'
+import type { Environment } from '../../common/ports/environment.ts'
+import { AskQueue } from './ask-queue.ts'
+import type { JoinSettings } from './join-options.ts'
+import type { OwnPlace } from './own-place.ts'
+import { isClient } from './pids.ts'
+import {
+  type Lead,
+  type Profile,
+  describeApart,
+  isApart,
+  parseProfile,
+  profileOf,
+} from './profile.ts'
+import type { Roster } from './roster.ts'
+
+/** A process that stops, or is overloaded, ends a handshake as one with another secret does. */
+const REFUSAL_RETRIES = 3
+const REFUSAL_RETRY_MS = 300
+/** An attempt that fails sooner has met a closed port, and not a silent host. */
+const CLOSED_PORT_MS = 1_000
+
+/** What has come of asking one endpoint. */
+export type Outcome = { readonly endpoint: string } & (
+  | { readonly type: 'answered'; readonly pid: Pid }
+  /**
+   * `contested`: the listener has this node's pid, or knows it at another endpoint.
+   * `apart`: it has this cluster's name and secret, but belongs to another group.
+   */
+  | {
+      readonly type: 'closed' | 'silent' | 'refused' | 'contested' | 'apart'
+      readonly reason: string
+    }
+)
+
+/** Another live process with the pid of this node. */
+export interface Twin {
+  readonly endpoint: string
+  readonly incarnation: Incarnation | undefined
+}
+
+/** What introductions use. */
+export interface IntroductionParts {
+  readonly node: ClusterNode
+  readonly place: OwnPlace
+  readonly settings: JoinSettings
+  readonly environment: Environment
+  readonly roster: Roster
+}
+
+/** Makes a node and the processes that it hears of peers of each other. */
+export class Introductions implements Greeter {
+  /** Emits whenever a twin has answered. */
+  readonly twins: Subject<Twin> = new Subject()
+  /** Emits when the phase of the node may have changed. */
+  readonly changes: Subject<void> = new Subject()
+  /** Emits the DNS name of each process that is a peer and has another name than this node. */
+  readonly otherNames: Subject<string> = new Subject()
+  /** Owns the questions that no caller waits for. */
+  readonly running: Subscription = new Subscription()
+  /** Whether `joinCluster` has returned the node. */
+  hasJoined = false
+  /** Whether a member had joined already, and so is more than another newcomer. */
+  hasMetCluster = false
+  /** How often a process with this node's pid and endpoint has asked it. */
+  #ownQuestions = 0
+  readonly #node: ClusterNode
+  readonly #place: OwnPlace
+  readonly #profile: Omit<Profile, 'hasJoined'>
+  readonly #roster: Roster
+  readonly #environment: Environment
+  readonly #asking = new Map<string, Observable<Outcome>>()
+  readonly #named = new AskQueue((peer) => (this.#isNews(peer) ? this.ask(peer.endpoint) : EMPTY))
+
+  constructor({ node, place, settings, roster, environment }: IntroductionParts) {
+    this.#node = node
+    this.#place = place
+    this.#profile = profileOf(settings)
+    this.#roster = roster
+    this.#environment = environment
+    this.running.add(this.#named.running)
+    node.closing.subscribe(() => this.running.unsubscribe())
+  }
+
+  get endpoint(): string {
+    return formatEndpoint(this.#place.endpoint)
+  }
+
+  /** Whether every member that an answer has named has been asked. */
+  get isIdle(): boolean {
+    return this.#named.isEmpty
+  }
+
+  /** Takes the question of another process. @returns why it is refused, if so */
+  onAsker(asker: Peer, text: string | undefined): string | undefined {
+    const { pid } = this.#node
+    const profile = parseProfile(text)
+    if (this.#isApart(asker, profile)) return undefined
+    if (asker.pid === pid) {
+      if (asker.endpoint === this.endpoint) this.#ownQuestions++
+      // Only the one that would give way asks back, or the two would never stop.
+      if (asker.endpoint < this.endpoint) this.#follow([asker])
+    } else if (this.#roster.isPermanent(pid) && !this.hasJoined) {
+      // A session would supersede a running process with this pid. The asker's answer names that.
+      this.#follow([asker])
+    } else if (!isClient(pid) || !isClient(asker.pid)) return this.#add(asker, profile)
+    return undefined
+  }
+
+  profileFor(asker: Peer, text: string): string {
+    if (this.#isApart(asker, parseProfile(text))) return this.#ownProfile({ verdict: 'apart' })
+    const isPeer = this.#roster.peers.get(asker.pid)?.endpoint === asker.endpoint
+    return this.#ownProfile(isPeer ? { verdict: 'peer' } : {})
+  }
+
+  /**
+   * Asks an endpoint, and then the unknown members that it names. Emits once, and never errors.
+   *
+   * @param lead undefined for an endpoint that is listed, or that a member has named
+   */
+  ask(endpoint: string, lead?: Lead): Observable<Outcome> {
+    const key = `${endpoint} ${lead?.lead}`
+    return defer(() => {
+      const asking =
+        this.#asking.get(key) ??
+        this.#askNow(endpoint, lead).pipe(
+          finalize(() => {
+            this.#asking.delete(key)
+            this.changes.next()
+          }),
+          share(),
+        )
+      this.#asking.set(key, asking)
+      return asking
+    })
+  }
+
+  /** Asks a peer: over its link, or else as a process that may have been replaced meanwhile. */
+  askPeer({ pid, endpoint }: Peer): Observable<Outcome> {
+    const incarnation = internalsOf(this.#node).incarnationOf(pid)
+    return this.#askNow(endpoint, { lead: 'remembered', incarnation }, pid)
+  }
+
+  #askNow(endpoint: string, lead: Lead | undefined, peer?: Pid): Observable<Outcome> {
+    const { monotonicMs, scheduler } = this.#environment
+    const startMs = monotonicMs()
+    const ownQuestions = this.#ownQuestions
+    const delay = (error: ClusterError): Observable<unknown> =>
+      isRefusal(error) ? timer(REFUSAL_RETRY_MS, scheduler) : throwError(() => error)
+    const greeting = { endpoint: this.endpoint, profile: this.#ownProfile(lead ?? {}) }
+    return internalsOf(this.#node)
+      .ask(endpoint, greeting, peer)
+      .pipe(
+        retry({ count: REFUSAL_RETRIES, delay }),
+        map((answer) => this.#onAnswer(endpoint, lead, answer, this.#ownQuestions > ownQuestions)),
+        catchError((error: ClusterError) => {
+          // EAI_AGAIN: the name of a seed has got no answer.
+          const isPrompt = monotonicMs() - startMs < CLOSED_PORT_MS
+          const unreached = isPrompt && causeCodeOf(error) !== 'EAI_AGAIN' ? 'closed' : 'silent'
+          const type = isRefusal(error) ? 'refused' : unreached
+          return of<Outcome>({ type, endpoint, reason: reasonOf(error, endpoint) })
+        }),
+      )
+  }
+
+  #ownProfile(more: Partial<Profile>): string {
+    return JSON.stringify({ ...this.#profile, hasJoined: this.hasJoined, ...more })
+  }
+
+  #isApart({ pid, endpoint }: Peer, profile: Profile | undefined): boolean {
+    if (profile === undefined || !isApart(profile, this.#profile, this.#node.incarnation))
+      return false
+    return !this.#roster.isPresent(pid) || this.#roster.peers.get(pid)?.endpoint !== endpoint
+  }
+
+  /** @returns why the process cannot be a peer, if so */
+  #add(peer: Peer, profile: Profile | undefined): string | undefined {
+    const problem = this.#roster.add(peer)
+    if (problem !== undefined || isClient(peer.pid)) return problem
+    this.hasMetCluster ||= profile?.hasJoined !== false
+    const { dns } = this.#profile
+    if (dns && profile?.dns && profile.dns !== dns) this.otherNames.next(profile.dns)
+    return undefined
+  }
+
+  /** @param wasAsked whether the question reached this node: only ZeroMQ keys name an incarnation */
+  #onAnswer(endpoint: string, lead: Lead | undefined, answer: Answer, wasAsked: boolean): Outcome {
+    const { pid } = this.#node
+    const { members, incarnation } = answer
+    const [listener, ...others] = members
+    const profile = parseProfile(answer.profile)
+    if (listener === undefined) return { type: 'refused', endpoint, reason: 'it lists no members' }
+    if (profile?.verdict === 'apart') {
+      return { type: 'apart', endpoint, reason: describeApart(lead, this.#profile, profile) }
+    }
+    if (listener.pid === pid) {
+      const isSameProcess =
+        incarnation === undefined ? wasAsked : incarnation === this.#node.incarnation
+      if (isSameProcess && listener.endpoint === this.endpoint) {
+        return { type: 'answered', endpoint, pid }
+      }
+      this.twins.next({ endpoint: listener.endpoint, incarnation })
+      return { type: 'contested', endpoint, reason: `it also has pid ${pid}` }
+    }
+    const rival = others.find((one) => one.pid === pid && one.endpoint !== this.endpoint)
+    if (rival !== undefined) {
+      this.#follow([rival])
+      const reason = `it reports that pid ${pid} is already in use at ${rival.endpoint}`
+      return { type: 'contested', endpoint, reason }
+    }
+    const add = (): string | undefined =>
+      isClient(listener.pid) ? undefined : this.#add(listener, profile)
+    const problem = profile?.verdict === 'peer' ? answer.withConnection(add) : add()
+    if (problem !== undefined) return { type: 'refused', endpoint, reason: problem }
+    this.#follow(others)
+    return { type: 'answered', endpoint, pid: listener.pid }
+  }
+
+  /** Hearsay alone adds no peer: members that ask each other would never forget one. */
+  #follow(named: readonly Peer[]): void {
+    for (const peer of named) if (this.#isNews(peer)) this.#named.add(peer)
+  }
+
+  #isNews({ pid, endpoint }: Peer): boolean {
+    if (this.#roster.isPresent(pid) || internalsOf(this.#node).peers.wasRemoved(pid)) return false
+    return endpoint !== this.endpoint && endpointError(endpoint, 'connect') === undefined
+  }
+}
+
+function isRefusal(error: ClusterError): boolean {
+  return error.code === 'NOT_ADMITTED' || ['EPIPE', 'EPROTO'].includes(causeCodeOf(error))
+}
+
+function causeCodeOf({ cause }: ClusterError): string {
+  return String((cause as { readonly code?: string } | undefined)?.code)
+}
+
+function reasonOf(error: ClusterError, endpoint: string): string {
+  const isVague = causeCodeOf(error) === 'EPIPE' && transportOf(endpoint) === 'zmq'
+  if (!isVague) return error.message.split(`${endpoint}: `).at(-1) as string
+  return (
+    'it ended the handshake, which means that it has a different secret or cluster name, ' +
+    'uses tls://, or is not an rx-cluster node'
+  )
+}

@@ -1,0 +1,135 @@
+/** The creation function `joinCluster`. */
+import { catchError, firstValueFrom, of } from 'rxjs'
+import {
+  SECRET_VARIABLES,
+  givenSources,
+  readSecrets,
+  requireOne,
+} from '../../common/keys/read-secrets.ts'
+import { ClusterError } from '../../common/model/cluster-error.ts'
+import { formatEndpoint, isLoopback } from '../../common/model/endpoint.ts'
+import type { ClusterNode } from '../../node/cluster-node.ts'
+import { loadTransport } from '../../node/create-node.ts'
+import type { SimulatedHost } from '../../node/simulated-host.ts'
+import { standInFor } from '../../common/ports/stand-ins.ts'
+import { systemEnvironment } from '../../common/ports/system.ts'
+import { type JoinOptions, type JoinSettings, joinSettings } from './join-options.ts'
+import { joinSimulated } from './join-simulated.ts'
+import { hostOf, lookUp } from './look-up.ts'
+import { type MemberPlan, memberConfig, openMember } from './open-member.ts'
+import { externalAddresses, locator, ownAddress } from './own-address.ts'
+import { LOOPBACK } from './pids.ts'
+
+const SECRET_VARIABLE = 'RX_CLUSTER_SECRET'
+
+/**
+ * Opens a node that chooses its own port and pid, and joins the other processes of a cluster.
+ * Resolves once the node can reach them. The first process starts alone: at once if it finds that
+ * nobody is there, and after 35 s if the name server or a listed address does not answer.
+ *
+ * ```ts no-run
+ * import { joinCluster } from 'rx-cluster'
+ *
+ * const node = await joinCluster({ cluster: 'chat', dns: process.env['CLUSTER_DNS'] })
+ * process.once('SIGTERM', () => void node.close())
+ * ```
+ *
+ * Without `dns` and `seeds`, the node joins only the processes on this host, and prints a warning.
+ * A peer is forgotten when it closes, or `graceMs` after its link goes down. A later process may
+ * get the same pid, so the node cannot host a Raft replica unless you pass `pid`.
+ *
+ * @returns the node. The promise rejects with the errors of `createNode`, or with:
+ * - `KEYS_MISSING` if there is no secret, and the cluster spans machines or uses TLS.
+ * - `NOT_ADMITTED` if the members refuse the node, or another process has its `pid`.
+ * - `ADDRESS_IN_USE` if no port is free.
+ * - `NOT_READY` if, after a minute, no member has connected back or there are fewer than
+ * `minPeers`.
+ * - `DISCOVERY_FAILED` if the node cannot tell which of its addresses to use.
+ * @see {@link onOneNode} runs a job on one of the nodes.
+ */
+export function joinCluster(options: JoinOptions): Promise<ClusterNode> {
+  return join(options, false)
+}
+
+/** Joins a running cluster as an occasional client, as the commands do. */
+export function joinAsClient(options: JoinOptions): Promise<ClusterNode> {
+  return join(options, true)
+}
+
+async function join(options: JoinOptions, isClient: boolean): Promise<ClusterNode> {
+  const settings = joinSettings(options)
+  const simulated = standInFor<(options: JoinOptions) => Promise<SimulatedHost>>('joinCluster')
+  if (simulated !== undefined)
+    return firstValueFrom(joinSimulated(settings, await simulated(options)))
+  const { shared, dns, seeds, host, endpoint } = settings
+  const clusterSecret = await secretOf(settings, process.env)
+  if (clusterSecret === undefined) allowNoSecret(settings)
+  const hasNoSource = dns === undefined && seeds.length === 0
+  const startMs = (shared.environment ?? systemEnvironment).monotonicMs()
+  const place =
+    hasNoSource && !endpoint
+      ? { host: hostOf(host ?? LOOPBACK) }
+      : await placeOf(settings, process.env)
+  const plan: MemberPlan = { settings, ...place, clusterSecret, isClient, startMs }
+  const config = memberConfig(plan)
+  const { transport = (await loadTransport(config, shared)).transport } = shared
+  const node = await firstValueFrom(openMember(plan, transport))
+  if (hasNoSource && host === undefined && endpoint === undefined && !isClient) {
+    const { environment = systemEnvironment } = shared
+    const joined = `node ${node.pid} joined "${node.cluster}" on this host only`
+    const advice =
+      'pass dns or seeds to reach other machines, ' +
+      `or pass { host: '${LOOPBACK}' } to stay local without this warning`
+    environment.warn?.(`${joined}: ${advice}`)
+  }
+  return node
+}
+
+async function secretOf(
+  { secrets }: JoinSettings,
+  variables: NodeJS.ProcessEnv,
+): Promise<string | undefined> {
+  if (givenSources(secrets).length > 0) return (await readSecrets(secrets, {})).clusterSecret
+  const clusterSecret = variables[SECRET_VARIABLE] || undefined
+  const clusterSecretFile = variables[SECRET_VARIABLES.clusterSecretFile] || undefined
+  if (clusterSecret !== undefined && clusterSecretFile !== undefined) {
+    requireOne([SECRET_VARIABLE, SECRET_VARIABLES.clusterSecretFile])
+  }
+  return (await readSecrets({ clusterSecret, clusterSecretFile }, {})).clusterSecret
+}
+
+/** @throws ClusterError `KEYS_MISSING` over TLS, and if the cluster may reach beyond this machine */
+function allowNoSecret(settings: JoinSettings): void {
+  const { cluster, scheme, dns, seeds, host = LOOPBACK, endpoint, shared } = settings
+  const isOnLoopback = [`tcp://${hostOf(host)}:1`, ...seeds.map(formatEndpoint)].every(isLoopback)
+  const isLocal = dns === undefined && endpoint === undefined && isOnLoopback
+  if (scheme === 'tcp' && (isLocal || shared.insecure === true)) return
+  const variables =
+    `${SECRET_VARIABLE} to the secret, or ` +
+    `${SECRET_VARIABLES.clusterSecretFile} to the path of its file`
+  const advice = `create one with "rx-cluster keygen --shared", and set ${variables}`
+  const how = scheme === 'tls' ? 'over TLS' : 'between machines'
+  throw new ClusterError('KEYS_MISSING', `joining "${cluster}" ${how} needs a secret: ${advice}`)
+}
+
+async function placeOf(
+  settings: JoinSettings,
+  { POD_IP }: NodeJS.ProcessEnv,
+): Promise<Pick<MemberPlan, 'host' | 'isPod' | 'locate' | 'salt'>> {
+  const { host, endpoint, dns, seeds, shared } = settings
+  if (host !== undefined) return { host: hostOf(host), isPod: host === POD_IP }
+  if (endpoint !== undefined) return { host: endpoint.host.startsWith('[') ? hostOf('::') : '*' }
+  if (POD_IP) return { host: hostOf(POD_IP), isPod: true }
+  const { scheduler } = shared.environment ?? systemEnvironment
+  // The node looks the name up again, and reports a failure then.
+  const listed = dns === undefined ? of([]) : lookUp(dns, settings, { scheduler })
+  const members = [...(await firstValueFrom(listed.pipe(catchError(() => of([]))))), ...seeds]
+  const own = await ownAddress(members, { canMove: dns !== undefined })
+  // Machines may share an address that is of no use to the others, such as that of docker0.
+  const others = externalAddresses().filter((address) => address !== own.address)
+  return {
+    host: hostOf(own.address),
+    locate: locator(own),
+    salt: own.basis === 'guess' ? others.join() : '',
+  }
+}

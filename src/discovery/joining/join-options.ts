@@ -1,0 +1,204 @@
+/** The options of `joinCluster`, and their checks. */
+import { isIP } from 'node:net'
+import { type DnsResolver, systemResolver } from '../dns-resolver.ts'
+import { A_NAME, A_RESOLVER } from '../dns.ts'
+import {
+  A_STRING,
+  type Rule,
+  checkOptions,
+  integerFrom,
+  invalidArgument,
+  numberFrom,
+  oneOf,
+} from '../../common/model/check-arguments.ts'
+import {
+  type HostEndpoint,
+  PORT_MAX,
+  endpointError,
+  formatEndpoint,
+  parseHostEndpoint,
+} from '../../common/model/endpoint.ts'
+import type { Pid } from '../../common/model/pid.ts'
+import { NODE_RULES } from '../../node/check-node-options.ts'
+import type { NodeOptions } from '../../node/node-options.ts'
+import type { LimitOptions } from '../../common/model/limits.ts'
+import { PERMANENT_PID_MAX, isPermanent } from './pids.ts'
+
+/**
+ * Options for `joinCluster`. Without `dns` and `seeds`, the node joins the processes on this host.
+ */
+export interface JoinOptions
+  extends
+    Omit<LimitOptions, 'connect' | 'idleMs'>,
+    Pick<NodeOptions, 'insecure' | 'hardened' | 'transport' | 'environment'> {
+  /** The name of the cluster. Nodes with different names refuse each other. */
+  readonly cluster: string
+  /**
+   * The full DNS name that lists the addresses of the members, such as a headless Service. A name
+   * such as `_cluster._tcp.orders.service.consul` is looked up as SRV records, which also supply
+   * the ports.
+   */
+  readonly dns?: string | undefined
+  /**
+   * The endpoints of some members, such as `tcp://10.0.0.1:7200`. The list may include this node.
+   */
+  readonly seeds?: readonly string[] | undefined
+  /**
+   * The secret that `rx-cluster keygen --shared` writes. It is required between machines and with
+   * TLS. Default: `$RX_CLUSTER_SECRET`, or the contents of the file at `$RX_CLUSTER_SECRET_FILE`.
+   * To rotate it, pass two secrets, separated by a comma or white space: the node uses the first,
+   * and also accepts the second.
+   */
+  readonly clusterSecret?: string | undefined
+  /** The file that holds the secret. It must not be readable by other users. */
+  readonly clusterSecretFile?: string | URL | undefined
+  /**
+   * The transport: `tcp` for ZeroMQ, or `tls`, which is faster and always needs the secret. All
+   * members must use the same one. Default: the scheme of `seeds` or `endpoint`, otherwise `tcp`.
+   */
+  readonly scheme?: 'tcp' | 'tls' | undefined
+  /**
+   * The IP address to listen on. Default: 127.0.0.1 without `dns` and `seeds`. Otherwise `$POD_IP`,
+   * or the local address that this machine uses to reach the members.
+   */
+  readonly host?: string | undefined
+  /** The first port to try, which must be the same on all nodes. Default: 7200. */
+  readonly port?: number | undefined
+  /** How many ports to try. This limits the number of processes per host. Default: 64. */
+  readonly portCount?: number | undefined
+  /**
+   * The address that other nodes connect to if this node is behind a port mapping, such as
+   * `tcp://203.0.113.5:31000`. The node then listens on `port` only and, by default, on all
+   * addresses.
+   */
+  readonly endpoint?: string | undefined
+  /**
+   * Makes this node a permanent member, with a pid from 0 to 999. A permanent member can host Raft
+   * replicas, and its peers remember it while it is down. Default: the node chooses a pid.
+   */
+  readonly pid?: Pid | undefined
+  /**
+   * Waits for up to a minute until this many peers are connected. If this option is set, even to 0,
+   * being refused by other members causes a warning instead of an error.
+   */
+  readonly minPeers?: number | undefined
+  /** How long a peer is kept after its link has gone down, in milliseconds. Default: 15,000. */
+  readonly graceMs?: number | undefined
+  /** Resolves the name in `dns`. Default: the system's name servers; /etc/hosts is not read. */
+  readonly resolver?: DnsResolver | undefined
+}
+
+/** The options of joining, checked and with their defaults. */
+export interface JoinSettings {
+  readonly cluster: string
+  readonly dns: string | undefined
+  readonly seeds: readonly HostEndpoint[]
+  readonly scheme: HostEndpoint['scheme']
+  readonly host: string | undefined
+  readonly port: number
+  readonly portCount: number
+  readonly endpoint: HostEndpoint | undefined
+  readonly pid: Pid | undefined
+  /** Whether a peer is kept while it is away. */
+  readonly isPermanent: (pid: Pid) => boolean
+  readonly minPeers: number | undefined
+  readonly graceMs: number
+  readonly resolver: DnsResolver
+  readonly secrets: Pick<JoinOptions, 'clusterSecret' | 'clusterSecretFile'>
+  /** Those that `createNode` takes too. */
+  readonly shared: Pick<
+    JoinOptions,
+    keyof JoinOptions & Exclude<keyof NodeOptions, `clusterSecret${string}`>
+  >
+}
+
+/** The default of the option `port`. */
+export const JOIN_PORT = 7200
+const PORT_COUNT = 64
+const GRACE_MS = 15_000
+
+const AN_ENDPOINT: Rule = {
+  expected: 'an endpoint such as "tcp://10.0.0.1:7200"',
+  accepts: (value) =>
+    typeof value === 'string' &&
+    /^(tcp|tls):/.test(value) &&
+    endpointError(value, 'connect') === undefined,
+}
+const SOME_SEEDS: Rule = {
+  expected: 'an array of endpoints such as "tcp://10.0.0.1:7200"',
+  accepts: (value) => Array.isArray(value) && value.every(orEmpty(AN_ENDPOINT).accepts),
+}
+const AN_ADDRESS: Rule = {
+  expected: 'an IP address of this machine that others can connect to',
+  accepts: (value) => typeof value === 'string' && isIP(value) !== 0 && /[^0.:]/.test(value),
+}
+const NOT_SHARED = new Set(['admit', 'connect', 'idleMs', 'secretKey', 'secretKeyFile', 'tls'])
+const RULES = {
+  required: { cluster: A_STRING },
+  optional: {
+    ...Object.fromEntries(Object.entries(NODE_RULES).filter(([key]) => !NOT_SHARED.has(key))),
+    dns: orEmpty(A_NAME),
+    seeds: SOME_SEEDS,
+    scheme: orEmpty(oneOf('tcp', 'tls')),
+    host: orEmpty(AN_ADDRESS),
+    port: integerFrom({ min: 1, max: PORT_MAX }),
+    portCount: integerFrom({ min: 1, max: 1_024 }),
+    endpoint: orEmpty(AN_ENDPOINT),
+    pid: integerFrom({ min: 0, max: PERMANENT_PID_MAX }),
+    minPeers: integerFrom({ min: 0 }),
+    graceMs: numberFrom({ min: 0 }),
+    resolver: A_RESOLVER,
+  },
+}
+
+/** @throws ClusterError `INVALID_ARGUMENT` */
+export function joinSettings(options: JoinOptions): JoinSettings {
+  checkOptions('joinCluster', options, RULES)
+  const { cluster, dns, seeds = [], host, endpoint, pid, minPeers, scheme, ...others } = options
+  const {
+    port = JOIN_PORT,
+    portCount,
+    graceMs = GRACE_MS,
+    resolver = systemResolver,
+    ...rest
+  } = others
+  const { clusterSecret, clusterSecretFile, ...shared } = rest
+  if (endpoint && portCount !== undefined) {
+    const issue = 'portCount: cannot be used with endpoint, which maps a single port'
+    throw invalidArgument('joinCluster', [issue])
+  }
+  return {
+    cluster,
+    dns: dns || undefined,
+    seeds: seeds.flatMap((seed) => parseHostEndpoint(seed) ?? []),
+    scheme: schemeOf(scheme, [...seeds, endpoint ?? '']),
+    host: host || undefined,
+    port,
+    portCount: endpoint ? 1 : Math.min(portCount ?? PORT_COUNT, PORT_MAX + 1 - port),
+    endpoint: parseHostEndpoint(endpoint ?? ''),
+    pid,
+    isPermanent,
+    minPeers,
+    graceMs,
+    resolver,
+    secrets: { clusterSecret, clusterSecretFile },
+    shared,
+  }
+}
+
+/** @throws ClusterError `INVALID_ARGUMENT` if the schemes differ */
+function schemeOf(given: JoinOptions['scheme'], texts: readonly string[]): HostEndpoint['scheme'] {
+  const endpoints = texts.flatMap((text) => parseHostEndpoint(text) ?? [])
+  const scheme = given || (endpoints[0]?.scheme ?? 'tcp')
+  const other = endpoints.find((endpoint) => endpoint.scheme !== scheme)
+  if (other === undefined) return scheme
+  const expected = `expected only ${scheme}:// endpoints`
+  throw invalidArgument('joinCluster', [
+    `seeds, endpoint: ${expected}, got ${formatEndpoint(other)}: a cluster cannot mix schemes`,
+  ])
+}
+
+/** An empty variable counts as unset. */
+function orEmpty(rule: Rule): Rule {
+  return { ...rule, accepts: (value) => value === '' || rule.accepts(value) }
+}

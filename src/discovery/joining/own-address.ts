@@ -1,0 +1,102 @@
+/** Finds the address at which the members can reach this machine. */
+import { createSocket } from 'node:dgram'
+import { once } from 'node:events'
+import { isIP } from 'node:net'
+import { networkInterfaces } from 'node:os'
+import { ClusterError } from '../../common/model/cluster-error.ts'
+import { type HostEndpoint, isLoopback } from '../../common/model/endpoint.ts'
+import { hostOf } from './look-up.ts'
+
+const ROUTES_MAX = 4
+const ROUTE_TIMEOUT_MS = 1_000
+
+/** The address to listen on. */
+export interface OwnAddress {
+  readonly address: string
+  /** `guess`: nothing has told the family and the network yet. */
+  readonly basis: 'listed' | 'route' | 'guess'
+}
+
+/** Returns the addresses that other machines may reach. */
+export function externalAddresses(): readonly string[] {
+  return Object.values(networkInterfaces())
+    .flatMap((list = []) => list)
+    .filter(({ internal, address }) => !internal && !address.startsWith('fe80:'))
+    .map(({ address }) => address)
+}
+
+/** Returns the address of this machine that is among those of the members, if one is. */
+export function listedAddress(members: readonly HostEndpoint[]): string | undefined {
+  return externalAddresses().find((address) => members.some(({ host }) => host === hostOf(address)))
+}
+
+/**
+ * Returns the address by which the system routes to the members. If none of them has a route,
+ * returns the first address of this machine.
+ *
+ * @param canMove whether the node can still move to an address that DNS lists later
+ * @returns rejects with `DISCOVERY_FAILED` if there is none, or several and the choice is final
+ */
+export async function ownAddress(
+  members: readonly HostEndpoint[],
+  { canMove = false } = {},
+): Promise<OwnAddress> {
+  const listed = listedAddress(members)
+  if (listed !== undefined) return { address: listed, basis: 'listed' }
+  const routes = await Promise.all(members.slice(0, ROUTES_MAX).map(routeTo))
+  const sources = routes.filter((address) => address !== undefined)
+  // A machine may resolve its own name to loopback.
+  const remote = sources.find((address) => !isLoopback(`tcp://${hostOf(address)}:1`))
+  const routed = remote ?? (sources.length === routes.length ? sources[0] : undefined)
+  if (routed !== undefined) return { address: routed, basis: 'route' }
+  const own = externalAddresses()
+  const ipv4 = own.filter((address) => isIP(address) === 4)
+  const addresses = ipv4.length > 0 ? ipv4 : own
+  const [address] = addresses
+  if (address !== undefined && (canMove || addresses.length === 1))
+    return { address, basis: 'guess' }
+  const has = addresses.length === 0 ? 'no address' : `several addresses (${addresses.join(', ')})`
+  const found = `there is no route to any member and this machine has ${has}`
+  const advice = 'check the dns and seeds options, pass the host option, or set POD_IP'
+  const message = `cannot choose this node's address, because ${found}: ${advice}`
+  throw new ClusterError('DISCOVERY_FAILED', message)
+}
+
+/** Returns the host to listen on, given the addresses that DNS lists now. */
+export type Locate = (listed: readonly HostEndpoint[]) => Promise<string>
+
+/** A guess gives way to a route, and a route to an address that is listed. That one is final. */
+export function locator(first: OwnAddress): Locate {
+  let best = first
+  return async (listed) => {
+    const mayImprove =
+      best.basis === 'guess' || (best.basis === 'route' && listedAddress(listed) !== undefined)
+    const isListed = listed.some(({ host }) => host === hostOf(best.address))
+    if (isListed) best = { ...best, basis: 'listed' }
+    else if (mayImprove) {
+      const next = await ownAddress(listed, { canMove: true })
+      if (next.basis !== 'guess') best = next
+    }
+    return hostOf(best.address)
+  }
+}
+
+/** Connecting a UDP socket chooses a source address, and sends nothing. */
+async function routeTo({ host, port }: HostEndpoint): Promise<string | undefined> {
+  const address = host.replace(/^\[|\]$/g, '')
+  const family = isIP(address)
+  const types = family === 0 ? (['udp4', 'udp6'] as const) : ([`udp${family as 4 | 6}`] as const)
+  for (const type of types) {
+    const socket = createSocket(type)
+    try {
+      socket.connect(port, address)
+      await once(socket, 'connect', { signal: AbortSignal.timeout(ROUTE_TIMEOUT_MS) })
+      return socket.address().address
+    } catch {
+      // The node reports a member that it cannot reach when it asks that member.
+    } finally {
+      socket.close()
+    }
+  }
+  return undefined
+}

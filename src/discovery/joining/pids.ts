@@ -1,0 +1,43 @@
+/** The pids of a cluster that is joined. The range of a pid says what kind of node has it. */
+import { createHash } from 'node:crypto'
+import { type HostEndpoint, formatEndpoint } from '../../common/model/endpoint.ts'
+import { PID_MAX, type Pid } from '../../common/model/pid.ts'
+
+/** Permanent members have pids up to this one. */
+export const PERMANENT_PID_MAX = 999
+const HASHED_PID_MIN = 1_000_000_000
+const CLIENT_PID_MIN = 2_000_000_000
+
+/** The host of a cluster that stays on one machine. */
+export const LOOPBACK = '127.0.0.1'
+
+/** Returns whether a pid is kept among the peers while its node is away. */
+export function isPermanent(pid: Pid): boolean {
+  return pid <= PERMANENT_PID_MAX
+}
+
+/** Returns whether a pid belongs to a command, which is an occasional client. */
+export function isClient(pid: Pid): boolean {
+  return pid >= CLIENT_PID_MIN
+}
+
+/**
+ * Chooses the pid for an endpoint: its port on loopback, and otherwise a hash. The next process at
+ * an endpoint gets the same pid, so the peers take it for a restart.
+ *
+ * @param attempt how many pids for this endpoint have turned out to be taken
+ * @param salt tells machines apart that may have the same endpoint
+ */
+export function choosePid(
+  endpoint: HostEndpoint,
+  attempt: number,
+  isOfClient: boolean,
+  salt = '',
+): Pid {
+  const { host, port } = endpoint
+  if (host === LOOPBACK && attempt === 0 && !isOfClient && !isPermanent(port)) return port
+  const text = `${formatEndpoint(endpoint)} ${attempt}${salt}`
+  const hash = createHash('sha256').update(text).digest().readUIntBE(0, 6)
+  const [min, end] = isOfClient ? [CLIENT_PID_MIN, PID_MAX] : [HASHED_PID_MIN, CLIENT_PID_MIN]
+  return min + (hash % (end - min))
+}

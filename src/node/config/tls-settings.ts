@@ -1,0 +1,89 @@
+/** Finds the certificate files of one node. */
+import { resolve } from 'node:path'
+import { defined } from '../../common/base/defined.ts'
+import {
+  identifier,
+  isIdentityPattern,
+  nameOfNode,
+  withPid,
+} from '../../common/keys/certificate-names.ts'
+import type { CredentialSource } from '../../common/keys/read-credentials.ts'
+import { ClusterError } from '../../common/model/cluster-error.ts'
+import type { TLS_FILES, TlsOptions } from '../../common/model/tls.ts'
+import type { NodeConfig } from './config.ts'
+import { TLS_FIELDS } from './config-codecs.ts'
+
+const VARIABLES = {
+  caFile: 'RX_CLUSTER_TLS_CA_FILE',
+  certFile: 'RX_CLUSTER_TLS_CERT_FILE',
+  keyFile: 'RX_CLUSTER_TLS_KEY_FILE',
+  identity: 'RX_CLUSTER_TLS_IDENTITY',
+} as const
+
+/**
+ * Takes each field from the options, else from the environment, else from the config.
+ *
+ * @throws ClusterError `KEYS_MISSING`; `INVALID_ARGUMENT` for a variable
+ */
+export function credentialSourceOf(
+  { pid, cluster, tls }: Pick<NodeConfig, 'pid' | 'cluster' | 'tls'>,
+  options: TlsOptions | undefined,
+  variables: Readonly<Record<string, string | undefined>>,
+): CredentialSource {
+  const settings: TlsOptions = { ...tls, ...fromVariables(variables), ...defined(options ?? {}) }
+  const pathOf = (field: (typeof TLS_FILES)[number]): string => {
+    const path = settings[field]
+    if (path !== undefined) return resolve(withPid(path, pid))
+    const secret = 'pass the cluster secret (clusterSecretFile, --secret or RX_CLUSTER_SECRET_FILE)'
+    const files = `set tls.${field} in the config or the options, or set ${VARIABLES[field]}`
+    const message =
+      Object.keys(settings).length === 0
+        ? `node ${pid} has a tls:// endpoint, but no secret or certificate: ${secret}, or set tls.certFile, tls.keyFile and tls.caFile`
+        : `node ${pid} has a tls:// endpoint, but one of its certificate files is not set: ${files}`
+    throw new ClusterError('KEYS_MISSING', message)
+  }
+  const { identity } = settings
+  const isPattern = identity === undefined || typeof identity === 'string'
+  return {
+    pid,
+    certFile: pathOf('certFile'),
+    keyFile: pathOf('keyFile'),
+    caFile: pathOf('caFile'),
+    identify: identifier(cluster, identity),
+    expectedName: isPattern ? nameOfNode(cluster, pid, identity) : undefined,
+  }
+}
+
+/** @throws ClusterError `KEYS_CONFLICT` if a node with the cluster secret would ignore a setting */
+export function refuseCertificates(
+  { pid, tls }: Pick<NodeConfig, 'pid' | 'tls'>,
+  options: TlsOptions | undefined,
+  variables: Readonly<Record<string, string | undefined>>,
+): void {
+  const [source] = [
+    ...(Object.keys(defined(tls ?? {})).length > 0 ? ['"tls" from the config'] : []),
+    ...(Object.keys(defined(options ?? {})).length > 0 ? ['the tls option'] : []),
+    ...Object.values(VARIABLES).filter((name) => variables[name]),
+  ]
+  if (source === undefined) return
+  const advice = `remove ${source}, or stop passing the secret and unset RX_CLUSTER_SECRET_FILE`
+  const message = `node ${pid} has both a cluster secret and certificates: ${advice}`
+  throw new ClusterError('KEYS_CONFLICT', message)
+}
+
+function fromVariables(variables: Readonly<Record<string, string | undefined>>): TlsOptions {
+  const settings: Record<string, string> = {}
+  for (const [field, name] of Object.entries(VARIABLES)) {
+    const value = variables[name] ?? ''
+    if (value === '') continue
+    const isIdentity = field === 'identity'
+    if (!(isIdentity ? isIdentityPattern(value) : TLS_FIELDS.keyFile.is(value))) {
+      const expected = isIdentity
+        ? 'a name with one {pid} or {ordinal} placeholder'
+        : TLS_FIELDS.keyFile.name
+      throw new ClusterError('INVALID_ARGUMENT', `${name}: expected ${expected}`)
+    }
+    settings[field] = value
+  }
+  return settings
+}

@@ -1,0 +1,27 @@
+/** Finds the connections that callers have left behind. ZeroMQ does not report that one has closed. */
+import type { ConnectionId } from '../../../common/ports/transport.ts'
+import type { Receiver } from './receiver-state.ts'
+
+/** Longer than a caller waits for a handshake. One that is still there is asked for HELLO again. */
+const ABANDONED_MS = 10_000
+
+/** Returns the connections that carry no session, and have been silent for `ABANDONED_MS`. */
+export function abandonedConnections(
+  { askers, handshakes, sessions }: Receiver,
+  nowMs: number,
+): ConnectionId[] {
+  const silentSinceMs = nowMs - ABANDONED_MS
+  const abandoned: ConnectionId[] = []
+  for (const [connection, { askedMs }] of askers) {
+    if (askedMs <= silentSinceMs && !handshakes.has(connection)) abandoned.push(connection)
+  }
+  for (const [connection, { heardMs, pids }] of handshakes) {
+    if (heardMs > silentSinceMs) continue
+    const isUsed = pids.some((pid) => {
+      const session = sessions.get(pid)
+      return session?.connection === connection || session?.formerConnection === connection
+    })
+    if (!isUsed) abandoned.push(connection)
+  }
+  return abandoned
+}

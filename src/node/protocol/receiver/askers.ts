@@ -1,0 +1,163 @@
+/**
+ * Answers nodes that ask for the members of the cluster.
+ *
+ *     HELLO that asks ── keys ──► CHALLENGE ── PROOF ──► asked ── answer ──► MEMBERS, REFUSED
+ *            └───────────────── no keys ────────────────►
+ *
+ * A connection may ask once, and carries no sessions, unless both ends give a profile. A node that
+ * is no member gets the same short REFUSED for whatever it says, until it is proven and the
+ * application has decided.
+ */
+import type { ConnectionId } from '../../../common/ports/transport.ts'
+import type { HelloFrame, SessionOffer, WireFrame, WireMember } from '../wire/frames.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import type { Question, Receiver, ReceiverContext, ReceiverEffect } from './receiver-state.ts'
+import { EMPTY_LIST } from '../../../common/base/list.ts'
+import { encodeFrame } from '../wire/encode-frame.ts'
+import { isHolder } from '../proof.ts'
+import { isSuperseded } from '../session/succession.ts'
+import { remember } from '../../../common/base/remember.ts'
+import { refuse, reportRefusal } from './refuse.ts'
+
+/** No endpoint is longer: a host has at most 253 characters. */
+const ENDPOINT_LENGTH_MAX = 300
+
+/** Returns the endpoint that a caller names; an empty text for one that can be none. */
+export function possibleEndpoint(endpoint: string): string {
+  return endpoint.length <= ENDPOINT_LENGTH_MAX ? endpoint : ''
+}
+
+/** The oldest connection beyond this is forgotten: its proof is answered with `hello-required`. */
+const ASKERS_MAX = 1_024
+/** A frame then has at most 140 KB, even while every key is rotated. */
+const MEMBERS_PER_FRAME = 256
+
+/** Applies a HELLO that asks for the members, after the checks that every HELLO passes. */
+export function onQuestion(
+  receiver: Receiver,
+  connection: ConnectionId,
+  { nonce, endpoint, offers, profile }: HelloFrame,
+  context: ReceiverContext,
+  effects: ReceiverEffect[],
+): void {
+  const { askers, keys, pid, incarnation } = receiver
+  const known = possibleEndpoint(endpoint)
+  const asker = offers[0] && { pid: offers[0].pid, endpoint: known, publicKeys: EMPTY_LIST }
+  if (profile !== undefined && receiver.handshakes.has(connection)) {
+    const isProven = asker && receiver.sessions.get(asker.pid)?.connection === connection
+    if (isProven) ask(receiver, { connection, nonce, profile }, asker, effects)
+    return
+  }
+  const challenge = keys === undefined ? undefined : context.challenge()
+  const askedMs = context.monotonicMs?.() ?? 0
+  remember(askers, connection, { endpoint: known, askedMs, challenge, profile }, ASKERS_MAX)
+  if (keys === undefined || challenge === undefined) {
+    if (refuseOlder(receiver, connection, nonce, offers[0], context, effects)) return
+    ask(receiver, { connection, nonce, profile }, asker, effects)
+    return
+  }
+  const { publicKey } = keys.pair
+  const frame = { type: 'challenge', nonce, pid, incarnation, publicKey, challenge } as const
+  effects.push({ type: 'send', connection, frame: [encodeFrame(frame)] })
+}
+
+/**
+ * Applies a frame of a connection that has asked: its first PROOF. Ignores every other one, and
+ * computes nothing for a node that is refused in any case.
+ */
+export function onAskerFrame(
+  receiver: Receiver,
+  connection: ConnectionId,
+  frame: WireFrame,
+  context: ReceiverContext,
+  effects: ReceiverEffect[],
+): void {
+  const asker = receiver.askers.get(connection)
+  const { keys, cluster, pid: to, incarnation: toIncarnation } = receiver
+  if (frame.type !== 'proof' || asker?.challenge === undefined || keys === undefined) return
+  const { challenge, endpoint, profile } = asker
+  const { nonce } = frame
+  asker.challenge = undefined
+  const [offer] = frame.offers
+  const recipient = { cluster, challenge, to, toIncarnation }
+  if (offer && mayAsk(receiver, offer.pid) && !isHolder(keys, offer, recipient)) {
+    const { pid } = offer
+    const detail = `node ${pid} did not prove that it holds its secret key`
+    refuse(connection, { nonce, pids: [pid], reason: 'not-proven', detail }, effects)
+    reportRefusal(receiver, pid, 'not-proven', detail, effects)
+  } else if (!refuseOlder(receiver, connection, nonce, offer, context, effects)) {
+    const member = offer && { pid: offer.pid, endpoint, publicKeys: [offer.publicKey] }
+    ask(receiver, { connection, nonce, profile }, member, effects)
+  }
+}
+
+/** A question moves the peer to the asker's address, which a superseded process must not do. */
+function refuseOlder(
+  receiver: Receiver,
+  connection: ConnectionId,
+  nonce: number,
+  offer: SessionOffer | undefined,
+  context: ReceiverContext,
+  effects: ReceiverEffect[],
+): boolean {
+  if (offer === undefined) return false
+  const { pid, incarnation } = offer
+  const isOlder =
+    isSuperseded(receiver, pid, incarnation, context.monotonicMs?.() ?? 0) ||
+    context.isReplaced?.(pid, incarnation) === true
+  const detail = `a newer process is running as node ${pid}`
+  if (isOlder) refuse(connection, { nonce, pids: [pid], reason: 'superseded', detail }, effects)
+  return isOlder
+}
+
+function ask(
+  receiver: Receiver,
+  hello: Omit<Question, 'asker'>,
+  asker: WireMember | undefined,
+  effects: ReceiverEffect[],
+): void {
+  if (asker === undefined) {
+    effects.push({
+      type: 'bad-frame',
+      detail: 'a node asked for the member list without giving its pid',
+    })
+    return
+  }
+  const question = { ...hello, asker }
+  if (mayAsk(receiver, asker.pid)) effects.push({ type: 'asked', question })
+  else answerQuestion(receiver, question, `it is not a peer of node ${receiver.pid}`, effects)
+}
+
+function mayAsk({ members, admitsOthers }: Receiver, pid: Pid): boolean {
+  return admitsOthers || members.has(pid)
+}
+
+/**
+ * Sends MEMBERS, or REFUSED.
+ *
+ * @param answer the members, or why the node is refused
+ */
+export function answerQuestion(
+  receiver: Receiver,
+  { connection, nonce, asker: { pid, endpoint } }: Question,
+  answer: readonly WireMember[] | string,
+  effects: ReceiverEffect[],
+  profile?: string,
+): void {
+  if (typeof answer === 'string') {
+    // The reason is for this node only: it may name a peer.
+    const refusal = `node ${receiver.pid} does not admit node ${pid}`
+    refuse(connection, { nonce, pids: [pid], reason: 'not-a-member', detail: refusal }, effects)
+    const asker = `node ${pid} at ${JSON.stringify(endpoint)}`
+    const detail = `${asker} was denied the member list: ${answer}`
+    reportRefusal(receiver, pid, 'not-a-member', detail, effects)
+    return
+  }
+  if (profile !== undefined) receiver.askers.delete(connection)
+  for (let from = 0; from === 0 || from < answer.length; from += MEMBERS_PER_FRAME) {
+    const members = answer.slice(from, from + MEMBERS_PER_FRAME)
+    const more = from + MEMBERS_PER_FRAME < answer.length
+    const frame = encodeFrame({ type: 'members', nonce, more, members, profile })
+    effects.push({ type: 'send', connection, frame: [frame] })
+  }
+}

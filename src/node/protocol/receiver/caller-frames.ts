@@ -1,0 +1,440 @@
+/** Applies the frames of callers: HELLO, PROOF, JOIN, LEAVE, DATA and PING. */
+import type { ConnectionId } from '../../../common/ports/transport.ts'
+import type {
+  DataFrame,
+  SessionOffer,
+  HelloFrame,
+  ProofFrame,
+  ProvenOffer,
+} from '../wire/frames.ts'
+import type { SessionReport, WireFrame } from '../wire/frames.ts'
+import type { Handshake, Receiver, ReceiverContext, ReceiverEffect } from './receiver-state.ts'
+import type { Incarnation } from '../../../common/model/envelope.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import { FEATURES } from '../wire/features.ts'
+import { ANY_LISTENER, FRAME_TYPE, PROTOCOL_VERSION } from '../wire/frames.ts'
+import { isEqual, isProven } from '../proof.ts'
+import {
+  acceptBatch,
+  allowCarried,
+  createInboundSession,
+  pruneRejections,
+  repeatTaken,
+  requireReport,
+} from '../session/inbound-session.ts'
+import {
+  countBatch,
+  flushAcks,
+  reportOf,
+  scheduleAck,
+  scheduleReport,
+  sendTaken,
+  splitReports,
+} from './acks.ts'
+import { EMPTY_LIST, append } from '../../../common/base/list.ts'
+import { encodeFrame } from '../wire/encode-frame.ts'
+import { remember } from '../../../common/base/remember.ts'
+import { onAskerFrame, onQuestion, possibleEndpoint } from './askers.ts'
+import { recallFormer, refuse, refuseSessions, reportRefusal } from './refuse.ts'
+import { UNOPENED } from './receiver-state.ts'
+import { askAgain, checkClaims, refuseOlder, reportClaim } from './claims.ts'
+import { predecessorsOf } from '../session/succession.ts'
+import { splitClusterText } from '../wire/channel-text.ts'
+
+/** The oldest connection beyond this is forgotten, and has to send HELLO again. */
+export const HANDSHAKES_MAX = 65_536
+/**
+ * A process counts one epoch for each session that it opens. A larger step was not counted: it
+ * would keep out the honest process of the pid for ever.
+ */
+const EPOCH_LEAP_MAX = 2 ** 20
+/** In WELCOME without sessions. */
+const UNKNOWN_INCARNATION = '0000000000000000' as Incarnation
+
+/**
+ * Returns whether a caller that follows the protocol can send a frame of this type now: HELLO comes
+ * first, and DATA only while a pid that was accepted has a session. Any other frame need not be
+ * decoded.
+ */
+export function isExpected(
+  { askers, handshakes, sessions }: Receiver,
+  connection: ConnectionId,
+  type: number | undefined,
+): boolean {
+  const pids = handshakes.get(connection)?.pids
+  if (type === FRAME_TYPE.data) return pids?.some((pid) => sessions.has(pid)) === true
+  return type === FRAME_TYPE.hello || pids !== undefined || askers.has(connection)
+}
+
+/** Requires a HELLO in answer to a frame that is not `isExpected`. */
+export function onUnexpectedFrame(
+  { askers, handshakes }: Receiver,
+  connection: ConnectionId,
+  effects: ReceiverEffect[],
+): void {
+  // A sender whose sessions have ended knows it from an earlier REFUSED, or has left.
+  const hadSessions = (handshakes.get(connection)?.pids.length ?? 0) > 0
+  if (!askers.has(connection) && !hadSessions) requireHello(connection, effects)
+}
+
+/** Applies one frame of a sender. */
+export function onCallerFrame(
+  receiver: Receiver,
+  connection: ConnectionId,
+  given: WireFrame,
+  context: ReceiverContext,
+  effects: ReceiverEffect[],
+): void {
+  if (receiver.askers.has(connection)) {
+    onAskerFrame(receiver, connection, given, context, effects)
+    return
+  }
+  const nowMs = context.monotonicMs?.() ?? 0
+  const handshake = receiver.handshakes.get(connection)
+  if (handshake !== undefined) handshake.heardMs = nowMs
+  const frame =
+    given.type === 'hello' || given.type === 'join'
+      ? withoutUnproven(receiver, connection, given, context, effects)
+      : given
+  if (frame === undefined) return
+  switch (frame.type) {
+    case 'hello':
+      onHello(receiver, connection, frame, context, effects)
+      return
+    case 'join':
+      // On a connection with a challenge, sessions are offered in PROOF.
+      if (handshake === undefined || handshake.challenge !== undefined) {
+        requireHello(connection, effects)
+      } else onOffers(receiver, connection, frame.nonce, frame.offers, effects)
+      return
+    case 'proof':
+      onProof(receiver, connection, frame, effects)
+      return
+    case 'leave':
+      for (const { pid, epoch } of frame.ended) {
+        const session = receiver.sessions.get(pid)
+        if (session?.connection !== connection || session.epoch !== epoch) continue
+        receiver.sessions.delete(pid)
+        receiver.leftBuffers.set(pid, session.ofPid)
+        recallFormer(session, effects)
+      }
+      return
+    case 'data':
+      onData(receiver, connection, frame, effects)
+      return
+    case 'ping':
+      if (receiver.refusedPeers.size > 0) checkClaims(receiver, connection, nowMs, effects)
+      for (const session of frame.requestsReports ? receiver.sessions.values() : []) {
+        if (session.connection !== connection) continue
+        repeatTaken(session)
+        scheduleReport(receiver, session)
+      }
+      // ACK before PONG: on PONG the sender treats unconfirmed entries as lost.
+      flushAcks(receiver, (other) => other !== connection && context.mustWait(other), effects)
+      send(connection, { type: 'pong', token: frame.token }, effects)
+      return
+    default:
+      effects.push({ type: 'bad-frame', detail: `unexpected ${frame.type} from a sender` })
+  }
+}
+
+/** Refuses offers of pids that the transport has not proven. Undefined if that leaves none. */
+function withoutUnproven(
+  receiver: Receiver,
+  connection: ConnectionId,
+  frame: Extract<WireFrame, { readonly type: 'hello' | 'join' }>,
+  context: ReceiverContext,
+  effects: ReceiverEffect[],
+): WireFrame | undefined {
+  const isOwn = ({ pid }: SessionOffer): boolean => context.mayClaim?.(connection, pid) !== false
+  if (frame.offers.every(isOwn)) return frame
+  const pids = firstOfEachPid(frame.offers).flatMap((offer) => (isOwn(offer) ? [] : [offer.pid]))
+  const detail =
+    `the node connecting to node ${receiver.pid} claimed one pid, but authenticated ` +
+    'as another pid'
+  refuse(connection, { nonce: frame.nonce, pids, reason: 'not-proven', detail }, effects)
+  for (const pid of pids) reportRefusal(receiver, pid, 'not-proven', detail, effects)
+  const offers = frame.offers.filter(isOwn)
+  return offers.length === 0 ? undefined : { ...frame, offers }
+}
+
+function onData(
+  receiver: Receiver,
+  connection: ConnectionId,
+  { batches }: DataFrame,
+  effects: ReceiverEffect[],
+): void {
+  let unknownSession = false
+  for (const batch of batches) {
+    const session = receiver.sessions.get(batch.pid)
+    if (session === undefined || session.connection !== connection) {
+      // The sender was refused on this connection, and sent the frame before it knew.
+      const refusedOn = receiver.refusedPeers.get(batch.pid)
+      if (refusedOn?.includes(connection) !== true) unknownSession = true
+    } else if (session.epoch === batch.epoch && session.toEpoch === batch.toEpoch) {
+      const { pid, incarnation } = session
+      const { acknowledges: acknowledgement } = batch
+      if (acknowledgement !== undefined)
+        effects.push({ type: 'acknowledged', pid, incarnation, acknowledgement })
+      const accepted = acceptBatch(session, batch, receiver)
+      allowCarried(session)
+      // The sender has sent again what has arrived: it has missed an acknowledgement.
+      if (accepted === undefined) scheduleReport(receiver, session)
+      else scheduleAck(receiver, session)
+      countBatch(receiver, batch.urgent || session.missingFrom !== undefined)
+      if (accepted !== undefined) effects.push({ type: 'deliver', batch: accepted })
+    }
+  }
+  // Once per frame, so that a frame cannot be amplified.
+  if (unknownSession) requireHello(connection, effects)
+}
+
+function onHello(
+  receiver: Receiver,
+  connection: ConnectionId,
+  frame: HelloFrame,
+  context: ReceiverContext,
+  effects: ReceiverEffect[],
+): void {
+  const { nonce, version, to, offers, keyed } = frame
+  const [cluster, channel] = splitClusterText(frame.cluster)
+  const linkRefusal = { nonce, pids: [] }
+  // With keys, HELLO proves no pid: a member could have refusals of others reported.
+  const claimed = receiver.keys === undefined ? offers : EMPTY_LIST
+  if (version !== PROTOCOL_VERSION) {
+    const detail = `node ${receiver.pid} has protocol version ${PROTOCOL_VERSION}, not ${version}`
+    refuse(connection, { ...linkRefusal, reason: 'wrong-version', detail }, effects)
+  } else if (cluster !== receiver.cluster) {
+    const detail = `node ${receiver.pid} is in cluster "${receiver.cluster}", not "${cluster}"`
+    refuse(connection, { ...linkRefusal, reason: 'wrong-cluster', detail }, effects)
+    for (const { pid } of claimed) {
+      reportRefusal(receiver, pid, 'wrong-cluster', detail, effects)
+    }
+  } else if (to !== receiver.pid && to !== ANY_LISTENER) {
+    const detail = `node ${receiver.pid} listens at this address, not node ${to}`
+    const truePid = receiver.pid
+    refuse(connection, { ...linkRefusal, reason: 'wrong-pid', detail, truePid }, effects)
+    for (const { pid } of claimed) {
+      reportRefusal(receiver, pid, 'wrong-pid', detail, effects)
+    }
+  } else if (keyed !== (receiver.keys !== undefined)) {
+    const found = keyed
+      ? 'no keys, but the connecting node does'
+      : 'keys, but the connecting node does not'
+    const detail = `node ${receiver.pid} has ${found}`
+    refuse(connection, { ...linkRefusal, reason: 'key-required', detail }, effects)
+    for (const { pid } of claimed) reportRefusal(receiver, pid, 'key-required', detail, effects)
+  } else if (channel !== receiver.channel && receiver.channel !== UNOPENED) {
+    const detail = 'this connection belongs to another channel'
+    refuse(connection, { ...linkRefusal, reason: 'wrong-cluster', detail }, effects)
+  } else if (frame.asks) {
+    onQuestion(receiver, connection, frame, context, effects)
+  } else {
+    const { challenge } = rememberConnection(receiver, connection, frame, context)
+    if (receiver.keys === undefined || challenge === undefined) {
+      onOffers(receiver, connection, nonce, offers, effects)
+      return
+    }
+    const { pid, incarnation } = receiver
+    const { publicKey } = receiver.keys.pair
+    send(connection, { type: 'challenge', nonce, pid, incarnation, publicKey, challenge }, effects)
+  }
+}
+
+/** Accepts the proven offers, as JOIN does, and refuses the others. */
+function onProof(
+  receiver: Receiver,
+  connection: ConnectionId,
+  { nonce, offers: offersOfFrame }: ProofFrame,
+  effects: ReceiverEffect[],
+): void {
+  const offers = firstOfEachPid(offersOfFrame)
+  const challenge = receiver.handshakes.get(connection)?.challenge
+  const { keys, cluster, pid: to, incarnation: toIncarnation } = receiver
+  if (keys === undefined || challenge === undefined) {
+    requireHello(connection, effects)
+    return
+  }
+  const recipient = { cluster, challenge, to, toIncarnation }
+  const unproven = offers.filter(
+    (offer) => receiver.members.has(offer.pid) && !isProven(keys, offer, recipient),
+  )
+  const detail = `the connecting node did not prove it holds the key that node ${to} lists for it`
+  if (unproven.length > 0) {
+    const pids = unproven.map(({ pid }) => pid)
+    refuse(connection, { nonce, pids, reason: 'not-proven', detail }, effects)
+    for (const pid of pids) reportRefusal(receiver, pid, 'not-proven', detail, effects)
+  }
+  const proven = unproven.length === 0 ? offers : offers.filter((one) => !unproven.includes(one))
+  if (proven.length > 0 || offers.length === 0) {
+    onOffers(receiver, connection, nonce, proven, effects)
+  }
+}
+
+function rememberConnection(
+  { handshakes, keys }: Receiver,
+  connection: ConnectionId,
+  { endpoint, features }: HelloFrame,
+  context: ReceiverContext,
+): Handshake {
+  const handshake = handshakes.get(connection) ?? {
+    endpoint: possibleEndpoint(endpoint),
+    features,
+    pids: EMPTY_LIST,
+    heardMs: context.monotonicMs?.() ?? 0,
+    challenge: keys === undefined ? undefined : context.challenge(),
+  }
+  remember(handshakes, connection, handshake, HANDSHAKES_MAX)
+  return handshake
+}
+
+function requireHello(connection: ConnectionId, effects: ReceiverEffect[]): void {
+  const detail = 'no HELLO or no session on this connection'
+  refuse(connection, { nonce: 0, pids: [], reason: 'hello-required', detail }, effects)
+}
+
+function onOffers(
+  receiver: Receiver,
+  connection: ConnectionId,
+  nonce: number,
+  offers: readonly (SessionOffer | ProvenOffer)[],
+  effects: ReceiverEffect[],
+): void {
+  if (receiver.channel === UNOPENED && offers.length > 0) {
+    const detail = `node ${receiver.pid} has not opened this channel`
+    const pids = firstOfEachPid(offers).map(({ pid }) => pid)
+    refuse(connection, { nonce, pids, reason: 'no-channel', detail }, effects)
+    return
+  }
+  let reports: SessionReport[] = EMPTY_LIST
+  let nonMembers: Pid[] = EMPTY_LIST
+  const handshake = receiver.handshakes.get(connection)
+  for (const offer of firstOfEachPid(offers)) {
+    const { pid } = offer
+    if (!receiver.members.has(pid)) nonMembers = append(nonMembers, pid)
+    else if (
+      !refuseOlder(receiver, connection, nonce, offer, effects) &&
+      !askAgain(receiver, connection, nonce, offer, effects) &&
+      admit(receiver, connection, nonce, offer, effects)
+    ) {
+      if (handshake?.pids.includes(pid) === false) handshake.pids = append(handshake.pids, pid)
+      const session = receiver.sessions.get(pid)
+      if (session !== undefined) reports = append(reports, reportOf(receiver, session))
+    }
+  }
+  if (nonMembers.length > 0) refuseNonMembers(receiver, connection, nonce, nonMembers, effects)
+  // A HELLO without offers is welcome: all local nodes of that link wait for a retry.
+  if (reports.length === 0 && offers.length > 0) return
+  const { pid, maxMessageBytes, maxMessageValues } = receiver
+  // A process that proves nothing must not learn what it could pretend to continue.
+  const incarnation = reports.length === 0 ? UNKNOWN_INCARNATION : receiver.incarnation
+  const limits = { features: FEATURES, maxMessageBytes, maxMessageValues }
+  for (const sessions of splitReports(reports)) {
+    send(connection, { type: 'welcome', nonce, pid, incarnation, ...limits, sessions }, effects)
+  }
+  for (const report of reports) {
+    const session = receiver.sessions.get(report.pid)
+    if (session !== undefined) sendTaken(receiver, session, effects)
+  }
+}
+
+/** One answer per pid and frame. */
+function firstOfEachPid<T extends SessionOffer>(offers: readonly T[]): readonly T[] {
+  if (offers.length < 2) return offers
+  const seen = new Set<Pid>()
+  return offers.filter(({ pid }) => !seen.has(pid) && seen.add(pid))
+}
+
+/** Refuses all of them with one frame, so that a small frame causes no large answer. */
+function refuseNonMembers(
+  receiver: Receiver,
+  connection: ConnectionId,
+  nonce: number,
+  pids: readonly Pid[],
+  effects: ReceiverEffect[],
+): void {
+  const names = pids.length === 1 ? `node ${pids[0]} is` : `${pids.length} nodes are`
+  const detail = `${names} not among the peers of node ${receiver.pid}`
+  refuseSessions(receiver, connection, { nonce, pids, reason: 'not-a-member', detail }, effects)
+  for (const pid of pids) {
+    const own = `node ${pid} is not a peer of node ${receiver.pid}`
+    reportRefusal(receiver, pid, 'not-a-member', own, effects)
+  }
+}
+
+/**
+ * Returns whether two offers of a pid may be of one process, which has one key. A thief of a former
+ * key, who knows the incarnation, must not continue the session of the process with the next one.
+ */
+function isSameKey(one: Uint8Array | undefined, other: Uint8Array | undefined): boolean {
+  return one === undefined || other === undefined ? one === other : isEqual(one, other)
+}
+
+/** Accepts or refuses the offer of a member. The latest process and epoch of a pid wins. */
+function admit(
+  receiver: Receiver,
+  connection: ConnectionId,
+  nonce: number,
+  offer: SessionOffer | ProvenOffer,
+  effects: ReceiverEffect[],
+): boolean {
+  const { pid, incarnation, epoch } = offer
+  const provenKey = 'publicKey' in offer ? offer.publicKey : undefined
+  receiver.reportedRefusals.delete(pid)
+  receiver.refusedPeers.delete(pid)
+  const session = receiver.sessions.get(pid)
+  let formerConnection: ConnectionId | undefined
+  if (session?.incarnation === incarnation && isSameKey(session.provenKey, provenKey)) {
+    formerConnection = session.formerConnection
+    if (session.epoch === epoch) {
+      session.connection = connection
+      session.provenKey = provenKey
+      requireReport(session)
+      repeatTaken(session)
+      pruneRejections(session, offer.settled)
+      return true
+    }
+    if (session.epoch > epoch || epoch - session.epoch > EPOCH_LEAP_MAX) {
+      const detail =
+        session.epoch > epoch
+          ? `node ${pid} has already opened a newer session, so this attempt is out of date`
+          : `node ${pid} sent a session number (epoch) too far ahead of its previous one`
+      refuse(connection, { nonce, pids: [pid], reason: 'superseded', detail }, effects)
+      return false
+    }
+  } else if (session?.connection !== undefined && session.connection !== connection) {
+    formerConnection = session.connection
+    // A newer process that was only silent takes the pid back with its next offer.
+    const refusal = session.predecessors.includes(incarnation)
+      ? ({ reason: 'hello-required', detail: `an older process runs node ${pid}` } as const)
+      : ({ reason: 'superseded', detail: `a newer process is running as node ${pid}` } as const)
+    refuseSessions(receiver, formerConnection, { nonce: 0, pids: [pid], ...refusal }, effects)
+    reportClaim(receiver, pid, [formerConnection, connection], effects)
+  }
+  // A new record needs a new epoch, even for the same process: its numbering restarts.
+  const toEpoch = ++receiver.lastEpoch
+  const ofPid = session?.ofPid ?? receiver.leftBuffers.get(pid) ?? { bytes: 0 }
+  receiver.leftBuffers.delete(pid)
+  const record = createInboundSession({
+    pid,
+    incarnation,
+    epoch,
+    toEpoch,
+    connection,
+    formerConnection,
+    provenKey,
+    ofPid,
+  })
+  record.predecessors = predecessorsOf(incarnation, session)
+  receiver.sessions.set(pid, record)
+  effects.push({ type: 'accepted-sender', pid, incarnation })
+  return true
+}
+
+function send(
+  connection: ConnectionId,
+  frame: Parameters<typeof encodeFrame>[0],
+  effects: ReceiverEffect[],
+): void {
+  effects.push({ type: 'send', connection, frame: [encodeFrame(frame)] })
+}

@@ -1,0 +1,95 @@
+/** Answers the processes that claim one pid: the latest that is alive gets it. */
+import type { ConnectionId } from '../../../common/ports/transport.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import type { Receiver, ReceiverEffect } from './receiver-state.ts'
+import type { SessionOffer } from '../wire/frames.ts'
+import { EMPTY_LIST, append } from '../../../common/base/list.ts'
+import { describePidTaken } from '../../../common/model/node-event.ts'
+import { scheduleReport } from './acks.ts'
+import { recallFormer, refuse, refuseSessions } from './refuse.ts'
+import {
+  CLAIM_MS,
+  FORMER_INCARNATIONS_MAX,
+  isSuperseded,
+  silenceMsOf,
+} from '../session/succession.ts'
+
+/** Refuses a process while a newer one of its pid is connected. @returns whether it did */
+export function refuseOlder(
+  receiver: Receiver,
+  connection: ConnectionId,
+  nonce: number,
+  { pid, incarnation }: SessionOffer,
+  effects: ReceiverEffect[],
+): boolean {
+  const session = receiver.sessions.get(pid)
+  const handshake = receiver.handshakes.get(connection)
+  if (session === undefined || handshake === undefined) return false
+  if (!isSuperseded(receiver, pid, incarnation, handshake.heardMs)) return false
+  if (!handshake.pids.includes(pid)) handshake.pids = append(handshake.pids, pid)
+  session.formerConnection = connection
+  const detail = `a newer process is running as node ${pid}`
+  refuseSessions(
+    receiver,
+    connection,
+    { nonce, pids: [pid], reason: 'superseded', detail },
+    effects,
+  )
+  return true
+}
+
+/**
+ * Makes a process offer twice before it takes a pid from a connected one. The first offer may have
+ * arrived after its sender's death, and would lock out the successor. @returns whether it asked
+ */
+export function askAgain(
+  { sessions }: Receiver,
+  connection: ConnectionId,
+  nonce: number,
+  { pid, incarnation }: SessionOffer,
+  effects: ReceiverEffect[],
+): boolean {
+  const session = sessions.get(pid)
+  if (session?.connection === undefined || session.connection === connection) return false
+  if (session.incarnation === incarnation || session.claimants.includes(connection)) return false
+  session.claimants = [...session.claimants, connection].slice(-FORMER_INCARNATIONS_MAX)
+  const detail = `another process runs node ${pid}: offer again to replace it`
+  refuse(connection, { nonce, pids: [pid], reason: 'hello-required', detail }, effects)
+  return true
+}
+
+/**
+ * A superseded process still sends PING. Recalls it if the newer one is silent, and otherwise asks
+ * that one for a sign of life: a caller answers a gap with PING, and a send reveals a closed socket.
+ */
+export function checkClaims(
+  receiver: Receiver,
+  connection: ConnectionId,
+  nowMs: number,
+  effects: ReceiverEffect[],
+): void {
+  for (const pid of receiver.handshakes.get(connection)?.pids ?? EMPTY_LIST) {
+    const session = receiver.sessions.get(pid)
+    if (session?.formerConnection !== connection) continue
+    const silenceMs = silenceMsOf(receiver, session, nowMs)
+    if (silenceMs >= CLAIM_MS) recallFormer(session, effects)
+    else if (silenceMs >= CLAIM_MS / 3) {
+      session.missingFrom = session.received + 1
+      scheduleReport(receiver, session)
+    }
+  }
+}
+
+/** Reports a pid that two processes have at different endpoints. */
+export function reportClaim(
+  { handshakes }: Receiver,
+  pid: Pid,
+  connections: readonly ConnectionId[],
+  effects: ReceiverEffect[],
+): void {
+  const endpoints = connections.map((connection) => handshakes.get(connection)?.endpoint ?? '')
+  const [former, present] = endpoints
+  if (former === '' || present === '' || former === present) return
+  const detail = describePidTaken(pid, endpoints)
+  effects.push({ type: 'pid-taken', pid, endpoints, detail })
+}

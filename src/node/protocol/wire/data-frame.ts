@@ -1,0 +1,151 @@
+/** Encodes batches of entries as a DATA frame. */
+import { type EncodedEntry, FLAG_BINARIES, bodyStart, countParts } from './entry.ts'
+import { hasSeparatePart } from './entry.ts'
+import { tableBytes, writeTable } from './separate-binaries.ts'
+import { type Acknowledgement, FRAME_TYPE } from './frames.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+
+/** The type of the frame, in front of its batches. */
+export const DATA_HEADER_BYTES = 1
+/** The header of a batch, in front of its entries. */
+export const BATCH_HEADER_BYTES = 41
+/** An acknowledgement, between the header of its batch and the entries. */
+const ACKNOWLEDGEMENT_BYTES = 16
+/** A flag of a batch: the acknowledgement must not be delayed. */
+export const BATCH_URGENT = 1
+/** A flag of a batch: an acknowledgement of the other direction follows the header. */
+export const BATCH_ACKNOWLEDGES = 2
+const TWO_32 = 2 ** 32
+
+/** Consecutive entries of one session, to be encoded. */
+export interface OutgoingBatch {
+  readonly pid: Pid
+  readonly epoch: number
+  readonly toEpoch: number
+  readonly settled: number
+  /** The sequence number of the first entry. */
+  readonly first: number
+  /** At least one. */
+  readonly entries: readonly EncodedEntry[]
+  /** Σ inlineBytes(entry) */
+  readonly inlineSize: number
+  /** Σ countParts(entry) */
+  readonly separateParts: number
+  /** Whether the acknowledgement must not be delayed. */
+  readonly urgent: boolean
+  /** Of the session of the other direction; only with the feature `acknowledgements`. */
+  readonly acknowledges: Acknowledgement | undefined
+}
+
+/** Returns the bytes of an entry in the first part of its frame. */
+export function inlineBytes(entry: EncodedEntry): number {
+  const { start, end, binaries } = entry
+  const bytes = (hasSeparatePart(entry) ? bodyStart(entry) : end) - start
+  return binaries === undefined ? bytes : bytes + tableBytes(binaries)
+}
+
+/**
+ * Encodes batches as one DATA frame. Small entries are copied into its first part, because a send
+ * costs per part; large bodies become separate parts without copying.
+ *
+ * @param batches at least one; batches of the same session in order
+ */
+export function encodeDataFrame(batches: readonly OutgoingBatch[]): Uint8Array[] {
+  let size = DATA_HEADER_BYTES
+  for (const { inlineSize, acknowledges } of batches) {
+    size += BATCH_HEADER_BYTES + inlineSize
+    if (acknowledges !== undefined) size += ACKNOWLEDGEMENT_BYTES
+  }
+  const head = Buffer.allocUnsafe(size)
+  const parts: Uint8Array[] = [head]
+  head[0] = FRAME_TYPE.data
+  let offset = DATA_HEADER_BYTES
+  for (const batch of batches) {
+    writeBatchHeader(head, offset, batch)
+    offset += BATCH_HEADER_BYTES
+    const { acknowledges } = batch
+    if (acknowledges !== undefined) offset = writeAcknowledgement(head, offset, acknowledges)
+    offset = writeEntries(head, offset, batch, parts)
+  }
+  return parts
+}
+
+function writeBatchHeader(head: Buffer, offset: number, batch: OutgoingBatch): void {
+  head.writeUInt32BE(batch.pid, offset)
+  head.writeUInt32BE(batch.epoch, offset + 4)
+  head.writeUInt32BE(batch.toEpoch, offset + 8)
+  head.writeUInt32BE(Math.floor(batch.settled / TWO_32), offset + 12)
+  head.writeUInt32BE(batch.settled >>> 0, offset + 16)
+  head.writeUInt32BE(Math.floor(batch.first / TWO_32), offset + 20)
+  head.writeUInt32BE(batch.first >>> 0, offset + 24)
+  head.writeUInt32BE(batch.entries.length, offset + 28)
+  head.writeUInt32BE(batch.inlineSize, offset + 32)
+  head.writeUInt32BE(batch.separateParts, offset + 36)
+  const acknowledges = batch.acknowledges === undefined ? 0 : BATCH_ACKNOWLEDGES
+  head[offset + 40] = (batch.urgent ? BATCH_URGENT : 0) | acknowledges
+}
+
+/** @returns the offset behind it */
+function writeAcknowledgement(head: Buffer, offset: number, acknowledges: Acknowledgement): number {
+  const { epoch, toEpoch, settled } = acknowledges
+  head.writeUInt32BE(epoch, offset)
+  head.writeUInt32BE(toEpoch, offset + 4)
+  head.writeUInt32BE(Math.floor(settled / TWO_32), offset + 8)
+  head.writeUInt32BE(settled >>> 0, offset + 12)
+  return offset + ACKNOWLEDGEMENT_BYTES
+}
+
+/** Copies entries; consecutive entries of the same memory are copied at once. */
+function writeEntries(
+  head: Uint8Array,
+  from: number,
+  { entries, separateParts }: OutgoingBatch,
+  parts: Uint8Array[],
+): number {
+  let offset = from
+  for (let index = 0; index < entries.length;) {
+    const first = entries[index++] as EncodedEntry
+    const { memory, start } = first
+    let { end } = first
+    if (first.binaries !== undefined) {
+      offset = writeWithBinaries(head, offset, first, parts)
+      continue
+    }
+    if (separateParts > 0 && hasSeparatePart(first)) {
+      end = bodyStart(first)
+      parts.push(memory.subarray(end, first.end))
+    } else {
+      for (; index < entries.length; index++) {
+        const next = entries[index] as EncodedEntry
+        if (next.memory !== memory || next.start !== end) break
+        if (separateParts > 0 && countParts(next) > 0) break
+        end = next.end
+      }
+    }
+    head.set(memory.subarray(start, end), offset)
+    offset += end - start
+  }
+  return offset
+}
+
+/** Writes an entry whose binaries are parts. @returns the offset behind it */
+function writeWithBinaries(
+  head: Uint8Array,
+  offset: number,
+  entry: EncodedEntry,
+  parts: Uint8Array[],
+): number {
+  const { memory, start, end, binaries } = entry
+  if (binaries === undefined) return offset
+  const bodyAt = bodyStart(entry)
+  const tableAt = offset + bodyAt - start
+  head.set(memory.subarray(start, bodyAt), offset)
+  head[offset + 4] = (head[offset + 4] as number) | FLAG_BINARIES
+  const behindTable = writeTable(head, tableAt, binaries)
+  const body = memory.subarray(bodyAt, end)
+  const isSeparate = hasSeparatePart(entry)
+  if (isSeparate) parts.push(body)
+  else head.set(body, behindTable)
+  parts.push(...binaries.parts)
+  return isSeparate ? behindTable : behindTable + body.length
+}

@@ -1,0 +1,290 @@
+/** One NATS connection, as the nodes of a process share it. */
+import type { Msg, NatsConnection, Subscription } from '@nats-io/transport-node'
+import { Subject } from 'rxjs'
+import { remember } from '../../../common/base/remember.ts'
+import { RingQueue } from '../../../common/base/ring-queue.ts'
+import { runtime } from '../../../common/ports/runtime.ts'
+import { callHandler } from '../net/call-handler.ts'
+import { Slots } from '../net/slots.ts'
+import { toSystemError } from '../net/system-error.ts'
+import { TickTimer } from '../net/tick-timer.ts'
+import { CreditBudget } from './credit.ts'
+import { Uplink } from './uplink.ts'
+
+/** Thousands of handshakes at once would all time out. */
+const DIALS_MAX = 512
+/** The client writes once per task. Beyond this, the messages of a turn of the loop share a write. */
+const UNBATCHED_MAX = 8
+const BATCHED_BYTES_MAX = 1_024
+/** Permissions may change while a node runs. */
+const RESUBSCRIBE_MS = 2_000
+const WARNINGS_REMEMBERED = 1_024
+const FLUSH_TICKS = 10
+const UNFLUSHED_BYTES_MAX = 16 * 2 ** 20
+/** The memory of a buffered message beyond its subject and payload. */
+const MESSAGE_OVERHEAD_BYTES = 64
+
+/** The server does not say which subscription it has refused. */
+export const TOO_MANY_SUBSCRIPTIONS =
+  'the NATS server refused a subscription: raise max_subscriptions on the server, or the ' +
+  'subscription limit of the user or account'
+
+/** The callbacks of a subscription. */
+export interface Reader {
+  message(message: Msg): void
+  /** The server has the subscription: at first, and after each interruption. */
+  subscribed?(): void
+  denied?(reason: string): void
+}
+
+interface Interest {
+  readonly readers: Set<Reader>
+  subscription?: Subscription | undefined
+  retry?: NodeJS.Timeout
+}
+
+/** Never throws, and publishes nothing while it is disconnected. */
+export class Broker {
+  /** Messages were lost: all of them, or those to a denied subject. */
+  readonly failures = new Subject<{ readonly reason: string; readonly subject?: string }>()
+  readonly credit = new CreditBudget()
+  readonly uplink = new Uplink(() => this.flush())
+  readonly dials = new Slots(DIALS_MAX)
+  /** Why nothing can be sent now. */
+  outage: string | undefined
+  /** How often the server's limit on subscriptions was exceeded. */
+  refusedSubscriptions = 0
+  readonly #connection: NatsConnection
+  readonly #warn: (message: string) => void
+  readonly #interests = new Map<string, Interest>()
+  readonly #warned = new Map<string, true>()
+  #maxBytes: number
+  /** What the server said before it hung up. */
+  #serverError: string | undefined
+  #nextFlush: Promise<boolean> | undefined
+  #batch: Parameters<Broker['publish']>[] = []
+  #sentThisTurn = 0
+  /** The messages of `publishBounded` that wait for the uplink. */
+  readonly #backlog = new RingQueue<readonly [subject: string, bytes: Uint8Array]>()
+  #backlogBytes = 0
+
+  constructor(connection: NatsConnection, warn: (message: string) => void) {
+    this.#connection = connection
+    this.#warn = warn
+    this.#maxBytes = connection.info?.max_payload ?? 0
+    if (connection.isClosed()) this.outage = 'the NATS connection is closed'
+    else if (connection.info === undefined) this.outage = 'the NATS client is reconnecting'
+    void this.#followStatus()
+  }
+
+  /** The server's `max_payload`. The limit of a user or account can arrive at any time. */
+  get maxBytes(): number {
+    return (this.#maxBytes = this.#connection.info?.max_payload ?? this.#maxBytes)
+  }
+
+  /** The bytes must not change afterwards. @returns why they were not sent, if so */
+  publish(subject: string, bytes: Uint8Array, reply = ''): string | undefined {
+    if (this.outage !== undefined) return this.outage
+    if (this.#sentThisTurn++ === 0) runtime.setImmediate(this.#endTurn)
+    if (this.#sentThisTurn > UNBATCHED_MAX && bytes.length <= BATCHED_BYTES_MAX) {
+      this.#batch.push([subject, bytes, reply])
+      return undefined
+    }
+    this.#sendBatch()
+    return this.#send(subject, bytes, reply)
+  }
+
+  /** Publishes a copy of bytes that no credit bounds, unless too many wait for the server. */
+  publishBounded(subject: string, bytes: Uint8Array): string | undefined {
+    if (this.outage !== undefined) return this.outage
+    if (this.#backlogBytes + this.uplink.unconfirmedBytes >= UNFLUSHED_BYTES_MAX) {
+      return `${UNFLUSHED_BYTES_MAX / 2 ** 20} MiB is already queued for the NATS server`
+    }
+    const size = sizeOf(subject, bytes)
+    if (this.uplink.room > 0) {
+      this.uplink.sent(size)
+      return this.publish(subject, Buffer.from(bytes))
+    }
+    this.#backlog.push([subject, Buffer.from(bytes)])
+    this.#backlogBytes += size
+    this.uplink.wait(this.#sendBacklog)
+    return undefined
+  }
+
+  /** Readers of one pattern share a subscription, so the server sends one copy. @returns ends it */
+  subscribe(pattern: string, reader: Reader): () => void {
+    const interest = this.#interests.get(pattern) ?? { readers: new Set<Reader>() }
+    this.#interests.set(pattern, interest)
+    interest.readers.add(reader)
+    if (interest.subscription === undefined) this.#open(pattern, interest)
+    else this.#confirm(interest, [reader])
+    return () => {
+      if (!interest.readers.delete(reader) || interest.readers.size > 0) return
+      this.#interests.delete(pattern)
+      runtime.clearTimeout(interest.retry)
+      interest.subscription?.unsubscribe()
+    }
+  }
+
+  /** Resolves with whether the server has everything sent so far. A task shares one round trip. */
+  flush(): Promise<boolean> {
+    return (this.#nextFlush ??= Promise.resolve().then(async () => {
+      this.#sendBatch()
+      this.#nextFlush = undefined
+      if (this.outage !== undefined) return false
+      return this.#connection.flush().then(
+        () => true,
+        () => false,
+      )
+    }))
+  }
+
+  /** As `flush`, with the backlog, for a server that may never answer. */
+  flushWithin(timeoutMs: number): Promise<boolean> {
+    this.#sendBacklog(Infinity)
+    return new Promise((resolve) => {
+      const timer = new TickTimer(timeoutMs, FLUSH_TICKS, () => resolve(false))
+      void this.flush()
+        .then(resolve)
+        .finally(() => timer.cancel())
+    })
+  }
+
+  /** Takes the cause of a failed attempt to reconnect. */
+  explainOutage(server: string, error: unknown): void {
+    const cause = toSystemError(error).message.trim()
+    this.outage = `no connection to the NATS server ${server} (${cause})`
+    // A server that is merely gone, or that has answered, was reported already.
+    if (cause !== 'connection refused' && cause !== this.#serverError) this.warn(this.outage)
+  }
+
+  /** Warns once of each text, until the next reconnection. */
+  warn(message: string): void {
+    if (this.#warned.has(message)) return
+    remember(this.#warned, message, true, WARNINGS_REMEMBERED)
+    this.#warn(message)
+  }
+
+  readonly #endTurn = (): void => {
+    this.#sentThisTurn = 0
+    this.#sendBatch()
+  }
+
+  readonly #sendBacklog = (turnBytes: number): void => {
+    for (let left = turnBytes; left > 0;) {
+      const message = this.#backlog.shift()
+      if (message === undefined) return
+      const size = sizeOf(...message)
+      left -= size
+      this.#backlogBytes -= size
+      this.uplink.sent(size)
+      const failure = this.publish(...message)
+      if (failure !== undefined && this.outage === undefined) this.warn(failure)
+    }
+    if (this.#backlog.length > 0) this.uplink.wait(this.#sendBacklog)
+  }
+
+  #sendBatch(): void {
+    for (const message of this.#batch.splice(0)) {
+      const failure = this.#send(...message)
+      if (failure !== undefined) this.warn(failure)
+    }
+  }
+
+  #send(subject: string, bytes: Uint8Array, reply = ''): string | undefined {
+    try {
+      this.#connection.publish(subject, bytes, { reply })
+      return undefined
+    } catch (error) {
+      return `the NATS client cannot publish: ${toSystemError(error).message}`
+    }
+  }
+
+  #open(pattern: string, interest: Interest): void {
+    runtime.clearTimeout(interest.retry)
+    if (this.#connection.isClosed() || this.#connection.isDraining()) return
+    const callback = (error: Error | null, message: Msg): undefined => {
+      // An exception would end the client's read loop.
+      if (error === null)
+        for (const one of [...interest.readers]) {
+          if (interest.readers.has(one)) callHandler(() => one.message(message))
+        }
+      else this.#onDenied(pattern, interest)
+    }
+    interest.subscription = this.#connection.subscribe(pattern, { callback })
+    this.#confirm(interest)
+  }
+
+  #onDenied(pattern: string, interest: Interest): void {
+    const reason = `the NATS user has no permission to subscribe to ${pattern}`
+    interest.subscription = undefined
+    interest.retry = runtime.setTimeout(() => this.#open(pattern, interest), RESUBSCRIBE_MS).unref()
+    for (const reader of interest.readers) {
+      if (reader.denied === undefined) this.warn(reason)
+      else reader.denied(reason)
+    }
+  }
+
+  #confirm(interest: Interest, readers = [...interest.readers]): void {
+    if (readers.every((reader) => reader.subscribed === undefined)) return
+    void this.flush().then((isFlushed) => {
+      if (!isFlushed || interest.subscription === undefined) return
+      for (const one of readers)
+        if (interest.readers.has(one)) callHandler(() => one.subscribed?.())
+    })
+  }
+
+  async #followStatus(): Promise<void> {
+    for await (const status of this.#connection.status()) {
+      if (status.type === 'disconnect') this.#onDisconnect(status.server)
+      else if (status.type === 'close') this.#lose('the NATS connection is closed')
+      else if (status.type === 'error') this.#onError(status.error)
+      else if (status.type === 'reconnect') {
+        this.outage = this.#serverError = undefined
+        this.#warned.clear()
+        for (const interest of this.#interests.values()) this.#confirm(interest)
+      }
+    }
+  }
+
+  #onDisconnect(server: string): void {
+    const cause = this.#serverError === undefined ? '' : ` (${this.#serverError})`
+    const reason = `no connection to the NATS server ${server}${cause}`
+    // A lazy node may have no link that would show it.
+    if (this.outage === undefined && this.#interests.size > 0) this.warn(reason)
+    this.#lose(reason)
+  }
+
+  #lose(reason: string): void {
+    this.outage = reason
+    this.#batch = []
+    while (this.#backlog.shift() !== undefined) this.#backlogBytes = 0
+    this.failures.next({ reason })
+  }
+
+  #onError({
+    message,
+    operation,
+    subject,
+  }: Error & { operation?: string; subject?: string }): void {
+    if (/maximum subscriptions/i.test(message)) {
+      this.refusedSubscriptions++
+      this.warn(TOO_MANY_SUBSCRIPTIONS)
+    } else if (subject === undefined) {
+      this.#serverError = message
+      const reason = `the NATS server reports: ${message}`
+      if (this.outage !== undefined) this.outage = reason
+      this.warn(reason)
+    } else if (operation === 'publish' && subject.startsWith('rxc.')) {
+      const tokens = subject.split('.')
+      const reason = `the NATS user has no permission to publish to ${tokens.slice(0, 5).join('.')}.>`
+      // A connection reports the reason when it closes; the bus cannot.
+      if (tokens[4] === 'b' || tokens[4] === 'c') this.failures.next({ reason, subject })
+      else this.warn(reason)
+    }
+  }
+}
+
+function sizeOf(subject: string, bytes: Uint8Array): number {
+  return subject.length + bytes.length + MESSAGE_OVERHEAD_BYTES
+}

@@ -1,0 +1,106 @@
+/** The transport over NATS: virtual connections, and a bus, on one connection to a server. */
+import type { NatsConnection } from '@nats-io/transport-node'
+import { ClusterError } from '../../../common/model/cluster-error.ts'
+import { isLocalServer } from '../../../common/model/nats.ts'
+import { runtime } from '../../../common/ports/runtime.ts'
+import { systemEnvironment } from '../../../common/ports/system.ts'
+import type { Transport } from '../../../common/ports/transport.ts'
+import { Broker } from './broker.ts'
+import { isEncrypted, restoreServers, wrapDial } from './client-socket.ts'
+import { NatsBinding } from './nats-binding.ts'
+import { natsBus } from './nats-bus.ts'
+import { NatsDial } from './nats-dial.ts'
+import { isOldClient, repairReconnects } from './old-client.ts'
+import type { Self } from './subjects.ts'
+import { Switchboard } from './switchboard.ts'
+
+const NO_NODE: Self = { cluster: 'default', pid: 0 }
+/** A lost host leaves its subscriptions at the server for minutes. */
+const SILENCE_MS = 9_000
+const METHODS = ['publish', 'subscribe', 'status', 'flush', 'getServer'] as const
+
+const brokers = new WeakMap<NatsConnection, Broker>()
+
+/**
+ * Creates a transport for nodes with `nats://` endpoints, using a connection from the official NATS
+ * client. Any number of nodes may share the connection. Close it after closing the nodes.
+ *
+ *     const connection = await connect({ servers: '127.0.0.1:4222', maxReconnectAttempts: -1 })
+ *     const node = await createNode(config, 1, { transport: natsTransport(connection) })
+ *
+ * `createNode` rejects with `KEYS_CONFLICT` for a node with keys, and with `INSECURE_CONNECT` for a
+ * remote server without TLS, unless `insecure` is set.
+ *
+ * @throws ClusterError `INVALID_ARGUMENT` if the argument is not a NATS connection, or the
+ *   connection uses `noEcho`
+ */
+export function natsTransport(connection: NatsConnection): Transport {
+  const given = connection as
+    (Partial<NatsConnection> & { options?: { noEcho?: boolean } }) | undefined
+  if (METHODS.some((name) => typeof given?.[name] !== 'function') || given?.options?.noEcho) {
+    const expected =
+      'a NATS connection (await connect() from @nats-io/transport-node) that does not use noEcho'
+    throw new ClusterError('INVALID_ARGUMENT', `natsTransport: connection: expected ${expected}`)
+  }
+  const broker =
+    brokers.get(connection) ?? supervise(connection, (text) => systemEnvironment.warn?.(text))
+  brokers.set(connection, broker)
+  const server = connection.getServer()
+  const isSafe = connection.isClosed() || isLocalServer(server) || isEncrypted(connection)
+  return transportOver(broker, isSafe ? undefined : server)
+}
+
+/** @internal Makes a connection fail over reliably, and returns its broker. */
+export function supervise(connection: NatsConnection, warn: (message: string) => void): Broker {
+  const broker = new Broker(connection, warn)
+  restoreServers(connection)
+  if (isOldClient(connection)) repairReconnects(connection)
+  // No client says why an attempt to reconnect has failed.
+  wrapDial(connection, (dial, server) =>
+    dial().catch((error: unknown) => {
+      if (!connection.isClosed()) broker.explainOutage(server, error)
+      throw error
+    }),
+  )
+  return broker
+}
+
+/** @internal Returns a transport on a shared connection. */
+export function transportOver(broker: Broker, plainServer?: string): Transport {
+  const boards = new Map<string, Switchboard>()
+  /** The dials of nodes that are not bound: a duplicate must not supersede the running process. */
+  const held = new Map<string, readonly NatsDial[]>()
+  const boardOf = (self: Self): Switchboard => {
+    const key = keyOf(self)
+    const board = boards.get(key) ?? new Switchboard(broker, self, () => boards.delete(key))
+    boards.set(key, board)
+    return board
+  }
+  return {
+    name: 'nats',
+    traits: { proves: 'pids', plainServer, silenceMs: SILENCE_MS },
+    bus: (self) => natsBus(broker, self),
+    bind: (endpoint, options, handler) => {
+      const { self = NO_NODE } = options
+      const [key, board] = [keyOf(self), boardOf(self)]
+      if (self !== NO_NODE && board.attendants.size === 0 && !held.has(key)) held.set(key, [])
+      return new NatsBinding(board, endpoint, options, handler, () => {
+        const dials = held.get(key) ?? []
+        held.delete(key)
+        for (const dial of dials) dial.start()
+      })
+    },
+    connect: (endpoint, options, handler) => {
+      const { self = NO_NODE } = options
+      const dial = new NatsDial(boardOf(self), endpoint, options, handler)
+      const others = held.get(keyOf(self))
+      if (others === undefined) runtime.nextTick(() => dial.start())
+      else held.set(keyOf(self), [...others.filter(({ isHeld }) => isHeld), dial])
+      return dial
+    },
+  }
+}
+
+function keyOf({ cluster, pid }: Self): string {
+  return `${pid} ${cluster}`
+}

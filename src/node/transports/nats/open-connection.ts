@@ -1,0 +1,201 @@
+/** Connects to NATS as a config says, and names the cause where that fails. */
+import { X509Certificate } from 'node:crypto'
+import type { Socket } from 'node:net'
+import { type PeerCertificate, checkServerIdentity } from 'node:tls'
+import type * as Nats from '@nats-io/transport-node'
+import { timeProblem } from '../../../common/keys/chain-problems.ts'
+import { readKeyFile } from '../../../common/keys/read-secrets.ts'
+import { ClusterError } from '../../../common/model/cluster-error.ts'
+import { type NatsAccess, hostOfServer, usesTls } from '../../../common/model/nats.ts'
+import { runtime } from '../../../common/ports/runtime.ts'
+import { withoutBrackets } from '../net/address.ts'
+import { toSystemError } from '../net/system-error.ts'
+import { destroySocket } from './client-socket.ts'
+import { isOldPackage, withoutLeakedSockets } from './old-client.ts'
+
+const FILE_BYTES_MAX = 2 ** 20
+const CLOSE_MS = 500
+
+/** By default the client gives up after 20 s, and notices a hanging server after 6 minutes. */
+const TUNING = {
+  name: 'rx-cluster',
+  maxReconnectAttempts: -1,
+  ignoreAuthErrorAbort: true,
+  reconnectTimeWait: 250,
+  reconnectJitter: 500,
+  reconnectJitterTLS: 500,
+  timeout: 5_000,
+  pingInterval: 1_000,
+  maxPingOut: 9,
+  // A local server could announce remote ones without TLS.
+  ignoreClusterUpdates: true,
+} satisfies Nats.ConnectionOptions
+
+/** Rejects with a ClusterError: `TRANSPORT_UNAVAILABLE`, `NOT_ADMITTED`, or `KEY_…` for a file. */
+export async function openConnection(
+  access: NatsAccess,
+  warn: (message: string) => void,
+): Promise<Nats.NatsConnection> {
+  const client = await loadClient()
+  const isOld = isOldPackage(client)
+  let authenticate = await readCredential(client, access)
+  const options: Nats.ConnectionOptions = {
+    ...TUNING,
+    servers: [...access.servers],
+    authenticator: (nonce) => authenticate(nonce),
+    ...(usesTls(access) ? { tls: await tlsOptionsOf(access, isOld) } : {}),
+  }
+  const connect = (): Promise<Nats.NatsConnection> => client.connect(options)
+  let hasHungUp = false
+  const onFailed = (sockets: readonly Socket[]): void => {
+    hasHungUp = sockets.at(-1)?.destroyed === true && options.tls !== undefined
+  }
+  const connection = await (isOld ? withoutLeakedSockets(connect, onFailed) : connect()).catch(
+    async (error: unknown) => {
+      throw await explain(toSystemError(error), access, hasHungUp)
+    },
+  )
+  void (async () => {
+    let lastProblem = ''
+    for await (const { type } of connection.status()) {
+      if (type !== 'reconnecting') continue
+      // The credential may have been rotated.
+      authenticate = await readCredential(client, access).catch(({ message }: Error) => {
+        if (message !== lastProblem) warn((lastProblem = message))
+        return authenticate
+      })
+    }
+  })()
+  return connection
+}
+
+/** Does not wait for the server: each node has flushed when it closed. */
+export async function closeConnection(connection: Nats.NatsConnection): Promise<void> {
+  const timer = runtime.setTimeout(() => destroySocket(connection), CLOSE_MS)
+  await connection.close()
+  runtime.clearTimeout(timer)
+}
+
+async function loadClient(): Promise<typeof Nats> {
+  try {
+    // Bundlers must not require the package of programs that do not use NATS.
+    return await import(/* webpackIgnore: true */ '@nats-io/transport-node')
+  } catch (cause) {
+    const advice = 'run npm install @nats-io/transport-node (on Node.js 20, install version 3.3)'
+    throw new ClusterError(
+      'TRANSPORT_UNAVAILABLE',
+      `nats:// endpoints need the NATS client: ${advice}`,
+      { cause },
+    )
+  }
+}
+
+async function readCredential(
+  client: typeof Nats,
+  access: NatsAccess,
+): Promise<Nats.Authenticator> {
+  const { user, password, passwordFile, credsFile, tokenFile } = access
+  const token = access.token ?? (tokenFile && (await readFile(tokenFile)))
+  if (token !== undefined) return client.tokenAuthenticator(token)
+  if (credsFile === undefined) {
+    if (user === undefined) return () => undefined
+    return client.usernamePasswordAuthenticator(
+      user,
+      password ?? (passwordFile && (await readFile(passwordFile))),
+    )
+  }
+  const text = await readFile(credsFile)
+  try {
+    // `nk -gen user -pubout` writes the public key on a second line.
+    const seed = text.includes('USER JWT') ? undefined : /^SU[A-Z2-7]+(?=\s*$)/m.exec(text)?.[0]
+    const authenticate = seed
+      ? client.nkeyAuthenticator(Buffer.from(seed))
+      : client.credsAuthenticator(Buffer.from(`${text.replaceAll('\r', '')}\n`))
+    authenticate('nonce')
+    return authenticate
+  } catch {
+    // The client's error may quote the secret.
+    throw new ClusterError(
+      'KEY_INVALID',
+      `the file ${credsFile} holds neither NATS credentials nor a user's NKey seed`,
+    )
+  }
+}
+
+/** The client reads the files again for each connection. */
+async function tlsOptionsOf(access: NatsAccess, isOld: boolean): Promise<Nats.TlsOptions> {
+  const { servers, caFile, certFile, keyFile } = access
+  const files = Object.entries({ caFile, certFile, keyFile }).filter(
+    ([, path]) => path !== undefined,
+  )
+  for (const [field, path = ''] of files) await readFile(path, field !== 'keyFile')
+  const hosts = [...new Set(servers.map((one) => withoutBrackets(hostOfServer(one) ?? '')))]
+  // Any listed host will do. An old client would verify an IP address as "localhost".
+  const verify = (_: string, certificate: PeerCertificate): Error | undefined => {
+    const errors = hosts.map((host) => checkServerIdentity(host, certificate))
+    return errors.includes(undefined) ? undefined : errors[0]
+  }
+  const options: Record<string, unknown> = { checkServerIdentity: verify }
+  // An old client sends the final dot of a name, which the server refuses.
+  if (isOld && hosts.some((host) => host.endsWith('.'))) {
+    options['servername'] = hosts.length === 1 ? hosts[0]?.slice(0, -1) : ''
+  }
+  return { ...Object.fromEntries(files), ...options }
+}
+
+function readFile(path: string, isPublic = false): Promise<string> {
+  return readKeyFile(path, 'KEY_INVALID', { bytesMax: FILE_BYTES_MAX, isPublic })
+}
+
+/** @param hasHungUp whether a server has closed a connection that an old client still waited for */
+async function explain(
+  cause: Error,
+  access: NatsAccess,
+  hasHungUp: boolean,
+): Promise<ClusterError> {
+  const at = `NATS at ${access.servers.join(', ')}`
+  if (/authoriz|authentication (expired|revoked)/i.test(cause.message)) {
+    const [who, advice] = describeCredential(access)
+    const message = `${at} refused ${who} (${cause.message}): ${advice}`
+    return new ClusterError('NOT_ADMITTED', message, { cause })
+  }
+  const isUnreported = hasHungUp && /timeout/i.test(cause.message)
+  const found = isUnreported ? 'the server ended the TLS handshake' : cause.message.trim()
+  let advice = 'check nats.servers, and that a server is running'
+  // The server's reset can overtake its alert.
+  const isCut = usesTls(access) && /EPIPE|ECONNRESET|connection closed/.test(found)
+  if (isUnreported || isCut || /alert.*(certificate|unknown ca)/i.test(found)) {
+    advice = await describeClientCertificate(access)
+  } else if (/tls|ssl|cert/i.test(found)) {
+    advice = "check the server's TLS settings, and nats.caFile, certFile and keyFile"
+  }
+  const message = `cannot connect to ${at} (${found}): ${advice}`
+  return new ClusterError('TRANSPORT_UNAVAILABLE', message, { cause })
+}
+
+function describeCredential(access: NatsAccess): readonly [who: string, advice: string] {
+  const { user, credsFile, token, tokenFile } = access
+  if ((token ?? tokenFile) !== undefined) {
+    return ['the token', 'check nats.tokenFile or RX_CLUSTER_NATS_TOKEN']
+  }
+  if (credsFile !== undefined) {
+    const advice =
+      'check that the server knows this key or account, and that the credentials have not ' +
+      'expired or been revoked'
+    return [`the credentials in ${credsFile}`, advice]
+  }
+  const who = user === undefined ? 'a client without a user name' : `the user "${user}"`
+  const settings = 'nats.user (with its password), nats.credsFile or nats.tokenFile'
+  return [who, `check ${settings}, whichever the server requires`]
+}
+
+async function describeClientCertificate({ certFile }: NatsAccess): Promise<string> {
+  if (certFile === undefined) {
+    return 'if the server requires a client certificate, set nats.certFile and nats.keyFile'
+  }
+  const problem = await readFile(certFile, true)
+    .then((text) => timeProblem(new X509Certificate(text), Date.now()))
+    .catch(() => 'cannot be read')
+  if (problem !== undefined) return `the client certificate in ${certFile} ${problem}`
+  return `check that the server trusts the CA of the client certificate in ${certFile}`
+}

@@ -1,0 +1,68 @@
+/**
+ * Bounds the bytes on their way to the server. Every ping of the process waits behind them, so a
+ * longer queue would make a slow connection look lost.
+ */
+import { runtime } from '../../../common/ports/runtime.ts'
+import { RecentBytes } from './recent-bytes.ts'
+
+const WINDOW_BYTES_MIN = 256 * 1024
+const WINDOW_BYTES_MAX = 4 * 2 ** 20
+const TURN_BYTES_MIN = 16 * 1024
+
+/** Sends up to about `bytes`, and waits again if it has more. */
+export type Writer = (bytes: number) => void
+
+/** The window grows with the rate that the server confirms. Writers that find it full take turns. */
+export class Uplink {
+  unconfirmedBytes = 0
+  readonly #flush: () => Promise<boolean>
+  readonly #confirmed = new RecentBytes()
+  readonly #waiting = new Set<Writer>()
+  #windowBytes = WINDOW_BYTES_MIN
+  #bytesSinceFlush = 0
+
+  /** @param flush resolves with whether the server has everything sent so far */
+  constructor(flush: () => Promise<boolean>) {
+    this.#flush = flush
+  }
+
+  /** What a writer may send without waiting for its turn. */
+  get room(): number {
+    if (this.#waiting.size > 0) return 0
+    if (this.unconfirmedBytes < WINDOW_BYTES_MIN) this.#measure(0)
+    return this.#windowBytes - this.unconfirmedBytes
+  }
+
+  /** Call it only if there is no room, or during a turn. */
+  wait(writer: Writer): void {
+    this.#waiting.add(writer)
+  }
+
+  sent(bytes: number): void {
+    this.unconfirmedBytes += bytes
+    this.#bytesSinceFlush += bytes
+    if (this.#bytesSinceFlush < WINDOW_BYTES_MIN / 2) return
+    const flushed = this.#bytesSinceFlush
+    this.#bytesSinceFlush = 0
+    void this.#flush().then((isFlushed) => {
+      this.unconfirmedBytes -= flushed
+      this.#measure(isFlushed ? flushed : 0)
+      this.#giveTurns()
+    })
+  }
+
+  #measure(bytes: number): void {
+    const recent = this.#confirmed.add(bytes, runtime.nowMs())
+    this.#windowBytes = Math.min(WINDOW_BYTES_MIN + recent, WINDOW_BYTES_MAX)
+  }
+
+  #giveTurns(): void {
+    for (const writer of this.#waiting) {
+      const room = this.#windowBytes - this.unconfirmedBytes
+      if (room <= 0) return
+      const share = Math.min(room, Math.floor(this.#windowBytes / this.#waiting.size))
+      this.#waiting.delete(writer)
+      writer(Math.max(TURN_BYTES_MIN, share))
+    }
+  }
+}

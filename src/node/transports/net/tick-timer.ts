@@ -1,0 +1,33 @@
+/**
+ * A time limit for work that needs the event loop. It is counted in ticks, so that a blocked loop
+ * uses up one of them, and not the whole limit before any byte could be relayed.
+ */
+import { runtime } from '../../../common/ports/runtime.ts'
+
+/** Calls back after a number of ticks, each in an iteration of its own. */
+export class TickTimer {
+  readonly #ticks: number
+  readonly #timer: NodeJS.Timeout
+  #ticksLeft: number
+
+  constructor(durationMs: number, ticks: number, onTimeout: () => void) {
+    this.#ticks = ticks
+    this.#ticksLeft = ticks
+    this.#timer = runtime.setTimeout(
+      () => {
+        if (--this.#ticksLeft > 0) this.#timer.refresh()
+        else onTimeout()
+      },
+      Math.ceil(durationMs / ticks),
+    )
+  }
+
+  /** Counts from the start again; the present tick is the first. */
+  restart(): void {
+    this.#ticksLeft = this.#ticks
+  }
+
+  cancel(): void {
+    runtime.clearTimeout(this.#timer)
+  }
+}

@@ -1,0 +1,127 @@
+/** Sends and receives frames on an authenticated socket. Both ends of a connection use it. */
+import type { Socket } from 'node:net'
+import { describeSilence } from '../net/connection-limits.ts'
+import { runtime } from '../../../common/ports/runtime.ts'
+import type { Frame } from '../../../common/ports/transport.ts'
+import { ignoreErrors } from '../net/socket-end.ts'
+import { TickTimer } from '../net/tick-timer.ts'
+import { type FrameLimits, FrameParser } from '../net/frame-parser.ts'
+import { FrameQueue } from '../net/frame-queue.ts'
+
+/** Silence is counted in ticks, so that a blocked event loop does not blame its peers. */
+const SILENCE_TICKS = 9
+/** Later than the PING of an idle link, which makes the heartbeat unnecessary. */
+const HEARTBEAT_TICKS = 5
+const LINGER_TICKS = 9
+
+/** The limits of a socket. */
+export interface SocketLimits extends FrameLimits {
+  readonly maxUnsentBytes: number
+  readonly silenceMs: number
+}
+
+/** The callbacks of a socket. They do not throw, and are not called after `close`. */
+export interface FramedSocketHandler {
+  frame(frame: Frame): void
+  /** The peer has taken bytes in the last tick, and more are waiting. */
+  progressed?(): void
+  /** The peer has broken a limit, as in "sent a frame part …". Must close the socket. */
+  failed(failure: string): void
+}
+
+/** Frames are handled as they are read, so unread bytes wait in the kernel, not in this process. */
+export class FramedSocket {
+  readonly #socket: Socket
+  readonly #limits: SocketLimits
+  readonly #handler: FramedSocketHandler
+  readonly #unsent = new FrameQueue()
+  readonly #ticker: NodeJS.Timeout
+  #ticksSinceRead = 0
+  #ticksSinceWrite = 0
+  /** A write is in progress. */
+  #isWriting = false
+  #isClosing = false
+  #lingerTimer: TickTimer | undefined
+  #pauseTimer: NodeJS.Timeout | undefined
+
+  constructor(socket: Socket, limits: SocketLimits, handler: FramedSocketHandler) {
+    this.#socket = ignoreErrors(socket).setNoDelay()
+    this.#limits = limits
+    this.#handler = handler
+    this.#ticker = runtime.setTimeout(() => this.#tick(), limits.silenceMs / SILENCE_TICKS)
+    const parser = new FrameParser(limits, (frame) => {
+      if (!this.#isClosing) handler.frame(frame)
+    })
+    socket.on('data', (chunk: Buffer) => {
+      if (this.#isClosing) return
+      this.#ticksSinceRead = 0
+      const violation = parser.push(chunk)
+      if (violation !== undefined && !this.#isClosing) handler.failed(violation)
+    })
+    // Node.js leaves a socket open after a TLS error, such as a corrupted record.
+    socket.once('end', () => socket.destroy()).once('error', () => socket.destroy())
+    socket.once('close', () => {
+      this.#isClosing = true
+      this.#lingerTimer?.cancel()
+      runtime.clearTimeout(this.#ticker)
+      runtime.clearTimeout(this.#pauseTimer)
+    })
+  }
+
+  /** Writes at once, so that the peer can work in parallel. Frames that have to wait share a write. */
+  send(frame: Frame): void {
+    if (this.#isClosing) return
+    if (this.#unsent.heldBytes > this.#limits.maxUnsentBytes) {
+      return this.#handler.failed('is not reading the data sent to it')
+    }
+    this.#unsent.push(frame)
+    this.#startWriting()
+  }
+
+  /** Reads nothing for a time, which replaces an earlier one. */
+  pause(durationMs: number): void {
+    if (this.#isClosing) return
+    this.#socket.pause()
+    runtime.clearTimeout(this.#pauseTimer)
+    this.#pauseTimer = runtime.setTimeout(() => this.#socket.resume(), durationMs)
+  }
+
+  /** Closes once the peer has read what was sent, or after `lingerMs`. */
+  close(lingerMs: number): void {
+    if (this.#isClosing) return
+    this.#isClosing = true
+    if (lingerMs === 0) return void this.#socket.destroy()
+    // Unread bytes would turn the end into a reset, which may overtake BYE.
+    this.#socket.resume()
+    this.#lingerTimer = new TickTimer(lingerMs, LINGER_TICKS, () => this.#socket.destroy())
+    this.#startWriting()
+  }
+
+  #startWriting(): void {
+    if (this.#isWriting) return
+    this.#isWriting = true
+    this.#write()
+  }
+
+  /** One write at a time: Node.js would copy those that wait into one buffer. */
+  readonly #write = (): void => {
+    if (!this.#socket.writable) return
+    if (!this.#unsent.isEmpty) {
+      this.#ticksSinceWrite = 0
+      this.#socket.write(this.#unsent.take(), this.#write)
+    } else if (this.#isClosing) this.#socket.end()
+    else this.#isWriting = false
+  }
+
+  #tick(): void {
+    if (this.#isClosing) return
+    if (!this.#socket.isPaused() && ++this.#ticksSinceRead > SILENCE_TICKS) {
+      return this.#handler.failed(describeSilence(this.#limits.silenceMs))
+    }
+    this.#ticker.refresh()
+    if (this.#isWriting && this.#ticksSinceWrite === 0) this.#handler.progressed?.()
+    if (++this.#ticksSinceWrite < HEARTBEAT_TICKS || this.#isWriting) return
+    this.#unsent.pushHeartbeat()
+    this.#startWriting()
+  }
+}

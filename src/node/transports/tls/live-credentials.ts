@@ -1,0 +1,73 @@
+/** The certificates of a running node, which follow their files. */
+import { type SecureContext, createSecureContext } from 'node:tls'
+import { Observable, Subject, share } from 'rxjs'
+import { type CredentialSource, type Credentials } from '../../../common/keys/read-credentials.ts'
+import { readCredentials } from '../../../common/keys/read-credentials.ts'
+import { contextOptionsOf } from '../../../common/keys/trial-handshake.ts'
+import type { CertificateStats } from '../../../common/model/stats.ts'
+import { runtime } from '../../../common/ports/runtime.ts'
+import { toSystemError } from '../net/system-error.ts'
+import { wallMs } from './handshake.ts'
+
+/** Polls, because file events miss the swapped links of a Kubernetes Secret and network disks. */
+export class LiveCredentials {
+  /** Emits when a CA is no longer trusted: every connection must be authenticated again. */
+  readonly distrusted = new Subject<void>()
+  /** Emits new credentials. The files are read only while it has a subscriber. */
+  readonly reloads: Observable<Credentials>
+  current: Credentials
+  context: SecureContext
+  readonly #source: CredentialSource
+  readonly #warn: (message: string) => void
+  #lastProblem: string | undefined
+  #reloadError: string | undefined
+
+  constructor(
+    source: CredentialSource,
+    initial: Credentials,
+    reloadMs: number,
+    warn: (message: string) => void,
+  ) {
+    this.#source = source
+    this.#warn = warn
+    this.current = initial
+    this.context = createSecureContext(contextOptionsOf(initial))
+    this.reloads = new Observable<Credentials>((subscriber) => {
+      const poll = async (): Promise<void> => {
+        await this.#reload((credentials) => subscriber.next(credentials))
+        if (!subscriber.closed) timer.refresh()
+      }
+      const timer = runtime.setTimeout(() => void poll(), reloadMs)
+      return () => runtime.clearTimeout(timer)
+    }).pipe(share())
+  }
+
+  stats(): CertificateStats {
+    const { expiresAtMs, caExpiresAtMs } = this.current
+    return { expiresAtMs, caExpiresAtMs, reloadError: this.#reloadError }
+  }
+
+  async #reload(onChange: (credentials: Credentials) => void): Promise<void> {
+    const former = this.current
+    try {
+      const next = await readCredentials(this.#source, wallMs(), former)
+      if (next !== former) this.context = createSecureContext(contextOptionsOf(next))
+      this.current = next
+      this.#lastProblem = this.#reloadError = undefined
+    } catch (error) {
+      this.#report(toSystemError(error).message)
+    }
+    if (this.current === former) return
+    onChange(this.current)
+    if (former.ca.some((ca) => !this.current.ca.includes(ca))) this.distrusted.next()
+  }
+
+  /** Only the second time in a row: a certificate and its key are replaced one after the other. */
+  #report(problem: string): void {
+    if (problem === this.#lastProblem && problem !== this.#reloadError) {
+      this.#reloadError = problem
+      this.#warn(`node ${this.#source.pid} is keeping its current certificates: ${problem}`)
+    }
+    this.#lastProblem = problem
+  }
+}

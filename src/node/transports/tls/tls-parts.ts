@@ -1,0 +1,25 @@
+/** What the bindings and connections of one TLS transport share. */
+import type { Endpoint, EndpointUse } from '../../../common/model/endpoint.ts'
+import { parseAddress } from '../net/address.ts'
+import { systemError } from '../net/system-error.ts'
+import type { Authenticator } from './authenticator.ts'
+
+/** The times of a transport, in milliseconds. */
+export interface TlsTuning {
+  /** From the TCP connection to its first frame. */
+  readonly handshakeMs: number
+  /** A connection from which no byte arrives for this long is lost. */
+  readonly silenceMs: number
+  /** How often the certificate files are read. */
+  readonly reloadMs: number
+}
+
+export interface TlsParts extends TlsTuning {
+  readonly authenticator: Authenticator
+}
+
+/** @throws Error with the code `EINVAL` for another scheme, and for CURVE keys */
+export function parseTlsAddress(text: string, use: EndpointUse, security: unknown): Endpoint {
+  if (security === undefined) return parseAddress(text, use, 'tls')
+  throw systemError('EINVAL', `${text}: TLS has its own authentication and cannot use ZeroMQ keys`)
+}

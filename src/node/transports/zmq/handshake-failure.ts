@@ -1,0 +1,55 @@
+/** Explains why a handshake failed, as far as the events of libzmq show it. */
+import type { Event } from 'zeromq'
+import {
+  hasNoKeys,
+  keyNotAdmitted,
+  requiresKeys,
+} from '../../../common/ports/connection-security.ts'
+import { type SystemError, systemError } from '../net/system-error.ts'
+
+/** An event after which a handshake will not succeed. */
+export type HandshakeFailure = Extract<Event, { readonly type: `handshake:error:${string}` }>
+
+/** The keys of the caller: none, those of a config, or those of a cluster secret. */
+export type KeyKind = 'none' | 'listed' | 'derived'
+
+const HINTS: Readonly<Record<KeyKind, string>> = {
+  none: 'it may be shutting down or using tls://, or it may require keys',
+  listed:
+    'it may be shutting down or using tls://, or it may have no keys or a different public ' +
+    'key than the one configured for it',
+  derived:
+    'it may have a different cluster secret or cluster name, or be shutting down or using tls://',
+}
+
+/** ZAP: the key is not admitted. */
+const REFUSED_STATUS = 400
+
+/**
+ * Returns the reason of a failed handshake.
+ *
+ * A listener with another key than expected cannot read the first message, and disconnects. One
+ * with another mechanism may disconnect before its own mechanism has arrived.
+ */
+export function handshakeFailure(
+  endpoint: string,
+  event: HandshakeFailure,
+  keys: KeyKind,
+): SystemError {
+  const { error } = event
+  if (event.type === 'handshake:error:auth') {
+    if (event.error.status === REFUSED_STATUS) return keyNotAdmitted(endpoint, keys === 'derived')
+    return systemError('EAGAIN', `${endpoint} could not check the public key of this node`)
+  }
+  const code = 'code' in error ? String(error.code) : ''
+  if (code === 'ERR_ZMTP_MECHANISM_MISMATCH')
+    return keys !== 'none' ? hasNoKeys(endpoint) : requiresKeys(endpoint)
+  if (event.type === 'handshake:error:other' && code === 'EPIPE')
+    return endedHandshake(endpoint, keys)
+  return systemError(code || 'EPROTO', `${endpoint} failed the handshake: ${error.message}`)
+}
+
+/** Returns the reason where the listener disconnected during the handshake. */
+export function endedHandshake(endpoint: string, keys: KeyKind): SystemError {
+  return systemError('EPIPE', `${endpoint} ended the handshake: ${HINTS[keys]}`)
+}

@@ -1,0 +1,199 @@
+/**
+ * Carries the bytes of one connection between the peer and a socket of libzmq.
+ *
+ *     peer ◄── outer ──► relay ◄── inner, on this host ──► DEALER
+ *
+ * The relay listens and the DEALER connects, once: no other process can reach libzmq. The bytes
+ * stay encrypted.
+ */
+import { type Socket, createServer } from 'node:net'
+import type { Frame } from '../../../../common/ports/transport.ts'
+import { listenPrivately } from './inner-address.ts'
+import { ReceiveWindow, type WindowLimits } from './receive-window.ts'
+import { describeSilence } from '../../net/connection-limits.ts'
+import { TickTimer } from '../../net/tick-timer.ts'
+import type { ZmqTuning } from '../sockets.ts'
+import { closeOf, ignoreErrors } from '../../net/socket-end.ts'
+import { runtime } from '../../../../common/ports/runtime.ts'
+
+/** Iterations of the event loop that each time limit lasts at least. */
+const TICKS = 9
+/** How long a window may be full: this, and the time that a slow machine takes to decrypt it. */
+const FULL_MS_MIN = 1_000
+const DECRYPTED_BYTES_PER_MS = 40_000
+/** How long one end has to read the last bytes, once the other has closed. */
+const END_MS_MAX = 200
+/** How long libzmq may take to close its end. */
+const RELEASE_MS_MAX = 1_000
+
+/** Options of both sockets of a relay, which ends each direction by itself. */
+export const RELAYED_SOCKET = { allowHalfOpen: true, noDelay: true } as const
+
+/** The callbacks of a relay. */
+export interface RelayHandler {
+  /** Bytes of the peer have arrived. */
+  progressed?(): void
+  /** The peer has taken bytes that had to wait. */
+  drained?(): void
+  /** The peer has broken a limit, as in "sent a frame …". Must close the DEALER and the relay. */
+  failed(failure: string): void
+}
+
+/** The relay of one connection. */
+export class Relay {
+  /** Resolves when both sockets are closed. Where the peer has closed, libzmq has read all. */
+  readonly closed: Promise<void>
+  readonly #outer: Socket
+  readonly #handler: RelayHandler
+  readonly #window: ReceiveWindow
+  readonly #server = createServer(RELAYED_SOCKET)
+  /** Any byte counts: libzmq counts whole parts, which a busy event loop passes slowly. */
+  readonly #silenceTimer: TickTimer
+  #inner: Socket | undefined
+  #removeSocket: (() => void) | undefined
+  #isClosing = false
+  #fullTimer: TickTimer | undefined
+  #closeTimer: TickTimer | undefined
+  #pauseTimer: NodeJS.Timeout | undefined
+
+  /** @param outer with the options `RELAYED_SOCKET`; the relay closes it */
+  constructor(outer: Socket, limits: WindowLimits, tuning: ZmqTuning, handler: RelayHandler) {
+    this.#outer = ignoreErrors(outer)
+    this.#handler = handler
+    this.#window = new ReceiveWindow(limits)
+    const silenceMs = tuning.heartbeatMs + tuning.heartbeatTimeoutMs
+    // One tick more, for the one in which the last byte has arrived.
+    this.#silenceTimer = new TickTimer(silenceMs + silenceMs / TICKS, TICKS + 1, () =>
+      this.#fail(describeSilence(silenceMs)),
+    )
+    this.closed = this.#waitUntilClosed()
+  }
+
+  /**
+   * Returns the endpoint that the DEALER must connect to; undefined where the relay has closed.
+   *
+   * @throws Error of the system, such as `EMFILE`
+   */
+  async listen(): Promise<string | undefined> {
+    const server = this.#server
+    server.once('connection', (inner) => this.#join(inner))
+    const { endpoint, remove } = await listenPrivately(server)
+    server.on('error', ({ message }) => this.#fail(`cannot be relayed: ${message}`))
+    this.#removeSocket = remove
+    if (!this.#outer.destroyed) return endpoint
+    this.#stopListening()
+    return undefined
+  }
+
+  /** Notes that libzmq has handed out a frame. */
+  received(frame: Frame): void {
+    this.#window.release(frame)
+    if (this.#fullTimer === undefined) return
+    this.#fullTimer.cancel()
+    this.#fullTimer = undefined
+    this.#resume()
+  }
+
+  /** Reads nothing of the peer for a time, which replaces an earlier one. */
+  pause(durationMs: number): void {
+    if (this.#isClosing) return
+    this.#outer.pause()
+    runtime.clearTimeout(this.#pauseTimer)
+    this.#pauseTimer = runtime.setTimeout(() => {
+      this.#pauseTimer = undefined
+      this.#resume()
+    }, durationMs)
+  }
+
+  /**
+   * Closes once the peer has read the last bytes of the DEALER, or after `lingerMs`. The caller
+   * closes the DEALER.
+   */
+  close(lingerMs: number): void {
+    if (this.#isClosing) return
+    this.#isClosing = true
+    if (lingerMs === 0) return void this.#outer.destroy()
+    // Unread bytes would turn the end into a reset, which may overtake BYE.
+    this.#outer.resume()
+    this.#closeTimer = new TickTimer(lingerMs, TICKS, () => this.#outer.destroy())
+  }
+
+  #stopListening(): void {
+    if (this.#server.listening) this.#server.close()
+    this.#removeSocket?.()
+    this.#removeSocket = undefined
+  }
+
+  #join(inner: Socket): void {
+    const outer = this.#outer
+    this.#stopListening()
+    this.#inner = ignoreErrors(inner)
+    inner.on('drain', () => this.#resume())
+    // With a reset where possible: TIME_WAIT would keep a port of the machine for a minute.
+    const isTcp = inner.localPort !== undefined
+    inner.once('end', () =>
+      isTcp && !inner.writableEnded ? inner.resetAndDestroy() : inner.destroy(),
+    )
+    inner.once('close', () => {
+      outer.end()
+      this.close(END_MS_MAX)
+    })
+    inner.pipe(outer, { end: false })
+    outer.on('drain', () => this.#handler.drained?.())
+    outer.on('data', (bytes: Buffer) => this.#forward(bytes, inner))
+    if (outer.readableEnded) this.#endInner()
+    else outer.once('end', () => this.#endInner())
+    outer.resume()
+  }
+
+  #forward(bytes: Buffer, inner: Socket): void {
+    if (this.#isClosing) return
+    const window = this.#window
+    const count = window.admit(bytes)
+    if (window.violation !== undefined) return this.#fail(window.violation)
+    const admitted = count === bytes.length ? bytes : bytes.subarray(0, count)
+    if (count > 0 && !inner.write(admitted)) this.#outer.pause()
+    if (count < bytes.length) this.#awaitFrame(bytes.subarray(count))
+    this.#silenceTimer.restart()
+    this.#handler.progressed?.()
+  }
+
+  /** A full window holds whole frames, which are received soon, or one that is too large. */
+  #awaitFrame(rest: Buffer): void {
+    this.#outer.pause()
+    this.#outer.unshift(rest)
+    const durationMs = FULL_MS_MIN + this.#window.heldBytes / DECRYPTED_BYTES_PER_MS
+    this.#fullTimer = new TickTimer(durationMs, TICKS, () =>
+      this.#fail('sent a frame with too many parts or bytes'),
+    )
+  }
+
+  #resume(): void {
+    if (this.#fullTimer !== undefined || this.#pauseTimer !== undefined) return
+    if (this.#inner?.writableNeedDrain === false) this.#outer.resume()
+  }
+
+  #fail(failure: string): void {
+    if (!this.#isClosing) this.#handler.failed(failure)
+  }
+
+  /** Passes on that the peer has closed. */
+  #endInner(): void {
+    if (!this.#isClosing) this.#inner?.end()
+  }
+
+  async #waitUntilClosed(): Promise<void> {
+    await closeOf(this.#outer)
+    this.#stopListening()
+    this.#endInner()
+    this.#isClosing = true
+    for (const timer of [this.#silenceTimer, this.#fullTimer, this.#closeTimer]) timer?.cancel()
+    runtime.clearTimeout(this.#pauseTimer)
+    const inner = this.#inner
+    if (inner === undefined || inner.destroyed) return
+    // libzmq closes first: a reset of a closing socket fails its assertion `!_io_error`.
+    const timer = new TickTimer(RELEASE_MS_MAX, TICKS, () => inner.destroy())
+    await closeOf(inner.unpipe().resume())
+    timer.cancel()
+  }
+}

@@ -1,0 +1,73 @@
+/** Reads the frames of a socket until the socket is closed. */
+import type { Dealer, Router } from 'zeromq'
+import { runtime } from '../../../common/ports/runtime.ts'
+
+/** After this long, timers and other sockets run before the next frame is read. */
+const ITERATION_MS_MAX = 5
+/** The promise of a frame that is there resolves in less; after more, other tasks have run. */
+const RESOLVE_MS_MAX = 1
+/** Limits of the frames that are handled together. */
+const GROUP_FRAMES_MAX = 32
+const GROUP_BYTES_MAX = 16 * 1024
+
+/**
+ * Calls `onFrame` for every message of a socket.
+ *
+ * A part over 128 bytes is not copied: it is a view of a buffer of libzmq, which may hold 8 KiB for
+ * a part of 200 bytes. Nothing writes to that buffer again, but a kept part keeps all of it alive.
+ * A receiver therefore decodes at once, and copies what it keeps. Parts over 8 KiB own their
+ * memory.
+ *
+ * @param onFrame must not throw
+ * @param groups whether small frames that wait are handled in one task, so that their replies share
+ *   a frame. Otherwise pipelined requests that were split once would never travel together again.
+ * @returns when the socket is closed
+ */
+export async function readFrames(
+  socket: Dealer | Router,
+  onFrame: (parts: Buffer[]) => void,
+  groups: boolean = false,
+): Promise<void> {
+  let startMs = runtime.nowMs()
+  for (;;) {
+    let frames: Buffer[][]
+    try {
+      // Copies the parts of a frame that is there, which may take long.
+      const received = socket.receive()
+      const calledMs = runtime.nowMs()
+      frames = [await received]
+      const receivedMs = runtime.nowMs()
+      // What ran meanwhile was not reading: it must not run again before the frames that wait.
+      if (receivedMs - calledMs > RESOLVE_MS_MAX) startMs = receivedMs
+      if (groups) await addWaiting(socket, frames)
+    } catch {
+      return
+    }
+    for (const parts of frames) {
+      onFrame(parts)
+      // Replies leave before the next frame is read: the read takes as long as sending them.
+      if (parts === frames.at(-1)) await drainMicrotasks()
+      if (runtime.nowMs() - startMs < ITERATION_MS_MAX) continue
+      await nextIteration()
+      startMs = runtime.nowMs()
+    }
+  }
+}
+
+async function addWaiting(socket: Dealer | Router, frames: Buffer[][]): Promise<void> {
+  let bytes = 0
+  for (const parts of frames) {
+    for (const part of parts) bytes += part.length
+    if (frames.length >= GROUP_FRAMES_MAX || bytes >= GROUP_BYTES_MAX || !socket.readable) return
+    frames.push(await socket.receive())
+  }
+}
+
+function drainMicrotasks(): Promise<void> {
+  return new Promise((resolve) => runtime.nextTick(resolve))
+}
+
+/** Waits until the event loop has run timers and I/O once. */
+export function nextIteration(): Promise<void> {
+  return new Promise((resolve) => void runtime.setImmediate(resolve))
+}

@@ -1,0 +1,99 @@
+/** The socket of a binding: one ROUTER, whose routing ids are the connection ids. */
+import type { Router } from 'zeromq'
+import type { BoundSocket, BoundSocketHandler } from '../net/bound-socket.ts'
+import type { ConnectionId, Frame } from '../../../common/ports/transport.ts'
+import type { Endpoint } from '../../../common/model/endpoint.ts'
+import { RESERVED_DESCRIPTORS } from '../net/descriptors.ts'
+import type { Sockets } from './sockets.ts'
+import { formatAddress } from '../net/address.ts'
+import { monitorEvents } from './monitor-events.ts'
+import { readFrames } from './read-frames.ts'
+import { requireDescriptors } from '../../../common/ports/free-descriptors.ts'
+import { runtime } from '../../../common/ports/runtime.ts'
+
+/** A full cache is cleared and filled again. */
+const CONNECTION_IDS_MAX = 4_096
+
+/** A ROUTER that listens. */
+export class RouterSocket implements BoundSocket {
+  readonly #sockets: Sockets
+  readonly #router: Router
+  readonly #handler: BoundSocketHandler
+  readonly #connectionIds = new Map<string, ConnectionId>()
+
+  constructor(sockets: Sockets, router: Router, handler: BoundSocketHandler) {
+    this.#sockets = sockets
+    this.#router = router
+    this.#handler = handler
+  }
+
+  async bind(endpoint: Endpoint): Promise<string> {
+    const router = this.#router
+    const address = formatAddress(endpoint)
+    try {
+      // Binds on a thread of its own: the socket must not be used meanwhile.
+      await router.bind(address)
+    } catch (error) {
+      router.close()
+      this.#sockets.released(router)
+      throw error
+    }
+    runtime.setImmediate(() => void readFrames(router, (parts) => this.#onFrame(parts), true))
+    return router.lastEndpoint ?? address
+  }
+
+  /**
+   * Never waits: credit bounds the frames on the wire, not a high-water mark. A frame that cannot
+   * be sent is lost, so the connection is reported as disconnected.
+   */
+  send(connection: ConnectionId, frame: Frame): void {
+    const onFailed = (): void => this.#handler.disconnected(connection)
+    try {
+      const message: Uint8Array[] = [Buffer.from(connection, 'latin1'), ...frame]
+      this.#router.send(message).catch(onFailed)
+    } catch {
+      runtime.queueMicrotask(onFailed)
+    }
+  }
+
+  /**
+   * The monitor is opened only here: it costs two descriptors, and a listener without descriptors
+   * emits 190,000 events per second.
+   */
+  async close(lingerMs: number): Promise<void> {
+    const router = this.#router
+    router.linger = lingerMs
+    const released = waitUntilReleased(router)
+    router.close()
+    await released
+    this.#sockets.released(router)
+  }
+
+  #onFrame(parts: Buffer[]): void {
+    const routingId = parts.shift()
+    if (routingId === undefined || parts.length === 0) return
+    this.#handler.frame(this.#connectionId(routingId.toString('latin1')), parts)
+  }
+
+  /** Returns the same string for every frame of a connection, which makes comparisons cheap. */
+  #connectionId(routingId: string): ConnectionId {
+    const cached = this.#connectionIds.get(routingId)
+    if (cached !== undefined) return cached
+    if (this.#connectionIds.size >= CONNECTION_IDS_MAX) this.#connectionIds.clear()
+    this.#connectionIds.set(routingId, routingId)
+    return routingId
+  }
+}
+
+/**
+ * Without descriptors for a monitor, does not wait. They are checked first: where only the reading
+ * end of a monitor cannot be opened, its next event blocks the I/O thread of all sockets for ever.
+ */
+async function waitUntilReleased(router: Router): Promise<void> {
+  try {
+    requireDescriptors(RESERVED_DESCRIPTORS)
+    await monitorEvents(router.events, () => undefined)
+  } catch {
+    // Out of descriptors or sockets.
+  }
+}

@@ -1,0 +1,78 @@
+/** The function `backupStore`. */
+import { staleBackupError } from '../replication/state/stale-state.ts'
+import { type BackupOptions, StoreLink } from './store-link.ts'
+import { ClusterError, isClusterError } from '../../common/model/cluster-error.ts'
+import type { Page, ReadMode } from '../store/client/store-access.ts'
+import type { Store, StoreReadOptions } from '../store/client/store.ts'
+import type { BackupSummary } from './backup-format.ts'
+import { COUNT_KEY } from '../store/state/store-record.ts'
+import { decodeValue } from '../store/state/stored-value.ts'
+import { A_BOOLEAN, oneOf } from '../../common/model/check-arguments.ts'
+import { writeBackup } from './backup-file.ts'
+
+const ATTEMPTS = 3
+const RULES = { read: oneOf('linearizable', 'lease', 'local'), force: A_BOOLEAN }
+
+/**
+ * Saves one revision of a store to a file without blocking writes. Locks and leased keys are not
+ * included.
+ *
+ * ```ts usage
+ * const { keys, revision } = await backupStore(store, 'orders.jsonl')
+ * ```
+ *
+ * The file is created with mode 0600, and replaces an existing file only after it is complete and
+ * synced. If the existing file is newer or belongs to a different group, it is kept under a new
+ * name, with a warning. `read: 'local'` works without a majority, but may miss the latest writes.
+ *
+ * @throws ClusterError `NOT_READY` if a replica may be stale after a crash, or if an empty store
+ *   would replace a backup that has keys and `force` is not set; `STORAGE_FAILED` if the file
+ *   cannot be written; `NO_ANSWER` if the group does not answer; `REVISION_COMPACTED` if the member
+ *   serving the backup is lost three times
+ */
+export async function backupStore<Value, Input>(
+  store: Store<Value, Input>,
+  file: string,
+  options: BackupOptions & StoreReadOptions & { readonly force?: boolean | undefined } = {},
+): Promise<BackupSummary> {
+  const link = new StoreLink('backupStore', store, file, options, RULES)
+  for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
+    try {
+      return await writeBackup(file, link.access.group, pagesOf(link, options.read), {
+        force: options.force,
+        warn: link.access.warn,
+      })
+    } catch (error) {
+      if (!isClusterError(error, 'REVISION_COMPACTED')) throw error
+    }
+  }
+  const cause = 'either members keep failing, or the backup takes longer than 10 minutes'
+  throw new ClusterError(
+    'REVISION_COMPACTED',
+    `the backup failed ${ATTEMPTS} times, because the revision it was reading was no longer ` +
+      `available: ${cause}`,
+  )
+}
+
+async function* pagesOf(link: StoreLink, mode: ReadMode = 'linearizable'): AsyncGenerator<Page> {
+  const [count] = (await link.answer(link.access.read({ type: 'get', key: COUNT_KEY }, mode)))
+    .records
+  const total = count?.value === undefined ? undefined : (decodeValue(count.value) as number)
+  let keys = 0
+  let page = await link.list('', Infinity, mode)
+  if (mode === 'local' && page.revision === 0) {
+    // A replica on a new disk must not replace a good backup with an empty one.
+    throw new ClusterError(
+      'NOT_READY',
+      'the replica that answered has no data: stop any empty replicas and try again',
+    )
+  }
+  if (mode === 'local' && page.mayBeStale === true) throw staleBackupError()
+  for (;;) {
+    yield page
+    keys += page.records.length
+    link.report({ phase: 'saving', keys, total: page.more === undefined ? keys : total })
+    if (page.more === undefined) return
+    page = await link.answer(page.more)
+  }
+}

@@ -1,0 +1,94 @@
+/** Keeps the file that a backup is about to replace, if the new one is not its successor. */
+import { type BackupSummary, parseHeader } from './backup-format.ts'
+import { link, open, rename } from 'node:fs/promises'
+import { ClusterError } from '../../common/model/cluster-error.ts'
+import { SnapshotDecoder } from '../consensus/log/snapshot-bytes.ts'
+import { crc32 } from 'node:zlib'
+import { existsSync } from 'node:fs'
+import { systemEnvironment } from '../../common/ports/system.ts'
+import { type Origin, areForeign, originOf } from '../consensus/raft/origin.ts'
+
+const START_BYTES = 128 * 1024
+
+/** What tells one backup from another. A replica's has an index as its revision, and an origin. */
+export interface BackupMark extends Omit<BackupSummary, 'keys'> {
+  readonly keys?: number
+  readonly origin?: Origin
+}
+
+/** How a backup treats the file that it replaces. */
+export interface ReplaceOptions {
+  /** Lets a store without keys replace a backup with keys. */
+  readonly force?: boolean | undefined
+  readonly warn?: ((problem: string) => void) | undefined
+}
+
+/** Warns where there is no node to warn through. */
+export function warnOfFiles(problem: string): void {
+  systemEnvironment.warn?.(problem)
+}
+
+/**
+ * Call it just before `next` takes the place of the file.
+ *
+ * @throws ClusterError `NOT_READY` if an empty store would replace a backup with keys
+ */
+export async function protectFormer(
+  path: string,
+  next: BackupMark,
+  { force = false, warn = warnOfFiles }: ReplaceOptions = {},
+): Promise<void> {
+  const former = await markOf(path)
+  if (former === undefined) return
+  const losesKeys = next.keys === 0 && (former.keys ?? 0) > 0
+  if (losesKeys && !force) {
+    const keys = former.keys === 1 ? '1 key' : `${former.keys} keys`
+    const problem = `the store is empty, so the backup ${path}, which has ${keys}, was not replaced`
+    throw new ClusterError(
+      'NOT_READY',
+      `${problem}: restore that backup, or pass --force (force: true)`,
+    )
+  }
+  const isOther =
+    former.group !== next.group ||
+    (former.keys === undefined) !== (next.keys === undefined) ||
+    areForeign(former.origin ?? [], next.origin ?? [])
+  if (!isOther && !losesKeys && former.revision <= next.revision) return
+  let kept = `${path}.${former.revision}.kept`
+  for (let count = 2; existsSync(kept); count++) kept = `${path}.${former.revision}-${count}.kept`
+  // Not every file system has links.
+  await link(path, kept).catch(() => rename(path, kept))
+  const other = `belongs to a different group (${JSON.stringify(former.group)})`
+  const why = isOther
+    ? other
+    : losesKeys
+      ? 'has keys that this empty backup lacks'
+      : 'is newer than this backup'
+  warn(`the existing ${path} ${why}, so it was kept as ${kept}`)
+}
+
+/** Returns undefined for a file that is no backup. */
+async function markOf(path: string): Promise<BackupMark | undefined> {
+  const file = await open(path)
+  const read = file.read(Buffer.alloc(START_BYTES), 0, START_BYTES, 0)
+  const { buffer, bytesRead } = await read.finally(() => file.close())
+  const start = buffer.subarray(0, bytesRead)
+  const decoder = new SnapshotDecoder(crc32)
+  const [label] = decoder.push(start)
+  try {
+    if (decoder.head === undefined)
+      return parseHeader(
+        start
+          .toString()
+          .trim()
+          .split(/[\r\n]/, 1)[0] ?? '',
+      )
+    const { last, membership } = decoder.head
+    const named: unknown =
+      label?.[0] === 0 ? JSON.parse(Buffer.from(label).toString('utf8', 1)) : {}
+    const { group = '' } = named as { readonly group?: string }
+    return { group, revision: last.index, origin: originOf(membership, membership.founding) }
+  } catch {
+    return undefined
+  }
+}

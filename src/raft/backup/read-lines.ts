@@ -1,0 +1,60 @@
+/** Reads lines of strict UTF-8. `node:readline` replaces invalid bytes, and may split at U+2028. */
+import { type DecodedText, decodeUtf8, isUtf16 } from '../../common/base/decode-utf8.ts'
+import { constants } from 'node:buffer'
+
+const LF = 0x0a
+const CR = 0x0d
+
+/** A line without its end, or a problem that names its position. Numbers start at 1. */
+export type Line = DecodedText & { readonly number: number }
+
+/**
+ * Yields the lines of a stream, which end with LF, CRLF or CR. Reading continues after a line that
+ * is invalid or longer than `bytesMax`, except in UTF-16, where no line is usable.
+ */
+export async function* readLines(
+  input: AsyncIterable<Uint8Array>,
+  bytesMax: number = constants.MAX_STRING_LENGTH,
+): AsyncGenerator<Line, void> {
+  let parts: Uint8Array[] = []
+  let size = 0
+  let number = 0
+  let isAfterCr = false
+  let isUnusable = false
+  const add = (part: Uint8Array): void => {
+    size += part.length
+    if (size > bytesMax) parts = []
+    else if (part.length > 0) parts.push(part)
+  }
+  const take = (): Line => {
+    const bytes = parts.length === 1 ? (parts[0] as Uint8Array) : Buffer.concat(parts)
+    const isTooLong = size > bytesMax
+    parts = []
+    size = 0
+    number++
+    isUnusable = number === 1 && isUtf16(bytes)
+    if (!isTooLong) return { number, ...decodeUtf8(bytes, number) }
+    return {
+      number,
+      problem: `line ${number}: longer than ${bytesMax.toLocaleString('en-US')} bytes`,
+    }
+  }
+  for await (const chunk of input) {
+    let start = 0
+    for (let end = lineEnd(chunk, 0); end >= 0; end = lineEnd(chunk, start)) {
+      add(chunk.subarray(start, end))
+      const completesCrLf = isAfterCr && size === 0 && chunk[end] === LF
+      isAfterCr = chunk[end] === CR
+      start = end + 1
+      if (!completesCrLf) yield take()
+      if (isUnusable) return
+    }
+    add(chunk.subarray(start))
+  }
+  if (size > 0) yield take()
+}
+
+function lineEnd(bytes: Uint8Array, start: number): number {
+  for (let at = start; at < bytes.length; at++) if (bytes[at] === LF || bytes[at] === CR) return at
+  return -1
+}

@@ -1,0 +1,134 @@
+/** Writes files so that a failure leaves the former content, and reads pipes more than once. */
+import { type FileHandle, mkdtemp, open, realpath, rename, rm, stat } from 'node:fs/promises'
+import { createReadStream, createWriteStream, existsSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { ClusterError } from '../../common/model/cluster-error.ts'
+import type { Writable } from 'node:stream'
+import { pipeline } from 'node:stream/promises'
+import { randomUUID } from 'node:crypto'
+import { constants, tmpdir } from 'node:os'
+
+const REASONS: Readonly<Record<string, string>> = {
+  ENOENT: 'no such file or directory',
+  ENOSPC: 'the disk is full',
+  EDQUOT: 'the disk quota is exceeded',
+  EFBIG: 'it would exceed the file size limit',
+  EACCES: 'permission denied',
+  EISDIR: 'it is a directory',
+  ENOTDIR: 'not a directory',
+  EPIPE: 'the reader has closed the pipe',
+}
+/** These are not opened by name: that fails for a socket, and for the pipe of another user. */
+const STANDARD_INPUT = new Set(['-', '/dev/stdin', '/dev/fd/0'])
+const STANDARD_OUTPUT = new Set(['-', '/dev/stdout', '/dev/fd/1'])
+
+/** Returns whether a file of this name is written to the standard output. */
+export function isStandardOutput(path: string): boolean {
+  return STANDARD_OUTPUT.has(path)
+}
+
+/** Writes a private file beside `path`, syncs it and renames it. A pipe gets the finished file. */
+export async function writeAtomically<T>(
+  path: string,
+  write: (file: FileHandle) => Promise<T>,
+  beforeReplacing?: (path: string, result: T) => Promise<void>,
+): Promise<T> {
+  const send = (destination: () => Writable): Promise<T> =>
+    withScratchFile(async (scratch) => {
+      const result = await replace(scratch, write)
+      await pipeline(createReadStream(scratch), destination())
+      return result
+    })
+  try {
+    if (isStandardOutput(path)) return await send(() => process.stdout)
+    // If the path is unusable, writing reports why.
+    const found = await stat(path).catch(() => undefined)
+    if (found === undefined) return await replace(path, write, beforeReplacing)
+    if (found.isFile()) return await replace(await realpath(path), write, beforeReplacing)
+    if (found.isDirectory())
+      throw new ClusterError('STORAGE_FAILED', `cannot write ${path}: ${REASONS['EISDIR']}`)
+    return await send(() => createWriteStream(path))
+  } catch (error) {
+    throw fileError(`cannot write ${path}`, error)
+  }
+}
+
+/** Opens a file for several passes. A pipe is copied to a temporary file first. */
+export async function withInput<T>(
+  path: string,
+  read: (file: FileHandle) => Promise<T>,
+): Promise<T> {
+  const use = async (name: string): Promise<T> => {
+    const file = await open(name)
+    return read(file).finally(() => file.close())
+  }
+  try {
+    const isStandard = STANDARD_INPUT.has(path)
+    if (!isStandard && (await stat(path)).isFile()) return await use(path)
+    return await withScratchFile(async (scratch) => {
+      const source = isStandard ? process.stdin : createReadStream(path)
+      await pipeline(source, createWriteStream(scratch))
+      return use(scratch)
+    })
+  } catch (error) {
+    throw fileError(`cannot read ${path}`, error)
+  }
+}
+
+/** Yields a file's bytes from its start. Unlike a stream, it leaves the file open when stopped. */
+export async function* chunksOf(file: FileHandle): AsyncGenerator<Uint8Array> {
+  for (let position = 0; ;) {
+    const { buffer, bytesRead } = await file.read({ buffer: Buffer.allocUnsafe(65_536), position })
+    if (bytesRead === 0) return
+    position += bytesRead
+    yield buffer.subarray(0, bytesRead)
+  }
+}
+
+/** Makes the names in a folder durable. */
+export async function syncFolder(path: string): Promise<void> {
+  // Windows cannot sync a folder.
+  if (process.platform === 'win32') return
+  const folder = await open(path)
+  await folder.sync().finally(() => folder.close())
+}
+
+/** Turns the error of a system call into `STORAGE_FAILED`, and returns any other as it is. */
+export function fileError(what: string, error: unknown): unknown {
+  const { syscall, errno, code = '', message } = (error ?? {}) as NodeJS.ErrnoException
+  if (syscall === undefined) return error
+  // Node.js 20 has no name for this error.
+  const reason = REASONS[errno === -constants.errno.EDQUOT ? 'EDQUOT' : code] ?? message
+  return new ClusterError('STORAGE_FAILED', `${what}: ${reason}`, { cause: error })
+}
+
+async function replace<T>(
+  path: string,
+  write: (file: FileHandle) => Promise<T>,
+  beforeReplacing?: (path: string, result: T) => Promise<void>,
+): Promise<T> {
+  const partial = `${path}.${randomUUID().slice(0, 8)}.partial`
+  const file = await open(partial, 'wx', 0o600)
+  try {
+    const result = await write(file)
+    await file.sync()
+    await file.close()
+    if (existsSync(path)) await beforeReplacing?.(path, result)
+    await rename(partial, path)
+    await syncFolder(dirname(path))
+    return result
+  } finally {
+    await file.close()
+    await rm(partial, { force: true })
+  }
+}
+
+async function withScratchFile<T>(use: (path: string) => Promise<T>): Promise<T> {
+  const folder = await mkdtemp(join(tmpdir(), 'rx-cluster-')).catch((error: unknown) => {
+    throw fileError(
+      `using a pipe requires a temporary directory (set TMPDIR): cannot write to ${tmpdir()}`,
+      error,
+    )
+  })
+  return use(join(folder, 'backup')).finally(() => rm(folder, { recursive: true }))
+}

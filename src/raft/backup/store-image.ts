@@ -1,0 +1,84 @@
+/** Recognizes the image of a store, and prepares it for a new group. */
+import { Applier, PART, SILENT } from '../replication/state/applier.ts'
+import { STORE_VERSION, StoreState } from '../store/state/store-state.ts'
+import { ClusterError } from '../../common/model/cluster-error.ts'
+import type { ReplicaImage } from './replica-image.ts'
+import type { StateMachine } from '../replication/state/state-machine.ts'
+import { floorAbove } from './clock-floor.ts'
+import { encodeState } from '../replication/state/state-bytes.ts'
+import { isObject } from '../../common/base/fields.ts'
+import { isPermanent } from './backup-file.ts'
+import { isStoreCommand } from '../store/state/store-command.ts'
+import { messagePack } from '../../common/codec/message-pack.ts'
+import { saveStore } from '../store/state/store-snapshot.ts'
+import { storeMachine } from '../store/server/store-machine.ts'
+
+/** A user's machine may well have a `lock` or `renew` of the same shape, but hardly these. */
+const TELLING_COMMANDS = new Set(['transact', 'time', 'limits', 'restore-begin'])
+
+/** A folder does not name its machine, so this judges by the content; undefined if that fits any. */
+export async function isStoreImage(
+  image: ReplicaImage,
+  { bySnapshotOnly = false } = {},
+): Promise<boolean | undefined> {
+  let verdict: boolean | undefined
+  const detector: StateMachine<null> = {
+    initial: () => null,
+    load: (_, part) => {
+      verdict ??=
+        isObject(part) &&
+        part['type'] === 'head' &&
+        isObject(part['limits']) &&
+        'maxLeaseMs' in part['limits']
+    },
+    apply: (_, command) => {
+      if (bySnapshotOnly || !isStoreCommand(command)) verdict ??= false
+      else if (TELLING_COMMANDS.has(command.type)) verdict ??= true
+    },
+  }
+  await replay(image, detector, () => verdict !== undefined)
+  return verdict
+}
+
+/** Returns the permanent keys of a store, at its last revision. */
+export async function storeOf(image: ReplicaImage): Promise<StoreState> {
+  const { version = 1 } = image.membership
+  if (version > STORE_VERSION) {
+    throw new ClusterError(
+      'STORAGE_VERSION',
+      `the store has version ${version}, which this release cannot read: use the release ` +
+        'that wrote it',
+    )
+  }
+  const { revision, limits, sorted } = await replay(image, storeMachine({ next: () => undefined }))
+  const state = Object.assign(new StoreState(), { revision, limits })
+  for (const record of sorted.from('')) if (isPermanent(record)) state.set(record)
+  return state
+}
+
+/** Returns the image of a store without leases, locks and history, whose revision has jumped. */
+export async function renewedStore(image: ReplicaImage): Promise<ReplicaImage> {
+  const state = await storeOf(image)
+  state.revision = floorAbove(state.revision)
+  // The new group raises the version once all of its members support a later one.
+  const version = Math.max(2, image.membership.version ?? 1)
+  function* parts(): Generator<Uint8Array> {
+    for (const part of saveStore(state, version)) yield encodeState(PART.state, part)
+  }
+  return { ...image, membership: { ...image.membership, version }, parts: parts() }
+}
+
+async function replay<State, Command, Result>(
+  { membership, parts }: ReplicaImage,
+  machine: StateMachine<State, Command, Result>,
+  isDone?: () => boolean,
+): Promise<State> {
+  const applier = new Applier(machine, messagePack(), SILENT)
+  applier.startLoading(membership)
+  for await (const part of parts) {
+    applier.load(part)
+    if (isDone?.()) break
+  }
+  applier.finishLoading()
+  return applier.state
+}

@@ -1,0 +1,107 @@
+/**
+ * Founds a group once, when all its members have an empty log.
+ *
+ *     replica 1   introduction to 2, 3 ─►   ◄─ introductions of 2, 3, who know 1 by now
+ *                 all are acquainted: its log begins with the membership; it stands for election
+ *     replicas    2 and 3 get that entry from their leader, as every other one
+ *
+ * Only the member with the lowest pid founds it, and only with disks that have met its own disk.
+ * So a member that was wiped cannot found a second group with late messages of the first one.
+ */
+import { withCommonVersion } from './versions.ts'
+import type { Bootstrap, Raft, RaftEffect } from './raft-state.ts'
+import type { Introduction } from './raft-message.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import type { ReplicaIdentity } from './identity.ts'
+import type { StepContext } from '../../../common/model/step.ts'
+import { EMPTY_LIST } from '../../../common/base/list.ts'
+import { appendBlock } from './writes.ts'
+import { becomeFollower } from './roles.ts'
+import { foundingMembership, recordOf } from './identity.ts'
+import { membershipBlock } from '../log/block.ts'
+
+/** The first term: that of the entry that all logs begin with. */
+const FIRST_TERM = 1
+
+/** Introduces an empty replica to all other members, if that is due. */
+export function introduce(raft: Raft, context: StepContext, effects: RaftEffect[]): void {
+  const { bootstrap, pid, tuning } = raft
+  if (bootstrap === undefined || context.nowMs < bootstrap.introduceAtMs) return
+  bootstrap.introduceAtMs = context.nowMs + tuning.heartbeatMs
+  for (const to of bootstrap.members) {
+    if (to !== pid) effects.push({ type: 'send', to, message: introductionTo(bootstrap, to) })
+  }
+  // A group of one waits for no introduction.
+  found(raft, context)
+}
+
+function introductionTo({ members, identities }: Bootstrap, to: Pid): Introduction {
+  const replicaId = identities.get(to)?.replicaId ?? 0
+  return { type: 'introduction', hasLog: false, members, replicaId }
+}
+
+/** Notes the disk of another member, and founds the group if it was the last one. */
+export function onIntroduction(
+  raft: Raft,
+  from: Pid,
+  identity: ReplicaIdentity,
+  { hasLog, members, replicaId }: Introduction,
+  context: StepContext,
+  effects: RaftEffect[],
+): void {
+  const { bootstrap } = raft
+  if (bootstrap === undefined) {
+    if (hasLog) return
+    const answer = {
+      type: 'introduction',
+      hasLog: true,
+      members: EMPTY_LIST,
+      replicaId: 0,
+    } as const
+    effects.push({ type: 'send', to: from, message: answer })
+    return
+  }
+  if (hasLog) {
+    bootstrap.isFounded = true
+  } else if (`${members}` !== `${bootstrap.members}`) {
+    effects.push({ type: 'ignored', from, reason: 'other-members' })
+    return
+  }
+  const isNew = bootstrap.identities.get(from)?.replicaId !== identity.replicaId
+  bootstrap.identities.set(from, identity)
+  if (replicaId === raft.identity.replicaId) bootstrap.acquainted.add(from)
+  else bootstrap.acquainted.delete(from)
+  if (isNew) effects.push({ type: 'send', to: from, message: introductionTo(bootstrap, from) })
+  found(raft, context)
+}
+
+/** Begins the log, if all members are acquainted and this replica is the one that does it. */
+function found(raft: Raft, context: StepContext): void {
+  const { bootstrap, pid } = raft
+  if (bootstrap === undefined || bootstrap.isFounded || bootstrap.members[0] !== pid) return
+  if (awaitedBy(raft).length > 0) return
+  // Its disk has lost a log that had more than this entry: there is a group.
+  if ((raft.recovering?.index ?? 0) > 1) return
+  const identities = new Map(
+    [...bootstrap.identities].map(([member, identity]) => [member, recordOf(identity)]),
+  )
+  identities.set(pid, recordOf(raft.identity))
+  if (raft.term < FIRST_TERM) becomeFollower(raft, FIRST_TERM, undefined, context)
+  const membership = withCommonVersion(raft, foundingMembership(identities))
+  appendBlock(raft, membershipBlock(FIRST_TERM, 1, membership))
+  raft.electionAtMs = context.nowMs
+}
+
+/** Returns the members that have to start before the group can be founded. */
+export function awaitedBy({ bootstrap }: Raft): readonly Pid[] {
+  if (bootstrap === undefined || bootstrap.isFounded) return EMPTY_LIST
+  const awaited = bootstrap.members.filter((pid) => !bootstrap.acquainted.has(pid))
+  return awaited.length === 0 ? EMPTY_LIST : awaited
+}
+
+/** Ends the bootstrap once the log has a membership. */
+export function checkBootstrap(raft: Raft): void {
+  if (raft.bootstrap !== undefined && raft.log.membership.voters.length > 0) {
+    raft.bootstrap = undefined
+  }
+}

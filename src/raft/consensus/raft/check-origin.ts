@@ -1,0 +1,31 @@
+/** Keeps the messages of other foundings out: see `origin.ts`. */
+import { type Origin, areForeign } from './origin.ts'
+import type { Raft, RaftEffect } from './raft-state.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import type { RaftMessage } from './raft-message.ts'
+
+/**
+ * Returns whether a message may have an effect. If not, its sender gets a refusal.
+ *
+ * @param origin undefined if the sender runs a release that names none
+ */
+export function checkOrigin(
+  raft: Raft,
+  from: Pid,
+  origin: Origin | undefined,
+  { type }: RaftMessage,
+  nowMs: number,
+  effects: RaftEffect[],
+): boolean {
+  if (origin === undefined || !areForeign(raft.origin, origin)) {
+    if (raft.foreigners.size > 0) raft.foreigners.delete(from)
+    // Without an origin, only a recorded disk is known to speak for this group.
+    const isKnown = raft.bootstrap !== undefined || raft.log.membership.identities.has(from)
+    return type !== 'exclusion' || origin !== undefined || isKnown
+  }
+  raft.foreigners.set(from, nowMs)
+  if (type === 'append-request' || type === 'snapshot-part') raft.claim = { from, atMs: nowMs }
+  effects.push({ type: 'ignored', from, reason: 'other-group' })
+  if (type !== 'refusal') effects.push({ type: 'send', to: from, message: { type: 'refusal' } })
+  return false
+}

@@ -1,0 +1,187 @@
+/** Elections: who stands, who votes for whom, and who has won (thesis, sections 3.4 and 9.6). */
+import type { Pid } from '../../../common/model/pid.ts'
+import type { PeerPace, Raft, RaftEffect } from './raft-state.ts'
+import type { StepContext } from '../../../common/model/step.ts'
+import type { VoteAnswer, VoteRequest } from './raft-message.ts'
+import { becomeFollower, enterTerm, patienceMs, postponeElection, setLeader } from './roles.ts'
+import { isAsNew } from './raft-log.ts'
+import { isVoter, replicasOf } from './membership.ts'
+import { lead } from './leadership.ts'
+import { slackMs, turnMs } from './pace.ts'
+import { promise, saveTerm, stallsAtMs } from './writes.ts'
+import { voteResult } from './quorum.ts'
+
+/** Stands for election, unless the replica must not lead. */
+export function campaign(raft: Raft, context: StepContext, effects: RaftEffect[]): void {
+  postponeElection(raft, context)
+  if (!mayLead(raft, context.nowMs)) return
+  if (raft.tuning.preVote) askForVotes(raft, context, effects)
+  else standForElection(raft, false)
+}
+
+/** Stands for election for a leader that hands over: no replica need miss that before. */
+export function campaignAtOnce(raft: Raft, context: StepContext): void {
+  postponeElection(raft, context)
+  if (mayLead(raft, context.nowMs)) standForElection(raft, true)
+}
+
+/** A leader needs a complete log and a disk that takes writes. */
+function mayLead(raft: Raft, nowMs: number): boolean {
+  const { recovering, isExcluded } = raft
+  if (recovering !== undefined || isExcluded || !hasDisk(raft, nowMs)) return false
+  const { log, pid, commitIndex } = raft
+  // One that is removed may be needed until that is committed: it alone has the latest entries, and
+  // does not count its own vote (thesis, section 4.2.2).
+  return isVoter(log.membership, pid) || isVoter(log.committedVoters(commitIndex), pid)
+}
+
+function hasDisk(raft: Raft, nowMs: number): boolean {
+  return raft.disk === 'ready' && nowMs < stallsAtMs(raft, nowMs)
+}
+
+/** Returns why this replica cannot take its full part in an election, for the messages of others. */
+export function hindranceOf(raft: Raft, nowMs: number): PeerPace['hindrance'] {
+  if (raft.isExcluded) return 'excluded'
+  if (!hasDisk(raft, nowMs)) return raft.disk === 'ready' ? 'disk-stalled' : 'disk-full'
+  return raft.recovering === undefined ? undefined : 'recovering'
+}
+
+/** Gives an election that is under way the time that its disks and links need. */
+export function extendElection(raft: Raft, nowMs: number): void {
+  const neededMs = slackMs(raft, nowMs)
+  if (neededMs === 0) return
+  raft.electionAtMs = Math.max(raft.electionAtMs, nowMs + neededMs + turnMs(raft, nowMs))
+}
+
+/**
+ * Asks whether there would be votes, and leaves the term as it is: a replica that was cut off
+ * does not depose a leader when it comes back (thesis, section 9.6).
+ */
+function askForVotes(raft: Raft, context: StepContext, effects: RaftEffect[]): void {
+  const { pid, term, log } = raft
+  raft.role = 'pre-candidate'
+  setLeader(raft, undefined)
+  raft.votes.clear()
+  // A voter that has not yet noticed the loss of the leader ignores the request.
+  retrySoon(raft, context)
+  for (const to of replicasOf(log.membership)) {
+    if (to === pid || !isVoter(log.membership, to)) continue
+    const asked = { preVote: true, term: term + 1, last: log.last, isTransfer: false }
+    effects.push({ type: 'send', to, message: { type: 'vote-request', ...asked } })
+  }
+  countVote(raft, pid, true, context)
+}
+
+/** Begins a term and votes for itself. Requests and own vote count once that is on the disk. */
+function standForElection(raft: Raft, isTransfer: boolean): void {
+  const { pid, log } = raft
+  raft.role = 'candidate'
+  setLeader(raft, undefined)
+  raft.votes.clear()
+  enterTerm(raft, raft.term + 1, pid)
+  const { term } = raft
+  const { last } = log
+  const request = { type: 'vote-request', preVote: false, term, last, isTransfer } as const
+  const ownVote = {
+    type: 'vote-answer',
+    preVote: false,
+    election: term,
+    term,
+    granted: true,
+  } as const
+  for (const to of replicasOf(log.membership)) {
+    if (isVoter(log.membership, to)) promise(raft, to, to === pid ? ownVote : request)
+  }
+}
+
+/**
+ * Votes once per term, and only for a candidate whose log is as new: it then has every committed
+ * entry (thesis, section 3.6.1).
+ */
+export function onVoteRequest(
+  raft: Raft,
+  from: Pid,
+  { preVote, term, last, isTransfer }: VoteRequest,
+  context: StepContext,
+  effects: RaftEffect[],
+): void {
+  // A leader is there: the candidate must not end its term (thesis, section 4.2.3).
+  const isEarly = hasPresentLeader(raft, context.nowMs) || context.nowMs < raft.voteAtMs
+  if (isEarly && !isTransfer) return
+  if (!preVote && term > raft.term) becomeFollower(raft, term, undefined, context)
+  const isFree = raft.votedFor === undefined && raft.leader === undefined
+  const isOpen = preVote
+    ? term > raft.term
+    : term === raft.term && (isFree || raft.votedFor === from)
+  const isNew = isAsNew(last, raft.recovering ?? last) && isAsNew(last, raft.log.last)
+  // A vote that the disk does not take would never leave. One of an excluded disk, which may have
+  // forgotten entries, would count for a candidate whose log does not know of the exclusion.
+  const granted = isOpen && isNew && !raft.isExcluded && hasDisk(raft, context.nowMs)
+  const answer: VoteAnswer = {
+    type: 'vote-answer',
+    preVote,
+    election: term,
+    term: raft.term,
+    granted,
+  }
+  if (!granted || preVote) {
+    effects.push({ type: 'send', to: from, message: answer })
+    return
+  }
+  raft.votedFor = from
+  saveTerm(raft)
+  promise(raft, from, answer)
+  postponeElection(raft, context)
+}
+
+function hasPresentLeader(raft: Raft, nowMs: number): boolean {
+  if (!raft.tuning.checkQuorum || raft.leader === undefined) return false
+  return raft.role === 'leader' || nowMs < raft.leaderSeenMs + patienceMs(raft)
+}
+
+/** Counts an answer to the present election. */
+export function onVoteAnswer(
+  raft: Raft,
+  from: Pid,
+  { preVote, election, term, granted }: VoteAnswer,
+  context: StepContext,
+): void {
+  if (term > raft.term) {
+    becomeFollower(raft, term, undefined, context)
+    return
+  }
+  const isPresent = preVote
+    ? raft.role === 'pre-candidate' && election === raft.term + 1
+    : raft.role === 'candidate' && election === raft.term
+  if (isPresent) countVote(raft, from, granted, context)
+}
+
+function countVote(raft: Raft, from: Pid, granted: boolean, context: StepContext): void {
+  if (!raft.votes.has(from)) raft.votes.set(from, granted)
+  const result = voteResult(raft.log.membership, (pid) => raft.votes.get(pid))
+  if (result === 'pending') {
+    if (raft.role === 'candidate' && isSplit(raft)) retrySoon(raft, context)
+  } else if (result === 'lost') becomeFollower(raft, raft.term, undefined, context)
+  else if (raft.role === 'pre-candidate') {
+    // A real vote waits for disks, and gets its whole time.
+    if (raft.lostLeader !== undefined) postponeElection(raft, context)
+    extendElection(raft, context.nowMs)
+    standForElection(raft, false)
+  } else lead(raft, context)
+}
+
+/** Returns whether only the vote of the lost leader could still decide the election. */
+function isSplit({ log, votes, lostLeader }: Raft): boolean {
+  const voteOf = (pid: Pid): boolean | undefined =>
+    votes.get(pid) ?? (pid === lostLeader?.pid ? false : undefined)
+  return voteResult(log.membership, voteOf) === 'lost'
+}
+
+/** All followers miss a dead leader at once, so their attempts often collide. */
+function retrySoon(raft: Raft, { nowMs, random }: StepContext): void {
+  const { electionTimeoutMs } = raft.tuning
+  const untilMs = (raft.lostLeader?.atMs ?? -Infinity) + electionTimeoutMs + slackMs(raft, nowMs)
+  if (nowMs >= untilMs) return
+  const delayMs = (electionTimeoutMs / 10) * (0.5 + 2 * random())
+  raft.electionAtMs = nowMs + delayMs + turnMs(raft, nowMs)
+}

@@ -1,0 +1,76 @@
+/**
+ * How slow the links and disks of a group are, and how much longer its replicas therefore wait.
+ *
+ * Nothing here shortens a wait, and lease reads use only the configured timeout. So a wrong
+ * measurement can delay an election, but cannot break safety. On a fast network all terms are 0.
+ */
+import type { Pid } from '../../../common/model/pid.ts'
+import type { PeerPace, Raft } from './raft-state.ts'
+
+/** Times below this share of the election timeout count as 0. */
+const NEGLIGIBLE = { roundTrip: 1 / 50, sync: 1 / 20 } as const
+/** In election timeouts: the longest time that counts, and how long a sync is remembered. */
+const TIMEOUTS_MAX = 10
+const MEMORY_TIMEOUTS = 30
+const SLOW_SYNC_MS = 250
+
+/** Notes a sync that has ended. One quick sync does not end a slow period. */
+export function noteSync(raft: Raft, tookMs: number, nowMs: number): void {
+  raft.pace.syncMs = Math.max(tookMs, ownSyncMs(raft, nowMs) / 2)
+  raft.pace.syncedMs = nowMs
+  raft.pace.slowSyncs = tookMs > SLOW_SYNC_MS ? raft.pace.slowSyncs + 1 : 0
+}
+
+/** Notes what a packet says. */
+export function notePeer(raft: Raft, pid: Pid, said: PeerPace | undefined, nowMs: number): void {
+  const roundTripMs = counted(raft, said?.roundTripMs ?? 0, NEGLIGIBLE.roundTrip)
+  const syncMs = counted(raft, said?.syncMs ?? 0, NEGLIGIBLE.sync)
+  const hindrance = said?.hindrance
+  if (roundTripMs + syncMs === 0 && hindrance === undefined) raft.pace.peers.delete(pid)
+  else raft.pace.peers.set(pid, { roundTripMs, syncMs, hindrance, atMs: nowMs })
+}
+
+/** Returns how long a sync of this replica takes. */
+export function ownSyncMs(raft: Raft, nowMs: number): number {
+  const { syncMs, syncedMs } = raft.pace
+  return isRecent(raft, syncedMs, nowMs) ? counted(raft, syncMs, NEGLIGIBLE.sync) : 0
+}
+
+/** Returns the longest round trip or sync of the other replicas. */
+export function peersMs(raft: Raft, key: 'roundTripMs' | 'syncMs', nowMs: number): number {
+  let longestMs = 0
+  for (const peer of raft.pace.peers.values()) {
+    if (isRecent(raft, peer.atMs, nowMs)) longestMs = Math.max(longestMs, peer[key])
+  }
+  return longestMs
+}
+
+/**
+ * Returns how much longer an exchange takes that waits for two disks in a row, such as a vote. Each
+ * write may have to wait for the sync before it.
+ */
+export function slackMs(raft: Raft, nowMs: number): number {
+  const syncMs = Math.max(ownSyncMs(raft, nowMs), peersMs(raft, 'syncMs', nowMs))
+  return 2 * peersMs(raft, 'roundTripMs', nowMs) + 4 * syncMs
+}
+
+/**
+ * Returns how long a replica lets others stand first. The voters take turns in the order of their
+ * pids, each long enough for a vote request to arrive: a random delay would have to be many times
+ * as long to avoid a split vote.
+ */
+export function turnMs(raft: Raft, nowMs: number): number {
+  const stepMs = 2 * peersMs(raft, 'roundTripMs', nowMs) + ownSyncMs(raft, nowMs)
+  if (stepMs === 0) return 0
+  const { pid, leader, lostLeader, log } = raft
+  const isEarlier = (one: Pid): boolean => one < pid && one !== (leader ?? lostLeader?.pid)
+  return stepMs * log.membership.voters.filter(isEarlier).length
+}
+
+function isRecent({ tuning }: Raft, atMs: number, nowMs: number): boolean {
+  return nowMs < atMs + MEMORY_TIMEOUTS * tuning.electionTimeoutMs
+}
+
+function counted({ tuning: { electionTimeoutMs } }: Raft, ms: number, share: number): number {
+  return ms < share * electionTimeoutMs ? 0 : Math.min(ms, TIMEOUTS_MAX * electionTimeoutMs)
+}

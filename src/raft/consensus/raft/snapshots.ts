@@ -1,0 +1,229 @@
+/**
+ * Snapshots: the log forgets the entries whose effect one contains, and a follower that lacks such
+ * entries gets the snapshot instead (thesis, sections 5.1 and 5.3).
+ *
+ *     leader     read-snapshot ─► snapshot-part ─► ─► …                 heartbeats go on
+ *     follower                    write-snapshot ─► snapshot-answer     restore, and its log
+ *                                                                       begins behind it
+ *
+ * The leader sends a window of parts, and goes on where the follower says that it is.
+ */
+import type { Pid } from '../../../common/model/pid.ts'
+import type { SavedSnapshot } from '../log/saved-state.ts'
+import type { Raft, RaftEffect, RaftEvent } from './raft-state.ts'
+import type { SnapshotAnswer, SnapshotPart } from './raft-message.ts'
+import type { Index } from './raft-log.ts'
+import type { Progress } from './progress.ts'
+import type { StepContext } from '../../../common/model/step.ts'
+import { acceptLeader, checkRecovery } from './following.ts'
+import { becomeFollower } from './roles.ts'
+import { slackMs } from './pace.ts'
+import { probeAt } from './progress.ts'
+import { restartLog } from './writes.ts'
+
+/** The window of a snapshot, in those of entries. The link decides how much of it is on its way. */
+const WINDOWS = 8
+
+type Event<Type extends RaftEvent['type']> = Extract<RaftEvent, { readonly type: Type }>
+
+/**
+ * Notes a snapshot of this replica. The log keeps the entries behind the one before it: most
+ * followers that were away need no snapshot.
+ */
+export function onSnapshotTaken(raft: Raft, snapshot: SavedSnapshot, effects: RaftEffect[]): void {
+  const former = raft.snapshot?.last.index ?? 0
+  raft.snapshot = snapshot
+  if (former > raft.log.base.index) compact(raft, former, effects)
+}
+
+/** Keeps no entries for followers that were away: they get the snapshot. */
+export function compactFully(raft: Raft, effects: RaftEffect[]): void {
+  if (raft.snapshot !== undefined) compact(raft, raft.snapshot.last.index, effects)
+}
+
+/** Forgets entries that a snapshot on the disk contains. */
+function compact({ log }: Raft, index: Index, effects: RaftEffect[]): void {
+  log.compactTo(index)
+  effects.push({ type: 'compact', index })
+}
+
+/**
+ * Returns whether a follower lacks entries that the leader has no more. One without any entry also
+ * gets the snapshot, if there is one: it is mostly smaller than the log up to there.
+ */
+export function lacksEntries({ log, snapshot }: Raft, { next }: Progress): boolean {
+  return next <= log.base.index || (next === 1 && snapshot !== undefined)
+}
+
+/** Sends the next part of the latest snapshot, if the follower may get more. */
+export function sendSnapshot(
+  raft: Raft,
+  to: Pid,
+  progress: Progress,
+  nowMs: number,
+  effects: RaftEffect[],
+): void {
+  const { snapshot, tuning } = raft
+  if (snapshot === undefined) return
+  const { id, last, bytes: size } = snapshot
+  if (progress.state !== 'snapshot' || progress.transfer?.id !== id) {
+    probeAt(progress, last.index + 1)
+    progress.state = 'snapshot'
+    const acknowledged = progress.transfer?.id === id ? progress.transfer.acknowledged : 0
+    const next = acknowledged
+    progress.transfer = {
+      id,
+      acknowledged,
+      next,
+      isReading: false,
+      movedMs: nowMs,
+      round: raft.round,
+    }
+  }
+  const { transfer } = progress
+  if (progress.round <= transfer.round) transfer.movedMs = nowMs
+  if (nowMs >= transfer.movedMs + tuning.electionTimeoutMs + 2 * slackMs(raft, nowMs)) {
+    // Something was lost: the rest, or all of it, if the follower has ended after the last part.
+    if (transfer.acknowledged === size) transfer.acknowledged = 0
+    transfer.next = transfer.acknowledged
+    transfer.isReading = false
+    transfer.movedMs = nowMs
+  }
+  const isFull = transfer.next - transfer.acknowledged >= WINDOWS * tuning.inFlightBytesMax
+  if (transfer.isReading || isFull || transfer.next === size) return
+  transfer.isReading = true
+  const bytes = Math.min(tuning.appendBytesMax, size - transfer.next)
+  effects.push({ type: 'read-snapshot', to, id, offset: transfer.next, bytes })
+}
+
+/** Sends bytes of the snapshot, if the follower still needs them. */
+export function onSnapshotRead(
+  raft: Raft,
+  { to, id, offset, bytes }: Event<'snapshot-read'>,
+  effects: RaftEffect[],
+): void {
+  const { snapshot, term, followers } = raft
+  const transfer = followers.get(to)?.transfer
+  if (transfer?.id !== id || transfer.next !== offset || !transfer.isReading) return
+  transfer.isReading = false
+  if (snapshot?.id !== id || bytes.length === 0) return
+  if (transfer.next === transfer.acknowledged) transfer.round = raft.round
+  transfer.next += bytes.length
+  const { last, bytes: size } = snapshot
+  const part = { type: 'snapshot-part', term, id, last, size, offset, bytes } as const
+  effects.push({ type: 'send', to, message: part })
+}
+
+/** Notes how much a follower has written. */
+export function onSnapshotAnswer(
+  raft: Raft,
+  from: Pid,
+  { term, id, offset }: SnapshotAnswer,
+  context: StepContext,
+): void {
+  if (term > raft.term) {
+    becomeFollower(raft, term, undefined, context)
+    return
+  }
+  const progress = raft.followers.get(from)
+  const transfer = progress?.transfer
+  if (progress === undefined || transfer?.id !== id || term < raft.term) return
+  progress.answeredMs = context.nowMs
+  if (offset === transfer.acknowledged || offset > (raft.snapshot?.bytes ?? 0)) return
+  // A follower that has fewer bytes than before has lost them.
+  if (offset < transfer.acknowledged || offset > transfer.next) {
+    transfer.next = offset
+    transfer.isReading = false
+  }
+  transfer.acknowledged = offset
+  transfer.movedMs = context.nowMs
+  transfer.round = raft.round
+}
+
+/** Ends the transfer once the follower has all entries that the leader lacks. */
+export function checkTransfer(raft: Raft, progress: Progress, match: Index): void {
+  if (match === 0 || match < raft.log.base.index) return
+  probeAt(progress, match + 1)
+  progress.state = 'replicate'
+  progress.transfer = undefined
+}
+
+/** Takes the next part of a snapshot; drops every other part, and says what is there. */
+export function onSnapshotPart(
+  raft: Raft,
+  from: Pid,
+  part: SnapshotPart,
+  context: StepContext,
+  effects: RaftEffect[],
+): void {
+  const { term, id, last, offset, bytes, size } = part
+  if (!acceptLeader(raft, from, term, context)) {
+    // Its answer ends the term of a former leader.
+    answer(raft, from, id, 0, effects)
+    return
+  }
+  if (last.index <= raft.commitIndex) {
+    // Committed entries are the same in every log: the leader learns that they are here.
+    raft.comparedIndex = Math.max(raft.comparedIndex, last.index)
+    raft.answerDue = true
+    return
+  }
+  if (raft.disk !== 'ready') return
+  if (offset === 0 && raft.receiving?.id !== id) {
+    raft.receiving = { id, last, from, size, arrived: 0, written: 0 }
+  }
+  const { receiving } = raft
+  if (receiving?.id !== id || receiving.arrived !== offset) {
+    effects.push({ type: 'ignored', from, reason: 'snapshot-order' })
+    answer(raft, from, id, receiving?.id === id ? receiving.written : 0, effects)
+    return
+  }
+  receiving.arrived += bytes.length
+  const isLast = receiving.arrived === size
+  effects.push({ type: 'write-snapshot', id, offset, bytes, isLast })
+}
+
+/** Lets the leader send more. */
+export function onSnapshotWritten(
+  raft: Raft,
+  { id, end, isWritten }: Event<'snapshot-written'>,
+  effects: RaftEffect[],
+): void {
+  const { receiving, leader } = raft
+  if (receiving?.id !== id) return
+  if (isWritten) receiving.written = end
+  else raft.receiving = undefined
+  if (leader !== undefined) answer(raft, leader, id, isWritten ? end : 0, effects)
+}
+
+/**
+ * Goes on from the snapshot of a leader. The log begins anew behind it, unless it has the last
+ * entry of the snapshot: then it also has what follows (thesis, section 5.3).
+ */
+export function onSnapshotReceived(
+  raft: Raft,
+  { id, snapshot }: Event<'snapshot-received'>,
+  effects: RaftEffect[],
+): void {
+  const from = raft.receiving?.from
+  if (raft.receiving?.id === id) raft.receiving = undefined
+  if (snapshot === undefined) {
+    if (from !== undefined) effects.push({ type: 'ignored', from, reason: 'snapshot-damaged' })
+    return
+  }
+  raft.snapshot = snapshot
+  const { last, membership } = snapshot
+  if (last.index <= raft.commitIndex) return
+  if (raft.log.termAt(last.index) !== last.term) restartLog(raft, last, membership)
+  raft.commitIndex = last.index
+  raft.comparedIndex = Math.max(raft.comparedIndex, last.index)
+  raft.answerDue = true
+  checkRecovery(raft)
+  effects.push({ type: 'restore', snapshot })
+  compact(raft, last.index, effects)
+}
+
+function answer(raft: Raft, to: Pid, id: number, offset: number, effects: RaftEffect[]): void {
+  const { term } = raft
+  effects.push({ type: 'send', to, message: { type: 'snapshot-answer', term, id, offset } })
+}

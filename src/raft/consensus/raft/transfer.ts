@@ -1,0 +1,97 @@
+/**
+ * Hands the leadership over (thesis, section 3.10).
+ *
+ *     leader    takes no proposals, until the target has every entry ─► timeout-now
+ *     target    stands for election at once, and the others vote although they have a leader
+ *
+ * The old leader answers no read by its lease from then on, because the new one may be there before
+ * it learns of that.
+ */
+import type { Pid } from '../../../common/model/pid.ts'
+import type { Raft, RaftEffect } from './raft-state.ts'
+import type { StepContext } from '../../../common/model/step.ts'
+import type { Term } from './raft-log.ts'
+import { becomeFollower } from './roles.ts'
+import { campaignAtOnce } from './election.ts'
+import { slackMs } from './pace.ts'
+
+/** Begins to hand over: to `to`, or to the voter with the most entries. */
+export function startTransfer(
+  raft: Raft,
+  from: Pid,
+  to: Pid | undefined,
+  nowMs: number,
+  effects: RaftEffect[],
+): void {
+  const { pid, leader, role, tuning } = raft
+  if (role !== 'leader') {
+    // The leader must not forward it once more.
+    if (from === pid && leader !== undefined && leader !== to) {
+      const message = { type: 'transfer-request', to: to ?? 0 } as const
+      effects.push({
+        type: 'send',
+        to: leader,
+        message: to === 0 ? { ...message, isNamed: true } : message,
+      })
+    }
+    return
+  }
+  const target = to ?? bestFollower(raft, nowMs)
+  if (target === undefined || raft.transfer !== undefined) return
+  if (target === pid || !raft.log.membership.voters.includes(target)) return
+  const untilMs = nowMs + tuning.electionTimeoutMs + slackMs(raft, nowMs)
+  raft.transfer = { to: target, untilMs, isSent: false }
+}
+
+/** Returns the voter that can lead soonest. */
+function bestFollower({ log, followers, tuning }: Raft, nowMs: number): Pid | undefined {
+  const able = log.membership.voters.flatMap((pid) => {
+    const progress = followers.get(pid)
+    const isPresent = nowMs < (progress?.answeredMs ?? -Infinity) + tuning.electionTimeoutMs
+    return progress === undefined || !isPresent ? [] : [{ pid, match: progress.match }]
+  })
+  return able.sort((a, b) => b.match - a.match)[0]?.pid
+}
+
+/** Lets the target stand for election once it has every entry; gives up after a timeout. */
+export function advanceTransfer(raft: Raft, context: StepContext, effects: RaftEffect[]): void {
+  const { log, pid, transfer, followers, term } = raft
+  const { membership, membershipIndex } = log
+  const isRemoved = membership.outgoing.length === 0 && !membership.voters.includes(pid)
+  const mustLeave = isRemoved && membershipIndex <= raft.commitIndex
+  if (transfer === undefined) {
+    if (mustLeave) leave(raft, context, effects)
+    return
+  }
+  if (context.nowMs >= transfer.untilMs) {
+    raft.transfer = undefined
+    if (mustLeave) becomeFollower(raft, term, undefined, context)
+    return
+  }
+  const match = followers.get(transfer.to)?.match ?? 0
+  if (transfer.isSent || match < log.last.index) return
+  transfer.isSent = true
+  raft.hasHandedOver = true
+  effects.push({ type: 'send', to: transfer.to, message: { type: 'timeout-now', term } })
+  if (mustLeave) becomeFollower(raft, term, undefined, context)
+}
+
+/** A leader that was removed leads until that is committed, and not longer (thesis, 4.2.2). */
+function leave(raft: Raft, context: StepContext, effects: RaftEffect[]): void {
+  startTransfer(raft, raft.pid, undefined, context.nowMs, effects)
+  if (raft.transfer === undefined) becomeFollower(raft, raft.term, undefined, context)
+  else advanceTransfer(raft, context, effects)
+}
+
+/** Stops leading because its own disk takes no writes: the others need not miss it first. */
+export function resign(raft: Raft, context: StepContext, effects: RaftEffect[]): void {
+  const { term } = raft
+  const to = bestFollower(raft, context.nowMs)
+  if (to !== undefined) effects.push({ type: 'send', to, message: { type: 'timeout-now', term } })
+  becomeFollower(raft, term, undefined, context)
+}
+
+/** Stands for election, if the leader of this term says so. */
+export function onTimeoutNow(raft: Raft, from: Pid, term: Term, context: StepContext): void {
+  if (term === raft.term && raft.leader === from) campaignAtOnce(raft, context)
+}

@@ -1,0 +1,50 @@
+/** The replicas of each node, for those who monitor it. */
+import type { GroupMembers, MemberChange, ReplicaEvent } from '../replica.ts'
+import type { CompactionReport, LockReport, ReplicaReport, StoreReport } from './report.ts'
+import { type Observable, Subject } from 'rxjs'
+import { servicesOf } from '../../../common/ports/node-services.ts'
+
+/** What can be seen of a replica, and done to it, from outside. */
+export interface ManagedReplica {
+  readonly isLive: boolean
+  report(): ReplicaReport
+  change(change: MemberChange): Observable<GroupMembers>
+  readonly disk: { compact(): Observable<CompactionReport> }
+  readonly store: ManagedStore | undefined
+}
+
+/** What a store adds. */
+export interface ManagedStore {
+  report(): StoreReport
+  /** Emits one page of locks, in order of their names; an empty one at the end. */
+  locks(after: string | undefined): Observable<readonly LockReport[]>
+}
+
+/** Something for a log. `state`, `leader` and `members` say which part of the report has changed. */
+export type ReplicaNews = { readonly group: string } & (
+  | { readonly type: 'state' | 'leader' | 'members'; readonly report: ReplicaReport }
+  | { readonly type: 'warning'; readonly text: string }
+  | ReplicaEvent
+)
+
+/** The replicas of one node. */
+export interface NodeReplicas {
+  /** A replica that has failed stays until it is closed or opened again. */
+  readonly byGroup: Map<string, ManagedReplica>
+  readonly news: Subject<ReplicaNews>
+}
+
+const NODES = new WeakMap<object, NodeReplicas>()
+
+/** @param node a node, or any of its mailboxes */
+export function replicasOfNode(node: object): NodeReplicas {
+  const key = servicesOf(node) ?? node
+  const replicas = NODES.get(key) ?? { byGroup: new Map(), news: new Subject() }
+  NODES.set(key, replicas)
+  return replicas
+}
+
+/** Returns a report of each replica of a node in this process. */
+export function replicaReports(node: object): ReplicaReport[] {
+  return [...replicasOfNode(node).byGroup.values()].map((replica) => replica.report())
+}

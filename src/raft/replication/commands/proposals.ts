@@ -1,0 +1,298 @@
+/**
+ * The commands that this node proposes, from `propose` until they are applied.
+ *
+ *     queued ── a leader is known ──► sent ── its entry is applied here ──► settled
+ *                 ▲                    │
+ *                 └── another leader, or the oldest one has waited for a while
+ *
+ * A command that is sent again may be in the log twice. It has the number that it had, so it is
+ * applied once. Only a window of commands is sent at a time, so that upkeep, which ignores the
+ * window, never waits behind many of them.
+ */
+import { type BlockBudget, blockBudget } from '../members/message-budget.ts'
+import { DEFAULT_LIMITS } from '../../../common/model/limits.ts'
+import {
+  type CommandHeader,
+  encodeCommandHeader,
+  encodeSession,
+} from '../../consensus/log/command.ts'
+import { ENTRY_KIND, type LogEntry, encodeEntries } from '../../consensus/log/entries.ts'
+import { ClusterError } from '../../../common/model/cluster-error.ts'
+import type { CommandOutcome } from '../state/applier.ts'
+import { CommandWindow } from './command-window.ts'
+import type { Index } from '../../consensus/raft/raft-log.ts'
+import type { Proposal } from '../../consensus/raft/raft-state.ts'
+
+/** A command without a result. */
+export interface PendingCommand {
+  /** Has room for its header. */
+  readonly payload: Uint8Array
+  readonly isUpkeep?: boolean
+  /** Called once. */
+  settle(outcome: PendingOutcome): void
+}
+
+/** What becomes of a proposed command. `ended`: one that was sent may still be applied. */
+export type PendingOutcome =
+  | Exclude<CommandOutcome<unknown, unknown>, { readonly type: 'expired' | 'outdated' }>
+  | { readonly type: 'ended'; readonly wasSent: boolean; readonly cause: ClusterError }
+  | { readonly type: 'refused'; readonly error: unknown }
+
+/** Sends entries to the leader, which may be this replica. */
+export type Propose = (proposals: readonly Proposal[]) => void
+
+/** What may be sent and without a result: in bytes, and in full blocks. */
+const WINDOW_BYTES = 4 * 1024 * 1024
+const WINDOW_BLOCKS = 256
+const ENTRY_HEADER_BYTES = 5
+
+/** The commands of one process, in one session at a time. */
+export class Proposals {
+  /** The users' commands without a result, and their bytes. Upkeep does not count. */
+  size = 0
+  bytes = 0
+  readonly #budget: () => BlockBudget
+  readonly #window: CommandWindow
+  #sentBytes = 0
+  readonly #propose: Propose
+  readonly #newNonce: () => number
+  #session: Index | undefined
+  /** Names the session that was asked for. */
+  #nonce: number | undefined
+  /** By number, ascending. */
+  readonly #numbered = new Map<number, PendingCommand>()
+  #lastNumber = 0
+  /** Commands without a number, oldest first. */
+  #queued = new Set<PendingCommand>()
+  /** Those of them that are upkeep. */
+  #upkeep = new Set<PendingCommand>()
+  /** Whether a leader takes proposals. */
+  #isOpen = false
+  /** The results of commands up to this number may have been missed. */
+  #missed = 0
+  /** What had waited longest at the last `checkProgress`: a nonce, or a command. */
+  #oldestSeen: number | PendingCommand | undefined
+  #stuckChecks = 0
+
+  constructor(
+    propose: Propose,
+    newNonce: () => number,
+    budget = (): BlockBudget => blockBudget(DEFAULT_LIMITS, ''),
+    nowMs = (): number => 0,
+  ) {
+    this.#window = new CommandWindow(nowMs)
+    this.#propose = propose
+    this.#newNonce = newNonce
+    this.#budget = budget
+  }
+
+  get hasQueued(): boolean {
+    return this.#queued.size > 0
+  }
+
+  get isIdle(): boolean {
+    return this.#queued.size + this.#numbered.size === 0
+  }
+
+  /** Adds a command; `flush` sends it. */
+  add(command: PendingCommand): void {
+    this.#queued.add(command)
+    if (command.isUpkeep === true) this.#upkeep.add(command)
+    this.#count(command, 1)
+  }
+
+  /** Removes a command that was never sent. @returns whether it was so */
+  cancel(command: PendingCommand): boolean {
+    if (!this.#queued.delete(command)) return false
+    this.#upkeep.delete(command)
+    this.#count(command, -1)
+    return true
+  }
+
+  /** Sends the queued commands, if there is a leader. */
+  flush(): void {
+    if (!this.#isOpen || this.#queued.size === 0) return
+    if (this.#session === undefined) {
+      if (this.#nonce === undefined) this.#beginSession()
+      return
+    }
+    const { blockBytes, blockCommands } = this.#budget()
+    const windowBytes = Math.min(WINDOW_BYTES, WINDOW_BLOCKS * blockBytes)
+    const windowCommands = Math.min(WINDOW_BLOCKS * blockCommands, this.#window.commands)
+    const numbers: number[] = []
+    for (const command of this.#queued) {
+      if (this.#sentBytes >= windowBytes || this.#numbered.size >= windowCommands) break
+      numbers.push(this.#number(command))
+    }
+    const upkeep = [...this.#upkeep].map((command) => this.#number(command))
+    this.#send(upkeep)
+    this.#send(numbers)
+  }
+
+  /**
+   * Sends everything again: the former leader may have lost it.
+   *
+   * @param isOpen whether there is a leader
+   */
+  onLeader(isOpen: boolean): void {
+    this.#isOpen = isOpen
+    if (!isOpen) return
+    this.#resend()
+    this.flush()
+  }
+
+  /** Sends everything again if the oldest command is that of the last call: later ones may pass. */
+  checkProgress(mayBeSlow = (_checks: number): boolean => false): void {
+    const [oldest = this.#nonce] = this.#numbered.values()
+    const isStuck = oldest === this.#oldestSeen && this.#isOpen
+    this.#oldestSeen = oldest
+    this.#stuckChecks = isStuck ? this.#stuckChecks + 1 : 0
+    if (!isStuck || mayBeSlow(this.#stuckChecks)) return
+    this.#stuckChecks = 0
+    this.#resend()
+  }
+
+  /** Sends those of these commands again that have no result. */
+  repeat(commands: readonly CommandHeader[]): void {
+    this.#send(
+      commands.filter(({ session }) => session === this.#session).map(({ number }) => number),
+    )
+  }
+
+  /** Ends the commands that wait for a session which the group has refused. */
+  refuseSession(nonce: number, error: unknown): void {
+    if (nonce !== this.#nonce) return
+    this.#nonce = undefined
+    for (const command of [...this.#queued]) {
+      if (this.cancel(command)) command.settle({ type: 'refused', error })
+    }
+  }
+
+  /** Results were not reported: those in a snapshot, or those of a replica that is gone. */
+  onMissed(): void {
+    this.#missed = this.#lastNumber
+  }
+
+  onSession(nonce: number, index: Index): void {
+    if (nonce !== this.#nonce) return
+    this.#nonce = undefined
+    this.#session = index
+    this.flush()
+  }
+
+  onCommand(
+    { session, number }: CommandHeader,
+    outcome: CommandOutcome<unknown, unknown> | PendingOutcome,
+  ): void {
+    if (session !== this.#session) return
+    const command = this.#numbered.get(number)
+    if (command === undefined || outcome.type === 'outdated') return
+    if (outcome.type === 'expired') {
+      this.#onExpired()
+      return
+    }
+    this.#numbered.delete(number)
+    this.#sentBytes -= command.payload.length
+    this.#count(command, -1)
+    const beganMs = this.#window.beginResult()
+    command.settle(outcome)
+    this.#window.endResult(beganMs, this.size)
+  }
+
+  /** Ends all commands, because the replica has ended. */
+  close(cause: ClusterError): void {
+    this.#isOpen = false
+    this.abandon(cause, { type: 'ended', wasSent: false, cause })
+  }
+
+  /** Ends the present commands; those that were not sent get the outcome `unsent`. */
+  abandon(cause: ClusterError, unsent: PendingOutcome): void {
+    const sent = [...this.#numbered.values()]
+    const queued = [...this.#queued]
+    this.#numbered.clear()
+    this.#queued.clear()
+    this.#upkeep.clear()
+    this.size = 0
+    this.bytes = 0
+    this.#sentBytes = 0
+    for (const command of sent) command.settle({ type: 'ended', wasSent: true, cause })
+    for (const command of queued) command.settle(unsent)
+  }
+
+  #count({ payload, isUpkeep }: PendingCommand, sign: 1 | -1): void {
+    if (isUpkeep === true) return
+    this.size += sign
+    this.bytes += sign * payload.length
+  }
+
+  #number(command: PendingCommand): number {
+    this.#queued.delete(command)
+    this.#upkeep.delete(command)
+    this.#sentBytes += command.payload.length
+    this.#numbered.set(++this.#lastNumber, command)
+    return this.#lastNumber
+  }
+
+  #beginSession(): void {
+    const nonce = (this.#nonce ??= this.#newNonce())
+    const payload = encodeSession(nonce)
+    this.#propose([{ count: 1, bytes: encodeEntries([{ kind: ENTRY_KIND.session, payload }]) }])
+  }
+
+  #resend(): void {
+    if (this.#nonce !== undefined) this.#beginSession()
+    if (this.#numbered.size > 0) this.#send([...this.#numbered.keys()])
+  }
+
+  /**
+   * The session was ended for newer ones. Later entries of it have no effect. So the commands
+   * without a result go on in the next session, unless their result may have been missed.
+   */
+  #onExpired(): void {
+    const commands = [...this.#numbered]
+    const unknown = commands.filter(([number]) => number <= this.#missed)
+    const others = commands.filter(([number]) => number > this.#missed)
+    this.#session = undefined
+    this.#lastNumber = 0
+    this.#missed = 0
+    this.#queued = new Set([...others.map(([, command]) => command), ...this.#queued])
+    this.#numbered.clear()
+    this.#upkeep = new Set([...this.#queued].filter(({ isUpkeep }) => isUpkeep))
+    this.#sentBytes = 0
+    const cause = new ClusterError(
+      'CLOSED',
+      'to make room for newer clients, the group stopped tracking the commands of this client',
+    )
+    for (const [, command] of unknown) {
+      this.#count(command, -1)
+      command.settle({ type: 'ended', wasSent: true, cause })
+    }
+    this.flush()
+  }
+
+  #send(numbers: readonly number[]): void {
+    const session = this.#session
+    if (session === undefined || numbers.length === 0) return
+    const { blockBytes, blockCommands } = this.#budget()
+    const [settled = 1] = this.#numbered.keys()
+    const proposals: Proposal[] = []
+    let entries: LogEntry[] = []
+    let bytes = 0
+    const finish = (): void => {
+      proposals.push({ count: entries.length, bytes: encodeEntries(entries) })
+      entries = []
+      bytes = 0
+    }
+    for (const number of numbers) {
+      const payload = this.#numbered.get(number)?.payload
+      if (payload === undefined) continue
+      const isFull = bytes + payload.length > blockBytes || entries.length >= blockCommands
+      if (entries.length > 0 && isFull) finish()
+      encodeCommandHeader(payload, { session, number, settled })
+      entries.push({ kind: ENTRY_KIND.command, payload })
+      bytes += ENTRY_HEADER_BYTES + payload.length
+    }
+    if (entries.length > 0) finish()
+    this.#propose(proposals)
+  }
+}

@@ -1,0 +1,246 @@
+/** Proposes the commands of a process, and emits their results to their subscribers. */
+import { type BlockBudget, COMMAND_BYTES_MAX } from '../members/message-budget.ts'
+import { detached } from '../state/applier.ts'
+import {
+  Observable,
+  type SchedulerLike,
+  type Subscriber,
+  type Subscription,
+  asapScheduler,
+} from 'rxjs'
+import type { PendingCommand, PendingOutcome, Propose } from './proposals.ts'
+import type { Applied } from '../state/state-machine.ts'
+import { COMMAND_OFFSET } from '../../consensus/log/command.ts'
+import { ClusterError } from '../../../common/model/cluster-error.ts'
+import type { Codec } from '../../../common/ports/codec.ts'
+import { Proposals } from './proposals.ts'
+import type { Random } from '../../../common/base/seeded-random.ts'
+import { invalidArgument } from '../../../common/model/check-arguments.ts'
+import { messagePack } from '../../../common/codec/message-pack.ts'
+import { messageOf } from '../../../common/base/thrown-text.ts'
+import { EMPTY_LIST, append } from '../../../common/base/list.ts'
+
+const PENDING_MAX = 10_000
+/** The bytes of the commands without a result, whatever their number. */
+const PENDING_BYTES_MAX = 64 * 1024 * 1024
+/** Nonces are below this number. */
+export const NONCES = 2 ** 48
+
+type Caller = 'user' | 'library' | 'upkeep'
+
+/** What commands are proposed with. */
+export interface ProposerSetup {
+  readonly group: string
+  /** Default: 10,000. */
+  readonly maxPending?: number | undefined
+  /** Commands are sent again if the oldest has no result after this time. Default: never. */
+  readonly retryMs?: number
+  /** Returns whether a command that has waited this long may just be slow, and not lost. */
+  readonly mayBeSlow?: (waitedMs: number) => boolean
+  /** Default: that of the default limits. */
+  readonly budget?: () => BlockBudget
+  /** Returns why no command is taken at present. */
+  readonly refusal?: () => ClusterError | undefined
+  readonly scheduler: SchedulerLike
+  readonly random: Random
+  readonly propose: Propose
+}
+
+/** Proposes commands, each of which takes effect at most once. */
+export class Proposer<Command, Result> {
+  /** Learns of leaders and results. */
+  readonly proposals: Proposals
+  readonly #setup: ProposerSetup
+  readonly #codec: Codec = messagePack()
+  #flush: Subscription | undefined
+  #progressTimer: Subscription | undefined
+  /** Why it has ended. */
+  #end: ClusterError | undefined
+
+  constructor(setup: ProposerSetup) {
+    this.#setup = setup
+    this.proposals = new Proposals(
+      setup.propose,
+      () => Math.floor(setup.random() * NONCES),
+      setup.budget,
+      () => setup.scheduler.now(),
+    )
+  }
+
+  /** The size of the largest encoded command. */
+  get commandBytesMax(): number {
+    return (this.#setup.budget?.().commandBytes ?? COMMAND_BYTES_MAX) - COMMAND_OFFSET
+  }
+
+  /** See `Replica.propose`. */
+  propose(command: Command): Observable<Applied<Command, Result>> {
+    return this.#propose(command, 'user')
+  }
+
+  /** Like `propose`, but copies nothing: the caller must neither change nor pass on the result. */
+  submit(command: Command): Observable<{ readonly result: Result }> {
+    return this.#propose(command, 'library')
+  }
+
+  /** Proposes a command of the library itself. It is never `OVERLOADED`, and waits for no window. */
+  upkeep(command: Command): Observable<Applied<Command, Result>> {
+    return this.#propose(command, 'upkeep')
+  }
+
+  #propose(command: Command, caller: Caller): Observable<Applied<Command, Result>> {
+    let proposed: ProposedCommand<Command, Result> | undefined
+    return new Observable((subscriber) => {
+      try {
+        proposed ??= this.#begin(command, caller)
+      } catch (error) {
+        subscriber.error(error)
+        return undefined
+      }
+      const current = proposed
+      return current.subscribe(subscriber, () => {
+        // The next subscription begins anew.
+        if (this.proposals.cancel(current)) proposed = undefined
+      })
+    })
+  }
+
+  /** Ends all commands. */
+  close(cause: ClusterError): void {
+    this.#end ??= cause
+    this.#flush?.unsubscribe()
+    this.#progressTimer?.unsubscribe()
+    this.proposals.close(cause)
+  }
+
+  #begin(command: Command, caller: Caller): ProposedCommand<Command, Result> {
+    const refusal = this.#end ?? this.#setup.refusal?.()
+    if (refusal !== undefined) throw refusal
+    const { group, maxPending = PENDING_MAX } = this.#setup
+    const { size, bytes } = this.proposals
+    if (caller !== 'upkeep' && (size >= maxPending || bytes >= PENDING_BYTES_MAX)) {
+      const advice = 'propose fewer at a time, for example by limiting the concurrency of mergeMap'
+      throw new ClusterError(
+        'OVERLOADED',
+        `too many commands (${size}) are waiting for a result: ${advice}`,
+      )
+    }
+    const { memory, start, end } = this.#encode(command)
+    const proposed = new ProposedCommand<Command, Result>(
+      memory.subarray(start, end),
+      caller,
+      group,
+      this.#onSettled,
+    )
+    this.proposals.add(proposed)
+    this.#scheduleFlush()
+    return proposed
+  }
+
+  #encode(command: Command): ReturnType<Codec['encode']> {
+    let encoded: ReturnType<Codec['encode']>
+    try {
+      encoded = this.#codec.encode(command, COMMAND_OFFSET)
+    } catch (error) {
+      const reason = messageOf(error)
+      throw invalidArgument('propose', [reason.replace(/^msg/, 'command')])
+    }
+    const bytes = encoded.end - encoded.start
+    const max = this.commandBytesMax + COMMAND_OFFSET
+    if (bytes <= max) return encoded
+    const advice = max < COMMAND_BYTES_MAX ? ': raise maxMessageBytes' : ''
+    throw invalidArgument('propose', [
+      `command: expected up to ${max} bytes, got ${bytes}${advice}`,
+    ])
+  }
+
+  /** A result makes room in the window. */
+  readonly #onSettled = (): void => {
+    if (this.proposals.hasQueued) this.#scheduleFlush()
+  }
+
+  /** What is proposed in one task goes to the leader in one message. */
+  #scheduleFlush(): void {
+    this.#flush ??= asapScheduler.schedule(() => {
+      this.#flush = undefined
+      this.proposals.flush()
+    })
+    this.#watchProgress()
+  }
+
+  #watchProgress(): void {
+    const { scheduler, retryMs, mayBeSlow } = this.#setup
+    if (retryMs === undefined) return
+    this.#progressTimer ??= scheduler.schedule(() => {
+      this.#progressTimer = undefined
+      if (this.proposals.isIdle || this.#end !== undefined) return
+      this.proposals.checkProgress((checks) => mayBeSlow?.(checks * retryMs) === true)
+      this.#watchProgress()
+    }, retryMs)
+  }
+}
+
+/** A command with its subscribers, and its result for later ones. */
+class ProposedCommand<Command, Result> implements PendingCommand {
+  readonly payload: Uint8Array
+  readonly isUpkeep: boolean
+  readonly #onSettled: () => void
+  readonly #group: string
+  readonly #isCopied: boolean
+  #subscribers: Subscriber<Applied<Command, Result>>[] = EMPTY_LIST
+  #outcome: PendingOutcome | undefined
+
+  constructor(payload: Uint8Array, caller: Caller, group: string, onSettled: () => void) {
+    this.isUpkeep = caller === 'upkeep'
+    this.#isCopied = caller === 'user'
+    this.#onSettled = onSettled
+    this.payload = payload
+    this.#group = group
+  }
+
+  /** @param onAbandoned called when the last subscriber leaves before the result is there */
+  subscribe(subscriber: Subscriber<Applied<Command, Result>>, onAbandoned: () => void): () => void {
+    if (this.#outcome === undefined) this.#subscribers = append(this.#subscribers, subscriber)
+    else this.#emit(subscriber, this.#outcome)
+    return () => {
+      if (this.#outcome !== undefined) return
+      this.#subscribers = this.#subscribers.filter((other) => other !== subscriber)
+      if (this.#subscribers.length === 0) onAbandoned()
+    }
+  }
+
+  settle(shared: PendingOutcome): void {
+    const outcome =
+      this.#isCopied && shared.type === 'applied'
+        ? { type: shared.type, applied: detached(shared.applied) }
+        : shared
+    this.#onSettled()
+    this.#outcome = outcome
+    const subscribers = this.#subscribers
+    this.#subscribers = EMPTY_LIST
+    for (const subscriber of subscribers) this.#emit(subscriber, outcome)
+  }
+
+  #emit(subscriber: Subscriber<Applied<Command, Result>>, outcome: PendingOutcome): void {
+    if (outcome.type === 'applied') {
+      subscriber.next(outcome.applied as Applied<Command, Result>)
+      subscriber.complete()
+    } else subscriber.error(this.#errorOf(outcome))
+  }
+
+  #errorOf(outcome: Exclude<PendingOutcome, { readonly type: 'applied' }>): unknown {
+    if (outcome.type === 'refused') return outcome.error
+    if (outcome.type === 'threw') {
+      const { error } = outcome
+      const message = `the state machine of "${this.#group}" threw: ${messageOf(error)}`
+      return new ClusterError('COMMAND_FAILED', message, { cause: error })
+    }
+    const { wasSent, cause } = outcome
+    return wasSent
+      ? new ClusterError(
+          'PROPOSAL_UNKNOWN',
+          `${cause.message}: the command had already been sent, and may still take effect`,
+          { cause },
+        )
+      : new ClusterError('CLOSED', `${cause.message}: the command was not sent`, { cause })
+  }
+}

@@ -1,0 +1,74 @@
+/** Proposes commands through the replicas of other nodes. */
+import { type BlockOutcome, contentsOf } from './relayed-commands.ts'
+import { type MessageLimits, blockBudget } from '../members/message-budget.ts'
+import { type Observable, Subscription } from 'rxjs'
+import { Proposer, type ProposerSetup } from './proposer.ts'
+import type { ClusterError } from '../../../common/model/cluster-error.ts'
+import type { CommandHeader } from '../../consensus/log/command.ts'
+import type { Proposal } from '../../consensus/raft/raft-state.ts'
+
+/** What a node without a replica proposes with. */
+export interface RemoteSetup extends Pick<
+  ProposerSetup,
+  'group' | 'maxPending' | 'scheduler' | 'random'
+> {
+  readonly limits: MessageLimits | (() => MessageLimits)
+  /** Sends a block until a member answers. Its error is that of the block's commands. */
+  readonly ask: (proposal: Proposal) => Observable<BlockOutcome>
+}
+
+/** The commands of a client. It has no timer: `ask` repeats what gets no answer. */
+export class RemoteProposer<Command, Result> extends Proposer<Command, Result> {
+  readonly #requests = new Subscription()
+
+  constructor({ limits, ask, ...setup }: RemoteSetup) {
+    super({
+      ...setup,
+      budget: () => blockBudget(typeof limits === 'function' ? limits() : limits, setup.group),
+      propose: (blocks) => {
+        for (const block of blocks) {
+          const request = ask(block).subscribe({
+            next: (outcome) => this.#onOutcome(block, outcome),
+            error: (error: unknown) => this.#onRefused(block, error),
+          })
+          this.#requests.add(request)
+        }
+      },
+    })
+    // Without a leader, the member waits for one.
+    this.proposals.onLeader(true)
+  }
+
+  /** A member has not answered: commands may have been applied without a report. */
+  onMissed(): void {
+    this.proposals.onMissed()
+  }
+
+  override close(cause: ClusterError): void {
+    this.#requests.unsubscribe()
+    super.close(cause)
+  }
+
+  #onOutcome(block: Proposal, outcome: BlockOutcome): void {
+    const { proposals } = this
+    const { session, nonce, applied, failed, expired, isPartial = false } = outcome
+    if (nonce !== undefined) proposals.onSession(nonce, session)
+    if (isPartial) proposals.onMissed()
+    const headerOf = (number: number): CommandHeader => ({ session, number, settled: 1 })
+    for (const [number, index, result] of applied) {
+      const one = { index, term: 0, command: undefined, result }
+      proposals.onCommand(headerOf(number), { type: 'applied', applied: one })
+    }
+    for (const [number, message] of failed) {
+      proposals.onCommand(headerOf(number), { type: 'threw', error: new Error(message) })
+    }
+    for (const number of expired) proposals.onCommand(headerOf(number), { type: 'expired' })
+    if (isPartial) proposals.repeat(contentsOf(block).commands)
+  }
+
+  #onRefused(block: Proposal, error: unknown): void {
+    const { nonces, commands } = contentsOf(block)
+    for (const nonce of nonces) this.proposals.refuseSession(nonce, error)
+    for (const header of commands) this.proposals.onCommand(header, { type: 'refused', error })
+  }
+}

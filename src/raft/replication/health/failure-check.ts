@@ -1,0 +1,135 @@
+/**
+ * Notices a command for which `apply` throws at some replicas only, also without a `hash`.
+ *
+ * A replica names the entries at which it threw. One that has applied such an entry without an error
+ * reports that, and replies. A group in which nothing throws sends nothing.
+ *
+ * Both repeat their notes while they differ. The difference is over once a connected peer no longer
+ * confirms it, because that peer has replayed its log with other code or has loaded a snapshot.
+ */
+import type { Index } from '../../consensus/raft/raft-log.ts'
+import type { NoteOf } from '../members/notes.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import type { RunningReplica } from '../replica-driver.ts'
+import { replicasOf } from '../../consensus/raft/membership.ts'
+
+/** How many failures are remembered, and how many one note names. */
+const KEPT_MAX = 10_000
+const NOTE_MAX = 2_000
+/** In ticks: how often a difference is confirmed, and how long it holds without that. */
+const CONFIRM_TICKS = 4
+const EXPIRY_TICKS = 16
+
+/** An entry for which `apply` threw at only one of this replica and a peer. */
+interface Difference {
+  readonly index: Index
+  readonly threwHere: boolean
+  /** Ticks without a confirmation, while the peer was reachable. */
+  silentTicks: number
+}
+
+/** Gets a command that threw at one of this replica and `pid`; `message` if it was at this one. */
+export type FailureHandler = (pid: Pid, index: Index, message: string | undefined) => void
+
+/** The failed commands of one replica. */
+export class FailureCheck {
+  readonly #replica: RunningReplica
+  readonly #onDifference: FailureHandler
+  /** The messages by entry, ascending: all failures behind `#knownFrom`. */
+  readonly #failures = new Map<Index, string>()
+  #knownFrom: Index = 0
+  #latest: Index = 0
+  /** The last failure that each peer was told of. */
+  readonly #told = new Map<Pid, Index>()
+  /** Failures of peers at entries that this replica has not applied yet. */
+  readonly #pending = new Map<Pid, readonly Index[]>()
+  readonly #differing = new Map<Pid, Difference>()
+
+  constructor(replica: RunningReplica, onDifference: FailureHandler) {
+    this.#replica = replica
+    this.#onDifference = onDifference
+  }
+
+  differs(pid: Pid): boolean {
+    return this.#differing.has(pid)
+  }
+
+  /** The state of a peer has the same hash at an entry. */
+  onMatch(pid: Pid, index: Index): void {
+    if (index >= (this.#differing.get(pid)?.index ?? Infinity)) this.#differing.delete(pid)
+  }
+
+  onThrew(index: Index, message: string): void {
+    this.#failures.set((this.#latest = index), message.slice(0, 200))
+    if (this.#failures.size <= KEPT_MAX) return
+    // In one sweep: deleting the first key of a Map again and again is slow.
+    for (const oldest of this.#failures.keys()) {
+      if (this.#failures.size <= KEPT_MAX / 2) break
+      this.#failures.delete((this.#knownFrom = oldest))
+    }
+  }
+
+  /** Nothing is known of the commands in a snapshot. */
+  onRestored(): void {
+    this.#failures.clear()
+    this.#differing.clear()
+    this.#latest = 0
+    this.#knownFrom = this.#replica.updater.appliedIndex
+  }
+
+  tick(): void {
+    const { raft, link } = this.#replica
+    for (const pid of [...this.#pending.keys()]) this.#compare(pid, [])
+    for (const [pid, difference] of this.#differing) this.#confirm(pid, difference)
+    if (this.#latest === 0) return
+    for (const pid of replicasOf(raft.log.membership)) {
+      const told = this.#told.get(pid) ?? 0
+      if (pid === raft.pid || told >= this.#latest) continue
+      const indexes = [...this.#failures.keys()].filter((index) => index > told).slice(0, NOTE_MAX)
+      const isSent = link.note(pid, { type: 'threw', indexes, isReply: false })
+      if (isSent) this.#told.set(pid, indexes.at(-1) ?? this.#latest)
+    }
+  }
+
+  onNote(from: Pid, { indexes, isReply }: NoteOf<'threw'>): void {
+    if (!replicasOf(this.#replica.raft.log.membership).includes(from)) return
+    const [index = 0] = indexes
+    const known = this.#differing.get(from)
+    if (known?.index === index && known.threwHere === isReply) {
+      known.silentTicks = 0
+      if (!isReply)
+        this.#replica.link.note(from, { type: 'threw', indexes: [index], isReply: true })
+    } else if (!isReply) this.#compare(from, indexes)
+    else if (this.#failures.has(index)) this.#report(from, index)
+  }
+
+  #confirm(pid: Pid, difference: Difference): void {
+    const { link } = this.#replica
+    if (!link.reaches(pid)) return
+    if (++difference.silentTicks > EXPIRY_TICKS) this.#differing.delete(pid)
+    else if (difference.threwHere && difference.silentTicks % CONFIRM_TICKS === 0) {
+      link.note(pid, { type: 'threw', indexes: [difference.index], isReply: false })
+    } else if (difference.silentTicks % CONFIRM_TICKS === 0) link.greet(pid)
+  }
+
+  #compare(pid: Pid, more: readonly Index[]): void {
+    const { link, updater } = this.#replica
+    const applied = updater.isLoading ? 0 : updater.appliedIndex
+    const indexes = [...(this.#pending.get(pid) ?? []), ...more]
+    const later = indexes.filter((index) => index > applied).slice(0, KEPT_MAX)
+    if (later.length > 0) this.#pending.set(pid, later)
+    else this.#pending.delete(pid)
+    const index = indexes.find(
+      (one) => one > this.#knownFrom && one <= applied && !this.#failures.has(one),
+    )
+    if (index === undefined) return
+    link.note(pid, { type: 'threw', indexes: [index], isReply: true })
+    this.#report(pid, index)
+  }
+
+  #report(pid: Pid, index: Index): void {
+    if (this.#differing.has(pid)) return
+    this.#differing.set(pid, { index, threwHere: this.#failures.has(index), silentTicks: 0 })
+    this.#onDifference(pid, index, this.#failures.get(index))
+  }
+}

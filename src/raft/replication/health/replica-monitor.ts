@@ -1,0 +1,133 @@
+/** Looks after a running replica: its standing, its state beside the others', and long waits. */
+import { FailureCheck } from './failure-check.ts'
+import { type Standing, StandingJudge, TICK_MS } from './standing.ts'
+import { type Subscription, interval } from 'rxjs'
+import type { Note } from '../members/notes.ts'
+import type { Peers } from '../../../common/model/peer.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import type { ReplicaEvent } from '../replica.ts'
+import type { RunningReplica } from '../replica-driver.ts'
+import { ReplicaProblems } from './replica-problems.ts'
+import { StateCheck } from './state-check.ts'
+import { StateRepair } from '../state/state-repair.ts'
+import { messageOf } from '../../../common/base/thrown-text.ts'
+
+const WARN_MS = 5_000
+
+/** What a monitor looks at, and reports to. */
+export interface MonitorSetup {
+  /** Whether states are compared at present. */
+  isCompared(): boolean
+  hash(): number | undefined
+  readonly mayRepair: boolean
+  onRepair(): void
+  peers(): Peers
+  onStanding(standing: Standing): void
+  onEvent(event: ReplicaEvent): void
+  /** Takes the rest of a sentence about the replica. */
+  warn(text: string): void
+  /** As `warn`, without a process warning. */
+  log(text: string): void
+}
+
+/** The periodic work of one replica. */
+export class ReplicaMonitor {
+  readonly judge: StandingJudge
+  readonly check: StateCheck
+  readonly failures: FailureCheck
+  readonly repair: StateRepair
+  readonly problems: ReplicaProblems
+  /** Its owner unsubscribes to stop it. */
+  readonly ticks: Subscription
+  readonly #replica: RunningReplica
+  readonly #setup: MonitorSetup
+  #standing: Standing = 'starting'
+  /** When nothing was in the way, and the warnings since. */
+  #wellMs: number
+  readonly #warned = new Set<string>()
+  #hasHashThrown = false
+
+  constructor(replica: RunningReplica, setup: MonitorSetup) {
+    const { scheduler } = replica
+    this.#replica = replica
+    this.#setup = setup
+    this.#wellMs = scheduler.now()
+    this.judge = new StandingJudge(replica)
+    this.repair = new StateRepair(replica, (pid, index) => {
+      setup.onEvent({ type: 'state-repaired', pid, index })
+    })
+    this.check = new StateCheck(replica, {
+      digest: () => this.#digest(),
+      onMismatch: (pid, index) => setup.onEvent({ type: 'state-mismatch', pid, index }),
+      onMatch: (pid, index) => this.failures.onMatch(pid, index),
+      onOutvoted: (majority) => {
+        if (setup.mayRepair && this.repair.start(majority)) setup.onRepair()
+        this.update()
+      },
+    })
+    this.failures = new FailureCheck(replica, (pid, index, message) => {
+      const reason =
+        message === undefined
+          ? `apply() threw on replica ${pid}, but not here`
+          : `apply() threw here (${message}), but not on replica ${pid}`
+      setup.onEvent({ type: 'state-mismatch', pid, index, reason })
+    })
+    this.problems = new ReplicaProblems(replica, {
+      differs: (pid) => this.check.differs(pid) || this.failures.differs(pid),
+      log: setup.log,
+    })
+    this.ticks = interval(TICK_MS, scheduler).subscribe(() => this.#tick(scheduler.now()))
+  }
+
+  /** Reports the standing. */
+  update(): void {
+    this.#standing = this.judge.judge()
+    this.#setup.onStanding(this.#standing)
+  }
+
+  onAdvanced(): void {
+    this.check.onAdvanced()
+    if (this.#standing !== 'current') this.update()
+  }
+
+  onRestored(): void {
+    this.check.onRestored()
+    this.failures.onRestored()
+  }
+
+  onNote(from: Pid, note: Note): void {
+    if (note.type === 'removed') this.judge.onRemoved(note.index)
+    else if (note.type === 'check' || note.type === 'digest') this.check.onNote(from, note)
+    else if (note.type === 'threw') this.failures.onNote(from, note)
+    else this.repair.onNote(from, note)
+  }
+
+  #tick(nowMs: number): void {
+    this.judge.tick()
+    this.repair.tick()
+    this.failures.tick()
+    this.problems.tick(this.#standing)
+    this.#replica.compaction.check()
+    if (this.#setup.isCompared()) this.check.tick()
+    this.update()
+    const obstacle = this.judge.obstacle(this.#setup.peers())
+    if (obstacle === undefined) {
+      if (this.#standing !== 'starting') this.#wellMs = nowMs
+      this.#warned.clear()
+    } else if (nowMs >= this.#wellMs + WARN_MS && !this.#warned.has(obstacle)) {
+      this.#warned.add(obstacle)
+      this.#setup.warn(obstacle)
+    }
+  }
+
+  #digest(): string | undefined {
+    try {
+      // As text, NaN equals itself.
+      return this.#setup.isCompared() ? String(this.#setup.hash()) : undefined
+    } catch (error) {
+      if (!this.#hasHashThrown) this.#setup.warn(`cannot hash its state: ${messageOf(error)}`)
+      this.#hasHashThrown = true
+      return undefined
+    }
+  }
+}

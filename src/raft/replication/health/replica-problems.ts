@@ -1,0 +1,175 @@
+/** The problems of a replica that hold now. Each ends by itself once its cause is gone. */
+import { replicasOf } from '../../consensus/raft/membership.ts'
+import { ownSyncMs, slackMs } from '../../consensus/raft/pace.ts'
+import { voteResult } from '../../consensus/raft/quorum.ts'
+import type { ClusterError } from '../../../common/model/cluster-error.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import type { ReplicaState, ReplicaWarning } from '../admin/report.ts'
+import type { RunningReplica } from '../replica-driver.ts'
+import { type Standing, TICK_MS } from './standing.ts'
+
+/** A commit may wait this long, or three election timeouts if that is longer. */
+const STALL_MS = 5_000
+/** A commit may wait this long while a slow link is carrying entries. */
+export const SLOW_LINK_MS = 60_000
+const STALL_TICKS = STALL_MS / TICK_MS
+const SLOW_SYNCS = 3
+const MEASURE_TICKS = 4
+/** A disk with this much free space cannot fill up quickly, and is measured less often. */
+const ROOMY = { bytes: 10 * 2 ** 30, measureTicks: 20 } as const
+/** A disk is nearly full below this share of its size, unless that is more than this many bytes. */
+const SPARE = { share: 0.1, bytesMax: 2 ** 30 } as const
+
+/** What the problems are learned from, and reported to. */
+export interface ProblemsSetup {
+  /** Returns whether the state of a replica is known to differ from this one's. */
+  differs(pid: Pid): boolean
+  /** Takes the rest of a sentence about the replica. */
+  log(text: string): void
+}
+
+/** Watches one replica. */
+export class ReplicaProblems {
+  /** Undefined if it is unknown. */
+  freeBytes: number | undefined
+  readonly #replica: RunningReplica
+  readonly #setup: ProblemsSetup
+  #commitIndex = 0
+  /** Ticks, not time: a process that was suspended has not been waiting. */
+  #stalledTicks = 0
+  /** The oldest write that the disk has not finished, and for how many ticks it has been that. */
+  #write: { readonly number: number | undefined; ticks: number } = { number: undefined, ticks: 0 }
+  #ticksToMeasure = 0
+  #isNearlyFull = false
+  /** Since when each warning holds. */
+  #warnedMs = new Map<ReplicaWarning['type'], number>()
+  /** The latest failure, and the snapshot that the replica had then. */
+  #failedSnapshot: { readonly message: string; readonly id: number | undefined } | undefined
+
+  constructor(replica: RunningReplica, setup: ProblemsSetup) {
+    this.#replica = replica
+    this.#setup = setup
+  }
+
+  /** Only members count: a difference ends when its replica is removed. */
+  get differsFrom(): readonly Pid[] {
+    return replicasOf(this.#replica.raft.log.membership).filter(this.#setup.differs)
+  }
+
+  /** Whether no majority can have the state of this replica. */
+  get isDiverged(): boolean {
+    const { membership } = this.#replica.raft.log
+    return voteResult(membership, (pid) => !this.#setup.differs(pid)) === 'lost'
+  }
+
+  /** Whether it has a leader, and entries that are not being committed. */
+  get isStalled(): boolean {
+    const { raft, link, scheduler } = this.#replica
+    const { tuning, commitIndex } = raft
+    const nowMs = scheduler.now()
+    const usualMs = Math.max(STALL_MS, 3 * tuning.electionTimeoutMs) + slackMs(raft, nowMs)
+    const limitMs = nowMs < link.movedMs + STALL_MS ? Math.max(usualMs, SLOW_LINK_MS) : usualMs
+    return commitIndex === this.#commitIndex && this.#stalledTicks * TICK_MS >= limitMs
+  }
+
+  /** Returns why the replica is in a state, as the rest of a sentence. */
+  describe(state: ReplicaState): string | undefined {
+    if (state === 'diverged') return this.#mismatch()
+    if (state === 'disk-full') return 'cannot write: it is out of disk space or file descriptors'
+    const { receiving } = this.#replica.raft
+    if (receiving !== undefined && state !== 'cut-off' && state !== 'stalled') {
+      const [arrived, size] = [receiving.arrived, receiving.size].map(mebibytes)
+      return `is receiving a snapshot from replica ${receiving.from}: ${arrived} of ${size} MiB`
+    }
+    if (state !== 'stalled') return undefined
+    const seconds = Math.floor((this.#stalledTicks * TICK_MS) / 1_000)
+    return `has committed nothing for ${seconds} s, although entries are waiting`
+  }
+
+  warnings(): ReplicaWarning[] {
+    const [nowMs, before] = [this.#replica.scheduler.now(), this.#warnedMs]
+    const warnings = this.#present()
+    this.#warnedMs = new Map(warnings.map(({ type }) => [type, before.get(type) ?? nowMs]))
+    return warnings.map((one) => ({
+      ...one,
+      ageMs: Math.round(nowMs - (before.get(one.type) ?? nowMs)),
+    }))
+  }
+
+  #present(): ReplicaWarning[] {
+    const { raft, scheduler } = this.#replica
+    const warnings: ReplicaWarning[] = []
+    if (this.differsFrom.length > 0 && !this.isDiverged) {
+      warnings.push({ type: 'state-mismatch', problem: this.#mismatch() })
+    }
+    const failed = this.#failedSnapshot
+    if (failed !== undefined && failed.id === this.#replica.raft.snapshot?.id) {
+      warnings.push({
+        type: 'snapshot-failed',
+        problem: `cannot save a snapshot (${failed.message})`,
+      })
+    }
+    if (this.#isNearlyFull) warnings.push({ type: 'disk-nearly-full', problem: this.#shortage() })
+    if (this.#write.ticks >= STALL_TICKS) {
+      warnings.push({ type: 'disk-stalled', problem: this.#stall() })
+    }
+    const syncMs = ownSyncMs(raft, scheduler.now())
+    if (raft.pace.slowSyncs >= SLOW_SYNCS && syncMs > 0) {
+      const problem = `has a slow disk: a sync takes ${(syncMs / 1_000).toFixed(1)} s`
+      warnings.push({ type: 'disk-slow', problem })
+    }
+    return warnings
+  }
+
+  onSnapshotFailed({ message }: ClusterError): void {
+    this.#failedSnapshot = { message, id: this.#replica.raft.snapshot?.id }
+  }
+
+  tick(standing: Standing): void {
+    const { raft, storage } = this.#replica
+    const { commitIndex, log, role, leader } = raft
+    // A follower that is catching up has a state that says more.
+    const isLed = role === 'leader' || (leader !== undefined && standing === 'current')
+    const isWaiting = isLed && log.last.index > commitIndex && commitIndex === this.#commitIndex
+    this.#stalledTicks = isWaiting ? this.#stalledTicks + 1 : 0
+    this.#commitIndex = commitIndex
+    this.warnings()
+    // A full disk has a state of its own.
+    const number = raft.disk === 'ready' ? raft.writesInFlight.at(0)?.number : undefined
+    if (number === undefined || number !== this.#write.number) this.#write = { number, ticks: 0 }
+    else if (++this.#write.ticks === STALL_TICKS) this.#setup.log(this.#stall())
+    if (this.#ticksToMeasure-- > 0) return
+    // One question at a time: a disk that hangs must not use up the threads of the process.
+    this.#ticksToMeasure = Infinity
+    storage.space?.((freeBytes, totalBytes) => this.#onMeasured(freeBytes, totalBytes))
+  }
+
+  #onMeasured(freeBytes: number, totalBytes: number): void {
+    const snapshotBytes = this.#replica.raft.snapshot?.bytes ?? 0
+    const spareBytes = Math.min(SPARE.share * totalBytes, SPARE.bytesMax)
+    const wasNearlyFull = this.#isNearlyFull
+    this.#ticksToMeasure =
+      (freeBytes > ROOMY.bytes + snapshotBytes ? ROOMY.measureTicks : MEASURE_TICKS) - 1
+    this.freeBytes = freeBytes === Infinity ? undefined : freeBytes
+    this.#isNearlyFull = freeBytes < Math.max(spareBytes, snapshotBytes)
+    if (this.#isNearlyFull && !wasNearlyFull) this.#setup.log(this.#shortage())
+  }
+
+  #mismatch(): string {
+    const pids = this.differsFrom
+    return `has a different state than ${pids.length > 1 ? 'replicas' : 'replica'} ${pids.join(', ')}`
+  }
+
+  #stall(): string {
+    const seconds = Math.floor((this.#write.ticks * TICK_MS) / 1_000)
+    return `has been waiting ${seconds} s for its disk to finish a write`
+  }
+
+  #shortage(): string {
+    return `has a nearly full disk: ${mebibytes(this.freeBytes ?? 0)} MiB are free`
+  }
+}
+
+function mebibytes(bytes: number): string {
+  return (bytes / 2 ** 20).toFixed(1)
+}

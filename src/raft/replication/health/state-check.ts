@@ -1,0 +1,131 @@
+/**
+ * Compares the states of the replicas, without an entry in the log.
+ *
+ * The leader names its last entry before it sends a later one, so no replica has applied more when
+ * the note arrives. Each one takes a digest when it reaches that entry, and sends it to all others.
+ */
+import type { Index } from '../../consensus/raft/raft-log.ts'
+import type { NoteOf } from '../members/notes.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import type { RunningReplica } from '../replica-driver.ts'
+import { replicasOf } from '../../consensus/raft/membership.ts'
+import { voteResult } from '../../consensus/raft/quorum.ts'
+
+const CHECK_MS = 2_000
+/** A slow hash is taken less often: for at most this share of the time. */
+const TIME_SHARE = 0.02
+const ROUNDS_MAX = 8
+
+/** Takes digests, and learns how they compare. */
+export interface CheckHandler {
+  /** Returns the digest of the present state; undefined if it is not to be compared. */
+  digest(): string | undefined
+  /** The state of `pid` has begun to differ from that of this replica. */
+  onMismatch(pid: Pid, index: Index): void
+  onMatch(pid: Pid, index: Index): void
+  /** A majority agrees on another state. */
+  onOutvoted(majority: readonly Pid[]): void
+}
+
+interface Round {
+  readonly index: Index
+  readonly digests: Map<Pid, string>
+  isTaken: boolean
+}
+
+/** The comparisons of one replica. */
+export class StateCheck {
+  readonly #replica: RunningReplica
+  readonly #handler: CheckHandler
+  readonly #rounds = new Map<number, Round>()
+  readonly #differing = new Set<Pid>()
+  /** The replicas that have sent a digest since the last round began. */
+  readonly #heard = new Set<Pid>()
+  #dueMs = -Infinity
+
+  constructor(replica: RunningReplica, handler: CheckHandler) {
+    this.#replica = replica
+    this.#handler = handler
+  }
+
+  /** Returns whether the latest comparison with a replica has found a difference. */
+  differs(pid: Pid): boolean {
+    return this.#differing.has(pid)
+  }
+
+  /** As the leader, begins a round if one is due. */
+  tick(): void {
+    const { raft, link, scheduler } = this.#replica
+    if (raft.followers.size === 0 || scheduler.now() < this.#dueMs) return
+    this.#dueMs = scheduler.now() + CHECK_MS
+    const check = { type: 'check', id: link.newId(), index: raft.log.last.index } as const
+    for (const pid of raft.followers.keys()) link.note(pid, check)
+    this.onNote(raft.pid, check)
+  }
+
+  onNote(from: Pid, note: NoteOf<'check' | 'digest'>): void {
+    const { raft, link } = this.#replica
+    const members = replicasOf(raft.log.membership)
+    if (!members.includes(from) || (note.type === 'check' && from !== raft.leader)) return
+    const { id, index } = note
+    const round = this.#rounds.get(id) ?? { index, digests: new Map(), isTaken: false }
+    if (round.index !== index) return
+    this.#rounds.set(id, round)
+    const [oldest = id] = this.#rounds.keys()
+    if (this.#rounds.size > ROUNDS_MAX) this.#rounds.delete(oldest)
+    if (note.type === 'digest') {
+      this.#heard.add(from)
+      round.digests.set(from, note.digest)
+      this.#compare(round)
+    } else if (from !== raft.pid) {
+      // Followers exchange no packets otherwise, and notes go to known peers only.
+      for (const pid of members) if (pid !== from && !this.#heard.has(pid)) link.greet(pid)
+      this.#heard.clear()
+    }
+    this.onAdvanced()
+  }
+
+  /** Takes the digests that are due at the applied entry. */
+  onAdvanced(): void {
+    const { raft, link, updater, scheduler } = this.#replica
+    for (const [id, round] of this.#rounds) {
+      const { index, digests } = round
+      if (round.isTaken || index !== updater.appliedIndex || updater.isLoading) continue
+      round.isTaken = true
+      const startMs = scheduler.now()
+      const digest = this.#handler.digest()
+      this.#dueMs = Math.max(this.#dueMs, startMs + (scheduler.now() - startMs) / TIME_SHARE)
+      if (digest === undefined) continue
+      digests.set(raft.pid, digest)
+      for (const pid of replicasOf(raft.log.membership)) {
+        link.note(pid, { type: 'digest', id, index, digest })
+      }
+      this.#compare(round)
+    }
+  }
+
+  /** The digests so far are those of a state that is gone. */
+  onRestored(): void {
+    for (const { digests } of this.#rounds.values()) digests.delete(this.#replica.raft.pid)
+  }
+
+  #compare({ index, digests }: Round): void {
+    const { raft } = this.#replica
+    const own = digests.get(raft.pid)
+    if (own === undefined) return
+    for (const [pid, digest] of digests) {
+      if (digest === own) {
+        this.#differing.delete(pid)
+        this.#handler.onMatch(pid, index)
+      } else if (!this.#differing.has(pid)) {
+        this.#differing.add(pid)
+        this.#handler.onMismatch(pid, index)
+      }
+    }
+    for (const digest of new Set(digests.values())) {
+      const agrees = (pid: Pid): boolean => digests.get(pid) === digest
+      if (digest === own || voteResult(raft.log.membership, agrees) !== 'won') continue
+      this.#handler.onOutvoted([...digests.keys()].filter(agrees))
+    }
+  }
+}

@@ -1,0 +1,500 @@
+/** Connects the parts of a replica, from `openReplica` until it has closed. */
+import {
+  BehaviorSubject,
+  type Observable,
+  type SchedulerLike,
+  Subject,
+  concat,
+  defer,
+  filter,
+  map,
+  switchMap,
+  throwError,
+} from 'rxjs'
+import { type LateGuard, lateGuard } from '../../common/ports/late-subscriptions.ts'
+import {
+  A_FUNCTION,
+  A_PID,
+  checkArgument,
+  checkOptions,
+  invalidArgument,
+  oneOf,
+} from '../../common/model/check-arguments.ts'
+import { type Applied, declaredVersion } from './state/state-machine.ts'
+import type {
+  GroupMailbox,
+  GroupMembers,
+  MemberChange,
+  ReadOptions,
+  Replica,
+  ReplicaEvent,
+  ReplicaOptions,
+  SnapshotSummary,
+} from './replica.ts'
+import { type ManagedStore, replicasOfNode } from './admin/node-replicas.ts'
+import {
+  type Membership,
+  membershipOf,
+  replicasOf,
+  versionOf,
+} from '../consensus/raft/membership.ts'
+import { type Read, ReplicaReads } from './commands/replica-reads.ts'
+import { ReplicaCondition, type ReportFigures } from './health/replica-condition.ts'
+import { ReplicaDriver, type ReplicaHandler, type RunningReplica } from './replica-driver.ts'
+import { STALE_READS } from './state/stale-state.ts'
+import type { Standing } from './health/standing.ts'
+import { checkChange, readChange } from './members/check-change.ts'
+import { defaultScheduler, systemRandom } from '../../common/ports/system.ts'
+import { groupChannel, servicesOf } from '../../common/ports/node-services.ts'
+import { ChangeRequests } from './members/change-requests.ts'
+import { ClusterError } from '../../common/model/cluster-error.ts'
+import type { Index } from '../consensus/raft/raft-log.ts'
+import { MemberPeers } from './members/member-peers.ts'
+import { NONCES } from './commands/proposer.ts'
+import type { Peers } from '../../common/model/peer.ts'
+import type { Pid } from '../../common/model/pid.ts'
+import type { Raft } from '../consensus/raft/raft-state.ts'
+import type { RaftTuning } from '../consensus/raft/tuning.ts'
+import { ReadOnlySubject } from '../../common/handlers/read-only-subject.ts'
+import type { RelayedCommands } from './commands/relayed-commands.ts'
+import { ReplicaCommands } from './commands/replica-commands.ts'
+import { ReplicaDisk } from './state/replica-disk.ts'
+import { ReplicaLife } from './replica-life.ts'
+import { ReplicaMonitor } from './health/replica-monitor.ts'
+import type { ReplicaReport } from './admin/report.ts'
+import { SLOW_LINK_MS } from './health/replica-problems.ts'
+import { ReplicaReports } from './health/replica-reports.ts'
+import type { ReplicaStatus } from '../consensus/raft/status.ts'
+import type { Storage } from '../consensus/log/storage.ts'
+import { closedForOthers } from './closed-for-others.ts'
+import { handOver } from './members/hand-over.ts'
+import { inSubscriberContext } from '../../common/ports/subscriber-context.ts'
+import { messageLimitsOf } from './members/message-budget.ts'
+import { messageOf } from '../../common/base/thrown-text.ts'
+import { promiseOf } from '../../common/base/promise-of.ts'
+import { serveAdmin } from './admin/admin-requests.ts'
+import { tuningOf } from './replica-options.ts'
+
+const SNAPSHOT_BYTES = 64 * 1024 * 1024
+const CHANGE_OPTIONS = {
+  optional: {
+    add: { expected: 'an array of peers', accepts: Array.isArray },
+    remove: { expected: 'an array of pids', accepts: Array.isArray },
+    replace: { expected: 'an array of pids', accepts: Array.isArray },
+  },
+}
+const READ_OPTIONS = { optional: { mode: oneOf('linearizable', 'lease', 'local') } }
+
+/** A replica, with what other parts of the library use. */
+export class OpenReplica<State, Command, Result> implements Replica<State, Command, Result> {
+  readonly pid: Pid
+  readonly group: string
+  readonly status: ReadOnlySubject<ReplicaStatus>
+  readonly peers: ReadOnlySubject<Peers>
+  readonly applied: Observable<Applied<Command, Result>>
+  readonly events: Observable<ReplicaEvent>
+  /** Takes the commands of nodes without a replica. */
+  readonly relayed: RelayedCommands
+  /** Emits when the state is that of a snapshot, which no command has brought. */
+  readonly restored = new Subject<void>()
+  /** Counts the repairs that have begun: what was read before one may be wrong. */
+  readonly repairs = new BehaviorSubject(0)
+  /** Whether it keeps up with its group. Completes when the replica ends. */
+  readonly standing: ReadOnlySubject<Standing>
+  readonly disk: ReplicaDisk
+  /** False once it has failed or begun to close. */
+  isLive = true
+  /** Set if the state machine is a store. */
+  store: ManagedStore | undefined
+  readonly #tuning: RaftTuning
+  readonly #scheduler: SchedulerLike
+  readonly #options: ReplicaOptions<State, Command, Result>
+  readonly #mailbox: GroupMailbox
+  readonly #driver: ReplicaDriver
+  readonly #commands: ReplicaCommands<State, Command, Result>
+  readonly #condition: ReplicaCondition
+  readonly #life: ReplicaLife
+  readonly #peers: MemberPeers
+  readonly #changes: ChangeRequests
+  readonly #reports: ReplicaReports
+  readonly #guard: LateGuard
+  readonly #reads = new ReplicaReads({
+    hasState: () => this.#life.end === undefined && this.hasState,
+    onLocalRead: () => {
+      if (this.mayBeStale)
+        this.#reports.warnOnce(`has not found a leader since its crash, so ${STALE_READS}`)
+    },
+    refusal: () => this.#refusal,
+    confirm: (read, mayUseLease) => this.#driver.read(read, mayUseLease),
+  })
+  #raft: Raft | undefined
+  #monitor: ReplicaMonitor | undefined
+  #removal: ClusterError | undefined
+
+  constructor(mailbox: GroupMailbox, options: ReplicaOptions<State, Command, Result>) {
+    const { group, machine, random = systemRandom, scheduler = defaultScheduler } = options
+    const { maxPending, snapshotBytes = SNAPSHOT_BYTES } = options
+    const { pid } = mailbox
+    const members = [...options.members]
+    const storage = options.storage as Storage
+    const limits = messageLimitsOf(mailbox)
+    const tuning = tuningOf(options, limits)
+    const { electionTimeoutMs } = tuning
+    const reports = new ReplicaReports(mailbox, group)
+    this.pid = pid
+    this.group = group
+    this.#options = options
+    this.#mailbox = mailbox
+    this.#scheduler = scheduler
+    this.#tuning = tuning
+    this.#reports = reports
+    this.#guard = lateGuard(servicesOf(mailbox)?.late, () => this.#life.end !== undefined)
+    this.#peers = new MemberPeers(mailbox.peers.value)
+    this.#condition = new ReplicaCondition({
+      ...{ pid, reports },
+      nowMs: () => scheduler.now(),
+      raft: () => this.#raft,
+      problems: () => this.#monitor?.problems,
+      figures: () => this.#figures(),
+    })
+    this.#life = new ReplicaLife({
+      ...{ group, scheduler, handOverMs: electionTimeoutMs },
+      onEnding: () => (this.isLive = false),
+      handOver: () => this.#handOver(),
+      finish: (error) => this.#finish(error),
+      release: (done) => this.#release(done),
+    })
+    this.#commands = new ReplicaCommands({
+      ...{ pid, group, machine, limits, scheduler, random, maxPending },
+      retryMs: 2 * electionTimeoutMs,
+      // Copies would only lengthen the queue that the command waits in.
+      mayBeSlow: (waitedMs) =>
+        waitedMs < 2 * this.#driver.slackMs ||
+        (waitedMs < SLOW_LINK_MS && this.#driver.hasMovedWithin(2 * electionTimeoutMs)),
+      isShared: () => (this.#raft?.log.membership.identities.size || members.length) > 1,
+      refusal: () => this.#removal,
+      propose: (proposals) => this.#driver.propose(proposals),
+      onThrew: (index, error) => this.#monitor?.failures.onThrew(index, messageOf(error)),
+      onMissingFields: (fields) => reports.onMissingFields(fields),
+    })
+    this.#changes = new ChangeRequests(
+      (id, change) => this.#driver.change(id, change),
+      scheduler,
+      electionTimeoutMs,
+      Math.floor(random() * NONCES),
+    )
+    const channel = groupChannel(mailbox, 'raft', group)
+    const environment = { mailbox: channel, limits, storage, scheduler, random }
+    const setup = { group, members, state: this.#commands.applier, tuning, snapshotBytes }
+    this.#driver = new ReplicaDriver({ ...setup, ...environment }, this.#handler())
+    this.disk = new ReplicaDisk(this.#driver, storage)
+    this.relayed = this.#commands.relayed
+    this.standing = new ReadOnlySubject(this.#condition.standing)
+    this.status = new ReadOnlySubject(this.#condition.status)
+    this.peers = new ReadOnlySubject(this.#peers.merged)
+    this.applied = inSubscriberContext(this.#commands.applied)
+    this.events = inSubscriberContext(reports.events)
+    const { subscriptions } = this.#life
+    // `peers` completes before `closed` emits, and would end what is added to its subscription.
+    subscriptions.add(mailbox.peers.subscribe(() => this.#updatePeers()))
+    subscriptions.add(closedForOthers(mailbox).subscribe(() => this.#life.shutDown()))
+    servicesOf(mailbox)?.awaitRelease(this.#life.closed)
+    replicasOfNode(mailbox).byGroup.set(group, this)
+    serveAdmin(mailbox)
+    this.#driver.open()
+  }
+
+  report(): ReplicaReport {
+    return this.#condition.report()
+  }
+
+  /** The state as it is, also while `hasState` is false. */
+  get state(): State {
+    return this.#commands.applier.state
+  }
+
+  /** Whether local reads are served at once. */
+  get hasState(): boolean {
+    return this.#monitor?.judge.hasState ?? false
+  }
+
+  /** Whether the state may be older than one that this replica had before a crash. */
+  get mayBeStale(): boolean {
+    return this.#monitor?.judge.mayBeStale ?? false
+  }
+
+  /** The version of the state machine at the last applied entry. */
+  get version(): number {
+    return versionOf(this.#commands.applier.membership)
+  }
+
+  /** Tells the group from others of its name; undefined until version 2 is applied. */
+  get founding(): number | undefined {
+    return this.#commands.applier.membership.founding
+  }
+
+  /** See `Proposer.commandBytesMax`. */
+  get commandBytesMax(): number {
+    return this.#commands.proposer.commandBytesMax
+  }
+
+  /** Returns the present state as a snapshot has it. */
+  saveState(): { readonly membership: Membership; readonly parts: Iterator<Uint8Array> } {
+    return { membership: this.#commands.applier.membership, parts: this.#commands.applier.save() }
+  }
+
+  /** See `Proposer.upkeep`. */
+  upkeep(command: Command): Observable<Applied<Command, Result>> {
+    return this.#commands.proposer.upkeep(command)
+  }
+
+  /** See `Proposer.submit`. */
+  submit(command: Command): Observable<{ readonly result: Result }> {
+    return this.#commands.proposer.submit(command)
+  }
+
+  propose(command: Command): Observable<Applied<Command, Result>> {
+    return inSubscriberContext(this.#guard(this.#commands.proposer.propose(command)))
+  }
+
+  read<T>(look: (state: State, index: Index) => T, options: ReadOptions = {}): Observable<T> {
+    checkArgument('read', 'look', look, A_FUNCTION)
+    checkOptions('read', options, READ_OPTIONS)
+    const { mode = 'linearizable' } = options
+    if (mode === 'lease' && this.#options.maxClockDrift === undefined) {
+      const issue =
+        'mode: lease reads require the maxClockDrift option of openReplica on every replica'
+      throw invalidArgument('read', [issue])
+    }
+    const states = this.#reads.read(() => [this.state, this.#driver.appliedIndex] as const, mode)
+    return inSubscriberContext(this.#guard(states)).pipe(
+      map(([state, index]) => look(state, index)),
+    )
+  }
+
+  change(change: MemberChange): Observable<GroupMembers> {
+    checkOptions('change', change, CHANGE_OPTIONS)
+    return defer(() => {
+      const asked = readChange(change)
+      // The read makes sure that this replica knows the latest members.
+      return this.read(() => this.#driver.membership).pipe(
+        switchMap((membership = membershipOf([])) =>
+          this.#changes.request(checkChange(asked, membership, this.#mailbox.peers.value)),
+        ),
+        inSubscriberContext,
+      )
+    })
+  }
+
+  transfer(to?: Pid): Observable<Pid> {
+    if (to !== undefined) checkArgument('transfer', 'to', to, A_PID)
+    const refuse = throwError(() => this.#refusal)
+    const transfer = handOver(to, {
+      status: concat(this.#condition.status, refuse),
+      ask: () => this.#driver.transfer(to),
+      waitMs: 3 * (this.#tuning.electionTimeoutMs + this.#driver.slackMs),
+      scheduler: this.#scheduler,
+    })
+    return defer(() =>
+      this.#refusal === undefined ? inSubscriberContext(transfer) : this.#guard(refuse),
+    )
+  }
+
+  snapshot(): Observable<SnapshotSummary> {
+    return inSubscriberContext(this.#guard(this.disk.snapshot())).pipe(
+      map(({ last, bytes }) => ({ index: last.index, bytes })),
+    )
+  }
+
+  close(): Promise<void> {
+    return promiseOf(this.closing())
+  }
+
+  /** Closes the replica when it is subscribed to, and completes once the storage is closed. */
+  closing(): Observable<void> {
+    return defer(() => {
+      this.#unlist()
+      this.#life.close()
+      return this.#life.closed
+    })
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+
+  /** Why calls that need the group fail. */
+  get #refusal(): ClusterError | undefined {
+    return this.#life.end ?? this.#removal
+  }
+
+  #handler(): ReplicaHandler {
+    return {
+      onOpened: (running) => this.#onOpened(running),
+      onMessage: (from, message) => this.#monitor?.judge.onMessage(from, message),
+      onNote: (from, note) => this.#monitor?.onNote(from, note),
+      onAdvanced: () => this.#monitor?.onAdvanced(),
+      onReceiving: () => this.#monitor?.repair.stop(),
+      onStatus: (status) => this.#onStatus(status),
+      onReadable: (read) => (read as Read).serve(),
+      onIgnored: (pid, reason) => this.#reports.onIgnored(pid, reason),
+      onMembership: () => this.#updatePeers(),
+      onChangeAnswered: (answer) => this.#changes.onAnswer(answer),
+      onRestored: () => {
+        this.#monitor?.onRestored()
+        this.restored.next()
+        this.#commands.proposer.proposals.onMissed()
+        this.#commands.onLeader(this.status.value.leader !== undefined)
+      },
+      onSnapshotFailed: (error) => {
+        this.#monitor?.problems.onSnapshotFailed(error)
+        this.#reports.emit({ type: 'snapshot-failed', error })
+      },
+      onOutOfSpace: () => this.disk.outOfSpace.next(),
+      onFailed: (error) => this.#onFailed(error),
+    }
+  }
+
+  #figures(): ReportFigures {
+    const judge = this.#monitor?.judge
+    return {
+      group: this.group,
+      problem: judge?.obstacle(this.#mailbox.peers.value),
+      absences: this.#absences(),
+      version: this.version,
+      supportedVersion: this.#tuning.version,
+      leaderCommit: judge?.leaderCommit ?? 0,
+      appliedIndex: this.#driver.appliedIndex,
+      ...this.#driver.syncTotals,
+      pendingSyncMs: this.#driver.pendingSyncMs,
+      store: this.store?.report(),
+    }
+  }
+
+  #absences(): ReplicaReport['absences'] {
+    const nowMs = servicesOf(this.#mailbox)?.tallies?.nowMs()
+    if (nowMs === undefined || this.#raft === undefined) return []
+    return replicasOf(this.#raft.log.membership).flatMap((pid) => {
+      const link = this.#mailbox.links.value.get(pid)
+      const isAbsent = link?.state === 'down' || link?.state === 'unresponsive'
+      return isAbsent ? [[pid, Math.round(nowMs - link.sinceMs)] as const] : []
+    })
+  }
+
+  #onOpened(running: RunningReplica): void {
+    const { machine } = this.#options
+    const mayRepair = declaredVersion(machine) !== undefined
+    if (!mayRepair && machine.version !== undefined) {
+      this.#reports.warn('is ignoring machine.version: expected an integer of at least 1')
+    }
+    this.#raft = running.raft
+    this.#monitor = new ReplicaMonitor(running, {
+      // Until the first version entry, members may run code whose hash is another one.
+      isCompared: () =>
+        machine.hash !== undefined && (this.version > 1 || this.#tuning.version === 1),
+      hash: () => this.#commands.applier.hash(),
+      mayRepair,
+      onRepair: () => this.repairs.next(this.repairs.value + 1),
+      peers: () => this.#mailbox.peers.value,
+      onStanding: (standing) => this.#onStanding(standing),
+      onEvent: (event) => this.#reports.emit(event),
+      warn: (text) => this.#reports.warn(text),
+      log: (text) => this.#reports.log(text),
+    })
+    this.#life.subscriptions.add(this.#monitor.ticks)
+  }
+
+  #onStanding(standing: Standing): void {
+    if (this.#life.end !== undefined) return
+    if (standing !== this.standing.value) {
+      this.#removal = undefined
+      if (standing === 'removed') this.#onRemoved()
+      else this.relayed.reopen()
+      this.#condition.standing.next(standing)
+    }
+    this.#condition.announceNewState()
+    this.#reads.serveLocal()
+  }
+
+  /** The replica runs on: it may be added again. */
+  #onRemoved(): void {
+    const problem = `replica ${this.pid} was removed from "${this.group}"`
+    const error = new ClusterError(
+      'REPLICA_REMOVED',
+      `${problem}: use a current member, or add this replica again`,
+    )
+    this.#removal = error
+    this.#commands.proposer.proposals.abandon(error, { type: 'refused', error })
+    // With this code, clients of every release turn to another member.
+    this.relayed.close(new ClusterError('CLOSED', problem))
+    this.#changes.onRemoved(this.#raft?.log.membership.voters ?? [], error)
+    this.#reads.fail(error)
+  }
+
+  #updatePeers(): void {
+    this.#peers.update(this.#mailbox.peers.value, this.#raft)
+    // Followers send each other nothing, but an election must not wait for a connection.
+    const replicas =
+      this.#raft && !this.#life.isShutDown ? replicasOf(this.#raft.log.membership) : []
+    servicesOf(this.#mailbox)?.holdLinks(this, replicas)
+  }
+
+  #onStatus(status: ReplicaStatus): void {
+    const { leader, term } = this.status.value
+    this.#condition.setStatus(status)
+    this.#monitor?.update()
+    if (this.#life.end === undefined) this.#condition.announce()
+    if (status.leader !== leader || status.term !== term) {
+      this.#commands.onLeader(status.leader !== undefined)
+    }
+  }
+
+  #onFailed(error: ClusterError): void {
+    if (this.#life.end !== undefined) {
+      this.#reports.warn(`failed while it was closing: ${error.message}`)
+      return
+    }
+    const isObserved = this.#condition.status.observed
+    this.#condition.setFailure(error)
+    this.#life.finish(error)
+    this.#condition.status.error(error)
+    if (!isObserved) this.#reports.warn(`ended: ${error.message}`)
+    // Releases the folder. What a failed replica takes for committed is not saved.
+    this.#monitor = undefined
+    this.#life.shutDown()
+  }
+
+  #handOver(): { readonly isOver: Observable<unknown>; start(): void } | undefined {
+    const { role, voters } = this.status.value
+    if (role !== 'leader' || voters.length < 2) return undefined
+    const isOver = this.status.pipe(filter((status) => status.role !== 'leader'))
+    return { isOver, start: () => this.#driver.transfer(undefined) }
+  }
+
+  #finish(error: ClusterError): void {
+    servicesOf(this.#mailbox)?.late.adopt(this.status, this.peers, this.applied, this.events)
+    this.#commands.close(error)
+    this.#changes.close(error)
+    this.#reads.fail(error)
+    this.disk.close(error)
+    this.#condition.standing.complete()
+    this.restored.complete()
+    this.repairs.complete()
+    this.#commands.applied.complete()
+    this.#reports.events.complete()
+    this.#peers.merged.complete()
+  }
+
+  #release(done: () => void): void {
+    servicesOf(this.#mailbox)?.holdLinks(this, [])
+    if (!this.#condition.hasFailed) this.#unlist()
+    this.#condition.status.complete()
+    // The next start must not take a stale state for the one at which this replica has closed.
+    this.#driver.close(this.#monitor?.judge.knowsCommit ?? false, done)
+  }
+
+  #unlist(): void {
+    const { byGroup } = replicasOfNode(this.#mailbox)
+    if (byGroup.get(this.group) === this) byGroup.delete(this.group)
+  }
+}

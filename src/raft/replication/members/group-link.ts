@@ -1,0 +1,318 @@
+/**
+ * Carries the packets and notes of one replica, within the message limits of both ends.
+ *
+ *     { raft, identity, message, version, origin, limits?, pace? }    a packet
+ *     { raft, note }                                                  see `notes.ts`
+ *     { raft, piece: [id, offset, size, bytes] }                      part of the encoded form of either
+ *
+ * Blocks are sized to fit. Pieces are for a slow link, for a peer with lower limits, and for a log
+ * that was written under higher ones. A peer whose packets lack `version` understands packets only.
+ */
+import { isBytes } from '../../../common/base/built-ins.ts'
+import type { Origin } from '../../consensus/raft/origin.ts'
+import {
+  BLOCK_FRAME,
+  FRAME_BYTES,
+  FRAME_VALUES,
+  type MessageLimits,
+  fits,
+  lowerLimits,
+} from './message-budget.ts'
+import { type Fields, isCount } from '../../../common/base/fields.ts'
+import { type Note, isNote } from './notes.ts'
+import { type Packet, decodePacket, encodePacket, isPacketOf } from '../../consensus/raft/packet.ts'
+import { DEFAULT_LIMITS } from '../../../common/model/limits.ts'
+import type { Mailbox } from '../../../common/ports/mailbox.ts'
+import { PacedLane, type Parcel } from './paced-lane.ts'
+import { ownSyncMs } from '../../consensus/raft/pace.ts'
+import { hindranceOf } from '../../consensus/raft/election.ts'
+import { servicesOf } from '../../../common/ports/node-services.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import { HINDRANCES, type PeerPace, type Raft } from '../../consensus/raft/raft-state.ts'
+import type { RaftMessage } from '../../consensus/raft/raft-message.ts'
+import { messagePack } from '../../../common/codec/message-pack.ts'
+import { recordOf } from '../../consensus/raft/identity.ts'
+
+/** What has arrived. */
+export type Arrival =
+  | {
+      readonly type: 'packet'
+      readonly packet: Packet
+      readonly version: number | undefined
+      readonly origin?: Origin | undefined
+      readonly pace?: PeerPace | undefined
+    }
+  | { readonly type: 'note'; readonly note: Note }
+  | { readonly type: 'invalid' }
+
+/** A message of which some pieces have arrived. */
+interface Assembly {
+  readonly id: number
+  readonly bytes: Uint8Array
+  readonly sinceMs: number
+  end: number
+}
+
+const INVALID = { type: 'invalid' } as const
+const PIECE_FRAME_BYTES = 48
+/** More than the largest packet. */
+const ASSEMBLY_BYTES_MAX = 4 * 1024 * 1024
+const FIXED_PIECE_BYTES = 16 * 1024
+const WINDOW_BYTES_MAX = 8 * 1024 * 1024
+const codec = messagePack()
+
+/** What a link runs on, and reports to. */
+export interface LinkSetup {
+  readonly mailbox: Pick<Mailbox, 'outbox' | 'links'>
+  readonly group: string
+  readonly limits: MessageLimits
+  readonly scheduler: { now(): number }
+  /** A part of a long message has crossed the link to or from a peer. */
+  onHeard(pid: Pid): void
+}
+
+/** The traffic of one replica. */
+export class GroupLink {
+  /** When a part of a long message last crossed a link. */
+  movedMs = -Infinity
+  readonly #setup: LinkSetup
+  readonly #mailbox: Pick<Mailbox, 'outbox' | 'links'>
+  readonly #group: string
+  readonly #raft: Raft
+  readonly #limits: MessageLimits
+  /** What every packet says about its sender. */
+  readonly #about: Fields
+  /** The limits towards each peer that understands notes and pieces. */
+  readonly #peers = new Map<Pid, MessageLimits>()
+  /** The peers whose packets have an origin. They know the note `threw`. */
+  readonly #withOrigin = new Set<Pid>()
+  readonly #assemblies = new Map<Pid, Assembly>()
+  readonly #lanes = new Map<Pid, PacedLane>()
+  #lastId: number
+
+  constructor(setup: LinkSetup, raft: Raft) {
+    const { mailbox, group, limits: own } = setup
+    this.#setup = setup
+    this.#mailbox = mailbox
+    this.#group = group
+    this.#raft = raft
+    this.#limits = lowerLimits(own, DEFAULT_LIMITS)
+    const { maxMessageBytes: bytes, maxMessageValues: values } = this.#limits
+    const isLow = bytes < DEFAULT_LIMITS.maxMessageBytes || values < DEFAULT_LIMITS.maxMessageValues
+    const { version } = raft.tuning
+    this.#about = isLow ? { version, limits: [bytes, values] } : { version }
+    this.#lastId = recordOf(raft.identity).incarnation
+  }
+
+  /** Returns a number that this replica has not used, also before a restart. */
+  newId(): number {
+    return ++this.#lastId
+  }
+
+  send(to: Pid, message: RaftMessage): void {
+    const packet = encodePacket({ raft: this.#group, identity: this.#raft.identity, message })
+    const limits = this.#peers.get(to) ?? this.#limits
+    Object.assign(packet, this.#about, { origin: this.#raft.origin })
+    const nowMs = this.#setup.scheduler.now()
+    const syncMs = Math.round(ownSyncMs(this.#raft, nowMs))
+    const hindrance = hindranceOf(this.#raft, nowMs) ?? null
+    if (syncMs > 0 || hindrance !== null) Object.assign(packet, { pace: [syncMs, hindrance] })
+    const parcel = { msg: packet, bytes: dataBytesOf(message) }
+    const isHeartbeat = message.type === 'append-request' && parcel.bytes === 0
+    if (this.#surelyFits(message, limits)) this.#enqueue(to, parcel, isHeartbeat)
+    else this.#sendMeasured(to, parcel, limits)
+  }
+
+  /** Runs `work` once nothing waits for the link to a peer, unless a later call replaces it. */
+  whenFree(to: Pid, work: (windowBytes: number) => void): void {
+    const lane = this.#lanes.get(to)
+    if (lane === undefined) work(Infinity)
+    else lane.whenEmpty(work)
+  }
+
+  close(): void {
+    for (const lane of this.#lanes.values()) lane.close()
+  }
+
+  /** Sends a note, if the peer has shown that it understands it. Returns whether it was sent. */
+  note(to: Pid, note: Note): boolean {
+    const limits = this.#peers.get(to)
+    if (limits === undefined || this.#raft.foreigners.has(to)) return false
+    if (note.type === 'threw' && !this.#withOrigin.has(to)) return false
+    const bytes = 'bytes' in note ? note.bytes.length : 0
+    this.#sendMeasured(to, { msg: { raft: this.#group, note }, bytes }, limits)
+    return true
+  }
+
+  reaches(pid: Pid): boolean {
+    return this.#mailbox.links.value.get(pid)?.state === 'up'
+  }
+
+  /** Sends a packet that says who this replica is, and changes nothing. */
+  greet(to: Pid): void {
+    if (!this.#mailbox.links.value.has(to)) return
+    this.send(to, { type: 'introduction', hasLog: true, members: [], replicaId: 0 })
+  }
+
+  /** The peer may come back with another release, or other limits. */
+  forget(pid: Pid): void {
+    this.#peers.delete(pid)
+    this.#assemblies.delete(pid)
+    this.#lanes.get(pid)?.close()
+    this.#lanes.delete(pid)
+  }
+
+  /** Returns what a message is; undefined if it is not for this group, or pieces are missing. */
+  receive(from: Pid, msg: unknown): Arrival | undefined {
+    if (!isPacketOf(this.#group, msg)) return undefined
+    const { piece } = msg
+    return Array.isArray(piece) ? this.#assemble(from, piece) : this.#decode(from, msg)
+  }
+
+  #decode(from: Pid, msg: Fields): Arrival {
+    const { note, version, limits, origin } = msg
+    if (isNote(note)) return { type: 'note', note }
+    const packet = decodePacket(msg)
+    if (packet === undefined) return INVALID
+    const pace = paceOf(msg['pace'], this.#lanes.get(from)?.roundTripMs ?? 0)
+    if (!isCount(version)) {
+      this.#peers.delete(from)
+      return { type: 'packet', packet, version: undefined, pace }
+    }
+    this.#peers.set(from, Array.isArray(limits) ? this.#limitsWith(limits) : this.#limits)
+    if (!Array.isArray(origin) || !origin.every(isCount)) {
+      this.#withOrigin.delete(from)
+      return { type: 'packet', packet, version, pace }
+    }
+    this.#withOrigin.add(from)
+    return { type: 'packet', packet, version, origin, pace }
+  }
+
+  #limitsWith([maxMessageBytes, maxMessageValues]: readonly unknown[]): MessageLimits {
+    if (!isCount(maxMessageBytes) || !isCount(maxMessageValues)) return this.#limits
+    return lowerLimits(this.#limits, { maxMessageBytes, maxMessageValues })
+  }
+
+  #assemble(from: Pid, [id, offset, size, bytes]: readonly unknown[]): Arrival | undefined {
+    const isValid = isCount(id) && isCount(offset) && isCount(size) && isBytes(bytes)
+    if (!isValid || size > ASSEMBLY_BYTES_MAX || offset + bytes.length > size) return INVALID
+    const nowMs = this.#setup.scheduler.now()
+    if (offset === 0) {
+      this.#assemblies.set(from, { id, bytes: new Uint8Array(size), sinceMs: nowMs, end: 0 })
+    }
+    const whole = this.#assemblies.get(from)
+    // A piece was lost, and the message with it.
+    if (whole?.id !== id || whole.end !== offset || whole.bytes.length !== size) return undefined
+    whole.bytes.set(bytes, offset)
+    whole.end += bytes.length
+    if (nowMs >= whole.sinceMs + this.#raft.tuning.heartbeatMs) this.movedMs = nowMs
+    this.#setup.onHeard(from)
+    if (whole.end < size) return undefined
+    this.#assemblies.delete(from)
+    try {
+      const msg = codec.decode(whole.bytes, 0, size)
+      return isPacketOf(this.#group, msg) ? this.#decode(from, msg) : INVALID
+    } catch {
+      return INVALID
+    }
+  }
+
+  /** Spares the frequent messages a second encoding. */
+  #surelyFits(message: RaftMessage, limits: MessageLimits): boolean {
+    if ('change' in message || 'voters' in message || 'members' in message) return false
+    const numbers = this.#raft.identity.incarnations.length + this.#raft.origin.length
+    let bytes = FRAME_BYTES + 3 * this.#group.length + 9 * numbers
+    let values = FRAME_VALUES + numbers
+    if ('bytes' in message) bytes += message.bytes.length
+    if (message.type === 'append-request') {
+      for (const block of message.blocks) bytes += BLOCK_FRAME.bytes + block.bytes.length
+      values += BLOCK_FRAME.values * message.blocks.length
+    }
+    return bytes <= limits.maxMessageBytes && values <= limits.maxMessageValues
+  }
+
+  #sendMeasured(to: Pid, parcel: Parcel, limits: MessageLimits): void {
+    const nextPiece = fits(parcel.msg, limits) ? undefined : this.#split(parcel.msg, limits)
+    if (nextPiece === undefined) return this.#enqueue(to, parcel, false)
+    // The lane cannot cut a piece once more.
+    for (let piece; (piece = nextPiece(FIXED_PIECE_BYTES));) this.#enqueue(to, piece, false)
+  }
+
+  /** Returns undefined if not even a piece fits: the dead letter then says why. */
+  #split(
+    msg: Fields,
+    limits: MessageLimits,
+  ): ((bytesMax: number) => Parcel | undefined) | undefined {
+    const step = limits.maxMessageBytes - PIECE_FRAME_BYTES - 3 * this.#group.length
+    if (step < 1 || 'piece' in msg) return undefined
+    const { memory, start, end } = codec.encode(msg, 0)
+    const whole = memory.subarray(start, end)
+    const id = this.newId()
+    let offset = 0
+    return (bytesMax) => {
+      const bytes = whole.subarray(offset, offset + Math.min(step, bytesMax))
+      const piece = [id, offset, whole.length, bytes]
+      offset += bytes.length
+      return bytes.length === 0
+        ? undefined
+        : { msg: { raft: this.#group, piece }, bytes: bytes.length }
+    }
+  }
+
+  #enqueue(pid: Pid, parcel: Parcel, isHeartbeat: boolean): void {
+    // The queue of a peer that is down would fill with what is outdated once it is back.
+    if (this.#mailbox.links.value.get(pid)?.state === 'down') return
+    const lane = this.#lanes.get(pid) ?? this.#openLane(pid)
+    if (lane !== undefined) return lane.send(parcel, isHeartbeat)
+    this.#mailbox.outbox.next({ pid, msg: parcel.msg, ttlMs: this.#raft.tuning.electionTimeoutMs })
+  }
+
+  /** Returns undefined for a hand-made mailbox, whose traffic must pass its own outbox. */
+  #openLane(pid: Pid): PacedLane | undefined {
+    const services = servicesOf(this.#mailbox)
+    if (services === undefined) return undefined
+    const mailbox = this.#mailbox as Mailbox
+    const { electionTimeoutMs } = this.#raft.tuning
+    const lane = new PacedLane({
+      electionTimeoutMs,
+      windowBytesMax: Math.min(WINDOW_BYTES_MAX, services.limits.bufBytes / 2),
+      nowMs: () => this.#setup.scheduler.now(),
+      post: (msg, done) => {
+        const envelope = { pid, msg, ttlMs: electionTimeoutMs }
+        if (done === undefined) return mailbox.outbox.next(envelope)
+        // It ends by itself, with the node at the latest. Unsubscribing would cancel the envelope.
+        mailbox
+          .deliver(envelope)
+          .subscribe({ complete: () => done(true), error: () => done(false) })
+      },
+      split: (msg) => {
+        const limits = this.#peers.get(pid)
+        return limits && this.#split(msg, limits)
+      },
+      onMoved: () => this.#onMoved(pid),
+    })
+    this.#lanes.set(pid, lane)
+    return lane
+  }
+
+  #onMoved(pid: Pid): void {
+    this.movedMs = this.#setup.scheduler.now()
+    this.#setup.onHeard(pid)
+  }
+}
+
+function dataBytesOf(message: RaftMessage): number {
+  if ('bytes' in message) return message.bytes.length
+  if (message.type !== 'append-request') return 0
+  return message.blocks.reduce((sum, { bytes }) => sum + BLOCK_FRAME.bytes + bytes.length, 0)
+}
+
+/** A release that knows nothing of `pace` sends none, and ignores it. */
+function paceOf(said: unknown, roundTripMs: number): PeerPace {
+  const [syncMs, hindrance]: readonly unknown[] = Array.isArray(said) ? said : []
+  return {
+    roundTripMs,
+    syncMs: isCount(syncMs) ? syncMs : 0,
+    hindrance: hindrance === undefined ? undefined : HINDRANCES.find((one) => one === hindrance),
+  }
+}

@@ -1,0 +1,211 @@
+/**
+ * Sends the messages of a replica to one peer, in order, and no faster than the link carries them.
+ *
+ * A transport delivers a frame whole, and batches what is waiting into one frame. On a narrow link
+ * the receiver would hear nothing for many seconds, and take the leader for dead. So only a window
+ * of bytes is on its way, which crosses the link in a fraction of the election timeout, and a larger
+ * message goes in pieces. Delivery receipts open the window and measure the link.
+ */
+import type { Fields } from '../../../common/base/fields.ts'
+import { RingQueue } from '../../../common/base/ring-queue.ts'
+
+const WINDOW = { minBytes: 4 * 1024, firstBytes: 16 * 1024, growthMax: 4 } as const
+/** A message with fewer bytes of data measures the round trip, and not the bandwidth. */
+const SMALL_BYTES = 512
+const ROUND_TRIPS_KEPT = 4
+/** In election timeouts. */
+const TIMEOUTS = {
+  /** What the window may add to a round trip. */
+  queueing: 1 / 4,
+  measureEvery: 2,
+  /** A window that was not used for this long may be of a link that has changed since. */
+  provenFor: 5,
+  /** What waits behind a link that is silent for this long is outdated. */
+  stuck: 10,
+} as const
+
+/** What a lane sends with, and reports to. */
+export interface LaneSetup {
+  readonly electionTimeoutMs: number
+  readonly windowBytesMax: number
+  nowMs(): number
+  /** @param done asks for a receipt; it is called with false for a dead letter */
+  post(msg: Fields, done?: (isDelivered: boolean) => void): void
+  /** Returns a function that cuts the next piece off a message, and returns undefined at its end. */
+  split(msg: Fields): ((bytesMax: number) => Parcel | undefined) | undefined
+  /** The peer has taken a part of something that takes long. */
+  onMoved(): void
+}
+
+/** A message, and the size of its data. */
+export interface Parcel {
+  readonly msg: Fields
+  readonly bytes: number
+}
+
+interface Waiting {
+  parcel: Parcel
+  /** A heartbeat takes the place of one that waits directly before it. */
+  readonly isHeartbeat: boolean
+  nextPiece?: ReturnType<LaneSetup['split']>
+}
+
+/** The traffic to one peer, until its link goes down. */
+export class PacedLane {
+  /** 0 until it has been measured twice: the first time may include the start of a process. */
+  roundTripMs = 0
+  readonly #setup: LaneSetup
+  readonly #queue = new RingQueue<Waiting>()
+  readonly #roundTrips: number[] = []
+  /** How long a receipt takes without a queue. */
+  #baseMs = 0
+  /** The receipt since which the window has been shrinking. */
+  #firstSlow: { readonly loadBytes: number; readonly tookMs: number } | undefined
+  #windowBytes: number = WINDOW.firstBytes
+  /** The largest window that the link has shown to bear in the present period. */
+  #provenBytes = 0
+  #periodMs: number
+  /** Bytes before a receipt that is awaited, and bytes behind the last such one. */
+  #awaitedBytes = 0
+  #untrackedBytes = 0
+  #receipts = 0
+  #burst = { atMs: -Infinity, loadBytes: 0 }
+  #measuredMs = -Infinity
+  /** When the queue was last empty, and when it last had a receipt. */
+  #emptyMs = 0
+  #movedMs = 0
+  #whenEmpty: ((windowBytes: number) => void) | undefined
+  #isSending = false
+  #isClosed = false
+
+  constructor(setup: LaneSetup) {
+    this.#setup = setup
+    this.#periodMs = setup.nowMs()
+  }
+
+  send(parcel: Parcel, isHeartbeat: boolean): void {
+    const queue = this.#queue
+    const nowMs = this.#setup.nowMs()
+    if (queue.length > 0 && nowMs >= this.#movedMs + this.#ms('stuck')) queue.drain()
+    if (queue.length === 0) this.#emptyMs = this.#movedMs = nowMs
+    const last = queue.length > 0 ? queue.at(queue.length - 1) : undefined
+    if (isHeartbeat && last?.isHeartbeat) last.parcel = parcel
+    else queue.push({ parcel, isHeartbeat })
+    this.#flush(nowMs)
+  }
+
+  /** Runs `work` once nothing waits, unless a later call replaces it. */
+  whenEmpty(work: (windowBytes: number) => void): void {
+    this.#whenEmpty = work
+    this.#flush(this.#setup.nowMs())
+  }
+
+  /** Drops what waits. */
+  close(): void {
+    this.#isClosed = true
+    this.#queue.drain()
+  }
+
+  #flush(nowMs: number): void {
+    if (this.#isSending || this.#isClosed) return
+    this.#isSending = true
+    if (nowMs >= this.#periodMs + this.#ms('provenFor')) {
+      this.#windowBytes = Math.min(
+        this.#windowBytes,
+        Math.max(WINDOW.firstBytes, this.#provenBytes),
+      )
+      this.#provenBytes = 0
+      this.#periodMs = nowMs
+    }
+    const queue = this.#queue
+    for (let next = queue.at(0); next !== undefined; next = queue.at(0)) {
+      const { msg, bytes } = next.parcel
+      const windowBytes = this.#windowBytes
+      if (bytes > 0 && this.#awaitedBytes >= windowBytes) break
+      if (bytes > windowBytes / 2) next.nextPiece ??= this.#setup.split(msg)
+      const piece = next.nextPiece?.(Math.ceil(Math.max(WINDOW.minBytes / 2, windowBytes / 4)))
+      if (piece === undefined) queue.shift()
+      if (piece !== undefined) this.#post(piece, true, nowMs)
+      else if (next.nextPiece === undefined) this.#post(next.parcel, false, nowMs)
+    }
+    this.#isSending = false
+    const work = this.#whenEmpty
+    if (work === undefined || queue.length > 0) return
+    this.#whenEmpty = undefined
+    work(Math.ceil(this.#windowBytes))
+  }
+
+  /** A receipt covers all earlier messages, so few need one. */
+  #post({ msg, bytes }: Parcel, isPiece: boolean, nowMs: number): void {
+    const coveredBytes = this.#untrackedBytes + bytes
+    const isDue =
+      this.#roundTrips.length < 2 || nowMs >= this.#measuredMs + this.#ms('measureEvery')
+    const isProbe = isDue && this.#receipts === 0 && bytes < SMALL_BYTES
+    if (!isProbe && !isPiece && coveredBytes < this.#windowBytes / 4) {
+      this.#untrackedBytes = coveredBytes
+      this.#setup.post(msg)
+      return
+    }
+    // The bytes without a receipt may have arrived long ago, and prove nothing about the link.
+    const loadBytes = this.#awaitedBytes + bytes
+    this.#untrackedBytes = 0
+    this.#awaitedBytes += coveredBytes
+    this.#receipts++
+    if (isProbe) this.#measuredMs = nowMs
+    // What is sent at once may share a frame, and then arrives at once. Only its end tells the speed.
+    if (nowMs >= this.#burst.atMs + 1) this.#burst = { atMs: nowMs, loadBytes }
+    const burst = this.#burst
+    burst.loadBytes = loadBytes
+    this.#setup.post(msg, (isDelivered) => {
+      const endMs = this.#setup.nowMs()
+      this.#awaitedBytes -= coveredBytes
+      this.#receipts--
+      if (this.#isClosed) return
+      if (!isDelivered) this.#windowBytes = Math.min(this.#windowBytes, WINDOW.firstBytes)
+      else if (loadBytes === burst.loadBytes) {
+        if (isProbe) this.#onRoundTrip(endMs - nowMs)
+        else this.#fitWindow(loadBytes, endMs - nowMs)
+      }
+      const isLong = this.#queue.length > 0 && endMs >= this.#emptyMs + this.#ms('queueing')
+      if (isDelivered) this.#movedMs = endMs
+      this.#flush(endMs)
+      if (isDelivered && isLong) this.#setup.onMoved()
+    })
+  }
+
+  #onRoundTrip(tookMs: number): void {
+    const all = this.#roundTrips
+    if (all.push(tookMs) > ROUND_TRIPS_KEPT) all.shift()
+    this.#baseMs = Math.min(...all)
+    if (all.length > 1) this.roundTripMs = this.#baseMs
+  }
+
+  /** Sets the window to what crosses the link in a round trip and the allowed queueing. */
+  #fitWindow(loadBytes: number, tookMs: number): void {
+    const allowedMs = this.#ms('queueing')
+    // If a smaller window takes just as long, the link has become longer, and not narrower.
+    const first = this.#firstSlow ?? { loadBytes: 0, tookMs }
+    const isNoQuicker =
+      loadBytes < 0.7 * first.loadBytes && Math.abs(tookMs / first.tookMs - 1) < 0.05
+    const isSmallest = this.#windowBytes === WINDOW.minBytes && loadBytes <= 2 * WINDOW.minBytes
+    const isLonger = (isNoQuicker || isSmallest) && tookMs > this.#baseMs + allowedMs
+    const baseMs = (this.#baseMs = isLonger ? tookMs : Math.min(tookMs, this.#baseMs))
+    const queuedMs = tookMs - baseMs
+    // Without a queue the link is not full, however long it is.
+    const factor =
+      queuedMs < allowedMs / 2
+        ? Math.min(WINDOW.growthMax, allowedMs / queuedMs)
+        : (baseMs + allowedMs) / tookMs
+    const fitting = Math.min(
+      this.#setup.windowBytesMax,
+      Math.max(WINDOW.minBytes, factor * loadBytes),
+    )
+    this.#firstSlow = factor < 1 ? (this.#firstSlow ?? { loadBytes, tookMs }) : undefined
+    this.#provenBytes = Math.max(this.#provenBytes, fitting)
+    this.#windowBytes = (factor < 1 ? Math.min : Math.max)(this.#windowBytes, fitting)
+  }
+
+  #ms(what: keyof typeof TIMEOUTS): number {
+    return TIMEOUTS[what] * this.#setup.electionTimeoutMs
+  }
+}

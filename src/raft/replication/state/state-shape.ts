@@ -1,0 +1,65 @@
+/** Changes the shape of a state from version to version, and notices one that was not changed. */
+import { isPlainObject } from '../../../common/base/built-ins.ts'
+import { ClusterError } from '../../../common/model/cluster-error.ts'
+import { messageOf } from '../../../common/base/thrown-text.ts'
+import { type StateMachine, declaredVersion } from './state-machine.ts'
+
+/** Deeper objects are more likely data than structure. */
+const DEPTH_MAX = 3
+
+type Shaped<State> = Pick<StateMachine<State>, 'version' | 'initial' | 'migrate'>
+
+/** Returns whether the shape of a machine's state depends on the version. */
+export function migrates<State>(machine: Shaped<State>): boolean {
+  return machine.migrate !== undefined && declaredVersion(machine) !== undefined
+}
+
+/** Another machine's `initial` may use a parameter for something else. */
+export function initialState<State>(machine: Shaped<State>, version: number): State {
+  return migrates(machine) ? machine.initial(version) : machine.initial()
+}
+
+/** @throws ClusterError `COMMAND_FAILED` */
+export function migrated<State>(
+  machine: Shaped<State>,
+  state: State,
+  from: number,
+  to: number,
+): State {
+  let result = state
+  for (let version = from + 1; version <= to && migrates(machine); version++) {
+    let returned: State | void
+    try {
+      returned = machine.migrate?.(result, version)
+    } catch (cause) {
+      const problem =
+        "the state machine's migrate function threw while migrating to version " +
+        `${version} (${messageOf(cause)})`
+      throw new ClusterError('COMMAND_FAILED', `${problem}: fix it and restart the replica`, {
+        cause,
+      })
+    }
+    // `(state) => (state.list = [])` returns a field, and no new state.
+    const isField = isPlainObject(result) && Object.values(result).includes(returned)
+    if (typeof returned === 'object' && returned !== null && !isField) result = returned
+  }
+  return result
+}
+
+/** Returns the paths of the fields that the initial state of a version has, and `state` lacks. */
+export function missingFields<State>(
+  machine: Shaped<State>,
+  state: State,
+  version: number,
+): readonly string[] {
+  const depth = declaredVersion(machine) === undefined ? 1 : DEPTH_MAX
+  return missingIn(state, initialState(machine, version), depth)
+}
+
+function missingIn(value: unknown, model: unknown, depth: number): readonly string[] {
+  if (depth === 0 || !isPlainObject(value) || !isPlainObject(model)) return []
+  return Object.entries(model).flatMap(([key, field]) => {
+    if (!Object.hasOwn(value, key)) return field === undefined ? [] : [key]
+    return missingIn(value[key], field, depth - 1).map((path) => `${key}.${path}`)
+  })
+}

@@ -1,0 +1,65 @@
+/** The creation function `whileLeader`. */
+import { EMPTY, distinctUntilChanged, endWith, finalize, map, switchMap } from 'rxjs'
+import type { Observable, ObservableInput } from 'rxjs'
+import type { Index, Term } from '../consensus/raft/raft-log.ts'
+import type { Replica } from './replica.ts'
+import { A_FUNCTION, checkArgument, withMethods } from '../../common/model/check-arguments.ts'
+
+const A_REPLICA = withMethods('a replica returned by openReplica', 'read')
+
+/** A period during which a replica is the leader. */
+export interface LeadershipTerm {
+  readonly term: Term
+  /**
+   * A fencing token that is larger than every earlier leader's token. Pass it to the resource that
+   * you are protecting, and have that resource reject smaller tokens.
+   */
+  readonly token: Index
+}
+
+/**
+ * Subscribes to the result of `project` while this replica is the leader of its group. This does
+ * not guarantee mutual exclusion, because a leader that was paused can be slow to learn that it has
+ * been replaced. Use the fencing token to protect shared resources.
+ *
+ * ```ts usage
+ * whileLeader(replica, ({ token }) => timer(0, 60_000).pipe(concatMap(() => cleanUp(token))))
+ *   .subscribe()
+ * ```
+ *
+ * The job starts once this replica has applied every command from earlier leaders, which takes one
+ * read per term. The job is unsubscribed when the replica stops leading. The result errors and
+ * completes with the replica's `status`.
+ *
+ * @param replica the result of `openReplica`, or `store.replica`
+ * @param project returns an Observable, a promise or an iterable. A promise cannot be unsubscribed,
+ *   so its `signal` is aborted instead when the leadership, the subscription or the job ends
+ * @returns an Observable of the values from each term's job, in order
+ */
+export function whileLeader<T>(
+  replica: Pick<Replica<unknown, never, unknown>, 'status'> &
+    Partial<Pick<Replica<unknown, never, unknown>, 'read'>>,
+  project: (leadership: LeadershipTerm & { readonly signal: AbortSignal }) => ObservableInput<T>,
+): Observable<T> {
+  checkArgument('whileLeader', 'replica', replica, A_REPLICA)
+  checkArgument('whileLeader', 'project', project, A_FUNCTION)
+  return replica.status.pipe(
+    map(({ role, term }) => (role === 'leader' ? term : undefined)),
+    // A closed replica leads no more.
+    endWith(undefined),
+    distinctUntilChanged(),
+    switchMap((term) => {
+      if (term === undefined) return EMPTY
+      const token = (replica as Replica<unknown, never, unknown>).read((_, index) => index)
+      const job = new AbortController()
+      return token.pipe(
+        switchMap((index) => {
+          const leadership = { term, token: index, signal: job.signal }
+          // The term and the token can still be sent or stored as one value.
+          return project(Object.defineProperty(leadership, 'signal', { enumerable: false }))
+        }),
+        finalize(() => job.abort()),
+      )
+    }),
+  )
+}

@@ -1,0 +1,410 @@
+/** The storage port on a folder of files: one log for entries, truncations, terms and votes. */
+import type { EntryBlock, Index, LogPosition } from '../consensus/raft/raft-log.ts'
+import { type LogFolder, type OpenedLog, openLog } from './open-log.ts'
+import type { DiskUse, ReplicaName, Storage, StorageHandler } from '../consensus/log/storage.ts'
+import { type Steps, call, runSteps } from '../../common/files/steps.ts'
+import type { Checksum } from '../../common/codec/bytes/checksum.ts'
+import { ClusterError } from '../../common/model/cluster-error.ts'
+import type { Files, FilesError } from '../../common/ports/files.ts'
+import { LogReader } from './log-reader.ts'
+import { RETRY_MS, isShortage, lacksDescriptor, lacksSpace } from '../../common/files/shortage.ts'
+import type { LogWrite, SavedSnapshot } from '../consensus/log/saved-state.ts'
+import { LogWriter } from './log-writer.ts'
+import type { OpenLog } from './log-writer.ts'
+import { SnapshotFile } from './snapshot-file.ts'
+import { type SavedIdentity, VERSIONED_FORMAT, writeIdentity } from './identity-file.ts'
+import {
+  RESERVE_FILE,
+  folderBytes,
+  freeBytes,
+  removeIfThere,
+  withRoom,
+} from '../../common/files/space.ts'
+import type { SegmentSupply } from './segment-supply.ts'
+import { StepsQueue } from '../../common/files/steps-queue.ts'
+import { readBlocks } from './format/read-blocks.ts'
+import { runTask } from '../../common/ports/environment.ts'
+
+const SEGMENT_BYTES = 67_108_864
+/** The next snapshot is expected to be at most this much larger than the present one. */
+const SNAPSHOT_GROWTH = 1.25
+
+/** The options of a log. */
+export interface LogStorageOptions {
+  /** The size of a large segment, in bytes: a multiple of 8. Default: 64 MiB. */
+  readonly segmentBytes?: number
+}
+
+/**
+ * Returns the log of a replica in a folder.
+ *
+ * @param checksum such as `crc32` of `node:zlib`
+ */
+export function logStorage(
+  files: Files,
+  environment: LogFolder['environment'],
+  checksum: Checksum,
+  { segmentBytes = SEGMENT_BYTES }: LogStorageOptions = {},
+): Storage {
+  return new LogStorage({ files, environment, checksum, segmentBytes })
+}
+
+class LogStorage implements Storage {
+  readonly checksum: Checksum
+  readonly #folder: LogFolder
+  readonly #reader: LogReader
+  /** Reads and removes segments: none is removed while it is read. */
+  readonly #logQueue = new StepsQueue()
+  readonly #snapshotQueue = new StepsQueue()
+  #handler: StorageHandler | undefined
+  #isOpening = false
+  #isLocked = false
+  #isClosing = false
+  #hasFailed = false
+  #identity: SavedIdentity | undefined
+  #log: OpenLog | undefined
+  #writer: LogWriter | undefined
+  #snapshot: SnapshotFile | undefined
+  #snapshotBytes = 0
+  /** Writes that wait until the folder has the format that they need. */
+  #held: LogWrite[] = []
+  /** The end of a snapshot that is ahead of the log on the disk, which is compacted as it follows. */
+  #coveredIndex: Index | undefined
+  #committed: LogPosition | undefined
+  #closed: (() => void) | undefined
+
+  constructor(folder: LogFolder) {
+    this.#folder = folder
+    this.checksum = folder.checksum
+    this.#reader = new LogReader(folder.files)
+  }
+
+  open(owner: ReplicaName, memoryBytesMax: number, handler: StorageHandler): void {
+    this.#handler = handler
+    this.#isOpening = true
+    runSteps(
+      this.#open(owner, memoryBytesMax),
+      ({ log, saved, identity }) => {
+        this.#isOpening = false
+        this.#identity = identity
+        this.#log = log
+        const { files, checksum } = this.#folder
+        this.#snapshot = new SnapshotFile(files, checksum, saved.snapshot?.id)
+        this.#snapshotBytes = saved.snapshot?.bytes ?? 0
+        this.#writer = new LogWriter(log, {
+          measured: (report) => handler.measured?.(report),
+          skipped: (bytes) => handler.skipped?.(bytes),
+          discardSnapshot: () => this.#discardSnapshot(),
+          written: (number) => {
+            if (this.#coveredIndex !== undefined) this.compact(this.#coveredIndex)
+            handler.written(number)
+          },
+          fullChanged: (isFull) => handler.fullChanged(isFull),
+          failed: (error) => this.#fail(error),
+        })
+        if (this.#closed === undefined) handler.opened(saved)
+        else this.#close()
+      },
+      (error) => {
+        this.#release(() => {
+          this.#isOpening = false
+          this.#fail(error)
+          this.#close()
+        })
+      },
+    )
+  }
+
+  write(write: LogWrite): void {
+    const needsFormat =
+      this.#identity?.format !== VERSIONED_FORMAT &&
+      write.blocks.some(({ membership }) => membership?.version !== undefined)
+    if (!needsFormat && this.#held.length === 0) {
+      this.#writer?.write(write)
+      return
+    }
+    if (this.#held.push(write) > 1) return
+    const release = (): void => {
+      for (const held of this.#held.splice(0)) this.#writer?.write(held)
+    }
+    // Only the steps of this queue write the identity.
+    this.#queue(this.#snapshotQueue, () => this.#raiseFormat(), release)
+  }
+
+  read(from: Index, bytesMax: number, done: (blocks: readonly EntryBlock[]) => void): void {
+    this.#queue(this.#logQueue, () => this.#whenPossible(() => this.#read(from, bytesMax)), done)
+  }
+
+  compact(index: Index): void {
+    const steps = () => this.#removeSegments(index)
+    this.#queue(this.#logQueue, steps, () => undefined)
+  }
+
+  plan(logBytes: number): void {
+    this.#later(() => this.#writer?.supply.plan(logBytes))
+  }
+
+  shrink(done: () => void): void {
+    this.#queue(this.#logQueue, () => this.#supply.shrink(), done)
+  }
+
+  leaveSegment(done: () => void): void {
+    this.#queue(this.#logQueue, () => (this.#writer as LogWriter).leaveSegment(), done)
+  }
+
+  measure(done: (use: DiskUse) => void): void {
+    this.#queue(this.#logQueue, () => this.#whenPossible(() => this.#measure()), done)
+  }
+
+  space(done: (freeBytes: number, totalBytes: number) => void): void {
+    this.#folder.files.space?.(done)
+  }
+
+  writeSnapshot(
+    offset: number,
+    parts: readonly Uint8Array[],
+    done: (isWritten: boolean) => void,
+  ): void {
+    this.#writer?.supply.claim(SNAPSHOT_GROWTH * this.#snapshotBytes - offset)
+    this.#queue(this.#snapshotQueue, () => this.#writeSnapshot(offset, parts), done)
+  }
+
+  finishSnapshot(done: (snapshot: SavedSnapshot | undefined) => void): void {
+    const finished = (snapshot: SavedSnapshot | undefined): void => {
+      const release = this.#supply.finishClaim()
+      done(snapshot)
+      // After the compaction that `done` has asked for, so that the reserve is the last resort.
+      this.#queue(this.#logQueue, function* () {}, release)
+    }
+    this.#queue(this.#snapshotQueue, () => this.#finishSnapshot(), finished)
+  }
+
+  readSnapshot(id: number, offset: number, bytes: number, done: (bytes: Uint8Array) => void): void {
+    const read = (): Steps<Uint8Array> => this.#snapshotFile.read(id, offset, bytes)
+    this.#queue(this.#snapshotQueue, () => this.#whenPossible(read), done)
+  }
+
+  close(done: () => void, committed?: LogPosition): void {
+    this.#committed = committed
+    this.#isClosing = true
+    this.#closed = done
+    this.#later(() => this.#close())
+  }
+
+  get #snapshotFile(): SnapshotFile {
+    return this.#snapshot as SnapshotFile
+  }
+
+  get #supply(): SegmentSupply {
+    return (this.#writer as LogWriter).supply
+  }
+
+  *#measure(): Steps<DiskUse> {
+    const { files } = this.#folder
+    const smallLogBytes = 3 * this.#supply.smallestBytes
+    return {
+      folderBytes: yield* folderBytes(files),
+      freeBytes: yield* freeBytes(files),
+      smallLogBytes,
+    }
+  }
+
+  *#open(owner: ReplicaName, memoryBytesMax: number): Steps<OpenedLog> {
+    yield* call((done) => this.#folder.files.lock(done))
+    this.#isLocked = true
+    const opened = yield* openLog(this.#folder, owner, memoryBytesMax, this.#reader)
+    yield* this.#reader.close()
+    return opened
+  }
+
+  /** Runs steps behind those of the queue, and outside of the present call. */
+  #queue<Result>(
+    queue: StepsQueue,
+    steps: () => Steps<Result>,
+    done: (result: Result) => void,
+  ): void {
+    this.#later(() => {
+      if (!this.#hasFailed) queue.run(steps, done, (error) => this.#fail(error))
+    })
+  }
+
+  *#raiseFormat(): Steps<void> {
+    if (this.#identity === undefined || this.#identity.format === VERSIONED_FORMAT) return
+    const { files, checksum } = this.#folder
+    const next = { ...this.#identity, format: VERSIONED_FORMAT }
+    const write = (): Steps<void> => writeIdentity(files, next, checksum)
+    yield* this.#whenPossible(() => withRoom(write, () => this.#supply.makeRoom()), isShortage)
+    this.#identity = next
+  }
+
+  /** Runs steps that can be repeated, and again as long as their error is one that passes. */
+  *#whenPossible<Result>(steps: () => Steps<Result>, passes = lacksDescriptor): Steps<Result> {
+    const { scheduler } = this.#folder.environment
+    for (;;) {
+      try {
+        return yield* steps()
+      } catch (error) {
+        if (!passes(error as FilesError) || this.#isClosing) throw error
+      }
+      yield* call((done) => void scheduler.schedule(() => done(undefined), RETRY_MS))
+    }
+  }
+
+  *#read(from: Index, bytesMax: number): Steps<readonly EntryBlock[]> {
+    const [log, writer] = [this.#log, this.#writer]
+    if (log === undefined || writer === undefined) return []
+    for (;;) {
+      const { truncations } = log.index
+      const isThere = log.index.find(from) >= 0 && from <= writer.last.index
+      const blocks = yield* this.#reader.run(readBlocks(log.index, from, bytesMax, log.format))
+      if (blocks.length > 0 || !isThere) return blocks
+      if (truncations === log.index.truncations) throw damaged(from)
+    }
+  }
+
+  /** Removes the segments that have no entry behind `index`. */
+  *#removeSegments(index: Index): Steps<void> {
+    const [log, writer] = [this.#log as OpenLog, this.#writer as LogWriter]
+    const isCovered = writer.last.index <= index
+    this.#coveredIndex = writer.last.index < index ? index : undefined
+    if (isCovered) log.index.clear()
+    // The last record stays: it has the term and the vote.
+    const first = isCovered ? writer.lastSegment : log.index.compactTo(index)
+    if (first === undefined) return
+    yield* this.#reader.close()
+    yield* writer.supply.removeBefore(first)
+  }
+
+  /** The next start reads the log from the entries behind the snapshot on. */
+  *#finishSnapshot(): Steps<SavedSnapshot | undefined> {
+    if (this.#snapshotFile.isVersioned) yield* this.#raiseFormat()
+    const snapshot = yield* this.#snapshotFile.finish()
+    this.#snapshotBytes = snapshot?.bytes ?? this.#snapshotBytes
+    const { files, checksum } = this.#folder
+    const [identity, index] = [this.#identity, this.#log?.index]
+    if (snapshot === undefined || identity === undefined || index === undefined) return snapshot
+    const segment = index.at(index.find(snapshot.last.index + 1))?.place.segment
+    if (segment === undefined || segment === identity.segment) return snapshot
+    const next = { ...identity, segment }
+    try {
+      yield* writeIdentity(files, next, checksum)
+      this.#identity = next
+    } catch (error) {
+      // The next start reads more than it needs, as after a power failure at this point.
+      if (!isShortage(error as FilesError)) throw error
+    }
+    return snapshot
+  }
+
+  *#writeSnapshot(offset: number, parts: readonly Uint8Array[]): Steps<boolean> {
+    try {
+      const write = (): Steps<boolean> => this.#snapshotFile.write(offset, parts)
+      return yield* withRoom(write, () => this.#supply.makeRoom())
+    } catch (error) {
+      if (!isShortage(error as FilesError)) throw error
+      yield* this.#snapshotFile.discard()
+      this.#supply.release()
+      return false
+    }
+  }
+
+  /** Queues the removal of a snapshot that nothing writes to. The log tries again afterwards. */
+  #discardSnapshot(): void {
+    const discard = (): Steps<boolean> => this.#snapshotFile.discard()
+    this.#queue(this.#snapshotQueue, discard, (wasThere) => {
+      if (wasThere) this.#supply.release()
+    })
+  }
+
+  /** Closes what is open, once nothing runs any more. */
+  #close(): void {
+    const done = this.#closed
+    if (done === undefined || this.#isOpening) return
+    this.#closed = undefined
+    this.#logQueue.close(() => {
+      this.#snapshotQueue.close(() => {
+        const writer = this.#writer
+        this.#writer = undefined
+        if (writer === undefined) this.#release(done)
+        else writer.close(() => this.#release(done))
+      })
+    })
+  }
+
+  #release(done: () => void): void {
+    const unlock = (): void => {
+      if (!this.#isLocked) {
+        done()
+        return
+      }
+      this.#isLocked = false
+      this.#folder.files.close(() => done())
+    }
+    runSteps(this.#closeFiles(), unlock, (error) => {
+      // Without room for the commit index, the next start is like one after a crash.
+      if (!this.#isOpening && !isShortage(error)) this.#fail(error)
+      unlock()
+    })
+  }
+
+  *#closeFiles(): Steps<void> {
+    yield* this.#reader.close()
+    if (this.#snapshot !== undefined) yield* this.#snapshot.close()
+    if (this.#committed === undefined || this.#identity === undefined || this.#hasFailed) return
+    const { files, checksum } = this.#folder
+    const committed = { ...this.#committed, incarnation: this.#identity.incarnations.at(-1) }
+    const next = { ...this.#identity, committed }
+    yield* withRoom(
+      () => writeIdentity(files, next, checksum),
+      () => removeIfThere(files, RESERVE_FILE),
+    )
+  }
+
+  #fail(error: FilesError): void {
+    if (this.#hasFailed) return
+    this.#hasFailed = true
+    this.#handler?.failed(clusterErrorOf(error))
+  }
+
+  /** Runs work outside of the present call. */
+  #later(work: () => void): void {
+    runTask(this.#folder.environment, work)
+  }
+}
+
+function damaged(index: Index): ClusterError {
+  return new ClusterError(
+    'STORAGE_FAILED',
+    `entry ${index} can no longer be read from the disk: restart the replica, and the ` +
+      'leader will send what is missing',
+  )
+}
+
+function clusterErrorOf(error: FilesError): ClusterError {
+  if (error instanceof ClusterError) return error
+  const { code, message } = error
+  if (code === 'LOCKED') {
+    return new ClusterError(
+      'STORAGE_LOCKED',
+      `${message}: stop that process, or use a different folder`,
+    )
+  }
+  if (lacksSpace(error)) {
+    const advice = 'free a few megabytes, and restart the replica'
+    return new ClusterError('STORAGE_FAILED', `the disk is full (${message}): ${advice}`, {
+      cause: error,
+    })
+  }
+  if (lacksDescriptor(error)) {
+    return new ClusterError(
+      'STORAGE_FAILED',
+      `out of file descriptors (${message}): raise \`ulimit -n\`, and restart the replica`,
+      { cause: error },
+    )
+  }
+  return new ClusterError(
+    'STORAGE_FAILED',
+    `a disk operation failed (${message}): restart the replica once the disk works`,
+    { cause: error },
+  )
+}

@@ -1,0 +1,247 @@
+/** Opens the folder of a replica: checks whose it is, recovers the log, begins an incarnation. */
+import { INCARNATIONS_MAX, INCARNATION_STEP, startsOf } from '../consensus/raft/identity.ts'
+import { RESERVE_FILE, removeIfThere, withRoom } from '../../common/files/space.ts'
+import type { Checksum } from '../../common/codec/bytes/checksum.ts'
+import { HEAD_BYTES } from './format/record.ts'
+import { type Environment, randomBytes } from '../../common/ports/environment.ts'
+import {
+  IDENTITY_FILE,
+  STORAGE_FORMAT,
+  VERSIONED_FORMAT,
+  readIdentity,
+  writeIdentity,
+} from './identity-file.ts'
+import { type LastRecord, NO_CHECKPOINT, type RecoveredLog, recoverLog } from './format/recovery.ts'
+import {
+  NEW_SEGMENT_FILE,
+  smallestSegment,
+  createSegment,
+  openSegment,
+  segmentName,
+  segmentsOf,
+} from './segments.ts'
+import { NEW_SNAPSHOT_FILE, SNAPSHOT_FILE, checkSnapshot } from './snapshot-file.ts'
+import { type Steps, call } from '../../common/files/steps.ts'
+import { ClusterError } from '../../common/model/cluster-error.ts'
+import type { Files, OpenFile } from '../../common/ports/files.ts'
+import type { LogReader } from './log-reader.ts'
+import type { OpenLog } from './log-writer.ts'
+import type { Reading } from './format/segment-reader.ts'
+import type { ReplicaName } from '../consensus/log/storage.ts'
+import type { SavedIdentity } from './identity-file.ts'
+import type { SavedState } from '../consensus/log/saved-state.ts'
+
+/** Where a log is, and how. */
+export interface LogFolder {
+  readonly files: Files
+  readonly environment: Pick<Environment, 'scheduler' | 'random' | 'randomBytes' | 'task'>
+  readonly checksum: Checksum
+  readonly segmentBytes: number
+}
+
+/** A log, and what the replica learns of it. */
+export interface OpenedLog {
+  /** What is in the file. */
+  readonly identity: SavedIdentity
+  readonly log: OpenLog
+  readonly saved: SavedState
+}
+
+/**
+ * How many incarnations before the recorded one are kept. The entry that has recorded the latest
+ * one may be truncated, and then an earlier one counts again.
+ */
+const EARLIER_INCARNATIONS = 8
+
+/** Opens a log that is reserved for this process. */
+export function* openLog(
+  folder: LogFolder,
+  owner: ReplicaName,
+  memoryBytesMax: number,
+  reader: LogReader,
+): Steps<OpenedLog> {
+  const { files, environment, checksum, segmentBytes } = folder
+  const names = yield* call<readonly string[]>((done) => files.list(done))
+  const { first, end: lastEnd } = segmentsOf(names)
+  let endSegment = lastEnd
+  const hasLog = endSegment > 0
+  const known = names.includes(IDENTITY_FILE)
+    ? checkIdentity(yield* readIdentity(files, checksum), owner, hasLog)
+    : undefined
+  if (known === undefined) {
+    if (hasLog && (yield* hasRecord(reader, first))) throw corrupt('has a log but no identity file')
+    // The first segment comes before the identity: an identity without a log has lost it.
+    if (hasLog) yield* call((done) => files.syncFolder(done))
+    else {
+      const { file } = yield* createSegment(files, 0, smallestSegment(segmentBytes))
+      yield* call((done) => file.close(done))
+      endSegment = 1
+    }
+  }
+  yield* removeRemains(files, names)
+  const identity = known ?? newIdentity(owner, environment)
+  const format = { checksum, logId: identity.logId }
+  const snapshot = names.includes(SNAPSHOT_FILE) ? yield* checkSnapshot(files, checksum) : undefined
+  const firstSegment = snapshot === undefined ? first : Math.max(first, identity.segment)
+  const recovered = yield* reader.run(
+    recoverLog({ firstSegment, endSegment, snapshot }, format, memoryBytesMax, identity.checkpoint),
+  )
+  if (recovered.isSnapshotForeign) {
+    const advice =
+      "put this replica's own snapshot back, or replace the replica with one that has an " +
+      'empty folder'
+    throw new ClusterError(
+      'STORAGE_FOREIGN',
+      `the file "snapshot" belongs to a different group than the log: ${advice}`,
+    )
+  }
+  const incarnations = nextIncarnations(identity, recovered, environment)
+  const { checkpoint, term, votedFor, recovering, log, lastRecord, end } = recovered
+  const segment = yield* openSegment(files, end.segment)
+  const present = { ...identity, incarnations, checkpoint }
+  try {
+    if (lastRecord !== undefined) yield* makeDurable(segment.file, lastRecord)
+    yield* withRoom(
+      () => writeIdentity(files, present, checksum),
+      () => removeIfThere(files, RESERVE_FILE),
+    )
+  } catch (error) {
+    yield* call((done) => segment.file.close(done))
+    throw error
+  }
+  return {
+    identity: present,
+    log: {
+      files,
+      scheduler: environment.scheduler,
+      format,
+      index: recovered.index,
+      segmentBytes,
+      segments: { first, end: endSegment },
+      segment,
+      offset: end.offset,
+      number: recovered.nextNumber,
+      previous: recovered.previous,
+      isSealed: lastRecord?.isSeal !== false,
+      state: { term, votedFor, recovering, last: log.last },
+    },
+    saved: {
+      identity: { replicaId: identity.replicaId, incarnations },
+      term,
+      votedFor,
+      log,
+      snapshot,
+      commitIndex: savedCommit(identity, recovered),
+      recovering,
+    },
+  }
+}
+
+/** Returns the commit index of the last run, if that has closed and the log has the entry. */
+function savedCommit(
+  { committed, incarnations }: SavedIdentity,
+  { log }: RecoveredLog,
+): number | undefined {
+  if (committed === undefined || committed.incarnation !== incarnations.at(-1)) return undefined
+  return log.termAt(committed.index) === committed.term ? committed.index : undefined
+}
+
+/** Removes what a former process has left: old segments, and files that are not complete. */
+function* removeRemains(files: Files, names: readonly string[]): Steps<void> {
+  const remains = segmentsOf(names).old.map(segmentName)
+  remains.push(...[NEW_SNAPSHOT_FILE, NEW_SEGMENT_FILE].filter((name) => names.includes(name)))
+  for (const name of remains) yield* removeIfThere(files, name)
+}
+
+/** Returns the identity if this release reads its format. */
+export function checkFormat(found: SavedIdentity | { readonly format: number }): SavedIdentity {
+  if (!('group' in found) || ![STORAGE_FORMAT, VERSIONED_FORMAT].includes(found.format)) {
+    throw new ClusterError(
+      'STORAGE_VERSION',
+      `the log has format ${found.format}, but this release only reads formats up to ` +
+        `${VERSIONED_FORMAT}: use the release that wrote it, or a later one`,
+    )
+  }
+  return found
+}
+
+/** Returns the identity if it is the one of this replica, and its log is there. */
+function checkIdentity(
+  read: SavedIdentity | { readonly format: number } | undefined,
+  { group, pid }: ReplicaName,
+  hasLog: boolean,
+): SavedIdentity {
+  if (read === undefined) throw corrupt('has an identity file that cannot be read')
+  const found = checkFormat(read)
+  if (found.group !== group || found.pid !== pid) {
+    throw new ClusterError(
+      'STORAGE_FOREIGN',
+      `the log belongs to replica ${found.pid} of "${found.group}", not to replica ${pid} ` +
+        `of "${group}": give every replica its own folder`,
+    )
+  }
+  if (!hasLog) throw corrupt('is missing its log')
+  return found
+}
+
+function corrupt(problem: string): ClusterError {
+  return new ClusterError(
+    'STORAGE_CORRUPT',
+    `the folder ${problem}: replace this replica with one that has an empty folder`,
+  )
+}
+
+function* hasRecord(reader: LogReader, segment: number): Steps<boolean> {
+  const head = yield* reader.run(readHead(segment))
+  return head.some((byte) => byte !== 0)
+}
+
+function* readHead(segment: number): Reading<Uint8Array> {
+  return yield { segment, offset: 0, bytes: HEAD_BYTES }
+}
+
+function newIdentity(
+  { group, pid }: ReplicaName,
+  environment: LogFolder['environment'],
+): SavedIdentity {
+  return {
+    format: STORAGE_FORMAT,
+    group,
+    pid,
+    // 0 stands for no disk.
+    replicaId: 1 + randomNumber(environment, 6),
+    logId: randomNumber(environment, 4),
+    incarnations: [],
+    checkpoint: NO_CHECKPOINT,
+    segment: 0,
+  }
+}
+
+function randomNumber(environment: LogFolder['environment'], bytes: number): number {
+  return randomBytes(environment, bytes).reduce((number, byte) => number * 256 + byte, 0)
+}
+
+/**
+ * The last record may be in the cache of the system only: the former process has ended before the
+ * sync, or it has failed. A sync alone could then succeed without writing it, so its bytes are
+ * written again. A seal is no exception: the next record would prove that it was durable.
+ */
+function* makeDurable(file: OpenFile, { offset, bytes }: LastRecord): Steps<void> {
+  const record = yield* call<Uint8Array>((done) => file.read(offset, bytes, done))
+  yield* call((done) => file.write(offset, [record], done))
+  yield* call((done) => file.sync(done))
+}
+
+/** Returns the incarnations that the log may have recorded, and a new one. */
+function nextIncarnations(
+  { pid, incarnations }: SavedIdentity,
+  { log }: RecoveredLog,
+  environment: LogFolder['environment'],
+): readonly number[] {
+  const recorded = log.membership.identities.get(pid)?.incarnation ?? 0
+  const position = incarnations.indexOf(recorded)
+  const kept = incarnations.slice(Math.max(0, position - EARLIER_INCARNATIONS))
+  const count = startsOf(incarnations.at(-1) ?? 0) + 1
+  const next = count * INCARNATION_STEP + randomNumber(environment, 4)
+  return [...kept, next].slice(-INCARNATIONS_MAX)
+}

@@ -1,0 +1,112 @@
+/** Reads the folder of a stopped replica without writing to it, so that it may be read-only. */
+import type { EntryBlock, Index } from '../consensus/raft/raft-log.ts'
+import { IDENTITY_FILE, type SavedIdentity, readIdentity } from './identity-file.ts'
+import { type RecoveredLog, recoverLog } from './format/recovery.ts'
+import { SNAPSHOT_FILE, checkSnapshot } from './snapshot-file.ts'
+import { type Steps, call, runSteps } from '../../common/files/steps.ts'
+import { Observable, firstValueFrom } from 'rxjs'
+import { ClusterError } from '../../common/model/cluster-error.ts'
+import type { FilesError } from '../../common/ports/files.ts'
+import { LogReader } from './log-reader.ts'
+import type { Reading } from './format/segment-reader.ts'
+import type { SavedSnapshot } from '../consensus/log/saved-state.ts'
+import { checkFormat } from './open-log.ts'
+import { crc32 } from 'node:zlib'
+import { isFolderLocked } from '../../common/files/folder-lock.ts'
+import { lastIndexOf } from '../consensus/raft/raft-log.ts'
+import { nodeFiles } from '../../common/files/node-files.ts'
+import { readBlocks } from './format/read-blocks.ts'
+import { segmentsOf } from './segments.ts'
+
+const READ_BYTES = 1_048_576
+
+/** What a folder contains. */
+export interface FolderContent {
+  readonly path: string
+  readonly identity: SavedIdentity
+  readonly snapshot: SavedSnapshot | undefined
+  readonly recovered: RecoveredLog
+  readonly isSnapshotDamaged: boolean
+  /** Yields the entries behind the snapshot, and fails if a replica has started meanwhile. */
+  blocks(): AsyncGenerator<EntryBlock>
+}
+
+/** Verifies every checksum of a folder. @throws ClusterError `STORAGE_…` */
+export async function readFolder(path: string): Promise<FolderContent> {
+  const files = nodeFiles(path, { isReadOnly: true })
+  const fail = (error: FilesError): never => {
+    if (error.code === 'LOCKED') throw new ClusterError('STORAGE_LOCKED', error.message)
+    throw new ClusterError('STORAGE_FAILED', `cannot read ${path} (${error.message})`, {
+      cause: error,
+    })
+  }
+  const run = <T>(steps: Steps<T>): Promise<T> =>
+    firstValueFrom(
+      new Observable<T>((to) =>
+        runSteps(
+          steps,
+          (value) => to.next(value),
+          (error) => to.error(error),
+        ),
+      ),
+    ).catch(fail)
+  const reader = new LogReader(files)
+  const read = <T>(reading: Reading<T>): Promise<T> =>
+    run(reader.run(reading)).finally(() => run(reader.close()))
+  const inUse = new ClusterError(
+    'STORAGE_LOCKED',
+    `a running replica is using ${path}: stop it first`,
+  )
+  const corrupt = (problem: string): ClusterError =>
+    new ClusterError('STORAGE_CORRUPT', `${path} ${problem}`)
+
+  const names = await run(call<readonly string[]>((done) => files.list(done)))
+  if (await isFolderLocked(path).catch(fail)) throw inUse
+  if (!names.includes(IDENTITY_FILE))
+    throw corrupt('has no "identity" file: check that it is a replica\'s folder')
+  const found = await run(readIdentity(files, crc32))
+  if (found === undefined) {
+    throw corrupt('has a damaged identity file: use a different folder, or a backup')
+  }
+  const identity = checkFormat(found)
+  const hasSnapshot = names.includes(SNAPSHOT_FILE)
+  const snapshot = hasSnapshot ? await run(checkSnapshot(files, crc32)) : undefined
+  const { first, end: endSegment } = segmentsOf(names)
+  if (endSegment === 0) throw corrupt('is missing its log: use a different folder, or a backup')
+  const firstSegment = snapshot === undefined ? first : Math.max(first, identity.segment)
+  const format = { checksum: crc32, logId: identity.logId }
+  const recovered = await read(
+    recoverLog({ firstSegment, endSegment, snapshot }, format, 0, identity.checkpoint),
+  )
+  if (recovered.isSnapshotForeign) {
+    throw new ClusterError(
+      'STORAGE_FOREIGN',
+      `${path} has a snapshot and a log from different groups`,
+    )
+  }
+
+  async function* blocks(): AsyncGenerator<EntryBlock> {
+    let next: Index = (snapshot?.last.index ?? 0) + 1
+    while (next <= recovered.log.last.index) {
+      const some = await read(readBlocks(recovered.index, next, READ_BYTES, format))
+      if (some.length === 0)
+        throw corrupt(`changed or became unreadable while entry ${next} was being read`)
+      for (const block of some) {
+        // A truncation that nothing has followed leaves its entries in the file.
+        if (block.first <= recovered.log.last.index) yield block
+        next = lastIndexOf(block) + 1
+      }
+    }
+    // Every start rewrites the identity.
+    if (JSON.stringify(await run(readIdentity(files, crc32))) !== JSON.stringify(identity))
+      throw inUse
+  }
+  return {
+    path,
+    identity,
+    snapshot,
+    recovered,
+    isSnapshotDamaged: hasSnapshot && snapshot === undefined,
+    blocks,
+  }
+}

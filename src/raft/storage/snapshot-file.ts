@@ -1,0 +1,132 @@
+/** The file `snapshot`: it is replaced as a whole, once the next one is durable. */
+import { removeIfThere } from '../../common/files/space.ts'
+import type { Files, OpenFile } from '../../common/ports/files.ts'
+import { type Steps, call } from '../../common/files/steps.ts'
+import type { Checksum } from '../../common/codec/bytes/checksum.ts'
+import type { SavedSnapshot } from '../consensus/log/saved-state.ts'
+import { SnapshotDecoder } from '../consensus/log/snapshot-bytes.ts'
+
+/** The name of the file. */
+export const SNAPSHOT_FILE = 'snapshot'
+/** The next one, which is not complete. */
+export const NEW_SNAPSHOT_FILE = 'snapshot.new'
+const READ_BYTES = 1_048_576
+/** What is synced at once: the writes of the log wait no longer than for this. */
+const SYNC_BYTES = 4_194_304
+
+/** Returns the snapshot of a folder; undefined where its bytes are damaged. */
+export function* checkSnapshot(files: Files, checksum: Checksum): Steps<SavedSnapshot | undefined> {
+  const file = yield* call<OpenFile>((done) => files.open(SNAPSHOT_FILE, false, done))
+  const decoder = new SnapshotDecoder(checksum)
+  let bytes = 0
+  let part: Uint8Array
+  do {
+    part = yield* call<Uint8Array>((done) => file.read(bytes, READ_BYTES, done))
+    decoder.push(part)
+    bytes += part.length
+  } while (part.length === READ_BYTES && !decoder.isDamaged)
+  yield* call((done) => file.close(done))
+  return savedSnapshot(decoder, bytes)
+}
+
+function savedSnapshot(
+  { head, isWhole, isDamaged }: SnapshotDecoder,
+  bytes: number,
+): SavedSnapshot | undefined {
+  return head === undefined || !isWhole || isDamaged ? undefined : { ...head, bytes }
+}
+
+/** Writes the next snapshot, and reads the present one. Its steps must run one after another. */
+export class SnapshotFile {
+  readonly #files: Files
+  readonly #checksum: Checksum
+  #id: number | undefined
+  #present: OpenFile | undefined
+  #new: OpenFile | undefined
+  #decoder: SnapshotDecoder
+  #bytes = 0
+  #bytesSynced = 0
+
+  /** @param id that of the present snapshot */
+  constructor(files: Files, checksum: Checksum, id: number | undefined) {
+    this.#files = files
+    this.#checksum = checksum
+    this.#id = id
+    this.#decoder = new SnapshotDecoder(checksum)
+  }
+
+  /**
+   * Writes behind the bytes that are there; at offset 0 a new snapshot begins.
+   *
+   * @returns false where bytes before them are missing
+   */
+  *write(offset: number, parts: readonly Uint8Array[]): Steps<boolean> {
+    if (offset === 0) yield* this.#begin()
+    const file = this.#new
+    if (file === undefined || offset !== this.#bytes) return false
+    yield* call((done) => file.write(offset, parts, done))
+    for (const part of parts) this.#decoder.push(part)
+    this.#bytes += parts.reduce((sum, { length }) => sum + length, 0)
+    if (this.#bytes - this.#bytesSynced >= SYNC_BYTES) {
+      yield* call((done) => file.sync(done))
+      this.#bytesSynced = this.#bytes
+    }
+    return true
+  }
+
+  /** Whether the membership of the new snapshot has a version. */
+  get isVersioned(): boolean {
+    return this.#decoder.head?.membership.version !== undefined
+  }
+
+  /** Makes the new snapshot the present one; returns undefined where its bytes are damaged. */
+  *finish(): Steps<SavedSnapshot | undefined> {
+    const file = this.#new
+    const snapshot = savedSnapshot(this.#decoder, this.#bytes)
+    if (file === undefined || snapshot === undefined) return undefined
+    yield* call((done) => file.sync(done))
+    yield* this.close()
+    yield* call((done) => this.#files.rename(NEW_SNAPSHOT_FILE, SNAPSHOT_FILE, done))
+    yield* call((done) => this.#files.syncFolder(done))
+    this.#id = snapshot.id
+    return snapshot
+  }
+
+  /** Returns bytes of the snapshot with this id: none where another one has replaced it. */
+  *read(id: number, offset: number, bytes: number): Steps<Uint8Array> {
+    if (id !== this.#id) return new Uint8Array()
+    this.#present ??= yield* call<OpenFile>((done) => this.#files.open(SNAPSHOT_FILE, false, done))
+    const file = this.#present
+    return yield* call<Uint8Array>((done) => file.read(offset, bytes, done))
+  }
+
+  /** Removes the next snapshot. Returns whether there was one. */
+  *discard(): Steps<boolean> {
+    const file = this.#new
+    if (file === undefined) return false
+    this.#new = undefined
+    yield* call((done) => file.close(done))
+    return yield* removeIfThere(this.#files, NEW_SNAPSHOT_FILE)
+  }
+
+  /** Closes the files. */
+  *close(): Steps<void> {
+    for (const file of [this.#present, this.#new]) {
+      if (file !== undefined) yield* call((done) => file.close(done))
+    }
+    this.#present = undefined
+    this.#new = undefined
+  }
+
+  *#begin(): Steps<void> {
+    const former = this.#new
+    this.#new = undefined
+    if (former !== undefined) yield* call((done) => former.close(done))
+    const file = yield* call<OpenFile>((done) => this.#files.open(NEW_SNAPSHOT_FILE, true, done))
+    this.#new = file
+    yield* call((done) => file.truncate(0, done))
+    this.#decoder = new SnapshotDecoder(this.#checksum)
+    this.#bytes = 0
+    this.#bytesSynced = 0
+  }
+}

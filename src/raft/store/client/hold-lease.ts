@@ -1,0 +1,160 @@
+/**
+ * Keeps a lease alive until it is released.
+ *
+ *     ask ── answer ──────────── renew ── answer ─────────── …
+ *     └─ ttlMs, less a tenth: clocks differ ─┘ lost, unless a later ask was answered
+ *
+ * The holder counts from the moment it asked, because it cannot know when the log had the command.
+ * So it gives up before another subscriber can have the lease.
+ */
+import type { LeaseId, StoreCommand, StoreResult } from '../state/store-command.ts'
+import { type Observable, type SchedulerLike, Subscription, defer, timer } from 'rxjs'
+import { ClusterError } from '../../../common/model/cluster-error.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import { retryAfter } from './store-access.ts'
+import { invalidArgument } from '../../../common/model/check-arguments.ts'
+
+/** Asks for renewal three times before the lease ends. */
+const ASKS = 3
+/** The share of its time that a holder relies on: its clock may be slower than that of a leader. */
+const SAFE_SHARE = 0.9
+
+/** A command that grants a lease. */
+export type Grant = Extract<StoreCommand, { readonly ttlMs: number }>
+
+/** What a lease is held with. */
+export interface LeaseSetup {
+  readonly propose: (command: StoreCommand) => Observable<{ readonly result: StoreResult }>
+  readonly scheduler: SchedulerLike
+  readonly begin: Grant
+  readonly onGranted: (lease: LeaseId) => void
+  /** The lease was refused, or is about to expire. */
+  readonly onError: (error: unknown) => void
+  /** The group has confirmed the release, or with an error, the lease is left to expire. */
+  readonly onReleased: (error?: unknown) => void
+}
+
+/** Creates the error of a holder whose lease has ended. */
+export function lostError(what: 'lease' | 'lock'): ClusterError {
+  const code = what === 'lock' ? 'LOCK_LOST' : 'LEASE_LOST'
+  const reason = 'it was not renewed in time, or it no longer exists'
+  return new ClusterError(code, `the ${what} was lost: ${reason}. Subscribe again to get a new one`)
+}
+
+/** A command that grants or renews the lease. */
+interface Ask {
+  readonly atMs: number
+  /** Whether the lease may have ended before the answer was there. */
+  isLate: boolean
+}
+
+/** One lease, from its grant to its release. */
+export class LeaseHolder {
+  readonly #setup: LeaseSetup
+  readonly #what: 'lease' | 'lock'
+  /** Timers and unanswered renewals. */
+  readonly #upkeep = new Subscription()
+  #lease: LeaseId | 'asked' | 'refused' = 'asked'
+  /** The latest ask that was answered in time: the lease is held as long as it says. */
+  #latest: Ask | undefined
+
+  constructor(setup: LeaseSetup) {
+    this.#setup = setup
+    this.#what = setup.begin.type === 'lock' ? 'lock' : 'lease'
+  }
+
+  start(): void {
+    const { propose, begin, onError, onReleased } = this.#setup
+    const ask = this.#newAsk()
+    const refuse = (error: unknown): void => {
+      this.#lease = 'refused'
+      if (this.#upkeep.closed) onReleased()
+      else onError(error)
+    }
+    // It outlives a release, so that what it grants is revoked. It ends with the access.
+    propose(begin).subscribe({
+      next: ({ result }) => {
+        if (typeof result !== 'number') {
+          const { maxLeaseMs } = result as { readonly maxLeaseMs: number }
+          const issue = `ttlMs: the store allows up to ${maxLeaseMs} ms, got ${begin.ttlMs}`
+          return refuse(invalidArgument(this.#what, [issue]))
+        }
+        this.#lease = result
+        if (this.#upkeep.closed) this.#end({ type: 'revoke', lease: result })
+        else if (this.#isSlow(ask)) this.#renew(result)
+        else this.#onAnswer(ask, result)
+      },
+      error: refuse,
+    })
+  }
+
+  release(): void {
+    if (this.#upkeep.closed) return
+    this.#upkeep.unsubscribe()
+    const lease = this.#lease
+    if (lease === 'refused') this.#setup.onReleased()
+    if (typeof lease === 'number') this.#end({ type: 'revoke', lease })
+  }
+
+  /** Asks the members to revoke a granted lease once this node has closed. It is held until then. */
+  releaseWithNode(leaving: Pid | undefined): void {
+    const lease = this.#lease
+    if (this.#upkeep.closed || typeof lease !== 'number') return
+    this.#end({ type: 'renew', lease, leaving })
+  }
+
+  /** Leaves a granted lease to expire. */
+  abandon(): void {
+    this.#upkeep.unsubscribe()
+  }
+
+  #newAsk(): Ask {
+    const { scheduler, begin, onError } = this.#setup
+    const ask: Ask = { atMs: scheduler.now(), isLate: false }
+    const end = (): void => {
+      ask.isLate = true
+      if (this.#latest === ask) onError(lostError(this.#what))
+    }
+    this.#upkeep.add(timer(begin.ttlMs * SAFE_SHARE, scheduler).subscribe(end))
+    return ask
+  }
+
+  #renew(lease: LeaseId): void {
+    const { onError } = this.#setup
+    const ask = this.#newAsk()
+    const renewal = this.#repeatable({ type: 'renew', lease }).subscribe({
+      next: ({ result }) => (result ? this.#onAnswer(ask, lease) : onError(lostError(this.#what))),
+      error: onError,
+    })
+    this.#upkeep.add(renewal)
+  }
+
+  #onAnswer(ask: Ask, lease: LeaseId): void {
+    const { scheduler, begin, onGranted } = this.#setup
+    const isFirst = this.#latest === undefined
+    if (ask.isLate) {
+      if (isFirst) this.#renew(lease)
+      return
+    }
+    this.#latest = ask
+    const waitMs = this.#isSlow(ask) ? 0 : begin.ttlMs / ASKS
+    this.#upkeep.add(timer(waitMs, scheduler).subscribe(() => this.#renew(lease)))
+    if (isFirst) onGranted(lease)
+  }
+
+  /** After a slow answer, as during an election, too little time is left for the usual wait. */
+  #isSlow({ atMs }: Ask): boolean {
+    const { scheduler, begin } = this.#setup
+    return scheduler.now() - atMs > begin.ttlMs / ASKS
+  }
+
+  #end(command: StoreCommand): void {
+    const { onReleased } = this.#setup
+    this.#repeatable(command).subscribe({ complete: onReleased, error: onReleased })
+  }
+
+  /** Proposes a command that may safely take effect twice. */
+  #repeatable(command: StoreCommand): Observable<{ readonly result: StoreResult }> {
+    return defer(() => this.#setup.propose(command)).pipe(retryAfter('PROPOSAL_UNKNOWN'))
+  }
+}

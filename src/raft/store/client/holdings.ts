@@ -1,0 +1,289 @@
+/** The leases, locks and jobs of one store handle, and their release when it closes. */
+import { type Grant, LeaseHolder } from './hold-lease.ts'
+import type { HeldLock, JobLock, Lease } from './store.ts'
+import type { LeaseId, StoreCommand } from '../state/store-command.ts'
+import {
+  EMPTY,
+  Observable,
+  type ObservableInput,
+  type Observer,
+  type SchedulerLike,
+  Subject,
+  Subscription,
+  concat,
+  defer,
+  finalize,
+  from,
+  isObservable,
+  startWith,
+  takeUntil,
+  takeWhile,
+  timer,
+} from 'rxjs'
+import type { StoreAccess } from './store-access.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import { LockWaiters } from './lock-waiters.ts'
+import type { WriteGate } from './write-gate.ts'
+import type { Tallies } from '../../../common/ports/tallies.ts'
+import { ClusterError, isClusterError } from '../../../common/model/cluster-error.ts'
+import { codeOf } from '../../../services/flow/call-meters.ts'
+import { isPromiseLike } from './awaitable.ts'
+import { messageOf } from '../../../common/base/thrown-text.ts'
+import { currentContext, inSubscriberContext } from '../../../common/ports/subscriber-context.ts'
+
+/** How long closing waits for the group to confirm releases: enough for one election. */
+const RELEASE_MS = 2_500
+
+/** One lease with what depends on it. */
+interface Holding {
+  readonly holder: LeaseHolder
+  /** The wait for a lock, and the job. */
+  readonly work: Subscription
+  readonly fail: (error: unknown) => void
+  /** The subscriber holds a lock and runs its own work, which only an error can stop. */
+  isBare: boolean
+  /** Whether it has got the lock that it has asked for. */
+  hasLock: boolean
+}
+
+/** Everything that one store handle holds. */
+export class Holdings {
+  readonly #access: StoreAccess
+  readonly #gate: WriteGate
+  readonly #scheduler: SchedulerLike
+  /** Goes with the commands of a lock, so that `store locks` can name its node. */
+  readonly #signature: { readonly pid: Pid | undefined }
+  readonly #waiters: LockWaiters
+  readonly #tallies: Tallies | undefined
+  readonly #subscribed = new Set<Holding>()
+  readonly #unreleased = new Set<Holding>()
+  /** The names of jobs whose promise has not settled. */
+  readonly #running = new Map<Holding, string>()
+  /** Emits when `#unreleased` or `#running` shrinks. */
+  readonly #progress = new Subject<void>()
+  #isClosing = false
+  #error: unknown
+
+  constructor(
+    access: StoreAccess,
+    gate: WriteGate,
+    scheduler: SchedulerLike,
+    pid?: Pid,
+    tallies?: Tallies,
+  ) {
+    this.#tallies = tallies
+    this.#signature = { pid }
+    this.#access = access
+    this.#gate = gate
+    this.#scheduler = scheduler
+    this.#waiters = new LockWaiters(access)
+  }
+
+  lease(ttlMs: number): Observable<Lease> {
+    return this.#hold({ type: 'grant', ttlMs }, (lease, _, observer) => observer.next({ lease }))
+  }
+
+  lock(name: string, ttlMs: number): Observable<HeldLock> {
+    return this.#lock({ type: 'lock', name, ttlMs }, (lock, holding, observer) => {
+      holding.isBare = true
+      observer.next(lock)
+    })
+  }
+
+  /** Runs a job under a lock, and ends with it. */
+  job<T>(
+    name: string,
+    ttlMs: number,
+    job: (lock: JobLock) => ObservableInput<T>,
+    isSingleton = false,
+  ): Observable<T> {
+    return this.#lock(
+      { type: 'lock', name, ttlMs, ...(isSingleton && { isSingleton }) },
+      (lock, holding, observer) => {
+        const controller = new AbortController()
+        const { signal } = controller
+        const values = defer(() => {
+          // The job may unsubscribe, or close the store, before it returns its promise.
+          this.#running.set(holding, name)
+          let promise: Promise<T> | undefined
+          try {
+            // Not enumerable, so that the lock can be sent or stored.
+            const result = job(Object.defineProperty(lock, 'signal', { value: signal }) as JobLock)
+            if (!isObservable(result) && isPromiseLike(result)) promise = Promise.resolve(result)
+            return from(promise ?? result)
+          } finally {
+            if (promise === undefined) this.#onSettled(holding)
+            else void this.#await(promise, name, signal).then(() => this.#onSettled(holding))
+          }
+        })
+        // The names of locks are often made from data.
+        const countEnd = this.#tallies?.startJob(isSingleton ? name : 'withLock')
+        let hasFailed = false
+        holding.work.add(() => {
+          controller.abort()
+          countEnd?.(hasFailed)
+        })
+        // An observer of its own: stopping the job must not unsubscribe the subscriber.
+        const stopped = new Observable<void>((stop) => holding.work.add(() => stop.next()))
+        values.pipe(takeUntil(stopped)).subscribe({
+          next: (value) => observer.next(value),
+          error: (error) => {
+            hasFailed = !signal.aborted && this.#tallies?.expected.has(codeOf(error)) !== true
+            if (!signal.aborted) observer.error(error)
+          },
+          complete: () => signal.aborted || observer.complete(),
+        })
+      },
+    )
+  }
+
+  /** Ends all present and future subscriptions with an error. */
+  fail(error: unknown): void {
+    this.#error ??= error
+    for (const holding of [...this.#subscribed]) holding.fail(error)
+  }
+
+  /**
+   * Stops jobs and releases everything; unsubscribing gives up. Subscribers are not told, because
+   * those with `takeUntil(node.closed)` expect no error before it. So the lock of one that runs its
+   * own work is released by the members, after the node has closed.
+   *
+   * @param pid that of this node
+   */
+  release(pid: Pid | undefined): Observable<unknown> {
+    return defer(() => {
+      this.#isClosing = true
+      const hasLeases = this.#unreleased.size > 0 && this.#access.hasContact
+      for (const holding of [...this.#unreleased]) if (!holding.isBare) this.#stop(holding)
+      const confirmed = defer(() => {
+        for (const { holder } of [...this.#unreleased]) holder.releaseWithNode(pid)
+        return concat(this.#untilEmpty(this.#unreleased), this.#access.handOver())
+      }).pipe(takeUntil(timer(RELEASE_MS, this.#scheduler)))
+      return concat(this.#untilEmpty(this.#running), hasLeases ? confirmed : EMPTY)
+    }).pipe(finalize(() => this.#abandon()))
+  }
+
+  #untilEmpty(items: { readonly size: number }): Observable<unknown> {
+    return this.#progress.pipe(
+      startWith(undefined),
+      takeWhile(() => items.size > 0),
+    )
+  }
+
+  #abandon(): void {
+    const { warn, hasContact } = this.#access
+    for (const [holding, name] of this.#running) {
+      warn(
+        `the job ${JSON.stringify(name)} was still running when close() timed out, so its lock ` +
+          'is left to expire: make the job stop when its signal is aborted',
+      )
+      holding.holder.abandon()
+      this.#unreleased.delete(holding)
+    }
+    const { size } = this.#unreleased
+    if (size === 0 || !hasContact) return
+    warn(`closed before the group confirmed that all leases were released (${size} left to expire)`)
+  }
+
+  #lock<T>(
+    begin: Extract<Grant, { readonly type: 'lock' }>,
+    use: (lock: HeldLock, holding: Holding, observer: Observer<T>) => void,
+  ): Observable<T> {
+    return this.#hold(begin, (lease, holding, observer) => {
+      const next = (token: number): void => {
+        holding.hasLock = true
+        use({ lease, token }, holding, observer)
+      }
+      const tokens = inSubscriberContext(this.#waiters.tokenOf(begin.name, lease))
+      holding.work.add(tokens.subscribe({ next, error: holding.fail }))
+    })
+  }
+
+  #hold<T>(
+    begin: Grant,
+    use: (lease: LeaseId, holding: Holding, observer: Observer<T>) => void,
+  ): Observable<T> {
+    return new Observable((subscriber) => {
+      if (this.#error !== undefined) throw this.#error
+      this.#tallies?.of(begin.type === 'lock' ? 'lock-lost' : 'lease-lost', this.#access.group)
+      const context = currentContext()
+      const fail = (error: unknown): void => {
+        // The job stops first: the subscriber may start another one.
+        this.#stop(holding)
+        context.runInAsyncScope(() => subscriber.error(error))
+      }
+      // A singleton keeps its lock for good, which monitoring must not take for a stuck one.
+      const signature = { ...this.#signature, ...('isSingleton' in begin && { isSingleton: true }) }
+      const holder = new LeaseHolder({
+        begin,
+        scheduler: this.#scheduler,
+        propose: (command) =>
+          this.#propose(begin.type === 'lock' ? { ...command, ...signature } : command),
+        onGranted: (lease) => context.runInAsyncScope(() => use(lease, holding, subscriber)),
+        onError: (error) => fail(this.#onLost(error, holding, begin)),
+        onReleased: (error) => this.#onReleased(holding, error),
+      })
+      const holding: Holding = {
+        holder,
+        fail,
+        work: new Subscription(),
+        isBare: false,
+        hasLock: false,
+      }
+      this.#subscribed.add(holding)
+      if (!this.#isClosing) {
+        this.#unreleased.add(holding)
+        holder.start()
+      }
+      return () => {
+        this.#subscribed.delete(holding)
+        this.#stop(holding)
+      }
+    })
+  }
+
+  /** Counts a loss, and returns the error for the subscriber. */
+  #onLost(error: unknown, { hasLock }: Holding, begin: Grant): unknown {
+    if (!isClusterError(error, 'LOCK_LOST', 'LEASE_LOST')) return error
+    this.#tallies?.add(hasLock ? 'lock-lost' : 'lease-lost', this.#access.group)
+    if (hasLock || begin.type !== 'lock') return error
+    const what = `the wait for the lock ${JSON.stringify(begin.name)} has ended without getting it`
+    const reason = 'its place in the queue was not renewed in time'
+    return new ClusterError('LOCK_LOST', `${what}: ${reason}. Subscribe again to wait anew`)
+  }
+
+  #propose(command: StoreCommand): ReturnType<StoreAccess['upkeep']> {
+    const proposed = this.#access.upkeep(command)
+    // A revocation deletes keys, which earlier watches must see.
+    return command.type === 'revoke' ? this.#gate.pass(proposed) : proposed
+  }
+
+  #stop(holding: Holding): void {
+    holding.work.unsubscribe()
+    if (!this.#running.has(holding)) holding.holder.release()
+  }
+
+  /** Waits for a job, and reports an error that comes too late for its subscriber. */
+  #await(job: Promise<unknown>, name: string, signal: AbortSignal): Promise<unknown> {
+    return job.catch((error: unknown) => {
+      if (!signal.aborted || (error as Error | undefined)?.name === 'AbortError') return
+      const what = `the job ${JSON.stringify(name)} failed after it was aborted`
+      this.#access.warn(`${what}: ${messageOf(error)}`)
+    })
+  }
+
+  #onSettled(holding: Holding): void {
+    this.#running.delete(holding)
+    if (holding.work.closed) holding.holder.release()
+    this.#progress.next()
+  }
+
+  #onReleased(holding: Holding, error: unknown): void {
+    // The end of the store is reported elsewhere.
+    if (error !== undefined && this.#error === undefined && !isClusterError(error, 'CLOSED')) {
+      this.#access.warn(`a lease could not be released, and is left to expire: ${messageOf(error)}`)
+    }
+    this.#unreleased.delete(holding)
+    this.#progress.next()
+  }
+}

@@ -1,0 +1,372 @@
+/** The calls on keys, of a whole store or a view, as commands and queries of its group. */
+import {
+  A_BOOLEAN,
+  A_FUNCTION,
+  A_STRING,
+  checkArgument,
+  checkOptions,
+  countFrom,
+  integerFrom,
+  invalidArgument,
+  oneOf,
+} from '../../../common/model/check-arguments.ts'
+import {
+  EMPTY,
+  Observable,
+  type Subscriber,
+  catchError,
+  defer,
+  expand,
+  filter,
+  map,
+  of,
+  reduce,
+  repeat,
+  startWith,
+  switchMap,
+  take,
+  takeUntil,
+  throwError,
+} from 'rxjs'
+import type {
+  Lease,
+  RejectedEntry,
+  StoreReadOptions,
+  StoreUpdate,
+  StoreView,
+  Transaction,
+  TransactionResult,
+  Written,
+} from './store.ts'
+import { type ReadMode, type StoreAccess, repairedError, retryAfter } from './store-access.ts'
+import type { Revision, StoreChange, StoreEntry, TransactResult } from '../state/store-command.ts'
+import { type Sink, emitTo } from '../../../common/handlers/sink.ts'
+import { type StoreRecord, entryOf } from '../state/store-record.ts'
+import { awaitable, isPromiseLike } from './awaitable.ts'
+import {
+  type WriteSetup,
+  checkWriteOptions,
+  fullKey,
+  fullPrefix,
+  ofValue,
+  writeCommand,
+} from './write-command.ts'
+import { type Sliced, inSlices, joinSlices, slicing } from './change-slices.ts'
+import type { ChangeFeed } from './change-feed.ts'
+import type { ClientSetup } from './client-options.ts'
+import { ClusterError, isClusterError } from '../../../common/model/cluster-error.ts'
+import type { LateGuard } from '../../../common/ports/late-subscriptions.ts'
+import type { KeyTurns } from './key-turns.ts'
+import type { ChangeBatch, ListQuery } from '../state/store-query.ts'
+import type { WriteGate } from './write-gate.ts'
+import { decodeValue } from '../state/stored-value.ts'
+import { isObject } from '../../../common/base/fields.ts'
+import type { Metered } from '../../replication/admin/store-meters.ts'
+import { deleteInParts } from './delete-in-parts.ts'
+import { liveMap } from './live-map.ts'
+import { lostError } from './hold-lease.ts'
+import {
+  inSubscriberContext,
+  mapInSubscriberContext,
+} from '../../../common/ports/subscriber-context.ts'
+
+const READ_OPTIONS = { read: oneOf('linearizable', 'lease', 'local') }
+const LIST_OPTIONS = { ...READ_OPTIONS, limit: countFrom({ min: 1 }), first: A_STRING }
+const WATCH_OPTIONS = { from: integerFrom({ min: 1 }) }
+
+/** What a store shares with its views, and what is a view's own. */
+export interface KeySetup extends ClientSetup, WriteSetup {
+  readonly access: StoreAccess
+  readonly feed: ChangeFeed
+  readonly gate: WriteGate
+  readonly turns: KeyTurns
+  readonly guard: LateGuard
+  readonly metered: Metered
+  /** Counts a stored value that does not match the schema. */
+  readonly onInvalid: () => void
+  readonly rejected?: Sink<RejectedEntry> | undefined
+}
+
+type PutOptions = { readonly lease?: Lease | undefined }
+type Listing = Extract<StoreUpdate, { readonly type: 'state' }>
+
+/** See `StoreView`. */
+export class KeyCalls implements StoreView {
+  readonly #setup: KeySetup
+
+  constructor(setup: KeySetup) {
+    this.#setup = setup
+  }
+
+  put(key: string, value: unknown, options: PutOptions = {}): Observable<Written> {
+    checkWriteOptions(this.#setup, 'put', 'options', options, ['lease'])
+    return this.#write('put', { then: [{ put: key, value, lease: options.lease }] })
+  }
+
+  /** @param options there are none, but a JavaScript caller may expect a condition to work */
+  delete(key: string, options?: unknown): Observable<Written> {
+    if (isObject(options)) checkWriteOptions(this.#setup, 'delete', 'options', options, [])
+    return this.#write('delete', { then: [{ delete: key }] })
+  }
+
+  deletePrefix(prefix: string, options?: unknown): ReturnType<StoreView['deletePrefix']> {
+    const { access, gate, maxPending } = this.#setup
+    const command = {
+      type: 'delete-prefix',
+      prefix: fullPrefix('deletePrefix', this.#setup.prefix, prefix),
+    } as const
+    // As a callback of `map`, it gets an index.
+    if (isObject(options) && 'atomic' in options) {
+      checkOptions('deletePrefix', options, { optional: { atomic: A_BOOLEAN } })
+      if (options['atomic'] === false) return this.#deleteInParts(command.prefix)
+    }
+    const unsupported = (): never => {
+      const advice = 'upgrade all members, and make sure that they are all running at the same time'
+      throw new ClusterError(
+        'NOT_READY',
+        'nothing was deleted, because deletePrefix needs version 3 of the store, and the group ' +
+          `is still on an earlier version: ${advice}`,
+      )
+    }
+    return inSubscriberContext(gate.pass(access.propose(command), maxPending)).pipe(
+      // A member of an earlier release throws at a command that it does not know.
+      catchError((error: unknown) =>
+        isClusterError(error, 'COMMAND_FAILED') ? unsupported() : throwError(() => error),
+      ),
+      map(({ result }) => {
+        const { revision, deleted = 0 } = (result as TransactResult | null) ?? unsupported()
+        return { revision, deleted }
+      }),
+      this.#setup.guard,
+      this.#setup.metered('deletePrefix'),
+    )
+  }
+
+  #deleteInParts(fullName: string): ReturnType<StoreView['deletePrefix']> {
+    const { access, guard, prefix } = this.#setup
+    const remove = (keys: readonly string[]): Observable<Written> =>
+      this.#write('transact', { then: keys.map((key) => ({ delete: key.slice(prefix.length) })) })
+    return inSubscriberContext(guard(deleteInParts(access, fullName, remove)))
+  }
+
+  /** A JavaScript caller's `lease` is honoured in either object. */
+  cas(
+    key: string,
+    condition: { readonly ifRevision: Revision } & PutOptions,
+    value: unknown,
+    options: PutOptions = {},
+  ): Observable<TransactionResult> {
+    checkWriteOptions(this.#setup, 'cas', 'condition', condition, ['ifRevision', 'lease'])
+    checkWriteOptions(this.#setup, 'cas', 'options', options, ['lease'])
+    const { ifRevision, lease = options.lease } = condition
+    return this.#write('cas', { if: [{ key, ifRevision }], then: [{ put: key, value, lease }] })
+  }
+
+  transact(transaction: Transaction, options?: unknown): Observable<TransactionResult> {
+    if (isObject(options)) checkWriteOptions(this.#setup, 'transact', 'options', options, [])
+    return this.#write('transact', transaction)
+  }
+
+  update(key: string, change: (value: unknown) => unknown): ReturnType<StoreView['update']> {
+    const { access, prefix, turns } = this.#setup
+    const full = fullKey('update', prefix, key)
+    checkArgument('update', 'change', change, A_FUNCTION)
+    /** A later subscription joins this write, unless its condition has failed. */
+    let written: Observable<TransactionResult & { readonly value: unknown }> | undefined
+    const write = ({ revision = 0, lease }: Partial<StoreRecord>, value: unknown) => {
+      if (value === undefined)
+        throw invalidArgument('update', ['change: the function returned no value'])
+      const then = [{ put: key, value, lease: lease === undefined ? undefined : { lease } }]
+      const result = this.#write('update', { if: [{ key, ifRevision: revision }], then })
+      return (written = result.pipe(map((outcome) => ({ ...outcome, value }))))
+    }
+    const attempt = inSubscriberContext(
+      access.read({ type: 'get', key: full }, 'linearizable'),
+    ).pipe(
+      switchMap(({ records: [record] }) => {
+        // Without the sink: an invalid value must not be overwritten as if it were absent.
+        const changed = change(this.#entry(record, undefined)?.value)
+        const value = isPromiseLike(changed) ? defer(() => changed) : of(changed)
+        return value.pipe(switchMap((next) => write(record ?? {}, next)))
+      }),
+    )
+    const loop = defer(() => written ?? attempt).pipe(
+      filter(({ isDone }) => {
+        if (!isDone) written = undefined
+        return isDone
+      }),
+      repeat(),
+      take(1),
+      map(({ value, revision }) => ({ value, revision })),
+    )
+    return awaitable(this.#setup.guard(inSubscriberContext(turns.take(full, loop))))
+  }
+
+  get(key: string, options: StoreReadOptions = {}): Observable<StoreEntry | undefined> {
+    const { access, guard, prefix, rejected } = this.#setup
+    const query = { type: 'get', key: fullKey('get', prefix, key) } as const
+    checkOptions('get', options, { optional: READ_OPTIONS })
+    const { read = 'linearizable' } = options
+    const entry = mapInSubscriberContext(guard(access.read(query, read)), ({ records }) =>
+      this.#entry(records[0], rejected),
+    )
+    return this.#setup.metered<StoreEntry | undefined>('get')(entry)
+  }
+
+  list(
+    prefix: string,
+    options: Parameters<StoreView['list']>[1] = {},
+  ): Observable<readonly StoreEntry[]> {
+    const all = this.#query('list', prefix)
+    checkOptions('list', options, { optional: LIST_OPTIONS })
+    const { limit = Infinity, first = '', read = 'linearizable' } = options
+    // Rejected entries do not count towards the limit: a short list means that there are no more.
+    const isFiltered = this.#setup.rejected !== undefined
+    const query = {
+      ...all,
+      first: this.#setup.prefix + first,
+      limit: isFiltered ? Infinity : limit,
+    }
+    return mapInSubscriberContext(this.#list(query, read, limit), ({ entries }) => entries).pipe(
+      this.#setup.metered('list'),
+    )
+  }
+
+  watch(prefix: string, options: Parameters<StoreView['watch']>[1] = {}): Observable<StoreChange> {
+    // Without entries, the answer still has the revision.
+    const query = { ...this.#query('watch', prefix), limit: 0, follow: true }
+    checkOptions('watch', options, { optional: WATCH_OPTIONS })
+    const { access, feed, gate, scheduler } = this.#setup
+    const { from } = options
+    const start = access.read(query, 'linearizable')
+    // There are many watchers, and each operator would be a further step for every change.
+    const changes = new Observable<StoreChange>((subscriber) => {
+      const batches = slicing(subscriber, scheduler, (slice) => this.#emit(slice, subscriber))
+      return (from === undefined ? gate.before(start) : start).subscribe({
+        next: ({ revision }) => {
+          const first = from ?? revision + 1
+          if (first <= revision + 1) {
+            return subscriber.add(
+              feed.watch(query.prefix, first).pipe(this.#setup.metered('watch')).subscribe(batches),
+            )
+          }
+          const issue = `from: revision ${first} does not exist yet; the latest revision is ${revision}`
+          subscriber.error(invalidArgument('watch', [issue]))
+        },
+        error: batches.error,
+      })
+    })
+    return inSubscriberContext(this.#setup.guard(changes))
+  }
+
+  watchAll(prefix: string): Observable<StoreUpdate> {
+    return inSubscriberContext(joinSlices(this.#follow(this.#query('watchAll', prefix))))
+  }
+
+  watchMap(prefix: string = ''): Observable<ReadonlyMap<string, unknown>> {
+    return inSubscriberContext(liveMap(this.#follow(this.#query('watchMap', prefix))))
+  }
+
+  #query(call: string, prefix: string): ListQuery {
+    const full = fullPrefix(call, this.#setup.prefix, prefix)
+    return { type: 'list', prefix: full, first: '', limit: Infinity }
+  }
+
+  #follow(query: ListQuery): Observable<Sliced<StoreUpdate>> {
+    const { feed, scheduler } = this.#setup
+    const repaired = this.#setup.access.repaired.pipe(switchMap(() => throwError(repairedError)))
+    return this.#list({ ...query, follow: true }, 'linearizable').pipe(
+      takeUntil(repaired),
+      switchMap((state) =>
+        inSlices(feed.watch(query.prefix, state.revision + 1), scheduler).pipe(
+          map(({ records, next, continues }): Sliced<StoreUpdate> => {
+            const changes = records.map((record) => this.#change(record))
+            const update = { type: 'changes', changes, revision: next - 1 } as const
+            return continues ? { ...update, continues } : update
+          }),
+          startWith(state),
+        ),
+      ),
+      retryAfter('REVISION_COMPACTED'),
+    )
+  }
+
+  /** Decodes page by page, so that a long listing does not block the event loop. */
+  #list(query: ListQuery, mode: ReadMode, limit: number = Infinity): Observable<Listing> {
+    const { access, rejected } = this.#setup
+    const firstPage = access.read(query, mode)
+    return defer(() => {
+      const entries: StoreEntry[] = []
+      return firstPage.pipe(
+        expand(({ records, more = EMPTY }) => {
+          for (const record of records) {
+            const entry = this.#entry(record, rejected)
+            if (entry !== undefined && entries.push(entry) >= limit) return EMPTY
+          }
+          return more
+        }),
+        reduce((_, { revision }) => revision, 0),
+        map((revision): Listing => ({ type: 'state', entries, revision })),
+      )
+    }).pipe(retryAfter('REVISION_COMPACTED'), this.#setup.guard)
+  }
+
+  #write(call: string, transaction: Transaction): Observable<TransactionResult> {
+    const { access, gate, guard, maxPending } = this.#setup
+    const command = writeCommand(call, transaction, this.#setup, access.version)
+    const written = guard(gate.pass(access.propose(command), maxPending))
+    const outcomes = mapInSubscriberContext(written, ({ result }) => {
+      const { outcome, revision } = result as TransactResult
+      if (outcome === 'full') {
+        const advice = 'delete keys, or raise maxStoreBytes on every replica'
+        throw new ClusterError('STORE_FULL', `the store is full: ${advice}`)
+      }
+      if (outcome === 'no-lease') throw lostError('lease')
+      return { isDone: outcome === 'then', revision }
+    })
+    return this.#setup.metered<TransactionResult>(call)(outcomes)
+  }
+
+  /** Returns undefined for no record, a deletion, and a value that goes to `rejected`. */
+  #entry(record: StoreRecord | undefined, rejected: KeySetup['rejected']): StoreEntry | undefined {
+    if (record?.value === undefined) return undefined
+    const { prefix, decode } = this.#setup
+    const key = record.key.slice(prefix.length)
+    const value = decodeValue(record.value)
+    const decoded = decode?.(value) ?? { value }
+    if ('value' in decoded) return entryOf(record, decoded.value, key)
+    const issues = decoded.issues.map(ofValue)
+    this.#setup.onInvalid()
+    if (rejected === undefined) {
+      const stored = `the value of "${record.key}" at revision ${record.revision}`
+      const what = `${stored} does not match the schema`
+      throw new ClusterError('VALUE_INVALID', `${what}: ${issues[0]}`, { issues })
+    }
+    emitTo(rejected, { entry: entryOf(record, value, key), issues })
+    return undefined
+  }
+
+  #change(record: StoreRecord): StoreChange {
+    const { prefix, rejected } = this.#setup
+    const entry = this.#entry(record, rejected)
+    if (entry !== undefined) return { type: 'put', ...entry }
+    return { type: 'delete', key: record.key.slice(prefix.length), revision: record.revision }
+  }
+
+  #emit({ records, continues }: Sliced<ChangeBatch>, subscriber: Subscriber<StoreChange>): void {
+    try {
+      for (let at = 0; at < records.length && !subscriber.closed; at++) {
+        const record = records[at] as StoreRecord
+        subscriber.next(this.#markedChange(record, records[at + 1] ?? (continues && record)))
+      }
+    } catch (error) {
+      subscriber.error(error)
+    }
+  }
+
+  #markedChange(record: StoreRecord, following: StoreRecord | undefined): StoreChange {
+    const change = this.#change(record)
+    const hasMore = record.begin > 0 && following?.begin === record.begin
+    return hasMore ? Object.assign(change, { hasMore }) : change
+  }
+}

@@ -1,0 +1,184 @@
+/** A store handle: its keys, views, leases and locks, until it or its node closes. */
+import {
+  A_FUNCTION,
+  A_SINK,
+  checkArgument,
+  checkOptions,
+  numberFrom,
+} from '../../../common/model/check-arguments.ts'
+import { A_SCHEMA, decodeWith } from '../../../common/handlers/decode-with.ts'
+import {
+  AsyncSubject,
+  type Observable,
+  type ObservableInput,
+  Subscription,
+  concat,
+  defer,
+  takeUntil,
+  timer,
+} from 'rxjs'
+import type { HeldLock, JobLock, Lease, Store, StoreView } from './store.ts'
+import { KeyCalls, type KeySetup } from './key-calls.ts'
+import { type StoreAccess, closedError, retryAfter } from './store-access.ts'
+import { fullKey, fullPrefix, warnOncePerOption } from './write-command.ts'
+import type { AnySchema } from '../../../common/ports/schema.ts'
+import { ChangeFeed } from './change-feed.ts'
+import type { ClientSetup } from './client-options.ts'
+import { DEFAULT_LIMITS } from '../../../common/model/limits.ts'
+import { Holdings } from './holdings.ts'
+import { KeyTurns } from './key-turns.ts'
+import type { Mailbox } from '../../../common/ports/mailbox.ts'
+import { WriteGate } from './write-gate.ts'
+import { awaitable } from './awaitable.ts'
+import { closedForOthers } from '../../replication/closed-for-others.ts'
+import { type LateGuard, lateGuard } from '../../../common/ports/late-subscriptions.ts'
+import { meteredFor } from '../../replication/admin/store-meters.ts'
+import { promiseOf } from '../../../common/base/promise-of.ts'
+import { servicesOf } from '../../../common/ports/node-services.ts'
+import { inSubscriberContext } from '../../../common/ports/subscriber-context.ts'
+
+const JOB_TTL_MS = 5_000
+const TTL_OPTIONS = { ttlMs: numberFrom({ min: 1 }) }
+const VIEW_OPTIONS = { optional: { schema: A_SCHEMA, rejected: A_SINK } }
+
+type Job<T> = (lock: JobLock) => ObservableInput<T>
+type JobOptions = { readonly ttlMs?: number | undefined }
+
+/** A store through any access. */
+export class StoreClient extends KeyCalls implements Store {
+  readonly closing: Observable<void>
+  readonly #setup: KeySetup
+  readonly #holdings: Holdings
+  readonly #holdingGuard: LateGuard
+  readonly #pid: Mailbox['pid'] | undefined
+  readonly #closeTimeoutMs: number
+  readonly #closing = new AsyncSubject<void>()
+  /** What ties the handle to its node. */
+  readonly #subscriptions = new Subscription()
+  #released: AsyncSubject<unknown> | undefined
+  #closed: Promise<void> | undefined
+
+  constructor(
+    mailbox: Pick<Mailbox, 'closed'> & Partial<Pick<Mailbox, 'pid'>>,
+    access: StoreAccess,
+    options: ClientSetup,
+  ) {
+    const shared = { feed: new ChangeFeed(access), gate: new WriteGate(), turns: new KeyTurns() }
+    const services = servicesOf(mailbox)
+    const setup = {
+      guard: lateGuard(services?.late, () => this.#subscriptions.closed),
+      ...options,
+      ...shared,
+      access,
+      prefix: '',
+      metered: meteredFor(mailbox, access.group),
+      onInvalid: () => services?.tallies?.add('rejected', `store ${access.group}`),
+      onIgnored: warnOncePerOption(access.warn),
+    }
+    super(setup)
+    this.#holdingGuard = lateGuard(services?.late, () => this.#released !== undefined)
+    this.#setup = setup
+    this.#pid = mailbox.pid
+    this.#holdings = new Holdings(
+      access,
+      setup.gate,
+      setup.scheduler,
+      mailbox.pid,
+      services?.tallies,
+    )
+    this.#closeTimeoutMs = (services?.limits ?? DEFAULT_LIMITS).closeTimeoutMs
+    this.closing = this.#holdingGuard(inSubscriberContext(this.#closing))
+    this.#subscriptions.add(
+      access.ended.subscribe({ error: (error) => this.#holdings.fail(error) }),
+    )
+    this.#subscriptions.add(services?.holdClose(defer(() => this.#release())))
+    this.#subscriptions.add(mailbox.closed.subscribe(() => this.#announceClosing()))
+    this.#subscriptions.add(closedForOthers(mailbox).subscribe(() => this.#end().subscribe()))
+  }
+
+  /** For backups, which work below schemas and in pages. */
+  static accessOf(store: StoreClient): StoreAccess {
+    return store.#setup.access
+  }
+
+  /** Counts the watches of a handle and its views. */
+  static watchersOf(client: StoreClient): number {
+    return client.#setup.feed.size
+  }
+
+  view<Value, Input>(
+    prefix: string,
+    options: Pick<KeySetup, 'rejected'> & { readonly schema?: AnySchema } = {},
+  ): StoreView<Value, Input> {
+    fullPrefix('view', '', prefix)
+    checkOptions('view', options, VIEW_OPTIONS)
+    const { schema, rejected } = options
+    const decode =
+      schema === undefined ? this.#setup.decode : decodeWith(['view', 'schema'], schema)
+    return new KeyCalls({ ...this.#setup, prefix, decode, rejected }) as StoreView<Value, Input>
+  }
+
+  lease(ttlMs: number): Observable<Lease> {
+    checkArgument('lease', 'ttlMs', ttlMs, TTL_OPTIONS.ttlMs)
+    return this.#holdingGuard(this.#holdings.lease(ttlMs))
+  }
+
+  lock(name: string, options: { readonly ttlMs: number }): Observable<HeldLock> {
+    fullKey('lock', '', name)
+    checkOptions('lock', options, { required: TTL_OPTIONS })
+    return this.#holdingGuard(this.#holdings.lock(name, options.ttlMs))
+  }
+
+  singleton<T>(name: string, project: Job<T>, options: JobOptions = {}): Observable<T> {
+    checkArgument('singleton', 'project', project, A_FUNCTION)
+    return this.#job('singleton', name, project, options).pipe(retryAfter('LOCK_LOST'))
+  }
+
+  withLock<T>(name: string, job: Job<T>, options: JobOptions = {}): Observable<T> & PromiseLike<T> {
+    checkArgument('withLock', 'job', job, A_FUNCTION)
+    return awaitable(this.#job('withLock', name, job, options))
+  }
+
+  close(): Promise<void> {
+    this.#announceClosing()
+    this.#holdings.fail(closedError())
+    return (this.#closed ??= promiseOf(
+      concat(
+        this.#release(),
+        defer(() => this.#end()),
+      ),
+    ))
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+
+  #job<T>(call: string, name: string, job: Job<T>, options: JobOptions): Observable<T> {
+    fullKey(call, '', name)
+    checkOptions(call, options, { optional: TTL_OPTIONS })
+    const { ttlMs = JOB_TTL_MS } = options
+    return this.#holdingGuard(this.#holdings.job(name, ttlMs, job, call === 'singleton'))
+  }
+
+  #announceClosing(): void {
+    this.#closing.next()
+    this.#closing.complete()
+  }
+
+  /** Starts the release once, for both the store's `close` and the node's. */
+  #release(): Observable<unknown> {
+    if (this.#released !== undefined) return this.#released
+    this.#released = new AsyncSubject()
+    this.#announceClosing()
+    const deadline = timer(this.#closeTimeoutMs, this.#setup.scheduler)
+    this.#holdings.release(this.#pid).pipe(takeUntil(deadline)).subscribe(this.#released)
+    return this.#released
+  }
+
+  #end(): Observable<unknown> {
+    this.#holdings.fail(closedError())
+    this.#subscriptions.unsubscribe()
+    return this.#setup.access.close()
+  }
+}

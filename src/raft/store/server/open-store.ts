@@ -1,0 +1,140 @@
+/** The creation function `openStore`. */
+import type { AnySchema, InputOf, OutputOf } from '../../../common/ports/schema.ts'
+import type { GroupMailbox } from '../../replication/replica.ts'
+import { openReplica } from '../../replication/open-replica.ts'
+import type { ReplicatedStore, StoreOptions } from '../client/store.ts'
+import type { StoreCommand } from '../state/store-command.ts'
+import { CLIENT_RULES, clientSetupOf } from '../client/client-options.ts'
+import {
+  AN_OBJECT,
+  checkArgument,
+  checkOptions,
+  countFrom,
+  numberFrom,
+} from '../../../common/model/check-arguments.ts'
+import { StoreClient } from '../client/store-client.ts'
+import { type StoreReplica, storeMachine } from './store-machine.ts'
+import { DEFAULT_STORE_LIMITS } from '../state/store-state.ts'
+import { EMPTY, Subject, interval, merge, switchMap, tap, timer } from 'rxjs'
+import { ChangeSource } from './change-source.ts'
+import { DEFAULT_LIMITS } from '../../../common/model/limits.ts'
+import { LocalAccess } from './local-access.ts'
+import { StoreServer } from './store-server.ts'
+import { isClusterError } from '../../../common/model/cluster-error.ts'
+import { messageOf } from '../../../common/base/thrown-text.ts'
+import { serveStore } from './serve-store.ts'
+import { servicesOf } from '../../../common/ports/node-services.ts'
+import { storeUpkeep } from './store-upkeep.ts'
+import { warnerOf } from '../client/store-access.ts'
+import { NEARLY_FULL } from '../../replication/admin/report.ts'
+import { LockTable } from './lock-table.ts'
+import { A_MAILBOX } from '../../../common/handlers/mailbox-rules.ts'
+
+/** How often unused pins and retained changes are dropped. */
+const SWEEP_MS = 5_000
+/** A replica counts as behind after 2 s, and warns after this much more. */
+const BEHIND_MS = 3_000
+
+const LIMITS = { maxStoreBytes: countFrom({ min: 1 }), maxLeaseMs: numberFrom({ min: 1 }) }
+
+/**
+ * Opens this node's replica of a key-value store. Every write is on disk on a majority of the
+ * replicas before it is acknowledged, and every read sees all earlier writes.
+ *
+ * ```ts usage
+ * const storage = fileStorage('data/1')
+ * const store = openStore(node, { group: 'orders', members: [1, 2, 3], storage })
+ * store.put('orders/1', { state: 'new' }).subscribe(({ revision }) => console.log(revision))
+ * store.watch('orders/').subscribe(console.log)
+ * ```
+ *
+ * Keys are 1 to 1,024 bytes long. A value can be anything that an envelope can carry, up to
+ * `maxValueBytes`. The replica also serves the nodes that use `connectStore`.
+ *
+ * @param mailbox a node; it stays open when the store closes
+ * @throws ClusterError `INVALID_ARGUMENT` in the same cases as `openReplica`
+ * @see {@link connectStore} is for nodes without a replica.
+ */
+export function openStore<S extends AnySchema>(
+  mailbox: GroupMailbox,
+  options: StoreOptions & { readonly schema: S },
+): ReplicatedStore<OutputOf<S>, InputOf<S>>
+/** Opens a store without a schema, so that it can hold any value. */
+export function openStore(mailbox: GroupMailbox, options: StoreOptions): ReplicatedStore
+/** Opens a store, with or without a schema. */
+export function openStore(mailbox: GroupMailbox, options: StoreOptions): ReplicatedStore {
+  checkArgument('openStore', 'mailbox', mailbox, A_MAILBOX)
+  checkArgument('openStore', 'options', options, AN_OBJECT)
+  const { maxValueBytes, schema, maxStoreBytes, maxLeaseMs, ...replicaOptions } = options
+  const own = { maxValueBytes, schema, maxStoreBytes, maxLeaseMs }
+  checkOptions('openStore', own, { optional: { ...CLIENT_RULES, ...LIMITS } })
+  const setup = clientSetupOf('openStore', options)
+  const { scheduler } = setup
+  const commands = new Subject<StoreCommand>()
+  const nodeLimits = servicesOf(mailbox)?.limits ?? DEFAULT_LIMITS
+  const locks = new LockTable(nodeLimits)
+  const machine = storeMachine(commands, locks)
+  const replica = openReplica(mailbox, { ...replicaOptions, machine }) as StoreReplica
+  const warn = warnerOf(mailbox, replica.group)
+  const source = new ChangeSource(replica)
+  const access = new LocalAccess(replica, source, scheduler, warn)
+  const server = new StoreServer(replica, source, nodeLimits, scheduler)
+  const limits = {
+    maxBytes: maxStoreBytes ?? DEFAULT_STORE_LIMITS.maxBytes,
+    maxLeaseMs: maxLeaseMs ?? DEFAULT_STORE_LIMITS.maxLeaseMs,
+  }
+  const onRestored = (): void => {
+    source.onRestored()
+    // After a repair, the same revision may have other entries.
+    server.pins.sweep(scheduler.now(), 0)
+  }
+  let fullSinceMs: number | undefined
+  const fullAgeMs = (): number | undefined => {
+    const {
+      bytes,
+      limits: { maxBytes },
+    } = replica.state
+    fullSinceMs = bytes >= NEARLY_FULL * maxBytes ? (fullSinceMs ?? scheduler.now()) : undefined
+    return fullSinceMs === undefined ? undefined : Math.round(scheduler.now() - fullSinceMs)
+  }
+  const sweep = (): void => {
+    fullAgeMs()
+    source.sweep()
+    locks.sweep(replica.state)
+    server.pins.sweep(scheduler.now())
+  }
+  // All background work is one subscription, which ends with the replica.
+  merge(
+    access.ended,
+    commands.pipe(tap(() => source.onCommand())),
+    replica.restored.pipe(tap(onRestored)),
+    interval(SWEEP_MS, scheduler).pipe(tap(sweep)),
+    storeUpkeep(replica, { commands, links: mailbox.links, limits, scheduler, warn }),
+    replica.standing.pipe(
+      switchMap((standing) => (standing === 'behind' ? timer(BEHIND_MS, scheduler) : EMPTY)),
+      tap(() =>
+        warn('this replica is lagging behind its group, so its watches and local reads are stale'),
+      ),
+    ),
+    serveStore(mailbox, replica.group, server),
+  ).subscribe({
+    error: (error: unknown) => {
+      if (!isClusterError(error, 'CLOSED')) warn(`stopped: ${messageOf(error)}`)
+    },
+  })
+  const client = new StoreClient(mailbox, access, setup)
+  replica.store = {
+    report: () => ({
+      revision: replica.state.revision,
+      bytes: replica.state.bytes,
+      maxBytes: replica.state.limits.maxBytes,
+      fullAgeMs: fullAgeMs(),
+      leases: replica.state.leases.size,
+      lockBlockedMs: locks.ages.longestBlockedMs(replica.state.leases),
+      watchers: StoreClient.watchersOf(client),
+      watchingClients: server.countWatching(),
+    }),
+    locks: (after) => replica.read((state) => locks.page(state, after)),
+  }
+  return Object.assign(client, { replica })
+}

@@ -1,0 +1,42 @@
+/** Routes a group's requests to the store that is open on a node. */
+import { Observable, takeUntil, throwError } from 'rxjs'
+import { groupChannel, servicesOf } from '../../../common/ports/node-services.ts'
+import type { GroupMailbox } from '../../replication/replica.ts'
+import type { StoreServer } from './store-server.ts'
+import { closedError } from '../client/store-access.ts'
+import { handle } from '../../../services/requests/handle.ts'
+import { storeRequests } from '../client/store-requests.ts'
+
+type Servers = Map<string, StoreServer | undefined>
+
+/** By node and group. A group whose store has closed stays, without a server. */
+const SERVERS = new WeakMap<object, Servers>()
+
+/** Serves while it is subscribed to. */
+export function serveStore(
+  mailbox: GroupMailbox,
+  group: string,
+  server: StoreServer,
+): Observable<never> {
+  return new Observable(() => {
+    const node = servicesOf(mailbox) ?? mailbox
+    const servers: Servers = SERVERS.get(node) ?? new Map()
+    const isHandled = servers.has(group)
+    SERVERS.set(node, servers.set(group, server))
+    if (!isHandled) handleRequests(mailbox, group, servers)
+    return () => {
+      if (servers.get(group) === server) servers.set(group, undefined)
+    }
+  })
+}
+
+/** The handler ends with the node, so that clients of a closed store move on without a timeout. */
+function handleRequests(mailbox: GroupMailbox, group: string, servers: Servers): void {
+  handle(
+    groupChannel(mailbox, 'store', group),
+    storeRequests(group),
+    ({ msg, pid }) => servers.get(group)?.answer(msg, pid) ?? throwError(closedError),
+  )
+    .pipe(takeUntil(mailbox.closed))
+    .subscribe()
+}

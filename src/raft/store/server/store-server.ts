@@ -1,0 +1,261 @@
+/** Answers the requests of nodes that have no replica of a store. */
+import { isCount } from '../../../common/base/fields.ts'
+import {
+  ANSWER_MS,
+  CHANGES_MS,
+  SLOW_ANSWER_MS,
+  PAGE_BYTES_MAX,
+  type PackedAnswer,
+  type PackedReply,
+  type PlainAnswer,
+  type StoreReply,
+  type StoreRequest,
+  packReply,
+} from '../client/store-requests.ts'
+import { type ChangeBatch, type StoreQuery, readPage } from '../state/store-query.ts'
+import { type MessageLimits, roomOf } from '../../replication/members/message-budget.ts'
+import {
+  type Observable,
+  type SchedulerLike,
+  catchError,
+  defer,
+  endWith,
+  map,
+  of,
+  race,
+  skip,
+  take,
+  takeUntil,
+  throwError,
+  timer,
+} from 'rxjs'
+import { ClusterError, isClusterError } from '../../../common/model/cluster-error.ts'
+import { packRecords, plainChange, plainEntry } from '../state/store-record.ts'
+import type { ChangeSource } from './change-source.ts'
+import { Pins } from './pins.ts'
+import { ReplyRoom } from './reply-room.ts'
+import type { StoreReplica } from './store-machine.ts'
+import type { StoreState } from '../state/store-state.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+
+/** What a message needs around a packed reply. */
+const WRAPPER_BYTES = 32
+/** A result of the store has a few numbers and names. */
+const RESULT_BYTES_MAX = 128
+const PACKED_VALUES = 2 ** 18
+
+/** The standings of a replica that serves nothing. */
+const OUTSIDE = new Set(['removed', 'excluded', 'foreign'])
+
+type DataRequest = Extract<StoreRequest, { readonly type: 'propose' | 'read' | 'changes' }>
+type Reply = Omit<StoreReply, 'leader'>
+
+/** The server side of one replica. */
+export class StoreServer {
+  readonly pins = new Pins()
+  readonly #replica: StoreReplica
+  readonly #source: ChangeSource
+  readonly #limits: MessageLimits
+  readonly #queueBytes: number
+  readonly #scheduler: SchedulerLike
+  /** When each client last asked for changes. */
+  readonly #polledMs = new Map<Pid, number>()
+
+  constructor(
+    replica: StoreReplica,
+    source: ChangeSource,
+    limits: MessageLimits & { readonly bufBytes: number },
+    scheduler: SchedulerLike,
+  ) {
+    this.#replica = replica
+    this.#source = source
+    this.#limits = limits
+    this.#queueBytes = limits.bufBytes
+    this.#scheduler = scheduler
+  }
+
+  /** Returns how many nodes watch through this replica. Each polls once for all of its watches. */
+  countWatching(): number {
+    const sinceMs = this.#scheduler.now() - CHANGES_MS - ANSWER_MS
+    for (const [pid, atMs] of this.#polledMs) if (atMs < sinceMs) this.#polledMs.delete(pid)
+    return this.#polledMs.size
+  }
+
+  /** Emits the reply, or nothing if the client has stopped waiting by then. */
+  answer(request: StoreRequest, from: Pid): Observable<StoreReply> {
+    if (request.type === 'changes') this.#polledMs.set(from, this.#scheduler.now())
+    const askedMs = request.client?.[3]
+    const usualMs = request.type === 'transfer' ? 5 * ANSWER_MS : ANSWER_MS
+    const patienceMs = isCount(askedMs) ? Math.min(askedMs, SLOW_ANSWER_MS) : usualMs
+    return defer(() => this.#answer(request)).pipe(
+      map((reply): StoreReply => ({ leader: this.#replica.status.value.leader ?? null, ...reply })),
+      catchError((error: unknown) =>
+        throwError(() => (isClusterError(error, 'REPLICA_REMOVED') ? this.#refusal() : error)),
+      ),
+      takeUntil(timer(patienceMs, this.#scheduler)),
+    )
+  }
+
+  #answer(request: StoreRequest): Observable<Reply> {
+    const replica = this.#replica
+    if (request.type === 'transfer') {
+      return replica.transfer(request.to).pipe(map((transfer) => ({ transfer })))
+    }
+    if (request.type === 'status') {
+      const { role, voters, learners, isRecovering, isExcluded } = replica.status.value
+      const { revision, bytes } = replica.state
+      return of({ status: { role, voters, learners, isRecovering, isExcluded, revision, bytes } })
+    }
+    if (request.client === undefined) return this.#plain(request)
+    const [clientBytes, founding = replica.founding, pageBytes] = request.client
+    const bytesMax = Math.min(clientBytes, this.#limits.maxMessageBytes)
+    const isServed = founding === replica.founding && this.#canServe(request)
+    const content = isServed ? this.#packed(request, bytesMax, pageBytes) : of({})
+    return content.pipe(map((one) => this.#pack(one, bytesMax)))
+  }
+
+  #canServe(request: DataRequest): boolean {
+    const { standing, hasState, status } = this.#replica
+    if (standing.value === 'current') return true
+    if (OUTSIDE.has(standing.value)) return false
+    if (request.type === 'read' && request.mode === 'local') return hasState
+    // No member is ahead of a leader that is slow to apply.
+    return standing.value === 'behind' && status.value.role === 'leader'
+  }
+
+  /** Clients of every release try another member after `CLOSED`. */
+  #refusal(): ClusterError {
+    const { group, standing } = this.#replica
+    const message = `the replica of "${group}" is not serving requests (${standing.value})`
+    return new ClusterError('CLOSED', message)
+  }
+
+  #pack(content: Omit<PackedReply, 'member'>, bytesMax: number): Reply {
+    const { standing, founding, version, status, repairs, mayBeStale } = this.#replica
+    const { maxMessageBytes: bytes, maxMessageValues: values } = this.#limits
+    const member = [
+      standing.value,
+      founding,
+      version,
+      status.value.voters,
+      bytes,
+      values,
+      repairs.value,
+      mayBeStale,
+    ] as const
+    const packed = packReply({ member, ...content })
+    const needed = packed.length + WRAPPER_BYTES
+    if (needed <= bytesMax) return { packed }
+    const [key] = (content.read?.[0] ?? content.changes)?.[0][0] ?? []
+    const reply = key === undefined ? 'the reply' : `the reply for the key "${key}"`
+    const what = `${reply} is ${needed} bytes, but the limit is ${bytesMax}`
+    throw new ClusterError('INVALID_ARGUMENT', `${what}: raise maxMessageBytes`)
+  }
+
+  #packed(
+    request: DataRequest,
+    maxMessageBytes: number,
+    pageBytes: number,
+  ): Observable<Omit<PackedReply, 'member'>> {
+    const replica = this.#replica
+    const limits = { maxMessageBytes, maxMessageValues: PACKED_VALUES }
+    if (request.type === 'propose') {
+      const { count, bytes } = request
+      return replica.relayed
+        .relay({ count, bytes }, limits, RESULT_BYTES_MAX)
+        .pipe(map((propose) => ({ propose })))
+    }
+    const room = new ReplyRoom(Math.min(pageBytes, this.#replyBytes(limits)))
+    if (request.type === 'changes') {
+      return this.#changes(request, room).pipe(
+        map(({ records, next, isPartial = false }) => {
+          return { changes: [packRecords(records), next, isPartial] as const }
+        }),
+      )
+    }
+    const look = (state: StoreState): Pick<PackedReply, 'read'> => {
+      const read: PackedAnswer[] = []
+      for (const query of request.queries) {
+        const answer = room.isFull ? undefined : this.#packedAnswer(state, query, room)
+        if (answer === undefined) break
+        read.push(answer)
+        room.countAnswer()
+      }
+      return { read }
+    }
+    return replica.read(look, { mode: request.mode })
+  }
+
+  /** Returns undefined if none of the answer fits. */
+  #packedAnswer(state: StoreState, query: StoreQuery, room: ReplyRoom): PackedAnswer | undefined {
+    if (query.type === 'get') {
+      const records = state.find(query.key)
+      return records.every(room.fits) ? [packRecords(records), state.revision, false] : undefined
+    }
+    const { pin, follow } = query
+    const nowMs = this.#scheduler.now()
+    const entries = pin === undefined ? state.sorted : this.pins.use(pin, nowMs)
+    const { records, revision, rest } = readPage(entries, pin ?? state.revision, query, room.fits)
+    const hasRest = rest !== undefined
+    if (hasRest && records.length === 0) return undefined
+    if (hasRest && pin === undefined && !this.pins.add(state, nowMs)) return null
+    if (!hasRest && pin !== undefined) this.pins.release(pin)
+    if (follow) this.#source.retain(revision + 1)
+    return [packRecords(records), revision, hasRest]
+  }
+
+  /** Serves a client of an older release, which needs decoded values and an answer to each query. */
+  #plain(request: DataRequest): Observable<Reply> {
+    const replica = this.#replica
+    if (!this.#canServe(request)) throw this.#refusal()
+    if (request.type === 'propose') {
+      return replica.relayed.relay(request).pipe(map((propose) => ({ propose })))
+    }
+    // Half the bytes: field names and the key `rest` need room too.
+    const bytes = this.#replyBytes(this.#limits) / 2
+    const { maxMessageValues } = roomOf(this.#limits, replica.group)
+    if (request.type === 'changes') {
+      return this.#changes(request, new ReplyRoom(bytes, maxMessageValues)).pipe(
+        map(({ records, next }) => ({ changes: { changes: records.map(plainChange), next } })),
+      )
+    }
+    const { queries, mode } = request
+    const answer = (state: StoreState, query: StoreQuery): PlainAnswer => {
+      const { sorted, revision } = state
+      if (query.type === 'get') return { entries: state.find(query.key).map(plainEntry), revision }
+      const { fits } = new ReplyRoom(bytes / queries.length, maxMessageValues / queries.length - 8)
+      const { records, rest } = readPage(sorted, revision, query, fits)
+      // It asks for the changes between two pages.
+      if (rest !== undefined) this.#source.retain(revision + 1)
+      return { entries: records.map(plainEntry), revision, rest }
+    }
+    return replica.read((state) => ({ read: queries.map((one) => answer(state, one)) }), { mode })
+  }
+
+  /** A client has several requests in flight, whose replies share its queue. */
+  #replyBytes(limits: MessageLimits): number {
+    const { maxMessageBytes } = roomOf(limits, this.#replica.group)
+    return Math.min(PAGE_BYTES_MAX, maxMessageBytes, this.#queueBytes / 16)
+  }
+
+  /** Emits the next changes, or after a while without one, only the position. */
+  #changes(
+    request: Extract<StoreRequest, { readonly type: 'changes' }>,
+    room: ReplyRoom,
+  ): Observable<ChangeBatch> {
+    const { state, standing } = this.#replica
+    const { prefix, prefixes = [prefix], first, last = Infinity } = request
+    const { wait = last > state.revision } = request
+    const ready: Observable<unknown> = !wait
+      ? of(undefined)
+      : race(
+          this.#source.whenChanged(prefixes, first),
+          standing.pipe(skip(1), endWith(undefined)),
+          timer(CHANGES_MS, this.#scheduler),
+        )
+    return ready.pipe(
+      take(1),
+      map(() => this.#source.read(prefixes, first, room.fits)),
+    )
+  }
+}

@@ -1,0 +1,302 @@
+/**
+ * Keeps an association with one peer.
+ *
+ * Each envelope is `[epoch, toEpoch, number, isLast, bytes]`, and a pair of epochs names an
+ * association. A node that gives up takes a new epoch, and so the peer learns of it with the next
+ * envelope. An envelope for another `toEpoch` only introduces its sender.
+ */
+import type { Unsubscribable } from 'rxjs'
+import { isBytes } from '../../../common/base/built-ins.ts'
+import { isCount } from '../../../common/base/fields.ts'
+import type { Envelope, Incarnation } from '../../../common/model/envelope.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import type { Environment } from '../../../common/ports/environment.ts'
+import type { FlowChannel, FlowLink, MessageLimits } from '../../../common/ports/flow-port.ts'
+import { scheduleAfter } from '../../../common/ports/long-timer.ts'
+import type { Association, Carrier, Loss } from './association.ts'
+import { PACKET_BYTES } from './packet.ts'
+
+/** A healthy link sends PING every 3 s. */
+const SILENT_SECONDS_MAX = 6
+/** What an envelope takes beside its part of a packet. */
+const ENVELOPE_BYTES = 40
+const ENVELOPE_VALUES = 6
+const NO_BYTES = new Uint8Array()
+
+/** What the peers of a node share. */
+export interface PeerHost {
+  readonly environment: Environment
+  readonly limits: MessageLimits
+  nextEpoch(): number
+  /** Returns whether the peer keeps its side connected, too. */
+  isInUse(pid: Pid): boolean
+  /** Calls `update` after the present task. */
+  changed(pid: Pid): void
+  open(carrier: Carrier, incarnation: Incarnation): Association
+  deliver(association: Association, packet: Uint8Array): void
+  away(association: Association, awayMs: number): number
+  lose(association: Association, loss: Loss): void
+}
+
+/** One peer, through all of its associations. */
+export class FlowPeer implements Carrier {
+  readonly pid: Pid
+  association: Association | undefined
+  limits: MessageLimits
+  state: FlowLink['state'] = 'connecting'
+  reason: string | undefined
+  wasLost = false
+  isBusy = false
+  readonly #host: PeerHost
+  readonly #channel: FlowChannel
+  #epoch: number
+  #toEpoch = 0
+  #isIntroduced = false
+  #sent = 0
+  #received = 0
+  #parts: Uint8Array[] = []
+  #partBytes = 0
+  #incarnation: Incarnation | undefined
+  /** The process that is not dialled: it uses no flow yet, and will dial when it does, or closes. */
+  #idle:
+    | { readonly incarnation: Incarnation | undefined; readonly state: 'unopened' | 'closed' }
+    | undefined
+  #failure: Loss | undefined
+  #silentSeconds = 0
+  /** From an idle link until its next attempt has a result. That time is no absence. */
+  #isWaking = false
+  #graceTimer: Unsubscribable | undefined
+
+  constructor(pid: Pid, host: PeerHost, channel: FlowChannel) {
+    this.pid = pid
+    this.limits = host.limits
+    this.#host = host
+    this.#channel = channel
+    this.#epoch = host.nextEpoch()
+  }
+
+  get isAway(): boolean {
+    return this.state !== 'up' || this.#failure !== undefined
+  }
+
+  /** Whether an answer can be expected soon. */
+  get isReachable(): boolean {
+    return this.state === 'up' || this.state === 'connecting'
+  }
+
+  /** Whether a lazy node must stay connected to it. */
+  get isNeeded(): boolean {
+    return this.#idle === undefined && (this.state === 'connecting' || this.#host.isInUse(this.pid))
+  }
+
+  /** Applies the present state of the link. */
+  update(link: FlowLink): void {
+    if (link.state === 'idle') return this.#onIdleLink()
+    const { pid } = this
+    const { incarnation = this.#incarnation, accepts } = link
+    if (incarnation !== this.#incarnation) {
+      this.#incarnation = incarnation
+      this.#silentSeconds = 0
+      if (this.#idle?.incarnation !== incarnation) this.#idle = undefined
+      if (this.association?.incarnation !== incarnation) this.lose(restartOf(pid))
+    }
+    if (this.#failure !== undefined) this.lose(this.#failure)
+    if (link.state === 'closed' && this.association?.incarnation === incarnation) this.closed()
+    if (link.state === 'unopened' && this.association === undefined) {
+      this.#idle = { incarnation, state: 'unopened' }
+      this.#hangUp()
+    }
+    this.limits = {
+      maxMessageBytes: Math.min(accepts.maxMessageBytes, this.#host.limits.maxMessageBytes),
+      maxMessageValues: Math.min(accepts.maxMessageValues, this.#host.limits.maxMessageValues),
+    }
+    ;[this.state, this.reason] = this.#stateOf(link)
+    this.isBusy = link.isUnresponsive
+    this.#isWaking &&= this.state === 'connecting'
+    if (this.#idle === undefined && this.state !== 'unsupported') this.#channel.connect(pid)
+    // A peer that has found this node without a flow stays silent until it is introduced.
+    const isStranger = this.state === 'away' && link.state === 'up' && !this.wasLost
+    if (!this.#isIntroduced && (isStranger || !this.isAway)) this.send(NO_BYTES)
+    if (!this.isAway) {
+      this.#stopGrace()
+      this.association?.wake()
+    } else if (this.#graceTimer === undefined && !this.#isWaking) this.#onAway(0)
+  }
+
+  /** Asks again whether a peer uses flow: its own introduction may still be on the way. */
+  probe(): void {
+    if (this.state !== 'unopened') return
+    this.#idle = undefined
+    this.state = 'connecting'
+    this.#host.changed(this.pid)
+  }
+
+  /** Called every second: counting, unlike a clock, does not blame the peer for a local stall. */
+  tick(wasHeard: boolean, link: FlowLink | undefined): void {
+    const wasSilent = this.#silentSeconds >= SILENT_SECONDS_MAX
+    const isExpected =
+      this.#idle === undefined && link?.state !== 'away' && this.#host.isInUse(this.pid)
+    this.#silentSeconds = wasHeard || !isExpected ? 0 : this.#silentSeconds + 1
+    if (wasSilent !== this.#silentSeconds >= SILENT_SECONDS_MAX) this.#host.changed(this.pid)
+  }
+
+  send(packet: Uint8Array): number {
+    const partBytes = this.limits.maxMessageBytes - ENVELOPE_BYTES
+    const count = Math.max(1, Math.ceil(packet.length / partBytes))
+    const toIncarnation = this.association?.incarnation
+    this.#isIntroduced = true
+    for (let part = 1; part <= count; part++) {
+      const bytes = count === 1 ? packet : packet.subarray((part - 1) * partBytes, part * partBytes)
+      const msg = [this.#epoch, this.#toEpoch, this.#sent++, part === count, bytes]
+      this.#channel.send({ pid: this.pid, toIncarnation, ttlMs: Infinity, msg })
+    }
+    return count
+  }
+
+  flush(): void {
+    this.#channel.flush(this.pid)
+  }
+
+  settled(isLost: boolean): void {
+    if (isLost) this.#failLater('peer-timeout', `messages to peer ${this.pid} were lost`)
+    else if (this.#failure === undefined)
+      this.association?.settled(this.#channel.inFlight(this.pid))
+  }
+
+  fail(detail: string): void {
+    if (this.#failure === undefined) this.#channel.badMessage(this.pid, detail)
+    this.#failLater('rejected', `peer ${this.pid} was dropped: ${detail}`)
+  }
+
+  receive({ incarnation, msg }: Envelope): void {
+    const [epoch, toEpoch, number, isLast, bytes] = Array.isArray(msg) ? (msg as unknown[]) : []
+    if (!isCount(epoch) || !isBytes(bytes)) {
+      const detail = 'an envelope on the channel for streams and topics is malformed'
+      this.#channel.badMessage(this.pid, detail)
+      return
+    }
+    if (this.#idle?.state === 'closed' && this.#idle.incarnation === incarnation) return
+    if (this.#silentSeconds > 0) this.tick(true, undefined)
+    if (this.association?.incarnation !== incarnation || this.#toEpoch !== epoch) {
+      this.#adopt(incarnation, epoch)
+    }
+    if (toEpoch !== this.#epoch || this.#failure !== undefined) return
+    if (number === this.#received++) this.#addPart(bytes, isLast === true)
+    else this.#failLater('peer-timeout', `messages from peer ${this.pid} were lost`)
+  }
+
+  /** The peer closes. @param lastOpened the last stream that it has seen, if it says so */
+  closed(lastOpened?: number): void {
+    this.#idle = { incarnation: this.association?.incarnation, state: 'closed' }
+    this.state = 'closed'
+    const loss = { reason: 'closed', message: `peer ${this.pid} was closed` } as const
+    this.lose(lastOpened === undefined ? loss : { ...loss, lastOpened })
+    this.#hangUp()
+  }
+
+  /** Gives up the association, in a way that the peer will notice. */
+  lose(loss: Loss): void {
+    this.#epoch = this.#host.nextEpoch()
+    this.#failure = undefined
+    this.#end(loss)
+  }
+
+  /** The association outlives the session: nothing was in flight, so there is no gap. */
+  #onIdleLink(): void {
+    if (this.#failure !== undefined) this.lose(this.#failure)
+    const { isNeeded } = this
+    this.#isWaking = true
+    this.isBusy = false
+    this.#silentSeconds = 0
+    this.state = this.#idle?.state ?? (isNeeded ? 'connecting' : 'idle')
+    if (isNeeded) this.#channel.wake(this.pid)
+  }
+
+  #adopt(incarnation: Incarnation, epoch: number): void {
+    const message = `peer ${this.pid} lost contact with this node`
+    const isSame = this.association?.incarnation === incarnation
+    this.#end(isSame ? { reason: 'peer-timeout', message } : restartOf(this.pid))
+    this.#toEpoch = epoch
+    this.#idle = undefined
+    if (this.state !== 'up' || incarnation !== this.#incarnation) this.state = 'connecting'
+    this.association = this.#host.open(this, incarnation)
+  }
+
+  #end(loss: Loss): void {
+    const { association } = this
+    this.association = undefined
+    this.#toEpoch = this.#sent = this.#received = this.#partBytes = 0
+    this.#parts = []
+    this.#isIntroduced = false
+    this.#stopGrace()
+    this.#host.changed(this.pid)
+    if (association === undefined) return
+    this.wasLost = true
+    this.#host.lose(association, loss)
+  }
+
+  #addPart(bytes: Uint8Array, isLast: boolean): void {
+    const association = this.association as Association
+    if (isLast && this.#parts.length === 0) return this.#host.deliver(association, bytes)
+    this.#partBytes += Math.max(bytes.length, ENVELOPE_BYTES)
+    if (this.#partBytes > this.#host.limits.maxMessageBytes + 2 * PACKET_BYTES) {
+      return this.fail('it sent a batch of messages that is too large')
+    }
+    this.#parts.push(bytes)
+    if (!isLast) return
+    this.#partBytes = 0
+    this.#host.deliver(association, Buffer.concat(this.#parts.splice(0)))
+  }
+
+  #stateOf({ state, reason }: FlowLink): readonly [FlowLink['state'], string | undefined] {
+    const { maxMessageBytes, maxMessageValues } = this.limits
+    if (state === 'unsupported') return [state, 'it runs a release that does not support streams']
+    if (maxMessageBytes < 2 * ENVELOPE_BYTES || maxMessageValues < ENVELOPE_VALUES) {
+      return ['unsupported', 'maxMessageBytes or maxMessageValues is too small for streams']
+    }
+    if (state === 'away' || state === 'closed') return [state, reason]
+    if (this.#idle !== undefined) return [this.#idle.state, undefined]
+    if (this.#silentSeconds >= SILENT_SECONDS_MAX) {
+      return ['away', reason ?? `nothing has been received from it for ${SILENT_SECONDS_MAX} s`]
+    }
+    const isOfLink = (this.association?.incarnation ?? this.#incarnation) === this.#incarnation
+    return [state === 'up' && isOfLink ? 'up' : 'connecting', reason]
+  }
+
+  #onAway(awayMs: number): void {
+    const { association } = this
+    if (association === undefined) return
+    const nextMs = this.#host.away(association, awayMs)
+    if (nextMs === Infinity) {
+      this.lose({ reason: 'peer-timeout', message: describeAbsence(this.pid, awayMs) })
+      return
+    }
+    const { scheduler } = this.#host.environment
+    this.#graceTimer = scheduleAfter(scheduler, () => this.#onAway(nextMs), nextMs - awayMs)
+  }
+
+  #stopGrace(): void {
+    this.#graceTimer?.unsubscribe()
+    this.#graceTimer = undefined
+  }
+
+  #hangUp(): void {
+    this.#isIntroduced = false
+    this.#channel.hangUp(this.pid)
+  }
+
+  #failLater(reason: Loss['reason'], message: string): void {
+    if (this.#failure !== undefined) return
+    this.#failure = { reason, message }
+    this.#host.changed(this.pid)
+  }
+}
+
+/** Says that a peer has used up its grace period. */
+export function describeAbsence(pid: Pid, awayMs: number): string {
+  return `peer ${pid} ${awayMs === 0 ? 'became unreachable' : `was unreachable for ${awayMs} ms`}`
+}
+
+function restartOf(pid: Pid): Loss {
+  return { reason: 'peer-restarted', message: `peer ${pid} restarted` }
+}

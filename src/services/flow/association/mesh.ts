@@ -1,0 +1,304 @@
+/** The associations of a node: one with each peer that uses flow, and one with itself. */
+import type { Unsubscribable } from 'rxjs'
+import { isCount } from '../../../common/base/fields.ts'
+import type { Envelope, Incarnation } from '../../../common/model/envelope.ts'
+import type { Limits } from '../../../common/model/limits.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import { type Environment, runTask } from '../../../common/ports/environment.ts'
+import type { FlowChannel, FlowHandler } from '../../../common/ports/flow-port.ts'
+import type { LateSubscriptions } from '../../../common/ports/late-subscriptions.ts'
+import { Arrivals } from './arrivals.ts'
+import { Association, type Carrier, type Emitter, type Feature, type Loss } from './association.ts'
+import { CellCodec } from './cells.ts'
+import { FlowPeer, type PeerHost } from './flow-peer.ts'
+import { FEATURES, MESSAGE, type Message, PacketWriter, readPacket } from './packet.ts'
+import { Pace } from '../pace.ts'
+import { TopicLosses } from '../topics/topic-losses.ts'
+
+const TICK_MS = 1_000
+
+/** What a mesh needs of its node. */
+export interface MeshParts {
+  readonly pid: Pid
+  readonly incarnation: Incarnation
+  readonly environment: Environment
+  readonly limits: Limits
+  readonly late: LateSubscriptions
+  readonly openChannel: (handler: FlowHandler) => FlowChannel
+}
+
+/** Tells the features what happens to associations. Allocates and connects only when it is used. */
+export class Mesh implements PeerHost, FlowHandler {
+  readonly pid: Pid
+  readonly environment: Environment
+  readonly limits: Limits
+  readonly incarnation: Incarnation
+  /** Whether only the peers that are in use have an association. */
+  readonly isOnDemand: boolean
+  readonly pace: Pace
+  readonly late: LateSubscriptions
+  readonly losses: TopicLosses
+  readonly features: Feature[] = []
+  readonly emitters: Emitter[] = []
+  readonly peers = new Map<Pid, FlowPeer>()
+  readonly associations = new Set<Association>()
+  readonly #parts: MeshParts
+  readonly #arrivals = new Map<Association, Arrivals>()
+  readonly #changed = new Set<Pid>()
+  #codec: CellCodec | undefined
+  #packet: PacketWriter | undefined
+  #self: Association | undefined
+  #channel: FlowChannel | undefined
+  #timer: Unsubscribable | undefined
+  #lastEpoch = 0
+  #isDialling = false
+  #isClosed = false
+  #onFlushed: (() => void) | undefined
+
+  constructor(parts: MeshParts, isOnDemand: boolean) {
+    this.#parts = parts
+    this.pid = parts.pid
+    this.incarnation = parts.incarnation
+    this.isOnDemand = isOnDemand
+    this.pace = new Pace(parts.environment)
+    this.losses = new TopicLosses(parts.environment, () => this.connect())
+    this.environment = parts.environment
+    this.limits = parts.limits
+    this.late = parts.late
+  }
+
+  get codec(): CellCodec {
+    return (this.#codec ??= new CellCodec(this.limits))
+  }
+
+  get packet(): PacketWriter {
+    return (this.#packet ??= new PacketWriter(this.codec))
+  }
+
+  get self(): Association {
+    return (this.#self ??= this.open(this.#loopback(), this.incarnation))
+  }
+
+  get isConnected(): boolean {
+    return this.#channel !== undefined
+  }
+
+  /** Whether changes of links wait to be applied. */
+  get isChanging(): boolean {
+    return this.#changed.size > 0
+  }
+
+  /** Opens the channel, unless it is open, and connects to all peers unless it does on demand. */
+  connect(): FlowChannel {
+    if (this.#isDialling) return this.listen()
+    this.#isDialling = true
+    for (const pid of this.#channel?.pids() ?? []) this.changed(pid)
+    return this.listen()
+  }
+
+  /** Opens the channel for peers that call, and dials none by itself. */
+  listen(): FlowChannel {
+    if (this.#channel !== undefined) return this.#channel
+    const channel = (this.#channel = this.#parts.openChannel(this))
+    for (const pid of channel.pids()) this.changed(pid)
+    this.#tick(channel)
+    return channel
+  }
+
+  /** Connects to one peer. @returns undefined for a pid that is not a peer */
+  reach(pid: Pid): FlowPeer | undefined {
+    const channel = this.listen()
+    if (this.#isClosed || !channel.isPeer(pid)) return undefined
+    channel.wake(pid)
+    if (!this.peers.has(pid)) this.changed(pid, true)
+    return this.peers.get(pid)
+  }
+
+  /** Returns whether a call must wait for earlier messages to a peer. `changed` follows their end. */
+  owesMessages(pid: Pid): boolean {
+    return this.features.some((feature) => feature.owes?.(pid))
+  }
+
+  needs(pid: Pid): boolean {
+    return this.peers.get(pid)?.isNeeded === true
+  }
+
+  isInUse(pid: Pid): boolean {
+    if (!this.isOnDemand) return true
+    const association = this.peers.get(pid)?.association
+    return this.features.some((feature) => feature.uses?.(pid, association))
+  }
+
+  /** @param isWanted whether a peer without an association is to have one */
+  changed(pid: Pid, isWanted: boolean = this.#isDialling && !this.isOnDemand): void {
+    const channel = this.#channel
+    if (this.#isClosed || channel === undefined) return
+    const peer = this.peers.get(pid)
+    // Noted now, since it may be added again before the update.
+    if (channel.link(pid) === undefined) peer?.settled(true)
+    else if (peer === undefined && !isWanted) return
+    else if (peer === undefined) this.peers.set(pid, new FlowPeer(pid, this, channel))
+    this.#scheduleTick(channel)
+    if (this.#changed.size === 0) this.environment.microtask(() => this.#update(channel))
+    this.#changed.add(pid)
+  }
+
+  received(envelope: Envelope): void {
+    this.reach(envelope.pid)?.receive(envelope)
+  }
+
+  settled(pid: Pid, isLost: boolean): void {
+    this.peers.get(pid)?.settled(isLost)
+  }
+
+  nextEpoch(): number {
+    return ++this.#lastEpoch
+  }
+
+  open(carrier: Carrier, incarnation: Incarnation): Association {
+    const association = new Association(carrier, incarnation, this.packet, this.environment)
+    if (carrier.pid === this.pid) association.features = FEATURES
+    association.onIdle = () => this.#checkFlushed()
+    this.associations.add(association)
+    const arrivals = new Arrivals({
+      pace: this.pace,
+      catchUp: ({ fields }) => this.#catchUp(association, fields[0]),
+      handle: (message) => this.#handle(association, message),
+    })
+    this.#arrivals.set(association, arrivals)
+    for (const feature of this.features) feature.opened(association)
+    return association
+  }
+
+  deliver(association: Association, packet: Uint8Array): void {
+    const { pid } = association
+    const messages = readPacket(packet, this.codec)
+    if (messages === undefined)
+      return association.carrier.fail('it sent a malformed batch of messages')
+    const arrivals = this.#arrivals.get(association)
+    for (const message of messages) {
+      if (association.isEnded) return
+      const [type, lastOpened] = message.fields
+      if (type === MESSAGE.bye && isCount(lastOpened)) this.peers.get(pid)?.closed(lastOpened)
+      else arrivals?.add(message)
+    }
+  }
+
+  reportMalformed(pid: Pid, type: unknown): void {
+    const what = `a stream, topic or presence message (type ${isCount(type) ? type : '?'})`
+    this.#channel?.badMessage(pid, `${what} is malformed`)
+  }
+
+  away(association: Association, awayMs: number): number {
+    return Math.min(...this.features.map((one) => one.away?.(association, awayMs) ?? Infinity))
+  }
+
+  lose(association: Association, loss: Loss): void {
+    association.end()
+    // What has arrived counts, but a handler could answer nobody.
+    for (const message of this.#arrivals.get(association)?.drain() ?? []) {
+      if (message.fields[0] !== MESSAGE.open) this.#handle(association, message)
+    }
+    this.#arrivals.delete(association)
+    this.associations.delete(association)
+    for (const feature of this.features) feature.lost(association, loss)
+  }
+
+  /** Calls back once everything is written for the peers that can take it. */
+  whenFlushed(onFlushed: () => void): void {
+    this.#onFlushed = onFlushed
+    this.#checkFlushed()
+  }
+
+  /** Says goodbye, and ends all associations. */
+  close(lastOpened: (association: Association) => number): void {
+    if (this.#isClosed) return
+    this.#isClosed = true
+    this.#timer?.unsubscribe()
+    const loss = { reason: 'closed', message: `node ${this.pid} was closed` } as const
+    for (const peer of this.peers.values()) {
+      peer.association?.end([MESSAGE.bye, lastOpened(peer.association)])
+      peer.lose(loss)
+    }
+    this.peers.clear()
+    if (this.#self !== undefined) this.lose(this.#self, loss)
+    this.losses.flush()
+  }
+
+  #catchUp(association: Association, type: unknown): number {
+    let sinceMs = Infinity
+    for (const one of this.emitters) sinceMs = Math.min(sinceMs, one.catchUp(association, type))
+    return sinceMs
+  }
+
+  #handle(association: Association, message: Message): void {
+    if (this.features.some((feature) => feature.received(association, message))) return
+    this.reportMalformed(association.pid, message.fields[0])
+  }
+
+  #checkFlushed(): void {
+    const onFlushed = this.#onFlushed
+    if (onFlushed === undefined) return
+    for (const { isFlushed, carrier } of this.associations)
+      if (!isFlushed && !carrier.isAway) return
+    this.#onFlushed = undefined
+    onFlushed()
+  }
+
+  #update(channel: FlowChannel): void {
+    for (const pid of this.#changed) {
+      this.#changed.delete(pid)
+      const [peer, link] = [this.peers.get(pid), channel.link(pid)]
+      if (link !== undefined) peer?.update(link)
+      else {
+        this.peers.delete(pid)
+        peer?.lose({ reason: 'peer-removed', message: `peer ${pid} was removed` })
+      }
+      const isUnused = this.isOnDemand && link?.state === 'idle' && !this.isInUse(pid)
+      if (isUnused && peer?.association === undefined && !this.needs(pid)) this.peers.delete(pid)
+      for (const feature of this.features) feature.changed?.(pid)
+    }
+    this.#checkFlushed()
+  }
+
+  #tick(channel: FlowChannel): void {
+    if (this.#isClosed) return
+    const heard = channel.takeHeard()
+    for (const [pid, peer] of this.peers) {
+      const link = channel.link(pid)
+      if (link?.state === 'idle') continue
+      peer.tick(heard.has(pid), link)
+      this.#scheduleTick(channel)
+    }
+  }
+
+  #scheduleTick(channel: FlowChannel): void {
+    this.#timer ??= this.environment.scheduler.schedule(() => {
+      this.#timer = undefined
+      this.#tick(channel)
+    }, TICK_MS)
+  }
+
+  /** Delivers in a later task: an endless local stream must not starve timers and sockets. */
+  #loopback(): Carrier {
+    const packets: Uint8Array[] = []
+    const deliverAll = (): void => {
+      for (const packet of packets.splice(0)) this.deliver(this.self, packet)
+      this.self.settled(packets.length)
+    }
+    return {
+      pid: this.pid,
+      limits: this.limits,
+      isAway: false,
+      isBusy: false,
+      send: (packet) => {
+        if (packets.push(Buffer.from(packet)) === 1) runTask(this.environment, deliverAll)
+        return 1
+      },
+      fail: (detail) =>
+        this.environment.warn?.(
+          `node ${this.pid} cannot keep up with the messages that it sends to itself: ${detail}`,
+        ),
+    }
+  }
+}

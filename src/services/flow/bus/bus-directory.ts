@@ -1,0 +1,255 @@
+/** The directory on a bus: a node follows only the definitions that it uses, without a session. */
+import {
+  AsyncSubject,
+  type Observable,
+  type Subscription,
+  type Unsubscribable,
+  endWith,
+  merge,
+  switchMap,
+} from 'rxjs'
+import { isCount } from '../../../common/base/fields.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import type { Bus } from '../../../common/ports/bus.ts'
+import type { Mesh } from '../association/mesh.ts'
+import { type Message, readPacket } from '../association/packet.ts'
+import { contentOf } from '../directory/record-message.ts'
+import type { Definition, Lookup } from '../directory/lookup.ts'
+import {
+  type Content,
+  type Kind,
+  type RecordIndex,
+  isOfTopic,
+  peerRecordsMaxOf,
+} from '../directory/record.ts'
+import { type Head, fieldsOf, headOf, idOf, subjectOfNode } from './bus-messages.ts'
+import { BusOwner } from './bus-owner.ts'
+import { type Change, OwnerView } from './owner-view.ts'
+
+const BEAT_MS = 3_000
+/** Counting, unlike a clock, does not blame an owner for a local stall. */
+const SILENT_BEATS_MAX = 3
+/** Owners are unknown, so a definition counts as loaded after this many polls without a page. */
+const QUIET_POLLS = 4
+const POLL_MS = 50
+const POLLS_MAX = 60
+
+/** The records of one definition that other nodes own. */
+interface Followed extends Pick<Content, 'kind' | 'name'> {
+  readonly index: RecordIndex
+  readonly views: Map<Pid, OwnerView>
+  loaded: AsyncSubject<never>
+  readonly unsubscribe: () => void
+  /** Set while it loads. */
+  timer: Unsubscribable | undefined
+  quietPolls: number
+  users: number
+}
+
+/** Sends nothing, and has no timer, while the node neither owns nor knows a record. */
+export class BusDirectory implements Lookup {
+  readonly #mesh: Mesh
+  readonly #bus: Bus
+  readonly #owner: BusOwner
+  readonly #followed = new Map<string, Followed>()
+  #listening: Subscription | undefined
+  #timer: Unsubscribable | undefined
+  #isClosed = false
+
+  constructor(mesh: Mesh, bus: Bus) {
+    this.#mesh = mesh
+    this.#bus = bus
+    this.#owner = new BusOwner(mesh, bus, this.#onMessage)
+  }
+
+  /** `ready` and `missed` need the records of topics in the order of their messages. */
+  needsAssociations(kind: Kind): boolean {
+    return isOfTopic(kind)
+  }
+
+  synced(only: Definition | undefined, ofPeers: Observable<void>): Observable<void> {
+    const loaded = this.loaded(only)
+    return only === undefined ? loaded.pipe(switchMap(() => ofPeers)) : loaded
+  }
+
+  set(ref: number, content: Content, isRemoved: boolean): void {
+    if (this.#isClosed) return
+    this.#listen()
+    this.#owner.set(ref, content, isRemoved)
+    this.#scheduleBeat()
+  }
+
+  follow(kind: Kind, name: string, index: RecordIndex): () => void {
+    const id = idOf(kind, name)
+    const followed = this.#followed.get(id) ?? this.#open(kind, name, index)
+    this.#followed.set(id, followed)
+    followed.users++
+    return () => {
+      if (--followed.users === 0) this.#drop(id)
+    }
+  }
+
+  /** Emits once the owners of one followed definition, or of all, have had time to answer. */
+  loaded(only?: Definition): Observable<void> {
+    const ids = only === undefined ? [...this.#followed.keys()] : [idOf(only.kind, only.name)]
+    return merge(...ids.flatMap((id) => this.#followed.get(id)?.loaded ?? [])).pipe(
+      endWith(undefined),
+    )
+  }
+
+  ownersOf(kind: Kind, name: string): readonly Pid[] {
+    return [...(this.#followed.get(idOf(kind, name))?.views.keys() ?? [])]
+  }
+
+  forget(pid: Pid): void {
+    for (const followed of this.#followed.values()) dropView(followed, pid)
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#owner.close()
+    for (const id of this.#followed.keys()) this.#drop(id)
+    this.#timer?.unsubscribe()
+    this.#listening?.unsubscribe()
+  }
+
+  #listen(): void {
+    const { added } = this.#mesh.connect()
+    if (this.#listening !== undefined) return
+    const handler = { message: this.#onMessage, subscribed: () => undefined }
+    this.#listening = added.subscribe((pid) => this.#greet(pid))
+    this.#listening.add(this.#bus.subscribe(subjectOfNode(this.#mesh.pid), handler))
+  }
+
+  /** The questions and records of a new peer were ignored until now. */
+  #greet(pid: Pid): void {
+    for (const followed of this.#followed.values()) {
+      followed.quietPolls = Math.min(followed.quietPolls, 0)
+      if (followed.timer !== undefined) continue
+      followed.loaded = new AsyncSubject()
+      this.#poll(followed, POLLS_MAX)
+    }
+    // Later, because the application may add a peer while a packet is being written.
+    this.#mesh.environment.microtask(() => {
+      this.#owner.beatFor(pid)
+      for (const followed of this.#followed.values()) this.#ask(subjectOfNode(pid), followed, 0)
+    })
+  }
+
+  #open(kind: Kind, name: string, index: RecordIndex): Followed {
+    this.#listen()
+    const id = idOf(kind, name)
+    const subscribed = (): void => {
+      followed.quietPolls = 0
+      this.#ask(`q.${id}`, followed, 0)
+    }
+    const followed: Followed = {
+      kind,
+      name,
+      index,
+      views: new Map(),
+      loaded: new AsyncSubject(),
+      unsubscribe: this.#bus.subscribe(`d.${id}`, { message: this.#onMessage, subscribed }),
+      timer: undefined,
+      quietPolls: -Infinity,
+      users: 0,
+    }
+    this.#poll(followed, POLLS_MAX)
+    return followed
+  }
+
+  #poll(followed: Followed, left: number): void {
+    followed.timer = undefined
+    const isQuiet = followed.quietPolls++ >= QUIET_POLLS
+    const isLoaded =
+      isQuiet && [...followed.views.values()].every((one) => one.cursor === undefined)
+    if (isLoaded || left === 0) return followed.loaded.complete()
+    const { scheduler } = this.#mesh.environment
+    followed.timer = scheduler.schedule(() => this.#poll(followed, left - 1), POLL_MS)
+  }
+
+  #drop(id: string): void {
+    const followed = this.#followed.get(id)
+    if (followed === undefined) return
+    this.#followed.delete(id)
+    followed.unsubscribe()
+    followed.timer?.unsubscribe()
+    for (const pid of followed.views.keys()) dropView(followed, pid)
+    // Later, so that the subscriber which is leaving has left.
+    this.#mesh.environment.microtask(() => followed.loaded.complete())
+  }
+
+  #ask(subject: string, { kind, name }: Followed, from: number): void {
+    const { packet, incarnation } = this.#mesh
+    packet.message(fieldsOf({ type: 'ask', incarnation, kind, name, from, version: 0 }))
+    this.#bus.publish(subject, packet.finish())
+  }
+
+  readonly #onMessage = (pid: Pid, bytes: Uint8Array): void => {
+    const channel = this.#mesh.connect()
+    if (!channel.isPeer(pid)) return
+    const [first, ...records] = readPacket(bytes, this.#mesh.codec) ?? []
+    const head = first && headOf(first.fields)
+    const changes = head === undefined ? [] : records.flatMap((one) => changeOf(head, one))
+    if (head === undefined || changes.length < records.length) {
+      channel.badMessage(
+        pid,
+        'an announcement of services, topics or presence received over NATS is malformed',
+      )
+    } else if (head.type === 'ask') this.#owner.answer(pid, head)
+    else this.#apply(pid, head, changes)
+  }
+
+  #apply(pid: Pid, head: Head, changes: readonly Change[]): void {
+    const { kind, name, incarnation } = head
+    const followed = this.#followed.get(idOf(kind, name))
+    if (followed === undefined) return
+    if (followed.views.get(pid)?.owner.incarnation !== incarnation) dropView(followed, pid)
+    const view = followed.views.get(pid) ?? new OwnerView({ pid, incarnation }, followed.index)
+    followed.views.set(pid, view)
+    if (head.type !== 'changes') followed.quietPolls = 0
+    if (view.apply(head, changes)) this.#ask(subjectOfNode(pid), followed, view.cursor ?? 0)
+    const { size } = view.records
+    // Records from before a gap, and additions that pass removals, count as well.
+    const isExcessive = size > 3 * peerRecordsMaxOf(this.#mesh.limits)
+    if (isExcessive)
+      this.#mesh
+        .connect()
+        .badMessage(
+          pid,
+          `it announced too many entries (${size}) for "${name}": raise maxDirectoryEntries`,
+        )
+    if (isExcessive || (size === 0 && view.cursor === undefined)) dropView(followed, pid)
+    this.#scheduleBeat()
+  }
+
+  #scheduleBeat(): void {
+    this.#timer ??= this.#mesh.environment.scheduler.schedule(() => this.#beat(), BEAT_MS)
+  }
+
+  #beat(): void {
+    this.#timer = undefined
+    this.#owner.beat()
+    if (!this.#owner.isEmpty) this.#scheduleBeat()
+    for (const followed of this.#followed.values()) {
+      for (const [pid, view] of followed.views) {
+        if (++view.silentBeats >= SILENT_BEATS_MAX) dropView(followed, pid)
+        else this.#scheduleBeat()
+      }
+    }
+  }
+}
+
+function dropView({ views }: Followed, pid: Pid): void {
+  views.get(pid)?.clear()
+  views.delete(pid)
+}
+
+/** Returns no change for a malformed message, or a record of another definition. */
+function changeOf({ kind, name }: Head, message: Message): Change[] {
+  const [, ref] = message.fields
+  if (!isCount(ref)) return []
+  if (message.fields.length === 2) return [[ref, undefined]]
+  const content = contentOf(message)
+  return content?.kind === kind && content.name === name ? [[ref, content]] : []
+}

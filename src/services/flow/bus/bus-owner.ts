@@ -1,0 +1,134 @@
+/** Publishes a node's own records on the bus: their changes, heartbeats, and pages on request. */
+import type { Pid } from '../../../common/model/pid.ts'
+import type { Bus, BusHandler } from '../../../common/ports/bus.ts'
+import type { Mesh } from '../association/mesh.ts'
+import { PACKET_BYTES, PACKET_VALUES } from '../association/packet.ts'
+import { writeRecord } from '../directory/record-message.ts'
+import type { Content } from '../directory/record.ts'
+import { type Head, fieldsOf, idOf, subjectOfNode } from './bus-messages.ts'
+
+/** Bounds a record or head without its texts and value. */
+const FIXED_BYTES = 64
+
+/** The own records of one definition. */
+interface Owned extends Pick<Content, 'kind' | 'name'> {
+  /** By ref, ascending. */
+  readonly records: Map<number, Content>
+  readonly unsent: Set<number>
+  readonly unsubscribe: () => void
+  version: number
+}
+
+/** What the bus loses is not sent again: followers notice the gap, and ask. */
+export class BusOwner {
+  readonly #mesh: Mesh
+  readonly #bus: Bus
+  readonly #onMessage: BusHandler['message']
+  readonly #owned = new Map<string, Owned>()
+  readonly #changed = new Map<string, Owned>()
+  #lastVersion = 0
+
+  constructor(mesh: Mesh, bus: Bus, onMessage: BusHandler['message']) {
+    this.#mesh = mesh
+    this.#bus = bus
+    this.#onMessage = onMessage
+  }
+
+  get isEmpty(): boolean {
+    return this.#owned.size === 0
+  }
+
+  set(ref: number, content: Content, isRemoved: boolean): void {
+    const id = idOf(content.kind, content.name)
+    const owned = this.#owned.get(id) ?? this.#open(id, content)
+    if (isRemoved) owned.records.delete(ref)
+    else owned.records.set(ref, content)
+    owned.unsent.add(ref)
+    if (this.#changed.size === 0) this.#mesh.environment.microtask(() => this.#flush())
+    this.#changed.set(id, owned)
+  }
+
+  beat(ids: Iterable<string> = this.#owned.keys()): void {
+    this.#flush()
+    for (const id of ids) {
+      const owned = this.#owned.get(id)
+      if (owned !== undefined) this.#send(`d.${id}`, 'changes', owned.version, owned, [])
+    }
+  }
+
+  /** Sends the heartbeats to one node, which then asks for what it follows. */
+  beatFor(pid: Pid): void {
+    this.#flush()
+    for (const owned of this.#owned.values())
+      this.#send(subjectOfNode(pid), 'changes', owned.version, owned, [])
+  }
+
+  answer(pid: Pid, { kind, name, from }: Head): void {
+    this.#flush()
+    const owned = this.#owned.get(idOf(kind, name))
+    if (owned === undefined) return
+    const rest = [...owned.records.keys()].filter((ref) => ref > from)
+    const page = this.#fitting(owned, rest)
+    const type = page.length < rest.length ? 'page' : 'last-page'
+    this.#send(subjectOfNode(pid), type, from, owned, page)
+  }
+
+  /** Withdraws all records. */
+  close(): void {
+    this.#changed.clear()
+    for (const [id, owned] of this.#owned) {
+      this.#send(`d.${id}`, 'changes', 0, owned, [])
+      owned.unsubscribe()
+    }
+    this.#owned.clear()
+  }
+
+  #open(id: string, { kind, name }: Content): Owned {
+    const handler = { message: this.#onMessage, subscribed: () => this.beat([id]) }
+    const unsubscribe = this.#bus.subscribe(`q.${id}`, handler)
+    const owned: Owned = {
+      kind,
+      name,
+      records: new Map(),
+      unsent: new Set(),
+      unsubscribe,
+      version: 0,
+    }
+    this.#owned.set(id, owned)
+    return owned
+  }
+
+  #flush(): void {
+    for (const [id, owned] of this.#changed) {
+      while (owned.unsent.size > 0) {
+        const [refs, from] = [this.#fitting(owned, owned.unsent), owned.version]
+        for (const ref of refs) owned.unsent.delete(ref)
+        owned.version = ++this.#lastVersion
+        this.#send(`d.${id}`, 'changes', from, owned, refs)
+      }
+      if (owned.records.size === 0 && this.#owned.delete(id)) owned.unsubscribe()
+    }
+    this.#changed.clear()
+  }
+
+  /** Returns the first refs whose records fit one message; at least one. */
+  #fitting({ records, name }: Owned, refs: Iterable<number>): number[] {
+    const eachBytes = FIXED_BYTES + 3 * name.length
+    const fitting: number[] = []
+    let room = Math.min(this.#bus.maxBytes, PACKET_BYTES) - eachBytes
+    for (const ref of refs) {
+      const { key = '', headers = '', value } = records.get(ref) ?? {}
+      room -= eachBytes + 3 * (key.length + JSON.stringify(headers).length)
+      room -= value === undefined ? 0 : value.end - value.start
+      if ((room < 0 && fitting.length > 0) || fitting.push(ref) === PACKET_VALUES) break
+    }
+    return fitting
+  }
+
+  #send(subject: string, type: Head['type'], from: number, owned: Owned, refs: number[]): void {
+    const { packet, incarnation } = this.#mesh
+    packet.message(fieldsOf({ type, incarnation, from, ...owned }))
+    for (const ref of refs) writeRecord(packet, ref, owned.records.get(ref))
+    this.#bus.publish(subject, packet.finish())
+  }
+}

@@ -1,0 +1,166 @@
+/** Topics with `via: 'bus'`: a message leaves once, and the server passes it to the listeners. */
+import { noop } from 'rxjs'
+import { countIn } from '../../../common/base/count-in.ts'
+import { isCount } from '../../../common/base/fields.ts'
+import type { EnvelopeHeaders } from '../../../common/model/envelope.ts'
+import { BROADCAST, type Pid } from '../../../common/model/pid.ts'
+import { type Bus, tokenOf } from '../../../common/ports/bus.ts'
+import type { Mesh } from '../association/mesh.ts'
+import { type Bytes, copyOf } from '../association/cells.ts'
+import { isHeaders, tryDecode } from '../association/packet.ts'
+import { isIncarnation } from './bus-messages.ts'
+import type { FlowCounters } from '../counters.ts'
+import { type PacedWork, eachInTurn } from '../pace.ts'
+import { A_SUBJECT } from '../topics/subjects.ts'
+import { Backlog } from '../topics/backlog.ts'
+import { copierOf } from '../topics/message-copies.ts'
+import {
+  type Listener,
+  type TopicCarrier,
+  type TopicMessage,
+  reportUnsent,
+} from '../topics/topic-carrier.ts'
+
+interface Member {
+  readonly listener: Listener
+  /** The number of this node's last message before it subscribed. */
+  readonly ownNumber: number
+}
+
+/** The listeners with one pattern share a subscription. */
+interface Group {
+  readonly members: Set<Member>
+  /** The members as a list that never changes, for messages that wait. */
+  list: readonly Member[] | undefined
+  stop: () => void
+}
+
+/** Both ends. Neither knows the other, so no session is opened. */
+export class BusTopics implements TopicCarrier {
+  readonly #mesh: Mesh
+  readonly #bus: Bus
+  readonly #counters: FlowCounters
+  readonly #backlog: Backlog
+  /** The calls of `ready`, which need not wait for messages. */
+  readonly #notices: Backlog
+  readonly #groups = new Map<string, Group>()
+  /** By topic, the number of listeners. */
+  readonly #listened = new Map<string, number>()
+  /** Numbers the messages of the topics that this node listens to. */
+  #ownNumber = 0
+
+  constructor(mesh: Mesh, bus: Bus, counters: FlowCounters) {
+    this.#mesh = mesh
+    this.#bus = bus
+    this.#counters = counters
+    this.#backlog = new Backlog(mesh.pace)
+    this.#notices = new Backlog(mesh.pace)
+  }
+
+  announce(): () => void {
+    this.#mesh.connect()
+    return noop
+  }
+
+  publish(topic: string, subject: string, value: unknown, headers?: EnvelopeHeaders): void {
+    const { codec, limits, incarnation } = this.#mesh
+    const { maxBytes } = this.#bus
+    const msg = { topic, subject, value }
+    this.#counters.published++
+    const fields = [incarnation, subject, value, headers]
+    if (this.#listened.has(topic)) fields.push(++this.#ownNumber)
+    const cell = codec.tryEncode(fields, limits)
+    if ('reason' in cell) return reportUnsent(this.#mesh, cell, msg)
+    const bytes = cell.memory.subarray(cell.start, cell.end)
+    if (bytes.length > maxBytes) {
+      const limit = `the server's max_payload allows at most ${maxBytes}`
+      const detail = `the message is ${bytes.length} bytes, but ${limit}`
+      return reportUnsent(this.#mesh, { reason: 'too-large', detail }, msg)
+    }
+    const detail = this.#bus.publish(subjectOf(topic, subject), bytes)
+    codec.recycle(cell)
+    if (detail !== undefined) reportUnsent(this.#mesh, { reason: 'queue-full', detail }, msg)
+  }
+
+  /** @returns stops listening */
+  listen(topic: string, pattern: string, listener: Listener): () => void {
+    const subject = subjectOf(topic, pattern)
+    this.#mesh.connect()
+    const group = this.#groups.get(subject) ?? this.#open(subject)
+    const member = { listener, ownNumber: this.#ownNumber }
+    group.members.add(member)
+    group.list = undefined
+    countIn(this.#listened, topic, 1)
+    const stopWaiting = listener.ready === undefined ? noop : this.#awaitServer(subject, listener)
+    return () => {
+      stopWaiting()
+      countIn(this.#listened, topic, -1)
+      group.members.delete(member)
+      group.list = undefined
+      if (group.members.size > 0) return
+      this.#groups.delete(subject)
+      group.stop()
+    }
+  }
+
+  #open(subject: string): Group {
+    const group: Group = { members: new Set(), list: undefined, stop: noop }
+    const present = (): readonly Member[] => (group.list ??= [...group.members])
+    let wasSubscribed = false
+    this.#groups.set(subject, group)
+    group.stop = this.#bus.subscribe(subject, {
+      message: (pid, memory) => {
+        const [members, lent] = [present(), { memory, start: 0, end: memory.length }]
+        const deliver = (cell: Bytes): PacedWork | void => this.#deliver(pid, cell, members)
+        if (members.length === 1) this.#backlog.addLent(lent, deliver)
+        else this.#backlog.add([copyOf(lent)], deliver)
+      },
+      subscribed: () => {
+        const told = wasSubscribed ? present() : []
+        wasSubscribed = true
+        this.#backlog.after(told, ({ listener }) =>
+          listener.missed({ pid: BROADCAST, reason: 'lost' }),
+        )
+      },
+    })
+    return group
+  }
+
+  /** The server may be away although the group was subscribed, so each listener asks anew. */
+  #awaitServer(subject: string, listener: Listener): () => void {
+    const subscribed = (): void => {
+      stop()
+      this.#notices.after([listener], (one) => one.ready?.())
+    }
+    const stop = this.#bus.subscribe(subject, { message: noop, subscribed })
+    return stop
+  }
+
+  #deliver(pid: Pid, cell: Bytes, members: readonly Member[]): PacedWork | void {
+    const { codec, pace } = this.#mesh
+    const channel = this.#mesh.connect()
+    if (pid !== this.#mesh.pid && !channel.isPeer(pid)) return
+    const decoded = tryDecode(codec, cell, false)
+    const fields = Array.isArray(decoded) ? (decoded as unknown[]) : []
+    const [incarnation, subject, msg, headers, number] = fields
+    const isSubject = typeof subject === 'string' && A_SUBJECT.accepts(subject)
+    if (!isIncarnation(incarnation) || !isSubject || !isHeaders(headers)) {
+      return channel.badMessage(pid, 'a topic message received over NATS is malformed')
+    }
+    const msgId = ++this.#counters.heard
+    const position =
+      incarnation !== this.#mesh.incarnation ? Infinity : isCount(number) ? number : 0
+    const bare = { pid, incarnation, msgId, subject, msg }
+    const message = headers === undefined ? bare : { headers, ...bare }
+    let copy: (() => TopicMessage) | undefined
+    return eachInTurn(pace, members, ({ listener, ownNumber }, isLast) => {
+      if (position <= ownNumber) return
+      listener.next(isLast ? message : (copy ??= copierOf(message, cell, codec))())
+    })
+  }
+}
+
+function subjectOf(topic: string, pattern: string): string {
+  const tokens = pattern.split('.').map((one) => (one === '*' || one === '>' ? one : tokenOf(one)))
+  return `t.${tokenOf(topic)}.${tokens.join('.')}`
+}

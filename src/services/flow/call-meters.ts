@@ -1,0 +1,186 @@
+/** Counts and times the calls of a node, by name. Counting a call allocates nothing. */
+import { Subject } from 'rxjs'
+import { messageOf, textProperty } from '../../common/base/thrown-text.ts'
+import type { Pid } from '../../common/model/pid.ts'
+import type { CallStats } from '../../common/model/stats.ts'
+
+/** The upper bounds of the duration histogram. */
+export const DURATION_BOUNDS_MS: readonly number[] = [
+  ...[0.25, 0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 500],
+  ...[1_000, 2_500, 5_000, 10_000, 30_000, Infinity],
+]
+/** Stands for the names and codes beyond the limits, as in OpenTelemetry. */
+export const OTHER = '_OTHER'
+
+const NAMES_MAX = 256
+const NAME_LENGTH_MAX = 512
+const CODES_MAX = 8
+const CODE_LENGTH_MAX = 64
+const MESSAGE_LENGTH_MAX = 300
+
+type Side = CallStats['side']
+type Kind = CallStats['kind']
+type Identity = Pick<CallStats, 'side' | 'kind' | 'name'>
+
+/** An error that has passed between a provider and a caller, inside a packet of the flow. */
+export interface FailedAnswer {
+  readonly meter: CallMeter
+  readonly peer: Pid
+  readonly id: number
+  readonly error: unknown
+}
+
+/** Returns whether a request or a stream belongs to the library: the store's, or the dashboard's. */
+export function isLibraryCall(name: string): boolean {
+  return name.startsWith('rx-cluster/')
+}
+
+/** Returns the code under which a thrown value is counted. */
+export function codeOf(error: unknown): string {
+  return textProperty(error, 'code') ?? 'HANDLER_FAILED'
+}
+
+/** The calls of one name, on one side. Each `start` needs one `succeed`, `fail` or `cancel`. */
+export class CallMeter implements Identity {
+  readonly side: Side
+  readonly kind: Kind
+  readonly name: string
+  /** The message of the latest error. It may quote a payload. */
+  lastError: string | undefined
+  readonly #all: CallMeters
+  readonly #errors = new Map<string, number>()
+  readonly #durations = new Float64Array(DURATION_BOUNDS_MS.length)
+  #running = 0
+  #waiting = 0
+  #succeeded = 0
+  #failed = 0
+  #cancelled = 0
+  #durationMs = 0
+
+  constructor({ side, kind, name }: Identity, all: CallMeters) {
+    this.side = side
+    this.kind = kind
+    this.name = name
+    this.#all = all
+  }
+
+  nowMs(): number {
+    return this.#all.nowMs()
+  }
+
+  /** @returns the time to pass at the end of the call */
+  start(): number {
+    this.#running++
+    return this.#all.nowMs()
+  }
+
+  /** Moves a started call from running to waiting, or with -1 back. */
+  wait(change: 1 | -1): void {
+    this.#waiting += change
+    this.#running -= change
+  }
+
+  succeed(startMs: number, endMs: number = this.nowMs()): void {
+    this.#succeeded++
+    this.#end(endMs - startMs, undefined)
+  }
+
+  cancel(startMs: number, endMs: number = this.nowMs()): void {
+    this.#cancelled++
+    this.#end(endMs - startMs, undefined)
+  }
+
+  fail(startMs: number, error: unknown, endMs: number = this.nowMs()): void {
+    const errors = this.#errors
+    const { expected, failures } = this.#all
+    const own = codeOf(error).toWellFormed()
+    // A caller counts an expected error under the provider's code, apart from the other ones.
+    const remote = own === 'REMOTE_ERROR' ? codeOf((error as Error).cause) : own
+    const isExpected = expected.has(remote)
+    const given = isExpected ? remote : own
+    const hasRoom = errors.size < CODES_MAX && given.length <= CODE_LENGTH_MAX
+    const fits = errors.has(given) || isExpected || hasRoom
+    const code = fits ? given : OTHER
+    errors.set(code, (errors.get(code) ?? 0) + 1)
+    if (!isExpected) this.lastError = messageOf(error).slice(0, MESSAGE_LENGTH_MAX)
+    this.#failed++
+    this.#end(endMs - startMs, code)
+    if (!isExpected && failures.observed) failures.next({ meter: this, code })
+  }
+
+  /** Shows an error to a dashboard, which cannot see it in the envelope that carries it. */
+  onFailedAnswer(peer: Pid, id: number, error: unknown): void {
+    const { failedAnswers } = this.#all
+    if (failedAnswers.observed) failedAnswers.next({ meter: this, peer, id, error })
+  }
+
+  stats(): CallStats {
+    return {
+      side: this.side,
+      kind: this.kind,
+      name: this.name,
+      running: this.#running,
+      waiting: this.#waiting,
+      succeeded: this.#succeeded,
+      failed: this.#failed,
+      cancelled: this.#cancelled,
+      errors: new Map(this.#errors),
+      durationMs: this.#durationMs,
+      durations: new Map(DURATION_BOUNDS_MS.map((ms, index) => [ms, this.#durations[index] ?? 0])),
+    }
+  }
+
+  #end(durationMs: number, code: string | undefined): void {
+    let index = 0
+    while (durationMs > (DURATION_BOUNDS_MS[index] as number)) index++
+    ;(this.#durations[index] as number)++
+    this.#durationMs += durationMs
+    this.#running--
+    this.#all.onEnded?.(this, durationMs, code)
+  }
+}
+
+/** The meters of a node. Their number is bounded, because a name may be made from data. */
+export class CallMeters {
+  readonly nowMs: () => number
+  /** In the order of their first use. */
+  readonly list: CallMeter[] = []
+  readonly failedAnswers = new Subject<FailedAnswer>()
+  /** The error codes that are no sign of a fault: see `expectErrors`. */
+  readonly expected = new Set<string>(['KEY_MOVED'])
+  /** Emits each call that fails with any other code. */
+  readonly failures = new Subject<{ readonly meter: CallMeter; readonly code: string }>()
+  /** Gets each call that ends, and the code of one that has failed. It must not throw. */
+  onEnded: ((meter: CallMeter, durationMs: number, code: string | undefined) => void) | undefined
+  readonly #sides = { caller: byKind(), provider: byKind() }
+
+  constructor(nowMs: () => number) {
+    this.nowMs = nowMs
+  }
+
+  of(side: Side, kind: Kind, name: string): CallMeter {
+    return this.#sides[side][kind].get(name) ?? this.#add(side, kind, name)
+  }
+
+  /** Returns undefined until the first call or handler. */
+  stats(): readonly CallStats[] | undefined {
+    return this.list.length === 0 ? undefined : this.list.map((meter) => meter.stats())
+  }
+
+  #add(side: Side, kind: Kind, given: string): CallMeter {
+    const kinds = this.#sides[side]
+    const count = kinds.request.size + kinds.stream.size + kinds.event.size
+    const name = count < NAMES_MAX && given.length <= NAME_LENGTH_MAX ? given.toWellFormed() : OTHER
+    let meter = kinds[kind].get(name)
+    if (meter === undefined) {
+      meter = new CallMeter({ side, kind, name }, this)
+      kinds[kind].set(name, meter)
+      this.list.push(meter)
+    }
+    return meter
+  }
+}
+
+function byKind(): Record<Kind, Map<string, CallMeter>> {
+  return { request: new Map(), stream: new Map(), event: new Map() }
+}

@@ -1,0 +1,287 @@
+/**
+ * The directory: every node's listeners, publishers, offers and presences. Only the owner of a
+ * record sends it, so none outlives the association with its owner. A `Lookup` may carry them instead.
+ */
+import { Observable } from 'rxjs'
+import { isCount } from '../../../common/base/fields.ts'
+import { ClusterError } from '../../../common/model/cluster-error.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import {
+  type Association,
+  type Emitter,
+  type Feature,
+  GRACE_MS,
+} from '../association/association.ts'
+import type { Mesh } from '../association/mesh.ts'
+import { MESSAGE, type Message } from '../association/packet.ts'
+import { eachInTurn } from '../pace.ts'
+import { type OwnRecords, RecordSender } from './record-sender.ts'
+import {
+  type Content,
+  type DirectoryRecord,
+  KINDS,
+  type Kind,
+  type RecordIndex,
+  isOfTopic,
+  peerRecordsMaxOf,
+  recordsMaxOf,
+} from './record.ts'
+import type { Definition, Lookup } from './lookup.ts'
+import { contentOf } from './record-message.ts'
+
+const NOUNS: Readonly<Record<Kind, string>> = {
+  listener: 'subscribed patterns',
+  publisher: 'published topics',
+  offer: 'services',
+  presence: 'presence entries',
+}
+
+/** What a node knows of one peer, and has told it. */
+interface View {
+  readonly sender: RecordSender
+  readonly records: Map<number, DirectoryRecord>
+  /**
+   * `listening`: it is loading, but has sent its listeners, and then a call or a message.
+   * `hidden`: the peer is lost, but a stream with a longer `graceMs` keeps the association.
+   */
+  state: 'loading' | 'listening' | 'shown' | 'hidden'
+  /** The version of the own records that the peer has confirmed. */
+  confirmed: number
+}
+
+/** The own records, and a view of those of each peer. */
+export class Directory implements Feature, Emitter, OwnRecords {
+  /** The own records that associations carry. */
+  readonly own = new Map<number, DirectoryRecord>()
+  readonly #lookup: Lookup
+  readonly #lookupOnly = new Map<number, DirectoryRecord>()
+  readonly indexes: Partial<Record<Kind, RecordIndex>> = {}
+  version = 0
+  readonly #mesh: Mesh
+  readonly #views = new Map<Association | undefined, View>()
+  readonly #counts: Record<Kind, number> = { listener: 0, publisher: 0, offer: 0, presence: 0 }
+  /** The callbacks that wait, each with the version that peers must confirm, ascending. */
+  readonly #confirmWaiters = new Map<() => void, number>()
+  readonly #syncWaiters = new Map<() => void, number>()
+  #lastRef = 0
+  #isCheckScheduled = false
+
+  constructor(mesh: Mesh, lookup: Lookup) {
+    this.#mesh = mesh
+    this.#lookup = lookup
+  }
+
+  get awaitsConfirmation(): boolean {
+    return this.#confirmWaiters.size > 0
+  }
+
+  hasRoom(kind: Kind): boolean {
+    return this.#counts[kind] < recordsMaxOf(this.#mesh.limits)
+  }
+
+  /** Adds a record. @returns its ref @throws ClusterError `OVERLOADED` */
+  add(content: Content): number {
+    const { kind } = content
+    if (!this.hasRoom(kind)) {
+      const problem = `node ${this.#mesh.pid} has reached its limit of ${this.#counts[kind]} ${NOUNS[kind]}`
+      throw new ClusterError('OVERLOADED', `${problem}: raise maxDirectoryEntries on all nodes`)
+    }
+    this.#mesh.connect()
+    this.#counts[kind]++
+    this.set(++this.#lastRef, content)
+    return this.#lastRef
+  }
+
+  set(ref: number, content: Content): void {
+    const records = this.#lookup.needsAssociations(content.kind) ? this.own : this.#lookupOnly
+    const former = records.get(ref)
+    const record = { owner: this.#mesh.self, ref, ...content }
+    records.set(ref, record)
+    if (records === this.own) this.#announce(record)
+    this.#lookup.set(ref, record, false)
+    this.indexes[record.kind]?.added(record, former)
+  }
+
+  remove(ref: number): void {
+    const record = this.own.get(ref) ?? this.#lookupOnly.get(ref)
+    if (record === undefined) return
+    this.#lookupOnly.delete(ref)
+    this.#counts[record.kind]--
+    if (this.own.delete(ref)) this.#announce(record)
+    this.#lookup.set(ref, record, true)
+    this.indexes[record.kind]?.removed(record)
+  }
+
+  /** Emits once every reachable peer has sent its records. @param only the ones that are needed */
+  synced(only?: Definition): Observable<void> {
+    return this.#lookup.synced(only, this.#wait(this.#syncWaiters, 0))
+  }
+
+  /** Makes sure that an index gets the records of a definition. @returns ends this need */
+  follow(kind: Kind, name: string, index: RecordIndex): () => void {
+    return this.#lookup.follow(kind, name, index)
+  }
+
+  close(): void {
+    this.#lookup.close()
+  }
+
+  /** Emits once every reachable peer has the present records. */
+  confirmed(): Observable<void> {
+    this.version++
+    for (const { sender } of this.#views.values()) sender.mark()
+    return this.#wait(this.#confirmWaiters, this.version)
+  }
+
+  opened(association: Association): void {
+    if (association.pid === this.#mesh.pid) return
+    const sender = new RecordSender(association, this)
+    this.#views.set(association, { sender, records: new Map(), state: 'loading', confirmed: 0 })
+  }
+
+  received(association: Association, message: Message): boolean {
+    const [type, number, mustConfirm, features] = message.fields
+    const view = this.#views.get(association)
+    if (view === undefined || !isCount(number)) return false
+    if (type === MESSAGE.record) return this.#onRecord(association, view, number, message)
+    if (type === MESSAGE.confirm) view.confirmed = number
+    else if (type === MESSAGE.mark) {
+      if (isCount(features)) association.features = features
+      if (mustConfirm === true) association.send([MESSAGE.confirm, number])
+      if (isLoading(view)) {
+        this.#setState(view, 'shown')
+        for (const index of Object.values(this.indexes)) index.loaded?.(association)
+      }
+    } else return false
+    this.#scheduleCheck()
+    return true
+  }
+
+  catchUp(association: Association, type: unknown): number {
+    if (type !== MESSAGE.open && type !== MESSAGE.publish) return Infinity
+    const view = this.#views.get(association)
+    if (view?.state === 'loading') this.#setState(view, 'listening')
+    return Infinity
+  }
+
+  away(association: Association, awayMs: number): number {
+    if (awayMs < GRACE_MS) return GRACE_MS
+    const view = this.#views.get(association)
+    if (view?.state === 'shown') this.#setState(view, 'hidden')
+    return Infinity
+  }
+
+  changed(pid: Pid): void {
+    if (!this.#mesh.listen().isPeer(pid)) this.#lookup.forget(pid)
+    const peer = this.#mesh.peers.get(pid)
+    const view = this.#views.get(peer?.association)
+    if (view?.state === 'hidden' && peer?.isAway === false) this.#setState(view, 'shown')
+    this.#scheduleCheck()
+  }
+
+  lost(association: Association): void {
+    const view = this.#views.get(association)
+    this.#views.delete(association)
+    if (view !== undefined) this.#setState(view, 'loading')
+  }
+
+  #announce({ ref, kind }: DirectoryRecord): void {
+    this.version++
+    for (const { sender } of this.#views.values()) sender.changed(ref, kind)
+  }
+
+  #onRecord(owner: Association, view: View, ref: number, message: Message): boolean {
+    const former = view.records.get(ref)
+    if (message.fields.length === 2) {
+      view.records.delete(ref)
+      if (former !== undefined) this.#indexOf(view.state, former)?.removed(former)
+      return true
+    }
+    const content = contentOf(message)
+    if (content === undefined || (former !== undefined && !isSameKey(former, content))) return false
+    // Twice the limit: a coalesced addition may pass the removal that made room for it.
+    const { size } = view.records
+    if (former === undefined && size >= 2 * KINDS.length * peerRecordsMaxOf(this.#mesh.limits)) {
+      const problem =
+        `it announced more than ${size} services, topics, subscriptions and presence entries: ` +
+        'raise maxDirectoryEntries'
+      this.#mesh.listen().badMessage(owner.pid, problem)
+      return true
+    }
+    const record = { owner, ref, ...content }
+    view.records.set(ref, record)
+    this.#indexOf(view.state, record)?.added(record, former)
+    return true
+  }
+
+  #setState(view: View, state: View['state']): void {
+    const former = view.state
+    view.state = state
+    for (const record of view.records.values()) {
+      const [before, after] = [this.#indexOf(former, record), this.#indexOf(state, record)]
+      if (before === after) continue
+      before?.removed(record)
+      after?.added(record)
+    }
+  }
+
+  /** Topics keep queuing for a hidden peer, which would not learn what it has missed. */
+  #indexOf(state: View['state'], record: Content): RecordIndex | undefined {
+    const isHidden =
+      state === 'listening'
+        ? record.kind !== 'listener'
+        : state === 'hidden' && !isOfTopic(record.kind)
+    return state === 'loading' || isHidden ? undefined : this.indexes[record.kind]
+  }
+
+  #wait(waiters: Map<() => void, number>, version: number): Observable<void> {
+    return new Observable((subscriber) => {
+      const done = (): void => {
+        subscriber.next()
+        subscriber.complete()
+      }
+      this.#mesh.connect()
+      waiters.set(done, version)
+      this.#scheduleCheck()
+      return () => void waiters.delete(done)
+    })
+  }
+
+  #scheduleCheck(): void {
+    if (this.#isCheckScheduled || this.#syncWaiters.size + this.#confirmWaiters.size === 0) return
+    this.#isCheckScheduled = true
+    this.#mesh.environment.microtask(() => {
+      this.#isCheckScheduled = false
+      if (!this.#mesh.isChanging) this.#check()
+    })
+  }
+
+  #check(): void {
+    let confirmed = this.version
+    for (const { isReachable, association } of this.#mesh.peers.values()) {
+      if (!isReachable) continue
+      const view = this.#views.get(association)
+      if (view === undefined || isLoading(view)) return
+      confirmed = Math.min(confirmed, view.confirmed)
+    }
+    const due = [...this.#syncWaiters.keys()]
+    this.#syncWaiters.clear()
+    for (const [done, version] of this.#confirmWaiters) {
+      if (version > confirmed) break
+      this.#confirmWaiters.delete(done)
+      due.push(done)
+    }
+    const { pace } = this.#mesh
+    const tellAll = eachInTurn(pace, due, (done) => done())
+    const resume = (): void => void (tellAll() || pace.defer(resume))
+    resume()
+  }
+}
+
+function isLoading({ state }: View): boolean {
+  return state === 'loading' || state === 'listening'
+}
+
+function isSameKey(one: Content, other: Content): boolean {
+  return one.kind === other.kind && one.name === other.name && one.key === other.key
+}

@@ -1,0 +1,59 @@
+/** The records of the directory: what one process tells all others about itself. */
+import type { EnvelopeHeaders } from '../../../common/model/envelope.ts'
+import type { Limits } from '../../../common/model/limits.ts'
+import type { Association } from '../association/association.ts'
+import type { Bytes } from '../association/cells.ts'
+
+/** The kinds of records; the index is the number on the wire. */
+export const KINDS = ['listener', 'publisher', 'offer', 'presence'] as const
+/** The kind of a record. */
+export type Kind = (typeof KINDS)[number]
+
+const RECORDS_MAX = 10_000
+/** The encoded value of a record. */
+export const RECORD_BYTES_MAX = 1_024
+
+/** What a record says. */
+export interface Content {
+  readonly kind: Kind
+  /** The name of the topic, the service or the presence. */
+  readonly name: string
+  /** The pattern of a listener, the concurrency of an offer, or the key of a presence. */
+  readonly key: string
+  readonly headers?: EnvelopeHeaders | undefined
+  readonly value?: Bytes | undefined
+}
+
+/** The process that has a record: an association, unless the record came over a bus. */
+export type RecordOwner = Pick<Association, 'pid' | 'incarnation'>
+
+/** A record of any node. */
+export interface DirectoryRecord extends Content {
+  readonly owner: RecordOwner
+  /** Unique within the owner's process. */
+  readonly ref: number
+}
+
+/** Follows the records of one kind. */
+export interface RecordIndex {
+  /** @param former the record of the same `ref` that it replaces; it has the same name and key */
+  added(record: DirectoryRecord, former?: DirectoryRecord): void
+  removed(record: DirectoryRecord): void
+  /** The snapshot of a peer was added. */
+  loaded?(owner: Association): void
+}
+
+/** Returns how many records of one kind a node may own. */
+export function recordsMaxOf({ maxDirectoryEntries = RECORDS_MAX }: Limits): number {
+  return maxDirectoryEntries
+}
+
+/** Returns how many a node expects of a peer, which may have the default. */
+export function peerRecordsMaxOf(limits: Limits): number {
+  return Math.max(RECORDS_MAX, recordsMaxOf(limits))
+}
+
+/** Returns whether a kind of record belongs to topics. */
+export function isOfTopic(kind: Kind): boolean {
+  return kind === 'listener' || kind === 'publisher'
+}

@@ -1,0 +1,202 @@
+/** Streams, services, topics and presence of one node, and the order in which they close. */
+import { Observable, type Subscriber, type TeardownLogic } from 'rxjs'
+import { isLibraryChannel } from '../../common/model/channel.ts'
+import { type Rule, checkArgument } from '../../common/model/check-arguments.ts'
+import type { FlowStats } from '../../common/model/stats.ts'
+import type { RejectedMessage } from '../../operators/decode-message.ts'
+import { rawMailboxOf } from '../../common/handlers/raw-mailbox.ts'
+import type { Sink } from '../../common/handlers/sink.ts'
+import type { Bus } from '../../common/ports/bus.ts'
+import { runTask } from '../../common/ports/environment.ts'
+import type { Channel } from '../../common/ports/mailbox.ts'
+import { type NodeServices, servicesOf } from '../../common/ports/node-services.ts'
+import { Mesh, type MeshParts } from './association/mesh.ts'
+import { busFabric } from './bus/bus-fabric.ts'
+import { CallMeters } from './call-meters.ts'
+import { FlowCounters } from './counters.ts'
+import type { TopicDefinition } from './definitions.ts'
+import { Directory } from './directory/directory.ts'
+import { allToAll } from './fabric.ts'
+import { Presences } from './presence/presences.ts'
+import { RunningJobs } from './presence/running-jobs.ts'
+import { Calls } from './streams/calls.ts'
+import { Providers } from './streams/providers.ts'
+import { Listeners } from './topics/listeners.ts'
+import { Publishers } from './topics/publishers.ts'
+import type { Rendezvous } from './topics/rendezvous.ts'
+import type { TopicCarrier } from './topics/topic-carrier.ts'
+
+const A_NODE: Rule = {
+  expected: 'a node',
+  accepts: (value) =>
+    typeof value === 'object' && value !== null && servicesOf(value) !== undefined,
+}
+const FLOWS = new WeakMap<NodeServices, () => Flow>()
+
+/** What a flow needs of its node. */
+export interface FlowParts extends MeshParts {
+  readonly bus?: Bus | undefined
+}
+
+/** A node creates it at the first use. */
+export class Flow {
+  readonly mesh: Mesh
+  readonly directory: Directory
+  readonly providers: Providers
+  readonly calls: Calls
+  readonly presences: Presences
+  readonly publishers: Publishers
+  readonly listeners: Listeners
+  readonly jobs: RunningJobs = new RunningJobs()
+  readonly meters: CallMeters
+  readonly #topics: TopicCarrier
+  readonly #fanOut: TopicCarrier
+  readonly #rendezvous: Rendezvous
+  readonly #counters = new FlowCounters()
+  /** They complete when the node closes. Not a Subject, whose removals take linear time. */
+  readonly #subscribers = new Set<Subscriber<never>>()
+  readonly #warned = new Set<string>()
+  #isEnded = false
+
+  constructor(parts: FlowParts) {
+    const counters = this.#counters
+    this.meters = new CallMeters(() => parts.environment.monotonicMs())
+    const mesh = (this.mesh = new Mesh(parts, parts.bus !== undefined))
+    const fabric = parts.bus ? busFabric(mesh, parts.bus, counters) : allToAll(mesh, counters)
+    const directory = (this.directory = new Directory(mesh, fabric.lookup))
+    this.providers = new Providers(mesh, directory, counters)
+    this.calls = new Calls(mesh, directory, this.providers, counters)
+    const publishers = new Publishers(mesh, directory, counters, (sender) =>
+      fabric.rendezvous(sender, directory),
+    )
+    this.#rendezvous = publishers.rendezvous
+    const listeners = new Listeners(mesh, directory, publishers, counters)
+    this.publishers = publishers
+    this.listeners = listeners
+    this.#topics = {
+      announce: publishers.announce.bind(publishers),
+      publish: publishers.publish.bind(publishers),
+      listen: listeners.listen.bind(listeners),
+    }
+    this.#fanOut = fabric.fanOut ?? this.#topics
+    this.presences = directory.indexes.presence = new Presences(mesh, counters)
+    mesh.emitters.push(directory, listeners, this.presences)
+    // Listeners need the publishers of a lost peer, which the directory then removes.
+    mesh.features.push(publishers, listeners, directory, this.calls, this.providers)
+  }
+
+  /** Whether the node has closed, or is sending its last messages. */
+  get isEnded(): boolean {
+    return this.#isEnded
+  }
+
+  /** Returns what carries a topic that is not retained. */
+  topicsOf({ via }: TopicDefinition): TopicCarrier {
+    return via === 'bus' ? this.#fanOut : this.#topics
+  }
+
+  /** Returns undefined until something has used the network. */
+  stats(): FlowStats | undefined {
+    if (!this.mesh.isConnected) return undefined
+    return { ...this.#counters, providersEjected: this.calls.router.ejected }
+  }
+
+  /** Returns an Observable that completes when the node closes, at the latest. */
+  whileOpen<T>(subscribe: (subscriber: Subscriber<T>) => TeardownLogic): Observable<T> {
+    return new Observable((subscriber) => {
+      if (this.#isEnded) return this.mesh.late.end(() => subscriber.complete())
+      this.#subscribers.add(subscriber)
+      subscriber.add(() => this.#subscribers.delete(subscriber))
+      return subscribe(subscriber)
+    })
+  }
+
+  /** Returns the default of a sink `rejected`: one warning per definition. */
+  warnOfRejected({ kind, name }: { kind: string; name: string }): Sink<RejectedMessage> {
+    return ({ envelope, issues }) => {
+      const what = `${kind} "${name}"`
+      const problem = `a value from node ${envelope.pid} does not match the schema of ${what}`
+      this.#warnOnce(
+        what,
+        `${problem} (${issues[0]}): pass a \`rejected\` sink to handle such values`,
+      )
+    }
+  }
+
+  /** Warns if an application expects that its channel carries what `call` sends. */
+  warnOfChannel(call: string, mailbox: object): void {
+    const name = channelOf(mailbox)
+    if (name === '' || isLibraryChannel(name)) return
+    const problem = `${call} ignores the channel ${JSON.stringify(name)}`
+    const reason =
+      'streams, topics, presence and requests to oneOf all share one connection per peer'
+    this.#warnOnce(`channel ${name}`, `${problem}, because ${reason}: pass the node instead`)
+  }
+
+  /**
+   * Drains the services, which may still use everything else; then ends the rest, sends what is
+   * queued, and says goodbye. Unsubscribing skips the waiting.
+   */
+  closing(): Observable<never> {
+    return new Observable((subscriber) => {
+      const { environment } = this.mesh
+      const flush = (): void =>
+        this.jobs.whenIdle(() => {
+          this.#end()
+          this.#rendezvous.whenFound(() => this.mesh.whenFlushed(() => subscriber.complete()))
+        })
+      // Later than the application's own reactions to `node.closing`, such as `until`.
+      environment.microtask(() => {
+        // The last reply to a caller on this node arrives in a later task.
+        const { hasCallsToDrain } = this.providers
+        this.providers.close(hasCallsToDrain ? () => runTask(environment, flush) : flush)
+      })
+      return () => {
+        this.#end()
+        this.#rendezvous.close()
+        this.directory.close()
+        this.providers.warnOfUndrained()
+        this.jobs.abandon(environment)
+        this.mesh.close((association) => this.providers.lastOpened(association))
+        this.providers.complete()
+      }
+    })
+  }
+
+  #warnOnce(about: string, message: string): void {
+    if (this.#warned.has(about)) return
+    this.#warned.add(about)
+    this.mesh.environment.warn?.(message)
+  }
+
+  #end(): void {
+    this.#isEnded = true
+    this.calls.close()
+    for (const subscriber of this.#subscribers) subscriber.complete()
+  }
+}
+
+/** Gives a node its flow. @param open creates it, or returns the one that it has created */
+export function provideFlow(services: NodeServices, open: () => Flow): void {
+  FLOWS.set(services, open)
+}
+
+/** Returns the flow of a mailbox; undefined for a hand-made one. */
+export function findFlow(mailbox: object): Flow | undefined {
+  const services = servicesOf(mailbox)
+  return services && FLOWS.get(services)?.()
+}
+
+/** Returns the flow of a node. @throws ClusterError `INVALID_ARGUMENT` for anything else */
+export function flowOf(call: string, node: object): Flow {
+  checkArgument(call, 'node', node, A_NODE)
+  const flow = findFlow(node) as Flow
+  flow.warnOfChannel(call, node)
+  return flow
+}
+
+/** Returns the name of a channel, or '' for any other mailbox. */
+export function channelOf(mailbox: object): string {
+  const { name, channel } = rawMailboxOf(mailbox) as Partial<Channel> & { channel?: unknown }
+  return typeof name === 'string' && channel === undefined ? name : ''
+}

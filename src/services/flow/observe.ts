@@ -1,0 +1,94 @@
+/** The functions `observe` and `iterate`. */
+import type { Observable } from 'rxjs'
+import {
+  A_BOOLEAN,
+  type Rule,
+  checkOptions,
+  countFrom,
+  integerFrom,
+  numberFrom,
+  withMethods,
+} from '../../common/model/check-arguments.ts'
+import type { Pid } from '../../common/model/pid.ts'
+import { SOME_HEADERS } from '../../common/handlers/service-rules.ts'
+import type { OneOf } from '../../common/ports/flow-port.ts'
+import { TIMER_MS_MAX } from '../../common/ports/long-timer.ts'
+import type { Mailbox } from '../../common/ports/mailbox.ts'
+import type { AnySchema, InputOf, OutputOf } from '../../common/ports/schema.ts'
+import type { StreamDefinition } from './definitions.ts'
+import { type ObserveOptions, streamOf } from './stream-call.ts'
+import { StreamIterator } from './streams/stream-iterator.ts'
+import { OpenValve } from './streams/valve.ts'
+
+/** Options for `iterate`. */
+export interface IterateOptions extends Omit<ObserveOptions, 'valve'> {
+  /** Cancels the stream. The `for await` loop then throws the signal's reason. */
+  readonly signal?: AbortSignal | undefined
+}
+
+const A_VALVE: Rule = {
+  expected: 'a valve returned by createValve',
+  accepts: (value) => value instanceof OpenValve,
+}
+const SHARED = {
+  timeoutMs: numberFrom({ min: 0 }),
+  graceMs: integerFrom({ min: 0, max: TIMER_MS_MAX }),
+  demand: integerFrom({ min: 1, max: 2 ** 31 }),
+  demandBytes: integerFrom({ min: 1, max: 2 ** 31 }),
+  idempotent: A_BOOLEAN,
+  maxAttempts: countFrom({ min: 1 }),
+  followKey: A_BOOLEAN,
+  headers: SOME_HEADERS,
+}
+const OBSERVE = { optional: { ...SHARED, valve: A_VALVE } }
+const ITERATE = { optional: { ...SHARED, signal: withMethods('an AbortSignal', 'throwIfAborted') } }
+
+/**
+ * Returns a stream that is served by another node, or by this one. The stream is cold: each
+ * subscription runs the handler once, and unsubscribing tears down the handler's source.
+ *
+ *     observe(node, 2, Ticks, 'ACME').subscribe(show)
+ *
+ * Values arrive in order and without gaps, even across connection resets. If the stream completes,
+ * the subscriber has received every value. The stream errors with:
+ *
+ * - `REMOTE_ERROR` if the handler failed; `cause` has the error's `code` and `message`,
+ * - `PEER_DOWN` if the provider closed, restarted, was removed, or was unreachable for `graceMs`,
+ * - `NOT_SERVED`, `OVERLOADED` or `REQUEST_TIMEOUT` if no provider accepted the stream,
+ * - `KEY_MOVED` if `followKey` is set and the key moves to another provider,
+ * - `REPLY_INVALID` if a value does not match the schema,
+ * - `NOT_DELIVERED` if the request cannot be sent,
+ * - `CLOSED` if this node closes. To complete instead, add `takeUntil(node.closing)`.
+ *
+ * @param target a pid, or `oneOf()`
+ */
+export function observe<Request extends AnySchema, Value extends AnySchema>(
+  node: Mailbox<unknown, never>,
+  target: Pid | OneOf,
+  definition: StreamDefinition<Request, Value>,
+  request: InputOf<Request>,
+  options: ObserveOptions = {},
+): Observable<OutputOf<Value>> {
+  checkOptions('observe', options, OBSERVE)
+  return streamOf('observe', node, target, definition, request, options)
+}
+
+/**
+ * Returns a remote stream as an async iterator. The stream opens on the first call to `next`. The
+ * provider is slowed to the pace of the loop, and leaving the loop cancels the stream. The iterator
+ * fails with the same errors as `observe`.
+ *
+ *     for await (const row of iterate(node, oneOf(), Rows, 'users')) await save(row)
+ */
+export function iterate<Request extends AnySchema, Value extends AnySchema>(
+  node: Mailbox<unknown, never>,
+  target: Pid | OneOf,
+  definition: StreamDefinition<Request, Value>,
+  request: InputOf<Request>,
+  options: IterateOptions = {},
+): AsyncIterableIterator<OutputOf<Value>> {
+  checkOptions('iterate', options, ITERATE)
+  const valve = new OpenValve()
+  const values = streamOf('iterate', node, target, definition, request, { ...options, valve })
+  return new StreamIterator(values, valve, options.signal)
+}

@@ -1,0 +1,159 @@
+/** Bounds the time that handlers, sources and subscribers take from one turn of the event loop. */
+import { RingQueue } from '../../common/base/ring-queue.ts'
+import { type Environment, TASK_MS_MAX, runTask } from '../../common/ports/environment.ts'
+
+/**
+ * What a handler does after its first `await` cannot be timed when it starts, so a slice also ends
+ * after this many starts.
+ */
+const STARTS_PER_SLICE = 32
+/** The clock is read after the first value, then after two more, up to this many. */
+const VALUES_PER_READ_MAX = 16
+
+type PaceEnvironment = Pick<Environment, 'monotonicMs' | 'scheduler' | 'task'>
+
+/**
+ * The time slice of a node's streams, topics and presence. That of the inbox does not fit: it leaves
+ * frames unread, while here the values have arrived, and their work queues.
+ *
+ * Learning where each task begins would cost a further task per message. So the first slice that
+ * runs out only asks for a turn: if a second one runs out before that turn, the event loop is stuck.
+ */
+export class Pace {
+  /** Whether work must wait for a later turn. */
+  isOver = false
+  readonly #environment: PaceEnvironment
+  readonly #jobs = new RingQueue<() => void>()
+  #sinceMs = -Infinity
+  #starts = 0
+  #valuesPerRead = 1
+  #untilRead = 1
+  #isTurnDue = false
+  #isInJob = false
+  /** The tasks that follow the next turn. A job has its own, so that its microtasks are timed. */
+  #steps = 0
+
+  constructor(environment: PaceEnvironment) {
+    this.#environment = environment
+  }
+
+  get nowMs(): number {
+    return this.#environment.monotonicMs()
+  }
+
+  /** Returns whether new work may start now. If not, `defer` it. */
+  begin(): boolean {
+    if (this.isOver || (this.#jobs.length > 0 && !this.#isInJob)) return false
+    this.#starts++
+    this.#valuesPerRead = this.#untilRead = 1
+    return true
+  }
+
+  /** Takes back what `begin` has counted, for work that has ended at once and so was timed. */
+  refund(): void {
+    this.#starts--
+  }
+
+  /** Counts one value. @returns whether another may follow */
+  spend(): boolean {
+    if (--this.#untilRead > 0 || this.isOver) return !this.isOver
+    this.#untilRead = this.#valuesPerRead = Math.min(2 * this.#valuesPerRead, VALUES_PER_READ_MAX)
+    const nowMs = this.#environment.monotonicMs()
+    if (nowMs - this.#sinceMs < TASK_MS_MAX && this.#starts < STARTS_PER_SLICE) return true
+    if (this.#isTurnDue) this.isOver = true
+    else this.#askForTurn(nowMs)
+    return !this.isOver
+  }
+
+  /** Runs a job after timers, sockets and the earlier jobs have had their turn. */
+  defer(job: () => void): void {
+    this.#jobs.push(job)
+    if (!this.#isTurnDue) this.#askForTurn(this.nowMs)
+    this.#addSteps()
+  }
+
+  #askForTurn(nowMs: number): void {
+    this.#sinceMs = nowMs
+    this.#starts = 0
+    this.#isTurnDue = true
+    runTask(this.#environment, this.#turn)
+  }
+
+  readonly #turn = (): void => {
+    this.isOver = this.#isTurnDue = false
+    this.#steps = 0
+    if (this.#jobs.length === 0) return
+    this.#askForTurn(this.#environment.monotonicMs())
+    this.#addSteps()
+  }
+
+  #addSteps(): void {
+    for (; this.#steps < Math.min(this.#jobs.length, STARTS_PER_SLICE); this.#steps++) {
+      runTask(this.#environment, this.#step)
+    }
+  }
+
+  readonly #step = (): void => {
+    if (this.isOver) return
+    this.#isInJob = true
+    try {
+      this.#jobs.shift()?.()
+    } finally {
+      this.#isInJob = false
+    }
+  }
+}
+
+/** Calls `Pace.spend` after each value. @returns false if it has stopped early for lack of time */
+export type PacedWork = () => boolean
+
+/** Returns the work of visiting each item. It does not call `spend` after the last one. */
+export function eachInTurn<T>(
+  pace: Pace,
+  items: readonly T[],
+  visit: (item: T, isLast: boolean) => void,
+): PacedWork {
+  let at = 0
+  return () => {
+    while (at < items.length) {
+      visit(items[at++] as T, at === items.length)
+      if (at < items.length && !pace.spend()) return false
+    }
+    return true
+  }
+}
+
+/** Runs work in order: at once while there is time, and otherwise in later turns. */
+export class PacedQueue {
+  readonly #pace: Pace
+  readonly #queue = new RingQueue<PacedWork>()
+  #isBusy = false
+
+  constructor(pace: Pace) {
+    this.#pace = pace
+  }
+
+  get isEmpty(): boolean {
+    return this.#queue.length === 0
+  }
+
+  push(work: PacedWork): void {
+    this.#queue.push(work)
+    if (!this.#isBusy) this.#run()
+  }
+
+  /** Runs the first work, even if the time is over. */
+  force(): void {
+    if (this.#queue.at(0)?.() === true) this.#queue.shift()
+  }
+
+  readonly #run = (): void => {
+    this.#isBusy = true
+    try {
+      while (!this.isEmpty && this.#pace.begin()) this.force()
+    } finally {
+      this.#isBusy = !this.isEmpty
+      if (this.#isBusy) this.#pace.defer(this.#run)
+    }
+  }
+}

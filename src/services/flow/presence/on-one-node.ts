@@ -1,0 +1,203 @@
+/** The creation function `onOneNode`. */
+import {
+  BehaviorSubject,
+  Observable,
+  type ObservableInput,
+  type Subscriber,
+  Subscription,
+  concat,
+  defer,
+  from,
+  isObservable,
+  repeat,
+  timer,
+} from 'rxjs'
+import { messageOf } from '../../../common/base/thrown-text.ts'
+import { A_FUNCTION, checkArgument } from '../../../common/model/check-arguments.ts'
+import { A_TEXT } from '../../../common/handlers/service-rules.ts'
+import type { Mailbox } from '../../../common/ports/mailbox.ts'
+import { type NodeServices, servicesOf } from '../../../common/ports/node-services.ts'
+import { currentContext } from '../../../common/ports/subscriber-context.ts'
+import { type Flow, flowOf } from '../flow.ts'
+import { type PresenceUpdate, presence, track } from '../track.ts'
+import { JobQueue, PLACES, type Place } from './job-queue.ts'
+
+/** On NATS nothing confirms a presence entry, so a node waits for those that are on their way. */
+const BUS_SETTLE_MS = 1_000
+
+/**
+ * Runs a job on just one of the subscribing nodes, and emits the job's values on that node. A job
+ * that completes or fails starts on the next node. This is not a lock: each side of a network
+ * partition runs the job. For a lock, use `store.singleton`.
+ *
+ *     onOneNode(node, 'report', () => interval(60_000).pipe(concatMap(sendReport)))
+ *       .pipe(tap({ error: console.error }), retry({ delay: 5_000 }))
+ *       .subscribe()
+ *
+ * Subscribers wait in line. The next subscriber takes over when the job ends, when the current
+ * subscriber unsubscribes or its node closes, or 5 s after that node becomes unreachable. When the
+ * sides of a partition meet, the job that has run longer stays.
+ *
+ * @param name up to 255 bytes, the same on all nodes
+ * @param job returns an Observable, a promise or anything else that `from` accepts. Its `signal` is
+ *   aborted when the job has to stop. If the job returns a promise, the next node waits for the
+ *   promise to settle, and so does `close`, for up to `closeTimeoutMs`
+ * @returns an Observable that completes or errors with the job, and also completes when the node
+ *   closes
+ */
+export function onOneNode<T>(
+  node: Mailbox<unknown, never>,
+  name: string,
+  job: (context: { readonly signal: AbortSignal }) => ObservableInput<T>,
+): Observable<T> {
+  const flow = flowOf('onOneNode', node)
+  checkArgument('onOneNode', 'name', name, A_TEXT)
+  checkArgument('onOneNode', 'job', job, A_FUNCTION)
+  return flow.whileOpen((subscriber) => new Candidate(node, flow, name, job, subscriber).start())
+}
+
+type Job<T> = Parameters<typeof onOneNode<T>>[2]
+
+/** One subscription: takes a place in the queue, and runs the job while it is its turn. */
+class Candidate<T> {
+  readonly #node: Mailbox<unknown, never>
+  readonly #flow: Flow
+  readonly #name: string
+  readonly #job: Job<T>
+  readonly #subscriber: Subscriber<T>
+  readonly #context = currentContext()
+  readonly #queue = new JobQueue()
+  /** The presence entry. It outlives the subscriber until the job has ended. */
+  readonly #entry = new Subscription()
+  #place: BehaviorSubject<Place> | undefined
+  /** Whether it knows every place that was taken without knowing its own. */
+  #isSettled = false
+  /** Stops the job; present until the job has ended. */
+  #run: Subscription | undefined
+  #startedMs = 0
+  #isLeaving = false
+
+  constructor(
+    node: Mailbox<unknown, never>,
+    flow: Flow,
+    name: string,
+    job: Job<T>,
+    subscriber: Subscriber<T>,
+  ) {
+    this.#node = node
+    this.#flow = flow
+    this.#name = name
+    this.#job = job
+    this.#subscriber = subscriber
+  }
+
+  start(): void {
+    const subscriber = this.#subscriber
+    subscriber.add(() => this.#leave())
+    const closing = new Observable<never>((hold) => {
+      this.#leave()
+      hold.complete()
+    })
+    subscriber.add((servicesOf(this.#node) as NodeServices).holdClose(closing))
+    subscriber.add(
+      presence(this.#node, PLACES, { key: this.#name }).subscribe({
+        next: (update) => this.#onUpdate(update),
+        error: (error: unknown) => subscriber.error(error),
+      }),
+    )
+  }
+
+  #onUpdate(update: PresenceUpdate<Place>): void {
+    this.#queue.apply(update)
+    if (update.type === 'state' && !this.#isLeaving) this.#takePlace()
+    this.#decide()
+  }
+
+  #takePlace(): void {
+    const { directory, mesh } = this.#flow
+    const { random, scheduler } = mesh.environment
+    const subscriber = this.#subscriber
+    this.#place = new BehaviorSubject(this.#queue.nextPlace(`${mesh.pid} ${random()}`))
+    const tracked = this.#place.pipe(track(this.#node, PLACES, this.#name))
+    this.#entry.add(tracked.subscribe({ error: (error: unknown) => subscriber.error(error) }))
+    // Twice, because a confirmation may overtake the entry that its sender has just added.
+    const confirmed = defer(() => directory.confirmed()).pipe(repeat(2))
+    const settled = concat(confirmed, timer(mesh.isOnDemand ? BUS_SETTLE_MS : 0, scheduler))
+    const complete = (): void => {
+      this.#isSettled = true
+      this.#decide()
+    }
+    subscriber.add(settled.subscribe({ complete }))
+  }
+
+  #decide(): void {
+    const place = this.#place
+    if (place === undefined || !this.#isSettled) return
+    if (place.value.isRunning) this.#publishTimes(place)
+    if (this.#isLeaving) return
+    if (!this.#queue.isTurnOf(place.value)) this.#run?.unsubscribe()
+    else if (this.#run === undefined) this.#context.runInAsyncScope(() => this.#runJob(place))
+  }
+
+  /** A job that is only winding down has no claim to stay. */
+  #publishTimes(place: BehaviorSubject<Place>): void {
+    const ranMs = this.#flow.mesh.environment.monotonicMs() - this.#startedMs
+    const next = this.#queue.withTimes(place.value, this.#run?.closed ? 0 : Math.ceil(ranMs))
+    if (next !== place.value) place.next(next)
+  }
+
+  #runJob(place: BehaviorSubject<Place>): void {
+    const subscriber = this.#subscriber
+    const controller = new AbortController()
+    const { signal } = controller
+    const run = (this.#run = new Subscription(() => controller.abort()))
+    const release = this.#flow.jobs.add(this.#name)
+    const countEnd = servicesOf(this.#node)?.tallies?.startJob(this.#name)
+    const onEnded = (): void => {
+      countEnd?.(isReported)
+      this.#run = undefined
+      if (this.#isLeaving) this.#entry.unsubscribe()
+      else place.next({ ...place.value, isRunning: false, ranMs: {} })
+      release()
+    }
+    this.#startedMs = this.#flow.mesh.environment.monotonicMs()
+    place.next({ ...place.value, isRunning: true })
+    let promise: Promise<T> | undefined
+    let isReported = false
+    const values = defer(() => {
+      const result = this.#job({ signal })
+      const isAsync = !isObservable(result) && typeof Object(result).then === 'function'
+      if (isAsync) promise = Promise.resolve(result as PromiseLike<T>)
+      return from(promise ?? result)
+    })
+    run.add(
+      values.subscribe({
+        next: (value) => signal.aborted || subscriber.next(value),
+        error: (error: unknown) => {
+          isReported = !signal.aborted
+          if (isReported) subscriber.error(error)
+        },
+        complete: () => signal.aborted || subscriber.complete(),
+      }),
+    )
+    run.add(() => {
+      if (promise === undefined) return onEnded()
+      void promise.then(onEnded, (error: unknown) => {
+        if (!isReported) this.#warnOfLateError(error)
+        onEnded()
+      })
+    })
+  }
+
+  #warnOfLateError(error: unknown): void {
+    if ((error as Error | undefined)?.name === 'AbortError') return
+    const what = `the job ${JSON.stringify(this.#name)} failed after it was aborted`
+    this.#flow.mesh.environment.warn?.(`${what}: ${messageOf(error)}`)
+  }
+
+  #leave(): void {
+    this.#isLeaving = true
+    if (this.#run === undefined) this.#entry.unsubscribe()
+    else this.#run.unsubscribe()
+  }
+}

@@ -1,0 +1,126 @@
+/** The presence records of all nodes, by the name of their definition and by key. */
+import type { Pid } from '../../../common/model/pid.ts'
+import type { Association, Emitter } from '../association/association.ts'
+import type { Mesh } from '../association/mesh.ts'
+import { MESSAGE } from '../association/packet.ts'
+import type { FlowCounters } from '../counters.ts'
+import type { DirectoryRecord, RecordIndex } from '../directory/record.ts'
+import type { Pace } from '../pace.ts'
+import { Audience, type AudienceHost, type RecordChange, type Viewer } from './audience.ts'
+
+/** The presence of `onOneNode`. Its subscribers decide by what has arrived, so they cannot lag. */
+export const JOBS_PRESENCE = 'rx-cluster/jobs'
+
+/** The records of a definition, or of one of its keys. */
+interface Room {
+  readonly records: Set<DirectoryRecord>
+  audience: Audience | undefined
+}
+
+/** Gives viewers the changes of one task together, so that a peer's snapshot arrives at once. */
+export class Presences implements RecordIndex, AudienceHost, Emitter {
+  readonly pace: Pace
+  readonly #mesh: Mesh
+  readonly #counters: FlowCounters
+  readonly #rooms = new Map<string, Room>()
+  /** The definitions whose keys have rooms, too: those that were ever looked up by key. */
+  readonly #indexed = new Set<string>()
+  readonly #unflushed = new Set<Audience>()
+  /** By owner, the audiences that have not got all its changes. */
+  readonly #behind = new Map<Pid, { readonly sinceMs: number; readonly all: Set<Audience> }>()
+
+  constructor(mesh: Mesh, counters: FlowCounters) {
+    this.pace = mesh.pace
+    this.#mesh = mesh
+    this.#counters = counters
+  }
+
+  /** Shows the records of all keys or of one, and then their changes. @returns stops that */
+  view(name: string, key: string | undefined, viewer: Viewer): () => void {
+    if (key !== undefined) this.#index(name)
+    const id = idOf(name, key)
+    const room = this.#roomOf(id)
+    const audience = (room.audience ??= new Audience(this, room.records, name !== JOBS_PRESENCE))
+    audience.add(viewer)
+    return () => {
+      audience.delete(viewer)
+      if (audience.isEmpty) room.audience = undefined
+      this.#prune(id, room)
+    }
+  }
+
+  added(record: DirectoryRecord, former?: DirectoryRecord): void {
+    this.#applyAll(record, { before: former, after: record })
+  }
+
+  removed(record: DirectoryRecord): void {
+    this.#applyAll(record, { before: record, after: undefined })
+  }
+
+  catchUp({ pid }: Association, type: unknown): number {
+    if (this.#behind.size === 0 || type === MESSAGE.record || type === MESSAGE.mark) return Infinity
+    if (this.#behind.has(pid)) this.#flush()
+    return this.#behind.get(pid)?.sinceMs ?? Infinity
+  }
+
+  onDelivered(owner: Pid, audience: Audience): void {
+    const all = this.#behind.get(owner)?.all
+    all?.delete(audience)
+    if (all?.size === 0) this.#behind.delete(owner)
+  }
+
+  #index(name: string): void {
+    if (this.#indexed.has(name)) return
+    this.#indexed.add(name)
+    for (const record of this.#rooms.get(idOf(name))?.records ?? []) {
+      this.#roomOf(idOf(name, record.key)).records.add(record)
+    }
+  }
+
+  #applyAll({ name, key, owner }: DirectoryRecord, change: RecordChange): void {
+    this.#counters.presences += this.#apply(idOf(name), owner.pid, change)
+    if (this.#indexed.has(name)) this.#apply(idOf(name, key), owner.pid, change)
+  }
+
+  /** @returns by how many records the room has grown */
+  #apply(id: string, owner: Pid, change: RecordChange): number {
+    const room = this.#roomOf(id)
+    const { before, after } = change
+    const { size } = room.records
+    if (before !== undefined) room.records.delete(before)
+    if (after !== undefined) room.records.add(after)
+    if (room.audience !== undefined) this.#push(room.audience, owner, change)
+    this.#prune(id, room)
+    return room.records.size - size
+  }
+
+  #push(audience: Audience, owner: Pid, change: RecordChange): void {
+    audience.push(owner, change)
+    const behind = this.#behind.get(owner) ?? { sinceMs: this.pace.nowMs, all: new Set() }
+    this.#behind.set(owner, behind)
+    behind.all.add(audience)
+    if (this.#unflushed.size === 0) this.#mesh.environment.microtask(this.#flush)
+    this.#unflushed.add(audience)
+  }
+
+  readonly #flush = (): void => {
+    const audiences = [...this.#unflushed]
+    this.#unflushed.clear()
+    for (const audience of audiences) audience.flush()
+  }
+
+  #roomOf(id: string): Room {
+    const room = this.#rooms.get(id) ?? { records: new Set(), audience: undefined }
+    this.#rooms.set(id, room)
+    return room
+  }
+
+  #prune(id: string, { records, audience }: Room): void {
+    if (records.size === 0 && audience === undefined) this.#rooms.delete(id)
+  }
+}
+
+/** The length keeps a name with a key apart from a longer name. A key is never empty. */
+function idOf(name: string, key = ''): string {
+  return `${name.length} ${name}${key}`
+}

@@ -1,0 +1,114 @@
+/** The retained topics of a node, built on plain topics, one stream and one presence. */
+import { Subscription } from 'rxjs'
+import { invalidArgument } from '../../../common/model/check-arguments.ts'
+import type { Mailbox } from '../../../common/ports/mailbox.ts'
+import { runtime, runtimeScheduler } from '../../../common/ports/runtime.ts'
+import type { Emitter } from '../association/association.ts'
+import { MESSAGE } from '../association/packet.ts'
+import type { TopicDefinition } from '../definitions.ts'
+import type { Flow } from '../flow.ts'
+import { serve } from '../serve.ts'
+import { Backlog } from '../topics/backlog.ts'
+import type { TopicCarrier } from '../topics/topic-carrier.ts'
+import { FETCH, type Fetched, type Question, differing } from './fetch.ts'
+import { RetainedTopic, type Shared } from './retained-topic.ts'
+
+const RETAIN_BYTES = 32 * 2 ** 20
+const RETAIN_MS = 24 * 3_600_000
+const ALL = new WeakMap<Flow, RetainedTopics>()
+
+class RetainedTopics implements Shared, Emitter {
+  readonly node: Mailbox<unknown, never>
+  readonly flow: Flow
+  readonly backlog: Backlog
+  readonly life = new Subscription()
+  clock = 0
+  readonly #topics = new Map<string, RetainedTopic>()
+  readonly #later: (() => void)[] = []
+
+  /** @throws ClusterError `OVERLOADED` */
+  constructor(node: Mailbox<unknown, never>, flow: Flow) {
+    this.node = node
+    this.flow = flow
+    this.backlog = new Backlog(flow.mesh.pace)
+    const failures: unknown[] = []
+    const served = serve(node, FETCH, ({ msg }) => this.#answer(msg))
+    this.life.add(served.subscribe({ error: (error: unknown) => failures.push(error) }))
+    if (failures.length > 0) throw failures[0]
+    flow.whileOpen(() => this.life).subscribe()
+    flow.mesh.emitters.push(this)
+  }
+
+  topicOf(call: string, definition: TopicDefinition): RetainedTopic {
+    const { name, retain = 1, retainBytes = RETAIN_BYTES, retainMs = RETAIN_MS } = definition
+    const topic =
+      this.#topics.get(name) ??
+      new RetainedTopic(this, name, { count: retain, bytes: retainBytes, ageMs: retainMs })
+    this.#topics.set(name, topic)
+    const { count, bytes, ageMs } = topic.retention
+    if (count === retain && bytes === retainBytes && ageMs === retainMs) return topic
+    throw invalidArgument(call, [
+      `definition: this node already retains topic "${name}" with retain ${count}, ` +
+        `retainBytes ${bytes} and retainMs ${ageMs}: share one definition`,
+    ])
+  }
+
+  /** A hybrid logical clock in microseconds: near the wall clock, but above all that was received. */
+  nextStamp(): number {
+    const { scheduler } = this.flow.mesh.environment
+    const wallMs = scheduler.now() + (scheduler === runtimeScheduler ? runtime.startedAtMs : 0)
+    return (this.clock = Math.max(this.clock + 1, Math.floor(wallMs * 1_000)))
+  }
+
+  later(work: () => void): void {
+    if (this.#later.push(work) > 1) return
+    this.flow.mesh.environment.microtask(() => {
+      for (const one of this.#later.splice(0)) one()
+    })
+  }
+
+  catchUp(_association: unknown, type: unknown): number {
+    return type === MESSAGE.publish ? Infinity : this.backlog.sinceMs
+  }
+
+  /** Takes the snapshot and reads the clock at once, and encodes on demand. */
+  #answer([name, pattern, sums]: Question): Iterable<Fetched> {
+    const { mesh } = this.flow
+    const entries = differing(this.#topics.get(name)?.entriesOf(pattern) ?? [], sums)
+    const { clock } = this
+    return (function* () {
+      yield [mesh.pid, mesh.incarnation, clock]
+      for (const { pid, incarnation, bornMs, cell } of entries)
+        yield [pid, incarnation, Math.max(0, Math.ceil(mesh.pace.nowMs - bornMs)), cell.memory]
+    })()
+  }
+}
+
+/** Returns this node's part of a retained topic. @throws ClusterError `OVERLOADED`, `INVALID_ARGUMENT` */
+export function retainedTopicOf(
+  call: string,
+  node: Mailbox<unknown, never>,
+  flow: Flow,
+  definition: TopicDefinition,
+): RetainedTopic {
+  const all = ALL.get(flow) ?? new RetainedTopics(node, flow)
+  ALL.set(flow, all)
+  return all.topicOf(call, definition)
+}
+
+/** Returns what carries a topic, retained or not. It begins to retain at its first use. */
+export function carrierOf(
+  call: string,
+  node: Mailbox<unknown, never>,
+  flow: Flow,
+  definition: TopicDefinition,
+): TopicCarrier {
+  if (definition.retain === undefined) return flow.topicsOf(definition)
+  let topic: RetainedTopic | undefined
+  const open = (): RetainedTopic => (topic ??= retainedTopicOf(call, node, flow, definition))
+  return {
+    announce: () => flow.publishers.announce(open().name),
+    publish: (_name, subject, value, headers) => open().publish(subject, { value, headers }),
+    listen: (_name, pattern, listener) => open().listen(pattern, listener),
+  }
+}

@@ -1,0 +1,143 @@
+/** The creation function `serve`. */
+import { type Observable, type ObservableInput, defer } from 'rxjs'
+import { messageOf } from '../../common/base/thrown-text.ts'
+import {
+  AN_OBSERVABLE,
+  A_FUNCTION,
+  A_SINK,
+  checkArgument,
+  checkOptions,
+  countFrom,
+  integerFrom,
+  numberFrom,
+} from '../../common/model/check-arguments.ts'
+import type { Envelope } from '../../common/model/envelope.ts'
+import type { Pausable } from '../../operators/bounded-merge-map.ts'
+import type { RejectedMessage } from '../../operators/decode-message.ts'
+import { invalidRequest } from '../../common/handlers/reply-error.ts'
+import { traceHandler } from '../../common/handlers/trace-calls.ts'
+import type { FailedReply } from '../../common/handlers/reply-error.ts'
+import { AN_OVERFLOW } from '../../common/handlers/service-rules.ts'
+import { type Sink, emitTo } from '../../common/handlers/sink.ts'
+import type { HandlerContext } from '../../common/ports/flow-port.ts'
+import type { Mailbox } from '../../common/ports/mailbox.ts'
+import type { AnySchema, InputOf, OutputOf } from '../../common/ports/schema.ts'
+import { type StreamDefinition, checkDefinition, decoderOf } from './definitions.ts'
+import { flowOf } from './flow.ts'
+import type { Service } from './streams/service.ts'
+import { DEFAULT_BUFFERING } from './streams/served-stream.ts'
+import { serviceId } from './streams/service-id.ts'
+import { sourceOf } from './streams/source.ts'
+
+/** Options for `serve`. */
+export interface ServeOptions<Request = unknown> {
+  /**
+   * The maximum number of streams that run at once. Further streams are refused. Default: Infinity.
+   */
+  readonly concurrency?: number | undefined
+  /**
+   * How long a handler keeps its slot, and holds up a drain, after its subscriber has left, in
+   * milliseconds. It may then still be running, in addition to `concurrency` others. By default, it
+   * counts until it settles, and causes a warning after 10 s.
+   */
+  readonly abandonAfterMs?: number | undefined
+  /**
+   * When this emits, `serve` withdraws its offer, refuses new streams, and completes after the
+   * running streams end. If you pass `node.closing`, `close()` waits for those streams for up to
+   * `closeTimeoutMs`.
+   */
+  readonly until?: Observable<unknown> | undefined
+  /**
+   * How many values from an Observable each stream buffers beyond what the subscriber has
+   * requested. Default: 5,000.
+   */
+  readonly bufSize?: number | undefined
+  /** How many encoded bytes each stream buffers. Default: 8 MiB. */
+  readonly bufBytes?: number | undefined
+  /**
+   * What happens when the buffer is full. Dropping values leaves gaps in the stream. `{ pause }`
+   * pauses the source, and fails the stream if the buffer still grows to twice its limit. Default:
+   * `error`, which fails the stream with `BUFFER_FULL`.
+   */
+  readonly overflow?:
+    'error' | 'drop-oldest' | 'drop-newest' | { readonly pause: Pausable } | undefined
+  /** Receives each request that does not match its schema. The sender gets an error either way. */
+  readonly rejected?: Sink<RejectedMessage> | undefined
+  /** Receives each stream that failed on this node, with the original error. */
+  readonly failed?: Sink<FailedReply<Request>> | undefined
+}
+
+const OPTIONS = {
+  optional: {
+    concurrency: countFrom({ min: 1 }),
+    abandonAfterMs: numberFrom({ min: 0 }),
+    until: AN_OBSERVABLE,
+    bufSize: integerFrom({ min: 1 }),
+    bufBytes: integerFrom({ min: 1 }),
+    overflow: AN_OVERFLOW,
+    rejected: A_SINK,
+    failed: A_SINK,
+  },
+}
+
+/**
+ * Serves a stream, and offers it to `oneOf`, for as long as the result is subscribed to. Each
+ * subscription to `observe`, on any node, runs the handler once.
+ *
+ *     serve(node, Rows, async function* ({ msg }, { signal }) {
+ *       yield* query(msg, { signal })
+ *     }).subscribe()
+ *
+ * Iterables, async iterables and streams returned by `observe` are pulled on demand. Other
+ * Observables cannot be slowed, so their values are buffered. A promise yields one value. If the
+ * handler fails, only that stream ends.
+ *
+ * @returns an Observable that emits nothing and completes when the node closes, or once `until` has
+ *   emitted and the running streams have ended. It errors with `INVALID_ARGUMENT` if the node
+ *   already serves this name. Unsubscribing ends the running streams
+ */
+export function serve<Request extends AnySchema, Value extends AnySchema>(
+  node: Mailbox<unknown, never>,
+  definition: StreamDefinition<Request, Value>,
+  handler: (
+    request: Envelope<OutputOf<Request>>,
+    context: HandlerContext,
+  ) => ObservableInput<InputOf<Value>>,
+  options: ServeOptions<OutputOf<Request>> = {},
+): Observable<never> {
+  const flow = flowOf('serve', node)
+  checkDefinition('serve', definition, 'stream')
+  checkArgument('serve', 'handler', handler, A_FUNCTION)
+  checkOptions('serve', options, OPTIONS)
+  const { concurrency = Infinity, until, rejected, failed, overflow = 'error' } = options
+  const { bufSize = DEFAULT_BUFFERING.bufSize, bufBytes = DEFAULT_BUFFERING.bufBytes } = options
+  const { abandonAfterMs } = options
+  const id = serviceId('stream', definition.name)
+  const decode = decoderOf(definition.request)
+  const run: Service['run'] = (raw, stream, guarded) => {
+    const decoded = decode(raw.msg)
+    if (!('value' in decoded)) {
+      guarded(() => emitTo(rejected, { envelope: raw, issues: decoded.issues }))
+      throw invalidRequest(decoded.issues)
+    }
+    const envelope = { ...raw, msg: decoded.value as OutputOf<Request> }
+    stream.onFailed = (error, isLate) => {
+      if (failed !== undefined) guarded(() => emitTo(failed, { envelope, error }))
+      else if (isLate)
+        flow.mesh.environment.warn?.(
+          `the cleanup of stream "${definition.name}" failed: ${messageOf(error)}`,
+        )
+    }
+    const onLateError = (error: unknown): void => stream.onFailed?.(error, true)
+    const values = (): Observable<unknown> =>
+      sourceOf(handler(envelope, stream.context), stream, onLateError)
+    return traceHandler(node, envelope, values, definition.name)
+  }
+  const buffering = { bufSize, bufBytes, overflow }
+  const service = { id, offer: true, buffering, until, run }
+  return defer(() => {
+    const meter = flow.meters.of('provider', 'stream', definition.name)
+    const slots = { concurrency, running: 0, abandonAfterMs }
+    return flow.providers.provide({ ...service, meter, slots })
+  })
+}

@@ -1,0 +1,153 @@
+/** Learns from the calls of one service how long they take, and which providers are outliers. */
+import { ChurnSet } from '../../../common/base/churn-map.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import type { OneOf } from '../../../common/ports/flow-port.ts'
+import type { CallSetup } from './call-setup.ts'
+import { Forecast, type Margin, isLongWait } from './forecast.ts'
+import type { Offer } from './offer.ts'
+import type { Outliers, Timing } from './outliers.ts'
+
+/** A caller times its calls from end to end, so it needs little to spare. */
+const CALLER_MARGIN: Margin = { factor: 1.25, share: 0.02 }
+/** A stream that is still open is judged between these ages. */
+const [JUDGED_MS_MIN, JUDGED_MS_MAX] = [250, 30_000]
+const JUDGE_EVERY_MS = 50
+
+/**
+ * How a call has left its provider. `cancelled`: before any answer. `full`: it was refused, and may
+ * ask for a turn.
+ */
+export type Outcome = 'done' | 'failed' | 'timed-out' | 'cancelled' | 'refused' | 'full'
+
+/** One call at one provider. */
+export interface Placement {
+  readonly results: CallResults
+  readonly offer: Offer
+  startMs: number
+  readonly timeoutMs: number
+  readonly hasWaitedLong: boolean
+  readonly isKeyed: boolean
+  /** Only a stream is ever accepted. */
+  isAccepted: boolean
+  /** Whether the provider's reputation has its success, and its time to the first value. */
+  isCounted: boolean
+  isTimed: boolean
+  stopFollowing: (() => void) | undefined
+}
+
+interface PlacedCall {
+  readonly setup: CallSetup
+  readonly isSheddable: boolean
+  readonly isRetry: boolean
+  readonly waitedMs: number
+}
+
+/** The results that one caller has seen. */
+export class CallResults {
+  readonly forecast = new Forecast(CALLER_MARGIN)
+  readonly #offers: ReadonlyMap<Pid, Offer>
+  readonly #outliers: Outliers
+  /** The streams that are not yet judged, oldest first. */
+  readonly #open = new ChurnSet<Placement>()
+  #judgedMs = 0
+  /** How long the recent failures have taken. */
+  #failureAgeMs = 0
+
+  constructor(offers: ReadonlyMap<Pid, Offer>, outliers: Outliers) {
+    this.#offers = offers
+    this.#outliers = outliers
+  }
+
+  /** Notes that a call goes to an offer. */
+  place(call: PlacedCall, offer: Offer, nowMs: number): Placement {
+    const { service, target, timeoutMs } = call.setup
+    const waitedMs = call.isSheddable ? call.waitedMs : 0
+    if (call.isSheddable && !call.isRetry) this.forecast.started(waitedMs, timeoutMs, nowMs)
+    // Some keys fail or take longer than others, whichever provider has them.
+    const isKeyed = (target as OneOf).key !== undefined
+    const placement: Placement = {
+      results: this,
+      offer,
+      startMs: nowMs,
+      timeoutMs,
+      hasWaitedLong: isLongWait(waitedMs, timeoutMs),
+      isAccepted: false,
+      isKeyed,
+      isCounted: false,
+      isTimed: false,
+      stopFollowing: undefined,
+    }
+    if (service.kind === 'stream' && !isKeyed && this.#offers.size > 1) this.#open.add(placement)
+    return placement
+  }
+
+  /** Notes that a stream is accepted, and perhaps that its first value has come. */
+  progressed(placement: Placement, hasAnswered: boolean, nowMs: number): void {
+    if (!placement.isAccepted) this.forecast.finished(placement.startMs, nowMs)
+    placement.isAccepted = true
+    if (!hasAnswered || placement.isKeyed) return
+    const durationMs = nowMs - placement.startMs
+    if (placement.isTimed) this.#outliers.answeredLate(durationMs)
+    else this.#time(placement, durationMs, 'answered')
+  }
+
+  ended(placement: Placement, outcome: Outcome, nowMs: number): void {
+    const { offer, startMs, isAccepted } = placement
+    const ageMs = nowMs - startMs
+    if (this.#open.size > 0) this.#open.delete(placement)
+    if (outcome === 'full' || outcome === 'refused') return
+    if (outcome === 'done' && !isAccepted) this.forecast.finished(startMs, nowMs)
+    if (outcome === 'timed-out' && placement.hasWaitedLong) {
+      this.forecast.missed(startMs, placement.timeoutMs, nowMs)
+    }
+    const hasFailed = outcome === 'failed' || outcome === 'timed-out'
+    if (hasFailed) offer.failed(nowMs)
+    if (placement.isKeyed) return
+    if (hasFailed)
+      this.#failureAgeMs = Math.max(Math.min(ageMs, JUDGED_MS_MAX / 2), this.#failureAgeMs / 2)
+    const hasLasted = outcome === 'done' || (isAccepted && ageMs >= 2 * this.#failureAgeMs)
+    if (hasFailed || (hasLasted && !placement.isCounted)) this.#count(placement, ageMs, hasFailed)
+    if (hasFailed || placement.isTimed) return
+    this.#time(placement, ageMs, outcome === 'done' ? 'answered' : 'cancelled')
+  }
+
+  /**
+   * A stream may never end. It counts as a success once it has outlived the recent failures, and as
+   * slow once it has been silent for much longer than others take to their first value.
+   */
+  judgeOpenStreams(nowMs: number): void {
+    if (this.#open.size === 0 || nowMs - this.#judgedMs < JUDGE_EVERY_MS) return
+    this.#judgedMs = nowMs
+    const provenMs = Math.max(JUDGED_MS_MIN, 2 * this.#failureAgeMs)
+    const silentMs = Math.max(JUDGED_MS_MIN, this.#outliers.silentMs)
+    for (const placement of this.#open) {
+      const ageMs = nowMs - placement.startMs
+      if (ageMs < JUDGED_MS_MIN) break
+      if (!placement.isAccepted) continue
+      if (!placement.isCounted && ageMs >= provenMs) this.#count(placement, provenMs, false)
+      if (!placement.isTimed && ageMs >= silentMs) this.#time(placement, silentMs, 'silent')
+      if (placement.isCounted && (placement.isTimed || ageMs > JUDGED_MS_MAX))
+        this.#open.delete(placement)
+    }
+  }
+
+  #count(placement: Placement, durationMs: number, hasFailed: boolean): void {
+    const { offer, startMs } = placement
+    placement.isCounted = true
+    if (!this.#isCompared(offer)) return
+    this.#outliers.counted(offer.reputation, { startMs, durationMs }, hasFailed, this.#offers.size)
+  }
+
+  #time(placement: Placement, durationMs: number, timing: Timing): void {
+    const { offer, startMs } = placement
+    placement.isTimed = true
+    if (!this.#isCompared(offer)) return
+    this.#outliers.timed(offer.reputation, { startMs, durationMs }, timing, this.#offers.size)
+  }
+
+  #isCompared(offer: Offer): boolean {
+    if (this.#offers.get(offer.pid) !== offer) return false
+    if (this.#offers.size === 1) this.#outliers.restore(offer.reputation)
+    return this.#offers.size > 1
+  }
+}

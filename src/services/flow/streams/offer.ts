@@ -1,0 +1,53 @@
+/** What a caller knows of one provider of a service. */
+import { RingQueue } from '../../../common/base/ring-queue.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import type { DirectoryRecord } from '../directory/record.ts'
+import { Reputation } from './outliers.ts'
+
+/** A provider that fails at once would otherwise always have the fewest pending calls. */
+export const PENALTY_MS = 100
+
+/** One provider, as one caller sees it. */
+export class Offer {
+  readonly record: DirectoryRecord
+  readonly pid: Pid
+  readonly concurrency: number
+  readonly reputation = new Reputation()
+  pending = 0
+  /** Whether it has just refused a call without offering a turn: it is draining, for one. */
+  isRefusing = false
+  /** Whether it has refused a call for lack of a slot, so that further calls ask for turns. */
+  isFull = false
+  /** The turns that were asked for and have not come, and those that have and are unused. */
+  askedTurns = 0
+  turns = 0
+  /** Why it has refused a call last. */
+  refusal: string | undefined
+  /** When it was chosen last, as a count of choices. Zero or less before the first. */
+  order: number
+  readonly #failedAtMs = new RingQueue<number>()
+
+  constructor(record: DirectoryRecord, order: number) {
+    this.record = record
+    this.pid = record.owner.pid
+    this.concurrency = Number(record.key)
+    this.order = order
+  }
+
+  get hasFreeSlot(): boolean {
+    if (this.isRefusing || this.pending >= this.concurrency) return false
+    return this.turns > 0 || !(this.isFull || this.askedTurns > 0)
+  }
+
+  failed(nowMs: number): void {
+    this.load(nowMs)
+    this.#failedAtMs.push(nowMs)
+  }
+
+  /** Returns the pending calls, and those that have failed within `PENALTY_MS`. */
+  load(nowMs: number): number {
+    const failed = this.#failedAtMs
+    while ((failed.at(0) ?? Infinity) <= nowMs - PENALTY_MS) failed.shift()
+    return this.pending + failed.length
+  }
+}

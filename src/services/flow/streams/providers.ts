@@ -1,0 +1,519 @@
+/** The services of a node: accepts or refuses streams, and drains them. */
+import { NEVER, Observable, type Subscriber, take } from 'rxjs'
+import { ChurnMap, ChurnSet } from '../../../common/base/churn-map.ts'
+import { countIn } from '../../../common/base/count-in.ts'
+import { isCount } from '../../../common/base/fields.ts'
+import { RingQueue } from '../../../common/base/ring-queue.ts'
+import { NotDecodableError } from '../../../common/ports/codec.ts'
+import { runTask } from '../../../common/ports/environment.ts'
+import { invalidArgument } from '../../../common/model/check-arguments.ts'
+import type { Envelope } from '../../../common/model/envelope.ts'
+import { currentContext } from '../../../common/ports/subscriber-context.ts'
+import { type Association, type Feature, patienceMs } from '../association/association.ts'
+import { describeAbsence } from '../association/flow-peer.ts'
+import type { Mesh } from '../association/mesh.ts'
+import { MESSAGE, type Message, isHeaders, tryDecode } from '../association/packet.ts'
+import type { CallMeter } from '../call-meters.ts'
+import type { FlowCounters } from '../counters.ts'
+import type { Directory } from '../directory/directory.ts'
+import { Forecast } from './forecast.ts'
+import { type ServiceId, quoteService } from './service-id.ts'
+import { type Lane, PROVIDER_MARGIN, type Start, Starts } from './starts.ts'
+import { type ServedPeer, ServedStream } from './served-stream.ts'
+import { emitOrFail } from '../../../common/handlers/sink.ts'
+import type { Limits } from '../../../common/model/limits.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import { Line, describeHolders, freeSlot, takeSlot } from './slots.ts'
+import { AbandonedCalls } from './abandoned-calls.ts'
+import type { Service } from './service.ts'
+
+const STREAMS_MAX = 4_096
+/** Longer than a usual database query. */
+const ACCEPT_DELAY_MS = 20
+
+/** Returns how many calls of one service may be open between two nodes, in each direction. */
+export function streamsMaxOf({ maxStreams = STREAMS_MAX }: Limits): number {
+  return maxStreams
+}
+
+interface Provider {
+  readonly service: Service
+  readonly subscriber: Subscriber<never>
+  /** The unfinished calls: those that are open, and those whose handler has not settled. */
+  readonly streams: ChurnSet<ServedStream>
+  /** The async context of `serve`. Handlers run in it, so that they do not inherit a local caller's. */
+  readonly context: ReturnType<typeof currentContext>
+  readonly forecast: Forecast
+  readonly abandoned: AbandonedCalls
+  ref: number
+}
+
+/** One caller. */
+interface Caller extends ServedPeer {
+  /** Its handlers start in the order of its calls. */
+  readonly lane: Lane
+  /** The stream that it has cancelled since its last `open`, if its handler went on. */
+  cancelled: ServedStream | undefined
+  postponed: Message[] | undefined
+}
+
+type Refusal = readonly [code: string, message: string, mayWait?: true]
+
+/** The provider's side of streams. */
+export class Providers implements Feature {
+  readonly #mesh: Mesh
+  readonly #directory: Directory
+  readonly #counters: FlowCounters
+  readonly #starts: Starts
+  readonly #callers = new Map<Association, Caller>()
+  /**
+   * Those that take new calls, by name; the offered one first. While the node closes, they take only
+   * the requests of this node, which its running handlers may need.
+   */
+  readonly #active = new Map<string, readonly Provider[]>()
+  readonly #all = new Set<Provider>()
+  /** Those whose `until` has emitted. */
+  readonly #draining = new Set<Provider>()
+  /** The requests that were running when the node began to close. */
+  readonly #awaited = new Set<ServedStream>()
+  readonly #unaccepted: ServedStream[] = []
+  #isClosing = false
+  #onDrained: (() => void) | undefined
+
+  constructor(mesh: Mesh, directory: Directory, counters: FlowCounters) {
+    this.#mesh = mesh
+    this.#directory = directory
+    this.#counters = counters
+    this.#starts = new Starts(mesh.environment, mesh.pace)
+  }
+
+  /** The services that take new calls. */
+  get services(): readonly Service[] {
+    return this.#isClosing ? [] : [...this.#active.values()].flat().map(({ service }) => service)
+  }
+
+  /** Whether `close` would wait for a handler. */
+  get hasCallsToDrain(): boolean {
+    if (this.#draining.size > 0) return true
+    return [...this.#all].some(
+      ({ service, streams }) => service.id.kind === 'request' && streams.size > 0,
+    )
+  }
+
+  /** Returns whether a request is handled on a channel, or with '' on the node itself. */
+  handles({ wire }: ServiceId, channel: string): boolean {
+    return this.#find(wire, channel) !== undefined
+  }
+
+  drainsOwn(name: string): boolean {
+    return this.#isClosing && this.#find(name)?.service.offer === true
+  }
+
+  lastOpened(association: Association): number {
+    return this.#callers.get(association)?.lastOpened ?? 0
+  }
+
+  /** Serves while subscribed, and completes once drained. */
+  provide(service: Service): Observable<never> {
+    return new Observable((subscriber) => {
+      if (this.#isClosing) return this.#mesh.late.end(() => subscriber.complete())
+      const { id, offer, slots, until = NEVER } = service
+      const name = id.wire
+      const others = this.#active.get(name) ?? []
+      if (offer && others[0]?.service.offer === true) {
+        const problem =
+          `${quoteService(id)} is already served on node ${this.#mesh.pid}: ` +
+          'subscribe only once'
+        throw invalidArgument(id.kind === 'request' ? 'handle' : 'serve', [problem])
+      }
+      const provider: Provider = {
+        service,
+        subscriber,
+        streams: new ChurnSet(),
+        context: currentContext(),
+        forecast: new Forecast(PROVIDER_MARGIN),
+        abandoned: new AbandonedCalls(service, subscriber, this.#mesh),
+        ref: 0,
+      }
+      this.#active.set(name, offer ? [provider, ...others] : [...others, provider])
+      this.#all.add(provider)
+      subscriber.add(() => this.#stop(provider))
+      if (service.isUnlisted === true) this.#mesh.listen()
+      else if (offer) {
+        provider.ref = this.#directory.add({ kind: 'offer', name, key: `${slots.concurrency}` })
+        const { scheduler } = this.#mesh.environment
+        if (slots.concurrency < Infinity) slots.line = new Line(name, slots, scheduler)
+      }
+      return until.pipe(take(1)).subscribe({
+        next: () => this.#drain(provider),
+        error: (error: unknown) => subscriber.error(error),
+      })
+    })
+  }
+
+  /** Refuses new calls, and calls back once requests and draining services have finished. */
+  close(onDrained: () => void): void {
+    this.#isClosing = true
+    for (const provider of [...this.#active.values()].flat()) {
+      if (provider.service.id.kind === 'request') {
+        this.#stopOffering(provider)
+        for (const stream of provider.streams) this.#awaited.add(stream)
+        continue
+      }
+      // A stream may be endless: only `until` makes a node wait for it.
+      this.#withdraw(provider)
+      for (const stream of provider.streams) stream.stopSource('it is closing')
+    }
+    this.#onDrained = onDrained
+    this.#checkDrained()
+  }
+
+  /** Names the handlers that `close` has waited for in vain. */
+  warnOfUndrained(): void {
+    const isLeft = (one: Provider): boolean =>
+      this.#draining.has(one) || [...one.streams].some((stream) => this.#awaited.has(stream))
+    const left = [...this.#all].filter(isLeft)
+    if (left.length === 0) return
+    const { pid, environment } = this.#mesh
+    const calls = left
+      .map(({ service }) => `${service.slots.running} for ${quoteService(service.id)}`)
+      .join(', ')
+    const advice = 'raise closeTimeoutMs, or end the calls when the node starts closing'
+    environment.warn?.(`node ${pid} closed while calls were still running (${calls}): ${advice}`)
+  }
+
+  /** Completes all services: the node has closed. */
+  complete(): void {
+    this.#isClosing = true
+    for (const { subscriber } of this.#all) subscriber.complete()
+    this.#starts.close()
+  }
+
+  opened(association: Association): void {
+    const { codec, pace } = this.#mesh
+    this.#callers.set(association, {
+      association,
+      codec,
+      pace,
+      counters: this.#counters,
+      streams: new ChurnMap(),
+      counts: new Map(),
+      lane: new RingQueue(),
+      cancelled: undefined,
+      postponed: undefined,
+      bytes: 0,
+      lastOpened: 0,
+    })
+  }
+
+  received(association: Association, message: Message): boolean {
+    const [type, id, limit, byteLimit] = message.fields
+    const caller = this.#callers.get(association)
+    if (caller !== undefined && this.#postpones(caller, message)) return true
+    if (typeof id === 'string' && isCount(limit)) return this.#onTurns(association, type, id, limit)
+    if (caller === undefined || !isCount(id)) return false
+    if (type === MESSAGE.open) return this.#open(caller, id, message)
+    const stream = caller.streams.get(id)
+    if (type === MESSAGE.cancel) {
+      stream?.release()
+      if (stream?.hasSettled === false) caller.cancelled = stream
+    } else if (type !== MESSAGE.demand) return false
+    else if (isCount(limit) && isCount(byteLimit)) stream?.demand(limit, byteLimit)
+    else {
+      const problem = 'the request for more values is malformed'
+      stream?.abort({ code: 'REQUEST_INVALID', message: problem })
+    }
+    return true
+  }
+
+  uses(_: Pid, association: Association | undefined): boolean {
+    if (association === undefined) return false
+    if ((this.#callers.get(association)?.streams.size ?? 0) > 0) return true
+    return [...this.#all].some(({ service }) => service.slots.line?.has(association))
+  }
+
+  away(association: Association, awayMs: number): number {
+    let nextMs = Infinity
+    for (const stream of this.#callers.get(association)?.streams.values() ?? []) {
+      const { id, graceMs, waitsIfBusy } = stream.setup
+      const untilMs = patienceMs(association, awayMs, graceMs, waitsIfBusy)
+      if (untilMs > awayMs) nextMs = Math.min(nextMs, untilMs)
+      else stream.release([MESSAGE.abort, id, describeAbsence(association.pid, awayMs)])
+    }
+    return nextMs
+  }
+
+  lost(association: Association): void {
+    const caller = this.#callers.get(association)
+    this.#callers.delete(association)
+    for (const { service } of this.#all) service.slots.line?.dismiss(association)
+    for (const stream of caller?.streams.values() ?? []) stream.release()
+  }
+
+  *idleCounters(): Iterable<readonly [string, number]> {
+    for (const [{ pid }, { streams, bytes, counts }] of this.#callers) {
+      if (streams.size > 0) continue
+      yield [`bytes buffered for ${pid}`, bytes]
+      yield [`services called by ${pid}`, counts.size]
+    }
+    for (const { service, streams } of this.#all) {
+      const { running, ofInbox = 0, abandoned = 0, line } = service.slots
+      yield [`turns of ${service.id.wire}`, line?.unaccounted ?? 0]
+      if (streams.size > 0) continue
+      yield [`slots of ${service.id.wire}`, running - ofInbox]
+      yield [`abandoned calls of ${service.id.wire}`, abandoned]
+    }
+  }
+
+  #find(name: string, channel?: unknown): Provider | undefined {
+    const all = this.#active.get(name)
+    return channel === undefined
+      ? all?.[0]
+      : all?.find(({ service }) => service.channel === channel)
+  }
+
+  #onTurns(association: Association, type: unknown, name: string, count: number): boolean {
+    const line = this.#find(name)?.service.slots.line
+    if (type === MESSAGE.pass) line?.pass(association, count)
+    else if (type !== MESSAGE.wait) return false
+    else if (line === undefined) association.send([MESSAGE.turn, name, count])
+    else line.wait(association, count)
+    return true
+  }
+
+  #open(caller: Caller, id: number, { fields, values }: Message): boolean {
+    if (id <= caller.lastOpened) return false
+    caller.lastOpened = id
+    const { association } = caller
+    const { pid, incarnation } = association
+    const [, , limit, byteLimit, name, graceMs, headers, extra, isRetry] = fields
+    const msg = tryDecode(caller.codec, values[0])
+    const hasCounts = isCount(limit) && isCount(byteLimit) && isCount(graceMs)
+    const isUndecodable = msg instanceof NotDecodableError
+    if (!hasCounts || typeof name !== 'string' || !isHeaders(headers) || isUndecodable) {
+      association.send([MESSAGE.end, id, 0, 'REQUEST_INVALID', 'the request is malformed'])
+      return false
+    }
+    const provider = this.#admit(caller, name, typeof extra === 'string' ? extra : undefined)
+    if (!('service' in provider)) {
+      this.#counters.streamsRefused++
+      association.send([MESSAGE.refuse, id, ...provider])
+      return true
+    }
+    const { service, forecast } = provider
+    const request = { pid, incarnation, msgId: id, ...(headers && { headers }), msg }
+    const budget = isCount(extra) ? { ms: extra, isRetry: isRetry === true, forecast } : undefined
+    const stream = this.#createStream(provider, caller, request, graceMs, () =>
+      this.#starts.ended(start),
+    )
+    const start: Start = {
+      stream,
+      arrivedMs: budget === undefined ? 0 : this.#mesh.environment.monotonicMs(),
+      budget,
+      startMs: undefined,
+      isAsync: false,
+      run: () => runHandler(provider, request, stream),
+      shed: (waitedMs) => this.#shed(service, stream, waitedMs),
+    }
+    stream.demand(limit, byteLimit)
+    if (service.defersAccept === true) this.#deferAccept(stream)
+    else if (service.id.kind === 'stream') stream.accept()
+    service.meter?.wait(1)
+    this.#starts.push(caller.lane, start)
+    return true
+  }
+
+  /**
+   * A promise that obeys its signal settles only after the packet with its `cancel`. The call that
+   * replaces it, as with `switchMap`, waits that long for the slot, and so do the later messages.
+   */
+  #postpones(caller: Caller, message: Message): boolean {
+    if (caller.postponed !== undefined) return caller.postponed.push(message) > 0
+    const { association, cancelled } = caller
+    if (cancelled === undefined || message.fields[0] !== MESSAGE.open) return false
+    caller.cancelled = undefined
+    const slots = this.#find(message.fields[4] as string)?.service.slots
+    if (cancelled.hasSettled || slots === undefined || slots.running < slots.concurrency)
+      return false
+    const postponed = (caller.postponed = [message])
+    runTask(this.#mesh.environment, () => {
+      caller.postponed = undefined
+      for (const one of postponed) {
+        if (association.isEnded || this.received(association, one)) continue
+        this.#mesh.reportMalformed(association.pid, one.fields[0])
+      }
+    })
+    return true
+  }
+
+  #shed({ id }: Service, stream: ServedStream, waitedMs: number): void {
+    const message =
+      `node ${this.#mesh.pid} is overloaded: a call to ${quoteService(id)} waited there for ` +
+      `${Math.round(waitedMs)} ms, and could no longer finish within its timeout`
+    this.#counters.streamsRefused++
+    stream.outcome = { error: { code: 'OVERLOADED', message } }
+    stream.release([MESSAGE.refuse, stream.setup.id, 'OVERLOADED', message, false, true])
+  }
+
+  #deferAccept(stream: ServedStream): void {
+    if (this.#unaccepted.push(stream) > 1) return
+    this.#mesh.environment.scheduler.schedule(() => {
+      for (const one of this.#unaccepted.splice(0)) one.accept()
+    }, ACCEPT_DELAY_MS)
+  }
+
+  /** Takes a slot for a call, or returns why it is refused. */
+  #admit({ association, counts }: Caller, name: string, channel: unknown): Provider | Refusal {
+    const { pid, limits } = this.#mesh
+    const isOwn = association.pid === pid
+    const provider = this.#find(name, isOwn ? channel : undefined)
+    if (provider === undefined || (!isOwn && (this.#isClosing || !provider.service.offer))) {
+      // Only its wire name is known.
+      const service = name
+        .slice(0, 300)
+        .toWellFormed()
+        .replace(/^(stream|request) (.*)$/s, '$1 "$2"')
+      return ['NOT_SERVED', `node ${pid} does not serve ${service}`]
+    }
+    const { id, slots } = provider.service
+    const open = counts.get(name) ?? 0
+    if (open >= streamsMaxOf(limits)) {
+      return [
+        'OVERLOADED',
+        `node ${pid} accepts at most ${streamsMaxOf(limits)} open calls to ${quoteService(id)} ` +
+          `from each node: raise maxStreams on node ${pid}`,
+      ]
+    }
+    if (takeSlot(slots, association)) return provider
+    const full = `${quoteService(id)} on node ${pid} is at its concurrency limit of ${slots.concurrency}`
+    const message = full + describeHolders(slots)
+    return slots.line === undefined ? ['OVERLOADED', message] : ['OVERLOADED', message, true]
+  }
+
+  #createStream(
+    provider: Provider,
+    caller: Caller,
+    request: Envelope,
+    graceMs: number,
+    onSettled: () => void,
+  ): ServedStream {
+    const { service, streams } = provider
+    const { meter } = service
+    const startMs = meter?.start() ?? 0
+    // A drain waits for the handler and for its reply, which may end in either order.
+    let left = 2
+    let endAbandonment: (() => void) | undefined
+    const ended = (): void => {
+      if (--left > 0) return
+      streams.delete(stream)
+      service.slots.onFreed?.()
+      if (this.#awaited.delete(stream)) this.#checkDrained()
+    }
+    const stream: ServedStream = new ServedStream(caller, {
+      id: request.msgId,
+      graceMs,
+      waitsIfBusy: service.id.kind === 'request' || service.waitsIfBusy === true,
+      kind: service.id.kind,
+      buffering: service.buffering,
+      context: provider.context,
+      onReleased: () => {
+        this.#counters.streamsServed--
+        countIn(caller.counts, service.id.wire, -1)
+        ended()
+      },
+      onSettled: () => {
+        if (meter !== undefined) countEnd(meter, startMs, stream, request)
+        onSettled()
+        endAbandonment?.()
+        freeSlot(service.slots)
+        ended()
+      },
+      onAbandoned: () => {
+        endAbandonment = provider.abandoned.add(stream)
+      },
+    })
+    this.#counters.streamsServed++
+    countIn(caller.counts, service.id.wire, 1)
+    streams.add(stream)
+    caller.streams.set(request.msgId, stream)
+    return stream
+  }
+
+  #stopOffering({ service: { slots }, ref }: Provider): void {
+    this.#directory.remove(ref)
+    slots.line?.close()
+    slots.line = undefined
+  }
+
+  #withdraw(provider: Provider): void {
+    const name = provider.service.id.wire
+    const others = this.#active.get(name)?.filter((other) => other !== provider) ?? []
+    if (others.length > 0) this.#active.set(name, others)
+    else this.#active.delete(name)
+    this.#stopOffering(provider)
+  }
+
+  #drain(provider: Provider): void {
+    const { subscriber, service } = provider
+    if (subscriber.closed) return
+    this.#draining.add(provider)
+    this.#withdraw(provider)
+    service.slots.onFreed = () => {
+      if (service.slots.running + provider.streams.size === 0) subscriber.complete()
+    }
+    service.slots.onFreed()
+  }
+
+  #stop(provider: Provider): void {
+    this.#all.delete(provider)
+    this.#draining.delete(provider)
+    this.#withdraw(provider)
+    const message = `node ${this.#mesh.pid} stopped serving ${quoteService(provider.service.id)}`
+    for (const stream of provider.streams) {
+      this.#awaited.delete(stream)
+      stream.abort({ code: 'NOT_SERVED', message })
+    }
+    this.#checkDrained()
+  }
+
+  #checkDrained(): void {
+    const onDrained = this.#onDrained
+    if (onDrained === undefined || this.#draining.size + this.#awaited.size > 0) return
+    this.#onDrained = undefined
+    onDrained()
+  }
+}
+
+function countEnd(
+  meter: CallMeter,
+  startMs: number,
+  { isStarted, outcome }: ServedStream,
+  { pid, msgId }: Envelope,
+): void {
+  if (!isStarted) meter.wait(-1)
+  if (outcome === 'succeeded') meter.succeed(startMs)
+  else if (outcome === 'cancelled') meter.cancel(startMs)
+  else {
+    meter.fail(startMs, outcome.error)
+    meter.onFailedAnswer(pid, msgId, outcome.error)
+  }
+}
+
+function runHandler(provider: Provider, request: Envelope, stream: ServedStream): void {
+  const { service, subscriber, context } = provider
+  const guarded = (work: () => void): void => emitOrFail(subscriber, work, undefined)
+  stream.isStarted = true
+  service.meter?.wait(-1)
+  // The handler may end its own call, before it has returned its promise.
+  const returned = stream.hold()
+  context.runInAsyncScope(() => {
+    let values: Observable<unknown> | undefined
+    try {
+      values = service.run(request, stream, guarded)
+    } catch (error) {
+      stream.fail(error)
+    }
+    if (values !== undefined) stream.start(values)
+  })
+  returned()
+}

@@ -1,0 +1,35 @@
+/** What a node needs in order to provide a stream or a request. */
+import type { Observable } from 'rxjs'
+import type { Envelope } from '../../../common/model/envelope.ts'
+import type { CallMeter } from '../call-meters.ts'
+import type { Buffering, ServedStream } from './served-stream.ts'
+import type { ServiceId } from './service-id.ts'
+import type { CallSlots } from './slots.ts'
+
+/** One subscription of `serve` or `handle`. */
+export interface Service {
+  readonly id: ServiceId
+  readonly offer: boolean
+  /** Accepts a stream a little later, so that the reply of a quick async handler shares its frame. */
+  readonly defersAccept?: boolean
+  /** Peers can call it by pid, but it stays out of the directory, which connects to all of them. */
+  readonly isUnlisted?: boolean
+  /** Whether its streams outlast `graceMs` while their subscriber is connected but busy. */
+  readonly waitsIfBusy?: boolean
+  /** For a request: the channel that it is handled on, or '' for the node. */
+  readonly channel?: string
+  /** Counts its calls, unless they are the library's, or `run` counts them. */
+  readonly meter?: CallMeter | undefined
+  readonly slots: CallSlots
+  readonly buffering: Buffering
+  readonly until: Observable<unknown> | undefined
+  /**
+   * Returns the values of one call, or throws. An error within `guarded` ends the service.
+   * It returns undefined if it feeds the stream itself.
+   */
+  readonly run: (
+    request: Envelope,
+    stream: ServedStream,
+    guarded: (work: () => void) => void,
+  ) => Observable<unknown> | undefined
+}

@@ -1,0 +1,119 @@
+/** The rendezvous of nodes that are all connected with each other. */
+import { Subscription, noop, of, race, timer } from 'rxjs'
+import { countIn } from '../../../common/base/count-in.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import type { Association } from '../association/association.ts'
+import type { Mesh } from '../association/mesh.ts'
+import type { FlowCounters } from '../counters.ts'
+import type { Directory } from '../directory/directory.ts'
+import { KEPT_BYTES, type Published, type Rendezvous, type TopicSender } from './rendezvous.ts'
+
+/** Longer than an attempt to connect. */
+const KEEP_MS_MAX = 10_000
+
+/**
+ * A node that has not used topics yet knows no listeners, although these were told that it would.
+ * Its first messages go to the known listeners at once, and to each further peer when its records come.
+ */
+export class FirstMessages implements Rendezvous {
+  readonly #mesh: Mesh
+  readonly #directory: Directory
+  readonly #sender: TopicSender
+  readonly #counters: FlowCounters
+  readonly #kept: { readonly message: Published; isHeard: boolean }[] = []
+  /** By topic, the messages that were sent without being kept. */
+  readonly #unkept = new Map<string, number>()
+  readonly #loaded = new Set<Pid>()
+  /** The peers for which a call waits. */
+  readonly #owed = new Set<Pid>()
+  #keptBytes = 0
+  /** Undefined before the first publisher, and closed once the peers are known. */
+  #finding: Subscription | undefined
+
+  constructor(mesh: Mesh, directory: Directory, sender: TopicSender, counters: FlowCounters) {
+    this.#mesh = mesh
+    this.#directory = directory
+    this.#sender = sender
+    this.#counters = counters
+  }
+
+  findListeners(): () => void {
+    if (this.#finding !== undefined) return noop
+    const finding = (this.#finding = new Subscription(() => this.#forget()))
+    const expired = timer(KEEP_MS_MAX, this.#mesh.environment.scheduler)
+    finding.add(race(this.#directory.synced(), expired).subscribe(() => finding.unsubscribe()))
+    return noop
+  }
+
+  findPublishers(): ReturnType<Rendezvous['findPublishers']> {
+    return { found: of(undefined), stop: noop }
+  }
+
+  isFinding(): boolean {
+    return this.#finding?.closed === false
+  }
+
+  keep(message: Published): boolean {
+    const isKept = this.#keptBytes < this.#mesh.limits.bufBytes
+    const entry = { message, isHeard: false }
+    // First: a subscriber of dead letters may publish while this is sent.
+    if (isKept) this.#kept.push(entry)
+    else countIn(this.#unkept, message.topic, 1)
+    this.#keptBytes += KEPT_BYTES + message.cell.end - message.cell.start
+    entry.isHeard = this.#sender.send(message)
+    if (!isKept && !entry.isHeard) this.#counters.unheard++
+    return true
+  }
+
+  countListener(): void {}
+
+  loaded(association: Association): void {
+    if (this.#finding?.closed === true || this.#loaded.has(association.pid)) return
+    if (this.#finding === undefined) this.#forgetFormerPeers()
+    this.#loaded.add(association.pid)
+    for (const entry of [...this.#kept]) {
+      if (this.#sender.send(entry.message, association)) entry.isHeard = true
+    }
+    for (const [topic, count] of this.#unkept) this.#sender.reportDropped(topic, count, association)
+    if (this.#owed.delete(association.pid)) this.#mesh.changed(association.pid)
+  }
+
+  uses(): boolean {
+    return false
+  }
+
+  /** A peer that is loading gets all messages once it has loaded. */
+  isStale(pid: Pid): boolean {
+    return this.isFinding() && pid !== this.#mesh.pid && !this.#loaded.has(pid)
+  }
+
+  owes(pid: Pid): boolean {
+    if (this.#kept.length === 0 || !this.isStale(pid)) return false
+    this.#owed.add(pid)
+    return true
+  }
+
+  whenFound(onFound: () => void): void {
+    if (this.#kept.length === 0) onFound()
+    else this.#finding?.add(onFound)
+  }
+
+  close(): void {
+    this.#finding?.unsubscribe()
+  }
+
+  /** A node that never publishes would remember every peer that it has had. */
+  #forgetFormerPeers(): void {
+    const { peers } = this.#mesh
+    if (this.#loaded.size <= 2 * peers.size) return
+    for (const pid of this.#loaded) if (!peers.has(pid)) this.#loaded.delete(pid)
+  }
+
+  #forget(): void {
+    this.#counters.unheard += this.#kept.splice(0).filter(({ isHeard }) => !isHeard).length
+    this.#unkept.clear()
+    this.#loaded.clear()
+    for (const pid of this.#owed) this.#mesh.changed(pid)
+    this.#owed.clear()
+  }
+}

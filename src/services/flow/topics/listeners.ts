@@ -1,0 +1,222 @@
+/** The receiving end of topics: gives each message and each gap to the listeners of a node. */
+import { Subscription, noop, switchMap } from 'rxjs'
+import { isCount } from '../../../common/base/fields.ts'
+import type { Incarnation } from '../../../common/model/envelope.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import type { Association, Emitter, Feature, Loss } from '../association/association.ts'
+import type { Bytes } from '../association/cells.ts'
+import type { Mesh } from '../association/mesh.ts'
+import { FEATURE, MESSAGE, type Message, isHeaders, tryDecode } from '../association/packet.ts'
+import type { FlowCounters } from '../counters.ts'
+import type { Directory } from '../directory/directory.ts'
+import type { RecordOwner } from '../directory/record.ts'
+import { type PacedWork, eachInTurn } from '../pace.ts'
+import { Backlog } from './backlog.ts'
+import { copierOf } from './message-copies.ts'
+import type { Publishers } from './publishers.ts'
+import { A_SUBJECT, SubjectTrie } from './subjects.ts'
+import type { Listener } from './topic-carrier.ts'
+
+/** A publisher is asked to hold back while this much waits here, until half of it is left. */
+const HOLD_BYTES = 2 ** 20
+
+interface Member {
+  readonly listener: Listener
+  /** The position of this node's own messages at which it subscribed. */
+  readonly ownPosition: number
+  /** The lost publishers that it was told of. */
+  readonly told: Set<Pid>
+}
+
+type Tap = (from: RecordOwner, fields: readonly unknown[], cell: Bytes) => void
+
+class Topic {
+  readonly matching = new SubjectTrie<Member>()
+  readonly listeners = new Set<Member>()
+  /** The listeners with one pattern share its record. */
+  readonly patterns = new Map<string, { readonly ref: number; listeners: number }>()
+}
+
+/** The listeners of a node. */
+export class Listeners implements Feature, Emitter {
+  /** By retained topic, what takes its messages before they are matched. */
+  readonly taps = new Map<string, Tap>()
+  readonly #mesh: Mesh
+  readonly #directory: Directory
+  readonly #publishers: Publishers
+  readonly #counters: FlowCounters
+  readonly #topics = new Map<string, Topic>()
+  /** The topics that each node publishes to. */
+  readonly #published = new Map<RecordOwner, Set<string>>()
+  /** The processes that were lost, and may still be running. */
+  readonly #cutOff = new Map<Pid, Incarnation>()
+  /** By pid and not by association, so that messages and gaps keep their order. */
+  readonly #backlogs = new Map<Pid, Backlog>()
+  /** The calls of `ready`, which come for many listeners at once. */
+  readonly #notices: Backlog
+  /** The bytes of this node's own messages that were delivered. */
+  #ownPosition = 0
+  /** Known to be valid. */
+  #lastSubject: string | undefined
+
+  constructor(mesh: Mesh, directory: Directory, publishers: Publishers, counters: FlowCounters) {
+    this.#mesh = mesh
+    this.#directory = directory
+    this.#publishers = publishers
+    this.#notices = new Backlog(mesh.pace)
+    this.#counters = counters
+    directory.indexes.publisher = {
+      added: ({ owner, name }) => void this.#published.get(owner)?.add(name),
+      removed: ({ owner, name }) => void this.#published.get(owner)?.delete(name),
+      loaded: (owner) => this.#onBack(owner),
+    }
+  }
+
+  listen(name: string, pattern: string, listener: Listener): () => void {
+    const topic = this.#topics.get(name) ?? new Topic()
+    const record = topic.patterns.get(pattern) ?? {
+      ref: this.#directory.add({ kind: 'listener', name, key: pattern }),
+      listeners: 0,
+    }
+    record.listeners++
+    this.#topics.set(name, topic)
+    topic.patterns.set(pattern, record)
+    const member = { listener, ownPosition: this.#publishers.ownPosition, told: new Set<Pid>() }
+    topic.matching.count(pattern, member, 1)
+    topic.listeners.add(member)
+    const { found, stop } = this.#publishers.rendezvous.findPublishers(name)
+    const life = new Subscription(stop)
+    if (listener.ready !== undefined) {
+      const confirmed = found.pipe(switchMap(() => this.#directory.confirmed()))
+      life.add(confirmed.subscribe(() => this.#notices.after([listener], (one) => one.ready?.())))
+    }
+    return () => {
+      life.unsubscribe()
+      topic.matching.count(pattern, member, -1)
+      topic.listeners.delete(member)
+      if (topic.listeners.size === 0) this.#topics.delete(name)
+      if (--record.listeners > 0) return
+      topic.patterns.delete(pattern)
+      this.#directory.remove(record.ref)
+    }
+  }
+
+  /** Counts a message for the listeners of this node. @returns its `msgId` */
+  countHeard(): number {
+    return ++this.#counters.heard
+  }
+
+  opened(association: Association): void {
+    this.#published.set(association, new Set())
+  }
+
+  received(association: Association, { fields, values }: Message): boolean {
+    if (fields[0] !== MESSAGE.publish) return false
+    const { pid } = association
+    const backlog = this.#backlogOf(pid)
+    backlog.add(values, (cell) => this.#deliver(association, cell))
+    const canHold = (association.features & FEATURE.hold) !== 0 && backlog.onShrunk === undefined
+    if (!canHold || backlog.bytes <= HOLD_BYTES) return true
+    association.send([MESSAGE.hold, true])
+    backlog.onShrunk = () => {
+      if (backlog.bytes > HOLD_BYTES / 2) return
+      backlog.onShrunk = undefined
+      association.send([MESSAGE.hold, false])
+    }
+    return true
+  }
+
+  catchUp({ pid }: Association, type: unknown): number {
+    return type === MESSAGE.publish ? Infinity : (this.#backlogs.get(pid)?.sinceMs ?? Infinity)
+  }
+
+  lost(association: Association, loss: Loss): void {
+    const { pid, incarnation } = association
+    const published = this.#published.get(association) ?? []
+    const backlog = this.#backlogs.get(pid)
+    this.#published.delete(association)
+    if (backlog?.isEmpty === false) backlog.onShrunk = undefined
+    else this.#backlogs.delete(pid)
+    if (loss.lastOpened !== undefined) return
+    if (loss.reason === 'peer-removed') this.#cutOff.delete(pid)
+    else this.#cutOff.set(pid, incarnation)
+    const members = [...published].flatMap((name) => [...(this.#topics.get(name)?.listeners ?? [])])
+    for (const { told } of members) told.add(pid)
+    this.#reportLost(members, pid)
+  }
+
+  *idleCounters(): Iterable<readonly [string, number]> {
+    for (const [pid, { isEmpty, bytes }] of this.#backlogs)
+      if (isEmpty) yield [`bytes of messages from ${pid}`, bytes]
+  }
+
+  /** A listener or a publisher may have begun while the two nodes were apart. */
+  #onBack(owner: Association): void {
+    const { pid, incarnation } = owner
+    const wasCutOff = this.#cutOff.get(pid) === incarnation
+    if (!this.#cutOff.delete(pid)) return
+    for (const [name, { listeners }] of this.#topics) {
+      const isGap = wasCutOff && this.#published.get(owner)?.has(name) === true
+      const untold = [...listeners].filter(({ told }) => !told.delete(pid))
+      if (isGap) this.#reportLost(untold, pid)
+    }
+  }
+
+  #backlogOf(pid: Pid): Backlog {
+    const backlog = this.#backlogs.get(pid) ?? new Backlog(this.#mesh.pace)
+    this.#backlogs.set(pid, backlog)
+    return backlog
+  }
+
+  #reportLost(members: readonly Member[], pid: Pid): void {
+    if (members.length === 0) return
+    const backlog = this.#backlogOf(pid)
+    backlog.after(members, ({ listener }) => listener.missed({ pid, reason: 'lost' }))
+    if (backlog.isEmpty) this.#backlogs.delete(pid)
+  }
+
+  /** @returns whether only listeners of a retained topic want the message */
+  #tap(from: RecordOwner, fields: readonly unknown[], cell: Bytes): boolean {
+    const name = (fields[6] ?? fields[0]) as string
+    const tap = this.taps.get(name)
+    if (tap === undefined) return false
+    // Its own retained messages have reached it without a packet.
+    if (from.pid !== this.#mesh.pid || fields[4] === undefined) tap(from, fields, cell)
+    const members = this.#topics.get(name)?.matching.match(fields[1] as string) ?? []
+    return members.every(({ listener }) => listener.next === noop)
+  }
+
+  #deliver({ pid, incarnation }: Association, cell: Bytes): PacedWork | void {
+    const { codec, pace } = this.#mesh
+    const position =
+      pid === this.#mesh.pid ? (this.#ownPosition += cell.end - cell.start) : Infinity
+    const fields = tryDecode(codec, cell)
+    const [name, subject, msg, headers] = Array.isArray(fields) ? (fields as unknown[]) : []
+    const topic = this.#topics.get(name as string)
+    if (isCount(subject)) {
+      this.#counters.missed += subject
+      return eachInTurn(pace, [...(topic?.listeners ?? [])], ({ listener }) =>
+        listener.missed({ pid, reason: 'dropped', count: subject }),
+      )
+    }
+    const isSubject =
+      typeof subject === 'string' && (subject === this.#lastSubject || A_SUBJECT.accepts(subject))
+    if (!isSubject || !isHeaders(headers)) return this.#mesh.reportMalformed(pid, MESSAGE.publish)
+    this.#lastSubject = subject
+    if (this.taps.size > 0 && this.#tap({ pid, incarnation }, fields as unknown[], cell)) return
+    const msgId = ++this.#counters.heard
+    const members = topic?.matching.match(subject) ?? []
+    const bare = { pid, incarnation, msgId, subject, msg }
+    const message = headers === undefined ? bare : { headers, ...bare }
+    if (members.length <= 1) {
+      const [only] = members
+      return only !== undefined && position > only.ownPosition
+        ? only.listener.next(message)
+        : undefined
+    }
+    const copy = copierOf(message, cell, codec)
+    return eachInTurn(pace, members, ({ listener, ownPosition }, isLast) => {
+      if (position > ownPosition) listener.next(isLast ? message : copy())
+    })
+  }
+}

@@ -1,0 +1,186 @@
+/** The sending end of topics: queues each message for the nodes that listen to it. */
+import type { EnvelopeHeaders } from '../../../common/model/envelope.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import type { Association, Feature, Loss } from '../association/association.ts'
+import type { Mesh } from '../association/mesh.ts'
+import { MESSAGE, type Message } from '../association/packet.ts'
+import type { FlowCounters } from '../counters.ts'
+import type { Directory } from '../directory/directory.ts'
+import type { DirectoryRecord } from '../directory/record.ts'
+import type { Published, Rendezvous, TopicSender } from './rendezvous.ts'
+import { SubjectTrie } from './subjects.ts'
+import { reportUnsent } from './topic-carrier.ts'
+import { TopicQueue } from './topic-queue.ts'
+
+/** Programs often publish one message per subscription, so a topic stays announced after its last. */
+const IDLE_TOPICS_MAX = 1_000
+
+/** A topic whose listeners were told that they depend on this node. */
+interface Announced {
+  readonly withdraw: () => void
+  publishers: number
+}
+
+/** The publishers of a node. */
+export class Publishers implements Feature, TopicSender {
+  readonly rendezvous: Rendezvous
+  readonly #mesh: Mesh
+  readonly #directory: Directory
+  readonly #counters: FlowCounters
+  /** By topic, the nodes that listen. */
+  readonly #nodes = new Map<string, SubjectTrie<Association>>()
+  readonly #queues = new Map<Association, TopicQueue>()
+  readonly #announced = new Map<string, Announced>()
+  /** The announced topics without a publisher, the least recently used first. */
+  readonly #idle = new Set<string>()
+
+  constructor(
+    mesh: Mesh,
+    directory: Directory,
+    counters: FlowCounters,
+    rendezvousOf: (sender: TopicSender) => Rendezvous,
+  ) {
+    this.#mesh = mesh
+    this.#directory = directory
+    this.#counters = counters
+    this.rendezvous = rendezvousOf(this)
+    directory.indexes.listener = {
+      added: (one) => this.#count(one, 1),
+      removed: (one) => this.#count(one, -1),
+      loaded: (association) => this.rendezvous.loaded(association),
+    }
+  }
+
+  /** The bytes of all messages that this node has queued for itself. */
+  get ownPosition(): number {
+    return this.#queues.get(this.#mesh.self)?.position ?? 0
+  }
+
+  announce(name: string): () => void {
+    const announced = this.#announced.get(name) ?? this.#add(name)
+    announced.publishers++
+    this.#idle.delete(name)
+    return () => {
+      if (--announced.publishers === 0) this.#idle.add(name)
+      if (this.#idle.size > IDLE_TOPICS_MAX) this.#withdrawOldest()
+    }
+  }
+
+  publish(
+    topic: string,
+    subject: string,
+    value: unknown,
+    headers: EnvelopeHeaders | undefined,
+  ): void {
+    const { codec, limits } = this.#mesh
+    const isFinding = this.rendezvous.isFinding(topic)
+    this.#counters.published++
+    const nodes = this.#listenersOf(topic, subject)
+    if (!isFinding && nodes.length === 0) {
+      this.#counters.unheard++
+      return
+    }
+    const fields =
+      headers === undefined ? [topic, subject, value] : [topic, subject, value, headers]
+    const cell = codec.tryEncode(fields, limits)
+    if ('reason' in cell) return reportUnsent(this.#mesh, cell, { topic, subject, value })
+    if (!isFinding) return this.#queueFor(nodes, topic, cell)
+    this.#keep({ topic, subject, cell }, value)
+  }
+
+  /** Sends a message that is encoded already. */
+  publishCell(message: Published, value: unknown): void {
+    this.#counters.published++
+    if (this.rendezvous.isFinding(message.topic)) this.#keep(message, value)
+    else this.send(message)
+  }
+
+  send({ topic, subject, cell }: Published, only?: Association | 'peers'): boolean {
+    const nodes = this.#listenersOf(topic, subject).filter((node) =>
+      only === 'peers' ? node.pid !== this.#mesh.pid : node === (only ?? node),
+    )
+    this.#queueFor(nodes, topic, cell)
+    return nodes.length > 0
+  }
+
+  reportDropped(topic: string, count: number, to: Association): void {
+    if (this.#nodes.has(topic)) this.#queues.get(to)?.drop(topic, count)
+  }
+
+  uses(pid: Pid): boolean {
+    return this.rendezvous.uses(pid)
+  }
+
+  owes(pid: Pid): boolean {
+    return this.rendezvous.owes(pid)
+  }
+
+  opened(association: Association): void {
+    this.#queues.set(association, new TopicQueue(association, this.#mesh))
+  }
+
+  received(association: Association, { fields: [type, isHeld] }: Message): boolean {
+    if (type !== MESSAGE.hold || typeof isHeld !== 'boolean') return false
+    this.#queues.get(association)?.hold(isHeld)
+    return true
+  }
+
+  lost(association: Association, loss: Loss): void {
+    const queue = this.#queues.get(association)
+    this.#queues.delete(association)
+    queue?.fail(loss)
+  }
+
+  *idleCounters(): Iterable<readonly [string, number]> {
+    for (const [{ pid }, queue] of this.#queues)
+      yield [`topics queued for ${pid}`, queue.idleShares]
+  }
+
+  #keep(message: Published, value: unknown): void {
+    if (this.rendezvous.keep(message)) return
+    const { topic, subject } = message
+    const detail =
+      'this node is still finding out which nodes listen to the topic, ' +
+      'and its queue of waiting messages is full (bufBytes)'
+    reportUnsent(this.#mesh, { reason: 'queue-full', detail }, { topic, subject, value })
+  }
+
+  #listenersOf(topic: string, subject: string): readonly Association[] {
+    return this.#nodes.get(topic)?.match(subject) ?? []
+  }
+
+  #queueFor(nodes: readonly Association[], topic: string, cell: Published['cell']): void {
+    for (const node of nodes) {
+      if (!this.rendezvous.isStale(node.pid)) this.#queues.get(node)?.push(topic, cell)
+    }
+  }
+
+  #add(name: string): Announced {
+    if (!this.#directory.hasRoom('publisher')) this.#withdrawOldest()
+    const ref = this.#directory.add({ kind: 'publisher', name, key: '' })
+    const stopFinding = this.rendezvous.findListeners(name)
+    const withdraw = (): void => {
+      stopFinding()
+      this.#directory.remove(ref)
+    }
+    const announced = { withdraw, publishers: 0 }
+    this.#announced.set(name, announced)
+    return announced
+  }
+
+  #withdrawOldest(): void {
+    const [name] = this.#idle
+    if (name === undefined) return
+    this.#idle.delete(name)
+    this.#announced.get(name)?.withdraw()
+    this.#announced.delete(name)
+  }
+
+  #count({ name, key, owner }: DirectoryRecord, by: 1 | -1): void {
+    const nodes = this.#nodes.get(name) ?? new SubjectTrie()
+    nodes.count(key, owner as Association, by)
+    if (nodes.isEmpty) this.#nodes.delete(name)
+    else this.#nodes.set(name, nodes)
+    this.rendezvous.countListener(name, owner.pid, by)
+  }
+}

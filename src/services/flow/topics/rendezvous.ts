@@ -1,0 +1,47 @@
+/** How the publishers and the listeners of a topic find each other. */
+import type { Observable } from 'rxjs'
+import type { Pid } from '../../../common/model/pid.ts'
+import type { EncodedMessage } from '../../../common/ports/codec.ts'
+import type { Association } from '../association/association.ts'
+
+/** What a kept message is counted as, beside its bytes. */
+export const KEPT_BYTES = 128
+
+/** A published message. */
+export interface Published {
+  readonly topic: string
+  readonly subject: string
+  readonly cell: EncodedMessage
+}
+
+/** Queues messages for the listeners that are known. */
+export interface TopicSender {
+  /** @param only the one node that is to get it, or all but this one @returns whether any listens */
+  send(message: Published, only?: Association | 'peers'): boolean
+  /** Tells a node that it has missed messages, if it listens to the topic. */
+  reportDropped(topic: string, count: number, to: Association): void
+}
+
+/** A new publisher knows no listener, so its first messages are kept until it does. */
+export interface Rendezvous {
+  /** Begins to look for the listeners of a topic. @returns ends that, once nothing is kept */
+  findListeners(topic: string): () => void
+  /** @returns `found` emits once the publishers are known; `stop` ends the search */
+  findPublishers(topic: string): { readonly found: Observable<void>; readonly stop: () => void }
+  isFinding(topic: string): boolean
+  /** Takes over a message of a topic that `isFinding`. @returns false if there is no room */
+  keep(message: Published): boolean
+  /** An association has brought a listener, or removed one. */
+  countListener(topic: string, pid: Pid, by: 1 | -1): void
+  /** An association has brought its first records. */
+  loaded(association: Association): void
+  /** Returns whether the connection to a peer is needed. */
+  uses(pid: Pid): boolean
+  /** Returns whether the listeners that an association has brought are not to get messages now. */
+  isStale(pid: Pid): boolean
+  /** See `Feature.owes`. */
+  owes(pid: Pid): boolean
+  /** Calls back once no message is kept. */
+  whenFound(onFound: () => void): void
+  close(): void
+}

@@ -1,0 +1,71 @@
+/** What `publish` and `listen` need of the means that carries a topic. */
+import type { DeadLetter } from '../../../common/model/dead-letter.ts'
+import type { EnvelopeHeaders, Incarnation } from '../../../common/model/envelope.ts'
+import { BROADCAST, type Pid } from '../../../common/model/pid.ts'
+import type { Mesh } from '../association/mesh.ts'
+
+/** A message published to a topic, as emitted by `listen`. */
+export interface TopicMessage<T = unknown> {
+  /** The pid of the publisher. */
+  readonly pid: Pid
+  readonly incarnation: Incarnation
+  /** A sequence number that counts all topic messages received by the listening node. */
+  readonly msgId: number
+  readonly subject: string
+  readonly headers?: EnvelopeHeaders | undefined
+  readonly msg: T
+  /** On a topic with `retain`: whether the message comes from history instead of its publisher. */
+  readonly replayed?: boolean | undefined
+  /** Identifies a retained message. It is the same on all nodes, so a client can drop repeats. */
+  readonly id?: string | undefined
+}
+
+/** A gap in the messages from one publisher. */
+export interface Missed {
+  /**
+   * The pid of the publisher. For a topic with `via: 'bus'`, this is `BROADCAST`, because any
+   * publisher may be affected.
+   */
+  readonly pid: Pid
+  /**
+   * `dropped` if the publisher's queue for this node was full, or `lost` if contact with the
+   * publisher was lost.
+   */
+  readonly reason: 'dropped' | 'lost'
+  /**
+   * If `reason` is `dropped`, the number of this topic's messages that were dropped, counted across
+   * all listeners on this node.
+   */
+  readonly count?: number | undefined
+}
+
+/** One subscription of `listen`. Its callbacks do not throw. */
+export interface Listener {
+  next(message: TopicMessage): void
+  missed(gap: Missed): void
+  readonly ready?: (() => void) | undefined
+}
+
+/** Both ends of topics. */
+export interface TopicCarrier {
+  /** Begins to publish to a topic. @returns ends that @throws ClusterError `OVERLOADED` */
+  announce(topic: string): () => void
+  publish(
+    topic: string,
+    subject: string,
+    value: unknown,
+    headers: EnvelopeHeaders | undefined,
+  ): void
+  /** @returns stops listening @throws ClusterError `OVERLOADED` */
+  listen(topic: string, pattern: string, listener: Listener): () => void
+}
+
+/** Reports a message that has left for no listener. */
+export function reportUnsent(
+  mesh: Mesh,
+  { reason, detail }: Pick<DeadLetter, 'reason' | 'detail'>,
+  msg: object,
+): void {
+  const fate = { reason, detail: detail?.replace('msg[2]', 'msg.value') }
+  mesh.losses.report({ outcome: 'not-delivered', ...fate }, () => ({ pid: BROADCAST, msg }))
+}

@@ -1,0 +1,46 @@
+/** Turns the messages of topics that are lost into dead letters. */
+import type { DeadLetter } from '../../../common/model/dead-letter.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import { type Environment, runTask } from '../../../common/ports/environment.ts'
+import type { FlowChannel } from '../../../common/ports/flow-port.ts'
+
+/** The microtasks of one task that may report at once. */
+const ROUNDS_MAX = 4
+/** Further dead letters of such a task are only counted. */
+const DEFERRED_MAX = 100_000
+
+type Report = Parameters<FlowChannel['deadLetter']>
+
+/**
+ * An async subscriber that publishes each dead letter would loop in microtasks, while the full queue
+ * waits for the event loop. So the later losses of a task are reported in the next one.
+ */
+export class TopicLosses {
+  readonly #environment: Environment
+  readonly #channel: () => FlowChannel
+  readonly #deferred: Report[] = []
+  #rounds = 0
+  #isInRound = false
+
+  constructor(environment: Environment, channel: () => FlowChannel) {
+    this.#environment = environment
+    this.#channel = channel
+  }
+
+  report(fate: Omit<DeadLetter, 'envelope'>, envelope: Report[1], to?: Pid): void {
+    if (!this.#isInRound) {
+      this.#isInRound = true
+      this.#environment.microtask(() => (this.#isInRound = false))
+      if (this.#rounds++ === 0) runTask(this.#environment, () => this.flush())
+    }
+    if (this.#rounds <= ROUNDS_MAX) this.#channel().deadLetter(fate, envelope, to)
+    else if (this.#deferred.length < DEFERRED_MAX) this.#deferred.push([fate, envelope, to])
+    else this.#channel().deadLetter(fate, undefined, to)
+  }
+
+  /** Reports what has been deferred. */
+  flush(): void {
+    this.#rounds = 0
+    for (const report of this.#deferred.splice(0)) this.#channel().deadLetter(...report)
+  }
+}

@@ -1,0 +1,196 @@
+/** The published messages that wait for one peer. */
+import { countIn } from '../../../common/base/count-in.ts'
+import { RingQueue } from '../../../common/base/ring-queue.ts'
+import type { DeadLetter } from '../../../common/model/dead-letter.ts'
+import type { EncodedMessage } from '../../../common/ports/codec.ts'
+import type { Association, Loss, OrderedWriter } from '../association/association.ts'
+import {
+  type Bytes,
+  CellQueue,
+  type Room,
+  copyOf,
+  excessOf,
+  splitCells,
+} from '../association/cells.ts'
+import type { Mesh } from '../association/mesh.ts'
+import { MESSAGE, PACKET_BYTES, type PacketWriter } from '../association/packet.ts'
+
+/** What one topic may queue for one peer, unless the node's `bufBytes` is less. */
+const TOPIC_BYTES_MAX = 8 * 2 ** 20
+/** All topics together may queue this many times as much. */
+const TOPICS_SHARE = 8
+
+/** The queued messages of one topic. */
+interface Share {
+  readonly topic: string
+  bytes: number
+}
+
+/** Consecutive messages of one topic. */
+interface Run {
+  readonly share: Share
+  count: number
+}
+
+/** Never slows the publisher: it drops what does not fit, and tells the peer how much. */
+export class TopicQueue implements OrderedWriter {
+  isQueued = false
+  readonly isUrgent = false
+  /** The bytes of all cells that were ever queued. */
+  position = 0
+  readonly #association: Association
+  readonly #mesh: Mesh
+  readonly #queue = new CellQueue()
+  /** One order for all topics, but a limit for each. */
+  readonly #shares = new Map<string, Share>()
+  readonly #runs = new RingQueue<Run>()
+  readonly #topicBufBytes: number
+  #isHeld = false
+  /** By topic, the messages that were dropped behind the last queued one. */
+  readonly #dropped = new Map<string, number>()
+  /** Kept until they are acknowledged, for their dead letters. */
+  readonly #inFlight = new RingQueue<{ readonly packet: number; readonly cells: Bytes }>()
+
+  constructor(association: Association, mesh: Mesh) {
+    this.#association = association
+    this.#mesh = mesh
+    this.#topicBufBytes =
+      mesh.limits.topicBufBytes ?? Math.min(TOPIC_BYTES_MAX, mesh.limits.bufBytes)
+    association.onAcknowledged = () => {
+      while ((this.#inFlight.at(0)?.packet ?? Infinity) < association.window.acknowledged)
+        this.#inFlight.shift()
+    }
+  }
+
+  get queuedBytes(): number {
+    return this.#isHeld ? 0 : this.#queue.bytes
+  }
+
+  /** For tests: the topics that have a share of the queue although it is empty. */
+  get idleShares(): number {
+    return this.#queue.length === 0 ? this.#shares.size : 0
+  }
+
+  push(topic: string, cell: EncodedMessage): void {
+    const problem = this.#shortageOf(topic) ?? excessOf(cell, this.#association.carrier.limits)
+    if (problem !== undefined) {
+      this.drop(topic, 1)
+      return this.#deadLetter({ ...problem, outcome: 'not-delivered' }, cell)
+    }
+    if (this.#dropped.size > 0) this.#queueDropped(topic)
+    this.#enqueue(topic, cell)
+    if (this.#isHeld) this.written()
+    else this.#association.feed(this)
+  }
+
+  /** Tells the peer that it misses messages. */
+  drop(topic: string, count: number): void {
+    countIn(this.#dropped, topic, count)
+    this.written()
+  }
+
+  /** Stops sending while the peer's listeners are behind, or goes on. */
+  hold(isHeld: boolean): void {
+    this.#isHeld = isHeld
+    this.written()
+  }
+
+  write(packet: PacketWriter): void {
+    if (this.#isHeld) return
+    // Also beside a busy topic, whose messages keep the queue from running empty.
+    for (const topic of this.#dropped.keys())
+      if (!this.#shares.has(topic)) this.#queueDropped(topic)
+    this.#write(packet, this.position)
+  }
+
+  writeUpTo(packet: PacketWriter, position: number, isBehind: boolean): boolean {
+    if (this.#isHeld || isBehind) return true
+    // A packet is read when all of it has come, so a large message would delay what is in front.
+    if (packet.count === 0 || this.#bytesUpTo(position) <= PACKET_BYTES)
+      this.#write(packet, position)
+    return this.#bytesUpTo(position) <= 0
+  }
+
+  written(): void {
+    const hasMore = this.#queue.length + this.#dropped.size > 0
+    this.#association.isHeld = hasMore && this.#isHeld
+    if (hasMore && !this.#isHeld) this.#association.schedule(this)
+  }
+
+  /** Turns what is left into dead letters. */
+  fail({ reason, message: detail }: Loss): void {
+    const report = (cell: Bytes, outcome: DeadLetter['outcome']): void => {
+      const isCount = (this.#mesh.codec.decode(cell) as unknown[]).length === 2
+      if (!isCount) this.#deadLetter({ reason, outcome, detail }, cell)
+    }
+    // At an orderly close the channel still delivers what is in flight.
+    for (const { cells } of reason === 'closed' ? [] : this.#inFlight.drain()) {
+      for (const cell of splitCells(cells) ?? []) report(cell, 'unknown')
+    }
+    while (this.#queue.length > 0) report(this.#dequeue({ count: 1, bytes: 0 }), 'not-delivered')
+  }
+
+  #bytesUpTo(position: number): number {
+    return this.#queue.bytes - (this.position - position)
+  }
+
+  #write(packet: PacketWriter, position: number): void {
+    if (this.#bytesUpTo(position) <= 0) return
+    packet.message([MESSAGE.publish])
+    do {
+      const { count, bytes } = packet.room
+      const cells = this.#dequeue({ count, bytes: Math.min(bytes, this.#bytesUpTo(position)) })
+      packet.value(cells, cells.count)
+    } while (this.#bytesUpTo(position) > 0 && !packet.isFull)
+    this.#inFlight.push({ packet: this.#association.window.sent, cells: copyOf(packet.values) })
+  }
+
+  /** A topic may not take more than is still free, so a quiet one has room beside any bursts. */
+  #shortageOf(topic: string): Pick<DeadLetter, 'reason' | 'detail'> | undefined {
+    const topicBufBytes = this.#topicBufBytes
+    if (this.#queue.bytes < topicBufBytes) return undefined
+    const bytes = this.#shares.get(topic)?.bytes ?? 0
+    const freeBytes = TOPICS_SHARE * topicBufBytes - this.#queue.bytes
+    if (bytes < Math.min(topicBufBytes, freeBytes)) return undefined
+    const detail = `${bytes} bytes are already queued for this topic, and topicBufBytes is ${topicBufBytes}`
+    return { reason: 'queue-full', detail }
+  }
+
+  #enqueue(topic: string, cell: Bytes): void {
+    let run = this.#runs.at(this.#runs.length - 1)
+    if (run?.share.topic !== topic) {
+      const share = this.#shares.get(topic) ?? { topic, bytes: 0 }
+      this.#shares.set(topic, share)
+      this.#runs.push((run = { share, count: 0 }))
+    }
+    run.count++
+    this.position += cell.end - cell.start
+    run.share.bytes += cell.end - cell.start
+    this.#queue.share(cell)
+  }
+
+  #dequeue({ count, bytes }: Room): Bytes & { readonly count: number } {
+    const run = this.#runs.at(0) as Run
+    const cells = this.#queue.shiftRun({ count: Math.min(count, run.count), bytes })
+    run.share.bytes -= cells.end - cells.start
+    run.count -= cells.count
+    if (run.count === 0) this.#runs.shift()
+    if (run.share.bytes === 0) this.#shares.delete(run.share.topic)
+    return cells
+  }
+
+  /** Queues the count of one topic's dropped messages, in front of its next one. */
+  #queueDropped(topic: string): void {
+    const count = this.#dropped.get(topic)
+    if (this.#dropped.delete(topic)) this.#enqueue(topic, this.#mesh.codec.encode([topic, count]))
+  }
+
+  #deadLetter(fate: Omit<DeadLetter, 'envelope'>, cell: Bytes): void {
+    const { pid } = this.#association
+    const envelope = (): DeadLetter['envelope'] => {
+      const [topic, subject, value, , , , cleared] = this.#mesh.codec.decode(cell) as unknown[]
+      return { pid, msg: { topic: cleared ?? topic, subject, value } }
+    }
+    this.#mesh.losses.report(fate, envelope, pid)
+  }
+}

@@ -1,0 +1,164 @@
+/** The operator `track` and the creation functions `presence` and `presenceList`. */
+import {
+  type MonoTypeOperatorFunction,
+  NEVER,
+  type Observable,
+  concatWith,
+  defer,
+  map,
+  tap,
+} from 'rxjs'
+import { A_SINK, checkArgument, checkOptions } from '../../common/model/check-arguments.ts'
+import type { RejectedMessage } from '../../operators/decode-message.ts'
+import { type Sink, emitTo } from '../../common/handlers/sink.ts'
+import { servicesOf } from '../../common/ports/node-services.ts'
+import type { Mailbox } from '../../common/ports/mailbox.ts'
+import type { AnySchema, InputOf, OutputOf } from '../../common/ports/schema.ts'
+import { LENGTH_BYTES, copyOf } from './association/cells.ts'
+import { type PresenceDefinition, checkDefinition, decoderOf } from './definitions.ts'
+import { RECORD_BYTES_MAX } from './directory/record.ts'
+import { flowOf } from './flow.ts'
+import { PUBLISH_RULES, type PublishOptions, headersOf } from './outgoing-headers.ts'
+import { EntryViewer } from './presence/entry-viewer.ts'
+import type { PresenceEntry, PresenceUpdate } from './presence/presence-update.ts'
+import { notSent } from './streams/router.ts'
+import { A_TEXT } from '../../common/handlers/service-rules.ts'
+
+export type { PresenceChange, PresenceEntry, PresenceUpdate } from './presence/presence-update.ts'
+
+/** Options for `presence`. */
+export interface PresenceOptions {
+  /** Emits only the entries with this key. The cost does not grow with the number of other keys. */
+  readonly key?: string | undefined
+  /**
+   * Receives each value that does not match the schema. If omitted, the first such value causes a
+   * warning.
+   */
+  readonly rejected?: Sink<RejectedMessage> | undefined
+}
+
+/**
+ * Shares the source's latest value with all nodes as a presence entry under `key`, and passes the
+ * values through.
+ *
+ *     const online = of('available').pipe(track(node, Online, user)).subscribe()
+ *
+ * The entry is added on the first value and stays after the source completes. It is removed when
+ * the subscription ends, the source errors, or this node closes or is lost. For that reason, put
+ * `takeUntil` after `track`, not before it.
+ *
+ * @param key up to 255 bytes
+ * @returns an operator that completes when the node closes. It errors with `NOT_DELIVERED` if a
+ *   value cannot be encoded in 1 KiB, and with `OVERLOADED` if this node would have more than
+ *   10,000 entries
+ */
+export function track<Value extends AnySchema, T extends InputOf<Value> = InputOf<Value>>(
+  node: Mailbox<unknown, never>,
+  definition: PresenceDefinition<Value>,
+  key: string,
+  options: PublishOptions<T> = {},
+): MonoTypeOperatorFunction<T> {
+  const flow = flowOf('track', node)
+  checkDefinition('track', definition, 'presence')
+  checkArgument('track', 'key', key, A_TEXT)
+  checkOptions('track', options, { optional: PUBLISH_RULES })
+  const { directory, mesh } = flow
+  const { name } = definition
+  const what = `the presence entry "${key}" in "${name}"`
+  return (source) =>
+    flow.whileOpen((subscriber) => {
+      let ref: number | undefined
+      const set = (value: T): void => {
+        const cell = mesh.codec.tryEncode(value, mesh.limits)
+        if ('reason' in cell) throw notSent(what, cell.reason, cell.detail)
+        const bytes = cell.end - cell.start - LENGTH_BYTES
+        if (bytes > RECORD_BYTES_MAX) {
+          const detail = `the value is ${bytes} bytes, but the limit is ${RECORD_BYTES_MAX}`
+          throw notSent(what, 'too-large', detail)
+        }
+        const headers = headersOf('track', node, options, value)
+        const content = { kind: 'presence', name, key, headers, value: copyOf(cell) } as const
+        if (ref !== undefined) return directory.set(ref, content)
+        const added = (ref = directory.add(content))
+        subscriber.add(() => directory.remove(added))
+      }
+      return source.pipe(tap(set), concatWith(NEVER)).subscribe(subscriber)
+    })
+}
+
+/**
+ * Emits the entries of all reachable nodes, as soon as this node has received them, and then emits
+ * the changes.
+ *
+ *     presence(node, Online).subscribe((update) => {
+ *       if (update.type === 'state') showAll(update.entries)
+ *       else for (const { type, key } of update.changes) console.log(key, type)
+ *     })
+ *
+ * A node's entries are removed immediately if the node closes or restarts, and after 5 s if it
+ * becomes unreachable. An entry whose value does not match the schema counts as absent.
+ *
+ * @returns an Observable that completes when the node closes
+ */
+export function presence<Value extends AnySchema>(
+  node: Mailbox<unknown, never>,
+  definition: PresenceDefinition<Value>,
+  options: PresenceOptions = {},
+): Observable<PresenceUpdate<OutputOf<Value>>> {
+  return updatesOf('presence', node, definition, options)
+}
+
+/**
+ * Emits the current entries as a list: first all of them, and then a new list after each change.
+ * Entries keep their place, and new ones are added at the end.
+ *
+ *     presenceList(node, Online).subscribe((entries) => show(entries.map(({ key }) => key)))
+ *
+ * Each subscriber keeps a list of its own, so let many connections share one with `shareReplay`.
+ *
+ * @returns an Observable that completes when the node closes
+ */
+export function presenceList<Value extends AnySchema>(
+  node: Mailbox<unknown, never>,
+  definition: PresenceDefinition<Value>,
+  options: PresenceOptions = {},
+): Observable<readonly PresenceEntry<OutputOf<Value>>[]> {
+  const updates = updatesOf('presenceList', node, definition, options)
+  return defer(() => {
+    const entries = new Map<string, PresenceEntry<OutputOf<Value>>>()
+    const apply = (update: PresenceUpdate<OutputOf<Value>>): PresenceEntry<OutputOf<Value>>[] => {
+      if (update.type === 'state') for (const entry of update.entries) entries.set(entry.ref, entry)
+      else {
+        for (const { type, ...entry } of update.changes) {
+          if (type === 'leave') entries.delete(entry.ref)
+          else entries.set(entry.ref, entry)
+        }
+      }
+      return [...entries.values()]
+    }
+    return updates.pipe(map(apply))
+  })
+}
+
+function updatesOf<Value extends AnySchema>(
+  call: string,
+  node: Mailbox<unknown, never>,
+  definition: PresenceDefinition<Value>,
+  options: PresenceOptions,
+): Observable<PresenceUpdate<OutputOf<Value>>> {
+  const flow = flowOf(call, node)
+  checkDefinition(call, definition, 'presence')
+  checkOptions(call, options, { optional: { key: A_TEXT, rejected: A_SINK } })
+  const { rejected = flow.warnOfRejected(definition) } = options
+  const decode = decoderOf(definition.value)
+  return flow.whileOpen<PresenceUpdate>((subscriber) => {
+    const viewer = new EntryViewer(flow.mesh, subscriber, decode, (message) => {
+      servicesOf(node)?.tallies?.add('rejected', `presence ${definition.name}`)
+      emitTo(rejected, message)
+    })
+    subscriber.add(flow.directory.follow('presence', definition.name, flow.presences))
+    return flow.directory
+      .synced(definition)
+      .subscribe(() => subscriber.add(flow.presences.view(definition.name, options.key, viewer)))
+  }) as Observable<PresenceUpdate<OutputOf<Value>>>
+}

@@ -1,0 +1,97 @@
+/** The end of a request that has a definition: decodes its reply, and counts its outcome. */
+import { Observable, type Observer, type Subscriber, type TeardownLogic } from 'rxjs'
+import type { CallMeter } from '../flow/call-meters.ts'
+import { ClusterError } from '../../common/model/cluster-error.ts'
+import type { Envelope } from '../../common/model/envelope.ts'
+import type { RequestDefinition } from './request-definition.ts'
+
+/** A subscription is one call, however many attempts it takes. */
+export function definedReply(
+  replies: Observable<Envelope>,
+  definition: RequestDefinition,
+  meter: CallMeter | undefined,
+): Observable<Envelope> {
+  return new Observable((subscriber) => {
+    if (subscriber.closed) return undefined
+    const reader = new ReplyReader(subscriber, definition, meter)
+    replies.subscribe(reader)
+    return reader
+  })
+}
+
+/**
+ * One object does the work of `map` and `tap`, which would each cost a subscription. It has the
+ * members of a subscriber, so that RxJS does not wrap it in one.
+ */
+class ReplyReader implements Observer<Envelope> {
+  readonly #subscriber: Subscriber<Envelope>
+  readonly #definition: RequestDefinition
+  readonly #startMs: number
+  /** Undefined once the call is counted. */
+  #meter: CallMeter | undefined
+
+  constructor(
+    subscriber: Subscriber<Envelope>,
+    definition: RequestDefinition,
+    meter: CallMeter | undefined,
+  ) {
+    this.#subscriber = subscriber
+    this.#definition = definition
+    this.#meter = meter
+    this.#startMs = meter?.start() ?? 0
+  }
+
+  get closed(): boolean {
+    return this.#subscriber.closed
+  }
+
+  next(reply: Envelope): void {
+    if (this.closed) return
+    let decoded: Envelope
+    try {
+      decoded = decodeReply(this.#definition, reply)
+    } catch (error) {
+      return this.error(error)
+    }
+    this.#takeMeter()?.succeed(this.#startMs)
+    this.#subscriber.next(decoded)
+  }
+
+  error(error: unknown): void {
+    this.#takeMeter()?.fail(this.#startMs, error)
+    this.#subscriber.error(error)
+  }
+
+  complete(): void {
+    this.#subscriber.complete()
+  }
+
+  add(teardown: TeardownLogic): void {
+    if (teardown !== this) this.#subscriber.add(teardown)
+  }
+
+  remove(teardown: Exclude<TeardownLogic, void>): void {
+    this.#subscriber.remove(teardown)
+  }
+
+  unsubscribe(): void {
+    this.#takeMeter()?.cancel(this.#startMs)
+    this.#subscriber.unsubscribe()
+  }
+
+  #takeMeter(): CallMeter | undefined {
+    const meter = this.#meter
+    this.#meter = undefined
+    return meter
+  }
+}
+
+function decodeReply({ name, decodeReply: decode }: RequestDefinition, reply: Envelope): Envelope {
+  const decoded = decode(reply.msg)
+  if ('value' in decoded)
+    return decoded.value === reply.msg ? reply : { ...reply, msg: decoded.value }
+  const { issues } = decoded
+  const what = `the reply to "${name}" from peer ${reply.pid}`
+  const message = `${what} does not match its schema: ${issues[0]}`
+  throw new ClusterError('REPLY_INVALID', message, { issues })
+}

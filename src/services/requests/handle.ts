@@ -1,0 +1,174 @@
+/** The creation function `handle`. */
+import { Observable, type ObservableInput } from 'rxjs'
+import {
+  AN_OBSERVABLE,
+  A_BOOLEAN,
+  A_FUNCTION,
+  A_SINK,
+  checkArgument,
+  checkOptions,
+  countFrom,
+  invalidArgument,
+  numberFrom,
+} from '../../common/model/check-arguments.ts'
+import type { Envelope, OutgoingEnvelope } from '../../common/model/envelope.ts'
+import type { HandlerContext } from '../../common/ports/flow-port.ts'
+import type { Mailbox } from '../../common/ports/mailbox.ts'
+import { servicesOf } from '../../common/ports/node-services.ts'
+import type { AnySchema, InputOf, OutputOf } from '../../common/ports/schema.ts'
+import type { RejectedMessage } from '../../operators/decode-message.ts'
+import { HandlerRun, type HandlerSetup } from './handler-run.ts'
+import { A_HANDLING_MAILBOX } from '../../common/handlers/mailbox-rules.ts'
+import { rawMailboxOf } from '../../common/handlers/raw-mailbox.ts'
+import { A_DEFINITION, type RequestDefinition } from './request-definition.ts'
+import type { FailedReply } from '../../common/handlers/reply-error.ts'
+import { A_TEXT } from '../../common/handlers/service-rules.ts'
+import type { Sink } from '../../common/handlers/sink.ts'
+
+/**
+ * The return value of a handler: a reply, or an Observable, a promise, an array or another iterable
+ * of replies. To send an array as a single reply, wrap it: `[[1, 2]]`.
+ */
+export type HandlerResult<Reply> = BareReply<OrNothing<Reply>> | ObservableInput<OrNothing<Reply>>
+
+/** Allows a handler to return nothing if its reply may be undefined. */
+export type OrNothing<Reply> = Reply extends undefined ? Reply | void : Reply
+
+/**
+ * The reply types that can be returned directly, because they are not mistaken for a sequence of
+ * replies.
+ */
+export type BareReply<Reply> = Reply extends string | ArrayBufferView
+  ? Reply
+  : Reply extends ObservableInput<unknown>
+    ? never
+    : Reply
+
+/** Options for `handle`. */
+export interface HandleOptions<Value, Reply = unknown> {
+  /**
+   * Receives each request whose value does not match the schema. By default, only the sender is
+   * told.
+   */
+  readonly rejected?: Sink<RejectedMessage> | undefined
+  /** Receives each request whose handler failed. By default, only the sender is told. */
+  readonly failed?: Sink<FailedReply<Value>> | undefined
+  /**
+   * Returns the reply's buffers that should be transferred rather than copied; see the envelope's
+   * `transfer` field. A reply to `oneOf()` or to the own pid is still copied, and its buffers are
+   * then detached.
+   */
+  readonly transfer?: ((reply: Reply) => readonly ArrayBufferLike[]) | undefined
+  /**
+   * Lets `oneOf` choose this node. `close()` waits for requests that arrived through `oneOf`.
+   * Default: false.
+   */
+  readonly offer?: boolean | undefined
+  /**
+   * How many requests may run at once. Further requests are refused with `OVERLOADED`. A caller on
+   * another node that addressed this node by pid sees this as the `cause` of a `REMOTE_ERROR`.
+   * Default: Infinity.
+   */
+  readonly concurrency?: number | undefined
+  /**
+   * How long a handler keeps its slot, and holds up a drain, after its caller has left, in
+   * milliseconds. It may then still be running, in addition to `concurrency` others. By default, it
+   * counts until it settles, and causes a warning after 10 s. A caller on another node that
+   * addressed this node by pid does not report that it has left.
+   */
+  readonly abandonAfterMs?: number | undefined
+  /**
+   * Whether a request from another node's `request(node, pid, …)` ends at its first reply, as all
+   * other requests do. By default, every value that the handler's Observable or iterable emits is
+   * sent, and the request keeps its slot until that source ends; a warning appears if such sources
+   * pile up. Pass `false` to turn the warning off.
+   */
+  readonly endAtFirstReply?: boolean | undefined
+  /**
+   * When this emits, `handle` refuses new requests, and completes after the running ones finish.
+   */
+  readonly until?: Observable<unknown> | undefined
+}
+
+const OPTIONS = {
+  optional: {
+    rejected: A_SINK,
+    failed: A_SINK,
+    transfer: A_FUNCTION,
+    offer: A_BOOLEAN,
+    concurrency: countFrom({ min: 1 }),
+    abandonAfterMs: numberFrom({ min: 0 }),
+    endAtFirstReply: A_BOOLEAN,
+    until: AN_OBSERVABLE,
+  },
+}
+
+/**
+ * Answers the requests that match a definition, and emits the replies.
+ *
+ * ```ts usage
+ * const Length = defineRequest({ name: 'length', request: t.string, reply: t.number })
+ * handle(node, Length, ({ msg }) => msg.length).subscribe()
+ * request(node, 2, Length, 'four').subscribe(({ msg }) => console.log(msg))
+ * ```
+ *
+ * ```marbles
+ * # only a has both the right name and a string value
+ * handle
+ * source   -a-b-c-|
+ * a = 2: {"request":"length","value":"four"}
+ * b = 2: {"request":"other","value":"four"}
+ * c = 3: {"request":"length","value":7}
+ * ----
+ * result   -A-----|
+ * outbox   -A---E--
+ * rejected -----R--
+ * A = to 2: 4 re a
+ * E = to 3: error {"code":"REQUEST_INVALID","message":"msg: expected string, got 7"} re c
+ * R = {"pid":3,"issues":["msg: expected string, got 7"]}
+ * ```
+ *
+ * Requests are only answered while the result is subscribed to. Each subscription sends its own
+ * replies, so subscribe only once.
+ *
+ * If a request does not match the schema, the caller receives an error reply with the code
+ * `REQUEST_INVALID`. If the handler throws, the caller receives the error's code and message. In
+ * both cases, `request` errors immediately with `REMOTE_ERROR`. When the node closes, running
+ * handlers are unsubscribed, and the `signal` in their third argument is aborted.
+ *
+ * @param mailbox a node, or the result of `typed`, whose schema does not apply to requests
+ * @param definition the kind of request
+ * @param project receives the request, with the decoded value as `msg`. Returns the reply, or an
+ *   Observable, a promise or an array of replies; `request` takes the first. To send an array as
+ *   one reply, wrap it: `[[1, 2]]`. `undefined` is sent as a reply if the schema accepts it. A
+ *   result without a value, such as `EMPTY`, sends no reply: a request by another node to this pid
+ *   then times out, and any other fails with `REPLY_INVALID`
+ * @param options the sinks, the buffers to transfer, and whether to offer the handler to `oneOf`
+ * @see {@link request} sends the requests.
+ */
+export function handle<Request extends AnySchema, Reply extends AnySchema>(
+  mailbox: Pick<Mailbox<unknown, never>, 'inbox' | 'outbox'>,
+  definition: RequestDefinition<Request, Reply>,
+  project: (
+    request: Envelope<OutputOf<Request>>,
+    index: number,
+    context: HandlerContext,
+  ) => HandlerResult<InputOf<Reply>>,
+  options: HandleOptions<OutputOf<Request>, InputOf<Reply>> = {},
+): Observable<OutgoingEnvelope<InputOf<Reply>>> {
+  checkArgument('handle', 'mailbox', mailbox, A_HANDLING_MAILBOX)
+  checkArgument('handle', 'definition', definition, A_DEFINITION)
+  checkArgument('handle', 'project', project, A_FUNCTION)
+  checkOptions('handle', options, OPTIONS)
+  const raw = rawMailboxOf(mailbox)
+  if (options.offer === true) {
+    checkArgument('handle', 'definition.name', definition.name, A_TEXT)
+    if (servicesOf(raw) === undefined)
+      throw invalidArgument('handle', ['offer: this option requires the mailbox to be a node'])
+  }
+  // The types cannot follow that what `project` returns contains its replies.
+  const setup = { ...options, mailbox: raw, definition, project } as unknown as HandlerSetup
+  return new Observable<OutgoingEnvelope>((subscriber) =>
+    new HandlerRun(setup, subscriber).start(),
+  ) as Observable<OutgoingEnvelope<InputOf<Reply>>>
+}

@@ -1,0 +1,236 @@
+/** One subscription of `handle`: takes requests from the inbox and from `oneOf`, and drains both. */
+import { AsyncSubject, type Observable, type Subscriber, take } from 'rxjs'
+import { isLibraryCall } from '../flow/call-meters.ts'
+import { channelOf, findFlow } from '../flow/flow.ts'
+import type { Service } from '../flow/streams/service.ts'
+import { DEFAULT_BUFFERING } from '../flow/streams/served-stream.ts'
+import { serviceId } from '../flow/streams/service-id.ts'
+import {
+  type CallSlots,
+  FOLLOWED_ADVICE,
+  describeHolders,
+  freeSlot,
+  takeSlot,
+} from '../flow/streams/slots.ts'
+import { ClusterError } from '../../common/model/cluster-error.ts'
+import type { Envelope, OutgoingEnvelope } from '../../common/model/envelope.ts'
+import type { RejectedMessage } from '../../operators/decode-message.ts'
+import { CallContext } from '../../common/handlers/handler-context.ts'
+import { invalidRequest, refusal } from '../../common/handlers/reply-error.ts'
+import { type Sink, emitOrFail } from '../../common/handlers/sink.ts'
+import type { HandlerContext } from '../../common/ports/flow-port.ts'
+import type { Mailbox } from '../../common/ports/mailbox.ts'
+import { Answer, type AnswerOptions, type ReplySink } from './answer.ts'
+import { EnvelopeSink, type InboxReplier, StreamSink, errorReply } from './reply-sinks.ts'
+import type { RequestDefinition } from './request-definition.ts'
+import { isRequestMessage } from './request-message.ts'
+
+/** This many sources that go on after their first reply cause a warning. */
+const FOLLOWED_MAX = 100
+
+/** The arguments of `handle`, without their types. */
+export interface HandlerSetup extends AnswerOptions {
+  readonly mailbox: Pick<Mailbox, 'inbox' | 'outbox'> & Partial<Pick<Mailbox, 'closed'>>
+  readonly definition: RequestDefinition
+  readonly project: (request: Envelope, index: number, context: HandlerContext) => unknown
+  readonly rejected?: Sink<RejectedMessage> | undefined
+  readonly offer?: boolean | undefined
+  readonly concurrency?: number | undefined
+  readonly abandonAfterMs?: number | undefined
+  readonly endAtFirstReply?: boolean | undefined
+  readonly until?: Observable<unknown> | undefined
+}
+
+/** Completes when no more requests are taken and none is running, or when the node has closed. */
+export class HandlerRun {
+  readonly #slots: CallSlots
+  readonly #setup: HandlerSetup
+  readonly #subscriber: Subscriber<OutgoingEnvelope>
+  /** The running requests of the inbox. */
+  readonly #calls = new Map<EnvelopeSink, CallContext>()
+  readonly #replier: InboxReplier
+  readonly #draining = new AsyncSubject<void>()
+  #isDraining = false
+  #isProviding = false
+  #hasWarned = false
+  #index = 0
+
+  constructor(setup: HandlerSetup, subscriber: Subscriber<OutgoingEnvelope>) {
+    this.#setup = setup
+    this.#subscriber = subscriber
+    const { concurrency = Infinity, abandonAfterMs } = setup
+    const onRefused = (): void => {
+      if (slots.replied >= concurrency / 2) this.#warnOfFollowed()
+    }
+    const calls = this.#calls
+    const slots = (this.#slots = {
+      concurrency,
+      running: 0,
+      get ofInbox() {
+        return calls.size
+      },
+      replied: 0,
+      abandonAfterMs,
+      onRefused,
+    })
+    const { mailbox, failed, transfer } = setup
+    const { name } = setup.definition
+    const meters = isLibraryCall(name) ? undefined : findFlow(mailbox)?.meters
+    this.#replier = {
+      mailbox,
+      subscriber,
+      failed,
+      transfer,
+      sendsUndefined: true,
+      endsAtFirstReply: setup.endAtFirstReply,
+      name,
+      meter: meters?.of('provider', 'request', name),
+      onFirstReply: () => {
+        if (slots.replied++ === FOLLOWED_MAX) this.#warnOfFollowed()
+      },
+      onEnded: (call) => {
+        this.#calls.delete(call)
+        if (call.hasReplied) slots.replied--
+        freeSlot(slots)
+        this.#checkDone()
+      },
+    }
+  }
+
+  start(): void {
+    const { mailbox, until } = this.#setup
+    const subscriber = this.#subscriber
+    const error = (thrown: unknown): void => subscriber.error(thrown)
+    const drain = (): void => {
+      this.#isDraining = true
+      this.#draining.next()
+      this.#draining.complete()
+      this.#checkDone()
+    }
+    subscriber.add(() => this.#abortAll())
+    this.#provide()
+    if (subscriber.closed) return
+    subscriber.add(
+      mailbox.inbox.subscribe({ next: (one) => this.#onEnvelope(one), error, complete: drain }),
+    )
+    subscriber.add(until?.pipe(take(1)).subscribe({ next: drain, error }))
+    subscriber.add(mailbox.closed?.subscribe(() => subscriber.complete()))
+  }
+
+  #provide(): void {
+    const { mailbox, definition, offer = false } = this.#setup
+    const flow = findFlow(mailbox)
+    if (flow === undefined) return
+    if (offer) flow.warnOfChannel('handle() with { offer: true }', mailbox)
+    const run: Service['run'] = (raw, stream) => {
+      const request = this.#decode(raw, raw.msg)
+      if (isRefused(request)) throw refusal(request)
+      this.#answer(request, new StreamSink(stream), stream.context)
+      return undefined
+    }
+    this.#isProviding = true
+    const service: Service = {
+      id: serviceId('request', definition.name),
+      offer,
+      channel: channelOf(mailbox),
+      meter: this.#replier.meter,
+      slots: this.#slots,
+      buffering: DEFAULT_BUFFERING,
+      until: this.#draining,
+      run,
+    }
+    this.#subscriber.add(
+      flow.providers.provide(service).subscribe({
+        error: (error: unknown) => this.#subscriber.error(error),
+        complete: () => {
+          this.#isProviding = false
+          this.#checkDone()
+        },
+      }),
+    )
+  }
+
+  #onEnvelope(envelope: Envelope): void {
+    const { mailbox, definition } = this.#setup
+    const { name } = definition
+    // A reply is no request, whatever it contains.
+    if (envelope.re !== undefined || !isRequestMessage(envelope.msg, name)) return
+    const request = this.#admit(envelope, envelope.msg.value)
+    if (isRefused(request)) mailbox.outbox.next(errorReply(envelope, request))
+    else this.#run(request)
+  }
+
+  /** Takes a slot for a request of the inbox, or returns why it is refused. */
+  #admit(envelope: Envelope, value: unknown): Envelope | Error {
+    const { name } = this.#setup.definition
+    const slots = this.#slots
+    if (this.#isDraining) {
+      return refusal(new ClusterError('NOT_SERVED', `the handler of "${name}" is draining`))
+    }
+    if (!takeSlot(slots)) {
+      const message = `the handler of "${name}" is at its concurrency limit of ${slots.concurrency}`
+      return refusal(new ClusterError('OVERLOADED', message + describeHolders(slots)))
+    }
+    let request: Envelope | Error | undefined
+    try {
+      request = this.#decode(envelope, value)
+      const { meter } = this.#replier
+      if (isRefused(request)) meter?.fail(meter.start(), request)
+      return request
+    } finally {
+      if (request === undefined || isRefused(request)) freeSlot(slots)
+    }
+  }
+
+  #decode(envelope: Envelope, value: unknown): Envelope | Error {
+    const decoded = this.#setup.definition.decodeRequest(value)
+    if ('value' in decoded)
+      return decoded.value === envelope.msg ? envelope : { ...envelope, msg: decoded.value }
+    emitOrFail(this.#subscriber, this.#setup.rejected, { envelope, issues: decoded.issues })
+    return invalidRequest(decoded.issues)
+  }
+
+  #run(request: Envelope): void {
+    const context = new CallContext()
+    const call = new EnvelopeSink(this.#replier, request)
+    this.#answer(request, call, context)
+    if (call.isOpen) this.#calls.set(call, context)
+    if (this.#subscriber.closed) this.#abortAll()
+  }
+
+  #answer(request: Envelope, sink: ReplySink, context: HandlerContext): void {
+    const { project } = this.#setup
+    new Answer(this.#replier, request, sink).run(() => project(request, this.#index++, context))
+  }
+
+  /** Warns once that sources go on after their first reply, unless the application has chosen so. */
+  #warnOfFollowed(): void {
+    const { mailbox, definition, endAtFirstReply } = this.#setup
+    if (this.#hasWarned || endAtFirstReply !== undefined || isLibraryCall(definition.name)) return
+    this.#hasWarned = true
+    const { replied, concurrency } = this.#slots
+    const slots =
+      concurrency < Infinity ? `, and they count towards its concurrency of ${concurrency}` : ''
+    findFlow(mailbox)?.mesh.environment.warn?.(
+      `the handler of "${definition.name}" has sources that go on after their first reply to a ` +
+        `request by pid (${replied})${slots}: ${FOLLOWED_ADVICE}, or to false if that is intended`,
+    )
+  }
+
+  #checkDone(): void {
+    if (this.#isDraining && !this.#isProviding && this.#slots.running === 0)
+      this.#subscriber.complete()
+  }
+
+  #abortAll(): void {
+    for (const [call, context] of this.#calls) {
+      call.cancel()
+      context.abort()
+    }
+    this.#calls.clear()
+  }
+}
+
+function isRefused(request: Envelope | Error): request is Error {
+  return !('msg' in request)
+}

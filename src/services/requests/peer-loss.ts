@@ -1,0 +1,93 @@
+/** Notifies watchers when a peer is removed or its link goes down, by one shared subscription. */
+import type { Links, Peers } from '../../common/model/peer.ts'
+import type { Pid } from '../../common/model/pid.ts'
+import type { Mailbox } from '../../common/ports/mailbox.ts'
+import { subscribeBare } from '../../common/ports/subscriber-context.ts'
+import { Subscription } from 'rxjs'
+
+/** The streams that are watched. */
+export type WatchedMailbox = Pick<Mailbox, 'peers' | 'links'>
+
+/** Learns that its peer is removed, or that its link was up and went down. */
+export interface PeerWatcher {
+  onPeerLost(message: string): void
+}
+
+const instances = new WeakMap<WatchedMailbox['links'], PeerLossMonitor>()
+
+/** Watches the peers of one node. Subscribes to `peers` and `links` while there is a watcher. */
+export class PeerLossMonitor {
+  readonly #mailbox: WatchedMailbox
+  readonly #watchers = new Map<Pid, Set<PeerWatcher>>()
+  #subscription: Subscription | undefined
+  #peers: Peers
+  #links: Links
+
+  private constructor(mailbox: WatchedMailbox) {
+    this.#mailbox = mailbox
+    this.#peers = mailbox.peers.value
+    this.#links = mailbox.links.value
+  }
+
+  /** Returns the monitor of a node; all its watchers share it. */
+  static of(mailbox: WatchedMailbox): PeerLossMonitor {
+    const existing = instances.get(mailbox.links)
+    if (existing !== undefined && existing.#mailbox.peers === mailbox.peers) return existing
+    const monitor = new PeerLossMonitor(mailbox)
+    instances.set(mailbox.links, monitor)
+    return monitor
+  }
+
+  add(pid: Pid, watcher: PeerWatcher): void {
+    const watchers = this.#watchers.get(pid)
+    if (watchers === undefined) this.#watchers.set(pid, new Set<PeerWatcher>().add(watcher))
+    else watchers.add(watcher)
+    if (this.#subscription === undefined) this.#subscribe()
+  }
+
+  remove(pid: Pid, watcher: PeerWatcher): void {
+    const watchers = this.#watchers.get(pid)
+    if (watchers?.delete(watcher) !== true || watchers.size > 0) return
+    this.#watchers.delete(pid)
+    if (this.#watchers.size > 0) return
+    this.#subscription?.unsubscribe()
+    this.#subscription = undefined
+  }
+
+  #subscribe(): void {
+    const { peers, links } = this.#mailbox
+    this.#peers = peers.value
+    this.#links = links.value
+    this.#subscription = new Subscription()
+    // Every serial request gets here, and each watcher has its own context.
+    this.#subscription.add(subscribeBare(peers, (current) => this.#onPeers(current)))
+    this.#subscription.add(subscribeBare(links, (current) => this.#onLinks(current)))
+  }
+
+  #onPeers(current: Peers): void {
+    const previous = this.#peers
+    if (current === previous) return
+    this.#peers = current
+    for (const pid of [...this.#watchers.keys()]) {
+      if (previous.has(pid) && !current.has(pid)) this.#notify(pid, `peer ${pid} was removed`)
+    }
+  }
+
+  #onLinks(current: Links): void {
+    const previous = this.#links
+    if (current === previous) return
+    this.#links = current
+    for (const pid of [...this.#watchers.keys()]) {
+      const state = previous.get(pid)?.state
+      // A link that was never up can still come up within the timeout.
+      const wasUp = state === 'up' || state === 'unresponsive'
+      const hasLeft = previous.get(pid)?.occasional === true && !current.has(pid)
+      if (hasLeft || (wasUp && current.get(pid)?.state === 'down'))
+        this.#notify(pid, `the link to peer ${pid} went down`)
+    }
+  }
+
+  #notify(pid: Pid, message: string): void {
+    for (const watcher of [...(this.#watchers.get(pid) ?? [])]) watcher.onPeerLost(message)
+  }
+}

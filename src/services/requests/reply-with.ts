@@ -1,0 +1,119 @@
+/** The operator `replyWith`. */
+import { Observable, takeWhile } from 'rxjs'
+import type { OperatorFunction } from 'rxjs'
+import {
+  A_FUNCTION,
+  A_SINK,
+  checkArgument,
+  checkOptions,
+} from '../../common/model/check-arguments.ts'
+import type { Envelope, OutgoingEnvelope } from '../../common/model/envelope.ts'
+import type { Mailbox } from '../../common/ports/mailbox.ts'
+import { A_REPLYING_MAILBOX } from '../../common/handlers/mailbox-rules.ts'
+import { Answer } from './answer.ts'
+import { EnvelopeSink, type InboxReplier } from './reply-sinks.ts'
+import type { FailedReply } from '../../common/handlers/reply-error.ts'
+import type { ReplyOf } from '../../common/handlers/to-replies.ts'
+import type { Sink } from '../../common/handlers/sink.ts'
+import { type FormerFailures, currentReplyOptions } from '../../common/compat/operators.ts'
+
+const OPTIONS = { optional: { failed: A_SINK, transfer: A_FUNCTION } }
+
+/** Options for `replyWith`. */
+export interface ReplyWithOptions<T, Reply = unknown> extends FormerFailures<FailedReply<T>> {
+  /** Receives each request for which `project` failed. By default, only the sender is told. */
+  readonly failed?: Sink<FailedReply<T>> | undefined
+  /**
+   * Returns the reply's buffers that should be transferred rather than copied; see the envelope's
+   * `transfer` field.
+   */
+  readonly transfer?: ((reply: Reply) => readonly ArrayBufferLike[]) | undefined
+}
+
+/**
+ * Replies to each request with the values that `project` returns, and emits the replies.
+ *
+ * ```ts usage
+ * node.inbox
+ *   .pipe(decodeMessage(t.number), replyWith(node, ({ msg }) => 2 * msg))
+ *   .subscribe()
+ * ```
+ *
+ * ```marbles
+ * # each request gets its reply
+ * replyWith
+ * source  -a-b-|
+ * a = 2: "one"
+ * b = 3: "two"
+ * ----
+ * result  -A-B-|
+ * outbox  -A-B--
+ * A = to 2: "one" re a
+ * B = to 3: "two" re b
+ * ```
+ *
+ * Envelopes with `re` are replies and are ignored, which keeps two nodes that both use `replyWith`
+ * from answering each other forever. If a reply is also a request, use `mergeMap` and `reply`
+ * instead.
+ *
+ * Replies are only sent while the result is subscribed to. Each subscription sends its own replies,
+ * so subscribe only once, or use `share`. Each value from `project` is one reply, so a request can
+ * get several replies or none. Requests run concurrently without a limit. To set one, apply
+ * `replyWith` to each request inside `boundedMergeMap`. After the source completes, running
+ * requests still finish. Errors from the source pass through.
+ *
+ * If `project` fails, only that request ends. The caller receives the error's `code` and `message`,
+ * so `request` errors immediately with `REMOTE_ERROR`. The operator does not emit the error reply,
+ * but passes the original error to `failed`. If `failed` throws, the result errors, as it would
+ * with `tap`.
+ *
+ * @param mailbox the mailbox whose outbox sends the replies
+ * @param project returns the reply, or an Observable, a promise, an array or another iterable of
+ *   replies. A string or a byte array is a single reply. To send an array as one reply, wrap it:
+ *   `[[1, 2]]`. Returning or resolving to `undefined` sends no reply, so `project` can ignore
+ *   envelopes that are not requests
+ * @param options the sink for failed requests, and the buffers to transfer
+ * @see {@link request} sends the requests.
+ */
+export function replyWith<T, Result>(
+  mailbox: Pick<Mailbox<unknown, ReplyOf<Result>>, 'outbox'>,
+  project: (request: Envelope<T>, index: number) => Result,
+  options: ReplyWithOptions<T, ReplyOf<Result>> = {},
+): OperatorFunction<Envelope<T>, OutgoingEnvelope<ReplyOf<Result>>> {
+  checkArgument('replyWith', 'mailbox', mailbox, A_REPLYING_MAILBOX)
+  checkArgument('replyWith', 'project', project, A_FUNCTION)
+  options = currentReplyOptions(options)
+  checkOptions('replyWith', options, OPTIONS)
+  const { failed, transfer } = options
+  return (source) =>
+    new Observable((subscriber) => {
+      const running = new Set<EnvelopeSink>()
+      let index = 0
+      /** The source, and the calls that have not ended. */
+      let open = 1
+      const onEnded = (call?: EnvelopeSink): void => {
+        if (call !== undefined) running.delete(call)
+        if (--open === 0) subscriber.complete()
+      }
+      const replier = {
+        mailbox,
+        subscriber,
+        failed,
+        transfer,
+        sendsUndefined: false,
+        onEnded,
+      } as InboxReplier
+      const answer = (envelope: Envelope<T>): boolean => {
+        if (envelope.re !== undefined || subscriber.closed) return !subscriber.closed
+        const call = new EnvelopeSink(replier, envelope)
+        open++
+        new Answer(replier, envelope, call).run(() => project(envelope, index++))
+        if (call.isOpen) running.add(call)
+        return !subscriber.closed
+      }
+      subscriber.add(() => running.forEach((call) => call.cancel()))
+      return source
+        .pipe(takeWhile(answer))
+        .subscribe({ error: (error: unknown) => subscriber.error(error), complete: onEnded })
+    })
+}

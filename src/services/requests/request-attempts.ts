@@ -1,0 +1,221 @@
+/** The attempts of one request: when it is sent, sent again, and given up. */
+import type { SchedulerLike, Subscriber, Subscription, Unsubscribable } from 'rxjs'
+import { ClusterError, isClusterError } from '../../common/model/cluster-error.ts'
+import type { DeadLetter } from '../../common/model/dead-letter.ts'
+import type { Envelope, OutgoingEnvelope, ReplyError } from '../../common/model/envelope.ts'
+import type { Pid } from '../../common/model/pid.ts'
+import type { Link } from '../../common/model/peer.ts'
+import type { Mailbox, Receipts } from '../../common/ports/mailbox.ts'
+import { contextForOneRun } from '../../common/ports/subscriber-context.ts'
+import { PeerLossMonitor, type PeerWatcher } from './peer-loss.ts'
+import { PendingRequests } from './pending-requests.ts'
+import type { RequestHandle, Requester } from './pending-requests.ts'
+import { remoteError } from '../flow/streams/handler-error.ts'
+import type { Deadlines } from '../flow/streams/deadlines.ts'
+
+/** The part of a mailbox that requests use. */
+type RequestMailbox = Pick<
+  Mailbox,
+  'inbox' | 'peers' | 'links' | 'deliver' | 'consumeReplies' | 'ignoreReplies'
+>
+
+/** Gets the error of an attempt. The reply ends the request itself. */
+type Attempt = Pick<Subscriber<never>, 'error' | 'closed'>
+
+/** What all attempts of a request have in common. */
+export interface AttemptOptions {
+  /** How long one attempt waits for the reply. */
+  readonly timeoutMs: number
+  readonly scheduler: SchedulerLike
+  /** The name of its definition, for messages. */
+  readonly name: string | undefined
+}
+
+/**
+ * Sends a request and waits for its reply. All attempts share one delivery while the incarnation of
+ * the peer that may have got it lives, so that none gets the request twice. A new incarnation is
+ * asked again, by at most one delivery for each attempt.
+ */
+export class RequestAttempts implements Requester, PeerWatcher {
+  readonly #subscriber: Subscriber<Envelope>
+  readonly #mailbox: RequestMailbox
+  readonly #outgoing: OutgoingEnvelope
+  readonly #options: AttemptOptions
+  readonly #handle: RequestHandle
+  readonly #deadlines: Deadlines
+  /** Of the subscription. A request ends once, so it needs no copies. */
+  readonly #context = contextForOneRun()
+  #timeout: Unsubscribable | undefined
+  #monitor: PeerLossMonitor | undefined
+  #receipts: Receipts
+  #delivery: Subscription | undefined
+  #current: Attempt | undefined
+  /**
+   * `in-doubt`: the peer may have it, and only another incarnation may be asked again. `lost`: the
+   * incarnation that had it, or may have had it, is gone, or has refused it.
+   */
+  #state: 'not-sent' | 'sent' | 'delivered' | 'in-doubt' | 'lost' = 'not-sent'
+  /** The error of the delivery that is in doubt. */
+  #doubt: ClusterError | undefined
+  /** Whether the current attempt has sent the request. */
+  #sentByCurrent = false
+  /** How an attempt lost the peer. */
+  #loss: string | undefined
+
+  /** @param subscriber of the reply; it may be closed when this returns */
+  constructor(
+    subscriber: Subscriber<Envelope>,
+    mailbox: RequestMailbox,
+    outgoing: OutgoingEnvelope,
+    options: AttemptOptions,
+  ) {
+    this.#subscriber = subscriber
+    this.#mailbox = mailbox
+    this.#outgoing = outgoing
+    this.#options = options
+    this.#receipts = mailbox.deliver(outgoing)
+    const msgId = outgoing.msgId ?? this.#receipts.msgId
+    const pending = PendingRequests.of(mailbox)
+    this.#deadlines = pending.deadlines
+    this.#handle = pending.add(outgoing.pid, msgId, this)
+  }
+
+  /** Stops waiting, and cancels the request if it is still queued. */
+  unsubscribe(): void {
+    this.#endAttempt()
+    this.#handle.cancel()
+    this.#delivery?.unsubscribe()
+  }
+
+  onReply(envelope: Envelope): void {
+    if (envelope.error !== undefined) return this.#onErrorReply(envelope.pid, envelope.error)
+    this.#context.runInAsyncScope(() => {
+      this.#subscriber.next(envelope)
+      this.#subscriber.complete()
+    })
+  }
+
+  onError(error: unknown): void {
+    this.#context.runInAsyncScope(() => this.#subscriber.error(error))
+  }
+
+  onPeerRestarted(): void {
+    // What is not delivered yet goes to the new incarnation.
+    if (this.#state !== 'delivered' && this.#state !== 'in-doubt') return
+    const message = `peer ${this.#outgoing.pid} restarted before it replied`
+    this.#onLost(new ClusterError('PEER_DOWN', message))
+  }
+
+  onPeerLost(message: string): void {
+    this.#loss = message
+    this.#fail(new ClusterError('PEER_DOWN', message))
+  }
+
+  /** Begins the first attempt, or the next one after an error. */
+  begin(attempt: Attempt): void {
+    const { timeoutMs, scheduler } = this.#options
+    this.#current = attempt
+    this.#sentByCurrent = false
+    if (this.#state === 'not-sent' || this.#state === 'lost') this.#send()
+    if (this.#current !== attempt) return
+    this.#monitor = PeerLossMonitor.of(this.#mailbox)
+    this.#monitor.add(this.#outgoing.pid, this)
+    this.#timeout = this.#deadlines.after(scheduler, timeoutMs, () =>
+      this.#fail(this.#timeoutError()),
+    )
+  }
+
+  #onErrorReply(pid: Pid, cause: ReplyError): void {
+    const error = remoteError(pid, cause)
+    if (cause.refused !== true) return this.onError(error)
+    // The reply may have overtaken the receipt.
+    this.#delivery?.unsubscribe()
+    this.#state = 'lost'
+    this.#fail(error)
+  }
+
+  #fail(error: unknown): void {
+    const current = this.#current
+    this.#endAttempt()
+    this.#context.runInAsyncScope(() => current?.error(error))
+  }
+
+  #endAttempt(): void {
+    this.#current = undefined
+    this.#monitor?.remove(this.#outgoing.pid, this)
+    this.#timeout?.unsubscribe()
+  }
+
+  #send(): void {
+    if (this.#state === 'lost' && !this.#deliverAgain()) return
+    this.#state = 'sent'
+    this.#sentByCurrent = true
+    this.#delivery = this.#receipts.subscribe({
+      next: ({ msgId }) => {
+        this.#state = 'delivered'
+        this.#handle.identify(msgId)
+      },
+      error: (error: unknown) => {
+        if (isLostByRestart(error)) {
+          this.#onLost(error)
+          return
+        }
+        this.#state = isClusterError(error, 'DELIVERY_UNKNOWN') ? 'in-doubt' : 'not-sent'
+        if (this.#state === 'in-doubt') this.#doubt = error as ClusterError
+        this.#fail(error)
+      },
+    })
+  }
+
+  /** @returns false where the request cannot be sent again */
+  #deliverAgain(): boolean {
+    const { pid, transfer = [], msgId = this.#receipts.msgId } = this.#outgoing
+    if (transfer.length > 0) {
+      const reason = 'the request cannot be sent again, because its buffers were transferred'
+      const message = `peer ${pid} restarted before it replied, and ${reason}`
+      this.onError(new ClusterError('PEER_DOWN', message))
+      return false
+    }
+    this.#receipts = this.#mailbox.deliver({ ...this.#outgoing, msgId })
+    return true
+  }
+
+  /** The next attempt asks the new incarnation; the current one does, if it has not sent yet. */
+  #onLost(error: ClusterError): void {
+    this.#state = 'lost'
+    if (this.#current?.closed !== false) return
+    if (this.#sentByCurrent) this.#fail(error)
+    else this.#send()
+  }
+
+  #timeoutError(): ClusterError {
+    if (this.#state === 'in-doubt' && this.#doubt !== undefined) return this.#doubt
+    const { pid } = this.#outgoing
+    const { timeoutMs, name } = this.#options
+    const handler = name === undefined ? 'handler' : `handler for ${JSON.stringify(name)}`
+    const link = this.#mailbox.links.value.get(pid)
+    const wasDelivered = this.#state === 'delivered'
+    const isAway = link?.state !== 'up' && link?.state !== 'unresponsive'
+    const loss = this.#loss ?? (wasDelivered ? `the link to peer ${pid} went down` : undefined)
+    if (isAway && loss !== undefined) {
+      const message = `${loss} and did not come back up within ${timeoutMs} ms${reasonOf(link)}`
+      return new ClusterError('PEER_DOWN', message)
+    }
+    const state = link?.state === 'idle' ? 'connecting' : (link?.state ?? 'gone')
+    const cause = wasDelivered
+      ? `the request was delivered, but the ${handler} is missing or slow`
+      : `the request has not been delivered, and the link is ${state}${reasonOf(link)}`
+    const message = `no reply from peer ${pid} within ${timeoutMs} ms: ${cause}`
+    return new ClusterError('REQUEST_TIMEOUT', message)
+  }
+}
+
+function reasonOf(link: Link | undefined): string {
+  return link?.reason === undefined ? '' : ` (${link.reason})`
+}
+
+/** Returns whether a delivery was in doubt when its receiver restarted. */
+function isLostByRestart(error: unknown): error is ClusterError {
+  if (!isClusterError(error, 'DELIVERY_UNKNOWN')) return false
+  return (error.cause as Partial<DeadLetter> | undefined)?.reason === 'peer-restarted'
+}

@@ -1,0 +1,114 @@
+/** Requests to `oneOf`, or to the own node. They travel as streams of one value. */
+import {
+  type MonoTypeOperatorFunction,
+  type Observable,
+  type SchedulerLike,
+  catchError,
+  defer,
+  map,
+  of,
+} from 'rxjs'
+import { GRACE_MS } from '../flow/association/association.ts'
+import type { CallMeter } from '../flow/call-meters.ts'
+import type { Flow } from '../flow/flow.ts'
+import type { Attempts, History } from '../flow/streams/call-setup.ts'
+import type { ServiceId } from '../flow/streams/service-id.ts'
+import { isClusterError } from '../../common/model/cluster-error.ts'
+import type { Envelope, ReplyError } from '../../common/model/envelope.ts'
+import { traceCall } from '../../common/handlers/trace-calls.ts'
+import type { FlowRequest } from '../../common/ports/flow-port.ts'
+
+/** A request, with its options. */
+export interface ServiceRequest extends FlowRequest {
+  readonly service: ServiceId
+  readonly timeoutMs: number
+  readonly scheduler: SchedulerLike | undefined
+  readonly idempotent: boolean
+  readonly maxAttempts: number
+  /** For the own pid: the channel of the handler. */
+  readonly channel: string | undefined
+  readonly meter: CallMeter | undefined
+}
+
+/** An error that passes `retry` as a value, because another run would not be safe. */
+interface Final {
+  readonly final: Error
+}
+
+/**
+ * Sends a request.
+ *
+ * @param retry applies only to errors after which another run is safe
+ * @param unhandled for the own pid: returns the refusal of an attempt, while there is no handler
+ */
+export function serviceRequest(
+  mailbox: object,
+  { calls }: Flow,
+  request: ServiceRequest,
+  retry: MonoTypeOperatorFunction<Envelope | Final> | undefined,
+  unhandled?: () => Observable<Envelope> | undefined,
+): Observable<Envelope> {
+  const { target, service, value, timeoutMs, scheduler, idempotent, maxAttempts, channel, meter } =
+    request
+  const history: History = { wasTooLate: false }
+  const attempt = (shared?: Attempts): Observable<Envelope> =>
+    traceCall(mailbox, request, (subscriber, headers) =>
+      calls.start(
+        {
+          target,
+          service,
+          value,
+          headers,
+          timeoutMs,
+          scheduler,
+          idempotent,
+          attempts: shared ?? { left: maxAttempts },
+          history,
+          decode: undefined,
+          demand: 1,
+          demandBytes: 1,
+          graceMs: GRACE_MS,
+          valve: undefined,
+          followKey: undefined,
+          channel,
+          policy: undefined,
+          meter,
+        },
+        subscriber,
+      ),
+    ) as Observable<Envelope>
+  if (retry === undefined) return unhandled ? defer(() => unhandled() ?? attempt()) : attempt()
+  return defer(() => {
+    const attempts: Attempts = { left: maxAttempts }
+    let tried = 0
+    const called = attempt(attempts).pipe(
+      catchError((error: Error) => {
+        const isNewProvider = tried < (tried = attempts.tried?.size ?? 0)
+        if (mayRepeat(error, request, attempts, isNewProvider)) throw error
+        return of({ final: error })
+      }),
+    )
+    return defer(() => unhandled?.() ?? called).pipe(
+      retry,
+      map((result) => {
+        if ('final' in result) throw result.final
+        return result
+      }),
+    )
+  })
+}
+
+/** @param isNewProvider whether the request has failed at this provider for the first time */
+function mayRepeat(
+  error: Error,
+  { target, idempotent }: ServiceRequest,
+  { left }: Attempts,
+  isNewProvider: boolean,
+): boolean {
+  if (isClusterError(error, 'NOT_SERVED', 'OVERLOADED')) return true
+  if (isClusterError(error, 'PEER_DOWN', 'REQUEST_TIMEOUT')) return idempotent && left > 0
+  if (!isClusterError(error, 'REMOTE_ERROR') || typeof target === 'number') return false
+  // During a deploy, another provider may know the new schema already.
+  const { code, refused = false } = error.cause as ReplyError
+  return code === 'REQUEST_INVALID' && (refused || idempotent) && isNewProvider
+}

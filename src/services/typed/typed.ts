@@ -1,0 +1,110 @@
+/** The function `typed`. */
+import { filter, share } from 'rxjs'
+import { decodeMessage } from '../../operators/decode-message.ts'
+import type { DecodeMessageOptions } from '../../operators/decode-message.ts'
+import { A_SCHEMA } from '../../common/handlers/decode-with.ts'
+import { A_MAILBOX } from '../../common/handlers/mailbox-rules.ts'
+import { PendingRequests } from '../requests/pending-requests.ts'
+import { setRawMailbox } from '../../common/handlers/raw-mailbox.ts'
+import { isRequestMessage } from '../requests/request-message.ts'
+import { A_SINK, checkArgument, checkOptions } from '../../common/model/check-arguments.ts'
+import type { Envelope } from '../../common/model/envelope.ts'
+import type { Mailbox } from '../../common/ports/mailbox.ts'
+import { emitTo } from '../../common/handlers/sink.ts'
+import { servicesOf } from '../../common/ports/node-services.ts'
+import type { AnySchema, InputOf, OutputOf } from '../../common/ports/schema.ts'
+
+const OPTIONS = { optional: { rejected: A_SINK } }
+
+/** Options for `typed`. */
+export type TypedOptions = DecodeMessageOptions
+
+/**
+ * Returns a mailbox whose messages are decoded with a schema. Each message is decoded once for all
+ * subscribers.
+ *
+ * ```text
+ * node.inbox     -a--b--c--     b does not match the schema
+ * mailbox.inbox  -A-----C--
+ * rejected       ----b-----
+ * ```
+ *
+ * Its inbox emits the messages that match, with the type that the schema returns. Its outbox takes
+ * messages of the type that the schema accepts; they are not checked again, since the receiver
+ * checks them.
+ *
+ * Requests with a definition, `{ request: name, value }`, go to `handle` undecoded and never to
+ * `rejected`. They are ignored if there is no matching `handle`. Replies that a `request` is
+ * waiting for also bypass the schema, but a reply that arrives later is decoded like any other
+ * message. An error reply that no request is waiting for goes to `rejected`, undecoded.
+ *
+ * The underlying inbox is subscribed to while the typed inbox has a subscriber. Completion and
+ * errors pass through.
+ *
+ * @param mailbox a node, or any mailbox
+ * @param schema the schema for all messages in this protocol: an io-ts codec, a synchronous
+ *   Standard Schema (such as a zod, valibot or arktype schema), or a type guard
+ * @param options the sink for rejected messages
+ * @example
+ * ```ts
+ * import { createNode, typed } from 'rx-cluster'
+ * import { firstValueFrom } from 'rxjs'
+ * import * as t from 'io-ts'
+ *
+ * const Vote = t.type({ type: t.literal('vote'), term: t.number })
+ * const peers = [1, 2].map((pid) => ({ pid, endpoint: `inproc://typed-${pid}` }))
+ * const one = await createNode({ cluster: 'typed', peers }, 1)
+ * const two = await createNode({ cluster: 'typed', peers }, 2)
+ *
+ * const rejected = ({ issues }: { issues: readonly string[] }) => console.log(issues[0])
+ * const mailbox = typed(two, Vote, { rejected })
+ * const vote = firstValueFrom(mailbox.inbox)
+ * one.outbox.next({ pid: 2, msg: { type: 'vote', term: 'a' } })
+ * // msg.term: expected number, got "a"
+ * typed(one, Vote).outbox.next({ pid: 2, msg: { type: 'vote', term: 1 } })
+ * console.log((await vote).msg.term) // 1
+ * await Promise.all([one.close(), two.close()])
+ * ```
+ * @see {@link decodeMessage} is the operator form of this function.
+ */
+export function typed<S extends AnySchema>(
+  mailbox: Mailbox,
+  schema: S,
+  options: TypedOptions = {},
+): Mailbox<OutputOf<S>, InputOf<S>> {
+  checkArgument('typed', 'mailbox', mailbox, A_MAILBOX)
+  checkArgument('typed', 'schema', schema, A_SCHEMA)
+  checkOptions('typed', options, OPTIONS)
+  const tallies = servicesOf(mailbox)?.tallies
+  const decode = decodeMessage(schema, {
+    rejected: (message) => {
+      tallies?.add('rejected', 'mailbox inbox')
+      emitTo(options.rejected, message)
+    },
+  })
+  const requests = PendingRequests.of(mailbox)
+  const passesUndecoded = ({ pid, re, msg }: Envelope): boolean =>
+    isRequestMessage(msg) || (re !== undefined && requests.expects(pid, re))
+  const result: Mailbox<OutputOf<S>, InputOf<S>> = {
+    pid: mailbox.pid,
+    inbox: mailbox.inbox.pipe(
+      filter((envelope) => !passesUndecoded(envelope)),
+      decode,
+      share(),
+    ),
+    outbox: mailbox.outbox,
+    peers: mailbox.peers,
+    links: mailbox.links,
+    closed: mailbox.closed,
+    deliver: (envelope) => mailbox.deliver(envelope),
+    ...(mailbox.consumeReplies === undefined
+      ? {}
+      : { consumeReplies: mailbox.consumeReplies.bind(mailbox) }),
+    ...(mailbox.ignoreReplies === undefined
+      ? {}
+      : { ignoreReplies: mailbox.ignoreReplies.bind(mailbox) }),
+    ...(mailbox.channel === undefined ? {} : { channel: mailbox.channel.bind(mailbox) }),
+  }
+  setRawMailbox(result, mailbox)
+  return result
+}

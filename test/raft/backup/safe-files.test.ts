@@ -1,0 +1,13 @@
+/** The errors of the files of a backup. */
+import { expect, it } from 'vitest'
+import { constants } from 'node:os'
+import { fileError } from '../../../src/raft/backup/safe-files.ts'
+
+it('names a used-up quota, for which Node.js 20 has no code', () => {
+  const errno = -constants.errno.EDQUOT
+  const code = `Unknown system error ${errno}`
+  const error = Object.assign(new Error(code), { syscall: 'write', errno, code })
+  expect(fileError('cannot write a', error)).toMatchObject({
+    message: 'cannot write a: the disk quota is exceeded',
+  })
+})

@@ -1,0 +1,17 @@
+/** Groups of replicas under random faults. More seeds: `SEEDS=100000 npx vitest run test/raft/consensus`. */
+import { describe, expect, it } from 'vitest'
+import { nextTimerMs, stepRaft } from '../../../../src/raft/consensus/raft/raft.ts'
+import { RaftLog } from '../../../../src/raft/consensus/raft/raft-log.ts'
+import { createRaft } from '../../../../src/raft/consensus/raft/raft-state.ts'
+import { randomRun } from './random-run.ts'
+
+const SEEDS = Number(process.env['SEEDS'] ?? 300)
+const CORE = { stepRaft, nextTimerMs, createRaft, RaftLog }
+
+describe('a group of replicas', () => {
+  it(`is safe and recovers under ${SEEDS} seeds`, { timeout: 3_600_000 }, () => {
+    let committed = 0
+    for (let seed = 1; seed <= SEEDS; seed++) committed += randomRun(CORE, seed).committed
+    expect(committed / SEEDS).toBeGreaterThan(50)
+  })
+})

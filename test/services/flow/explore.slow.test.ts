@@ -1,0 +1,42 @@
+/** More seeds: `npm run -s bench -- explore --scenario flow --seeds 2000`, `handlers` or `retained`. */
+import { expect, it } from 'vitest'
+import { explore } from '../../../src/testing.ts'
+import { flowScenario } from '../../scenarios/flow/flow-scenario.ts'
+import { handlersScenario } from '../../scenarios/flow/handlers-scenario.ts'
+import { retainedScenario } from '../../scenarios/flow/retained-scenario.ts'
+import { withBus } from './simulated-bus.ts'
+
+it('streams, services, topics and presence hold under faults, beside a store', async () => {
+  const found = await explore({ scenario: flowScenario, seeds: 15, shrink: false, progress: false })
+  expect([found.failure?.violation, found.seeds]).toEqual([undefined, 15])
+})
+
+it('they hold with lazy sessions and the directory on a bus', async () => {
+  withBus()
+  const seeds = Number(process.env['SEEDS'] ?? 8)
+  const limits = { ...flowScenario.limits, connect: 'lazy', idleMs: 400 } as const
+  const found = await explore({
+    scenario: { ...flowScenario, limits },
+    seeds,
+    shrink: false,
+    progress: false,
+  })
+  expect([found.failure?.violation, found.seeds]).toEqual([undefined, seeds])
+})
+
+it('calls end, keep their limits and take turns with slow, failing and fatal handlers', async () => {
+  const seeds = Number(process.env['SEEDS'] ?? 10)
+  const found = await explore({ scenario: handlersScenario, seeds, shrink: false, progress: false })
+  expect([found.failure?.violation, found.seeds]).toEqual([undefined, seeds])
+})
+
+it.each([
+  ['all to all', {}, 10],
+  ['on a bus', { connect: 'lazy', idleMs: 400 }, 4],
+] as const)('retained topics converge under faults and deploys, %s', async (_, more, count) => {
+  if ('connect' in more) withBus()
+  const seeds = Number(process.env['SEEDS'] ?? count)
+  const scenario = { ...retainedScenario, limits: { ...retainedScenario.limits, ...more } }
+  const found = await explore({ scenario, seeds, shrink: false, progress: false })
+  expect([found.failure?.violation, found.seeds]).toEqual([undefined, seeds])
+})

@@ -1,0 +1,82 @@
+/** Gives simulated nodes a bus. It runs over their own network, so every fault affects it too. */
+import { asyncScheduler } from 'rxjs'
+import { onTestFinished } from 'vitest'
+import { LinkPool } from '../../../src/node/links/link-pool.ts'
+import type { Bus, BusHandler } from '../../../src/common/ports/bus.ts'
+import type { Connection, Frame, Transport } from '../../../src/common/ports/transport.ts'
+
+const OPTIONS = { maxPartBytes: 2 ** 20 }
+const MAX_BYTES = 16_384
+const ignore = () => undefined
+
+export function withBus() {
+  const server = {
+    published: [] as string[],
+    drops: (_subject: string) => false,
+    subscriptions: new Map<number, Map<BusHandler, RegExp>>(),
+  }
+  const { of } = LinkPool
+  onTestFinished(() => void (LinkPool.of = of))
+  LinkPool.of = (transport) =>
+    of(Object.assign(transport, { bus: ({ pid }: { pid: number }) => busOf(transport, pid) }))
+
+  function busOf(transport: Transport, pid: number): Bus {
+    const own = new Map<BusHandler, RegExp>()
+    const lines = new Map<number, { connection: Connection; waiting: Frame[] | undefined }>()
+    server.subscriptions.set(pid, own)
+    const deliver = (_: unknown, [head, bytes]: Frame) => {
+      const [from, subject] = Buffer.from(head!).toString().split(' ')
+      for (const [handler, pattern] of own)
+        if (pattern.test(subject!)) handler.message(Number(from), bytes!)
+    }
+    transport.bind(`bus-${pid}`, OPTIONS, {
+      frame: deliver,
+      bound: ignore,
+      failed: ignore,
+      disconnected: ignore,
+      closed: ignore,
+    })
+    const lineTo = (to: number) => {
+      const opened = () => {
+        for (const frame of line.waiting!) line.connection.send(frame)
+        line.waiting = undefined
+      }
+      const handler = { opened, frame: ignore, closed: () => lines.delete(to) }
+      const line = lines.get(to) ?? {
+        connection: transport.connect(`bus-${to}`, OPTIONS, handler),
+        waiting: [],
+      }
+      lines.set(to, line)
+      return line
+    }
+    return {
+      maxBytes: MAX_BYTES,
+      publish: (subject, bytes) => {
+        if (bytes.length > MAX_BYTES || !/^[\w%.-]+$/.test(subject))
+          throw new Error(`refused: ${subject}`)
+        server.published.push(subject)
+        if (server.drops(subject)) return undefined
+        for (const [to, patterns] of server.subscriptions) {
+          if (![...patterns.values()].some((pattern) => pattern.test(subject))) continue
+          const { connection, waiting } = lineTo(to)
+          const frame = [Buffer.from(`${pid} ${subject}`), Buffer.from(bytes)]
+          if (waiting === undefined) connection.send(frame)
+          // A dial to a paused process that then crashes is never answered.
+          else if (waiting.push(frame) > 20) connection.close(0)
+        }
+        return undefined
+      },
+      subscribe: (pattern, handler) => {
+        own.set(
+          handler,
+          new RegExp(
+            `^${pattern.replaceAll('.', '\\.').replaceAll('*', '[^.]+').replace('>', '.+')}$`,
+          ),
+        )
+        asyncScheduler.schedule(() => own.has(handler) && handler.subscribed(), 1)
+        return () => void own.delete(handler)
+      },
+    }
+  }
+  return server
+}

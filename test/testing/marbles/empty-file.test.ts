@@ -1,0 +1,9 @@
+/** A file without tests must not pass unnoticed. */
+import { expect, it, vi } from 'vitest'
+import { runMarbleTests } from '../../../src/testing/marbles/rewrite.ts'
+
+it.each(['', '\uFEFF \r\n', '// later\n'])('warns that %j has no tests', (text) => {
+  using warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined)
+  expect(runMarbleTests(text, 'a.marbles', [])).toEqual([])
+  expect(warn.mock.calls.map(([message]) => message)).toEqual(['a.marbles has no marble tests'])
+})
