@@ -12,7 +12,10 @@ const ROOT = fileURLToPath(new URL('..', import.meta.url))
 const MAJORS = ['20', '22', '24', '26']
 /** By name: the folders of `test/`. */
 const SUITES = {
-  simulation: ['testing/simulation', 'testing/explore', 'testing/replay'],
+  simulation: [
+    ...['testing/simulation', 'testing/explore', 'testing/replay', 'testing/log-checks'],
+    ...['common/files/durable-state', 'discovery/simulated-seeds'],
+  ],
   async: ['docs/async-code'],
   marbles: ['testing/marbles'],
   contract: ['contract'],

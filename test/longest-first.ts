@@ -3,24 +3,29 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node'
 
 /** Longest first. The runs under real faults mostly wait, so they begin beside the others. */
 const LONGEST = [
-  'faults/raft',
-  'faults/soak',
-  'docs/code-blocks',
+  'dashboard/browser',
   'raft/consensus/raft/planted-bugs',
-  'testing/explore/explore',
-  'bench/bench',
   'examples/programs',
-  'faults/scenarios',
+  'bench/bench',
+  'docs/code-blocks',
+  'faults/raft',
   'raft/replication/store',
+  'cli/store',
+  'testing/explore/explore',
   'testing/explore/planted',
-  'testing/explore/planted-election',
-  'guards/toolchain.slow',
+  'faults/scenarios',
+  'examples/raft',
+  'cli/up',
+  'deploy/deploy',
+  'deploy/how-to',
+  'faults/soak',
   'testing/marbles/files',
 ]
 
 /** Returns the place of a file in the list, or the number after the last for all others. */
 function rankOf({ moduleId }: TestSpecification): number {
-  const rank = LONGEST.findIndex((name) => moduleId.endsWith(`/test/${name}.test.ts`))
+  const path = moduleId.replace(/(\.slow|\.isolated)?\.test\.ts$/, '')
+  const rank = LONGEST.findIndex((name) => path.endsWith(`/test/${name}`))
   return rank === -1 ? LONGEST.length : rank
 }
 

@@ -1,4 +1,4 @@
-/** Holds back the library's warnings, so that `setup-warnings.ts` can fail the test that caused one. */
+/** Holds back the library's warnings, so that `refuse-warnings.ts` can fail the test that caused one. */
 
 /** Closing warns after a second, so it depends on the load of the machine. */
 const ALWAYS_ALLOWED = /closeTimeoutMs/

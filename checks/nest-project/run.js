@@ -23,6 +23,8 @@ const COPIES = {
   'gateway.ts': 'src/gateway.ts',
   'store.spec.ts': 'src/store.spec.ts',
   '../../test/nestjs': 'esm/test/nestjs',
+  '../../test/refuse-warnings.ts': 'esm/test/refuse-warnings.ts',
+  '../../test/warnings.ts': 'esm/test/warnings.ts',
   '../../harness': 'esm/harness',
 }
 

@@ -1,0 +1,13 @@
+/** An unexpected `ClusterWarning` fails its test: in `npm test`, and in slow files that import this. */
+import { afterAll, afterEach } from 'vitest'
+import { takeUnexpectedWarnings } from './warnings.ts'
+
+function refuseWarnings(): void {
+  const warnings = takeUnexpectedWarnings()
+  if (warnings.length === 0) return
+  const advice = 'Fix the cause, or call allowWarnings of test/warnings.ts.'
+  throw new Error(`Unexpected ClusterWarning:\n${warnings.join('\n')}\n${advice}`)
+}
+
+afterEach(refuseWarnings)
+afterAll(refuseWarnings)
