@@ -63,7 +63,7 @@ export function compile(entry = 'node/transports/zmq/zmq-transport.ts', preamble
 }
 
 const PREAMBLE = `
-import { zmqTransport } from './transports/zmq/zmq-transport.js'
+import { zmqTransport } from './node/transports/zmq/zmq-transport.js'
 const transport = zmqTransport()
 const limits = { maxPartBytes: 1024 }
 const print = (line) => process.stdout.write(line + '\\n')

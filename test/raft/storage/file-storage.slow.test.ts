@@ -8,8 +8,8 @@ import '../../refuse-warnings.ts'
 
 /** Opens the log, and writes entries one by one for ever; each event is a line. */
 const PREAMBLE = `
-import { fileStorage } from './storage/file-storage.js'
-import { encodeEntries } from './consensus/log/entries.js'
+import { fileStorage } from './raft/storage/file-storage.js'
+import { encodeEntries } from './raft/consensus/log/entries.js'
 const print = (...words) => process.stdout.write(words.join(' ') + '\\n')
 function run(folder) {
   const storage = fileStorage(folder)

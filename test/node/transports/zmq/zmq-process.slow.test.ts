@@ -66,7 +66,7 @@ describe.skipIf(process.platform === 'win32')('a process with a ZeroMQ transport
   it('ends when everything with keys is closed, refused connections as well', async () => {
     const child = run(`
       import { curveKeyPair } from 'zeromq'
-      import { decodeZ85 } from './base/z85.js'
+      import { decodeZ85 } from './common/base/z85.js'
       const pair = () => {
         const { publicKey, secretKey } = curveKeyPair()
         return { publicKey: decodeZ85(publicKey), secretKey: decodeZ85(secretKey) }
