@@ -6,6 +6,7 @@ import { LongestFirst } from './test/longest-first.ts'
 
 const source = (path: string): string => fileURLToPath(new URL(path, import.meta.url))
 
+const ALL = 'test/**/*.test.ts'
 /** They load libzmq, which ends its process where it fails, or send a signal to their own process. */
 const ISOLATED = 'test/**/*.isolated.test.ts'
 const SLOW = 'test/**/*.slow.test.ts'
@@ -13,6 +14,9 @@ const SLOW = 'test/**/*.slow.test.ts'
 /** Slow tests break real servers and disks, so their warnings depend on timing. */
 const setupFiles = ['test/refuse-warnings.ts']
 const RESULTS = process.env['TEST_RESULTS']
+
+/** With a `maxWorkers` of 0, a project follows the root, and so the flag `--maxWorkers`. */
+const project = (test: object) => ({ extends: true as const, test: { ...test, maxWorkers: 0 } })
 
 export default defineConfig({
   plugins: [bindImports(source('./src/'))],
@@ -24,19 +28,10 @@ export default defineConfig({
   },
   test: {
     projects: [
-      {
-        extends: true,
-        // To load the library once per file took a fifth of the time. Tests restore what they replace.
-        test: {
-          name: 'quick',
-          include: ['test/**/*.test.ts'],
-          exclude: [ISOLATED, SLOW],
-          setupFiles,
-          isolate: false,
-        },
-      },
-      { extends: true, test: { name: 'isolated', include: [ISOLATED], setupFiles } },
-      { extends: true, test: { name: 'slow', include: [SLOW] } },
+      // To load the library once per file took a fifth of the time. Tests restore what they replace.
+      project({ name: 'quick', include: [ALL], exclude: [ISOLATED, SLOW], setupFiles, isolate: false }),
+      project({ name: 'isolated', include: [ISOLATED], setupFiles }),
+      project({ name: 'slow', include: [SLOW] }),
     ],
     // `.ci/run` adds up the results of both suites.
     ...(RESULTS === undefined ? {} : { reporters: ['default', 'json'], outputFile: RESULTS }),

@@ -11,9 +11,8 @@ const INDEX_PACKAGES = new Set(['fp-ts/lib/Either.js', 'io-ts', 'leven', 'rxjs']
 
 /** Returns what the guard reports about a file beside the real ones, without its path. */
 function problemsOf(path: string, ...lines: readonly string[]): readonly string[] {
-  const others = SOURCES.filter((source) => source.path !== path)
-  const problems = layeringProblems([...others, sourceOf(path, lines.join('\n'))])
-  return problems.filter((problem) => problem.startsWith(path)).map((all) => all.slice(path.length))
+  const source = sourceOf(path, lines.join('\n'))
+  return layeringProblems([...SOURCES, source], [source]).map((all) => all.slice(path.length))
 }
 
 describe('the layers of src', () => {
@@ -139,7 +138,7 @@ describe('the guard of the layers', () => {
       'import "zeromq" // import "rxjs"',
     ]
     expect(problemsOf('src/common/model/a.ts', ...tricky)).toEqual([
-      ':3 model may not use zeromq, only: no package',
+      ':3 common/model may not use zeromq, only: no package',
     ])
   })
 })

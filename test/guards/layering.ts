@@ -117,11 +117,12 @@ const PURE_LAYERS = new Set(['common/base', 'common/model', 'common/codec/bytes'
  * Returns what is wrong with the imports of `src`, one line per problem.
  *
  * @param sources every file of `src`; an empty list is a problem, too
+ * @param checked those among them whose imports are checked
  */
-export function layeringProblems(sources: readonly Source[]): readonly string[] {
+export function layeringProblems(sources: readonly Source[], checked = sources): readonly string[] {
   if (sources.length === 0) return ['no files were found: the guard checked nothing']
   const paths = new Set(sources.map(({ path }) => path))
-  return sources.flatMap((source) => {
+  return checked.flatMap((source) => {
     const missing = source.imports
       .filter(({ file }) => file !== undefined && !paths.has(file))
       .map(({ line, specifier }) => `${source.path}:${line} ${specifier}: there is no such file`)
