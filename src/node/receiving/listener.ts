@@ -113,6 +113,8 @@ export class Listener {
     const receiver = this.#routes.get(connection)?.receiver ?? this.#parts.receiverOf()
     this.#routes.delete(connection)
     receiver.disconnected(connection)
+    // A failed send reports the end before the last frames of the caller, such as LEAVE, are read.
+    this.#parts.receiverOf().excuse(connection)
   }
 
   /** Hands a new channel the connections that were waiting for it. */

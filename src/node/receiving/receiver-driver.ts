@@ -1,4 +1,5 @@
 /** Drives the receiver of one channel: passes it frames, and performs its effects. */
+import { remember } from '../../common/base/remember.ts'
 import type { BindOptions, Binding, ConnectionId, Frame } from '../../common/ports/transport.ts'
 import type {
   Receiver,
@@ -35,6 +36,9 @@ const ACK_DELAY_MS = 5
 const GROUP_ACK_DELAY_MS = 25
 /** The shortest time between two searches for abandoned connections. */
 const SWEEP_MS = 1_000
+
+/** How many connections are remembered after their end or handover. */
+const EXCUSED_MAX = 1_024
 
 const BEFORE_HANDSHAKE = 'the connection sent frames before completing the handshake'
 
@@ -124,8 +128,8 @@ export class ReceiverDriver {
   #inbox: BatchConsumer | undefined
   #askers: AskerConsumer | undefined
   #heard: Set<ConnectionId | undefined> | undefined
-  /** The connections that have been taken over from another receiver, until their new HELLO. */
-  #handedOver: Set<ConnectionId> | undefined
+  /** The connections whose frames may still be on the way without a handshake, until a new HELLO. */
+  #excused: Map<ConnectionId, true> | undefined
   #sweptMs = -Infinity
   #flushScheduled = false
   #flushDelayed = false
@@ -184,8 +188,13 @@ export class ReceiverDriver {
 
   /** Asks a connection that it does not know for a HELLO. */
   requireHello(connection: ConnectionId): void {
-    this.#handedOver = (this.#handedOver ?? new Set()).add(connection)
+    this.excuse(connection)
     this.#queue.run({ type: 'unexpected', connection })
+  }
+
+  /** Drops the frames of a connection without an event, until its next HELLO. */
+  excuse(connection: ConnectionId): void {
+    remember((this.#excused ??= new Map()), connection, true, EXCUSED_MAX)
   }
 
   /** Returns the senders whose connection has brought a frame since the last call. */
@@ -216,7 +225,7 @@ export class ReceiverDriver {
 
   disconnected(connection: ConnectionId): void {
     this.#budgets.forget(connection)
-    this.#handedOver?.delete(connection)
+    this.#excused?.delete(connection)
     this.#queue.run({ type: 'disconnected', connection })
   }
 
@@ -275,7 +284,7 @@ export class ReceiverDriver {
   /** A correct caller's frames may cross the request for a new HELLO, or the end of its session. */
   #isLeftOver(connection: ConnectionId): boolean {
     const hadSessions = (this.#receiver.handshakes.get(connection)?.pids.length ?? 0) > 0
-    return hadSessions || this.#handedOver?.has(connection) === true
+    return hadSessions || this.#excused?.has(connection) === true
   }
 
   #drop(connection: ConnectionId, parts: Frame, detail: string): void {
@@ -344,7 +353,7 @@ export class ReceiverDriver {
   #noteCallers({ connection, frame }: Extract<ReceiverEvent, { readonly type: 'frame' }>): void {
     if (frame.type !== 'hello' && frame.type !== 'proof') return
     if (frame.type === 'hello') {
-      this.#handedOver?.delete(connection)
+      this.#excused?.delete(connection)
       this.#forgetAbandoned()
     }
     for (const { pid } of frame.offers) {

@@ -102,6 +102,10 @@ class ReceiverHarness {
     this.hello([1, 2])
   }
 
+  disconnect(): void {
+    this.#handler?.disconnected?.(CONNECTION)
+  }
+
   /** Brings a HELLO for sessions of these pids. */
   hello(pids: readonly Pid[], connection = CONNECTION, asks = false): void {
     const incarnation = '00000000000000aa' as Incarnation
@@ -307,6 +311,18 @@ describe('a receiver driver', () => {
     harness.data([1, [1, 2]])
     expect(harness.received).toEqual([1, 2])
   })
+})
+
+it('reports no frame that is read after the end of its connection', () => {
+  const harness = new ReceiverHarness()
+  const events: string[] = []
+  harness.subscribe(({ msg }) => void harness.received.push(msg))
+  harness.onEvent = ({ type }) => void events.push(type)
+  harness.disconnect()
+  harness.data([1, [7]])
+  harness.frame([encodeFrame({ type: 'leave', ended: [{ pid: 1, epoch: 1 }] })])
+  expect(events).toEqual([])
+  expect(harness.received).toEqual([])
 })
 
 it('throttles a connection for repeated and malformed frames, and not for new entries', () => {
