@@ -7,15 +7,13 @@ import { library as rx, rxjs } from '../runner/adapters.js'
 import { nowMs, serve } from '../runner/worker-pool.js'
 
 /**
- * @typedef {{ name: string, ports: number[], limit: import('./overload.js').Limit, timeoutMs: number }} Setup
+ * @typedef {{ name: string, ports: number[], limit: import('./overload.js').Limit, timeoutMs: number, warmUpCalls: number }} Setup
  * @typedef {(job: number) => Promise<unknown>} Call
  * @typedef {{ provide(setup: Setup): Promise<unknown>, connect(setup: Setup): Promise<Call> }} Contender
  */
 
 const HOST = '127.0.0.1'
 const NO_WORK = 0
-/** V8 compiles a path after thousands of calls, which would take a minute at the capacity. */
-const WARM_UP_CALLS = 6_000
 const require = createRequire(new URL('../package.json', import.meta.url))
 
 /** @param {Setup['limit']} limit @param {number} job @returns {number | Promise<number>} */
@@ -177,10 +175,12 @@ serve(
       void (await CONTENDERS[setup.name]?.provide(setup)),
     connect: async (/** @type {Setup} */ setup) => {
       const call = await /** @type {Contender} */ (CONTENDERS[setup.name]).connect(setup)
-      // The first call loads code at both ends, and may miss its timeout.
-      await rxjs.firstValueFrom(rxjs.defer(() => call(++sent)).pipe(rxjs.retry(5)))
+      // The first calls load code at both ends, and may miss their timeout.
+      const callPatiently = (/** @type {number} */ job) =>
+        rxjs.firstValueFrom(rxjs.defer(() => call(job)).pipe(rxjs.retry(5)))
+      await callPatiently(++sent)
       const callers = [1, 2, 3, 4].map(async () => {
-        for (let count = 0; count < WARM_UP_CALLS / 4; count++) await call(NO_WORK)
+        for (let count = 0; count < setup.warmUpCalls / 4; count++) await callPatiently(NO_WORK)
       })
       await Promise.all(callers)
       connection = { call, timeoutMs: setup.timeoutMs }

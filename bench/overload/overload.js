@@ -33,6 +33,8 @@ export const about = 'answers under overload, beside grpc-js with deadlines and 
 export const options = {
   seconds: { default: 3, about: 'measured seconds of each load, after the queues have filled' },
   loads: { default: '', about: `multiples of the capacity (default: ${LOADS})` },
+  // V8 compiles a path after thousands of calls, which would take a minute at the capacity.
+  calls: { default: 6_000, about: 'calls without work before each load, to warm up' },
   plot: { default: false, about: 'write overload.svg and overload.json into docs/reference' },
   redraw: { default: false, about: 'draw docs/reference/overload.json without measuring' },
 }
@@ -41,17 +43,17 @@ export const options = {
 export const onlyByName = true
 
 /**
- * @param {{ seconds: number, loads: string, plot: boolean, redraw: boolean }} settings
+ * @param {{ seconds: number, loads: string, calls: number, plot: boolean, redraw: boolean }} settings
  * @param {(line: string) => void} log
  */
-export async function run({ seconds, loads, plot, redraw }, log) {
+export async function run({ seconds, loads, calls, plot, redraw }, log) {
   const multiples = (loads || LOADS).split(',').map(Number)
   if (!multiples.every((load) => load > 0))
     throw new Error(`--loads: expected numbers such as ${LOADS}`)
   /** @type {Data} */
   const data = redraw
     ? JSON.parse(readFileSync(DATA, 'utf8'))
-    : await measureAll(multiples, seconds, log)
+    : await measureAll(multiples, seconds, calls, log)
   if (plot || redraw) {
     writeFileSync(DATA, `${JSON.stringify(data, null, 2)}\n`)
     writeFileSync(PICTURE, await drawOverload(data))
@@ -95,10 +97,11 @@ function capacityOf({ workMs, concurrency = 1 }) {
 }
 
 /**
- * @param {number[]} loads @param {number} seconds @param {(line: string) => void} log
+ * @param {number[]} loads @param {number} seconds @param {number} warmUpCalls
+ * @param {(line: string) => void} log
  * @returns {Promise<Data>}
  */
-async function measureAll(loads, seconds, log) {
+async function measureAll(loads, seconds, warmUpCalls, log) {
   const reasons = CONTENDERS.map((name) => [name, absence(name)])
   const absent = Object.fromEntries(reasons.filter(([, reason]) => reason !== undefined))
   /** @type {Point[]} */
@@ -106,7 +109,7 @@ async function measureAll(loads, seconds, log) {
   for (const limit of LIMITS) {
     for (const load of loads) {
       for (const contender of CONTENDERS.filter((name) => !(name in absent))) {
-        const figures = await measure(contender, limit, load, seconds)
+        const figures = await measure(contender, limit, load, seconds, warmUpCalls)
         points.push({
           limit: limit.title,
           contender,
@@ -125,14 +128,15 @@ async function measureAll(loads, seconds, log) {
  * Each load has new processes: a provider without deadlines would still be working on the last one.
  *
  * @param {string} name @param {Limit} limit @param {number} load @param {number} seconds
+ * @param {number} warmUpCalls
  * @returns {Promise<Figures>}
  */
-async function measure(name, limit, load, seconds) {
+async function measure(name, limit, load, seconds, warmUpCalls) {
   const pool = new WorkerPool()
   try {
     const ports = await freePorts(2)
     const [provider, caller] = [pool.start(WORKER), pool.start(WORKER)]
-    const setup = { name, ports, limit, timeoutMs: TIMEOUT_MS }
+    const setup = { name, ports, limit, timeoutMs: TIMEOUT_MS, warmUpCalls }
     await provider.call('provide', setup)
     await caller.call('connect', setup)
     // The excess takes this long to queue for a whole timeout.

@@ -4,7 +4,7 @@ import { drawOverload } from '../../bench/overload/overload-chart.js'
 import { lines, run } from '../../bench/overload/overload.js'
 
 it('every installed contender answers a light load, and the chart names it', async () => {
-  const result = await run({ seconds: 1, loads: '0.2', plot: false, redraw: false }, () => {})
+  const result = await run({ seconds: 1, loads: '0.2', calls: 8, plot: false, redraw: false }, () => {})
   expect(result.points).toHaveLength(2 * (3 - Object.keys(result.absent).length))
   for (const point of result.points) expect(point.perSecond).toBeGreaterThan(0)
   expect(lines(result).join('\n')).toContain('rx-cluster')
