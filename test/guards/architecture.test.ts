@@ -59,6 +59,12 @@ describe('the guard of the layers', () => {
     expect(problemsOf('src/node/protocol/a.ts', '', reExport)[0]).toContain(':2 node/protocol')
   })
 
+  it('reports an import of a lower layer in a product that is not lower', () => {
+    expect(problemsOf('src/raft/store/a.ts', "import '../../node/protocol/proof.ts'")).toEqual([
+      ':1 raft may not import node: move what both need to common',
+    ])
+  })
+
   it('reports an import within a layer', () => {
     const importOfMemory = "import { MemoryNetwork } from '../memory/memory-network.ts'"
     expect(problemsOf('src/node/transports/zmq/a.ts', importOfMemory)).toHaveLength(1)

@@ -92,6 +92,9 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   cli: { rank: 13, packages: ['rxjs', 'commander', 'node:*'] },
 }
 
+/** A product imports only those of a lower rank. Any other top folder may import all of them. */
+const PRODUCTS: Readonly<Record<string, number>> = { common: 0, operators: 1, services: 2, node: 3, raft: 3 }
+
 /** The files at the top of `src`: they only re-export. */
 const ENTRY_FILES = new Set([
   'src/dashboard.ts',
@@ -171,9 +174,16 @@ function importProblem(path: string, name: string, imported: Import): string | u
       : `only ${ADDON_IMPORTER} may import ${ADDON_LAYER}, and with import()`
   }
   const rank = LAYERS[target]?.rank ?? Infinity
-  if (rank < layer.rank) return undefined
+  if (rank < layer.rank) return productProblem(name, target)
   const relation = rank === layer.rank ? 'of the same rank' : 'of a higher rank'
   return `${name} may not import ${target}, ${relation}: move what both need down`
+}
+
+function productProblem(...layers: readonly [from: string, to: string]): string | undefined {
+  const [from = '', to = ''] = layers.map((name) => name.split('/')[0])
+  const rank = PRODUCTS[from]
+  if (from === to || rank === undefined || (PRODUCTS[to] ?? Infinity) < rank) return undefined
+  return `${from} may not import ${to}: move what both need to common`
 }
 
 function entryFileProblems({ path, imports, hasOnlyReExports }: Source): readonly string[] {

@@ -1,7 +1,6 @@
 /** Takes over the memory that an envelope hands over, as `postMessage` does. */
+import { BINARIES_MAX, SEPARATE_PART_BYTES } from '../codec/bytes/parts.ts'
 import type { BinaryTaker, SeparateBinaries } from '../ports/codec.ts'
-import { BINARIES_MAX } from '../../node/protocol/wire/separate-binaries.ts'
-import { SEPARATE_PART_BYTES } from '../../node/protocol/wire/entry.ts'
 import { describeValue } from '../base/describe-value.ts'
 import { isDetached } from '../base/is-detached.ts'
 import { noteLargeBuffer } from '../base/large-buffers.ts'

@@ -1,7 +1,7 @@
 /** Reference counts of the memory of large messages, so that the codec can reuse it. */
+import { SEPARATE_PART_BYTES } from '../../common/codec/bytes/parts.ts'
 import type { Codec } from '../../common/ports/codec.ts'
 import type { Entry } from '../protocol/session/entries.ts'
-import { SEPARATE_PART_BYTES } from '../protocol/wire/entry.ts'
 
 interface RefCount {
   entries: number

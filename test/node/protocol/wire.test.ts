@@ -1,14 +1,11 @@
 /** Encoding and decoding of frames; bytes that are not a frame. */
+import { SEPARATE_PART_BYTES } from '../../../src/common/codec/bytes/parts.ts'
 import type { Incarnation } from '../../../src/common/model/envelope.ts'
 import { describe, expect, it } from 'vitest'
 import fc from 'fast-check'
 import { WIRE_REFUSALS, REJECTION_REASONS, type WireFrame } from '../../../src/node/protocol/wire/frames.ts'
 import { type ControlFrame, encodeFrame } from '../../../src/node/protocol/wire/encode-frame.ts'
-import {
-  EntryCursor,
-  SEPARATE_PART_BYTES,
-  type EncodedEntry,
-} from '../../../src/node/protocol/wire/entry.ts'
+import { EntryCursor, type EncodedEntry } from '../../../src/node/protocol/wire/entry.ts'
 import { MalformedFrame } from '../../../src/common/codec/bytes/frame-bytes.ts'
 import { decodeFrame } from '../../../src/node/protocol/wire/decode-frame.ts'
 import { dataFrameOf, entryWith, batchOf } from './entries.ts'

@@ -2,6 +2,7 @@
  * Settles, requeues or fails the entries of an outbound session; `link/answers.ts` and
  * `link/timers.ts` decide which.
  */
+import { SEPARATE_PART_BYTES } from '../../../common/codec/bytes/parts.ts'
 import type { DeadReason } from '../../../common/model/dead-letter.ts'
 import type { DeadEntry, Entry, Settlement } from './entries.ts'
 import type { Rejection, SequenceRange, SessionReport } from '../wire/frames.ts'
@@ -10,7 +11,7 @@ import { SequenceSet } from './sequence-set.ts'
 import type { IndexRange } from './send-buffer.ts'
 import { InDoubt, NOTHING_DELIVERED, deadEntry, outcomeOf } from './entries.ts'
 import { EMPTY_LIST, append } from '../../../common/base/list.ts'
-import { SEPARATE_PART_BYTES, isReply, sizeOf } from '../wire/entry.ts'
+import { isReply, sizeOf } from '../wire/entry.ts'
 
 /** Applies a report of the receiver: removes the settled entries from the session. */
 export function applyReport(

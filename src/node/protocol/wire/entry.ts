@@ -10,6 +10,7 @@
  *
  * Headers are a count u16 of their bytes, then for each a text for its key and one for its value.
  */
+import { SEPARATE_PART_BYTES } from '../../../common/codec/bytes/parts.ts'
 import type { EnvelopeHeaders, MsgId } from '../../../common/model/envelope.ts'
 import type { SeparateBinaries } from '../../../common/ports/codec.ts'
 import { FEATURE } from './features.ts'
@@ -21,9 +22,6 @@ import { MalformedFrame, readU32, readU64 } from '../../../common/codec/bytes/fr
 export const ENTRY_HEADER_BYTES = 13
 /** The size of the header of an entry with `re`. */
 export const ENTRY_HEADER_WITH_RE_BYTES = 21
-
-/** A body of at least this many bytes is a separate part of its frame. */
-export const SEPARATE_PART_BYTES = 32 * 1024
 
 const FLAG_RE = 1
 const FLAG_SEPARATE_PART = 2

@@ -11,9 +11,6 @@ import { MalformedFrame, readU32 } from '../../../common/codec/bytes/frame-bytes
 const COUNT_BYTES = 2
 const OFFSET_BYTES = 4
 
-/** The most binaries of one message that its table can hold. */
-export const BINARIES_MAX = 0xffff
-
 /** Returns the size of the table. */
 export function tableBytes({ offsets }: SeparateBinaries): number {
   return COUNT_BYTES + OFFSET_BYTES * offsets.length

@@ -1,7 +1,7 @@
 /** The packets of a simulated connection: frames, and control packets of the connection itself. */
+import { SEPARATE_PART_BYTES } from '../../../common/codec/bytes/parts.ts'
 import type { Runnable } from '../time/virtual-clock.ts'
 import type { Frame } from '../../../common/ports/transport.ts'
-import { SEPARATE_PART_BYTES } from '../../../node/protocol/wire/entry.ts'
 import type { SimProcess } from '../cluster/sim-process.ts'
 
 /** A packet in one direction; a duplicated one arrives more than once. */
