@@ -234,7 +234,9 @@ async function formerConfig(
     await readConfig(path)
     const config = (await readConfigJson(path)) as ConfigInput
     if ('peers' in config) return config
-    throw new CommandError(`${path} has no list of peers, so new nodes need no entry in it`)
+    throw new CommandError(
+      `--add is not needed: ${path} has no peer list, so just start the new node`,
+    )
   }
   if (!force && (await exists(path))) {
     const advice = 'pass --add with --hosts to extend it, --force to replace it, or a new path'

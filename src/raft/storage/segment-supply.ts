@@ -34,7 +34,6 @@ const SEGMENTS_PER_SNAPSHOT = 8
 /** The size of the reserve, in smallest segments. */
 const RESERVE_SEGMENTS = 4
 
-/** What a supply works with. */
 export interface SupplySetup {
   readonly files: Files
   readonly scheduler: SchedulerLike

@@ -7,7 +7,7 @@ import { type Environment, TASK_MS_MAX, runTask } from '../../common/ports/envir
  * after this many starts.
  */
 const STARTS_PER_SLICE = 32
-/** The clock is read after the first value, then after two more, up to this many. */
+/** The gap between clock reads doubles, up to this many values. */
 const VALUES_PER_READ_MAX = 16
 
 type PaceEnvironment = Pick<Environment, 'monotonicMs' | 'scheduler' | 'task'>

@@ -17,10 +17,7 @@ export interface MarbleDefinition {
   readonly value: MarbleNotation
 }
 
-/**
- * The error that `#` stands for, either in one lane (`# in source = CODE`) or in all other lanes
- * (`# = CODE`).
- */
+/** Defines the error of `#`, for one lane (`# in source = CODE`) or as the default (`# = CODE`). */
 export interface MarbleFailure {
   readonly lane?: string | undefined
   readonly error: string

@@ -20,7 +20,7 @@ export class SimGates {
   of(process: SimProcess, probe: SimProbe): GateFactory {
     return (channel, add) => {
       const admit = (envelope: Envelope): true => (probe.admitted(envelope, channel), true)
-      // The library's own protocols rely on their sessions.
+      // Do not disturb the library's channels: they assume ordered delivery.
       if (isLibraryChannel(channel)) return admit
       const key = `${process.pid} ${channel ?? ''}`
       const toThisInbox = (envelope: Envelope): void =>
