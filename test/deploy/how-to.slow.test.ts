@@ -1,8 +1,8 @@
 /** Runs the operating procedures as written, in turn, on one cluster of processes with keys. */
 import { type ChildProcess, execFile, fork } from 'node:child_process'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { copyFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { absolute } from '../docs/documents.ts'
+import { copyFileSync, rmSync, writeFileSync } from 'node:fs'
+import { absolute, textOf } from '../docs/documents.ts'
 import { commandHere } from '../cli/command.ts'
 import { createPackedProject } from '../docs/packed-project.ts'
 import { fencesOf } from '../docs/fences.ts'
@@ -17,7 +17,7 @@ const units = new Map<number, ChildProcess>()
 let cwd: string
 
 function blocks(page: string, language: string) {
-  return fencesOf(readFileSync(absolute(`docs/how-to/${page}.md`), 'utf8'))
+  return fencesOf(textOf(`how-to/${page}`))
     .filter(({ info }) => info === language)
     .map(({ body }) => body.trim())
 }
@@ -109,7 +109,7 @@ describe.runIf(process.platform === 'linux')('operating a group', { timeout: 180
   })
 
   it('replaces a disk, and meanwhile refuses a removal that would lose the majority', async () => {
-    const [wipe, replace] = blocks('replace-a-disk', 'sh')
+    const [wipe, replace] = blocks('repair-a-group#Replacing a disk', 'sh')
     await run(wipe)
     await expect.poll(() => call(3, 'state'), PATIENT).toBe('excluded')
     const status = async () => {
@@ -118,7 +118,7 @@ describe.runIf(process.platform === 'linux')('operating a group', { timeout: 180
     }
     await expect
       .poll(status, PATIENT)
-      .toMatch(new RegExp(`^1 [^]*${blocks('replace-a-disk', 'text')[0]}`))
+      .toMatch(new RegExp(`^1 [^]*${blocks('repair-a-group#Replacing a disk', 'text')[0]}`))
     expect(await store('member remove', '2', '--timeout', '60000')).toMatchObject({
       code: 1,
       err: expect.stringMatching(/nothing was changed: .* lose its majority.* 3 first/),
@@ -138,7 +138,7 @@ describe.runIf(process.platform === 'linux')('operating a group', { timeout: 180
         await new Promise((resolve) => setTimeout(resolve, 100))
       }
     }
-    const moved = run(blocks('move-to-new-machines', 'sh').join('\n'))
+    const moved = run(blocks('repair-a-group#Moving to new machines', 'sh').join('\n'))
     const [status] = await Promise.all([moved.finally(() => (move.isDone = true)), write()])
     expect(status.match(/(?<=^ +)\d/gm)).toEqual(['2', '3', '4'])
     expect(await call(4, 'count')).toBe(count + 1)

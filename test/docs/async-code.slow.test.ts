@@ -15,7 +15,7 @@ it(
   'finds the double charge that the page shows, and passes with its fix',
   { timeout: 180_000 },
   () => {
-    const cwd = createPackedProject(['vitest', 'pg-mem'])
+    const cwd = createPackedProject(['zod', 'vitest', 'pg-mem'])
     onTestFinished(() => rmSync(cwd, { recursive: true }))
     const write = (edit: (code: string) => string) => {
       for (const code of blocks('js')) {

@@ -32,10 +32,10 @@ afterEach(() => {
   vi.restoreAllMocks()
 })
 
-it('the README and the documents have blocks, and tsc accepts them', () => {
+it('the documents have blocks, and tsc accepts them', () => {
   const paths = DOCUMENTS.map(({ path }) => path)
   expect(paths).toEqual(expect.arrayContaining(['docs/reference/simulation.md', 'src/operators']))
-  expect(checkTypes('README.md', ...paths)).toBe('')
+  expect(checkTypes('src/operators', ...paths)).toBe('')
 })
 
 afterAll(() => {

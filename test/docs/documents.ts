@@ -88,3 +88,13 @@ export function withoutFences(text: string): string {
     })
     .join('\n')
 }
+
+/** The text of a page, or of one of its sections: `how-to/backup` or `how-to/backup#Save a backup`. */
+export function textOf(place: string): string {
+  const [page, heading] = place.split('#')
+  const text = readFileSync(absolute(`docs/${page}.md`), 'utf8')
+  if (heading === undefined) return text
+  const section = text.split('\n## ').find((one) => one.startsWith(`${heading}\n`))
+  if (section === undefined) throw new Error(`docs/${page}.md has no section "${heading}"`)
+  return section
+}

@@ -18,18 +18,18 @@ export const GROUPS: Readonly<Record<string, readonly string[]>> = {
 
 const HEAD = `# Operators
 
-Operators keep their state per subscription. A \`Mailbox\` is a node, a [channel](channels.md) or the
-result of \`typed\`. In the examples, \`Vote\` is a schema, \`save\` returns a promise, and \`t\` is io-ts.
-The [gallery](../marbles/README.md) explains the diagrams. This page is generated from the
-docstrings. An operator that is called with an invalid argument throws a \`ClusterError\` with the
-code \`INVALID_ARGUMENT\`.
+Operators keep their state per subscription, and throw \`INVALID_ARGUMENT\` for an invalid argument. A
+\`mailbox\` is a node, a [channel](channels.md) or the result of \`typed\`. In the examples, \`Vote\` is a schema,
+\`save\` returns a promise, and \`t\` is io-ts. The [gallery](../marbles/README.md) explains the diagrams.
+
+This page is generated from the docstrings, which also have the types, the edge cases and the sources.
+Your editor shows them.
 
 Schemas must be synchronous. One that throws or returns a promise rejects that message, and the
 first promise causes a process warning. An array returned by a synchronous handler is a sequence of
 replies. To reply with an array, return \`of(array)\` or use an async handler.
 `
 const COLUMNS_MAX = 100
-const FENCE = '```'
 
 /**
  * Renders the page.
@@ -72,33 +72,21 @@ function section(name: string, text: string): string {
   ).exec(text)
   if (found === null) throw new Error(`${name} has no docstring`)
   const { description, tags } = parseDocstring(found[1] ?? '')
-  const code = text
-    .slice(text.indexOf(`export function ${name}`))
-    .replace(/^ +\.\.\.former: .*\n/gm, '')
-  const params = tags.filter(({ tag }) => tag === 'param')
-  const returns = tags.find(({ tag }) => tag === 'returns')
-  const bodiesOf = (name: string): readonly string[] =>
-    tags.filter(({ tag }) => tag === name).map(flat)
-  return [
-    `## ${name}\n`,
-    `${FENCE}ts signature\n${signature(code)}\n${FENCE}\n`,
-    `${withPicture(description.trim(), name)}\n`,
-    ...params.flatMap((tag) => param(flat(tag))),
-    ...(params.length > 0 ? [''] : []),
-    ...(returns === undefined ? [] : [...wrap(`Returns ${sentence(flat(returns))}`), '']),
-    ...bodiesOf('throws').flatMap((body) => [...wrap(`Throws a ${sentence(body)}`), '']),
-    ...options(text),
-    ...see(bodiesOf('see').filter((body) => !body.startsWith('{@link'))),
-  ].join('\n')
+  const params = tags.filter(({ tag }) => tag === 'param').map(({ body }) => body.split(/\s/)[0])
+  const { summary, picture, usage, behaviour } = partsOf(description.trim(), name)
+  const call = `\`${name}(${params.join(', ')})\``
+  const sentence = `${call} ${summary.charAt(0).toLowerCase()}${summary.slice(1)}`
+  const opening = wrap(sentence.replaceAll('\n', ' ')).join('\n')
+  return [`## ${name}`, opening, picture, usage, behaviour, ...options(text)].join('\n\n') + '\n'
 }
 
-/** Puts the picture of a marble test before the usage, in place of its text. */
-function withPicture(description: string, name: string): string {
-  const path = `../marbles/docstrings/${kebabCase(name)}.svg`
-  const fences = /(```ts usage\n(?:.*\n)+?```)\n\n(```marbles\n# (.*)\n(?:.*\n)+?```)/
-  const [found, usage, , title] = fences.exec(description) ?? []
+/** The summary, the usage, the picture of the marble test, and the first paragraph after that test. */
+function partsOf(description: string, name: string) {
+  const parts = /^([^]+?)\n\n(```ts usage\n(?:.*\n)+?```)\n\n```marbles\n# (.*)\n(?:.*\n)+?```\n\n((?:.+\n?)+)/
+  const [found, summary = '', usage, title, behaviour = ''] = parts.exec(description) ?? []
   if (found === undefined) throw new Error(`${name} has no usage before its marble test`)
-  return description.replace(found, () => `![${title}](${path})\n\n${usage}`)
+  const picture = `![${title}](../marbles/docstrings/${kebabCase(name)}.svg)`
+  return { summary, picture, usage, behaviour: behaviour.trim() }
 }
 
 interface Tag {
@@ -121,41 +109,6 @@ function parseDocstring(raw: string): { description: string; tags: readonly Tag[
   return { description, tags }
 }
 
-/** The text of a tag, in one line. */
-function flat({ body }: Tag): string {
-  return body.replaceAll(/\s+/g, ' ').trim()
-}
-
-/** References as list items; `{@link toPeer}` becomes a link to that section. */
-function see(bodies: readonly string[]): readonly string[] {
-  const items = bodies.flatMap((body) => {
-    const linked = body.replaceAll(
-      /\{@link (\w+)\}/g,
-      (_, name: string) => `[\`${name}\`](#${name.toLowerCase()})`,
-    )
-    return wrap(`- ${linked}`, '  ')
-  })
-  return items.length === 0 ? [] : ['See also:\n', ...items, '']
-}
-
-/** A declaration without its body. */
-function signature(code: string): string {
-  const end = /\):[^{]*\{$|\):[\s\S]*? \{$/m.exec(code)
-  if (end === null) throw new Error(`no signature in ${code.slice(0, 60)}`)
-  const declarations = code
-    .slice(0, end.index + end[0].length)
-    .replace(/\s*\{$/, '')
-    .split(/(?:^\/\*\*.*\*\/\n)?^export function /m)
-    .slice(1)
-  // After overloads comes the implementation's signature, which callers cannot use.
-  return (declarations.length > 1 ? declarations.slice(0, -1) : declarations).join('').trim()
-}
-
-function param(body: string): readonly string[] {
-  const [, name = '', text = ''] = /^(\S+)\s*([\s\S]*)$/.exec(body) ?? []
-  return wrap(`- \`${name}\`: ${sentence(text)}`, '  ')
-}
-
 /** The members of each exported `…Options` interface, with their docstrings. */
 function options(text: string): readonly string[] {
   const interfaces = /export interface (\w+Options)\b[^{]*\{\n([\s\S]*?)\n\}/g
@@ -170,7 +123,7 @@ function options(text: string): readonly string[] {
       const values = (split < 0 ? [] : lines.slice(split)).filter((line) => line !== '')
       return [...item, ...bullets(values).flatMap((line) => wrap(`  ${line}`, '    '))]
     })
-    return items.length === 0 ? [] : [`\`${name}\`:\n`, ...items, '']
+    return items.length === 0 ? [] : [`\`${name}\`:`, items.join('\n')]
   })
 }
 
@@ -182,11 +135,6 @@ function bullets(lines: readonly string[]): readonly string[] {
     else items.push(`${items.pop()} ${line}`)
   }
   return items
-}
-
-function sentence(text: string): string {
-  const trimmed = text.trim()
-  return /[.:]$/.test(trimmed) ? trimmed : `${trimmed}.`
 }
 
 /** Breaks a line at spaces, outside of code. */

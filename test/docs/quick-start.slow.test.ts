@@ -1,4 +1,4 @@
-/** Follows the README as a reader does: with the packed package, in one folder, over TCP. */
+/** Follows the README and the start of the service tutorial as a reader does: packed, over TCP. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -6,24 +6,25 @@ import { join } from 'node:path'
 import { afterAll, expect, it, onTestFinished } from 'vitest'
 // @ts-ignore The harness is JavaScript without declarations.
 import { freePortRange } from '../../harness/port-range.js'
-import { absolute } from './documents.ts'
+import { absolute, textOf } from './documents.ts'
 import { fencesOf } from './fences.ts'
 import { createPackedProject } from './packed-project.ts'
 
 const readme = readFileSync(absolute('README.md'), 'utf8')
+const tutorial = textOf('tutorial/first-service')
 const project = createPackedProject(['zod'])
 afterAll(() => rmSync(project, { recursive: true, force: true }))
 
 /** Returns the `js` blocks of a section as one program. */
 function programOf(heading: string): string {
-  const section = readme.split('\n## ').find((text) => text.startsWith(heading)) ?? ''
+  const section = `${readme}${tutorial}`.split('\n## ').find((text) => text.startsWith(heading)) ?? ''
   const blocks = fencesOf(section).filter(({ info }) => info === 'js')
   return blocks.map(({ body }) => body).join('\n')
 }
 
-/** Starts a command that the README shows. */
+/** Starts a command that one of the pages shows. */
 function start(command: string) {
-  expect(readme).toContain(`\`${command}\``)
+  expect(readme + tutorial).toContain(`\`${command}\``)
   const child = spawn(process.execPath, command.split(' ').slice(1), { cwd: project })
   const ended = once(child, 'close').then(([code]) => code)
   onTestFinished(() => void child.kill('SIGKILL'))
@@ -55,18 +56,17 @@ it('the election has two leaders', { timeout: 90_000 }, async () => {
   expect(run.output).toMatch(/^one leader: /m)
 })
 
-it('a replica takes over, and every sample ends cleanly', { timeout: 120_000 }, async () => {
+it('two instances share the calls, and one goes on alone', { timeout: 120_000 }, async () => {
   const port = await freePortRange(64)
-  const program = programOf('Identical processes').replace("'hello',", `'hello', port: ${port},`)
-  writeFileSync(join(project, 'replica.mjs'), program)
-  const one = start('node replica.mjs')
-  await one.prints('tick 0')
-  const two = start('node replica.mjs')
-  await Promise.all([two.prints('price 4'), two.prints('count 0'), two.prints(`user-${port}`)])
-  await one.prints(`room.lobby hello from ${port + 1}`)
-  expect(two.output).not.toContain('tick')
+  const program = programOf('Call a service').replace("'hello',", `'hello', port: ${port},`)
+  writeFileSync(join(project, 'instance.mjs'), program)
+  const one = start('node instance.mjs')
+  await one.prints(`price 4 from ${port}`)
+  const two = start('node instance.mjs')
+  await Promise.all([one.prints(`price 4 from ${port + 1}`), two.prints(`price 4 from ${port}`)])
   expect(await one.interrupt()).toBe(0)
-  await two.prints('tick 0')
+  const before = two.output
+  await expect.poll(() => two.output.slice(before.length), { timeout: 40_000 }).toContain(`from ${port + 1}`)
   expect(await two.interrupt()).toBe(0)
   expect(one.output + two.output).not.toContain('Error')
 })

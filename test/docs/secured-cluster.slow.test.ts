@@ -1,4 +1,4 @@
-/** Runs the README's cluster with keys as it is written, with addresses of this machine. */
+/** Runs the first tutorial's cluster with keys as it is written, with addresses of this machine. */
 import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { afterAll, expect, it } from 'vitest'
 import { absolute } from './documents.ts'
@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os'
 
 const MAIN = absolute('dist/cli/main.js')
 const UP = 'npx rx-cluster up '
-const block = fencesOf(readFileSync(absolute('README.md'), 'utf8')).find(({ body }) =>
+const block = fencesOf(readFileSync(absolute('docs/tutorial/tour.md'), 'utf8')).find(({ body }) =>
   body.includes('rx-cluster init'),
 )
 const here = mkdtempSync(join(tmpdir(), 'rx-cluster-secured-'))

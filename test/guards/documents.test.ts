@@ -3,6 +3,7 @@ import { spawnSync } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
+import { ENTRIES, exportsOf } from './declarations.ts'
 import { ROOT, filesBelow } from './sources.ts'
 import { DEFAULT_LIMITS, IDLE_MS } from '../../src/common/model/limits.ts'
 import { ERROR_CODES } from '../../src/common/model/cluster-error.ts'
@@ -79,11 +80,10 @@ describe('docs/explanation/architecture.md', () => {
 })
 
 describe('docs/reference/errors.md', () => {
-  it('has a section for every error code, and for no other', () => {
-    const codes = [...read('docs/reference/errors.md').matchAll(/^### (.+)$/gm)].map(
-      ([, code]) => code,
-    )
-    expect(codes).toEqual([...ERROR_CODES])
+  it('has a row for every error code, and for no other', () => {
+    const tables = read('docs/reference/errors.md').match(/^\| Code \|.*\n(?:\|.*\n)+/gm) ?? []
+    const codes = tables.flatMap((table) => table.match(/(?<=^\| `)\w+/gm) ?? [])
+    expect(codes.toSorted()).toEqual(ERROR_CODES.toSorted())
   })
 
   it('every code is used somewhere', () => {
@@ -94,6 +94,21 @@ describe('docs/reference/errors.md', () => {
       (code) => !sources.some(({ text }) => text.includes(`'${code}'`)),
     )
     expect(unused).toEqual([])
+  })
+})
+
+describe('docs/reference/exports.md', () => {
+  it('lists every export under its entry point, and nothing else', () => {
+    const listed: string[] = []
+    let entry = ''
+    for (const [, name = ''] of read('docs/reference/exports.md').matchAll(/`([^`]+)`/g)) {
+      if (name.startsWith('rx-cluster')) entry = `dist/${name.split('/')[1] ?? 'index'}.d.ts`
+      else listed.push(`${entry} ${name}`)
+    }
+    const exported = ENTRIES.flatMap((path) =>
+      [...exportsOf(join(ROOT, path)).keys()].map((name) => `${path} ${name}`),
+    )
+    expect(listed.toSorted()).toEqual(exported.toSorted())
   })
 })
 

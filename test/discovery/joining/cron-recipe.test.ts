@@ -22,7 +22,7 @@ const LastRun = defineTopic({
 
 it('lets the next owner make up for missed ticks once, and repeats none that has run', async () => {
   const blocks = writeBlocks(
-    readFileSync(absolute('docs/how-to/replicas.md'), 'utf8'),
+    readFileSync(absolute('docs/how-to/instances.md'), 'utf8'),
     'cron-recipe',
   )
   onTestFinished(() => (removeBlocks('cron-recipe'), void vi.useRealTimers()))

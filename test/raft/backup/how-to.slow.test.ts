@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { firstValueFrom as first } from 'rxjs'
 import { afterAll, expect, it, vi } from 'vitest'
+import { textOf } from '../../docs/documents.ts'
 import { createNode } from '../../../src/index.ts'
 import { connectStore } from '../../../src/raft.ts'
 import { MAIN, directory } from '../../cli/command.ts'
@@ -46,8 +47,10 @@ async function kill(...pids: number[]) {
     if (running.get(pid)?.kill('SIGKILL')) await once(running.get(pid)!, 'exit')
 }
 
+const LOST_MAJORITY = 'repair-a-group#Recovering from a lost majority'
+
 function blocksOf(page: string, language: string) {
-  const text = readFileSync(new URL(`../../../docs/how-to/${page}.md`, import.meta.url), 'utf8')
+  const text = textOf(`how-to/${page}`)
   return [...text.matchAll(/```(\w*)\n(.*?)```/gs)]
     .filter(([, info]) => info === language)
     .map((match) => match[2]!)
@@ -112,7 +115,7 @@ it('backs up and restores from a program', async () => {
 })
 
 it('recovers from a lost majority', async () => {
-  const [save, inspect, recover, toBackup, move, list, ...rest] = blocksOf('lost-majority', 'sh')
+  const [save, inspect, recover, toBackup, move, list, ...rest] = blocksOf(LOST_MAJORITY, 'sh')
   expect(rest).toEqual([])
   const store = connect()
   // Without member 1, a write needs the survivor. The second write tells it that the first is committed.
@@ -124,7 +127,7 @@ it('recovers from a lost majority', async () => {
   expect((await sh(save)).stdout).toContain('2 keys saved')
   await expect(sh(recover)).rejects.toMatchObject(refusal('a running replica is using data/3'))
   await kill(3)
-  const [shown] = blocksOf('lost-majority', '')
+  const [shown] = blocksOf(LOST_MAJORITY, '')
   expect((await sh(inspect)).stdout.replaceAll(/\d+/g, 'N')).toBe(shown!.replaceAll(/\d+/g, 'N'))
   await expect(sh(`ulimit -f 8; ${recover}`)).rejects.toMatchObject(refusal('cannot write'))
   expect(readdirSync(join(cwd, 'recovered'))).toEqual([])

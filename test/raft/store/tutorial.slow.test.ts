@@ -1,4 +1,4 @@
-/** Runs the store's tutorial and the README's sample as written: three processes, over TCP. */
+/** Runs the store's tutorial and the reference's first sample as written: three processes, over TCP. */
 import { execFileSync } from 'node:child_process'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -54,8 +54,8 @@ it(
   },
 )
 
-it("the README's sample sees its write, and exits with 0", async () => {
-  const fences = fencesOf(readFileSync(absolute('README.md'), 'utf8'))
+it("the reference's sample sees its write, and exits with 0", async () => {
+  const fences = fencesOf(readFileSync(absolute('docs/reference/store.md'), 'utf8'))
   const apps = await startAll(fences.find(({ body }) => body.includes('openStore('))!.body)
   await Promise.all(apps.map((app) => printing([app], 'lamps')))
   const get = 'node_modules/rx-cluster/dist/cli/main.js store get cluster.json lamps --group stock'
