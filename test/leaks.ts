@@ -2,7 +2,6 @@
 import { findFlow } from '../src/services/flow/flow.ts'
 import type { ClusterNode } from '../src/node/cluster-node.ts'
 import type { NodeLoopback } from '../src/node/sending/node-loopback.ts'
-import { LOOPBACKS } from '../src/common/ports/loopback.ts'
 import { servicesOf } from '../src/common/ports/node-services.ts'
 import type { SimWorld } from '../src/testing/simulation/sim-world.ts'
 
@@ -13,7 +12,7 @@ function* idleCountersOf(node: ClusterNode): Iterable<readonly [string, number]>
   const { channels, flow, calls } = node.stats()
   const mailboxes = [...(channels?.keys() ?? [])].map((name) => servicesOf(node)!.channel(name))
   for (const { outbox } of [node, ...mailboxes])
-    yield ['bytes sent to itself', (LOOPBACKS.get(outbox) as NodeLoopback).idleBytes]
+    yield ['bytes sent to itself', (servicesOf(node)!.loopbackOf(outbox) as NodeLoopback).idleBytes]
   // Looking for the flow would create it.
   if (flow === undefined && calls === undefined) return
   const { mesh } = findFlow(node)!

@@ -3,12 +3,13 @@ import type { Observable } from 'rxjs'
 import type { Incarnation } from '../common/model/envelope.ts'
 import type { NodeEvent } from '../common/model/node-event.ts'
 import type { Pid } from '../common/model/pid.ts'
+import { type NodeServices, servicesOf } from '../common/ports/node-services.ts'
 import type { Answer, Greeting } from './admission/ask-members.ts'
 import type { ClusterNode } from './cluster-node.ts'
 import type { PeersSubject } from './peers-subject.ts'
 
-/** The internals of one node. */
-export interface NodeInternals {
+/** The services of a node, with those whose types the lower layers cannot name. */
+export interface NodeInternals extends NodeServices {
   readonly peers: PeersSubject
   /** Unlike one of `node.events`, a subscriber does not silence warnings and errors. */
   readonly events: Observable<NodeEvent>
@@ -21,14 +22,7 @@ export interface NodeInternals {
   hasCalled(pid: Pid): boolean
 }
 
-const INTERNALS = new WeakMap<ClusterNode, NodeInternals>()
-
-/** Makes `internalsOf(node)` return the internals. */
-export function provideInternals(node: ClusterNode, internals: NodeInternals): void {
-  INTERNALS.set(node, internals)
-}
-
 /** Returns the internals of a node that this library has opened. */
 export function internalsOf(node: ClusterNode): NodeInternals {
-  return INTERNALS.get(node) as NodeInternals
+  return servicesOf(node) as NodeInternals
 }

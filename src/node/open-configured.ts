@@ -23,7 +23,7 @@ import { NodeEvents } from './node-events.ts'
 import { Outbox } from './sending/outbox.ts'
 import { type Pause, createPause } from './subjects/pause.ts'
 import type { Pid } from '../common/model/pid.ts'
-import { type GateFactory, LOOPBACKS } from '../common/ports/loopback.ts'
+import type { GateFactory, Loopback } from '../common/ports/loopback.ts'
 import type { Probe } from '../common/ports/probe.ts'
 import type { Channel, ReadyOptions, Receipts, ReplyConsumer } from '../common/ports/mailbox.ts'
 import { ReplyConsumers } from './receiving/reply-consumers.ts'
@@ -35,7 +35,7 @@ import { bindOptionsOf } from './transport-options.ts'
 import { messagePack } from '../common/codec/message-pack.ts'
 import { randomIncarnation } from './incarnation.ts'
 import { resolvePeer } from './config/check-peers.ts'
-import { type NodeServices, provideServices } from '../common/ports/node-services.ts'
+import { provideServices } from '../common/ports/node-services.ts'
 import { Channels } from './channels/channels.ts'
 import { GroupRouter } from './channels/group-router.ts'
 import { OpenChannel } from './channels/open-channel.ts'
@@ -46,10 +46,10 @@ import { LastServed } from './receiving/fair-queue.ts'
 import { Listener } from './receiving/listener.ts'
 import { SenderRates } from './receiving/sender-rates.ts'
 import { aliased } from '../common/compat/names.ts'
-import { Flow, provideFlow } from '../services/flow/flow.ts'
+import { Flow } from '../services/flow/flow.ts'
 import { openFlowChannel } from './channels/flow-channel.ts'
 import { inSubscriberContext } from '../common/ports/subscriber-context.ts'
-import { provideInternals } from './node-internals.ts'
+import type { NodeInternals } from './node-internals.ts'
 import { closedForGood } from '../common/model/closed-error.ts'
 
 const A_MSG_ID: Rule = { expected: 'a msgId', accepts: isMsgId }
@@ -108,7 +108,8 @@ class OpenNode implements ClusterNode {
   readonly #channels: Channels
   readonly #main: Pipeline
   readonly #mailboxes = new Map<string, OpenChannel>()
-  readonly #services: NodeServices
+  readonly #loopbacks = new Map<object, Loopback>()
+  readonly #services: NodeInternals
   readonly #guard: LateGuard
   readonly #stopObservingLag: () => void
   /** By how much this process stalled, in all. */
@@ -173,26 +174,6 @@ class OpenNode implements ClusterNode {
     const shutdown = new Shutdown(environment, config.closeTimeoutMs, channels, () =>
       this.#complete(),
     )
-    this.#services = {
-      cluster,
-      limits: config,
-      watchers: shared.watchers,
-      late,
-      tallies: events.tallies,
-      hasChosenPid: joining?.hasChosenPid === true,
-      isDiscovered: (peer) => this.peers.isDiscovered(peer),
-      measureRoundTrips: () => main.dispatcher.outboxes.forEach((one) => one.measureRoundTrip()),
-      tapPoints: () => [main, ...channels.open.values()].flatMap(({ tapPoints }) => tapPoints),
-      warn: (message) => environment.warn?.(message),
-      channel: (name) => this.#openChannel(name),
-      groupChannel: (traffic, group) => groups.mailbox(traffic, group),
-      handMadeGroups: new Set(),
-      awaitRelease: (released) => shutdown.awaitRelease(released),
-      holdLinks: (owner, pids) => channels.lazy?.hold(owner, pids),
-      holdClose: (work) => shutdown.hold(work),
-    }
-    provideFlow(this.#services, () => this.#flow ?? this.#openFlow())
-    const groups: GroupRouter = new GroupRouter(pid, this.#services, main)
     this.#stopObservingLag = pool.observeLag((lagMs) => {
       this.#lagMs += lagMs
       events.next({ type: 'event-loop-lag', lagMs })
@@ -221,12 +202,29 @@ class OpenNode implements ClusterNode {
       events,
       warn: (message) => environment.warn?.(message),
     })
-    provideServices(this, this.#services)
     const { peers } = this
     const { monotonicMs } = environment
     this.#asker = { config, environment, transport, incarnation, peers: () => peers.current }
     const { outboxes } = main.dispatcher
-    provideInternals(this, {
+    this.#services = {
+      cluster,
+      limits: config,
+      watchers: shared.watchers,
+      late,
+      tallies: events.tallies,
+      hasChosenPid: joining?.hasChosenPid === true,
+      isDiscovered: (peer) => peers.isDiscovered(peer),
+      measureRoundTrips: () => outboxes.forEach((one) => one.measureRoundTrip()),
+      tapPoints: () => [main, ...channels.open.values()].flatMap(({ tapPoints }) => tapPoints),
+      warn: (message) => environment.warn?.(message),
+      channel: (name) => this.#openChannel(name),
+      groupChannel: (traffic, group) => groups.mailbox(traffic, group),
+      handMadeGroups: new Set(),
+      awaitRelease: (released) => shutdown.awaitRelease(released),
+      holdLinks: (owner, pids) => channels.lazy?.hold(owner, pids),
+      holdClose: (work) => shutdown.hold(work),
+      flow: () => this.#flow ?? this.#openFlow(),
+      loopbackOf: (outbox) => this.#loopbacks.get(outbox),
       peers,
       events,
       ask: (endpoint, greeting, peer) =>
@@ -237,7 +235,9 @@ class OpenNode implements ClusterNode {
       move: (bind) => listener.move(bind).pipe(map((at) => void (this.#movedTo = at))),
       incarnationOf: (peer) => outboxes.get(peer)?.incarnation,
       hasCalled: (peer) => outboxes.get(peer)?.hasCalled === true,
-    })
+    }
+    provideServices(this, this.#services)
+    const groups: GroupRouter = new GroupRouter(pid, this.#services, main)
     main.receiver.start(
       main.inbox,
       new Admissions({
@@ -386,7 +386,7 @@ class OpenNode implements ClusterNode {
       { report: (event) => this.#events.report({ ...event, ...channelField(channel) }) },
       () => this.#environment.warn?.(lateEnvelope(this.pid)),
     )
-    LOOPBACKS.set(outbox, loopback)
+    this.#loopbacks.set(outbox, loopback)
     return outbox
   }
 

@@ -9,7 +9,7 @@ import { StatusReader, presentOf } from '../dashboard/status-reader.ts'
 import type { Link } from '../common/model/peer.ts'
 import type { Pid } from '../common/model/pid.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
-import { servicesOf } from '../common/ports/node-services.ts'
+import { nodePart, servicesOf } from '../common/ports/node-services.ts'
 import { systemDate } from '../common/ports/system.ts'
 
 /** Rates are those of the last samples. A sample is taken when it is asked for. */
@@ -28,13 +28,11 @@ export interface HealthProblem {
   readonly ageMs: number
 }
 
-interface Observer {
-  readonly reader: StatusReader
-  readonly log: ProblemLog
-  samples: NodeStatus[]
-}
-
-const OBSERVERS = new WeakMap<object, Observer>()
+const observerOf = nodePart((node: ClusterNode) => ({
+  reader: new StatusReader(node, false),
+  log: new ProblemLog(),
+  samples: [] as NodeStatus[],
+}))
 
 /**
  * Returns the gravest problem first, and none for an object that only looks like a node.
@@ -45,12 +43,7 @@ export function problemsOf(given: object, links: ReadonlyMap<Pid, Link>): Health
   const tallies = servicesOf(given)?.tallies
   if (tallies === undefined || !('stats' in given)) return []
   const node = given as ClusterNode
-  const observer = OBSERVERS.get(tallies) ?? {
-    reader: new StatusReader(node, false),
-    log: new ProblemLog(),
-    samples: [],
-  }
-  OBSERVERS.set(tallies, observer)
+  const observer = observerOf(node)
   const nowMs = tallies.nowMs()
   const last = observer.samples.at(-1)
   const isDue = last === undefined || nowMs >= last.atMs + STATUS_MS

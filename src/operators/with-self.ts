@@ -4,7 +4,8 @@ import { checkArgument } from '../common/model/check-arguments.ts'
 import type { Envelope, OutgoingEnvelope } from '../common/model/envelope.ts'
 import type { Link } from '../common/model/peer.ts'
 import { BROADCAST, type Pid } from '../common/model/pid.ts'
-import { LOOPBACKS, type Loopback } from '../common/ports/loopback.ts'
+import type { Loopback } from '../common/ports/loopback.ts'
+import { servicesOf } from '../common/ports/node-services.ts'
 import type { Channel, Mailbox, Receipts } from '../common/ports/mailbox.ts'
 import { A_MAILBOX } from '../common/handlers/mailbox-rules.ts'
 import { ownPeer } from './internal/own-peer.ts'
@@ -69,7 +70,7 @@ export function withSelf<In, Out>(mailbox: Mailbox<In, Out>): Mailbox<In, Out> {
 function includeSelf(mailbox: Mailbox): Mailbox {
   const { pid, outbox, closed } = mailbox
   const { name } = mailbox as Partial<Channel>
-  const loopback = LOOPBACKS.get(outbox) ?? new PlainLoopback(mailbox)
+  const loopback = servicesOf(outbox)?.loopbackOf(outbox) ?? new PlainLoopback(mailbox)
   return {
     ...(name === undefined ? {} : { name }),
     pid,

@@ -28,6 +28,3 @@ export interface Loopback {
   /** As `Mailbox.deliver`. @returns undefined if the envelope is invalid */
   deliver(envelope: OutgoingEnvelope): Receipts | undefined
 }
-
-/** The loopback of each outbox of a node. */
-export const LOOPBACKS = new WeakMap<object, Loopback>()

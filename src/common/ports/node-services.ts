@@ -3,6 +3,7 @@ import type { Observable, Unsubscribable } from 'rxjs'
 import type { Limits } from '../model/limits.ts'
 import type { Pid } from '../model/pid.ts'
 import type { LateSubscriptions } from './late-subscriptions.ts'
+import type { Loopback } from './loopback.ts'
 import type { Channel, Mailbox } from './mailbox.ts'
 import type { Tallies } from './tallies.ts'
 import type { TapPoint } from './tap.ts'
@@ -30,6 +31,10 @@ export interface NodeServices {
   tapPoints(): readonly TapPoint[]
   /** Warns of a mistake that no stream can report. Silent in a simulation. */
   warn(message: string): void
+  /** Returns the `Flow`, which is opened at first use. `findFlow` gives it its type. */
+  flow(): unknown
+  /** Returns the loopback of the node's outbox or a channel's; undefined for any other. */
+  loopbackOf(outbox: object): Loopback | undefined
   /** Returns a channel of any name, reserved ones included. */
   channel(name: string): Channel
   /** Returns the mailbox for one kind of a group's traffic. Its inbox has nothing else. */
@@ -65,6 +70,22 @@ export function provideServices(mailbox: Mailbox, services: NodeServices): void 
 export function servicesOf(mailbox: object): NodeServices | undefined {
   const hasChannels = (mailbox as Partial<Mailbox>).channel !== undefined
   return SERVICES.get(mailbox) ?? (hasChannels ? servicesOfParts(mailbox) : undefined)
+}
+
+/**
+ * Declares a part that a higher layer keeps for each node, and creates at first use.
+ *
+ * @returns finds the part by any mailbox of the node. A hand-made mailbox has one of its own
+ */
+export function nodePart<T, M extends object = object>(
+  create: (mailbox: M) => T,
+): (mailbox: M) => T {
+  const parts = new WeakMap<object, T>()
+  return (mailbox) => {
+    const node = servicesOf(mailbox) ?? mailbox
+    if (!parts.has(node)) parts.set(node, create(mailbox))
+    return parts.get(node) as T
+  }
 }
 
 /** Returns the mailbox that carries a group's traffic. A hand-made mailbox carries it itself. */

@@ -9,7 +9,7 @@ import type { Sink } from '../../common/handlers/sink.ts'
 import type { Bus } from '../../common/ports/bus.ts'
 import { runTask } from '../../common/ports/environment.ts'
 import type { Channel } from '../../common/ports/mailbox.ts'
-import { type NodeServices, servicesOf } from '../../common/ports/node-services.ts'
+import { servicesOf } from '../../common/ports/node-services.ts'
 import { Mesh, type MeshParts } from './association/mesh.ts'
 import { busFabric } from './bus/bus-fabric.ts'
 import { CallMeters } from './call-meters.ts'
@@ -31,7 +31,6 @@ const A_NODE: Rule = {
   accepts: (value) =>
     typeof value === 'object' && value !== null && servicesOf(value) !== undefined,
 }
-const FLOWS = new WeakMap<NodeServices, () => Flow>()
 
 /** What a flow needs of its node. */
 export interface FlowParts extends MeshParts {
@@ -176,15 +175,9 @@ export class Flow {
   }
 }
 
-/** Gives a node its flow. @param open creates it, or returns the one that it has created */
-export function provideFlow(services: NodeServices, open: () => Flow): void {
-  FLOWS.set(services, open)
-}
-
 /** Returns the flow of a mailbox; undefined for a hand-made one. */
 export function findFlow(mailbox: object): Flow | undefined {
-  const services = servicesOf(mailbox)
-  return services && FLOWS.get(services)?.()
+  return servicesOf(mailbox)?.flow() as Flow | undefined
 }
 
 /** Returns the flow of a node. @throws ClusterError `INVALID_ARGUMENT` for anything else */

@@ -3,7 +3,7 @@ import { EMPTY, type Observable, expand, map, of, reduce, takeUntil, toArray } f
 import type { GroupMailbox, MemberChange } from '../replica.ts'
 import type { CompactionReport, LockReport, ReplicaReport } from './report.ts'
 import { type Pid, isPid } from '../../../common/model/pid.ts'
-import { groupChannel, servicesOf } from '../../../common/ports/node-services.ts'
+import { groupChannel, nodePart, servicesOf } from '../../../common/ports/node-services.ts'
 import { replicaReports, replicasOfNode } from './node-replicas.ts'
 import { ClusterError } from '../../../common/model/cluster-error.ts'
 import type { Mailbox } from '../../../common/ports/mailbox.ts'
@@ -31,18 +31,14 @@ const ADMIN: RequestDefinition<TypeGuard<AdminRequest>, TypeGuard<readonly unkno
   decodeReply: (value) => (Array.isArray(value) ? { value } : { issues: ['msg: not a list'] }),
 }
 
-const served = new WeakSet<object>()
-
-/** Answers for all replicas of a node, until the node closes. A hand-made mailbox has no channel. */
-export function serveAdmin(mailbox: GroupMailbox): void {
-  const services = servicesOf(mailbox)
-  if (services === undefined || served.has(services)) return
-  served.add(services)
-  const channel = services.groupChannel('store', ADMIN_GROUP)
+/** Answers for all replicas of a node, once, until it closes. A hand-made mailbox has no channel. */
+export const serveAdmin = nodePart((mailbox: GroupMailbox): void => {
+  const channel = servicesOf(mailbox)?.groupChannel('store', ADMIN_GROUP)
+  if (channel === undefined) return
   handle(channel, ADMIN, ({ msg }) => answer(channel, msg))
     .pipe(takeUntil(channel.closed))
     .subscribe()
-}
+})
 
 /** Emits the reports of a peer's replicas. A peer that has never had one does not reply. */
 export function askReports(

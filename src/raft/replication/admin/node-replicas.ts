@@ -2,7 +2,7 @@
 import type { GroupMembers, MemberChange, ReplicaEvent } from '../replica.ts'
 import type { CompactionReport, LockReport, ReplicaReport, StoreReport } from './report.ts'
 import { type Observable, Subject } from 'rxjs'
-import { servicesOf } from '../../../common/ports/node-services.ts'
+import { nodePart } from '../../../common/ports/node-services.ts'
 
 /** What can be seen of a replica, and done to it, from outside. */
 export interface ManagedReplica {
@@ -34,15 +34,11 @@ export interface NodeReplicas {
   readonly news: Subject<ReplicaNews>
 }
 
-const NODES = new WeakMap<object, NodeReplicas>()
-
-/** @param node a node, or any of its mailboxes */
-export function replicasOfNode(node: object): NodeReplicas {
-  const key = servicesOf(node) ?? node
-  const replicas = NODES.get(key) ?? { byGroup: new Map(), news: new Subject() }
-  NODES.set(key, replicas)
-  return replicas
-}
+/** Takes a node, or any of its mailboxes. */
+export const replicasOfNode = nodePart<NodeReplicas>(() => ({
+  byGroup: new Map(),
+  news: new Subject(),
+}))
 
 /** Returns a report of each replica of a node in this process. */
 export function replicaReports(node: object): ReplicaReport[] {

@@ -1,21 +1,16 @@
 /** Counts and times the calls of a node's stores. They are kept apart from the calls of services. */
 import { type MonoTypeOperatorFunction, Observable, identity } from 'rxjs'
 import { CallMeters } from '../../../services/flow/call-meters.ts'
-import { servicesOf } from '../../../common/ports/node-services.ts'
-
-const METERS = new WeakMap<object, CallMeters>()
+import { nodePart, servicesOf } from '../../../common/ports/node-services.ts'
 
 /** Returns an operator that counts each subscription as a call. */
 export type Metered = <T>(call: string) => MonoTypeOperatorFunction<T>
 
 /** Returns undefined for a hand-made mailbox. A meter's name is `store GROUP: CALL`. */
-export function storeMetersOf(mailbox: object): CallMeters | undefined {
+export const storeMetersOf = nodePart((mailbox): CallMeters | undefined => {
   const tallies = servicesOf(mailbox)?.tallies
-  if (tallies === undefined) return undefined
-  const meters = METERS.get(tallies) ?? new CallMeters(tallies.nowMs)
-  METERS.set(tallies, meters)
-  return meters
-}
+  return tallies && new CallMeters(tallies.nowMs)
+})
 
 /** Splits the name of a meter. */
 export function storeCallOf(name: string): { readonly group: string; readonly call: string } {

@@ -1,6 +1,6 @@
 /** Routes a group's requests to the store that is open on a node. */
 import { Observable, takeUntil, throwError } from 'rxjs'
-import { groupChannel, servicesOf } from '../../../common/ports/node-services.ts'
+import { groupChannel, nodePart } from '../../../common/ports/node-services.ts'
 import type { GroupMailbox } from '../../replication/replica.ts'
 import type { StoreServer } from './store-server.ts'
 import { closedError } from '../client/store-access.ts'
@@ -9,8 +9,8 @@ import { storeRequests } from '../client/store-requests.ts'
 
 type Servers = Map<string, StoreServer | undefined>
 
-/** By node and group. A group whose store has closed stays, without a server. */
-const SERVERS = new WeakMap<object, Servers>()
+/** By group. A group whose store has closed stays, without a server. */
+const serversOf = nodePart((): Servers => new Map())
 
 /** Serves while it is subscribed to. */
 export function serveStore(
@@ -19,10 +19,9 @@ export function serveStore(
   server: StoreServer,
 ): Observable<never> {
   return new Observable(() => {
-    const node = servicesOf(mailbox) ?? mailbox
-    const servers: Servers = SERVERS.get(node) ?? new Map()
+    const servers = serversOf(mailbox)
     const isHandled = servers.has(group)
-    SERVERS.set(node, servers.set(group, server))
+    servers.set(group, server)
     if (!isHandled) handleRequests(mailbox, group, servers)
     return () => {
       if (servers.get(group) === server) servers.set(group, undefined)
