@@ -63,7 +63,6 @@ import { ReplicaLife } from './replica-life.ts'
 import { ReplicaMonitor } from './health/replica-monitor.ts'
 import type { ReplicaReport } from './admin/report.ts'
 import { SLOW_LINK_MS } from './health/replica-problems.ts'
-import { ReplicaReports } from './health/replica-reports.ts'
 import type { ReplicaStatus } from '../consensus/raft/status.ts'
 import type { Storage } from '../consensus/log/storage.ts'
 import { closedForOthers } from './closed-for-others.ts'
@@ -116,13 +115,12 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
   readonly #life: ReplicaLife
   readonly #peers: MemberPeers
   readonly #changes: ChangeRequests
-  readonly #reports: ReplicaReports
   readonly #guard: LateGuard
   readonly #reads = new ReplicaReads({
     hasState: () => this.#life.end === undefined && this.hasState,
     onLocalRead: () => {
       if (this.mayBeStale)
-        this.#reports.warnOnce(`has not found a leader since its crash, so ${STALE_READS}`)
+        this.#condition.warnOnce(`has not found a leader since its crash, so ${STALE_READS}`)
     },
     refusal: () => this.#refusal,
     confirm: (read, mayUseLease) => this.#driver.read(read, mayUseLease),
@@ -140,18 +138,16 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     const limits = messageLimitsOf(mailbox)
     const tuning = tuningOf(options, limits)
     const { electionTimeoutMs } = tuning
-    const reports = new ReplicaReports(mailbox, group)
     this.pid = pid
     this.group = group
     this.#options = options
     this.#mailbox = mailbox
     this.#scheduler = scheduler
     this.#tuning = tuning
-    this.#reports = reports
     this.#guard = lateGuard(servicesOf(mailbox)?.late, () => this.#life.end !== undefined)
     this.#peers = new MemberPeers(mailbox.peers.value)
     this.#condition = new ReplicaCondition({
-      ...{ pid, reports },
+      ...{ mailbox, group },
       nowMs: () => scheduler.now(),
       raft: () => this.#raft,
       problems: () => this.#monitor?.problems,
@@ -175,7 +171,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
       refusal: () => this.#removal,
       propose: (proposals) => this.#driver.propose(proposals),
       onThrew: (index, error) => this.#monitor?.failures.onThrew(index, messageOf(error)),
-      onMissingFields: (fields) => reports.onMissingFields(fields),
+      onMissingFields: (fields) => this.#condition.onMissingFields(fields),
     })
     this.#changes = new ChangeRequests(
       (id, change) => this.#driver.change(id, change),
@@ -193,7 +189,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     this.status = new ReadOnlySubject(this.#condition.status)
     this.peers = new ReadOnlySubject(this.#peers.merged)
     this.applied = inSubscriberContext(this.#commands.applied)
-    this.events = inSubscriberContext(reports.events)
+    this.events = inSubscriberContext(this.#condition.events)
     const { subscriptions } = this.#life
     // `peers` completes before `closed` emits, and would end what is added to its subscription.
     subscriptions.add(mailbox.peers.subscribe(() => this.#updatePeers()))
@@ -337,7 +333,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
       onReceiving: () => this.#monitor?.repair.stop(),
       onStatus: (status) => this.#onStatus(status),
       onReadable: (read) => (read as Read).serve(),
-      onIgnored: (pid, reason) => this.#reports.onIgnored(pid, reason),
+      onIgnored: (pid, reason) => this.#condition.onIgnored(pid, reason),
       onMembership: () => this.#updatePeers(),
       onChangeAnswered: (answer) => this.#changes.onAnswer(answer),
       onRestored: () => {
@@ -348,7 +344,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
       },
       onSnapshotFailed: (error) => {
         this.#monitor?.problems.onSnapshotFailed(error)
-        this.#reports.emit({ type: 'snapshot-failed', error })
+        this.#condition.emit({ type: 'snapshot-failed', error })
       },
       onOutOfSpace: () => this.disk.outOfSpace.next(),
       onFailed: (error) => this.#onFailed(error),
@@ -385,7 +381,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     const { machine } = this.#options
     const mayRepair = declaredVersion(machine) !== undefined
     if (!mayRepair && machine.version !== undefined) {
-      this.#reports.warn('is ignoring machine.version: expected an integer of at least 1')
+      this.#condition.warn('is ignoring machine.version: expected an integer of at least 1')
     }
     this.#raft = running.raft
     this.#monitor = new ReplicaMonitor(running, {
@@ -397,9 +393,9 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
       onRepair: () => this.repairs.next(this.repairs.value + 1),
       peers: () => this.#mailbox.peers.value,
       onStanding: (standing) => this.#onStanding(standing),
-      onEvent: (event) => this.#reports.emit(event),
-      warn: (text) => this.#reports.warn(text),
-      log: (text) => this.#reports.log(text),
+      onEvent: (event) => this.#condition.emit(event),
+      warn: (text) => this.#condition.warn(text),
+      log: (text) => this.#condition.log(text),
     })
     this.#life.subscriptions.add(this.#monitor.ticks)
   }
@@ -451,14 +447,14 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
 
   #onFailed(error: ClusterError): void {
     if (this.#life.end !== undefined) {
-      this.#reports.warn(`failed while it was closing: ${error.message}`)
+      this.#condition.warn(`failed while it was closing: ${error.message}`)
       return
     }
     const isObserved = this.#condition.status.observed
     this.#condition.setFailure(error)
     this.#life.finish(error)
     this.#condition.status.error(error)
-    if (!isObserved) this.#reports.warn(`ended: ${error.message}`)
+    if (!isObserved) this.#condition.warn(`ended: ${error.message}`)
     // Releases the folder. What a failed replica takes for committed is not saved.
     this.#monitor = undefined
     this.#life.shutDown()
@@ -481,7 +477,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     this.restored.complete()
     this.repairs.complete()
     this.#commands.applied.complete()
-    this.#reports.events.complete()
+    this.#condition.events.complete()
     this.#peers.merged.complete()
   }
 

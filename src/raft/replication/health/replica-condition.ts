@@ -1,13 +1,25 @@
-/** The status of a replica, and what its operator sees of it. */
+/** What can be seen of a replica: its status, its report, its events and its warnings. */
 import { type ReplicaReport, type ReplicaState, stateOf } from '../admin/report.ts'
-import { BehaviorSubject } from 'rxjs'
+import { BehaviorSubject, Subject } from 'rxjs'
 import type { ClusterError } from '../../../common/model/cluster-error.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Raft } from '../../consensus/raft/raft-state.ts'
 import type { ReplicaProblems } from './replica-problems.ts'
-import type { ReplicaReports } from './replica-reports.ts'
+import type { GroupMailbox, MessageProblem, ReplicaEvent } from '../replica.ts'
+import { servicesOf } from '../../../common/ports/node-services.ts'
+import { systemEnvironment } from '../../../common/ports/system.ts'
+import { type ReplicaNews, replicasOfNode } from '../admin/node-replicas.ts'
 import type { ReplicaStatus } from '../../consensus/raft/status.ts'
 import type { Standing } from './standing.ts'
+
+const COUNTED = [
+  'leader-changed',
+  'election',
+  'message-ignored',
+  'snapshot-failed',
+  'state-mismatch',
+  'state-repaired',
+] as const
 
 /** The parts of a report that others know. */
 export type ReportFigures = Omit<
@@ -26,8 +38,8 @@ export type ReportFigures = Omit<
 
 /** The replica that is described. */
 export interface ConditionSource {
-  readonly pid: Pid
-  readonly reports: ReplicaReports
+  readonly mailbox: GroupMailbox
+  readonly group: string
   nowMs(): number
   /** Returns undefined until the storage is open. */
   raft(): Raft | undefined
@@ -36,7 +48,7 @@ export interface ConditionSource {
   figures(): ReportFigures
 }
 
-/** Keeps the status and the standing of one replica, and announces changes to its node's log. */
+/** Announces changes to the node's log, and warns of events that need action and go unheard. */
 export class ReplicaCondition {
   readonly status = new BehaviorSubject<ReplicaStatus>({
     role: 'follower',
@@ -49,10 +61,14 @@ export class ReplicaCondition {
     learners: [],
   })
   readonly standing = new BehaviorSubject<Standing>('starting')
+  readonly events = new Subject<ReplicaEvent>()
   readonly #source: ConditionSource
+  readonly #news: Subject<ReplicaNews>
+  readonly #ignored = new Set<string>()
+  readonly #warned = new Set<string>()
   /** Why it has failed, and its status until then. */
   #failure: { readonly error: ClusterError; readonly status: ReplicaStatus } | undefined
-  #announcedState: ReplicaState = 'starting'
+  #announced: Partial<ReplicaReport> = { state: 'starting', voters: [] }
   #stateSinceMs: number
   #leaderChanges = 0
   #stoodTerm = -1
@@ -61,7 +77,9 @@ export class ReplicaCondition {
 
   constructor(source: ConditionSource) {
     this.#source = source
+    this.#news = replicasOfNode(source.mailbox).news
     this.#stateSinceMs = source.nowMs()
+    for (const type of COUNTED) servicesOf(source.mailbox)?.tallies?.of(type, source.group)
   }
 
   get hasFailed(): boolean {
@@ -79,7 +97,7 @@ export class ReplicaCondition {
       group,
       state,
       stateAgeMs:
-        state === this.#announcedState ? Math.round(this.#source.nowMs() - this.#stateSinceMs) : 0,
+        state === this.#announced.state ? Math.round(this.#source.nowMs() - this.#stateSinceMs) : 0,
       problem: error
         ? `has failed with ${error.code}: ${error.message}`
         : (problems?.describe(state) ?? problem),
@@ -99,11 +117,11 @@ export class ReplicaCondition {
     if (status.leader !== undefined && status.term !== this.#ledTerm) {
       this.#ledTerm = status.term
       this.#leaderChanges++
-      this.#source.reports.count('leader-changed')
+      this.#count('leader-changed')
     }
     if (status.role === 'candidate' && status.term !== this.#stoodTerm) {
       this.#stoodTerm = status.term
-      this.#source.reports.count('election')
+      this.#count('election')
     }
     this.status.next(status)
   }
@@ -114,24 +132,101 @@ export class ReplicaCondition {
     this.announce()
   }
 
+  /** Tells the node's log what has changed since the last time. */
   announce(): void {
-    if (this.#state !== this.#announcedState) this.#stateSinceMs = this.#source.nowMs()
-    this.#announcedState = this.#state
-    this.#source.reports.onReport(this.report())
+    const { state, leader, voters } = this.#announced
+    if (this.#state !== state) this.#stateSinceMs = this.#source.nowMs()
+    const report = (this.#announced = this.report())
+    const { group } = report
+    if (report.leader !== leader) this.#news.next({ type: 'leader', group, report })
+    if (`${report.voters}` !== `${voters}`) this.#news.next({ type: 'members', group, report })
+    if (report.state !== state) this.#news.next({ type: 'state', group, report })
   }
 
   announceNewState(): void {
-    if (this.#state !== this.#announcedState) this.announce()
+    if (this.#state !== this.#announced.state) this.announce()
+  }
+
+  /** @param text the rest of a sentence about the replica */
+  warn(text: string): void {
+    this.log(text)
+    this.#print(text)
+  }
+
+  /** Tells only the node's log. */
+  log(text: string): void {
+    this.#news.next({ type: 'warning', group: this.#source.group, text })
+  }
+
+  warnOnce(text: string): void {
+    if (!this.#warned.has(text)) this.warn(text)
+    this.#warned.add(text)
+  }
+
+  onMissingFields(fields: readonly string[]): void {
+    const names = `${fields.slice(0, 10).join(', ')}${fields.length > 10 ? ', …' : ''}`
+    const advice =
+      'replicas may diverge unless you raise machine.version and add these fields in migrate()'
+    this.warnOnce(`has a state that lacks some fields returned by initial() (${names}): ${advice}`)
+  }
+
+  #print(text: string): void {
+    const { warn } = servicesOf(this.#source.mailbox) ?? systemEnvironment
+    warn?.(`node ${this.#source.mailbox.pid}: the replica of "${this.#source.group}" ${text}`)
+  }
+
+  emit(event: ReplicaEvent): void {
+    if (event.type !== 'message-ignored') this.#count(event.type)
+    const text = this.events.observed ? undefined : warningOf(event)
+    if (text !== undefined) this.#print(text)
+    this.#news.next({ ...event, group: this.#source.group })
+    this.events.next(event)
+  }
+
+  /** Reports an ignored message, once per sender and reason. */
+  onIgnored(pid: Pid, reason: MessageProblem): void {
+    this.#count('message-ignored')
+    const key = `${pid} ${reason}`
+    if (this.#ignored.has(key)) return
+    this.#ignored.add(key)
+    this.emit({ type: 'message-ignored', pid, reason })
+  }
+
+  #count(type: (typeof COUNTED)[number]): void {
+    servicesOf(this.#source.mailbox)?.tallies?.add(type, this.#source.group)
   }
 
   get #state(): ReplicaState {
     if (this.#failure !== undefined) return 'failed'
     const isDiskFull = this.#source.raft()?.disk === 'full'
     const { isDiverged = false, isStalled = false } = this.#source.problems() ?? {}
-    return stateOf(this.#source.pid, this.standing.value, this.status.value, {
+    return stateOf(this.#source.mailbox.pid, this.standing.value, this.status.value, {
       isDiskFull,
       isDiverged,
       isStalled,
     })
+  }
+}
+
+const ADVICE: Partial<Record<MessageProblem, string>> = {
+  conflict: "whose version of rx-cluster cannot read the group's log: upgrade that replica",
+  'other-group':
+    'whose folder belongs to a different group with the same name: run "rx-cluster store status"',
+  'other-members': 'which lists different members: give all founding members the same list',
+}
+
+function warningOf(event: ReplicaEvent): string | undefined {
+  switch (event.type) {
+    case 'state-mismatch':
+      return (
+        `has a different state than replica ${event.pid} at entry ` +
+        `${event.index}${event.reason ? `: ${event.reason}` : ''}`
+      )
+    case 'state-repaired':
+      return `replaced its state with a snapshot from replica ${event.pid}`
+    case 'snapshot-failed':
+      return `cannot compact its log for now (${event.error.message})`
+    case 'message-ignored':
+      return ADVICE[event.reason] && `is ignoring replica ${event.pid}, ${ADVICE[event.reason]}`
   }
 }
