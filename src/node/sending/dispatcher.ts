@@ -521,7 +521,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     if (this.#clients.mayLose(pid, entry)) return
     // Decoding is costly.
     const isOfLibrary = this.#isOfLibrary || reroutedFrom(entry) !== undefined
-    const isExpected = isOfLibrary || (reason === 'expired' && this.#entries.expectsExpiry)
+    const isExpected = isOfLibrary || (reason === 'expired' && entry.expectsExpiry === true)
     if (!this.#deadLetters.count(dead, isExpected || entry.waiter !== undefined)) return
     const envelope = this.#encoder.decode(pid, entry)
     const deadLetter = { envelope, reason, outcome, ...channelField(reroutedFrom(entry)) }

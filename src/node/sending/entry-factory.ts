@@ -10,8 +10,6 @@ const EXACT_CLOCK_BELOW_MS = 10_000
 
 /** Gives each entry the time at which it expires. */
 export class EntryFactory {
-  /** Whether an envelope had a shorter time than usual: such a sender expects that some expire. */
-  expectsExpiry = false
   readonly #environment: Environment
   readonly #clock: CoarseClock
   readonly #ttlMs: number
@@ -30,15 +28,19 @@ export class EntryFactory {
     const { memory, start, end, values } = body
     const isLongLived = ttlMs >= EXACT_CLOCK_BELOW_MS
     const nowMs = isLongLived ? this.#clock.nowMs() : this.#environment.monotonicMs()
-    if (!isLongLived && ttlMs < this.#ttlMs) this.expectsExpiry = true
+    const expectsExpiry = !isLongLived && ttlMs < this.#ttlMs
     // V8 stores a small integer in the entry itself, and a fraction in an object of its own.
     const expiresAtMs = Math.ceil(nowMs + ttlMs)
     // Few entries have further fields, each of which would cost every queued envelope 8 bytes. No
     // spread: it takes longer than all the rest.
     if (values >= COUNTED_VALUES_MIN || binaries !== undefined) {
-      const entry = { memory, start, end, expiresAtMs, waiter, values }
+      const entry = { memory, start, end, expiresAtMs, waiter, values, expectsExpiry }
       const counted = binaries === undefined ? entry : Object.assign(entry, { binaries })
       return toIncarnation === undefined ? counted : Object.assign(counted, { toIncarnation })
+    }
+    if (expectsExpiry) {
+      const entry = { memory, start, end, expiresAtMs, waiter, expectsExpiry }
+      return toIncarnation === undefined ? entry : Object.assign(entry, { toIncarnation })
     }
     return toIncarnation === undefined
       ? { memory, start, end, expiresAtMs, waiter }

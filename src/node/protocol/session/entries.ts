@@ -13,6 +13,8 @@ export const COUNTED_VALUES_MIN = 1_024
 export interface Entry extends EncodedEntry {
   /** An entry that is still queued then is dead with reason `expired`. */
   readonly expiresAtMs: number
+  /** Whether the envelope has a short `ttlMs` of its own, so that its expiry deserves no warning. */
+  readonly expectsExpiry?: boolean
   /** The delivery that waits for the receipt, or undefined; opaque here. */
   readonly waiter: unknown
   /** The keys and values of its message, where there are at least `COUNTED_VALUES_MIN`. */
