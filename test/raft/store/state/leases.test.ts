@@ -20,7 +20,7 @@ describe('no lease ends while its holder relies on it', () => {
 
   it.each(Object.entries(PLANTED_BUGS))('but for %s', async (bug, edits) => {
     const load = editedCopy(bug, edits, ['raft'], folder)
-    const copy = (await load('store/state/store-state')) as { StoreState: typeof StoreState }
+    const copy = (await load('raft/store/state/store-state')) as { StoreState: typeof StoreState }
     expect(() => runAll(() => new copy.StoreState())).toThrow('its holder relies on it')
   })
 })
