@@ -204,7 +204,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     return this.#condition.report()
   }
 
-  /** The state as it is, also while `hasState` is false. */
+  /** The current state, even before local reads are allowed. */
   get state(): State {
     return this.#commands.applier.state
   }
