@@ -178,7 +178,10 @@ describe('a hostile connection', () => {
       const entries = [[0x01], [0xc1], [0xd9, 0xff], [0x02]].map((body) => entryWith(body))
       const rejected = until(victim.events, ({ type }) => type === 'bad-frame')
       await socket.send(batchOf(entries, { pid: 9, toEpoch }))
-      const ack = decodeFrame(await socket.receive())
+      let ack = decodeFrame(await socket.receive())
+      // The inbox may yield between two entries, and acknowledge those before.
+      while (ack.type === 'ack' && ack.sessions.some(({ settled }) => settled < 4))
+        ack = decodeFrame(await socket.receive())
       expect(ack).toMatchObject({ type: 'ack', sessions: [{ settled: 4, received: 4 }] })
       const rejections = ack.type === 'ack' ? ack.sessions[0]?.rejections : undefined
       expect(rejections).toMatchObject([
