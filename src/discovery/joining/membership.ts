@@ -47,7 +47,8 @@ export function joinMembers(
     const { isIdle, hasMetCluster } = introductions
     // An answer counts only once its addresses have been asked.
     const { isDnsUnanswered } = round ?? search
-    const found = { round, isDnsUnanswered, isIdle, hasMetCluster }
+    const isSifting = search.sparesAsked > 0 && !hasMetCluster
+    const found = { round, isSifting, isDnsUnanswered, isIdle, hasMetCluster }
     return {
       pid,
       own: place.endpoint,

@@ -48,6 +48,8 @@ export interface Progress {
   readonly connected: number
   /** Whether every member that an answer has named has been asked. */
   readonly isIdle: boolean
+  /** Whether it is still looking for the cluster among many closed ports. */
+  readonly isSifting: boolean
   /** Whether the look-up has not been answered yet, or has failed without saying anything. */
   readonly isDnsUnanswered: boolean
   /** Whether one of the members had joined before. */
@@ -63,7 +65,8 @@ export function phaseOf(progress: Progress): Phase {
   if (error !== undefined) return { type: 'refused', error }
   const type = members > connected ? 'connecting' : 'searching'
   const hasWaited =
-    sinceMemberMs >= SINCE_MEMBER_MS.stragglers || sinceStartMs >= SINCE_START_MS.patience
+    (sinceMemberMs >= SINCE_MEMBER_MS.stragglers && !progress.isSifting) ||
+    sinceStartMs >= SINCE_START_MS.patience
   if (round === undefined && !hasWaited) return { type }
   const obstacle = obstacleOf(progress)
   if (obstacle === undefined) {

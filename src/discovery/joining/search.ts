@@ -6,7 +6,9 @@ import {
   catchError,
   concatMap,
   defer,
+  expand,
   filter,
+  finalize,
   forkJoin,
 } from 'rxjs'
 import { from, ignoreElements, map, merge, mergeMap, of, repeat, tap, toArray } from 'rxjs'
@@ -79,6 +81,8 @@ export class Search {
   readonly apart: Subject<Failure> = new Subject()
   /** Whether no name server has answered the latest look-up, or the first one yet. */
   isDnsUnanswered: boolean
+  /** How many endpoints are being asked in place of closed ones. */
+  sparesAsked = 0
   readonly #parts: SearchParts
   readonly #lookUps: SourceReports
   /** Who has answered at a listed endpoint, which need not be the one that it calls its own. */
@@ -143,12 +147,9 @@ export class Search {
   }
 
   #round(): Observable<Round> {
-    const { environment, roster, expectsNeighbours } = this.#parts
+    const { roster, expectsNeighbours } = this.#parts
     const onOtherHosts = this.#listed().pipe(
-      concatMap((all) => {
-        const unknown = shuffled(this.#unknownAmong(all), environment.random).slice(0, LISTED_MAX)
-        return from(unknown).pipe(mergeMap((one) => this.#askIfUnknown(one), LISTED_AT_ONCE))
-      }),
+      concatMap((all) => this.#askSome(this.#unknownAmong(all))),
       tap((outcome) => {
         if (outcome.type === 'answered') this.#aliases.set(outcome.endpoint, outcome.pid)
       }),
@@ -175,6 +176,25 @@ export class Search {
         const dns = { isDnsStale: this.#isDnsStale, isDnsUnanswered: this.isDnsUnanswered }
         return { listed: [...listed, ...open], neighbours, ...dns }
       }),
+    )
+  }
+
+  /**
+   * While a deployment scales up, most listed processes do not listen yet. So a newcomer asks
+   * another endpoint for each closed port, until it has met the cluster.
+   */
+  #askSome(endpoints: readonly string[]): Observable<Outcome> {
+    const { environment, introductions } = this.#parts
+    const spare = [...shuffled(endpoints, environment.random)]
+    const askSpare = ({ type }: Outcome): Observable<Outcome> => {
+      const isSettled = introductions.hasJoined || introductions.hasMetCluster
+      const next = type === 'closed' && !isSettled ? spare.pop() : undefined
+      if (next === undefined) return EMPTY
+      this.sparesAsked++
+      return this.#askIfUnknown(next).pipe(finalize(() => this.sparesAsked--))
+    }
+    return from(spare.splice(0, LISTED_MAX)).pipe(
+      mergeMap((one) => this.#askIfUnknown(one).pipe(expand(askSpare)), LISTED_AT_ONCE),
     )
   }
 

@@ -57,6 +57,25 @@ describe('no answer', () => {
   )
 })
 
+it.each([1, 2, 3])('finds the one running instance among 99 that are still starting (seed %i)', (seed) =>
+  deploy((pods) => {
+    pods.joinAll([100])
+    pods.listed = Array.from({ length: 100 }, (_, index) => index + 1)
+    const { node, warnings } = pods.join(1)
+    expect([node.peers.value.size, warnings]).toEqual([1, []])
+  }, seed),
+)
+
+it('does not take a neighbour that starts too for the cluster, while listed addresses remain', () =>
+  deploy((pods, world) => {
+    pods.joinAll([1_000])
+    pods.listed = Array.from({ length: 1_000 }, (_, index) => index + 1)
+    const peersAtStart: number[] = []
+    for (const host of [1, 1]) pods.start(host, { main: (node) => peersAtStart.push(node.peers.value.size) })
+    world.runUntil(() => peersAtStart.length === 2, 10_000)
+    expect(peersAtStart).toEqual([2, 2])
+  }))
+
 describe('clusters stay apart', () => {
   it.each([1_000, 20_000])(
     'if a preview gets the address of an instance %i ms after its crash',
