@@ -37,6 +37,31 @@ export function mapInSubscriberContext<T, R>(
   })
 }
 
+/** Counts and times calls. Each `start` is followed by one of the others. */
+export interface CallCounter {
+  start(): number
+  succeed(startMs: number): void
+  fail(startMs: number, error: unknown): void
+  cancel(startMs: number): void
+}
+
+/**
+ * Like `mapInSubscriberContext`, and counts each subscription as a call that ends with its first
+ * value. An operator of its own would cost a fifth of a store's reads.
+ */
+export function mapCountedCall<T, R>(
+  source: Observable<T>,
+  counter: CallCounter | undefined,
+  project: (value: T) => R,
+): Observable<R> {
+  if (counter === undefined) return mapInSubscriberContext(source, project)
+  return new Observable((subscriber) => {
+    const counting = new CountingSubscriber(subscriber, project, counter)
+    source.subscribe(counting)
+    return () => counting.leave()
+  })
+}
+
 /** The method by which a source that carries contexts can be subscribed to without one. */
 export const SUBSCRIBE_BARE = Symbol('subscribeBare')
 
@@ -153,6 +178,52 @@ class MappingSubscriber<T, R> extends ContextSubscriber<unknown> {
     } catch (error) {
       this.#target.error(error)
     }
+  }
+}
+
+class CountingSubscriber<T, R> extends ContextSubscriber<unknown> {
+  readonly #target: Subscriber<R>
+  readonly #project: (value: T) => R
+  readonly #startMs: number
+  /** Undefined once the call has been counted. */
+  #counter: CallCounter | undefined
+
+  constructor(subscriber: Subscriber<R>, project: (value: T) => R, counter: CallCounter) {
+    super(subscriber)
+    this.#target = subscriber
+    this.#project = project
+    this.#counter = counter
+    this.#startMs = counter.start()
+  }
+
+  override next(value: T): void {
+    if (!this.#target.closed) this.call(this.#emit, this, value)
+  }
+
+  override error(error: unknown): void {
+    this.#take()?.fail(this.#startMs, error)
+    super.error(error)
+  }
+
+  leave(): void {
+    this.#take()?.cancel(this.#startMs)
+  }
+
+  #emit(value: T): void {
+    try {
+      const result = this.#project(value)
+      this.#take()?.succeed(this.#startMs)
+      this.#target.next(result)
+    } catch (error) {
+      this.#take()?.fail(this.#startMs, error)
+      this.#target.error(error)
+    }
+  }
+
+  #take(): CallCounter | undefined {
+    const counter = this.#counter
+    this.#counter = undefined
+    return counter
   }
 }
 

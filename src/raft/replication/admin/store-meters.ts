@@ -1,10 +1,10 @@
 /** Counts and times the calls of a node's stores. They are kept apart from the calls of services. */
-import { type MonoTypeOperatorFunction, Observable, identity } from 'rxjs'
-import { CallMeters } from '../../../services/flow/call-meters.ts'
+import { type Observable, defer, tap } from 'rxjs'
+import { type CallMeter, CallMeters } from '../../../services/flow/call-meters.ts'
 import { nodePart, servicesOf } from '../../../common/ports/node-services.ts'
 
-/** Returns an operator that counts each subscription as a call. */
-export type Metered = <T>(call: string) => MonoTypeOperatorFunction<T>
+/** Returns the meter of a store's call, such as `put`. */
+export type MeterOf = (call: string) => CallMeter | undefined
 
 /** Returns undefined for a hand-made mailbox. A meter's name is `store GROUP: CALL`. */
 export const storeMetersOf = nodePart((mailbox): CallMeters | undefined => {
@@ -18,48 +18,34 @@ export function storeCallOf(name: string): { readonly group: string; readonly ca
   return { group, call }
 }
 
-/** A call succeeds with its first value. A watch lasts until it fails or is cancelled. */
-export function meteredFor(mailbox: object, group: string): Metered {
+/** Returns the meters of one store handle. Each appears with the first use of its call. */
+export function metersFor(mailbox: object, group: string): MeterOf {
   const meters = storeMetersOf(mailbox)
-  const operators = new Map<string, MonoTypeOperatorFunction<never>>()
-  return <T>(call: string) => {
-    if (meters === undefined) return identity
-    let operator = operators.get(call)
-    if (operator === undefined) operators.set(call, (operator = operatorOf(meters, group, call)))
-    return operator as unknown as MonoTypeOperatorFunction<T>
+  const known = new Map<string, CallMeter>()
+  return (call) => {
+    let meter = known.get(call)
+    if (meter === undefined && meters !== undefined) {
+      meter = meters.of(
+        'caller',
+        call === 'watch' ? 'stream' : 'request',
+        `store ${group}: ${call}`,
+      )
+      known.set(call, meter)
+    }
+    return meter
   }
 }
 
-function operatorOf<T>(
-  meters: CallMeters,
-  group: string,
-  call: string,
-): MonoTypeOperatorFunction<T> {
-  const isWatch = call === 'watch'
-  const meter = meters.of('caller', isWatch ? 'stream' : 'request', `store ${group}: ${call}`)
-  return (source) =>
-    new Observable((subscriber) => {
-      const startMs = meter.start()
-      let isOpen = true
-      const subscription = source.subscribe({
-        next: (value) => {
-          if (isOpen && !isWatch) {
-            isOpen = false
-            meter.succeed(startMs)
-          }
-          subscriber.next(value)
-        },
-        error: (error: unknown) => {
-          if (isOpen) meter.fail(startMs, error)
-          isOpen = false
-          subscriber.error(error)
-        },
-        complete: () => subscriber.complete(),
-      })
-      return () => {
-        if (isOpen) meter.cancel(startMs)
-        isOpen = false
-        subscription.unsubscribe()
-      }
-    })
+/** Counts each subscription as a call that lasts until it fails or is cancelled. */
+export function countedWatch<T>(
+  source: Observable<T>,
+  meter: CallMeter | undefined,
+): Observable<T> {
+  if (meter === undefined) return source
+  return defer(() => {
+    const startMs = meter.start()
+    const error = (cause: unknown): void => meter.fail(startMs, cause)
+    const end = (): void => meter.cancel(startMs)
+    return source.pipe(tap({ error, complete: end, unsubscribe: end }))
+  })
 }

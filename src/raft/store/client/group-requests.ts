@@ -1,4 +1,5 @@
 /** Sends requests to the members of a group until one of them answers, and learns from replies. */
+import { Deadlines } from '../../../services/flow/streams/deadlines.ts'
 import { STALE_READS } from '../../replication/state/stale-state.ts'
 import {
   ANSWER_MS,
@@ -101,6 +102,7 @@ export class GroupRequests {
   readonly #subscribers = new Set<Subscriber<MemberReply>>()
   readonly #attempts = new Set<Subscription>()
   readonly #patience = new Patience()
+  readonly #deadlines = new Deadlines()
   #founding: number | undefined
   /** Follows the speed of the link, so that a page arrives well within the timeout. */
   #pageBytes = PAGE_BYTES_MAX / 4
@@ -214,7 +216,7 @@ export class GroupRequests {
       this.#fitPages(Infinity)
       handler.late?.()
     }
-    const lateTimer = scheduler.schedule(onLate, lateMs)
+    const lateTimer = this.#deadlines.after(scheduler, Math.ceil(lateMs), onLate, sentMs)
     const replies = request(this.#mailbox, pid, this.#definition, sent, { timeoutMs, scheduler })
     attempt.add(
       replies.pipe(map(({ msg }) => replyOf(pid, msg))).subscribe({

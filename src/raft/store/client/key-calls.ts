@@ -18,6 +18,7 @@ import {
   defer,
   expand,
   filter,
+  identity,
   map,
   of,
   reduce,
@@ -61,14 +62,11 @@ import type { ChangeBatch, ListQuery } from '../state/store-query.ts'
 import type { WriteGate } from './write-gate.ts'
 import { decodeValue } from '../state/stored-value.ts'
 import { isObject } from '../../../common/base/fields.ts'
-import type { Metered } from '../../replication/admin/store-meters.ts'
+import { type MeterOf, countedWatch } from '../../replication/admin/store-meters.ts'
 import { deleteInParts } from './delete-in-parts.ts'
 import { liveMap } from './live-map.ts'
 import { lostError } from './hold-lease.ts'
-import {
-  inSubscriberContext,
-  mapInSubscriberContext,
-} from '../../../common/ports/subscriber-context.ts'
+import { inSubscriberContext, mapCountedCall } from '../../../common/ports/subscriber-context.ts'
 
 const READ_OPTIONS = { read: oneOf('linearizable', 'lease', 'local') }
 const LIST_OPTIONS = { ...READ_OPTIONS, limit: countFrom({ min: 1 }), first: A_STRING }
@@ -81,7 +79,7 @@ export interface KeySetup extends ClientSetup, WriteSetup {
   readonly gate: WriteGate
   readonly turns: KeyTurns
   readonly guard: LateGuard
-  readonly metered: Metered
+  readonly meterOf: MeterOf
   /** Counts a stored value that does not match the schema. */
   readonly onInvalid: () => void
   readonly rejected?: Sink<RejectedEntry> | undefined
@@ -138,7 +136,7 @@ export class KeyCalls implements StoreView {
         return { revision, deleted }
       }),
       this.#setup.guard,
-      this.#setup.metered('deletePrefix'),
+      (source) => mapCountedCall(source, this.#setup.meterOf('deletePrefix'), identity),
     )
   }
 
@@ -207,10 +205,11 @@ export class KeyCalls implements StoreView {
     const query = { type: 'get', key: fullKey('get', prefix, key) } as const
     checkOptions('get', options, { optional: READ_OPTIONS })
     const { read = 'linearizable' } = options
-    const entry = mapInSubscriberContext(guard(access.read(query, read)), ({ records }) =>
-      this.#entry(records[0], rejected),
+    return mapCountedCall(
+      guard(access.read(query, read)),
+      this.#setup.meterOf('get'),
+      ({ records }) => this.#entry(records[0], rejected),
     )
-    return this.#setup.metered<StoreEntry | undefined>('get')(entry)
   }
 
   list(
@@ -227,9 +226,8 @@ export class KeyCalls implements StoreView {
       first: this.#setup.prefix + first,
       limit: isFiltered ? Infinity : limit,
     }
-    return mapInSubscriberContext(this.#list(query, read, limit), ({ entries }) => entries).pipe(
-      this.#setup.metered('list'),
-    )
+    const listing = this.#list(query, read, limit)
+    return mapCountedCall(listing, this.#setup.meterOf('list'), ({ entries }) => entries)
   }
 
   watch(prefix: string, options: Parameters<StoreView['watch']>[1] = {}): Observable<StoreChange> {
@@ -247,7 +245,9 @@ export class KeyCalls implements StoreView {
           const first = from ?? revision + 1
           if (first <= revision + 1) {
             return subscriber.add(
-              feed.watch(query.prefix, first).pipe(this.#setup.metered('watch')).subscribe(batches),
+              countedWatch(feed.watch(query.prefix, first), this.#setup.meterOf('watch')).subscribe(
+                batches,
+              ),
             )
           }
           const issue = `from: revision ${first} does not exist yet; the latest revision is ${revision}`
@@ -315,7 +315,7 @@ export class KeyCalls implements StoreView {
     const { access, gate, guard, maxPending } = this.#setup
     const command = writeCommand(call, transaction, this.#setup, access.version)
     const written = guard(gate.pass(access.propose(command), maxPending))
-    const outcomes = mapInSubscriberContext(written, ({ result }) => {
+    return mapCountedCall(written, this.#setup.meterOf(call), ({ result }) => {
       const { outcome, revision } = result as TransactResult
       if (outcome === 'full') {
         const advice = 'delete keys, or raise maxStoreBytes on every replica'
@@ -324,7 +324,6 @@ export class KeyCalls implements StoreView {
       if (outcome === 'no-lease') throw lostError('lease')
       return { isDone: outcome === 'then', revision }
     })
-    return this.#setup.metered<TransactionResult>(call)(outcomes)
   }
 
   /** Returns undefined for no record, a deletion, and a value that goes to `rejected`. */

@@ -32,7 +32,7 @@ import { WriteGate } from './write-gate.ts'
 import { awaitable } from './awaitable.ts'
 import { closedForOthers } from '../../replication/closed-for-others.ts'
 import { type LateGuard, lateGuard } from '../../../common/ports/late-subscriptions.ts'
-import { meteredFor } from '../../replication/admin/store-meters.ts'
+import { metersFor } from '../../replication/admin/store-meters.ts'
 import { promiseOf } from '../../../common/base/promise-of.ts'
 import { servicesOf } from '../../../common/ports/node-services.ts'
 import { inSubscriberContext } from '../../../common/ports/subscriber-context.ts'
@@ -71,7 +71,7 @@ export class StoreClient extends KeyCalls implements Store {
       ...shared,
       access,
       prefix: '',
-      metered: meteredFor(mailbox, access.group),
+      meterOf: metersFor(mailbox, access.group),
       onInvalid: () => services?.tallies?.add('rejected', `store ${access.group}`),
       onIgnored: warnOncePerOption(access.warn),
     }
