@@ -1,4 +1,4 @@
-/** Runs beside the README's store sample: replies to everything, and pauses the node for work. */
+/** Runs beside the manual's store sample: replies to everything, and pauses the node for work. */
 import { boundedMergeMap, replyWith } from 'rx-cluster'
 import { filter } from 'rxjs'
 

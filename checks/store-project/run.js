@@ -1,4 +1,4 @@
-/** Runs the README's store sample as three processes, with an application and a client. */
+/** Runs the manual's store sample as three processes, with an application and a client. */
 import { copyFileSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { freePorts } from '../../harness/ports.js'
@@ -9,10 +9,10 @@ import { StepFailure } from '../steps.js'
  * @param {string} cwd a project in which the package is installed
  */
 export async function runStoreProject({ execute, start }, cwd) {
-  const readme = readFileSync(join(cwd, 'node_modules/rx-cluster/README.md'), 'utf8')
-  const blocks = [...readme.matchAll(/^```[jt]s.*\n([^]*?)^```/gm)].map(([, code]) => code)
+  const page = readFileSync(join(cwd, 'node_modules/rx-cluster/docs/reference/store.md'), 'utf8')
+  const blocks = [...page.matchAll(/^```[jt]s.*\n([^]*?)^```/gm)].map(([, code]) => code)
   const sample = blocks.find((code) => code.includes('openStore('))
-  if (sample === undefined) throw new StepFailure('the README has no sample with openStore')
+  if (sample === undefined) throw new StepFailure('store.md has no sample with openStore')
   const application =
     "import { runApplication } from './application.js'\nrunApplication(node, store)\n"
   writeFileSync(join(cwd, 'store.mjs'), sample + application)
