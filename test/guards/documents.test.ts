@@ -1,5 +1,4 @@
 /** The documents: what they name exists, and their links work. */
-import { spawnSync } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
@@ -46,26 +45,6 @@ describe.each(DOCUMENTS)('$path', (document) => {
       return script === 'faults' && !existsSync(join(ROOT, script, `${argument}.js`))
     })
     expect(missing.map(([command]) => command)).toEqual([])
-  })
-})
-
-describe('the tarball', () => {
-  it('has every file that its documents link to', () => {
-    const files = packedFiles()
-    // A document may link to a folder.
-    const folders = files.flatMap((path) =>
-      [...path.matchAll(/\//g)].map(({ index }) => path.slice(0, index + 1)),
-    )
-    const packed = new Set([...files, ...folders])
-    const inside = DOCUMENTS.filter(({ path }) => packed.has(path))
-    expect(inside.map(({ path }) => path)).toContain('docs/reference/config.md')
-    const missing = inside.flatMap((document) =>
-      linksOf(document)
-        .map(({ path }) => path)
-        .filter((path) => !packed.has(path))
-        .map((path) => `${document.path}: ${path}`),
-    )
-    expect(missing).toEqual([])
   })
 })
 
@@ -216,12 +195,4 @@ function parsed(text: string): unknown {
   if (mebibytes !== undefined) return Number(mebibytes) * 2 ** 20
   if (text === 'no limit') return Number.MAX_SAFE_INTEGER
   return JSON.parse(text.replaceAll(',', ''))
-}
-
-/** The files that `npm pack` would pack. */
-function packedFiles(): readonly string[] {
-  const args = ['pack', '--dry-run', '--json', '--ignore-scripts']
-  const { stdout } = spawnSync('npm', args, { cwd: ROOT, encoding: 'utf8' })
-  const [pack] = JSON.parse(stdout) as [{ readonly files: readonly { readonly path: string }[] }]
-  return pack.files.map(({ path }) => path)
 }

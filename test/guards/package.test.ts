@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { linksOf } from '../docs/documents.ts'
+import { documents, linksOf } from '../docs/documents.ts'
 import { ENTRIES } from './declarations.ts'
 import { ROOT, filesIn, read, withoutComments } from './sources.ts'
 
@@ -77,6 +77,23 @@ describe('the tarball', () => {
     expect(others.toSorted()).toEqual(
       [...reached, ...page.map((name) => `dist/dashboard/page/${name}`)].toSorted(),
     )
+  })
+
+  it('has every file that its documents link to', () => {
+    // A document may link to a folder.
+    const folders = packed.flatMap((path) =>
+      [...path.matchAll(/\//g)].map(({ index }) => path.slice(0, index + 1)),
+    )
+    const present = new Set([...packed, ...folders])
+    const inside = documents().filter(({ path }) => present.has(path))
+    expect(inside.map(({ path }) => path)).toContain('docs/reference/config.md')
+    const missing = inside.flatMap((document) =>
+      linksOf(document)
+        .map(({ path }) => path)
+        .filter((path) => !present.has(path))
+        .map((path) => `${document.path}: ${path}`),
+    )
+    expect(missing).toEqual([])
   })
 
   it('holds the pictures that its documents show, and no gallery: see `files` in package.json', () => {

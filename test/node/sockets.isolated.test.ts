@@ -1,9 +1,8 @@
-/** Nodes over sockets: large clusters, ports in use, and invalid frames. */
+/** Nodes over sockets: a ring, ports in use, and invalid frames. */
 import type { Incarnation } from '../../src/common/model/envelope.ts'
 import { afterEach, describe, expect, it } from 'vitest'
-import { bufferCount, firstValueFrom, from, mergeMap, scan, take, toArray } from 'rxjs'
+import { bufferCount, firstValueFrom, from, mergeMap, scan } from 'rxjs'
 import { Real, until } from './real.ts'
-import { BROADCAST } from '../../src/common/model/pid.ts'
 import type { ClusterNode } from '../../src/node/cluster-node.ts'
 import type { NodeEvent } from '../../src/common/model/node-event.ts'
 import { Dealer } from 'zeromq'
@@ -26,18 +25,6 @@ describe('clusters', () => {
     const envelopes = await Promise.all(received)
     expect(envelopes.map(({ pid }) => pid)).toEqual(nodes.map(({ pid }) => ((pid + 8) % 10) + 1))
     for (const { msg } of envelopes) expect(msg).toBe(text)
-  })
-
-  it('150 nodes, each broadcasts once: 22,350 of 22,350', { timeout: 60_000 }, async () => {
-    real = new Real()
-    const nodes = await real.cluster(150)
-    const senders = nodes.map((node) => firstValueFrom(node.inbox.pipe(take(149), toArray())))
-    for (const node of nodes) node.outbox.next({ pid: BROADCAST, msg: node.pid })
-    const received = await Promise.all(senders)
-    for (const [index, all] of received.entries()) {
-      const others = nodes.map(({ pid }) => pid).filter((pid) => pid !== index + 1)
-      expect(all.map(({ msg }) => msg as number).sort((a, b) => a - b)).toEqual(others)
-    }
   })
 })
 

@@ -1,63 +1,14 @@
 /** What one node does arrives at another in the order of its program. */
-import {
-  EMPTY,
-  NEVER,
-  type Observable,
-  Subject,
-  defer,
-  ignoreElements,
-  merge,
-  of,
-  take,
-  tap,
-} from 'rxjs'
+import { EMPTY, NEVER, Subject, defer, merge, of, take, tap } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import * as rx from '../../../src/index.ts'
 import { seededRandom } from '../../../src/common/base/seeded-random.ts'
-import type { World } from '../../../src/testing.ts'
-import { AnyNews, AnyOnline, Anything, News, type On, Online, Work } from './cluster.ts'
+import { AnyNews, Anything, News, Online } from './cluster.ts'
 import { cluster, see, upTo } from './cluster.ts'
 import { withBus } from './simulated-bus.ts'
-
-const Progress = rx.defineTopic({ name: 'progress', value: News.value })
-const say = (node: rx.ClusterNode, value: unknown, subject = 'a') =>
-  of(value).pipe(rx.publish(node, AnyNews, subject))
-
-const CALLS: [string, (node: rx.ClusterNode, n: number) => Observable<unknown>][] = [
-  ['a request to oneOf', (node, n) => rx.request(node, rx.oneOf(), Work, n)],
-  ['a request with a key', (node, n) => rx.request(node, rx.oneOf({ key: 'k' }), Work, n)],
-  ['a stream of oneOf', (node, n) => rx.observe(node, rx.oneOf(), Anything, n)],
-  ['a stream by pid', (node, n) => rx.observe(node, 2, Anything, n)],
-]
-
-/** Node 2 logs all that it gets, and each of its handlers publishes its argument. */
-function provider(on: On, ms = 500): string[] {
-  const log: string[] = []
-  const answer = (node: rx.ClusterNode, n: number) => {
-    log.push(`call ${n}`)
-    return of(n).pipe(rx.publish(node, Progress, `job${n}`))
-  }
-  const onUpdate = (update: rx.PresenceUpdate) => {
-    const entries = update.type === 'state' ? update.entries : update.changes
-    for (const { key } of entries) log.push(`track ${key}`)
-  }
-  on(
-    2,
-    (node) =>
-      merge(
-        rx.listen(node, AnyNews).pipe(tap(({ msg }) => log.push(`publish ${msg}`))),
-        rx.presence(node, Online).pipe(tap(onUpdate)),
-        rx.handle(node, Work, ({ msg }) => answer(node, msg), { offer: true }),
-        rx.serve(node, Anything, ({ msg }) => answer(node, msg as number)),
-      ),
-    ms,
-  )
-  return log
-}
+import { CALLS, Progress, provider, say } from './ordered-calls.ts'
 
 describe.each(CALLS)('%s', (_, call) => {
-  const warm = (on: On) => on(1, (node) => merge(call(node, -1), say(node, -1)), 1_000)
-
   it.each([2, 1])('keeps its place among the messages and entries of node %i', (from) => {
     const pid = from === 1 ? 1 : 2
     for (const seed of [1, 2, 3]) {
@@ -81,15 +32,6 @@ describe.each(CALLS)('%s', (_, call) => {
     }
   })
 
-  it('follows its message in each of 1,000 pairs of one task', () =>
-    cluster((on) => {
-      const log = provider(on)
-      warm(on)
-      on(1, (node) => merge(...upTo(1_000).flatMap((n) => [say(node, n), call(node, n)])), 500)
-      const late = upTo(1_000).filter((n) => log.indexOf(`publish ${n}`) > log.indexOf(`call ${n}`))
-      expect([log.length, late]).toEqual([2_002, []])
-    }))
-
   it('follows the very first listener, message and entry of its node', () =>
     cluster((on) => {
       const log = provider(on)
@@ -109,46 +51,6 @@ describe.each(CALLS)('%s', (_, call) => {
         expect(heard.values.map(({ msg }) => msg)).toEqual([n])
       }
     })
-  })
-
-  const BACKLOGS: [string, (node: rx.ClusterNode) => Observable<unknown>][] = [
-    ['messages', (node) => merge(...upTo(400).map(() => say(node, 'x'.repeat(10_000))))],
-    ['entries', (node) => merge(...upTo(4_000).map((n) => bigEntry(node, n)))],
-  ]
-  const bigEntry = (node: rx.ClusterNode, n: number) =>
-    of('x'.repeat(1_000)).pipe(rx.track(node, { ...AnyOnline, name: 'big' }, `${n}`))
-
-  describe.each(BACKLOGS)('passes 4 MB of %s, but not its listener', (_kind, backlog) => {
-    function check(on: On, world: World, gapMs: number) {
-      world.inject('bandwidth 200000')
-      on(1, (node) => backlog(node).pipe(ignoreElements()), gapMs)
-      const heard = on(1, (node) => rx.listen(node, Progress, 'job1'), 0)
-      const reply = on(1, (node) => call(node, 1), 2_500)
-      expect(reply.values).toHaveLength(1)
-      world.inject('bandwidth 100000000')
-      world.run(3_000)
-      expect(heard.values).toHaveLength(1)
-    }
-
-    it.each([0, 2_000])('%i ms later', (gapMs) =>
-      cluster(
-        (on, world) => {
-          provider(on)
-          warm(on)
-          check(on, world, gapMs)
-        },
-        { peers: 2 },
-      ),
-    )
-
-    it('on a new association', () =>
-      cluster(
-        (on, world) => {
-          provider(on)
-          check(on, world, 0)
-        },
-        { peers: 2 },
-      ))
   })
 })
 

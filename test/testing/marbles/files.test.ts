@@ -38,12 +38,6 @@ for (const path of FILES) {
           expect.fail(`${path}:${line}\n${difference}\n  ${advice}`)
         })
       }
-
-      it('is unchanged by a rewrite', () => {
-        expect(rewriteMarbleTests(text, path, COMMANDS), 'run: npm run marbles -- --rewrite').toBe(
-          text,
-        )
-      })
     })
   }
 }

@@ -38,4 +38,4 @@ function run(mode, ...files) {
 
 if (options.includes('--rewrite')) run('rewrite', FILES)
 if (options.includes('--svg')) run('svg', PICTURES)
-if (options.length === 0) run('check', FILES, PICTURES)
+if (options.length === 0) run('check', FILES, FILES.replace('.test', '.slow.test'), PICTURES)

@@ -1,35 +1,10 @@
 /** Streams and services in the simulation: demand, buffers, balance, limits and broken peers. */
-import {
-  NEVER,
-  Subject,
-  finalize,
-  interval,
-  map,
-  mergeMap,
-  of,
-  range,
-  take,
-  tap,
-  throwError,
-  timer,
-} from 'rxjs'
+import { NEVER, Subject, finalize, interval, map, of, range, take, tap, throwError, timer } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import { MESSAGE } from '../../../../src/services/flow/association/packet.ts'
 import { flowOf } from '../../../../src/services/flow/flow.ts'
 import { ownerOfKey } from '../../../../src/services/flow/streams/key-owner.ts'
-import {
-  type ClusterNode,
-  boundedMergeMap,
-  createValve,
-  handle,
-  metricsText,
-  observe,
-  oneOf,
-  presence,
-  request,
-  serve,
-  track,
-} from '../../../../src/index.ts'
+import { boundedMergeMap, createValve, handle, metricsText, observe, oneOf, presence, request, serve, track } from '../../../../src/index.ts'
 import { Anything, News, Numbers, Online, Work, cluster, upTo, viewOf } from '../cluster.ts'
 
 function counted(value = (index: number): unknown => index) {
@@ -184,30 +159,6 @@ describe('a stream', () => {
       expect([patient?.values, viewOf(present.values)]).toEqual([upTo(30), ['two=2']])
     }))
 
-  it('is one of 4,096 per peer, and gives its handler headers and a signal', () =>
-    cluster((on, world) => {
-      const signals: AbortSignal[] = []
-      const served = on(2, (node) =>
-        serve(
-          node,
-          Numbers,
-          ({ headers }, context) => (headers?.['a'] === 'b' && signals.push(context.signal), NEVER),
-        ),
-      )
-      const all = upTo(4_097).map((one) =>
-        on(1, (node) => observe(node, 2, Numbers, 0, one === 0 ? { headers: { a: 'b' } } : {}), 0),
-      )
-      world.run(10_000)
-      expect([all[4_095]?.end, all[4_096]?.end, signals[0]?.aborted]).toEqual([
-        'open',
-        'OVERLOADED',
-        false,
-      ])
-      served.subscription?.unsubscribe()
-      world.run(50)
-      expect([all[0]?.end, signals[0]?.aborted]).toEqual(['REMOTE_ERROR NOT_SERVED', true])
-    }))
-
   it('refuses bad arguments, and a name that is served twice', () =>
     cluster((on, world) => {
       const node = world.node(1)
@@ -317,41 +268,6 @@ describe('oneOf', () => {
         1,
       ])
     }))
-
-  it.each([1, 2, 3, 4, 5])('runs each job once through a rolling restart, seed %i', (seed) => {
-    const runs: number[] = []
-    const protocol = (node: ClusterNode) => {
-      if (node.pid > 2) return undefined
-      const job = (id: number) => (runs.push(id), timer(Math.random() * 10).pipe(map(() => id)))
-      return serve(node, Numbers, ({ msg }) => job(msg as number), {
-        concurrency: 3,
-        until: node.closing,
-      })
-    }
-    cluster(
-      (on, world) => {
-        const done = [3, 4].map((pid) =>
-          on(
-            pid,
-            (node) =>
-              range((pid - 3) * 300, 300).pipe(
-                mergeMap((id) => observe(node, oneOf(), Numbers, id), 5),
-              ),
-            0,
-          ),
-        )
-        for (const pid of [1, 2, 1, 2]) {
-          world.run(300)
-          world.as(pid, (node) => void node.close())
-          world.restart(pid)
-        }
-        world.run(20_000)
-        expect(done.map(({ end }) => end)).toEqual(['complete', 'complete'])
-        expect(runs.toSorted((a, b) => a - b)).toEqual(upTo(600))
-      },
-      { peers: 4, seed, protocol, conditions: { delay: { kind: 'fixed', ms: seed } } },
-    )
-  })
 })
 
 describe('handle', () => {

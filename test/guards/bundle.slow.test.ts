@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { ENTRIES } from './declarations.ts'
 import { ROOT, filesBelow, read } from './sources.ts'
+import '../refuse-warnings.ts'
 
 const node = (...args: string[]) =>
   JSON.parse(execFileSync(process.execPath, args, { cwd: ROOT, encoding: 'utf8' }))

@@ -17,6 +17,7 @@ import { tlsSecretTransport } from '../../src/node/transports/tls/tls-transport.
 // @ts-ignore The harness is JavaScript without declarations.
 import { freePortRange } from '../../harness/port-range.js'
 import { directory } from '../cli/command.ts'
+import '../refuse-warnings.ts'
 
 const PATIENT = { timeout: 30_000, interval: 10 }
 const clusterSecret = generateClusterSecret()

@@ -15,6 +15,7 @@ import { descriptorCount, waitForDescriptorCount } from '../descriptors.ts'
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { zmqTransport } from '../../../../src/node/transports/zmq/zmq-transport.ts'
+import '../../../refuse-warnings.ts'
 
 const ANY_PORT = 'tcp://127.0.0.1:0'
 

@@ -28,6 +28,7 @@ import { CLUSTER_NODE, ClusterClient, ClusterModule, ClusterServer } from 'rx-cl
 import { EMPTY, concat, interval, map, of, take, throwError } from 'rxjs'
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import { outcomeOf, start } from './applications.ts'
+import '../refuse-warnings.ts'
 
 class Order {
   id = 7

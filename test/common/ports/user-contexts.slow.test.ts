@@ -6,6 +6,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import * as rx from '../../../src/index.ts'
 import { whileLeader } from '../../../src/raft.ts'
 import { localGroup } from '../../raft/backup/local-group.ts'
+import '../../refuse-warnings.ts'
 
 const COUNT = 80
 const any = (value: unknown): value is unknown => value !== undefined

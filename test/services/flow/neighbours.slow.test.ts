@@ -5,6 +5,7 @@ import { SendWindow } from '../../../src/services/flow/association/send-window.t
 import { createNode, handle, listen, observe, oneOf, publish, request, serve } from '../../../src/index.ts'
 import { AnyNews, Anything, Work, cluster, upTo } from './cluster.ts'
 import { allowWarnings } from '../../warnings.ts'
+import '../../refuse-warnings.ts'
 
 it.each([1_000, 65_536, 1_000_000])(
   'answers a call within a second beside four downloads of %i bytes per value at 500 kB/s',

@@ -2,6 +2,7 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { describeJsonError } from '../../../src/node/config/json-error.ts'
+import '../../refuse-warnings.ts'
 
 /** Undefined where the text is JSON. */
 function describeError(text: string): string | undefined {

@@ -4,6 +4,7 @@ import * as rxjs from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import * as rx from '../../../../src/index.ts'
 import { AnyWork, Numbers, type On, cluster, upTo } from '../cluster.ts'
+import '../../../refuse-warnings.ts'
 
 describe('a relayed stream with a paused reader', () => {
   const ROWS = 3_000

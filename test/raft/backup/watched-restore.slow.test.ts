@@ -4,6 +4,7 @@ import { expect, it, vi } from 'vitest'
 import { restoreStore } from '../../../src/raft.ts'
 import { localGroup, unversioned } from './local-group.ts'
 import { allowWarnings } from '../../warnings.ts'
+import '../../refuse-warnings.ts'
 
 const KEYS = 3_500
 

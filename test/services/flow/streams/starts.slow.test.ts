@@ -7,6 +7,7 @@ import { Forecast } from '../../../../src/services/flow/streams/forecast.ts'
 import type { ServedStream } from '../../../../src/services/flow/streams/served-stream.ts'
 import { type Lane, PROVIDER_MARGIN, type Start, Starts } from '../../../../src/services/flow/streams/starts.ts'
 import type { Environment } from '../../../../src/common/ports/environment.ts'
+import '../../../refuse-warnings.ts'
 
 /** Runs timers, sockets and tasks in turn. As ZeroMQ does, it stops reading after 5 ms. */
 class Loop {

@@ -9,6 +9,7 @@ import type { Replica, ReplicatedStore } from '../../src/raft.ts'
 import { LateSubscriptions } from '../../src/common/ports/late-subscriptions.ts'
 import { VirtualClock } from '../../src/testing/simulation/time/virtual-clock.ts'
 import { VirtualScheduler } from '../../src/testing/simulation/time/virtual-scheduler.ts'
+import '../refuse-warnings.ts'
 
 type Sources<Of> = Record<string, (of: Of) => rx.Observable<unknown>>
 const hello = { pid: 2, msg: 'hi' }

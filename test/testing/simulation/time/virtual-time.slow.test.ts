@@ -9,6 +9,7 @@ import type { ClusterError } from '../../../../src/common/model/cluster-error.ts
 import type { Protocol, World } from '../../../../src/testing/simulation/world.ts'
 import { simulate } from '../../../../src/testing/simulation/simulate.ts'
 import { intervalProvider } from 'rxjs/internal/scheduler/intervalProvider'
+import '../../../refuse-warnings.ts'
 
 const runOn = (world: World): void => world.run(1_000)
 
@@ -172,7 +173,7 @@ describe('dates and random numbers', () => {
 })
 
 describe('nondeterminism', () => {
-  const here = /virtual-time\.test\.ts:\d+:\d+/
+  const here = /virtual-time\.slow\.test\.ts:\d+:\d+/
   it.each<[string, () => unknown]>([
     ['a Promise was created', async () => undefined],
     ['a Promise was created', () => new Promise(() => undefined)],

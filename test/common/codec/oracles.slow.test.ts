@@ -6,6 +6,7 @@ import { describe, expect, it } from 'vitest'
 import { encode, numbers, texts } from './samples.ts'
 import { messagePack } from '../../../src/common/codec/message-pack.ts'
 import { spawnSync } from 'node:child_process'
+import '../../refuse-warnings.ts'
 
 const codec = messagePack()
 const packr = new Packr({ useRecords: false, variableMapSize: true })

@@ -10,6 +10,7 @@ import { formatKey } from '../../../src/common/keys/key-text.ts'
 import { generateClusterSecret } from '../../../src/common/keys/cluster-secret.ts'
 import { generateKeyPair } from '../../../src/common/keys/x25519.ts'
 import { zmqTransport } from '../../../src/node/transports/zmq/zmq-transport.ts'
+import '../../refuse-warnings.ts'
 
 const pairs = Array.from({ length: 5 }, generateKeyPair)
 const publicKey = (pid: Pid): string => formatKey(pairs[pid]!.publicKey)
