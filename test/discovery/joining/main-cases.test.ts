@@ -55,6 +55,20 @@ describe('no answer', () => {
       expect(world.runUntil(() => pods.areOneCluster(), 20_000)).toBe(true)
     }),
   )
+
+  it('from one listed address delays a new instance, although nothing listens at another', () =>
+    deploy((pods, world) => {
+      pods.joinAll([1])
+      pods.listed = [1, 2, 3]
+      pods.partition([1], [2, 3])
+      const waiting = pods.start(2)
+      world.run(15_000)
+      expect(waiting.tookMs).toBeUndefined()
+      expect(waiting.warnings.at(-1)).toContain(`listed addresses are silent: ${at(1)}`)
+      expect(waiting.warnings.at(-1)).not.toContain(at(3))
+      world.heal()
+      expect(world.runUntil(() => pods.areOneCluster(), 15_000)).toBe(true)
+    }))
 })
 
 it.each([1, 2, 3])('finds the one running instance among 99 that are still starting (seed %i)', (seed) =>

@@ -38,6 +38,25 @@ it('commits an entry that takes five election timeouts to cross the link, under 
   })
 })
 
+it('elects a leader in one term where the only other voter has a slow disk', () => {
+  withGroup({}, (group) => {
+    const { leader, world } = group
+    const [quick, slow] = group.members.filter((pid) => pid !== leader) as [number, number]
+    const termOf = (pid: number) => group.stores.get(pid)!.replica.status.value.term
+    world.inject(`disk ${slow} slow 2000ms`)
+    group.call(leader, (store) => store.put('a', 1))
+    world.run(5_000)
+    // The slow replica lacks the last entry, so only the quick one can win.
+    world.inject(`partition ${slow}|${leader},${quick}`)
+    group.call(leader, (store) => store.put('a', 2))
+    const term = termOf(quick)
+    world.crash(leader)
+    world.heal()
+    group.until('a leader', () => group.stores.get(quick)!.replica.status.value.role === 'leader', 15_000)
+    expect(termOf(quick)).toBe(term + 1)
+  })
+})
+
 it('tells a waiter apart from a holder when the majority is away, and ranks that first', () => {
   withGroup({}, (group) => {
     const holder = group.record(5, (store) => store.withLock('a', () => NEVER))

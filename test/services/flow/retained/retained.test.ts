@@ -166,6 +166,16 @@ it('beyond retainBytes, the subjects that were written least recently go', () =>
     expect(hear(3)).toEqual(upTo(30).slice(20).map((value) => `(${value})`))
   }))
 
+it('messages that have expired leave their share of retainBytes to later ones', () =>
+  cluster((on, world) => {
+    const { say, hear } = tools(on, world, topic({ retain: 100, retainMs: 11_000, retainBytes: 6_000 }))
+    for (const value of upTo(20)) {
+      world.run(4_000)
+      say(1, 'a', value)
+    }
+    expect(hear(1)).toEqual(['(17)', '(18)', '(19)'])
+  }))
+
 it('a thousand listeners of a node cost one fetch', () =>
   cluster((on, world) => {
     tools(on, world, Three).say(1, 'a', 1, 2, 3)

@@ -253,6 +253,20 @@ describe('oneOf', () => {
     }),
   )
 
+  it('gives a failing provider its share again once it has recovered', () =>
+    cluster((on, world) => {
+      let isBroken = true
+      const reply = (pid: number) => (pid === 3 && isBroken ? throwError(() => new Error('broken')) : of(pid))
+      for (const pid of [2, 3]) on(pid, (node) => handle(node, Work, () => reply(pid), { offer: true }))
+      const ask = (count: number) => upTo(count).map(() => on(1, (node) => request(node, oneOf(), Work, 0), 20))
+      ask(40)
+      expect(ask(40).filter(({ end }) => end !== 'complete').length).toBeLessThan(3)
+      isBroken = false
+      world.run(2_000)
+      ask(30)
+      expect(ask(40).filter(({ values }) => values[0]?.msg === 3).length).toBeGreaterThan(15)
+    }))
+
   it('repeats a call that may have run only if it is idempotent', () =>
     cluster((on, world) => {
       on(2, (node) => handle(node, Work, () => NEVER, { offer: true }))
