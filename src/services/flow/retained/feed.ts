@@ -28,6 +28,8 @@ export interface Round {
   readonly entries: readonly Entry[]
   /** The clock of each process that has answered, at its snapshot. */
   readonly clocks: ReadonlyMap<Incarnation, number>
+  /** The nodes that were asked, and those among them that have not answered. */
+  readonly asked: ReadonlySet<Pid>
   readonly failed: ReadonlySet<Pid>
 }
 
@@ -130,10 +132,11 @@ export class Feed {
   }
 
   /** Passes what a round has brought, and what was held. @returns whether it had anything new */
-  finish({ entries, clocks, failed }: Round): boolean {
+  finish(round: Round): boolean {
+    const { entries, clocks } = round
     const [held, wasLoading] = [this.#held, this.isLoading]
     const live = held.filter((one) => typeof one !== 'function')
-    this.#noteAnswers(clocks, failed, live)
+    this.#noteAnswers(round, live)
     if (wasLoading) this.#began = clocks
     this.#held = []
     this.#heldBytes = 0
@@ -167,7 +170,7 @@ export class Feed {
     return isNew && !wasLoading
   }
 
-  #noteAnswers(clocks: Round['clocks'], failed: Round['failed'], live: readonly Entry[]): void {
+  #noteAnswers({ clocks, asked, failed }: Round, live: readonly Entry[]): void {
     const { keepers, self } = this.#host
     const current = new Set([self.incarnation, ...keepers.values()])
     for (const one of this.#fetched.keys()) if (!current.has(one)) this.#fetched.delete(one)
@@ -178,10 +181,8 @@ export class Feed {
     }
     for (const pid of failed) this.#silent.add(pid)
     // Nothing more can be learnt from a process that is silent, or has been replaced.
-    const answered = new Set([...keepers].flatMap(([pid, one]) => (clocks.has(one) ? [pid] : [])))
     for (const { pid, incarnation, stamp } of live) {
-      const isOver = failed.has(pid) || (answered.has(pid) && !clocks.has(incarnation))
-      if (isOver) this.#fetched.set(incarnation, stamp)
+      if (asked.has(pid) && !clocks.has(incarnation)) this.#fetched.set(incarnation, stamp)
     }
   }
 

@@ -121,7 +121,7 @@ export class Rounds {
       const entries = [...found.subjects()].flatMap((subject) => found.of(subject, nowMs))
       entries.sort(compareEntries)
       host.witness(entries.at(-1)?.stamp ?? 0)
-      if (feed.finish({ entries, clocks, failed })) host.onCaughtUp()
+      if (feed.finish({ entries, clocks, asked: pids, failed })) host.onCaughtUp()
       state.retryMs = failed.size === 0 ? RETRY_MS : Math.min(2 * state.retryMs, RETRY_MS_MAX)
       const retry = (): void => {
         for (const pid of failed) if (host.keepers.has(pid)) feed.want(pid)
