@@ -21,6 +21,8 @@ const EXPECTED_WARNINGS =
   /on this host only|is waiting to join|is closing, and will wait|--trace-warnings|^this process stalled/
 /** Expected only about a killed process. Under pm2, its successor gets the same port and pid. */
 const WARNINGS_OF_THE_KILL = /^(link down|dead letter|refused by peer) /
+/** It names no peer. The audit fails for each failed call that a kill does not explain. */
+const CALL_TO_THE_KILLED = /^call failed .*"reason":"PEER_DOWN"/
 
 /**
  * @typedef {object} Setup
@@ -97,7 +99,8 @@ async function runUnder(under, directory, { scheme, cache, replacements, trouble
     )
   const isExpected = (line) =>
     expected.some((pattern) => pattern.test(line)) ||
-    (WARNINGS_OF_THE_KILL.test(line) && namesKilled(line))
+    (WARNINGS_OF_THE_KILL.test(line) && namesKilled(line)) ||
+    (CALL_TO_THE_KILLED.test(line) && [...load.replicas.values()].some(({ isKilled }) => isKilled))
   const setup = {
     service: SERVICE,
     env,
