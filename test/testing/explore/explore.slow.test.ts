@@ -557,7 +557,7 @@ describe('explore', () => {
 })
 
 describe('a module on several cores', () => {
-  const PROGRAM = join(ROOT, 'test', 'explore', 'programs', 'explore.js')
+  const PROGRAM = join(ROOT, 'test', 'testing', 'explore', 'programs', 'explore.js')
 
   function run(...args: readonly string[]): Promise<Record<string, unknown>> {
     return new Promise((resolve, reject) => {
