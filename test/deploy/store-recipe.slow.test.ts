@@ -5,10 +5,31 @@ import { commandHere, directory } from '../cli/command.ts'
 import { expect, it } from 'vitest'
 import { join } from 'node:path'
 import { parseAllDocuments } from 'yaml'
+import { NEVER, catchError, merge } from 'rxjs'
+import { metricsText } from '../../src/index.ts'
+import { connectStore, openStore } from '../../src/raft.ts'
+import { type Protocol, simStorage, simulate } from '../../src/testing.ts'
 
 const network = `127.${Math.ceil(Math.random() * 250)}.${Math.ceil(Math.random() * 250)}.1`
 const read = (name: string) =>
   readFile(new URL(`../../examples/deploy/${name}`, import.meta.url), 'utf8')
+
+/** Calls, locks and leases are counted by the store's clients, and a pod is none. */
+function metricsOfClient(): string {
+  const group = { group: 'store', members: [1] }
+  const protocol: Protocol = (node, local) => {
+    if (node.pid === 1) return void openStore(node, { ...group, storage: simStorage(local), maxStoreBytes: 100_000 })
+    const store = connectStore(node, group)
+    const calls = [store.put('large', new Uint8Array(200_000)), store.lock('a', { ttlMs: 5_000 }), store.lease(5_000)]
+    return merge(...calls.map((call) => merge(call).pipe(catchError(() => NEVER))))
+  }
+  let text = ''
+  simulate({ peers: 2, protocol }, (world) => {
+    world.run(5_000)
+    text = metricsText(world.node(2))
+  })
+  return text
+}
 
 it('bootstraps, rolls, and holds a pod with a new volume back', { timeout: 240_000 }, async () => {
   const documents = parseAllDocuments(await read('kubernetes-store.yaml'), { version: '1.1' })
@@ -88,7 +109,8 @@ it('bootstraps, rolls, and holds a pod with a new volume back', { timeout: 240_0
   expect((await store('list')).out.match(/written/g)).toHaveLength(3)
 
   const metrics = (await (await fetch(pods[0]!.url('/metrics'))).text()).replaceAll('_seconds', '')
+  const ofClient = metricsOfClient()
   for (const [name] of (await read('alerts.yaml')).matchAll(/rx_cluster_(replica|store)_\w+/g)) {
-    expect(metrics).toContain(`\n${name.replace('_seconds', '')}{`)
+    expect(/_store_(call|retries|\w+_lost)/.test(name) ? ofClient : metrics).toContain(`\n${name.replace('_seconds', '')}{`)
   }
 })
