@@ -26,6 +26,8 @@ function metricsOfClient(): string {
   let text = ''
   simulate({ peers: 2, protocol }, (world) => {
     world.run(5_000)
+    world.crash(1)
+    world.run(10_000)
     text = metricsText(world.node(2))
   })
   return text
