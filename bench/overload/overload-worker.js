@@ -13,7 +13,8 @@ import { nowMs, serve } from '../runner/worker-pool.js'
  */
 
 const HOST = '127.0.0.1'
-const NO_WORK = 0
+/** Not 0, which grpc-js takes for a missing request. */
+const NO_WORK = 0.5
 const require = createRequire(new URL('../package.json', import.meta.url))
 
 /** @param {Setup['limit']} limit @param {number} job @returns {number | Promise<number>} */
