@@ -156,7 +156,7 @@ export const retainedScenario: Scenario = {
             if (subject !== CLEARED && names.length < Math.min(published, topic.retain ?? 0)) return `node ${pid} replays only [${names}] of ${subject}`
             for (const one of stayed.filter((other) => other.topic === topic && matches(other.pattern, subject))) {
               const heard = one.names.get(subject) ?? []
-              const lacks = topic === Last ? names.length > 0 && heard.at(-1) !== names[0] : names.some((name) => !heard.includes(name))
+              const lacks = topic === Last ? names.length > 0 && heard.at(-1) !== names[0] : names.some((name) => !heard.some((other) => isAtOrAfter(other, name)))
               if (lacks) return `${names} is retained, but a listener of node ${one.pid} has got ${heard.slice(-5)}`
             }
           }
@@ -165,6 +165,12 @@ export const retainedScenario: Scenario = {
       }),
     )
   },
+}
+
+/** A message that turns up after its publisher's next one cannot be emitted. `View` has required the report. */
+function isAtOrAfter(...names: [string, string]): boolean {
+  const [a, b] = names.map((name) => name.split(' ')) as [string[], string[]]
+  return a[4] === b[4] && Number(a[2]) >= Number(b[2])
 }
 
 function matches(pattern: string, subject: string): boolean {

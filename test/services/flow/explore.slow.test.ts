@@ -40,3 +40,8 @@ it.each([
   const found = await explore({ scenario, seeds, shrink: false, progress: false })
   expect([found.failure?.violation, found.seeds]).toEqual([undefined, seeds])
 })
+
+it.each([184, 456, 821, 1176])('they converge when a publisher is replaced while its messages are held, seed %i', async (firstSeed) => {
+  const found = await explore({ scenario: retainedScenario, seeds: 1, firstSeed, shrink: false, progress: false })
+  expect(found.failure?.violation).toBeUndefined()
+})

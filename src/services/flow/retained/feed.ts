@@ -33,6 +33,11 @@ export interface Round {
   readonly failed: ReadonlySet<Pid>
 }
 
+/** Nothing more can be learnt from a process that is silent, or has been replaced. */
+function isOver({ asked, clocks }: Round, { pid, incarnation }: Origin): boolean {
+  return asked.has(pid) && !clocks.has(incarnation)
+}
+
 /** A live entry, or something else that keeps its place among them. */
 type Held = Entry | (() => void)
 
@@ -131,7 +136,7 @@ export class Feed {
     this.#latest.delete(subject)
   }
 
-  /** Passes what a round has brought, and what was held. @returns whether it had anything new */
+  /** Passes what a round has brought, and what was held. @returns whether others may lack some of it */
   finish(round: Round): boolean {
     const { entries, clocks } = round
     const [held, wasLoading] = [this.#held, this.isLoading]
@@ -163,14 +168,20 @@ export class Feed {
       }
       const rest = later.get(one.incarnation)?.rest ?? []
       while ((rest.at(-1)?.stamp ?? Infinity) < one.stamp) pass(rest.pop() as Entry, !wasLoading)
-      this.receive(one)
+      // Other nodes may have supplied its successors, and its publisher may not give it to anyone.
+      if (one.stamp > 0 && isOver(round, one)) pass(one, true)
+      else this.receive(one)
     }
     for (const { rest } of later.values())
       for (const entry of rest.toReversed()) pass(entry, !wasLoading)
-    return isNew && !wasLoading
+    const { keepers, self } = this.#host
+    const isOrphan = (one: Entry): boolean =>
+      one.pid !== self.pid && (isOver(round, one) || keepers.get(one.pid) !== one.incarnation)
+    return (isNew && !wasLoading) || live.some((one) => one.stamp > 0 && isOrphan(one))
   }
 
-  #noteAnswers({ clocks, asked, failed }: Round, live: readonly Entry[]): void {
+  #noteAnswers(round: Round, live: readonly Entry[]): void {
+    const { clocks, failed } = round
     const { keepers, self } = this.#host
     const current = new Set([self.incarnation, ...keepers.values()])
     for (const one of this.#fetched.keys()) if (!current.has(one)) this.#fetched.delete(one)
@@ -180,10 +191,7 @@ export class Feed {
       if (incarnation === undefined || clocks.has(incarnation)) this.#silent.delete(pid)
     }
     for (const pid of failed) this.#silent.add(pid)
-    // Nothing more can be learnt from a process that is silent, or has been replaced.
-    for (const { pid, incarnation, stamp } of live) {
-      if (asked.has(pid) && !clocks.has(incarnation)) this.#fetched.set(incarnation, stamp)
-    }
+    for (const one of live) if (isOver(round, one)) this.#fetched.set(one.incarnation, one.stamp)
   }
 
   /** A third node may be ahead of the publisher's own link to this one, and must not overtake it. */
