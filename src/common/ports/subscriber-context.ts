@@ -27,16 +27,6 @@ export function inSubscriberContext<T>(source: Observable<T>): Observable<T> {
   })
 }
 
-/** Like `inSubscriberContext` followed by `map`, but in one step. */
-export function mapInSubscriberContext<T, R>(
-  source: Observable<T>,
-  project: (value: T) => R,
-): Observable<R> {
-  return new Observable((subscriber) => {
-    source.subscribe(new MappingSubscriber(subscriber, project))
-  })
-}
-
 /** Counts and times calls. Each `start` is followed by one of the others. */
 export interface CallCounter {
   start(): number
@@ -46,19 +36,19 @@ export interface CallCounter {
 }
 
 /**
- * Like `mapInSubscriberContext`, and counts each subscription as a call that ends with its first
- * value. An operator of its own would cost a fifth of a store's reads.
+ * Like `inSubscriberContext` followed by `map`, but in one step.
+ *
+ * @param counter counts each subscription as a call that ends with its first value
  */
-export function mapCountedCall<T, R>(
+export function mapInSubscriberContext<T, R>(
   source: Observable<T>,
-  counter: CallCounter | undefined,
   project: (value: T) => R,
+  counter?: CallCounter,
 ): Observable<R> {
-  if (counter === undefined) return mapInSubscriberContext(source, project)
   return new Observable((subscriber) => {
-    const counting = new CountingSubscriber(subscriber, project, counter)
-    source.subscribe(counting)
-    return () => counting.leave()
+    const mapping = new MappingSubscriber(subscriber, project, counter)
+    source.subscribe(mapping)
+    return () => mapping.leave()
   })
 }
 
@@ -161,39 +151,16 @@ class ContextSubscriber<T> extends CapturedContext implements Observer<T> {
 class MappingSubscriber<T, R> extends ContextSubscriber<unknown> {
   readonly #target: Subscriber<R>
   readonly #project: (value: T) => R
-
-  constructor(subscriber: Subscriber<R>, project: (value: T) => R) {
-    super(subscriber)
-    this.#target = subscriber
-    this.#project = project
-  }
-
-  override next(value: T): void {
-    if (!this.#target.closed) this.call(this.#emit, this, value)
-  }
-
-  #emit(value: T): void {
-    try {
-      this.#target.next(this.#project(value))
-    } catch (error) {
-      this.#target.error(error)
-    }
-  }
-}
-
-class CountingSubscriber<T, R> extends ContextSubscriber<unknown> {
-  readonly #target: Subscriber<R>
-  readonly #project: (value: T) => R
   readonly #startMs: number
   /** Undefined once the call has been counted. */
   #counter: CallCounter | undefined
 
-  constructor(subscriber: Subscriber<R>, project: (value: T) => R, counter: CallCounter) {
+  constructor(subscriber: Subscriber<R>, project: (value: T) => R, counter?: CallCounter) {
     super(subscriber)
     this.#target = subscriber
     this.#project = project
     this.#counter = counter
-    this.#startMs = counter.start()
+    this.#startMs = counter?.start() ?? 0
   }
 
   override next(value: T): void {

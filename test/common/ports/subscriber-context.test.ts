@@ -1,6 +1,6 @@
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 import { setImmediate as turn } from 'node:timers/promises'
-import { Subject, range, take, tap } from 'rxjs'
+import { NEVER, Observable, Subject, of, range, take, tap } from 'rxjs'
 import { afterEach, expect, it } from 'vitest'
 import { currentContext, inSubscriberContext, mapInSubscriberContext } from '../../../src/common/ports/subscriber-context.ts'
 
@@ -96,4 +96,23 @@ it('stops a synchronous source when its subscriber leaves', () => {
     )
     .subscribe()
   expect(emitted).toBe(2)
+})
+
+it('counts a mapped call once, by how it ends', () => {
+  const outcomesOf = (source: Observable<number>, project = (value: number) => value) => {
+    const seen: string[] = []
+    const note = (what: string) => () => seen.push(what)
+    const counter = { start: note('start'), succeed: note('succeed'), fail: note('fail'), cancel: note('cancel') }
+    mapInSubscriberContext(source, project, counter).subscribe({ error: () => {} }).unsubscribe()
+    return seen.join()
+  }
+  const refuse = (): number => {
+    throw new Error('refused')
+  }
+  expect([outcomesOf(of(1, 2)), outcomesOf(of(1), refuse), outcomesOf(new Observable(refuse as () => void)), outcomesOf(NEVER)]).toEqual([
+    'start,succeed',
+    'start,fail',
+    'start,fail',
+    'start,cancel',
+  ])
 })

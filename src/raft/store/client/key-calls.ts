@@ -66,7 +66,10 @@ import { type MeterOf, countedWatch } from '../../replication/admin/store-meters
 import { deleteInParts } from './delete-in-parts.ts'
 import { liveMap } from './live-map.ts'
 import { lostError } from './hold-lease.ts'
-import { inSubscriberContext, mapCountedCall } from '../../../common/ports/subscriber-context.ts'
+import {
+  inSubscriberContext,
+  mapInSubscriberContext,
+} from '../../../common/ports/subscriber-context.ts'
 
 const READ_OPTIONS = { read: oneOf('linearizable', 'lease', 'local') }
 const LIST_OPTIONS = { ...READ_OPTIONS, limit: countFrom({ min: 1 }), first: A_STRING }
@@ -136,7 +139,7 @@ export class KeyCalls implements StoreView {
         return { revision, deleted }
       }),
       this.#setup.guard,
-      (source) => mapCountedCall(source, this.#setup.meterOf('deletePrefix'), identity),
+      (source) => mapInSubscriberContext(source, identity, this.#setup.meterOf('deletePrefix')),
     )
   }
 
@@ -205,10 +208,10 @@ export class KeyCalls implements StoreView {
     const query = { type: 'get', key: fullKey('get', prefix, key) } as const
     checkOptions('get', options, { optional: READ_OPTIONS })
     const { read = 'linearizable' } = options
-    return mapCountedCall(
+    return mapInSubscriberContext(
       guard(access.read(query, read)),
-      this.#setup.meterOf('get'),
       ({ records }) => this.#entry(records[0], rejected),
+      this.#setup.meterOf('get'),
     )
   }
 
@@ -227,7 +230,7 @@ export class KeyCalls implements StoreView {
       limit: isFiltered ? Infinity : limit,
     }
     const listing = this.#list(query, read, limit)
-    return mapCountedCall(listing, this.#setup.meterOf('list'), ({ entries }) => entries)
+    return mapInSubscriberContext(listing, ({ entries }) => entries, this.#setup.meterOf('list'))
   }
 
   watch(prefix: string, options: Parameters<StoreView['watch']>[1] = {}): Observable<StoreChange> {
@@ -315,7 +318,7 @@ export class KeyCalls implements StoreView {
     const { access, gate, guard, maxPending } = this.#setup
     const command = writeCommand(call, transaction, this.#setup, access.version)
     const written = guard(gate.pass(access.propose(command), maxPending))
-    return mapCountedCall(written, this.#setup.meterOf(call), ({ result }) => {
+    const outcomeOf = ({ result }: { readonly result: unknown }): TransactionResult => {
       const { outcome, revision } = result as TransactResult
       if (outcome === 'full') {
         const advice = 'delete keys, or raise maxStoreBytes on every replica'
@@ -323,7 +326,8 @@ export class KeyCalls implements StoreView {
       }
       if (outcome === 'no-lease') throw lostError('lease')
       return { isDone: outcome === 'then', revision }
-    })
+    }
+    return mapInSubscriberContext(written, outcomeOf, this.#setup.meterOf(call))
   }
 
   /** Returns undefined for no record, a deletion, and a value that goes to `rejected`. */
