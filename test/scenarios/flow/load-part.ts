@@ -69,7 +69,8 @@ const Live = defineStream({ name: 'live', request: t.unknown, value: t.number })
 
 /** What one process has counted. */
 class Tally {
-  answered = 0
+  /** The work of the jobs that were answered in time. Their number would depend on their lengths. */
+  answeredMs = 0
   failedWhenCalm = 0
   streams = 0
 }
@@ -83,11 +84,11 @@ function offer(node: ClusterNode, load: Load, tally: Tally) {
   const { factor, callers, spread, retry } = load
   const endMs = overloadMs(load)
   // A call that must succeed has to do so at its first attempt.
-  const job = (mustSucceed: boolean) =>
-    request(node, oneOf(), Job, JOB_MS * (1 + spread * (2 * Math.random() - 1)), {
-      timeoutMs: TIMEOUT_MS,
-      retry: mustSucceed ? 0 : retry,
-    })
+  const job = (mustSucceed: boolean) => {
+    const ms = JOB_MS * (1 + spread * (2 * Math.random() - 1))
+    const options = { timeoutMs: TIMEOUT_MS, retry: mustSucceed ? 0 : retry }
+    return request(node, oneOf(), Job, ms, options).pipe(map(() => ms))
+  }
   const arrivals = (share: number, ms: number) =>
     interval(callers / (share * CAPACITY)).pipe(takeUntil(timer(ms)))
   let isMeasured = false
@@ -104,7 +105,7 @@ function offer(node: ClusterNode, load: Load, tally: Tally) {
     isCalm.pipe(
       mergeMap((mustSucceed) =>
         job(mustSucceed).pipe(
-          tap(() => isMeasured && tally.answered++),
+          tap((ms) => isMeasured && (tally.answeredMs += ms)),
           catchError(() => (mustSucceed && tally.failedWhenCalm++, EMPTY)),
         ),
       ),
@@ -174,8 +175,8 @@ export function loadProblem(world: World, commands: readonly PlanCommand[]): str
   const load = loads[0]?.args as Load | undefined
   if (load?.callers === loads.length) {
     const possible = Math.min(load.factor, 1) * CAPACITY * MEASURED_MS
-    const [answered, failed] = [sum([1, 2], 'answered'), sum([1, 2], 'failedWhenCalm')]
-    if (answered < 0.8 * possible) return `${answered} answers of ${possible} that were possible`
+    const [answered, failed] = [sum([1, 2], 'answeredMs') / JOB_MS, sum([1, 2], 'failedWhenCalm')]
+    if (answered < 0.8 * possible) return `the work of ${answered} jobs, of ${possible} that were possible`
     if (failed > 0) return `${failed} calls failed two timeouts after the overload`
   }
   const feeds = commands.find(({ name }) => name === 'feeds')?.args as Feeds | undefined

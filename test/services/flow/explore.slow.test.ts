@@ -30,6 +30,11 @@ it('calls end, keep their limits and take turns with slow, failing and fatal han
   expect([found.failure?.violation, found.seeds]).toEqual([undefined, seeds])
 })
 
+it('overloaded workers do 80% of their work where round trips take a fifth of a job', async () => {
+  const options = { seeds: 1, firstSeed: 632, shrink: false, progress: false }
+  expect((await explore({ scenario: handlersScenario, ...options })).failure?.violation).toBeUndefined()
+})
+
 it.each([
   ['all to all', {}, 10],
   ['on a bus', { connect: 'lazy', idleMs: 400 }, 4],
