@@ -179,6 +179,11 @@ class LogStorage implements Storage {
     this.#queue(this.#snapshotQueue, () => this.#finishSnapshot(), finished)
   }
 
+  keepSnapshots(ids: readonly number[]): void {
+    const keep = (): Steps<void> => this.#snapshotFile.keep(ids)
+    this.#queue(this.#snapshotQueue, keep, () => undefined)
+  }
+
   readSnapshot(id: number, offset: number, bytes: number, done: (bytes: Uint8Array) => void): void {
     const read = (): Steps<Uint8Array> => this.#snapshotFile.read(id, offset, bytes)
     this.#queue(this.#snapshotQueue, () => this.#whenPossible(read), done)

@@ -42,6 +42,9 @@ export class SnapshotFile {
   readonly #checksum: Checksum
   #id: number | undefined
   #present: OpenFile | undefined
+  /** Snapshots that were replaced. They have no name, and last as long as they are open. */
+  readonly #replaced = new Map<number, OpenFile>()
+  #keptIds: readonly number[] = []
   #new: OpenFile | undefined
   #decoder: SnapshotDecoder
   #bytes = 0
@@ -85,18 +88,30 @@ export class SnapshotFile {
     const snapshot = savedSnapshot(this.#decoder, this.#bytes)
     if (file === undefined || snapshot === undefined) return undefined
     yield* call((done) => file.sync(done))
-    yield* this.close()
+    if (this.#id !== undefined && this.#present !== undefined && this.#keptIds.includes(this.#id)) {
+      this.#replaced.set(this.#id, this.#present)
+      this.#present = undefined
+    }
+    yield* this.#closeNamed()
     yield* call((done) => this.#files.rename(NEW_SNAPSHOT_FILE, SNAPSHOT_FILE, done))
     yield* call((done) => this.#files.syncFolder(done))
     this.#id = snapshot.id
     return snapshot
   }
 
-  /** Returns bytes of the snapshot with this id: none where another one has replaced it. */
+  /** Keeps these snapshots readable after they are replaced, and closes all others that were. */
+  *keep(ids: readonly number[]): Steps<void> {
+    this.#keptIds = ids
+    for (const [id, file] of this.#replaced) {
+      if (!ids.includes(id) && this.#replaced.delete(id)) yield* call((done) => file.close(done))
+    }
+  }
+
+  /** Returns bytes of the snapshot with this id: none where it was replaced and not kept. */
   *read(id: number, offset: number, bytes: number): Steps<Uint8Array> {
-    if (id !== this.#id) return new Uint8Array()
-    this.#present ??= yield* call<OpenFile>((done) => this.#files.open(SNAPSHOT_FILE, false, done))
-    const file = this.#present
+    const open = (): Steps<OpenFile> => call((done) => this.#files.open(SNAPSHOT_FILE, false, done))
+    const file = id === this.#id ? (this.#present ??= yield* open()) : this.#replaced.get(id)
+    if (file === undefined) return new Uint8Array()
     return yield* call<Uint8Array>((done) => file.read(offset, bytes, done))
   }
 
@@ -111,6 +126,11 @@ export class SnapshotFile {
 
   /** Closes the files. */
   *close(): Steps<void> {
+    yield* this.keep([])
+    yield* this.#closeNamed()
+  }
+
+  *#closeNamed(): Steps<void> {
     for (const file of [this.#present, this.#new]) {
       if (file !== undefined) yield* call((done) => file.close(done))
     }

@@ -84,6 +84,7 @@ export function memoryStorage(disk: MemoryDisk): Storage {
       disk.snapshot = written
       later(() => done(savedSnapshot(written)))
     },
+    keepSnapshots: () => undefined,
     readSnapshot: (_, offset, bytes, done) => {
       later(() => done(disk.snapshot.slice(offset, offset + bytes)))
     },

@@ -77,6 +77,25 @@ describe('a snapshot', () => {
     expect(read(0, bytes)).toHaveLength(0)
   })
 
+  it('that is kept can be read after its replacement, until it is let go', () => {
+    const log = start()
+    append(log, 1, 5)
+    const { id = 0, bytes = 0 } = save(log, 5) ?? {}
+    const read = () => {
+      let found = new Uint8Array()
+      log.storage.readSnapshot(id, 0, bytes, (part) => (found = new Uint8Array(part)))
+      log.run(10)
+      return found
+    }
+    const whole = read()
+    log.storage.keepSnapshots([id])
+    save(log, 5, 6)
+    save(log, 5, 7)
+    expect([whole.length, read()]).toEqual([bytes, whole])
+    log.storage.keepSnapshots([])
+    expect(read()).toHaveLength(0)
+  })
+
   it('lets the log remove segments; the latest ones stay, and one is used again', () => {
     const log = start()
     append(log, 1, 40)

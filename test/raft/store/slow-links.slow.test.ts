@@ -64,6 +64,21 @@ it('finishes a snapshot although the next one is due meanwhile', () => {
   })
 })
 
+it('finishes a snapshot although the leader is asked for further ones meanwhile', () => {
+  withGroup({}, (group) => {
+    const { leader, away, bytes } = leaveBehind(group, (pid) => `bandwidth 200000 *>${pid}`)
+    const snapshots = group.record(leader, (store) =>
+      interval(1_000).pipe(
+        concatMap((at) => store.put('other', at)),
+        concatMap(() => store.replica.snapshot()),
+      ),
+    )
+    group.world.run((1.5 * bytes) / 200)
+    expect(replicaOf(group, away).state).toBe('current')
+    expect(snapshots.values.length).toBeGreaterThan(5)
+  })
+})
+
 it('installs a snapshot on a disk that takes many election timeouts for it', () => {
   withGroup({}, (group) => {
     const { leader, away } = leaveBehind(group, (pid) => `disk ${pid} slow 2000ms`)

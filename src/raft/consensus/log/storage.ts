@@ -67,7 +67,9 @@ export interface Storage extends ReplicaStorage {
    * undefined where its bytes are damaged.
    */
   finishSnapshot(done: (snapshot: SavedSnapshot | undefined) => void): void
-  /** Gives bytes of the snapshot with this id: none where there is another one by now. */
+  /** Keeps these snapshots readable after they are replaced, and lets go of all others. */
+  keepSnapshots(ids: readonly number[]): void
+  /** Gives bytes of the snapshot with this id: none where it was replaced and not kept. */
   readSnapshot(id: number, offset: number, bytes: number, done: (bytes: Uint8Array) => void): void
   /**
    * Finishes the writes, and releases the folder. `done` is called once, also after a failure.

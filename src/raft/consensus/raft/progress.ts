@@ -1,5 +1,6 @@
 /** What a leader knows of the log of a follower. */
 import type { Index } from './raft-log.ts'
+import type { SavedSnapshot } from '../log/saved-state.ts'
 import { RingQueue } from '../../../common/base/ring-queue.ts'
 
 /**
@@ -58,6 +59,8 @@ export interface CatchUpRound {
 /** A snapshot on its way to a follower: 0 <= acknowledged <= next. */
 export interface SnapshotTransfer {
   readonly id: number
+  /** Set once the leader has a later snapshot, while this one can still be read. */
+  kept: SavedSnapshot | undefined
   /** The follower has written the bytes up to here. */
   acknowledged: number
   /** The next byte to send. */

@@ -263,8 +263,12 @@ export type RaftEvent =
   /** The blocks of a `fetch` effect. */
   | { readonly type: 'fetched'; readonly to: Pid; readonly blocks: readonly EntryBlock[] }
   | { readonly type: 'disk'; readonly state: DiskState }
-  /** A snapshot of this replica is durable. */
-  | { readonly type: 'snapshot-taken'; readonly snapshot: SavedSnapshot }
+  /** A snapshot of this replica is durable. The earlier ones of `keptIds` can still be read. */
+  | {
+      readonly type: 'snapshot-taken'
+      readonly snapshot: SavedSnapshot
+      readonly keptIds?: readonly number[]
+    }
   /** Forgets all entries that the latest snapshot contains. */
   | { readonly type: 'compact' }
   /** The bytes of a `read-snapshot` effect: none where there is a later snapshot by now. */

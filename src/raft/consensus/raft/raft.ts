@@ -114,7 +114,7 @@ function apply(raft: Raft, event: RaftEvent, context: StepContext, effects: Raft
       onFetched(raft, event.to, event.blocks, effects)
       return
     case 'snapshot-taken':
-      onSnapshotTaken(raft, event.snapshot, effects)
+      onSnapshotTaken(raft, event, effects)
       return
     case 'compact':
       compactFully(raft, effects)

@@ -13,7 +13,7 @@ import type { SavedSnapshot } from '../log/saved-state.ts'
 import type { Raft, RaftEffect, RaftEvent } from './raft-state.ts'
 import type { SnapshotAnswer, SnapshotPart } from './raft-message.ts'
 import type { Index } from './raft-log.ts'
-import type { Progress } from './progress.ts'
+import type { Progress, SnapshotTransfer } from './progress.ts'
 import type { StepContext } from '../../../common/model/step.ts'
 import { acceptLeader, checkRecovery } from './following.ts'
 import { becomeFollower } from './roles.ts'
@@ -28,12 +28,27 @@ type Event<Type extends RaftEvent['type']> = Extract<RaftEvent, { readonly type:
 
 /**
  * Notes a snapshot of this replica. The log keeps the entries behind the one before it: most
- * followers that were away need no snapshot.
+ * followers that were away need no snapshot. It also keeps those behind a snapshot that is being sent.
  */
-export function onSnapshotTaken(raft: Raft, snapshot: SavedSnapshot, effects: RaftEffect[]): void {
-  const former = raft.snapshot?.last.index ?? 0
+export function onSnapshotTaken(
+  raft: Raft,
+  { snapshot, keptIds = [] }: Event<'snapshot-taken'>,
+  effects: RaftEffect[],
+): void {
+  let index = raft.snapshot?.last.index ?? 0
+  for (const { transfer } of raft.followers.values()) {
+    if (transfer === undefined) continue
+    transfer.kept = keptIds.includes(transfer.id) ? sentSnapshot(raft, transfer) : undefined
+    index = Math.min(index, transfer.kept?.last.index ?? index)
+  }
   raft.snapshot = snapshot
-  if (former > raft.log.base.index) compact(raft, former, effects)
+  if (index > raft.log.base.index) compact(raft, index, effects)
+}
+
+/** Returns the latest snapshot, or the one that a transfer has kept if the log still follows it. */
+function sentSnapshot(raft: Raft, transfer?: SnapshotTransfer): SavedSnapshot | undefined {
+  const kept = transfer?.kept
+  return kept !== undefined && kept.last.index >= raft.log.base.index ? kept : raft.snapshot
 }
 
 /** Keeps no entries for followers that were away: they get the snapshot. */
@@ -55,7 +70,7 @@ export function lacksEntries({ log, snapshot }: Raft, { next }: Progress): boole
   return next <= log.base.index || (next === 1 && snapshot !== undefined)
 }
 
-/** Sends the next part of the latest snapshot, if the follower may get more. */
+/** Sends the next part of a snapshot, if the follower may get more. */
 export function sendSnapshot(
   raft: Raft,
   to: Pid,
@@ -63,7 +78,8 @@ export function sendSnapshot(
   nowMs: number,
   effects: RaftEffect[],
 ): void {
-  const { snapshot, tuning } = raft
+  const { tuning } = raft
+  const snapshot = sentSnapshot(raft, progress.transfer)
   if (snapshot === undefined) return
   const { id, last, bytes: size } = snapshot
   if (progress.state !== 'snapshot' || progress.transfer?.id !== id) {
@@ -73,6 +89,7 @@ export function sendSnapshot(
     const next = acknowledged
     progress.transfer = {
       id,
+      kept: snapshot === raft.snapshot ? undefined : snapshot,
       acknowledged,
       next,
       isReading: false,
@@ -102,10 +119,12 @@ export function onSnapshotRead(
   { to, id, offset, bytes }: Event<'snapshot-read'>,
   effects: RaftEffect[],
 ): void {
-  const { snapshot, term, followers } = raft
+  const { term, followers } = raft
   const transfer = followers.get(to)?.transfer
   if (transfer?.id !== id || transfer.next !== offset || !transfer.isReading) return
   transfer.isReading = false
+  if (bytes.length === 0) transfer.kept = undefined
+  const snapshot = sentSnapshot(raft, transfer)
   if (snapshot?.id !== id || bytes.length === 0) return
   if (transfer.next === transfer.acknowledged) transfer.round = raft.round
   transfer.next += bytes.length
@@ -129,7 +148,8 @@ export function onSnapshotAnswer(
   const transfer = progress?.transfer
   if (progress === undefined || transfer?.id !== id || term < raft.term) return
   progress.answeredMs = context.nowMs
-  if (offset === transfer.acknowledged || offset > (raft.snapshot?.bytes ?? 0)) return
+  if (offset === transfer.acknowledged || offset > (sentSnapshot(raft, transfer)?.bytes ?? 0))
+    return
   // A follower that has fewer bytes than before has lost them.
   if (offset < transfer.acknowledged || offset > transfer.next) {
     transfer.next = offset

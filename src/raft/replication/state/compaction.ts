@@ -10,6 +10,7 @@ import { type SnapshotDone, type SnapshotWriter, isOutOfSpace } from './snapshot
 import { ClusterError } from '../../../common/model/cluster-error.ts'
 import type { Raft, RaftEvent } from '../../consensus/raft/raft-state.ts'
 import type { SavedSnapshot } from '../../consensus/log/saved-state.ts'
+import type { SnapshotTransfer } from '../../consensus/raft/progress.ts'
 import { slackMs } from '../../consensus/raft/pace.ts'
 import type { SchedulerLike } from 'rxjs'
 
@@ -34,6 +35,9 @@ export class Compaction {
   /** The size of the log that was applied since the last snapshot began, and before that one. */
   #logBytes = 0
   #coveredBytes = 0
+  /** The snapshots that followers were taking when a later one began, and the log that they hold. */
+  #keptIds: readonly number[] = []
+  #keptBytes = 0
   #space: SpaceReport = { roomBytes: Infinity, stepBytes: 0 }
   #isLean = false
   #failures = 0
@@ -74,6 +78,8 @@ export class Compaction {
   /** Takes a snapshot if one is due. */
   check(): void {
     const { writer, scheduler } = this.#setup
+    if (this.#keptIds.length > 0)
+      this.#keep(this.#sentIds().filter((id) => this.#keptIds.includes(id)))
     const isDue = this.#logBytes >= this.#dueBytes
     const isUrgent = this.isOutOfSpace || (this.#isShort && this.#logBytes > this.#space.stepBytes)
     if (!(isDue || isUrgent) || !writer.isReady || scheduler.now() < this.#pausedUntilMs) return
@@ -89,6 +95,8 @@ export class Compaction {
       this.#isLean = this.#isShort || this.isOutOfSpace
       this.#coveredBytes = this.#logBytes
       this.#logBytes = 0
+      this.#keptBytes += this.#coveredBytes
+      this.#keep(this.#sentIds())
     }
     const wasLean = this.#isLean
     writer.take(wasLean, (outcome) => {
@@ -121,7 +129,7 @@ export class Compaction {
     if (!(outcome instanceof ClusterError)) {
       this.#failures = 0
       this.#pausedUntilMs = -Infinity
-      run({ type: 'snapshot-taken', snapshot: outcome })
+      run({ type: 'snapshot-taken', snapshot: outcome, keptIds: this.#keptIds })
       storage.plan(this.#dueBytes)
       if (this.#isLean) this.#dropLog(() => undefined)
       return true
@@ -148,18 +156,36 @@ export class Compaction {
     return this.#space.roomBytes <= this.#snapshotBytes + this.#logBytes
   }
 
-  /** The next snapshot would replace the file that a follower is taking. */
+  /** The next snapshot would take the space of a file that a follower is still taking. */
   #isSending(): boolean {
+    return this.#transfers().some(({ next }) => next > 0)
+  }
+
+  #sentIds(): number[] {
+    return [...new Set(this.#transfers().map(({ id }) => id))]
+  }
+
+  /** Returns the transfers to followers that answer. */
+  #transfers(): SnapshotTransfer[] {
     const { raft, scheduler } = this.#setup
     const nowMs = scheduler.now()
     const sinceMs = nowMs - raft.tuning.electionTimeoutMs - slackMs(raft, nowMs)
-    return [...raft.followers.values()].some(
-      ({ state, transfer, answeredMs }) =>
-        state === 'snapshot' && (transfer?.next ?? 0) > 0 && answeredMs > sinceMs,
+    return [...raft.followers.values()].flatMap(({ state, transfer, answeredMs }) =>
+      state === 'snapshot' && transfer !== undefined && answeredMs > sinceMs ? [transfer] : [],
     )
   }
 
+  /** Lets transfers outlast a new snapshot, as far as the disk allows. */
+  #keep(wantedIds: readonly number[]): void {
+    const isTooLong = this.#keptBytes >= SENDING_FACTOR * this.#dueBytes
+    const ids = isTooLong || this.#isShort || this.isOutOfSpace ? [] : wantedIds
+    if (ids.length === 0) this.#keptBytes = 0
+    if (String(ids) !== String(this.#keptIds)) this.#setup.storage.keepSnapshots(ids)
+    this.#keptIds = ids
+  }
+
   #dropLog(done: () => void): void {
+    this.#keep([])
     this.#setup.run({ type: 'compact' })
     this.#setup.storage.shrink(done)
   }
