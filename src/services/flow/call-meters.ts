@@ -69,9 +69,9 @@ export class CallMeter implements Identity {
   }
 
   /** @returns the time to pass at the end of the call */
-  start(): number {
+  start(startMs: number = this.nowMs()): number {
     this.#running++
-    return this.#all.nowMs()
+    return startMs
   }
 
   /** Moves a started call from running to waiting, or with -1 back. */

@@ -21,7 +21,7 @@ export class Intake {
   /** For how long calls have arrived without a pause, since the last start. */
   #readingMs = 0
   #fullReads = 0
-  /** The time of the last start; Infinity if the sockets were read since. */
+  /** The time of the last start; Infinity if its handler was quick, or the sockets were read since. */
   #startedMs = Infinity
   /** The clock and the thread's busy time, at most one slice before that start. */
   #markMs = -Infinity
@@ -51,6 +51,11 @@ export class Intake {
       this.#markBusyMs = this.#environment.busyMs?.() ?? 0
     }
     return wasFull
+  }
+
+  /** Notes that no handler is running. The reading of a large call must not count as a blocking one. */
+  settled(nowMs: number): void {
+    if (nowMs - this.#startedMs <= TASK_MS_MAX) this.#startedMs = Infinity
   }
 
   /** Returns whether the thread has been busy for more than a slice since the last start. */

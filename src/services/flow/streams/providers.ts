@@ -303,12 +303,16 @@ export class Providers implements Feature {
     const { service, forecast } = provider
     const request = { pid, incarnation, msgId: id, ...(headers && { headers }), msg }
     const budget = isCount(extra) ? { ms: extra, isRetry: isRetry === true, forecast } : undefined
-    const stream = this.#createStream(provider, caller, request, graceMs, () =>
-      this.#starts.ended(start),
-    )
+    const arrivedMs = this.#mesh.environment.monotonicMs()
+    service.meter?.start(arrivedMs)
+    const stream = this.#createStream(provider, caller, request, graceMs, () => {
+      const endMs = this.#mesh.environment.monotonicMs()
+      if (service.meter !== undefined) countEnd(service.meter, start, endMs, request)
+      this.#starts.ended(start, endMs)
+    })
     const start: Start = {
       stream,
-      arrivedMs: budget === undefined ? 0 : this.#mesh.environment.monotonicMs(),
+      arrivedMs,
       budget,
       startMs: undefined,
       isAsync: false,
@@ -398,8 +402,6 @@ export class Providers implements Feature {
     onSettled: () => void,
   ): ServedStream {
     const { service, streams } = provider
-    const { meter } = service
-    const startMs = meter?.start() ?? 0
     // A drain waits for the handler and for its reply, which may end in either order.
     let left = 2
     let endAbandonment: (() => void) | undefined
@@ -422,7 +424,6 @@ export class Providers implements Feature {
         ended()
       },
       onSettled: () => {
-        if (meter !== undefined) countEnd(meter, startMs, stream, request)
         onSettled()
         endAbandonment?.()
         freeSlot(service.slots)
@@ -486,15 +487,15 @@ export class Providers implements Feature {
 
 function countEnd(
   meter: CallMeter,
-  startMs: number,
-  { isStarted, outcome }: ServedStream,
+  { arrivedMs, stream: { isStarted, outcome } }: Start,
+  endMs: number,
   { pid, msgId }: Envelope,
 ): void {
   if (!isStarted) meter.wait(-1)
-  if (outcome === 'succeeded') meter.succeed(startMs)
-  else if (outcome === 'cancelled') meter.cancel(startMs)
+  if (outcome === 'succeeded') meter.succeed(arrivedMs, endMs)
+  else if (outcome === 'cancelled') meter.cancel(arrivedMs, endMs)
   else {
-    meter.fail(startMs, outcome.error)
+    meter.fail(arrivedMs, outcome.error, endMs)
     meter.onFailedAnswer(pid, msgId, outcome.error)
   }
 }

@@ -50,6 +50,10 @@ export class StartRate {
     this.#environment = environment
   }
 
+  get isIdle(): boolean {
+    return this.#running === 0
+  }
+
   /** Whether it limits the starts now. */
   get isPacing(): boolean {
     return this.#gapMs > 0 && this.#running > 0

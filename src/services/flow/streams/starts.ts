@@ -80,11 +80,11 @@ export class Starts {
   }
 
   /** Notes that a handler has settled, or that its call has ended before it started. */
-  ended({ stream, arrivedMs, budget, startMs, isAsync }: Start): void {
+  ended({ stream, arrivedMs, budget, startMs, isAsync }: Start, nowMs: number): void {
     if (budget === undefined) return
     if (isAsync) this.#rate.ended()
     const { forecast, ms } = budget
-    const nowMs = this.#environment.monotonicMs()
+    if (this.#rate.isIdle) this.#intake.settled(nowMs)
     if (stream.outcome === 'succeeded') return forecast.finished(startMs ?? nowMs, nowMs)
     // The caller's timeout comes earlier than the budget says, by the time in the sockets.
     const hasTimedOut = stream.outcome === 'cancelled' && nowMs - arrivedMs > ms / 2

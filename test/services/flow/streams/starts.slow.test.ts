@@ -65,6 +65,7 @@ interface Sent {
   readonly timeoutMs?: number
   readonly caller?: number
   readonly isRetry?: boolean
+  readonly readMs?: number
 }
 
 /** Returns what has become of each call, and the order in which they have started. */
@@ -75,16 +76,16 @@ function serve(handler: Handler, calls: readonly Sent[], prepare?: (loop: Loop) 
   const lanes: Lane[] = [new RingQueue(), new RingQueue()]
   const ends = calls.map(() => 'waiting' as 'waiting' | 'answered' | 'late' | 'shed')
   const order: number[] = []
-  for (const [index, { atMs, timeoutMs = Infinity, caller = 0, isRetry = false }] of calls.entries()) {
+  for (const [index, { atMs, timeoutMs = Infinity, caller = 0, isRetry = false, readMs = 0.1 }] of calls.entries()) {
     const stream = { isRunning: true, hasSettled: false, outcome: 'cancelled' as unknown, setup: { kind: 'request' } }
     let start: Start
     const settle = (outcome: unknown, end: 'answered' | 'shed') => {
       Object.assign(stream, { hasSettled: true }, stream.isRunning && { isRunning: false, outcome })
       ends[index] = loop.nowMs <= atMs + timeoutMs ? end : 'late'
-      starts.ended(start)
+      starts.ended(start, loop.nowMs)
     }
     const open = () => {
-      loop.work(0.1)
+      loop.work(readMs)
       start = {
         stream: stream as unknown as ServedStream,
         arrivedMs: loop.nowMs,
@@ -157,6 +158,13 @@ it('the excess of a burst learns in time that it is shed', () => {
   const { count } = serve(blocking, burst(300, 0, { timeoutMs: 1_000 }))
   expect(count('answered')).toBeGreaterThan(92)
   expect(count('late')).toBeLessThan(5)
+})
+
+it.each(['at once', 'in a microtask'])('a large call starts as soon as it is read, if handlers end %s', (name) => {
+  const startsMs: number[] = []
+  const handler: Handler = (loop, done) => (startsMs.push(Math.floor(loop.nowMs)), HANDLERS[name]!(0)(loop, done))
+  serve(handler, burst(5, 0, { timeoutMs: 5_000, readMs: 6 }))
+  expect(startsMs).toEqual([6, 12, 18, 24, 30])
 })
 
 it('calls without a timeout are never shed', () => {
