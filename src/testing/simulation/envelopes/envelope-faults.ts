@@ -58,8 +58,8 @@ export class EnvelopeFaults {
   aim: ((route: Route) => readonly EnvelopeFault[]) | undefined
   /** Whether each fault that names an envelope has met one. */
   readonly met = new Map<EnvelopeFault, boolean>()
-  /** The last envelope of each name that has arrived from another node. */
-  readonly latest = new Map<string, Route>()
+  /** The path of the last envelope of each name that has arrived from another node. */
+  readonly latest = new Map<string, Pick<Route, 'from' | 'to'>>()
   /** Told of each envelope that arrives from another node, before the faults on it. */
   onArrival: ((route: Route) => void) | undefined
   #isolated: readonly Pid[] = []
@@ -105,7 +105,8 @@ export class EnvelopeFaults {
 
   /** Returns whether the isolation loses an envelope. */
   separates({ from, to }: Route): boolean {
-    return this.#isolated.includes(from) !== this.#isolated.includes(to)
+    const pids = this.#isolated
+    return pids.length > 0 && pids.includes(from) !== pids.includes(to)
   }
 
   /** Ends the isolation, and the faults that have a probability. */
@@ -135,13 +136,15 @@ export class EnvelopeFaults {
     const { envelope, to } = arrival
     const route = { from: envelope.pid, to, name: messageName(envelope), msgId: envelope.msgId }
     if (route.from !== to) {
-      // Messages that are words may each have a name of their own.
-      if (this.latest.size >= NAMES_MAX && !this.latest.has(route.name)) this.latest.clear()
-      this.latest.set(route.name, route)
+      this.#remember(route)
       this.onArrival?.(route)
     }
     const isSeparated = this.separates(route)
     if (this.#phase === 'unused' && this.aim === undefined && !isSeparated) return true
+    return this.#apply(arrival, route, isSeparated)
+  }
+
+  #apply(arrival: Arrival, route: Route, isSeparated: boolean): boolean {
     const faults = [...this.#hits(route), ...(this.aim?.(route) ?? [])]
     const withholding =
       faults.find(({ action }) => action === 'drop') ??
@@ -171,6 +174,14 @@ export class EnvelopeFaults {
         : "check the fault's message name, path and time against the envelopes that did arrive: " +
           listOf(seen)
     throw invalidFault(fault, seen.length === 0 ? arrived : `no such envelope arrived; ${arrived}`)
+  }
+
+  #remember(route: Route): void {
+    const former = this.latest.get(route.name)
+    if (former?.from === route.from && former.to === route.to) return
+    // Messages that are words may each have a name of their own.
+    if (former === undefined && this.latest.size >= NAMES_MAX) this.latest.clear()
+    this.latest.set(route.name, route)
   }
 
   #hits(route: Route): readonly EnvelopeFault[] {

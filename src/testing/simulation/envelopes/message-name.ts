@@ -11,13 +11,13 @@ const FATES: Readonly<Record<string, string>> = {
   reorder: 'reordered',
 }
 const KEYS_MAX = 4
-const WORD = /^[\p{L}\p{N}_.:,/@$-]{1,64}$/u
+const NAME = /^(?!envelopes?$)[\p{L}\p{N}_.:,/@$-]{1,64}$/u
 /** In a fault, these words stand for any message. */
 export const ANY_MESSAGE = /^envelopes?$/
 
 /** Returns whether a fault can name a message by this text. */
 export function isMessageName(text: unknown): text is string {
-  return typeof text === 'string' && WORD.test(text) && !ANY_MESSAGE.test(text)
+  return typeof text === 'string' && NAME.test(text)
 }
 
 /**
@@ -26,15 +26,24 @@ export function isMessageName(text: unknown): text is string {
  */
 export function messageName({ msg, error }: Pick<Envelope, 'msg' | 'error'>): string {
   if (error !== undefined) return 'error'
-  return candidatesOf(msg).find(isMessageName) ?? 'message'
+  if (typeof msg !== 'object' || msg === null || ArrayBuffer.isView(msg)) return nameOr(msg)
+  if (Array.isArray(msg)) return nameOr(msg[0])
+  const fields = msg as Readonly<Record<string, unknown>>
+  if (isMessageName(fields['type'])) return fields['type']
+  // Every envelope of a simulation gets a name, and looking up absent tags would cost most.
+  let keys = ''
+  let count = 0
+  let hasTag = false
+  for (const key in fields) {
+    hasTag ||= TAGS.includes(key)
+    if (count++ < KEYS_MAX) keys = count === 1 ? key : `${keys},${key}`
+  }
+  if (hasTag) for (const tag of TAGS) if (isMessageName(fields[tag])) return fields[tag]
+  return nameOr(keys)
 }
 
-function candidatesOf(msg: unknown): readonly unknown[] {
-  if (typeof msg !== 'object' || msg === null || ArrayBuffer.isView(msg)) return [msg]
-  if (Array.isArray(msg)) return [msg[0]]
-  const fields = msg as Readonly<Record<string, unknown>>
-  for (const tag of TAGS) if (isMessageName(fields[tag])) return [fields[tag]]
-  return [Object.keys(msg).slice(0, KEYS_MAX).join(',')]
+function nameOr(text: unknown): string {
+  return isMessageName(text) ? text : 'message'
 }
 
 /** Says what a fault has done to an envelope: `dropped` for `drop next accept 1>2`. */
