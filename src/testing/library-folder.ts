@@ -1,4 +1,5 @@
 /** Finds the folder of this library, which a bundle does not have. */
+import Module from 'node:module'
 
 const THIS_FILE = /testing\/library-folder\.\w+$/
 
@@ -20,4 +21,10 @@ export const LIBRARY_FOLDER =
 export function libraryModule(path: string): URL | undefined {
   if (MODULE_URL === undefined || LIBRARY_FOLDER === undefined) return undefined
   return new URL(`${path}${MODULE_URL.slice(MODULE_URL.lastIndexOf('.'))}`, LIBRARY_FOLDER)
+}
+
+/** Returns the `require` of a file. */
+export function requireFrom(file: string): NodeJS.Require {
+  // webpack replaces `createRequire` wherever it sees the name, with a loader that lacks the module.
+  return Reflect.get(Module, 'createRequire')(file)
 }

@@ -20,6 +20,11 @@ describe('the bundle', () => {
     expect(modules.length).toBe(new Set(modules).size)
   })
 
+  it('does not call createRequire by its name, which webpack would replace', () => {
+    const callers = filesBelow('dist', '.js').filter(({ text }) => /createRequire(\$\d+)?\(/.test(text))
+    expect(callers.flatMap(({ text }) => modulesIn(text).slice(0, 1))).toEqual([])
+  })
+
   it('has entry points that export the public names, and share their classes', () => {
     const files = ENTRIES.map((path) => path.replace('.d.ts', '.js'))
     const program = `

@@ -1,8 +1,7 @@
 /** Loads RxJS's internal time providers, the same ones that its TestScheduler replaces. */
 import { asyncScheduler } from 'rxjs'
 import { ClusterError } from '../../../common/model/cluster-error.ts'
-import { MODULE_URL } from '../../library-folder.ts'
-import Module from 'node:module'
+import { MODULE_URL, requireFrom } from '../../library-folder.ts'
 
 /** A provider forwards calls to its delegate, if it has one. */
 export interface Provider {
@@ -26,9 +25,7 @@ export type Providers = Readonly<Record<(typeof NAMES)[number], Provider>>
  * missing one breaks no import.
  */
 function loadRx(path: string): unknown {
-  // webpack replaces `createRequire` wherever it sees the name, with a loader that lacks the module.
-  const createRequire = Reflect.get(Module, 'createRequire')
-  return createRequire(MODULE_URL ?? `${process.cwd()}/`)(path)
+  return requireFrom(MODULE_URL ?? `${process.cwd()}/`)(path)
 }
 
 /**

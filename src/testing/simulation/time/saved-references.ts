@@ -4,7 +4,8 @@
  * Importing `rx-cluster/testing` replaces these functions, for good, by ones that forward: to the
  * simulation while one runs, and otherwise to the original.
  */
-import { createRequire, syncBuiltinESMExports } from 'node:module'
+import { syncBuiltinESMExports } from 'node:module'
+import { requireFrom } from '../../library-folder.ts'
 import type { Below } from './call-site.ts'
 import type { Replacements } from './replacements.ts'
 
@@ -50,7 +51,7 @@ export function forwardSavedReferences(onFilled: (buffer: unknown, below: Below)
     }
   }
   syncBuiltinESMExports()
-  for (const file of Object.keys(createRequire(process.execPath).cache ?? {})) {
+  for (const file of Object.keys(requireFrom(process.execPath).cache ?? {})) {
     const name = /node_modules[/\\](lodash[\w.-]*|uuid)[/\\]/.exec(file)?.[1]
     if (name !== undefined) loadedTooEarly.add(name)
   }
