@@ -19,6 +19,15 @@ it.each([{ bytesPerSecond: 50_000 }, { delayMs: 300 }, { syncMs: 1_500 }])(
   },
 )
 
+it.each([
+  ['does not overrate a narrow link when receipts come together', 300],
+  ['keeps its leader at 50 kB/s while a client writes 256 KiB', 621],
+  ['notices a link that has become longer', 309],
+])('%s', async (_, firstSeed) => {
+  const { failure } = await explore({ scenario: slowStore(), seeds: 1, firstSeed, progress: false, shrink: false })
+  expect(failure?.toString()).toBeUndefined()
+})
+
 /** Returns a follower that needs a snapshot of about 2 MB, and is about to get it. */
 function leaveBehind(group: SimulatedGroup, fault: (away: number) => string) {
   const { world, leader } = group

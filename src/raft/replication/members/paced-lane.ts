@@ -50,6 +50,16 @@ interface Waiting {
   nextPiece?: ReturnType<LaneSetup['split']>
 }
 
+/** What is sent at once. It may share a frame, so only its last receipt tells the speed. */
+interface Burst {
+  readonly atMs: number
+  /** Since when the link has been carrying its load. */
+  readonly sinceMs: number
+  /** Its bytes, and the awaited ones in front of them. */
+  loadBytes: number
+  receipts: number
+}
+
 /** The traffic to one peer, until its link goes down. */
 export class PacedLane {
   /** 0 until it has been measured twice: the first time may include the start of a process. */
@@ -59,7 +69,7 @@ export class PacedLane {
   readonly #roundTrips: number[] = []
   /** How long a receipt takes without a queue. */
   #baseMs = 0
-  /** The receipt since which the window has been shrinking. */
+  /** The slowest receipt since the window began to shrink. */
   #firstSlow: { readonly loadBytes: number; readonly tookMs: number } | undefined
   #windowBytes: number = WINDOW.firstBytes
   /** The largest window that the link has shown to bear in the present period. */
@@ -69,7 +79,9 @@ export class PacedLane {
   #awaitedBytes = 0
   #untrackedBytes = 0
   #receipts = 0
-  #burst = { atMs: -Infinity, loadBytes: 0 }
+  /** When the oldest awaited bytes had their turn: at the last receipt, or when they were sent. */
+  #turnMs = 0
+  #burst: Burst = { atMs: -Infinity, sinceMs: 0, loadBytes: 0, receipts: 0 }
   #measuredMs = -Infinity
   /** When the queue was last empty, and when it last had a receipt. */
   #emptyMs = 0
@@ -146,25 +158,32 @@ export class PacedLane {
       this.#setup.post(msg)
       return
     }
+    if (this.#receipts++ === 0) this.#turnMs = nowMs
+    if (nowMs >= this.#burst.atMs + 1) {
+      this.#burst = { atMs: nowMs, sinceMs: this.#turnMs, loadBytes: 0, receipts: 0 }
+    }
+    const burst = this.#burst
+    burst.receipts++
     // The bytes without a receipt may have arrived long ago, and prove nothing about the link.
-    const loadBytes = this.#awaitedBytes + bytes
+    burst.loadBytes = this.#awaitedBytes + bytes
     this.#untrackedBytes = 0
     this.#awaitedBytes += coveredBytes
-    this.#receipts++
     if (isProbe) this.#measuredMs = nowMs
-    // What is sent at once may share a frame, and then arrives at once. Only its end tells the speed.
-    if (nowMs >= this.#burst.atMs + 1) this.#burst = { atMs: nowMs, loadBytes }
-    const burst = this.#burst
-    burst.loadBytes = loadBytes
     this.#setup.post(msg, (isDelivered) => {
-      const endMs = this.#setup.nowMs()
+      const endMs = (this.#turnMs = this.#setup.nowMs())
       this.#awaitedBytes -= coveredBytes
       this.#receipts--
       if (this.#isClosed) return
+      // Receipts come together, and the first of them has let the latest burst leave.
+      const latest = this.#burst
+      if (latest !== burst && endMs < latest.atMs + 1) latest.loadBytes -= coveredBytes
+      const isLast = --burst.receipts === 0
       if (!isDelivered) this.#windowBytes = Math.min(this.#windowBytes, WINDOW.firstBytes)
-      else if (loadBytes === burst.loadBytes) {
-        if (isProbe) this.#onRoundTrip(endMs - nowMs)
-        else this.#fitWindow(loadBytes, endMs - nowMs)
+      else if (isLast && isProbe) this.#onRoundTrip(endMs - nowMs)
+      else if (isLast) {
+        // A part of the load had already crossed the link when the burst left.
+        const share = endMs > burst.sinceMs ? (endMs - nowMs) / (endMs - burst.sinceMs) : 1
+        this.#fitWindow(share * burst.loadBytes, endMs - nowMs)
       }
       const isLong = this.#queue.length > 0 && endMs >= this.#emptyMs + this.#ms('queueing')
       if (isDelivered) this.#movedMs = endMs
@@ -200,7 +219,8 @@ export class PacedLane {
       this.#setup.windowBytesMax,
       Math.max(WINDOW.minBytes, factor * loadBytes),
     )
-    this.#firstSlow = factor < 1 ? (this.#firstSlow ?? { loadBytes, tookMs }) : undefined
+    if (factor >= 1) this.#firstSlow = undefined
+    else if (tookMs > 1.05 * (this.#firstSlow?.tookMs ?? 0)) this.#firstSlow = { loadBytes, tookMs }
     this.#provenBytes = Math.max(this.#provenBytes, fitting)
     this.#windowBytes = (factor < 1 ? Math.min : Math.max)(this.#windowBytes, fitting)
   }
