@@ -30,8 +30,11 @@ it('calls end, keep their limits and take turns with slow, failing and fatal han
   expect([found.failure?.violation, found.seeds]).toEqual([undefined, seeds])
 })
 
-it('overloaded workers do 80% of their work where round trips take a fifth of a job', async () => {
-  const options = { seeds: 1, firstSeed: 632, shrink: false, progress: false }
+it.each([
+  ['overloaded workers do 80% of their work where round trips take a fifth of a job', 632],
+  ['two failing providers are ejected although streams last only a few round trips', 1887],
+])('%s', async (_, firstSeed) => {
+  const options = { seeds: 1, firstSeed, shrink: false, progress: false }
   expect((await explore({ scenario: handlersScenario, ...options })).failure?.violation).toBeUndefined()
 })
 

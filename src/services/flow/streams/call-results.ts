@@ -105,7 +105,9 @@ export class CallResults {
     if (placement.isKeyed) return
     if (hasFailed)
       this.#failureAgeMs = Math.max(Math.min(ageMs, JUDGED_MS_MAX / 2), this.#failureAgeMs / 2)
-    const hasLasted = outcome === 'done' || (isAccepted && ageMs >= 2 * this.#failureAgeMs)
+    // Brief streams must count too, or no provider would be healthy. A probe has to prove more.
+    const provenMs = (offer.reputation.ejectedAs === undefined ? 1 : 2) * this.#failureAgeMs
+    const hasLasted = outcome === 'done' || (isAccepted && ageMs >= provenMs)
     if (hasFailed || (hasLasted && !placement.isCounted)) this.#count(placement, ageMs, hasFailed)
     if (hasFailed || placement.isTimed) return
     this.#time(placement, ageMs, outcome === 'done' ? 'answered' : 'cancelled')

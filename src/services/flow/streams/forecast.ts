@@ -35,6 +35,7 @@ export class Forecast {
   #peakMs = 0
   #rounds = 0
   #roundEndMs = -Infinity
+  #lastEndMs = -Infinity
   /** Since when all calls have waited long, and what has counted as long. */
   #queuedSinceMs = Infinity
   #longWaitMs = 0
@@ -51,6 +52,8 @@ export class Forecast {
 
   /** Notes that a call waits no longer. */
   started(waitedMs: number, timeoutMs: number, nowMs: number): void {
+    // After a pause, the calls may be of another kind.
+    if (nowMs - this.#lastEndMs > Math.max(timeoutMs, this.#peakMs)) this.#rounds = 0
     if (isLongWait(waitedMs, timeoutMs)) {
       this.#longWaitMs = LONG_WAIT * timeoutMs
       this.#queuedSinceMs = Math.min(this.#queuedSinceMs, nowMs)
@@ -63,6 +66,7 @@ export class Forecast {
 
   finished(startMs: number, endMs: number): void {
     this.#add(endMs - startMs)
+    this.#lastEndMs = endMs
     if (startMs < this.#roundEndMs) return
     this.#rounds++
     this.#roundEndMs = endMs

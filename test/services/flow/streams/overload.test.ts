@@ -109,6 +109,18 @@ it('a period of slow jobs does not lock the quick ones out afterwards', () =>
     expect(count(calls, 'complete')).toBe(300)
   }))
 
+it('slow jobs from before a pause do not shed a quick one that has waited', () =>
+  cluster((on, world) => {
+    pool(on, [2], 1)
+    for (const ms of [2_200, 2_200]) ask(on, 1, ms)
+    world.run(10_000)
+    ask(on, 3, 500)
+    world.run(100)
+    const calls = [ask(on, 1, 100, { timeoutMs: 2_500 })]
+    world.run(2_500)
+    expect(count(calls, 'complete')).toBe(1)
+  }))
+
 it('a provider that vanishes under overload costs only its share', () =>
   cluster((on, world) => {
     pool(on, [2, 3], 2)
