@@ -23,6 +23,7 @@ it.each([
   ['does not overrate a narrow link when receipts come together', 300],
   ['keeps its leader at 50 kB/s while a client writes 256 KiB', 621],
   ['notices a link that has become longer', 309],
+  ['notices a link that has grown by the time that its queue may take', 1175],
 ])('%s', async (_, firstSeed) => {
   const { failure } = await explore({ scenario: slowStore(), seeds: 1, firstSeed, progress: false, shrink: false })
   expect(failure?.toString()).toBeUndefined()

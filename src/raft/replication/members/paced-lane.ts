@@ -83,6 +83,7 @@ export class PacedLane {
   #turnMs = 0
   #burst: Burst = { atMs: -Infinity, sinceMs: 0, loadBytes: 0, receipts: 0 }
   #measuredMs = -Infinity
+  #testedMs = -Infinity
   /** When the queue was last empty, and when it last had a receipt. */
   #emptyMs = 0
   #movedMs = 0
@@ -205,9 +206,10 @@ export class PacedLane {
     // If a smaller window takes just as long, the link has become longer, and not narrower.
     const first = this.#firstSlow ?? { loadBytes: 0, tookMs }
     const isNoQuicker =
-      loadBytes < 0.7 * first.loadBytes && Math.abs(tookMs / first.tookMs - 1) < 0.05
+      loadBytes < 0.8 * first.loadBytes && Math.abs(tookMs / first.tookMs - 1) < 0.05
     const isSmallest = this.#windowBytes === WINDOW.minBytes && loadBytes <= 2 * WINDOW.minBytes
-    const isLonger = (isNoQuicker || isSmallest) && tookMs > this.#baseMs + allowedMs
+    const extraMs = tookMs - this.#baseMs
+    const isLonger = (isNoQuicker && extraMs > allowedMs / 2) || (isSmallest && extraMs > allowedMs)
     const baseMs = (this.#baseMs = isLonger ? tookMs : Math.min(tookMs, this.#baseMs))
     const queuedMs = tookMs - baseMs
     // Without a queue the link is not full, however long it is.
@@ -223,6 +225,12 @@ export class PacedLane {
     else if (tookMs > 1.05 * (this.#firstSlow?.tookMs ?? 0)) this.#firstSlow = { loadBytes, tookMs }
     this.#provenBytes = Math.max(this.#provenBytes, fitting)
     this.#windowBytes = (factor < 1 ? Math.min : Math.max)(this.#windowBytes, fitting)
+    // A steady queue looks like a link that has grown by as much. A smaller window tells them apart.
+    const nowMs = this.#setup.nowMs()
+    if (Math.abs(factor - 1) > 0.25 || nowMs < this.#testedMs + this.#ms('measureEvery')) return
+    this.#testedMs = nowMs
+    this.#firstSlow = { loadBytes, tookMs }
+    this.#windowBytes = Math.max(WINDOW.minBytes, 0.6 * loadBytes)
   }
 
   #ms(what: keyof typeof TIMEOUTS): number {
