@@ -35,6 +35,8 @@ export function stopRequest(resource: object, error: Error): void {
   }
   for (const key of ['oncomplete', 'ondone'])
     Reflect.defineProperty(resource, key, { get: () => () => undefined, set, configurable: true })
+  // The file jobs of Node.js 26 get their callback inside a promise, which catches that error.
+  Reflect.defineProperty(resource, 'run', { value: set, configurable: true })
 }
 
 /** Returns the error for real I/O, with the line of the application that has started it. */

@@ -74,6 +74,8 @@ function findRefusedCalls(): readonly RefusedCalls[] {
     instead: string,
   ): RefusedCalls => ({ name, object, keys, instead })
   return [
+    // First: Node.js 24 loads these now, and would keep the stand-ins of the others for good.
+    ofObject('', globalThis, ['fetch', 'WebSocket', 'EventSource'], OUTSIDE),
     ofObject('Atomics', Atomics, ['waitAsync'], TIMER),
     ofObject('crypto', process.getBuiltinModule('node:crypto'), words(CRYPTO), RANDOM),
     ofObject('crypto', process.getBuiltinModule('node:crypto'), words(KEY_DERIVATION), SYNC),
@@ -98,7 +100,6 @@ function findRefusedCalls(): readonly RefusedCalls[] {
     ofObject('', globalThis, channels, CHANNEL),
     ofObject('worker_threads', threads, channels, CHANNEL),
     ofObject('worker_threads', threads, ['Worker'], OUTSIDE),
-    ofObject('', globalThis, ['fetch', 'WebSocket', 'EventSource'], OUTSIDE),
     ofObject(
       'fs',
       fs,

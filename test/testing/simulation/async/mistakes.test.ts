@@ -15,7 +15,7 @@ import { tempFolder } from '../../../../harness/temp-folder.js'
 import { inProcess } from './in-process.ts'
 
 const FILE = new URL(import.meta.url)
-const saved = { mkdir: fs.mkdir, writeFile, scrypt, readFile, queueMicrotask, nextTick: process.nextTick }
+const saved = { mkdir: fs.mkdir, writeFile, scrypt, readFile, stat: fs.promises.stat, queueMicrotask, nextTick: process.nextTick }
 const boom = () => {
   throw new Error('boom')
 }
@@ -23,7 +23,9 @@ const thenWait = (work: () => unknown) => inProcess(() => (work(), sleep(50)))
 
 it.each<[string, () => unknown]>([
   ['fs.promises.readFile was called', () => readFile(FILE).catch(() => {})],
-  ['I/O (FSREQPROMISE) was started', () => saved.readFile(FILE)],
+  ['I/O (FSREQPROMISE) was started', () => saved.stat(FILE)],
+  // Its kind of request depends on the version of Node.js.
+  ['I/O (FSREQ', () => saved.readFile(FILE)],
   ['I/O (FSREQCALLBACK) was started', () => fs.stat(FILE, () => {})],
   ['fs.readFileSync was called', () => fs.readFileSync(FILE)],
   ['server.listen was called', () => net.createServer().listen(0, '127.0.0.1')],
