@@ -68,8 +68,8 @@ export const PLANTED_BUGS: Readonly<Record<string, readonly Edit[]>> = {
   'a snapshot that takes its name before it is durable': [
     [
       'raft/storage/snapshot-file',
-      '    yield* call((done) => file.sync(done))\n    yield* this.close()',
-      '    yield* this.close()',
+      '    yield* call((done) => file.sync(done))\n    if (this.#id',
+      '    if (this.#id',
     ],
   ],
   'a snapshot whose name is not durable': [

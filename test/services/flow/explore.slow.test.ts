@@ -34,7 +34,7 @@ it.each([
   ['overloaded workers do 80% of their work where round trips take a fifth of a job', 632],
   ['two failing providers are ejected although streams last only a few round trips', 1887],
 ])('%s', async (_, firstSeed) => {
-  const options = { seeds: 1, firstSeed, shrink: false, progress: false }
+  const options = { seeds: 1, firstSeed, shrink: false, progress: false } as const
   expect((await explore({ scenario: handlersScenario, ...options })).failure?.violation).toBeUndefined()
 })
 
