@@ -29,15 +29,20 @@ export function isNodeStream(result: unknown): result is { destroy(): void } {
   return typeof destroy === 'function' && typeof read === 'function'
 }
 
-/** What RxJS takes: streams, also of other versions of it, promises, iterables and readers. */
-const INPUT_METHODS = [Symbol.iterator, 'subscribe', 'then', 'getReader', Symbol.asyncIterator]
-
-/** Returns whether a handler's result stands for its replies, instead of being one. */
+/**
+ * Returns whether a handler's result stands for its replies, instead of being one. That is what RxJS
+ * takes: streams, also of other versions of it, promises, iterables and readers.
+ */
 export function isInput(result: unknown): result is ObservableInput<unknown> {
   if (typeof result === 'function') return true
   if (typeof result !== 'object' || result === null || ArrayBuffer.isView(result)) return false
-  if (isMap(result)) return false
-  return INPUT_METHODS.some(
-    (method) => typeof (result as Record<symbol | string, unknown>)[method] === 'function',
-  )
+  // Every reply passes here, and a loop over these keys would take several times as long.
+  const methods = result as Record<symbol | string, unknown>
+  const hasMethod =
+    typeof methods[Symbol.iterator] === 'function' ||
+    typeof methods['subscribe'] === 'function' ||
+    typeof methods['then'] === 'function' ||
+    typeof methods['getReader'] === 'function' ||
+    typeof methods[Symbol.asyncIterator] === 'function'
+  return hasMethod && !isMap(result)
 }
