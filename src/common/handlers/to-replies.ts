@@ -36,7 +36,7 @@ export function isNodeStream(result: unknown): result is { destroy(): void } {
 export function isInput(result: unknown): result is ObservableInput<unknown> {
   if (typeof result === 'function') return true
   if (typeof result !== 'object' || result === null || ArrayBuffer.isView(result)) return false
-  // Every reply passes here, and a loop over these keys would take several times as long.
+  // Every reply passes here, and fixed keys are quicker to look up than those of a loop.
   const methods = result as Record<symbol | string, unknown>
   const hasMethod =
     typeof methods[Symbol.iterator] === 'function' ||

@@ -177,7 +177,7 @@ export class Compaction {
 
   /** Lets transfers outlast a new snapshot, as far as the disk allows. */
   #keep(wantedIds: readonly number[]): void {
-    const isTooLong = this.#keptBytes >= SENDING_FACTOR * this.#dueBytes
+    const isTooLong = this.#keptBytes + this.#logBytes >= SENDING_FACTOR * this.#dueBytes
     const ids = isTooLong || this.#isShort || this.isOutOfSpace ? [] : wantedIds
     if (ids.length === 0) this.#keptBytes = 0
     if (String(ids) !== String(this.#keptIds)) this.#setup.storage.keepSnapshots(ids)
