@@ -131,17 +131,16 @@ export class EnvelopeFaults {
   }
 
   /** Applies the faults to an envelope. @returns whether the inbox gets it now */
-  admit(arrival: Arrival): boolean {
+  admit(envelope: Envelope, to: Pid, release: Arrival['release']): boolean {
     if (this.#phase === 'stopped') return true
-    const { envelope, to } = arrival
-    const route = { from: envelope.pid, to, name: messageName(envelope), msgId: envelope.msgId }
-    if (route.from !== to) {
-      this.#remember(route)
-      this.onArrival?.(route)
-    }
-    const isSeparated = this.separates(route)
-    if (this.#phase === 'unused' && this.aim === undefined && !isSeparated) return true
-    return this.#apply(arrival, route, isSeparated)
+    const from = envelope.pid
+    const name = messageName(envelope)
+    if (from !== to) this.#remember(name, from, to)
+    const isUnused = this.#phase === 'unused' && this.aim === undefined
+    if (isUnused && this.onArrival === undefined && this.#isolated.length === 0) return true
+    const route = { from, to, name, msgId: envelope.msgId }
+    if (from !== to) this.onArrival?.(route)
+    return this.#apply({ envelope, to, release }, route, this.separates(route))
   }
 
   #apply(arrival: Arrival, route: Route, isSeparated: boolean): boolean {
@@ -176,12 +175,12 @@ export class EnvelopeFaults {
     throw invalidFault(fault, seen.length === 0 ? arrived : `no such envelope arrived; ${arrived}`)
   }
 
-  #remember(route: Route): void {
-    const former = this.latest.get(route.name)
-    if (former?.from === route.from && former.to === route.to) return
+  #remember(name: string, from: Pid, to: Pid): void {
+    const former = this.latest.get(name)
+    if (former?.from === from && former.to === to) return
     // Messages that are words may each have a name of their own.
     if (former === undefined && this.latest.size >= NAMES_MAX) this.latest.clear()
-    this.latest.set(route.name, route)
+    this.latest.set(name, { from, to })
   }
 
   #hits(route: Route): readonly EnvelopeFault[] {

@@ -10,14 +10,21 @@ const FATES: Readonly<Record<string, string>> = {
   delay: 'delayed',
   reorder: 'reordered',
 }
+const TAG_SET = new Set(TAGS)
 const KEYS_MAX = 4
 const NAME = /^(?!envelopes?$)[\p{L}\p{N}_.:,/@$-]{1,64}$/u
 /** In a fault, these words stand for any message. */
 export const ANY_MESSAGE = /^envelopes?$/
 
+/** The last text that matched `NAME`: most envelopes have the name of the one before. */
+let latestName = 'message'
+
 /** Returns whether a fault can name a message by this text. */
 export function isMessageName(text: unknown): text is string {
-  return typeof text === 'string' && NAME.test(text)
+  if (text === latestName) return true
+  if (typeof text !== 'string' || !NAME.test(text)) return false
+  latestName = text
+  return true
 }
 
 /**
@@ -35,7 +42,7 @@ export function messageName({ msg, error }: Pick<Envelope, 'msg' | 'error'>): st
   let count = 0
   let hasTag = false
   for (const key in fields) {
-    hasTag ||= TAGS.includes(key)
+    hasTag ||= TAG_SET.has(key)
     if (count++ < KEYS_MAX) keys = count === 1 ? key : `${keys},${key}`
   }
   if (hasTag) for (const tag of TAGS) if (isMessageName(fields[tag])) return fields[tag]

@@ -31,8 +31,7 @@ export class SimGates {
         const inbox = envelope.re === undefined ? this.#inboxes.get(key) : toThisInbox
         inbox?.(envelope)
       }
-      return (envelope) =>
-        this.#faults.admit({ envelope, to: process.pid, release }) && admit(envelope)
+      return (envelope) => this.#faults.admit(envelope, process.pid, release) && admit(envelope)
     }
   }
 }
