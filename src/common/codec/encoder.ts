@@ -86,6 +86,8 @@ export class MessageEncoder {
   }
 
   #object(value: object, depth: number): void {
+    // Reading the prototype is a call into V8's runtime, and takes as long as a short array.
+    if (Array.isArray(value) && value.constructor === Array) return this.#array(value, depth)
     const prototype: unknown = Object.getPrototypeOf(value)
     if (prototype === Object.prototype || prototype === null) {
       this.#map(value as Readonly<Record<string, unknown>>, depth)

@@ -75,11 +75,12 @@ export class MessageReader {
   }
 
   uint16(): number {
-    return this.memory.readUInt16BE(this.skip(2))
+    const at = this.skip(2)
+    return ((this.memory[at] as number) << 8) | (this.memory[at + 1] as number)
   }
 
   uint32(): number {
-    return this.memory.readUInt32BE(this.skip(4))
+    return this.uint16() * 0x1_0000 + this.uint16()
   }
 
   int64(): bigint {

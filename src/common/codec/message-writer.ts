@@ -7,6 +7,8 @@ import { BufferPool } from './buffer-pool.ts'
  * keeps its whole slab alive, so slabs are small.
  */
 const SLAB_BYTES = 16 * 1024
+/** Bounds what an idle writer keeps of the memory that a message has outgrown. */
+const OUTGROWN_BYTES_MAX = 256 * 1024
 /** From this length on, a call into Node.js is faster than a loop. */
 const NATIVE_WRITE_LENGTH_MIN = 24
 /** The longest header of a value. */
@@ -62,6 +64,7 @@ export class MessageWriter {
     // Not Buffer.from: since Node 24 it takes up to 32 KiB from a pool of 64 KiB.
     const copy = Buffer.allocUnsafeSlow(end - start)
     copy.set(memory.subarray(start, end))
+    this.#keepForGrowing(memory)
     return { memory: copy, start: 0, end: copy.length, values }
   }
 
@@ -219,6 +222,13 @@ export class MessageWriter {
     this.#memory.set(old.subarray(start, start + used))
     this.#start = 0
     this.#offset = used
+    this.#keepForGrowing(old)
+  }
+
+  /** The next message grows through the same sizes. As garbage, they would cause full collections. */
+  #keepForGrowing(unused: Buffer): void {
+    if (unused.length > SLAB_BYTES && unused.length <= OUTGROWN_BYTES_MAX)
+      this.#pool.release(unused)
   }
 
   #returnToSlab(): void {

@@ -85,15 +85,21 @@ export class LateSubscriptions {
 }
 
 /** An operator for a stream that ends at once for each new subscriber, from some time on. */
-export type LateGuard = <T>(source: Observable<T>) => Observable<T>
+export interface LateGuard {
+  <T>(source: Observable<T>): Observable<T>
+  /** Does the same without a further Observable. */
+  subscribe<T>(source: Observable<T>, subscriber: Subscriber<T>): void
+}
 
 /** @param late undefined for a hand-made mailbox @param hasEnded returns whether that time has come */
 export function lateGuard(late: LateSubscriptions | undefined, hasEnded: () => boolean): LateGuard {
-  if (late === undefined) return (source) => source
-  return (source) =>
-    new Observable((subscriber) =>
-      hasEnded() ? late.subscribe(source, subscriber) : source.subscribe(subscriber),
-    )
+  const subscribe = <T>(source: Observable<T>, subscriber: Subscriber<T>): void => {
+    if (late !== undefined && hasEnded()) late.subscribe(source, subscriber)
+    else subscriber.add(source.subscribe(subscriber))
+  }
+  const guard = <T>(source: Observable<T>): Observable<T> =>
+    late === undefined ? source : new Observable((subscriber) => subscribe(source, subscriber))
+  return Object.assign(guard, { subscribe })
 }
 
 function isStackDeep(): boolean {

@@ -13,6 +13,7 @@ import {
   type Subscription,
   type TeardownLogic,
 } from 'rxjs'
+import type { LateGuard } from './late-subscriptions.ts'
 
 /** A context that was captured for later. */
 export interface Context {
@@ -39,16 +40,19 @@ export interface CallCounter {
  * Like `inSubscriberContext` followed by `map`, but in one step.
  *
  * @param counter counts each subscription as a call that ends with its first value
+ * @param guard is applied to the source
  */
 export function mapInSubscriberContext<T, R>(
   source: Observable<T>,
   project: (value: T) => R,
   counter?: CallCounter,
+  guard?: LateGuard,
 ): Observable<R> {
   return new Observable((subscriber) => {
     const mapping = new MappingSubscriber(subscriber, project, counter)
-    source.subscribe(mapping)
-    return () => mapping.leave()
+    if (guard === undefined) source.subscribe(mapping)
+    else guard.subscribe(source, mapping as unknown as Subscriber<T>)
+    return mapping
   })
 }
 
@@ -172,8 +176,9 @@ class MappingSubscriber<T, R> extends ContextSubscriber<unknown> {
     super.error(error)
   }
 
-  leave(): void {
+  override unsubscribe(): void {
     this.#take()?.cancel(this.#startMs)
+    super.unsubscribe()
   }
 
   #emit(value: T): void {

@@ -67,7 +67,10 @@ import type { ReplicaStatus } from '../consensus/raft/status.ts'
 import type { Storage } from '../consensus/log/storage.ts'
 import { closedForOthers } from './closed-for-others.ts'
 import { handOver } from './members/hand-over.ts'
-import { inSubscriberContext } from '../../common/ports/subscriber-context.ts'
+import {
+  inSubscriberContext,
+  mapInSubscriberContext,
+} from '../../common/ports/subscriber-context.ts'
 import { messageLimitsOf } from './members/message-budget.ts'
 import { messageOf } from '../../common/base/thrown-text.ts'
 import { promiseOf } from '../../common/base/promise-of.ts'
@@ -263,9 +266,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
       throw invalidArgument('read', [issue])
     }
     const states = this.#reads.read(() => [this.state, this.#driver.appliedIndex] as const, mode)
-    return inSubscriberContext(this.#guard(states)).pipe(
-      map(([state, index]) => look(state, index)),
-    )
+    return mapInSubscriberContext(states, (at) => look(at[0], at[1]), undefined, this.#guard)
   }
 
   change(change: MemberChange): Observable<GroupMembers> {

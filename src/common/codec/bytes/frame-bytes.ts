@@ -177,6 +177,14 @@ export function readU32(bytes: Uint8Array, at: number): number {
   return (bytes[at] as number) * 2 ** 24 + low
 }
 
+/** Writes a big-endian u32. The method of `Buffer` makes six calls to check its arguments. */
+export function writeU32(bytes: Uint8Array, at: number, value: number): void {
+  bytes[at] = value >>> 24
+  bytes[at + 1] = value >>> 16
+  bytes[at + 2] = value >>> 8
+  bytes[at + 3] = value
+}
+
 /** Reads a big-endian u64, which is exact up to 2^53. */
 export function readU64(bytes: Uint8Array, at: number): number {
   return joinWords(readU32(bytes, at), readU32(bytes, at + 4))

@@ -1,4 +1,5 @@
 /** Encodes batches of entries as a DATA frame. */
+import { writeU32 } from '../../../common/codec/bytes/frame-bytes.ts'
 import { type EncodedEntry, FLAG_BINARIES, bodyStart, countParts } from './entry.ts'
 import { hasSeparatePart } from './entry.ts'
 import { tableBytes, writeTable } from './separate-binaries.ts'
@@ -71,16 +72,16 @@ export function encodeDataFrame(batches: readonly OutgoingBatch[]): Uint8Array[]
 }
 
 function writeBatchHeader(head: Buffer, offset: number, batch: OutgoingBatch): void {
-  head.writeUInt32BE(batch.pid, offset)
-  head.writeUInt32BE(batch.epoch, offset + 4)
-  head.writeUInt32BE(batch.toEpoch, offset + 8)
-  head.writeUInt32BE(Math.floor(batch.settled / TWO_32), offset + 12)
-  head.writeUInt32BE(batch.settled >>> 0, offset + 16)
-  head.writeUInt32BE(Math.floor(batch.first / TWO_32), offset + 20)
-  head.writeUInt32BE(batch.first >>> 0, offset + 24)
-  head.writeUInt32BE(batch.entries.length, offset + 28)
-  head.writeUInt32BE(batch.inlineSize, offset + 32)
-  head.writeUInt32BE(batch.separateParts, offset + 36)
+  writeU32(head, offset, batch.pid)
+  writeU32(head, offset + 4, batch.epoch)
+  writeU32(head, offset + 8, batch.toEpoch)
+  writeU32(head, offset + 12, Math.floor(batch.settled / TWO_32))
+  writeU32(head, offset + 16, batch.settled >>> 0)
+  writeU32(head, offset + 20, Math.floor(batch.first / TWO_32))
+  writeU32(head, offset + 24, batch.first >>> 0)
+  writeU32(head, offset + 28, batch.entries.length)
+  writeU32(head, offset + 32, batch.inlineSize)
+  writeU32(head, offset + 36, batch.separateParts)
   const acknowledges = batch.acknowledges === undefined ? 0 : BATCH_ACKNOWLEDGES
   head[offset + 40] = (batch.urgent ? BATCH_URGENT : 0) | acknowledges
 }
@@ -88,10 +89,10 @@ function writeBatchHeader(head: Buffer, offset: number, batch: OutgoingBatch): v
 /** @returns the offset behind it */
 function writeAcknowledgement(head: Buffer, offset: number, acknowledges: Acknowledgement): number {
   const { epoch, toEpoch, settled } = acknowledges
-  head.writeUInt32BE(epoch, offset)
-  head.writeUInt32BE(toEpoch, offset + 4)
-  head.writeUInt32BE(Math.floor(settled / TWO_32), offset + 8)
-  head.writeUInt32BE(settled >>> 0, offset + 12)
+  writeU32(head, offset, epoch)
+  writeU32(head, offset + 4, toEpoch)
+  writeU32(head, offset + 8, Math.floor(settled / TWO_32))
+  writeU32(head, offset + 12, settled >>> 0)
   return offset + ACKNOWLEDGEMENT_BYTES
 }
 

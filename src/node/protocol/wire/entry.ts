@@ -16,7 +16,12 @@ import type { SeparateBinaries } from '../../../common/ports/codec.ts'
 import { FEATURE } from './features.ts'
 import { joined, readTable, tableBytes } from './separate-binaries.ts'
 import { decodeHeaders } from '../../../common/codec/bytes/headers.ts'
-import { MalformedFrame, readU32, readU64 } from '../../../common/codec/bytes/frame-bytes.ts'
+import {
+  MalformedFrame,
+  readU32,
+  readU64,
+  writeU32,
+} from '../../../common/codec/bytes/frame-bytes.ts'
 
 /** The size of the header of an entry without `re`. */
 export const ENTRY_HEADER_BYTES = 13
@@ -363,13 +368,6 @@ function ownedPart(part: Uint8Array): Uint8Array {
 /** The transport port gives up parts of this size; it only lends smaller ones. */
 function isOwned(part: Uint8Array): boolean {
   return part.length >= SEPARATE_PART_BYTES
-}
-
-function writeU32(bytes: Uint8Array, at: number, value: number): void {
-  bytes[at] = value >>> 24
-  bytes[at + 1] = value >>> 16
-  bytes[at + 2] = value >>> 8
-  bytes[at + 3] = value
 }
 
 /** Reads the header that `writeEntryHeader` wrote. */

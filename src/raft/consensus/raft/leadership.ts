@@ -311,6 +311,7 @@ function onConflict({ log }: Raft, progress: Progress, { rejected, hint }: Confl
  */
 export function advanceCommit(raft: Raft, effects: RaftEffect[]): void {
   const { log } = raft
+  if (raft.commitIndex === log.last.index) return
   const index = quorumOf(raft, log.durableIndex, ({ match }) => match)
   if (index <= raft.commitIndex || log.termAt(index) !== raft.term) return
   setCommit(raft, index, effects)

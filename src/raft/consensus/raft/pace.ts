@@ -38,6 +38,7 @@ export function ownSyncMs(raft: Raft, nowMs: number): number {
 
 /** Returns the longest round trip or sync of the other replicas. */
 export function peersMs(raft: Raft, key: 'roundTripMs' | 'syncMs', nowMs: number): number {
+  if (raft.pace.peers.size === 0) return 0
   let longestMs = 0
   for (const peer of raft.pace.peers.values()) {
     if (isRecent(raft, peer.atMs, nowMs)) longestMs = Math.max(longestMs, peer[key])

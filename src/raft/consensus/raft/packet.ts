@@ -35,14 +35,12 @@ export const MEMBERS_MAX = 1_000
 export const TEXT_MAX = 1_000
 const OUTCOMES: readonly ChangeOutcome[] = ['done', 'in-progress', 'no-voters', 'not-caught-up']
 
-/** Returns a packet as a value of null, numbers, strings, bytes, arrays and plain objects. */
-export function encodePacket({ raft, identity, message }: Packet): Fields {
-  if (message.type !== 'append-request' || message.blocks.length === 0) {
-    return { raft, identity, message }
-  }
+/** Returns the `message` of a packet as null, numbers, strings, bytes, arrays and plain objects. */
+export function encodeMessage(message: RaftMessage): object {
+  if (message.type !== 'append-request' || message.blocks.length === 0) return message
   // The membership of a block is also in its bytes.
   const blocks = message.blocks.map(({ term, first, count, bytes }) => [term, first, count, bytes])
-  return { raft, identity, message: { ...message, blocks } }
+  return { ...message, blocks }
 }
 
 /** Returns whether a value is a packet of this group, valid or not. */

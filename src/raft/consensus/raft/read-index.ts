@@ -88,6 +88,7 @@ function isRecorded({ pid, identity, log }: Raft): boolean {
 /** The lease begins when the latest round was sent that a quorum has answered. */
 function noteLease(raft: Raft): void {
   const { roundsSent } = raft
+  if (roundsSent.length === 0) return
   const answered = quorumOf(raft, raft.round, ({ round }) => round)
   for (let next = roundsSent.at(0); next !== undefined && next.round <= answered;) {
     raft.leaseFromMs = next.sentMs

@@ -20,7 +20,12 @@ import {
 } from './message-budget.ts'
 import { type Fields, isCount } from '../../../common/base/fields.ts'
 import { type Note, isNote } from './notes.ts'
-import { type Packet, decodePacket, encodePacket, isPacketOf } from '../../consensus/raft/packet.ts'
+import {
+  type Packet,
+  decodePacket,
+  encodeMessage,
+  isPacketOf,
+} from '../../consensus/raft/packet.ts'
 import { DEFAULT_LIMITS } from '../../../common/model/limits.ts'
 import type { Mailbox } from '../../../common/ports/mailbox.ts'
 import { PacedLane, type Parcel } from './paced-lane.ts'
@@ -80,8 +85,8 @@ export class GroupLink {
   readonly #group: string
   readonly #raft: Raft
   readonly #limits: MessageLimits
-  /** What every packet says about its sender. */
-  readonly #about: Fields
+  /** Every packet names limits that are below the defaults. */
+  readonly #lowLimits: readonly [bytes: number, values: number] | undefined
   /** The limits towards each peer that understands notes and pieces. */
   readonly #peers = new Map<Pid, MessageLimits>()
   /** The peers whose packets have an origin. They know the note `threw`. */
@@ -99,8 +104,7 @@ export class GroupLink {
     this.#limits = lowerLimits(own, DEFAULT_LIMITS)
     const { maxMessageBytes: bytes, maxMessageValues: values } = this.#limits
     const isLow = bytes < DEFAULT_LIMITS.maxMessageBytes || values < DEFAULT_LIMITS.maxMessageValues
-    const { version } = raft.tuning
-    this.#about = isLow ? { version, limits: [bytes, values] } : { version }
+    this.#lowLimits = isLow ? [bytes, values] : undefined
     this.#lastId = recordOf(raft.identity).incarnation
   }
 
@@ -110,16 +114,23 @@ export class GroupLink {
   }
 
   send(to: Pid, message: RaftMessage): void {
-    const packet = encodePacket({ raft: this.#group, identity: this.#raft.identity, message })
-    const limits = this.#peers.get(to) ?? this.#limits
-    Object.assign(packet, this.#about, { origin: this.#raft.origin })
+    const raft = this.#raft
     const nowMs = this.#setup.scheduler.now()
-    const syncMs = Math.round(ownSyncMs(this.#raft, nowMs))
-    const hindrance = hindranceOf(this.#raft, nowMs) ?? null
-    if (syncMs > 0 || hindrance !== null) Object.assign(packet, { pace: [syncMs, hindrance] })
+    const packet: Record<string, unknown> = {
+      raft: this.#group,
+      identity: raft.identity,
+      message: encodeMessage(message),
+      version: raft.tuning.version,
+      origin: raft.origin,
+    }
+    if (this.#lowLimits !== undefined) packet['limits'] = this.#lowLimits
+    const syncMs = Math.round(ownSyncMs(raft, nowMs))
+    const hindrance = hindranceOf(raft, nowMs) ?? null
+    if (syncMs > 0 || hindrance !== null) packet['pace'] = [syncMs, hindrance]
+    const limits = this.#peers.get(to) ?? this.#limits
     const parcel = { msg: packet, bytes: dataBytesOf(message) }
     const isHeartbeat = message.type === 'append-request' && parcel.bytes === 0
-    if (this.#surelyFits(message, limits)) this.#enqueue(to, parcel, isHeartbeat)
+    if (this.#surelyFits(message, limits)) this.#enqueue(to, parcel, isHeartbeat, nowMs)
     else this.#sendMeasured(to, parcel, limits)
   }
 
@@ -259,11 +270,11 @@ export class GroupLink {
     }
   }
 
-  #enqueue(pid: Pid, parcel: Parcel, isHeartbeat: boolean): void {
+  #enqueue(pid: Pid, parcel: Parcel, isHeartbeat: boolean, nowMs?: number): void {
     // The queue of a peer that is down would fill with what is outdated once it is back.
     if (this.#mailbox.links.value.get(pid)?.state === 'down') return
     const lane = this.#lanes.get(pid) ?? this.#openLane(pid)
-    if (lane !== undefined) return lane.send(parcel, isHeartbeat)
+    if (lane !== undefined) return lane.send(parcel, isHeartbeat, nowMs)
     this.#mailbox.outbox.next({ pid, msg: parcel.msg, ttlMs: this.#raft.tuning.electionTimeoutMs })
   }
 
@@ -302,9 +313,10 @@ export class GroupLink {
 }
 
 function dataBytesOf(message: RaftMessage): number {
-  if ('bytes' in message) return message.bytes.length
-  if (message.type !== 'append-request') return 0
-  return message.blocks.reduce((sum, { bytes }) => sum + BLOCK_FRAME.bytes + bytes.length, 0)
+  if (message.type !== 'append-request') return 'bytes' in message ? message.bytes.length : 0
+  let sum = 0
+  for (const { bytes } of message.blocks) sum += BLOCK_FRAME.bytes + bytes.length
+  return sum
 }
 
 /** A release that knows nothing of `pace` sends none, and ignores it. */

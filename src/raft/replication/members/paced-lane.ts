@@ -96,12 +96,12 @@ export class PacedLane {
     this.#periodMs = setup.nowMs()
   }
 
-  send(parcel: Parcel, isHeartbeat: boolean): void {
+  send(parcel: Parcel, isHeartbeat: boolean, nowMs: number = this.#setup.nowMs()): void {
     const queue = this.#queue
-    const nowMs = this.#setup.nowMs()
     if (queue.length > 0 && nowMs >= this.#movedMs + this.#ms('stuck')) queue.drain()
-    if (queue.length === 0) this.#emptyMs = this.#movedMs = nowMs
-    const last = queue.length > 0 ? queue.at(queue.length - 1) : undefined
+    const { length } = queue
+    if (length === 0) this.#emptyMs = this.#movedMs = nowMs
+    const last = length > 0 ? queue.at(length - 1) : undefined
     if (isHeartbeat && last?.isHeartbeat) last.parcel = parcel
     else queue.push({ parcel, isHeartbeat })
     this.#flush(nowMs)

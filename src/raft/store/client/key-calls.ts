@@ -39,7 +39,13 @@ import type {
   TransactionResult,
   Written,
 } from './store.ts'
-import { type ReadMode, type StoreAccess, repairedError, retryAfter } from './store-access.ts'
+import {
+  type Page,
+  type ReadMode,
+  type StoreAccess,
+  repairedError,
+  retryAfter,
+} from './store-access.ts'
 import type { Revision, StoreChange, StoreEntry, TransactResult } from '../state/store-command.ts'
 import { type Sink, emitTo } from '../../../common/handlers/sink.ts'
 import { type StoreRecord, entryOf } from '../state/store-record.ts'
@@ -203,17 +209,16 @@ export class KeyCalls implements StoreView {
     return awaitable(this.#setup.guard(inSubscriberContext(turns.take(full, loop))))
   }
 
-  get(key: string, options: StoreReadOptions = {}): Observable<StoreEntry | undefined> {
-    const { access, guard, prefix, rejected } = this.#setup
+  get(key: string, options?: StoreReadOptions): Observable<StoreEntry | undefined> {
+    const { access, guard, meterOf, prefix } = this.#setup
     const query = { type: 'get', key: fullKey('get', prefix, key) } as const
-    checkOptions('get', options, { optional: READ_OPTIONS })
-    const { read = 'linearizable' } = options
-    return mapInSubscriberContext(
-      guard(access.read(query, read)),
-      ({ records }) => this.#entry(records[0], rejected),
-      this.#setup.meterOf('get'),
-    )
+    if (options !== undefined) checkOptions('get', options, { optional: READ_OPTIONS })
+    const page = access.read(query, options?.read ?? 'linearizable')
+    return mapInSubscriberContext(page, this.#firstEntry, meterOf('get'), guard)
   }
+
+  readonly #firstEntry = ({ records }: Page): StoreEntry | undefined =>
+    this.#entry(records[0], this.#setup.rejected)
 
   list(
     prefix: string,
@@ -317,17 +322,8 @@ export class KeyCalls implements StoreView {
   #write(call: string, transaction: Transaction): Observable<TransactionResult> {
     const { access, gate, guard, maxPending } = this.#setup
     const command = writeCommand(call, transaction, this.#setup, access.version)
-    const written = guard(gate.pass(access.propose(command), maxPending))
-    const outcomeOf = ({ result }: { readonly result: unknown }): TransactionResult => {
-      const { outcome, revision } = result as TransactResult
-      if (outcome === 'full') {
-        const advice = 'delete keys, or raise maxStoreBytes on every replica'
-        throw new ClusterError('STORE_FULL', `the store is full: ${advice}`)
-      }
-      if (outcome === 'no-lease') throw lostError('lease')
-      return { isDone: outcome === 'then', revision }
-    }
-    return mapInSubscriberContext(written, outcomeOf, this.#setup.meterOf(call))
+    const written = gate.pass(access.propose(command), maxPending)
+    return mapInSubscriberContext(written, outcomeOf, this.#setup.meterOf(call), guard)
   }
 
   /** Returns undefined for no record, a deletion, and a value that goes to `rejected`. */
@@ -372,4 +368,14 @@ export class KeyCalls implements StoreView {
     const hasMore = record.begin > 0 && following?.begin === record.begin
     return hasMore ? Object.assign(change, { hasMore }) : change
   }
+}
+
+function outcomeOf({ result }: { readonly result: unknown }): TransactionResult {
+  const { outcome, revision } = result as TransactResult
+  if (outcome === 'full') {
+    const advice = 'delete keys, or raise maxStoreBytes on every replica'
+    throw new ClusterError('STORE_FULL', `the store is full: ${advice}`)
+  }
+  if (outcome === 'no-lease') throw lostError('lease')
+  return { isDone: outcome === 'then', revision }
 }

@@ -101,7 +101,7 @@ export class RemoteAccess implements StoreAccess {
 
   read(query: StoreQuery, mode: ReadMode): Observable<Page> {
     const target = mode === 'local' || (query.type === 'list' && query.follow) ? 'home' : 'leader'
-    if (query.type === 'get') return this.#ask(query, mode, target, pageOf)
+    if (query.type === 'get') return this.#ask(query, mode, target, pageOfGet)
     const ask = withSmallerPages((one) => this.#list(one, mode, target))
     return ask(query).pipe(
       switchMap((page) => {
@@ -174,6 +174,13 @@ export class RemoteAccess implements StoreAccess {
     if (batches === undefined) this.#batches.set(target, (batches = {}))
     return (batches[mode] ??= new QueryBatches(this.#requests, mode, target)).ask(query, project)
   }
+}
+
+/** The one value of a `get` is decoded at once, so it needs no copy. */
+function pageOfGet(answered: Answered): Page {
+  const answer = answered[0].packed?.read?.[answered[1]]
+  if (!answer) return pageOf(answered)
+  return { records: unpackRecords(answer[0], identity), revision: answer[1], rest: undefined }
 }
 
 function pageOf([{ plain, packed }, at]: Answered): Page {

@@ -1,4 +1,5 @@
 /** Answers the requests of nodes that have no replica of a store. */
+import { Deadlines } from '../../../services/flow/streams/deadlines.ts'
 import { isCount } from '../../../common/base/fields.ts'
 import {
   ANSWER_MS,
@@ -14,21 +15,7 @@ import {
 } from '../client/store-requests.ts'
 import { type ChangeBatch, type StoreQuery, readPage } from '../state/store-query.ts'
 import { type MessageLimits, roomOf } from '../../replication/members/message-budget.ts'
-import {
-  type Observable,
-  type SchedulerLike,
-  catchError,
-  defer,
-  endWith,
-  map,
-  of,
-  race,
-  skip,
-  take,
-  takeUntil,
-  throwError,
-  timer,
-} from 'rxjs'
+import { Observable, type SchedulerLike, endWith, map, of, race, skip, take, timer } from 'rxjs'
 import { ClusterError, isClusterError } from '../../../common/model/cluster-error.ts'
 import { packRecords, plainChange, plainEntry } from '../state/store-record.ts'
 import type { ChangeSource } from './change-source.ts'
@@ -60,6 +47,7 @@ export class StoreServer {
   readonly #scheduler: SchedulerLike
   /** When each client last asked for changes. */
   readonly #polledMs = new Map<Pid, number>()
+  readonly #deadlines = new Deadlines()
 
   constructor(
     replica: StoreReplica,
@@ -87,13 +75,24 @@ export class StoreServer {
     const askedMs = request.client?.[3]
     const usualMs = request.type === 'transfer' ? 5 * ANSWER_MS : ANSWER_MS
     const patienceMs = isCount(askedMs) ? Math.min(askedMs, SLOW_ANSWER_MS) : usualMs
-    return defer(() => this.#answer(request)).pipe(
-      map((reply): StoreReply => ({ leader: this.#replica.status.value.leader ?? null, ...reply })),
-      catchError((error: unknown) =>
-        throwError(() => (isClusterError(error, 'REPLICA_REMOVED') ? this.#refusal() : error)),
-      ),
-      takeUntil(timer(patienceMs, this.#scheduler)),
-    )
+    // Four operators would take a twentieth of the leader's time for a lone read.
+    return new Observable((subscriber) => {
+      subscriber.add(
+        this.#deadlines.after(this.#scheduler, patienceMs, () => subscriber.complete()),
+      )
+      const fail = (error: unknown): void =>
+        subscriber.error(isClusterError(error, 'REPLICA_REMOVED') ? this.#refusal() : error)
+      try {
+        return this.#answer(request).subscribe({
+          next: (reply) =>
+            subscriber.next({ leader: this.#replica.status.value.leader ?? null, ...reply }),
+          error: fail,
+          complete: () => subscriber.complete(),
+        })
+      } catch (error) {
+        return fail(error)
+      }
+    })
   }
 
   #answer(request: StoreRequest): Observable<Reply> {

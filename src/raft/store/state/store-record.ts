@@ -103,14 +103,21 @@ export function packRecords(records: readonly StoreRecord[]): PackedRecords {
   return [records.map(({ key }) => key), numbers, values]
 }
 
-/** The inverse of `packRecords`. */
-export function unpackRecords([keys, numbers, values]: PackedRecords): StoreRecord[] {
+/**
+ * The inverse of `packRecords`.
+ *
+ * @param keep returns a value from its bytes; the default copies them
+ */
+export function unpackRecords(
+  [keys, numbers, values]: PackedRecords,
+  keep: (values: Uint8Array, start: number, end: number) => StoredValue = storedBytes,
+): StoreRecord[] {
   let at = 0
   let offset = 0
   const next = (): number => numbers[at++] as number
   return keys.map((key) => {
     const length = next()
-    const value = length === 0 ? undefined : storedBytes(values, offset, (offset += length))
+    const value = length === 0 ? undefined : keep(values, offset, (offset += length))
     const revision = next()
     const begin = revision - next()
     const created = revision - next()

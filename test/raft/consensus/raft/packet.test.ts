@@ -1,12 +1,14 @@
 /** Packets: whatever arrives is a valid message of a replica, or none. */
 import { describe, expect, it } from 'vitest'
-import { decodePacket, encodePacket } from '../../../../src/raft/consensus/raft/packet.ts'
+import { type Packet, decodePacket, encodeMessage } from '../../../../src/raft/consensus/raft/packet.ts'
 import { ENTRY_KIND, encodeEntries } from '../../../../src/raft/consensus/log/entries.ts'
 import type { RaftMessage } from '../../../../src/raft/consensus/raft/raft-message.ts'
 import { type Random, seededRandom } from '../../../../src/common/base/seeded-random.ts'
 import { membershipBlock } from '../../../../src/raft/consensus/log/block.ts'
 import { membershipOf } from '../../../../src/raft/consensus/raft/membership.ts'
 import { messagePack } from '../../../../src/common/codec/message-pack.ts'
+
+const encodePacket = (packet: Packet) => ({ ...packet, message: encodeMessage(packet.message) })
 
 const IDENTITY = { replicaId: 2 ** 47, incarnations: [1, 2] }
 const bytes = encodeEntries([
