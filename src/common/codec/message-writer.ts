@@ -8,7 +8,7 @@ import { BufferPool } from './buffer-pool.ts'
  */
 const SLAB_BYTES = 16 * 1024
 /** Bounds what an idle writer keeps of the memory that a message has outgrown. */
-const OUTGROWN_BYTES_MAX = 256 * 1024
+const OUTGROWN_BYTES_MAX = 512 * 1024
 /** From this length on, a call into Node.js is faster than a loop. */
 const NATIVE_WRITE_LENGTH_MIN = 24
 /** The longest header of a value. */

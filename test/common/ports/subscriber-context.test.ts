@@ -2,6 +2,7 @@ import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 import { setImmediate as turn } from 'node:timers/promises'
 import { NEVER, Observable, Subject, of, range, take, tap } from 'rxjs'
 import { afterEach, expect, it } from 'vitest'
+import { type LateSubscriptions, lateGuard } from '../../../src/common/ports/late-subscriptions.ts'
 import { currentContext, inSubscriberContext, mapInSubscriberContext } from '../../../src/common/ports/subscriber-context.ts'
 
 /** More than the runs after which a context reuses its copy. */
@@ -115,4 +116,18 @@ it('counts a mapped call once, by how it ends', () => {
     'start,fail',
     'start,cancel',
   ])
+})
+
+it('asks the guard of a mapped call at each subscription', () => {
+  const waiting: (() => unknown)[] = []
+  const late = { subscribe: (source: Observable<number>, subscriber: never) => waiting.push(() => source.subscribe(subscriber)) }
+  let hasEnded = false
+  const call = mapInSubscriberContext(of(1), String, undefined, lateGuard(late as unknown as LateSubscriptions, () => hasEnded))
+  const seen: string[] = []
+  call.subscribe((text) => seen.push(text))
+  hasEnded = true
+  call.subscribe((text) => seen.push(text))
+  expect(seen).toEqual(['1'])
+  for (const work of waiting) work()
+  expect(seen).toEqual(['1', '1'])
 })
