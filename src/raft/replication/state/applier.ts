@@ -116,7 +116,9 @@ export class Applier<State, Command, Result> {
 
   /** Applies the next block. @throws ClusterError if `migrate` throws */
   apply(block: EntryBlock): void {
-    const { bytes, term, first } = block
+    const { term, first } = block
+    // The decoder needs a Buffer, and would otherwise create one for each command.
+    const bytes = Buffer.from(block.bytes.buffer, block.bytes.byteOffset, block.bytes.length)
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
     if (block.membership !== undefined) this.#adopt(block.membership, first)
     if (block.count > 0) this.#isBlank = false

@@ -84,10 +84,21 @@ export function encodeRecord(
   previous: number,
   { checksum, logId }: LogFormat,
 ): EncodedRecord {
-  const body = blocks.flatMap((block) => [blockHead(block), block.bytes])
-  const bodyBytes = body.reduce((sum, { length }) => sum + length, 0)
-  const head = new Uint8Array(HEAD_BYTES)
-  const view = new DataView(head.buffer)
+  // The heads and the padding share one buffer: allocating one costs more than filling them all.
+  const memory = new ArrayBuffer(HEAD_BYTES + BLOCK_HEAD_BYTES * blocks.length + ALIGNMENT)
+  const view = new DataView(memory)
+  const head = new Uint8Array(memory, 0, HEAD_BYTES)
+  const parts: Uint8Array[] = [head]
+  let at = HEAD_BYTES
+  let bodyBytes = 0
+  let bodyChecksum = logId
+  for (const block of blocks) {
+    const blockHead = writeBlockHead(view, at, block)
+    parts.push(blockHead, block.bytes)
+    at += BLOCK_HEAD_BYTES
+    bodyBytes += BLOCK_HEAD_BYTES + block.bytes.length
+    bodyChecksum = checksum(block.bytes, checksum(blockHead, bodyChecksum))
+  }
   view.setUint32(0, MAGIC)
   setUint64(view, 4, number)
   view.setUint32(12, previous)
@@ -100,25 +111,20 @@ export function encodeRecord(
   setUint64(view, 60, recovering?.term ?? 0)
   setUint64(view, 68, recovering?.index ?? 0)
   view.setUint32(76, bodyBytes)
-  view.setUint32(
-    80,
-    body.reduce((sum, part) => checksum(part, sum), logId),
-  )
+  view.setUint32(80, bodyChecksum)
   const headChecksum = checksum(head.subarray(0, HEAD_BYTES - 4), logId)
   view.setUint32(HEAD_BYTES - 4, headChecksum)
   const bytes = aligned(HEAD_BYTES + bodyBytes)
-  const padding = new Uint8Array(bytes - HEAD_BYTES - bodyBytes)
-  return { parts: [head, ...body, padding], bytes, checksum: headChecksum }
+  parts.push(new Uint8Array(memory, at, bytes - HEAD_BYTES - bodyBytes))
+  return { parts, bytes, checksum: headChecksum }
 }
 
-function blockHead({ term, first, count, bytes }: EntryBlock): Uint8Array {
-  const head = new Uint8Array(BLOCK_HEAD_BYTES)
-  const view = new DataView(head.buffer)
-  setUint64(view, 0, term)
-  setUint64(view, 8, first)
-  view.setUint32(16, count)
-  view.setUint32(20, bytes.length)
-  return head
+function writeBlockHead(view: DataView, at: number, block: EntryBlock): Uint8Array {
+  setUint64(view, at, block.term)
+  setUint64(view, at + 8, block.first)
+  view.setUint32(at + 16, block.count)
+  view.setUint32(at + 20, block.bytes.length)
+  return new Uint8Array(view.buffer, at, BLOCK_HEAD_BYTES)
 }
 
 /** Returns the head at `offset`; undefined where no whole one stands. */
