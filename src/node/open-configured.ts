@@ -360,6 +360,7 @@ class OpenNode implements ClusterNode {
       openChannel: (handler) => openFlowChannel(this.#channels, this.#events, handler),
     }))
     this.#shutdown.hasHandlers = () => flow.providers.hasCallsToDrain || flow.jobs.isBusy
+    this.#shutdown.jobNames = () => flow.jobs.names
     if (this.isClosing) flow.closing().subscribe().unsubscribe()
     else this.#shutdown.hold(flow.closing())
     return flow

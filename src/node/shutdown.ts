@@ -17,6 +17,8 @@ export class Shutdown {
   readonly started = new AsyncSubject<void>()
   /** Whether handlers are running that `close` waits for. They may still send. */
   hasHandlers: () => boolean = () => false
+  /** The jobs of `onOneNode` that `close` waits for. */
+  jobNames: () => readonly string[] = () => []
   readonly #environment: Environment
   readonly #timeoutMs: number
   readonly #channels: Channels
@@ -52,7 +54,7 @@ export class Shutdown {
     this.#promise = closePromise((resolve) => (this.#resolve = resolve))
     this.#phase = 'draining'
     const timer = this.#environment.scheduler.schedule(() => this.#tearDown(), this.#timeoutMs)
-    timer.add(warnOfSlowClose(this.#environment, this.#timeoutMs, this.#channels))
+    timer.add(warnOfSlowClose(this.#environment, this.#timeoutMs, this.#channels, this.jobNames))
     this.#timer = timer
     const starting = this.#addHold()
     this.started.next()

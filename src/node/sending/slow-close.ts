@@ -19,10 +19,13 @@ export function warnOfSlowClose(
   environment: Environment,
   timeoutMs: number,
   { main, open }: Pipelines,
+  jobNames: () => readonly string[],
 ): Unsubscribable {
   return environment.scheduler.schedule(() => {
     if (timeoutMs <= SLOW_MS) return
-    const awaited = describeAwaited([main, ...open.values()].map(({ dispatcher }) => dispatcher))
+    const jobs = jobNames().map((name) => `the job ${JSON.stringify(name)} to end`)
+    const peers = describePeers([main, ...open.values()].map(({ dispatcher }) => dispatcher))
+    const awaited = [...jobs, ...peers].join('; ') || 'its calls, streams and replicas to end'
     const limit = `up to ${timeoutMs / 1_000} s (closeTimeoutMs)`
     environment.warn?.(
       `node ${main.dispatcher.pid} is closing, and will wait ${limit} for ${awaited}`,
@@ -30,7 +33,7 @@ export function warnOfSlowClose(
   }, SLOW_MS)
 }
 
-function describeAwaited(dispatchers: readonly Dispatcher[]): string {
+function describePeers(dispatchers: readonly Dispatcher[]): string[] {
   const peers = new Map<Pid, { readonly count: number; readonly link: string }>()
   for (const dispatcher of dispatchers) {
     for (const { pid, inFlight, link } of dispatcher.undrained) {
@@ -41,12 +44,11 @@ function describeAwaited(dispatchers: readonly Dispatcher[]): string {
       peers.set(pid, { ...known, count: known.count + inFlight })
     }
   }
-  if (peers.size === 0) return 'its calls, streams and replicas to end'
   const named = [...peers].slice(0, PEERS_NAMED_MAX).map(([pid, { count, link }]) => {
     const envelopes = count === 1 ? '1 envelope' : `${count} envelopes`
     return `peer ${pid}, which is ${link}, to accept ${envelopes}`
   })
   const others = peers.size - named.length
   const more = `and ${others} more ${others === 1 ? 'peer' : 'peers'}`
-  return [...named, ...(others > 0 ? [more] : [])].join('; ')
+  return [...named, ...(others > 0 ? [more] : [])]
 }

@@ -10,6 +10,10 @@ export class RunningJobs {
     return this.#jobs.size > 0
   }
 
+  get names(): string[] {
+    return [...this.#jobs].map(({ name }) => name)
+  }
+
   /** @returns to be called when the job has ended */
   add(name: string): () => void {
     const job = { name }
