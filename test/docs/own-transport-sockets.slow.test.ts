@@ -1,16 +1,15 @@
 /** The transport of the guide keeps the contract, and carries the guide's program. */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { dirname, join } from 'node:path'
+import { join } from 'node:path'
 import { afterAll, expect, it, onTestFinished, vi } from 'vitest'
+import { unixTransport } from '../../examples/transport/unix-transport.mts'
 import { transportContract } from '../node/transports/contract.ts'
 import { removeBlocks, writeBlocks } from './code-blocks.ts'
 import { absolute } from './documents.ts'
 import { fencesOf } from './fences.ts'
 
 const text = readFileSync(absolute('docs/how-to/write-a-transport.md'), 'utf8')
-const { file } = writeBlocks(text, 'own-transport')[0]!
-const { unixTransport } = await import(/* @vite-ignore */ file)
 const folder = mkdtempSync(join(tmpdir(), 'rx-cluster-'))
 let count = 0
 
@@ -26,14 +25,13 @@ transportContract(
 )
 
 it("runs the guide's program", async () => {
-  const program = join(dirname(file), 'unix.mjs')
-  const { body } = fencesOf(text).find(({ info }) => info === 'js')!
-  writeFileSync(
-    program,
-    body.replace('./unix-transport.mts', file).replace('ipc:///tmp', `ipc://${folder}`),
-  )
+  const program = fencesOf(text)
+    .find(({ info }) => info === 'js')!
+    .body.replace('./unix-transport.mts', absolute('examples/transport/unix-transport.mts'))
+    .replace('ipc:///tmp', `ipc://${folder}`)
+  const { file } = writeBlocks(`\`\`\`ts\n${program}\n\`\`\``, 'own-transport')[0]!
   const log = vi.spyOn(console, 'log').mockImplementation(() => undefined)
   onTestFinished(() => log.mockRestore())
-  await import(/* @vite-ignore */ program)
+  await import(/* @vite-ignore */ file)
   expect(log.mock.calls).toEqual([['hello']])
 })

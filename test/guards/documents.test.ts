@@ -58,6 +58,15 @@ describe('docs/explanation/architecture.md', () => {
   })
 })
 
+describe('docs/explanation/write-path.md', () => {
+  it('names only source files that exist', () => {
+    const paths = read('docs/explanation/write-path.md').match(/(?<=`)[\w/-]+\.ts(?=`)/g)
+    const exists = (path: string) =>
+      existsSync(join(ROOT, path.startsWith('src/') ? '' : 'src/raft/replication', path))
+    expect(paths?.filter((path) => !exists(path))).toEqual([])
+  })
+})
+
 describe('docs/reference/errors.md', () => {
   it('has a row for every error code, and for no other', () => {
     const tables = read('docs/reference/errors.md').match(/^\| Code \|.*\n(?:\|.*\n)+/gm) ?? []
@@ -124,12 +133,12 @@ describe('docs/reference/events.md', () => {
   })
 })
 
-describe('docs/how-to/fault-testing.md', () => {
+describe('docs/reference/reliability.md', () => {
   it('lists every scenario', () => {
     const [, names = ''] = /const NAMES = \[([\s\S]*?)\n\]/.exec(read('faults/run.js')) ?? []
     const scenarios = [...names.matchAll(/'([a-z-]+)'/g)].map(([, name]) => name)
     const table = [
-      ...sectionOf('docs/how-to/fault-testing.md', 'Scenarios').matchAll(/^\| `([a-z-]+)/gm),
+      ...sectionOf('docs/reference/reliability.md', 'Scenarios').matchAll(/^\| `([a-z-]+)/gm),
     ]
     expect(table.map(([, name]) => name).toSorted()).toEqual(scenarios.toSorted())
   })
