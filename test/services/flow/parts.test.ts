@@ -116,6 +116,30 @@ it('calls that end in time share one timer, which closing cancels', () => {
   expect(scheduler.actions).toHaveLength(0)
 })
 
+it('calls that follow each other share one timer too', () => {
+  const scheduler = new VirtualTimeScheduler()
+  const schedule = vi.spyOn(scheduler, 'schedule')
+  const deadlines = new Deadlines(scheduler)
+  for (; scheduler.frame < 100; scheduler.frame++)
+    deadlines.after(scheduler, 5_000, () => undefined).unsubscribe()
+  expect(schedule).toHaveBeenCalledOnce()
+})
+
+it('a late timer ends all the calls that are overdue, and waits again for the others', () => {
+  const timers: { work: () => void; delayMs: number }[] = []
+  const schedule = (work: () => void, delayMs: number) => (timers.push({ work, delayMs }), new Subscription())
+  let nowMs = 0
+  const scheduler = { now: () => nowMs, schedule } as SchedulerLike
+  const [deadlines, fired] = [new Deadlines(scheduler), [] as number[]]
+  for (const startMs of [0, 10, 20, 90]) {
+    nowMs = startMs
+    deadlines.after(scheduler, 100, () => fired.push(startMs))
+  }
+  nowMs = 150
+  timers[0]!.work()
+  expect([fired, timers.map(({ delayMs }) => delayMs)]).toEqual([[0, 10, 20], [100, 40]])
+})
+
 it('a deadline that throws does not cancel the later ones', () => {
   const timers: (() => void)[] = []
   const schedule = (work: () => void) => (timers.push(work), new Subscription())

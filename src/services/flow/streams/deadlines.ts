@@ -1,10 +1,10 @@
-/** Equal timeouts that start together share a timer, which costs more than a small call. */
+/** Equal timeouts share a timer, which costs more than a small call. */
 import { type SchedulerLike, type Unsubscribable, asyncScheduler } from 'rxjs'
 import { scheduleAfter } from '../../../common/ports/long-timer.ts'
 import { runtime, runtimeScheduler } from '../../../common/ports/runtime.ts'
 import { defaultScheduler } from '../../../common/ports/system.ts'
 
-/** A fake clock may stand still for any number of calls. */
+/** A timer keeps the deadlines of the calls that have ended, so their number is bounded. */
 const DEADLINES_MAX = 256
 
 /** The timeouts of one mailbox or node. Their work runs in the async context of any of them. */
@@ -12,7 +12,10 @@ export class Deadlines {
   readonly #own: SchedulerLike | undefined
   #latest: SharedTimer | undefined
 
-  /** @param own the scheduler of a node. Its latest timer waits for more calls, until `close` */
+  /**
+   * @param own the scheduler of a node. Its latest timer waits for later calls, until `close`. On any
+   *   other scheduler, only the calls of one millisecond share a timer
+   */
   constructor(own?: SchedulerLike) {
     this.#own = own
   }
@@ -30,7 +33,7 @@ export class Deadlines {
       this.close()
       this.#latest = new SharedTimer(scheduler, startMs, delayMs, scheduler === this.#own)
     }
-    return this.#latest.add(work)
+    return this.#latest.add(work, startMs)
   }
 
   /** Leaves no timer that nothing waits for. */
@@ -38,10 +41,10 @@ export class Deadlines {
     this.#latest?.stopLingering()
   }
 
-  /** Returns the present millisecond; undefined in virtual time, where traces show each timer. */
+  /** Returns the present time; undefined in virtual time, where traces show each timer. */
   #startOn(scheduler: SchedulerLike, nowMs: number | undefined): number | undefined {
-    if (scheduler === runtimeScheduler) return Math.floor(nowMs ?? scheduler.now())
     if (scheduler === this.#own) return nowMs ?? scheduler.now()
+    if (scheduler === runtimeScheduler) return Math.floor(nowMs ?? scheduler.now())
     // Fake timers advance the clock of RxJS. Virtual time lies in the past.
     const wallMs = scheduler === defaultScheduler ? asyncScheduler.now() : 0
     return wallMs < runtime.startedAtMs ? undefined : wallMs
@@ -50,29 +53,33 @@ export class Deadlines {
 
 class SharedTimer {
   readonly #scheduler: SchedulerLike
-  readonly #startMs: number
   readonly #delayMs: number
+  readonly #isOwn: boolean
+  /** In the order of their starts. */
   readonly #deadlines: Deadline[] = []
+  /** The start of the deadline for which the timer is set. */
+  #startMs: number
   #action: Unsubscribable
   #pending = 0
   #lingers: boolean
   #isOver = false
 
-  constructor(scheduler: SchedulerLike, startMs: number, delayMs: number, lingers: boolean) {
+  constructor(scheduler: SchedulerLike, startMs: number, delayMs: number, isOwn: boolean) {
     this.#scheduler = scheduler
     this.#startMs = startMs
     this.#delayMs = delayMs
-    this.#lingers = lingers
+    this.#isOwn = this.#lingers = isOwn
     this.#action = scheduleAfter(scheduler, () => this.#fire(), delayMs)
   }
 
   takes(scheduler: SchedulerLike, startMs: number, delayMs: number): boolean {
     if (this.#isOver || this.#deadlines.length >= DEADLINES_MAX) return false
-    return startMs === this.#startMs && delayMs === this.#delayMs && scheduler === this.#scheduler
+    const isAlike = delayMs === this.#delayMs && scheduler === this.#scheduler
+    return isAlike && (this.#isOwn || startMs === this.#startMs)
   }
 
-  add(work: () => void): Unsubscribable {
-    const deadline = new Deadline(this, work)
+  add(work: () => void, startMs: number): Unsubscribable {
+    const deadline = new Deadline(this, work, startMs)
     this.#deadlines.push(deadline)
     this.#pending++
     return deadline
@@ -103,21 +110,34 @@ class SharedTimer {
   #fire(): void {
     this.#isOver = true
     this.#lingers = false
+    // A timer may fire a fraction of a millisecond early.
+    const lastStartMs = this.#startMs + Math.max(0, -this.#leftMs)
     try {
-      for (const deadline of this.#deadlines) this.#take(deadline)?.()
+      for (const one of this.#deadlines) if (one.startMs <= lastStartMs) this.#take(one)?.()
     } finally {
-      // A caller's teardown has thrown, and the other calls still need their timeouts.
-      if (this.#pending > 0) this.#action = this.#scheduler.schedule(() => this.#fire())
+      // Also if a caller's teardown has thrown: the other calls still need their timeouts.
+      const next = this.#deadlines.find(({ work }) => work !== undefined)
+      if (next !== undefined) {
+        this.#startMs = next.startMs
+        this.#action = scheduleAfter(this.#scheduler, () => this.#fire(), Math.max(0, this.#leftMs))
+      }
     }
+  }
+
+  /** How long the deadline of `#startMs` has left, once the timer has fired. */
+  get #leftMs(): number {
+    return this.#isOwn ? this.#startMs + this.#delayMs - this.#scheduler.now() : 0
   }
 }
 
 class Deadline implements Unsubscribable {
   work: (() => void) | undefined
+  readonly startMs: number
   readonly #timer: SharedTimer
 
-  constructor(timer: SharedTimer, work: () => void) {
+  constructor(timer: SharedTimer, work: () => void, startMs: number) {
     this.#timer = timer
+    this.startMs = startMs
     this.work = work
   }
 
