@@ -323,7 +323,7 @@ export class LinkDriver implements ConnectionHandler {
   #applyEvent(event: LinkEvent): readonly LinkEffect[] {
     const { monotonicMs, random } = this.#environment
     const context = { nowMs: monotonicMs(), random }
-    const [link, effects] = stepLink(this.#link, event, context)
+    const { 0: link, 1: effects } = stepLink(this.#link, event, context)
     this.#link = link
     return effects
   }

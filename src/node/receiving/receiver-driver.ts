@@ -296,7 +296,7 @@ export class ReceiverDriver {
    * Returns why a frame must not be decoded, if so. Control frames have a budget; the window of a
    * sender bounds its DATA, once it has a session.
    */
-  #reasonToDrop(connection: ConnectionId, [first]: Frame): string | undefined {
+  #reasonToDrop(connection: ConnectionId, { 0: first }: Frame): string | undefined {
     const { monotonicMs } = this.#environment
     const { control, malformed, unexpected } = this.#budgets
     if (malformed.isExceeded(connection, monotonicMs)) {
@@ -322,7 +322,7 @@ export class ReceiverDriver {
   }
 
   #step(event: ReceiverEvent): void {
-    const [receiver, effects] = stepReceiver(this.#receiver, event, this.#context)
+    const { 0: receiver, 1: effects } = stepReceiver(this.#receiver, event, this.#context)
     this.#receiver = receiver
     this.#countAnswers(event, effects)
     let hasBatches = false

@@ -209,11 +209,9 @@ export function request(
     return send(raw, target, options)
   }
   if (!isOneOf(target)) checkArgument('request', 'outgoing', target, A_TARGET)
-  const [definition, value, options = {}] = rest as [
-    RequestDefinition,
-    unknown,
-    DefinedRequestOptions?,
-  ]
+  const definition = rest[0] as RequestDefinition
+  const value = rest[1]
+  const options = (rest[2] === undefined ? {} : rest[2]) as DefinedRequestOptions
   checkArgument('request', 'definition', definition, A_REQUEST)
   checkOptions('request', options, DEFINED_OPTIONS)
   const { name } = definition

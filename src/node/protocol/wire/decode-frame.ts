@@ -75,7 +75,7 @@ const HELLO_OF_ANOTHER_VERSION = {
  * @throws MalformedFrame if the bytes are not a frame
  */
 export function decodeFrame(parts: readonly Uint8Array[], sender?: FrameSender): WireFrame {
-  const [first] = parts
+  const first = parts[0]
   if (first === undefined || first.length === 0) throw new MalformedFrame('empty frame')
   const reader = new FrameReader(first)
   const type = reader.u8()

@@ -263,7 +263,8 @@ export class Association {
 
   readonly #flush = (): void => {
     const packet = this.#packet
-    let [values, bytes] = [0, 0]
+    let values = 0
+    let bytes = 0
     while (!this.#isIdle && !this.carrier.isAway && this.window.isOpenForControl) {
       const { isOpen } = this.window
       if (!isOpen && this.#control.length + this.#small.length === 0) break

@@ -176,7 +176,8 @@ export class CellQueue {
   shiftRun(room: Room): Bytes & { readonly count: number } {
     const first = this.#chunks.at(0) as Chunk
     const { memory, start } = first
-    let [end, count] = [start, 0]
+    let end = start
+    let count = 0
     do end = endOfCell(memory, end)
     while (++count < room.count && end < first.end && end - start < room.bytes)
     first.start = end

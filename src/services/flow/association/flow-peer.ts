@@ -169,7 +169,8 @@ export class FlowPeer implements Carrier {
   }
 
   receive({ incarnation, msg }: Envelope): void {
-    const [epoch, toEpoch, number, isLast, bytes] = Array.isArray(msg) ? (msg as unknown[]) : []
+    const fields: readonly unknown[] = Array.isArray(msg) ? msg : []
+    const { 0: epoch, 1: toEpoch, 2: number, 3: isLast, 4: bytes } = fields
     if (!isCount(epoch) || !isBytes(bytes)) {
       const detail = 'an envelope on the channel for streams and topics is malformed'
       this.#channel.badMessage(this.pid, detail)

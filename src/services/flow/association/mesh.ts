@@ -178,7 +178,7 @@ export class Mesh implements PeerHost, FlowHandler {
     const arrivals = this.#arrivals.get(association)
     for (const message of messages) {
       if (association.isEnded) return
-      const [type, lastOpened] = message.fields
+      const { 0: type, 1: lastOpened } = message.fields
       if (type === MESSAGE.bye && isCount(lastOpened)) this.peers.get(pid)?.closed(lastOpened)
       else arrivals?.add(message)
     }

@@ -66,7 +66,10 @@ export const PACKET_BYTES = 64 * 1024
 /** The messages and values of a packet. */
 export const PACKET_VALUES = 256
 
-/** The type and the fields of a message. */
+/**
+ * The type and the fields of a message. Readers take them by index: an array pattern runs an iterator
+ * for each message until V8 has optimized the reader, which takes thousands of calls.
+ */
 export type Fields = readonly unknown[]
 
 /** A received message. */

@@ -140,7 +140,7 @@ export class Directory implements Feature, Emitter, OwnRecords {
   }
 
   received(association: Association, message: Message): boolean {
-    const [type, number, mustConfirm, features] = message.fields
+    const { 0: type, 1: number, 2: mustConfirm, 3: features } = message.fields
     const view = this.#views.get(association)
     if (view === undefined || !isCount(number)) return false
     if (type === MESSAGE.record) return this.#onRecord(association, view, number, message)

@@ -55,7 +55,8 @@ export class Balancer {
   choose(availability: Availability, nowMs: number, setup: CallSetup): Offer | undefined {
     this.results.judgeOpenStreams(nowMs)
     let best: Offer | undefined
-    let [bestRank, bestLoad] = [Infinity, Infinity]
+    let bestRank = Infinity
+    let bestLoad = Infinity
     let hasWorking = false
     for (const offer of this.offers.values()) {
       const state = availability(offer)
@@ -64,7 +65,9 @@ export class Balancer {
       const rank = this.#rankOf(offer, nowMs, setup)
       const load = this.#loadOf(offer, nowMs)
       if (best && (rank - bestRank || load - bestLoad || offer.order - best.order) >= 0) continue
-      ;[best, bestRank, bestLoad] = [offer, rank, load]
+      best = offer
+      bestRank = rank
+      bestLoad = load
     }
     if (best === undefined) return undefined
     // While the others are full, no calls pass that would earn it a probe.

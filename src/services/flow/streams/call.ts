@@ -213,7 +213,8 @@ export class Call {
   /** @returns false if the values exceed the demand */
   receive(cells: readonly Bytes[]): boolean {
     // The demand that these values renew cannot have reached their sender.
-    const [limit, byteLimit] = [this.#limit, this.#byteLimit]
+    const limit = this.#limit
+    const byteLimit = this.#byteLimit
     const { pace } = this.#parts
     if (cells.length > 0 && !this.#isRequest) this.#valves ??= this.#findValves()
     const wasBusy = this.#isBusy

@@ -166,7 +166,7 @@ export class Calls implements Feature, CallSender {
   }
 
   received(association: Association, message: Message): boolean {
-    const [type, id, count] = message.fields
+    const { 0: type, 1: id, 2: count } = message.fields
     if (type === MESSAGE.turn && typeof id === 'string' && isCount(count)) {
       this.router.granted(association, id, count)
       return true
@@ -234,7 +234,7 @@ export class Calls implements Feature, CallSender {
 
   /** @returns what is wrong with the message, if anything */
   #onAnswer({ pid }: Association, call: Call, { fields, values }: Message): string | undefined {
-    const [type, , first, second, third, fourth] = fields
+    const { 0: type, 2: first, 3: second, 4: third, 5: fourth } = fields
     if (type === VALUES && first === call.received) return this.#onValues(call, values)
     if (type === PART && values.length === 1) return this.#onPart(call, values, first === true)
     if (type === END && first === call.received && second === undefined) {

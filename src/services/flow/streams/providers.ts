@@ -207,7 +207,7 @@ export class Providers implements Feature {
   }
 
   received(association: Association, message: Message): boolean {
-    const [type, id, limit, byteLimit] = message.fields
+    const { 0: type, 1: id, 2: limit, 3: byteLimit } = message.fields
     const caller = this.#callers.get(association)
     if (caller !== undefined && this.#postpones(caller, message)) return true
     if (typeof id === 'string' && isCount(limit)) return this.#onTurns(association, type, id, limit)
@@ -286,7 +286,7 @@ export class Providers implements Feature {
     caller.lastOpened = id
     const { association } = caller
     const { pid, incarnation } = association
-    const [, , limit, byteLimit, name, graceMs, headers, extra, isRetry] = fields
+    const { 2: limit, 3: byteLimit, 4: name, 5: graceMs, 6: headers, 7: extra, 8: isRetry } = fields
     const msg = tryDecode(caller.codec, values[0])
     const hasCounts = isCount(limit) && isCount(byteLimit) && isCount(graceMs)
     const isUndecodable = msg instanceof NotDecodableError

@@ -119,7 +119,8 @@ export class Publishers implements Feature, TopicSender {
     this.#queues.set(association, new TopicQueue(association, this.#mesh))
   }
 
-  received(association: Association, { fields: [type, isHeld] }: Message): boolean {
+  received(association: Association, { fields }: Message): boolean {
+    const { 0: type, 1: isHeld } = fields
     if (type !== MESSAGE.hold || typeof isHeld !== 'boolean') return false
     this.#queues.get(association)?.hold(isHeld)
     return true
