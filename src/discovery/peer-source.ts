@@ -4,7 +4,7 @@ import type { Observer, Operator } from 'rxjs'
 import type { DiscoveringNode } from '../common/ports/discovering-node.ts'
 import type { Peers } from '../common/model/peer.ts'
 import { SourceReports } from './source-reports.ts'
-import { discoveringNodeOf } from '../common/ports/discovering-node.ts'
+import { servicesOf } from '../common/ports/node-services.ts'
 
 /** Returns the stream for one subscriber; without a node for one that is not `node.peers`. */
 export type ObservePeers<T = Peers> = (node: DiscoveringNode | undefined) => Observable<T>
@@ -34,8 +34,10 @@ export class PeerSource<T = Peers> extends Observable<T> {
     complete?: (() => void) | null,
   ): Subscription
   override subscribe(...args: unknown[]): Subscription {
-    const node = discoveringNodeOf(args[0])
-    if (node === undefined) return super.subscribe(...(args as [Partial<Observer<T>>]))
+    const own = servicesOf(args[0] ?? {})?.peers
+    if (own === undefined || own !== args[0])
+      return super.subscribe(...(args as [Partial<Observer<T>>]))
+    const node = own.discovering
     const peers = this.#observe(node) as Observable<unknown> as Observable<Peers>
     const usable = peers.pipe(takeUntil(node.closing), onlyUsable(node))
     return usable.subscribe(args[0] as Observer<Peers>)

@@ -3,7 +3,6 @@ import { type Peer, type Peers, frozenPeer } from '../common/model/peer.ts'
 import { frozenMap, isFrozenMap } from '../common/base/frozen-map.ts'
 import { ClusterError } from '../common/model/cluster-error.ts'
 import {
-  DISCOVERING_NODE,
   type DiscoveringNode,
   type DiscoveryEvent,
   type UsablePeers,
@@ -81,8 +80,8 @@ export class PeersSubject extends LazySubject<Peers> {
     }
   }
 
-  /** What sources of peers look for in their subscriber. */
-  get [DISCOVERING_NODE](): DiscoveringNode {
+  /** What a source of peers learns of the node, so that `source.subscribe(node.peers)` says all. */
+  get discovering(): DiscoveringNode {
     return {
       scheme: parseHostEndpoint(this.#parts.rules.bind)?.scheme,
       links: this.#parts.channels.main.linkStates.published,

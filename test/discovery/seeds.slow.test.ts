@@ -4,11 +4,8 @@ import type { ClusterNode } from '../../src/node/cluster-node.ts'
 import type { Local } from '../../src/testing/simulation/world.ts'
 import type { Pid } from '../../src/common/model/pid.ts'
 import { BehaviorSubject, NEVER, type Subscription, VirtualTimeScheduler, of } from 'rxjs'
-import {
-  DISCOVERING_NODE,
-  type DiscoveringNode,
-  type DiscoveryEvent,
-} from '../../src/common/ports/discovering-node.ts'
+import type { DiscoveringNode, DiscoveryEvent } from '../../src/common/ports/discovering-node.ts'
+import { provideServices } from '../../src/common/ports/node-services.ts'
 import type { Links, Peer, Peers } from '../../src/common/model/peer.ts'
 import type { Seed } from '../../src/node/admission/ask-members.ts'
 import type { World } from '../../src/testing.ts'
@@ -118,7 +115,8 @@ describe('a member that lies', () => {
     }
     const node = { askMembers: (one: Seed) => of(toMap(answer(one))), peers: subject, links }
     const options = { scheduler, random: () => 0, everyMs: 1_000 }
-    const observer = Object.assign(subject, { [DISCOVERING_NODE]: discovering })
+    const observer = Object.assign(subject, { discovering })
+    provideServices({ ...node, closed: {}, outbox: {}, inbox: {} } as never, { peers: observer } as never)
     const subscription = seeds(node, [SEED], options).subscribe(observer)
     const run = (ms: number): void => {
       scheduler.maxFrames = scheduler.now() + ms

@@ -30,18 +30,6 @@ export interface DiscoveringNode {
   usable(peers: Peers): UsablePeers
 }
 
-/**
- * The key under which an observer has its `DiscoveringNode`. A source looks for it as `from` looks
- * for `Symbol.observable`, so that `source.subscribe(node.peers)` says all.
- */
-export const DISCOVERING_NODE = Symbol('rx-cluster.discovering-node')
-
-/** Returns the node of an observer; undefined for one that is not the peers of a node. */
-export function discoveringNodeOf(observer: unknown): DiscoveringNode | undefined {
-  if (typeof observer !== 'object' || observer === null) return undefined
-  return (observer as { readonly [DISCOVERING_NODE]?: DiscoveringNode })[DISCOVERING_NODE]
-}
-
 /** Describes an event of a source in one sentence. */
 export function describeDiscovery(event: DiscoveryEvent): string {
   if (event.type === 'discovery-failed') return `discovery: ${event.error.message}`

@@ -2,6 +2,7 @@
 import type { Observable, Unsubscribable } from 'rxjs'
 import type { Limits } from '../model/limits.ts'
 import type { Pid } from '../model/pid.ts'
+import type { DiscoveringNode } from './discovering-node.ts'
 import type { LateSubscriptions } from './late-subscriptions.ts'
 import type { Loopback } from './loopback.ts'
 import type { Channel, Mailbox } from './mailbox.ts'
@@ -18,6 +19,7 @@ export type GroupTraffic = 'raft' | 'store'
 export interface NodeServices {
   readonly cluster: string
   readonly limits: Limits
+  readonly peers: { readonly discovering: DiscoveringNode }
   readonly watchers: Watchers
   readonly late: LateSubscriptions
   readonly tallies?: Tallies

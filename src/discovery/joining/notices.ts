@@ -2,7 +2,7 @@
 import { remember } from '../../common/base/remember.ts'
 import { SourceReports } from '../source-reports.ts'
 import { ClusterError, type ErrorCode } from '../../common/model/cluster-error.ts'
-import { discoveringNodeOf } from '../../common/ports/discovering-node.ts'
+import { internalsOf } from '../../node/node-internals.ts'
 import { SINCE_START_MS, describeFailures, refusalsAmong, turnedAway } from './phase.ts'
 import { isClient } from './pids.ts'
 import type { Round, Search, SearchParts } from './search.ts'
@@ -22,7 +22,7 @@ export class Notices {
     const { node, settings, introductions } = parts
     this.#parts = parts
     this.#search = search
-    this.#reports = new SourceReports(discoveringNodeOf(node.peers))
+    this.#reports = new SourceReports(internalsOf(node).peers.discovering)
     if (isClient(node.pid)) return
     search.apart.subscribe(({ endpoint, reason }) => {
       const message = `node ${node.pid} stays apart from the node at ${endpoint}, because ${reason}`

@@ -26,7 +26,6 @@ import {
 import type { Peer } from '../../common/model/peer.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import { internalsOf } from '../../node/node-internals.ts'
-import { discoveringNodeOf } from '../../common/ports/discovering-node.ts'
 import { delayOf } from '../../common/ports/long-timer.ts'
 import { ASKS_AT_ONCE, AskQueue } from './ask-queue.ts'
 import type { IntroductionParts, Introductions, Outcome } from './introductions.ts'
@@ -99,7 +98,7 @@ export class Search {
 
   constructor(parts: SearchParts) {
     this.#parts = parts
-    this.#lookUps = new SourceReports(discoveringNodeOf(parts.node.peers))
+    this.#lookUps = new SourceReports(internalsOf(parts.node).peers.discovering)
     this.isDnsUnanswered = parts.settings.dns !== undefined
     const { roster, introductions } = parts
     const doubts = new AskQueue((peer) => this.#doubt(peer))
