@@ -2,8 +2,16 @@
 /** `npm run build`: writes `dist` afresh. */
 import { readFileSync, rmSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { bundle, bundleAlone } from './bundle.js'
-import { writeDeclarations } from './declarations.js'
+
+try {
+  import.meta.resolve('rolldown')
+} catch {
+  // npm leaves the development dependencies out under NODE_ENV=production.
+  console.error('The build needs the development dependencies: run `npm ci --include=dev`.')
+  process.exit(1)
+}
+const { bundle, bundleAlone } = await import('./bundle.js')
+const { writeDeclarations } = await import('./declarations.js')
 
 const BROWSER_ENTRY = 'definitions-browser'
 

@@ -1,10 +1,11 @@
 /** The bundle in `dist`: run `npm run build` first. */
-import { execFileSync } from 'node:child_process'
-import { existsSync, readFileSync } from 'node:fs'
+import { execFileSync, spawnSync } from 'node:child_process'
+import { copyFileSync, existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { ENTRIES } from './declarations.ts'
 import { ROOT, filesBelow, read } from './sources.ts'
+import { tempFolder } from '../../harness/temp-folder.js'
 import '../refuse-warnings.ts'
 
 const node = (...args: string[]) =>
@@ -18,6 +19,13 @@ describe('the bundle', () => {
     const modules = filesBelow('dist', '.js').flatMap(({ text }) => modulesIn(text))
     expect(modules).toContain('src/common/model/cluster-error.ts')
     expect(modules.length).toBe(new Set(modules).size)
+  })
+
+  it('is not built without the development dependencies, and the build says how to get them', () => {
+    const alone = join(tempFolder(), 'run.mjs')
+    copyFileSync(join(ROOT, 'build/run.js'), alone)
+    const { status, stderr } = spawnSync(process.execPath, [alone], { encoding: 'utf8' })
+    expect([status, stderr]).toEqual([1, expect.stringContaining('npm ci --include=dev')])
   })
 
   it('does not call createRequire by its name, which webpack would replace', () => {
