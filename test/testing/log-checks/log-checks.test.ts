@@ -80,8 +80,8 @@ describe('answersEveryCall', () => {
     )
   })
 
-  it('excuses a client that has crashed', () => {
-    expect(run(scripted({ 1: [[0, read()]], 2: [[0, read(), 1]] }), check, '700ms (crash 1; restart 1)')).not.toThrow()
+  it.each(['crash 1; restart 1', 'crash 1', 'power-off 1'])('excuses a client after %s', (faults) => {
+    expect(run(scripted({ 1: [[0, read()]], 2: [[0, read(), 1]] }), check, `700ms (${faults})`)).not.toThrow()
   })
 
   it('fails a search in which no call is answered', async () => {
