@@ -1,0 +1,114 @@
+/** What a node retains, against plain lists. */
+import { describe, expect, it } from 'vitest'
+import type { Incarnation } from '../../../../src/common/model/envelope.ts'
+import { compareEntries, entryOf } from '../../../../src/services/flow/retained/entry.ts'
+import type { Entry } from '../../../../src/services/flow/retained/entry.ts'
+import { FETCH, differing, sumsOf } from '../../../../src/services/flow/retained/fetch.ts'
+import { History } from '../../../../src/services/flow/retained/history.ts'
+import { Marks } from '../../../../src/services/flow/retained/marks.ts'
+import { diceOf, upTo } from '../manual-time.ts'
+
+const cellOf = (bytes: number) => ({ memory: new Uint8Array(bytes + 2), start: 2, end: bytes + 2 })
+const cell = cellOf(0)
+const entry = (subject: string, stamp: number, rest: Partial<Entry> = {}): Entry => ({ pid: 1, incarnation: 'a' as Incarnation, subject, stamp, previous: 0, isClearing: false, bornMs: 0, cell, ...rest })
+const of = (name: string | number) => ({ incarnation: `${name}` as Incarnation })
+
+describe('History', () => {
+  it('keeps what a list does that applies the documented limits', () => {
+    for (const seed of upTo(60)) {
+      const dice = diceOf(seed)
+      const limits = { count: 1 + dice(3), bytes: 1_280 + 256 * dice(20), ageMs: 12 }
+      const [forgotten, dropped]: [string[], string[]] = [[], []]
+      const history = new History(limits, (subject) => forgotten.push(subject))
+      let model: [subject: string, entries: Entry[]][] = []
+      const bytes = () => model.reduce((sum, [, all]) => all.reduce((part, one) => part + 510 + one.cell.end, sum + 768), 0)
+      const young = (all: Entry[], nowMs: number) => all.filter(({ bornMs }) => nowMs - bornMs < limits.ageMs)
+      const [seen, expected]: [string[], string[]] = [[], []]
+      for (const nowMs of upTo(40)) {
+        const subject = 'abcd'.charAt(dice(4))
+        const one = entry(subject, 1 + dice(12), { isClearing: dice(7) === 0, bornMs: nowMs, cell: cellOf(256 * dice(2)) })
+        const former = model.find(([name]) => name === subject)?.[1] ?? []
+        history.add(one)
+        if (!former.some(({ stamp, isClearing }) => stamp === one.stamp || (isClearing && stamp > one.stamp))) {
+          const all = [...former, one].toSorted((a, b) => a.stamp - b.stamp)
+          const at = all.findLastIndex(({ isClearing }) => isClearing)
+          model = [...model.filter(([name]) => name !== subject), [subject, [...(at < 0 ? [] : all.slice(at, at + 1)), ...all.slice(at + 1).slice(-limits.count)]]]
+        }
+        const prune = () => (model = model.filter(([name, all]) => all.length > 0 || !dropped.push(name)))
+        for (; bytes() > limits.bytes; prune()) model[0]?.[1].shift()
+        if (dice(6) === 0) {
+          history.expire(nowMs)
+          model = model.map(([name, all]) => [name, young(all, nowMs)])
+          prune()
+        }
+        const text = (name: string, all: Entry[]) => `${name}:${all.map(({ stamp }) => stamp)}`
+        seen.push(`${history.bytes} ${history.isEmpty} ${history.has(subject)} ${[...history.subjects()].map((name) => text(name, history.of(name, nowMs)))}`)
+        expected.push(`${bytes()} ${model.length === 0} ${model.some(([name]) => name === subject)} ${model.map(([name, all]) => text(name, young(all, nowMs)))}`)
+      }
+      expect([seen, forgotten], `seed ${seed}`).toEqual([expected, dropped])
+    }
+  })
+})
+
+describe('Entry', () => {
+  it('is ordered by stamp, then pid, then incarnation', () => {
+    const sorted = [entry('z', 1, { pid: 9 }), entry('y', 2, of('b')), entry('x', 2, of('c')), entry('w', 2, { pid: 2 })]
+    expect(sorted.map((one) => sorted.map((other) => Math.sign(compareEntries(one, other))))).toEqual(upTo(4).map((row) => upTo(4).map((column) => Math.sign(row - column))))
+  })
+
+  it.each([
+    [['t', 'a', 1], { stamp: 0, previous: 0, isClearing: false }],
+    [['t', 'a', 1, { k: 'v' }, 7, 5], { stamp: 7, previous: 5, isClearing: false }],
+    [['', 'a', undefined, undefined, 7, 5, 't'], { stamp: 7, previous: 5, isClearing: true }],
+    [['', 'a', undefined, undefined, 0, 0, 't'], undefined],
+    [['t', 'a.*', 1], undefined],
+    [['t', 'a', 1, 5], undefined],
+    [['t', 'a', 1, undefined, -1, 0], undefined],
+    [['t', 'a', 1, undefined, 1, 'x'], undefined],
+  ])('reads %j as %j, with a cell of its own', (fields, expected) => {
+    const lent = cellOf(3)
+    const read = entryOf({ pid: 4, ...of('i') }, fields, lent, 9)
+    lent.memory.fill(1)
+    expect(read && { ...read, cell: [...read.cell.memory] }).toEqual(expected && { ...expected, pid: 4, incarnation: 'i', subject: 'a', bornMs: 9, cell: [0, 0, 0] })
+  })
+})
+
+describe('Marks', () => {
+  it('only rise, by publisher and subject, and leave a floor when a subject is forgotten', () => {
+    const marks = new Marks()
+    for (const one of [entry('a', 9), entry('a', 5), entry('b', 3), entry('c', 7), entry('a', 2, of('other'))]) marks.set(one)
+    const read = () => [...'abcd'].map((subject) => marks.of(entry(subject, 0)))
+    expect(read()).toEqual([9, 3, 7, 0])
+    marks.forget('a')
+    marks.forget('c')
+    expect([read(), marks.of(entry('d', 0, of('other')))]).toEqual([[9, 3, 9, 9], 2])
+  })
+
+  it('forget the publishers with the oldest stamps, after very many restarts', () => {
+    const marks = new Marks()
+    marks.set(entry('a', 5_000, of('lasting')))
+    for (const index of upTo(1_030)) marks.set(entry('a', index + 1, of(index)))
+    expect(['lasting', 0, 500, 1_029].map((name) => marks.of(entry('a', 0, of(name))))).toEqual([5_000, 0, 501, 1_030])
+  })
+})
+
+describe('a fetch', () => {
+  const all = upTo(160).map((index) => entry(`s${index % 80}`, index + 1))
+  const last = all[159] as Entry
+
+  it('brings everything to a node that has nothing, and nothing to one that has all', () =>
+    expect([differing(all, sumsOf([])).length, differing(all, sumsOf(all.toReversed())).length, differing([last], sumsOf([last])).length]).toEqual([160, 0, 0]))
+
+  it.each([
+    ['lacks an entry', all.slice(0, -1)],
+    ['lacks an early entry of the subject', all.toSpliced(79, 1)],
+    ['has another stamp', all.with(159, { ...last, stamp: 999 })],
+    ['has that stamp of another publisher', all.with(159, { ...last, ...of('b') })],
+  ])('brings the subject, and few others, to a node that %s', (_, own) => {
+    const sent = differing(all, sumsOf(own))
+    expect([sent.filter(({ subject }) => subject === last.subject).length, sent.length < 50]).toEqual([2, true])
+  })
+
+  it('asks a question that is accepted, however much the node has', () =>
+    expect(FETCH.request(['t', '>', sumsOf(upTo(1_100).map((index) => entry('a', index)))])).toBe(true))
+})
