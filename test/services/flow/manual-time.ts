@@ -5,7 +5,7 @@ import type { Environment } from '../../../src/common/ports/environment.ts'
 export function manualTime() {
   const tasks = new Set<{ atMs: number; work: () => void }>()
   const microtasks: (() => void)[] = []
-  const schedule = (work: () => void, delayMs = 0) => {
+  const schedule = (work: () => void, delayMs = 0): Subscription => {
     const task = { atMs: time.nowMs + delayMs, work }
     tasks.add(task)
     return new Subscription(() => void tasks.delete(task))
@@ -15,9 +15,9 @@ export function manualTime() {
     busyMs: 0,
     tasks,
     environment: {
-      scheduler: { now: () => time.nowMs, schedule } as SchedulerLike,
-      monotonicMs: () => time.nowMs,
-      busyMs: () => time.busyMs,
+      scheduler: { now: (): number => time.nowMs, schedule } as SchedulerLike,
+      monotonicMs: (): number => time.nowMs,
+      busyMs: (): number => time.busyMs,
       microtask: (work: () => void) => void microtasks.push(work),
       random: () => 0.5,
     } as Environment,
