@@ -28,6 +28,21 @@ it('the consensus tutorial prints what it shows', { timeout: 240_000 }, async ()
   save('paxos.mjs', paxos)
   expect([run('draw.mjs'), run('explore.mjs')]).toEqual([drawn, passed])
 
+  save(
+    'late.mjs',
+    `import { simulate } from 'rx-cluster/testing'
+    import { of } from 'rxjs'
+    import { paxos } from './paxos.mjs'
+    simulate({ peers: 3, protocol: (node, { disk }) => paxos(node, disk, of(node.pid)) }, (world) => {
+      for (const pid of [2, 3]) world.crash(pid)
+      world.run(20_000)
+      world.trace.subscribe(({ type, pid }) => type === 'output' && console.log(pid))
+      world.restart(2)
+      world.run(5_000)
+    })`,
+  )
+  expect(run('late.mjs').trim().split('\n').toSorted(), 'a late node chooses within 5 s').toEqual(['1', '2'])
+
   const chosen = async (...wishes: string[]) => {
     const started = wishes.map((wish, at) => startNode(['main.mjs', `${at + 1}`, wish], { cwd }))
     const lines = await Promise.all(started.map(async (one) => `${await one.nextLine()}\n`))
