@@ -37,6 +37,8 @@ export class Deployment {
   /** The hosts that DNS lists. */
   listed: number[] = []
   lookUp = (): Observable<string[]> => of(this.listed.map((host) => `node-${host}`))
+  /** By endpoint, the error code with which the look-up of its name fails. */
+  readonly unresolved = new Map<string, string>()
   readonly world: SimWorld
   readonly replicas = new Set<Replica>()
   #starts = 0
@@ -61,7 +63,14 @@ export class Deployment {
     const plan = { settings, host: `node-${host}`, clusterSecret, isClient, isPod }
     const transport = simTransport(network, process)
     const connect = transport.connect.bind(transport)
-    transport.connect = (endpoint, ...rest) => (replica.dials.push(endpoint), connect(endpoint, ...rest))
+    transport.connect = (endpoint, connectOptions, handler) => {
+      replica.dials.push(endpoint)
+      const code = this.unresolved.get(endpoint)
+      if (code === undefined) return connect(endpoint, connectOptions, handler)
+      const error = Object.assign(new Error(`getaddrinfo ${code}`), { code })
+      environment.scheduler.schedule(() => handler.closed(error.message, error))
+      return { send: () => {}, close: () => {} }
+    }
     this.replicas.add(replica)
     process.runAs(() =>
       openMember(plan, transport).subscribe({

@@ -56,6 +56,17 @@ describe('no answer', () => {
     }),
   )
 
+  it.each([
+    ['EAI_AGAIN', 35],
+    ['ENOTFOUND', 0],
+  ])('for the name of a seed (%s) lets a new instance start alone after %i s', (code, seconds) =>
+    deploy((pods) => {
+      const seed = 'tcp://seed.test:7200'
+      pods.unresolved.set(seed, code)
+      expect(Math.round(pods.join(2, { dns: undefined, seeds: [seed] }).tookMs! / 1_000)).toBe(seconds)
+    }),
+  )
+
   it('from one listed address delays a new instance, although nothing listens at another', () =>
     deploy((pods, world) => {
       pods.joinAll([1])

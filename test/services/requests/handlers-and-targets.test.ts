@@ -149,6 +149,14 @@ describe('sources that go on after their reply by pid', () => {
       if (answered < calls) expect(all.at(-1)?.error?.message).toContain('endAtFirstReply')
     }),
   )
+
+  it('no longer count once they have ended', () =>
+    cluster((on, world) => {
+      const warnings = warningsOf(world.node(2))
+      on(2, (node) => rx.handle(node, Work, () => timer(1)))
+      const all = upTo(150).map(() => on(1, (node) => rx.request(node, 2, Work, 0), 10))
+      expect([all.filter(({ end }) => end === 'complete').length, warnings]).toEqual([150, []])
+    }))
 })
 
 it('a retry to the own pid finds a handler that starts later', () =>

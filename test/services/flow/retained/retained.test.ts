@@ -61,6 +61,33 @@ describe.each(['all to all', 'on a bus'])('%s', (kind) => {
     }, options()))
 })
 
+it.each([
+  ['a.*.b', ['(1)', '(2)']],
+  ['*.x.b', ['(1)', '(4)']],
+  ['a.>', ['(1)', '(2)', '(3)']],
+  ['a.x.b', ['(1)']],
+])('a late listener to %s gets %j', (pattern, expected) =>
+  cluster((on, world) => {
+    const { say, hear } = tools(on, world, Three)
+    for (const [at, subject] of ['a.x.b', 'a.y.b', 'a.x.c', 'c.x.b'].entries()) say(1, subject, at + 1)
+    expect([hear(1, pattern), hear(2, pattern)]).toEqual([expected, expected])
+  }),
+)
+
+it('with retain: 1, a value that arrives after its clearing stays cleared', () =>
+  cluster((on, world) => {
+    const { say, hear } = tools(on, world, Last)
+    const [, near, far] = world.pids.map((pid) => hear(pid))
+    world.inject('cut 1>3')
+    say(1, 'a', 1)
+    world.as(2, (node) => rx.clearRetained(node, Last, 'a'))
+    world.run(200)
+    world.heal()
+    world.run(3_000)
+    say(1, 'b', 2)
+    expect([near, far]).toEqual([['1', '2'], ['2']])
+  }))
+
 it('a listener that joins a running publisher gets each message once, without a gap', () =>
   cluster((on, world) => {
     const Many = topic({ retain: 10 })

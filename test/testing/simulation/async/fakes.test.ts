@@ -72,6 +72,18 @@ describe('a call', () => {
     }),
   )
 
+  it.each([
+    ['api.get', ['ECONNRESET', 'answered', 'answered']],
+    ['api', ['ECONNRESET', 'ECONNRESET', 'answered']],
+  ])('is hit by a fault on %s only under that whole name', (name, outcomes) =>
+    run(async (world) => {
+      const [api, api2] = ['api', 'api2'].map((one) => fake(one, { get: () => 1, getAll: () => [1] }))
+      world.inject(`fail 100% of calls ${name}`)
+      const calls = world.as(1, () => [api!.get(), api!.getAll(), api2!.get()].map(outcomeOf))
+      expect(await Promise.all(calls)).toEqual(outcomes)
+    }),
+  )
+
   it('fails with the error of the option, at the line of the call', async () => {
     const api = fake('api', { get() {} }, { error: () => new RangeError('503') })
     const failing = run(async (world) => {
