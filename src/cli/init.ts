@@ -212,6 +212,10 @@ async function init(path: string, options: InitOptions): Promise<void> {
   const next = [...copies(path, former.peers, hosts), ...start]
   if (json) console.log(jsonLine({ config: path, cluster, nodes, next }))
   else for (const line of summary(path, nodes, next, isLocal)) console.log(escapeText(line))
+  const isPlain = !hasKeys && !isTls && secretFile === undefined
+  if (!json && isPlain && options.hosts !== undefined && options.add !== true) {
+    console.log('\nAll hosts are this machine, so the nodes have no keys. Add --keys to get some.')
+  }
   if (json || isLocal || !hasClients) return
   if (secretFile !== undefined) {
     console.log(`\n${escapeText(`Run the store commands on ${hosts[0]}, with the same --secret.`)}`)

@@ -65,7 +65,7 @@ describe('keygen', () => {
     expect(exposed.err).toContain('KEY_FILE_EXPOSED')
     const none = await command('up', config, '1')
     expect(none.code).toBe(3)
-    expect(none.err).toContain('KEYS_MISSING')
+    expect(none.err).toMatch(/KEYS_MISSING.* --key/)
   })
 
   it('creates the secret of a cluster, from which check derives every key', async () => {

@@ -20,7 +20,7 @@ it('the consensus tutorial prints what it shows', { timeout: 240_000 }, async ()
   const run = (name: string) => execFileSync(process.execPath, [name], { cwd, encoding: 'utf8', stdio: 'pipe' })
   save('draw.mjs', draw)
   save('explore.mjs', explore)
-  save('main.mjs', main.replace('7100 + pid', `[${await freePorts(3)}][pid - 1]`))
+  save('main.mjs', main.replace('7300 + pid', `[${await freePorts(3)}][pid - 1]`))
 
   const [added, kept] = blocks('diff')[0]!.split('\n').map((line) => line.slice(1))
   save('paxos.mjs', paxos.replace(kept!, `${added}\n${kept}`))

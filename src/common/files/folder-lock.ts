@@ -15,6 +15,7 @@
 import { connect, createServer } from 'node:net'
 import { mkdtemp, open, readdir, rename, rm, symlink } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
+import { getSystemErrorMap } from 'node:util'
 import { once } from 'node:events'
 import { randomUUID } from 'node:crypto'
 import { tmpdir } from 'node:os'
@@ -83,7 +84,15 @@ async function claim(folder: string, path: string): Promise<Unlock | undefined> 
   // A worker of `node:cluster` would share the socket of its siblings otherwise.
   // Connecting needs write permission, and the next process may run as another user.
   server.listen({ path: join(path, `.new-${id}`), exclusive: true, writableAll: true })
-  await once(server, 'listening')
+  await once(server, 'listening').catch((error: NodeJS.ErrnoException) => {
+    // The message of Node.js speaks of `listen`, and its path may be that of a descriptor.
+    const reason =
+      getSystemErrorMap()
+        .get(error.errno ?? 0)
+        ?.join(': ') ?? error.message
+    error.message = `cannot create a lock file in ${folder}: ${reason}`
+    throw error
+  })
   // The reservation alone keeps no process alive.
   server.unref()
   const unlock = async (): Promise<void> => {

@@ -63,7 +63,7 @@ export function nodeKeys(
   if (clusterSecret !== undefined) return fromClusterSecret(config, self, clusterSecret)
   if (secretKey !== undefined) return fromSecretKey(config, self, peers, secretKey)
   if (!listsKeys(config)) return undefined
-  const advice = 'pass secretKeyFile, or set RX_CLUSTER_KEY_FILE'
+  const advice = 'pass secretKeyFile or --key, or set RX_CLUSTER_KEY_FILE'
   const message = `the config lists public keys, but node ${self.pid} has no secret key: ${advice}`
   throw new ClusterError('KEYS_MISSING', message)
 }

@@ -66,6 +66,12 @@ describe('a file with a secret', () => {
     expect((await errorOf({ clusterSecretFile: path })).code).toBe('KEY_FILE_EXPOSED')
   })
 
+  it('that others may read, but has no secret, is reported as the wrong file', async () => {
+    const path = await fileWith('{ "peers": [] }', 0o644)
+    expect((await errorOf({ secretKeyFile: path })).code).toBe('KEY_INVALID')
+    expect((await errorOf({ clusterSecretFile: path })).code).toBe('CLUSTER_SECRET_INVALID')
+  })
+
   it('may be behind symbolic links, as in Kubernetes: the mode of the file counts', async () => {
     await mkdir(join(directory, '..2026'))
     await writeFile(join(directory, '..2026', 'key'), `${SHARED}\n`, { mode: 0o440 })

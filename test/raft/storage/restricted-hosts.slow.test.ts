@@ -52,3 +52,17 @@ it('lets any user test a lock, and names a lock that it may not test', async () 
     await unlock!()
   }
 })
+
+it('names the folder in which it may not create a lock', async () => {
+  await using files = await directory()
+  await chmod(files.path, 0o555)
+  const isRoot = process.geteuid!() === 0
+  if (isRoot) process.seteuid!(1_000)
+  try {
+    const message = `cannot create a lock file in ${files.path}: EACCES: permission denied`
+    await expect(lockFolder(files.path)).rejects.toMatchObject({ code: 'EACCES', message })
+  } finally {
+    if (isRoot) process.seteuid!(0)
+    await chmod(files.path, 0o700)
+  }
+})

@@ -175,7 +175,8 @@ export class Holdings {
     for (const [holding, name] of this.#running) {
       warn(
         `the job ${JSON.stringify(name)} was still running when close() timed out, so its lock ` +
-          'is left to expire: make the job stop when its signal is aborted',
+          'is left to expire: make the job stop when its signal is aborted, even while its calls ' +
+          'wait for a group without a leader',
       )
       holding.holder.abandon()
       this.#unreleased.delete(holding)
