@@ -30,7 +30,8 @@ export interface CheckHandler {
 interface Round {
   readonly index: Index
   readonly digests: Map<Pid, string>
-  isTaken: boolean
+  /** Only the leader's note sets it. If late digests did, they would beget each other without end. */
+  isDue: boolean
 }
 
 /** The comparisons of one replica. */
@@ -68,7 +69,7 @@ export class StateCheck {
     const members = replicasOf(raft.log.membership)
     if (!members.includes(from) || (note.type === 'check' && from !== raft.leader)) return
     const { id, index } = note
-    const round = this.#rounds.get(id) ?? { index, digests: new Map(), isTaken: false }
+    const round = this.#rounds.get(id) ?? { index, digests: new Map(), isDue: false }
     if (round.index !== index) return
     this.#rounds.set(id, round)
     const [oldest = id] = this.#rounds.keys()
@@ -76,8 +77,10 @@ export class StateCheck {
     if (note.type === 'digest') {
       this.#heard.add(from)
       round.digests.set(from, note.digest)
-      this.#compare(round)
-    } else if (from !== raft.pid) {
+      return this.#compare(round)
+    }
+    round.isDue = true
+    if (from !== raft.pid) {
       // Followers exchange no packets otherwise, and notes go to known peers only.
       for (const pid of members) if (pid !== from && !this.#heard.has(pid)) link.greet(pid)
       this.#heard.clear()
@@ -90,8 +93,8 @@ export class StateCheck {
     const { raft, link, updater, scheduler } = this.#replica
     for (const [id, round] of this.#rounds) {
       const { index, digests } = round
-      if (round.isTaken || index !== updater.appliedIndex || updater.isLoading) continue
-      round.isTaken = true
+      if (!round.isDue || index !== updater.appliedIndex || updater.isLoading) continue
+      round.isDue = false
       const startMs = scheduler.now()
       const digest = this.#handler.digest()
       this.#dueMs = Math.max(this.#dueMs, startMs + (scheduler.now() - startMs) / TIME_SHARE)
