@@ -29,6 +29,29 @@ it.each([
   expect(failure?.toString()).toBeUndefined()
 })
 
+it.each([
+  [200_000, 300],
+  [50_000, 1],
+])('keeps a leader under load from %i B/s and %i ms to a link that is narrow and long', (speed, delayMs) => {
+  withGroup({}, (group) => {
+    const { world, leader } = group
+    world.inject(`bandwidth ${speed}`)
+    world.inject(`delay ${delayMs}ms`)
+    world.run(10_000)
+    const writes = group.record(leader, (store) =>
+      from(range(1_000)).pipe(mergeMap(() => store.put('a', new Uint8Array(100_000)), 2)),
+    )
+    const { term } = group.stores.get(leader)!.replica.status.value
+    world.run(15_000)
+    world.inject('bandwidth 200000')
+    world.inject('delay 300ms')
+    const before = writes.values.length
+    world.run(60_000)
+    expect(group.stores.get(leader)!.replica.status.value).toMatchObject({ term, role: 'leader' })
+    expect(writes.values.length - before).toBeGreaterThan(25)
+  })
+})
+
 /** Returns a follower that needs a snapshot of about 2 MB, and is about to get it. */
 function leaveBehind(group: SimulatedGroup, fault: (away: number) => string) {
   const { world, leader } = group

@@ -18,6 +18,8 @@ const TIMEOUTS = {
   /** What the window may add to a round trip. */
   queueing: 1 / 4,
   measureEvery: 2,
+  /** A probe leaves a busy link idle for two round trips, so a steady link gets few. */
+  measureSteadyEvery: 20,
   /** A window that was not used for this long may be of a link that has changed since. */
   provenFor: 5,
   /** What waits behind a link that is silent for this long is outdated. */
@@ -69,8 +71,12 @@ export class PacedLane {
   readonly #roundTrips: number[] = []
   /** How long a receipt takes without a queue. */
   #baseMs = 0
-  /** The slowest receipt since the window began to shrink. */
-  #firstSlow: { readonly loadBytes: number; readonly tookMs: number } | undefined
+  /** Data waits until the link is empty, and then until a probe has crossed it alone. */
+  #isProbing = false
+  /** A smaller window suggests that the link has changed since the last probe. */
+  #steadyBytes = 0
+  /** Whether the last probes agree, with each other and with the receipts since. */
+  #isSettled = false
   #windowBytes: number = WINDOW.firstBytes
   /** The largest window that the link has shown to bear in the present period. */
   #provenBytes = 0
@@ -83,7 +89,6 @@ export class PacedLane {
   #turnMs = 0
   #burst: Burst = { atMs: -Infinity, sinceMs: 0, loadBytes: 0, receipts: 0 }
   #measuredMs = -Infinity
-  #testedMs = -Infinity
   /** When the queue was last empty, and when it last had a receipt. */
   #emptyMs = 0
   #movedMs = 0
@@ -134,9 +139,12 @@ export class PacedLane {
     for (let next = queue.at(0); next !== undefined; next = queue.at(0)) {
       const { msg, bytes } = next.parcel
       const windowBytes = this.#windowBytes
-      if (bytes > 0 && this.#awaitedBytes >= windowBytes) break
-      if (bytes > windowBytes / 2) next.nextPiece ??= this.#setup.split(msg)
-      const piece = next.nextPiece?.(Math.ceil(Math.max(WINDOW.minBytes / 2, windowBytes / 4)))
+      const isProbing = this.#isProbing
+      if (bytes > 0 && (isProbing ? this.#receipts > 0 : this.#awaitedBytes >= windowBytes)) break
+      const wholeMax = isProbing ? SMALL_BYTES - 1 : windowBytes / 2
+      if (bytes > wholeMax) next.nextPiece ??= this.#setup.split(msg)
+      const pieceMax = isProbing ? SMALL_BYTES / 2 : Math.max(WINDOW.minBytes / 2, windowBytes / 4)
+      const piece = next.nextPiece?.(Math.ceil(pieceMax))
       if (piece === undefined) queue.shift()
       if (piece !== undefined) this.#post(piece, true, nowMs)
       else if (next.nextPiece === undefined) this.#post(next.parcel, false, nowMs)
@@ -153,7 +161,8 @@ export class PacedLane {
     const coveredBytes = this.#untrackedBytes + bytes
     const isDue =
       this.#roundTrips.length < 2 || nowMs >= this.#measuredMs + this.#ms('measureEvery')
-    const isProbe = isDue && this.#receipts === 0 && bytes < SMALL_BYTES
+    // Where a message cannot be split, the whole of it is the probe.
+    const isProbe = this.#receipts === 0 && (this.#isProbing || (isDue && bytes < SMALL_BYTES))
     if (!isProbe && !isPiece && coveredBytes < this.#windowBytes / 4) {
       this.#untrackedBytes = coveredBytes
       this.#setup.post(msg)
@@ -179,6 +188,9 @@ export class PacedLane {
       const latest = this.#burst
       if (latest !== burst && endMs < latest.atMs + 1) latest.loadBytes -= coveredBytes
       const isLast = --burst.receipts === 0
+      // One slow probe may have met a busy process, so a second one follows.
+      if (isProbe)
+        this.#isProbing &&= isDelivered && this.#exceeds(endMs - nowMs, this.#roundTrips.at(-1))
       if (!isDelivered) this.#windowBytes = Math.min(this.#windowBytes, WINDOW.firstBytes)
       else if (isLast && isProbe) this.#onRoundTrip(endMs - nowMs)
       else if (isLast) {
@@ -196,41 +208,39 @@ export class PacedLane {
   #onRoundTrip(tookMs: number): void {
     const all = this.#roundTrips
     if (all.push(tookMs) > ROUND_TRIPS_KEPT) all.shift()
-    this.#baseMs = Math.min(...all)
-    if (all.length > 1) this.roundTripMs = this.#baseMs
+    this.#baseMs = Math.min(...all.slice(-2))
+    const shortestMs = Math.min(...all)
+    if (all.length > 1) this.roundTripMs = shortestMs
+    this.#isSettled = !this.#exceeds(tookMs, shortestMs)
+    this.#steadyBytes = this.#windowBytes / 2
+  }
+
+  #exceeds(tookMs: number, usualMs = Infinity): boolean {
+    return tookMs > usualMs + this.#ms('queueing') / 4
   }
 
   /** Sets the window to what crosses the link in a round trip and the allowed queueing. */
   #fitWindow(loadBytes: number, tookMs: number): void {
     const allowedMs = this.#ms('queueing')
-    // If a smaller window takes just as long, the link has become longer, and not narrower.
-    const first = this.#firstSlow ?? { loadBytes: 0, tookMs }
-    const isNoQuicker =
-      loadBytes < 0.8 * first.loadBytes && Math.abs(tookMs / first.tookMs - 1) < 0.05
-    const isSmallest = this.#windowBytes === WINDOW.minBytes && loadBytes <= 2 * WINDOW.minBytes
-    const extraMs = tookMs - this.#baseMs
-    const isLonger = (isNoQuicker && extraMs > allowedMs / 2) || (isSmallest && extraMs > allowedMs)
-    const baseMs = (this.#baseMs = isLonger ? tookMs : Math.min(tookMs, this.#baseMs))
+    if (this.#exceeds(this.#baseMs, tookMs)) this.#isSettled = false
+    const baseMs = (this.#baseMs = Math.min(tookMs, this.#baseMs))
     const queuedMs = tookMs - baseMs
     // Without a queue the link is not full, however long it is.
-    const factor =
-      queuedMs < allowedMs / 2
-        ? Math.min(WINDOW.growthMax, allowedMs / queuedMs)
-        : (baseMs + allowedMs) / tookMs
+    const factor = Math.min(
+      WINDOW.growthMax,
+      Math.max((baseMs + allowedMs) / tookMs, allowedMs / 2 / queuedMs),
+    )
     const fitting = Math.min(
       this.#setup.windowBytesMax,
       Math.max(WINDOW.minBytes, factor * loadBytes),
     )
-    if (factor >= 1) this.#firstSlow = undefined
-    else if (tookMs > 1.05 * (this.#firstSlow?.tookMs ?? 0)) this.#firstSlow = { loadBytes, tookMs }
     this.#provenBytes = Math.max(this.#provenBytes, fitting)
     this.#windowBytes = (factor < 1 ? Math.min : Math.max)(this.#windowBytes, fitting)
-    // A steady queue looks like a link that has grown by as much. A smaller window tells them apart.
-    const nowMs = this.#setup.nowMs()
-    if (Math.abs(factor - 1) > 0.25 || nowMs < this.#testedMs + this.#ms('measureEvery')) return
-    this.#testedMs = nowMs
-    this.#firstSlow = { loadBytes, tookMs }
-    this.#windowBytes = Math.max(WINDOW.minBytes, 0.6 * loadBytes)
+    // A queue looks like a link that has grown by as much. Only an empty link tells them apart.
+    if (loadBytes < this.#windowBytes / 2 || tookMs < allowedMs / 2) return
+    const isSteady = this.#isSettled && this.#windowBytes > WINDOW.minBytes
+    const dueMs = this.#measuredMs + this.#ms(isSteady ? 'measureSteadyEvery' : 'measureEvery')
+    this.#isProbing ||= this.#windowBytes < this.#steadyBytes || this.#setup.nowMs() >= dueMs
   }
 
   #ms(what: keyof typeof TIMEOUTS): number {

@@ -104,6 +104,24 @@ describe('a transfer', () => {
     }
   })
 
+  it.each(LINKS)('at %i kB/s and %i ms follows the link to any other speed and length', (speed, trip) => {
+    for (const [bytesPerMs, roundTripMs] of LINKS as [number, number][]) {
+      const link = new Link(speed, trip).measured().send('endless', 1e9).run(5_000)
+      Object.assign(link, { bytesPerMs, roundTripMs }).run(40_000).posts.length = 0
+      const { posts } = link.run(10_000)
+      expect(posts.reduce((sum, { bytes }) => sum + bytes, 0) / 10_000).toBeGreaterThan(bytesPerMs / 1.5)
+      expect(longestQueueMs(posts)).toBeLessThan(roundTripMs + 400)
+      expect(Math.abs(link.lane.roundTripMs - roundTripMs)).toBeLessThan(20)
+    }
+  })
+
+  it('of messages that cannot be split follows a link that becomes longer', () => {
+    const link = new Link(500, 20, false).measured()
+    for (let count = 0; count < 2_000; count++) link.send('whole', 16_000)
+    Object.assign(link.run(5_000), { roundTripMs: 600 }).run(20_000).posts.length = 0
+    expect((16_000 * link.run(10_000).posts.length) / 10_000).toBeGreaterThan(500 / 1.5)
+  })
+
   it('on a wide link reaches the largest window in a few round trips, and reports no slowness', () => {
     const link = new Link(1e6, 10).measured()
     expect(link.transfer(5 * WINDOW_MAX)).toBeLessThan(150)
