@@ -263,7 +263,8 @@ class ProgressReporter {
     const nowMs = performance.now()
     if (seeds === 0 || nowMs - this.#lastUpdateMs < PROGRESS_MS) return
     this.#lastUpdateMs = nowMs
-    const perSecond = Math.round((seeds * 1_000) / (nowMs - this.#startMs))
+    const rate = (seeds * 1_000) / (nowMs - this.#startMs)
+    const perSecond = rate < 10 ? rate.toPrecision(2) : Math.round(rate)
     const average = (all: number): number => Math.round(all / seeds)
     const each = `${average(events)} events and ${average(faults)} faults each`
     this.log(`explore: ${seeds} of ${this.#seeds} seeds, ${perSecond} per second, ${each}`)
