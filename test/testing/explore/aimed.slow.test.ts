@@ -1,14 +1,10 @@
 /** The search with `envelopeFaults`. `npm run -s bench -- planted --only example` has all bugs. */
 import { describe, expect, it } from 'vitest'
-import { generatePlan } from '../../../src/testing/explore/generate-plan.ts'
 import { runPlan } from '../../../src/testing/explore/run-plan.ts'
-import { type Scenario, explore, parsePlan, renderPlan, replay } from '../../../src/testing.ts'
+import { explore, parsePlan, renderPlan, replay } from '../../../src/testing.ts'
 import { commitScenario, electionScenario, paxosScenario } from '../../scenarios/consensus/examples.ts'
 import { CONSENSUS_BUGS, type Example, consensusScenario } from '../../scenarios/consensus/planted-bugs.ts'
-
-const aimed = (scenario: Scenario, seed: number) =>
-  runPlan(scenario, generatePlan(scenario, seed), { aims: [], keepTrace: true })
-const seeds = (count: number) => Array.from({ length: count }, (_, index) => index + 1)
+import { aimed, seeds } from './aimed-runs.ts'
 
 describe('aimed faults', () => {
   it.each([
@@ -24,15 +20,6 @@ describe('aimed faults', () => {
       const again = runPlan(scenario, parsePlan(renderPlan(run.plan)), { keepTrace: true })
       expect(history(again).join('\n') === history(run).join('\n'), `seed ${seed}`).toBe(true)
     }
-  })
-
-  it('are only those that the scenario allows', () => {
-    const scenario: Scenario = { ...commitScenario, envelopeFaults: ['drop'], faults: false }
-    const faults = seeds(30).flatMap((seed) => aimed(scenario, seed).plan.faults)
-    const words = faults.map(({ fault }) =>
-      fault.type === 'isolate' ? 'drop' : fault.type === 'envelope' && fault.path?.from !== fault.path?.to ? fault.action : fault,
-    )
-    expect(new Set(words)).toEqual(new Set(['drop']))
   })
 
   it.each([
@@ -51,50 +38,5 @@ describe('aimed faults', () => {
   it('every planted bug still fits its example', async () => {
     for (const [example, bugs] of Object.entries(CONSENSUS_BUGS))
       for (const bug of Object.keys(bugs)) await expect(consensusScenario(example as Example, bug)).resolves.toBeDefined()
-  })
-
-  it('refuse a plan that names a message which the scenario never sends', () => {
-    const plan = (name: string) => `seed 1; peers 3; until 100; 0 drop next ${name} 1>2`
-    expect(() => replay(plan('comit'), commitScenario)).toThrow(/never sends this message; it sends .*commit/)
-    expect(replay(plan('commit'), commitScenario).violation).toBeUndefined()
-  })
-})
-
-describe('coverage', () => {
-  it('counts the faults that a scenario injects, and refuses one that meets no envelope', async () => {
-    const search = (fault: string) => {
-      const checks: Scenario['checks'] = (world) => world.inject(fault)
-      return explore({ scenario: { ...commitScenario, envelopeFaults: false, faults: false, checks }, seeds: 2 })
-    }
-    expect((await search('drop next prepare 1>2')).coverage['prepare dropped']).toBe(2)
-    await expect(search('drop next prepar 1>2')).rejects.toThrow(/in any seed.*messages sent were: prepare/)
-  })
-
-  it('tells a search with contention and restarts from one without', async () => {
-    const busy = await explore({ scenario: paxosScenario, seeds: 16, progress: false })
-    const commands = () => [1, 2, 3].map((pid) => ({ atMs: 500 * pid, pid, name: 'x' }))
-    const conditions = { delay: { kind: 'fixed', ms: 1 } } as const
-    const scenario = { ...paxosScenario, envelopeFaults: false, faults: false, conditions, commands } as const
-    const calm = await explore({ scenario, seeds: 4, progress: false })
-    for (const key of ['contention', 'restart', 'accept dropped', 'promise duplicated', 'accept delayed'])
-      expect(busy.coverage[key], key).toBeGreaterThan(0)
-    expect(calm.coverage).toMatchObject({ contention: 0, restart: 0, output: 4, 'accept received': 4 })
-    expect(calm.coverage).toMatchObject({ 'a promise carries a vote': 4 })
-  })
-
-  it('fails a search only if no seed has what must happen sometimes', async () => {
-    const scenario: Scenario = {
-      peers: 1,
-      untilMs: 10,
-      protocol: () => undefined,
-      checks: (world) => {
-        world.at(1, () => world.heal())
-        world.sometimes('seed 3', () => world.seed === 3)
-      },
-    }
-    expect(await explore({ scenario, seeds: 3 })).toMatchObject({ coverage: { 'seed 3': 1 } })
-    expect((await explore({ scenario, seeds: 3 })).failure).toBeUndefined()
-    const { failure } = await explore({ scenario, seeds: 2 })
-    expect(`${failure}`).toMatch(/^seed 3: never happened in 2 seeds.*\n +0 contention/)
   })
 })

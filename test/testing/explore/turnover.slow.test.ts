@@ -2,14 +2,9 @@
 import * as rx from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import { raftScenario } from '../../scenarios/consensus/examples.ts'
-import { DEFAULT_KINDS, DISK_KINDS, type Scenario, type TraceEvent, explore, parsePlan, renderPlan, replay } from '../../../src/testing.ts'
-import { generatePlan } from '../../../src/testing/explore/generate-plan.ts'
+import { DISK_KINDS, type Scenario, type TraceEvent, parsePlan, renderPlan } from '../../../src/testing.ts'
 import { runPlan } from '../../../src/testing/explore/run-plan.ts'
-
-const idle: Scenario = { peers: 3, untilMs: 3_000, protocol: () => rx.NEVER }
-const traces = (scenario: Scenario, seeds: number) =>
-  Array.from({ length: seeds }, (_, at) => runPlan(scenario, generatePlan(scenario, at + 1), { keepTrace: true, aims: [] }))
-const faultsIn = (trace: readonly TraceEvent[]) => trace.flatMap((event) => (event.type === 'fault' && !event.envelope ? event.fault : []))
+import { faultsIn, idle, traces } from './idle-runs.ts'
 
 describe('a turnover', () => {
   it('is repeated exactly by the line of its plan', () => {
@@ -41,36 +36,6 @@ describe('a turnover', () => {
 
   it('loses no envelope unless the scenario allows drops', () => {
     for (const { trace } of traces({ ...beats, envelopeFaults: ['delay'] }, 10)) expect(faultsIn(trace)).toEqual([])
-  })
-})
-
-describe('drift', () => {
-  const scenario: Scenario = { ...idle, faults: { kinds: [...DEFAULT_KINDS, 'skew'], skew: 0.002 } }
-
-  it('is a property of most seeds, and mostly at its bound', () => {
-    const drifts = Array.from({ length: 200 }, (_, seed) => generatePlan(scenario, seed).drift).filter((one) => one !== undefined)
-    expect(drifts.length).toBeGreaterThan(110)
-    expect(drifts.filter((rates) => rates.includes(0.998) && rates.includes(1.002)).length).toBeGreaterThan(60)
-    expect(drifts.flat().filter((rate) => rate < 0.998 || rate > 1.002)).toEqual([])
-    expect(Array.from({ length: 20 }, (_, seed) => generatePlan(idle, seed).drift)).toEqual(Array(20).fill(undefined))
-  })
-
-  it('lasts from the first timer through restarts and the heal', () => {
-    const protocol = () => rx.timer(1_000).pipe(rx.map(() => Date.now() - Date.UTC(2020, 0, 1)))
-    const { trace } = replay('seed 1; peers 2; until 3000; healed 600; drift 2,0.5; 550 crash 1', { ...idle, protocol })
-    expect(trace.flatMap((event) => (event.type === 'output' ? [[event.pid, event.atMs, event.value]] : []))).toEqual([
-      [1, 500, 1_000],
-      [1, 1_100, 2_200],
-      [2, 2_000, 1_000],
-    ])
-    expect(() => replay('seed 1; peers 2; until 9; drift 1.1', idle)).toThrow('a rate above 0 for each of 2 nodes')
-  })
-
-  it('is counted by the coverage, as are partitions and pauses', async () => {
-    const { coverage } = await explore({ scenario, seeds: 40, progress: false })
-    expect(coverage['skew']).toBeGreaterThan(20)
-    expect(Math.min(coverage['partition']!, coverage['pause']!)).toBeGreaterThan(0)
-    expect((await explore({ scenario: { ...idle, faults: false }, seeds: 2 })).coverage).toMatchObject({ skew: 0, partition: 0, pause: 0 })
   })
 })
 
@@ -110,13 +75,5 @@ describe('outages', () => {
     const faults = traces({ ...stormy, spared: [4] }, 25).flatMap(({ trace }) => faultsIn(trace))
     const hit = new Set(faults.map((fault) => fault.split(' ')[1]))
     expect(['1', '2', '3', '4'].filter((pid) => hit.has(pid))).toEqual(['1', '2', '3'])
-  })
-
-  it.each([
-    [{ spared: [9] }, 'there is no node 9'],
-    [{ maxDown: -1 }, 'maxDown'],
-    [{ isRecovered: () => true }, 'no effect without maxDown'],
-  ])('refuse %o', async (fields, message) => {
-    await expect(explore({ scenario: { ...idle, ...fields } })).rejects.toThrow(message)
   })
 })

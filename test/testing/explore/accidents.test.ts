@@ -90,7 +90,7 @@ describe('state that a seed leaves behind', () => {
   it('is reported with the line that waits for it', async () => {
     let last: Promise<unknown> = Promise.resolve()
     await expect(search(saving((work) => (last = last.then(work))))).rejects.toThrow(
-      /process 1 is stalled: .* an earlier run .*accidents\.slow\.test\.ts:\d+.*with seed 4;/,
+      /process 1 is stalled: .* an earlier run .*accidents\.test\.ts:\d+.*with seed 4;/,
     )
   })
 

@@ -1,0 +1,90 @@
+/** A search from its seeds to its failure. */
+import { describe, expect, it } from 'vitest'
+import { explore } from '../../../src/testing/explore/explore.ts'
+import { SimulationError } from '../../../src/testing/simulation/checks/simulation-error.ts'
+import { replay } from '../../../src/testing/explore/failure.ts'
+import { FEW_RUNS, RELAY } from './relay.ts'
+
+describe('explore', () => {
+  it('finds, shrinks, draws and replays', async () => {
+    const { failure, seeds } = await explore({
+      scenario: RELAY,
+      seeds: 20,
+      shrink: FEW_RUNS,
+      progress: false,
+    })
+    expect(seeds).toBe(failure?.seed)
+    expect(failure?.shrunk).toEqual({ events: 2, faults: 0, commands: 1, sends: 1, timers: 0 })
+    const { seed, untilMs } = failure?.plan ?? {}
+    const found = failure?.found.events
+    expect(failure?.toString().split('\n')).toEqual([
+      '3 is never output: node 2 outputs 3',
+      `seed 1, shrunk from ${found} events to 2: 0 faults, 1 command, 1 send, 0 timers`,
+      '',
+      // b and c are in one millisecond: node 2 outputs what it receives.
+      expect.stringMatching(/^network - .*-   #$/),
+      expect.stringMatching(/^node 1  \(ab\) .*-   -$/),
+      expect.stringMatching(/^node 2  - .*\(bc\)-$/),
+      'a = command send {"value":3}',
+      'b = 1 to 2: {"value":3}',
+      'c = output {"value":3}',
+      '# = node 2 outputs 3',
+      '',
+      `replay('seed ${seed}; peers 2; until ${untilMs}; 0 command 1 send {"value":3}', scenario)`,
+    ])
+    const line = /'(.*)'/.exec(failure?.replay ?? '')?.[1] ?? ''
+    expect(() => replay(line, RELAY)).toThrow(SimulationError)
+    const { checks: _, ...healthy } = RELAY
+    expect(replay(line, healthy).violation).toBeUndefined()
+  })
+
+  it('shows a failure as found, if shrinking is off', async () => {
+    const { failure } = await explore({ scenario: RELAY, shrink: false, progress: false })
+    expect(failure?.runs).toBe(0)
+    expect(failure?.shrunk).toEqual(failure?.found)
+    expect(failure?.whole).toEqual(failure?.found)
+    expect(failure?.plan.seed).toBe(failure?.seed)
+    expect(`${failure}`).toContain(`seed ${failure?.seed}, not shrunk: `)
+    expect(() => replay(/'(.*)'/.exec(failure?.replay ?? '')?.[1] ?? '', RELAY)).toThrow(
+      '3 is never output',
+    )
+  })
+
+  it('rejects invalid options', async () => {
+    const given = (options: object): Promise<unknown> =>
+      explore({ scenario: RELAY, progress: false, ...options })
+    await expect(given({ seeds: 0 })).rejects.toThrow('seeds: expected an integer of at least 1')
+    await expect(given({ cores: 1.5 })).rejects.toThrow('cores: expected an integer of at least 1')
+    await expect(given({ firstSeed: NaN })).rejects.toThrow('firstSeed: expected an integer')
+    await expect(given({ scenario: './trials.js' })).rejects.toThrow(
+      `new URL('./trials.js', import.meta.url)), got "./trials.js"`,
+    )
+  })
+
+  it('starts at firstSeed, and runs all seeds if none fails', async () => {
+    const { checks: _, ...healthy } = RELAY
+    const lines: string[] = []
+    const found = await explore({
+      scenario: healthy,
+      firstSeed: 100,
+      seeds: 20,
+      progress: (line) => lines.push(line),
+    })
+    expect(found).toMatchObject({ seeds: 20 })
+    expect(found.failure).toBeUndefined()
+    expect(found.events).toBeGreaterThan(20 * found.minEvents - 1)
+    expect(found.minFaults).toBeGreaterThanOrEqual(0)
+  })
+
+  it('names the plan if anything but a violation is thrown', async () => {
+    const scenario = {
+      ...RELAY,
+      checks: () => {
+        throw new Error('out of order')
+      },
+    }
+    await expect(explore({ scenario, progress: false })).rejects.toThrow(
+      /out of order \(at 0 ms, seed 1\) \(with seed 1; peers 2; /,
+    )
+  })
+})
