@@ -39,4 +39,24 @@ describe('aimed faults', () => {
     for (const [example, bugs] of Object.entries(CONSENSUS_BUGS))
       for (const bug of Object.keys(bugs)) await expect(consensusScenario(example as Example, bug)).resolves.toBeDefined()
   })
+
+  it('refuse a plan that names a message which the scenario never sends', () => {
+    const plan = (name: string) => `seed 1; peers 3; until 100; 0 drop next ${name} 1>2`
+    expect(() => replay(plan('comit'), commitScenario)).toThrow(/never sends this message; it sends .*commit/)
+    expect(replay(plan('commit'), commitScenario).violation).toBeUndefined()
+  })
+})
+
+describe('coverage', () => {
+  it('tells a search with contention and restarts from one without', async () => {
+    const busy = await explore({ scenario: paxosScenario, seeds: 16, progress: false })
+    const commands = () => [1, 2, 3].map((pid) => ({ atMs: 500 * pid, pid, name: 'x' }))
+    const conditions = { delay: { kind: 'fixed', ms: 1 } } as const
+    const scenario = { ...paxosScenario, envelopeFaults: false, faults: false, conditions, commands } as const
+    const calm = await explore({ scenario, seeds: 4, progress: false })
+    for (const key of ['contention', 'restart', 'accept dropped', 'promise duplicated', 'accept delayed'])
+      expect(busy.coverage[key], key).toBeGreaterThan(0)
+    expect(calm.coverage).toMatchObject({ contention: 0, restart: 0, output: 4, 'accept received': 4 })
+    expect(calm.coverage).toMatchObject({ 'a promise carries a vote': 4 })
+  })
 })

@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { type Scenario, replay } from '../../../src/testing.ts'
 import { commitScenario } from '../../scenarios/consensus/examples.ts'
 import { aimed, seeds } from './aimed-runs.ts'
+import { RELAY } from './relay.ts'
 
 describe('aimed faults', () => {
   it('are only those that the scenario allows', () => {
@@ -14,9 +15,9 @@ describe('aimed faults', () => {
     expect(new Set(words)).toEqual(new Set(['drop']))
   })
 
-  it('refuse a plan that names a message which the scenario never sends', () => {
-    const plan = (name: string) => `seed 1; peers 3; until 100; 0 drop next ${name} 1>2`
-    expect(() => replay(plan('comit'), commitScenario)).toThrow(/never sends this message; it sends .*commit/)
-    expect(replay(plan('commit'), commitScenario).violation).toBeUndefined()
+  it('refuse a name that no seed sends, but not one that only this plan does not', () => {
+    const scenario = { ...RELAY, untilMs: 50, faults: false, checks: undefined, commands: () => [{ atMs: 1, pid: 1, name: 'send', args: 'put' }] } as const
+    expect(replay('seed 1; peers 2; until 9; 0 drop next put; 0 drop next envelope', scenario).violation).toBeUndefined()
+    expect(() => replay('seed 1; peers 2; until 9; 0 drop next putt', scenario)).toThrow(/never sends this message; it sends put$/)
   })
 })

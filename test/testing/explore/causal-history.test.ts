@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import type { TraceEvent } from '../../../src/node/recording/trace-event.ts'
 import { annotate, causalHistoryOf } from '../../../src/testing/explore/causal-history.ts'
+import { call, hit, output, sent } from './events.ts'
 
 describe('the causal history of a violation', () => {
   const outputEvent = (atMs: number, pid: number, value: string) =>
@@ -55,5 +56,24 @@ describe('the causal history of a violation', () => {
     const history = causalHistoryOf(annotate(trace), () => false)
     expect(history.events).toEqual(trace)
     expect(history).toMatchObject({ faults: 1, sends: 5, timers: 2 })
+  })
+})
+
+describe('the causal history of calls', () => {
+  const root = output(9, 1, 'wrong')
+  const historyOf = (...trace: TraceEvent[]) => causalHistoryOf(annotate(trace), ({ event }) => event === root)
+
+  it('contains what any process did to a fake before it was read', () => {
+    const [other, put, callback, get, late] = [call(1, 3, 'api.put'), call(2, 2, 'db.put'), call(3, 3, 'db.on', { type: 'callback' }), call(4, 1, 'db.get'), call(5, 3, 'db.put')]
+    expect(historyOf(other, put, callback, get, late, root)).toMatchObject({ events: [put, get, root], calls: 2 })
+  })
+
+  it('is the whole trace if a call follows the last root', () => {
+    expect(historyOf(call(1, 3, 'api.put'), root, call(10, 2, 'db.put')).events).toHaveLength(3)
+  })
+
+  it('counts no envelope that an isolation loses as a fault', () => {
+    const event = sent(1, 2, 1, 'put')
+    expect(['isolate 2', 'drop next put'].map((text) => historyOf(event, hit(event, text), root).faults)).toEqual([0, 1])
   })
 })

@@ -10,10 +10,12 @@ import { ROOT } from '../../guards/sources.ts'
 import { finishNow } from '../../../src/testing/explore/runs.ts'
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'
+import { replay } from '../../../src/testing/explore/failure.ts'
+import { SimulationError } from '../../../src/testing/simulation/checks/simulation-error.ts'
 import { runPlan } from '../../../src/testing/explore/run-plan.ts'
 import { plantedScenario } from '../../scenarios/planted/planted.ts'
 import { seededRandom } from '../../../src/common/base/seeded-random.ts'
-import { FEW_RUNS, RELAY } from './relay.ts'
+import { RELAY } from './relay.ts'
 import { shrink } from '../../../src/testing/explore/shrink.ts'
 
 describe('a plan', () => {
@@ -27,6 +29,9 @@ describe('a plan', () => {
     }
   })
 })
+
+/** A small failure needs few runs. */
+const FEW_RUNS = { runs: 400 }
 
 describe('a mutated plan', () => {
   const random = seededRandom(1)
@@ -64,6 +69,38 @@ describe('a mutated plan', () => {
 })
 
 describe('explore', () => {
+  it('finds, shrinks, draws and replays', async () => {
+    const { failure, seeds } = await explore({
+      scenario: RELAY,
+      seeds: 20,
+      shrink: FEW_RUNS,
+      progress: false,
+    })
+    expect(seeds).toBe(failure?.seed)
+    expect(failure?.shrunk).toEqual({ events: 2, faults: 0, commands: 1, sends: 1, timers: 0 })
+    const { seed, untilMs } = failure?.plan ?? {}
+    const found = failure?.found.events
+    expect(failure?.toString().split('\n')).toEqual([
+      '3 is never output: node 2 outputs 3',
+      `seed 1, shrunk from ${found} events to 2: 0 faults, 1 command, 1 send, 0 timers`,
+      '',
+      // b and c are in one millisecond: node 2 outputs what it receives.
+      expect.stringMatching(/^network - .*-   #$/),
+      expect.stringMatching(/^node 1  \(ab\) .*-   -$/),
+      expect.stringMatching(/^node 2  - .*\(bc\)-$/),
+      'a = command send {"value":3}',
+      'b = 1 to 2: {"value":3}',
+      'c = output {"value":3}',
+      '# = node 2 outputs 3',
+      '',
+      `replay('seed ${seed}; peers 2; until ${untilMs}; 0 command 1 send {"value":3}', scenario)`,
+    ])
+    const line = /'(.*)'/.exec(failure?.replay ?? '')?.[1] ?? ''
+    expect(() => replay(line, RELAY)).toThrow(SimulationError)
+    const { checks: _, ...healthy } = RELAY
+    expect(replay(line, healthy).violation).toBeUndefined()
+  })
+
   it('never shrinks to another check, even if that one fails in a smaller plan', async () => {
     const expectOutput = (world: World): void => {
       let hasOutput = false

@@ -1,41 +1,18 @@
 /** A search from its seeds to its failure. */
 import { describe, expect, it } from 'vitest'
 import { explore } from '../../../src/testing/explore/explore.ts'
-import { SimulationError } from '../../../src/testing/simulation/checks/simulation-error.ts'
 import { replay } from '../../../src/testing/explore/failure.ts'
-import { FEW_RUNS, RELAY } from './relay.ts'
+import { RELAY } from './relay.ts'
 
 describe('explore', () => {
-  it('finds, shrinks, draws and replays', async () => {
-    const { failure, seeds } = await explore({
-      scenario: RELAY,
-      seeds: 20,
-      shrink: FEW_RUNS,
-      progress: false,
-    })
-    expect(seeds).toBe(failure?.seed)
-    expect(failure?.shrunk).toEqual({ events: 2, faults: 0, commands: 1, sends: 1, timers: 0 })
-    const { seed, untilMs } = failure?.plan ?? {}
-    const found = failure?.found.events
-    expect(failure?.toString().split('\n')).toEqual([
-      '3 is never output: node 2 outputs 3',
-      `seed 1, shrunk from ${found} events to 2: 0 faults, 1 command, 1 send, 0 timers`,
-      '',
-      // b and c are in one millisecond: node 2 outputs what it receives.
-      expect.stringMatching(/^network - .*-   #$/),
-      expect.stringMatching(/^node 1  \(ab\) .*-   -$/),
-      expect.stringMatching(/^node 2  - .*\(bc\)-$/),
-      'a = command send {"value":3}',
-      'b = 1 to 2: {"value":3}',
-      'c = output {"value":3}',
-      '# = node 2 outputs 3',
-      '',
-      `replay('seed ${seed}; peers 2; until ${untilMs}; 0 command 1 send {"value":3}', scenario)`,
-    ])
-    const line = /'(.*)'/.exec(failure?.replay ?? '')?.[1] ?? ''
-    expect(() => replay(line, RELAY)).toThrow(SimulationError)
-    const { checks: _, ...healthy } = RELAY
-    expect(replay(line, healthy).violation).toBeUndefined()
+  it('says how far it has shrunk a failure, and how to replay it', async () => {
+    const commands = () => [1, 3].map((value) => ({ atMs: 10 * value, pid: 1, name: 'send', args: { value, text: "'" } }))
+    const scenario = { ...RELAY, faults: false, conditions: { delay: { kind: 'fixed', ms: 1 } }, commands } as const
+    const { failure } = await explore({ scenario, shrink: { runs: 12, seeds: 0, small: 0 }, progress: false })
+    expect(failure?.shrunk).toStrictEqual({ events: 2, faults: 0, commands: 1, sends: 1, timers: 0 })
+    expect(`${failure}`.split('\n')[1]).toBe('seed 1, shrunk from 4 events to 2: 0 faults, 1 command, 1 send, 0 timers')
+    const { seed, untilMs } = failure!.plan
+    expect(failure?.replay).toBe(String.raw`replay('seed ${seed}; peers 2; until ${untilMs}; 0 command 1 send {"value":3,"text":"\'"}', scenario)`)
   })
 
   it('shows a failure as found, if shrinking is off', async () => {

@@ -3,9 +3,6 @@ import type { Scenario } from '../../../src/testing/explore/scenario.ts'
 import { filter, map } from 'rxjs'
 import { outputs } from '../../scenarios/planted/outputs.ts'
 
-/** A small failure needs few runs. */
-export const FEW_RUNS = { runs: 400 }
-
 /** Node 1 sends the value of each command to node 2, which outputs it. */
 export const RELAY: Scenario = {
   peers: 2,

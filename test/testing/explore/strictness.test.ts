@@ -37,6 +37,7 @@ describe('explore refuses', () => {
       { scenario: { ...quiet, protocl: 1 } },
       'protocl: unknown option, got 1 (did you mean',
     ],
+    [{ scenario: { ...quiet, async: true, fakeFaults: ['fail', 'drop'] } }, 'fakeFaults: expected true, false, or a list of fail, '],
     [{ scenario: { ...quiet, untilMs: undefined } }, 'scenario: untilMs: expected a number'],
     [{ scenario: { ...quiet, limits: { bufSiz: 1 } } }, 'limits.bufSiz: unknown key'],
     [
@@ -67,6 +68,7 @@ describe('explore refuses', () => {
   it.each([
     ['seed x', 'PLAN_INVALID'],
     ['seed 1; peers 0; until 9', 'PLAN_INVALID'],
+    ['seed 1; peers 2; until 9; drift 1,0', 'PLAN_INVALID'],
     ['seed 1; peers 2; until 9; 5 command 3 go', 'PLAN_INVALID'],
     ['seed 1; peers 2; until 9; 5 crash 3', 'FAULT_INVALID'],
     ['seed 1; peers 2; until 9; 5 explode', 'FAULT_INVALID'],
