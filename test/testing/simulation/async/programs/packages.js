@@ -5,26 +5,13 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
-import { runInThisContext } from 'node:vm'
 import lodash from 'lodash'
 import { nanoid } from 'nanoid'
 import pino from 'pino'
 import { v4, v7 } from 'uuid'
+import { TEXT_POOL, packaged } from './packaged.js'
 
 const saved = { randomUUID, randomBytes: promisify(randomBytes), pbkdf2: promisify(pbkdf2) }
-/** Evaluates code as if it were the file of a package. */
-const packaged = (name, code) => runInThisContext(code, `/app/node_modules/${name}/index.js`)
-/** As in version 6 of nanoid, the pool is a string that grows. */
-const TEXT_POOL = `{
-  let [text, used, bytes] = ['', 0, 2]
-  ;() => {
-    if (used + 16 > text.length) {
-      text = crypto.getRandomValues(Buffer.alloc((bytes = Math.min(bytes * 4, 512)))).toString('hex')
-      used = 0
-    }
-    return text.substring(used, (used += 16))
-  }
-}`
 const GENERATORS = {
   'nanoid with a text pool': packaged('nanoid', TEXT_POOL),
   nanoid: () => nanoid(),
