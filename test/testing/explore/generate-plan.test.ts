@@ -1,7 +1,7 @@
 /** What a seed makes of a scenario. */
 import { describe, expect, it } from 'vitest'
 import { arrangeAsyncPlan } from '../../../src/testing/explore/aim/arrange-async-plan.ts'
-import { generateCalmPlan, generatePlan, isAimed, minPeersOf } from '../../../src/testing/explore/generate-plan.ts'
+import { generateCalmPlan, generatePlan, generateSmallPlan, isAimed, minPeersOf } from '../../../src/testing/explore/generate-plan.ts'
 import type { Scenario } from '../../../src/testing/explore/scenario.ts'
 import { seeds } from './aimed-runs.ts'
 import { planOf } from './events.ts'
@@ -30,6 +30,11 @@ it('a calm plan has no faults and no delay, and hastens the commands before the 
 it('only an async scenario keeps its nodes while it is shrunk', () => {
   const scenarios = [{}, { async: true }, { async: true, minPeers: 1 }].map((more): Scenario => ({ ...idle, peers: [3, 5], ...more }))
   expect(scenarios.map(minPeersOf)).toEqual([2, 3, 1])
+})
+
+it('a small plan has from minPeers nodes up to those of the scenario', () => {
+  const countsOf = (minPeers: number) => new Set(seeds(20).map((seed) => generateSmallPlan({ ...idle, minPeers }, seed).peers))
+  expect([1, 9].map(countsOf)).toEqual([new Set([1, 2, 3]), new Set([3])])
 })
 
 it('faults on envelopes or on fakes are aimed', () => {

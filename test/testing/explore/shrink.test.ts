@@ -1,6 +1,6 @@
 /** What is left of a failure after shrinking. */
 import { describe, expect, it } from 'vitest'
-import { filter, map, timer } from 'rxjs'
+import { filter, map, skip, take, timer } from 'rxjs'
 import type { Scenario } from '../../../src/testing/explore/scenario.ts'
 import { outputs } from '../../scenarios/planted/outputs.ts'
 import { type Plan, parsePlan, renderPlan } from '../../../src/testing/explore/plan.ts'
@@ -138,6 +138,19 @@ describe('shrinking', () => {
     expect(history.events).toMatchObject([{ type: 'timer', pid: 2 }, { type: 'output', pid: 2 }])
   })
 
+  it('prefers a plan with fewer timers, even if the check depends on none of them', async () => {
+    const scenario: Scenario = {
+      peers: 2,
+      untilMs: 100,
+      protocol: ({ pid }) => (pid === 1 ? timer(20) : undefined),
+      checks(world, { seed }) {
+        world.at(1, () => world.as(2, () => timer(0, 1).pipe(take(seed === 2 ? 1 : 9)).subscribe()))
+        world.check('silent', (trace) => trace.pipe(outputs(), map(() => 'spoke')))
+      },
+    }
+    expect((await shrunk(scenario, 'peers 2', { seeds: 3, runs: 8 })).plan.seed).toBe(2)
+  })
+
   it('refuses a plan that does not fail', () => {
     const violation = { check: 'it', detail: '', atMs: 0 }
     expect(() => finishNow(shrink(failingIf(() => false), planOf(), violation))).toThrow('cannot shrink a plan that does not make the check fail')
@@ -160,6 +173,24 @@ describe('shrinking', () => {
     const progress = { nowMs: () => nowMs, shrinking: () => void (nowMs += 1_000) }
     const scenario = failingIf((_, { commands }) => commands.length >= 30)
     expect(await shrunk(scenario, many(30, 'command 1 go'), { runs: 500, small: 99, seconds: 25 }, progress)).toMatchObject({ runs: 23, isOutOfTime: true })
+  })
+
+  it('spends a tenth of the time on the outputs first, and what is left of it last', async () => {
+    let nowMs = 0
+    const sizes: number[] = []
+    const progress = { nowMs: () => nowMs, shrinking: () => void (nowMs += 1_000) }
+    const scenario: Scenario = {
+      peers: 1,
+      untilMs: 9,
+      protocol: (_node, _local, commands) => commands,
+      checks(world, { commands }) {
+        sizes.push(commands.length)
+        world.check('silent', (trace) => trace.pipe(outputs(), skip(19), map(() => 'spoke')))
+      },
+    }
+    const commands = [...'abcdefghijklmnopqrst'].map((name) => `1 command 1 ${name}`).join('; ')
+    expect(await shrunk(scenario, `until 9; ${commands}`, { runs: 500, seconds: 25 }, progress)).toMatchObject({ runs: 25 })
+    expect(sizes.slice(1, 5).map((count) => count === 20)).toEqual([true, true, true, false])
   })
 })
 

@@ -74,6 +74,10 @@ it('a plan without a node has the drift, the isolations and the faults on calls 
   ])
 })
 
+it('a plan without a node has the crashes of the others', () => {
+  expect(partsOf(fewerPeers(planOf('1 crash 2; 2 crash 3 after next put 1>*')))).toEqual(['1 crash 2', '2 crash 2 after next put 1>*', '1 crash 1'])
+})
+
 it('a drift is simplified as a whole, and then for each node', () => {
   expect(partsOf(simplifyFaults(planOf('drift 2,1,3')))).toEqual(['', 'drift 1,1,3', 'drift 2,1,1'])
 })

@@ -64,3 +64,7 @@ it('escapes what would move the cursor, in short and in long values', () => {
   expect(written('\u202e')).toEqual([String.raw`"\u202e"`])
   expect(written(`\u202e${x(199)}`)).toEqual([String.raw`"\u202e${x(15)}…" (200 characters)`])
 })
+
+it('shows no particular place of a value that differs in its type', () => {
+  expect(written({ a: `1${x(199)}` }, { a: null }, null)[0]).toBe(`{"a":"1${x(15)}…" (200 characters)}`)
+})

@@ -133,6 +133,10 @@ describe('the diagram', () => {
     expect(found(rows, /outage (\w+)" x="(\d+)" y="(\d+)" width="28" height="(\d+)"/g)).toEqual(['paused 259 39 44', 'down 677 61 44', 'down 259 83 33'])
   })
 
+  it('marks a fault with a square on the line of each of its nodes', () => {
+    expect(found([row('fault', [1, 2], ['isolate 1,2', ''])], /"mark" x="(\d+)" y="(\d+)" width="10" height="10"/g)).toEqual(['268 12', '686 12'])
+  })
+
   it('grows with the number of nodes', () => {
     expect([6, 7].map((peers) => renderSequence([], peers).width)).toEqual([900, 974])
   })

@@ -48,6 +48,11 @@ describe('the legend', () => {
     expect(stepsOf(events).map((step) => 'json' in step && step.json)).toStrictEqual([{ args: ['k', 1] }, { args: ['k'], result: 0 }, { args: [], error: 'no\nway' }, { args: [1, 2] }])
   })
 
+  it('writes commands with their arguments, before an event of their moment', () => {
+    expect(legendOf([output(1, 1, 0)], '1 command 1 put {"id":1}; 1 command 1 go')).toEqual(['command put {"id":1}', 'command go', 'output 0'])
+    expect(stepsOf([output(1, 1, 0)], '1 command 1 go').map(({ kind }) => kind)).toEqual(['command', 'output'])
+  })
+
   it('writes channels, and values that are no JSON', () => {
     const circular: Record<string, unknown> = {}
     circular['self'] = circular
@@ -101,4 +106,9 @@ it.each([
   const short = shortened(stepsOf(events), 2, false)
   expect(short.steps.map(({ atMs }) => atMs)).toEqual(times)
   expect(short.omitted).toBe(omitted)
+})
+
+it('a long failure keeps its faults and commands', () => {
+  const steps = stepsOf([fault(1, 'heal'), ...rounds(10, (atMs) => output(atMs, 1, atMs))], '55 command 1 go')
+  expect(shortened(steps, 1, false).steps.map(({ atMs }) => atMs)).toEqual([1, 10, 20, 30, 55, 60, 70, 80, 100])
 })

@@ -62,15 +62,20 @@ describe('another package with a pool', () => {
     await expect(inProcess(() => Array.from({ length: 60 }, generate))).rejects.toMatchObject({ code: 'NONDETERMINISTIC' })
   })
 
+  it('keeps the length of a pool that it has filled outside', async () => {
+    const pool = packaged('ids', '() => crypto.getRandomValues(new Uint8Array(128))')()
+    expect(await inProcess(() => pool.length)).toBe(128)
+  })
+
   it.each([['ids', 127, 1], ['ids', 128, 2], ['rx-cluster', 128, 1]])('passes as %s with %i bytes and seed %i', async (name, bytes, seed) => {
     await expect(twice(name, bytes, seed)).resolves.toBeUndefined()
   })
 })
 
 it("uuid's v7 takes the time of a run, although it has seen a later one", async () => {
-  const v7 = runInThisContext('{ let last = 2 ** 50; () => { const now = Date.now(); if (now > last) last = +now; return last } }', '/app/node_modules/uuid/dist/v7.js')
+  const v7 = runInThisContext('{ let last = 2 ** 50, resets = 0; () => { const now = Date.now(); if (now > last) last = +now, resets++; return [last, resets] } }', '/app/node_modules/uuid/dist/v7.js')
   const work = () => [typeof Date.now(), v7(), v7()]
-  expect(await inProcess(work)).toEqual(['number', Date.UTC(2020, 0, 1), Date.UTC(2020, 0, 1)])
+  expect(await inProcess(work)).toEqual(['number', [Date.UTC(2020, 0, 1), 1], [Date.UTC(2020, 0, 1), 1]])
 })
 
 it('names the packages that have drawn, and those that loaded too early', async () => {

@@ -11,6 +11,8 @@ it('gets no timers and no I/O, ends nothing with its error, and leaves both to t
   const seen: unknown[] = []
   const protocol = async () => {
     await outside
+    queueMicrotask(() => setImmediate(() => seen.push('immediate of a microtask')))
+    await Promise.resolve()
     setImmediate(() => seen.push('immediate'))
     for (const refused of [() => fs.statSync('.'), () => os.hostname()]) {
       try {
