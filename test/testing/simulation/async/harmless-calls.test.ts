@@ -85,7 +85,7 @@ describe('files', () => {
   })
 
   it.each(['readFileSync', 'readdirSync'] as const)('are missing in /proc for %s, and refused elsewhere', async (key) => {
-    const read = (path: string) => inProcess(() => Promise.resolve().then((): unknown => fs[key](path)).catch(({ code }) => code))
+    const read = (path: string) => inProcess(() => Promise.resolve().then(() => (fs[key] as (path: string) => unknown)(path)).catch(({ code }) => code))
     expect(await read('/proc/self/fd')).toBe('ENOENT')
     await expect(read('/process')).rejects.toMatchObject({ code: 'NONDETERMINISTIC' })
   })
