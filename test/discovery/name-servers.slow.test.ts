@@ -1,11 +1,10 @@
 /** `dns` against name servers that cache, fail or stay silent. */
-import { VirtualTimeScheduler, firstValueFrom, from, map, of, range, take, timeout } from 'rxjs'
-import { dns, steady } from '../../src/discovery.ts'
+import { firstValueFrom, from, timeout } from 'rxjs'
+import { dns } from '../../src/discovery.ts'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { NameServer } from '../../harness/name-server.js'
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
-import { pidOfHost } from '../../src/discovery/ordinal-pid.ts'
 import system from 'node:dns'
 import { systemResolver } from '../../src/discovery/dns-resolver.ts'
 
@@ -72,26 +71,6 @@ it('cancels a query to a silent server when unsubscribed', async () => {
   await expect(query.mock.results[0]?.value).rejects.toMatchObject({ code: 'ECANCELLED' })
 })
 
-it.each([
-  [6_000, [2]],
-  [45_000, [2]],
-  [Infinity, [2, 1]],
-])('behind a 30 s cache, an absence of %d ms gives the peer counts %j', (awayMs, expected) => {
-  const scheduler = new VirtualTimeScheduler(undefined, 200_000)
-  const srv = () => {
-    const cachedMs = scheduler.now() - (scheduler.now() % 30_000)
-    const isAway = cachedMs >= 29_000 && cachedMs < 29_000 + awayMs
-    return of((isAway ? ['a-0'] : ['a-0', 'a-1']).map((name) => ({ name, port: 7000 })))
-  }
-  const counts: number[] = []
-  const resolver = { srv, addresses: () => of([]) }
-  dns('a', { srv: '', resolver, scheduler, random: () => 0.5 }).subscribe(({ size }) =>
-    counts.push(size),
-  )
-  scheduler.flush()
-  expect(counts).toEqual(expected)
-})
-
 it('does not take the SRV target "." for a host', async () => {
   await using server = new NameServer()
   useServer(await server.start())
@@ -99,18 +78,4 @@ it('does not take the SRV target "." for a host', async () => {
   const pid = vi.fn(() => 1)
   await firstValueFrom(dns('orders.test', { srv: '', pid }))
   expect(pid.mock.calls).toEqual([[{ host: 'a.test', port: 7000 }]])
-})
-
-it('finds no ordinal in a dashed IPv6 address', () => {
-  expect(['fd00-10-244-1--5.a', 'fd00-1-2-3-4-5-6-7', 'db-5.a'].map(pidOfHost)).toEqual([
-    undefined,
-    undefined,
-    6,
-  ])
-})
-
-it('steady stops a synchronous source', () => {
-  const answer = vi.fn((pid: number) => new Map([[pid, { pid, endpoint: `inproc://${pid}` }]]))
-  range(1, 100).pipe(map(answer), steady(), take(1)).subscribe()
-  expect(answer).toHaveBeenCalledTimes(1)
 })

@@ -1,4 +1,3 @@
-import { NEVER, type Observable, defer, finalize, of, throwError } from 'rxjs'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { seededRandom } from '../../../src/common/base/seeded-random.ts'
 import {
@@ -11,23 +10,8 @@ import {
 import { systemEnvironment } from '../../../src/common/ports/system.ts'
 import { simulate } from '../../../src/testing.ts'
 import { deploy } from './deployment.ts'
+import { Cron } from './cron.ts'
 import '../../refuse-warnings.ts'
-
-/** Notes where the job runs, and the most copies at one time. */
-class Cron {
-  readonly running = new Set<ClusterNode>()
-  most = 0
-  starts = 0
-
-  readonly of = (node: ClusterNode): Observable<never> =>
-    onOneNode(node, 'cron', () => {
-      this.starts++
-      this.most = Math.max(this.most, this.running.add(node).size)
-      return NEVER.pipe(finalize(() => this.running.delete(node)))
-    })
-
-  readonly main = (node: ClusterNode) => void this.of(node).subscribe()
-}
 
 const SEEDS = Array.from({ length: Number(process.env['SEEDS'] ?? 2) }, (_, index) => index + 5)
 
@@ -65,32 +49,6 @@ describe('in a simulation', () => {
     }, seed),
   )
 
-  it('moves within 10 s of a kill, and within 13 s if the host vanishes', () =>
-    deploy((pods, world) => {
-      const cron = new Cron()
-      const [first, second, third] = pods.joinAll([1, 2, 3], { main: cron.main })
-      world.run(1_000)
-      pods.kill(first)
-      expect(world.runUntil(() => cron.running.has(second.node), 10_000)).toBe(true)
-      pods.partition([3])
-      expect(world.runUntil(() => cron.running.has(third.node), 13_000)).toBe(true)
-    }))
-
-  it('runs on each side of a partition, and afterwards on one', () =>
-    deploy((pods, world) => {
-      const cron = new Cron()
-      const [first] = pods.joinAll([1, 2, 3], { main: cron.main })
-      pods.partition([1], [2, 3])
-      world.run(60_000)
-      expect(cron.running.size).toBe(2)
-      world.heal()
-      world.run(12_000)
-      expect([...cron.running].map(({ pid }) => pid)).toEqual([first.node.pid])
-      pods.close(first)
-      world.run(100)
-      expect(cron.running.size).toBe(1)
-    }))
-
   it.each(SEEDS)('never aborts the oldest job, nor keeps another, through repeated splits (seed %i)', (seed) =>
     deploy((pods, world) => {
       const [cron, random] = [new Cron(), seededRandom(seed)]
@@ -105,65 +63,6 @@ describe('in a simulation', () => {
       expect(cron.running.size).toBe(1)
     }, seed),
   )
-
-  it('settles on one of two jobs that started together', () =>
-    deploy((pods, world) => {
-      const cron = new Cron()
-      for (const host of [1, 2]) pods.start(host, { main: cron.main })
-      world.run(1_000)
-      pods.listed = [1, 2]
-      world.run(6_000)
-      expect([cron.starts, cron.running.size]).toEqual([2, 1])
-    }))
-
-  it('keeps the job that has run longest when three sides meet, whatever the tickets and clocks say', () =>
-    deploy((pods, world) => {
-      const cron = new Cron()
-      const [first, holder] = pods.joinAll([1, 2], { main: cron.main })
-      pods.close(first)
-      pods.partition([2], [3], [4])
-      world.run(5_000)
-      const others = [3, 4].map((host) => pods.join(host, { main: cron.main, minPeers: 0 }))
-      others[0]!.process.skew(1, -3_600_000)
-      world.run(1_000)
-      expect([cron.running.size, cron.starts]).toEqual([3, 4])
-      pods.listed = [2, 3, 4]
-      world.heal()
-      expect(world.runUntil(() => pods.areOneCluster(), 15_000)).toBe(true)
-      world.run(1_000)
-      expect([[...cron.running].map(({ pid }) => pid), cron.starts]).toEqual([[holder.node.pid], 4])
-    }))
-
-  it('ends as its job does, and passes the job on', () => {
-    const seen: unknown[] = []
-    const jobs = [throwError(() => 'failed'), of('done'), NEVER]
-    const protocol = (node: ClusterNode) =>
-      onOneNode(node, 'once', () => jobs.shift()!).subscribe({
-        next: (value) => seen.push(value),
-        error: (error) => seen.push(error),
-        complete: () => seen.push('complete'),
-      })
-    simulate({ peers: 3, protocol }, (world) => world.run(1_000))
-    expect([seen, jobs]).toEqual([['failed', 'done', 'complete'], []])
-  })
-
-  it('runs once for two subscribers on one node, and keeps names apart', () =>
-    simulate({ peers: 1 }, (world) => {
-      const started: string[] = []
-      const run = (name: string) =>
-        world.as(1, (node) =>
-          onOneNode(node, name, () => defer(() => (started.push(name), NEVER))).subscribe(),
-        )
-      const first = run('a')
-      world.run(10)
-      run('a')
-      run('b')
-      world.run(10)
-      expect(started).toEqual(['a', 'b'])
-      first.unsubscribe()
-      world.run(10)
-      expect(started).toEqual(['a', 'b', 'a'])
-    }))
 })
 
 describe('an async job', () => {

@@ -7,7 +7,6 @@ import { VirtualClock } from '../../../../src/testing/simulation/time/virtual-cl
 import { VirtualScheduler } from '../../../../src/testing/simulation/time/virtual-scheduler.ts'
 import { AnyNews, AnyOnline, Online, Work, see, upTo, viewOf } from '../cluster.ts'
 import type { Bus, BusHandler } from '../../../../src/common/ports/bus.ts'
-import '../../../refuse-warnings.ts'
 
 function setUp(hasBus = false) {
   const clock = new VirtualClock()

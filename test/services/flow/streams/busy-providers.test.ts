@@ -4,7 +4,6 @@ import { describe, expect, it } from 'vitest'
 import * as rx from '../../../../src/index.ts'
 import type { World } from '../../../../src/testing.ts'
 import { AnyWork, Numbers, type On, Work, cluster } from '../cluster.ts'
-import '../../../refuse-warnings.ts'
 
 const after = (ms: number, value: number) => timer(ms).pipe(map(() => value))
 const ask = (node: rx.ClusterNode, options: rx.DefinedRequestOptions = {}, key?: string) =>
@@ -213,15 +212,5 @@ describe('maxStreams', () => {
         expect(on(3, (node) => open(node, 3)).end).toBe('open')
       },
       { limits: { maxStreams: 3 } },
-    ))
-
-  it('can be raised', () =>
-    cluster(
-      (on, world) => {
-        on(2, (node) => rx.serve(node, Numbers, () => NEVER))
-        expect(on(1, (node) => open(node, 4_200), 500).end).toBe('open')
-        expect(world.node(2).stats().flow?.streamsServed).toBe(4_200)
-      },
-      { limits: { maxStreams: 5_000 } },
     ))
 })

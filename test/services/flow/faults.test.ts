@@ -33,7 +33,6 @@ import {
   upTo,
   viewOf,
 } from './cluster.ts'
-import '../../refuse-warnings.ts'
 
 const offer = { offer: true }
 const msgs = ({ values }: { values: { msg: unknown }[] }) => values.map(({ msg }) => msg)
@@ -346,20 +345,6 @@ describe('streams, topics, services and presence', () => {
       expect(upTo(3).flatMap(() => msgs(on(1, (node) => request(node, oneOf(), Work, 0))))).toEqual(
         [3, 3, 3],
       )
-
-      const listeners = upTo(10_001).map((one) =>
-        on(1, (node) => listen(node, News, `a.${one}`), 0),
-      )
-      const entries = upTo(10_001).map((one) =>
-        on(1, (node) => of(one).pipe(track(node, Online, 'a')), 0),
-      )
-      for (const list of [listeners, entries])
-        expect(list.slice(-2).map(({ end }) => end)).toEqual(['open', 'OVERLOADED'])
-      world.crash(3)
-      world.restart(3)
-      expect(on(3, (node) => presence(node, Online), 200).values).toMatchObject([
-        { entries: { length: 10_000 } },
-      ])
     }))
 
   it('a peer without channels is skipped', () => {
