@@ -16,11 +16,11 @@ export function ownerOfKey(key: string, pids: Iterable<Pid>): Pid | undefined {
   return best
 }
 
-/** Returns the 32-bit FNV-1a hash of a text in UTF-8. */
+/** Returns the unsigned 32-bit FNV-1a hash of a text in UTF-8. */
 export function fnv1a(text: string): number {
   let hash = 0x811c9dc5
   for (const byte of Buffer.from(text)) hash = Math.imul(hash ^ byte, 0x01000193)
-  return hash
+  return hash >>> 0
 }
 
 /** The finalizer of MurmurHash3. */

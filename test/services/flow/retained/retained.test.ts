@@ -118,6 +118,13 @@ it('after a partition, listeners catch up, and all end on the same last value', 
     expect(heard).toEqual([['left', '(right)'], ['right'], ['right']])
   }))
 
+it('a node that has many messages already fetches those of all other subjects', () =>
+  cluster((on, world) => {
+    const { say, hear } = tools(on, world, Last)
+    for (const index of upTo(40)) say(1 + (index % 2), `${index}.room`, index)
+    expect(hear(1)).toEqual(upTo(40).map((index) => `(${index})`))
+  }))
+
 it('a publisher that is reached only after the listener is ready supplies its history', () =>
   cluster((on, world) => {
     const { say, hear } = tools(on, world, Three)
