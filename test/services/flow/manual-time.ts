@@ -6,9 +6,10 @@ export function manualTime() {
   const tasks = new Set<{ atMs: number; work: () => void }>()
   const microtasks: (() => void)[] = []
   const schedule = (work: () => void, delayMs = 0): Subscription => {
-    const task = { atMs: time.nowMs + delayMs, work }
+    const action = new Subscription(() => void tasks.delete(task))
+    const task = { atMs: time.nowMs + delayMs, work: (): void => work.call(action) }
     tasks.add(task)
-    return new Subscription(() => void tasks.delete(task))
+    return action
   }
   const time = {
     nowMs: 1_000,

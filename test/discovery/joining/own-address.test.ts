@@ -1,0 +1,129 @@
+/** The address on which a joining node listens. The interfaces and routes are made up. */
+import { Socket } from 'node:dgram'
+import { syncBuiltinESMExports } from 'node:module'
+import os from 'node:os'
+import { afterEach, describe, expect, it, vi } from 'vitest'
+import {
+  externalAddresses,
+  locator,
+  ownAddress,
+} from '../../../src/discovery/joining/own-address.ts'
+
+afterEach(() => {
+  vi.restoreAllMocks()
+  syncBuiltinESMExports()
+})
+
+/** @param routes the source address for each `type host` that has a route */
+function machine(addresses: string[], routes: Record<string, string> = {}) {
+  const eth0 = addresses.map((address) => ({ address, internal: false }))
+  const lo = [{ address: '127.0.0.1', internal: true }]
+  vi.spyOn(os, 'networkInterfaces').mockReturnValue({ lo, eth0, down: undefined } as never)
+  syncBuiltinESMExports()
+  const tried: string[] = []
+  vi.spyOn(Socket.prototype, 'connect').mockImplementation(function (
+    this: Socket,
+    ...[port, host]: unknown[]
+  ) {
+    const route = `${Reflect.get(this, 'type')} ${host}`
+    const address = routes[route]
+    expect(port).toBe(7_000)
+    tried.push(route)
+    this.address = () => ({ address }) as never
+    queueMicrotask(() =>
+      address ? this.emit('connect') : this.emit('error', new Error('no route')),
+    )
+  })
+  return { tried, closed: vi.spyOn(Socket.prototype, 'close').mock.calls }
+}
+
+const members = (...hosts: string[]) =>
+  hosts.map((host) => ({ scheme: 'tcp', host, port: 7_000 }) as const)
+
+it('counts neither internal nor link-local addresses as external', () => {
+  machine(['192.0.2.1', 'fe80::1', '2001:db8::1'])
+  expect(externalAddresses()).toEqual(['192.0.2.1', '2001:db8::1'])
+})
+
+it('takes an address that is listed, without looking for a route', async () => {
+  const { tried } = machine(['192.0.2.1', '2001:db8::1'])
+  const own = await ownAddress(members('192.0.2.9', '[2001:db8::1]'))
+  expect([own, tried]).toEqual([{ address: '2001:db8::1', basis: 'listed' }, []])
+})
+
+it('looks for routes to four members, in both families for a name, and closes its sockets', async () => {
+  const routes = { 'udp4 self.test': '127.0.0.1', 'udp6 a.test': '2001:db8::1' }
+  const { tried, closed } = machine(['192.0.2.1'], routes)
+  const own = await ownAddress(
+    members('self.test', '192.0.2.9', '[2001:db8::9]', 'a.test', 'b.test'),
+  )
+  expect(own).toEqual({ address: '2001:db8::1', basis: 'route' })
+  expect(tried).toEqual([
+    'udp4 self.test',
+    'udp4 192.0.2.9',
+    'udp6 2001:db8::9',
+    'udp4 a.test',
+    'udp6 a.test',
+  ])
+  expect(closed).toHaveLength(5)
+})
+
+it('takes loopback only if all members are there', async () => {
+  machine(['192.0.2.1'], { 'udp4 self.test': '127.0.0.1' })
+  expect(await ownAddress(members('self.test'))).toEqual({ address: '127.0.0.1', basis: 'route' })
+  expect(await ownAddress(members('self.test', 'a.test'))).toEqual({
+    address: '192.0.2.1',
+    basis: 'guess',
+  })
+})
+
+it.each([
+  [['2001:db8::1', '192.0.2.1'], false, '192.0.2.1'],
+  [['2001:db8::1'], false, '2001:db8::1'],
+  [['192.0.2.1', '192.0.2.2'], true, '192.0.2.1'],
+])('without a route, guesses among %j (can move: %s)', async (addresses, canMove, address) => {
+  machine(addresses)
+  expect(await ownAddress([], { canMove })).toEqual({ address, basis: 'guess' })
+})
+
+it.each([
+  [[], { canMove: true }, 'no address'],
+  [
+    ['192.0.2.1', '2001:db8::1', '192.0.2.2'],
+    undefined,
+    'several addresses (192.0.2.1, 192.0.2.2)',
+  ],
+])('without a route, cannot choose among %j', async (addresses, options, problem) => {
+  machine(addresses)
+  await expect(ownAddress([], options)).rejects.toMatchObject({
+    code: 'DISCOVERY_FAILED',
+    message: expect.stringContaining(
+      `this machine has ${problem}: check the dns and seeds options`,
+    ),
+  })
+})
+
+describe('a node that can move', () => {
+  async function hostsFor(...answers: string[][]) {
+    machine(['192.0.2.1', '192.0.2.2', '2001:db8::1'], {
+      'udp4 a.test': '192.0.2.2',
+      'udp4 b.test': '192.0.2.1',
+    })
+    const locate = locator({ address: '192.0.2.3', basis: 'guess' })
+    const hosts: string[] = []
+    for (const listed of answers) hosts.push(await locate(members(...listed)))
+    return hosts
+  }
+
+  it('leaves a guess for a route, and a route only for an address that is listed', async () => {
+    const hosts = await hostsFor([], ['a.test'], ['b.test'], ['[2001:db8::1]'], ['192.0.2.1'])
+    expect(hosts).toEqual(['192.0.2.3', '192.0.2.2', '192.0.2.2', '[2001:db8::1]', '[2001:db8::1]'])
+  })
+
+  it('stays at a guess that turns out to be listed', async () => {
+    expect(await hostsFor(['192.0.2.1', '192.0.2.3'], ['192.0.2.1'])).toEqual([
+      '192.0.2.3',
+      '192.0.2.3',
+    ])
+  })
+})
