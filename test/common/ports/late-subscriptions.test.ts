@@ -4,6 +4,8 @@ import { expect, it } from 'vitest'
 import { LateSubscriptions, lateGuard } from '../../../src/common/ports/late-subscriptions.ts'
 import { manualTime, upTo } from '../../services/flow/manual-time.ts'
 
+const { stackTraceLimit } = Error
+
 function setUp() {
   const time = manualTime()
   const warnings: string[] = []
@@ -93,7 +95,6 @@ it('gives many loops four rounds before it slows them', () => {
 
 it('breaks up repeat before the stack overflows, and ends single subscriptions at once afterwards', () => {
   const { time, late } = setUp()
-  const { stackTraceLimit } = Error
   let count = 0
   const ended = defer(() => (count++, EMPTY)).pipe(lateGuard(late, () => true))
   const subscription = ended.pipe(repeat(250)).subscribe()

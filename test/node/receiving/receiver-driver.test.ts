@@ -334,3 +334,44 @@ it('throttles a connection for repeated and malformed frames, and not for new en
   harness.frame(malformed)
   expect(harness.throttled).toEqual([repeated, malformed])
 })
+
+describe('frames without a handshake', () => {
+  /** Returns how many events and how many throttled frames a DATA frame of a connection causes. */
+  function setUp() {
+    const harness = new ReceiverHarness()
+    const frame = encodeDataFrame([batchOf([entryWith([1])], { pid: 1, toEpoch: 1 })])
+    const send = (connection: string) => {
+      let events = 0
+      harness.onEvent = ({ type }) => void (type === 'bad-frame' && events++)
+      harness.frame(frame, connection)
+      return [events, harness.throttled.splice(0).length]
+    }
+    return { harness, send }
+  }
+
+  it('are throttled but not reported after a request for a HELLO, until that comes', () => {
+    const { harness, send } = setUp()
+    harness.driver.requireHello('asked')
+    expect([send('asked'), send('stranger')]).toEqual([
+      [0, 1],
+      [1, 1],
+    ])
+    harness.hello([], 'asked')
+    expect(send('asked')).toEqual([1, 1])
+  })
+
+  it('are not reported after the end of their connection, until the driver forgets it', () => {
+    const { harness, send } = setUp()
+    expect(harness.driver.connections).toEqual([CONNECTION])
+    harness.disconnect()
+    expect([harness.driver.connections, send(CONNECTION)]).toEqual([[], [0, 1]])
+    harness.driver.disconnected(CONNECTION)
+    expect(send(CONNECTION)).toEqual([1, 1])
+  })
+
+  it('are not reported if another connection has taken over their sessions', () => {
+    const { harness, send } = setUp()
+    harness.hello([1, 2], 'next')
+    expect(send(CONNECTION)).toEqual([0, 1])
+  })
+})

@@ -57,3 +57,14 @@ it.each([
     expect(on(2, (node) => rx.listen(node, Last)).values).toMatchObject([{ msg: 3 }])
     expect(on(2, (node) => rx.presenceList(node, Here)).values).toMatchObject([[{ value: 3 }]])
   }))
+
+it.each<[string, unknown, string]>([
+  ['a type guard', () => false, 'does not match the schema'],
+  ['io-ts', t.number, 'does not match the schema'],
+  ['a Standard Schema', { '~standard': { validate: () => ({ issues: [{ message: 'no number' }] }) } }, 'no number'],
+  ['an asynchronous schema', { '~standard': { validate: async () => ({ value: 1 }) } }, 'the schema threw, or is asynchronous'],
+  ['a schema that throws', () => BigInt('x'), 'the schema threw: SyntaxError: Cannot convert x to a BigInt'],
+])('gives the issues of %s, for the request or the reply that has it', (_, schema, issue) => {
+  const { decodeRequest, decodeReply } = browser.defineRequest({ name: 'work', request: t.string, reply: schema as typeof t.number })
+  expect([decodeRequest('a'), decodeReply('a')]).toEqual([{ value: 'a' }, { issues: [`msg: ${issue}`] }])
+})

@@ -228,11 +228,12 @@ describe('an interruption', () => {
 })
 
 it.each([
-  [1, '5 7 3'],
-  [2, '5 4 7 3'],
+  [1, '5 7 0 3'],
+  [2, '5 4 7 0 3'],
 ])('with retain: %i, listeners get %s, so that one value never goes back', (count, expected) => {
   const { feed, listener, receive } = loaded({ count })
   receive(entry(2, 5), entry(3, 4), entry(3, 6, 4, { isClearing: true }), entry(2, 7, 5))
+  receive(entry(2, 0))
   feed.forgetSubject('a')
   receive(entry(4, 3))
   expect(listener.take()).toBe(expected)

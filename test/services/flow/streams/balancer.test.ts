@@ -73,6 +73,14 @@ it('prefers a probe, a turn, a usual, a slow, a tried and a failing provider, wh
   expect([at(6).reputation.isProbing, at(3).reputation.isProbing]).toEqual([true, false])
 })
 
+it('judges the open streams before it chooses', () => {
+  const { balancer, at, choose } = setUp()
+  const call = { setup: STREAM, isSheddable: false, isRetry: false, waitedMs: 0 }
+  balancer.results.progressed(balancer.results.place(call, at(1), 0), false, 1)
+  choose(STREAM, 250)
+  expect(at(1).reputation.streak).toBe(1)
+})
+
 it('uses each turn once', () => {
   const { at, next } = setUp()
   Object.assign(at(3), { turns: 2, isFull: true })
