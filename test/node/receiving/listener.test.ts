@@ -67,6 +67,15 @@ it.each([
 })
 
 describe('a move', () => {
+  it('to an address in use says what to do', () => {
+    const { listener, at } = setUp()
+    const moved = see(listener.move('new'))
+    at('new').failed(IN_USE)
+    expect(moved.error?.message).toBe(
+      'new is in use: stop the process that is using it, or give this pid a different address',
+    )
+  })
+
   it('closes the former binding once the next is bound, and forgets all connections', () => {
     const { listener, at, take } = setUp()
     const hello = { type: 'hello', version: 2, nonce: 1, to: 9, offers: [] } as const

@@ -150,9 +150,10 @@ it('a message that cannot be encoded, or fetched later, is a dead letter and is 
   ))
 
 it('a node knows the other keepers, and announces once, after 500 ms, that some have left', () =>
-  retaining(({ world, topic, hear, announcements }) => {
+  retaining(({ world, topic, hear, say, announcements }) => {
     for (const pid of [1, 2, 3]) hear(pid)
     const announced = announcements()
+    say(2, ['a'])
     world.run(1_000)
     expect([[...topic(1).keepers.keys()], announced()]).toEqual([[2, 3], 0])
     for (const pid of [2, 3]) world.as(pid, (node) => void node.close())
