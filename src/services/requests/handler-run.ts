@@ -195,7 +195,10 @@ export class HandlerRun {
     const call = new EnvelopeSink(this.#replier, request)
     this.#answer(request, call, context)
     if (call.isOpen) this.#calls.set(call, context)
-    if (this.#subscriber.closed) this.#abortAll()
+    if (!this.#subscriber.closed) return
+    // The handler has ended its own `handle`, and with it a call that is not in the map.
+    if (!call.isOpen && !call.hasReplied) context.abort()
+    this.#abortAll()
   }
 
   #answer(request: Envelope, sink: ReplySink, context: HandlerContext): void {

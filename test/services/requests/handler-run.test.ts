@@ -1,5 +1,5 @@
 /** The slots of `handle` for requests by pid, and the warning of sources that keep them. */
-import { NEVER, Subject, map, startWith, timer } from 'rxjs'
+import { NEVER, Subject, map, startWith, takeUntil, timer } from 'rxjs'
 import { expect, it } from 'vitest'
 import * as rx from '../../../src/index.ts'
 import { AnyWork, type On, Work, cluster, upTo } from '../flow/cluster.ts'
@@ -114,4 +114,25 @@ it.each(['later', 'within its handler'])(
       },
       { peers: 2 },
     ),
+)
+
+it.each([
+  ['an Observable', NEVER],
+  ['a promise', PENDING],
+])('aborts the signal of a handler that ends its own `handle` and returns %s', (_, result) =>
+  cluster(
+    (on) => {
+      const stop = new Subject<void>()
+      let seen: AbortSignal | undefined
+      const handler = (_request: unknown, _index: number, { signal }: { signal: AbortSignal }) => {
+        seen = signal
+        stop.next()
+        return result
+      }
+      on(2, (node) => rx.handle(node, Work, handler).pipe(takeUntil(stop)))
+      ask(on)
+      expect(seen?.aborted).toBe(true)
+    },
+    { peers: 2 },
+  ),
 )
