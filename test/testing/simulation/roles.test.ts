@@ -100,6 +100,8 @@ describe('a role', () => {
   it('can wait for the next message', () => {
     expect(faults('(crash sender for 5ms after next a)', toThree)).toEqual(['3 crash 2', '8 restart 2'])
     expect(faults('(isolate receiver after next a 2>*)', toThree)).toEqual(['3 isolate 3'])
+    expect(faults('(isolate receiver after next a 2>3)', toThree)).toEqual(['3 isolate 3'])
+    for (const route of ['*>2', '3>*']) expect(() => faults(`(isolate receiver after next a ${route})`, toThree)).toThrow(/no such envelope/)
     expect(faults('(name sender x after 3rd envelope) 9ms (pause [x])', says([1, 'a'], [3, '--b']))).toEqual(['10 pause 3'])
   })
 
