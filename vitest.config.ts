@@ -39,7 +39,8 @@ export default defineConfig({
     // The second suite, and each later run, transforms only the files that have changed.
     experimental: { fsModuleCache: true },
     setupFiles: ['test/setup.ts'],
-    // Tests with sockets and processes wait half of the time: with one worker per core, the cores do.
+    // Slow tests wait half of the time: with one worker per core, the cores do. Quick tests hardly
+    // wait, and each worker loads the library, so `npm test` has one per core.
     maxWorkers: availableParallelism() + 1,
     sequence: { sequencer: LongestFirst },
     testTimeout: 60_000,
