@@ -64,8 +64,10 @@ async function writeProject(cwd) {
   for (const [, path, code] of guide.matchAll(/^```\w+\n\/\/ (\S+)\n([^]*?)^```/gm)) {
     writeFileSync(join(cwd, path), code)
   }
+  // That test imports from `src`, which this project lacks.
+  const filter = (/** @type {string} */ path) => !path.endsWith('late-requests.test.ts')
   for (const [from, to] of Object.entries(COPIES)) {
-    cpSync(new URL(from, import.meta.url), join(cwd, to), { recursive: true })
+    cpSync(new URL(from, import.meta.url), join(cwd, to), { recursive: true, filter })
   }
   const peerAt = (port, index) => ({ pid: index + 1, endpoint: `tcp://127.0.0.1:${port}` })
   const files = {

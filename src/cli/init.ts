@@ -214,7 +214,7 @@ async function init(path: string, options: InitOptions): Promise<void> {
   else for (const line of summary(path, nodes, next, isLocal)) console.log(escapeText(line))
   const isPlain = !hasKeys && !isTls && secretFile === undefined
   if (!json && isPlain && options.hosts !== undefined && options.add !== true) {
-    console.log('\nAll hosts are this machine, so the nodes have no keys. Add --keys to get some.')
+    console.log('\nAll hosts are local, so the nodes have no keys. For keys, add --keys --force.')
   }
   if (json || isLocal || !hasClients) return
   if (secretFile !== undefined) {

@@ -67,9 +67,9 @@ describe('init', () => {
   it('says that hosts on this machine get no keys', async () => {
     await using files = await directory()
     const init = async (name: string, ...flags: string[]) => (await command('init', join(files.path, name), ...flags)).out
-    expect(await init('a.json', '--hosts', '127.0.0.1', '127.0.0.2')).toContain('have no keys. Add --keys')
+    expect(await init('a.json', '--hosts', '127.0.0.1', '127.0.0.2')).toContain('have no keys. For keys, add --keys --force')
     expect(await init('b.json')).not.toContain('no keys')
-    expect(await init('c.json', '--hosts', '127.0.0.1', '--keys', '--dir', join(files.path, 'keys'))).not.toContain('no keys')
+    expect(await init('a.json', '--hosts', '127.0.0.1', '127.0.0.2', '--keys', '--force', '--dir', join(files.path, 'keys'))).toMatch(/The secret keys are in(?![^]*no keys)/)
   })
 
   it('adds nodes to a config, with the next pids, and keys like the others', async () => {

@@ -76,35 +76,24 @@ export function requireOne(names: readonly string[]): void {
 }
 
 async function readSecretKey(path: string | URL): Promise<Secrets> {
-  const secretKey = await readKeyFile(path, 'KEY_INVALID', { isSecret })
+  const secretKey = await readKeyFile(path, 'KEY_INVALID')
   if (parseKey(secretKey) !== undefined) return { secretKey }
   const problem = secretKeyProblem(`the file ${nameOf(path)}`, secretKey)
   throw new ClusterError('KEY_INVALID', problem)
 }
 
 async function readClusterSecret(path: string | URL): Promise<Secrets> {
-  const clusterSecret = await readKeyFile(path, 'CLUSTER_SECRET_INVALID', { isSecret })
+  const clusterSecret = await readKeyFile(path, 'CLUSTER_SECRET_INVALID')
   if (parseClusterSecrets(clusterSecret) !== undefined) return { clusterSecret }
   const problem = clusterSecretProblem(`the file ${nameOf(path)}`, clusterSecret)
   throw new ClusterError('CLUSTER_SECRET_INVALID', problem)
-}
-
-function isSecret(text: string): boolean {
-  return parseKey(text) !== undefined || parseClusterSecrets(text) !== undefined
-}
-
-interface KeyFileOptions {
-  readonly bytesMax?: number
-  readonly isPublic?: boolean
-  /** The mode of a file that fails this test is not checked: the caller names the real mistake. */
-  readonly isSecret?: (text: string) => boolean
 }
 
 /** Returns the text of a file, without the white space around it. */
 export async function readKeyFile(
   path: string | URL,
   invalid: ErrorCode,
-  { bytesMax = FILE_BYTES_MAX, isPublic = false, ...options }: KeyFileOptions = {},
+  { bytesMax = FILE_BYTES_MAX, isPublic = false } = {},
 ): Promise<string> {
   let file: FileHandle | undefined
   try {
@@ -113,11 +102,10 @@ export async function readKeyFile(
     // The mode is that of the file which is read, even if the path changes meanwhile.
     const stats = await file.stat()
     if (!stats.isFile()) throw unreadable(path, 'it is not a regular file', isPublic)
+    if (process.platform !== 'win32' && !isPublic) checkMode(path, stats.mode)
     const buffer = new Uint8Array(Math.min(bytesMax, Math.max(FILE_BYTES_MAX, stats.size)))
     const { bytesRead } = await file.read(buffer, 0, buffer.length, 0)
     const { text, problem } = decodeUtf8(buffer.subarray(0, bytesRead))
-    const isPrivate = !isPublic && (options.isSecret?.(text?.trim() ?? '') ?? true)
-    if (process.platform !== 'win32' && isPrivate) checkMode(path, stats.mode)
     if (text !== undefined) return text.trim()
     if (isPublic) {
       // OpenSSL ignores the text between the blocks, whatever its encoding.
@@ -146,7 +134,7 @@ function checkMode(path: string | URL, mode: number): void {
   const message =
     `the file ${name} has mode ${permissions}, so other users can ${readers} it: ` +
     `run chmod 600 ${name}, or in Kubernetes set the Secret's defaultMode to 0440 and give ` +
-    'the pod an fsGroup'
+    'the pod an fsGroup. If the file holds no secret, correct the path instead'
   throw new ClusterError('KEY_FILE_EXPOSED', message)
 }
 

@@ -63,13 +63,8 @@ describe('a file with a secret', () => {
     expect(code).toBe('KEY_FILE_EXPOSED')
     expect(message).toContain(`${path} has mode 0${mode.toString(8)}`)
     expect(message).toContain(`can ${verb} it: run chmod 600`)
+    expect(message).toContain('holds no secret, correct the path')
     expect((await errorOf({ clusterSecretFile: path })).code).toBe('KEY_FILE_EXPOSED')
-  })
-
-  it('that others may read, but has no secret, is reported as the wrong file', async () => {
-    const path = await fileWith('{ "peers": [] }', 0o644)
-    expect((await errorOf({ secretKeyFile: path })).code).toBe('KEY_INVALID')
-    expect((await errorOf({ clusterSecretFile: path })).code).toBe('CLUSTER_SECRET_INVALID')
   })
 
   it('may be behind symbolic links, as in Kubernetes: the mode of the file counts', async () => {

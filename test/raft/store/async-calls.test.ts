@@ -76,7 +76,7 @@ describe('an async job', () => {
     store.singleton('stuck', job, LONG).pipe(takeUntil(store.closing)).subscribe()
     await until(() => job.mock.calls.length > 0)
     await store.close()
-    expect(warn.mock.calls.join()).toMatch(/"stuck" was still running when close\(\) timed out/)
+    expect(warn.mock.calls.join()).toMatch(/"stuck" was still running when close\(\) timed out.* without a leader/)
     const [lock] = job.mock.calls[0]!
     await expect(first(member.put('a', lock, { lease: lock }))).resolves.toBeDefined()
   })
