@@ -6,12 +6,14 @@ import { upgradeJoinedCluster } from './upgrade/joined-cluster.js'
 import { checkPrograms } from './upgrade/programs.js'
 import {
   FLOW_RELEASE,
+  JOIN_RELEASE,
   LATEST_RELEASE,
   RELEASES,
   STORE_RELEASE,
   THIS_BUILD,
   buildRelease,
 } from './upgrade/releases.js'
+import { compileSamples } from './upgrade/samples.js'
 import { CLIENT, REPLICAS, StoreCluster } from './upgrade/store-cluster.js'
 import { TRANSPORTS } from './upgrade/transports.js'
 
@@ -63,7 +65,7 @@ const SCENARIOS = {
 
 /** @param {StoreCluster} cluster @param {string} release @param {string} transport */
 async function upgradeUnderTraffic(cluster, release, transport) {
-  await cluster.open(release, { transport, hasTraffic: true })
+  await cluster.open(release, { transport, hasTraffic: true, retains: release.endsWith(LATEST_RELEASE) })
   await cluster.exchange()
   for (const pid of [1, CLIENT, 2, 3]) {
     await cluster.restart(pid, THIS_BUILD)
@@ -73,7 +75,7 @@ async function upgradeUnderTraffic(cluster, release, transport) {
   }
 }
 
-/** The latest release has the store's present version, so even the last replica can return to it. */
+/** The release has the store's present version, so even the last replica can return to it. */
 async function upgradeAndReturn(/** @type {StoreCluster} */ cluster, /** @type {string} */ release) {
   await cluster.open(release)
   for (const pid of REPLICAS) await cluster.restart(pid, THIS_BUILD, 'SIGKILL')
@@ -108,21 +110,25 @@ const UNDER_TRAFFIC = Object.fromEntries(
   ]),
 )
 
+/** @type {Record<string, Upgrade>} */
+const SINCE_JOINING = {
+  ...UNDER_TRAFFIC,
+  rollback: withStore(upgradeAndReturn),
+  'joined-zeromq': (_, release) => upgradeJoinedCluster(release, 'tcp'),
+  'joined-tls': (_, release) => upgradeJoinedCluster(release, 'tls'),
+}
+
 /** @type {Record<string, Record<string, Upgrade>>} By release and name; the longest come first. */
 const UPGRADES = {
-  [LATEST_RELEASE]: {
-    ...UNDER_TRAFFIC,
-    rollback: withStore(upgradeAndReturn),
-    'joined-zeromq': (_, release) => upgradeJoinedCluster(release, 'tcp'),
-    'joined-tls': (_, release) => upgradeJoinedCluster(release, 'tls'),
-  },
+  [LATEST_RELEASE]: SINCE_JOINING,
+  [JOIN_RELEASE]: SINCE_JOINING,
   [FLOW_RELEASE]: { ...UNDER_TRAFFIC, rollback: scenario('rollback', true) },
   [STORE_RELEASE]: Object.fromEntries(Object.keys(SCENARIOS).map((name) => [name, scenario(name)])),
 }
 
 /** A cluster spends much of its time waiting for elections and paced writes. */
 const JOBS_AT_ONCE = 2
-const PARTS = [...new Set(Object.values(UPGRADES).flatMap(Object.keys)), 'programs']
+const PARTS = [...new Set(Object.values(UPGRADES).flatMap(Object.keys)), 'programs', 'samples']
 
 const USAGE = `Usage: npm run -s check:upgrade -- [options]
 
@@ -133,10 +139,12 @@ version that the release lacks, and be refused after.
 
 From ${FLOW_RELEASE} on, this runs on ZeroMQ, TLS and NATS, and every pair of replicas also exchanges
 requests, refusals, streams, topics, presence and NestJS calls. No process may report a malformed
-packet or message. From ${LATEST_RELEASE}, a cluster of joinCluster is also replaced and rolled back, over
+packet or message. From ${JOIN_RELEASE}, a cluster of joinCluster is also replaced and rolled back, over
 ZeroMQ and over TLS with the secret. No call may fail, and its job may never run twice.
+From ${LATEST_RELEASE}, the replicas also share a retained topic, whose history must outlive them all.
 
-Then compiles and runs the examples of each release against this build.
+Then compiles and runs the examples of each release against this build. From ${JOIN_RELEASE} on, it
+also compiles the typed samples of the release's manual.
 
 Exit code 1 when a step fails.`
 
@@ -167,6 +175,11 @@ await runCheck('check:upgrade', { keep, json }, async (check) => {
   }
   if (isChosen('programs')) {
     jobs.push(...RELEASES.toReversed().map((commit) => () => checkPrograms(check, commit)))
+  }
+  if (isChosen('samples')) {
+    for (const commit of RELEASES.slice(RELEASES.indexOf(JOIN_RELEASE))) {
+      jobs.push(() => check.step(`${commit}: compile the samples`, () => compileSamples(check, commit)))
+    }
   }
   const waiting = jobs.values()
   const runInTurn = async () => {

@@ -1,14 +1,14 @@
 /** Compiles and runs the examples and README samples of a release, unchanged, against this build. */
-import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { StepFailure } from '../steps.js'
-import { THIS_BUILD, TSC, extract } from './releases.js'
+import { TSC, dependOnThisBuild, extract } from './releases.js'
 
 /** They mostly wait. */
 const EXAMPLES_AT_ONCE = 2
 
 /**
- * What each example must print, by release.
+ * What each example must print, by release. A name may be followed by arguments.
  *
  * @type {Record<string, Record<string, RegExp>>}
  */
@@ -56,6 +56,9 @@ EXAMPLES.b3f46108 = {
   'worker-pool': /3 %\n.*\n\d+ jobs during \d+ restarts, and 0 lost/,
 }
 
+const { 'readme-2.test': __, ...sinceJoining } = EXAMPLES.b3f46108
+EXAMPLES.cf52dfcf = { ...sinceJoining, 'raft-processes 600': /applied the same 600 entries/ }
+
 /**
  * @param {import('../steps.js').Check} check
  * @param {string} commit
@@ -69,7 +72,8 @@ export async function checkPrograms(check, commit) {
       await check.step(`${commit}: ${name}`, async () => {
         const options = { cwd, env: { TMPDIR: cwd, NO_COLOR: '1' }, timeoutMs: 120_000 }
         const runner = name.endsWith('.test') ? ['node_modules/vitest/vitest.mjs', 'run'] : []
-        const out = await check.execute(process.execPath, [...runner, `out/${name}.js`], options)
+        const [file, ...args] = name.split(' ')
+        const out = await check.execute(process.execPath, [...runner, `out/${file}.js`, ...args], options)
         if (!expected.test(out)) throw new StepFailure(`expected ${expected} in:\n${out}`)
       })
     }
@@ -85,11 +89,7 @@ export async function checkPrograms(check, commit) {
 async function compile(check, commit) {
   const cwd = join(check.directory, `programs-${commit}`)
   await extract(check, commit, cwd, ['examples', 'tsconfig.json', 'README.md'])
-  mkdirSync(join(cwd, 'node_modules'))
-  symlinkSync(THIS_BUILD, join(cwd, 'node_modules/rx-cluster'))
-  for (const name of ['rxjs', 'io-ts', 'vitest', '@types']) {
-    symlinkSync(join(THIS_BUILD, 'node_modules', name), join(cwd, 'node_modules', name))
-  }
+  dependOnThisBuild(cwd)
   const samples = readFileSync(join(cwd, 'README.md'), 'utf8').matchAll(/^```ts(.*)\n([^]*?)^```/gm)
   for (const [index, [, kind, code]] of [...samples].entries()) {
     // A fragment, which does not compile by itself.
@@ -103,7 +103,6 @@ async function compile(check, commit) {
     include: ['examples/*.ts'],
     exclude: 'membership' in EXAMPLES[commit] ? [] : ['examples/membership.ts'],
   }
-  writeFileSync(join(cwd, 'package.json'), '{ "type": "module" }')
   writeFileSync(join(cwd, 'project.json'), JSON.stringify(project))
   await check.execute(process.execPath, [TSC, '-p', 'project.json'], { cwd })
   return cwd

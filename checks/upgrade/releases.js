@@ -1,5 +1,5 @@
 /** Earlier releases, taken from the git history. */
-import { mkdirSync, symlinkSync } from 'node:fs'
+import { mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { StepSkipped } from '../steps.js'
@@ -9,8 +9,10 @@ export const STORE_RELEASE = '9a43740'
 /** The first release with streams, topics, presence, NestJS, TLS and NATS. */
 export const FLOW_RELEASE = 'd40fa77c'
 /** The first release with `joinCluster`. */
-export const LATEST_RELEASE = 'b3f46108'
-export const RELEASES = ['e7af05f', STORE_RELEASE, FLOW_RELEASE, LATEST_RELEASE]
+export const JOIN_RELEASE = 'b3f46108'
+/** The first release with retained topics. */
+export const LATEST_RELEASE = 'cf52dfcf'
+export const RELEASES = ['e7af05f', STORE_RELEASE, FLOW_RELEASE, JOIN_RELEASE, LATEST_RELEASE]
 
 /** A build is named by the folder that holds its `dist`. */
 export const THIS_BUILD = fileURLToPath(new URL('../..', import.meta.url))
@@ -45,9 +47,24 @@ export async function extract({ execute }, commit, folder, paths) {
  */
 export async function buildRelease(check, commit) {
   const cwd = join(check.directory, commit)
-  await extract(check, commit, cwd, ['src', 'package.json', 'tsconfig.json', 'tsconfig.build.json'])
+  // A bundle starts in half the time, and a check starts dozens of processes.
+  const isBundled = RELEASES.indexOf(commit) >= RELEASES.indexOf(JOIN_RELEASE)
+  const paths = ['src', 'package.json', 'tsconfig.json', 'tsconfig.build.json']
+  await extract(check, commit, cwd, isBundled ? [...paths, 'build'] : paths)
   symlinkSync(join(THIS_BUILD, 'node_modules'), join(cwd, 'node_modules'))
   const flags = ['--noCheck', '--declaration', 'false', '--emitDeclarationOnly', 'false']
-  await check.execute(process.execPath, [TSC, '-p', 'tsconfig.build.json', ...flags], { cwd })
+  const args = isBundled ? ['build/run.js'] : [TSC, '-p', 'tsconfig.build.json', ...flags]
+  await check.execute(process.execPath, args, { cwd })
   return cwd
+}
+
+/** Makes a folder a project that can import this build and its packages. @param {string} folder */
+export function dependOnThisBuild(folder) {
+  writeFileSync(join(folder, 'package.json'), '{ "type": "module" }')
+  mkdirSync(join(folder, 'node_modules'))
+  symlinkSync(THIS_BUILD, join(folder, 'node_modules/rx-cluster'))
+  for (const name of readdirSync(join(THIS_BUILD, 'node_modules'))) {
+    if (name.startsWith('.')) continue
+    symlinkSync(join(THIS_BUILD, 'node_modules', name), join(folder, 'node_modules', name))
+  }
 }

@@ -33,6 +33,7 @@ export class StoreCluster {
   #check
   #starts = 0
   #hasTraffic = false
+  #retains = false
   /** @type {{ close(): void } | void} */
   #server
   /** @type {Map<number, StoreProcess>} */
@@ -55,13 +56,14 @@ export class StoreCluster {
    * Lets a build write the config and the keys, and runs it until replica 1 has a snapshot.
    *
    * @param {string} build
-   * @param {{ transport?: string, hasTraffic?: boolean }} [options] with `hasTraffic`, the replicas
-   *   also run traffic.js; the client is a peer that uses none of it
+   * @param {{ transport?: string, hasTraffic?: boolean, retains?: boolean }} [options] with `hasTraffic`, the replicas
+   *   also run traffic.js, and with `retains` its retained topic; the client is a peer that uses none of it
    */
-  async open(build, { transport = 'zeromq', hasTraffic = false } = {}) {
+  async open(build, { transport = 'zeromq', hasTraffic = false, retains = false } = {}) {
     const { folder } = this
     mkdirSync(folder)
     this.#hasTraffic = hasTraffic
+    this.#retains = retains
     this.#server = await TRANSPORTS[transport]({ check: this.#check, build, folder, pids: PIDS })
     for (const pid of PIDS) this.start(pid, build)
     await this.progress()
@@ -88,6 +90,7 @@ export class StoreCluster {
       prefix,
       from,
       hasTraffic,
+      retains: this.#retains,
       isTooOld,
       writePauseMs,
     }

@@ -9,6 +9,7 @@ import {
   Subject,
   Subscription,
   defer,
+  filter,
   firstValueFrom,
   forkJoin,
   interval,
@@ -17,6 +18,7 @@ import {
   merge,
   repeat,
   startWith,
+  takeUntil,
   timer,
   toArray,
 } from 'rxjs'
@@ -45,10 +47,12 @@ const isAnything = () => true
  * @param {(entry: string) => Promise<any>} load imports an entry point of the build
  * @param {import('rx-cluster').ClusterNode} node
  * @param {number[]} peers that run this too
+ * @param {{ retains: boolean, isFounder: boolean }} options whether all builds have retained topics,
+ *   and whether this process runs the release
  * @returns {Promise<{ missing: () => string[], forget: () => void, stop: () => Promise<void> }>}
  *   `missing` lists what has not succeeded since `forget`
  */
-export async function startTraffic(load, node, peers) {
+export async function startTraffic(load, node, peers, { retains, isFounder }) {
   const rx = await load('index')
   const { pid } = node
   const seen = new Set()
@@ -61,6 +65,7 @@ export async function startTraffic(load, node, peers) {
   running.add(publishAndListen(rx, node, note))
   running.add(trackAndWatch(rx, node, note))
   const exchanges = { ...exchangesOf(rx, node), ...nest.exchanges }
+  if (retains) Object.assign(exchanges, retainedExchanges(rx, node, running, isFounder))
   for (const peer of peers) {
     for (const [kind, exchange] of Object.entries(exchanges)) {
       const mayRest = () => kind !== RESTLESS && seen.has(`${kind} with ${peer}`)
@@ -226,4 +231,37 @@ function trackAndWatch(rx, node, note) {
   const entry = interval(PAUSE_MS).pipe(rx.track(node, Online, `user-${node.pid}`))
   running.add(entry.subscribe())
   return running
+}
+
+/**
+ * Only processes of the release publish `founded`, so this build has it only by a fetch.
+ *
+ * @param {any} rx
+ * @param {import('rx-cluster').ClusterNode} node
+ * @param {Subscription} running
+ * @param {boolean} isFounder
+ * @returns {Record<string, (peer: number) => Promise<boolean>>}
+ */
+function retainedExchanges(rx, node, running, isFounder) {
+  const State = rx.defineTopic({ name: 'state', value: Number.isInteger, retain: 1 })
+  const keep = (/** @type {string} */ subject) =>
+    running.add(NEVER.pipe(startWith(node.pid), rx.publish(node, State, `${subject}.${node.pid}`)).subscribe())
+  running.add(rx.listen(node, State, 'founded.*').subscribe())
+  if (isFounder) keep('founded')
+  keep('started')
+  running.add(interval(PAUSE_MS).pipe(map(() => node.pid), rx.publish(node, State, `live.${node.pid}`)).subscribe())
+  /** @type {(subject: string, isReplayed: boolean) => (peer: number) => Promise<boolean>} */
+  const hears = (subject, isReplayed) => (peer) => {
+    const heard = rx.listen(node, State, `${subject}.${peer}`).pipe(
+      filter(({ replayed = false }) => replayed === isReplayed),
+      map(({ msg, pid }) => (deepStrictEqual([msg, pid], [peer, peer]), true)),
+      takeUntil(timer(REST_MS)),
+    )
+    return firstValueFrom(heard, { defaultValue: false })
+  }
+  return {
+    'retained message of the release': hears('founded', true),
+    'retained message': hears('started', true),
+    'live message of a retained topic': hears('live', false),
+  }
 }

@@ -16,16 +16,16 @@ import { VALUES, fixture } from './fixtures.ts'
 
 const textOf = (release: string) => readFileSync(fixture(`${release}/recording.jsonl`), 'utf8')
 
-describe.each(['e7af05f', '9a43740', 'd40fa77c', 'b3f46108'])('a recording of %s', (release) => {
+describe.each(['e7af05f', '9a43740', 'd40fa77c', 'b3f46108', 'cf52dfcf'])('a recording of %s', (release) => {
   it('has every event and limit', () => {
     const recording = parseRecording(textOf(release))
     expect(recording).toMatchObject({ pid: 1, cluster: 'fixture', peers: [{ pid: 2 }, { pid: 3 }] })
     expect(recording.limits).toEqual({ ...DEFAULT_LIMITS, recordEvents: 99, peerTimeoutMs: 7000 })
+    const links = [{ type: 'link', peer: 3, state: 'down' }, { type: 'link', peer: 2, state: 'up' }]
     expect(recording.events).toMatchObject([
       { type: 'started', incarnation: recording.incarnation },
       { type: 'sent', to: 2, msgId: 1000, msg: VALUES },
-      { type: 'link', peer: 3, state: 'down' },
-      { type: 'link', peer: 2, state: 'up' },
+      ...(release === 'cf52dfcf' ? links.toReversed() : links),
       { type: 'received', from: 2, re: 1000, msg: 'thanks' },
       { type: 'sent', to: 3, msgId: 1001, msg: 'never sent' },
       { type: 'dead', to: 3, msgId: 1001, reason: 'cancelled', outcome: 'not-delivered' },
@@ -44,7 +44,7 @@ describe.each(['e7af05f', '9a43740', 'd40fa77c', 'b3f46108'])('a recording of %s
   })
 })
 
-it.each(['d40fa77c', 'b3f46108'])('replays the streams and topics of %s as the same', (release) => {
+it.each(['d40fa77c', 'b3f46108', 'cf52dfcf'])('replays the streams and topics of %s as the same', (release) => {
   const isNumber = (value: unknown): value is number => typeof value === 'number'
   const Count = defineStream({ name: 'count', request: isNumber, value: isNumber })
   const News = defineTopic({ name: 'news', value: isNumber })
@@ -77,5 +77,14 @@ it('reads the error data of b3f46108 as plain JSON, and keeps it when it is writ
   const recording = parseRecording(readFileSync(fixture('b3f46108/error-recording.jsonl'), 'utf8'))
   const data = recording.events.flatMap((event) => (event.type === 'received' ? [event.error?.data] : []))
   expect(data).toEqual([{ balance: { $bigint: '12' } }, { retryAt: '1970-01-01T00:00:00.000Z', bytes: { 0: 1 } }])
+  expect(parseRecording(renderRecording(recording))).toEqual(recording)
+})
+
+it('reads the error data in a recording of version 3 with its dates and bytes', () => {
+  const text = readFileSync(fixture('cf52dfcf/error-recording.jsonl'), 'utf8')
+  expect(text).toContain('"version":3')
+  const recording = parseRecording(text)
+  const data = recording.events.flatMap((event) => (event.type === 'received' ? [event.error?.data] : []))
+  expect(data).toEqual([{ balance: { $bigint: '12' } }, { retryAt: new Date(0), bytes: Uint8Array.of(1) }])
   expect(parseRecording(renderRecording(recording))).toEqual(recording)
 })

@@ -1,36 +1,57 @@
-/** State files, saved plans and marble tests of b3f46108 mean what they meant. */
+/** State files, logs, saved plans and marble tests of earlier releases mean what they meant. */
 import { cpSync, readFileSync } from 'node:fs'
-import { NEVER, firstValueFrom } from 'rxjs'
-import { expect, it } from 'vitest'
+import { NEVER, firstValueFrom, map, switchMap } from 'rxjs'
+import { describe, expect, it } from 'vitest'
 import { tempFolder } from '../../harness/temp-folder.js'
 import * as library from '../../src/index.ts'
 import * as testing from '../../src/testing.ts'
 import { COMMANDS } from '../testing/marbles/commands/registry.ts'
 import { VALUES, fixture } from './fixtures.ts'
-import { scenariosOf, verdictOf } from './fixtures/scenarios.js'
+import { callsUnder, marbleCommandsOf, paymentsOf, scenariosOf, verdictOf } from './fixtures/scenarios.js'
 
-const read = (name: string) => readFileSync(fixture(`b3f46108/${name}`), 'utf8')
+const NODE = { pid: 1, closed: NEVER }
+const SCENARIOS = { ...scenariosOf(library, testing), payments: paymentsOf(testing) }
+const read = (path: string) => readFileSync(fixture(path), 'utf8')
+const linesOf = (path: string) => read(path).trim().split('\n').map((line) => JSON.parse(line))
 
-it.each([
-  ['protocol', VALUES],
-  ['votes', { term: 2n ** 60n }],
-])('reads the state file "%s"', async (name, value) => {
+function statesOf(release: string) {
   const folder = tempFolder()
-  cpSync(fixture('b3f46108/states'), folder, { recursive: true })
-  const opened = library.durableState<unknown>({ pid: 1, closed: NEVER }, folder, null, { name })
-  expect((await firstValueFrom(opened)).value).toEqual(value)
+  cpSync(fixture(`${release}/states`), folder, { recursive: true })
+  return folder
+}
+
+describe.each([
+  ['b3f46108', COMMANDS],
+  ['cf52dfcf', marbleCommandsOf(library, testing)],
+])('of %s', (release, commands) => {
+  it.each([
+    ['protocol', VALUES],
+    ['votes', { term: 2n ** 60n }],
+  ])('reads the state file "%s"', async (name, value) => {
+    const opened = library.durableState<unknown>(NODE, statesOf(release), null, { name })
+    expect((await firstValueFrom(opened)).value).toEqual(value)
+  })
+
+  it.each(linesOf(`${release}/plans.jsonl`))('gives the saved plan %# of $scenario its verdicts', async (saved) => {
+    const { faulty, correct } = SCENARIOS[saved.scenario as keyof typeof SCENARIOS]
+    expect(await verdictOf(testing, saved.plan, faulty)).toEqual(saved.faulty)
+    expect(await verdictOf(testing, saved.plan, correct)).toEqual(saved.correct)
+  })
+
+  it('passes the marble tests', () => {
+    const results = testing.runMarbleTests(read(`${release}/marbles.txt`), 'marbles.txt', commands)
+    expect(results.length).toBeGreaterThan(2)
+    expect(results.flatMap(({ difference }) => difference ?? [])).toEqual([])
+  })
 })
 
-const plans = read('plans.jsonl').trim().split('\n').map((line) => JSON.parse(line))
-
-it.each(plans)('gives the saved plan %# of $scenario its verdicts', ({ scenario, plan, faulty, correct }) => {
-  const protocols = scenariosOf(library, testing)[scenario as 'election' | 'register']
-  expect(verdictOf(testing, plan, protocols.faulty)).toEqual(faulty)
-  expect(verdictOf(testing, plan, protocols.correct)).toEqual(correct)
+it('reads and continues the log of cf52dfcf', async () => {
+  const opened = library.durableLog<unknown>(NODE, statesOf('cf52dfcf'))
+  expect(await firstValueFrom(opened.pipe(switchMap((log) => log.append(['new']))))).toBe(5)
+  const content = await firstValueFrom(opened.pipe(map((log) => [log.firstIndex, log.slice(2)])))
+  expect(content).toEqual([2, [VALUES, { term: 2n ** 60n }, 'last', 'new']])
 })
 
-it('passes the marble tests', () => {
-  const results = testing.runMarbleTests(read('marbles.txt'), 'marbles.txt', COMMANDS)
-  expect(results.length).toBeGreaterThan(2)
-  expect(results.flatMap(({ difference }) => difference ?? [])).toEqual([])
+it.each(linesOf('cf52dfcf/lanes.jsonl'))('hits the same calls of a fake with $network', async ({ network, calls }) => {
+  expect(await callsUnder(testing, network)).toEqual(calls)
 })

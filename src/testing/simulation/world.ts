@@ -66,10 +66,12 @@ export type Protocol<Command = never> = (
 
 /**
  * A protocol that may be async. An async protocol can resolve with its Observable or Subscription.
+ * `local` is a `SimulatedLocal`. Its type is loose for callers, who may pass only a part of it.
  */
-export type AsyncProtocol<Command = never> = (
+// oxlint-disable-next-line typescript/no-explicit-any
+export type AsyncProtocol<Command = never> = <Given extends SimulatedLocal = any>(
   node: ClusterNode,
-  local: SimulatedLocal,
+  local: [Given][Given extends unknown ? 0 : never],
   ...commands: [Command] extends [never] ? [] : [commands: Observable<Command>]
 ) => ReturnType<Protocol> | Promise<unknown>
 

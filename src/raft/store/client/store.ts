@@ -251,7 +251,11 @@ export interface StoreView<Value = unknown, Input = Value> extends Omit<
    */
   deletePrefix(
     prefix: string,
-    options?: { readonly atomic?: boolean | undefined },
+    options?: {
+      readonly atomic?: boolean | undefined
+      /** Not an option. It admits the index that `concatMap` passes, which is ignored. */
+      valueOf?(): number | object
+    },
   ): Observable<Written & { readonly deleted: number }>
   /**
    * Emits the values under a prefix as a map in key order, and emits a new map whenever they
