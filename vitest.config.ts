@@ -3,6 +3,8 @@ import { fileURLToPath } from 'node:url'
 import { defineConfig } from 'vitest/config'
 import { bindImports } from './test/bind-imports.ts'
 import { LongestFirst } from './test/longest-first.ts'
+import { resultsReporter } from './test/results-reporter.ts'
+import { SHARED, TOOLS } from './test/suites.ts'
 
 const source = (path: string): string => fileURLToPath(new URL(path, import.meta.url))
 
@@ -11,7 +13,7 @@ const ALL = 'test/**/*.test.ts'
 const ISOLATED = 'test/**/*.isolated.test.ts'
 const SLOW = 'test/**/*.slow.test.ts'
 
-/** Slow tests break real servers and disks, so their warnings depend on timing. */
+/** Not for the slow tests with a process of their own: they break real servers and disks, so their warnings depend on timing. */
 const setupFiles = ['test/refuse-warnings.ts']
 const RESULTS = process.env['TEST_RESULTS']
 
@@ -31,10 +33,12 @@ export default defineConfig({
       // To load the library once per file took a fifth of the time. Tests restore what they replace.
       project({ name: 'quick', include: [ALL], exclude: [ISOLATED, SLOW], setupFiles, isolate: false }),
       project({ name: 'isolated', include: [ISOLATED], setupFiles }),
-      project({ name: 'slow', include: [SLOW] }),
+      project({ name: 'slow', include: [SLOW], exclude: [...SHARED, ...TOOLS] }),
+      project({ name: 'shared', include: SHARED, exclude: TOOLS, setupFiles, isolate: false }),
+      project({ name: 'tools', include: TOOLS }),
     ],
     // `.ci/run` adds up the results of both suites.
-    ...(RESULTS === undefined ? {} : { reporters: ['default', 'json'], outputFile: RESULTS }),
+    ...(RESULTS === undefined ? {} : { reporters: ['default', resultsReporter(RESULTS)] }),
     pool: 'forks',
     // The second suite, and each later run, transforms only the files that have changed.
     experimental: { fsModuleCache: true },

@@ -1,5 +1,5 @@
-/** Runs an example: `npm run example hello`. Compiles changed files first. */
-import { cpSync, mkdirSync, readFileSync, readdirSync, writeFileSync } from 'node:fs'
+/** Runs an example: `npm run example hello`. Compiles changed examples first. */
+import { cpSync, existsSync, readFileSync, readdirSync, rmSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { spawnSync } from 'node:child_process'
 
@@ -42,15 +42,10 @@ function run(...args) {
 
 function build() {
   const tsc = path(new URL('../node_modules/typescript/bin/tsc', HERE))
-  mkdirSync(BUILT, { recursive: true })
-  // Inside that folder, `rx-cluster` is the compiled library.
-  const exports = {
-    '.': './src/index.js',
-    './raft': './src/raft.js',
-    './discovery': './src/discovery.js',
-  }
-  const self = { name: 'rx-cluster', type: 'module', exports }
-  writeFileSync(new URL('package.json', BUILT), JSON.stringify(self))
+  // The examples import the built library, so `rx-cluster` must name the package above them.
+  rmSync(new URL('package.json', BUILT), { force: true })
+  const isBuilt = existsSync(new URL('../dist/index.js', HERE))
+  if (!isBuilt && run(path(new URL('../build/run.js', HERE))) !== 0) return 1
   cpSync(new URL('board/page.html', HERE), new URL('examples/board/page.html', BUILT))
   return run(tsc, '-p', path(new URL('tsconfig.json', HERE)))
 }

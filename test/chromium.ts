@@ -8,4 +8,5 @@ export const executablePath =
     ?.split(delimiter)
     .map((folder) => join(folder, 'chromium'))
     .find(existsSync) ?? ''
-if (executablePath === '') console.warn('The browser tests are skipped: install chromium.')
+/** A suffix for the title of a skipped test. */
+export const SKIP_NOTE = executablePath === '' ? ' (skipped: chromium is not installed)' : ''

@@ -1,7 +1,10 @@
 /** The order of the test files: those that take longest begin first, so that none ends alone. */
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
 
-/** Longest first. The runs under real faults mostly wait, so they begin beside the others. */
+/**
+ * Longest first, and none that shares its process: a worker is reused only for the next file in line.
+ * The runs under real faults mostly wait, so they begin beside the others.
+ */
 const LONGEST = [
   'dashboard/browser',
   'raft/consensus/raft/planted-bugs',
@@ -9,17 +12,14 @@ const LONGEST = [
   'bench/bench',
   'docs/code-blocks',
   'faults/raft',
-  'raft/replication/store',
   'cli/store',
-  'testing/explore/explore',
   'testing/explore/planted',
   'faults/scenarios',
-  'examples/raft',
+  'examples/tutorial',
   'cli/up',
   'deploy/deploy',
   'deploy/how-to',
   'faults/soak',
-  'testing/marbles/files',
 ]
 
 /** Returns the place of a file in the list, or the number after the last for all others. */

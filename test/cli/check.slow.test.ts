@@ -1,6 +1,6 @@
 /** `rx-cluster check`, and the help and exit codes of all commands. */
 import { describe, expect, it } from 'vitest'
-import { command, commandHere, directory } from './command.ts'
+import { quickCommand as command, commandHere, directory } from './command.ts'
 import { createHash } from 'node:crypto'
 import { formatKey } from '../../src/common/keys/key-text.ts'
 import { generateClusterSecret } from '../../src/common/keys/cluster-secret.ts'

@@ -49,6 +49,25 @@ export async function commandHere(
   }
 }
 
+const started = new Set<string>()
+let isRunningHere = false
+
+/** As `command`, but only the first use of each command in a file, or one beside another, gets a process. */
+export async function quickCommand(...args: string[]): Promise<CommandResult> {
+  const name = args.slice(0, args[0] === 'store' ? 2 : 1).join(' ')
+  if (isRunningHere || !started.has(name)) return (started.add(name), command(...args))
+  const { argv } = process
+  process.argv = [process.execPath, MAIN, ...args]
+  isRunningHere = true
+  try {
+    const { code = 0, out, err } = await commandHere(...args)
+    return { code, out: out.replace(/\n$/, ''), err }
+  } finally {
+    process.argv = argv
+    isRunningHere = false
+  }
+}
+
 /** A running command, with its input and its output. */
 export class RunningCommand extends Program {
   constructor(...args: string[]) {

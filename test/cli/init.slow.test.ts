@@ -1,6 +1,6 @@
 /** `rx-cluster init`: the config that it writes, and the commands that it prints. */
 import { access, readFile, stat, writeFile } from 'node:fs/promises'
-import { command, directory } from './command.ts'
+import { quickCommand as command, directory } from './command.ts'
 import { describe, expect, it } from 'vitest'
 import { programName, quoted } from '../../src/cli/invocation.ts'
 import { execFile } from 'node:child_process'

@@ -1,6 +1,6 @@
 /** `rx-cluster keygen`, and what `check` says of keys. */
 import { chmod, readFile, stat, writeFile } from 'node:fs/promises'
-import { command, commandHere, directory } from './command.ts'
+import { quickCommand as command, commandHere, directory } from './command.ts'
 import { describe, expect, it } from 'vitest'
 import { keyPairOf } from '../../src/common/keys/x25519.ts'
 import { fingerprint, formatKey, parseKey } from '../../src/common/keys/key-text.ts'

@@ -1,7 +1,7 @@
 /** `rx-cluster show`: draws the recording of a node. */
 import type { Incarnation } from '../../src/common/model/envelope.ts'
 import { describe, expect, it } from 'vitest'
-import { command, directory } from './command.ts'
+import { quickCommand as command, directory } from './command.ts'
 import { DEFAULT_LIMITS } from '../../src/common/model/limits.ts'
 import type { NodeTraceEvent } from '../../src/node/recording/trace-event.ts'
 import type { Recording } from '../../src/node/recording/recording.ts'

@@ -255,6 +255,7 @@ it('starts in a pod with an IPv6 address', async ({ skip }) => {
     !Object.values(networkInterfaces())
       .flat()
       .some((one) => one?.address === '::1'),
+    'the loopback interface has no IPv6 address',
   )
   nameServer.addresses.set('orders.test', ['::1'])
   const variables = { CLUSTER_DNS: 'orders.test', POD_IP: '::1', NAME_SERVER: nameServerAddress }

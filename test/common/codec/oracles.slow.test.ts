@@ -3,6 +3,7 @@ import fc from 'fast-check'
 import * as msgpack from '@msgpack/msgpack'
 import { Packr, Unpackr } from 'msgpackr/pack'
 import { describe, expect, it } from 'vitest'
+import { PYTHON, SKIP_NOTE } from '../../examples/python-node.ts'
 import { encode, numbers, texts } from './samples.ts'
 import { messagePack } from '../../../src/common/codec/message-pack.ts'
 import { spawnSync } from 'node:child_process'
@@ -90,8 +91,7 @@ describe('the types that all implementations have', () => {
     )
   })
 
-  const python = spawnSync('python3', ['-c', 'import msgpack'])
-  it.skipIf(python.status !== 0)('Python’s msgpack reads and writes the same', () => {
+  it.skipIf(PYTHON === undefined)(`Python’s msgpack reads and writes the same${SKIP_NOTE}`, () => {
     const script =
       'import msgpack, sys; m = msgpack.unpackb(sys.stdin.buffer.read(), timestamp=3); ' +
       'assert m["t"].year == 2023; sys.stdout.buffer.write(msgpack.packb(m, datetime=True))'
@@ -100,7 +100,7 @@ describe('the types that all implementations have', () => {
       b: Uint8Array.of(1),
       t: new Date(1.7e12),
     }
-    const { stdout } = spawnSync('python3', ['-c', script], { input: encode(msg) })
+    const { stdout } = spawnSync(PYTHON!, ['-c', script], { input: encode(msg) })
     expect(OURS.decode(stdout)).toEqual(msg)
   })
 })

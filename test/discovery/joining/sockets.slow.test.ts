@@ -136,6 +136,7 @@ it('joins over IPv6', async ({ skip }) => {
     !Object.values(networkInterfaces())
       .flat()
       .some((one) => one?.address === '::1'),
+    'the loopback interface has no IPv6 address',
   )
   const options = { seeds: [`tcp://[::1]:${port}`], clusterSecret, hardened: true }
   const [first, second] = [await join(options), await join(options)]

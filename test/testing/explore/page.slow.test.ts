@@ -8,7 +8,7 @@ import { expect, it, onTestFinished } from 'vitest'
 import { tempFolder } from '../../../harness/temp-folder.js'
 import { durableLog, durableState } from '../../../src/index.ts'
 import { type Scenario, explore } from '../../../src/testing.ts'
-import { executablePath } from '../../chromium.ts'
+import { SKIP_NOTE, executablePath } from '../../chromium.ts'
 
 const MARKUP = `<img src=x onerror=alert(1)></script></text><!-- & '" é`
 const LONG = `${'long '.repeat(200)}end`
@@ -42,11 +42,11 @@ const scenario: Scenario = {
   },
 }
 
-it.skipIf(executablePath === '')('steps through a failure, shows messages and states, and keeps text as text', async () => {
+it.skipIf(executablePath === '')(`steps through a failure, shows messages and states, and keeps text as text${SKIP_NOTE}`, async () => {
   const { failure } = await explore({ scenario, shrink: false, progress: false })
   const file = join(tempFolder(), 'failure.html')
   writeFileSync(file, failure!.toHtml())
-  const browser = await chromium.launch({ executablePath })
+  const browser = await chromium.launch({ SKIP_NOTE, executablePath })
   onTestFinished(() => browser.close())
   const page = await browser.newPage()
   const [complaints, requests]: [unknown[], string[]] = [[], []]

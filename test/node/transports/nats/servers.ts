@@ -7,9 +7,10 @@ import * as harness from '../../../../harness/nats.js'
 
 export const { authorization, startNats, startNatsCluster } = harness
 const absence = harness.natsAbsence()
-if (absence !== undefined) console.warn(`The tests of NATS are skipped: ${absence}`)
 
-export const withNats = describe.skipIf(absence !== undefined)
+const SKIP_NOTE = absence === undefined ? '' : ` (skipped: ${absence})`
+export const withNats = (title: string, ...rest: [() => void] | [object, () => void]) =>
+  describe.skipIf(absence !== undefined)(title + SKIP_NOTE, ...(rest as [object, () => void]))
 
 export async function server(settings = '') {
   const started = await startNats(settings)

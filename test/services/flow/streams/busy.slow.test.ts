@@ -29,7 +29,7 @@ async function pair(transport: string, { onTestFinished, skip }: TestContext) {
   }))
   const config = { cluster: 'busy', peers }
   if (transport === 'nats') {
-    skip(natsAbsence() !== undefined)
+    skip(natsAbsence() !== undefined, natsAbsence())
     const server = await startNats()
     onTestFinished(() => server.close())
     Object.assign(config, { nats: { servers: [server.url] } })

@@ -1,0 +1,34 @@
+// @ts-check
+/** `npm run check:release`: all tests, and all other `check:*` commands. */
+import { spawnSync } from 'node:child_process'
+import { readFileSync } from 'node:fs'
+import { readOptions } from '../harness/options.js'
+
+const { scripts } = JSON.parse(readFileSync('package.json', 'utf8'))
+const checks = Object.keys(scripts).filter((name) => /^check:(?!release$)/.test(name))
+/** @type {string[]} The parts of `test:full` are steps of their own, so that one failure hides no other. */
+const COMMANDS = [...scripts['test:full'].split(' && '), ...checks.map((name) => `npm run -s ${name}`)]
+
+const USAGE = `Usage: npm run check:release
+
+Runs these commands, and goes on after a failure. They need the package registry and the git
+history, but no root.
+
+${COMMANDS.map((command) => `  ${command}`).join('\n')}
+
+Exit code 1 when one of them fails.`
+
+const { json } = readOptions(USAGE, {}).values
+/** @type {string[]} */
+const failed = []
+for (const command of COMMANDS) {
+  console.error(`\n$ ${command}`)
+  if (spawnSync(command, { shell: true, stdio: [0, json ? 2 : 1, 2] }).status !== 0) failed.push(command)
+}
+const passed = COMMANDS.length - failed.length
+if (json) console.log(JSON.stringify({ check: 'check:release', passed, failed: failed.length, rerun: failed }))
+else {
+  console.log(`\ncheck:release: ${passed} passed, ${failed.length} failed`)
+  if (failed.length > 0) console.log(['To run the failed steps again:', ...failed].join('\n  '))
+}
+process.exitCode = failed.length === 0 ? 0 : 1

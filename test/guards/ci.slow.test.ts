@@ -1,0 +1,51 @@
+/** The verdicts of `.ci/run` and `check:release`, in a small project whose tests go wrong in several ways. */
+import { spawnSync } from 'node:child_process'
+import { cpSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { expect, it } from 'vitest'
+import { tempFolder } from '../../harness/temp-folder.js'
+import { ROOT } from './sources.ts'
+
+function runIn(files: Record<string, string>, command: string, ...args: string[]) {
+  const cwd = tempFolder()
+  cpSync(join(ROOT, '.ci'), join(cwd, '.ci'), { recursive: true })
+  symlinkSync(join(ROOT, 'node_modules'), join(cwd, 'node_modules'))
+  for (const [path, text] of Object.entries(files)) {
+    mkdirSync(dirname(join(cwd, path)), { recursive: true })
+    writeFileSync(join(cwd, path), text, { mode: 0o755 })
+  }
+  const env = { ...process.env, PATH: `${cwd}/bin:${process.env['PATH']}` }
+  const { status, stdout } = spawnSync(command, args, { cwd, env, encoding: 'utf8' })
+  return { status, lines: stdout.trim().split('\n') }
+}
+
+const PROJECT = {
+  'package.json': '{ "type": "module" }',
+  '.ci/install-programs': '',
+  // The real `npm ci` would empty the linked `node_modules`.
+  'bin/npm': '#!/bin/sh\n[ "$1" = ci ] || exec node_modules/.bin/vitest run --project quick',
+  'checks/upgrade.js': 'console.log(JSON.stringify({ passed: 1, failed: 0 }))',
+  'slow.test.js': "it('passes', () => {})",
+  'vitest.config.js': `import { resultsReporter } from '${join(ROOT, 'test/results-reporter.ts')}'
+    const projects = ['quick', 'slow', 'shared'].map((name) => ({ test: { name, globals: true, include: [name + '.test.js'] } }))
+    export default { test: { projects, reporters: [resultsReporter(process.env.TEST_RESULTS)] } }`,
+}
+const RERUN = 'To run what has failed again: '
+
+it.each([
+  ['is skipped', "it('a', ({ skip }) => skip('no zsh'))", 'Skipped 1 of quick.test.js: no zsh', /^3 passed, 0 failed$/],
+  ['fails', "it('a', () => expect(1).toBe(2))", `${RERUN}npx vitest run quick.test.js`, /^1 passed, 1 failed$/],
+  ['cannot be loaded', "import 'nothing'", `${RERUN}npx vitest run quick.test.js`, /^0 passed, 1 failed$/],
+  ['kills its worker', "it('a', () => process.kill(process.pid, 'SIGKILL'))", `${RERUN}npx vitest run quick.test.js`, /^[01] passed, 1 failed$/],
+  ['leaves a rejection', "it('a', () => (Promise.reject(new Error()), new Promise((done) => setTimeout(done, 10))))", `${RERUN}npm test`, /^2 passed, 1 failed$/],
+])('.ci/run reports a quick test that %s', (name, code, line, last) => {
+  const { status, lines } = runIn({ ...PROJECT, 'quick.test.js': `it('passes', () => {})\n${code}` }, 'bash', '.ci/run')
+  expect(lines).toContain(line)
+  expect([status, lines.at(-1)]).toEqual([name === 'is skipped' ? 0 : 1, expect.stringMatching(last)])
+})
+
+it('check:release goes on after a failure, and ends with the failed commands', () => {
+  const scripts = { test: 'exit 1', 'test:full': 'npm test && true', 'check:a': 'exit 2', 'check:b': 'true', 'check:release': 'exit 3' }
+  const { status, lines } = runIn({ 'package.json': JSON.stringify({ scripts }) }, process.execPath, join(ROOT, 'checks/release.js'))
+  expect([status, lines.at(-4), ...lines.slice(-2)]).toEqual([1, 'check:release: 2 passed, 2 failed', '  npm test', '  npm run -s check:a'])
+})

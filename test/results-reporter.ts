@@ -1,0 +1,32 @@
+/** Writes what `.ci/summary.js` reads: the counts, the files that have failed, and the reasons of skips. */
+import { writeFileSync } from 'node:fs'
+import { relative } from 'node:path'
+import type { Reporter, TestCase, TestModule } from 'vitest/node'
+
+/** A test gives its reason to `skip`, or has "(skipped: …)" in its title or that of its suite. */
+function reasonOf(test: TestCase): string {
+  const { note } = test.result() as { note?: string }
+  return note ?? /\(skipped: (.*?)\)/.exec(test.fullName)?.[1] ?? `"${test.name}" does not apply to this system`
+}
+
+const pathOf = ({ moduleId }: TestModule): string => relative('.', moduleId)
+
+function skipsOf(file: TestModule): { title: string; skipped: string }[] {
+  const reasons = [...file.children.allTests('skipped')].map((test) =>
+    file.state() === 'failed' && test.options.mode === 'run' ? 'its set-up has failed' : reasonOf(test),
+  )
+  return [...new Set(reasons)].map((skipped) => ({
+    title: `${reasons.filter((one) => one === skipped).length} of ${pathOf(file)}`,
+    skipped,
+  }))
+}
+
+export const resultsReporter = (path: string): Reporter => ({
+  onTestRunEnd(files) {
+    const count = (state: 'passed' | 'failed') => files.flatMap((file) => [...file.children.allTests(state)]).length
+    // A file whose process has died stays pending.
+    const failed = files.filter((file) => !['passed', 'skipped'].includes(file.state())).map(pathOf)
+    const rerun = failed.length === 0 ? undefined : `npx vitest run ${failed.join(' ')}`
+    writeFileSync(path, JSON.stringify({ passed: count('passed'), failed: count('failed'), steps: files.flatMap(skipsOf), rerun }))
+  },
+})
