@@ -18,7 +18,6 @@ import {
   merge,
   repeat,
   startWith,
-  takeUntil,
   timer,
   toArray,
 } from 'rxjs'
@@ -253,9 +252,8 @@ function retainedExchanges(rx, node, running, isFounder) {
   /** @type {(subject: string, isReplayed: boolean) => (peer: number) => Promise<boolean>} */
   const hears = (subject, isReplayed) => (peer) => {
     const heard = rx.listen(node, State, `${subject}.${peer}`).pipe(
-      filter(({ replayed = false }) => replayed === isReplayed),
-      map(({ msg, pid }) => (deepStrictEqual([msg, pid], [peer, peer]), true)),
-      takeUntil(timer(REST_MS)),
+      filter(({ replayed }) => isReplayed || !replayed),
+      map(({ msg, pid, replayed = false }) => (deepStrictEqual([msg, pid], [peer, peer]), replayed === isReplayed)),
     )
     return firstValueFrom(heard, { defaultValue: false })
   }
