@@ -27,6 +27,7 @@ const NAMES = [
   'streams/streams',
   'streams/nestjs',
   'overload/overload',
+  'overload/shedding',
   'dashboard/dashboard',
   'resources/start',
   'resources/scale',

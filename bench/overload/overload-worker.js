@@ -1,5 +1,5 @@
 // @ts-check
-/** The provider or the caller, as the users of each contender would write it. */
+/** The provider, the gateway or the caller, as the users of each contender would write it. */
 import { createRequire } from 'node:module'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
@@ -8,10 +8,12 @@ import { nowMs, serve } from '../runner/worker-pool.js'
 
 /**
  * @typedef {{ name: string, ports: number[], limit: import('./overload.js').Limit, timeoutMs: number, warmUpCalls: number }} Setup
- * @typedef {(job: number) => Promise<unknown>} Call
- * @typedef {{ provide(setup: Setup): Promise<unknown>, connect(setup: Setup): Promise<Call> }} Contender
+ * @typedef {(job: number, outer?: any) => Promise<any>} Call with the context of a gateway's own call
+ * @typedef {{ provide(setup: Setup, at: number, inner?: Call): Promise<unknown>, connect(setup: Setup, at: number, to: number): Promise<Call> }} Contender
  */
 
+/** Their pids, and the indexes of their ports. */
+const [PROVIDER, CALLER, GATEWAY] = [0, 1, 2]
 const HOST = '127.0.0.1'
 /** Not 0, which grpc-js takes for a missing request. */
 const NO_WORK = 0.5
@@ -46,15 +48,19 @@ function limited(limit) {
   }
 }
 
+/** @type {Promise<any> | undefined} */
+let opened
+
 /** @param {Setup} setup @param {number} pid */
 function openNode({ ports }, pid) {
   const peers = ports.map((port, at) => ({ pid: at, endpoint: `tcp://${HOST}:${port}` }))
-  return rx.createNode({ cluster: 'bench', peers }, pid)
+  return (opened ??= rx.createNode({ cluster: 'bench', peers }, pid))
 }
 
 /** @param {unknown} value */
 const isNumber = (value) => typeof value === 'number'
-const Job = rx.defineRequest({ name: 'job', request: isNumber, reply: isNumber })
+/** @param {number} pid of its handler */
+const jobAt = (pid) => rx.defineRequest({ name: `job-${pid}`, request: isNumber, reply: isNumber })
 
 /** @param {number} job */
 const serialize = (job) => Buffer.from(`${job}`)
@@ -73,54 +79,55 @@ const GRPC_JOB = {
 /** @type {Record<string, Contender>} */
 const CONTENDERS = {
   'rx-cluster': {
-    provide: async (setup) => {
-      const options = { offer: true, concurrency: setup.limit.concurrency }
-      const handler = (/** @type {{ msg: number }} */ { msg }) => work(setup.limit, msg)
-      rx.handle(await openNode(setup, 0), Job, handler, options).subscribe()
+    provide: async (setup, at, inner) => {
+      const options = { offer: true, concurrency: inner ? Infinity : setup.limit.concurrency }
+      /** @param {{ msg: number }} request @param {number} _ @param {object} context */
+      const handler = ({ msg }, _, context) =>
+        inner?.(msg, context).then((reply) => reply.msg) ?? work(setup.limit, msg)
+      rx.handle(await openNode(setup, at), jobAt(at), handler, options).subscribe()
     },
-    connect: async (setup) => {
-      const node = await openNode(setup, 1)
-      const { timeoutMs } = setup
-      await rxjs.firstValueFrom(node.ready())
-      await rxjs.firstValueFrom(rx.synced(node))
-      return (job) => rxjs.firstValueFrom(rx.request(node, rx.oneOf(), Job, job, { timeoutMs }))
+    connect: async (setup, at, to) => {
+      const [node, Job, { timeoutMs }] = [await openNode(setup, at), jobAt(to), setup]
+      await rxjs.firstValueFrom(rx.providers(node, Job).pipe(rxjs.filter((/** @type {number[]} */ pids) => pids.length > 0)))
+      return (job, outer) =>
+        rxjs.firstValueFrom(rx.request(node, rx.oneOf(), Job, job, outer ? { signal: outer.signal } : { timeoutMs }))
     },
   },
   grpc: {
-    provide: ({ limit, ports }) => {
+    provide: ({ limit, ports }, at, inner) => {
       const grpc = require('@grpc/grpc-js')
       const [server, runJob] = [new grpc.Server(), limited(limit)]
       /** @param {any} call @param {Function} callback */
       const run = async (call, callback) => {
         const isWanted = () => !call.cancelled && Date.now() < call.getDeadline()
-        const result = await runJob(call.request, isWanted)
+        const result = await (inner?.(call.request, call).catch(() => -1) ?? runJob(call.request, isWanted))
         callback(result < 0 ? { code: grpc.status.DEADLINE_EXCEEDED } : null, result)
       }
       server.addService({ run: GRPC_JOB }, { run })
       const credentials = grpc.ServerCredentials.createInsecure()
-      return promisify(server.bindAsync).call(server, `${HOST}:${ports[0]}`, credentials)
+      return promisify(server.bindAsync).call(server, `${HOST}:${ports[at]}`, credentials)
     },
-    connect: async ({ ports, timeoutMs }) => {
+    connect: async ({ ports, timeoutMs }, _, to) => {
       const grpc = require('@grpc/grpc-js')
       const Client = grpc.makeGenericClientConstructor({ run: GRPC_JOB }, 'Jobs')
       const options = { 'grpc.enable_http_proxy': 0 }
-      const client = new Client(`${HOST}:${ports[0]}`, grpc.credentials.createInsecure(), options)
+      const client = new Client(`${HOST}:${ports[to]}`, grpc.credentials.createInsecure(), options)
       await promisify(client.waitForReady).call(client, Date.now() + 10_000)
       const run = promisify(client.run).bind(client)
-      return (job) => run(job, { deadline: Date.now() + timeoutMs })
+      return (job, parent) => run(job, parent ? { parent } : { deadline: Date.now() + timeoutMs })
     },
   },
   nest: {
-    provide: async ({ limit, ports }) => {
+    provide: async ({ limit, ports }, at, inner) => {
       const { ServerTCP } = require('@nestjs/microservices')
-      const [server, runJob] = [new ServerTCP({ host: HOST, port: ports[0] }), limited(limit)]
+      const [server, runJob] = [new ServerTCP({ host: HOST, port: ports[at] }), limited(limit)]
       // A handler cannot learn that its caller has left.
-      server.addHandler('job', (/** @type {number} */ job) => runJob(job, () => true))
+      server.addHandler('job', (/** @type {number} */ job) => inner?.(job) ?? runJob(job, () => true))
       await new Promise((resolve) => server.listen(resolve))
     },
-    connect: async ({ ports, timeoutMs }) => {
+    connect: async ({ ports, timeoutMs }, _, to) => {
       const { ClientTCP } = require('@nestjs/microservices')
-      const client = new ClientTCP({ host: HOST, port: ports[0] })
+      const client = new ClientTCP({ host: HOST, port: ports[to] })
       await client.connect()
       return (job) => rxjs.firstValueFrom(client.send('job', job).pipe(rxjs.timeout(timeoutMs)))
     },
@@ -173,9 +180,14 @@ async function offerLoad({ perSecond, warmUpMs, seconds }) {
 serve(
   {
     provide: async (/** @type {Setup} */ setup) =>
-      void (await CONTENDERS[setup.name]?.provide(setup)),
+      void (await CONTENDERS[setup.name]?.provide(setup, PROVIDER)),
+    relay: async (/** @type {Setup} */ setup) => {
+      const contender = /** @type {Contender} */ (CONTENDERS[setup.name])
+      await contender.provide(setup, GATEWAY, await contender.connect(setup, GATEWAY, PROVIDER))
+    },
     connect: async (/** @type {Setup} */ setup) => {
-      const call = await /** @type {Contender} */ (CONTENDERS[setup.name]).connect(setup)
+      const to = setup.limit.hasGateway ? GATEWAY : PROVIDER
+      const call = await /** @type {Contender} */ (CONTENDERS[setup.name]).connect(setup, CALLER, to)
       // The first calls load code at both ends, and may miss their timeout.
       const callPatiently = (/** @type {number} */ job) =>
         rxjs.firstValueFrom(rxjs.defer(() => call(job)).pipe(rxjs.retry(5)))

@@ -8,7 +8,7 @@ import { WorkerPool } from '../runner/worker-pool.js'
 import { drawOverload } from './overload-chart.js'
 
 /**
- * @typedef {{ title: string, workMs: number, concurrency?: number }} Limit
+ * @typedef {{ title: string, workMs: number, concurrency?: number, hasGateway?: boolean }} Limit
  * @typedef {{ perSecond: number, p99Ms: number | null, errors: Record<string, number> }} Figures
  * @typedef {Figures & { limit: string, contender: string, load: number, capacity: number }} Point
  * @typedef {{ seconds: number, timeoutMs: number, points: Point[], absent: Record<string, string> }} Data
@@ -25,6 +25,7 @@ const LOADS = '0.5,1.2,2,5,10'
 const LIMITS = [
   { title: '5 slots, 50 ms of waiting', workMs: 50, concurrency: 5 },
   { title: 'one thread, 10 ms of computing', workMs: 10 },
+  { title: '5 slots behind a gateway', workMs: 50, concurrency: 5, hasGateway: true },
 ]
 const TIMEOUT_MS = 500
 
@@ -39,7 +40,7 @@ export const options = {
   redraw: { default: false, about: 'draw docs/reference/overload.json without measuring' },
 }
 
-/** It takes about four minutes. */
+/** It takes about six minutes. */
 export const onlyByName = true
 
 /**
@@ -134,10 +135,11 @@ async function measureAll(loads, seconds, warmUpCalls, log) {
 async function measure(name, limit, load, seconds, warmUpCalls) {
   const pool = new WorkerPool()
   try {
-    const ports = await freePorts(2)
+    const ports = await freePorts(limit.hasGateway ? 3 : 2)
     const [provider, caller] = [pool.start(WORKER), pool.start(WORKER)]
     const setup = { name, ports, limit, timeoutMs: TIMEOUT_MS, warmUpCalls }
     await provider.call('provide', setup)
+    if (limit.hasGateway) await pool.start(WORKER).call('relay', setup)
     await caller.call('connect', setup)
     // The excess takes this long to queue for a whole timeout.
     const warmUpMs = 1_000 + (load > 1 ? TIMEOUT_MS / (load - 1) : 0)

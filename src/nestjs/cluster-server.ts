@@ -30,7 +30,12 @@ import { flowOf } from '../services/flow/flow.ts'
 import { observe } from '../services/flow/observe.ts'
 import { oneOf } from '../services/flow/one-of.ts'
 import { listen } from '../services/flow/publish.ts'
-import { checkOptions, countFrom, invalidArgument } from '../common/model/check-arguments.ts'
+import {
+  A_BOOLEAN,
+  checkOptions,
+  countFrom,
+  invalidArgument,
+} from '../common/model/check-arguments.ts'
 import { ClusterError } from '../common/model/cluster-error.ts'
 import type { Envelope } from '../common/model/envelope.ts'
 import type { Pid } from '../common/model/pid.ts'
@@ -66,11 +71,20 @@ export interface ClusterServerOptions {
    * in order. Default: 1,000.
    */
   readonly maxConcurrentEvents?: number | undefined
+  /**
+   * Whether calls that have waited long may be refused in favour of later ones, once such calls have
+   * run out of time. If false, every request runs, however late. Default: true.
+   */
+  readonly shed?: boolean | undefined
 }
 
 const OPTIONS = {
   required: SERVICE_RULES,
-  optional: { gracePeriod: countFrom({ min: 0 }), maxConcurrentEvents: countFrom({ min: 1 }) },
+  optional: {
+    gracePeriod: countFrom({ min: 0 }),
+    maxConcurrentEvents: countFrom({ min: 1 }),
+    shed: A_BOOLEAN,
+  },
 }
 /** The reply of Nest's own transports, which applications compare with. */
 const NO_HANDLER = 'There is no matching message handler defined in the remote service.'
@@ -127,6 +141,7 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
     const calls = flowOf('ClusterServer', node).providers.provide({
       id,
       offer: true,
+      shed: this.#options.shed,
       defersAccept: true,
       waitsIfBusy: true,
       slots: { concurrency: Infinity, running: 0 },

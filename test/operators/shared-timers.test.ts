@@ -3,6 +3,7 @@ import { NEVER, VirtualTimeScheduler, filter, firstValueFrom } from 'rxjs'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { Deadlines } from '../../src/services/flow/streams/deadlines.ts'
 import { type RequestOptions, createNode, handle, oneOf, providers, request } from '../../src/index.ts'
+import { runtime } from '../../src/common/ports/runtime.ts'
 import { defaultScheduler } from '../../src/common/ports/system.ts'
 import { Work, see } from '../services/flow/cluster.ts'
 
@@ -54,6 +55,26 @@ describe.each([
     expect(scheduler.now()).toBe(30_000)
     await vi.waitFor(() => expect(calls.map(({ end }) => end)).toEqual(['REQUEST_TIMEOUT', 'REQUEST_TIMEOUT']))
   })
+})
+
+it('serial requests by pid share a timer, which fake timers replace and a closed node gives up', async () => {
+  const peers = [1, 2].map((pid) => ({ pid, endpoint: `inproc://kept-timer-${pid}` }))
+  const [one, two] = await Promise.all([1, 2].map((pid) => createNode({ cluster: 'timers', peers }, pid)))
+  handle(two!, Work, ({ msg }) => (msg === 0 ? NEVER : msg)).subscribe()
+  const ask = (msg: number) => request(one!, 2, Work, msg, { timeoutMs: 54_321 })
+  const setTimer = vi.spyOn(runtime, 'setTimeout')
+  onTestFinished(() => void (setTimer.mockRestore(), vi.useRealTimers()))
+  for (const msg of [1, 2, 3]) await firstValueFrom(ask(msg))
+  const kept = () => setTimer.mock.results.filter((_, at) => setTimer.mock.calls[at]?.[1] === 54_321)
+  expect(kept()).toHaveLength(1)
+  vi.useFakeTimers()
+  const unanswered = see(ask(0))
+  vi.advanceTimersByTime(54_321)
+  vi.useRealTimers()
+  expect(unanswered.end).toBe('REQUEST_TIMEOUT')
+  await firstValueFrom(ask(4))
+  await Promise.all([one!.close(), two!.close()])
+  expect([kept().map(({ value }) => value['_destroyed']), one!.peers.observed]).toEqual([[true, true], false])
 })
 
 it('keeps the other timeouts of a timer if one of them throws', () => {

@@ -1,15 +1,37 @@
 /** The context of one call of a handler. */
+import type { Environment } from '../ports/environment.ts'
 import type { HandlerContext } from '../ports/flow-port.ts'
+
+const contexts = new WeakMap<AbortSignal, CallContext>()
+
+/** Returns the time that is left to the handler whose signal this is, if it has a deadline. */
+export function remainingMsOf(signal: AbortSignal): number | undefined {
+  return contexts.get(signal)?.remainingMs
+}
 
 /** Creates its signal at the first read: that costs more than a small request, and few read it. */
 export class CallContext implements HandlerContext {
   #controller: AbortController | undefined
   #isAborted = false
+  #clock: Pick<Environment, 'monotonicMs'> | undefined
+  #deadlineMs = 0
 
   get signal(): AbortSignal {
-    this.#controller ??= new AbortController()
+    if (this.#controller === undefined) {
+      this.#controller = new AbortController()
+      if (this.#clock !== undefined) contexts.set(this.#controller.signal, this)
+    }
     if (this.#isAborted) this.#controller.abort()
     return this.#controller.signal
+  }
+
+  get remainingMs(): number | undefined {
+    return this.#clock && Math.max(0, Math.ceil(this.#deadlineMs - this.#clock.monotonicMs()))
+  }
+
+  setDeadline(clock: Pick<Environment, 'monotonicMs'>, deadlineMs: number): void {
+    this.#clock = clock
+    this.#deadlineMs = deadlineMs
   }
 
   abort(): void {

@@ -17,8 +17,8 @@ export interface Environment {
   randomBytes?(count: number): Uint8Array
   /** Returns the milliseconds since an arbitrary origin. The clock never goes backwards. */
   monotonicMs(): number
-  /** @internal Returns for how many milliseconds the event loop has not been idle so far. */
-  busyMs?(): number
+  /** @internal Runs `work` once the current task has no microtask left. */
+  atTaskEnd?(work: () => void): void
   /** @internal How late a distant deadline of a link may be, to share a wake-up. Default: 0. */
   readonly timerSlackMs?: number
   /** Runs `work` after the current task, never synchronously. In production this is a microtask. */

@@ -70,8 +70,16 @@ export interface OneOf {
 
 /** The context that a handler receives along with its request. */
 export interface HandlerContext {
-  /** Aborted if the call is cancelled, or either node goes away, before the handler finishes. */
+  /**
+   * Aborted if the call is cancelled, or either node goes away, before the handler finishes. As the
+   * `signal` of `request` or `observe`, it also limits their timeout to `remainingMs`.
+   */
   readonly signal: AbortSignal
+  /**
+   * The milliseconds that are left now until the caller's timeout, or 0. Only a request to `oneOf`
+   * with a finite timeout, from a node of 0.5.0 or later, has such a deadline.
+   */
+  readonly remainingMs?: number | undefined
 }
 
 /** A stream, or a request that travels as a stream of one value. */

@@ -6,7 +6,7 @@
  * before.
  */
 import { performance } from 'node:perf_hooks'
-import { clearTimeout, setImmediate, setTimeout } from 'node:timers'
+import { clearTimeout, setImmediate, setInterval, setTimeout } from 'node:timers'
 import { Subscription } from 'rxjs'
 import type { SchedulerAction, SchedulerLike, TeardownLogic } from 'rxjs'
 
@@ -17,14 +17,13 @@ export const runtime = {
   setTimeout,
   clearTimeout,
   setImmediate,
+  setInterval,
   queueMicrotask,
   nextTick: process.nextTick,
   /** When the process started, in milliseconds since 1970. */
   startedAtMs: performance.timeOrigin,
   /** Returns the milliseconds since the process started. */
   nowMs: performance.now.bind(performance),
-  /** Returns the milliseconds for which the event loop has not been idle; 0 in some runtimes. */
-  busyMs: (): number => performance.eventLoopUtilization?.().active ?? 0,
 }
 
 type ActionWork<T> = (this: SchedulerAction<T>, state?: T) => void

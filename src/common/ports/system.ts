@@ -30,13 +30,18 @@ export const defaultScheduler: SchedulerLike = {
   schedule: asyncScheduler.schedule.bind(asyncScheduler),
 }
 
+/** Returns whether `defaultScheduler` is in real time now: no fake timers, and no virtual time. */
+export function hasRealTimers(): boolean {
+  return setInterval === runtime.setInterval && asyncScheduler.now() >= runtime.startedAtMs
+}
+
 /** The environment of a node in production: its I/O goes on under fake timers of a test runner. */
 export const systemEnvironment: Environment = {
   scheduler: runtimeScheduler,
   random: systemRandom,
   randomBytes: (count) => crypto.getRandomValues(new Uint8Array(count)),
   monotonicMs: runtime.nowMs,
-  busyMs: runtime.busyMs,
+  atTaskEnd: (work) => void Promise.resolve(work).then(runtime.nextTick),
   timerSlackMs: 100,
   microtask: (work) => runtime.queueMicrotask(work),
   task: (work) => void runtime.setImmediate(work),

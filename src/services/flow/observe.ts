@@ -7,9 +7,9 @@ import {
   countFrom,
   integerFrom,
   numberFrom,
-  withMethods,
 } from '../../common/model/check-arguments.ts'
 import type { Pid } from '../../common/model/pid.ts'
+import { A_SIGNAL, untilAborted } from '../../common/handlers/call-signal.ts'
 import { SOME_HEADERS } from '../../common/handlers/service-rules.ts'
 import type { OneOf } from '../../common/ports/flow-port.ts'
 import { TIMER_MS_MAX } from '../../common/ports/long-timer.ts'
@@ -39,9 +39,10 @@ const SHARED = {
   maxAttempts: countFrom({ min: 1 }),
   followKey: A_BOOLEAN,
   headers: SOME_HEADERS,
+  signal: A_SIGNAL,
 }
 const OBSERVE = { optional: { ...SHARED, valve: A_VALVE } }
-const ITERATE = { optional: { ...SHARED, signal: withMethods('an AbortSignal', 'throwIfAborted') } }
+const ITERATE = { optional: SHARED }
 
 /**
  * Returns a stream that is served by another node, or by this one. The stream is cold: each
@@ -70,7 +71,8 @@ export function observe<Request extends AnySchema, Value extends AnySchema>(
   options: ObserveOptions = {},
 ): Observable<OutputOf<Value>> {
   checkOptions('observe', options, OBSERVE)
-  return streamOf('observe', node, target, definition, request, options)
+  const values = streamOf('observe', node, target, definition, request, options)
+  return untilAborted(values, options.signal)
 }
 
 /**
@@ -89,6 +91,8 @@ export function iterate<Request extends AnySchema, Value extends AnySchema>(
 ): AsyncIterableIterator<OutputOf<Value>> {
   checkOptions('iterate', options, ITERATE)
   const valve = new OpenValve()
-  const values = streamOf('iterate', node, target, definition, request, { ...options, valve })
-  return new StreamIterator(values, valve, options.signal)
+  // A loop may outlive the handler whose signal it has, so it does not inherit the deadline.
+  const { signal, ...rest } = options
+  const values = streamOf('iterate', node, target, definition, request, { ...rest, valve })
+  return new StreamIterator(values, valve, signal)
 }

@@ -22,6 +22,10 @@ type PaceEnvironment = Pick<Environment, 'monotonicMs' | 'scheduler' | 'task'>
 export class Pace {
   /** Whether work must wait for a later turn. */
   isOver = false
+  /** When `spend` has last read the clock, which it does for the first value after `begin`. */
+  spentMs = 0
+  /** How often work has begun. It stays the same within one handler or subscriber. */
+  begun = 0
   readonly #environment: PaceEnvironment
   readonly #jobs = new RingQueue<() => void>()
   #sinceMs = -Infinity
@@ -45,6 +49,7 @@ export class Pace {
   begin(): boolean {
     if (this.isOver || (this.#jobs.length > 0 && !this.#isInJob)) return false
     this.#starts++
+    this.begun++
     this.#valuesPerRead = this.#untilRead = 1
     return true
   }
@@ -58,7 +63,7 @@ export class Pace {
   spend(): boolean {
     if (--this.#untilRead > 0 || this.isOver) return !this.isOver
     this.#untilRead = this.#valuesPerRead = Math.min(2 * this.#valuesPerRead, VALUES_PER_READ_MAX)
-    const nowMs = this.#environment.monotonicMs()
+    const nowMs = (this.spentMs = this.#environment.monotonicMs())
     if (nowMs - this.#sinceMs < TASK_MS_MAX && this.#starts < STARTS_PER_SLICE) return true
     if (this.#isTurnDue) this.isOver = true
     else this.#askForTurn(nowMs)

@@ -3,6 +3,7 @@ import { type Observable, type ObservableInput, defer } from 'rxjs'
 import { messageOf } from '../../common/base/thrown-text.ts'
 import {
   AN_OBSERVABLE,
+  A_BOOLEAN,
   A_FUNCTION,
   A_SINK,
   checkArgument,
@@ -35,6 +36,12 @@ export interface ServeOptions<Request = unknown> {
    * The maximum number of streams that run at once. Further streams are refused. Default: Infinity.
    */
   readonly concurrency?: number | undefined
+  /**
+   * Whether calls that have waited long may be refused in favour of later ones, once such calls have
+   * run out of time. Callers of 0.5.0 shed the calls that wait for a slot even if this is false.
+   * Default: true.
+   */
+  readonly shed?: boolean | undefined
   /**
    * How long a handler keeps its slot, and holds up a drain, after its subscriber has left, in
    * milliseconds. It may then still be running, in addition to `concurrency` others. By default, it
@@ -70,6 +77,7 @@ export interface ServeOptions<Request = unknown> {
 const OPTIONS = {
   optional: {
     concurrency: countFrom({ min: 1 }),
+    shed: A_BOOLEAN,
     abandonAfterMs: numberFrom({ min: 0 }),
     until: AN_OBSERVABLE,
     bufSize: integerFrom({ min: 1 }),
@@ -111,7 +119,7 @@ export function serve<Request extends AnySchema, Value extends AnySchema>(
   checkOptions('serve', options, OPTIONS)
   const { concurrency = Infinity, until, rejected, failed, overflow = 'error' } = options
   const { bufSize = DEFAULT_BUFFERING.bufSize, bufBytes = DEFAULT_BUFFERING.bufBytes } = options
-  const { abandonAfterMs } = options
+  const { abandonAfterMs, shed } = options
   const id = serviceId('stream', definition.name)
   const decode = decoderOf(definition.request)
   const run: Service['run'] = (raw, stream, guarded) => {
@@ -134,7 +142,7 @@ export function serve<Request extends AnySchema, Value extends AnySchema>(
     return traceHandler(node, envelope, values, definition.name)
   }
   const buffering = { bufSize, bufBytes, overflow }
-  const service = { id, offer: true, buffering, until, run }
+  const service = { id, offer: true, shed, buffering, until, run }
   return defer(() => {
     const meter = flow.meters.of('provider', 'stream', definition.name)
     const slots = { concurrency, running: 0, abandonAfterMs }

@@ -3,6 +3,7 @@ import type { Observable } from 'rxjs'
 import { A_PID, anyOf, checkArgument, invalidArgument } from '../../common/model/check-arguments.ts'
 import type { EnvelopeHeaders } from '../../common/model/envelope.ts'
 import type { Pid } from '../../common/model/pid.ts'
+import { timeoutWithin } from '../../common/handlers/call-signal.ts'
 import { isOneOf } from '../../common/handlers/service-rules.ts'
 import { traceCall } from '../../common/handlers/trace-calls.ts'
 import type { OneOf } from '../../common/ports/flow-port.ts'
@@ -43,6 +44,11 @@ export interface ObserveOptions {
    */
   readonly followKey?: boolean | undefined
   readonly headers?: EnvelopeHeaders | undefined
+  /**
+   * Cancels the call, which then errors with the signal's reason. A handler's own `signal` also limits
+   * `timeoutMs` to the time that the handler has left.
+   */
+  readonly signal?: AbortSignal | undefined
 }
 
 /** The defaults of `demand` and `demandBytes`. */
@@ -82,7 +88,7 @@ export function streamOf<Value extends AnySchema>(
         service,
         value,
         headers,
-        timeoutMs,
+        timeoutMs: timeoutWithin(timeoutMs, options.signal),
         scheduler: undefined,
         idempotent,
         attempts: { left: maxAttempts },

@@ -71,6 +71,12 @@ export interface HandleOptions<Value, Reply = unknown> {
    */
   readonly concurrency?: number | undefined
   /**
+   * Whether calls that have waited long may be refused in favour of later ones, once such calls have
+   * run out of time. Callers of 0.5.0 shed the calls that wait for a slot even if this is false.
+   * Default: true.
+   */
+  readonly shed?: boolean | undefined
+  /**
    * How long a handler keeps its slot, and holds up a drain, after its caller has left, in
    * milliseconds. It may then still be running, in addition to `concurrency` others. By default, it
    * counts until it settles, and causes a warning after 10 s. A caller on another node that
@@ -96,6 +102,7 @@ const OPTIONS = {
     failed: A_SINK,
     transfer: A_FUNCTION,
     offer: A_BOOLEAN,
+    shed: A_BOOLEAN,
     concurrency: countFrom({ min: 1 }),
     abandonAfterMs: numberFrom({ min: 0 }),
     endAtFirstReply: A_BOOLEAN,

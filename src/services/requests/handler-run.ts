@@ -35,6 +35,7 @@ export interface HandlerSetup extends AnswerOptions {
   readonly project: (request: Envelope, index: number, context: HandlerContext) => unknown
   readonly rejected?: Sink<RejectedMessage> | undefined
   readonly offer?: boolean | undefined
+  readonly shed?: boolean | undefined
   readonly concurrency?: number | undefined
   readonly abandonAfterMs?: number | undefined
   readonly endAtFirstReply?: boolean | undefined
@@ -118,7 +119,7 @@ export class HandlerRun {
   }
 
   #provide(): void {
-    const { mailbox, definition, offer = false } = this.#setup
+    const { mailbox, definition, offer = false, shed } = this.#setup
     const flow = findFlow(mailbox)
     if (flow === undefined) return
     if (offer) flow.warnOfChannel('handle() with { offer: true }', mailbox)
@@ -132,6 +133,7 @@ export class HandlerRun {
     const service: Service = {
       id: serviceId('request', definition.name),
       offer,
+      shed,
       channel: channelOf(mailbox),
       meter: this.#replier.meter,
       slots: this.#slots,

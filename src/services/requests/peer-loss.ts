@@ -2,6 +2,7 @@
 import type { Links, Peers } from '../../common/model/peer.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import type { Mailbox } from '../../common/ports/mailbox.ts'
+import { servicesOf } from '../../common/ports/node-services.ts'
 import { subscribeBare } from '../../common/ports/subscriber-context.ts'
 import { Subscription } from 'rxjs'
 
@@ -15,16 +16,21 @@ export interface PeerWatcher {
 
 const instances = new WeakMap<WatchedMailbox['links'], PeerLossMonitor>()
 
-/** Watches the peers of one node. Subscribes to `peers` and `links` while there is a watcher. */
+/**
+ * Watches the peers of one mailbox. It subscribes to `peers` and `links` while there is a watcher, and
+ * to those of a node until they complete, which saves each serial request two subscriptions.
+ */
 export class PeerLossMonitor {
   readonly #mailbox: WatchedMailbox
   readonly #watchers = new Map<Pid, Set<PeerWatcher>>()
+  readonly #isOfNode: boolean
   #subscription: Subscription | undefined
   #peers: Peers
   #links: Links
 
   private constructor(mailbox: WatchedMailbox) {
     this.#mailbox = mailbox
+    this.#isOfNode = [mailbox.peers, mailbox.links].every((part) => servicesOf(part) !== undefined)
     this.#peers = mailbox.peers.value
     this.#links = mailbox.links.value
   }
@@ -49,7 +55,7 @@ export class PeerLossMonitor {
     const watchers = this.#watchers.get(pid)
     if (watchers?.delete(watcher) !== true || watchers.size > 0) return
     this.#watchers.delete(pid)
-    if (this.#watchers.size > 0) return
+    if (this.#watchers.size > 0 || this.#isOfNode) return
     this.#subscription?.unsubscribe()
     this.#subscription = undefined
   }
@@ -59,7 +65,7 @@ export class PeerLossMonitor {
     this.#peers = peers.value
     this.#links = links.value
     this.#subscription = new Subscription()
-    // Every serial request gets here, and each watcher has its own context.
+    // Each watcher has its own context.
     this.#subscription.add(subscribeBare(peers, (current) => this.#onPeers(current)))
     this.#subscription.add(subscribeBare(links, (current) => this.#onLinks(current)))
   }

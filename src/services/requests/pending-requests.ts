@@ -3,6 +3,9 @@ import type { Observable, Subscription } from 'rxjs'
 import type { Envelope, MsgId } from '../../common/model/envelope.ts'
 import type { Mailbox, ReplyConsumer } from '../../common/ports/mailbox.ts'
 import type { Pid } from '../../common/model/pid.ts'
+import { servicesOf } from '../../common/ports/node-services.ts'
+import { runtimeScheduler } from '../../common/ports/runtime.ts'
+import { hasRealTimers } from '../../common/ports/system.ts'
 import { Deadlines } from '../flow/streams/deadlines.ts'
 import { closedForGood } from '../../common/model/closed-error.ts'
 
@@ -27,7 +30,8 @@ export interface RequestHandle {
 const UNMATCHED_REPLIES_MAX = 1_024
 
 /** The part of a mailbox that gives replies. */
-type ReplySource = Pick<Mailbox, 'inbox' | 'consumeReplies' | 'ignoreReplies'>
+type ReplySource = Pick<Mailbox, 'inbox' | 'consumeReplies' | 'ignoreReplies'> &
+  Partial<Pick<Mailbox, 'closed'>>
 
 const instances = new WeakMap<Observable<Envelope>, PendingRequests>()
 
@@ -36,7 +40,7 @@ const instances = new WeakMap<Observable<Envelope>, PendingRequests>()
  * cannot give them, or a `msgId` is unknown, it subscribes to the inbox.
  */
 export class PendingRequests implements ReplyConsumer {
-  readonly deadlines = new Deadlines()
+  readonly deadlines: Deadlines
   readonly #source: ReplySource
   readonly #peerRequests = new Map<Pid, PeerRequests>()
   /** The number of requests whose reply comes from the inbox. */
@@ -45,6 +49,10 @@ export class PendingRequests implements ReplyConsumer {
 
   private constructor(source: ReplySource) {
     this.#source = source
+    // Only a node in real time keeps its timer between requests: its `closed` ends that.
+    const closed = servicesOf(source.inbox) && hasRealTimers() ? source.closed : undefined
+    this.deadlines = new Deadlines(closed && runtimeScheduler)
+    closed?.subscribe({ complete: () => this.deadlines.close() })
   }
 
   /** Returns the pending requests of a mailbox; all its requests share them. */

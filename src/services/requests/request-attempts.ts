@@ -1,5 +1,6 @@
 /** The attempts of one request: when it is sent, sent again, and given up. */
 import type { SchedulerLike, Subscriber, Subscription, Unsubscribable } from 'rxjs'
+import { timeoutWithin } from '../../common/handlers/call-signal.ts'
 import { ClusterError, isClusterError } from '../../common/model/cluster-error.ts'
 import type { DeadLetter } from '../../common/model/dead-letter.ts'
 import type { Envelope, OutgoingEnvelope, ReplyError } from '../../common/model/envelope.ts'
@@ -27,6 +28,7 @@ export interface AttemptOptions {
   /** How long one attempt waits for the reply. */
   readonly timeoutMs: number
   readonly scheduler: SchedulerLike
+  readonly signal: AbortSignal | undefined
   /** The name of its definition, for messages. */
   readonly name: string | undefined
 }
@@ -113,7 +115,8 @@ export class RequestAttempts implements Requester, PeerWatcher {
 
   /** Begins the first attempt, or the next one after an error. */
   begin(attempt: Attempt): void {
-    const { timeoutMs, scheduler } = this.#options
+    const { scheduler, signal } = this.#options
+    const timeoutMs = timeoutWithin(this.#options.timeoutMs, signal)
     this.#current = attempt
     this.#sentByCurrent = false
     if (this.#state === 'not-sent' || this.#state === 'lost') this.#send()
@@ -121,7 +124,7 @@ export class RequestAttempts implements Requester, PeerWatcher {
     this.#monitor = PeerLossMonitor.of(this.#mailbox)
     this.#monitor.add(this.#outgoing.pid, this)
     this.#timeout = this.#deadlines.after(scheduler, timeoutMs, () =>
-      this.#fail(this.#timeoutError()),
+      this.#fail(this.#timeoutError(timeoutMs)),
     )
   }
 
@@ -188,10 +191,10 @@ export class RequestAttempts implements Requester, PeerWatcher {
     else this.#send()
   }
 
-  #timeoutError(): ClusterError {
+  #timeoutError(timeoutMs: number): ClusterError {
     if (this.#state === 'in-doubt' && this.#doubt !== undefined) return this.#doubt
     const { pid } = this.#outgoing
-    const { timeoutMs, name } = this.#options
+    const { name } = this.#options
     const handler = name === undefined ? 'handler' : `handler for ${JSON.stringify(name)}`
     const link = this.#mailbox.links.value.get(pid)
     const wasDelivered = this.#state === 'delivered'

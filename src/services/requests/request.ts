@@ -27,6 +27,7 @@ import type { AnySchema, InputOf, OutputOf } from '../../common/ports/schema.ts'
 import { A_DEFINITION } from './request-definition.ts'
 import type { RequestDefinition } from './request-definition.ts'
 import { A_REQUESTING_MAILBOX } from '../../common/handlers/mailbox-rules.ts'
+import { A_SIGNAL, untilAborted } from '../../common/handlers/call-signal.ts'
 import { rawMailboxOf } from '../../common/handlers/raw-mailbox.ts'
 import { RequestAttempts } from './request-attempts.ts'
 import { retryBackoff } from '../../operators/retry-backoff.ts'
@@ -51,6 +52,7 @@ const OPTIONS = {
     }),
     random: A_FUNCTION,
     scheduler: A_SCHEDULER,
+    signal: A_SIGNAL,
   },
 }
 
@@ -99,6 +101,11 @@ export interface RequestOptions {
   readonly random?: Random | undefined
   /** Schedules the timeout and the retries. Default: `asyncScheduler`. */
   readonly scheduler?: SchedulerLike | undefined
+  /**
+   * Cancels the call, which then errors with the signal's reason. A handler's own `signal` also limits
+   * `timeoutMs` to the time that the handler has left.
+   */
+  readonly signal?: AbortSignal | undefined
 }
 
 /** Options for a `request` with a definition. */
@@ -206,7 +213,7 @@ export function request(
     if (A_DEFINITION.accepts(rest[0])) checkArgument('request', 'outgoing', target, A_PEER)
     const options = withTiming(rest[0] as RequestOptions | undefined, rest[1], rest[2])
     if (options !== undefined) checkOptions('request', options, OPTIONS)
-    return send(raw, target, options)
+    return untilAborted(send(raw, target, options), options?.signal)
   }
   if (!isOneOf(target)) checkArgument('request', 'outgoing', target, A_TARGET)
   const definition = rest[0] as RequestDefinition
@@ -223,7 +230,7 @@ export function request(
     typeof target === 'number' && (isRemote || flow === undefined)
       ? sendToInbox(raw, target, name, value, options)
       : sendToService(raw, flow, target, name, value, options, meter)
-  return definedReply(replies, definition, meter)
+  return untilAborted(definedReply(replies, definition, meter), options.signal)
 }
 
 function sendToInbox(
@@ -256,7 +263,7 @@ function sendToService(
   const retries = typeof retry === 'number' ? retry : retry.count
   const { maxAttempts = Math.max(ATTEMPTS_MAX, retries + 1) } = options
   const channel = isPid ? channelOf(mailbox) : undefined
-  const { scheduler } = options
+  const { scheduler, signal } = options
   const service = serviceId('request', name)
   const call = {
     target,
@@ -266,6 +273,7 @@ function sendToService(
     headers,
     timeoutMs,
     scheduler,
+    signal,
     idempotent,
     maxAttempts,
     channel,
@@ -332,7 +340,7 @@ function send(
         ),
     )
   }
-  const attemptOptions = { timeoutMs, scheduler, name }
+  const attemptOptions = { timeoutMs, scheduler, name, signal: options.signal }
   const replyTo = (envelope: OutgoingEnvelope, subscriber: Subscriber<Envelope>): void => {
     const attempts = new RequestAttempts(subscriber, mailbox, envelope, attemptOptions)
     subscriber.add(attempts)

@@ -15,6 +15,7 @@ import type { Attempts, History } from '../flow/streams/call-setup.ts'
 import type { ServiceId } from '../flow/streams/service-id.ts'
 import { isClusterError } from '../../common/model/cluster-error.ts'
 import type { Envelope, ReplyError } from '../../common/model/envelope.ts'
+import { timeoutWithin } from '../../common/handlers/call-signal.ts'
 import { traceCall } from '../../common/handlers/trace-calls.ts'
 import type { FlowRequest } from '../../common/ports/flow-port.ts'
 
@@ -23,6 +24,7 @@ export interface ServiceRequest extends FlowRequest {
   readonly service: ServiceId
   readonly timeoutMs: number
   readonly scheduler: SchedulerLike | undefined
+  readonly signal: AbortSignal | undefined
   readonly idempotent: boolean
   readonly maxAttempts: number
   /** For the own pid: the channel of the handler. */
@@ -59,7 +61,7 @@ export function serviceRequest(
           service,
           value,
           headers,
-          timeoutMs,
+          timeoutMs: timeoutWithin(timeoutMs, request.signal),
           scheduler,
           idempotent,
           attempts: shared ?? { left: maxAttempts },

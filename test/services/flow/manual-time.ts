@@ -13,19 +13,16 @@ export function manualTime() {
   }
   const time = {
     nowMs: 1_000,
-    busyMs: 0,
     tasks,
     environment: {
       scheduler: { now: (): number => time.nowMs, schedule } as SchedulerLike,
       monotonicMs: (): number => time.nowMs,
-      busyMs: (): number => time.busyMs,
       microtask: (work: () => void) => void microtasks.push(work),
       random: () => 0.5,
     } as Environment,
     /** Keeps the thread busy, so that nothing else runs. */
     block(ms: number): void {
       time.nowMs += ms
-      time.busyMs += ms
     },
     runMicrotasks(): void {
       while (microtasks.length > 0) microtasks.shift()?.()

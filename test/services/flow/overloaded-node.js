@@ -12,7 +12,7 @@ const work = (id) => {
 }
 
 handle(node, defineRequest({ name: 'job', request: any, reply: any }), ({ msg }) => work(msg), { offer: true }).subscribe()
-const server = new ClusterServer({ node, service: 'jobs' })
+const server = new ClusterServer({ node, service: 'jobs', shed: process.argv[3] === 'true' })
 server.addHandler('job', async (id) => work(await id))
 server.addHandler('event', async (id) => work(await id), true)
 server.listen(() => process.send('ready'))

@@ -24,7 +24,7 @@ export const MESSAGE = {
   open: 0,
   /** id, limit, byteLimit: totals since the stream began */
   demand: 1,
-  /** id */
+  /** id, and `timed-out` or `left` if the caller has run out of time */
   cancel: 2,
   /** id, index of the first value. The first one accepts the stream, and may be empty. */
   values: 3,

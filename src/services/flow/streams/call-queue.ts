@@ -1,5 +1,6 @@
 /** The calls of one service that wait for a provider. */
 import type { Call } from './call.ts'
+import { REFUSALS_PER_ARRIVAL, isLongWait } from './shedding.ts'
 
 /**
  * Retries of calls that were too late go last, or they would keep an overload alive after its cause
@@ -9,6 +10,10 @@ export const OVERTAKES_MAX = 20
 
 /** A call that a provider has sent back goes in front of those that were never sent. */
 export class CallQueue {
+  /** How many stale calls may still be shed for the sake of those that have arrived. */
+  refusals = 0
+  /** The call that has arrived last. It may have left since. */
+  latest: Call | undefined
   readonly #returned = new Set<Call>()
   readonly #unsent = new Set<Call>()
   readonly #retries = new Set<Call>()
@@ -28,9 +33,23 @@ export class CallQueue {
     yield* this.#retries
   }
 
+  /** The parts of the queue, each with its oldest call first. */
+  get parts(): readonly Iterable<Call>[] {
+    return [this.#returned, this.#unsent, this.#retries]
+  }
+
   add(call: Call): this {
     ;(call.wasSent ? this.#returned : call.isRetry ? this.#retries : this.#unsent).add(call)
     return this
+  }
+
+  /** Notes a new call under overload. The calls of a burst do not earn the refusal of one another. */
+  arrived(call: Call): void {
+    this.latest = call
+    const isBehind = this.parts.some(
+      ([first]) => first && isLongWait(first.waitedMs, first.setup.timeoutMs),
+    )
+    if (isBehind) this.refusals = Math.min(this.size, this.refusals + REFUSALS_PER_ARRIVAL)
   }
 
   /** Notes that a call has left for a provider. */

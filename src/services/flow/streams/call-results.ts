@@ -1,14 +1,14 @@
-/** Learns from the calls of one service how long they take, and which providers are outliers. */
+/** Learns from the calls of one service whether it is overloaded, and which providers are outliers. */
 import { ChurnSet } from '../../../common/base/churn-map.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { OneOf } from '../../../common/ports/flow-port.ts'
 import type { CallSetup } from './call-setup.ts'
-import { Forecast, type Margin, isLongWait } from './forecast.ts'
 import type { Offer } from './offer.ts'
 import type { Outliers, Timing } from './outliers.ts'
+import { type Ending, NO_EVIDENCE, type Shedding, learn } from './shedding.ts'
 
-/** A caller times its calls from end to end, so it needs little to spare. */
-const CALLER_MARGIN: Margin = { factor: 1.25, share: 0.02 }
+/** The error of an inner call that has inherited the deadline comes a timer's tick before it. */
+const AT_DEADLINE = 0.99
 /** A stream that is still open is judged between these ages. */
 const [JUDGED_MS_MIN, JUDGED_MS_MAX] = [250, 30_000]
 const JUDGE_EVERY_MS = 50
@@ -25,7 +25,8 @@ export interface Placement {
   readonly offer: Offer
   startMs: number
   readonly timeoutMs: number
-  readonly hasWaitedLong: boolean
+  /** How long the call has waited for a slot; undefined if it is never shed. */
+  readonly waitedMs: number | undefined
   readonly isKeyed: boolean
   /** Only a stream is ever accepted. */
   isAccepted: boolean
@@ -38,13 +39,12 @@ export interface Placement {
 interface PlacedCall {
   readonly setup: CallSetup
   readonly isSheddable: boolean
-  readonly isRetry: boolean
   readonly waitedMs: number
 }
 
 /** The results that one caller has seen. */
 export class CallResults {
-  readonly forecast = new Forecast(CALLER_MARGIN)
+  shedding: Shedding = NO_EVIDENCE
   readonly #offers: ReadonlyMap<Pid, Offer>
   readonly #outliers: Outliers
   /** The streams that are not yet judged, oldest first. */
@@ -61,8 +61,6 @@ export class CallResults {
   /** Notes that a call goes to an offer. */
   place(call: PlacedCall, offer: Offer, nowMs: number): Placement {
     const { service, target, timeoutMs } = call.setup
-    const waitedMs = call.isSheddable ? call.waitedMs : 0
-    if (call.isSheddable && !call.isRetry) this.forecast.started(waitedMs, timeoutMs, nowMs)
     // Some keys fail or take longer than others, whichever provider has them.
     const isKeyed = (target as OneOf).key !== undefined
     const placement: Placement = {
@@ -70,7 +68,7 @@ export class CallResults {
       offer,
       startMs: nowMs,
       timeoutMs,
-      hasWaitedLong: isLongWait(waitedMs, timeoutMs),
+      waitedMs: call.isSheddable ? call.waitedMs : undefined,
       isAccepted: false,
       isKeyed,
       isCounted: false,
@@ -83,7 +81,7 @@ export class CallResults {
 
   /** Notes that a stream is accepted, and perhaps that its first value has come. */
   progressed(placement: Placement, hasAnswered: boolean, nowMs: number): void {
-    if (!placement.isAccepted) this.forecast.finished(placement.startMs, nowMs)
+    this.#learn(placement, 'answered', nowMs)
     placement.isAccepted = true
     if (!hasAnswered || placement.isKeyed) return
     const durationMs = nowMs - placement.startMs
@@ -96,10 +94,8 @@ export class CallResults {
     const ageMs = nowMs - startMs
     if (this.#open.size > 0) this.#open.delete(placement)
     if (outcome === 'full' || outcome === 'refused') return
-    if (outcome === 'done' && !isAccepted) this.forecast.finished(startMs, nowMs)
-    if (outcome === 'timed-out' && placement.hasWaitedLong) {
-      this.forecast.missed(startMs, placement.timeoutMs, nowMs)
-    }
+    if (outcome !== 'cancelled')
+      this.#learn(placement, outcome === 'done' ? 'answered' : outcome, nowMs)
     const hasFailed = outcome === 'failed' || outcome === 'timed-out'
     if (hasFailed) offer.failed(nowMs)
     if (placement.isKeyed) return
@@ -111,6 +107,11 @@ export class CallResults {
     if (hasFailed || (hasLasted && !placement.isCounted)) this.#count(placement, ageMs, hasFailed)
     if (hasFailed || placement.isTimed) return
     this.#time(placement, ageMs, outcome === 'done' ? 'answered' : 'cancelled')
+  }
+
+  /** Notes that the caller of a cancelled call has given up. */
+  left(placement: Placement, nowMs: number): void {
+    this.#learn(placement, 'left', nowMs)
   }
 
   /**
@@ -131,6 +132,15 @@ export class CallResults {
       if (placement.isCounted && (placement.isTimed || ageMs > JUDGED_MS_MAX))
         this.#open.delete(placement)
     }
+  }
+
+  #learn(placement: Placement, end: Ending['type'] | 'failed', nowMs: number): void {
+    const { waitedMs, timeoutMs, startMs, isAccepted } = placement
+    if (waitedMs === undefined || isAccepted) return
+    const ranMs = nowMs - startMs
+    const isOver = end !== 'answered' && waitedMs + ranMs >= AT_DEADLINE * timeoutMs
+    const type = isOver ? 'timed-out' : end === 'failed' ? 'answered' : end
+    this.shedding = learn(this.shedding, { type, timeoutMs, waitedMs, ranMs }, nowMs)
   }
 
   #count(placement: Placement, durationMs: number, hasFailed: boolean): void {

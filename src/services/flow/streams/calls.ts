@@ -25,6 +25,7 @@ import type { Outcome } from './call-results.ts'
 import { Call, type CallParts } from './call.ts'
 import type { CallSetup } from './call-setup.ts'
 import { Deadlines } from './deadlines.ts'
+import { Departures } from './departures.ts'
 import { remoteError } from './handler-error.ts'
 import { type Providers, streamsMaxOf } from './providers.ts'
 import { type CallSender, Router, notSent } from './router.ts'
@@ -51,6 +52,7 @@ export class Calls implements Feature, CallSender {
   readonly #all = new ChurnSet<Call>()
   readonly #sent = new Map<Association, Sent>()
   readonly #deadlines: Deadlines
+  readonly #departures: Departures
   #parts: CallParts | undefined
   #probeTimer: Unsubscribable | undefined
   #lastId = 0
@@ -61,6 +63,7 @@ export class Calls implements Feature, CallSender {
     this.#providers = providers
     this.#counters = counters
     this.#deadlines = new Deadlines(mesh.environment.scheduler)
+    this.#departures = new Departures(mesh)
     this.router = directory.indexes.offer = new Router(mesh, directory, this)
   }
 
@@ -90,12 +93,14 @@ export class Calls implements Feature, CallSender {
     subscriber.add(() => {
       this.#all.delete(call)
       this.#counters.streamsObserved = this.#all.size
+      if (call.received === 0) this.#departures.left(call)
       call.leave()
       if (call.outcome === 'cancelled') meter?.cancel(startMs)
       else if (call.outcome === 'succeeded') meter?.succeed(startMs)
       else meter?.fail(startMs, call.outcome)
       this.#cancel(call, call.hasFailed ? 'failed' : call.received > 0 ? 'done' : 'cancelled')
     })
+    this.#departures.started(call)
     if (!subscriber.closed) call.wait(this.router)
   }
 
@@ -354,7 +359,7 @@ export class Calls implements Feature, CallSender {
   }
 
   #cancel(call: Call, outcome: Outcome): void {
-    call.association?.send([MESSAGE.cancel, call.id])
+    call.association?.send([MESSAGE.cancel, call.id, ...(outcome === 'timed-out' ? [outcome] : [])])
     this.#release(call, outcome)
   }
 

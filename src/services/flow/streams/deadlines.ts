@@ -2,14 +2,14 @@
 import { type SchedulerLike, type Unsubscribable, asyncScheduler } from 'rxjs'
 import { scheduleAfter } from '../../../common/ports/long-timer.ts'
 import { runtime, runtimeScheduler } from '../../../common/ports/runtime.ts'
-import { defaultScheduler } from '../../../common/ports/system.ts'
+import { defaultScheduler, hasRealTimers } from '../../../common/ports/system.ts'
 
 /** A timer keeps the deadlines of the calls that have ended, so their number is bounded. */
 const DEADLINES_MAX = 256
 
 /** The timeouts of one mailbox or node. Their work runs in the async context of any of them. */
 export class Deadlines {
-  readonly #own: SchedulerLike | undefined
+  #own: SchedulerLike | undefined
   #latest: SharedTimer | undefined
 
   /**
@@ -27,10 +27,12 @@ export class Deadlines {
     work: () => void,
     nowMs?: number,
   ): Unsubscribable {
+    if (scheduler === defaultScheduler && this.#own === runtimeScheduler && hasRealTimers())
+      return this.after(runtimeScheduler, delayMs, work)
     const startMs = this.#startOn(scheduler, nowMs)
     if (startMs === undefined) return scheduleAfter(scheduler, work, delayMs)
     if (this.#latest?.takes(scheduler, startMs, delayMs) !== true) {
-      this.close()
+      this.#latest?.stopLingering()
       this.#latest = new SharedTimer(scheduler, startMs, delayMs, scheduler === this.#own)
     }
     return this.#latest.add(work, startMs)
@@ -38,6 +40,7 @@ export class Deadlines {
 
   /** Leaves no timer that nothing waits for. */
   close(): void {
+    this.#own = undefined
     this.#latest?.stopLingering()
   }
 

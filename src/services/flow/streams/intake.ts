@@ -1,79 +1,70 @@
 /**
- * Keeps the backlog of a busy provider out of its sockets, where no call can be shed.
+ * Keeps the backlog of blocking handlers out of the sockets, where no wait and no timeout shows.
  *
  * A transport reads for one slice in each turn of the event loop, and a handler that starts at once
  * uses that up. Calls would then arrive one by one, each seeming fresh, and ever later.
  */
 import { type Environment, TASK_MS_MAX, runTask } from '../../../common/ports/environment.ts'
 
-/** How many turns of the event loop are left to the sockets after a handler has blocked it. */
-const [READ_TURNS_MIN, READ_TURNS_MAX] = [2, 10]
-/** The sockets are behind once they have used up their slice this often in a row. */
-const FULL_READS_MAX = 4
-/** Calls that arrive within this time of each other were read together. */
-const READ_MS_MAX = 1
-const NEARLY_ALL = 0.8
+/** A hardened ZeroMQ socket needs one turn to wake up, and another to deliver. */
+const READ_TURNS_MIN = 2
 
-/** Watches how the calls that have a deadline arrive and start. */
+/** Gives the sockets time after a handler has held the thread. Other work of the process never counts. */
 export class Intake {
+  /** Whether the last handler that settled has held the thread in its microtasks. */
+  isBlocking = false
   readonly #environment: Environment
-  #arrivedMs = 0
-  /** For how long calls have arrived without a pause, since the last start. */
-  #readingMs = 0
-  #fullReads = 0
-  /** The time of the last start; Infinity if its handler was quick, or the sockets were read since. */
-  #startedMs = Infinity
-  /** The clock and the thread's busy time, at most one slice before that start. */
-  #markMs = -Infinity
-  #markBusyMs = 0
+  /** When the first async handler of the current task has started. */
+  #taskMs = Infinity
+  #arrivals = 0
+  /** How long the last blocking handler took, and when it ended. */
+  #blockedMs = 0
+  #freedMs = -Infinity
 
   constructor(environment: Environment) {
     this.#environment = environment
   }
 
-  get isBehind(): boolean {
-    return this.#fullReads >= FULL_READS_MAX
+  /** Notes a call. @returns how long it has waited in its socket behind a handler, on average */
+  arrived(nowMs: number): number {
+    this.#arrivals++
+    return this.isDue(nowMs) ? this.#blockedMs / 2 : 0
   }
 
-  arrived(nowMs: number): void {
-    if (nowMs - this.#arrivedMs < READ_MS_MAX) this.#readingMs += nowMs - this.#arrivedMs
-    this.#arrivedMs = nowMs
+  /** Notes that a handler has returned. @param goesOn whether its microtasks count too */
+  returned(startMs: number, nowMs: number, goesOn: boolean): void {
+    this.#held(startMs, nowMs)
+    if (!goesOn || this.#taskMs < Infinity || this.#environment.atTaskEnd === undefined) return
+    this.#taskMs = startMs
+    this.#environment.atTaskEnd(this.#endTask)
   }
 
-  /** @returns whether the sockets have used up their slice since the last start */
-  started(nowMs: number): boolean {
-    const wasFull = this.#readingMs > NEARLY_ALL * TASK_MS_MAX
-    if (this.#readingMs > 0) this.#fullReads = wasFull ? this.#fullReads + 1 : 0
-    this.#readingMs = 0
-    this.#startedMs = nowMs
-    if (nowMs - this.#markMs > TASK_MS_MAX) {
-      this.#markMs = nowMs
-      this.#markBusyMs = this.#environment.busyMs?.() ?? 0
-    }
-    return wasFull
+  settled(startMs: number, nowMs: number): void {
+    this.isBlocking = startMs >= this.#taskMs && this.#held(startMs, nowMs)
   }
 
-  /** Notes that no handler is running. The reading of a large call must not count as a blocking one. */
-  settled(nowMs: number): void {
-    if (nowMs - this.#startedMs <= TASK_MS_MAX) this.#startedMs = Infinity
+  isDue(nowMs: number): boolean {
+    return nowMs - this.#freedMs < this.#blockedMs
   }
 
-  /** Returns whether the thread has been busy for more than a slice since the last start. */
-  wasBlocked(nowMs: number): boolean {
-    if (nowMs - this.#startedMs <= TASK_MS_MAX) return false
-    const busyMs = (this.#environment.busyMs?.() ?? 0) - this.#markBusyMs
-    return busyMs > NEARLY_ALL * (nowMs - this.#markMs)
-  }
-
-  /** Calls back once a turn of the event loop has brought no further call. */
+  /** Calls back once a turn has brought no further call, or after as long as the handler took. */
   whenRead(onRead: () => void, turn = 1): void {
-    const arrivedMs = this.#arrivedMs
-    this.#startedMs = Infinity
+    const arrivals = this.#arrivals
     runTask(this.#environment, () => {
-      const isRead = turn >= READ_TURNS_MIN && this.#arrivedMs === arrivedMs
-      if (isRead) this.#fullReads = this.#readingMs = 0
-      if (isRead || turn >= READ_TURNS_MAX) onRead()
-      else this.whenRead(onRead, turn + 1)
+      const isRead = turn >= READ_TURNS_MIN && this.#arrivals === arrivals
+      if (!isRead && this.isDue(this.#environment.monotonicMs()))
+        return this.whenRead(onRead, turn + 1)
+      this.#freedMs = -Infinity
+      onRead()
     })
+  }
+
+  readonly #endTask = (): void => void (this.#taskMs = Infinity)
+
+  #held(startMs: number, nowMs: number): boolean {
+    if (nowMs - startMs <= TASK_MS_MAX) return false
+    this.#blockedMs = nowMs - startMs
+    this.#freedMs = nowMs
+    return true
   }
 }

@@ -7,6 +7,9 @@ import { Reputation } from './outliers.ts'
 /** A provider that fails at once would otherwise always have the fewest pending calls. */
 export const PENALTY_MS = 100
 
+/** The headers of an offer whose calls must not be shed. */
+export const NEVER_SHED = { shed: 'no' } as const
+
 /** One provider, as one caller sees it. */
 export class Offer {
   readonly record: DirectoryRecord
@@ -34,9 +37,19 @@ export class Offer {
     this.order = order
   }
 
+  get allowsShedding(): boolean {
+    return this.record.headers?.['shed'] !== NEVER_SHED.shed
+  }
+
   get hasFreeSlot(): boolean {
     if (this.isRefusing || this.pending >= this.concurrency) return false
     return this.turns > 0 || !(this.isFull || this.askedTurns > 0)
+  }
+
+  /** At most this many calls could be sent to it now. */
+  get freeSlots(): number {
+    if (!this.hasFreeSlot) return 0
+    return this.isFull || this.askedTurns > 0 ? this.turns : this.concurrency - this.pending
   }
 
   failed(nowMs: number): void {

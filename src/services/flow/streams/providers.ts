@@ -3,7 +3,6 @@ import { NEVER, Observable, type Subscriber, take } from 'rxjs'
 import { ChurnMap, ChurnSet } from '../../../common/base/churn-map.ts'
 import { countIn } from '../../../common/base/count-in.ts'
 import { isCount } from '../../../common/base/fields.ts'
-import { RingQueue } from '../../../common/base/ring-queue.ts'
 import { NotDecodableError } from '../../../common/ports/codec.ts'
 import { runTask } from '../../../common/ports/environment.ts'
 import { invalidArgument } from '../../../common/model/check-arguments.ts'
@@ -16,9 +15,10 @@ import { MESSAGE, type Message, isHeaders, tryDecode } from '../association/pack
 import type { CallMeter } from '../call-meters.ts'
 import type { FlowCounters } from '../counters.ts'
 import type { Directory } from '../directory/directory.ts'
-import { Forecast } from './forecast.ts'
+import { NEVER_SHED } from './offer.ts'
+import { NO_EVIDENCE, type Shedding } from './shedding.ts'
 import { type ServiceId, quoteService } from './service-id.ts'
-import { type Lane, PROVIDER_MARGIN, type Start, Starts } from './starts.ts'
+import { Lane, type Start, Starts } from './starts.ts'
 import { type ServedPeer, ServedStream } from './served-stream.ts'
 import { emitOrFail } from '../../../common/handlers/sink.ts'
 import type { Limits } from '../../../common/model/limits.ts'
@@ -43,7 +43,7 @@ interface Provider {
   readonly streams: ChurnSet<ServedStream>
   /** The async context of `serve`. Handlers run in it, so that they do not inherit a local caller's. */
   readonly context: ReturnType<typeof currentContext>
-  readonly forecast: Forecast
+  shedding: Shedding
   readonly abandoned: AbandonedCalls
   ref: number
 }
@@ -131,7 +131,7 @@ export class Providers implements Feature {
         subscriber,
         streams: new ChurnSet(),
         context: currentContext(),
-        forecast: new Forecast(PROVIDER_MARGIN),
+        shedding: NO_EVIDENCE,
         abandoned: new AbandonedCalls(service, subscriber, this.#mesh),
         ref: 0,
       }
@@ -140,7 +140,10 @@ export class Providers implements Feature {
       subscriber.add(() => this.#stop(provider))
       if (service.isUnlisted === true) this.#mesh.listen()
       else if (offer) {
-        provider.ref = this.#directory.add({ kind: 'offer', name, key: `${slots.concurrency}` })
+        const record = { kind: 'offer', name, key: `${slots.concurrency}` } as const
+        provider.ref = this.#directory.add(
+          service.shed === false ? { ...record, headers: NEVER_SHED } : record,
+        )
         const { scheduler } = this.#mesh.environment
         if (slots.concurrency < Infinity) slots.line = new Line(name, slots, scheduler)
       }
@@ -186,7 +189,6 @@ export class Providers implements Feature {
   complete(): void {
     this.#isClosing = true
     for (const { subscriber } of this.#all) subscriber.complete()
-    this.#starts.close()
   }
 
   opened(association: Association): void {
@@ -198,7 +200,7 @@ export class Providers implements Feature {
       counters: this.#counters,
       streams: new ChurnMap(),
       counts: new Map(),
-      lane: new RingQueue(),
+      lane: new Lane(),
       cancelled: undefined,
       postponed: undefined,
       bytes: 0,
@@ -215,6 +217,7 @@ export class Providers implements Feature {
     if (type === MESSAGE.open) return this.#open(caller, id, message)
     const stream = caller.streams.get(id)
     if (type === MESSAGE.cancel) {
+      if (stream?.hasSent !== true) this.#starts.cancelled(caller.lane, id, message.fields[2])
       stream?.release()
       if (stream?.hasSettled === false) caller.cancelled = stream
     } else if (type !== MESSAGE.demand) return false
@@ -300,9 +303,12 @@ export class Providers implements Feature {
       association.send([MESSAGE.refuse, id, ...provider])
       return true
     }
-    const { service, forecast } = provider
+    const { service } = provider
     const request = { pid, incarnation, msgId: id, ...(headers && { headers }), msg }
-    const budget = isCount(extra) ? { ms: extra, isRetry: isRetry === true, forecast } : undefined
+    const budget =
+      isCount(extra) && service.shed !== false
+        ? { ms: extra, isRetry: isRetry === true, service: provider }
+        : undefined
     const arrivedMs = this.#mesh.environment.monotonicMs()
     service.meter?.start(arrivedMs)
     const stream = this.#createStream(provider, caller, request, graceMs, () => {
@@ -310,12 +316,16 @@ export class Providers implements Feature {
       if (service.meter !== undefined) countEnd(service.meter, start, endMs, request)
       this.#starts.ended(start, endMs)
     })
+    // The timeout of a stream ends when it is accepted.
+    if (isCount(extra) && service.id.kind === 'request')
+      stream.context.setDeadline(this.#mesh.environment, arrivedMs + extra)
     const start: Start = {
       stream,
+      lane: caller.lane,
       arrivedMs,
       budget,
       startMs: undefined,
-      isAsync: false,
+      unreadMs: 0,
       run: () => runHandler(provider, request, stream),
       shed: (waitedMs) => this.#shed(service, stream, waitedMs),
     }
@@ -323,7 +333,7 @@ export class Providers implements Feature {
     if (service.defersAccept === true) this.#deferAccept(stream)
     else if (service.id.kind === 'stream') stream.accept()
     service.meter?.wait(1)
-    this.#starts.push(caller.lane, start)
+    this.#starts.push(start)
     return true
   }
 
@@ -353,7 +363,7 @@ export class Providers implements Feature {
   #shed({ id }: Service, stream: ServedStream, waitedMs: number): void {
     const message =
       `node ${this.#mesh.pid} is overloaded: a call to ${quoteService(id)} waited there for ` +
-      `${Math.round(waitedMs)} ms, and could no longer finish within its timeout`
+      `${Math.round(waitedMs)} ms, and calls that waited so long have run out of time`
     this.#counters.streamsRefused++
     stream.outcome = { error: { code: 'OVERLOADED', message } }
     stream.release([MESSAGE.refuse, stream.setup.id, 'OVERLOADED', message, false, true])

@@ -12,7 +12,9 @@ import type { Call } from './call.ts'
 import { CallQueue } from './call-queue.ts'
 import type { Outcome, Placement } from './call-results.ts'
 import { type Offer, PENALTY_MS } from './offer.ts'
+import { streamsMaxOf } from './providers.ts'
 import { quoteService } from './service-id.ts'
+import { isStale } from './shedding.ts'
 
 /** The first calls wait this long for all offers, or they would all go to the quickest peer. */
 const FIRST_SYNC_MS_MAX = 1_000
@@ -25,7 +27,7 @@ export interface CallSender {
   drainsOwn(service: string): boolean
   /** The key of a running call has another owner now. */
   moved(call: Call, owner: Pid): void
-  /** A waiting call can no longer finish in time. */
+  /** A waiting call gives way to a later one. */
   shed(call: Call, message: string): void
 }
 
@@ -78,7 +80,9 @@ export class Router implements RecordIndex {
     const queue = this.#queues.get(name)
     if (queue === undefined && this.#try(call)) return
     this.#queues.set(name, (queue ?? new CallQueue()).add(call))
-    if (this.#inLine.size > 0) this.#schedule()
+    const mayShed = this.#balancers.get(name)?.results.shedding.overload !== undefined
+    if (mayShed && !call.wasSent) queue?.arrived(call)
+    if (mayShed || this.#inLine.size > 0) this.#schedule()
   }
 
   /** Notes that a call waits no longer, or has left its provider. @param refusal the reason */
@@ -271,32 +275,44 @@ export class Router implements RecordIndex {
     })
   }
 
-  /** Sends the calls of a queue in order, and sheds those in front that have waited too long. */
+  /** Sends the calls of a queue in order. */
   #sendWaiting(queue: CallQueue, balancer: Balancer | undefined): void {
+    if (queue.refusals > 0 && balancer?.results.shedding.overload) this.#shedStale(queue, balancer)
     for (const call of queue) {
-      if (balancer !== undefined && this.#shedIfLate(call, queue, balancer)) continue
       if (!this.#try(call)) return
       queue.sent(call)
       this.#dequeue(call)
     }
   }
 
-  #shedIfLate(call: Call, queue: CallQueue, balancer: Balancer): boolean {
-    // A call that may have run must not end as refused.
-    if (!call.isSheddable || call.loss !== undefined) return false
-    const { waitedMs } = call
-    const { service, timeoutMs } = call.setup
-    const hasRivals = queue.size > 1 || this.#inLine.size > 0
-    if (!balancer.results.forecast.isTooLate(waitedMs, timeoutMs, hasRivals)) return false
-    const full = this.#describeFull(balancer)
-    if (full === undefined) return false
-    balancer.results.forecast.shed(timeoutMs, this.#mesh.environment.monotonicMs())
-    const problem = `no provider of ${quoteService(service)} had a free slot within ${Math.round(waitedMs)} ms`
-    this.#sender.shed(
-      call,
-      `${problem}, and the call could no longer finish within ${timeoutMs} ms: ${full}`,
-    )
-    return true
+  /** Sheds stale calls from the front while a fresh one waits, and leaves a call for each free slot. */
+  #shedStale(queue: CallQueue, balancer: Balancer): void {
+    let free = 0
+    for (const offer of balancer.offers.values()) {
+      if (!offer.allowsShedding) return
+      const isUsable =
+        this.#availability(offer) === 'ready' && offer.reputation.ejectedAs !== 'failing'
+      if (isUsable)
+        free += Math.min(offer.freeSlots, streamsMaxOf(this.#mesh.limits) - offer.pending)
+    }
+    const nowMs = this.#mesh.environment.monotonicMs()
+    const isLate = ({ waitedMs, setup }: Call): boolean =>
+      isStale(balancer.results.shedding, waitedMs, setup.timeoutMs, nowMs)
+    if (queue.latest?.state !== 'waiting' || isLate(queue.latest)) return
+    for (const calls of queue.parts) {
+      for (const call of calls) {
+        // A call that may have run must not end as refused.
+        if (!call.isSheddable || call.loss !== undefined || !isLate(call)) break
+        const full = this.#describeFull(balancer)
+        if (full === undefined || queue.size <= free || queue.refusals === 0) return
+        queue.refusals--
+        this.#sender.shed(
+          call,
+          `no provider of ${quoteService(call.setup.service)} had a free slot within ` +
+            `${Math.round(call.waitedMs)} ms, and calls that waited so long have run out of time: ${full}`,
+        )
+      }
+    }
   }
 
   #dequeue(call: Call): void {

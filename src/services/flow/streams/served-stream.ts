@@ -131,6 +131,10 @@ export class ServedStream implements Writer, Demand {
     return this.#queue.bytes
   }
 
+  get hasSent(): boolean {
+    return this.#sent > 0
+  }
+
   get isRunning(): boolean {
     return this.#phase === 'running'
   }

@@ -1,101 +1,113 @@
 /** Starts the handlers of a node as its thread has time, and sheds the calls that wait too long. */
-import type { Unsubscribable } from 'rxjs'
 import { RingQueue } from '../../../common/base/ring-queue.ts'
 import type { Environment } from '../../../common/ports/environment.ts'
 import type { Pace } from '../pace.ts'
 import { OVERTAKES_MAX } from './call-queue.ts'
-import { type Forecast, type Margin, isLongWait } from './forecast.ts'
 import { Intake } from './intake.ts'
 import type { ServedStream } from './served-stream.ts'
-import { StartRate } from './start-rate.ts'
+import {
+  type Ending,
+  REFUSALS_PER_ARRIVAL,
+  type Shedding,
+  isLongWait,
+  isOverloaded,
+  isStale,
+  learn,
+} from './shedding.ts'
 
-/**
- * A provider cannot see the time that a call has spent in its socket, behind a running handler, nor
- * how late a busy caller will read the reply.
- */
-export const PROVIDER_MARGIN: Margin = { factor: 2.25, share: 0.25 }
-/** A call with a short timeout may wait behind others, and must learn of its refusal in time. */
-const SWEEP_MS = 40
+/** Replies that a `cancel` may still cross: those of a round trip of 100 ms, at 2,500 per second. */
+const LATE_MAX = 256
+/** A caller of 0.5.0 gives no reason for `cancel`, whose delay differs by a few handlers from that of `open`. */
+const NEAR_DEADLINE = 0.9
 
 /** The time that a call has, counted from its arrival: no clocks of two hosts are compared. */
 export interface Budget {
   readonly ms: number
   readonly isRetry: boolean
-  readonly forecast: Forecast
+  readonly service: { shedding: Shedding }
 }
 
 /** A call that has a slot. */
 export interface Start {
   readonly stream: ServedStream
+  readonly lane: Lane
   readonly arrivedMs: number
-  /** Undefined if it must not be shed. */
+  /** Undefined if the call must not be shed. */
   readonly budget: Budget | undefined
   /** When its handler was called, if it has a budget. */
   startMs: number | undefined
-  isAsync: boolean
+  /** An estimate of its wait before it was read. It counts only if the call runs out of time. */
+  unreadMs: number
   run(): void
   shed(waitedMs: number): void
 }
 
-/** The calls of one caller that have not started, in their order. */
-export type Lane = RingQueue<Start>
+/** A call that has started after a long wait. */
+interface LateStart {
+  readonly budget: Budget
+  readonly waitedMs: number
+  readonly startMs: number
+  endMs: number | undefined
+}
+
+type Queue = RingQueue<Start>
+
+/** The calls of one caller. */
+export class Lane {
+  /** Those that have not started, in their order. */
+  readonly waiting: Queue = new RingQueue()
+  /** By id, the latest that have started after a long wait. Only their `cancel` shows a miss. */
+  readonly late = new Map<number, LateStart>()
+}
 
 /** Callers take turns, so one that sends too much loses only its own calls. */
 export class Starts {
   readonly #environment: Environment
   readonly #pace: Pace
-  readonly #rate: StartRate
   readonly #intake: Intake
-  /** Those that are not empty. */
-  readonly #lanes = new RingQueue<Lane>()
-  readonly #retries: Lane = new RingQueue()
+  /** The queues of the lanes in which calls wait. */
+  readonly #queues = new RingQueue<Queue>()
+  readonly #retries: Queue = new RingQueue()
   #overtakes = 0
   /** Whether `#run` is running or due. */
   #isBusy = false
-  #timer: Unsubscribable | undefined
-  #sweptMs = 0
-  /** Since when calls have been waiting, and how many have started meanwhile. */
-  #backlogSinceMs = 0
-  #backlogStarts = 0
 
   constructor(environment: Environment, pace: Pace) {
     this.#environment = environment
     this.#pace = pace
-    this.#rate = new StartRate(environment)
     this.#intake = new Intake(environment)
   }
 
-  push(lane: Lane, start: Start): void {
-    if (start.budget !== undefined) this.#intake.arrived(start.arrivedMs)
-    if (start.budget?.isRetry === true) this.#retries.push(start)
-    else {
-      if (lane.length === 0) this.#lanes.push(lane)
-      lane.push(start)
-    }
-    if (this.#isBusy) return
-    this.#run(start)
-    if (!this.#isBusy) return
-    this.#backlogSinceMs = this.#environment.monotonicMs()
-    this.#backlogStarts = 0
+  push(start: Start): void {
+    const { budget, lane, arrivedMs } = start
+    const queue = budget?.isRetry === true ? this.#retries : lane.waiting
+    if (queue.length === 0 && queue !== this.#retries) this.#queues.push(queue)
+    queue.push(start)
+    start.unreadMs = this.#intake.arrived(arrivedMs)
+    if (!this.#isBusy) this.#run(start)
+    else if (isOfOverloaded(start, arrivedMs)) this.#makeRoom(queue, arrivedMs)
   }
 
   /** Notes that a handler has settled, or that its call has ended before it started. */
-  ended({ stream, arrivedMs, budget, startMs, isAsync }: Start, nowMs: number): void {
-    if (budget === undefined) return
-    if (isAsync) this.#rate.ended()
-    const { forecast, ms } = budget
-    if (this.#rate.isIdle) this.#intake.settled(nowMs)
-    if (stream.outcome === 'succeeded') return forecast.finished(startMs ?? nowMs, nowMs)
-    // The caller's timeout comes earlier than the budget says, by the time in the sockets.
-    const hasTimedOut = stream.outcome === 'cancelled' && nowMs - arrivedMs > ms / 2
-    if (!hasTimedOut) return
-    if (startMs === undefined) forecast.shed(ms, nowMs)
-    else if (isLongWait(startMs - arrivedMs, ms)) forecast.missed(startMs, ms, nowMs)
+  ended({ stream, lane, arrivedMs, budget, startMs }: Start, nowMs: number): void {
+    if (budget === undefined || startMs === undefined) return
+    this.#intake.settled(startMs, nowMs)
+    if (stream.outcome === 'cancelled') return
+    const late = lane.late.get(stream.setup.id)
+    if (late !== undefined) late.endMs = nowMs
+    note('answered', { budget, waitedMs: startMs - arrivedMs, startMs, endMs: nowMs }, nowMs)
   }
 
-  close(): void {
-    this.#timer?.unsubscribe()
-    this.#rate.close()
+  /** Notes a caller's `cancel`. Behind a blocking handler, it is read only after the reply has left. */
+  cancelled(lane: Lane, id: number, reason: unknown): void {
+    const late = lane.late.get(id)
+    if (late === undefined) return
+    const nowMs = this.#environment.monotonicMs()
+    const isOver = late.waitedMs + nowMs - late.startMs > NEAR_DEADLINE * late.budget.ms
+    const hasTimedOut = reason === 'timed-out' || isOver
+    if (!hasTimedOut && reason !== 'left') return
+    lane.late.delete(id)
+    note(hasTimedOut ? 'timed-out' : 'left', late, nowMs)
   }
 
   readonly #resume = (): void => this.#run(undefined)
@@ -103,116 +115,95 @@ export class Starts {
   /** @param arrived a call that has just arrived, and so has not waited */
   #run(arrived: Start | undefined): void {
     this.#isBusy = true
-    let delayMs = 0
     let mustRead = false
     try {
-      if (arrived === undefined) this.#sweep()
-      for (let lane = this.#nextLane(); lane !== undefined; lane = this.#nextLane()) {
-        const start = lane.at(0) as Start
-        const isTimed = start.budget !== undefined && start !== arrived
-        const nowMs = isTimed ? this.#environment.monotonicMs() : start.arrivedMs
-        if (!this.#isWanted(start, nowMs)) {
-          lane.shift()
-          if (lane.length === 0 && lane !== this.#retries) this.#lanes.shift()
+      for (let queue = this.#nextQueue(); queue !== undefined; queue = this.#nextQueue()) {
+        const start = queue.at(0) as Start
+        const nowMs = start !== arrived ? this.#environment.monotonicMs() : start.arrivedMs
+        if (hasExpired(start, nowMs)) start.shed(nowMs - start.arrivedMs)
+        if (!start.stream.isRunning) {
+          queue.shift()
+          if (queue.length === 0 && queue !== this.#retries) this.#queues.shift()
           continue
         }
-        if (start.budget !== undefined) {
-          delayMs = this.#rate.delayMs(nowMs)
-          // Beside running handlers, further turns are long, and would leave a gap in the starts.
-          const isPaced = start !== arrived && this.#rate.isPacing && !this.#intake.isBehind
-          mustRead = !isPaced && this.#intake.wasBlocked(nowMs)
-        }
-        if (delayMs > 0 || mustRead || !this.#pace.begin()) break
-        this.#takeTurn(lane)
+        mustRead = start.budget !== undefined && this.#intake.isDue(nowMs)
+        if (mustRead || !this.#pace.begin()) break
+        this.#takeTurn(queue)
         this.#start(start, nowMs)
+        // Async handlers that start together would queue in microtasks, where none can be shed.
+        if (this.#intake.isBlocking && isOfOverloaded(start, nowMs)) break
       }
     } finally {
-      this.#isBusy = this.#nextLane() !== undefined
-      if (delayMs > 0) {
-        this.#timer = this.#environment.scheduler.schedule(
-          this.#resume,
-          Math.min(delayMs, SWEEP_MS),
-        )
-      } else if (mustRead) this.#intake.whenRead(this.#resume)
+      this.#isBusy = this.#nextQueue() !== undefined
+      if (mustRead) this.#intake.whenRead(this.#resume)
       else if (this.#isBusy) this.#pace.defer(this.#resume)
     }
   }
 
-  #nextLane(): Lane | undefined {
-    const isDue = this.#lanes.length === 0 || this.#overtakes >= OVERTAKES_MAX
-    return isDue && this.#retries.length > 0 ? this.#retries : this.#lanes.at(0)
+  #nextQueue(): Queue | undefined {
+    const isDue = this.#queues.length === 0 || this.#overtakes >= OVERTAKES_MAX
+    return isDue && this.#retries.length > 0 ? this.#retries : this.#queues.at(0)
   }
 
-  #takeTurn(lane: Lane): void {
-    lane.shift()
+  #takeTurn(queue: Queue): void {
+    queue.shift()
     const retries = this.#retries
-    this.#overtakes = lane === retries || retries.length === 0 ? 0 : this.#overtakes + 1
-    if (lane === retries) return
-    this.#lanes.shift()
-    if (lane.length > 0) this.#lanes.push(lane)
+    this.#overtakes = queue === retries || retries.length === 0 ? 0 : this.#overtakes + 1
+    if (queue === retries) return
+    this.#queues.shift()
+    if (queue.length > 0) this.#queues.push(queue)
   }
 
   #start(start: Start, nowMs: number): void {
-    const { stream, budget, arrivedMs } = start
+    const { stream, lane, budget, arrivedMs } = start
     if (budget !== undefined) {
       start.startMs = nowMs
-      if (this.#intake.started(nowMs)) this.#rate.leaveTime()
-      if (!budget.isRetry) budget.forecast.started(nowMs - arrivedMs, budget.ms, nowMs)
+      const waitedMs = Math.min(budget.ms, nowMs - arrivedMs + start.unreadMs)
+      if (isLongWait(waitedMs, budget.ms)) {
+        lane.late.set(stream.setup.id, { budget, waitedMs, startMs: nowMs, endMs: undefined })
+        if (lane.late.size > LATE_MAX) lane.late.delete(lane.late.keys().next().value as number)
+      }
     }
-    this.#backlogStarts++
     start.run()
     if (stream.hasSettled) this.#pace.refund()
-    else if (budget !== undefined) {
-      start.isAsync = true
-      this.#rate.started(budget.ms, nowMs)
-    }
     this.#pace.spend()
+    this.#intake.returned(nowMs, this.#pace.spentMs, budget !== undefined && !stream.hasSettled)
   }
 
-  /** Sheds a call that is too late. @returns false if it has ended */
-  #isWanted(start: Start, nowMs: number): boolean {
-    const { stream, budget, arrivedMs } = start
-    if (!stream.isRunning || budget === undefined) return stream.isRunning
-    const waitedMs = nowMs - arrivedMs
-    const mayOutlast = stream.setup.kind === 'stream'
-    if (!budget.forecast.isTooLate(waitedMs, budget.ms, true, mayOutlast)) return true
-    budget.forecast.shed(budget.ms, nowMs)
-    start.shed(waitedMs)
-    return false
-  }
-
-  #sweep(): void {
-    const nowMs = this.#environment.monotonicMs()
-    if (nowMs - this.#sweptMs < SWEEP_MS) return
-    this.#sweptMs = nowMs
-    const gapMs = (nowMs - this.#backlogSinceMs) / Math.max(1, this.#backlogStarts)
-    for (let index = 0; index <= this.#lanes.length; index++) {
-      const lane = this.#lanes.at(index) ?? this.#retries
-      for (let at = 0, ahead = 0; at < lane.length; at++) {
-        const start = lane.at(at) as Start
-        if (!this.#isWanted(start, nowMs)) continue
-        if (this.#backlogStarts > 0 && isOutOfReach(start, ahead, gapMs, nowMs))
-          start.shed(nowMs - start.arrivedMs)
-        else ahead++
-      }
+  /** Sheds stale calls for the sake of one that has arrived: those of its caller, or else the next. */
+  #makeRoom(own: Queue, nowMs: number): void {
+    let count = 0
+    for (let at = -1; at < this.#queues.length && count < REFUSALS_PER_ARRIVAL; at++) {
+      const queue = at < 0 ? own : (this.#queues.at(at) as Queue)
+      while (count < REFUSALS_PER_ARRIVAL && shedFirst(queue, nowMs)) count++
+      if (at >= 0 && queue.at(0)?.stream.isRunning === true) return
     }
   }
 }
 
-/**
- * Returns whether the calls ahead leave no time for one whose timeout is near. The whole rest of a
- * burst becomes too late at once, and a refusal at that moment would not reach its caller in time.
- *
- * @param gapMs the usual time between two starts
- */
-function isOutOfReach(
-  { budget, arrivedMs }: Start,
-  ahead: number,
-  gapMs: number,
-  nowMs: number,
-): boolean {
-  if (budget === undefined) return false
-  const leftMs = arrivedMs + budget.ms - nowMs
-  if (leftMs > PROVIDER_MARGIN.share * budget.ms) return false
-  return ahead * Math.min(gapMs, budget.forecast.quickestMs) > leftMs
+function isOfOverloaded({ budget }: Start, nowMs: number): boolean {
+  return budget !== undefined && isOverloaded(budget.service.shedding, nowMs)
+}
+
+/** Sheds the first call of a queue if it is stale. The last entry stays, for `#run` to end the turn. */
+function shedFirst(queue: Queue, nowMs: number): boolean {
+  while (queue.length > 1 && queue.at(0)?.stream.isRunning === false) queue.shift()
+  const start = queue.at(0) as Start
+  const { stream, budget, arrivedMs } = start
+  if (!stream.isRunning || budget === undefined) return false
+  if (!isStale(budget.service.shedding, nowMs - arrivedMs, budget.ms, nowMs)) return false
+  start.shed(nowMs - arrivedMs)
+  return true
+}
+
+/** A NestJS call is accepted while it waits, which stops the timer of its caller. */
+function hasExpired({ stream, budget, arrivedMs }: Start, nowMs: number): boolean {
+  if (budget === undefined || stream.setup.kind !== 'stream') return false
+  return stream.isRunning && nowMs - arrivedMs > budget.ms
+}
+
+function note(type: Ending['type'], call: LateStart, nowMs: number): void {
+  const { budget, waitedMs, startMs, endMs = nowMs } = call
+  const ending = { type, timeoutMs: budget.ms, waitedMs, ranMs: endMs - startMs }
+  budget.service.shedding = learn(budget.service.shedding, ending, nowMs)
 }

@@ -1,4 +1,4 @@
-/** What the calls of a service tell its forecast, and the reputations of its providers. */
+/** What the calls of a service show of overload, and of the reputations of its providers. */
 import { describe, expect, it } from 'vitest'
 import { CallResults, type Outcome } from '../../../../src/services/flow/streams/call-results.ts'
 import { Offer } from '../../../../src/services/flow/streams/offer.ts'
@@ -11,7 +11,7 @@ const START_MS = 1_000
 function setUp({ pids = [2, 3], silentMs = Infinity } = {}) {
   const offers = new Map(pids.map((pid) => [pid, new Offer(recordOf(pid), 0)]))
   const offer = offers.get(2)!
-  const [noted, forecast] = [[] as string[], [] as string[]]
+  const noted: string[] = []
   const note: Outliers['timed'] = (one, { startMs, durationMs }, what, providers) => {
     expect([one === offer.reputation, startMs, providers]).toEqual([true, START_MS, pids.length])
     noted.push(`${what} ${durationMs}`)
@@ -25,12 +25,10 @@ function setUp({ pids = [2, 3], silentMs = Infinity } = {}) {
     restore: () => void noted.push('restored'),
   }
   const results = new CallResults(offers, outliers as Outliers)
-  for (const name of ['started', 'finished', 'missed'] as const)
-    results.forecast[name] = (...given: number[]) => void forecast.push([name, ...given].join(' '))
   const place = (kind: 'stream' | 'request', { key, ...call }: Record<string, unknown> = {}) => {
     const setup = setupOf(kind, { target: { key } })
     return results.place(
-      { setup, isSheddable: false, isRetry: false, waitedMs: 0, ...call },
+      { setup, isSheddable: false, waitedMs: 0, ...call },
       offer,
       START_MS,
     )
@@ -47,36 +45,38 @@ function setUp({ pids = [2, 3], silentMs = Infinity } = {}) {
   /** Returns what is noted at each of these ages. */
   const judge = (...agesMs: number[]) =>
     agesMs.map((ms) => (results.judgeOpenStreams(START_MS + ms), noted.splice(0).join()))
-  return { results, offers, offer, noted, forecast, place, accepted, failAfter, judge }
+  return { results, offers, offer, noted, place, accepted, failAfter, judge }
 }
 
 describe('a request', () => {
-  it.each<[Outcome, string[], string[], number]>([
-    ['done', ['success 40', 'answered 40'], ['finished 1000 1040'], 0],
-    ['failed', ['failure 40'], [], 1],
-    ['timed-out', ['failure 40'], [], 1],
-    ['cancelled', ['cancelled 40'], [], 0],
-    ['refused', [], [], 0],
-    ['full', [], [], 0],
-  ])('that is %s is noted as %j, unless it has a key', (outcome, notes, durations, load) => {
+  it.each<[Outcome, string[], number]>([
+    ['done', ['success 40', 'answered 40'], 0],
+    ['failed', ['failure 40'], 1],
+    ['timed-out', ['failure 40'], 1],
+    ['cancelled', ['cancelled 40'], 0],
+    ['refused', [], 0],
+    ['full', [], 0],
+  ])('that is %s is noted as %j, unless it has a key', (outcome, notes, load) => {
     for (const key of [undefined, 'a']) {
-      const { results, offer, noted, forecast, place } = setUp()
+      const { results, offer, noted, place } = setUp()
       results.ended(place('request', { key }), outcome, 1_040)
-      expect([noted, forecast, offer.load(1_139)]).toEqual([key ? [] : notes, durations, load])
+      expect([noted, offer.load(1_139)]).toEqual([key ? [] : notes, load])
       expect(offer.load(1_140)).toBe(0)
     }
   })
 
-  it.each<[Record<string, unknown>, Outcome, string[]]>([
-    [{ waitedMs: 900 }, 'timed-out', ['started 900 1000 1000', 'missed 1000 1000 1100']],
-    [{ waitedMs: 900 }, 'failed', ['started 900 1000 1000']],
-    [{ waitedMs: 1 }, 'timed-out', ['started 1 1000 1000']],
-    [{ waitedMs: 900, isRetry: true }, 'timed-out', ['missed 1000 1000 1100']],
-    [{ waitedMs: 900, isSheddable: false }, 'timed-out', []],
-  ])('with %j that is %s tells the forecast %j', (call, outcome, expected) => {
-    const { results, forecast, place } = setUp()
+  it.each<[Record<string, unknown>, Outcome, boolean]>([
+    [{ waitedMs: 900 }, 'timed-out', true],
+    [{ waitedMs: 899 }, 'failed', true],
+    [{ waitedMs: 800 }, 'failed', false],
+    [{ waitedMs: 899 }, 'done', false],
+    [{ waitedMs: 900 }, 'full', false],
+    [{ waitedMs: 1 }, 'timed-out', false],
+    [{ waitedMs: 900, isSheddable: false }, 'timed-out', false],
+  ])('with %j that is %s after 100 ms is a miss: %s', (call, outcome, isMiss) => {
+    const { results, place } = setUp()
     results.ended(place('request', { isSheddable: true, ...call }), outcome, 1_100)
-    expect(forecast).toEqual(expected)
+    expect(results.shedding.waste > 0).toBe(isMiss)
   })
 
   it('says nothing about an offer that was replaced meanwhile', () => {
@@ -95,12 +95,12 @@ describe('a request', () => {
 })
 
 describe('a stream', () => {
-  it('takes until it is accepted for the forecast, and until its first value for its provider', () => {
-    const { results, noted, forecast, accepted } = setUp()
-    const placement = accepted()
+  it('takes until it is accepted for shedding, and until its first value for its provider', () => {
+    const { results, noted, accepted } = setUp()
+    const placement = accepted({ isSheddable: true, waitedMs: 500 })
     results.progressed(placement, true, 1_030)
     results.ended(placement, 'done', 1_090)
-    expect([forecast, noted]).toEqual([['finished 1000 1001'], ['answered 30', 'success 90']])
+    expect([results.shedding.patienceMs, noted]).toEqual([501, ['answered 30', 'success 90']])
   })
 
   it.each([

@@ -13,10 +13,10 @@ import { ClusterClient } from '../../../../src/nestjs.ts'
 const Job = rx.defineRequest({ name: 'job', request: t.unknown, reply: t.unknown })
 const timeoutMs = 1_500
 
-async function pair() {
+async function pair(shed = true) {
   const ports: number[] = await freePorts(2)
   const config = { cluster: 'overload', peers: ports.map((port, at) => ({ pid: at + 1, endpoint: `tcp://127.0.0.1:${port}` })) }
-  const child = fork(new URL('../overloaded-node.js', import.meta.url), [JSON.stringify(config)], { execArgv: [] })
+  const child = fork(new URL('../overloaded-node.js', import.meta.url), [JSON.stringify(config), `${shed}`], { execArgv: [] })
   onTestFinished(() => void child.kill('SIGKILL'))
   await once(child, 'message')
   const node = await rx.createNode(config, 1, { closeTimeoutMs: 0 })
@@ -72,4 +72,11 @@ it('sheds no Nest event, no Nest request without a timeout, and no request by pi
   // A client withdraws an event that a blocked instance has not accepted within `timeoutMs`, and says so.
   const due = [...outcomes].filter(([id, outcome]) => id % 3 !== 0 || outcome !== 'REQUEST_TIMEOUT').map(([id]) => id)
   await vi.waitFor(async () => expect(await ran()).toEqual(expect.arrayContaining(due)), { timeout: 30_000 })
+})
+
+it('a Nest server with shed: false refuses no request', async () => {
+  const { node } = await pair(false)
+  const outcomes = [...(await outcomesOf(range(150), CALLERS['Nest']!(node))).values()]
+  expect(outcomes).toContain('answered')
+  expect(outcomes).not.toContain('OVERLOADED')
 })

@@ -22,7 +22,8 @@ describe.each([1.1, 2, 10])('at %d times the capacity of 10 jobs per second', (f
         const before = started.length
         const calls = offer(world, 10 * factor, 20_000, call)
         const runs = started.length - before
-        world.run(5_000)
+        // The load goes on, since a call is shed only for the sake of a later one.
+        offer(world, 10 * factor, 5_000, call)
         expect(count(calls, 'complete')).toBeGreaterThanOrEqual(0.8 * runs)
         expect(count(calls, 'complete')).toBeGreaterThanOrEqual(160)
         expect(count(calls, 'REQUEST_TIMEOUT')).toBeLessThanOrEqual(20)

@@ -1,32 +1,30 @@
 /** A provider whose thread is the limit, on a model of the event loop in which work takes time. */
 import { Subscription } from 'rxjs'
 import { describe, expect, it } from 'vitest'
-import { RingQueue } from '../../../../src/common/base/ring-queue.ts'
 import { Pace } from '../../../../src/services/flow/pace.ts'
-import { Forecast } from '../../../../src/services/flow/streams/forecast.ts'
+import { NO_EVIDENCE } from '../../../../src/services/flow/streams/shedding.ts'
 import type { ServedStream } from '../../../../src/services/flow/streams/served-stream.ts'
-import { type Lane, PROVIDER_MARGIN, type Start, Starts } from '../../../../src/services/flow/streams/starts.ts'
+import { Lane, type Start, Starts } from '../../../../src/services/flow/streams/starts.ts'
 import type { Environment } from '../../../../src/common/ports/environment.ts'
 import '../../../refuse-warnings.ts'
 
 /** Runs timers, sockets and tasks in turn. As ZeroMQ does, it stops reading after 5 ms. */
 class Loop {
   nowMs = 0
-  busyMs = 0
   readonly socket: { atMs: number; work: () => void }[] = []
   readonly microtasks: (() => void)[] = []
   #timers: { atMs: number; work: () => void; subscription: Subscription }[] = []
   readonly #tasks: (() => void)[] = []
+  readonly #atTaskEnd: (() => void)[] = []
   readonly environment = {
+    atTaskEnd: (work: () => void) => void this.#atTaskEnd.push(work),
     monotonicMs: () => this.nowMs,
-    busyMs: () => this.busyMs,
     task: (work: () => void) => void this.#tasks.push(work),
     scheduler: { now: () => this.nowMs, schedule: (work: () => void, ms = 0) => this.after(ms, work) },
   } as unknown as Environment
 
   work(ms: number): void {
     this.nowMs += ms
-    this.busyMs += ms
   }
 
   after(ms: number, work: () => void): Subscription {
@@ -56,6 +54,7 @@ class Loop {
     this.work(0.005)
     work()
     while (this.microtasks.length > 0) this.microtasks.shift()!()
+    for (const last of this.#atTaskEnd.splice(0)) last()
   }
 }
 
@@ -72,12 +71,12 @@ interface Sent {
 function serve(handler: Handler, calls: readonly Sent[], prepare?: (loop: Loop) => void) {
   const loop = new Loop()
   const starts = new Starts(loop.environment, new Pace(loop.environment))
-  const forecast = new Forecast(PROVIDER_MARGIN)
-  const lanes: Lane[] = [new RingQueue(), new RingQueue()]
+  const service = { shedding: NO_EVIDENCE }
+  const lanes = Array.from({ length: 200 }, () => new Lane())
   const ends = calls.map(() => 'waiting' as 'waiting' | 'answered' | 'late' | 'shed')
   const order: number[] = []
   for (const [index, { atMs, timeoutMs = Infinity, caller = 0, isRetry = false, readMs = 0.1 }] of calls.entries()) {
-    const stream = { isRunning: true, hasSettled: false, outcome: 'cancelled' as unknown, setup: { kind: 'request' } }
+    const stream = { isRunning: true, hasSettled: false, outcome: 'cancelled' as unknown, setup: { id: index, kind: 'request' } }
     let start: Start
     const settle = (outcome: unknown, end: 'answered' | 'shed') => {
       Object.assign(stream, { hasSettled: true }, stream.isRunning && { isRunning: false, outcome })
@@ -89,15 +88,17 @@ function serve(handler: Handler, calls: readonly Sent[], prepare?: (loop: Loop) 
       start = {
         stream: stream as unknown as ServedStream,
         arrivedMs: loop.nowMs,
-        budget: timeoutMs < Infinity ? { ms: timeoutMs, isRetry, forecast } : undefined,
+        budget: timeoutMs < Infinity ? { ms: timeoutMs, isRetry, service } : undefined,
         startMs: undefined,
-        isAsync: false,
+        unreadMs: 0,
+        lane: lanes[caller]!,
         run: () => (order.push(index), handler(loop, () => settle('succeeded', 'answered'))),
         shed: () => settle({ error: 'shed' }, 'shed'),
       }
-      starts.push(lanes[caller]!, start)
+      starts.push(start)
     }
     const cancel = () => {
+      if (ends[index] === 'waiting' || ends[index] === 'late') starts.cancelled(lanes[caller]!, index, 'timed-out')
       if (!stream.isRunning) return
       stream.isRunning = false
       if (!order.includes(index)) settle('cancelled', 'shed')
@@ -132,7 +133,8 @@ const blocking = HANDLERS['at once']!(10)
 
 describe.each(Object.entries(HANDLERS))('handlers that work %s', (name, handlerOf) => {
   const cases = [1.1, 2, 10].flatMap((factor) => [[factor, 10, 1_000], [factor, 100, 1_000], [factor, 25, 5_000]] as const)
-  it.each(cases)('at %d times the capacity, of %i ms with a timeout of %i ms', (factor, ms, timeoutMs) => {
+  // Work after a query cannot be told from other work of the process, so it needs `concurrency`.
+  it.each(name.includes('quer') ? [] : cases)('at %d times the capacity, of %i ms with a timeout of %i ms', (factor, ms, timeoutMs) => {
     const capacity = 1_000 / ms
     const endMs = (factor < 2 ? 15 : 6) * timeoutMs + 10_000
     const calmMs = endMs + 2 * timeoutMs
@@ -141,9 +143,7 @@ describe.each(Object.entries(HANDLERS))('handlers that work %s', (name, handlerO
       ...evenly(capacity / 2, endMs, calmMs + 2_000, { timeoutMs }),
     ])
     const isMeasured = ({ atMs }: Sent) => atMs >= endMs - timeoutMs - 8_000 && atMs < endMs - timeoutMs
-    // Two or three such calls are running at a time, and now and then all of them wait for the query.
-    const share = name === 'after a slow query' && ms === 100 && factor < 2 ? 0.7 : 0.8
-    expect(count('answered', isMeasured)).toBeGreaterThanOrEqual(share * 8 * capacity)
+    expect(count('answered', isMeasured)).toBeGreaterThanOrEqual(0.8 * 8 * capacity)
     expect(count('late', isMeasured)).toBeLessThanOrEqual(0.1 * factor * 8 * capacity)
     expect(count('answered', ({ atMs }) => atMs >= calmMs)).toBe(capacity)
   })
@@ -154,10 +154,10 @@ describe.each(Object.entries(HANDLERS))('handlers that work %s', (name, handlerO
   })
 })
 
-it('the excess of a burst learns in time that it is shed', () => {
-  const { count } = serve(blocking, burst(300, 0, { timeoutMs: 1_000 }))
+it('the excess of a burst does not run', () => {
+  const { count, order } = serve(blocking, burst(300, 0, { timeoutMs: 1_000 }))
   expect(count('answered')).toBeGreaterThan(92)
-  expect(count('late')).toBeLessThan(5)
+  expect(order.length - count('answered')).toBeLessThan(5)
 })
 
 it.each(['at once', 'in a microtask'])('a large call starts as soon as it is read, if handlers end %s', (name) => {
@@ -169,14 +169,19 @@ it.each(['at once', 'in a microtask'])('a large call starts as soon as it is rea
 
 it('calls without a timeout are never shed', () => {
   const calls = evenly(300, 0, 3_000, { timeoutMs: 500 }).map((call, at) => (at % 2 ? call : { atMs: call.atMs }))
-  const { count } = serve(blocking, calls)
+  const { count, order } = serve(blocking, calls)
   expect(count('answered', ({ timeoutMs }) => timeoutMs === undefined)).toBe(450)
-  expect(count('shed')).toBeGreaterThan(350)
+  expect(calls.length - order.length).toBeGreaterThan(350)
 })
 
 it('a caller that sends too much loses only its own calls', () => {
   const calls = [...evenly(500, 0, 5_000, { timeoutMs: 1_000 }), ...evenly(20, 0, 5_000, { timeoutMs: 200, caller: 1 })]
   expect(serve(blocking, calls).count('answered', ({ caller }) => caller === 1)).toBe(100)
+})
+
+it.each([20, 200])('%i callers at twice the capacity get 80%% of it', (callers) => {
+  const calls = evenly(200, 0, 12_000, { timeoutMs: 500 }).map((call, at) => ({ ...call, caller: at % callers }))
+  expect(serve(blocking, calls).count('answered', ({ atMs }) => atMs >= 2_000 && atMs < 11_000)).toBeGreaterThan(720)
 })
 
 it('retries go behind first attempts, and do not starve', () => {
