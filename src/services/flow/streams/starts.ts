@@ -1,7 +1,7 @@
 /** Starts the handlers of a node as its thread has time, and sheds the calls that wait too long. */
 import { RingQueue } from '../../../common/base/ring-queue.ts'
-import type { Environment } from '../../../common/ports/environment.ts'
-import type { Pace } from '../pace.ts'
+import { type Environment, TASK_MS_MAX } from '../../../common/ports/environment.ts'
+import { type Pace, STARTS_PER_SLICE } from '../pace.ts'
 import { OVERTAKES_MAX } from './call-queue.ts'
 import { Intake } from './intake.ts'
 import type { ServedStream } from './served-stream.ts'
@@ -19,6 +19,8 @@ import {
 const LATE_MAX = 256
 /** A caller of 0.5.0 gives no reason for `cancel`, whose delay differs by a few handlers from that of `open`. */
 const NEAR_DEADLINE = 0.9
+/** A turn of twice this length is still too short to make a link unresponsive. */
+const TURN_MS_MAX = 1_000
 
 /** The time that a call has, counted from its arrival: no clocks of two hosts are compared. */
 export interface Budget {
@@ -71,6 +73,9 @@ export class Starts {
   #overtakes = 0
   /** Whether `#run` is running or due. */
   #isBusy = false
+  /** When `#run` has last left calls waiting, and how many it may start beyond the slice of `Pace`. */
+  #deferredMs = 0
+  #extra = 0
 
   constructor(environment: Environment, pace: Pace) {
     this.#environment = environment
@@ -110,10 +115,22 @@ export class Starts {
     note(hasTimedOut ? 'timed-out' : 'left', late, nowMs)
   }
 
-  readonly #resume = (): void => this.#run(undefined)
+  /**
+   * Other work can make turns so rare that one slice in each starves cheap handlers. A backlog then
+   * gets twice as many starts in each turn, in a tenth of the turn's time, like the inbox.
+   */
+  readonly #resume = (): void => {
+    const nowMs = this.#environment.monotonicMs()
+    const turnMs = nowMs - this.#deferredMs
+    if (turnMs <= TASK_MS_MAX || turnMs > TURN_MS_MAX) this.#extra = 0
+    else this.#extra ||= STARTS_PER_SLICE
+    this.#run(undefined, nowMs + Math.max(TASK_MS_MAX, turnMs / 10))
+  }
 
   /** @param arrived a call that has just arrived, and so has not waited */
-  #run(arrived: Start | undefined): void {
+  #run(arrived: Start | undefined, extraUntilMs = -Infinity): void {
+    let extra = 0
+    let hasStarted = false
     this.#isBusy = true
     let mustRead = false
     try {
@@ -126,15 +143,23 @@ export class Starts {
           if (queue.length === 0 && queue !== this.#retries) this.#queues.shift()
           continue
         }
-        mustRead = start.budget !== undefined && this.#intake.isDue(nowMs)
-        if (mustRead || !this.#pace.begin()) break
+        const hasTime = hasStarted && nowMs < extraUntilMs
+        mustRead = !hasTime && start.budget !== undefined && this.#intake.isDue(nowMs)
+        if (mustRead) break
+        if (!this.#pace.begin()) {
+          if (extra >= this.#extra || nowMs >= extraUntilMs) break
+          extra++
+        }
         this.#takeTurn(queue)
         this.#start(start, nowMs)
+        hasStarted = true
         // Async handlers that start together would queue in microtasks, where none can be shed.
         if (this.#intake.isBlocking && isOfOverloaded(start, nowMs)) break
       }
     } finally {
       this.#isBusy = this.#nextQueue() !== undefined
+      if (extra === this.#extra && !this.#intake.isBlocking) this.#extra *= 2
+      if (this.#isBusy) this.#deferredMs = this.#environment.monotonicMs()
       if (mustRead) this.#intake.whenRead(this.#resume)
       else if (this.#isBusy) this.#pace.defer(this.#resume)
     }

@@ -205,3 +205,12 @@ it.each([
   })
   expect(count('answered')).toBe(calls.length)
 })
+
+it('other work in pieces of 300 ms does not limit a burst to one slice in each turn', () => {
+  const calls = burst(1_000, 0, { timeoutMs: 5_000, readMs: 0.01 })
+  const { count } = serve((loop, done) => void loop.after(20, done), calls, (loop) => {
+    const block = () => (loop.work(300), loop.environment.task!(block))
+    block()
+  })
+  expect(count('answered')).toBe(1_000)
+})
