@@ -76,9 +76,9 @@ class Tally {
 }
 const tallies = new WeakMap<ClusterNode, Tally>()
 
-/** A slight overload needs long to fill the queue. */
+/** A slight overload needs long to fill the queue, and shedding then has two timeouts to gather evidence. */
 const overloadMs = ({ factor }: Load) =>
-  MEASURED_MS + (factor > 1 ? Math.ceil(TIMEOUT_MS * (1 + 1 / (factor - 1))) : 2_000)
+  MEASURED_MS + (factor > 1 ? Math.ceil(TIMEOUT_MS * (2 + 1 / (factor - 1))) : 2_000)
 
 function offer(node: ClusterNode, load: Load, tally: Tally) {
   const { factor, callers, spread, retry } = load

@@ -15,7 +15,7 @@ const CUT = 0.75
 /** Each timeout without a cut gives this share of it back, so the rule is tested anew after about ten. */
 const REGAIN = 0.025
 /** A reserve that has only just sufficed would fail the next call, by jitter alone. */
-const HEADROOM = 0.05
+const HEADROOM = 0.1
 /** Callers with one hidden timeout leave at ages that differ by less than this share. */
 const SAME_AGE = 0.1
 

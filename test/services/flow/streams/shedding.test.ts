@@ -30,7 +30,7 @@ describe('the rule', () => {
     ['four misses', MISSES, 721],
     ['a further miss', [...MISSES, ending('timed-out', 720, 280)], 541],
     ['callers that leave at one age', times(5, ending('left', 280, 20)), 211],
-    ['an answer that has needed more', [...MISSES, ending('answered', 500, 400)], 551],
+    ['an answer that has needed more', [...MISSES, ending('answered', 500, 400)], 501],
     ['quick answers after a stall', [...times(4, ending('timed-out', 100, 900)), ...times(200, ending('answered', 0, 5))], 750],
   ])('after %s, a call is stale from the wait that the evidence shows', (_, calls, fromMs) => {
     const state = after(calls)
