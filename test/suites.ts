@@ -10,25 +10,24 @@ export const TOOLS = slow([
   'faults/{delivery-log,harness,proxy}',
 ])
 
-/** They load no libzmq, change nothing of their process, and cause no warning that they do not allow. */
+/**
+ * They load no libzmq, change nothing of their process, and cause no warning that they do not allow.
+ * Each takes under 10 s: a long simulation loses more in a process that others have used than it saves.
+ */
 export const SHARED = slow([
-  'common/codec/{foreign-realm,message-pack,oracles,text-forms,unusual-messages}',
+  'common/codec/{message-pack,oracles,text-forms}',
   'common/files/*',
-  'common/ports/*',
-  'contract/*',
+  'contract/arguments',
   'discovery/{seeds,joining/one-node}',
-  'examples/{board-room,consensus-marbles,elect,raft,register}',
-  'nestjs/{parity,transport}',
-  'node/{closed-loops,fuzz,large,large-cluster,occasional,transfer}',
+  'examples/{board-room,consensus-marbles,elect,register}',
+  'node/{closed-loops,fuzz,large,large-cluster,occasional}',
   'node/{channels/channels,config/json-error,protocol/*,receiving/replies-model,recording/*}',
   'observability/{replica-problems,replicas}',
-  'raft/backup/{guards,recovery,store,watched-restore}',
-  'raft/consensus/**/*',
-  'raft/replication/{*,commands/*,health/*,members/*,state/versions}',
+  'raft/replication/{commands/*,health/*,members/*,state/versions}',
   'raft/storage/{every-byte,power-failures}',
-  'raft/store/{closing,frames,model/*,reading,slow-links}',
-  'services/flow/{*,bus/*}',
-  'services/flow/streams/{choosing-providers,many-streams,max-streams,overload,relays,starts,workloads}',
-  'testing/explore/{accidents,aimed,async,delivery,disk-faults,explore,turnover,two-phase-commit}',
+  'raft/store/{closing,frames}',
+  'services/flow/{order,record-limit,bus/*}',
+  'services/flow/streams/{many-streams,max-streams,relays,starts,workloads}',
+  'testing/explore/{accidents,delivery,disk-faults,two-phase-commit}',
   'testing/{linearizable,marbles,simulation,simulation/checks,simulation/time}/*',
 ])

@@ -46,7 +46,7 @@ it.skipIf(executablePath === '')(`steps through a failure, shows messages and st
   const { failure } = await explore({ scenario, shrink: false, progress: false })
   const file = join(tempFolder(), 'failure.html')
   writeFileSync(file, failure!.toHtml())
-  const browser = await chromium.launch({ SKIP_NOTE, executablePath })
+  const browser = await chromium.launch({ executablePath })
   onTestFinished(() => browser.close())
   const page = await browser.newPage()
   const [complaints, requests]: [unknown[], string[]] = [[], []]
