@@ -122,7 +122,7 @@ export class Starts {
   readonly #resume = (): void => {
     const nowMs = this.#environment.monotonicMs()
     const turnMs = nowMs - this.#deferredMs
-    if (turnMs <= TASK_MS_MAX || turnMs > TURN_MS_MAX) this.#extra = 0
+    if (turnMs <= TASK_MS_MAX || turnMs > TURN_MS_MAX || this.#intake.isBlocking) this.#extra = 0
     else this.#extra ||= STARTS_PER_SLICE
     this.#run(undefined, nowMs + Math.max(TASK_MS_MAX, turnMs / 10))
   }
@@ -158,7 +158,7 @@ export class Starts {
       }
     } finally {
       this.#isBusy = this.#nextQueue() !== undefined
-      if (extra === this.#extra && !this.#intake.isBlocking) this.#extra *= 2
+      if (extra === this.#extra) this.#extra *= 2
       if (this.#isBusy) this.#deferredMs = this.#environment.monotonicMs()
       if (mustRead) this.#intake.whenRead(this.#resume)
       else if (this.#isBusy) this.#pace.defer(this.#resume)
