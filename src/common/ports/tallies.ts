@@ -13,6 +13,10 @@ export type TallyType =
   /** A topic. */
   | 'published'
   | 'heard'
+  | 'evicted'
+  /** A topic. These two totals are gauges: they also fall. */
+  | 'retained-bytes'
+  | 'retained-subjects'
   /** What has the schema: `topic orders`, `presence users`, `store stock` or `mailbox inbox`. */
   | 'rejected'
   /** A job of `singleton` or `onOneNode`. All jobs of `withLock` share the name `withLock`. */
