@@ -15,6 +15,7 @@ const SCENARIOS = {
   flow: 'test/scenarios/flow/flow-scenario.ts#flowScenario',
   handlers: 'test/scenarios/flow/handlers-scenario.ts#handlersScenario',
   retained: 'test/scenarios/flow/retained-scenario.ts#retainedScenario',
+  'retained-map': 'test/scenarios/flow/retained-scenario.ts#retainedMapScenario',
   'async-calls': 'test/scenarios/async/calls.ts#callsScenario',
   'async-locks': 'test/scenarios/async/locks.ts#locksScenario',
   'async-one-node': 'test/scenarios/async/one-node.ts#oneNodeScenario',

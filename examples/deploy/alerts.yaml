@@ -75,6 +75,14 @@ groups:
           severity: critical
         annotations:
           summary: 'The schema of {{ $labels.kind }} {{ $labels.name }} rejects values on node {{ $labels.pid }}'
+      - alert: RetainedValuesEvicted
+        expr: |
+          increase(rx_cluster_retained_evictions_total[5m]) > 0
+          or (rx_cluster_retained_evictions_total > 0 unless last_over_time(rx_cluster_retained_evictions_total[1h] offset 5m))
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Topic {{ $labels.topic }} loses retained messages on node {{ $labels.pid }}: raise retainBytes'
       - alert: JobFails
         expr: increase(rx_cluster_jobs_failed_total[10m]) > 2.5
         labels:

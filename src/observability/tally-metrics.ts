@@ -2,7 +2,7 @@
 import type { TallyType } from '../common/ports/tallies.ts'
 import type { Metric, Snapshot } from './metric.ts'
 
-/** Each is a counter with one label, or two for rejected values. */
+/** Each metric has one label, or two for rejected values. */
 export const TALLY_METRICS: readonly Metric[] = [
   counter('events', 'Events of the node by type', 'event', 'type'),
   counter('peer_restarts', 'Restarts of peers', 'peer-restarted', 'peer'),
@@ -14,6 +14,9 @@ export const TALLY_METRICS: readonly Metric[] = [
   ),
   counter('topic.published', 'Messages published, by topic', 'published', 'topic'),
   counter('topic.delivered', 'Messages emitted to listeners, by topic', 'heard', 'topic'),
+  counter('retained.evictions', 'Messages that retainBytes had no room for', 'evicted', 'topic'),
+  gauge('retained.bytes', 'Memory that counts towards retainBytes', 'retained-bytes'),
+  gauge('retained.subjects', 'Retained subjects, including cleared ones', 'retained-subjects'),
   {
     name: 'rx_cluster.values_rejected',
     type: 'counter',
@@ -59,6 +62,10 @@ function counter(metric: string, help: string, type: TallyType, label = 'group')
         value: total,
       })),
   }
+}
+
+function gauge(metric: string, help: string, type: TallyType): Metric {
+  return { ...counter(metric, help, type, 'topic'), type: 'gauge' }
 }
 
 function talliesOf({ tallies }: Snapshot, type: TallyType): Snapshot['tallies'] {

@@ -66,6 +66,8 @@ tests:
       - { series: 'rx_cluster_jobs_failed_total{pid="1"}', values: '0+1x15' }
       - { series: 'rx_cluster_events_total{pid="1",type="bad-frame"}', values: '0+1x15' }
       - { series: 'rx_cluster_events_total{pid="2",type="link"}', values: '0+1x15' }
+      - { series: 'rx_cluster_retained_evictions_total{pid="1",topic="t"}', values: '0+1x15' }
+      - { series: 'rx_cluster_retained_evictions_total{pid="2",topic="t"}', values: '0x15' }
       - { series: 'rx_cluster_store_leases_lost_total{pid="1",group="s"}', values: '0+1x15' }
       - { series: 'rx_cluster_store_locks_lost_total{pid="1",group="s"}', values: '0x15' }
       - { series: 'rx_cluster_call_errors_total{pid="2",code="NOT_FOUND",expected="true"}', values: '0+10x15' }
@@ -84,6 +86,7 @@ tests:
           - { labels: '{alertname="PeerRestartsOften",peer="3"}', value: 1 }
           - { labels: '{alertname="LinkFlaps",peer="4"}', value: 1 }
           - { labels: '{alertname="ValuesRejected",pid="1"}', value: 1 }
+          - { labels: '{alertname="RetainedValuesEvicted",pid="1"}', value: 1 }
           - { labels: '{alertname="JobFails",pid="1"}', value: 1 }
           - { labels: '{alertname="NodeReportsErrors",pid="1"}', value: 1 }
           - { labels: '{alertname="LocksLost"}', value: 1 }

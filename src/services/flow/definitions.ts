@@ -66,7 +66,7 @@ const decoders = new WeakMap<AnySchema, Decode<unknown>>()
 /**
  * Defines a stream that one node can `serve` and other nodes can `observe` or `iterate`.
  *
- *     const Ticks = defineStream({ name: 'ticks', request: t.string, value: t.number })
+ *     const Ticks = defineStream({ name: 'ticks', request: z.string(), value: z.number() })
  *
  * @param definition a name of up to 255 bytes that is unique among streams, and two schemas: io-ts
  *   codecs, synchronous Standard Schemas or type guards
@@ -82,9 +82,10 @@ export function defineStream<Request extends AnySchema, Value extends AnySchema>
 /**
  * Defines a topic for use with `publish` and `listen`.
  *
- *     const Orders = defineTopic({ name: 'orders', value: t.type({ id: t.number }) })
+ *     const Orders = defineTopic({ name: 'orders', value: z.object({ id: z.number() }) })
  *
- * With `retain: n`, a new listener first gets the last n messages of each subject.
+ * With `retain: n`, a new listener first gets the last n messages of each subject. By default, they
+ * are kept for 24 hours, and there is room for about 25,000 subjects.
  *
  * @param definition a name of up to 255 bytes that is unique among topics, and a schema
  */
@@ -110,7 +111,7 @@ function conflictOf(topic: Omit<TopicDefinition, 'kind'>): string | undefined {
 /**
  * Defines a kind of presence for use with `track` and `presence`.
  *
- *     const Online = definePresence({ name: 'online', value: t.string })
+ *     const Online = definePresence({ name: 'online', value: z.string() })
  *
  * @param definition a name of up to 255 bytes that is unique among presence definitions, and a
  *   schema

@@ -27,7 +27,7 @@ import type { Missed, TopicMessage } from './topics/topic-carrier.ts'
 export interface ListenOptions {
   /**
    * Called once, when every reachable peer knows about this listener, and after the retained
-   * messages have been replayed.
+   * messages have been replayed. A silent peer may have more, which only `retainedMap` reports.
    */
   readonly ready?: Sink<void> | undefined
   /** Notified of each gap in the messages, caused by dropped messages or a lost publisher. */
@@ -111,8 +111,8 @@ export function publishOne<Value extends AnySchema>(
 }
 
 /**
- * Removes the retained messages of a subject from all nodes. Listeners emit nothing for this. A node
- * that is unreachable follows when it is back, since the clearing is retained as a message is.
+ * Removes the retained messages of a subject from all nodes. `retainedMap` emits the removal, and
+ * `listen` does not. An unreachable node follows when it is back, since the clearing is retained.
  *
  *     clearRetained(node, Prices, 'ACME')
  *

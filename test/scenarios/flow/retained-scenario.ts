@@ -1,7 +1,7 @@
-/** Retained topics: publishers, early and late listeners, clearings and full queues, under faults. */
+/** Retained topics: publishers, early and late listeners, maps, clearings and full queues, under faults. */
 import * as t from 'io-ts'
-import { EMPTY, defer, ignoreElements, interval, merge, mergeMap, takeUntil, takeWhile, tap, timer } from 'rxjs'
-import { type ClusterNode, type TopicMessage, clearRetained, defineTopic, listen, publishOne } from '../../../src/index.ts'
+import { EMPTY, type Observable, defer, finalize, ignoreElements, interval, merge, mergeMap, takeUntil, takeWhile, tap, timer } from 'rxjs'
+import { type ClusterNode, type RetainedMap, type TopicMessage, clearRetained, defineTopic, listen, publishOne, retainedMap } from '../../../src/index.ts'
 import { DEFAULT_KINDS, type Scenario } from '../../../src/testing.ts'
 
 /** `n` counts a publisher's messages of one subject. `after` is the last that its node had received. */
@@ -59,11 +59,47 @@ class View {
   }
 }
 
+/** A map, and the copy that its changes build. */
+interface MapView {
+  readonly topic: Topic
+  readonly pattern: string
+  readonly map: RetainedMap<Message['msg']>
+  readonly copy: Map<string, Message['msg']>
+  told?: string
+}
+
+const textOf = (values: ReadonlyMap<string, Message['msg']>) => `${[...values.values()].map(({ name }) => name).toSorted()}`
+
+function watchMap(node: ClusterNode, topic: Topic, pattern: string, { maps }: State) {
+  return defer(() => {
+    const view: MapView = { topic, pattern, map: retainedMap(node, topic, pattern), copy: new Map() }
+    const { map, copy } = view
+    maps.add(view)
+    return map.pipe(
+      tap(({ values, changes, complete, waitingFor }) => {
+        assert(changes.length > 0 || view.told !== `${waitingFor}`, 'a map emits no news')
+        assert(complete === (waitingFor.length === 0) && complete === map.complete, 'a map contradicts itself')
+        view.told = `${waitingFor}`
+        for (const change of changes) {
+          if (change.type === 'remove') assert(copy.delete(change.subject) && change.reason === 'cleared', `${change.subject} is removed wrongly`)
+          else {
+            assert(copy.get(change.subject)?.after !== change.value.name, `a map goes back to ${change.value.name}`)
+            copy.set(change.subject, change.value)
+          }
+        }
+        assert(textOf(copy) === textOf(values), `the changes give ${textOf(copy)}, but the map has ${textOf(values)}`)
+      }),
+      finalize(() => maps.delete(view)),
+    )
+  })
+}
+
 class State {
   isStopped = false
   isClosed = false
   /** The listeners that stay, with their patterns. */
   readonly views: { topic: Topic; pattern: string; view: View }[] = []
+  readonly maps = new Set<MapView>()
   readonly published = new Map<string, number>()
   readonly received = new Map<string, string>()
 }
@@ -78,17 +114,22 @@ function watch(node: ClusterNode, topic: Topic, pattern: string, view: View, sta
   )
 }
 
-function publishSome(node: ClusterNode, { published, received }: State) {
+function publishSome(node: ClusterNode, { published, received, maps }: State) {
   const count = (key: string) => published.set(key, (published.get(key) ?? 0) + 1).get(key) as number
   for (let left = pick(0, 1, 1, 6); left > 0; left--) {
     const [topic, subject] = [pick(...TOPICS), pick(...SUBJECTS)]
     const key = `${topic.name} ${subject}`
+    let written: string | undefined
     if (subject === CLEARED && below(3) === 0) clearRetained(node, topic, subject)
     else {
       const n = count(key)
       const value = { name: `${key} ${n} of ${node.pid}/${node.incarnation}`, n, all: count('') }
       const padding = 'x'.repeat(pick(0, 0, 0, 3_000))
       publishOne(node, topic, subject, { ...value, after: received.get(key) ?? '', padding })
+      written = value.name
+    }
+    for (const view of maps) {
+      if (view.topic === topic && matches(view.pattern, subject)) assert(view.map.values.get(subject)?.name === written, `a map lacks its node's own write of ${key}`)
     }
   }
 }
@@ -134,9 +175,11 @@ export const retainedScenario: Scenario = {
     world.at(healedMs + 2_000, () => all().forEach(({ state }) => (state.isStopped = true)))
     /** What each listener that stays has emitted, before the last listeners come and make their nodes fetch. */
     const stayed: { pid: number; topic: Topic; pattern: string; names: Map<string, string[]> }[] = []
+    const maps: (MapView & { pid: number })[] = []
     const last: { pid: number; topic: Topic; view: View }[] = []
     world.at(healedMs + RECOVERY_MS - 6_000, () => {
       for (const { pid, state } of all()) {
+        for (const view of state.maps) maps.push({ ...view, pid, copy: new Map(view.copy) })
         for (const { view, ...one } of state.views) stayed.push({ pid, ...one, names: new Map(view.bySubject) })
         for (const topic of TOPICS) {
           const view = new View(topic)
@@ -154,6 +197,11 @@ export const retainedScenario: Scenario = {
             if (`${names}` !== `${first}`) return `node ${pid} replays ${names}, and another ${first}`
             const published = all().reduce((sum, { state }) => sum + (state.published.get(`${topic.name} ${subject}`) ?? 0), 0)
             if (subject !== CLEARED && names.length < Math.min(published, topic.retain ?? 0)) return `node ${pid} replays only [${names}] of ${subject}`
+            for (const one of maps.filter((other) => other.topic === topic && matches(other.pattern, subject))) {
+              if (one.told !== '') return `a map of node ${one.pid} still waits for ${one.told}`
+              const name = one.copy.get(subject)?.name
+              if (name !== names.at(-1)) return `${names} is retained, but a map of node ${one.pid} has ${name}`
+            }
             for (const one of stayed.filter((other) => other.topic === topic && matches(other.pattern, subject))) {
               const heard = one.names.get(subject) ?? []
               const lacks = topic === Last ? names.length > 0 && heard.at(-1) !== names[0] : names.some((name) => !heard.some((other) => isAtOrAfter(other, name)))
@@ -164,6 +212,22 @@ export const retainedScenario: Scenario = {
         return true
       }),
     )
+  },
+}
+
+/** The same with maps, and with faults that last until peers are lost. */
+export const retainedMapScenario: Scenario = {
+  ...retainedScenario,
+  faults: { kinds: [...DEFAULT_KINDS, 'skew'], everyMs: 4_000, durationMs: 12_000 },
+  protocol: (node, local, commands) => {
+    const listeners = retainedScenario.protocol?.(node, local, commands) as Observable<never>
+    const state = states.get(node) as State
+    const some = () => watchMap(node, pick(...TOPICS), pick('>', 'a.*', '*.x', 'b.>', CLEARED), state)
+    const visits = interval(2_300).pipe(
+      takeWhile(() => !state.isStopped),
+      mergeMap(() => some().pipe(takeUntil(timer(pick(10, 3_000, UNTIL_MS))))),
+    )
+    return merge(listeners, some(), visits).pipe(ignoreElements())
   },
 }
 

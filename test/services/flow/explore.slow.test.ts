@@ -1,9 +1,9 @@
-/** More seeds: `npm run -s bench -- explore --scenario flow --seeds 2000`, `handlers` or `retained`. */
+/** More seeds: `npm run -s bench -- explore --scenario flow --seeds 2000`, `handlers`, `retained` or `retained-map`. */
 import { expect, it } from 'vitest'
 import { explore } from '../../../src/testing.ts'
 import { flowScenario } from '../../scenarios/flow/flow-scenario.ts'
 import { handlersScenario } from '../../scenarios/flow/handlers-scenario.ts'
-import { retainedScenario } from '../../scenarios/flow/retained-scenario.ts'
+import { retainedMapScenario, retainedScenario } from '../../scenarios/flow/retained-scenario.ts'
 import { withBus } from './simulated-bus.ts'
 
 it('streams, services, topics and presence hold under faults, beside a store', async () => {
@@ -39,12 +39,14 @@ it.each([
 })
 
 it.each([
-  ['all to all', {}, 10],
-  ['on a bus', { connect: 'lazy', idleMs: 400 }, 4],
-] as const)('retained topics converge under faults and deploys, %s', async (_, more, count) => {
+  ['all to all', {}, 10, retainedScenario],
+  ['on a bus', { connect: 'lazy', idleMs: 400 }, 4, retainedScenario],
+  ['with maps', {}, 4, retainedMapScenario],
+  ['with maps on a bus', { connect: 'lazy', idleMs: 400 }, 2, retainedMapScenario],
+] as const)('retained topics converge under faults and deploys, %s', async (_, more, count, base) => {
   if ('connect' in more) withBus()
   const seeds = Number(process.env['SEEDS'] ?? count)
-  const scenario = { ...retainedScenario, limits: { ...retainedScenario.limits, ...more } }
+  const scenario = { ...base, limits: { ...base.limits, ...more } }
   const found = await explore({ scenario, seeds, shrink: false, progress: false })
   expect([found.failure?.violation, found.seeds]).toEqual([undefined, seeds])
 })

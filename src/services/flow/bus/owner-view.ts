@@ -48,15 +48,15 @@ export class OwnerView {
   }
 
   clear(): void {
-    for (const ref of this.records.keys()) this.#set(ref, undefined)
+    for (const ref of this.records.keys()) this.#set(ref, undefined, false)
   }
 
-  #set(ref: number, content: Content | undefined): void {
+  #set(ref: number, content: Content | undefined, isByOwner = true): void {
     const former = this.records.get(ref)
     this.#doubtful.delete(ref)
     if (content === undefined) {
       this.records.delete(ref)
-      if (former !== undefined) this.#index.removed(former)
+      if (former !== undefined) this.#index.removed(former, isByOwner)
     } else if (former === undefined || former.key === content.key) {
       const record = { owner: this.owner, ref, ...content }
       this.records.set(ref, record)

@@ -194,7 +194,7 @@ export class Directory implements Feature, Emitter, OwnRecords {
     const former = view.records.get(ref)
     if (message.fields.length === 2) {
       view.records.delete(ref)
-      if (former !== undefined) this.#indexOf(view.state, former)?.removed(former)
+      if (former !== undefined) this.#indexOf(view.state, former)?.removed(former, true)
       return true
     }
     const content = contentOf(message)

@@ -38,7 +38,8 @@ export interface DirectoryRecord extends Content {
 export interface RecordIndex {
   /** @param former the record of the same `ref` that it replaces; it has the same name and key */
   added(record: DirectoryRecord, former?: DirectoryRecord): void
-  removed(record: DirectoryRecord): void
+  /** @param isWithdrawn whether a peer has removed the record itself, instead of being lost */
+  removed(record: DirectoryRecord, isWithdrawn?: boolean): void
   /** The snapshot of a peer was added. */
   loaded?(owner: Association): void
 }

@@ -1,4 +1,5 @@
 /** The presence records of all nodes, by the name of their definition and by key. */
+import { Subject } from 'rxjs'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Association, Emitter } from '../association/association.ts'
 import type { Mesh } from '../association/mesh.ts'
@@ -20,6 +21,8 @@ interface Room {
 /** Gives viewers the changes of one task together, so that a peer's snapshot arrives at once. */
 export class Presences implements RecordIndex, AudienceHost, Emitter {
   readonly pace: Pace
+  /** Emits each record that a peer has removed itself, before viewers see it leave. */
+  readonly withdrawn = new Subject<DirectoryRecord>()
   readonly #mesh: Mesh
   readonly #counters: FlowCounters
   readonly #rooms = new Map<string, Room>()
@@ -53,7 +56,8 @@ export class Presences implements RecordIndex, AudienceHost, Emitter {
     this.#applyAll(record, { before: former, after: record })
   }
 
-  removed(record: DirectoryRecord): void {
+  removed(record: DirectoryRecord, isWithdrawn = false): void {
+    if (isWithdrawn) this.withdrawn.next(record)
     this.#applyAll(record, { before: record, after: undefined })
   }
 

@@ -15,7 +15,7 @@ export interface Origin {
   readonly incarnation: Incarnation
 }
 
-/** It never changes, so a history and its listeners share it. */
+/** An entry never changes, so a history and its listeners share it. */
 export interface Entry extends Origin {
   readonly subject: string
   /** The time of the publisher's hybrid logical clock; 0 for a message that is not retained. */
@@ -23,7 +23,7 @@ export interface Entry extends Origin {
   /** The stamp of the publisher's former entry of this subject; 0 if it knows none. */
   readonly previous: number
   readonly isClearing: boolean
-  /** When it was published, on this node's monotonic clock. */
+  /** When the message was published, on this node's monotonic clock. */
   readonly bornMs: number
   readonly cell: Bytes
 }

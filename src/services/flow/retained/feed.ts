@@ -1,10 +1,19 @@
-/** Joins the fetched and the live entries of one pattern into one sequence, for all its listeners. */
+/**
+ * Joins the fetched and the live entries of one pattern into one sequence, for all its listeners.
+ * docs/explanation/retained-topics.md describes the protocol.
+ *
+ *     loading ── first round, or copy of a wider feed ──▶ live ── gap, or news ──▶ catching-up
+ *                                                          ▲────────── round ──────────┘
+ */
 import type { Incarnation } from '../../../common/model/envelope.ts'
 import type { Pid } from '../../../common/model/pid.ts'
+import { covers } from '../topics/subjects.ts'
 import type { Listener, Missed } from '../topics/topic-carrier.ts'
-import { type Entry, type Origin, compareEntries, sizeOf } from './entry.ts'
+import { Backfill } from './backfill.ts'
+import { type Entry, type Origin, sizeOf } from './entry.ts'
 import type { History, Retention } from './history.ts'
 import { Marks } from './marks.ts'
+import { Progress, type Round, isOutOfReach } from './progress.ts'
 
 /** What a feed needs of its topic. */
 export interface FeedHost {
@@ -22,76 +31,85 @@ export interface FeedHost {
   tell(listeners: readonly Listener[], visit: (listener: Listener) => void): void
 }
 
-/** What one round of fetches has brought. */
-export interface Round {
-  /** In their order, with those of this node. */
-  readonly entries: readonly Entry[]
-  /** The clock of each process that has answered, at its snapshot. */
-  readonly clocks: ReadonlyMap<Incarnation, number>
-  /** The nodes that were asked, and those among them that have not answered. */
-  readonly asked: ReadonlySet<Pid>
-  readonly failed: ReadonlySet<Pid>
-}
+/**
+ * - `loading`: all entries and new listeners are held until the first round has ended.
+ * - `live`: each entry passes as it arrives.
+ * - `catching-up`: a round is due or running. Only the entries of publishers with a gap are held.
+ */
+type FeedState = 'loading' | 'live' | 'catching-up'
 
-/** Nothing more can be learnt from a process that is silent, or has been replaced. */
-function isOver({ asked, clocks }: Round, { pid, incarnation }: Origin): boolean {
-  return asked.has(pid) && !clocks.has(incarnation)
-}
-
-/** A live entry, or something else that keeps its place among them. */
+/** A live entry, or a step that keeps its place among them: a join, or the report of a gap. */
 type Held = Entry | (() => void)
 
-/**
- * An entry passes if it is above the mark of its publisher and subject. A live entry whose
- * predecessor has not passed is held, with all later ones of its publisher, until that has answered.
- */
+/** To pass an entry is to keep and emit it, if it is above the mark of its publisher and subject. */
 export class Feed {
   readonly pattern: string
-  readonly marks = new Marks()
-  /** The nodes that the next round asks. */
+  /** The nodes that the next round asks, and those that the running round is asking. */
   readonly wanted = new Set<Pid>()
-  /** Whether the first round has yet to end. Everything is held until then. */
-  isLoading = true
+  #asking: ReadonlySet<Pid> | undefined
+  #isLoaded = false
   readonly #host: FeedHost
+  readonly #marks = new Marks()
+  readonly #progress: Progress
   readonly #listeners = new Set<Listener>()
   #listed: readonly Listener[] | undefined
-  readonly #holding = new Set<Pid>()
+  /** The publishers whose entries are held, because an earlier one is missing. */
+  readonly #gaps = new Set<Pid>()
   #held: Held[] = []
   #heldBytes = 0
-  /** By publisher, up to which stamp a fetch has nothing to add. Later entries come live. */
-  readonly #fetched = new Map<Incarnation, number>()
-  /** The clocks of the first round: what is older was not missed. */
-  #began: Round['clocks'] = new Map()
-  /** The nodes that did not answer when they were last asked. */
-  readonly #silent = new Set<Pid>()
-  /** With one message per subject: the latest entry that has passed. */
-  readonly #latest = new Map<string, Entry>()
 
   constructor(host: FeedHost, pattern: string, clock: number) {
     this.#host = host
     this.pattern = pattern
-    this.#fetched.set(host.self.incarnation, clock)
+    this.#progress = new Progress(host.self, host.keepers, clock)
+  }
+
+  get state(): FeedState {
+    if (!this.#isLoaded) return 'loading'
+    return this.needsRound || this.#asking !== undefined ? 'catching-up' : 'live'
   }
 
   get needsRound(): boolean {
-    return this.isLoading || this.wanted.size + this.#holding.size > 0
+    return !this.#isLoaded || this.wanted.size + this.#gaps.size > 0
+  }
+
+  /** The keepers whose answer is outstanding. */
+  get unanswered(): Pid[] {
+    return [...this.#host.keepers.keys()].filter(
+      (pid) => this.wanted.has(pid) || this.#asking?.has(pid) || this.#progress.silent.has(pid),
+    )
+  }
+
+  /** Loads without a round, by copying the matching part of a loaded feed that covers this one. */
+  copyFrom(wider: Feed): void {
+    const tokens = this.pattern.split('.')
+    this.#isLoaded = true
+    this.#marks.copyFrom(wider.#marks, this.#host.history.subjects(this.pattern))
+    this.#progress.copyFrom(wider.#progress)
+    const held = entriesAmong(wider.#held).filter(({ subject }) => covers(tokens, subject))
+    this.#held = held
+    this.#heldBytes = held.reduce((sum, entry) => sum + sizeOf(entry), 0)
+    for (const pid of wider.#gaps) this.#gaps.add(pid)
+    for (const pid of [...wider.wanted, ...(wider.#asking ?? []), ...wider.unanswered])
+      this.wanted.add(pid)
   }
 
   /** Replays what has passed to a listener, and then adds it. @param isActive false once it has left */
   join(listener: Listener, isActive: () => boolean): void {
-    if (this.isLoading) return void this.#held.push(() => this.join(listener, isActive))
+    if (!this.#isLoaded) return void this.#held.push(() => this.join(listener, isActive))
     if (!isActive()) return
     const [host, only] = [this.#host, [listener]]
     const replayed = new Marks()
     for (const entry of host.entriesOf(this.pattern)) {
-      if (entry.stamp > this.marks.of(entry)) continue
+      if (entry.stamp > this.#marks.of(entry)) continue
       const mark = replayed.of(entry)
       if (mark > 0 && entry.previous > mark) this.#report(only, { pid: entry.pid, reason: 'lost' })
       replayed.set(entry)
       if (!entry.isClearing) host.emit(only, entry, true)
     }
     if (listener.ready !== undefined) host.tell(only, (one) => one.ready?.())
-    this.#listeners.add(listener)
+    // A listener may leave during its replay, as with `take(1)`.
+    if (isActive()) this.#listeners.add(listener)
     this.#listed = undefined
   }
 
@@ -102,27 +120,30 @@ export class Feed {
   /** Takes an entry that its publisher has sent. */
   receive(entry: Entry): void {
     const { pid, incarnation, previous, stamp } = entry
-    const isOwn = pid === this.#host.self.pid
-    if (isOwn) this.#fetched.set(incarnation, stamp)
-    const known = Math.max(this.marks.of(entry), this.#fetched.get(incarnation) ?? 0)
-    if (previous > known && !this.isLoading) this.#hold(pid)
-    if (!this.isLoading && !this.#holding.has(pid)) return void this.#pass(entry, false)
-    if (this.#heldBytes < this.#host.retention.bytes) {
+    const { fetched } = this.#progress
+    if (pid === this.#host.self.pid) fetched.set(incarnation, stamp)
+    const known = Math.max(this.#marks.of(entry), fetched.get(incarnation) ?? 0)
+    if (previous > known && this.#isLoaded) {
+      this.#gaps.add(pid)
+      this.want(pid)
+    }
+    if (!this.#holds(pid)) this.#pass(entry, false)
+    else if (this.#heldBytes < this.#host.retention.bytes) {
       this.#held.push(entry)
       this.#heldBytes += sizeOf(entry)
     } else this.interrupted({ pid, reason: 'dropped', count: 1 })
   }
 
-  /** Some of a publisher's entries may not have come. */
+  /** Notes that some of a publisher's entries may not have come. */
   interrupted(gap: Missed): void {
     const { pid } = gap
     const report = (): void => this.#report(this.#all(), gap)
     // One report stands for a whole overflow, whose reports would fill memory as its entries did.
     const isRepeated = this.#heldBytes >= this.#host.retention.bytes && this.wanted.has(pid)
-    if (!this.isLoading && !this.#holding.has(pid)) report()
+    if (!this.#holds(pid)) report()
     else if (!isRepeated) this.#held.push(report)
-    if (this.#host.keepers.has(pid) || gap.reason === 'dropped') this.want(pid)
-    this.#holding.add(pid)
+    if (this.#host.keepers.has(pid) || gap.reason === 'dropped') this.wanted.add(pid)
+    this.#gaps.add(pid)
     this.#host.schedule(this)
   }
 
@@ -132,105 +153,98 @@ export class Feed {
   }
 
   forgetSubject(subject: string): void {
-    this.marks.forget(subject)
-    this.#latest.delete(subject)
+    this.#marks.forget(subject)
+  }
+
+  /** Returns the other nodes that a round would ask now, ascending. */
+  toAsk(): Pid[] {
+    const { keepers, self } = this.#host
+    const pids = this.#isLoaded ? this.wanted : new Set([...keepers.keys(), ...this.wanted])
+    return [...pids].filter((pid) => pid !== self.pid).sort((one, other) => one - other)
+  }
+
+  begin(asked: ReadonlySet<Pid>): void {
+    this.#asking = asked
+    this.wanted.clear()
   }
 
   /** Passes what a round has brought, and what was held. @returns whether others may lack some of it */
   finish(round: Round): boolean {
-    const { entries, clocks } = round
-    const [held, wasLoading] = [this.#held, this.isLoading]
-    const live = held.filter((one) => typeof one !== 'function')
-    this.#noteAnswers(round, live)
-    if (wasLoading) this.#began = clocks
-    this.#held = []
+    const isFirst = !this.#isLoaded
+    const held = this.#release()
+    const heldEntries = entriesAmong(held).filter(({ stamp }) => stamp > 0)
+    this.#progress.advance(round, heldEntries)
+    const fetched = round.entries.filter((entry) => !this.#progress.comesLive(entry))
+    const hasNews = this.#passInOrder(round, new Backfill(fetched, heldEntries), held, isFirst)
+    // Others can get the news of a first round from the same keepers, if those are still there.
+    const hasLostSource = [...round.asked].some((pid) => !this.#host.keepers.has(pid))
+    if (hasNews && (!isFirst || hasLostSource)) return true
+    return heldEntries.some((entry) => this.#isOrphan(round, entry))
+  }
+
+  #holds(pid: Pid): boolean {
+    return !this.#isLoaded || this.#gaps.has(pid)
+  }
+
+  /** Stops holding. @returns what was held */
+  #release(): Held[] {
+    this.#isLoaded = true
+    this.#asking = undefined
+    this.#gaps.clear()
     this.#heldBytes = 0
-    this.#holding.clear()
-    /** By publisher with held entries, the fetched ones from its first held one on, descending. */
-    const later = new Map<Incarnation, { readonly from: number; readonly rest: Entry[] }>()
-    for (const { incarnation, stamp } of live)
-      if (stamp > 0 && !later.has(incarnation)) later.set(incarnation, { from: stamp, rest: [] })
-    let isNew = false
-    const pass = (entry: Entry, isReplayed: boolean): void => {
-      if (this.#pass(entry, isReplayed)) isNew = true
+    return this.#held.splice(0)
+  }
+
+  /** @returns whether the round has brought an entry that had not passed before */
+  #passInOrder(round: Round, backfill: Backfill, held: Held[], isFirst: boolean): boolean {
+    let hasNews = false
+    const pass = (entries: Iterable<Entry>, isReplayed: boolean): void => {
+      for (const entry of entries) if (this.#pass(entry, isReplayed)) hasNews = true
     }
-    for (const entry of entries.filter((one) => !this.#comesLive(one))) {
-      const { from = Infinity, rest } = later.get(entry.incarnation) ?? {}
-      if (entry.stamp < from) pass(entry, true)
-      else rest?.push(entry)
-    }
-    for (const { rest } of later.values()) rest.reverse()
-    this.isLoading = false
-    for (const one of held) {
-      if (typeof one === 'function') {
-        one()
-        continue
+    pass(backfill.earlier, true)
+    for (const step of held) {
+      if (typeof step === 'function') step()
+      else {
+        // In the first round, these were published after the listeners had subscribed.
+        pass(backfill.takeBefore(step), !isFirst)
+        // Other nodes may have supplied the successors of an entry whose publisher is out of reach.
+        if (step.stamp > 0 && isOutOfReach(round, step)) pass([step], true)
+        else this.receive(step)
       }
-      const rest = later.get(one.incarnation)?.rest ?? []
-      while ((rest.at(-1)?.stamp ?? Infinity) < one.stamp) pass(rest.pop() as Entry, !wasLoading)
-      // Other nodes may have supplied its successors, and its publisher may not give it to anyone.
-      if (one.stamp > 0 && isOver(round, one)) pass(one, true)
-      else this.receive(one)
     }
-    for (const { rest } of later.values())
-      for (const entry of rest.toReversed()) pass(entry, !wasLoading)
+    pass(backfill.remaining(), !isFirst)
+    return hasNews
+  }
+
+  /** Returns whether other nodes cannot fetch an entry from its publisher. */
+  #isOrphan(round: Round, entry: Entry): boolean {
     const { keepers, self } = this.#host
-    const isOrphan = (one: Entry): boolean =>
-      one.pid !== self.pid && (isOver(round, one) || keepers.get(one.pid) !== one.incarnation)
-    return (isNew && !wasLoading) || live.some((one) => one.stamp > 0 && isOrphan(one))
+    if (entry.pid === self.pid) return false
+    return isOutOfReach(round, entry) || keepers.get(entry.pid) !== entry.incarnation
   }
 
-  #noteAnswers(round: Round, live: readonly Entry[]): void {
-    const { clocks, failed } = round
-    const { keepers, self } = this.#host
-    const current = new Set([self.incarnation, ...keepers.values()])
-    for (const one of this.#fetched.keys()) if (!current.has(one)) this.#fetched.delete(one)
-    for (const [incarnation, clock] of clocks) this.#fetched.set(incarnation, clock)
-    for (const pid of this.#silent) {
-      const incarnation = keepers.get(pid)
-      if (incarnation === undefined || clocks.has(incarnation)) this.#silent.delete(pid)
-    }
-    for (const pid of failed) this.#silent.add(pid)
-    for (const one of live) if (isOver(round, one)) this.#fetched.set(one.incarnation, one.stamp)
-  }
-
-  /** A third node may be ahead of the publisher's own link to this one, and must not overtake it. */
-  #comesLive({ pid, incarnation, stamp }: Entry): boolean {
-    const { keepers, self } = this.#host
-    const isSending =
-      incarnation === self.incarnation ||
-      (keepers.get(pid) === incarnation && !this.#silent.has(pid))
-    return isSending && stamp > (this.#fetched.get(incarnation) ?? 0)
-  }
-
-  #hold(pid: Pid): void {
-    this.#holding.add(pid)
-    this.want(pid)
-  }
-
-  /** @returns whether it had not passed before */
+  /** @returns whether the entry had not passed before */
   #pass(entry: Entry, isReplayed: boolean): boolean {
     const host = this.#host
     const { pid, incarnation, subject, stamp, previous } = entry
-    const mark = this.marks.of(entry)
-    const isNew = stamp === 0 || stamp > mark
-    let isShown = isNew && !entry.isClearing
-    if (stamp > 0 && isNew) {
-      this.marks.set(entry)
-      if (host.retention.count === 1) isShown = this.#replacesLatest(entry) && isShown
-      const isGap = previous > (mark || (this.#began.get(incarnation) ?? 0))
-      if (isGap) this.#report(this.#all(), { pid, reason: 'lost' })
+    if (stamp === 0) {
+      host.emit(this.#all(), entry, isReplayed)
+      return true
     }
-    // An old entry must not bring back a subject that was evicted.
-    if (stamp > 0 && (isNew || host.history.has(subject))) host.history.add(entry)
-    if (isShown) host.emit(this.#all(), entry, isReplayed)
-    return isNew
-  }
-
-  #replacesLatest(entry: Entry): boolean {
-    const latest = this.#latest.get(entry.subject)
-    if (latest !== undefined && compareEntries(entry, latest) < 0) return false
-    this.#latest.set(entry.subject, entry)
+    const mark = this.#marks.of(entry)
+    if (stamp <= mark) {
+      // An old entry may complete a subject, but must not bring back one that was evicted.
+      if (host.history.has(subject)) host.history.add(entry)
+      return false
+    }
+    this.#marks.set(entry)
+    const isCurrent = host.retention.count > 1 || this.#marks.setLatest(entry)
+    // The history has had this node's own entry since it was published, and may have evicted it.
+    if (incarnation !== host.self.incarnation) host.history.add(entry)
+    if (!host.history.has(subject)) this.#marks.forget(subject)
+    const isGap = previous > (mark || (this.#progress.began?.get(incarnation) ?? 0))
+    if (isGap) this.#report(this.#all(), { pid, reason: 'lost' })
+    if (isCurrent && !entry.isClearing) host.emit(this.#all(), entry, isReplayed)
     return true
   }
 
@@ -241,4 +255,8 @@ export class Feed {
   #all(): readonly Listener[] {
     return (this.#listed ??= [...this.#listeners])
   }
+}
+
+function entriesAmong(held: readonly Held[]): Entry[] {
+  return held.filter((step) => typeof step !== 'function')
 }

@@ -13,19 +13,36 @@ const BUCKETS_MAX = 64
 /** What a fetched entry takes beside its cell. */
 export const FETCHED_EXTRA_BYTES = 96
 
-/** `sums` describes what the caller has, so that equal parts are not sent. */
-export type Question = readonly [topic: string, pattern: string, sums: readonly number[]]
-/** The first value is the provider's clock, and has no cell. The others are entries. */
-export type Fetched = readonly [Pid, Incarnation, ageMsOrClock: number, cell?: Uint8Array]
+/**
+ * `sums` describes what the caller has, so that equal parts are not sent. `more` has further
+ * patterns, separated by spaces, which a node of 0.5.0 ignores.
+ */
+export type Question = readonly [
+  topic: string,
+  pattern: string,
+  sums: readonly number[],
+  more?: string,
+]
+/**
+ * The first value of an answer is its head, which has the provider's clock and no cell. A head with a
+ * `version`, as in `KEEPERS`, tells that `more` was understood. The other values are entries.
+ */
+export type Fetched = readonly [
+  Pid,
+  Incarnation,
+  ageMsOrClock: number,
+  cell?: Uint8Array | undefined,
+  version?: number,
+]
 
-/** The key is a topic. The value changes when its node may have entries that others lack. */
+/** The key is a topic. The value is a version, which grows when its node may have entries that others lack. */
 export const KEEPERS: PresenceDefinition<TypeGuard<number>> = {
   kind: 'presence',
   name: 'rx-cluster/retained',
   value: isCount,
 }
 
-/** A snapshot of the subjects that match a pattern. */
+/** A snapshot of the subjects that match some patterns. */
 export const FETCH: StreamDefinition<TypeGuard<Question>, TypeGuard<Fetched>> = {
   kind: 'stream',
   name: 'rx-cluster/retained',
@@ -34,13 +51,25 @@ export const FETCH: StreamDefinition<TypeGuard<Question>, TypeGuard<Fetched>> = 
     typeof value[0] === 'string' &&
     A_PATTERN.accepts(value[1]) &&
     Array.isArray(value[2]) &&
-    value[2].length <= BUCKETS_MAX,
+    value[2].length <= BUCKETS_MAX &&
+    (value[3] === undefined ||
+      (typeof value[3] === 'string' &&
+        value[3].split(' ').every((pattern) => A_PATTERN.accepts(pattern)))),
   value: (value): value is Fetched =>
     Array.isArray(value) &&
     isPid(value[0]) &&
     typeof value[1] === 'string' &&
     isCount(value[2]) &&
-    (value[3] === undefined || isBytes(value[3])),
+    (value[3] === undefined || isBytes(value[3])) &&
+    (value[4] === undefined || isCount(value[4])),
+}
+
+/** Returns each entry that matches any of the patterns, once. */
+export function entriesOfAll(
+  topic: { entriesOf(pattern: string): readonly Entry[] },
+  patterns: readonly string[],
+): Entry[] {
+  return [...new Set(patterns.flatMap((pattern) => topic.entriesOf(pattern)))]
 }
 
 /** Returns a checksum for each bucket of subjects. */

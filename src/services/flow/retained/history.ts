@@ -1,8 +1,15 @@
-/** The last entries of each subject. Histories that are given the same entries end up equal. */
+/** The last entries of each subject. Within their limits, histories of the same entries are equal. */
+import { Chain, Link } from './chain.ts'
 import { type Entry, compareEntries, sizeOf } from './entry.ts'
+import { SubjectIndex } from './subject-index.ts'
 
 /** What a subject is counted as, beside its entries. */
 const SUBJECT_BYTES = 768
+/**
+ * Confirmed clearings are dropped above this share of the limit. A node that fetches them has yet to
+ * confirm them itself, and needs the rest for what is published meanwhile.
+ */
+const CLEARINGS_SHARE = 0.75
 
 /** The limits of a history. */
 export interface Retention {
@@ -12,85 +19,175 @@ export interface Retention {
   readonly ageMs: number
 }
 
-/** The entries of a subject are in their order. A clearing can only be the first. */
+/** Why a subject has another last entry, or none. */
+export type Cause = 'added' | 'expired' | 'evicted'
+
+/** Watches a history, and must not change it. */
+export interface HistoryObserver {
+  changed?(subject: string, last: Entry | undefined, former: Entry | undefined, cause: Cause): void
+  /** There was no room for an entry that is still needed. */
+  evicted?(entry: Entry, isTooLarge: boolean): void
+}
+
+/** The entries of one subject, in their order. A clearing can only be the first. */
+class Slot {
+  readonly subject: string
+  readonly entries: Entry[] = []
+  readonly written: Link<Slot> = new Link(this)
+  /** The slot's place among the unconfirmed or the confirmed clearings. */
+  cleared: Link<Slot> | undefined
+
+  constructor(subject: string) {
+    this.subject = subject
+  }
+}
+
+/** When it is full, confirmed clearings go first, and then the subjects written least recently. */
 export class History {
   bytes = 0
-  /** The subject that was written least recently comes first. */
-  readonly #subjects = new Map<string, Entry[]>()
+  /** No entry expires before this time. */
+  nextExpiryMs = Infinity
+  readonly #slots = new Map<string, Slot>()
+  readonly #index = new SubjectIndex()
+  readonly #written = new Chain<Slot>()
+  readonly #unconfirmed = new Chain<Slot>()
+  readonly #confirmed = new Chain<Slot>()
   readonly #retention: Retention
-  readonly #onForgotten: ((subject: string) => void) | undefined
+  readonly #observer: HistoryObserver
 
-  constructor(retention: Retention, onForgotten?: (subject: string) => void) {
+  constructor(retention: Retention, observer: HistoryObserver = {}) {
     this.#retention = retention
-    this.#onForgotten = onForgotten
+    this.#observer = observer
   }
 
-  get isEmpty(): boolean {
-    return this.#subjects.size === 0
+  /** The number of subjects, including cleared ones. */
+  get size(): number {
+    return this.#slots.size
   }
 
-  subjects(): Iterable<string> {
-    return this.#subjects.keys()
+  get hasUnconfirmed(): boolean {
+    return this.#unconfirmed.first !== undefined
+  }
+
+  subjects(pattern = '>'): string[] {
+    if (pattern === '>') return this.#written.toArray().map(({ subject }) => subject)
+    if (/[*>]/.test(pattern)) return this.#index.match(pattern)
+    return this.has(pattern) ? [pattern] : []
   }
 
   has(subject: string): boolean {
-    return this.#subjects.has(subject)
+    return this.#slots.has(subject)
   }
 
-  /** Returns the entries of a subject that have not expired. */
-  of(subject: string, nowMs: number): Entry[] {
-    const sinceMs = nowMs - this.#retention.ageMs
-    return this.#subjects.get(subject)?.filter(({ bornMs }) => bornMs > sinceMs) ?? []
+  last(subject: string): Entry | undefined {
+    return this.#slots.get(subject)?.entries.at(-1)
   }
 
-  /** Adds an entry, unless it is there, or later ones have replaced it. */
+  /** Returns the entries that match a pattern and have not expired, in their order. */
+  of(pattern: string, nowMs: number): Entry[] {
+    const found: Entry[] = []
+    for (const subject of this.subjects(pattern)) {
+      for (const entry of this.#slots.get(subject)?.entries ?? [])
+        if (this.#expiryOf(entry) > nowMs) found.push(entry)
+    }
+    return found.sort(compareEntries)
+  }
+
+  /** Adds an entry, unless it is there, later ones have replaced it, or it can never fit. */
   add(entry: Entry): void {
     const { subject } = entry
-    const entries = this.#subjects.get(subject) ?? []
+    if (SUBJECT_BYTES + sizeOf(entry) > this.#retention.bytes)
+      return this.#observer.evicted?.(entry, true)
+    const slot = this.#slots.get(subject) ?? this.#open(subject)
+    const { entries } = slot
     const at = entries.findLastIndex((one) => compareEntries(one, entry) <= 0) + 1
-    const before = entries[at - 1]
+    const [before, former] = [entries[at - 1], entries.at(-1)]
     if (before === undefined ? entries[0]?.isClearing : compareEntries(before, entry) === 0) return
-    if (!this.#subjects.delete(subject)) this.bytes += SUBJECT_BYTES
-    this.#subjects.set(subject, entries)
+    this.#written.append(slot.written)
     entries.splice(at, 0, entry)
     this.bytes += sizeOf(entry)
-    if (entry.isClearing) this.#remove(entries, 0, at)
+    this.nextExpiryMs = Math.min(this.nextExpiryMs, this.#expiryOf(entry))
+    if (entry.isClearing) {
+      this.#remove(slot, 0, at)
+      this.#unconfirmed.append((slot.cleared ??= new Link(slot)))
+    }
     const first = entries[0]?.isClearing === true ? 1 : 0
-    this.#remove(entries, first, entries.length - first - this.#retention.count)
-    if (this.bytes > this.#retention.bytes) this.#evict()
+    this.#remove(slot, first, entries.length - first - this.#retention.count)
+    if (before === former) this.#observer.changed?.(subject, entry, former, 'added')
+    this.#makeRoom()
+  }
+
+  /** Returns the clearings that another node may still need. */
+  unconfirmed(): Entry[] {
+    return this.#unconfirmed.toArray().map(({ entries }) => entries[0] as Entry)
+  }
+
+  /** Notes that no node has what a clearing removes, so the clearing may be dropped. */
+  confirm(clearing: Entry): void {
+    const slot = this.#slots.get(clearing.subject)
+    if (slot?.cleared && slot.entries[0] === clearing) this.#confirmed.append(slot.cleared)
   }
 
   expire(nowMs: number): void {
-    for (const [subject, entries] of this.#subjects) {
-      const kept = this.of(subject, nowMs)
-      if (kept.length === 0) this.forget(subject)
-      else if (kept.length < entries.length) {
-        this.bytes -= bytesOf(entries) - bytesOf(kept)
-        this.#subjects.set(subject, kept)
+    const isYoung = (entry: Entry): boolean => this.#expiryOf(entry) > nowMs
+    this.nextExpiryMs = Infinity
+    for (const slot of this.#slots.values()) {
+      const { subject, entries } = slot
+      // An earlier message that has arrived late must not become the current value again.
+      if (!isYoung(entries.at(-1) as Entry)) this.forget(subject, 'expired')
+      for (let at = entries.length - 1; at >= 0; at--) {
+        const entry = entries[at] as Entry
+        if (isYoung(entry)) this.nextExpiryMs = Math.min(this.nextExpiryMs, this.#expiryOf(entry))
+        else this.#remove(slot, at, 1)
       }
     }
   }
 
-  forget(subject: string): void {
-    this.bytes -= SUBJECT_BYTES + bytesOf(this.#subjects.get(subject) ?? [])
-    this.#subjects.delete(subject)
-    this.#onForgotten?.(subject)
+  forget(subject: string, cause: Cause = 'evicted'): void {
+    const slot = this.#slots.get(subject)
+    if (slot === undefined) return
+    const former = slot.entries.at(-1)
+    this.#remove(slot, 0, slot.entries.length)
+    this.bytes -= SUBJECT_BYTES
+    this.#slots.delete(subject)
+    this.#index.delete(subject)
+    slot.written.unlink()
+    this.#observer.changed?.(subject, undefined, former, cause)
   }
 
-  #remove(entries: Entry[], at: number, count: number): void {
-    if (count > 0) this.bytes -= bytesOf(entries.splice(at, count))
+  #expiryOf({ bornMs }: Entry): number {
+    return bornMs + this.#retention.ageMs
   }
 
-  #evict(): void {
-    const isFull = (): boolean => this.bytes > this.#retention.bytes
-    for (const [subject, entries] of this.#subjects) {
-      while (isFull() && entries.length > 1) this.#remove(entries, 0, 1)
-      if (!isFull()) return
-      this.forget(subject)
+  #open(subject: string): Slot {
+    const slot = new Slot(subject)
+    this.#slots.set(subject, slot)
+    this.#index.add(subject)
+    this.bytes += SUBJECT_BYTES
+    return slot
+  }
+
+  #remove(slot: Slot, at: number, count: number): void {
+    if (count <= 0) return
+    for (const entry of slot.entries.splice(at, count)) {
+      this.bytes -= sizeOf(entry)
+      if (entry.isClearing) slot.cleared?.unlink()
     }
   }
-}
 
-function bytesOf(entries: readonly Entry[]): number {
-  return entries.reduce((sum, entry) => sum + sizeOf(entry), 0)
+  #makeRoom(): void {
+    const { bytes } = this.#retention
+    while (this.#confirmed.first !== undefined && this.bytes > CLEARINGS_SHARE * bytes)
+      this.#removeFirst(this.#confirmed.first)
+    while (this.bytes > bytes) {
+      const slot = this.#written.first as Slot
+      this.#observer.evicted?.(slot.entries[0] as Entry, false)
+      this.#removeFirst(slot)
+    }
+  }
+
+  #removeFirst(slot: Slot): void {
+    if (slot.entries.length > 1) this.#remove(slot, 0, 1)
+    else this.forget(slot.subject)
+  }
 }

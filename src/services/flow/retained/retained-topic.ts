@@ -1,102 +1,116 @@
 /** One retained topic on one node: its history, and a feed for each pattern that the node follows. */
-import { BehaviorSubject, type Observable, Subscription, noop, timer } from 'rxjs'
+import { type Observable, Subscription, noop, switchMap } from 'rxjs'
 import type { EnvelopeHeaders, Incarnation } from '../../../common/model/envelope.ts'
 import type { Pid } from '../../../common/model/pid.ts'
-import type { Mailbox } from '../../../common/ports/mailbox.ts'
 import { type Bytes, excessOf } from '../association/cells.ts'
 import { MESSAGE } from '../association/packet.ts'
-import type { Flow } from '../flow.ts'
+import type { TopicDefinition } from '../definitions.ts'
 import { observe } from '../observe.ts'
 import { eachInTurn } from '../pace.ts'
-import type { Backlog } from '../topics/backlog.ts'
 import { copierOf } from '../topics/message-copies.ts'
 import { SubjectTrie } from '../topics/subjects.ts'
 import { type Listener, type TopicMessage, reportUnsent } from '../topics/topic-carrier.ts'
-import { type PresenceUpdate, presence, track } from '../track.ts'
-import { type Entry, type Origin, compareEntries, entryOf } from './entry.ts'
+import { type Entry, type Origin, entryOf } from './entry.ts'
 import { Feed } from './feed.ts'
-import { FETCH, FETCHED_EXTRA_BYTES, type Fetched, KEEPERS, type Question } from './fetch.ts'
-import { History, type Retention } from './history.ts'
+import { FETCH, FETCHED_EXTRA_BYTES, type Fetched, type Question } from './fetch.ts'
+import { type Cause, History, type Retention } from './history.ts'
+import { Keepers, type KeepersChange } from './keepers.ts'
+import { Losses } from './losses.ts'
 import { Rounds, type RoundsHost } from './rounds.ts'
+import type { Shared } from './shared.ts'
+import { Upkeep, type UpkeepHost } from './upkeep.ts'
 
 /** A publisher follows the subjects that it publishes. Beyond this many, it follows all. */
 const PUBLISHED_MAX = 256
-const SWEEP_MS = 10_000
-/** The changes of this long are announced together. */
-const ANNOUNCE_MS = 500
 
-/** What the retained topics of a node share. */
-export interface Shared {
-  readonly node: Mailbox<unknown, never>
-  readonly flow: Flow
-  readonly backlog: Backlog
-  /** Ends when the node closes. */
-  readonly life: Subscription
-  /** The highest stamp that this node has given or received. */
-  clock: number
-  nextStamp(): number
-  /** Runs work in order, after the code of the application that is running. */
-  later(work: () => void): void
+/** Follows the last entries of the subjects that match a pattern. */
+export interface Watcher {
+  /** Called while the history changes, so it must not call subscribers. */
+  changed(subject: string, last: Entry | undefined, cause: Cause): void
+  /** The result of `waitingFor` may have changed. */
+  refresh(): void
 }
 
+/** A pattern that has listeners, watchers or a publisher on this node. */
 interface Followed {
   readonly feed: Feed
   readonly life: Subscription
+  readonly watchers: Set<Watcher>
   users: number
 }
 
-/** It lasts from its first use until the node closes. */
-export class RetainedTopic implements RoundsHost {
+/** A retained topic lasts from its first use until the node closes. */
+export class RetainedTopic implements RoundsHost, UpkeepHost {
   readonly name: string
   readonly self: Origin
   readonly retention: Retention
   readonly history: History
-  readonly keepers = new Map<Pid, Incarnation>()
-  readonly #shared: Shared
+  readonly losses: Losses
+  readonly shared: Shared
+  readonly #keepers: Keepers
   readonly #rounds: Rounds
+  readonly #upkeep: Upkeep
   readonly #followed = new Map<string, Followed>()
-  readonly #matching = new SubjectTrie<Feed>()
+  readonly #matching = new SubjectTrie<Followed>()
+  /** The feeds that have opened in this task and need a first round, which they share. */
+  readonly #opened: Followed[] = []
   /** Ends the following of each subject, or of `>`, for the sake of publishing. */
   readonly #published = new Map<string, () => void>()
   /** By subject, the stamp of this node's last entry. */
   readonly #ownStamps = new Map<string, number>()
-  readonly #version = new BehaviorSubject(0)
-  /** The work that waits until the keepers are known. */
-  #starting: (() => void)[] | undefined = []
-  /** The subjects that no feed matched at the last sweep. */
-  #unwanted = new Set<string>()
-  #isSweepDue = false
-  #isAnnouncementDue = false
 
   /** @throws ClusterError `OVERLOADED` */
-  constructor(shared: Shared, name: string, retention: Retention) {
-    const { node, flow, life } = shared
-    this.#shared = shared
-    this.name = name
-    this.self = flow.mesh
+  constructor(shared: Shared, definition: TopicDefinition, retention: Retention) {
+    const { mesh, listeners } = shared.flow
+    this.shared = shared
+    this.name = definition.name
+    this.self = mesh
     this.retention = retention
-    this.history = new History(retention, (subject) => {
-      this.#ownStamps.delete(subject)
-      for (const feed of this.#matching.match(subject)) feed.forgetSubject(subject)
+    this.losses = new Losses(shared, definition, retention)
+    this.history = new History(retention, {
+      changed: (subject, last, former, cause) => this.#onChanged(subject, last, former, cause),
+      evicted: (entry, isTooLarge) => this.losses.evicted(entry, isTooLarge),
     })
-    this.#rounds = new Rounds(this, flow.mesh)
-    const failures: unknown[] = []
-    const entry = this.#version.pipe(track(node, KEEPERS, name))
-    life.add(entry.subscribe({ error: (error: unknown) => failures.push(error) }))
-    if (failures.length > 0) throw failures[0]
-    life.add(presence(node, KEEPERS, { key: name }).subscribe((update) => this.#onKeepers(update)))
-    flow.listeners.taps.set(name, (origin, fields, cell) => this.#onCell(origin, fields, cell))
+    this.#rounds = new Rounds(this, mesh)
+    this.#keepers = new Keepers(shared, this.name, (change) => this.#onKeepers(change))
+    this.#upkeep = new Upkeep(this, this.#keepers)
+    listeners.taps.set(this.name, (origin, fields, cell) => this.#onCell(origin, fields, cell))
+  }
+
+  get keepers(): ReadonlyMap<Pid, Incarnation> {
+    return this.#keepers.present
   }
 
   listen(pattern: string, listener: Listener): () => void {
     const { feed, stop } = this.#follow(pattern)
     let isActive = true
-    this.#shared.later(() => feed.join(listener, () => isActive))
+    this.shared.later(() => feed.join(listener, () => isActive))
     return () => {
       isActive = false
       feed.leave(listener)
       stop()
     }
+  }
+
+  /** Shows a watcher the present entries at once, and then the changes. @returns stops that */
+  watch(pattern: string, watcher: Watcher): () => void {
+    const { watchers, stop } = this.#follow(pattern)
+    const stopSurvey = this.#keepers.survey(() => watcher.refresh())
+    watchers.add(watcher)
+    for (const subject of this.history.subjects(pattern))
+      watcher.changed(subject, this.history.last(subject), 'added')
+    return () => {
+      watchers.delete(watcher)
+      stopSurvey()
+      stop()
+    }
+  }
+
+  /** Returns the nodes that may have more of a watched pattern; undefined until it has loaded. */
+  waitingFor(pattern: string): Pid[] | undefined {
+    const feed = this.#followed.get(pattern)?.feed
+    if (feed === undefined || feed.state === 'loading') return undefined
+    return [...feed.unanswered, ...this.#keepers.unknown].sort((one, other) => one - other)
   }
 
   /** @param content undefined clears the subject */
@@ -105,9 +119,9 @@ export class RetainedTopic implements RoundsHost {
     content: { value: unknown; headers: EnvelopeHeaders | undefined } | undefined,
   ): void {
     const { name } = this
-    const { mesh, publishers } = this.#shared.flow
+    const { mesh, publishers } = this.shared.flow
     this.#followPublished(subject)
-    const order = [this.#shared.nextStamp(), this.#ownStamps.get(subject) ?? 0]
+    const order = [this.shared.nextStamp(), this.#ownStamps.get(subject) ?? 0]
     // A node that retains nothing finds no topic without a name, and so emits no clearing.
     const fields =
       content === undefined
@@ -125,32 +139,38 @@ export class RetainedTopic implements RoundsHost {
       return reportUnsent(mesh, { ...excess, detail }, unsent)
     }
     const entry = entryOf(mesh, fields, cell, mesh.pace.nowMs) as Entry
-    this.#ownStamps.set(subject, entry.stamp)
     this.history.add(entry)
-    const feeds = this.#matching.match(subject)
-    this.#shared.later(() => feeds.forEach((feed) => feed.receive(entry)))
-    this.#sweepSoon()
+    if (this.history.has(subject)) this.#ownStamps.set(subject, entry.stamp)
+    const matching = this.#matching.match(subject)
+    this.shared.later(() => matching.forEach(({ feed }) => feed.receive(entry)))
+    this.#upkeep.afterWrite()
     publishers.publishCell({ topic: name, subject, cell }, content?.value)
   }
 
   entriesOf(pattern: string): readonly Entry[] {
-    const { nowMs } = this.#shared.flow.mesh.pace
-    if (!/[*>]/.test(pattern)) return this.history.of(pattern, nowMs)
-    const only = new SubjectTrie<true>()
-    only.count(pattern, true, 1)
-    return [...this.history.subjects()]
-      .flatMap((subject) => (only.match(subject).length > 0 ? this.history.of(subject, nowMs) : []))
-      .sort(compareEntries)
+    return this.history.of(pattern, this.shared.flow.mesh.pace.nowMs)
+  }
+
+  feedsCovering(pattern: string): Feed[] {
+    const feeds = this.#matching.match(pattern).map(({ feed }) => feed)
+    // The trie takes a final `>` for one token, which `*` would match.
+    return pattern.endsWith('>') ? feeds.filter((feed) => feed.pattern.endsWith('>')) : feeds
   }
 
   schedule(feed: Feed): void {
     this.#rounds.schedule(feed)
+    this.#refresh(feed)
+  }
+
+  onFinished(feed: Feed, hasNews: boolean): void {
+    if (hasNews) this.#keepers.announce()
+    this.#upkeep.afterWrite()
+    this.#refresh(feed)
   }
 
   emit(listeners: readonly Listener[], entry: Entry, replayed: boolean): void {
-    this.#sweepSoon()
     if (listeners.length === 0) return
-    const { backlog, flow } = this.#shared
+    const { backlog, flow } = this.shared
     const { codec, pace } = flow.mesh
     const { pid, incarnation, subject, stamp } = entry
     const id = stamp === 0 ? undefined : `${stamp}-${pid}`
@@ -166,62 +186,78 @@ export class RetainedTopic implements RoundsHost {
   }
 
   tell(listeners: readonly Listener[], visit: (listener: Listener) => void): void {
-    this.#shared.backlog.after(listeners, visit)
+    this.shared.backlog.after(listeners, visit)
   }
 
   fetch(pid: Pid, question: Question): Observable<Fetched> {
-    return observe(this.#shared.node, pid, FETCH, question, { graceMs: 0 })
+    return observe(this.shared.node, pid, FETCH, question, { graceMs: 0 })
   }
 
   witness(stamp: number): void {
-    this.#shared.clock = Math.max(this.#shared.clock, stamp)
-    this.#sweepSoon()
+    this.shared.clock = Math.max(this.shared.clock, stamp)
   }
 
-  onCaughtUp(): void {
-    if (this.#isAnnouncementDue) return
-    this.#isAnnouncementDue = true
-    this.#after(ANNOUNCE_MS, () => {
-      this.#isAnnouncementDue = false
-      this.#version.next(this.#version.value + 1)
-    })
+  versionOfAnswer(): number {
+    return this.#keepers.revealVersion()
   }
 
   /** @throws ClusterError `OVERLOADED` */
-  #follow(pattern: string): { readonly feed: Feed; readonly stop: () => void } {
+  #follow(pattern: string): Followed & { readonly stop: () => void } {
     const followed = this.#followed.get(pattern) ?? this.#open(pattern)
     followed.users++
     const stop = (): void => {
       if (--followed.users === 0) followed.life.unsubscribe()
     }
-    return { feed: followed.feed, stop }
+    return { ...followed, stop }
   }
 
   #open(pattern: string): Followed {
-    const { flow, clock } = this.#shared
+    const { flow, clock } = this.shared
     const feed = new Feed(this, pattern, clock)
-    const life = new Subscription()
-    const start = (): void => void (life.closed || this.#rounds.add(feed, life))
     const stop = flow.listeners.listen(this.name, pattern, {
       next: noop,
       missed: (gap) => {
         feed.interrupted(gap)
         // This node may have got more of that publisher than others.
-        if (gap.reason === 'lost') this.onCaughtUp()
+        if (gap.reason === 'lost') this.#keepers.announce()
       },
-      // From now on each publisher sends what is not in its snapshot.
-      ready: () => (this.#starting === undefined ? start() : this.#starting.push(start)),
     })
-    const followed = { feed, life, users: 0 }
+    const followed = { feed, life: new Subscription(stop), watchers: new Set<Watcher>(), users: 0 }
     this.#followed.set(pattern, followed)
-    this.#matching.count(pattern, feed, 1)
-    life.add(() => {
-      stop()
+    this.#matching.count(pattern, followed, 1)
+    followed.life.add(() => {
       this.#followed.delete(pattern)
-      this.#matching.count(pattern, feed, -1)
+      this.#matching.count(pattern, followed, -1)
+      this.#upkeep.sweepSoon()
     })
-    this.#shared.life.add(life)
+    this.shared.life.add(followed.life)
+    // Later, because the caller may be a listener of a wider feed that is halfway through a step.
+    this.shared.later(() => followed.life.closed || this.#load(followed))
     return followed
+  }
+
+  #load(followed: Followed): void {
+    const { feed, life } = followed
+    const wider = this.feedsCovering(feed.pattern).find(({ state }) => state !== 'loading')
+    if (wider !== undefined) {
+      feed.copyFrom(wider)
+      this.#rounds.add(feed, life)
+    } else if (this.#opened.push(followed) === 1) this.shared.later(() => this.#fetchOpened())
+  }
+
+  /** Fetches once the publishers know the new patterns, and so send what their snapshots lack. */
+  #fetchOpened(): void {
+    const opened = this.#opened.splice(0)
+    if (this.shared.life.closed) return
+    const fetching = this.shared.flow.listeners
+      .whenKnown(this.name)
+      .pipe(switchMap(() => this.#keepers.listed))
+      .subscribe(() => opened.forEach(({ feed, life }) => this.#rounds.add(feed, life)))
+    this.shared.life.add(fetching)
+  }
+
+  #refresh({ pattern }: Feed): void {
+    for (const watcher of this.#followed.get(pattern)?.watchers ?? []) watcher.refresh()
   }
 
   /** Without this, a node that only publishes would keep a value that others have replaced. */
@@ -238,54 +274,38 @@ export class RetainedTopic implements RoundsHost {
   }
 
   #onCell(origin: Origin, fields: readonly unknown[], cell: Bytes): void {
-    const { mesh } = this.#shared.flow
+    const { mesh } = this.shared.flow
     const entry = entryOf(origin, fields, cell, mesh.pace.nowMs)
     if (entry === undefined) return mesh.reportMalformed(origin.pid, MESSAGE.publish)
     this.witness(entry.stamp)
-    // Its publisher has left meanwhile, and so cannot give it to the others.
-    if (entry.stamp > 0 && !this.keepers.has(entry.pid)) this.onCaughtUp()
-    for (const feed of this.#matching.match(entry.subject)) feed.receive(entry)
+    // A publisher that has left meanwhile cannot give the entry to the others.
+    if (entry.stamp > 0 && !this.keepers.has(entry.pid)) this.#keepers.announce()
+    this.losses.arrived(entry, this.history.last(entry.subject))
+    for (const { feed } of this.#matching.match(entry.subject)) feed.receive(entry)
+    this.#upkeep.afterWrite()
   }
 
-  #onKeepers(update: PresenceUpdate<number>): void {
-    const changed = new Set<Pid>()
-    let hasLeft = false
-    for (const one of update.type === 'state' ? update.entries : update.changes) {
-      if (one.pid === this.self.pid) continue
-      if (!('type' in one) || one.type !== 'leave') this.keepers.set(one.pid, one.incarnation)
-      else if (this.keepers.get(one.pid) === one.incarnation) this.keepers.delete(one.pid)
-      hasLeft ||= 'type' in one && one.type === 'leave'
-      changed.add(one.pid)
+  #onChanged(
+    subject: string,
+    last: Entry | undefined,
+    former: Entry | undefined,
+    cause: Cause,
+  ): void {
+    if (former !== undefined) this.losses.replaced(former, last, cause)
+    if (last === undefined) this.#ownStamps.delete(subject)
+    for (const { feed, watchers } of this.#matching.match(subject)) {
+      if (last === undefined) feed.forgetSubject(subject)
+      for (const watcher of watchers) watcher.changed(subject, last, cause)
     }
-    // The last entries of a node that has left may have reached only some of the others.
-    if (hasLeft) this.onCaughtUp()
-    const pids = [...this.keepers.keys()].filter((pid) => hasLeft || changed.has(pid))
+  }
+
+  #onKeepers({ joined, announced, hasLeft }: KeepersChange): void {
+    // The last entries of a node that has left may have reached only some nodes, or only some feeds.
+    const pids = hasLeft ? [this.self.pid, ...this.keepers.keys()] : joined
     for (const { feed } of this.#followed.values()) {
       for (const pid of pids) feed.want(pid)
-      if (hasLeft) feed.want(this.self.pid)
+      for (const [pid, version] of announced)
+        if (!this.#rounds.hasFetched(feed, pid, version)) feed.want(pid)
     }
-    const starting = this.#starting ?? []
-    this.#starting = undefined
-    for (const start of starting) start()
-  }
-
-  #sweepSoon(): void {
-    if (this.#isSweepDue) return
-    this.#isSweepDue = true
-    this.#after(SWEEP_MS, () => {
-      const { history } = this
-      history.expire(this.#shared.flow.mesh.pace.nowMs)
-      // Not at once: a peer may be about to fetch them, or the listener to come back.
-      const unwanted = [...history.subjects()].filter((one) => !this.#matching.match(one).length)
-      for (const subject of unwanted) if (this.#unwanted.has(subject)) history.forget(subject)
-      this.#unwanted = new Set(unwanted.filter((subject) => history.has(subject)))
-      this.#isSweepDue = false
-      if (!history.isEmpty) this.#sweepSoon()
-    })
-  }
-
-  #after(delayMs: number, work: () => void): void {
-    const { flow, life } = this.#shared
-    if (!life.closed) life.add(timer(delayMs, flow.mesh.environment.scheduler).subscribe(work))
   }
 }

@@ -1,6 +1,7 @@
 /** The retained topics of a node, built on plain topics, one stream and one presence. */
 import { Subscription } from 'rxjs'
 import { invalidArgument } from '../../../common/model/check-arguments.ts'
+import { delayOf } from '../../../common/ports/long-timer.ts'
 import type { Mailbox } from '../../../common/ports/mailbox.ts'
 import { runtime, runtimeScheduler } from '../../../common/ports/runtime.ts'
 import type { Emitter } from '../association/association.ts'
@@ -10,8 +11,9 @@ import type { Flow } from '../flow.ts'
 import { serve } from '../serve.ts'
 import { Backlog } from '../topics/backlog.ts'
 import type { TopicCarrier } from '../topics/topic-carrier.ts'
-import { FETCH, type Fetched, type Question, differing } from './fetch.ts'
-import { RetainedTopic, type Shared } from './retained-topic.ts'
+import { FETCH, type Fetched, type Question, differing, entriesOfAll } from './fetch.ts'
+import { RetainedTopic } from './retained-topic.ts'
+import type { Shared } from './shared.ts'
 
 const RETAIN_BYTES = 32 * 2 ** 20
 const RETAIN_MS = 24 * 3_600_000
@@ -43,7 +45,7 @@ class RetainedTopics implements Shared, Emitter {
     const { name, retain = 1, retainBytes = RETAIN_BYTES, retainMs = RETAIN_MS } = definition
     const topic =
       this.#topics.get(name) ??
-      new RetainedTopic(this, name, { count: retain, bytes: retainBytes, ageMs: retainMs })
+      new RetainedTopic(this, definition, { count: retain, bytes: retainBytes, ageMs: retainMs })
     this.#topics.set(name, topic)
     const { count, bytes, ageMs } = topic.retention
     if (count === retain && bytes === retainBytes && ageMs === retainMs) return topic
@@ -53,11 +55,13 @@ class RetainedTopics implements Shared, Emitter {
     ])
   }
 
-  /** A hybrid logical clock in microseconds: near the wall clock, but above all that was received. */
-  nextStamp(): number {
+  wallMs(): number {
     const { scheduler } = this.flow.mesh.environment
-    const wallMs = scheduler.now() + (scheduler === runtimeScheduler ? runtime.startedAtMs : 0)
-    return (this.clock = Math.max(this.clock + 1, Math.floor(wallMs * 1_000)))
+    return scheduler.now() + (scheduler === runtimeScheduler ? runtime.startedAtMs : 0)
+  }
+
+  nextStamp(): number {
+    return (this.clock = Math.max(this.clock + 1, Math.floor(this.wallMs() * 1_000)))
   }
 
   later(work: () => void): void {
@@ -67,17 +71,26 @@ class RetainedTopics implements Shared, Emitter {
     })
   }
 
+  after(delayMs: number, work: () => void): Subscription {
+    const timer = delayOf(delayMs, this.flow.mesh.environment.scheduler).subscribe(work)
+    this.life.add(timer)
+    return timer
+  }
+
   catchUp(_association: unknown, type: unknown): number {
     return type === MESSAGE.publish ? Infinity : this.backlog.sinceMs
   }
 
   /** Takes the snapshot and reads the clock at once, and encodes on demand. */
-  #answer([name, pattern, sums]: Question): Iterable<Fetched> {
+  #answer([name, pattern, sums, more]: Question): Iterable<Fetched> {
     const { mesh } = this.flow
-    const entries = differing(this.#topics.get(name)?.entriesOf(pattern) ?? [], sums)
+    const topic = this.#topics.get(name)
+    const patterns = [...new Set([pattern, ...(more?.split(' ') ?? [])])]
+    const entries = differing(topic === undefined ? [] : entriesOfAll(topic, patterns), sums)
+    const version = topic?.versionOfAnswer() ?? 0
     const { clock } = this
     return (function* () {
-      yield [mesh.pid, mesh.incarnation, clock]
+      yield [mesh.pid, mesh.incarnation, clock, undefined, version]
       for (const { pid, incarnation, bornMs, cell } of entries)
         yield [pid, incarnation, Math.max(0, Math.ceil(mesh.pace.nowMs - bornMs)), cell.memory]
     })()
@@ -96,7 +109,7 @@ export function retainedTopicOf(
   return all.topicOf(call, definition)
 }
 
-/** Returns what carries a topic, retained or not. It begins to retain at its first use. */
+/** Returns what carries a topic, retained or not. The node begins to retain at the first use. */
 export function carrierOf(
   call: string,
   node: Mailbox<unknown, never>,

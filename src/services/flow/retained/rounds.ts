@@ -1,52 +1,48 @@
-/** Fetches for the feeds of one topic, a few at a time. */
-import {
-  EMPTY,
-  type Observable,
-  Subscription,
-  catchError,
-  defer,
-  from,
-  mergeMap,
-  tap,
-  timeout,
-  timer,
-} from 'rxjs'
+/** Decides when the feeds of one topic fetch. Feeds that want the same nodes share a round. */
+import { EMPTY, type Observable, Subscription, catchError, from, mergeMap, tap, timer } from 'rxjs'
 import { messageOf } from '../../../common/base/thrown-text.ts'
 import { isClusterError } from '../../../common/model/cluster-error.ts'
-import type { Incarnation } from '../../../common/model/envelope.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Mesh } from '../association/mesh.ts'
-import { tryDecode } from '../association/packet.ts'
-import { type Entry, compareEntries, entryOf } from './entry.ts'
+import type { Entry } from './entry.ts'
+import { Exchange, type ExchangeHost } from './exchange.ts'
 import type { Feed, FeedHost } from './feed.ts'
-import { type Fetched, type Question, sumsOf } from './fetch.ts'
+import { type Fetched, entriesOfAll } from './fetch.ts'
 import { History } from './history.ts'
+import type { Losses } from './losses.ts'
 
+/** Bounds the memory for answers, of which each round holds up to `retainBytes`. */
 const ROUNDS_MAX = 32
-/** A node that sends nothing for this long is asked again later, and no longer holds up listeners. */
-const SILENCE_MS = 5_000
 const RETRY_MS = 1_000
-const RETRY_MS_MAX = 16_000
+const RETRY_MS_MAX = 8_000
 
 /** What rounds need of their topic. */
-export interface RoundsHost extends FeedHost {
-  readonly name: string
-  fetch(pid: Pid, question: Question): Observable<Fetched>
+export interface RoundsHost extends FeedHost, ExchangeHost {
+  readonly losses: Pick<Losses, 'evicted'>
+  /** Returns the feeds that match all subjects of a pattern, including the pattern's own. */
+  feedsCovering(pattern: string): readonly Feed[]
   /** Advances the clock to a stamp that was received. */
   witness(stamp: number): void
-  /** A feed has caught up with entries that other nodes may lack, too. */
-  onCaughtUp(): void
+  /** @param hasNews whether the feed has caught up with entries that other nodes may lack, too */
+  onFinished(feed: Feed, hasNews: boolean): void
 }
 
-/** Each feed has at most one round, which asks all the nodes that it wants. */
+/** A feed that may fetch. */
+interface Member {
+  readonly feed: Feed
+  readonly life: Subscription
+  isInRound: boolean
+  retryMs: number
+  /** The heads of the answers in the feed's last round. */
+  heads: ReadonlyMap<Pid, Fetched>
+}
+
+/** Each feed is in at most one round, which is one exchange with each node that the feed wants. */
 export class Rounds {
   readonly #host: RoundsHost
   readonly #mesh: Mesh
-  /** The feeds that may fetch, each with its running round or its next attempt. */
-  readonly #feeds = new Map<Feed, { life: Subscription; isRunning: boolean; retryMs: number }>()
-  /** Listeners wait for a first round, so it has precedence. */
-  readonly #first = new Set<Feed>()
-  readonly #further = new Set<Feed>()
+  readonly #members = new Map<Feed, Member>()
+  readonly #due = new Set<Member>()
   #running = 0
   #isScheduled = false
   #hasWarned = false
@@ -58,98 +54,134 @@ export class Rounds {
 
   /** Lets a feed fetch, until its life ends. */
   add(feed: Feed, life: Subscription): void {
-    this.#feeds.set(feed, { life, isRunning: false, retryMs: RETRY_MS })
-    life.add(() => this.#feeds.delete(feed))
+    const member = { feed, life, isInRound: false, retryMs: RETRY_MS, heads: new Map() }
+    this.#members.set(feed, member)
+    life.add(() => this.#members.delete(feed) && this.#due.delete(member))
     this.schedule(feed)
   }
 
   schedule(feed: Feed): void {
-    if (this.#feeds.get(feed)?.isRunning !== false) return
-    ;(feed.isLoading ? this.#first : this.#further).add(feed)
+    const member = this.#members.get(feed)
+    if (member === undefined || member.isInRound || !feed.needsRound) return
+    this.#due.add(member)
     this.#wake()
   }
 
+  /** Returns whether a feed's last round has already brought what a keeper announces. */
+  hasFetched(feed: Feed, pid: Pid, version: number): boolean {
+    const [, incarnation, , , fetched = -1] = this.#members.get(feed)?.heads.get(pid) ?? []
+    return incarnation === this.#host.keepers.get(pid) && fetched >= version
+  }
+
   #wake(): void {
-    if (this.#isScheduled) return
+    if (this.#isScheduled || this.#due.size === 0 || this.#running >= ROUNDS_MAX) return
     this.#isScheduled = true
-    this.#mesh.environment.microtask(this.#startSome)
+    this.#mesh.environment.microtask(this.#startNext)
   }
 
-  readonly #startSome = (): void => {
+  readonly #startNext = (): void => {
     const { pace } = this.#mesh
-    for (const queue of [this.#first, this.#further]) {
-      for (const feed of queue) {
-        if (this.#running >= ROUNDS_MAX) break
-        if (!pace.spend()) return pace.defer(this.#startSome)
-        queue.delete(feed)
-        if (feed.needsRound) this.#start(feed)
-      }
-    }
+    if (!pace.spend()) return pace.defer(this.#startNext)
     this.#isScheduled = false
+    const due = [...this.#due]
+    // Listeners wait for a first round, so it has precedence.
+    const pids = (due.find(({ feed }) => feed.state === 'loading') ?? due[0])?.feed.toAsk()
+    if (pids === undefined) return
+    this.#start(
+      due.filter(({ feed }) => `${feed.toAsk()}` === `${pids}`),
+      new Set(pids),
+    )
+    this.#wake()
   }
 
-  #start(feed: Feed): void {
-    const [host, state] = [this.#host, this.#feeds.get(feed)]
-    if (state === undefined) return
-    const { scheduler } = this.#mesh.environment
-    const pids = new Set(feed.isLoading ? [...host.keepers.keys(), ...feed.wanted] : feed.wanted)
-    pids.delete(host.self.pid)
-    feed.wanted.clear()
-    const own = host.entriesOf(feed.pattern)
-    const question = [host.name, feed.pattern, pids.size === 0 ? [] : sumsOf(own)] as const
-    const found = new History(host.retention)
-    const [clocks, failed] = [new Map<Incarnation, number>(), new Set<Pid>()]
-    const ask = (pid: Pid): Observable<unknown> => {
-      let head: Fetched | undefined
-      return defer(() => host.fetch(pid, question)).pipe(
-        timeout({ each: SILENCE_MS, scheduler }),
-        tap({
-          next: (value) => (head === undefined ? (head = value) : this.#keep(pid, value, found)),
-          complete: () => head && clocks.set(head[1], head[2]),
-        }),
+  #start(members: readonly Member[], asked: ReadonlySet<Pid>): void {
+    const host = this.#host
+    this.#running++
+    for (const member of members) {
+      this.#due.delete(member)
+      member.isInRound = true
+      member.feed.begin(asked)
+    }
+    const patterns = this.#widestPatterns(members)
+    const found = new History(host.retention, {
+      evicted: (entry, isTooLarge) =>
+        host.history.has(entry.subject) || host.losses.evicted(entry, isTooLarge),
+    })
+    const exchange = new Exchange(host, this.#mesh, patterns, (entry) => found.add(entry))
+    const heads = new Map<Pid, Fetched>()
+    const ask = (pid: Pid): Observable<unknown> =>
+      exchange.ask(pid).pipe(
+        tap((head) => heads.set(pid, head)),
         catchError((error: unknown) => {
-          failed.add(pid)
           this.#warnOf(pid, error)
           return EMPTY
         }),
       )
-    }
-    const finish = (): void => {
-      // The entries from the start too: their buckets were not sent, and may be evicted by now.
-      for (const entry of [...own, ...host.entriesOf(feed.pattern)]) found.add(entry)
-      const { nowMs } = this.#mesh.pace
-      const entries = [...found.subjects()].flatMap((subject) => found.of(subject, nowMs))
-      entries.sort(compareEntries)
-      host.witness(entries.at(-1)?.stamp ?? 0)
-      if (feed.finish({ entries, clocks, asked: pids, failed })) host.onCaughtUp()
-      state.retryMs = failed.size === 0 ? RETRY_MS : Math.min(2 * state.retryMs, RETRY_MS_MAX)
-      const retry = (): void => {
-        for (const pid of failed) if (host.keepers.has(pid)) feed.want(pid)
-      }
-      if (failed.size > 0) state.life.add(timer(state.retryMs / 2, scheduler).subscribe(retry))
-    }
-    state.isRunning = true
-    this.#running++
-    const round = from(pids).pipe(mergeMap(ask)).subscribe({ complete: finish })
-    state.life.add(round)
+    const complete = (): void =>
+      this.#finish(members, this.#merge(patterns, found, exchange.described), asked, heads)
+    const round = from(asked).pipe(mergeMap(ask)).subscribe({ complete })
+    endWithLast(members, round)
     round.add(() => {
-      state.isRunning = false
       this.#running--
-      if (feed.needsRound) this.schedule(feed)
-      if (this.#first.size + this.#further.size > 0) this.#wake()
+      for (const member of members) {
+        member.isInRound = false
+        this.schedule(member.feed)
+      }
+      this.#wake()
     })
   }
 
-  #keep(from: Pid, [pid, incarnation, ageMs, memory]: Fetched, found: History): void {
-    const { codec, pace } = this.#mesh
-    const cell = memory && { memory, start: 0, end: memory.length }
-    const fields = tryDecode(codec, cell, false)
-    const entry: Entry | undefined =
-      cell && Array.isArray(fields)
-        ? entryOf({ pid, incarnation }, fields, cell, pace.nowMs - ageMs)
-        : undefined
-    if (entry !== undefined && entry.stamp > 0) found.add(entry)
-    else this.#mesh.listen().badMessage(from, 'a retained message is malformed')
+  /** Returns the patterns of a round, without those that another of them covers. */
+  #widestPatterns(members: readonly Member[]): string[] {
+    const feeds = new Set(members.map(({ feed }) => feed))
+    const isCovered = (feed: Feed): boolean =>
+      this.#host.feedsCovering(feed.pattern).some((other) => other !== feed && feeds.has(other))
+    return [...feeds].filter((feed) => !isCovered(feed)).map(({ pattern }) => pattern)
+  }
+
+  /** Returns a history of the fetched entries and the own ones, even those evicted meanwhile. */
+  #merge(patterns: readonly string[], found: History, described: ReadonlySet<Entry>): History {
+    const { history, retention } = this.#host
+    const own = entriesOfAll(this.#host, patterns)
+    const isUnchanged = own.length === described.size && own.every((entry) => described.has(entry))
+    if (found.size === 0 && (isUnchanged || described.size === 0)) return history
+    const merged = new History({ ...retention, bytes: Infinity })
+    for (const entry of [...described, ...own, ...found.of('>', this.#mesh.pace.nowMs)])
+      merged.add(entry)
+    return merged
+  }
+
+  #finish(
+    members: readonly Member[],
+    merged: History,
+    asked: ReadonlySet<Pid>,
+    heads: Member['heads'],
+  ): void {
+    const { nowMs } = this.#mesh.pace
+    const clocks = new Map(
+      [...heads.values()].map(([, incarnation, clock]) => [incarnation, clock]),
+    )
+    const failed = new Set([...asked].filter((pid) => !heads.has(pid)))
+    for (const member of members) {
+      const { feed, life } = member
+      if (life.closed) continue
+      const entries = merged.of(feed.pattern, nowMs)
+      member.heads = heads
+      if (failed.size === 0) member.retryMs = RETRY_MS
+      this.#host.witness(entries.at(-1)?.stamp ?? 0)
+      this.#host.onFinished(feed, feed.finish({ entries, clocks, asked, failed }))
+    }
+    if (failed.size > 0) this.#retryLater(members, failed)
+  }
+
+  #retryLater(members: readonly Member[], failed: ReadonlySet<Pid>): void {
+    const delayMs = members.reduce((least, { retryMs }) => Math.min(least, retryMs), Infinity)
+    for (const member of members) member.retryMs = Math.min(2 * delayMs, RETRY_MS_MAX)
+    const retry = (): void => {
+      for (const pid of failed)
+        if (this.#host.keepers.has(pid)) for (const { feed } of members) feed.want(pid)
+    }
+    endWithLast(members, timer(delayMs, this.#mesh.environment.scheduler).subscribe(retry))
   }
 
   /** A node that is away or busy needs no warning, since presence and `missed` show that. */
@@ -162,4 +194,12 @@ export class Rounds {
         messageOf(error),
     )
   }
+}
+
+/** Ends work that feeds share when the last of them has ended. */
+function endWithLast(members: readonly Member[], work: Subscription): void {
+  let left = members.length
+  const onEnded = (): void => void (--left === 0 && work.unsubscribe())
+  for (const { life } of members) life.add(onEnded)
+  work.add(() => members.forEach(({ life }) => life.remove(onEnded)))
 }

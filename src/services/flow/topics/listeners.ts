@@ -1,5 +1,5 @@
 /** The receiving end of topics: gives each message and each gap to the listeners of a node. */
-import { Subscription, noop, switchMap } from 'rxjs'
+import { Observable, Subscription, noop, switchMap } from 'rxjs'
 import { isCount } from '../../../common/base/fields.ts'
 import type { Incarnation } from '../../../common/model/envelope.ts'
 import type { Pid } from '../../../common/model/pid.ts'
@@ -15,16 +15,16 @@ import { Backlog } from './backlog.ts'
 import { copierOf } from './message-copies.ts'
 import type { Publishers } from './publishers.ts'
 import { A_SUBJECT, SubjectTrie } from './subjects.ts'
-import type { Listener } from './topic-carrier.ts'
+import type { Listener, Missed } from './topic-carrier.ts'
 
 /** A publisher is asked to hold back while this much waits here, until half of it is left. */
 const HOLD_BYTES = 2 ** 20
 
 interface Member {
   readonly listener: Listener
-  /** The position of this node's own messages at which it subscribed. */
+  /** The position of this node's own messages at which the listener subscribed. */
   readonly ownPosition: number
-  /** The lost publishers that it was told of. */
+  /** The lost publishers that the listener was told of. */
   readonly told: Set<Pid>
 }
 
@@ -56,7 +56,7 @@ export class Listeners implements Feature, Emitter {
   readonly #notices: Backlog
   /** The bytes of this node's own messages that were delivered. */
   #ownPosition = 0
-  /** Known to be valid. */
+  /** The last subject that was found valid, which saves checking it again. */
   #lastSubject: string | undefined
 
   constructor(mesh: Mesh, directory: Directory, publishers: Publishers, counters: FlowCounters) {
@@ -84,11 +84,10 @@ export class Listeners implements Feature, Emitter {
     const member = { listener, ownPosition: this.#publishers.ownPosition, told: new Set<Pid>() }
     topic.matching.count(pattern, member, 1)
     topic.listeners.add(member)
-    const { found, stop } = this.#publishers.rendezvous.findPublishers(name)
-    const life = new Subscription(stop)
+    const life = new Subscription(this.#publishers.rendezvous.findPublishers(name).stop)
     if (listener.ready !== undefined) {
-      const confirmed = found.pipe(switchMap(() => this.#directory.confirmed()))
-      life.add(confirmed.subscribe(() => this.#notices.after([listener], (one) => one.ready?.())))
+      const tell = (): void => this.#notices.after([listener], (one) => one.ready?.())
+      life.add(this.whenKnown(name).subscribe(tell))
     }
     return () => {
       life.unsubscribe()
@@ -99,6 +98,15 @@ export class Listeners implements Feature, Emitter {
       topic.patterns.delete(pattern)
       this.#directory.remove(record.ref)
     }
+  }
+
+  /** Emits once every reachable publisher of a topic knows the present listeners. */
+  whenKnown(name: string): Observable<void> {
+    return new Observable((subscriber) => {
+      const { found, stop } = this.#publishers.rendezvous.findPublishers(name)
+      subscriber.add(stop)
+      return found.pipe(switchMap(() => this.#directory.confirmed())).subscribe(subscriber)
+    })
   }
 
   /** Counts a message for the listeners of this node. @returns its `msgId` */
@@ -171,7 +179,7 @@ export class Listeners implements Feature, Emitter {
   #reportLost(members: readonly Member[], pid: Pid): void {
     if (members.length === 0) return
     const backlog = this.#backlogOf(pid)
-    backlog.after(members, ({ listener }) => listener.missed({ pid, reason: 'lost' }))
+    backlog.after(reportsOf(members, { pid, reason: 'lost' }), (report) => report())
     if (backlog.isEmpty) this.#backlogs.delete(pid)
   }
 
@@ -180,10 +188,10 @@ export class Listeners implements Feature, Emitter {
     const name = (fields[6] ?? fields[0]) as string
     const tap = this.taps.get(name)
     if (tap === undefined) return false
-    // Its own retained messages have reached it without a packet.
+    // This node's own retained messages have reached the topic without a packet.
     if (from.pid !== this.#mesh.pid || fields[4] === undefined) tap(from, fields, cell)
     const members = this.#topics.get(name)?.matching.match(fields[1] as string) ?? []
-    return members.every(({ listener }) => listener.next === noop)
+    return members.every(isFeed)
   }
 
   #deliver({ pid, incarnation }: Association, cell: Bytes): PacedWork | void {
@@ -195,9 +203,8 @@ export class Listeners implements Feature, Emitter {
     const topic = this.#topics.get(name as string)
     if (isCount(subject)) {
       this.#counters.missed += subject
-      return eachInTurn(pace, [...(topic?.listeners ?? [])], ({ listener }) =>
-        listener.missed({ pid, reason: 'dropped', count: subject }),
-      )
+      const gap = { pid, reason: 'dropped', count: subject } as const
+      return eachInTurn(pace, reportsOf([...(topic?.listeners ?? [])], gap), (report) => report())
     }
     const isSubject =
       typeof subject === 'string' && (subject === this.#lastSubject || A_SUBJECT.accepts(subject))
@@ -219,4 +226,17 @@ export class Listeners implements Feature, Emitter {
       if (position > ownPosition) listener.next(isLast ? message : copy())
     })
   }
+}
+
+/** The feed of a retained topic listens only for gaps, and gets its messages from the tap. */
+function isFeed({ listener }: Member): boolean {
+  return listener.next === noop
+}
+
+/** Returns the steps that report a gap. All feeds learn of it in one step, and so fetch together. */
+function reportsOf(members: readonly Member[], gap: Missed): (() => void)[] {
+  const report = ({ listener }: Member): void => listener.missed({ ...gap })
+  const feeds = members.filter(isFeed)
+  const steps = members.filter((member) => !isFeed(member)).map((member) => () => report(member))
+  return feeds.length === 0 ? steps : [() => feeds.forEach(report), ...steps]
 }

@@ -19,6 +19,16 @@ export const A_PATTERN: Rule = {
   accepts: (value) => A_TEXT.accepts(value) && PATTERN.test(value as string),
 }
 
+/** Returns whether the tokens of a pattern match a subject, or all subjects of another pattern. */
+export function covers(tokens: readonly string[], other: string): boolean {
+  const others = other.split('.')
+  if (tokens.at(-1) === '>' ? others.length < tokens.length : others.length !== tokens.length)
+    return false
+  return tokens.every(
+    (token, at) => token === '>' || token === others[at] || (token === '*' && others[at] !== '>'),
+  )
+}
+
 class TrieNode<T> {
   readonly children = new Map<string, TrieNode<T>>()
   /** How often each item was added with the pattern that ends here. */

@@ -61,7 +61,8 @@ describe('the first round', () => {
   })
 
   it('has the entries of this node from before the feed, and later ones come live', () => {
-    const { listener, finish, receive } = loading({}, 5)
+    const { host, listener, finish, receive } = loading({}, 5)
+    for (const published of [entry(1, 5), entry(1, 6, 5)]) host.history.add(published)
     finish([entry(1, 5), entry(1, 6, 5)])
     expect(listener.take()).toBe('(5) ready')
     receive(entry(1, 6, 5))

@@ -1,7 +1,8 @@
 /** The order in which a feed learns of a restart must not keep it fetching. */
 import { expect, it } from 'vitest'
 import type { Incarnation } from '../../../../src/common/model/envelope.ts'
-import { Feed, type Round } from '../../../../src/services/flow/retained/feed.ts'
+import { Feed } from '../../../../src/services/flow/retained/feed.ts'
+import type { Round } from '../../../../src/services/flow/retained/progress.ts'
 import { History } from '../../../../src/services/flow/retained/history.ts'
 
 const [OWN, FORMER, NEXT] = ['own', 'former', 'next'] as [Incarnation, Incarnation, Incarnation]

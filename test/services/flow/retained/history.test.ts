@@ -19,7 +19,7 @@ describe('History', () => {
       const dice = diceOf(seed)
       const limits = { count: 1 + dice(3), bytes: 1_280 + 256 * dice(20), ageMs: 12 }
       const [forgotten, dropped]: [string[], string[]] = [[], []]
-      const history = new History(limits, (subject) => forgotten.push(subject))
+      const history = new History(limits, { changed: (subject, last) => last ?? forgotten.push(subject) })
       let model: [subject: string, entries: Entry[]][] = []
       const bytes = () => model.reduce((sum, [, all]) => all.reduce((part, one) => part + 510 + one.cell.end, sum + 768), 0)
       const young = (all: Entry[], nowMs: number) => all.filter(({ bornMs }) => nowMs - bornMs < limits.ageMs)
@@ -29,7 +29,8 @@ describe('History', () => {
         const one = entry(subject, 1 + dice(12), { isClearing: dice(7) === 0, bornMs: nowMs, cell: cellOf(256 * dice(2)) })
         const former = model.find(([name]) => name === subject)?.[1] ?? []
         history.add(one)
-        if (!former.some(({ stamp, isClearing }) => stamp === one.stamp || (isClearing && stamp > one.stamp))) {
+        const fits = 768 + 510 + one.cell.end <= limits.bytes
+        if (fits && !former.some(({ stamp, isClearing }) => stamp === one.stamp || (isClearing && stamp > one.stamp))) {
           const all = [...former, one].toSorted((a, b) => a.stamp - b.stamp)
           const at = all.findLastIndex(({ isClearing }) => isClearing)
           model = [...model.filter(([name]) => name !== subject), [subject, [...(at < 0 ? [] : all.slice(at, at + 1)), ...all.slice(at + 1).slice(-limits.count)]]]
@@ -38,16 +39,29 @@ describe('History', () => {
         for (; bytes() > limits.bytes; prune()) model[0]?.[1].shift()
         if (dice(6) === 0) {
           history.expire(nowMs)
-          model = model.map(([name, all]) => [name, young(all, nowMs)])
+          model = model.map(([name, all]) => [name, young(all.slice(-1), nowMs).length === 0 ? [] : young(all, nowMs)])
           prune()
         }
         const text = (name: string, all: Entry[]) => `${name}:${all.map(({ stamp }) => stamp)}`
-        seen.push(`${history.bytes} ${history.isEmpty} ${history.has(subject)} ${[...history.subjects()].map((name) => text(name, history.of(name, nowMs)))}`)
+        seen.push(`${history.bytes} ${history.size === 0} ${history.has(subject)} ${[...history.subjects()].map((name) => text(name, history.of(name, nowMs)))}`)
         expected.push(`${bytes()} ${model.length === 0} ${model.some(([name]) => name === subject)} ${model.map(([name, all]) => text(name, young(all, nowMs)))}`)
       }
-      expect([seen, forgotten], `seed ${seed}`).toEqual([expected, dropped])
+      expect([seen, forgotten.toSorted()], `seed ${seed}`).toEqual([expected, dropped.toSorted()])
     }
   })
+})
+
+it('a history finds the subjects of a pattern as a regular expression does', () => {
+  const dice = diceOf(1)
+  const textOf = (tokens: string) => upTo(1 + dice(3)).map(() => tokens.charAt(dice(tokens.length))).join('.')
+  const history = new History({ count: 1, bytes: Infinity, ageMs: Infinity })
+  for (const stamp of upTo(2_000)) {
+    if (dice(3) === 0) history.add(entry(textOf('abc'), stamp + 1))
+    else history.forget(textOf('abc'))
+    const pattern = textOf('ab*') + (dice(2) === 0 ? '.>' : '')
+    const expression = new RegExp(`^${pattern.replaceAll('.', '\\.').replaceAll('*', '\\w').replace('>', '.+')}$`)
+    expect(history.subjects(pattern).toSorted()).toEqual(history.subjects().filter((one) => expression.test(one)).toSorted())
+  }
 })
 
 describe('Entry', () => {

@@ -6,6 +6,7 @@ import { describe, expect, it } from 'vitest'
 import * as rx from '../../../../src/index.ts'
 import { A_SUBJECT } from '../../../../src/services/flow/topics/subjects.ts'
 import type { World } from '../../../../src/testing.ts'
+import { allowWarnings } from '../../../warnings.ts'
 import { Online, type On, cluster, upTo } from '../cluster.ts'
 import { withBus } from '../simulated-bus.ts'
 
@@ -194,6 +195,7 @@ it('messages expire by their age, also on a node that has fetched them', () =>
 it('beyond retainBytes, the subjects that were written least recently go', () =>
   cluster((on, world) => {
     const { say, hear } = tools(on, world, topic({ retain: 1, retainBytes: 13_500 }))
+    allowWarnings(/raise retainBytes/)
     const live = hear(2)
     for (const value of upTo(30)) say(1, `s${value}`, value)
     expect(live).toEqual(upTo(30).map(String))

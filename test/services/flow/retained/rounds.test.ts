@@ -41,10 +41,14 @@ function setUp(keepers = [2]) {
       return values
     },
     witness: (stamp: number) => void (host.clock = stamp),
-    onCaughtUp: () => void events.push('caught up'),
+    onFinished: (_: Feed, hasNews: boolean) => void (hasNews && events.push('caught up')),
+    feedsCovering: () => [],
+    losses: { evicted: () => {} },
   }
   const mesh = {
     environment: { ...time.environment, warn: (text: string) => events.push(text) },
+    peers: new Map(),
+    limits: { maxMessageBytes: 1_024 + 8 },
     pace: new Pace(time.environment),
     codec: { decode: ({ memory }: Bytes) => JSON.parse(Buffer.from(memory).toString()) },
     listen: () => ({ badMessage: (pid: number, text: string) => events.push(`${pid}: ${text}`) }),
@@ -82,7 +86,8 @@ it('the first round asks all keepers, and merges their entries with its own in o
   answer(fetches[1], fetched(3, 1), fetched(2, 3))
   expect(listener.take()).toBe('')
   answer(fetches[2])
-  expect([listener.take(), host.clock, events]).toEqual(['(1) (2) (3) (4) ready', 4, []])
+  // Node 4 is no keeper, so others cannot ask it.
+  expect([listener.take(), host.clock, events]).toEqual(['(1) (2) (3) (4) ready', 4, ['caught up']])
   expect([host.entriesOf()[2]?.bornMs, take(), time.tasks.size]).toEqual([750, [], 0])
 })
 
@@ -174,8 +179,9 @@ it('32 rounds run at a time, first ones before others, and none of a feed that h
   const { time, follow, take, answer } = setUp()
   const old = follow('old')
   answer(take()[0])
-  const feeds = upTo(32).map((index) => follow(`${index}`))
-  old.feed.want(2)
+  const feeds = upTo(32).map((index) => (time.run(), follow(`${index}`)))
+  time.run()
+  old.feed.want(3)
   follow('ended').life.unsubscribe()
   follow('new')
   const running = take()
@@ -189,12 +195,39 @@ it('32 rounds run at a time, first ones before others, and none of a feed that h
   expect(time.tasks.size).toBe(1)
 })
 
+it.each([
+  ['this release', 0, ['e f']],
+  ['0.5.0', undefined, ['b', 'c', 'd', 'e', 'f']],
+])(
+  'feeds share questions as far as a message has room, and a node of %s understands them',
+  (_, version, further) => {
+    const { follow, take, answer } = setUp()
+    const listeners = [...'abcdef'].map((pattern) => follow(pattern).listener)
+    const patternsOf = ({ question: [, pattern, , more = ''] }: { question: Question }) =>
+      `${pattern} ${more}`.trim()
+    const first = take()
+    first[0]?.values.next(
+      version === undefined ? [2, processOf(2), 100] : [2, processOf(2), 100, undefined, version],
+    )
+    first[0]?.values.next(fetched(2, 1))
+    first[0]?.values.complete()
+    const rest = take()
+    expect([first.map(patternsOf), rest.map(patternsOf), listeners[0]?.take()]).toEqual([
+      ['a b c d'],
+      further,
+      '',
+    ])
+    for (const fetch of rest) answer(fetch)
+    expect(listeners.map((one) => one.take())).toEqual(['(1) ready', ...upTo(5).map(() => 'ready')])
+  },
+)
+
 it('rounds begin over several turns if they take time', () => {
-  const { time, host, follow, take } = setUp()
+  const { time, host, follow, take } = setUp([])
   const { fetch } = host
   let begun = 0
   host.fetch = (pid, question) => (time.block(20), begun++, fetch(pid, question))
-  for (const index of upTo(20)) follow(`${index}`)
+  for (const index of upTo(20)) follow(`${index}`).feed.want(2 + index)
   time.runMicrotasks()
   expect(begun).toBeLessThan(10)
   expect(take()).toHaveLength(20)

@@ -1,0 +1,95 @@
+/** The creation function `retainedMap`. */
+import type { Observable } from 'rxjs'
+import { type Sink, emitTo } from '../../common/handlers/sink.ts'
+import {
+  A_SINK,
+  checkArgument,
+  checkOptions,
+  invalidArgument,
+} from '../../common/model/check-arguments.ts'
+import { ClusterError } from '../../common/model/cluster-error.ts'
+import type { Mailbox } from '../../common/ports/mailbox.ts'
+import { servicesOf } from '../../common/ports/node-services.ts'
+import type { AnySchema, OutputOf } from '../../common/ports/schema.ts'
+import type { RejectedMessage } from '../../operators/decode-message.ts'
+import { type TopicDefinition, checkDefinition, decoderOf } from './definitions.ts'
+import { flowOf } from './flow.ts'
+import { MapView, type RetainedUpdate } from './retained/map-view.ts'
+import { retainedTopicOf } from './retained/retained-topics.ts'
+import { A_PATTERN } from './topics/subjects.ts'
+
+/** Options for `retainedMap`. */
+export interface RetainedMapOptions {
+  /**
+   * Receives each value that does not match the schema. Its subject counts as absent. If omitted, the
+   * first such value causes a warning.
+   */
+  readonly rejected?: Sink<RejectedMessage> | undefined
+}
+
+/** The result of `retainedMap`: an Observable of updates that can also be read directly. */
+export interface RetainedMap<T = unknown> extends Observable<RetainedUpdate<T>> {
+  /**
+   * The current value of each subject. Before the first update, it has only what the node already holds.
+   *
+   * @throws ClusterError `CLOSED` if the map has no subscriber, or its node has closed
+   */
+  readonly values: ReadonlyMap<string, T>
+  /** Whether the map is subscribed to and loaded, and every peer has answered. */
+  readonly complete: boolean
+}
+
+/**
+ * Follows the current value of each subject of a retained topic that matches a pattern. It first emits
+ * when it has loaded, and then whenever values are set or removed, or `waitingFor` changes.
+ *
+ *     const Prices = defineTopic({ name: 'prices', value: z.number(), retain: 1, retainMs: Infinity })
+ *     const prices = retainedMap(node, Prices)
+ *     prices.subscribe(({ changes, complete }) => console.log(changes, complete))
+ *     publishOne(node, Prices, 'ACME', 50)
+ *     prices.values.get('ACME') // 50
+ *
+ * `values` can be read while the map has a subscriber, and already has what this node has just
+ * published or cleared. All subscribers of one map share its values, so do not modify them.
+ *
+ * @param pattern as for `listen`. Default: `>`
+ * @returns an Observable that completes when the node closes. It errors with `OVERLOADED` if the
+ *   node would have more than 10,000 patterns
+ * @throws ClusterError `INVALID_ARGUMENT` for a topic without `retain`
+ */
+export function retainedMap<Value extends AnySchema>(
+  node: Mailbox<unknown, never>,
+  definition: TopicDefinition<Value>,
+  pattern = '>',
+  options: RetainedMapOptions = {},
+): RetainedMap<OutputOf<Value>> {
+  const call = 'retainedMap'
+  const flow = flowOf(call, node)
+  checkDefinition(call, definition, 'topic')
+  checkArgument(call, 'pattern', pattern, A_PATTERN)
+  checkOptions(call, options, { optional: { rejected: A_SINK } })
+  const { name, retain, value } = definition
+  if (retain === undefined)
+    throw invalidArgument(call, [`definition: topic "${name}" has no retain`])
+  const reject = (message: RejectedMessage): void => {
+    servicesOf(node)?.tallies?.add('rejected', `topic ${name}`)
+    emitTo(options.rejected ?? flow.warnOfRejected(definition), message)
+  }
+  const topic = (): ReturnType<typeof retainedTopicOf> =>
+    retainedTopicOf(call, node, flow, definition)
+  let view: MapView | undefined
+  const updates = flow.whileOpen<RetainedUpdate>((subscriber) => {
+    if (!view?.isOpen) view = new MapView(topic(), pattern, decoderOf(value), reject)
+    view.add(subscriber)
+  })
+  const values = (): RetainedMap['values'] => {
+    if (view?.isOpen) return view.values
+    const problem = flow.isEnded
+      ? `node ${flow.mesh.pid} is closed`
+      : `the map of topic "${name}" has no subscriber: keep a subscription while you read it`
+    throw new ClusterError('CLOSED', `${call}: ${problem}`)
+  }
+  const complete = (): boolean => view?.isOpen === true && topic().waitingFor(pattern)?.length === 0
+  const getters = { values: { get: values }, complete: { get: complete } }
+  return Object.defineProperties(updates, getters) as RetainedMap<OutputOf<Value>>
+}

@@ -1,0 +1,175 @@
+/** Which nodes keep a topic, which do not, and of which this node cannot tell. */
+import { BehaviorSubject, ReplaySubject, count, noop, take } from 'rxjs'
+import { isClusterError } from '../../../common/model/cluster-error.ts'
+import type { Incarnation } from '../../../common/model/envelope.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import { observe } from '../observe.ts'
+import { type PresenceUpdate, presence, track } from '../track.ts'
+import { FETCH, KEEPERS } from './fetch.ts'
+import type { Shared } from './shared.ts'
+
+/** The changes of this long are announced together. */
+const ANNOUNCE_MS = 500
+const SURVEY_MS = 1_000
+/** How long a lost keeper is expected back. A crashed one holds up the dropping of clearings as long. */
+const LOST_MS = 600_000
+
+/** The changes of one update of the presence. */
+export interface KeepersChange {
+  readonly joined: Pid[]
+  readonly announced: [Pid, version: number][]
+  hasLeft: boolean
+}
+
+/**
+ * A peer is *present* while it has an entry in the presence `KEEPERS`, and *empty* once it has closed or
+ * has answered that it has nothing. Any other peer is *unknown*: a silent keeper has no entry either.
+ */
+export class Keepers {
+  readonly present = new Map<Pid, Incarnation>()
+  /** Emits once the reachable keepers are known. */
+  readonly listed = new ReplaySubject<void>()
+  readonly #shared: Shared
+  readonly #name: string
+  readonly #empty = new Set<Pid>()
+  /** The keepers that have vanished without closing, each with the time until which it counts. */
+  readonly #lost = new Map<Pid, number>()
+  readonly #probing = new Set<Pid>()
+  readonly #surveyors = new Set<() => void>()
+  readonly #announced = new BehaviorSubject(0)
+  #version = 0
+  /** Whether a peer may know the version, so that further news need another. */
+  #isRevealed = true
+  #isListed = false
+  #isSurveyDue = false
+
+  /** @throws ClusterError `OVERLOADED` */
+  constructor(shared: Shared, name: string, onChange: (change: KeepersChange) => void) {
+    const { node, flow, life } = shared
+    this.#shared = shared
+    this.#name = name
+    const failures: unknown[] = []
+    const entry = this.#announced.pipe(track(node, KEEPERS, name))
+    life.add(entry.subscribe({ error: (error: unknown) => failures.push(error) }))
+    if (failures.length > 0) throw failures[0]
+    const closings = flow.presences.withdrawn.subscribe((record) => {
+      if (record.name === KEEPERS.name && record.key === name) this.#empty.add(record.owner.pid)
+    })
+    const updates = presence(node, KEEPERS, { key: name }).subscribe((update) => {
+      onChange(this.#apply(update))
+      this.#isListed = true
+      this.listed.next()
+      this.listed.complete()
+      this.#survey()
+    })
+    const peers = node.peers.subscribe(() => shared.later(() => this.#survey()))
+    for (const subscription of [closings, updates, peers]) life.add(subscription)
+    const changed = (pid: Pid): void => this.#probe(pid)
+    flow.mesh.features.push({ opened: noop, received: () => false, lost: noop, changed })
+  }
+
+  get unknown(): Pid[] {
+    return [...this.#shared.node.peers.value.keys()].filter((pid) => this.#isUnknown(pid))
+  }
+
+  /** Whether `present` has all keepers, so none was lost recently. */
+  get areAllPresent(): boolean {
+    for (const [pid, untilMs] of this.#lost)
+      if (untilMs <= this.#shared.flow.mesh.pace.nowMs) this.#lost.delete(pid)
+    return this.#isListed && this.#lost.size === 0
+  }
+
+  /** Asks the unknown peers, and calls back when `unknown` may have changed. @returns stops that */
+  survey(onChanged: () => void): () => void {
+    if (this.#surveyors.add(onChanged).size === 1) this.#shared.later(() => this.#survey())
+    return () => void this.#surveyors.delete(onChanged)
+  }
+
+  /** Tells the other keepers soon that this node may have entries which they lack. */
+  announce(): void {
+    if (this.#version === this.#announced.value)
+      this.#shared.after(ANNOUNCE_MS, () => this.#announced.next(this.revealVersion()))
+    if (this.#isRevealed) this.#version++
+    this.#isRevealed = false
+  }
+
+  /** Returns the version of what this node has now, even if that is yet to be announced. */
+  revealVersion(): number {
+    this.#isRevealed = true
+    return this.#version
+  }
+
+  #apply(update: PresenceUpdate<number>): KeepersChange {
+    const { mesh } = this.#shared.flow
+    const change: KeepersChange = { joined: [], announced: [], hasLeft: false }
+    for (const entry of update.type === 'state' ? update.entries : update.changes) {
+      const { pid, incarnation, value } = entry
+      const type = 'type' in entry ? entry.type : 'join'
+      if (pid === mesh.pid) continue
+      if (type === 'update') change.announced.push([pid, value])
+      else if (type === 'join') {
+        change.joined.push(pid)
+        this.present.set(pid, incarnation)
+        this.#empty.delete(pid)
+        this.#lost.delete(pid)
+      } else {
+        change.hasLeft = true
+        if (this.present.get(pid) !== incarnation) continue
+        this.present.delete(pid)
+        if (!this.#empty.has(pid)) this.#lost.set(pid, mesh.pace.nowMs + LOST_MS)
+      }
+    }
+    if (change.hasLeft) this.announce()
+    return change
+  }
+
+  #isUnknown(pid: Pid): boolean {
+    if (this.present.has(pid) || this.#empty.has(pid)) return false
+    const peer = this.#shared.node.peers.value.get(pid)
+    return peer !== undefined && peer.occasional !== true
+  }
+
+  #survey(): void {
+    const { node, flow, life } = this.#shared
+    if (life.closed || !this.#isListed) return
+    for (const pid of this.#empty)
+      if (!node.peers.value.has(pid) && !this.present.has(pid)) this.#empty.delete(pid)
+    if (this.#surveyors.size === 0) return
+    for (const pid of this.unknown) {
+      flow.mesh.reach(pid)
+      this.#probe(pid)
+    }
+    for (const onChanged of this.#surveyors) onChanged()
+    if (this.#isSurveyDue || this.unknown.length === 0) return
+    this.#isSurveyDue = true
+    this.#shared.after(SURVEY_MS, () => {
+      this.#isSurveyDue = false
+      this.#survey()
+    })
+  }
+
+  /** Finds out whether an unknown peer is empty. One that has entries will turn up as present. */
+  #probe(pid: Pid): void {
+    const { node, flow, life } = this.#shared
+    const isWanted = this.#isListed && (this.#surveyors.size > 0 || this.#lost.has(pid))
+    if (!isWanted || life.closed || !this.#isUnknown(pid) || this.#probing.has(pid)) return
+    const end = (isEmpty: boolean): void => {
+      this.#probing.delete(pid)
+      if (!isEmpty || !this.#isUnknown(pid)) return
+      this.#empty.add(pid)
+      this.#lost.delete(pid)
+      for (const onChanged of this.#surveyors) onChanged()
+    }
+    const state = flow.mesh.peers.get(pid)?.state
+    if (state !== 'up')
+      return end(state === 'closed' || state === 'unopened' || state === 'unsupported')
+    this.#probing.add(pid)
+    const answer = observe(node, pid, FETCH, [this.#name, '>', []], { graceMs: 0, demand: 2 })
+    const probe = answer.pipe(take(2), count()).subscribe({
+      // The first value is the head.
+      next: (values) => end(values < 2),
+      error: (error: unknown) => end(isClusterError(error, 'NOT_SERVED')),
+    })
+    life.add(probe)
+  }
+}

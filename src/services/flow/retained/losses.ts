@@ -1,0 +1,97 @@
+/** The warnings and metrics that tell when a retained topic loses a value, or is about to. */
+import { servicesOf } from '../../../common/ports/node-services.ts'
+import { systemEnvironment } from '../../../common/ports/system.ts'
+import { type Tallies, Tally } from '../../../common/ports/tallies.ts'
+import type { TopicDefinition } from '../definitions.ts'
+import type { Entry } from './entry.ts'
+import type { Cause, History, Retention } from './history.ts'
+import type { Shared } from './shared.ts'
+
+/** A live message is rarely this late: a silent link is given up after about 11 s. */
+const LATE_MS = 15_000
+/** Ages are rounded at each fetch, so two messages that are closer than this count as concurrent. */
+const CONCURRENT_MS = 100
+/** The warnings that simulated nodes have given. They share them, since a search starts thousands. */
+const SIMULATED = new WeakMap<TopicDefinition, Set<string>>()
+
+/** Gives each kind of warning once per topic. */
+export class Losses {
+  readonly #shared: Shared
+  readonly #definition: TopicDefinition
+  readonly #retention: Retention
+  readonly #tallies: Tallies | undefined
+  readonly #bytes: Tally
+  readonly #subjects: Tally
+  /** This topic's part of the gauges, which it may share with others under the name `_OTHER`. */
+  readonly #counted = { bytes: 0, size: 0 }
+  readonly #warned: Set<string>
+
+  constructor(shared: Shared, definition: TopicDefinition, retention: Retention) {
+    this.#shared = shared
+    this.#definition = definition
+    this.#retention = retention
+    const tallies = (this.#tallies = servicesOf(shared.node)?.tallies)
+    tallies?.of('evicted', definition.name)
+    this.#bytes = tallies?.of('retained-bytes', definition.name) ?? new Tally()
+    this.#subjects = tallies?.of('retained-subjects', definition.name) ?? new Tally()
+    const isSimulated = shared.flow.mesh.environment.warn === undefined
+    this.#warned = (isSimulated && SIMULATED.get(definition)) || new Set()
+    if (isSimulated) SIMULATED.set(definition, this.#warned)
+  }
+
+  measure({ bytes, size }: History): void {
+    this.#bytes.total += bytes - this.#counted.bytes
+    this.#subjects.total += size - this.#counted.size
+    this.#counted.bytes = bytes
+    this.#counted.size = size
+  }
+
+  evicted({ subject, isClearing }: Entry, isTooLarge: boolean): void {
+    this.#tallies?.add('evicted', this.#definition.name)
+    const what = `${isClearing ? 'the clearing' : 'a message'} of subject "${subject}"`
+    const limit = `retainBytes (${this.#retention.bytes})`
+    const problem = isTooLarge
+      ? `cannot retain ${what}, which alone exceeds ${limit}`
+      : `has reached ${limit}, and has evicted ${what}`
+    this.#warn(isTooLarge ? 'size' : 'bytes', `${problem}: raise retainBytes`)
+  }
+
+  /** Notes that an entry is no longer the last one of its subject. */
+  replaced(former: Entry, last: Entry | undefined, cause: Cause): void {
+    if (cause === 'expired' && !former.isClearing && this.#definition.retainMs === undefined) {
+      const problem = `has dropped the only value of subject "${former.subject}" after the default of 24 hours`
+      this.#warn('age', `${problem}: set retainMs to Infinity, or to the age that you want`)
+    }
+    // The age of another node's entry is never overestimated, so that entry really is the older one.
+    const isOwn = former.incarnation === this.#shared.flow.mesh.incarnation
+    if (isOwn && last !== undefined && last.bornMs < former.bornMs - CONCURRENT_MS)
+      this.#warnOfClock(former, last)
+  }
+
+  /** Checks a live entry, since its publisher may be a script that ends before it fetches anything. */
+  arrived(entry: Entry, last: Entry | undefined): void {
+    if (last === undefined || entry.stamp === 0 || entry.stamp >= last.stamp) return
+    const isLate = entry.stamp / 1_000 < this.#shared.wallMs() - LATE_MS
+    if (isLate && entry.pid !== last.pid) this.#warnOfClock(entry, last)
+  }
+
+  #warnOfClock(ignored: Entry, kept: Entry): void {
+    // In a simulation, wrong clocks are injected on purpose.
+    if (this.#retention.count > 1 || this.#shared.flow.mesh.environment.warn === undefined) return
+    this.#warn(
+      'clock',
+      `ignores a new value of subject "${ignored.subject}" from node ${ignored.pid}, which is dated ` +
+        `${Math.round((kept.stamp - ignored.stamp) / 1_000)} ms before that from node ${kept.pid}: ` +
+        'check their clocks, or wait for retainedMap before publishing',
+    )
+  }
+
+  /** A simulation warns too, because the application would reach the same limit in production. */
+  #warn(kind: string, text: string): void {
+    if (this.#warned.has(kind)) return
+    this.#warned.add(kind)
+    const { pid, environment } = this.#shared.flow.mesh
+    const output = environment.warn === undefined ? systemEnvironment : environment
+    output.warn?.(`topic "${this.#definition.name}" on node ${pid} ${text}`)
+  }
+}

@@ -1,0 +1,143 @@
+/** The decoded values behind `retainedMap`, and the updates that its subscribers get. */
+import type { Subscriber } from 'rxjs'
+import type { Decode } from '../../../common/handlers/decode-with.ts'
+import { type Sink, emitOrFail } from '../../../common/handlers/sink.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import { type Context, currentContext } from '../../../common/ports/subscriber-context.ts'
+import type { RejectedMessage } from '../../../operators/decode-message.ts'
+import type { Entry } from './entry.ts'
+import type { Cause } from './history.ts'
+import type { RetainedTopic, Watcher } from './retained-topic.ts'
+
+/** A change of one subject in a `retainedMap`. */
+export type RetainedChange<T = unknown> =
+  | { readonly type: 'set'; readonly subject: string; readonly value: T }
+  | {
+      readonly type: 'remove'
+      readonly subject: string
+      /** `rejected` means that the subject's new value does not match the schema. */
+      readonly reason: 'cleared' | 'expired' | 'evicted' | 'rejected'
+    }
+
+/** What a `retainedMap` emits. */
+export interface RetainedUpdate<T = unknown> {
+  /** The current value of each subject. This is the same live map in every update, not a copy. */
+  readonly values: ReadonlyMap<string, T>
+  /** The last change of each subject since the previous update. The first update sets all values. */
+  readonly changes: readonly RetainedChange<T>[]
+  /** Whether every peer has answered, so that `waitingFor` is empty. */
+  readonly complete: boolean
+  /** The peers that have not answered yet or are out of reach, and so may have other values. */
+  readonly waitingFor: readonly Pid[]
+}
+
+interface Reader {
+  readonly subscriber: Subscriber<RetainedUpdate>
+  readonly context: Context
+  /** By subject, the change for the next update, and whether the reader knows the subject. */
+  readonly pending: Map<string, { readonly change: RetainedChange; readonly isKnown: boolean }>
+  /** The `waitingFor` of the last update, as text; undefined before the first update. */
+  told: string | undefined
+}
+
+/** The values change with the history, at once. Subscribers are told later, within the time slice. */
+export class MapView implements Watcher {
+  readonly values = new Map<string, unknown>()
+  readonly #topic: RetainedTopic
+  readonly #pattern: string
+  readonly #decode: Decode<unknown>
+  readonly #rejected: Sink<RejectedMessage>
+  readonly #readers = new Set<Reader>()
+  /** The readers for which no update is queued. */
+  readonly #idle = new Set<Reader>()
+  readonly #stop: () => void
+
+  /** @throws ClusterError `OVERLOADED` */
+  constructor(
+    topic: RetainedTopic,
+    pattern: string,
+    decode: Decode<unknown>,
+    rejected: Sink<RejectedMessage>,
+  ) {
+    this.#topic = topic
+    this.#pattern = pattern
+    this.#decode = decode
+    this.#rejected = rejected
+    this.#stop = topic.watch(pattern, this)
+  }
+
+  /** A view ends with its last subscriber. */
+  get isOpen(): boolean {
+    return this.#readers.size > 0
+  }
+
+  add(subscriber: Subscriber<RetainedUpdate>): void {
+    const reader = { subscriber, context: currentContext(), pending: new Map(), told: undefined }
+    this.#readers.add(reader)
+    this.#queue([reader])
+    subscriber.add(() => {
+      this.#readers.delete(reader)
+      this.#idle.delete(reader)
+      if (!this.isOpen) this.#stop()
+    })
+  }
+
+  changed(subject: string, last: Entry | undefined, cause: Cause): void {
+    const change = this.#changeOf(subject, last, cause)
+    const wasThere = this.values.has(subject)
+    if (change.type === 'set') this.values.set(subject, change.value)
+    else if (!this.values.delete(subject)) return
+    for (const { pending, told } of this.#readers) {
+      if (told === undefined) continue
+      const isKnown = pending.get(subject)?.isKnown ?? wasThere
+      if (isKnown || change.type === 'set') pending.set(subject, { change, isKnown })
+      else pending.delete(subject)
+    }
+    this.refresh()
+  }
+
+  refresh(): void {
+    if (this.#idle.size === 0) return
+    this.#queue([...this.#idle])
+    this.#idle.clear()
+  }
+
+  #changeOf(subject: string, last: Entry | undefined, cause: Cause): RetainedChange {
+    if (last === undefined || last.isClearing)
+      return { type: 'remove', subject, reason: cause === 'added' ? 'cleared' : cause }
+    const { shared } = this.#topic
+    const [, , msg] = shared.flow.mesh.codec.decode(last.cell) as unknown[]
+    const decoded = this.#decode(msg)
+    if ('value' in decoded) return { type: 'set', subject, value: decoded.value }
+    const { pid, incarnation } = last
+    const envelope = { pid, incarnation, msgId: shared.flow.listeners.countHeard(), subject, msg }
+    const error = (thrown: unknown): void =>
+      [...this.#readers].forEach(({ subscriber }) => subscriber.error(thrown))
+    shared.later(
+      () => this.isOpen && emitOrFail({ error }, this.#rejected, { envelope, ...decoded }),
+    )
+    return { type: 'remove', subject, reason: 'rejected' }
+  }
+
+  #queue(readers: readonly Reader[]): void {
+    const { shared } = this.#topic
+    shared.later(() => shared.backlog.after(readers, (reader) => this.#update(reader)))
+  }
+
+  #update(reader: Reader): void {
+    const { subscriber, context, pending, told } = reader
+    if (subscriber.closed) return
+    this.#idle.add(reader)
+    const waitingFor = this.#topic.waitingFor(this.#pattern)
+    if (waitingFor === undefined || (pending.size === 0 && told === `${waitingFor}`)) return
+    const { values } = this
+    const changes: RetainedChange[] =
+      told === undefined
+        ? Array.from(values, ([subject, value]) => ({ type: 'set', subject, value }))
+        : Array.from(pending.values(), ({ change }) => change)
+    pending.clear()
+    reader.told = `${waitingFor}`
+    const complete = waitingFor.length === 0
+    context.runInAsyncScope(() => subscriber.next({ values, changes, complete, waitingFor }))
+  }
+}

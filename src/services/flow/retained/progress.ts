@@ -1,0 +1,68 @@
+/** How far the fetches of one feed have come with each publisher. */
+import type { Incarnation } from '../../../common/model/envelope.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import type { Entry, Origin } from './entry.ts'
+
+/** What one round of fetches has brought. */
+export interface Round {
+  /** The fetched entries and those of this node, in their order. */
+  readonly entries: readonly Entry[]
+  /** The clock of each process that has answered, at its snapshot. */
+  readonly clocks: ReadonlyMap<Incarnation, number>
+  /** The nodes that were asked, and those among them that have not answered. */
+  readonly asked: ReadonlySet<Pid>
+  readonly failed: ReadonlySet<Pid>
+}
+
+/** Returns whether a round has found a publisher silent, or replaced by another process. */
+export function isOutOfReach({ asked, clocks }: Round, { pid, incarnation }: Origin): boolean {
+  return asked.has(pid) && !clocks.has(incarnation)
+}
+
+/** Divides each publisher's entries into those that a fetch brings, and those that come live. */
+export class Progress {
+  /** The nodes that did not answer when they were last asked. */
+  silent = new Set<Pid>()
+  /** By publisher, the stamp up to which a fetch has nothing to add. */
+  fetched = new Map<Incarnation, number>()
+  /** The clocks of the first round. An entry that is older was not missed. */
+  began: Round['clocks'] | undefined
+  readonly #self: Origin
+  readonly #keepers: ReadonlyMap<Pid, Incarnation>
+
+  constructor(self: Origin, keepers: ReadonlyMap<Pid, Incarnation>, clock: number) {
+    this.#self = self
+    this.#keepers = keepers
+    this.fetched.set(self.incarnation, clock)
+  }
+
+  copyFrom({ silent, fetched, began }: Progress): void {
+    this.silent = new Set(silent)
+    this.fetched = new Map(fetched)
+    this.began = began
+  }
+
+  /** @param held the live entries that have waited for the round */
+  advance(round: Round, held: readonly Entry[]): void {
+    const { fetched, silent } = this
+    this.began ??= round.clocks
+    const running = new Set([this.#self.incarnation, ...this.#keepers.values()])
+    for (const known of fetched.keys()) if (!running.has(known)) fetched.delete(known)
+    for (const [incarnation, clock] of round.clocks) fetched.set(incarnation, clock)
+    for (const entry of held)
+      if (isOutOfReach(round, entry)) fetched.set(entry.incarnation, entry.stamp)
+    for (const pid of silent) {
+      const incarnation = this.#keepers.get(pid)
+      if (incarnation === undefined || round.clocks.has(incarnation)) silent.delete(pid)
+    }
+    for (const pid of round.failed) silent.add(pid)
+  }
+
+  /** A third node may be ahead of the publisher's own link to this one, and must not overtake it. */
+  comesLive({ pid, incarnation, stamp }: Entry): boolean {
+    const isSending =
+      incarnation === this.#self.incarnation ||
+      (this.#keepers.get(pid) === incarnation && !this.silent.has(pid))
+    return isSending && stamp > (this.fetched.get(incarnation) ?? 0)
+  }
+}

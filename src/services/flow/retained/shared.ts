@@ -1,0 +1,23 @@
+/** What the retained topics of a node share. */
+import type { Subscription } from 'rxjs'
+import type { Mailbox } from '../../../common/ports/mailbox.ts'
+import type { Flow } from '../flow.ts'
+import type { Backlog } from '../topics/backlog.ts'
+
+/** The node, its clocks, and the queue of what waits for subscribers. */
+export interface Shared {
+  readonly node: Mailbox<unknown, never>
+  readonly flow: Flow
+  readonly backlog: Backlog
+  /** Ends when the node closes. */
+  readonly life: Subscription
+  /** The highest stamp that this node has given or received. */
+  clock: number
+  wallMs(): number
+  /** A hybrid logical clock in microseconds: near the wall clock, but above all that was received. */
+  nextStamp(): number
+  /** Runs work in order, after the code of the application that is running. */
+  later(work: () => void): void
+  /** Runs work after a delay, unless the node has closed. */
+  after(delayMs: number, work: () => void): Subscription
+}
