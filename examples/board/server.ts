@@ -1,22 +1,30 @@
 import { readFileSync } from 'node:fs'
 import { type IncomingMessage, type ServerResponse, createServer } from 'node:http'
 import { json } from 'node:stream/consumers'
-import { type TopicDefinition, joinCluster, listen, publishOne } from 'rx-cluster'
-import { type Observable, fromEvent, merge, startWith, takeUntil } from 'rxjs'
+import { type TopicDefinition, joinCluster, publishOne, retainedMap } from 'rx-cluster'
+import { type Observable, filter, firstValueFrom, fromEvent, merge, startWith, takeUntil, timeout } from 'rxjs'
 import { Chat, Line, Prices, Visit, priceFeed, visitsOf } from './room.ts'
 
 const page = readFileSync(new URL('page.html', import.meta.url))
 const port = Number(process.env['CLUSTER_PORT'] ?? 7200)
 const node = await joinCluster({ cluster: 'board', host: '127.0.0.1', port, portCount: 8 })
 const visit = visitsOf(node)
-// An instance keeps the history of what it listens to. It has fetched that when both are ready.
-const keep = (topic: TopicDefinition) =>
-  new Promise<void>((ready) => void listen(node, topic, '>', { ready }).subscribe())
+// Messages to a killed instance become dead letters. Its successor fetches them, so ignore those.
+node.deadLetters.subscribe(({ reason }) => reason.startsWith('peer-') || console.warn(`lost: ${reason}`))
+
+async function keep(topic: TopicDefinition): Promise<void> {
+  const kept = retainedMap(node, topic)
+  kept.subscribe()
+  const complete = kept.pipe(filter((update) => update.complete), timeout(30_000))
+  await firstValueFrom(complete).catch(() => console.warn(`Some of ${topic.name} may be missing.`))
+}
 await Promise.all([keep(Chat), keep(Prices)])
 priceFeed(node).subscribe()
 
 function sendEvents(response: ServerResponse, events: Observable<unknown>): void {
-  response.writeHead(200, { 'content-type': 'text/event-stream' }).write('retry: 300\n\n')
+  // Without the second header, nginx buffers the events.
+  response.writeHead(200, { 'content-type': 'text/event-stream', 'x-accel-buffering': 'no' })
+  response.write('retry: 300\n\n')
   events.pipe(takeUntil(merge(fromEvent(response, 'close'), node.closing))).subscribe({
     next: (event) =>
       response.writableLength > 2 ** 18

@@ -1,24 +1,46 @@
-import type { IncomingMessage } from 'node:http'
+import type { IncomingMessage, Server } from 'node:http'
 import {
+  BadRequestException,
+  Body,
   Controller,
   ForbiddenException,
   type INestApplication,
   Inject,
   type MessageEvent,
+  Post,
   Query,
   Req,
   Sse,
 } from '@nestjs/common'
-import { NestFactory } from '@nestjs/core'
-import type { ClusterNode } from 'rx-cluster'
+import { HttpAdapterHost, NestFactory } from '@nestjs/core'
+import { type ClusterNode, publishOne, subjectToken } from 'rx-cluster'
 import { CLUSTER_NODE } from 'rx-cluster/nestjs'
-import { type Observable, interval, map, merge, tap } from 'rxjs'
-import { type RoomsOf, linesOf } from './lines.ts'
+import { type Observable, ReplaySubject, interval, map, merge, takeUntil, tap } from 'rxjs'
+import { Chat, type RoomsOf, linesOf } from './lines.ts'
+
+/** How long requests may take to finish in a shutdown. */
+const HTTP_DRAIN_MS = 10_000
 
 @Controller()
 class LinesController {
   @Inject(CLUSTER_NODE) private readonly node!: ClusterNode
   @Inject('ROOMS_OF') private readonly roomsOf!: RoomsOf
+  @Inject(HttpAdapterHost) private readonly http!: HttpAdapterHost
+  private readonly stopping = new ReplaySubject<void>()
+
+  /** Nest waits for all connections, so this ends the event streams and lets other requests finish. */
+  onModuleDestroy(): void {
+    this.stopping.next()
+    const server: Server = this.http.httpAdapter.getHttpServer()
+    setTimeout(() => server.closeAllConnections(), HTTP_DRAIN_MS).unref()
+  }
+
+  @Post()
+  say(@Req() { headers }: IncomingMessage, @Query('room') room: string, @Body('text') text: unknown): void {
+    if (!this.roomsOf(headers.cookie).includes(room)) throw new ForbiddenException()
+    if (typeof text !== 'string') throw new BadRequestException()
+    publishOne(this.node, Chat, `room.${subjectToken(room)}`, text)
+  }
 
   @Sse()
   lines(@Req() { headers, socket }: IncomingMessage, @Query('room') room: unknown): Observable<MessageEvent> {
@@ -31,7 +53,8 @@ class LinesController {
       behind = socket.writableNeedDrain ? behind + 1 : 0
       if (behind > 1_000) socket.destroy()
     }
-    return merge(lines.pipe(map((data) => ({ data, retry: 500 }))), pings).pipe(tap(limit))
+    const hangUp = this.stopping.pipe(tap(() => socket.destroy()))
+    return merge(lines.pipe(map((data) => ({ data, retry: 500 }))), pings).pipe(tap(limit), takeUntil(hangUp))
   }
 }
 
@@ -49,7 +72,7 @@ export async function serve(node: ClusterNode, roomsOf: RoomsOf, port: number): 
     { provide: 'ROOMS_OF', useValue: roomsOf },
   ]
   const module = { module: AppModule, controllers: [LinesController], providers }
-  const app = await NestFactory.create(module, { forceCloseConnections: true, logger: ['error'] })
+  const app = await NestFactory.create(module, { logger: ['error'] })
   node.closing.subscribe(() => void app.close())
   await app.listen(port, '127.0.0.1')
   return app

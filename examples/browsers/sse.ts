@@ -8,7 +8,9 @@ export function serve(node: ClusterNode, roomsOf: RoomsOf, port: number): Server
     const room = new URLSearchParams(request.url?.split('?')[1]).get('room')
     const lines = linesOf(node, roomsOf(request.headers.cookie), room)
     if (lines === undefined) return void response.writeHead(403).end()
-    response.writeHead(200, { 'content-type': 'text/event-stream' }).write('retry: 500\n\n')
+    // Without the second header, nginx buffers the events.
+    response.writeHead(200, { 'content-type': 'text/event-stream', 'x-accel-buffering': 'no' })
+    response.write('retry: 500\n\n')
     const comments = interval(15_000).pipe(map(() => ':\n\n'))
     merge(lines.pipe(map((line) => `data: ${JSON.stringify(line)}\n\n`)), comments)
       .pipe(takeUntil(fromEvent(response, 'close')))

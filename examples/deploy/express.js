@@ -1,6 +1,6 @@
 /** The same service as `fastify.js`, behind Express. */
 import { defineTopic, health, joinCluster, listen, metricsText, publish } from 'rx-cluster'
-import { Subject, takeUntil } from 'rxjs'
+import { Subject, interval, takeUntil } from 'rxjs'
 import express from 'express'
 
 /** A client that reads slower is disconnected, and can connect again. */
@@ -34,7 +34,8 @@ app.post('/events', express.json(), (request, response) => {
 })
 
 app.get('/events', (request, response) => {
-  response.writeHead(200, { 'content-type': 'text/event-stream' })
+  // Without the second header, nginx buffers the events.
+  response.writeHead(200, { 'content-type': 'text/event-stream', 'x-accel-buffering': 'no' })
   // A client that has the headers hears every event that is posted afterwards, on any instance.
   const ready = () => response.flushHeaders()
   const events = listen(node, Events, 'posted', { ready })
@@ -46,6 +47,8 @@ app.get('/events', (request, response) => {
       },
       complete: () => response.end(),
     })
+  // A proxy closes a silent response: nginx does after 60 s.
+  events.add(interval(15_000).subscribe(() => response.write(':\n\n')))
   response.on('close', () => events.unsubscribe())
 })
 

@@ -11,7 +11,7 @@
  */
 import { defineTopic, health, joinCluster, listen, logTo, metricsText, publish } from 'rx-cluster'
 import Fastify from 'fastify'
-import { Subject, takeUntil } from 'rxjs'
+import { Subject, interval, takeUntil } from 'rxjs'
 
 /** A client that reads slower is disconnected, and can connect again. */
 const UNREAD_BYTES_MAX = 1_000_000
@@ -41,7 +41,8 @@ app.post('/events', (request, reply) => {
 app.get('/events', (request, reply) => {
   reply.hijack()
   const { raw } = reply
-  raw.writeHead(200, { 'content-type': 'text/event-stream' })
+  // Without the second header, nginx buffers the events.
+  raw.writeHead(200, { 'content-type': 'text/event-stream', 'x-accel-buffering': 'no' })
   // A client that has the headers hears every event that is posted afterwards, on any instance.
   const ready = () => raw.flushHeaders()
   const events = listen(node, Events, 'posted', { ready })
@@ -53,6 +54,8 @@ app.get('/events', (request, reply) => {
       },
       complete: () => raw.end(),
     })
+  // A proxy closes a silent response: nginx does after 60 s.
+  events.add(interval(15_000).subscribe(() => raw.write(':\n\n')))
   raw.on('close', () => events.unsubscribe())
 })
 

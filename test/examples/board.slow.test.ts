@@ -1,4 +1,4 @@
-/** `npm run example board` in Chromium, from the packed package. */
+/** `npm run example board` in Chromium, from the packed package, and behind nginx if that is installed. */
 import { cpSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -9,6 +9,7 @@ import { freePorts } from '../../harness/ports.js'
 import { executablePath } from '../chromium.ts'
 import { absolute } from '../docs/documents.ts'
 import { createPackedProject } from '../docs/packed-project.ts'
+import { hasNginx, startNginx } from '../nginx.ts'
 import { startNode } from '../processes.ts'
 
 const MARKUP = '<img src=x onerror=alert(1)>'
@@ -25,11 +26,12 @@ it.skipIf(executablePath === '')('the board survives a late joiner, a closed tab
   const browser = await chromium.launch({ executablePath })
   onTestFinished(() => browser.close())
   await board.line((line) => line.startsWith('Enter r'))
+  const front = hasNginx ? (await startNginx(port)).port : port
   const complaints: string[] = []
   const open = async (user: string) => {
     const page = await browser.newPage({ viewport: { width: 960, height: 560 } })
     page.on('pageerror', ({ message }) => complaints.push(message)).on('dialog', () => complaints.push('a dialog'))
-    await page.goto(`http://127.0.0.1:${port}/?user=${encodeURIComponent(user)}`)
+    await page.goto(`http://127.0.0.1:${front}/?user=${encodeURIComponent(user)}`)
     return page
   }
   const say = async (page: Page, text: string) => {
@@ -63,6 +65,10 @@ it.skipIf(executablePath === '')('the board survives a late joiner, a closed tab
     await expect.poll(async () => (await confirmed(page)).toSorted(), PATIENCE).toEqual(said.toSorted())
   }
   await feedGoesOn(ann)
+
+  await bob.route('**/events?*', (route) => route.fulfill({ status: 502 }), { times: 1 })
+  await bob.getByRole('button', { name: '#lobby' }).click()
+  await expect.poll(async () => (await confirmed(bob)).length, PATIENCE).toBe(said.length)
 
   board.child.stdin.write('k\n')
   await board.line((line) => line.includes('was killed'))

@@ -1,21 +1,26 @@
 /** The recipes of docs/how-to/browsers.md, each with the client that its users have. */
 import 'reflect-metadata'
 import { once } from 'node:events'
+import { request } from 'node:http'
 import { connect } from 'node:net'
 import { setImmediate as turn, setTimeout as sleep } from 'node:timers/promises'
-import { createTRPCClient, httpSubscriptionLink } from '@trpc/client'
+import { createTRPCClient, httpSubscriptionLink, retryLink } from '@trpc/client'
 import { EventSource } from 'eventsource'
 import { Observable, distinct, repeat, retry } from 'rxjs'
 import { webSocket } from 'rxjs/webSocket'
-import { describe, expect, it, onTestFinished } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { WebSocket } from 'ws'
 import { Chat, type Line } from '../../examples/browsers/lines.ts'
 import * as nest from '../../examples/browsers/nest.ts'
+import { linesFrom } from '../../examples/browsers/page.ts'
 import * as sse from '../../examples/browsers/sse.ts'
 import * as trpc from '../../examples/browsers/trpc.ts'
 import * as ws from '../../examples/browsers/web-socket.ts'
+import { freePortRange } from '../../harness/port-range.js'
 import { freePorts } from '../../harness/ports.js'
 import { type ClusterNode, createNode, publishOne } from '../../src/index.ts'
+import { hasNginx, startNginx } from '../nginx.ts'
+import { startNode } from '../processes.ts'
 
 const PATIENCE = { timeout: 20_000 }
 
@@ -37,12 +42,22 @@ const overWebSocket = (port: number, room: string) =>
 
 const overTrpc = (port: number, room: string) =>
   new Observable<Line>((subscriber) => {
-    const links = [httpSubscriptionLink({ url: `http://127.0.0.1:${port}`, EventSource })]
+    const again = retryLink({ retry: ({ error }) => !error.data, retryDelayMs: () => 1_000 })
+    const links = [again, httpSubscriptionLink({ url: `http://127.0.0.1:${port}`, EventSource })]
     return createTRPCClient<typeof trpc.router>({ links }).lines.subscribe(room, {
       onData: (line) => subscriber.next(line as Line),
       onError: ({ message }) => subscriber.error(new Error(message.toLowerCase())),
     })
   })
+
+/** Subscribes as a page does, until the end of the test. */
+function collect(lines: Observable<Line>): Line[] {
+  const seen: Line[] = []
+  vi.stubGlobal('EventSource', EventSource)
+  const subscription = lines.subscribe((line) => seen.push(line))
+  onTestFinished(() => (subscription.unsubscribe(), void vi.unstubAllGlobals()))
+  return seen
+}
 
 const UPGRADE = `Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: ${'A'.repeat(22)}==\r\n`
 
@@ -87,7 +102,7 @@ describe.each([
       return first.stats().flow?.heard !== before
     }
     await start(first)
-    return { first, second, start, read, stall, say, isListening }
+    return { port, publisher, first, second, start, read, stall, say, isListening }
   }
 
   it('refuses other rooms and patterns', async () => {
@@ -120,6 +135,24 @@ describe.each([
     await expect.poll(() => seen, PATIENCE).toEqual(['one', 'two', 'three'])
   })
 
+  if (client !== overWebSocket) {
+    it.skipIf(!hasNginx)('passes nginx, and the page reconnects after a 502', async () => {
+      const { port, publisher, first, second, start, say } = await setUp()
+      const proxy = await startNginx(port)
+      say('one')
+      const seen = collect(client === overTrpc ? overTrpc(proxy.port, 'lobby').pipe(distinct((line) => line.id ?? line)) : linesFrom(`http://127.0.0.1:${proxy.port}/?room=lobby`))
+      const texts = () => expect.poll(() => seen.map(({ text }) => text), PATIENCE)
+      await texts().toEqual(['one'])
+      await first.close()
+      await expect.poll(proxy.log, PATIENCE).toContain('" 502 ')
+      say('two')
+      await start(second)
+      await texts().toEqual(['one', 'two'])
+      for (const text of ['without', 'id']) publishOne(publisher, { ...Chat, retain: undefined }, 'room.lobby', text)
+      await texts().toEqual(['one', 'two', 'without', 'id'])
+    })
+  }
+
   it('hangs up on a reader that has stopped, and serves the others', async () => {
     const { read, stall, say, isListening } = await setUp()
     say('one')
@@ -137,4 +170,33 @@ describe.each([
     subscription.unsubscribe()
     await expect.poll(isListening, PATIENCE).toBe(false)
   })
+})
+
+it('NestJS ends its event streams in a shutdown, and lets a running request finish', async () => {
+  const [port] = (await freePorts(1)) as [number]
+  const node = await createNode({ peers: [{ pid: 1, endpoint: `inproc://browsers-${port}` }] }, 1)
+  const app = await nest.serve(node, () => ['lobby'], port)
+  const url = `http://127.0.0.1:${port}/?room=lobby`
+  publishOne(node, Chat, 'room.lobby', 'one')
+  const events = await fetch(url)
+  const post = request(url, { method: 'POST', agent: false, headers: { 'content-type': 'application/json' } })
+  const answered = once(post, 'response')
+  post.write('{"text":')
+  await once(app.getHttpServer(), 'request')
+  const closed = app.close()
+  await expect(events.text()).rejects.toThrow('terminated')
+  post.end('"two"}')
+  expect((await answered)[0].resume().statusCode).toBe(201)
+  await closed
+})
+
+it.skipIf(!hasNginx).each(['express', 'fastify'])('the events of %s.js pass nginx', async (name) => {
+  const [port] = (await freePorts(1)) as [number]
+  const url = `http://127.0.0.1:${(await startNginx(port)).port}/events`
+  const seen = collect(linesFrom(url))
+  const env = { ...process.env, HOST: '127.0.0.1', CLUSTER_HOST: '127.0.0.1', PORT: `${port}`, CLUSTER_PORT: `${await freePortRange(64)}` }
+  startNode([`examples/deploy/${name}.js`], { env })
+  // Too few bytes to fill a buffer of nginx.
+  const post = () => fetch(url, { method: 'POST', headers: { 'content-type': 'application/json' }, body: '[9]' })
+  await expect.poll(async () => (await post(), seen[0]), { ...PATIENCE, interval: 500 }).toMatchObject({ msg: [9] })
 })
