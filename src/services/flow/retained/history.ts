@@ -48,7 +48,8 @@ export class History {
   /** No entry expires before this time. */
   nextExpiryMs = Infinity
   readonly #slots = new Map<string, Slot>()
-  readonly #index = new SubjectIndex()
+  /** Built for the first pattern that needs it, since most topics have none. */
+  #index: SubjectIndex | undefined
   readonly #written = new Chain<Slot>()
   readonly #unconfirmed = new Chain<Slot>()
   readonly #confirmed = new Chain<Slot>()
@@ -71,8 +72,9 @@ export class History {
 
   subjects(pattern = '>'): string[] {
     if (pattern === '>') return this.#written.toArray().map(({ subject }) => subject)
-    if (/[*>]/.test(pattern)) return this.#index.match(pattern)
-    return this.has(pattern) ? [pattern] : []
+    if (this.has(pattern)) return [pattern]
+    if (!/[*>]/.test(pattern)) return []
+    return (this.#index ??= new SubjectIndex(this.#slots.keys())).match(pattern)
   }
 
   has(subject: string): boolean {
@@ -150,7 +152,7 @@ export class History {
     this.#remove(slot, 0, slot.entries.length)
     this.bytes -= SUBJECT_BYTES
     this.#slots.delete(subject)
-    this.#index.delete(subject)
+    this.#index?.delete(subject)
     slot.written.unlink()
     this.#observer.changed?.(subject, undefined, former, cause)
   }
@@ -162,7 +164,7 @@ export class History {
   #open(subject: string): Slot {
     const slot = new Slot(subject)
     this.#slots.set(subject, slot)
-    this.#index.add(subject)
+    this.#index?.add(subject)
     this.bytes += SUBJECT_BYTES
     return slot
   }

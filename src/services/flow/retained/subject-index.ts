@@ -15,6 +15,10 @@ interface Group {
 export class SubjectIndex {
   readonly #groups = new Map<number, Group>()
 
+  constructor(subjects: Iterable<string>) {
+    for (const subject of subjects) this.add(subject)
+  }
+
   add(subject: string): void {
     const tokens = subject.split('.')
     const group = this.#groups.get(tokens.length) ?? {

@@ -39,6 +39,8 @@ class TrieNode<T> {
 export class SubjectTrie<T> {
   readonly #root = new TrieNode<T>()
   readonly #cache = new Map<string, readonly T[]>()
+  /** The last result that the cache had no room for: one message is often matched several times. */
+  #last: readonly [subject: string, items: readonly T[]] | undefined
 
   get isEmpty(): boolean {
     return this.#root.children.size === 0
@@ -47,18 +49,23 @@ export class SubjectTrie<T> {
   /** @param by 1 adds an item, and -1 removes it */
   count(pattern: string, item: T, by: 1 | -1): void {
     this.#cache.clear()
+    this.#last = undefined
     count(this.#root, pattern.split('.'), item, by)
   }
 
   /** Returns each matching item once. */
-  match(subject: string): readonly T[] {
-    const cached = this.#cache.get(subject)
+  match(given: string): readonly T[] {
+    const { children } = this.#root
+    // If the only pattern is `>`, as it often is, all subjects share one result.
+    const subject = children.size === 1 && children.has('>') ? '>' : given
+    const cached = this.#last?.[0] === subject ? this.#last[1] : this.#cache.get(subject)
     if (cached !== undefined) return cached
     const found: T[] = []
     collect(this.#root, subject.split('.'), 0, found)
     const items = found.length > 1 ? [...new Set(found)] : found
     // A full cache stays as it is: with more subjects, replacing costs more than it saves.
     if (this.#cache.size < CACHE_MAX) this.#cache.set(subject, items)
+    else this.#last = [subject, items]
     return items
   }
 }
