@@ -88,9 +88,10 @@ class RetainedTopics implements Shared, Emitter {
     const patterns = [...new Set([pattern, ...(more?.split(' ') ?? [])])]
     const entries = differing(topic === undefined ? [] : entriesOfAll(topic, patterns), sums)
     const version = topic?.versionOfAnswer() ?? 0
-    const { clock } = this
+    const head = [mesh.pid, mesh.incarnation, this.clock] as const
     return (function* () {
-      yield [mesh.pid, mesh.incarnation, clock, undefined, version]
+      // A version that tells nothing is left out, so that a recording of 0.5.0 replays alike.
+      yield more === undefined && version === 0 ? head : [...head, undefined, version]
       for (const { pid, incarnation, bornMs, cell } of entries)
         yield [pid, incarnation, Math.max(0, Math.ceil(mesh.pace.nowMs - bornMs)), cell.memory]
     })()

@@ -1,9 +1,12 @@
 /** `retainedMap`, what a node's listeners share, and the signs of a loss. */
-import { filter, map, merge, take } from 'rxjs'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { filter, firstValueFrom, map, merge, take } from 'rxjs'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
 import * as rx from '../../../../src/index.ts'
+import { flowOf } from '../../../../src/services/flow/flow.ts'
 import { FETCH } from '../../../../src/services/flow/retained/fetch.ts'
+import { retainedTopicOf } from '../../../../src/services/flow/retained/retained-topics.ts'
 import type { SimulationOptions, World } from '../../../../src/testing.ts'
 import { type On, cluster, upTo } from '../cluster.ts'
 import { withBus } from '../simulated-bus.ts'
@@ -371,3 +374,48 @@ describe('the limits', () => {
       { peers: 2 },
     ))
 })
+
+it('overlapping patterns each get all of a burst once, although a queue has dropped most of it', () =>
+  lots(
+    ({ on, world, Topic, set }) => {
+      const hear = (pattern: string) => on(2, (node) => rx.listen(node, Topic, pattern), 1).values
+      const first = hear('>')
+      world.run(100)
+      for (const index of upTo(250)) set(1, `a.${index}.x`, index)
+      const later = ['a.>', '*.*.x', 'a.*.*', 'a.*.x', '*.>'].map(hear)
+      world.run(2_000)
+      expect([first, ...later].map((all) => all.map(({ msg }) => msg))).toEqual(
+        upTo(6).map(() => upTo(250)),
+      )
+    },
+    {},
+    { limits: { topicBufBytes: 4_096 } },
+  ))
+
+it.each([
+  [false, 1, 2],
+  [true, 2, 0],
+])(
+  'if a node with a slow clock waits for a map: %s, value %i stays, with %i warnings',
+  async (waits, value, count) => {
+    const warnings = collectWarnings()
+    const Topic = rx.defineTopic({ name: 'lots', value: z.number(), retain: 1 })
+    const peers = [1, 2].map((pid) => ({ pid, endpoint: `inproc://slow-clock-${pid}` }))
+    const [server, script] = [await rx.createNode({ peers }, 1), await rx.createNode({ peers }, 2)]
+    onTestFinished(async () => void (await Promise.all([server.close(), script.close()])))
+    const live = rx.retainedMap(server, Topic)
+    live.subscribe()
+    rx.publishOne(server, Topic, 'a', 1)
+    await firstValueFrom(script.ready())
+    // Values that are closer together count as concurrent.
+    await sleep(1_000)
+    retainedTopicOf('test', script, flowOf('test', script), Topic).shared.wallMs = () =>
+      Date.now() - 60_000
+    if (waits)
+      await firstValueFrom(rx.retainedMap(script, Topic).pipe(filter(({ complete }) => complete)))
+    rx.publishOne(script, Topic, 'a', 2)
+    await expect
+      .poll(() => [live.values.get('a'), warnings], { timeout: 10_000 })
+      .toEqual([value, upTo(count).map(() => expect.stringContaining('check their clocks'))])
+  },
+)
