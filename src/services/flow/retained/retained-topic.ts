@@ -144,6 +144,8 @@ export class RetainedTopic implements RoundsHost, UpkeepHost {
     const matching = this.#matching.match(subject)
     this.shared.later(() => matching.forEach(({ feed }) => feed.receive(entry)))
     this.#upkeep.afterWrite()
+    // On a bus, a topic's first messages can miss a listener without the report of a gap.
+    if (mesh.isOnDemand && publishers.rendezvous.isFinding(name)) this.#keepers.announce()
     publishers.publishCell({ topic: name, subject, cell }, content?.value)
   }
 

@@ -419,3 +419,23 @@ it.each([
       .toEqual([value, upTo(count).map(() => expect.stringContaining('check their clocks'))])
   },
 )
+
+it.each([
+  ['they overflow its queue', 100, 0],
+  ['the other node is blocked', 1, 1_000],
+])('on a bus, the first values of a publisher reach a map although %s', (_, count, blockedMs) => {
+  withBus()
+  lots(
+    ({ world, set, open }) => {
+      const [near, far] = [open(1), open(2, '>', 10_000)]
+      if (blockedMs > 0) world.pause(2)
+      for (const index of upTo(count)) set(1, `${index}`, index)
+      world.run(blockedMs)
+      if (blockedMs > 0) world.resume(2)
+      world.run(5_000)
+      expect([far.live.values.size, far.read()]).toEqual([count, near.read()])
+    },
+    {},
+    { peers: 2, limits: { connect: 'lazy', idleMs: 400, bufBytes: 4_096, maxMessageBytes: 4_096 } },
+  )
+})
