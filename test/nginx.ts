@@ -6,12 +6,13 @@ import { freePorts } from '../harness/ports.js'
 import { Program } from '../harness/program.js'
 import { tempFolder } from '../harness/temp-folder.js'
 
-/** Debian puts it in a folder that is only on the `PATH` of root. */
+/** Debian puts nginx in a folder that is only on the `PATH` of root. */
 const executable = [...(process.env['PATH']?.split(delimiter) ?? []), '/usr/sbin']
   .map((folder) => join(folder, 'nginx'))
   .find(existsSync)
 export const hasNginx = executable !== undefined
-if (!hasNginx) console.warn('The tests behind a proxy are skipped: install nginx.')
+/** A suffix for the title of a skipped test. */
+export const SKIP_NOTE = hasNginx ? '' : ' (skipped: nginx is not installed)'
 
 /** Runs until the end of the test. `log` returns the access log. */
 export async function startNginx(upstream: number): Promise<{ port: number; log(): string }> {

@@ -11,7 +11,6 @@ const node = await joinCluster({ cluster: 'board', host: '127.0.0.1', port, port
 const visit = visitsOf(node)
 // Messages to a killed instance become dead letters. Its successor fetches them, so ignore those.
 node.deadLetters.subscribe(({ reason }) => reason.startsWith('peer-') || console.warn(`lost: ${reason}`))
-
 async function keep(topic: TopicDefinition): Promise<void> {
   const kept = retainedMap(node, topic)
   kept.subscribe()
@@ -22,7 +21,6 @@ await Promise.all([keep(Chat), keep(Prices)])
 priceFeed(node).subscribe()
 
 function sendEvents(response: ServerResponse, events: Observable<unknown>): void {
-  // Without the second header, nginx buffers the events.
   response.writeHead(200, { 'content-type': 'text/event-stream', 'x-accel-buffering': 'no' })
   response.write('retry: 300\n\n')
   events.pipe(takeUntil(merge(fromEvent(response, 'close'), node.closing))).subscribe({

@@ -19,7 +19,7 @@ import * as ws from '../../examples/browsers/web-socket.ts'
 import { freePortRange } from '../../harness/port-range.js'
 import { freePorts } from '../../harness/ports.js'
 import { type ClusterNode, createNode, publishOne } from '../../src/index.ts'
-import { hasNginx, startNginx } from '../nginx.ts'
+import { SKIP_NOTE, hasNginx, startNginx } from '../nginx.ts'
 import { startNode } from '../processes.ts'
 
 const PATIENCE = { timeout: 20_000 }
@@ -136,7 +136,7 @@ describe.each([
   })
 
   if (client !== overWebSocket) {
-    it.skipIf(!hasNginx)('passes nginx, and the page reconnects after a 502', async () => {
+    it.skipIf(!hasNginx)(`passes nginx, and the page reconnects after a 502${SKIP_NOTE}`, async () => {
       const { port, publisher, first, second, start, say } = await setUp()
       const proxy = await startNginx(port)
       say('one')
@@ -190,7 +190,7 @@ it('NestJS ends its event streams in a shutdown, and lets a running request fini
   await closed
 })
 
-it.skipIf(!hasNginx).each(['express', 'fastify'])('the events of %s.js pass nginx', async (name) => {
+it.skipIf(!hasNginx).each(['express', 'fastify'])(`the events of %s.js pass nginx${SKIP_NOTE}`, async (name) => {
   const [port] = (await freePorts(1)) as [number]
   const url = `http://127.0.0.1:${(await startNginx(port)).port}/events`
   const seen = collect(linesFrom(url))
