@@ -5,7 +5,7 @@ import type { election } from './election.ts'
 import type { paxos } from './paxos.ts'
 import type { twoPhaseCommit } from './two-phase-commit.ts'
 
-const BASE = { peers: 3, minPeers: 3, untilMs: 6_000, recoveryMs: 3_000, envelopeFaults: true }
+const BASE = { peers: 3, minPeers: 3, untilMs: 6_000, recoveryMs: 3_000, strict: true, envelopeFaults: true }
 
 /** Checks that all outputs of all nodes are the same. */
 function checkAgreement(world: World): void {

@@ -7,7 +7,7 @@ import type { Output, raft } from './raft.ts'
 type Call = { id: number; type: 'read' | 'write'; value?: number | undefined }
 
 export const raftScenario = (protocol: typeof raft): Scenario<{ name: 'call'; args: Call }, Output | CallRecord> => ({
-  peers: 3, minPeers: 3, untilMs: 6_000, recoveryMs: 3_000, envelopeFaults: true,
+  peers: 3, minPeers: 3, untilMs: 6_000, recoveryMs: 3_000, strict: true, envelopeFaults: true,
   commands: (random) =>
     [1, 2, 3, 4, 5, 6].map((id) => ({
       atMs: random() * 3_000, pid: 1 + Math.floor(random() * 3), name: 'call',

@@ -1,4 +1,5 @@
 /** Raft as streams: Figure 2 of Ongaro and Ousterhout, 2014. In production, use `rx-cluster/raft`. */
+import { serialize } from 'node:v8'
 import type { Disk, DurableLog, DurableState, Mailbox, Pid } from 'rx-cluster'
 import { BROADCAST, byType, durableLog, durableState, fromPeer, majority, typed } from 'rx-cluster'
 import * as rx from 'rxjs'
@@ -7,6 +8,7 @@ import * as t from 'io-ts'
 const HEARTBEAT_MS = 50
 const ELECTION_MS = 150
 const ENTRIES_MAX = 500
+const BATCH_BYTES_MAX = 60_000 // a value takes a byte or more, and a message may have 65,536 values
 
 const [term, index] = [t.number, t.number]
 const Entry = t.type({ term, command: t.unknown })
@@ -21,6 +23,9 @@ type Entry = t.TypeOf<typeof Entry>
 type Message = t.TypeOf<typeof Message>
 type State = { term: number; votedFor: Pid | null }
 export type Output = { leader: Pid; term: number } | { index: number; entry: Entry }
+
+const batchOf = (entries: Entry[]): Entry[] =>
+  entries.length > 1 && serialize(entries).length > BATCH_BYTES_MAX ? batchOf(entries.slice(0, entries.length >> 1)) : entries
 
 /** Offers each proposal to the leader, once. Emits the committed entries, and each term that it leads. */
 export const raft = (node: Mailbox, disk: Disk, proposals: rx.Observable<unknown>) =>
@@ -112,7 +117,7 @@ function server(
         rx.map(() => log.lastIndex >= next),
         rx.distinctUntilChanged(),
         rx.switchMap(() => rx.timer(0, HEARTBEAT_MS)),
-        rx.map(() => ({ prevIndex: next - 1, prevTerm: termAt(next - 1), entries: log.slice(next, next + ENTRIES_MAX) })),
+        rx.map(() => ({ prevIndex: next - 1, prevTerm: termAt(next - 1), entries: batchOf(log.slice(next, next + ENTRIES_MAX)) })),
         rx.tap((part) => send(pid, { type: 'append', term, ...part, commit: commit.value })),
         rx.ignoreElements(),
       )

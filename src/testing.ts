@@ -78,6 +78,8 @@ export {
   replayAsync,
   type FailureSize,
 } from './testing/explore/failure.ts'
+export type { ExploreReport } from './testing/explore/summary/explore-report.ts'
+export type { ExploreWarning } from './testing/simulation/census/counts.ts'
 export type { Scenario } from './testing/explore/scenario.ts'
 export { parsePlan, type Plan, renderPlan } from './testing/explore/plan.ts'
 export type { PlanCommand } from './testing/explore/plan.ts'

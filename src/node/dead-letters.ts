@@ -1,5 +1,10 @@
 /** Emits the dead letters of a node, counts them, and warns where nothing receives them. */
-import type { DeadLetter, DeadReason, Outcome } from '../common/model/dead-letter.ts'
+import {
+  type DeadLetter,
+  type DeadReason,
+  MISTAKEN_REASONS,
+  type Outcome,
+} from '../common/model/dead-letter.ts'
 import type { DeadLetterCount } from '../common/model/stats.ts'
 import { CHANNELS } from '../common/ports/diagnostics.ts'
 import { OrderedSubject } from './subjects/ordered-subject.ts'
@@ -16,7 +21,7 @@ const FREE_GENERATIONS = 2
 const CHAINED_MAX = 16
 
 /** What dead letters have in common before they are decoded. */
-type Fate = Pick<DeadLetter, 'reason' | 'outcome'>
+type Fate = Pick<DeadLetter, 'reason' | 'outcome' | 'detail'>
 
 /** The dead letters of a channel are also those of its node. */
 interface ChannelOfNode {
@@ -27,7 +32,7 @@ interface ChannelOfNode {
 /** Count each dead letter first: `count` returns whether it has to be decoded and emitted. */
 export class DeadLetters extends OrderedSubject<DeadLetter> {
   readonly #node: object
-  readonly #onUnseen: (reason: DeadReason) => void
+  readonly #warn: (fate: Fate) => void
   readonly #counts: Readonly<Record<Outcome, Map<DeadReason, number>>> = {
     'not-delivered': new Map(),
     unknown: new Map(),
@@ -42,23 +47,24 @@ export class DeadLetters extends OrderedSubject<DeadLetter> {
   #generation: number | undefined
   #chained = 0
   #warned = false
+  readonly #warnedMistakes = new Set<DeadReason>()
   #warnedOfLoop = false
 
   /**
    * @param node stands in the messages of `rx-cluster:dead-letter`
-   * @param onUnseen called for the first dead letter that nothing receives
+   * @param warn called for the first loss that nothing receives, and for the first mistake of each reason
    * @param onLoop called for the first one that is only counted, to end a loop
    */
   constructor(
     node: object,
-    onUnseen: (reason: DeadReason) => void,
+    warn: (fate: Fate) => void,
     onLoop: () => void,
     parent?: ChannelOfNode,
   ) {
     super()
     this.#parent = parent
     this.#node = node
-    this.#onUnseen = onUnseen
+    this.#warn = warn
     this.#onLoop = onLoop
   }
 
@@ -68,19 +74,26 @@ export class DeadLetters extends OrderedSubject<DeadLetter> {
    * @param isKnown whether the sender expects it, or learns of it from its `deliver`
    * @returns whether anything receives dead letters
    */
-  count({ reason, outcome }: Fate, isKnown: boolean): boolean {
+  count(fate: Fate, isKnown: boolean): boolean {
+    const { reason, outcome } = fate
     const counts = this.#counts[outcome]
     counts.set(reason, (counts.get(reason) ?? 0) + 1)
+    // A protocol that expects losses ignores its dead letters, but no retry repairs a mistake.
+    const isMistake = MISTAKEN_REASONS.has(reason)
+    if (isMistake && !isKnown && !this.#warnedMistakes.has(reason)) {
+      this.#warnedMistakes.add(reason)
+      this.#warn(fate)
+    }
     if (this.#parent?.all.observed === true) return true
     if (this.observed || CHANNELS.deadLetter.hasSubscribers) return true
-    if (!this.#warned && !isKnown && !EXPECTED_REASONS.has(reason)) {
+    if (!this.#warned && !isKnown && !isMistake && !EXPECTED_REASONS.has(reason)) {
       this.#warned = true
-      this.#onUnseen(reason)
+      this.#warn(fate)
     }
     return false
   }
 
-  /** Returns how many there were, for each reason and outcome that there was. */
+  /** Returns the number of dead letters for each reason and outcome that has occurred. */
   counts(): readonly DeadLetterCount[] {
     return Object.entries(this.#counts).flatMap(([outcome, counts]) =>
       [...counts].map(([reason, count]) => ({ reason, outcome: outcome as Outcome, count })),

@@ -6,7 +6,7 @@ import { transformSync } from 'rolldown/utils'
 import * as rx from 'rxjs'
 import { expect, it, onTestFinished } from 'vitest'
 import type { raft } from '../../examples/raft.ts'
-import { clusterCommand, explore, runMarbleTests } from '../../src/testing.ts'
+import { clusterCommand, explore, runMarbleTests, simulate } from '../../src/testing.ts'
 import { absolute } from '../docs/documents.ts'
 import { fencesOf } from '../docs/fences.ts'
 import { createPackedProject } from '../docs/packed-project.ts'
@@ -34,6 +34,21 @@ it('Figure 8 is the same story under every seed, and fails without the commit ru
 it('the example passes a short search, in which calls are answered', async () => {
   const { failure, coverage } = await explore({ scenario: raftScenario, seeds: 15, progress: false })
   expect([failure?.toString(), coverage['a call is answered']]).toEqual([undefined, 15])
+})
+
+it('the example applies a burst of rows that one message cannot hold', async () => {
+  const protocol: typeof raft = await plantedExample('raft')
+  const row = Array(2_000).fill(0)
+  const rows = new rx.Subject()
+  const network = '10ms (timeout 1)'
+  simulate({ peers: 2, connected: true, network, protocol: (node, { disk }) => protocol(node, disk, node.pid === 1 ? rows : rx.NEVER) }, (world) => {
+    let applied = 0
+    world.run(100)
+    world.trace.subscribe((event) => event.type === 'output' && event.pid === 2 && applied++)
+    for (let count = 0; count < 50; count++) rows.next(row)
+    world.run(500)
+    expect(applied).toBe(50)
+  })
 })
 
 it('the tutorial quotes the example, and finds Figure 8', { timeout: 240_000 }, () => {

@@ -13,7 +13,7 @@ import { type FilePlace, checkOwner, damagedFile, headOf, parseHead } from './fi
 import { VALUE_BYTES_MAX } from './saved-value.ts'
 import { isShortage } from './shortage.ts'
 import { removeIfThere } from './space.ts'
-import { type Steps, call } from './steps.ts'
+import { type Steps, call, runSteps } from './steps.ts'
 
 /** A page each, so that no sector has parts of both heads, or of a head and of lines. */
 const HEAD_BYTES = 4_096
@@ -167,12 +167,29 @@ export class JournalFile {
   }
 }
 
-function readAt(file: OpenFile, position: number, bytes: number): Steps<Uint8Array> {
+/** Returns the lines of the whole writes in the bytes of a file, without checking its heads. */
+export function linesIn(bytes: Uint8Array): readonly string[] {
+  const writes: (readonly string[])[] = []
+  const read: OpenFile['read'] = (at, count, done) =>
+    done(undefined, bytes.subarray(at, at + count))
+  const ignore = (): void => undefined
+  runSteps(
+    readLines({ read }, (lines) => writes.push(lines)),
+    ignore,
+    ignore,
+  )
+  return writes.flat()
+}
+
+function readAt(file: Pick<OpenFile, 'read'>, position: number, bytes: number): Steps<Uint8Array> {
   return call<Uint8Array>((done) => file.read(position, bytes, done))
 }
 
 /** Reads up to the first write that is not whole. */
-function* readLines(file: OpenFile, onWrite: (lines: readonly string[]) => void): Steps<End> {
+function* readLines(
+  file: Pick<OpenFile, 'read'>,
+  onWrite: (lines: readonly string[]) => void,
+): Steps<End> {
   let end = NO_LINES
   let { bytes: position, checksum } = end
   let lines: string[] = []

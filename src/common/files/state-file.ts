@@ -6,7 +6,7 @@
  */
 import { crc32 } from 'node:zlib'
 import { isTooDeep } from '../codec/json-message.ts'
-import { readCheckedLine, replaceCheckedLine } from './checked-file.ts'
+import { parseCheckedLine, readCheckedLine, replaceCheckedLine } from './checked-file.ts'
 import { type FilePlace, checkOwner, damagedFile, headOf, parseHead } from './file-head.ts'
 import { type Steps, call } from './steps.ts'
 
@@ -30,6 +30,11 @@ export function* readState(place: FilePlace): Steps<string | undefined> {
   // The former process may have died between its rename and its sync.
   yield* call((done) => files.syncFolder(done))
   return JSON.stringify(head['value'])
+}
+
+/** Returns the value in the bytes of a file, in its JSON form; undefined if the checksum is wrong. */
+export function stateIn(bytes: Uint8Array): unknown {
+  return JSON.parse(parseCheckedLine(bytes, crc32) ?? '{}').value
 }
 
 /** Replaces the saved value. @param json the value as JSON */

@@ -37,6 +37,14 @@ export type DeadReason =
   /** This node was closed. */
   | 'closed'
 
+/** @internal The reasons that lie in the envelope itself, so that sending it again cannot help. */
+export const MISTAKEN_REASONS: ReadonlySet<DeadReason> = new Set([
+  'invalid',
+  'not-encodable',
+  'too-large',
+  'too-complex',
+])
+
 /**
  * Whether a dead letter reached its receiver. `not-delivered` means that it certainly did not, and
  * `unknown` means that it was sent and may have arrived.

@@ -36,6 +36,8 @@ export interface Probe {
   ): void
   /** Called when a sent envelope becomes a dead letter. */
   dead(to: Pid, msgId: MsgId, reason: DeadReason, outcome: Outcome, channel?: string): void
+  /** @internal Called for an envelope that cannot be encoded. */
+  unsent?(to: Pid | undefined, reason: DeadReason, detail: string, channel?: string): void
   /**
    * Called when the inbox accepts an envelope. The inbox emits the envelope next, or buffers it
    * until the first subscription.

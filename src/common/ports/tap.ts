@@ -22,6 +22,7 @@ function both(...probes: readonly [Probe, Probe]): Probe {
   return {
     sent: (...args) => probes.forEach((probe) => probe.sent(...args)),
     dead: (...args) => probes.forEach((probe) => probe.dead(...args)),
+    unsent: (...args) => probes.forEach((probe) => probe.unsent?.(...args)),
     received: (...args) => probes.forEach((probe) => probe.received(...args)),
   }
 }

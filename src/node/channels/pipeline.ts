@@ -6,7 +6,7 @@
  */
 import type { NodeConfig } from '../config/config.ts'
 import { isLibraryChannel } from '../../common/model/channel.ts'
-import type { DeadReason } from '../../common/model/dead-letter.ts'
+import { type DeadReason, MISTAKEN_REASONS } from '../../common/model/dead-letter.ts'
 import type { Envelope, Incarnation } from '../../common/model/envelope.ts'
 import type { NodeEvent } from '../../common/model/node-event.ts'
 import type { LinkState, Peer, Peers } from '../../common/model/peer.ts'
@@ -95,7 +95,7 @@ export class Pipeline {
     this.linkStates = new LinkStates(environment, [], shared.lazy && 'idle')
     this.deadLetters = new DeadLetters(
       node,
-      (reason) => environment.warn?.(unseenDeadLetter(config.pid, reason)),
+      ({ reason, detail }) => environment.warn?.(deadLetterWarning(config.pid, reason, detail)),
       () => environment.warn?.(deadLetterLoop(config.pid)),
       channel && { channel: channel.name, all: channel.main.deadLetters },
     )
@@ -199,11 +199,16 @@ function probeOf(channel: string, probe: Probe): Probe {
   return {
     sent: (to, header, decode, bytes) => probe.sent(to, header, decode, bytes, channel),
     dead: (to, msgId, reason, outcome) => probe.dead(to, msgId, reason, outcome, channel),
+    unsent: (to, reason, detail) => probe.unsent?.(to, reason, detail, channel),
     received: (envelope, bytes) => probe.received(envelope, bytes, channel),
   }
 }
 
-function unseenDeadLetter(pid: Pid, reason: DeadReason): string {
+function deadLetterWarning(pid: Pid, reason: DeadReason, detail: string | undefined): string {
+  if (MISTAKEN_REASONS.has(reason)) {
+    const problem = `node ${pid} cannot send an envelope (${reason}${detail ? `: ${detail}` : ''})`
+    return `${problem}. Sending it again will not help: change the envelope. Further ones are only dead letters`
+  }
   const advice = 'subscribe to its deadLetters, or call logTo(node, console)'
   return `node ${pid} has an unhandled dead letter (${reason}): ${advice}`
 }

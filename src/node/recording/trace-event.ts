@@ -55,6 +55,8 @@ export type NodeTraceEvent<Output = unknown> = { readonly atMs: number; readonly
       readonly msgId?: MsgId | undefined
       readonly reason: DeadReason
       readonly outcome: Outcome
+      /** In a simulation, why the envelope could not be encoded. It then has no `msgId`. */
+      readonly detail?: string | undefined
     }
   /**
    * The state of a link changed, or the reason why the link is `down` or `unresponsive` changed.

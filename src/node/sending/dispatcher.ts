@@ -501,9 +501,10 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     isKnown: boolean,
   ): void {
     this.#countDead(pid === undefined ? undefined : this.#peers.get(pid))
-    const fate = { reason, outcome: 'not-delivered' } as const
+    this.probe?.unsent?.(pid, reason, detail)
+    const fate = { reason, outcome: 'not-delivered', detail } as const
     if (!this.#deadLetters.count(fate, isKnown)) return
-    this.#deadLetters.next({ envelope: withReceiver(value, pid), ...fate, detail })
+    this.#deadLetters.next({ envelope: withReceiver(value, pid), ...fate })
   }
 
   /** Reports a dead entry, which has been counted, to its delivery, the probe and `deadLetters`. */

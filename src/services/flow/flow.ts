@@ -25,6 +25,7 @@ import { Listeners } from './topics/listeners.ts'
 import { Publishers } from './topics/publishers.ts'
 import type { Rendezvous } from './topics/rendezvous.ts'
 import type { TopicCarrier } from './topics/topic-carrier.ts'
+import { handlers } from '../../common/ports/handler-observer.ts'
 
 const A_NODE: Rule = {
   expected: 'a node',
@@ -82,6 +83,7 @@ export class Flow {
     mesh.emitters.push(directory, listeners, this.presences)
     // Listeners need the publishers of a lost peer, which the directory then removes.
     mesh.features.push(publishers, listeners, directory, this.calls, this.providers)
+    handlers.observer?.flowOpened?.(this)
   }
 
   /** Whether the node has closed, or is sending its last messages. */

@@ -1,5 +1,5 @@
 /** The creation function `serve`. */
-import { type Observable, type ObservableInput, defer } from 'rxjs'
+import { type Observable, type ObservableInput, defer, tap } from 'rxjs'
 import { messageOf } from '../../common/base/thrown-text.ts'
 import {
   AN_OBSERVABLE,
@@ -29,6 +29,7 @@ import type { Service } from './streams/service.ts'
 import { DEFAULT_BUFFERING } from './streams/served-stream.ts'
 import { serviceId } from './streams/service-id.ts'
 import { sourceOf } from './streams/source.ts'
+import { handlers } from '../../common/ports/handler-observer.ts'
 
 /** Options for `serve`. */
 export interface ServeOptions<Request = unknown> {
@@ -130,6 +131,7 @@ export function serve<Request extends AnySchema, Value extends AnySchema>(
     }
     const envelope = { ...raw, msg: decoded.value as OutputOf<Request> }
     stream.onFailed = (error, isLate) => {
+      handlers.observer?.failed?.(definition.name, error)
       if (failed !== undefined) guarded(() => emitTo(failed, { envelope, error }))
       else if (isLate)
         flow.mesh.environment.warn?.(
@@ -137,8 +139,13 @@ export function serve<Request extends AnySchema, Value extends AnySchema>(
         )
     }
     const onLateError = (error: unknown): void => stream.onFailed?.(error, true)
-    const values = (): Observable<unknown> =>
-      sourceOf(handler(envelope, stream.context), stream, onLateError)
+    const values = (): Observable<unknown> => {
+      const result = handler(envelope, stream.context)
+      const source = sourceOf(result, stream, onLateError)
+      const { observer } = handlers
+      observer?.returned(definition.name, result)
+      return observer ? source.pipe(tap(() => observer.replied?.(definition.name))) : source
+    }
     return traceHandler(node, envelope, values, definition.name)
   }
   const buffering = { bufSize, bufBytes, overflow }

@@ -3,6 +3,7 @@ import { Observable, type Subscriber, type Unsubscribable, UnsubscriptionError }
 import { isPromise } from '../../common/base/built-ins.ts'
 import { type Envelope, type OutgoingEnvelope, reply } from '../../common/model/envelope.ts'
 import { OPERATIONS } from '../../common/ports/diagnostics.ts'
+import { handlers } from '../../common/ports/handler-observer.ts'
 import type { Mailbox } from '../../common/ports/mailbox.ts'
 import type { FailedReply } from '../../common/handlers/reply-error.ts'
 import { type Sink, emitOrFail } from '../../common/handlers/sink.ts'
@@ -66,6 +67,7 @@ export class Answer {
         return this.#follow(traceHandler(mailbox, this.#request, replies, name))
       }
       const result = handler()
+      handlers.observer?.returned(name, result)
       if (Array.isArray(result)) this.#sendAll(result)
       else if (isPromise(result)) this.#await(result)
       else if (isInput(result)) this.#follow(this.#repliesOf(result))
@@ -130,12 +132,14 @@ export class Answer {
       this.#fail(error)
       return false
     }
+    handlers.observer?.replied?.(this.#replier.name)
     const takesMore = this.#sink.send(outgoing)
     subscriber.next(outgoing)
     return takesMore && this.#isOpen
   }
 
   #fail(error: unknown): void {
+    handlers.observer?.failed?.(this.#replier.name, error)
     if (!this.#isOpen) return
     this.#sink.fail(error)
     this.#report(error)

@@ -4,6 +4,8 @@ import type { NodeTraceEvent, TraceEvent, TraceEventOf } from '../../node/record
 import type { Pid } from '../../common/model/pid.ts'
 import { isLostToIsolation } from '../simulation/envelopes/message-name.ts'
 import { outputName } from './run-plan.ts'
+import { textOf } from '../values.ts'
+import { isUnsent } from '../simulation/census/unsent.ts'
 
 /** The events that a violation depends on, in the order of time, and their number. */
 export interface CausalHistory {
@@ -96,15 +98,20 @@ export function annotate(trace: readonly TraceEvent[]): readonly AnnotatedEvent[
  *
  * @param isRoot returns whether the violation is about this event; if none is, the history is the
  *   whole trace
+ * @param violatedMs if this is later than the last root, the history is the whole trace too
  */
 export function causalHistoryOf(
   annotatedEvents: readonly AnnotatedEvent[],
   isRoot: (annotatedEvent: AnnotatedEvent) => boolean,
+  violatedMs = 0,
 ): CausalHistory {
   const rootPids = new Set(annotatedEvents.filter(isRoot).map(({ event }) => pidOf(event)))
   // A check that fails later than its outputs may have read what any process did to a fake since.
   const lastCall = annotatedEvents.findLastIndex(({ event }) => event.type === 'call')
-  const includesAll = rootPids.size === 0 || lastCall > annotatedEvents.findLastIndex(isRoot)
+  const lastRoot = annotatedEvents.findLastIndex(isRoot)
+  // A violation at a deadline is about something missing: its cause is what happened instead.
+  const isOverdue = violatedMs > (annotatedEvents[lastRoot]?.event.atMs ?? 0)
+  const includesAll = rootPids.size === 0 || lastCall > lastRoot || isOverdue
   const activePids = new Set<Pid>()
   const awaitedKeys = new Set<string>()
   const lostKeys = lostMessageKeys(annotatedEvents)
@@ -123,7 +130,8 @@ export function causalHistoryOf(
       events.push(event)
       continue
     }
-    if (includesAll || isRoot(annotatedEvent)) activePids.add(event.pid)
+    const isMistake = event.type === 'dead' && isUnsent(event)
+    if (includesAll || isMistake || isRoot(annotatedEvent)) activePids.add(event.pid)
     if (event.type === 'call' || event.type === 'callback') {
       // A fake passes on what any process did to it before.
       const [fake = ''] = event.name.split('.')
@@ -152,7 +160,7 @@ export function causalHistoryOf(
         break
       default:
     }
-    if (isRendered(event)) events.push(event)
+    if (isMistake || isRendered(event)) events.push(event)
   }
   return { events: events.toReversed(), faults, sends, timers, calls }
 }
@@ -184,9 +192,5 @@ function isRendered(event: NodeTraceEvent): boolean {
 }
 
 function patternOf(value: unknown): string {
-  try {
-    return (JSON.stringify(value) ?? '').replaceAll(/\d+/g, '0')
-  } catch {
-    return ''
-  }
+  return textOf(value).replaceAll(/\d+/g, '0')
 }

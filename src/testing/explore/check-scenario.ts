@@ -38,6 +38,15 @@ const PIDS: Rule = {
   expected: 'a list of pids',
   accepts: (value) => Array.isArray(value) && value.every(COUNT.accepts),
 }
+const STRICT: Rule = {
+  expected: "true, false, or the names of accepted warnings, as in { allow: ['no output'] }",
+  accepts: (value) =>
+    typeof value === 'boolean' ||
+    (isRecord(value) &&
+      Object.keys(value).length === 1 &&
+      Array.isArray(value['allow']) &&
+      value['allow'].every((name) => typeof name === 'string')),
+}
 const FAULTS: Rule = {
   expected: 'fault options, or false',
   accepts: (value) => value === false || isRecord(value),
@@ -69,6 +78,7 @@ export function checkScenario(call: string, scenario: Scenario): void {
     required: { peers: PEERS, protocol: A_FUNCTION, untilMs: numberFrom({ min: 1, max: MS_MAX }) },
     optional: {
       async: A_BOOLEAN,
+      strict: STRICT,
       minPeers: COUNT,
       limits: ANYTHING,
       conditions: ANYTHING,

@@ -1,7 +1,7 @@
 /** Delivers the commands of a plan to its processes. */
 import { type Observable, Subject } from 'rxjs'
 import type { Pid } from '../../common/model/pid.ts'
-import type { World } from '../simulation/world.ts'
+import type { SimWorld } from '../simulation/sim-world.ts'
 import type { PlanCommand } from './plan.ts'
 
 /**
@@ -27,7 +27,7 @@ export class CommandBus {
     return subject
   }
 
-  send(world: World, command: PlanCommand): void {
+  send(world: SimWorld, command: PlanCommand): void {
     const { pid } = command
     const queued = this.#queued.get(pid)
     if (queued !== undefined) queued.push(command)
@@ -35,7 +35,8 @@ export class CommandBus {
       this.#onCommand(pid)
       const subject = this.#subjects.get(pid)
       if (subject?.observed !== true) this.lost++
-      world.as(pid, () => subject?.next(command))
+      else if (deliver(world, subject, command))
+        world.census.count('command', command.name, 'taken')
     } else this.lost++
   }
 
@@ -51,9 +52,33 @@ export class CommandBus {
     this.#queued.set(pid, [])
   }
 
-  resume(world: World, pid: Pid): void {
+  resume(world: SimWorld, pid: Pid): void {
     const queued = this.#queued.get(pid) ?? []
     this.#queued.delete(pid)
     for (const command of queued) this.send(world, command)
   }
+}
+
+/**
+ * @returns whether the protocol has taken the command. It has not if it only read the name, as a
+ *   filter for another name does
+ */
+function deliver(world: SimWorld, subject: Subject<PlanCommand>, command: PlanCommand): boolean {
+  const { clock, microtasks, trace } = world
+  const { scheduled } = clock
+  const read = new Set<string>()
+  const watched = { ...command }
+  const keys = (['name', 'args'] as const).filter((key) => key in command)
+  for (const key of keys) {
+    const set = (value: unknown): unknown => Object.assign(command, { [key]: value })
+    Object.defineProperty(watched, key, { get: () => (read.add(key), command[key]), set })
+  }
+  let isTraced = false
+  const tracing = trace.subscribe(() => (isTraced = true))
+  world.as(command.pid, () => subject.next(watched))
+  tracing.unsubscribe()
+  for (const key of keys)
+    Object.defineProperty(watched, key, { value: command[key], writable: true })
+  const hasActed = isTraced || microtasks.isPending || clock.scheduled > scheduled
+  return hasActed || read.has('args') || !read.has('name')
 }

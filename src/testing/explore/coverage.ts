@@ -7,8 +7,10 @@ import type { ReceivedEvent, TraceEvent } from '../../node/recording/trace-event
 import { fateOf, isLostToIsolation, messageName } from '../simulation/envelopes/message-name.ts'
 import { parseCallFault } from '../simulation/faults/call-syntax.ts'
 import { renderFault } from '../simulation/faults/fault-syntax.ts'
-import type { Fault } from '../simulation/faults/fault.ts'
 import type { SimWorld } from '../simulation/sim-world.ts'
+import { type Counts, type ExploreWarning, sumOf } from '../simulation/census/counts.ts'
+import type { Plan } from './plan.ts'
+import { TraceCounts } from './summary/trace-counts.ts'
 
 /** Numbers of seeds, by the name of a situation or of a check of `sometimes`. */
 export interface SeedCounts {
@@ -16,13 +18,23 @@ export interface SeedCounts {
   readonly checks: ReadonlyMap<string, number>
   /** The seeds in which each fault that the scenario injects itself has met an envelope. */
   readonly faults: ReadonlyMap<string, number>
+  /** The sums of what the runs have counted. */
+  readonly census: Counts
+  /** Each mistake as the lowest seed has it, so that the report does not depend on the threads. */
+  readonly mistakes: ReadonlyMap<string, ExploreWarning & { readonly seed: number }>
 }
 
 /** The counts before any seed was run. */
-export const NO_COUNTS: SeedCounts = { situations: new Map(), checks: new Map(), faults: new Map() }
+export const NO_COUNTS: SeedCounts = {
+  situations: new Map(),
+  checks: new Map(),
+  faults: new Map(),
+  census: new Map(),
+  mistakes: new Map(),
+}
 
-/** Reported even if no seed has them. */
-const ALWAYS_LISTED = ['contention', 'restart', 'output', 'partition', 'pause', 'skew']
+/** Situations that are reported even if no seed has them. */
+const ALWAYS_LISTED = ['contention', 'restart', 'output', 'partition', 'pause', 'skew', 'peer lost']
 const SEPARATES = /^(partition|cut|isolate) \d/
 const DRIFTS = /^skew \d+ (?!x1 \+0ms)/
 const CALL_FATES: Readonly<Record<string, string>> = {
@@ -39,6 +51,8 @@ export function addCounts(a: SeedCounts, b: SeedCounts): SeedCounts {
     situations: sum(a.situations, b.situations, SITUATIONS_MAX),
     checks: sum(a.checks, b.checks, Infinity),
     faults: sum(a.faults, b.faults, Infinity),
+    census: sumOf(a.census, b.census),
+    mistakes: new Map([...a.mistakes, ...b.mistakes].sort(([, x], [, y]) => y.seed - x.seed)),
   }
 }
 
@@ -98,17 +112,18 @@ interface Cause {
 /** Notes the situations of one run. */
 export class RunCoverage {
   readonly #situations = new Set<string>()
-  #checks: ReadonlyMap<string, boolean> = new Map()
-  #faults: readonly ReadonlyMap<Fault, boolean>[] = []
   /** In whose round each node acts now; absent: its own. */
   readonly #origins = new Map<Pid, Pid>()
   readonly #causes = new Map<Pid, Map<MsgId, Cause>>()
   /** When an envelope of each node's round was last received. */
   readonly #activeMs = new Map<Pid, number>()
 
-  observe(world: SimWorld): void {
-    this.#checks = world.happened
-    this.#faults = [world.envelopes.met, world.calls.met]
+  #world: SimWorld | undefined
+  #traceCounts: TraceCounts | undefined
+
+  observe(world: SimWorld, plan: Plan): void {
+    this.#world = world
+    this.#traceCounts = new TraceCounts(world.census, plan)
     world.wholeTrace.subscribe((event) => this.#note(event))
   }
 
@@ -117,19 +132,25 @@ export class RunCoverage {
     this.#origins.delete(pid)
   }
 
-  get counts(): SeedCounts {
+  /** Returns the counts of the run. Call it once, after the run. */
+  end(): SeedCounts {
+    if (this.#world === undefined) return NO_COUNTS
+    const { census, happened, envelopes, calls, seed, nowMs } = this.#world
+    census.readMeters()
+    if (this.#traceCounts?.end(nowMs) === true) this.#situations.add('peer lost')
     return {
+      census: census.counts,
+      mistakes: new Map([...census.mistakes].map(([name, one]) => [name, { ...one, seed }])),
       situations: new Map([...this.#situations].map((name) => [name, 1])),
-      checks: new Map([...this.#checks].map(([name, holds]) => [name, Number(holds)])),
+      checks: new Map([...happened].map(([name, holds]) => [name, Number(holds)])),
       faults: new Map(
-        this.#faults
-          .flatMap((one) => [...one])
-          .map(([fault, met]) => [renderFault(fault), Number(met)]),
+        [...envelopes.met, ...calls.met].map(([fault, met]) => [renderFault(fault), Number(met)]),
       ),
     }
   }
 
   #note(event: TraceEvent): void {
+    this.#traceCounts?.note(event)
     if (event.type === 'output') this.#situations.add('output')
     else if (event.type === 'call') this.#situations.add(`${event.name} called`)
     else if (event.type === 'paused') this.#situations.add('pause')

@@ -1,8 +1,8 @@
 /** `explore`: runs a scenario under many seeds, and shrinks the first failure. */
 import { isUrl } from '../../common/base/built-ins.ts'
-import { type ExploreFailure, failureAt, missedFailure } from './failure.ts'
+import { type Absence, type ExploreFailure, failureAt, missedFailure } from './failure.ts'
 import { NO_RESULTS, type SeedResults, mergeResults, trySeeds } from './try-seeds.ts'
-import { checkFaultsMet, coverageOf } from './coverage.ts'
+import { type SeedCounts, checkFaultsMet, coverageOf } from './coverage.ts'
 import { availableParallelism } from 'node:os'
 import {
   A_FUNCTION,
@@ -26,6 +26,8 @@ import type { Scenario } from './scenario.ts'
 import type { ShrinkOptions } from './shrink.ts'
 import { EXPLORATION_NAMES, type FormerExploration } from '../../common/compat/simulation.ts'
 import { aliased } from '../../common/compat/names.ts'
+import { type ExploreReport, reportOf, warningsText } from './summary/explore-report.ts'
+import { systemEnvironment } from '../../common/ports/system.ts'
 
 /** Options for `explore`. */
 export interface ExploreOptions<Explored = Scenario> {
@@ -47,8 +49,8 @@ export interface ExploreOptions<Explored = Scenario> {
   /** How much work to spend on shrinking. With `false`, the failure is returned as it was found. */
   readonly shrink?: ShrinkOptions | false | undefined
   /**
-   * Receives a progress line every five seconds. By default the lines go to stderr. `false`
-   * disables them.
+   * Receives a progress line every five seconds, and the lines of the report at the end. By default
+   * they go to stderr. `false` disables them, and makes the report's warnings a process warning.
    */
   readonly progress?: (((line: string) => void) | false) | undefined
 }
@@ -70,6 +72,8 @@ export interface Exploration extends FormerExploration {
    * that it never reached.
    */
   readonly coverage: Readonly<Record<string, number>>
+  /** What the search has exercised, and what looks wrong. `explore` always sets it. */
+  readonly report?: ExploreReport | undefined
   /** The number of threads used. */
   readonly cores: number
   /** The elapsed real time in seconds, excluding shrinking. */
@@ -77,6 +81,7 @@ export interface Exploration extends FormerExploration {
   /**
    * The failure with the lowest seed, regardless of the number of cores. If no seed fails but a
    * `world.sometimes` check never held, this reports that check, with the first seed as an example.
+   * In a strict scenario, it likewise reports the first warning.
    */
   readonly failure?: ExploreFailure | undefined
 }
@@ -113,7 +118,8 @@ const SLOW_RANGE_MS = 30_000
  * shrinks it to fewer faults, nodes and messages, and less time.
  *
  * ```ts
- * const { failure } = await explore({ scenario: { peers: 3, protocol, checks, untilMs: 10_000 } })
+ * const scenario = { peers: 3, untilMs: 10_000, strict: true, protocol, checks }
+ * const { failure } = await explore({ scenario })
  * if (failure) throw new Error(`${failure}`)
  * ```
  *
@@ -133,11 +139,13 @@ const SLOW_RANGE_MS = 30_000
  *   if the first seed of an async scenario produces a different trace when it is run again, which is done
  *   before and after the search
  */
-export function explore(options: ExploreOptions): Promise<Exploration>
+export function explore(
+  options: ExploreOptions,
+): Promise<Exploration & { readonly report: ExploreReport }>
 /** Explores a scenario whose commands and outputs have types. */
 export function explore<Command extends Pick<PlanCommand, 'name' | 'args'>, Output>(
   options: ExploreOptions<Scenario<Command, Output>>,
-): Promise<Exploration>
+): Promise<Exploration & { readonly report: ExploreReport }>
 export async function explore(options: ExploreOptions): Promise<Exploration> {
   checkOptions('explore', options, { required: { scenario: A_SCENARIO }, optional: OPTION_RULES })
   const { seeds = 1_000, firstSeed = 1, cores = availableParallelism() } = options
@@ -161,17 +169,51 @@ export async function explore(options: ExploreOptions): Promise<Exploration> {
   if (repeat && workerResults === undefined) await finish(repeat(AFTER_THE_SEARCH))
   const { failedSeed, ...counts } = results
   const coverage = coverageOf(counts.coverage)
-  const summary = { ...counts, coverage, cores: workerResults === undefined ? 1 : workers, seconds }
+  const report = reportOf(scenario, results)
+  const summary = {
+    ...counts,
+    coverage,
+    report,
+    cores: workerResults === undefined ? 1 : workers,
+    seconds,
+  }
+  for (const line of report.text.split('\n')) reporter.log(line)
+  if (options.progress === false && !scenario.strict && report.warnings.length > 0)
+    systemEnvironment.warn?.(warningsText(report.warnings, scenario))
   if (failedSeed === undefined) {
     checkFaultsMet(counts.coverage)
-    const [missed] = [...counts.coverage.checks].find(([, count]) => count === 0) ?? []
-    if (missed === undefined) return aliased(summary, EXPLORATION_NAMES)
-    const failure = await finish(missedFailure(scenario, firstSeed, missed, summary))
+    const absence = absenceOf(scenario, report, counts.coverage)
+    if (absence === undefined) return aliased(summary, EXPLORATION_NAMES)
+    const failure = await finish(missedFailure(scenario, firstSeed, absence))
     return aliased({ ...summary, failure }, EXPLORATION_NAMES)
   }
-  reporter.log(`explore: seed ${failedSeed} failed; shrinking it`)
+  if (options.shrink !== false) reporter.log(`explore: seed ${failedSeed} failed; shrinking it`)
   const failure = await finish(failureAt(scenario, failedSeed, options.shrink, reporter))
   return aliased({ ...summary, failure }, EXPLORATION_NAMES)
+}
+
+/** Returns why a search fails although every seed has passed, if it does. */
+function absenceOf(
+  { strict }: Scenario,
+  report: ExploreReport,
+  counts: SeedCounts,
+): Absence | undefined {
+  const {
+    seeds,
+    text,
+    warnings: [first],
+  } = report
+  if (strict && first !== undefined)
+    return { check: first.name, detail: first.problem, evidence: `\n\n${text}` }
+  const [check] = [...counts.checks].find(([, count]) => count === 0) ?? []
+  if (check === undefined) return undefined
+  const evidence = [
+    '; number of seeds that reached each situation:',
+    ...Object.entries(coverageOf(counts)).map(
+      ([name, count]) => `${String(count).padStart(7)} ${name}`,
+    ),
+  ].join('\n')
+  return { check, detail: `never happened in ${seeds} seed${seeds === 1 ? '' : 's'}`, evidence }
 }
 
 /** Returns undefined if workers cannot import the module, although this thread could. */

@@ -21,6 +21,7 @@ import { type ShrinkOptions, type ShrinkProgress, type ShrinkResult, shrink } fr
 import { type CausalHistory, annotate, causalHistoryOf } from './causal-history.ts'
 import { truncateAtViolation } from './smaller-plans.ts'
 import { currentScenario } from '../../common/compat/simulation.ts'
+import { describeThrown } from '../simulation/time/call-site.ts'
 
 /** The number of events in a failure, by kind. */
 export interface FailureSize {
@@ -53,8 +54,7 @@ export interface ExploreFailure {
    *
    * It includes all faults and commands, the sends and timers behind the outputs used by the check,
    * and any lost messages of the same processes. If the violation is that something expected did
-   * not happen, it includes the events that led to the expectation, and `whole` also covers what
-   * happened while the check was waiting.
+   * not happen, it is the whole run.
    */
   readonly shrunk: FailureSize
   /** Size of the whole shrunk run, up to the violation. */
@@ -113,9 +113,16 @@ export function* failureAt(
     `seed ${seed}, ${shrinkNote}: ${formatSize(size)}` +
     (omitted === 0 ? '' : `; ${plural(omitted, 'unrelated event')} omitted`) +
     (plan.delay === undefined ? '' : `; every path has a delay of ${renderDelay(plan.delay)}`) +
-    (shrunk.isOutOfTime ? '; shrinking ran out of time' : '')
+    (shrunk.isOutOfTime ? '; shrinking ran out of time' : '') +
+    (shrunk.error === undefined ? '' : `; shrinking stopped at ${shrunk.error}`)
+  const { mistake } = firstRun
   const text = [
     `${violation.check}: ${violation.detail}`,
+    ...(mistake
+      ? [
+          `${mistake.remedy}. To accept it, set strict: { allow: [${JSON.stringify(mistake.name)}] }.`,
+        ]
+      : []),
     summary,
     '',
     marbles,
@@ -145,7 +152,11 @@ function* pageOf(
   summary: string,
 ): Runs<() => string> {
   const states = new NodeStates()
-  yield* planRun(scenario, plan, { states })
+  try {
+    yield* planRun(scenario, plan, { states })
+  } catch (error) {
+    summary += `; the states end at ${describeThrown(error)}`
+  }
   const changes = states.changes.filter(({ atMs }) => atMs <= violation.atMs)
   const replay = formatReplayCall(plan, scenario)
   return () => {
@@ -159,26 +170,24 @@ function* completePlan(scenario: Scenario, plan: Plan): Runs<Plan> {
   return isAimed(scenario) ? (yield* planRun(scenario, plan, { aims: [] })).plan : plan
 }
 
-/** Returns the failure of a check of `sometimes` that has held in no seed. `seed` is the example. */
+/** Something that has happened in no seed. */
+export interface Absence extends Omit<Violation, 'atMs'> {
+  /** The text that follows the detail. */
+  readonly evidence: string
+}
+
+/** Returns the failure for an absence. `seed` is the example. */
 export function* missedFailure(
   scenario: Scenario,
   seed: number,
-  check: string,
-  { seeds, coverage }: { readonly seeds: number; readonly coverage: object },
+  { check, detail, evidence }: Absence,
 ): Runs<ExploreFailure> {
   const run = yield* planRun(scenario, generatePlan(scenario, seed), { keepTrace: true, aims: [] })
   const { plan, trace } = run
-  const violation = {
-    atMs: plan.untilMs,
-    check,
-    detail: `never happened in ${plural(seeds, 'seed')}`,
-  }
+  const violation = { atMs: plan.untilMs, check, detail }
   const size = fullSize(run, violation)
   const example = { ...unshrunk(run, violation), plan }
-  const text = [
-    `${check}: ${violation.detail}; number of seeds that reached each situation:`,
-    ...Object.entries(coverage).map(([name, count]) => `${String(count).padStart(7)} ${name}`),
-  ].join('\n')
+  const text = `${check}: ${detail}${evidence}`
   return {
     seed,
     plan,
@@ -254,7 +263,9 @@ function* replayed(call: string, line: string, scenario: Scenario): Runs<PlanRun
   checkPlan(plan)
   const {
     cause,
-    lostCommands: _,
+    lostCommands: _lost,
+    isComplete: _isComplete,
+    mistake: _mistake,
     ...run
   } = yield* planRun(scenario, plan, { keepTrace: true, isReplay: true })
   if (run.violation !== undefined) throw new SimulationError(run.violation, plan.seed, cause)

@@ -8,6 +8,7 @@ import type { CausalHistory } from './causal-history.ts'
 import type { Plan } from './plan.ts'
 import { type Message, type Step, isCause, oneLine, storyOf } from './report/story.ts'
 import { hasEnvelopeFaults } from './smaller-plans.ts'
+import { keyOf } from '../values.ts'
 
 const NETWORK = 'network'
 /** Of a longer failure, only so many moments are drawn beside its faults and commands. */
@@ -15,9 +16,6 @@ const MOMENTS_MAX = 200
 /** So many moments after a fault or a command are drawn with it. */
 const EFFECT_MOMENTS = 3
 const COLUMNS = 100
-/** For failures that use up the Latin letters and the digits. None looks like one of those. */
-const MORE_LETTERS =
-  'αβγδεζηθλμξπρστφχψωΓΔΘΛΞΠΣΦΨΩбджзилфцчшщыэюяБДЖИЛЦЧШЩЫЭЮЯàáâäåçèéêëìíîïñòóôöùúûüÀÁÂÄÅÇÈÉÊËÑÒÓÔÖÙÚÛÜ'
 
 /**
  * Renders what a violation depends on, in the grammar of network lanes.
@@ -53,7 +51,6 @@ export function renderFailure(
     fromMs: 0,
     columns: COLUMNS,
     keepsLetters: true,
-    moreLetters: MORE_LETTERS,
   }
   return [
     ...renderTimeline([...marks, end], layout),
@@ -61,7 +58,8 @@ export function renderFailure(
     ...(steps.some(({ repeats }) => repeats > 0)
       ? ['… (×3 more) means that 3 idle repeats are not drawn']
       : []),
-    ...(story.hasPolling ? ['… calls that only repeat are drawn twice'] : []),
+    ...(story.hasPolling ? ['… calls that only repeat are not all drawn'] : []),
+    ...(story.hidesOffers ? ['… the offers of services at the start are not drawn'] : []),
     ...(marks.some(({ sign }) => sign === '*') ? ['* = a timer fires'] : []),
     `# = ${oneLine(violation.detail)}`,
   ].join('\n')
@@ -105,8 +103,7 @@ function marksOf(steps: readonly Step[], mergesAnswers: boolean): readonly Timel
   const variants = new Map<string, string[]>()
   const meaningOf = (step: Step): string => {
     const text = 'message' in step ? describe(step.message) : step.text()
-    const whole =
-      'message' in step ? step.message.envelopes[0].text : JSON.stringify(step.json ?? 0)
+    const whole = 'message' in step ? step.message.envelopes[0].text : keyOf(step.json)
     const known = variants.get(text) ?? []
     variants.set(text, known)
     const number = known.indexOf(whole) + 1 || known.push(whole)

@@ -23,6 +23,7 @@ import { aimAtCalls } from './aim/call-adversary.ts'
 import { type Runs, finishNow } from './runs.ts'
 import { runWorld } from '../simulation/simulate.ts'
 import { aimAt } from './aim/adversary.ts'
+import type { ExploreWarning } from '../simulation/census/counts.ts'
 
 /** The result of running a plan. */
 export interface PlanRun {
@@ -40,6 +41,10 @@ export interface PlanOutcome extends PlanRun {
   readonly cause: unknown
   /** The number of commands that no protocol received. */
   readonly lostCommands: number
+  /** Whether the run got so far that the trace of its checks completed. */
+  readonly isComplete: boolean
+  /** The mistake that is the violation of a strict run, if one is. */
+  readonly mistake: ExploreWarning | undefined
 }
 
 /** Options of `runPlan`. */
@@ -74,7 +79,7 @@ export function* planRun(
   plan: Plan,
   options: PlanRunOptions = {},
 ): Runs<PlanOutcome> {
-  const { limits, flippable } = scenario
+  const { limits, flippable, strict = false } = scenario
   const { delay, drift = [] } = plan
   const conditions = { ...scenario.conditions, ...(delay === undefined ? {} : { delay }) }
   const trace: TraceEvent[] = []
@@ -86,6 +91,10 @@ export function* planRun(
   let endMs = plan.untilMs
   /** Sets up what a protocol may meet as it starts. */
   const equip = (world: SimWorld): FaultInjector => {
+    const { census } = world
+    census.allowed = allowedBy(scenario)
+    if (strict) census.onMistake = ({ name, problem }, cause) => world.violate(name, problem, cause)
+    for (const { name } of plan.commands) census.count('command', name, 'sent')
     if (hiddenOutputs !== undefined)
       world.cluster.hidesOutput = (...output) => hiddenOutputs.has(outputName(...output))
     if (aims !== undefined && scenario.fakeFaults) aimAtCalls(world, scenario, plan, aims)
@@ -96,7 +105,7 @@ export function* planRun(
   }
   /** @returns the result of `checks` */
   const prepare = (world: SimWorld, injector: FaultInjector): unknown => {
-    options.coverage?.observe(world)
+    options.coverage?.observe(world, plan)
     world.wholeTrace.subscribe((event) => {
       events++
       if (event.type === 'fault' && !isLostToIsolation(event)) faults++
@@ -146,6 +155,7 @@ export function* planRun(
       commandBus.complete()
     })
   }
+  let simulated: SimWorld | undefined
   let failed: SimulationError | undefined
   try {
     const setup = {
@@ -155,16 +165,34 @@ export function* planRun(
       ...(limits === undefined ? {} : { limits }),
       ...(flippable === undefined ? {} : { flippable }),
       conditions,
+      strict: strict !== false,
     }
-    if (scenario.async === true) yield runAsync(new AsyncSimWorld(setup))
-    else runSync(new SimWorld(setup))
+    if (scenario.async === true) yield runAsync((simulated = new AsyncSimWorld(setup)))
+    else runSync((simulated = new SimWorld(setup)))
   } catch (error) {
     if (!(error instanceof SimulationError)) throw error
     failed = error
   }
   if (aims !== undefined) plan = { ...plan, faults: [...plan.faults, ...aims] }
   const { violation, cause } = failed ?? {}
-  return { plan, violation, trace, events, faults, cause, lostCommands: commandBus.lost }
+  const isComplete = simulated?.traceChecks.isComplete === true
+  const mistake = violation && simulated?.census.mistakes.get(violation.check)
+  return {
+    plan,
+    violation,
+    trace,
+    events,
+    faults,
+    cause,
+    mistake,
+    isComplete,
+    lostCommands: commandBus.lost,
+  }
+}
+
+/** Returns the names of the warnings that a scenario accepts. */
+export function allowedBy({ strict }: Scenario): readonly string[] {
+  return typeof strict === 'object' ? strict.allow : []
 }
 
 function isForOneCall(fault: Fault): fault is CallFault {
@@ -197,6 +225,7 @@ function withCommands(scenario: Scenario, commandBus: CommandBus): Protocol {
 function worldForChecks(world: SimWorld, onDeadline: (atMs: number) => void): World {
   return new Proxy(world, {
     get: (target, key) => {
+      target.census.count('run', 'checks', 'used')
       if (key === 'trace') return target.wholeTrace
       if (key === 'eventually') {
         return (name: string, withinMs: number, holds: (world: World) => boolean): void => {

@@ -50,6 +50,12 @@ export interface Scenario<
    * arrives before the protocol has subscribed is lost. Default: false.
    */
   readonly async?: boolean | undefined
+  /**
+   * Fails the search for each warning of its report, such as a `TypeError` in a handler or a fake
+   * that is never called. `allow` accepts warnings by name. The trace of each `check` also completes
+   * before the verdict, so that `count` and `toArray` work. Default: false.
+   */
+  readonly strict?: boolean | { readonly allow: readonly string[] } | undefined
   readonly limits?: OptionalFields<Limits & FormerLimits> | undefined
   /**
    * The network conditions at the start and after a heal. By default there is no loss, and each

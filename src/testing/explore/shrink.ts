@@ -31,6 +31,7 @@ import { isFair, withoutLateCommands } from './fair-plans.ts'
 import { renderPlan } from './plan.ts'
 import { mutatePlan } from './mutate-plan.ts'
 import { seededRandom } from '../../common/base/seeded-random.ts'
+import { describeThrown } from '../simulation/time/call-site.ts'
 
 /** How much work to spend on shrinking. More runs take longer, but produce a smaller failure. */
 export interface ShrinkOptions {
@@ -60,10 +61,12 @@ export interface ShrinkResult {
   readonly violation: Violation
   readonly run: PlanRun
   readonly history: CausalHistory
-  /** Number of runs that it took. */
+  /** Number of runs that shrinking took. */
   readonly runs: number
   /** Whether `seconds` has cut a stage short. */
   readonly isOutOfTime: boolean
+  /** The error that has ended shrinking early. */
+  readonly error?: string
 }
 
 /** Shrinks a plan under which a check fails, always to a violation of the same check. */
@@ -113,10 +116,12 @@ class Shrinker {
   #deadlineMs = Infinity
   #isOutOfTime = false
   #fewestEvents = Infinity
+  /** The cheapest failure so far, which is the result if shrinking throws. */
+  #cheapest: FailingRun | undefined
   readonly #cache = new Map<string, FailingRun | undefined>()
   /** Patterns of the outputs that the check needs to fail. Undefined: not known yet. */
   #patterns: ReadonlySet<string> | undefined
-  /** Set for an async scenario: the run that every smaller one must be as fair as. */
+  /** Set if the checks may judge the final state: the run that every smaller one must be as fair as. */
   #original: PlanOutcome | undefined
   /** Set if a check of the final state fails without any command, and so may expect them all. */
   #commandCount: number | undefined
@@ -144,12 +149,24 @@ class Shrinker {
     const original = yield* this.#run(plan)
     if (original === undefined)
       throw new Error('cannot shrink a plan that does not make the check fail')
-    if (this.#scenario.async === true) {
+    try {
+      return yield* this.#shrinkFrom(original, plan)
+    } catch (error) {
+      return {
+        ...this.#resultOf(this.#cheapest ?? original, new Set()),
+        error: describeThrown(error),
+      }
+    }
+  }
+
+  *#shrinkFrom(original: FailingRun, plan: Plan): Runs<ShrinkResult> {
+    if (this.#scenario.async === true || original.run.isComplete) {
       const isFinal = original.violation.atMs >= (plan.healedMs ?? Infinity)
       if (isFinal && (yield* this.#run({ ...plan, faults: [], commands: [] })) !== undefined)
         this.#commandCount = plan.commands.length
       this.#original = { ...original.run, plan }
       this.#cache.clear()
+      this.#cheapest = original
     }
     this.#endBy(STAGE_ENDS.patterns)
     this.#patterns = yield* this.#neededPatterns(original)
@@ -171,13 +188,20 @@ class Shrinker {
     const polished = yield* this.#polish(best as FailingRun)
     // The history of the outputs that the check needs, and of no others.
     this.#endBy(STAGE_ENDS.outputs)
-    const roots = yield* this.#neededOutputs(polished)
-    const { run, violation } = polished
+    return this.#resultOf(polished, yield* this.#neededOutputs(polished))
+  }
+
+  #resultOf(
+    { run, violation, annotatedEvents }: FailingRun,
+    roots: ReadonlySet<string>,
+  ): ShrinkResult {
+    const isRoot = ({ outputName }: AnnotatedEvent): boolean =>
+      outputName !== undefined && roots.has(outputName)
     return {
       plan: run.plan,
       violation,
       run,
-      history: this.#historyOf(polished, roots),
+      history: causalHistoryOf(annotatedEvents, isRoot, violation.atMs),
       runs: this.#runs,
       isOutOfTime: this.#isOutOfTime,
     }
@@ -271,6 +295,8 @@ class Shrinker {
       const { faults, sends, timers, calls } = history
       const events = failing.run.plan.commands.length + faults + sends + timers + calls
       if (hidden === undefined) this.#fewestEvents = Math.min(this.#fewestEvents, events)
+      if (hidden === undefined && cost(failing) <= cost(this.#cheapest ?? failing))
+        this.#cheapest = failing
     }
     if (key !== undefined) this.#cache.set(key, failing)
     return failing
@@ -365,11 +391,17 @@ class Shrinker {
     best: FailingRun,
     candidates: (plan: Plan, run: PlanRun) => Iterable<Plan>,
   ): Runs<FailingRun> {
-    for (const plan of candidates(best.run.plan, best.run)) {
-      if (this.#isSpent) return best
-      const failing = yield* this.#run(plan)
-      if (failing !== undefined && cost(failing) <= cost(best)) {
-        return yield* this.#improve(failing, candidates)
+    // Truncation may undo a candidate's change, and a cached run uses no budget.
+    const visited = new Set([renderPlan(best.run.plan)])
+    for (let previous; previous !== best;) {
+      previous = best
+      for (const plan of candidates(best.run.plan, best.run)) {
+        if (this.#isSpent) return best
+        const failing = yield* this.#run(plan)
+        if (failing === undefined || cost(failing) > cost(best)) continue
+        if (visited.size === visited.add(renderPlan(failing.run.plan)).size) continue
+        best = failing
+        break
       }
     }
     return best
@@ -416,17 +448,12 @@ class Shrinker {
     const other = (yield* this.#run(run.plan, hidden))?.violation
     return other?.atMs === violation.atMs && other.detail === violation.detail
   }
-
-  #historyOf({ annotatedEvents }: FailingRun, roots: ReadonlySet<string>): CausalHistory {
-    const isRoot = ({ outputName }: AnnotatedEvent): boolean =>
-      outputName !== undefined && roots.has(outputName)
-    return causalHistoryOf(annotatedEvents, isRoot)
-  }
 }
 
 /** Every error fails the same few checks, so the line that threw it tells failures apart. */
 function identityOf({ check, detail }: Violation): string {
-  const isOfError = /^(assertion|no (errors|unhandled rejections|uncaught exceptions))$/.test(check)
+  const isOfError =
+    /^(assertion|no (errors|unhandled rejections|uncaught exceptions)|\w+Error in .*)$/.test(check)
   return isOfError ? `${check} ${/\([^()]+:\d+\)$/.exec(detail)?.[0] ?? ''}` : check
 }
 

@@ -9,6 +9,7 @@ import { generatePlan } from './generate-plan.ts'
 import type { TimedFault } from '../simulation/faults/fault.ts'
 import { renderPlan } from './plan.ts'
 import { type PlanRun, type PlanRunOptions, planRun } from './run-plan.ts'
+import { placeOf } from '../simulation/time/call-site.ts'
 
 /** The result of running some seeds. */
 export interface SeedResults {
@@ -45,7 +46,7 @@ export function* trySeeds(scenario: Scenario, firstSeed: number, seeds: number):
     const coverage = new RunCoverage()
     const { violation, events, faults } = yield* seedRun(scenario, seed, { coverage })
     const result = { seeds: 1, events, faults, minEvents: events, minFaults: faults }
-    results = mergeResults(results, { ...result, coverage: coverage.counts })
+    results = mergeResults(results, { ...result, coverage: coverage.end() })
     if (violation !== undefined) return { ...results, failedSeed: seed }
   }
   return results
@@ -62,7 +63,11 @@ export function* seedRun(scenario: Scenario, seed: number, options: PlanRunOptio
     const line = renderPlan({ ...plan, faults: [...plan.faults, ...aims] })
     const message = isError(error) ? error.message : String(error)
     const code = error instanceof ClusterError ? error.code : 'CHECK_FAILED'
-    throw new ClusterError(code, `${message} (with ${line})`, { cause: error })
+    throw new ClusterError(
+      code,
+      `${message}${error instanceof ClusterError ? '' : placeOf(error)} (with ${line})`,
+      { cause: error },
+    )
   }
 }
 

@@ -21,7 +21,8 @@ export interface Operation<Input = unknown, Output = unknown> {
 
 /**
  * Describes how an object behaves when operations run one at a time. States are immutable values:
- * `step` returns a new state, and two states with the same JSON are considered equal.
+ * `step` returns a new state, and two states with the same content are considered equal. The order
+ * of keys, and of the items of a Map or Set, does not count.
  *
  * ```ts
  * const counter: Model<number, 'add' | 'get', number> = {

@@ -1,5 +1,5 @@
 /** Models of common objects, for `linearizable`. */
-import { textOf } from './text-of.ts'
+import { isSame } from '../values.ts'
 import type { Model } from './history.ts'
 
 /** An operation on a register. `cas` returns whether it replaced the value. */
@@ -78,8 +78,4 @@ export const lockModel: Model<LockState, LockInput, boolean> = {
     if (!succeeds) return state
     return { owner: type === 'acquire' ? owner : null }
   },
-}
-
-function isSame(a: unknown, b: unknown): boolean {
-  return a === b || textOf(a) === textOf(b)
 }

@@ -1,5 +1,5 @@
 /** Draws a history: a lane for each client, and a letter for each operation. */
-import { textOf } from './text-of.ts'
+import { textOf } from '../values.ts'
 import type { Operation } from './history.ts'
 import { checkHistory } from './check-history.ts'
 

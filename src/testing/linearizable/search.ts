@@ -4,7 +4,7 @@
  * Source: Wing and Gong, "Testing and Verifying Concurrent Objects", JPDC 17, 1993; with the memory
  * of visited configurations of Lowe, "Testing for Linearizability", CCPE 29(4), 2017.
  */
-import { textOf } from './text-of.ts'
+import { keyOf } from '../values.ts'
 import type { Model, Operation } from './history.ts'
 
 /** The end of a search; undefined where it has only used up its turn. */
@@ -46,6 +46,13 @@ export class Search<State, Input, Output> {
   readonly #choices: Choice<State>[] = []
   readonly #visited = new Set<string>()
   readonly #stateIds = new Map<string, number>()
+  readonly #opaqueNames = new Map<object, string>()
+  /** A state that cannot be read equals only itself, which costs time but changes no verdict. */
+  readonly #nameOpaque = (value: object): string => {
+    const names = this.#opaqueNames
+    if (!names.has(value)) names.set(value, `object ${names.size}`)
+    return names.get(value) as string
+  }
   #state: State
   #stateId: number
   #cursor: number
@@ -206,7 +213,7 @@ export class Search<State, Input, Output> {
   }
 
   #idOf(state: State): number {
-    const text = textOf(state)
+    const text = keyOf(state, this.#nameOpaque)
     const known = this.#stateIds.get(text)
     if (known !== undefined) return known
     this.#stateIds.set(text, this.#stateIds.size)

@@ -1,5 +1,5 @@
 /** The model of a whole store, for `linearizable`. */
-import { textOf } from './text-of.ts'
+import { isSame } from '../values.ts'
 import type { Transaction, TransactionResult } from '../../raft/store/client/store.ts'
 import type { Model } from './history.ts'
 import type { StoreEntry } from '../../raft/store/state/store-command.ts'
@@ -50,7 +50,7 @@ function get(
   if (entry === undefined || output === undefined) {
     return entry === undefined && output === undefined ? state : undefined
   }
-  if (textOf(entry.value) !== textOf(output.value)) return undefined
+  if (!isSame(entry.value, output.value)) return undefined
   if (entry.revision !== undefined) return entry.revision === output.revision ? state : undefined
   const entries = { ...state.entries, [key]: { ...entry, revision: output.revision } }
   return { revision: Math.max(state.revision, output.revision), entries }

@@ -5,8 +5,9 @@ import type { TraceEvent } from '../../node/recording/trace-event.ts'
 import { checkModelAndOptions } from '../linearizable/check-history.ts'
 import type { Model } from '../linearizable/history.ts'
 import { type LinearizableOptions, linearizable } from '../linearizable/linearizable.ts'
-import { textOf } from '../linearizable/text-of.ts'
+import { textOf } from '../values.ts'
 import { type TracedCall, TracedCalls, describeCall } from './record-calls.ts'
+import { readCounterOf } from '../simulation/checks/trace-checks.ts'
 
 const LISTED_MAX = 6
 
@@ -48,10 +49,13 @@ export function linearizableCalls<State, Input, Output>(
   return (trace) =>
     defer(() => {
       const calls = new TracedCalls()
+      const countRead = readCounterOf(trace)
       return trace.pipe(
         mergeMap((event) => {
           const call = calls.note(event)
-          return call === undefined || call.end === Infinity ? [] : problemsOf(call, calls.all)
+          if (call === undefined || call.end === Infinity) return []
+          countRead()
+          return problemsOf(call, calls.all)
         }),
       )
     })

@@ -1,11 +1,10 @@
 /** State machine safety, the same entry at each index on all nodes, as a check over the trace. */
-import { isDeepStrictEqual } from 'node:util'
 import { type Observable, defer, mergeMap } from 'rxjs'
-import { fromJson, toJson } from '../../common/codec/json-message.ts'
 import { A_FUNCTION, type Rule, checkArgument } from '../../common/model/check-arguments.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import type { TraceEvent } from '../../node/recording/trace-event.ts'
-import { textOf } from '../linearizable/text-of.ts'
+import { keyOf, textOf } from '../values.ts'
+import { readCounterOf } from '../simulation/checks/trace-checks.ts'
 
 /** An entry of a replicated log that a node has applied. */
 export interface AppliedEntry<Entry = unknown> {
@@ -38,7 +37,11 @@ export function oneEntryPerIndex<Output = unknown>(
   checkArgument('oneEntryPerIndex', 'appliedOf', appliedOf, A_FUNCTION)
   return (trace) =>
     defer(() => {
-      const firsts = new Map<number, { readonly pid: Pid; readonly entry: unknown }>()
+      const firsts = new Map<
+        number,
+        { readonly pid: Pid; readonly key: string; readonly text: string }
+      >()
+      const countRead = readCounterOf(trace)
       return trace.pipe(
         mergeMap((event) => {
           if (event.type !== 'output') return []
@@ -46,13 +49,15 @@ export function oneEntryPerIndex<Output = unknown>(
           const applied = appliedOf(value, pid)
           if (applied === undefined) return []
           checkArgument('oneEntryPerIndex', 'the result of appliedOf', applied, AN_ENTRY)
-          // A copy, because the protocol may go on to change its entry.
-          const entry = fromJson(toJson(applied.entry))
-          const first = firsts.get(applied.index) ?? { pid, entry }
+          const { entry } = applied
+          if (entry !== undefined) countRead()
+          // Texts are kept, because the protocol may go on to change its entry.
+          const key = keyOf(entry)
+          const first = firsts.get(applied.index) ?? { pid, key, text: textOf(entry) }
           firsts.set(applied.index, first)
-          if (isDeepStrictEqual(first.entry, entry)) return []
+          if (first.key === key) return []
           return [
-            `at index ${applied.index}, node ${first.pid} applied ${textOf(first.entry)} ` +
+            `at index ${applied.index}, node ${first.pid} applied ${first.text} ` +
               `and node ${pid} applied ${textOf(entry)}`,
           ]
         }),

@@ -3,7 +3,8 @@ import { type Observable, type OperatorFunction, defer, map, mergeMap, startWith
 import { A_FUNCTION, checkArgument, invalidArgument } from '../../common/model/check-arguments.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import type { TraceEvent } from '../../node/recording/trace-event.ts'
-import { textOf } from '../linearizable/text-of.ts'
+import { textOf } from '../values.ts'
+import { copyValue } from '../simulation/async/fakes/copy-value.ts'
 
 /**
  * An output that reports a client's call, or the answer to it. The number pairs them, and is unique
@@ -72,7 +73,7 @@ export class TracedCalls {
     const open = this.#open.get(pid) ?? new Map<unknown, TracedCall>()
     this.#open.set(pid, open)
     if (typeof value['call'] === 'number' && 'input' in value) {
-      const { call: number, input } = value
+      const { call: number, input } = snapshotOf(value)
       if (open.has(number)) throw misuse(`node ${pid} has two open calls with the number ${number}`)
       const call = { client: pid, input, start: this.#position++, end: Infinity, calledMs: atMs }
       open.set(number, call)
@@ -80,7 +81,7 @@ export class TracedCalls {
       return call
     }
     if (typeof value['answer'] !== 'number' || !('output' in value)) return undefined
-    const { answer: number, output } = value
+    const { answer: number, output } = snapshotOf(value)
     const call = open.get(number)
     if (call === undefined) throw misuse(`node ${pid} answers call ${number}, which is not open`)
     open.delete(number)
@@ -91,6 +92,11 @@ export class TracedCalls {
 /** Says who made a call, and when. */
 export function describeCall({ client, input, calledMs }: TracedCall): string {
   return `${textOf(input)} of node ${client} at ${Math.floor(calledMs)} ms`
+}
+
+/** A process may answer with its own Set or array, and go on to change it. */
+function snapshotOf<T>(value: T): T {
+  return copyValue(value, { function: (one) => one, object: () => undefined })
 }
 
 function misuse(problem: string): Error {

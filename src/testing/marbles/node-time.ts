@@ -2,6 +2,7 @@
 import type { Subscription } from 'rxjs'
 import type { TestScheduler } from 'rxjs/testing'
 import { type Timer, VirtualClock, type Work } from '../simulation/time/virtual-clock.ts'
+import { type HandlerObserver, handlers } from '../../common/ports/handler-observer.ts'
 
 /** Longer than a node takes to close. */
 const CLOSE_MS = 20_000
@@ -14,6 +15,7 @@ const WAKE_UPS = new WeakSet<object>()
  * scheduler's is empty, and heartbeats never end.
  */
 export class NodeTime {
+  readonly #observer: HandlerObserver
   readonly #scheduler: TestScheduler
   readonly #idleMs: number
   readonly #clock = new VirtualClock()
@@ -25,7 +27,8 @@ export class NodeTime {
   #isRunning = false
   #hasEnded = false
 
-  constructor(scheduler: TestScheduler, idleMs: number) {
+  constructor(scheduler: TestScheduler, idleMs: number, observer: HandlerObserver) {
+    this.#observer = observer
     this.#scheduler = scheduler
     this.#idleMs = idleMs
     this.#busyMs = scheduler.now()
@@ -51,11 +54,14 @@ export class NodeTime {
 
   runDue(untilMs: number = this.nowMs): void {
     this.#isRunning = true
+    const { observer } = handlers
+    handlers.observer = this.#observer
     try {
       do for (let work; (work = this.#microtasks.shift()) !== undefined;) work()
       while (this.#clock.step(untilMs))
     } finally {
       this.#isRunning = false
+      handlers.observer = observer
     }
   }
 

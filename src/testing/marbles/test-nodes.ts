@@ -6,6 +6,7 @@ import {
   checkArgument,
   checkOptions,
   integerFrom,
+  invalidArgument,
   numberFrom,
   withMethods,
 } from '../../common/model/check-arguments.ts'
@@ -17,6 +18,9 @@ import { systemEnvironment } from '../../common/ports/system.ts'
 import { memoryTransport } from '../../node/transports/memory/memory-transport.ts'
 import { VirtualScheduler } from '../simulation/time/virtual-scheduler.ts'
 import { NodeTime } from './node-time.ts'
+import type { HandlerObserver } from '../../common/ports/handler-observer.ts'
+import { isObservable } from 'rxjs'
+import { replicasOfNode } from '../../raft/replication/admin/node-replicas.ts'
 
 /** Options for `testNodes`. */
 export interface TestNodesOptions {
@@ -36,6 +40,7 @@ export type TestNodes<Count, Found extends ClusterNode[] = []> = number extends 
     ? Found
     : TestNodes<Count, [...Found, ClusterNode]>
 
+const IDLE_MS = 120_000
 const A_TEST_SCHEDULER: Rule = withMethods('a TestScheduler of rxjs/testing', 'expectObservable')
 const OPTIONS = {
   optional: { seed: integerFrom({ min: 0 }), idleMs: numberFrom({ min: 0, max: 2 ** 31 }) },
@@ -53,7 +58,7 @@ const OPTIONS = {
  *
  * The nodes close when `run` ends, after its assertions, so no marbles show that. Outside `run`,
  * they close at the end of `flush`. Promises do not run on a `TestScheduler`: for async handlers,
- * and for network faults, use `simulateAsync`.
+ * and for network faults, use `simulateAsync`. For a store or a replica, use `simulate`.
  *
  * @throws ClusterError `INVALID_ARGUMENT`
  */
@@ -65,8 +70,8 @@ export function testNodes<Count extends number>(
   checkArgument('testNodes', 'scheduler', scheduler, A_TEST_SCHEDULER)
   checkArgument('testNodes', 'count', count, integerFrom({ min: 1, max: 100 }))
   checkOptions('testNodes', options, OPTIONS)
-  const { seed = 1, idleMs = 120_000 } = options
-  const time = new NodeTime(scheduler, idleMs)
+  const { seed = 1, idleMs = IDLE_MS } = options
+  const time = new NodeTime(scheduler, idleMs, warnOfAsyncHandlers())
   const environment: Environment = {
     scheduler: new VirtualScheduler(time),
     random: seededRandom(seed),
@@ -85,14 +90,56 @@ export function testNodes<Count extends number>(
   aroundFlush(
     scheduler,
     () => time.resume(),
+    limitReplicas(nodes, time, Math.max(idleMs, IDLE_MS)),
     () => time.end(() => nodes.forEach((node) => void node.close())),
   )
   return nodes as TestNodes<Count>
 }
 
-/** Calls back before each `flush`, and at the end of the present `run`, or else of the next `flush`. */
-function aroundFlush(scheduler: TestScheduler, onFlush: () => void, onEnd: () => void): void {
-  const { flush, assertDeepEqual } = scheduler
+function warnOfAsyncHandlers(): HandlerObserver {
+  const warned = new Set<string>()
+  return {
+    returned: (name = 'replyWith', result) => {
+      const isAsync =
+        typeof Object(result).then === 'function' || Symbol.asyncIterator in Object(result)
+      if (!isAsync || isObservable(result) || warned.has(name)) return
+      warned.add(name)
+      systemEnvironment.warn?.(
+        `the handler of "${name}" is async, so it never answers on testNodes: a TestScheduler ` +
+          'does not run promises. Return an Observable, or use simulateAsync',
+      )
+    },
+  }
+}
+
+/** A replica sets its timers on the test's scheduler, where they would keep `flush` going for ever. */
+function limitReplicas(nodes: readonly ClusterNode[], time: NodeTime, limitMs: number): () => void {
+  const findHost = (): ClusterNode | undefined =>
+    nodes.find((node) => replicasOfNode(node).byGroup.size > 0)
+  let isArmed = false
+  return () => {
+    if (isArmed || findHost() === undefined) return
+    isArmed = true
+    time.at(time.nowMs + limitMs, () => {
+      const host = findHost()
+      isArmed = host !== undefined
+      if (host === undefined) return
+      throw invalidArgument('testNodes', [
+        `node ${host.pid} has a store or a replica, whose disk a TestScheduler cannot run and whose ` +
+          'timers never end: use simulate, with simStorage(local)',
+      ])
+    })
+  }
+}
+
+/** Calls back before each `flush` and `schedule`, and at the end of the present `run`, or else of the next `flush`. */
+function aroundFlush(
+  scheduler: TestScheduler,
+  onFlush: () => void,
+  onSchedule: () => void,
+  onEnd: () => void,
+): void {
+  const { flush, schedule, assertDeepEqual } = scheduler
   let [isHooked, hasEnded] = [false, false]
   if (!Object.hasOwn(scheduler, 'runMode')) {
     throw new ClusterError('RXJS_UNSUPPORTED', 'testNodes needs the TestScheduler of RxJS 7')
@@ -100,7 +147,7 @@ function aroundFlush(scheduler: TestScheduler, onFlush: () => void, onEnd: () =>
   const end = (): void => {
     // Several calls of `testNodes` may end in any order.
     hasEnded = true
-    if (scheduler.flush === ownFlush) Object.assign(scheduler, { flush, assertDeepEqual })
+    if (scheduler.flush === ownFlush) Object.assign(scheduler, { flush, schedule, assertDeepEqual })
     onEnd()
   }
   // A test runner prints the difference later, when the nodes have closed and added to `actual`.
@@ -135,5 +182,9 @@ function aroundFlush(scheduler: TestScheduler, onFlush: () => void, onEnd: () =>
     }
   }
   scheduler.flush = ownFlush
+  scheduler.schedule = (...args) => {
+    if (!hasEnded) onSchedule()
+    return Reflect.apply(schedule, scheduler, args)
+  }
   endWithRun()
 }

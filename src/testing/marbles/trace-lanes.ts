@@ -63,6 +63,8 @@ export function laneMarks<T>(
     if (event.type !== EVENT_TYPES[kind]) return []
     if (event.type === 'received') return [{ frame: at, kind: 'next', value: values.inbox(event) }]
     if (event.type === 'output') return [{ frame: at, kind: 'next', value: values.output(event) }]
+    // An envelope that could not be encoded was never sent, so it has no letter.
+    if (event.type === 'dead' && event.detail !== undefined) return []
     if (event.type === 'dead') return [{ frame: at, kind: 'next', value: values.dead(event) }]
     return []
   })

@@ -1,6 +1,5 @@
 /** The checks of replicated state machines in a simulation. */
 import { createHash } from 'node:crypto'
-import { isBytes } from '../../common/base/built-ins.ts'
 import { checkArgument, withMethods } from '../../common/model/check-arguments.ts'
 import type { CommandHeader } from '../../raft/consensus/log/command.ts'
 import type { Index } from '../../raft/consensus/raft/raft-log.ts'
@@ -11,11 +10,12 @@ import { LateInvariants } from './late-invariants.ts'
 import { RaftInvariants } from './raft-invariants.ts'
 import type { World } from '../simulation/world.ts'
 import { observation } from '../../raft/replication/replica-observer.ts'
+import { keyOf, textOf, withUndefined } from '../values.ts'
 
 const A_WORLD = withMethods('the world provided by simulate or explore', 'check', 'inject')
 /** A fault after which a disk has forgotten what was durable. */
 const FORGETS = /^disk (\d+) (?:wipe|rewind)$/
-const PRINTED_BYTES_MAX = 1024
+const OUTCOME_LENGTH_MAX = 200
 
 /**
  * Checks Raft's safety properties at every step of every replica in a simulation:
@@ -144,7 +144,7 @@ class GroupChecks {
     if (index <= applied)
       this.#fail(`node ${pid} applies command ${index}, but has already applied command ${applied}`)
     this.#appliedIndex.set(pid, index)
-    const text = JSON.stringify(outcome, printable)
+    const text = outcomeText(outcome)
     const known = this.#outcomes.get(index)
     if (known !== undefined && known !== text) {
       this.#fail(`node ${pid} got the result ${text} for command ${index}, but others got ${known}`)
@@ -163,11 +163,9 @@ function disksOf({ identity, log }: Raft): readonly number[] {
   return [identity, ...log.membership.identities.values()].map(({ replicaId }) => replicaId)
 }
 
-/** JSON has no bigint, and would write a key for every byte. */
-function printable(_key: string, value: unknown): unknown {
-  if (isBytes(value) && value.length > PRINTED_BYTES_MAX) {
-    return `${value.length} bytes with the SHA-1 ${createHash('sha1').update(value).digest('hex')}`
-  }
-  if (isBytes(value)) return `0x${Buffer.from(value).toString('hex')}`
-  return typeof value === 'bigint' ? `${value}n` : value
+/** The text of every outcome is kept, so a long one ends with its hash. */
+function outcomeText(outcome: unknown): string {
+  const key = withUndefined(keyOf(outcome, textOf))
+  if (key.length <= OUTCOME_LENGTH_MAX) return key
+  return `${key.slice(0, OUTCOME_LENGTH_MAX)}… (SHA-1 ${createHash('sha1').update(key).digest('hex')})`
 }

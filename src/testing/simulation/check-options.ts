@@ -62,6 +62,7 @@ export function checkSimulationOptions(call: string, options: SimulationOptions)
       network: NETWORK,
       frameMs: numberFrom({ min: 0.001, max: FRAME_MS_MAX }),
       connected: A_BOOLEAN,
+      strict: A_BOOLEAN,
     },
   })
   checkLimitsAndConditions(call, options)

@@ -26,7 +26,6 @@ import { checkSimulationOptions } from './check-options.ts'
 import { defined } from '../../common/base/defined.ts'
 import { describeValue } from '../../common/base/describe-value.ts'
 import {
-  AN_OBSERVABLE,
   A_BOOLEAN,
   A_FUNCTION,
   A_STRING,
@@ -42,6 +41,8 @@ import { parseNetwork } from './faults/parse-network.ts'
 import { worldTime } from './time/world-time.ts'
 import { seededRandom } from '../../common/base/seeded-random.ts'
 import { currentFault, currentSimulationOptions } from '../../common/compat/simulation.ts'
+import { Census } from './census/census.ts'
+import { TraceChecks } from './checks/trace-checks.ts'
 
 /** The interval of the accounting check, in virtual milliseconds. */
 const AUDIT_INTERVAL_MS = 5_000
@@ -75,6 +76,8 @@ export class SimWorld implements World {
   readonly cluster: SimCluster
   readonly envelopes: EnvelopeFaults
   readonly calls: CallFaults
+  readonly census: Census
+  readonly traceChecks: TraceChecks
   /** Whether each check of `sometimes` has held. */
   readonly happened = new Map<string, boolean>()
   /** Set if this run is one of many in a search. */
@@ -110,6 +113,8 @@ export class SimWorld implements World {
     )
     this.network = new SimNetwork(this.clock, this.conditions, seededRandom(seed))
     this.#checks = new Checks(this)
+    this.census = new Census(this.pids)
+    this.traceChecks = new TraceChecks(this, options.strict === true)
     const timer = (pid: Pid): void => this.cluster.timer(pid)
     this.time = worldTime(
       { clock: this.clock, microtasks: this.microtasks, timer },
@@ -131,6 +136,7 @@ export class SimWorld implements World {
         return trace.observed
       },
       trace: (event) => this.emit(event),
+      census: this.census,
       violated: (check, detail, cause) => this.#checks.fail(check, detail, cause),
     })
     this.#expectations = new ExpectedLanes(this, frameMs)
@@ -358,9 +364,7 @@ export class SimWorld implements World {
   check(name: string, violations: (trace: Observable<TraceEvent>) => Observable<string>): void {
     checkArgument('check', 'name', name, A_STRING)
     checkArgument('check', 'violations', violations, A_FUNCTION)
-    const found = violations(this.wholeTrace)
-    checkArgument('check', `the result of "${name}"`, found, AN_OBSERVABLE)
-    this.#checks.check(name, found)
+    this.traceChecks.add(name, violations)
   }
 
   /** Ends the run with an error, after the current event. */
@@ -415,6 +419,8 @@ export class SimWorld implements World {
     for (const [pid, instance] of instances) this.cluster.checkAccounted(pid, instance)
     // RxJS throws the errors of subscribers in a timer.
     this.run(0)
+    this.traceChecks.complete()
+    if (this.#options.strict === true) this.run(0)
   }
 
   #checkAllHappened(): void {

@@ -7,6 +7,7 @@ import { ClusterError } from '../../common/model/cluster-error.ts'
 import { observation } from '../../raft/replication/replica-observer.ts'
 import { withMoment } from './checks/with-moment.ts'
 import { inVirtualTime } from './time/in-virtual-time.ts'
+import { handlers } from '../../common/ports/handler-observer.ts'
 
 const A_BODY: Rule = {
   ...A_FUNCTION,
@@ -48,6 +49,8 @@ export function simulate<T = void>(options: SimulationOptions, body: (world: Wor
 
 /** Starts a world, runs `body`, and ends the world. */
 export function runWorld<T>(world: SimWorld, body: (world: SimWorld) => T): T {
+  const { observer } = handlers
+  handlers.observer = world.census
   try {
     return inVirtualTime(world.time, () => {
       world.start()
@@ -59,8 +62,10 @@ export function runWorld<T>(world: SimWorld, body: (world: SimWorld) => T): T {
   } catch (error) {
     throw withMoment(error, world.nowMs, world.seed)
   } finally {
-    // That of `raftSafety`, which would check later replicas with real disks.
+    // The observer of `raftSafety` would check later replicas with real disks.
     observation.observer = undefined
+    handlers.observer = observer
+    if (world.search === undefined) world.census.warn()
   }
 }
 

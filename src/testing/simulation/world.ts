@@ -111,6 +111,11 @@ export interface SimulationOptions extends FormerSimulationOptions {
    * started.
    */
   readonly connected?: boolean | undefined
+  /**
+   * Completes the trace of each `check` before the verdict, so that `count` and `toArray` work.
+   * Default: false, with which a check that emits only at completion causes a warning.
+   */
+  readonly strict?: boolean | undefined
 }
 
 /** A failed check, as reported by `simulate`. */

@@ -1,9 +1,10 @@
 /** Shortens long values so that what tells them from their likes stays visible. */
 import { escapeText } from '../../../common/base/escape-text.ts'
+import { withUndefined } from '../../values.ts'
 
 /** A value up to this length is written whole. */
 const WHOLE_MAX = 160
-/** So is a part of a longer value up to this length. */
+/** A part of a longer value is written whole up to this length. */
 const PART_MAX = 48
 /** The characters of a long string that are shown at its start and around a difference. */
 const WINDOW = 16
@@ -25,15 +26,11 @@ export class Abbreviations {
     const likes = this.#groups.get(group) ?? new Map<string, unknown>()
     this.#groups.set(group, likes.set(text, json))
     return () => {
-      if (text.length <= WHOLE_MAX) return escapeText(text)
+      if (text.length <= WHOLE_MAX) return escapeText(withUndefined(text))
       const at = [...likes.keys()].indexOf(text)
       const near = [...likes.values()].slice(Math.max(0, at - LIKES_MAX), at + LIKES_MAX)
-      return escapeText(
-        shortened(
-          json,
-          near.flatMap((like) => differences(json, like)),
-        ),
-      )
+      const places = near.flatMap((like) => differences(json, like))
+      return escapeText(withUndefined(shortened(json, places)))
     }
   }
 }

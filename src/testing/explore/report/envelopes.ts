@@ -1,5 +1,4 @@
 /** Follows each envelope of a run from its send to its faults and arrivals. */
-import { toJson } from '../../../common/codec/json-message.ts'
 import { FLOW_CHANNEL, isLibraryChannel } from '../../../common/model/channel.ts'
 import type {
   ReceivedEvent,
@@ -9,6 +8,7 @@ import type {
 } from '../../../node/recording/trace-event.ts'
 import { messageName } from '../../simulation/envelopes/message-name.ts'
 import { flowMessagesOf } from './flow-messages.ts'
+import { jsonOf, keyOf } from '../../values.ts'
 
 /** An envelope, and what became of it. */
 export interface TracedEnvelope {
@@ -77,19 +77,10 @@ function envelopeOf(sent: SentEvent, flow?: readonly object[]): TracedEnvelope |
     ...fates,
     name: Object.entries(flow[0])[0]?.join(' ') ?? '',
     json,
-    text: JSON.stringify(json),
+    text: keyOf(json),
   }
 }
 
 function textOf({ channel, msg, error, headers }: SentEvent | ReceivedEvent): string {
-  return JSON.stringify([channel, jsonOf(msg), jsonOf(error), headers])
-}
-
-/** The protocol may have made a value that is no JSON, such as a circular one. */
-export function jsonOf(value: unknown): unknown {
-  try {
-    return JSON.parse(JSON.stringify(toJson(value)))
-  } catch {
-    return String(value)
-  }
+  return keyOf([channel, msg, error, headers])
 }

@@ -4,12 +4,16 @@ import type { TraceEvent } from '../../../node/recording/trace-event.ts'
 import { fateOf, isLostToIsolation } from '../../simulation/envelopes/message-name.ts'
 import { kindOf } from '../aim/news.ts'
 import type { PlanCommand } from '../plan.ts'
-import { type TracedEnvelope, jsonOf } from './envelopes.ts'
+import type { TracedEnvelope } from './envelopes.ts'
+import { jsonOf, keyOf } from '../../values.ts'
+import { FLOW_CHANNEL } from '../../../common/model/channel.ts'
 
 /** A shorter series is drawn whole: the bug may be that something happens three times. */
 const SERIES_MIN = 4
 /** What a node does this soon after an event, with a save between, is taken for its reaction. */
 const REACTION_MS = 5
+/** Without faults and with a delay of 1 ms, nodes have exchanged their offers well within this time. */
+const START_MS = 50
 
 /** What a diagram leaves out. */
 export interface Folding {
@@ -22,9 +26,9 @@ export interface Folding {
 interface Item {
   readonly event: TraceEvent & { readonly pid: Pid }
   readonly json: unknown
-  /** What became of it. */
+  /** What became of the envelope. */
   readonly fate: string
-  /** Whether a timer has led to it, directly or through other messages. */
+  /** Whether a timer has led to the event, directly or through other messages. */
   readonly isTimed: boolean
   readonly envelope: TracedEnvelope | undefined
 }
@@ -56,6 +60,15 @@ export function foldIdleRounds(
   ])
   const idle = new Set(pollingIn(events))
   const repeats = new Map<TraceEvent, number>()
+  const unsent = new Map<string, TraceEvent>()
+  for (const event of events) {
+    if (event.type !== 'dead') continue
+    const key = `${event.pid} ${event.to} ${event.reason}`
+    const first = unsent.get(key)
+    if (first === undefined) unsent.set(key, event)
+    else repeats.set(first, (repeats.get(first) ?? 0) + 1)
+    if (first !== undefined) idle.add(event)
+  }
   for (const [first, ...later] of series) {
     for (const { event, envelope: { hits = [], arrivals = [] } = {} } of isLost(first)
       ? later
@@ -145,7 +158,7 @@ function seriesOf(stream: readonly Item[]): readonly (readonly Item[])[] {
       isTimed && counters.length > 0
         ? { ...(json as object), ...Object.fromEntries(counters.map((key) => [key, 0])) }
         : json
-    const text = JSON.stringify([masked, fate, envelope?.sent.headers])
+    const text = keyOf([masked, fate, envelope?.sent.headers])
     if (text === last) series.at(-1)?.push(item)
     else series.push([item])
     last = text
@@ -153,19 +166,55 @@ function seriesOf(stream: readonly Item[]): readonly (readonly Item[])[] {
   return series
 }
 
-/** Returns each call that was made twice with that result since the last fault. */
+/**
+ * Returns each call that was made twice with that result since the last fault, and the middle of a
+ * series of calls that timers have made since then, if they differ only in their numbers.
+ */
 function pollingIn(events: readonly TraceEvent[]): readonly TraceEvent[] {
-  const counts = new Map<string, number>()
-  return events.filter((event) => {
-    if (event.type === 'fault') counts.clear()
-    if (event.type !== 'call') return false
-    const key = JSON.stringify(
-      jsonOf([event.pid, event.name, event.args, event.result, event.error]),
-    )
-    const count = (counts.get(key) ?? 0) + 1
-    counts.set(key, count)
-    return count > 2
-  })
+  const series = new Map<string, TraceEvent[]>()
+  const timed = new Set<Pid>()
+  const found: TraceEvent[] = []
+  const extend = (key: string, event: TraceEvent): readonly TraceEvent[] => {
+    const calls = series.get(key) ?? []
+    series.set(key, calls)
+    calls.push(event)
+    return calls
+  }
+  for (const event of events) {
+    if (event.type === 'fault') series.clear()
+    if (event.type === 'timer') timed.add(event.pid)
+    if (event.type !== 'call') continue
+    const key = keyOf(jsonOf([event.name, event.args, event.result, event.error]))
+    if (extend(`${event.pid} ${key}`, event).length > 2) found.push(event)
+    else if (timed.has(event.pid)) {
+      const polls = extend(`poll ${event.pid} ${key.replaceAll(/\d+/g, '0')}`, event)
+      if (polls.length > SERIES_MIN) found.push(polls.at(-2) as TraceEvent)
+    }
+    timed.delete(event.pid)
+  }
+  return found
+}
+
+/** Returns the events of the offers that nodes exchange at the start, if they are many and all arrive. */
+export function firstOffersIn(
+  envelopes: ReadonlyMap<TraceEvent, TracedEnvelope>,
+): readonly TraceEvent[] {
+  const firsts = new Map<string, TracedEnvelope>()
+  for (const envelope of envelopes.values()) {
+    const { sent, json, text } = envelope
+    const isOffer =
+      sent.channel === FLOW_CHANNEL &&
+      [json].flat().every((one) => 'offer' in Object(one) && !Object(one).withdrawn)
+    const key = `${sent.pid} ${sent.to} ${text}`
+    if (isOffer && sent.atMs <= START_MS && !firsts.has(key)) firsts.set(key, envelope)
+  }
+  const offers = [...firsts.values()]
+  if (
+    offers.length < SERIES_MIN ||
+    !offers.every(({ arrivals: [first] }) => Number(first?.atMs) <= START_MS)
+  )
+    return []
+  return offers.flatMap(({ sent, arrivals }) => [sent, ...arrivals])
 }
 
 /** Returns the timers that led only to idle events, and the middle of a series that led to nothing. */

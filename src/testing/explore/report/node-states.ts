@@ -1,25 +1,25 @@
 /** What each node has saved and reported during a run, for the page of a failure. */
-import { toJson } from '../../../common/codec/json-message.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import { LogEntries } from '../../../common/files/log-entries.ts'
 import type { SimWorld } from '../../simulation/sim-world.ts'
+import { jsonOf } from '../../values.ts'
+import { linesIn } from '../../../common/files/journal-file.ts'
+import { stateIn } from '../../../common/files/state-file.ts'
 
 /** A part of a node's state has changed. */
 export interface StateChange {
-  /** The number of trace events before it. */
+  /** The number of trace events before the change. */
   readonly position: number
   readonly atMs: number
   readonly pid: Pid
   /** `reported`, `storage`, or the name of a file. */
   readonly part: string
-  /** As JSON has it; undefined if the part is gone. */
+  /** The part as JSON; undefined if the part is gone. */
   readonly value: unknown
 }
 
 /** The part that `local.report` sets. */
 export const REPORTED = 'reported'
-/** The heads of a durable log. */
-const HEADS_BYTES = 8_192
 
 /** Looks at every node after each event of a run. */
 export class NodeStates {
@@ -53,7 +53,7 @@ export class NodeStates {
       this.#files.get(files) ??
       [...files]
         .filter(([name]) => !name.endsWith('.new'))
-        .map(([name, bytes]) => [name, contentOf(name, Buffer.from(bytes))] as const)
+        .map(([name, bytes]) => [name, contentOf(name, bytes)] as const)
     this.#files.set(files, saved)
     const parts = saved.filter(([, content]) => content !== undefined)
     const storage = world.cluster.storages.get(pid)
@@ -71,30 +71,20 @@ export class NodeStates {
 function textOf(state: unknown): string {
   try {
     const value: unknown = typeof state === 'function' ? state() : state
-    return JSON.stringify(toJson(value)) ?? 'null'
+    return JSON.stringify(jsonOf(value))
   } catch (error) {
     return JSON.stringify(`cannot be shown: ${String(error)}`)
   }
 }
 
-/** Reads a durable state or log, without its checksums. Of any other file it gives the size. */
-function contentOf(name: string, bytes: Buffer): unknown {
-  try {
-    if (name.endsWith('.state')) return JSON.parse(`${bytes}`.split('\n', 1)[0] ?? '').value
-    if (name.endsWith('.log') && bytes.subarray(0, HEADS_BYTES).includes('"durableBytes"'))
-      return entriesOf(`${bytes.subarray(HEADS_BYTES)}`.split('\n'))
-  } catch {
-    return `${bytes.length} bytes that cannot be read`
-  }
-  return bytes.length === 0 ? undefined : `${bytes.length} bytes`
-}
-
-/** Returns the entries by their index. */
-function entriesOf(lines: readonly string[]): unknown {
-  const isChecksum = (line: string): boolean => line.startsWith('=')
+/** Reads a durable state, or a log with its entries by index. Of any other file it gives the size. */
+function contentOf(name: string, bytes: Uint8Array): unknown {
+  const state = name.endsWith('.state') ? stateIn(bytes) : undefined
+  if (state !== undefined) return state
   const entries = new LogEntries()
-  for (const line of lines.slice(0, lines.findLastIndex(isChecksum) + 1))
-    if (!isChecksum(line)) entries.apply(line)
+  const lines = name.endsWith('.log') ? linesIn(bytes) : []
+  if (lines.length === 0) return bytes.length === 0 ? undefined : `${bytes.length} bytes`
+  for (const line of lines) entries.apply(line)
   const { firstIndex } = entries
   return Object.fromEntries(
     entries.jsonOf(firstIndex, Infinity).map((json, at) => [firstIndex + at, JSON.parse(json)]),

@@ -5,6 +5,7 @@ import type { Violation } from '../../simulation/world.ts'
 import type { TracedEnvelope } from './envelopes.ts'
 import { REPORTED, type StateChange } from './node-states.ts'
 import type { Message, Step } from './story.ts'
+import { isSame } from '../../values.ts'
 
 /** A row of the sequence diagram, and a step of the page. */
 export interface Row {
@@ -37,6 +38,13 @@ export function rowsOf(
   const sends = new Map<Message, number>()
   const values = new Map<string, unknown>()
   let count = 0
+  const delayMs = steps.reduce(
+    (max, step) =>
+      step.kind === 'receive' && step.envelope.hits.length === 0
+        ? Math.max(max, step.atMs - step.envelope.sent.atMs)
+        : max,
+    1,
+  )
   const addChanges = (position: number): void => {
     for (let change; (change = changes[count]) !== undefined && change.position <= position;) {
       const { atMs, pid, part, value } = change
@@ -65,7 +73,7 @@ export function rowsOf(
     const sentAt = 'envelope' in step ? sends.get(step.message) : undefined
     if (step.kind === 'send') sends.set(step.message, rows.length)
     const isLate = rows.length - (sentAt ?? -Infinity) > PROMPT_ROWS
-    const words = wordsOf(step, isLate)
+    const words = wordsOf(step, isLate, atMs + delayMs >= violation.atMs)
     const title = isTimerOf(steps[at - 1], step) ? `On a timer: ${words.title}` : words.title
     rows.push({ kind, atMs, pids, source: rows[sentAt ?? -1], changes: count, ...words, title })
   }
@@ -88,9 +96,11 @@ function isTimerOf(timer: Step | undefined, send: Step | undefined): boolean {
   )
 }
 
+/** @param isRecent whether a message of this step may still be on its way at the violation */
 function wordsOf(
   step: Step,
   isLate: boolean,
+  isRecent: boolean,
 ): Pick<Row, 'label' | 'title' | 'json' | 'fault'> & { pids?: readonly Pid[] } {
   const node = `Node ${step.pids[0]}`
   const more = step.repeats === 0 ? '' : `×${step.repeats} more: `
@@ -124,8 +134,9 @@ function wordsOf(
     const to = envelopes.map((one) => one.sent.to).join(', ')
     const isLost = envelopes.every(({ hits, arrivals }) => hits.length + arrivals.length === 0)
     const rest = `${more}${fieldsOf(envelope)}`
-    const title = `${node} sends ${name} to ${to}${isLost ? ', which does not arrive in time' : ''}${folded}`
-    return { label: [name, isLost ? `(to ${to}, does not arrive) ${rest}` : rest], title, json }
+    const absence = isRecent ? 'is still in flight' : 'does not arrive'
+    const title = `${node} sends ${name} to ${to}${isLost ? `, which ${absence}` : ''}${folded}`
+    return { label: [name, isLost ? `(to ${to}, ${absence}) ${rest}` : rest], title, json }
   }
   const origin = `${name} from ${sent.pid}`
   if (step.kind === 'receive') {
@@ -158,7 +169,7 @@ function changeText(before: unknown, after: unknown): string {
   if (!isRecord(before) || !isRecord(after))
     return isRecord(after) ? compact(after).slice(1, -1) : compact(after)
   return Object.keys({ ...before, ...after })
-    .filter((key) => JSON.stringify(before[key]) !== JSON.stringify(after[key]))
+    .filter((key) => !isSame(before[key], after[key]))
     .map((key) => `${key}:${key in after ? compact(after[key]) : '(removed)'}`)
     .join(' ')
 }

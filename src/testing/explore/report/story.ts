@@ -8,8 +8,10 @@ import { fateOf, messageName } from '../../simulation/envelopes/message-name.ts'
 import { parseFault } from '../../simulation/faults/fault-syntax.ts'
 import type { Plan } from '../plan.ts'
 import { Abbreviations } from './abbreviations.ts'
-import { type TracedEnvelope, envelopesOf, jsonOf } from './envelopes.ts'
-import { foldIdleRounds } from './idle-rounds.ts'
+import { type TracedEnvelope, envelopesOf } from './envelopes.ts'
+import { firstOffersIn, foldIdleRounds } from './idle-rounds.ts'
+import { jsonOf } from '../../values.ts'
+import { describeUnsent } from '../../simulation/census/unsent.ts'
 
 const ERROR_LENGTH_MAX = 160
 
@@ -23,11 +25,11 @@ export interface Message {
 /** Something that happened. */
 export type Step = {
   readonly atMs: number
-  /** The number of events of the whole trace before it. */
+  /** The number of events of the whole trace before the step. */
   readonly position: number
-  /** The nodes in whose lanes it stands. */
+  /** The nodes in whose lanes the step stands. */
   readonly pids: readonly Pid[]
-  /** How many like it follow, and are left out. */
+  /** How many equal steps follow, and are left out. */
   repeats: number
 } & (
   | { readonly kind: 'send'; readonly message: Message }
@@ -42,7 +44,7 @@ export type Step = {
   | {
       readonly kind: 'fault' | 'command' | 'timer' | 'output' | 'call' | 'failed'
       readonly text: () => string
-      /** Its whole value, as JSON has it. */
+      /** The whole value of the step, as JSON has it. */
       readonly json?: unknown
     }
 )
@@ -51,6 +53,8 @@ export type Step = {
 export interface Story {
   readonly steps: readonly Step[]
   readonly hasPolling: boolean
+  /** Whether the offers of services at the start are left out. */
+  readonly hidesOffers: boolean
 }
 
 /** Tells these events of a trace, and the commands of the plan. */
@@ -61,6 +65,7 @@ export function storyOf(
 ): Story {
   const envelopes = envelopesOf(events, trace)
   const { idle, repeats } = foldIdleRounds(events, envelopes, plan.commands)
+  const offers = new Set(firstOffersIn(envelopes))
   const positions = new Map(trace.map((event, position) => [event, position]))
   const abbreviations = new Abbreviations()
   const messages = new Map<TracedEnvelope, Message>()
@@ -84,7 +89,7 @@ export function storyOf(
     const position = (next < 0 ? trace.length : next) - 0.5
     return { kind: 'command', atMs, position, pids: [pid], repeats: 0, text, json }
   })
-  for (const event of events.filter((one) => !idle.has(one))) {
+  for (const event of events.filter((one) => !idle.has(one) && !offers.has(one))) {
     const { atMs } = event
     const pids = 'pid' in event ? [event.pid] : []
     const stamp = {
@@ -119,7 +124,11 @@ export function storyOf(
     }
   }
   const hasPolling = [...idle].some(({ type }) => type === 'call')
-  return { steps: steps.toSorted((a, b) => a.position - b.position), hasPolling }
+  return {
+    steps: steps.toSorted((a, b) => a.position - b.position),
+    hasPolling,
+    hidesOffers: offers.size > 0,
+  }
 }
 
 /** Returns whether a diagram has to show a step, however long it is. */
@@ -167,6 +176,10 @@ function plainStepOf(event: TraceEvent, abbreviations: Abbreviations): PlainStep
     }
     case 'failed':
       return { kind: 'failed', text: () => `fails: ${oneLine(event.error)}`, json: event.error }
+    case 'dead': {
+      const text = describeUnsent(event)
+      return { kind: 'failed', text: () => oneLine(text), json: text }
+    }
     case 'call':
     case 'callback':
       return callStepOf(event, abbreviations)

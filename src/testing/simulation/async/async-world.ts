@@ -26,6 +26,7 @@ import { EXITED, type ErrorListeners, isolateProcesses } from './process-calls.t
 import { refuseIo } from './refused-io.ts'
 import { seedRandomSources, useProcessClocks } from './seeded-sources.ts'
 import { standInsOf } from './stand-ins.ts'
+import { handlers } from '../../../common/ports/handler-observer.ts'
 
 /** For how long a body may wait for anything but its own timers, in virtual milliseconds. */
 const PATIENCE_MS = 600_000
@@ -95,10 +96,13 @@ export class AsyncSimWorld extends SimWorld implements AsyncWorld {
       return true
     }
     running.fakes = this.#fakes
+    handlers.observer = this.census
+    this.census.isInjected = (error) => this.#fakes.isInjected(error)
     simulation.standIns = standInsOf(this)
     replacements.onRestore(() => {
       simulation.standIns = undefined
       running.fakes = undefined
+      handlers.observer = undefined
       this.#timers.release()
     })
     tasks.start(replacements)
@@ -129,6 +133,8 @@ export class AsyncSimWorld extends SimWorld implements AsyncWorld {
     // The nodes stay open: closing them would fail the calls of an application that cannot be stopped.
     this.conclude()
     this.checkEvent()
+    this.traceChecks.complete()
+    if (this.cluster.options.strict === true) yield* this.#passTime(this.nowMs)
     return (result as { readonly value: T }).value
   }
 

@@ -95,6 +95,7 @@ function drive<T>(
     replacements.restore()
     syncBuiltinESMExports()
     observation.observer = undefined
+    if (world.search === undefined) world.census.warn()
     if (world.waits.hasAny) quarantine()
     settle?.()
   }

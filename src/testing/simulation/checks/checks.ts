@@ -1,8 +1,6 @@
-/** The checks of a simulation: `always`, `eventually`, and checks over the trace. */
+/** The checks of a simulation: `always` and `eventually`, and the first violation of any check. */
 import type { Violation, World } from '../world.ts'
-import type { Observable } from 'rxjs'
 import { A_BOOLEAN, A_STRING, anyOf, checkArgument } from '../../../common/model/check-arguments.ts'
-import { describeValue } from '../../../common/base/describe-value.ts'
 
 const A_VERDICT = anyOf(A_BOOLEAN, { ...A_STRING, expected: 'a string that describes the problem' })
 
@@ -44,12 +42,6 @@ export class Checks {
   eventually(name: string, withinMs: number, holds: (world: World) => boolean): void {
     this.#eventual.push({ name, withinMs, untilMs: this.#world.nowMs + withinMs, holds })
     this.evaluate()
-  }
-
-  check(name: string, violations: Observable<string>): void {
-    violations.subscribe((detail: unknown) => {
-      this.fail(name, typeof detail === 'string' ? detail : describeValue(detail))
-    })
   }
 
   /** Records a violation, unless there is one already. */

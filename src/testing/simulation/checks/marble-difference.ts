@@ -60,6 +60,7 @@ export function renderDifference(
     ...errors,
     ...(expected === received && errors.length === 0 ? [SAME_TEXT] : []),
     ...(actual.length < all.length ? [ENDLESS] : []),
+    ...(drawing.marks.some(isEnd) && !all.some(isEnd) && later === 0 ? [UNFINISHED] : []),
   ]
   return ['', ...lines.map((line) => `  ${line}`), ' '].join('\n')
 }
@@ -69,6 +70,14 @@ function describeError(error: unknown): string {
   const { code = error.name } = error as { readonly code?: unknown }
   return `${String(code)}: ${error.message}`
 }
+
+function isEnd({ kind }: { readonly kind: string }): boolean {
+  return kind === 'complete' || kind === 'error'
+}
+
+const UNFINISHED =
+  'the source was still open when the marbles ended, and later values are not shown: a message ' +
+  'takes 1 ms, so try a larger frameMs'
 
 const ENDLESS =
   "to test the start of an endless Observable, pass subscription marbles such as '^---!'"

@@ -2,6 +2,7 @@
 import { type Observable, filter, map } from 'rxjs'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { TraceEvent } from '../../../node/recording/trace-event.ts'
+import { readCounterOf } from './trace-checks.ts'
 
 /** The leader of a term. */
 export interface Leadership {
@@ -29,12 +30,14 @@ export function oneLeaderPerTerm<Output = unknown>(
 ): (trace: Observable<TraceEvent<Output>>) => Observable<string> {
   return (trace) => {
     const leaders = new Map<number, Set<Pid>>()
+    const countRead = readCounterOf(trace)
     return trace.pipe(
       map((event) => {
         const leadership =
           event.type === 'output' ? leadershipOf(event.value, event.pid) : undefined
         if (leadership === undefined) return undefined
         const { term, leader } = leadership
+        if (leader !== undefined) countRead()
         const termLeaders = leaders.get(term) ?? new Set()
         const [first] = termLeaders
         const isNew = !termLeaders.has(leader)

@@ -43,7 +43,8 @@ export class LaneRecorder {
     if (!('pid' in event) || event.type === 'call' || event.type === 'callback') return
     this.envelopes.record(event)
     if (event.type === 'received') this.#labels.set(event, this.envelopes.received(event))
-    if (event.type === 'dead') this.#labels.set(event, this.envelopes.dead(event))
+    if (event.type === 'dead' && event.detail === undefined)
+      this.#labels.set(event, this.envelopes.dead(event))
   }
 
   /** Records a frame that a node sent, or a dial, which has no frame. */

@@ -202,7 +202,7 @@ export class SimCluster {
 
   /** Ends a process whose node has closed, and starts the next one. */
   #replace(pid: Pid, instance: NodeInstance): void {
-    // It may have crashed in the meantime.
+    // The process may have crashed in the meantime.
     if (this.instances.get(pid) !== instance) return
     this.checkAccounted(pid, instance)
     instance.process.runAs(() => instance.running.unsubscribe())
@@ -267,6 +267,7 @@ export class SimCluster {
       return close()
     }
     this.#open.add(node)
+    this.#sink.census.watch(node)
     this.#emit({ atMs: this.#clock.nowMs, pid, type: 'started', incarnation, ...started })
     // Not a subscription of `node.events`: it would hide errors that nothing else sees.
     probe.onEvent = (event) => {
@@ -308,7 +309,7 @@ export class SimCluster {
       failed: (error: string, cause: unknown) => {
         if (isMuted() || this.excusesError?.(process, cause) === true) return
         this.#emit({ atMs: this.#clock.nowMs, pid, type: 'failed', error })
-        const text = native !== undefined && isError(cause) ? describeThrown(cause) : error
+        const text = isError(cause) ? describeThrown(cause) : error
         this.#sink.violated('no errors', `the protocol on node ${pid} failed: ${text}`, cause)
       },
     }

@@ -6,15 +6,17 @@ import { optionalFields } from '../../../common/model/envelope.ts'
 import type { DeliveryCheck } from '../checks/delivery-check.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Probe, SentHeader } from '../../../common/ports/probe.ts'
-import type { TraceEvent } from '../../../node/recording/trace-event.ts'
+import type { TraceEvent, TraceEventOf } from '../../../node/recording/trace-event.ts'
 import type { VirtualClock } from '../time/virtual-clock.ts'
 import { channelField } from '../../../common/model/channel.ts'
+import type { Census } from '../census/census.ts'
 
 /** Where trace events and violations of a simulated cluster go. */
 export interface TraceSink {
   /** False while nothing observes the trace: then no event need be built. */
   readonly traced: boolean
   trace(event: TraceEvent): void
+  readonly census: Pick<Census, 'dead' | 'watch'>
   violated(check: string, detail: string, cause?: unknown): void
 }
 
@@ -66,18 +68,18 @@ export class SimProbe implements Probe {
       this.#pid,
       to,
     )
-    if (!this.#sink.traced) return
-    const { nowMs: atMs } = this.#clock
-    this.#sink.trace({
-      atMs,
-      pid: this.#pid,
-      type: 'dead',
-      to,
-      msgId,
-      reason,
-      outcome,
-      ...channelField(channel),
-    })
+    this.#traceDead({ to, msgId, reason, outcome, ...channelField(channel) })
+  }
+
+  unsent(to: Pid | undefined, reason: DeadReason, detail: string, channel?: string): void {
+    const outcome = 'not-delivered'
+    this.#traceDead({ to: to ?? this.#pid, reason, outcome, detail, ...channelField(channel) })
+  }
+
+  #traceDead(fields: Omit<TraceEventOf<'dead'>, 'atMs' | 'pid' | 'type'>): void {
+    const event = { atMs: this.#clock.nowMs, pid: this.#pid, type: 'dead', ...fields } as const
+    if (this.#sink.traced) this.#sink.trace(event)
+    this.#sink.census.dead(event)
   }
 
   received(envelope: Envelope, _bytes: unknown, channel?: string): void {

@@ -38,9 +38,18 @@ export function userLine(lines: readonly string[]): string | undefined {
 /** Returns a thrown value as text, with the file and line of the application that created it. */
 export function describeThrown(thrown: unknown): string {
   if (!isNativeError(thrown)) return describeValue(thrown)
+  return `${thrown.name}: ${thrown.message}${placeOf(thrown)}`
+}
+
+/** Returns ` (file.js:12)` for the line of the application that created an error, if it has one. */
+export function placeOf(thrown: unknown): string {
+  if (!isNativeError(thrown)) return ''
   const lines = (thrown.stack ?? '').split('\n').filter((line) => /^\s+at /.test(line))
-  const place = /[^/\\(]+:\d+(?=:\d+\)?$)/.exec(userLine(lines.filter((one) => !isOwn(one))) ?? '')
-  return `${thrown.name}: ${thrown.message}${place === null ? '' : ` (${place[0]})`}`
+  const foreign = lines.filter((one) => !isOwn(one))
+  // An assertion library creates its error in a file of its own.
+  const line = userLine(foreign.filter((one) => !one.includes('node_modules'))) ?? userLine(foreign)
+  const place = /[^/\\(]+:\d+(?=:\d+\)?$)/.exec(line ?? '')
+  return place === null ? '' : ` (${place[0]})`
 }
 
 /** Whether a line of a stack is in this library. */

@@ -1,5 +1,5 @@
 /** `fake`: turns a plain object into a database, queue or API that takes part in a simulation. */
-import { isPlainObject, isPromise } from '../../../../common/base/built-ins.ts'
+import { isDate, isPlainObject, isPromise } from '../../../../common/base/built-ins.ts'
 import {
   A_FUNCTION,
   type Rule,
@@ -60,6 +60,9 @@ const LISTENER_METHODS = [
   'setMaxListeners',
 ]
 
+/** The names of the fakes that were created outside a run, for any scenario. */
+export const DECLARED_FAKES = new Set<string>()
+
 const A_NAME: Rule = { expected: 'one word, such as "db"', accepts: isCallName }
 const A_TARGET: Rule = {
   expected: 'an object with methods, or a function that creates one',
@@ -104,6 +107,8 @@ export function fake<T extends object, Immediate extends string = never>(
   checkArgument('fake', 'target', target, A_TARGET)
   checkOptions('fake', options, { optional: OPTION_RULES })
   const { latencyMs = 10, faults, immediate = [], error } = options
+  if (running.fakes === undefined) DECLARED_FAKES.add(name)
+  running.fakes?.noteFake(name)
   const settings = { name, latencyMs, faults, error }
   const targetOf = typeof target === 'function' ? () => created(name, target) : () => target
   const immediateKeys = new Set<string>([...LISTENER_METHODS, ...immediate])
@@ -159,7 +164,10 @@ function wrap(
         // What `await`, a logger or a test runner asks of any object.
         if (typeof key === 'symbol' || key === 'then' || key in own) return Reflect.get(own, key)
         const value: unknown = Reflect.get(targetOf(), key)
+        running.fakes?.noteFake(settings.name)
         if (hasMethods(value)) return wrap(`${path}.${key}`, () => value, settings, immediateKeys)
+        const escaped = immediateKeys.has(key) ? undefined : instanceIn(value, `${path}.${key}`)
+        if (escaped !== undefined) running.fakes?.noteEscape(escaped)
         if (typeof value !== 'function') return value
         if (!methods.has(key)) methods.set(key, methodOf(key))
         return methods.get(key)
@@ -168,6 +176,28 @@ function wrap(
   )
   WRAPPERS.add(wrapper)
   return wrapper
+}
+
+/** Returns the path of the first instance with methods in a field. Arrays, dates and bytes are data. */
+function instanceIn(value: unknown, path: string, depth = 3): string | undefined {
+  if (depth === 0 || !isTarget(value) || WRAPPERS.has(value as object)) return undefined
+  if (isDate(value) || ArrayBuffer.isView(value)) return undefined
+  if (Array.isArray(value) || isPlainObject(value))
+    return Object.entries(value)
+      .map(([key, inner]) => instanceIn(inner, `${path}.${key}`, depth - 1))
+      .find(Boolean)
+  for (
+    let one = value as object;
+    one && Object.getPrototypeOf(one);
+    one = Object.getPrototypeOf(one)
+  ) {
+    const members = Object.entries(Object.getOwnPropertyDescriptors(one))
+    if (
+      members.some(([key, member]) => key !== 'constructor' && typeof member.value === 'function')
+    )
+      return path
+  }
+  return undefined
 }
 
 /** Whether a field is a part of the interface, as `charges` is in `bank.charges.create`. */

@@ -8,6 +8,7 @@ import type { CallFault } from '../../faults/fault.ts'
 import type { SimWorld } from '../../sim-world.ts'
 import type { NativeTasks } from '../native-tasks.ts'
 import { type AnyFunction, copyValue } from './copy-value.ts'
+import { outcomeOf } from '../../census/census.ts'
 
 /** Has the fakes of the simulation that runs now. */
 export const running: { fakes: SimFakes | undefined } = { fakes: undefined }
@@ -28,7 +29,7 @@ interface Call {
   readonly process: SimProcess
   readonly settings: FakeSettings
   readonly name: string
-  /** As the trace shows them. */
+  /** The arguments as the trace shows them. */
   readonly args: readonly unknown[]
 }
 
@@ -75,6 +76,22 @@ export class SimFakes {
     return this.#instances.get(name)
   }
 
+  /** Makes a fake known to the report, which says if no process calls it. */
+  noteFake(name: string): void {
+    this.#world.census.count('fake', name, 'calls', 0)
+  }
+
+  /** Notes that the running code has read a field whose methods are not wrapped. */
+  noteEscape(path: string): void {
+    if (this.#world.microtasks.process === undefined) return
+    const field = path.slice(path.lastIndexOf('.') + 1)
+    this.#world.census.noteHidden({
+      name: `${path} escapes its fake`,
+      problem: 'it is an instance of a class, so its calls get no waits, faults or trace events',
+      remedy: `Wrap it as { ${field}: fake('${path}', instance) }, and await its methods`,
+    })
+  }
+
   /** A method that returns its own object then gives the process the wrapper. */
   noteWrapper(target: object, wrapper: object): void {
     this.#wrappers.set(target, wrapper)
@@ -95,6 +112,7 @@ export class SimFakes {
   callNow(settings: FakeSettings, name: string, effect: AnyFunction, args: unknown[]): unknown {
     const process = this.#world.microtasks.process as SimProcess | undefined
     if (process === undefined) return effect(...args)
+    this.#world.census.count('fake', settings.name, 'calls')
     const sent = this.#toFake({ process, settings, name, args: [] }, args)
     return this.#tasks.as('fake', () => effect(...sent))
   }
@@ -106,6 +124,9 @@ export class SimFakes {
     args: unknown[],
   ): Promise<unknown> {
     const process = this.#world.microtasks.process as SimProcess | undefined
+    const { census } = this.#world
+    // The calls of the checks do not show that the application uses the fake.
+    if (this.#tasks.owner !== 'test') census.count('fake', settings.name, 'calls')
     if (process === undefined) return new Promise((resolve) => resolve(effect(...args)))
     const call: Call = { process, settings, name, args: shown(args) }
     const site = {}
@@ -114,7 +135,10 @@ export class SimFakes {
       if (!process.alive) return
       const callbacks = new Set<AnyFunction>()
       const sent = this.#toFake(call, args, callbacks)
-      const fail = (): void => reject(this.#errorFor(call, site))
+      const fail = (outcome: string) => (): void => {
+        census.count('method', name, outcome)
+        reject(this.#errorFor(call, site))
+      }
       const answer = (
         outcome: { result: unknown } | { error: string },
         settle: () => void,
@@ -129,18 +153,26 @@ export class SimFakes {
           ...outcome,
         })
         if (process.alive)
-          this.#pass(call, 'answer', (isLost) => process.run(isLost ? fail : settle))
+          this.#pass(call, 'answer', (isLost) => process.run(isLost ? fail('lost') : settle))
       }
       const onResult = (value: unknown): void => {
         const received = this.#toProcess(call, value)
-        answer({ result: shown(value) }, () => resolve(received))
+        answer({ result: shown(value) }, () => {
+          census.count('method', name, 'ok')
+          resolve(received)
+        })
       }
-      const onError = (error: unknown): void =>
-        answer({ error: toText(error) }, () => reject(error))
+      const onError = (error: unknown): void => {
+        census.noteError(name, error)
+        answer({ error: toText(error) }, () => {
+          census.count('method', name, outcomeOf(error))
+          reject(error)
+        })
+      }
       const takeEffect = (): void =>
         this.#tasks.as('fake', () => this.#run(() => effect(...sent), callbacks, onResult, onError))
       this.#pass(call, 'call', (hasFailed) => {
-        if (hasFailed) process.run(fail)
+        if (hasFailed) process.run(fail('failed'))
         // The method may run a callback at once, which a paused process cannot do.
         else if (callbacks.size > 0) process.run(takeEffect)
         else if (process.alive) takeEffect()
@@ -269,7 +301,11 @@ export class SimFakes {
             void Promise.resolve(result)
               .then(
                 (value) => process.alive && resolve(this.#toFake(call, value)),
-                (error) => process.alive && reject(error),
+                (error) => {
+                  if (!process.alive) return
+                  this.#world.census.noteError(`a callback of ${call.name}`, error)
+                  reject(error)
+                },
               )
               .then(() => process.alive && unfinished.delete(reject))
           })

@@ -1,0 +1,120 @@
+/** The report at the end of a search: what it has exercised, and what looks wrong. */
+import { stripVTControlCharacters } from 'node:util'
+import type { ExploreWarning, Subject } from '../../simulation/census/counts.ts'
+import { allowedBy } from '../run-plan.ts'
+import type { Scenario } from '../scenario.ts'
+import type { SeedResults } from '../try-seeds.ts'
+import { type Outcomes, absencesIn, outcomesText, rowsOf } from './absences.ts'
+
+/** What a search has exercised. The numbers are sums over all seeds. */
+export interface ExploreReport {
+  readonly seeds: number
+  /** For each name of a command, how many the plans had, and how many a protocol took. */
+  readonly commands: Readonly<Record<string, { readonly sent: number; readonly taken: number }>>
+  /** The number of outputs of each kind. They are named like messages. */
+  readonly outputs: Readonly<Record<string, number>>
+  /** For each handler, its calls by outcome: `ok`, an error code, `cancelled` or `unfinished`. */
+  readonly handlers: Readonly<Record<string, Readonly<Record<string, number>>>>
+  /** For each method of a fake, its calls by outcome: `ok`, an error, or by a fault `failed` or `lost`. */
+  readonly fakes: Readonly<Record<string, Readonly<Record<string, number>>>>
+  /** How often each kind of fault hit. `frames` counts changes of the network's conditions. */
+  readonly faults: Readonly<Record<string, number>>
+  /** The number of seeds in which a link between two running processes was down for 5 s. */
+  readonly seedsWithLostPeer: number
+  /** What looks wrong, except what the scenario allows. Each of these fails a strict search. */
+  readonly warnings: readonly ExploreWarning[]
+  /** The report as it is printed. */
+  readonly text: string
+}
+
+const COLUMNS = 100
+const LABEL_COLUMNS = 12
+/** A row of the text lists at most so many names. The data has all. */
+const LISTED_MAX = 16
+
+/** Creates the report of a search. */
+export function reportOf(
+  scenario: Scenario,
+  { seeds, failedSeed, coverage }: SeedResults,
+): ExploreReport {
+  const { census, mistakes, situations } = coverage
+  const table = <T>(subject: Subject, project: (outcomes: Outcomes) => T): Record<string, T> =>
+    Object.fromEntries(rowsOf(census, subject).map(([name, outcomes]) => [name, project(outcomes)]))
+  const found = [
+    ...[...mistakes.values()]
+      .sort((a, b) => a.seed - b.seed || (a.name < b.name ? -1 : 1))
+      .map(({ name, problem, remedy, seed }) => ({
+        name,
+        problem: `${problem}, first in seed ${seed}`,
+        remedy,
+      })),
+    // A search that a failure has cut short proves no absence.
+    ...(failedSeed === undefined ? absencesIn(census, scenario, seeds) : []),
+  ]
+  const named = new Set(allowedBy(scenario))
+  const report = {
+    seeds,
+    commands: table('command', ({ sent = 0, taken = 0 }) => ({ sent, taken })),
+    outputs: table('output', ({ all = 0 }) => all),
+    handlers: table('handler', (all) => {
+      const { replies: _, ...outcomes } = all
+      return { ok: 0, ...outcomes }
+    }),
+    fakes: table('method', (outcomes) => ({ ok: 0, ...outcomes })),
+    faults: table('fault', ({ all = 0 }) => all),
+    seedsWithLostPeer: situations.get('peer lost') ?? 0,
+    warnings: found.filter(({ name }) => !named.has(name) && named.add(name)),
+  }
+  const lines = [
+    `explore: ran ${seeds} seed${seeds === 1 ? '' : 's'}; ${failedSeed === undefined ? 'none' : `seed ${failedSeed}`} violated a check`,
+    ...row(
+      'commands',
+      report.commands,
+      (name, { sent, taken }) => `${name}: ${taken} of ${sent} taken`,
+    ),
+    ...row('outputs', report.outputs, (name, count) => `${count} ${name}`),
+    ...(census.has('handler') ? row('handlers', report.handlers, callsText) : []),
+    ...(census.has('method') ? row('fakes', report.fakes, callsText) : []),
+    ...row('faults', report.faults, (name, count) => `${count} ${name}`),
+    `  peer lost in ${report.seedsWithLostPeer} of ${seeds} seeds`,
+    ...(report.warnings.length > 0 ? [warningsText(report.warnings, scenario)] : []),
+  ]
+  return { ...report, text: lines.join('\n') }
+}
+
+/** Lists warnings with their remedies. */
+export function warningsText(warnings: readonly ExploreWarning[], { strict }: Scenario): string {
+  const allow = `strict: { allow: [${JSON.stringify(warnings[0]?.name)}] }`
+  return [
+    'explore: the scenario may not test what it should',
+    ...warnings
+      .slice(0, LISTED_MAX)
+      .flatMap(({ name, problem, remedy }) => [
+        `  - ${name}: ${stripVTControlCharacters(problem).replaceAll(/\s+/g, ' ')}`,
+        `    ${remedy}.`,
+      ]),
+    ...(warnings.length > LISTED_MAX ? [`  - and ${warnings.length - LISTED_MAX} more`] : []),
+    `  ${strict ? '' : 'With strict: true, these fail the search. '}Accept one with ${allow}.`,
+  ].join('\n')
+}
+
+function callsText(name: string, outcomes: Outcomes): string {
+  return `${name}: ${outcomesText(outcomes)}`
+}
+
+/** Wraps the items of a table into lines, behind a label. */
+function row<T>(
+  label: string,
+  table: Readonly<Record<string, T>>,
+  textOf: (name: string, value: T) => string,
+): readonly string[] {
+  const items = Object.entries(table).map(([name, value]) => textOf(name, value))
+  if (items.length > LISTED_MAX) items.push(`${items.splice(LISTED_MAX).length} more`)
+  const lines = [`  ${label}`.padEnd(LABEL_COLUMNS) + (items.shift() ?? 'none')]
+  for (const item of items) {
+    const line = lines.pop() as string
+    if (`${line}; ${item};`.length <= COLUMNS) lines.push(`${line}; ${item}`)
+    else lines.push(`${line};`, ' '.repeat(LABEL_COLUMNS) + item)
+  }
+  return lines
+}

@@ -1,0 +1,76 @@
+/** Counts what the report of a search takes from the trace of a run. */
+import type { Pid } from '../../../common/model/pid.ts'
+import type { TraceEvent } from '../../../node/recording/trace-event.ts'
+import { GRACE_MS } from '../../../services/flow/association/association.ts'
+import type { Census } from '../../simulation/census/census.ts'
+import { isLostToIsolation, messageName } from '../../simulation/envelopes/message-name.ts'
+import type { Plan } from '../plan.ts'
+
+/** Faults that only end others. */
+const RECOVERY =
+  /^(heal|restore|restart|resume|isolate none|disk \d+ (run|room)|\w+ 0%|skew \d+ x1 )/
+const OF_FRAMES = /^(drop|duplicate|reorder|delay) [\d~]/
+
+/** Follows the trace of one run. */
+export class TraceCounts {
+  readonly #census: Census
+  readonly #untilMs: number
+  /** Since when each link that has been up between two running processes is not; undefined if it is. */
+  readonly #links = new Map<string, { readonly ends: readonly Pid[]; sinceMs?: number }>()
+  #hasLostPeer = false
+  #usesPresence = false
+
+  constructor(census: Census, { untilMs }: Plan) {
+    this.#census = census
+    this.#untilMs = untilMs
+  }
+
+  note(event: TraceEvent): void {
+    if (event.type === 'output') {
+      this.#census.count('output', outputKindOf(event.value), 'all')
+      this.#usesPresence ||= this.#census.usesPresence
+    } else if (event.type === 'fault') {
+      if (!isLostToIsolation(event) && !RECOVERY.test(event.fault))
+        this.#census.count('fault', faultKindOf(event.fault), 'all')
+    } else if (event.type === 'link') {
+      const { pid, peer, state, atMs } = event
+      const link = this.#links.get(`${pid} ${peer}`)
+      this.#hasLostPeer ||= this.#isLost(link?.sinceMs, atMs)
+      if (state === 'up') this.#links.set(`${pid} ${peer}`, { ends: [pid, peer] })
+      else if (link !== undefined) link.sinceMs ??= atMs
+    } else if (event.type === 'crashed' || event.type === 'closed')
+      this.#endLinks(event.atMs, event.pid)
+  }
+
+  /** @returns whether a node has been without a living peer for so long that it gives that peer up */
+  end(nowMs: number): boolean {
+    this.#endLinks(nowMs)
+    if (this.#usesPresence || this.#census.usesPresence)
+      this.#census.count('run', 'presence', 'used')
+    return this.#hasLostPeer
+  }
+
+  #endLinks(atMs: number, pid?: Pid): void {
+    for (const [key, { ends, sinceMs }] of this.#links) {
+      if (pid !== undefined && !ends.includes(pid)) continue
+      this.#hasLostPeer ||= this.#isLost(sinceMs, atMs)
+      this.#links.delete(key)
+    }
+  }
+
+  #isLost(sinceMs: number | undefined, atMs: number): boolean {
+    return sinceMs !== undefined && Math.min(atMs, this.#untilMs) - sinceMs >= GRACE_MS
+  }
+}
+
+function outputKindOf(value: unknown): string {
+  const name = messageName({ msg: value })
+  if (name === 'message') return Array.isArray(value) ? 'array' : typeof value
+  return typeof value === 'string' ? name.replaceAll(/\d+/g, 'N') : name
+}
+
+function faultKindOf(fault: string): string {
+  const [action = '', , third] = fault.split(' ')
+  if (action === 'disk') return `disk-${third}`
+  return OF_FRAMES.test(fault) && third !== 'of' ? 'frames' : action
+}

@@ -1,0 +1,156 @@
+/** Counts what the application does in one run, and notes the mistakes that fail no check. */
+import { isError } from '../../../common/base/built-ins.ts'
+import { textProperty } from '../../../common/base/thrown-text.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import type { HandlerObserver } from '../../../common/ports/handler-observer.ts'
+import { servicesOf } from '../../../common/ports/node-services.ts'
+import { systemEnvironment } from '../../../common/ports/system.ts'
+import type { Tallies } from '../../../common/ports/tallies.ts'
+import type { ClusterNode } from '../../../node/cluster-node.ts'
+import type { TraceEventOf } from '../../../node/recording/trace-event.ts'
+import { isLibraryCall } from '../../../services/flow/call-meters.ts'
+import type { Flow } from '../../../services/flow/flow.ts'
+import { describeThrown } from '../time/call-site.ts'
+import { type Counts, type ExploreWarning, type Subject, count } from './counts.ts'
+import { describeUnsent, isUnsent } from './unsent.ts'
+
+/** The name of all handlers of `replyWith`, which have no meter. */
+const UNNAMED = 'replyWith'
+/** Errors that code throws by mistake, and not to refuse a call. */
+const BUGS: ReadonlySet<string> = new Set(['ReferenceError', 'TypeError', 'AssertionError'])
+/** Error codes of calls that no fault explains. */
+const MISTAKEN_CODES = new Set(['REQUEST_INVALID', 'REPLY_INVALID', 'REPLY_NOT_SENT'])
+
+/** The census of one run. */
+export class Census implements HandlerObserver {
+  readonly counts: Counts = new Map()
+  /** The first mistake of each name. */
+  readonly mistakes = new Map<string, ExploreWarning>()
+  /** The names of the mistakes that the test means to make. */
+  allowed: readonly string[] = []
+  /** Set by a strict search, whose run fails at a mistake. */
+  onMistake: ((mistake: ExploreWarning, cause: unknown) => void) | undefined
+  /** Returns whether a fault has caused an error. */
+  isInjected: (error: unknown) => boolean = () => false
+  readonly #pids: readonly Pid[]
+  readonly #flows: Flow[] = []
+  readonly #tallies: Tallies[] = []
+  readonly #bugs = new WeakSet<Error>()
+  /** The mistakes that a single simulation warns of. A test with one run sees its other errors. */
+  readonly #hidden: ExploreWarning[] = []
+
+  constructor(pids: readonly Pid[]) {
+    this.#pids = pids
+  }
+
+  count(subject: Subject, name: string, outcome: string, by = 1): void {
+    count(this.counts, subject, name, outcome, by)
+  }
+
+  /** Notes a mistake that the application cannot see either. */
+  noteHidden(mistake: ExploreWarning): void {
+    if (this.#note(mistake)) this.#hidden.push(mistake)
+  }
+
+  /** Notes an error if it, or one of its first causes, is a bug. */
+  noteError(place: string, error: unknown, depth = 4): void {
+    if (depth === 0 || !isError(error) || this.isInjected(error) || this.#bugs.has(error)) return
+    // The errors of Jest's `expect` have no name of their own.
+    const type = 'matcherResult' in error ? 'AssertionError' : error.name
+    if (!BUGS.has(type)) return this.noteError(place, error.cause, depth - 1)
+    this.#bugs.add(error)
+    const name = `${type} in ${place}`
+    if (this.mistakes.has(name)) return
+    const remedy = 'Fix that line: its caller takes the error for an ordinary failure'
+    this.#note({ name, problem: describeThrown(error), remedy }, error)
+  }
+
+  watch(node: ClusterNode): void {
+    const tallies = servicesOf(node)?.tallies as Tallies
+    this.#tallies.push(tallies)
+    tallies.added.subscribe(({ type, name }) => {
+      if (type !== 'rejected') return
+      const problem = `node ${node.pid} got a value that does not match the schema`
+      const remedy = 'Pass a `rejected` sink to see why, and fix the schema or the sender'
+      this.#note({ name: `rejected by ${name}`, problem, remedy })
+    })
+  }
+
+  dead(event: TraceEventOf<'dead'>): void {
+    const { pid, to, reason } = event
+    // A node of the simulation may rightly have left the sender's peers.
+    if (!isUnsent(event) || (reason === 'unknown-pid' && this.#pids.includes(to))) return
+    const mistake = { name: `${reason} message`, problem: `node ${pid} ${describeUnsent(event)}` }
+    if (reason === 'self') this.#note({ ...mistake, remedy: 'Send it through withSelf(node)' })
+    else if (reason === 'unknown-pid') this.#note({ ...mistake, remedy: 'Correct the pid' })
+    else
+      this.noteHidden({
+        ...mistake,
+        remedy: 'Send { pid, msg } with plain data, and limit batches by size',
+      })
+  }
+
+  flowOpened(flow: unknown): void {
+    const { meters } = flow as Flow
+    this.#flows.push(flow as Flow)
+    meters.failures.subscribe(({ meter: { name, lastError = '' }, code }) => {
+      if (!MISTAKEN_CODES.has(code) || isLibraryCall(name)) return
+      const remedy = 'Send plain data that matches the schema of the definition'
+      this.#note({ name: `${code} in ${name}`, problem: lastError, remedy })
+    })
+  }
+
+  returned(name = UNNAMED): void {
+    if (!isLibraryCall(name)) this.count('handler', name, 'replies', 0)
+  }
+
+  replied(name = UNNAMED): void {
+    if (!isLibraryCall(name)) this.count('handler', name, name === UNNAMED ? 'ok' : 'replies')
+  }
+
+  failed(name = UNNAMED, error: unknown): void {
+    if (name === UNNAMED) this.count('handler', name, outcomeOf(error))
+    if (!isLibraryCall(name)) this.noteError(name, error)
+  }
+
+  /** Whether a node has used topics, presence or jobs so far. */
+  get usesPresence(): boolean {
+    return this.#flows.some((flow) => {
+      const { published = 0, presences = 0 } = flow.stats() ?? {}
+      return published + presences > 0
+    })
+  }
+
+  /** Adds what the nodes have counted themselves, those of crashed processes too. Call it once. */
+  readMeters(): void {
+    for (const stats of this.#flows.flatMap(({ meters }) => meters.stats() ?? [])) {
+      const { side, name, succeeded, cancelled, running, waiting, errors } = stats
+      if (isLibraryCall(name)) continue
+      const outcomes = { ok: succeeded, cancelled, unfinished: running + waiting }
+      for (const [outcome, by] of [...Object.entries(outcomes), ...errors])
+        this.count(side === 'caller' ? 'caller' : 'handler', name, outcome, by)
+    }
+    for (const { type, name, total } of this.#tallies.flatMap((tallies) => tallies.report()))
+      if ((type === 'published' || type === 'heard') && !isLibraryCall(name))
+        this.count('topic', name, type, total)
+  }
+
+  /** Ends a simulation that is no part of a search. Call it in real time. */
+  warn(): void {
+    for (const { name, problem, remedy } of this.#hidden)
+      systemEnvironment.warn?.(`${name}: ${problem}. ${remedy}`)
+  }
+
+  /** @returns whether the mistake is new, and not allowed */
+  #note(mistake: ExploreWarning, cause?: unknown): boolean {
+    if (this.mistakes.has(mistake.name) || this.allowed.includes(mistake.name)) return false
+    this.mistakes.set(mistake.name, mistake)
+    this.onMistake?.(mistake, cause)
+    return true
+  }
+}
+
+/** Returns the word under which a failed call is counted. */
+export function outcomeOf(error: unknown): string {
+  return textProperty(error, 'code') ?? textProperty(error, 'name') ?? 'Error'
+}

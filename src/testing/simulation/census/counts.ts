@@ -1,0 +1,52 @@
+/** What runs have counted, as plain data that threads can exchange and add up. */
+
+/** Something in a test that looks wrong. */
+export interface ExploreWarning {
+  /** The name by which `strict: { allow }` accepts it. */
+  readonly name: string
+  readonly problem: string
+  readonly remedy: string
+}
+
+/** What is counted. The subject `run` has figures of a whole run. */
+export type Subject =
+  | 'command'
+  | 'output'
+  | 'handler'
+  | 'caller'
+  | 'fake'
+  | 'method'
+  | 'topic'
+  | 'check'
+  | 'fault'
+  | 'run'
+
+/** Numbers by subject, name and outcome: `handler`, `pay`, `ok`. */
+export type Counts = Map<Subject, Map<string, Map<string, number>>>
+
+/** Bounds the names of one subject, which may be made from data. */
+const NAMES_MAX = 200
+
+/** Adds to one number. Adding 0 makes the name known. */
+export function count(
+  counts: Counts,
+  subject: Subject,
+  name: string,
+  outcome: string,
+  by = 1,
+): void {
+  let names = counts.get(subject)
+  if (names === undefined) counts.set(subject, (names = new Map()))
+  let outcomes = names.get(name)
+  if (outcomes === undefined && names.size < NAMES_MAX) names.set(name, (outcomes = new Map()))
+  outcomes?.set(outcome, (outcomes.get(outcome) ?? 0) + by)
+}
+
+/** Adds the counts of several runs. */
+export function sumOf(...parts: readonly Counts[]): Counts {
+  const sum: Counts = new Map()
+  for (const [subject, names] of parts.flatMap((part) => [...part]))
+    for (const [name, outcomes] of names)
+      for (const [outcome, by] of outcomes) count(sum, subject, name, outcome, by)
+  return sum
+}

@@ -1,0 +1,104 @@
+/** How checks, models, diagrams and pages compare and show the values of an application. */
+import { isAnyArrayBuffer, isBoxedPrimitive, isRegExp } from 'node:util/types'
+import { isBytes, isDate, isError, isMap, isPlainObject, isSet } from '../common/base/built-ins.ts'
+import { toJson } from '../common/codec/json-message.ts'
+import { ClusterError } from '../common/model/cluster-error.ts'
+
+/** Returns the text for an object whose content cannot be read. */
+type OnOpaque = (value: object) => string
+
+/**
+ * Returns a text that is equal for equal values. The order of keys and of the items of a Map or Set
+ * does not count, nor does a class or a field that is undefined. `toJSON` is honoured.
+ *
+ * @throws ClusterError `INVALID_ARGUMENT` for an object with only private fields, unless `onOpaque`
+ *   is given
+ */
+export function keyOf(value: unknown, onOpaque: OnOpaque = refuse): string {
+  return write(value, true, onOpaque, [])
+}
+
+/** Compares two values by `keyOf`. */
+export function isSame(a: unknown, b: unknown): boolean {
+  return a === b || keyOf(a) === keyOf(b)
+}
+
+/** Returns a value as JSON, with the tags of `toJson` and with `$map` and `$set`. Never throws. */
+export function jsonOf(value: unknown): unknown {
+  try {
+    return JSON.parse(write(value, false, (one) => `${classOf(one)} that cannot be shown`, []))
+  } catch (error) {
+    return `cannot be shown: ${String(error)}`
+  }
+}
+
+/** Writes a value on one line. */
+export function textOf(value: unknown): string {
+  return withUndefined(JSON.stringify(jsonOf(value)))
+}
+
+/** Spells out `undefined` in JSON text. A string cannot match, because its quotes are escaped. */
+export function withUndefined(json: string): string {
+  return json.replaceAll('{"$undefined":true}', 'undefined')
+}
+
+/** @param path the objects that contain the value */
+function write(value: unknown, isKey: boolean, onOpaque: OnOpaque, path: object[]): string {
+  if (typeof value === 'string') return JSON.stringify(value)
+  if (Number.isFinite(value) || typeof value === 'boolean' || value === null) return `${value}`
+  if (typeof value === 'function') return '"[function]"'
+  if (typeof value === 'symbol') return JSON.stringify(String(value))
+  if (typeof value !== 'object') return JSON.stringify(toJson(value))
+  if (path.includes(value)) return `{"$circular":${path.length - path.indexOf(value)}}`
+  path.push(value)
+  const text = writeObject(value, isKey, onOpaque, (inner) => write(inner, isKey, onOpaque, path))
+  path.pop()
+  return text
+}
+
+function writeObject(
+  value: object,
+  isKey: boolean,
+  onOpaque: OnOpaque,
+  inner: (value: unknown) => string,
+): string {
+  if (Array.isArray(value)) return `[${Array.from(value, inner)}]`
+  const fields = value as Readonly<Record<string, unknown>>
+  const isPlain = isPlainObject(value)
+  if (!isPlain && (isBytes(value) || isDate(value))) return JSON.stringify(toJson(value))
+  const own: unknown = typeof fields['toJSON'] === 'function' ? fields['toJSON']() : value
+  if (own !== value) return inner(own)
+  if (!isPlain) {
+    if (isMap(value)) return `{"$map":[${Array.from(value, inner).sort()}]}`
+    if (isSet(value)) return `{"$set":[${Array.from(value, inner).sort()}]}`
+    if (isError(value)) return inner({ $error: `${value.name}: ${value.message}`, ...fields })
+    if (isAnyArrayBuffer(value)) return inner(new Uint8Array(value))
+    if (isRegExp(value)) return inner({ $regexp: String(value) })
+    if (isBoxedPrimitive(value)) return inner(fields.valueOf())
+    if (isOpaque(value)) return inner(onOpaque(value))
+  }
+  const keys = Object.keys(value)
+  let text = ''
+  for (const key of isKey && keys.length > 1 ? keys.sort() : keys) {
+    if (isKey && fields[key] === undefined) continue
+    text += `${text === '' ? '' : ','}${JSON.stringify(key)}:${inner(fields[key])}`
+  }
+  return `{${text}}`
+}
+
+/** Tells an instance with hidden content from an empty one, such as `new Noop()`. */
+function isOpaque(value: object): boolean {
+  if (Object.keys(value).length > 0 || ArrayBuffer.isView(value)) return false
+  for (let type = value.constructor; type?.name; type = Object.getPrototypeOf(type))
+    if (/\.#|PrivateField|__private/.test(String(type))) return true
+  return Symbol.toStringTag in value
+}
+
+function classOf(value: object): string {
+  return `an instance of ${value.constructor?.name}`
+}
+
+function refuse(value: object): never {
+  const problem = `a check cannot compare ${classOf(value)}, because it has no public fields`
+  throw new ClusterError('INVALID_ARGUMENT', `${problem}: use plain data, or add a toJSON method`)
+}

@@ -1,0 +1,30 @@
+/** What `testNodes` cannot run. */
+import { TestScheduler } from 'rxjs/testing'
+import { expect, it } from 'vitest'
+import { z } from 'zod'
+import { tempFolder } from '../../../harness/temp-folder.js'
+import { defineRequest, defineStream, handle, observe, request, serve } from '../../../src/index.ts'
+import { fileStorage, openStore } from '../../../src/raft.ts'
+import { testNodes } from '../../../src/testing.ts'
+import { allowWarnings, takeUnexpectedWarnings } from '../../warnings.ts'
+
+it('each async handler causes one warning', () => {
+  const Price = defineRequest({ name: 'price', request: z.null(), reply: z.number() })
+  const Ticks = defineStream({ name: 'ticks', request: z.null(), value: z.number() })
+  const scheduler = new TestScheduler(() => {})
+  scheduler.run(() => {
+    const [web, worker] = testNodes(scheduler, 2, { idleMs: 0 })
+    handle(worker, Price, async () => 4).subscribe()
+    serve(worker, Ticks, async function* () {}).subscribe()
+    for (const _ of [1, 2]) request(web, 2, Price, null).subscribe({ error: () => {} })
+    observe(web, 2, Ticks, null).subscribe({ error: () => {} })
+  })
+  expect(takeUnexpectedWarnings().map((text) => /"(\w+)" is async.*simulateAsync/.exec(text)?.[1])).toEqual(['price', 'ticks'])
+})
+
+it('a store ends the run with advice', () => {
+  allowWarnings(/"flags"/)
+  const scheduler = new TestScheduler(() => {})
+  const open = () => openStore(testNodes(scheduler, 1)[0], { group: 'flags', members: [1], storage: fileStorage(tempFolder()) })
+  expect(() => scheduler.run(open)).toThrow('use simulate')
+})
