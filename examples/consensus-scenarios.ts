@@ -1,11 +1,12 @@
 /** What `explore` checks of the consensus examples. Each scenario takes the protocol to try. */
-import { type Leadership, type Scenario, type World, oneLeaderPerTerm } from 'rx-cluster/testing'
+import { type Leadership, type Scenario, type World, oneLeaderPerTerm, registerWorkload } from 'rx-cluster/testing'
 import * as rx from 'rxjs'
 import type { election } from './election.ts'
+import type { multiPaxos } from './multi-paxos.ts'
 import type { paxos } from './paxos.ts'
 import type { twoPhaseCommit } from './two-phase-commit.ts'
 
-const BASE = { peers: 3, minPeers: 3, untilMs: 6_000, recoveryMs: 3_000, strict: true, envelopeFaults: true }
+const BASE = { peers: 3, minPeers: 3, untilMs: 6_000, recoveryMs: 3_000, strict: true, envelopeFaults: true, staysDown: 1 }
 
 /** Checks that all outputs of all nodes are the same. */
 function checkAgreement(world: World): void {
@@ -38,9 +39,20 @@ export const paxosScenario = (protocol: typeof paxos): Scenario => ({
   },
 })
 
+/** A register on top of the log, with a client on every node. */
+export const multiPaxosScenario = (protocol: typeof multiPaxos): Scenario => ({
+  ...BASE,
+  timingFaults: true,
+  ...registerWorkload({
+    protocol: (node, { disk }, calls) => protocol(node, disk, calls),
+    appliedOf: (applied) => applied,
+  }),
+})
+
 /** One transaction, which is begun twice, as by a client that retries. */
 export const commitScenario = (protocol: typeof twoPhaseCommit): Scenario => ({
   ...BASE,
+  staysDown: 0, // two-phase commit blocks while its coordinator is down
   commands: (random) => [1, 2].map(() => ({ atMs: random() * 2_000, pid: 1, name: 'begin' })),
   protocol: (node, { disk, random }, commands) =>
     protocol(node, disk, { begin: commands, canCommit: () => random() < 0.85 }),

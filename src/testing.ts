@@ -93,6 +93,11 @@ export {
 export type { ShrinkOptions } from './testing/explore/shrink.ts'
 export type { PlanRun } from './testing/explore/run-plan.ts'
 
+export {
+  type RegisterCall,
+  type RegisterWorkloadOptions,
+  registerWorkload,
+} from './testing/explore/workload/register-workload.ts'
 export { type CallRecord, recordCalls } from './testing/log-checks/record-calls.ts'
 export { linearizableCalls } from './testing/log-checks/linearizable-calls.ts'
 export { answersEveryCall } from './testing/log-checks/answers-every-call.ts'

@@ -14,8 +14,9 @@ export const options = {
   seeds: { default: 2_000, about: 'seeds within which each must be found' },
   runs: {
     default: 2_000,
-    about: 'runs that shrinking a failure may take; a tenth for replicas',
+    about: 'runs that shrinking a failure may take; a tenth for replicas. With 0, nothing is shrunk',
   },
+  searches: { default: 5, about: 'searches for each bug of an example or a service, of which the median counts' },
   only: {
     default: '',
     about: 'runs only the bugs whose line below contains this text, such as "raft: "',
@@ -49,7 +50,7 @@ const SCENARIOS = [
   ],
 ]
 
-export async function run({ seeds, runs, only }, log) {
+export async function run({ seeds, runs, searches, only }, log) {
   compile()
   const bugs = []
   const groups = [bugsOfProtocols, bugsOfExamples, bugsOfServices, bugsOfLibrary, bugsOfLogs]
@@ -57,7 +58,7 @@ export async function run({ seeds, runs, only }, log) {
   for (const { protocol, bug, find } of all) {
     if (!`${protocol}: ${bug}`.includes(only)) continue
     const startMs = performance.now()
-    const found = await find(seeds, runs)
+    const found = await find(seeds, runs, searches)
     const seconds = Math.round((performance.now() - startMs) / 10) / 100
     const { text = `not found in ${seeds} seeds`, ...figures } = found ?? {}
     bugs.push({ protocol, bug, seed: null, seconds, ...figures })
@@ -99,18 +100,17 @@ async function bugsOfProtocols() {
   )
 }
 
-/** Each search of a consensus example or a service begins at one of these seeds. */
-const FIRST_SEEDS = [1, 10_001, 20_001, 30_001, 40_001]
-
-/** `seed` is the median number of seeds that five searches need. */
-async function findByMedian({ explore, renderPlan, replayAsync }, scenario, correct, seeds, runs) {
+/** `seed` is the median number of seeds that the searches need. */
+async function findByMedian({ explore, renderPlan, replayAsync }, scenario, correct, seeds, runs, searches) {
+  const firstSeeds = Array.from({ length: searches }, (_, index) => 1 + 10_000 * index)
   const needed = []
-  for (const firstSeed of FIRST_SEEDS) {
+  for (const firstSeed of firstSeeds) {
     const result = await explore({ scenario, seeds, firstSeed, shrink: false, progress: false })
     needed.push(result.failure === undefined ? Infinity : result.seeds)
   }
-  if (median(needed) === Infinity) return undefined
-  const firstSeed = FIRST_SEEDS[needed.indexOf(median(needed))] + median(needed) - 1
+  const middle = needed.toSorted((a, b) => a - b)[searches >> 1]
+  if (middle === Infinity) return undefined
+  const firstSeed = firstSeeds[needed.indexOf(middle)] + middle - 1
   const passes = ({ plan }) =>
     replayAsync(renderPlan(plan), correct).then(
       () => true,
@@ -119,7 +119,7 @@ async function findByMedian({ explore, renderPlan, replayAsync }, scenario, corr
   const found = await exploreFor(passes, { explore, scenario, firstSeed, seeds: 1, shrink: { runs } })
   const lines = found.text.trimEnd().split('\n').length
   const text = `after ${needed.join(', ')} seeds, in ${lines} lines\n${found.text}`
-  return { ...found, seed: median(needed), needed, lines, text }
+  return { ...found, seed: middle, needed, lines, text }
 }
 
 /** The consensus examples. */
@@ -128,8 +128,8 @@ async function bugsOfExamples() {
   const { CONSENSUS_BUGS, consensusScenario } = await import(
     compiled('test/scenarios/consensus/planted-bugs.ts')
   )
-  const find = (example, bug) => async (seeds, runs) =>
-    findByMedian(testing, await consensusScenario(example, bug), await consensusScenario(example), seeds, runs)
+  const find = (example, bug) => async (...budget) =>
+    findByMedian(testing, await consensusScenario(example, bug), await consensusScenario(example), ...budget)
   return Object.entries(CONSENSUS_BUGS).flatMap(([example, bugs]) =>
     Object.keys(bugs).map((bug) => ({ protocol: `example ${example}`, bug, find: find(example, bug) })),
   )
@@ -143,7 +143,7 @@ async function bugsOfServices() {
     bugs.map((bug) => ({
       protocol: `service ${service}`,
       bug,
-      find: (seeds, runs) => findByMedian(testing, scenarioOf(bug), scenarioOf(), seeds, runs),
+      find: (...budget) => findByMedian(testing, scenarioOf(bug), scenarioOf(), ...budget),
     })),
   )
 }
@@ -179,8 +179,8 @@ async function passesIn(correct) {
 }
 
 /** @param passes returns whether the plan of a failure passes without the bug */
-async function exploreFor(passes, { explore, ...options }) {
-  const { failure } = await explore({ ...options, progress: false })
+async function exploreFor(passes, { explore, shrink, ...options }) {
+  const { failure } = await explore({ ...options, shrink: shrink.runs > 0 && shrink, progress: false })
   if (failure === undefined) return undefined
   return {
     seed: failure.seed,
@@ -191,7 +191,7 @@ async function exploreFor(passes, { explore, ...options }) {
     // The same plan must pass without the bug: then the bug was found, not a fault of the plan.
     bugOnly: await passes(failure),
     replay: failure.replay,
-    text: `${failure}\n`,
+    text: `${shrink.runs > 0 ? failure : failure.violation.check}\n`,
   }
 }
 

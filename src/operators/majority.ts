@@ -4,6 +4,8 @@ import type { Observable, OperatorFunction } from 'rxjs'
 import {
   A_BOOLEAN,
   AN_OBSERVABLE,
+  A_PID,
+  anyOf,
   checkArgument,
   checkOptions,
 } from '../common/model/check-arguments.ts'
@@ -12,7 +14,13 @@ import type { Peers } from '../common/model/peer.ts'
 import { includesSelf } from './internal/own-peer.ts'
 import { quorum } from './quorum.ts'
 import type { Quorum } from './quorum.ts'
+import { isSet } from '../common/base/built-ins.ts'
+import type { Pid } from '../common/model/pid.ts'
 
+const VOTERS = anyOf(AN_OBSERVABLE, {
+  expected: 'an array or Set of pids',
+  accepts: (value) => (Array.isArray(value) || isSet(value)) && [...value].every(A_PID.accepts),
+})
 const OPTIONS = { optional: { follow: A_BOOLEAN } }
 
 /** Options for `majority`. */
@@ -54,23 +62,29 @@ export interface MajorityOptions {
  * If you pass the peers of a `withSelf` mailbox, this node votes like any other. It is counted only
  * after its own answer has arrived, and that answer is included in `answers`.
  *
+ * If you pass pids, it waits for answers from more than half of them. This node counts only if it is
+ * among them and answers itself. A protocol whose members change passes its own list, because
+ * `node.peers` says who can be reached, not who may vote.
+ *
  * Any two majorities of the same cluster share a node, so they cannot decide differently (Thomas:
  * "A Majority Consensus Approach to Concurrency Control for Multiple Copy Databases", ACM TODS
  * 4(2), 1979). The size of the cluster is therefore fixed at subscription. With `follow`,
  * majorities taken before and after a membership change may not overlap.
  *
- * @param peers the other nodes of the cluster, such as `node.peers`
+ * @param peers the other nodes of the cluster, such as `node.peers`, or the pids of all voters
  * @param options whether to track changes to `peers`
  * @see {@link quorum} waits for any given number of answers and does not count this node.
  */
 export function majority<E extends Pick<Envelope, 'pid'>>(
-  peers: Observable<Peers>,
+  peers: Observable<Peers> | readonly Pid[] | ReadonlySet<Pid>,
   options: MajorityOptions = {},
 ): OperatorFunction<E, Quorum<E>> {
-  checkArgument('majority', 'peers', peers, AN_OBSERVABLE)
+  checkArgument('majority', 'peers', peers, VOTERS)
   checkOptions('majority', options, OPTIONS)
   return (source) =>
     defer(() => {
+      if (!('subscribe' in peers))
+        return source.pipe(quorum((count) => Math.floor(count / 2) + 1, { peers: [...peers] }))
       let hasSelf = false
       const voters = peers.pipe(tap((current) => (hasSelf = includesSelf(current))))
       const needed = (count: number): number => Math.floor((count + (hasSelf ? 2 : 1)) / 2)

@@ -15,7 +15,7 @@ const joined = (...files: string[]) => files.join('\n').replaceAll(/^import .* f
 const SOURCES = {
   counter: `${blocksOf('exploring')[0]!.split('const { failure')[0]!.replace('rx.retry(3),', '')}\nexport default counter`,
   payments: joined(...blocksOf('simulate-async-code').slice(1, 3), 'export default scenario').replace('charge(order)', 'charge(order, order)'),
-  raft: joined(read('examples/raft.ts'), read('examples/raft-scenario.ts').replace(/^import \* as rx.*$/m, ''), 'export default raftScenario(raft)'),
+  raft: joined(read('examples/raft.ts'), read('examples/raft-scenario.ts'), 'export default raftScenario(raft)'),
 }
 type Name = keyof typeof SOURCES
 
@@ -54,7 +54,7 @@ it.each<[Name, string, string, string]>([
   ['payments', "name === 'bank.charge'", "name === 'bank.chrage'", 'a charge'],
   ['raft', "'leader' in output", "'leeder' in output", 'one leader checked nothing'],
   ['raft', 'granted: t.boolean', 'granted: t.string', 'rejected by mailbox inbox'],
-  ['raft', "'entry' in output ? output", "'entyr' in output ? output", 'agreement checked nothing'],
+  ['raft', 'index: output.index,', 'index: 1,', 'agreement'],
 ])('in the %s, `%s` as `%s` fails with "%s"', async (name, find, replacement, check) => {
   expect((await search(name, find, replacement)).failure?.violation.check).toBe(check)
 })

@@ -98,7 +98,7 @@ export function annotate(trace: readonly TraceEvent[]): readonly AnnotatedEvent[
  *
  * @param isRoot returns whether the violation is about this event; if none is, the history is the
  *   whole trace
- * @param violatedMs if this is later than the last root, the history is the whole trace too
+ * @param violatedMs if this is later than the last root and fault, the history is the whole trace too
  */
 export function causalHistoryOf(
   annotatedEvents: readonly AnnotatedEvent[],
@@ -110,7 +110,8 @@ export function causalHistoryOf(
   const lastCall = annotatedEvents.findLastIndex(({ event }) => event.type === 'call')
   const lastRoot = annotatedEvents.findLastIndex(isRoot)
   // A violation at a deadline is about something missing: its cause is what happened instead.
-  const isOverdue = violatedMs > (annotatedEvents[lastRoot]?.event.atMs ?? 0)
+  const lastFault = annotatedEvents.findLastIndex(({ event }) => event.type === 'fault')
+  const isOverdue = violatedMs > (annotatedEvents[Math.max(lastRoot, lastFault)]?.event.atMs ?? 0)
   const includesAll = rootPids.size === 0 || lastCall > lastRoot || isOverdue
   const activePids = new Set<Pid>()
   const awaitedKeys = new Set<string>()

@@ -63,7 +63,10 @@ export interface ChaosOptions extends FormerChaosOptions {
   readonly kinds?: readonly ChaosKind[] | undefined
   /** Mean time between the starts of two faults, in milliseconds. Default: 2,000. */
   readonly everyMs?: number | undefined
-  /** Mean duration of a fault, in milliseconds. Default: 1,000. */
+  /**
+   * Mean duration of a fault, in milliseconds. Default: 1,000, and some seeds of `explore` hold a
+   * partition or a pause for 15 s or more if the run has room for it.
+   */
   readonly durationMs?: number | undefined
   /** Maximum delay of a frame, in milliseconds. Default: 100. */
   readonly delayMs?: number | undefined

@@ -250,7 +250,7 @@ export function shuffled(random: Random, pids: readonly Pid[]): readonly Pid[] {
 }
 
 /** Splits the pids into two random groups; with two pids or more, neither is empty. */
-function randomSplit(random: Random, pids: readonly Pid[]): readonly (readonly Pid[])[] {
+export function randomSplit(random: Random, pids: readonly Pid[]): readonly (readonly Pid[])[] {
   const order = shuffled(random, pids)
   const size = 1 + Math.floor(random() * (pids.length - 1))
   return [order.slice(0, size), order.slice(size)].map((group) => group.toSorted((a, b) => a - b))

@@ -10,7 +10,7 @@ import {
   invalidArgument,
   numberFrom,
 } from '../../common/model/check-arguments.ts'
-import { ENVELOPE_KINDS } from './aim/tactics.ts'
+import { ENVELOPE_KINDS, TIMING_KINDS } from './aim/tactics.ts'
 import { checkFaultOptions } from './chaos-options.ts'
 import type { Plan } from './plan.ts'
 import type { Scenario } from './scenario.ts'
@@ -51,17 +51,14 @@ const FAULTS: Rule = {
   expected: 'fault options, or false',
   accepts: (value) => value === false || isRecord(value),
 }
-const ENVELOPE_FAULTS: Rule = {
-  expected: `true, false, or a list of ${ENVELOPE_KINDS.join(', ')}`,
-  accepts: (value) =>
-    typeof value === 'boolean' ||
-    (Array.isArray(value) && value.every((kind) => ENVELOPE_KINDS.includes(kind))),
-}
-const FAKE_FAULTS: Rule = {
-  expected: `true, false, or a list of ${CALL_ACTIONS.join(', ')}`,
-  accepts: (value) =>
-    typeof value === 'boolean' ||
-    (Array.isArray(value) && value.every((kind) => CALL_ACTIONS.includes(kind))),
+
+function allOrSomeOf(kinds: readonly string[]): Rule {
+  return {
+    expected: `true, false, or a list of ${kinds.join(', ')}`,
+    accepts: (value) =>
+      typeof value === 'boolean' ||
+      (Array.isArray(value) && value.every((kind) => kinds.includes(kind))),
+  }
 }
 
 /**
@@ -84,8 +81,10 @@ export function checkScenario(call: string, scenario: Scenario): void {
       conditions: ANYTHING,
       recoveryMs: MS,
       faults: FAULTS,
-      envelopeFaults: ENVELOPE_FAULTS,
-      fakeFaults: FAKE_FAULTS,
+      envelopeFaults: allOrSomeOf(ENVELOPE_KINDS),
+      fakeFaults: allOrSomeOf(CALL_ACTIONS),
+      timingFaults: allOrSomeOf(TIMING_KINDS),
+      staysDown: integerFrom({ min: 0 }),
       maxDown: integerFrom({ min: 0 }),
       isRecovered: A_FUNCTION,
       spared: PIDS,
@@ -99,7 +98,13 @@ export function checkScenario(call: string, scenario: Scenario): void {
     throw invalidArgument(name, ['fakeFaults: fakes need async: true'])
   if (scenario.isRecovered !== undefined && scenario.maxDown === undefined)
     throw invalidArgument(name, ['isRecovered: it has no effect without maxDown'])
-  const { faults, peers, spared = [] } = scenario
+  if (scenario.timingFaults && !scenario.envelopeFaults)
+    throw invalidArgument(name, ['timingFaults: it has no effect without envelopeFaults'])
+  const { faults, peers, spared = [], staysDown = 0, maxDown = Infinity } = scenario
+  if (staysDown >= Math.min(...[peers].flat()) || staysDown > maxDown)
+    throw invalidArgument(name, [
+      `staysDown: expected fewer than peers and at most maxDown, got ${staysDown}`,
+    ])
   const lastPid = typeof peers === 'number' ? peers : peers[1]
   const unknown = spared.find((pid) => pid > lastPid)
   if (unknown !== undefined)
@@ -122,6 +127,10 @@ export function checkPlan(plan: Plan): void {
       `drift ${drift.join(',')}: expected a rate above 0 for each of ${peers} nodes`,
     )
   const pids = Array.from({ length: peers }, (_, index) => index + 1)
+  for (const pid of plan.down ?? []) {
+    if (!pids.includes(pid)) throw invalidPlan(`down ${pid}: ${unknownNode(pid, pids)}`)
+    if (plan.healedMs === undefined) throw invalidPlan(`down ${pid}: the plan has no "healed"`)
+  }
   for (const { atMs, fault } of faults) checkFault(fault, pids, `at ${atMs} ms: `)
   for (const { atMs, pid, name } of commands) {
     if (!pids.includes(pid))

@@ -40,8 +40,10 @@ export interface ExploreOptions<Explored = Scenario> {
    * (Node 20 does not run TypeScript), this thread runs the scenario, and `progress` reports why.
    */
   readonly scenario: Explored | URL
-  /** The maximum number of seeds to run, at least 1. Default: 1,000. */
+  /** The maximum number of seeds to run, at least 1. Default: 1,000, or no limit with `seconds`. */
   readonly seeds?: number | undefined
+  /** The real time after which no further seed starts. Shrinking has its own budget. Default: no limit. */
+  readonly seconds?: number | undefined
   /** The first seed to run. Later seeds count up from it. Default: 1. */
   readonly firstSeed?: number | undefined
   /** The maximum number of worker threads, if `scenario` is a URL. Default: the number of cores. */
@@ -96,6 +98,7 @@ const A_SCENARIO: Rule = {
 }
 const OPTION_RULES: Readonly<Record<string, Rule>> = {
   seeds: COUNT,
+  seconds: numberFrom({ min: 0, max: 2 ** 31 }),
   firstSeed: A_SEED,
   cores: COUNT,
   shrink: { expected: 'options, or false', accepts: (value) => value === false || isRecord(value) },
@@ -148,7 +151,12 @@ export function explore<Command extends Pick<PlanCommand, 'name' | 'args'>, Outp
 ): Promise<Exploration & { readonly report: ExploreReport }>
 export async function explore(options: ExploreOptions): Promise<Exploration> {
   checkOptions('explore', options, { required: { scenario: A_SCENARIO }, optional: OPTION_RULES })
-  const { seeds = 1_000, firstSeed = 1, cores = availableParallelism() } = options
+  const isTimed = options.seconds !== undefined
+  const {
+    seeds = isTimed ? Infinity : 1_000,
+    firstSeed = 1,
+    cores = availableParallelism(),
+  } = options
   if (isRecord(options.shrink))
     checkOptions('explore: shrink', options.shrink, { optional: SHRINK_RULES })
   const scenario = await loadScenario(options.scenario)
@@ -158,7 +166,8 @@ export async function explore(options: ExploreOptions): Promise<Exploration> {
   if (repeat) await finish(repeat('on a second run'))
   const reporter = new ProgressReporter(seeds, options.progress)
   const startMs = performance.now()
-  const range = { firstSeed, seeds, chunkSize: CHUNK_SIZE }
+  const untilMs = startMs + (options.seconds ?? Infinity) * 1_000
+  const range = { firstSeed, seeds, untilMs, chunkSize: isTimed ? 1 : CHUNK_SIZE }
   const workers = Math.min(cores, Math.ceil(seeds / CHUNK_SIZE))
   const workerResults =
     isUrl(options.scenario) && workers > 1
@@ -256,7 +265,7 @@ async function runInWorkers(
 
 async function runInThisThread(
   scenario: Scenario,
-  { firstSeed, seeds, chunkSize }: ChunkedSeedRange,
+  { firstSeed, seeds, chunkSize, untilMs }: ChunkedSeedRange,
   reporter: ProgressReporter,
 ): Promise<SeedResults> {
   let results = NO_RESULTS
@@ -269,6 +278,7 @@ async function runInThisThread(
     reporter.update(results)
     // Yield between chunks: a test runner pings its threads.
     await new Promise((resolve) => setImmediate(resolve))
+    if (performance.now() >= untilMs) break
   }
   return results
 }
@@ -309,6 +319,7 @@ class ProgressReporter {
     const perSecond = rate < 10 ? rate.toPrecision(2) : Math.round(rate)
     const average = (all: number): number => Math.round(all / seeds)
     const each = `${average(events)} events and ${average(faults)} faults each`
-    this.log(`explore: ${seeds} of ${this.#seeds} seeds, ${perSecond} per second, ${each}`)
+    const total = this.#seeds < Infinity ? ` of ${this.#seeds}` : ''
+    this.log(`explore: ${seeds}${total} seeds, ${perSecond} per second, ${each}`)
   }
 }

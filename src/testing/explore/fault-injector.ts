@@ -6,6 +6,7 @@ import type { CommandBus } from './command-bus.ts'
 import { Outages } from './outages.ts'
 import type { Scenario } from './scenario.ts'
 import { DamagedDisks } from './damaged-disks.ts'
+import type { Plan } from './plan.ts'
 
 /** How long a process that has exited stays down, in milliseconds. */
 const SUPERVISOR_MS = 100
@@ -21,6 +22,8 @@ export class FaultInjector implements Search {
   readonly #failedDisks = new Set<Pid>()
   /** Processes that were restarted after their exit. */
   readonly #restarted = new Set<Pid>()
+  /** Processes that nothing restarts any more. */
+  readonly #gone = new Set<Pid>()
   #isFaulty = false
   #isHealed = false
 
@@ -48,7 +51,7 @@ export class FaultInjector implements Search {
         if (commandBus.isPaused(fault.pid)) commandBus.resume(world, fault.pid)
         return
       case 'restart':
-        if (!world.alive(fault.pid)) world.inject(fault)
+        if (!world.alive(fault.pid) && !this.#gone.has(fault.pid)) world.inject(fault)
         return
       case 'pause':
         if (!world.alive(fault.pid) || commandBus.isPaused(fault.pid)) return
@@ -89,17 +92,31 @@ export class FaultInjector implements Search {
 
   /**
    * Heals the network and the disks, resumes and restarts all processes, and resets their clocks. A
-   * process whose disk has failed is restarted, too. Delayed envelopes arrive.
+   * process whose disk has failed is restarted, too. Delayed envelopes arrive. The plan's nodes that
+   * stay down are the exception.
    */
-  healAll(): void {
+  healAll({ down = [], isCutOff }: Plan): void {
     this.#isHealed = true
     this.inject({ type: 'heal' })
-    for (const pid of this.#world.pids) {
+    const { pids } = this.#world
+    if (!isCutOff) for (const pid of down) this.#gone.add(pid)
+    for (const pid of pids) {
       this.inject({ type: 'resume', pid })
       if (this.#failedDisks.has(pid)) this.inject({ type: 'crash', pid })
       this.inject({ type: 'restart', pid })
       if (this.#skewed.has(pid)) this.inject({ type: 'skew', pid, rate: 1, offsetMs: 0 })
     }
+    for (const pid of this.#gone) this.inject({ type: 'crash', pid })
+    // `maxDown` counts blank nodes too: the rest may need every node to recover.
+    if (
+      isCutOff &&
+      down.length > 0 &&
+      down.every((pid) => this.#outages.allows({ type: 'crash', pid }))
+    )
+      this.#world.partition(
+        down,
+        pids.filter((pid) => !down.includes(pid)),
+      )
     this.#world.envelopes.stop()
     this.#world.calls.stop()
   }
@@ -109,7 +126,7 @@ export class FaultInjector implements Search {
     if (cause === 'exit' && !this.#isHealed) return
     const world = this.#world
     world.at(world.nowMs + SUPERVISOR_MS, () => {
-      if (world.alive(pid)) return
+      if (world.alive(pid) || this.#gone.has(pid)) return
       world.inject({ type: 'restart', pid })
       this.#restarted.add(pid)
     })

@@ -6,6 +6,8 @@ import { arrangePlan } from './aim/arrange-plan.ts'
 import { SKEW, chaos } from './chaos.ts'
 import type { Delay } from '../simulation/faults/fault.ts'
 import { type Random, seededRandom } from '../../common/base/seeded-random.ts'
+import { arrangeRounds, isInRounds, withStalledDisks } from './aim/rounds.ts'
+import { withEarlyCrashes, withLongOutage, withNodesDown } from './lasting-faults.ts'
 
 /** A plan and its run use different random numbers, although they have the same seed. */
 const PLAN_SEED_OFFSET = 2 ** 40
@@ -58,7 +60,8 @@ export function generatePlan(scenario: Scenario, seed: number): Plan {
   const healedMs = Math.max(0, untilMs - (scenario.recoveryMs ?? Math.ceil(untilMs / 3)))
   const delayRandom = seededRandom(seed + DELAY_SEED_OFFSET)
   // Faults on envelopes bring their own delays, and are aimed best on a steady network.
-  const isSteady = Boolean(scenario.envelopeFaults) && delayRandom() < 0.7
+  const hasRounds = isInRounds(scenario, seed)
+  const isSteady = hasRounds || (Boolean(scenario.envelopeFaults) && delayRandom() < 0.7)
   const delay = conditions?.delay === undefined && !isSteady ? baseDelay(delayRandom) : undefined
   const normal = { ...conditions, ...(delay === undefined ? {} : { delay }) }
   const generated =
@@ -66,7 +69,7 @@ export function generatePlan(scenario: Scenario, seed: number): Plan {
       ? []
       : chaos(random, { conditions: normal, ...faults, peers, untilMs: healedMs })
   const drift = driftOf(scenario, seed, peers)
-  const plan: Plan = {
+  const plan = withNodesDown(scenario, {
     seed,
     peers,
     untilMs,
@@ -76,10 +79,14 @@ export function generatePlan(scenario: Scenario, seed: number): Plan {
     faults:
       drift === undefined ? generated : generated.filter(({ fault }) => fault.type !== 'skew'),
     commands: [],
-  }
+  })
   const commanded = { ...plan, commands: scenario.commands?.(random, plan) ?? [] }
-  const arranged = scenario.envelopeFaults ? arrangePlan(scenario, commanded) : commanded
-  return scenario.async === true ? arrangeAsyncPlan(scenario, arranged) : arranged
+  if (hasRounds) return arrangeRounds(scenario, commanded)
+  let arranged: Plan = commanded
+  if (scenario.envelopeFaults)
+    arranged = withStalledDisks(scenario, arrangePlan(scenario, arranged))
+  if (scenario.async === true) arranged = arrangeAsyncPlan(scenario, arranged)
+  return withEarlyCrashes(withLongOutage(scenario, arranged))
 }
 
 /** Returns whether the search adds faults to a plan while it runs. */
@@ -89,6 +96,8 @@ export function isAimed({ envelopeFaults, fakeFaults }: Scenario): boolean {
 
 /** The processes of a service have roles, so without one of them even a correct service may fail. */
 export function minPeersOf(scenario: Scenario): number {
+  // Fewer nodes may have no majority while some stay down.
+  if (scenario.staysDown) return Math.max(scenario.minPeers ?? 0, peerRange(scenario)[0])
   return scenario.minPeers ?? (scenario.async === true ? peerRange(scenario)[0] : 2)
 }
 
@@ -126,6 +135,7 @@ export function generateSmallPlan(scenario: Scenario, seed: number): Plan {
 export function generateCalmPlan(scenario: Scenario, seed: number, isCutShort: boolean): Plan {
   const { delay: _, ...plan } = generatePlan(scenario, seed)
   const { healedMs = plan.untilMs } = plan
+  if (isInRounds(scenario, seed)) return { ...plan, untilMs: isCutShort ? healedMs : plan.untilMs }
   const haste = 2 ** (seed % 4)
   const commands = plan.commands.map((command) =>
     command.atMs < healedMs ? { ...command, atMs: Math.ceil(command.atMs / haste) } : command,

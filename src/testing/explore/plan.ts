@@ -34,6 +34,10 @@ export interface Plan {
    * this never happens.
    */
   readonly healedMs?: number | undefined
+  /** The nodes that are down from `healedMs` to the end. No check may expect anything of them then. */
+  readonly down?: readonly Pid[] | undefined
+  /** Whether the nodes of `down` keep running, but cannot reach the others. */
+  readonly isCutOff?: boolean | undefined
   /** The delay on every path that has no fault. Defaults to the scenario's delay, or 1 ms. */
   readonly delay?: Delay | undefined
   /** The rate of each node's clocks for the whole run, from node 1 on. Default: 1 for all. */
@@ -57,12 +61,24 @@ const A_PLAN: Rule = {
  */
 export function renderPlan(plan: Plan): string {
   checkArgument('renderPlan', 'plan', plan, A_PLAN)
-  const { seed, peers, untilMs, healedMs, delay, drift, faults, commands } = plan
+  const {
+    seed,
+    peers,
+    untilMs,
+    healedMs,
+    down = [],
+    isCutOff,
+    delay,
+    drift,
+    faults,
+    commands,
+  } = plan
   return [
     `seed ${seed}`,
     `peers ${peers}`,
     `until ${untilMs}`,
     ...(healedMs === undefined ? [] : [`healed ${healedMs}`]),
+    ...(down.length === 0 ? [] : [`${isCutOff ? 'cut-off' : 'down'} ${down.join(',')}`]),
     ...(delay === undefined ? [] : [`delay ${renderDelay(delay)}`]),
     ...(drift === undefined ? [] : [`drift ${drift.join(',')}`]),
     ...faults.map(({ atMs, fault }) => `${atMs} ${renderFault(fault)}`),
@@ -82,6 +98,7 @@ function renderCommand({ atMs, pid, name, args }: PlanCommand): string {
 const COMMAND = /^(?:command|tell) (\d+) (\S+)(?: (.+))?$/
 const TIMED = /^(\d+(?:\.\d+)?) (.+)$/
 const DRIFT = /^drift \d+(\.\d+)?(,\d+(\.\d+)?)*$/
+const DOWN = /^(down|cut-off) \d+(,\d+)*$/
 const SETTING = /^(seed|peers|until|healed) (-?\d+(?:\.\d+)?)$/
 
 /**
@@ -95,6 +112,7 @@ export function parsePlan(line: string): Plan {
   const settings = new Map<string, number>()
   let delay: Delay | undefined
   let drift: readonly number[] | undefined
+  let lost: Pick<Plan, 'down' | 'isCutOff'> = {}
   const faults: TimedFault[] = []
   const commands: PlanCommand[] = []
   for (const raw of line.split(';')) {
@@ -113,6 +131,9 @@ export function parsePlan(line: string): Plan {
       if (delay === undefined) throw invalidPlan(`unknown delay: ${quoted(part)}`)
     } else if (DRIFT.test(part)) {
       drift = part.slice('drift '.length).split(',').map(Number)
+    } else if (DOWN.test(part)) {
+      const [word, pids = ''] = part.split(' ')
+      lost = { down: pids.split(',').map(Number), ...(word === 'cut-off' && { isCutOff: true }) }
     } else if (part !== '') {
       throw invalidPlan(`unknown part of a plan: ${quoted(part)}`)
     }
@@ -128,6 +149,7 @@ export function parsePlan(line: string): Plan {
     peers: required('peers'),
     untilMs: required('until'),
     ...(healedMs === undefined ? {} : { healedMs }),
+    ...lost,
     ...(delay === undefined ? {} : { delay }),
     ...(drift === undefined ? {} : { drift }),
     faults,

@@ -16,6 +16,8 @@ const MOMENTS_MAX = 200
 /** So many moments after a fault or a command are drawn with it. */
 const EFFECT_MOMENTS = 3
 const COLUMNS = 100
+/** For failures that use up the plain letters and the digits. After these, a new legend begins. */
+const MORE_LETTERS = 'àáâäåçèéêëìíîïñòóôöùúûüÀÁÂÄÅÇÈÉÊËÑÒÓÔÖÙÚÛÜ'
 
 /**
  * Renders what a violation depends on, in the grammar of network lanes.
@@ -51,6 +53,7 @@ export function renderFailure(
     fromMs: 0,
     columns: COLUMNS,
     keepsLetters: true,
+    moreLetters: MORE_LETTERS,
   }
   return [
     ...renderTimeline([...marks, end], layout),

@@ -24,6 +24,7 @@ import { type Runs, finishNow } from './runs.ts'
 import { runWorld } from '../simulation/simulate.ts'
 import { aimAt } from './aim/adversary.ts'
 import type { ExploreWarning } from '../simulation/census/counts.ts'
+import { isInRounds } from './aim/rounds.ts'
 
 /** The result of running a plan. */
 export interface PlanRun {
@@ -118,7 +119,8 @@ export function* planRun(
       const fault = renderFault({ type: 'skew', pid: index + 1, rate, offsetMs: 0 })
       if (rate !== 1) world.at(0, () => world.emit({ atMs: world.nowMs, type: 'fault', fault }))
     }
-    if (aims !== undefined && scenario.envelopeFaults) aimAt(world, scenario, plan, aims)
+    if (aims !== undefined && scenario.envelopeFaults && !isInRounds(scenario, plan.seed))
+      aimAt(world, scenario, plan, aims)
     for (const { atMs, fault } of plan.faults.filter(inTime)) {
       // What a protocol sends to itself at its start is already under way.
       if (atMs === 0 && fault.type === 'envelope') injector.inject(fault)
@@ -128,7 +130,7 @@ export function* planRun(
       world.at(command.atMs, () => commandBus.send(world, command))
     }
     const { healedMs } = plan
-    if (healedMs !== undefined) world.at(healedMs, () => injector.healAll())
+    if (healedMs !== undefined) world.at(healedMs, () => injector.healAll(plan))
     return checked
   }
   const runAsync = (world: AsyncSimWorld): Promise<unknown> => {

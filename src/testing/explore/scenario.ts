@@ -33,7 +33,7 @@ export interface Scenario<
   readonly peers: number | readonly [min: number, max: number]
   /**
    * The smallest number of nodes that shrinking may reduce a failure to. Default: 2, or in an async
-   * scenario the smallest number that `peers` allows.
+   * scenario the smallest number that `peers` allows. With `staysDown`, it is never below that.
    */
   readonly minPeers?: number | undefined
   /**
@@ -94,6 +94,18 @@ export interface Scenario<
    * Pass a list to allow only some of these faults. It needs `async`. Default: false.
    */
   readonly fakeFaults?: boolean | readonly CallFault['action'][] | undefined
+  /**
+   * For a protocol whose safety does not depend on time. Some seeds then run in rounds: before a
+   * command, the network may split anew and a node's timer may fire early. Disks also stall before
+   * power failures. An early timer breaks a correct lease, so pass `['disk-stall']` if you have one.
+   * It needs `envelopeFaults`. Default: false.
+   */
+  readonly timingFaults?: boolean | readonly ('timeout' | 'disk-stall')[] | undefined
+  /**
+   * How many nodes may stay down or cut off after all other faults have healed. `plan.down` lists
+   * those of a run, and `answersEveryCall` demands answers from the rest. Default: 0.
+   */
+  readonly staysDown?: number | undefined
   /**
    * The largest number of nodes that may be down at once. A crash or a power failure that would
    * exceed it is left out. A paused node is not down. Default: no limit.

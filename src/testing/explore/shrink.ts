@@ -331,7 +331,7 @@ class Shrinker {
     const starts = [original]
     const { faults, healedMs, seed: failedSeed } = original.run.plan
     const like = faults.some(({ fault }) => fault.type === 'isolate')
-      ? seedsLike(failedSeed)
+      ? seedsLike(this.#scenario, failedSeed)
       : undefined
     const isCutShort = healedMs === undefined
     for (let seed = 1; seed <= this.#smallPlans; seed++) {

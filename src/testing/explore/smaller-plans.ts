@@ -19,7 +19,7 @@ export type PlanEvent = { readonly fault: TimedFault } | { readonly command: Pla
  * @param keepsRecovery heals just after the violation, so that a fixed program can finish its work
  */
 export function truncateAtViolation(plan: Plan, { atMs }: Violation, keepsRecovery = false): Plan {
-  const { healedMs, ...rest } = plan
+  const { healedMs, ...rest } = withAllUp(plan)
   const healed = healedMs !== undefined && healedMs <= atMs
   const nextMs = Math.min(Math.floor(atMs) + 1, healedMs ?? Infinity)
   const end =
@@ -28,11 +28,15 @@ export function truncateAtViolation(plan: Plan, { atMs }: Violation, keepsRecove
       : { untilMs: Math.min(plan.untilMs, Math.ceil(atMs)) }
   const isBeforeViolation = (event: { readonly atMs: number }): boolean => event.atMs <= atMs
   return {
-    ...rest,
-    ...(healed ? { healedMs } : end),
+    ...(healed ? plan : { ...rest, ...end }),
     faults: plan.faults.filter(isBeforeViolation).toSorted(byTime),
     commands: plan.commands.filter(isBeforeViolation).toSorted(byTime),
   }
+}
+
+function withAllUp(plan: Plan): Plan {
+  const { down: _down, isCutOff: _isCutOff, ...rest } = plan
+  return rest
 }
 
 function byTime(a: { readonly atMs: number }, b: { readonly atMs: number }): number {
@@ -78,6 +82,7 @@ export function* fewerPeers(plan: Plan): Iterable<Plan> {
     yield {
       ...plan,
       peers: plan.peers - 1,
+      ...(plan.down && { down: plan.down.flatMap((pid) => renumber(pid) ?? []) }),
       ...(plan.drift && { drift: plan.drift.toSpliced(removed - 1, 1) }),
       faults: plan.faults.flatMap(({ atMs, fault }) => {
         const renumbered = renumberFault(fault, renumber)
@@ -222,8 +227,10 @@ export function* roundTimes(plan: Plan): Iterable<Plan> {
 
 /** Yields plans in which the delay or one fault is simpler, and one that is never healed. */
 export function* simplifyFaults(plan: Plan): Iterable<Plan> {
-  const { healedMs, ...rest } = plan
+  const { healedMs, ...rest } = withAllUp(plan)
   if (healedMs !== undefined) yield rest
+  if (plan.down) yield withAllUp(plan)
+  if (plan.isCutOff) yield { ...withAllUp(plan), down: plan.down }
   const { delay, ...withoutDelay } = plan
   if (delay !== undefined) {
     yield withoutDelay

@@ -13,6 +13,8 @@ export interface SeedRange {
 /** Seeds that are handed out in chunks of `chunkSize`. */
 export interface ChunkedSeedRange extends SeedRange {
   readonly chunkSize: number
+  /** After this time of `performance.now()`, a thread that has run a chunk gets no further one. */
+  readonly untilMs: number
 }
 
 /** The answer of a worker to a `SeedRange`. */
@@ -46,7 +48,7 @@ export class WorkerPool {
    * @returns the results of all seeds that were run; `failedSeed` is the lowest that fails
    */
   async run(
-    { firstSeed, seeds, chunkSize }: ChunkedSeedRange,
+    { firstSeed, seeds, chunkSize, untilMs }: ChunkedSeedRange,
     onProgress: (results: SeedResults) => void,
   ): Promise<SeedResults> {
     const endSeed = firstSeed + seeds
@@ -63,6 +65,7 @@ export class WorkerPool {
         this.#running.delete(worker)
         results = mergeResults(results, chunkResults)
         onProgress(results)
+        if (performance.now() >= untilMs) break
       }
       await runOnWorker(worker, { firstSeed, seeds: 0 })
     }

@@ -9,6 +9,7 @@ import {
 } from '../../common/model/check-arguments.ts'
 import type { World } from '../simulation/world.ts'
 import { type TracedCall, TracedCalls, describeCall } from './record-calls.ts'
+import type { Pid } from '../../common/model/pid.ts'
 
 const NAME = 'every call is answered'
 const A_WORLD = withMethods('the world of a simulation', 'check', 'eventually')
@@ -16,7 +17,7 @@ const OPTIONS = { optional: { withinMs: numberFrom({ min: 0, max: 2 ** 40 }) } }
 
 /**
  * Checks that each call of `recordCalls` is answered once the faults have ended, unless its process
- * has crashed. It also requires that some call is answered, in a search under any seed, so that a
+ * has crashed or is in `plan.down`. It also requires that some call is answered, in a search under any seed, so that a
  * scenario without a working client does not pass.
  *
  * ```ts
@@ -29,19 +30,20 @@ const OPTIONS = { optional: { withinMs: numberFrom({ min: 0, max: 2 ** 40 }) } }
  */
 export function answersEveryCall(
   world: World,
-  plan: { readonly healedMs?: number | undefined },
+  plan: { readonly healedMs?: number | undefined; readonly down?: readonly Pid[] | undefined },
   options: { readonly withinMs?: number | undefined } = {},
 ): void {
   checkArgument('answersEveryCall', 'world', world, A_WORLD)
   checkArgument('answersEveryCall', 'plan', plan, AN_OBJECT)
   checkOptions('answersEveryCall', options, OPTIONS)
-  const { healedMs } = plan
+  const { healedMs, down = [] } = plan
   const { withinMs = 10_000 } = options
+  const calm = down.length === 0 ? 'without faults' : `with only node ${down.join(' and ')} away`
   const calls = new TracedCalls()
   const problems = new Subject<string>()
   const awaitAnswer = (call: TracedCall): void => {
-    if (!calls.isAwaited(call)) return
-    const problem = `${describeCall(call)} has no answer after ${withinMs} ms without faults`
+    if (!calls.isAwaited(call) || down.includes(call.client)) return
+    const problem = `${describeCall(call)} has no answer after ${withinMs} ms ${calm}`
     world.at(world.nowMs + withinMs, () => calls.isAwaited(call) && problems.next(problem))
     // Keeps the run going. It is due later, because its failure would not name the call.
     world.eventually(NAME, withinMs + 1, () => !calls.isAwaited(call))

@@ -26,18 +26,26 @@ export interface TimelineLayout {
   readonly columns?: number
   /** Whether a further segment keeps the letters while they last, and lists only its new ones. */
   readonly keepsLetters?: boolean
+  /** Characters to use as letters when the usual ones are taken. */
+  readonly moreLetters?: string
 }
 
 /** A part of a timeline that fits the width, with its own legend. */
 class TimelineSegment {
   readonly fromMs: number
   readonly lines: Map<string, string>
+  readonly #alphabet: readonly string[]
   readonly #letters: Map<string, string>
   /** How many letters an earlier legend has listed. */
   readonly #inherited: number
 
   /** @param previous the segment whose letters stay valid */
-  constructor({ lanes }: TimelineLayout, fromMs: number, previous?: TimelineSegment) {
+  constructor(
+    { lanes, moreLetters = '' }: TimelineLayout,
+    fromMs: number,
+    previous?: TimelineSegment,
+  ) {
+    this.#alphabet = [...LETTERS, ...moreLetters]
     this.#letters = new Map(previous && previous.#letters)
     this.#inherited = this.#letters.size
     this.fromMs = fromMs
@@ -60,7 +68,7 @@ class TimelineSegment {
       marks.filter(({ sign }) => sign === undefined).map(({ meaning }) => meaning),
     )
     for (const meaning of this.#letters.keys()) unassigned.delete(meaning)
-    return this.#letters.size + unassigned.size <= LETTERS.length
+    return this.#letters.size + unassigned.size <= this.#alphabet.length
   }
 
   /** Assigns letters in order of time. */
@@ -84,7 +92,7 @@ class TimelineSegment {
   }
 
   #letter(meaning: string): string {
-    const letter = this.#letters.get(meaning) ?? (LETTERS[this.#letters.size] as string)
+    const letter = this.#letters.get(meaning) ?? (this.#alphabet[this.#letters.size] as string)
     this.#letters.set(meaning, letter)
     return letter
   }

@@ -1,12 +1,14 @@
 /** The scenarios of the consensus examples as they are, for worker threads. */
 import * as scenarios from '../../../examples/consensus-scenarios.ts'
 import { election } from '../../../examples/election.ts'
+import { multiPaxos } from '../../../examples/multi-paxos.ts'
 import { paxos } from '../../../examples/paxos.ts'
 import { raftScenario as scenarioOfRaft } from '../../../examples/raft-scenario.ts'
 import { raft } from '../../../examples/raft.ts'
 import { twoPhaseCommit } from '../../../examples/two-phase-commit.ts'
 
 export const paxosScenario = scenarios.paxosScenario(paxos)
+export const multiPaxosScenario = scenarios.multiPaxosScenario(multiPaxos)
 export const raftScenario = scenarioOfRaft(raft)
 export const commitScenario = scenarios.commitScenario(twoPhaseCommit)
 export const electionScenario = scenarios.electionScenario(election)

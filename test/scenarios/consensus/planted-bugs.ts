@@ -6,7 +6,7 @@ import { transformSync } from 'rolldown/utils'
 import type { Scenario } from 'rx-cluster/testing'
 
 type Edit = readonly [find: string, replacement: string]
-export type Example = 'paxos' | 'two-phase-commit' | 'election' | 'raft'
+export type Example = 'paxos' | 'two-phase-commit' | 'election' | 'raft' | 'multi-paxos'
 
 /** Lets a process start with a part of its state lost. */
 const forgets = (fields: string): Edit => [
@@ -89,6 +89,10 @@ export const CONSENSUS_BUGS: Readonly<Record<Example, Readonly<Record<string, Ed
     'a candidate does not save its own vote': ['votedFor: mailbox.pid', 'votedFor: null'],
     'a conflicting entry is kept': ['        log.truncateAfter(prevIndex + firstNew)\n', ''],
     'a deposed leader is obeyed': ['      if (msg.term < term) return refuse()\n', ''],
+    'a commit needs every node': ['[matches.length >> 1]', '[matches.length - 1]'],
+  },
+  'multi-paxos': {
+    'a hole is not filled': ['accept(index, latest ? latest.command : null)', '(latest ? accept(index, latest.command) : [])'],
   },
 }
 
@@ -96,6 +100,7 @@ const SCENARIOS = {
   paxos: ['paxosScenario', 'paxos'],
   'two-phase-commit': ['commitScenario', 'twoPhaseCommit'],
   election: ['electionScenario', 'election'],
+  'multi-paxos': ['multiPaxosScenario', 'multiPaxos'],
   raft: ['raftScenario', 'raft', 'raft-scenario'],
 } as const
 

@@ -138,7 +138,7 @@ describe('fakeFaults', () => {
   it('leave polling out of a diagram', async () => {
     const checks: Scenario['checks'] = (world) => world.sleep(800).then(() => assert.fail())
     const { failure } = await search({ ...polling, checks })
-    expect(failure!.marbles).toContain('… calls that only repeat are drawn twice')
+    expect(failure!.marbles).toContain('… calls that only repeat are not all drawn')
     expect(failure!.marbles).not.toContain('not drawn')
   })
 

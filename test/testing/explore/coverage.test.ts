@@ -6,13 +6,14 @@ import { Subject } from 'rxjs'
 import type { TraceEvent } from '../../../src/node/recording/trace-event.ts'
 import { NO_COUNTS, RunCoverage, addCounts, coverageOf } from '../../../src/testing/explore/coverage.ts'
 import type { SimWorld } from '../../../src/testing/simulation/sim-world.ts'
-import { arrival, call, delivered, fault, hit, output, sent, started } from './events.ts'
+import { arrival, call, delivered, fault, hit, output, planOf, sent, started } from './events.ts'
+import { Census } from '../../../src/testing/simulation/census/census.ts'
 
 describe('coverage', () => {
   it('counts the faults that a scenario injects, and refuses one that meets no envelope', async () => {
     const search = (fault: string) => {
       const checks: Scenario['checks'] = (world) => world.inject(fault)
-      return explore({ scenario: { ...commitScenario, envelopeFaults: false, faults: false, checks }, seeds: 2 })
+      return explore({ scenario: { ...commitScenario, envelopeFaults: false, faults: false, checks }, seeds: 2, progress: () => {} })
     }
     expect((await search('drop next prepare 1>2')).coverage['prepare dropped']).toBe(2)
     await expect(search('drop next prepar 1>2')).rejects.toThrow(/in any seed.*messages sent were: prepare/)
@@ -28,9 +29,9 @@ describe('coverage', () => {
         world.sometimes('seed 3', () => world.seed === 3)
       },
     }
-    expect(await explore({ scenario, seeds: 3 })).toMatchObject({ coverage: { 'seed 3': 1 } })
-    expect((await explore({ scenario, seeds: 3 })).failure).toBeUndefined()
-    const { failure } = await explore({ scenario, seeds: 2 })
+    expect(await explore({ scenario, seeds: 3, progress: () => {} })).toMatchObject({ coverage: { 'seed 3': 1 } })
+    expect((await explore({ scenario, seeds: 3, progress: () => {} })).failure).toBeUndefined()
+    const { failure } = await explore({ scenario, seeds: 2, progress: () => {} })
     expect(`${failure}`).toMatch(/^seed 3: never happened in 2 seeds.*\n +0 contention/)
   })
 })
@@ -49,9 +50,9 @@ describe('the situations of a run', () => {
     [[put, arrival(put), ...delivered(2, 2, 1, 'ok')], ['put received', 'ok received']],
   ])('are told from its events (%#)', (events, situations) => {
     const [coverage, wholeTrace] = [new RunCoverage(), new Subject<TraceEvent>()]
-    coverage.observe({ wholeTrace, happened: new Map(), envelopes: { met: new Map() }, calls: { met: new Map() } } as unknown as SimWorld)
+    coverage.observe({ wholeTrace, census: new Census([]), happened: new Map(), envelopes: { met: new Map() }, calls: { met: new Map() } } as unknown as SimWorld, planOf('until 100'))
     for (const event of events) wholeTrace.next(event)
-    expect([...coverage.counts.situations.keys()]).toEqual(situations)
+    expect([...coverage.end().situations.keys()]).toEqual(situations)
   })
 
   it('are at most 200, besides those that are always listed', () => {

@@ -28,9 +28,9 @@ describe('drift', () => {
   })
 
   it('is counted by the coverage, as are partitions and pauses', async () => {
-    const { coverage } = await explore({ scenario, seeds: 40, progress: false })
+    const { coverage } = await explore({ scenario, seeds: 40, progress: () => {} })
     expect(coverage['skew']).toBeGreaterThan(20)
     expect(Math.min(coverage['partition']!, coverage['pause']!)).toBeGreaterThan(0)
-    expect((await explore({ scenario: { ...idle, faults: false }, seeds: 2 })).coverage).toMatchObject({ skew: 0, partition: 0, pause: 0 })
+    expect((await explore({ scenario: { ...idle, faults: false }, seeds: 2, progress: () => {} })).coverage).toMatchObject({ skew: 0, partition: 0, pause: 0 })
   })
 })

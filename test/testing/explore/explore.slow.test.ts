@@ -145,7 +145,7 @@ describe('explore', () => {
     const scenario = new URL('../../scenarios/planted/five-nodes.ts', import.meta.url)
     const lines: string[] = []
     const progress = (line: string): void => void lines.push(line)
-    const { seeds, cores } = await explore({ scenario, seeds: 16, cores: 2, progress })
+    const { seeds, cores, report } = await explore({ scenario, seeds: 16, cores: 2, progress })
     expect(seeds).toBe(16)
     // From Node 22.18 on, workers can import TypeScript.
     const isFallback = cores === 1
@@ -153,7 +153,7 @@ describe('explore', () => {
       /^explore: running on one core, because worker threads cannot import the scenario: /,
     )
     // A slow machine reports its progress, too.
-    const reasons = lines.filter((line) => !line.includes(' of 16 seeds'))
+    const reasons = lines.filter((line) => !line.includes(' of 16 seeds') && !report.text.includes(line))
     expect(reasons).toEqual(isFallback ? [reason] : [])
   })
 

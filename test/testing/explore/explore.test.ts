@@ -61,7 +61,7 @@ describe('explore', () => {
       },
     }
     await expect(explore({ scenario, progress: false })).rejects.toThrow(
-      /out of order \(at 0 ms, seed 1\) \(with seed 1; peers 2; /,
+      /out of order \(at 0 ms, seed 1\) \(explore\.test\.ts:\d+\) \(with seed 1; peers 2; /,
     )
   })
 })

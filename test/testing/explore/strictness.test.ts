@@ -127,7 +127,7 @@ describe('a check that throws', () => {
     const conditions = { delay: { kind: 'fixed', ms: 1 } } as const
     const scenario: Scenario = { ...quiet, faults: false, conditions, checks }
     expect(await refusal({ scenario, firstSeed: 4 })).toMatch(
-      /^CHECK_FAILED: broken \(at \d+ ms, seed 4\) \(with seed 4; peers 2; until 100; healed \d+\)$/,
+      /^CHECK_FAILED: broken \(at \d+ ms, seed 4\) \(strictness\.test\.ts:\d+\) \(with seed 4; peers 2; until 100; healed \d+\)$/,
     )
     const failed = explore({ scenario, progress: false })
     await expect(failed).rejects.toMatchObject({ cause: expect.any(TypeError) as unknown })

@@ -23,7 +23,7 @@ it('each async handler causes one warning', () => {
 })
 
 it('a store ends the run with advice', () => {
-  allowWarnings(/"flags"/)
+  allowWarnings(/storage is still open/)
   const scheduler = new TestScheduler(() => {})
   const open = () => openStore(testNodes(scheduler, 1)[0], { group: 'flags', members: [1], storage: fileStorage(tempFolder()) })
   expect(() => scheduler.run(open)).toThrow('use simulate')

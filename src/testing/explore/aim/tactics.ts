@@ -7,6 +7,8 @@ import type { Scenario } from '../scenario.ts'
 
 /** What `envelopeFaults` may list. */
 export const ENVELOPE_KINDS: readonly string[] = ['drop', 'duplicate', 'delay', 'reorder', 'self']
+/** What `timingFaults` may list. */
+export const TIMING_KINDS: readonly string[] = ['timeout', 'disk-stall']
 const PROCESS_KINDS: readonly string[] = ['crash', 'power-off', 'pause']
 const SEED_OFFSET = 5 * 2 ** 40
 
@@ -187,11 +189,20 @@ export function tacticsOf(seed: number): { readonly tactics: Tactics; readonly r
 }
 
 /** Returns the kinds of aimed faults that a scenario allows. */
-export function allowedKinds({ envelopeFaults, faults = {} }: Scenario): ReadonlySet<string> {
+export function allowedKinds({
+  envelopeFaults,
+  timingFaults,
+  faults = {},
+}: Scenario): ReadonlySet<string> {
   const ofEnvelopes = Array.isArray(envelopeFaults) ? envelopeFaults : ENVELOPE_KINDS
   const kinds = faults === false ? [] : (faults.kinds ?? PROCESS_KINDS)
   const ofProcesses = kinds.map((kind) => (kind === 'blackout' ? 'crash' : kind))
-  return new Set([...ofEnvelopes, ...ofProcesses.filter((kind) => PROCESS_KINDS.includes(kind))])
+  const ofTiming = timingFaults === true ? TIMING_KINDS : timingFaults || []
+  return new Set([
+    ...ofEnvelopes,
+    ...ofTiming,
+    ...ofProcesses.filter((kind) => PROCESS_KINDS.includes(kind)),
+  ])
 }
 
 /** Returns the hardest way to end a process that is allowed, if any. */

@@ -2,6 +2,7 @@
 import { type Random, seededRandom } from '../../../common/base/seeded-random.ts'
 import type { Scenario } from '../scenario.ts'
 import { type OneOf, allowedKinds, oneOfFrom } from './tactics.ts'
+import { isInRounds } from './rounds.ts'
 
 const SEED_OFFSET = 13 * 2 ** 40
 
@@ -14,9 +15,9 @@ export interface TurnoverTactics {
   readonly needsLeader: boolean
   /** News with cargo gets its sender hit. */
   readonly cargo: number
-  /** So does a new answer to it. */
+  /** A new answer to cargo gets its sender hit. */
   readonly answers: number
-  /** Any other kind of news is one that does so, too. */
+  /** Any other kind of news is among those that get their sender hit. */
   readonly kinds: number
   /** The sender loses its power while its news is under way, and the isolation moves to a receiver. */
   readonly forget: number
@@ -64,8 +65,9 @@ function styleAt(choice: number): (typeof STYLES)[number][1] | undefined {
 }
 
 /** Yields the seeds from 1 on that have the same style as this one. */
-export function* seedsLike(seed: number): Generator<number, never> {
-  const styleOf = (one: number): unknown => styleAt(seededRandom(one + SEED_OFFSET)())
+export function* seedsLike(scenario: Scenario, seed: number): Generator<number, never> {
+  const styleOf = (one: number): unknown =>
+    isInRounds(scenario, one) || styleAt(seededRandom(one + SEED_OFFSET)())
   for (let other = 1; ; other++) if (styleOf(other) === styleOf(seed)) yield other
 }
 

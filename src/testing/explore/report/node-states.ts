@@ -25,14 +25,15 @@ export const REPORTED = 'reported'
 export class NodeStates {
   readonly changes: StateChange[] = []
   readonly #texts = new Map<Pid, Map<string, string>>()
-  readonly #files = new WeakMap<object, readonly (readonly [string, unknown])[]>()
+  /** The texts of the files of a disk, which change far less often than they are looked at. */
+  readonly #files = new WeakMap<object, readonly (readonly [string, string])[]>()
 
   /** @param position returns the number of trace events so far */
   observe(world: SimWorld, position: () => number): void {
     const look = (): void => {
       for (const pid of world.pids) {
         const before = this.#texts.get(pid) ?? new Map<string, string>()
-        const now = new Map(this.#partsOf(world, pid).map(([part, one]) => [part, textOf(one)]))
+        const now = new Map(this.#partsOf(world, pid))
         this.#texts.set(pid, now)
         for (const part of new Set([...now.keys(), ...before.keys()])) {
           const text = now.get(part)
@@ -47,22 +48,25 @@ export class NodeStates {
     world.trace.subscribe(({ type }) => (type === 'sent' || type === 'output') && look())
   }
 
-  #partsOf(world: SimWorld, pid: Pid): (readonly [string, unknown])[] {
+  #partsOf(world: SimWorld, pid: Pid): (readonly [string, string])[] {
     const files = world.durableFiles(pid)
     const saved =
       this.#files.get(files) ??
       [...files]
         .filter(([name]) => !name.endsWith('.new'))
         .map(([name, bytes]) => [name, contentOf(name, bytes)] as const)
+        .flatMap(([name, content]) =>
+          content === undefined ? [] : [[name, textOf(content)] as const],
+        )
     this.#files.set(files, saved)
-    const parts = saved.filter(([, content]) => content !== undefined)
+    const parts = [...saved]
     const storage = world.cluster.storages.get(pid)
-    if (storage?.size) parts.push(['storage', Object.fromEntries(storage)])
+    if (storage?.size) parts.push(['storage', textOf(Object.fromEntries(storage))])
     const process = world.cluster.instances.get(pid)?.process
     const reported = process?.reported
     if (typeof reported === 'function')
-      parts.push([REPORTED, () => process?.runAs(reported as () => unknown)])
-    else if (reported !== undefined) parts.push([REPORTED, reported])
+      parts.push([REPORTED, textOf(() => process?.runAs(reported as () => unknown))])
+    else if (reported !== undefined) parts.push([REPORTED, textOf(reported)])
     return parts
   }
 }
@@ -81,6 +85,7 @@ function textOf(state: unknown): string {
 function contentOf(name: string, bytes: Uint8Array): unknown {
   const state = name.endsWith('.state') ? stateIn(bytes) : undefined
   if (state !== undefined) return state
+  if (name.endsWith('.state')) return `${bytes.length} bytes that cannot be read`
   const entries = new LogEntries()
   const lines = name.endsWith('.log') ? linesIn(bytes) : []
   if (lines.length === 0) return bytes.length === 0 ? undefined : `${bytes.length} bytes`

@@ -135,7 +135,7 @@ function wordsOf(
     const isLost = envelopes.every(({ hits, arrivals }) => hits.length + arrivals.length === 0)
     const rest = `${more}${fieldsOf(envelope)}`
     const absence = isRecent ? 'is still in flight' : 'does not arrive'
-    const title = `${node} sends ${name} to ${to}${isLost ? `, which ${absence}` : ''}${folded}`
+    const title = `${node} sends ${name} to ${to}${isLost ? `, which ${absence}${isRecent ? '' : ' in time'}` : ''}${folded}`
     return { label: [name, isLost ? `(to ${to}, ${absence}) ${rest}` : rest], title, json }
   }
   const origin = `${name} from ${sent.pid}`

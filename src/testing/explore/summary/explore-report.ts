@@ -1,10 +1,11 @@
 /** The report at the end of a search: what it has exercised, and what looks wrong. */
 import { stripVTControlCharacters } from 'node:util'
-import type { ExploreWarning, Subject } from '../../simulation/census/counts.ts'
+import type { Counts, ExploreWarning, Subject } from '../../simulation/census/counts.ts'
 import { allowedBy } from '../run-plan.ts'
 import type { Scenario } from '../scenario.ts'
 import type { SeedResults } from '../try-seeds.ts'
 import { type Outcomes, absencesIn, outcomesText, rowsOf } from './absences.ts'
+import { OUTAGE_ROOM_MS } from '../lasting-faults.ts'
 
 /** What a search has exercised. The numbers are sums over all seeds. */
 export interface ExploreReport {
@@ -17,6 +18,18 @@ export interface ExploreReport {
   readonly handlers: Readonly<Record<string, Readonly<Record<string, number>>>>
   /** For each method of a fake, its calls by outcome: `ok`, an error, or by a fault `failed` or `lost`. */
   readonly fakes: Readonly<Record<string, Readonly<Record<string, number>>>>
+  /**
+   * The calls of `recordCalls` or `registerWorkload`, if any was answered. The messages are all those
+   * between nodes, heartbeats included. The latency is in virtual time, under the faults.
+   */
+  readonly calls?:
+    | {
+        readonly made: number
+        readonly answered: number
+        readonly messagesPerCall: number
+        readonly medianMs: number
+      }
+    | undefined
   /** How often each kind of fault hit. `frames` counts changes of the network's conditions. */
   readonly faults: Readonly<Record<string, number>>
   /** The number of seeds in which a link between two running processes was down for 5 s. */
@@ -31,6 +44,11 @@ const COLUMNS = 100
 const LABEL_COLUMNS = 12
 /** A row of the text lists at most so many names. The data has all. */
 const LISTED_MAX = 16
+
+const HOW_TO_LOSE_A_PEER = [
+  'Topics, presence and jobs behave differently once a peer is lost. To get there,',
+  `set untilMs: 30_000 (faults need ${OUTAGE_ROOM_MS / 1_000} s), allow partitions, and set no faults.durationMs.`,
+].map((line) => ' '.repeat(LABEL_COLUMNS) + line)
 
 /** Creates the report of a search. */
 export function reportOf(
@@ -52,8 +70,10 @@ export function reportOf(
     ...(failedSeed === undefined ? absencesIn(census, scenario, seeds) : []),
   ]
   const named = new Set(allowedBy(scenario))
+  const calls = callsOf(census)
   const report = {
     seeds,
+    ...(calls && { calls }),
     commands: table('command', ({ sent = 0, taken = 0 }) => ({ sent, taken })),
     outputs: table('output', ({ all = 0 }) => all),
     handlers: table('handler', (all) => {
@@ -75,8 +95,18 @@ export function reportOf(
     ...row('outputs', report.outputs, (name, count) => `${count} ${name}`),
     ...(census.has('handler') ? row('handlers', report.handlers, callsText) : []),
     ...(census.has('method') ? row('fakes', report.fakes, callsText) : []),
+    ...(calls
+      ? [
+          `  calls     ${calls.answered} of ${calls.made} answered; median latency ${calls.medianMs} ms; ${calls.messagesPerCall} messages per call`,
+        ]
+      : []),
     ...row('faults', report.faults, (name, count) => `${count} ${name}`),
     `  peer lost in ${report.seedsWithLostPeer} of ${seeds} seeds`,
+    ...(failedSeed === undefined &&
+    report.seedsWithLostPeer === 0 &&
+    census.get('run')?.has('presence')
+      ? HOW_TO_LOSE_A_PEER
+      : []),
     ...(report.warnings.length > 0 ? [warningsText(report.warnings, scenario)] : []),
   ]
   return { ...report, text: lines.join('\n') }
@@ -96,6 +126,18 @@ export function warningsText(warnings: readonly ExploreWarning[], { strict }: Sc
     ...(warnings.length > LISTED_MAX ? [`  - and ${warnings.length - LISTED_MAX} more`] : []),
     `  ${strict ? '' : 'With strict: true, these fail the search. '}Accept one with ${allow}.`,
   ].join('\n')
+}
+
+function callsOf(census: Counts): ExploreReport['calls'] {
+  const { calls: { made = 0, messages = 0 } = {}, latency } = Object.fromEntries(
+    rowsOf(census, 'run'),
+  )
+  if (latency === undefined) return undefined
+  const histogram = Object.entries(latency).sort(([a], [b]) => Number(a) - Number(b))
+  const answered = histogram.reduce((sum, [, count]) => sum + count, 0)
+  let faster = 0
+  const medianMs = Number(histogram.find(([, count]) => (faster += count) >= answered / 2)?.[0])
+  return { made, answered, messagesPerCall: Math.round((10 * messages) / made) / 10, medianMs }
 }
 
 function callsText(name: string, outcomes: Outcomes): string {

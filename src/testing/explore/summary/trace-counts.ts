@@ -1,6 +1,6 @@
 /** Counts what the report of a search takes from the trace of a run. */
 import type { Pid } from '../../../common/model/pid.ts'
-import type { TraceEvent } from '../../../node/recording/trace-event.ts'
+import type { TraceEvent, TraceEventOf } from '../../../node/recording/trace-event.ts'
 import { GRACE_MS } from '../../../services/flow/association/association.ts'
 import type { Census } from '../../simulation/census/census.ts'
 import { isLostToIsolation, messageName } from '../../simulation/envelopes/message-name.ts'
@@ -17,6 +17,9 @@ export class TraceCounts {
   readonly #untilMs: number
   /** Since when each link that has been up between two running processes is not; undefined if it is. */
   readonly #links = new Map<string, { readonly ends: readonly Pid[]; sinceMs?: number }>()
+  /** When each open call of `recordCalls` began, by its node and number. */
+  readonly #calledMs = new Map<string, number>()
+  #messages = 0
   #hasLostPeer = false
   #usesPresence = false
 
@@ -26,7 +29,9 @@ export class TraceCounts {
   }
 
   note(event: TraceEvent): void {
-    if (event.type === 'output') {
+    if (event.type === 'sent' && event.to !== event.pid) this.#messages++
+    else if (event.type === 'output') {
+      this.#noteCall(event)
       this.#census.count('output', outputKindOf(event.value), 'all')
       this.#usesPresence ||= this.#census.usesPresence
     } else if (event.type === 'fault') {
@@ -45,9 +50,22 @@ export class TraceCounts {
   /** @returns whether a node has been without a living peer for so long that it gives that peer up */
   end(nowMs: number): boolean {
     this.#endLinks(nowMs)
+    this.#census.count('run', 'calls', 'messages', this.#messages)
     if (this.#usesPresence || this.#census.usesPresence)
       this.#census.count('run', 'presence', 'used')
     return this.#hasLostPeer
+  }
+
+  #noteCall({ pid, atMs, value }: TraceEventOf<'output'>): void {
+    const { call, answer } = Object(value) as { readonly call?: unknown; readonly answer?: unknown }
+    if (typeof call === 'number') {
+      this.#calledMs.set(`${pid} ${call}`, atMs)
+      this.#census.count('run', 'calls', 'made')
+    }
+    const calledMs = typeof answer === 'number' ? this.#calledMs.get(`${pid} ${answer}`) : undefined
+    // Two digits keep the histogram small.
+    if (calledMs !== undefined)
+      this.#census.count('run', 'latency', Math.round(atMs - calledMs).toPrecision(2))
   }
 
   #endLinks(atMs: number, pid?: Pid): void {

@@ -170,7 +170,7 @@ describe('the seeds', () => {
 
   it('of one style are found in their order', () => {
     const forgetful = seeds(100).filter((seed) => tacticsOf(seed)?.needsLeader === false)
-    const like = seedsLike(forgetful[3]!)
+    const like = seedsLike(idle, forgetful[3]!)
     expect(forgetful.map(() => like.next().value)).toEqual(forgetful)
   })
 

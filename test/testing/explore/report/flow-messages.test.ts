@@ -94,7 +94,7 @@ it('names an envelope after its first message, and has none for a handshake', ()
   const envelopes = envelopesOf(events, events)
   expect([...envelopes.keys()]).toEqual(events.slice(2))
   expect([...new Set(envelopes.values())].map(({ name, text, arrivals }) => [name, text, arrivals.length])).toEqual([
-    ['request pay', '{"request":"pay","id":7,"value":"in"}', 1],
+    ['request pay', '{"id":7,"request":"pay","value":"in"}', 1],
     ['offer name', '[{"offer":"name"},{"offer":"name","withdrawn":true}]', 1],
   ])
 })

@@ -1,4 +1,5 @@
 /** What the page of a failure knows of each node's state. */
+import { crc32 } from 'node:zlib'
 import { Subject } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import { durableLog, durableState } from '../../../../src/index.ts'
@@ -49,8 +50,9 @@ it('reads a durable state and a durable log', () => {
 
 it('shows the storage, the whole writes of a log, and the size of other files', () => {
   const heads = '"durableBytes"'.padEnd(8_192)
+  const sum = (text: string) => `=${crc32(text).toString(16).padStart(8, '0')}`
   const files = {
-    'a.log': `${heads}+1\n+2\n+3\n=sum\n<2\n=sum\n+"torn"\n`,
+    'a.log': `${heads}+1\n+2\n+3\n${sum('+1\n+2\n+3\n')}\n<2\n${sum('+1\n+2\n+3\n<2\n')}\n+"torn"\n`,
     'plain.log': 'text',
     'torn.state': '{"val',
     'next.state.new': '{"value":1}',
@@ -62,7 +64,7 @@ it('shows the storage, the whole writes of a log, and the size of other files', 
     nowMs: 0,
     trace: new Subject(),
     always: (_: string, look: () => boolean) => expect(look()).toBe(true),
-    durableFiles: (pid: number) => new Map(pid === 1 ? Object.entries(files) : []),
+    durableFiles: (pid: number) => new Map(pid === 1 ? Object.entries(files).map(([name, text]) => [name, Buffer.from(text)] as const) : []),
     cluster: { storages: new Map([[1, new Map()], [2, new Map([['term', 3]])]]), instances: new Map() },
   }
   states.observe(world as unknown as SimWorld, () => 0)

@@ -56,7 +56,7 @@ describe('the legend', () => {
   it('writes channels, and values that are no JSON', () => {
     const circular: Record<string, unknown> = {}
     circular['self'] = circular
-    expect(legendOf([sent(1, 1, 2, 'a', { channel: 'jobs', headers: {} }), output(2, 1, circular)])).toEqual(['1 to 2: "a" on jobs', 'output "[object Object]"'])
+    expect(legendOf([sent(1, 1, 2, 'a', { channel: 'jobs', headers: {} }), output(2, 1, circular)])).toEqual(['1 to 2: "a" on jobs', 'output {"self":{"$circular":1}}'])
   })
 
   it('says what became of a message, and for whom', () => {
@@ -83,7 +83,7 @@ describe('the legend', () => {
 
   it('explains what it folds, and only then', () => {
     expect(legendOf(rounds(6, (atMs) => output(atMs, 1, 0)))).toEqual(['output 0 (×4 more)', '… (×3 more) means that 3 idle repeats are not drawn'])
-    expect(legendOf(rounds(3, (atMs) => call(atMs, 1, 'db.ping')))).toEqual(['db.ping()', '… calls that only repeat are drawn twice'])
+    expect(legendOf(rounds(3, (atMs) => call(atMs, 1, 'db.ping')))).toEqual(['db.ping()', '… calls that only repeat are not all drawn'])
   })
 
   it.each([

@@ -1,0 +1,150 @@
+/**
+ * The faults of `timingFaults`. A search in rounds, after Twins (Bano et al., 2021), picks a leader and
+ * a split of the network for each command. Rounds are so short that no natural timeout comes between.
+ */
+import { seededRandom } from '../../../common/base/seeded-random.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import type { Fault, TimedFault } from '../../simulation/faults/fault.ts'
+import { shuffled } from '../chaos.ts'
+import { targetsOf } from '../lasting-faults.ts'
+import type { Plan, PlanCommand } from '../plan.ts'
+import type { Scenario } from '../scenario.ts'
+import { stepMsOf } from './arrange-plan.ts'
+import { allowedKinds, crashKindOf, oneOfFrom } from './tactics.ts'
+
+const SHARE_SEED_OFFSET = 23 * 2 ** 40
+const ROUNDS_SEED_OFFSET = 29 * 2 ** 40
+const STALL_SEED_OFFSET = 31 * 2 ** 40
+/** The share of seeds in rounds. It leaves the other styles more than half of their seeds. */
+const SHARE = 0.35
+/** Connecting, or two round trips with their saves, take at most this many network delays. */
+const ROUND_STEPS = 20
+/** The rounds of a protocol without commands, such as an election. */
+const EMPTY_ROUNDS = 8
+
+/** The nodes to which the search may move a command. Only a ready workload has such commands. */
+export const POSSIBLE_PIDS = new WeakMap<PlanCommand, readonly Pid[]>()
+
+/** Returns whether a seed runs in rounds, and so has no other faults. */
+export function isInRounds({ timingFaults }: Scenario, seed: number): boolean {
+  return Boolean(timingFaults) && seededRandom(seed + SHARE_SEED_OFFSET)() < SHARE
+}
+
+/** Gives each command before the healing a round, in their order. */
+export function arrangeRounds(scenario: Scenario, plan: Plan): Plan {
+  const random = seededRandom(plan.seed + ROUNDS_SEED_OFFSET)
+  const oneOf = oneOfFrom(random)
+  const allowed = allowedKinds(scenario)
+  const targets = targetsOf(scenario, plan)
+  const { healedMs = plan.untilMs } = plan
+  const crash = crashKindOf(allowed)
+  const odds = {
+    split: oneOf(0.3, 0.7, 1),
+    timer: oneOf(0.3, 0.8, 1),
+    loss: oneOf(0, 0, 0.3),
+    crash: oneOf(0, 0, 0.2),
+    rest: oneOf(0, 0.05, 0.2),
+  }
+  const faults: TimedFault[] = []
+  let nowMs = 0
+  let leader: Pid | undefined
+  let former: Pid | undefined
+  let isolated: readonly Pid[] = []
+  const wait = (steps: number): void => void (nowMs += Math.ceil(steps * stepMsOf(scenario, plan)))
+  const add = (fault: Fault): void => void (nowMs < healedMs && faults.push({ atMs: nowMs, fault }))
+  const isolate = (pids: readonly Pid[]): void => {
+    const sorted = pids.toSorted((a, b) => a - b)
+    if (allowed.has('drop') && `${sorted}` !== `${isolated}`)
+      add({ type: 'isolate', pids: (isolated = sorted) })
+  }
+  /** Returns up to `max` nodes, mostly with the leader and without its predecessor, its rival. */
+  const sideOf = (pids: readonly Pid[], max: number): readonly Pid[] => {
+    const rankOf = (pid: Pid): number => Number(pid === former) - Number(pid === leader)
+    const order = shuffled(random, pids)
+    const size = Math.min(max, oneOf(1, 1, max, max, Math.floor(random() * max)))
+    return (random() < 0.85 ? order.toSorted((a, b) => rankOf(a) - rankOf(b)) : order).slice(
+      0,
+      size,
+    )
+  }
+  const elect = (pid: Pid): void => {
+    // A candidate needs a majority, and learns the least if the former leader is not in it.
+    if (isolated.length > 0 || random() < odds.split)
+      isolate(
+        sideOf(
+          targets.filter((other) => other !== pid),
+          (targets.length - 1) >> 1,
+        ),
+      )
+    former = leader
+    leader = pid
+    // A node that has missed an election needs a second attempt.
+    for (let attempts = oneOf(1, 1, 2); attempts > 0 && allowed.has('timeout'); attempts--) {
+      add({ type: 'timeout', pid })
+      wait(oneOf(ROUND_STEPS, ROUND_STEPS, ROUND_STEPS, ROUND_STEPS, 2))
+    }
+  }
+  /** @returns when the command of the round is due */
+  const round = (pid: Pid): number => {
+    if (targets.includes(pid) && pid !== leader && (leader === undefined || random() < odds.timer))
+      elect(pid)
+    if (random() < odds.split) isolate(sideOf(targets, targets.length >> 1))
+    const isLost = leader !== undefined && random() < odds.loss
+    if (isLost) isolate([leader as Pid])
+    const victim = crash !== undefined && random() < odds.crash ? oneOf(...targets) : undefined
+    const isStalled = crash === 'power-off' && allowed.has('disk-stall') && random() < 0.5
+    if (victim !== undefined && isStalled) add({ type: 'disk', pid: victim, action: 'stall' })
+    const atMs = ++nowMs
+    wait(ROUND_STEPS * oneOf(0.1, 0.25, 0.5, 1, 1, 2))
+    if (isLost) isolate([])
+    if (victim !== undefined && crash !== undefined) {
+      restartOf(crash, victim, isStalled).forEach(add)
+      wait(ROUND_STEPS / 2)
+    }
+    // Some splits last until the protocol's own timers have fired: above all, rivals in two halves.
+    const isTie = former !== undefined && 2 * isolated.length === targets.length
+    if (nowMs < healedMs / 2 && random() < (isTie ? 0.7 : odds.rest))
+      nowMs += Math.ceil(healedMs / 4)
+    return atMs
+  }
+  wait(ROUND_STEPS)
+  const sorted = plan.commands.toSorted((a, b) => a.atMs - b.atMs)
+  const commands = sorted.map((command) => {
+    if (command.atMs >= healedMs) return command
+    const isAimed =
+      leader !== undefined && POSSIBLE_PIDS.get(command)?.includes(leader) && random() < 0.6
+    const pid = isAimed ? (leader as Pid) : command.pid
+    return { ...command, pid, atMs: Math.min(round(pid), Math.ceil(healedMs) - 1) }
+  })
+  for (let left = commands.length === 0 ? EMPTY_ROUNDS : 0; left > 0; left--)
+    round(oneOf(...targets))
+  nowMs += oneOf(0, Math.ceil(healedMs / 4))
+  isolate([])
+  return { ...plan, faults, commands }
+}
+
+/** In some seeds of the other styles, stalls a disk at some commands, and then cuts its power. */
+export function withStalledDisks(scenario: Scenario, plan: Plan): Plan {
+  const allowed = allowedKinds(scenario)
+  if (!allowed.has('disk-stall') || !allowed.has('power-off')) return plan
+  const random = seededRandom(plan.seed + STALL_SEED_OFFSET)
+  const oneOf = oneOfFrom(random)
+  const { commands, healedMs = plan.untilMs } = plan
+  const share = oneOf(0, 0, 0, 0, 2) / commands.length
+  const faults = commands.flatMap(({ atMs }): readonly TimedFault[] => {
+    const endMs = atMs + Math.ceil(oneOf(1, 5) * ROUND_STEPS * stepMsOf(scenario, plan))
+    if (random() >= share || endMs >= healedMs) return []
+    return shuffled(random, targetsOf(scenario, plan))
+      .slice(0, oneOf(1, 2))
+      .flatMap((pid) => [
+        { atMs, fault: { type: 'disk', pid, action: 'stall' } },
+        ...restartOf('power-off', pid, true).map((fault) => ({ atMs: endMs, fault })),
+      ])
+  })
+  return { ...plan, faults: [...plan.faults, ...faults] }
+}
+
+function restartOf(type: 'crash' | 'power-off', pid: Pid, isStalled: boolean): readonly Fault[] {
+  const repair: readonly Fault[] = isStalled ? [{ type: 'disk', pid, action: 'run' }] : []
+  return [{ type, pid }, ...repair, { type: 'restart', pid }]
+}

@@ -1,0 +1,54 @@
+/**
+ * Linearizability of a register whose writes all differ. The general search takes exponential time for
+ * the dozens of calls that wait during an outage. Here each read names its write, so it is enough that
+ * no two values must each come before the other (Gibbons and Korach, "Testing Shared Memories", 1997).
+ */
+import { type Observable, defer, mergeMap } from 'rxjs'
+import type { TraceEvent } from '../../node/recording/trace-event.ts'
+import { textOf } from '../values.ts'
+import { type TracedCall, TracedCalls, describeCall } from './record-calls.ts'
+
+/** Of the write of a value and its reads: the call that ended first, and the one that began last. */
+interface Zone {
+  first: TracedCall | 'initial'
+  last?: TracedCall
+}
+
+/** A check for `world.check` over calls with the inputs `{ type: 'read' }` and `{ type: 'write', value }`. */
+export function linearizableUniqueWrites(trace: Observable<TraceEvent>): Observable<string> {
+  return defer(() => {
+    const calls = new TracedCalls()
+    const zones = new Map<unknown, Zone>([[undefined, { first: 'initial' }]])
+    const problemsOf = (call: TracedCall): readonly string[] => {
+      const { type, value } = call.input as { readonly type: string; readonly value?: unknown }
+      if (type === 'write' && call.end === Infinity) zones.set(value, { first: call, last: call })
+      if (type === 'write' || call.end === Infinity) return []
+      const problem = `${describeCall(call)} cannot return ${textOf(call.output)}`
+      const zone = zones.get(call.output)
+      if (zone === undefined) return [`${problem}, which nobody has written`]
+      if (call.end < endOf(zone)) zone.first = call
+      if (call.start > startOf(zone)) zone.last = call
+      for (const [newer, other] of zones) {
+        if (other !== zone && endOf(zone) < startOf(other) && endOf(other) < startOf(zone))
+          return [
+            `${problem}, because ${textOf(newer)} had replaced it: see ${describeCall(other.last as TracedCall)}`,
+          ]
+      }
+      return []
+    }
+    return trace.pipe(
+      mergeMap((event) => {
+        const call = calls.note(event)
+        return call === undefined ? [] : problemsOf(call)
+      }),
+    )
+  })
+}
+
+function endOf({ first }: Zone): number {
+  return first === 'initial' ? -1 : first.end
+}
+
+function startOf({ last }: Zone): number {
+  return last?.start ?? -1
+}
