@@ -31,8 +31,12 @@ export const paxosScenario = (protocol: typeof paxos): Scenario => ({
     })),
   protocol: (node, { disk }, commands) =>
     protocol(node, disk, commands.pipe(rx.map(({ name }) => name))),
-  checks: (world) => {
+  checks: (world, { healedMs, down = [] }) => {
     checkAgreement(world)
+    let busyMs = 0
+    world.trace.subscribe((event) => event.type === 'sent' && !down.includes(event.pid) && (busyMs = event.atMs))
+    const isQuiet = () => world.nowMs > Math.max(busyMs, Number(healedMs)) + 1_000
+    if (healedMs !== undefined) world.at(healedMs, () => world.eventually('every proposal ends', 20_000, isQuiet))
     world.sometimes('a promise carries a vote', (event) => {
       return event.type === 'received' && Boolean((event.msg as { vote?: object }).vote)
     })
@@ -81,7 +85,10 @@ export const commitScenario = (protocol: typeof twoPhaseCommit): Scenario => ({
 export const electionScenario = (protocol: typeof election): Scenario => ({
   ...BASE,
   protocol: (node, { disk }) => protocol(node, disk),
-  checks: (world) => {
+  checks: (world, { healedMs, down = [] }) => {
+    let ledMs = 0
+    world.trace.subscribe((event) => event.type === 'output' && !down.includes((event.value as Leadership).leader) && (ledMs = event.atMs))
+    if (healedMs !== undefined) world.at(healedMs, () => world.eventually('a node leads', 10_000, () => ledMs > healedMs))
     world.check(
       'one leader per term',
       oneLeaderPerTerm((value) => value as Leadership),

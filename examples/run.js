@@ -13,6 +13,7 @@ const SHARED = new Set([
   'elect',
   'election',
   'local-config',
+  'multi-paxos',
   'paxos',
   'raft',
   'raft-scenario',

@@ -29,6 +29,7 @@ const EXAMPLES = 'test/scenarios/consensus/examples.ts'
 SCENARIOS.paxos = `${EXAMPLES}#paxosScenario`
 SCENARIOS.commit = `${EXAMPLES}#commitScenario`
 SCENARIOS.raft = `${EXAMPLES}#raftScenario`
+SCENARIOS['multi-paxos'] = `${EXAMPLES}#multiPaxosScenario`
 SCENARIOS.votes = `${EXAMPLES}#electionScenario`
 const NAMES = Object.keys(SCENARIOS).join(', ')
 

@@ -13,6 +13,7 @@ export const onlyByName = true
 export const options = {
   seeds: { default: 2_000, about: 'seeds within which each must be found' },
   runs: {
+    min: 0,
     default: 2_000,
     about: 'runs that shrinking a failure may take; a tenth for replicas. With 0, nothing is shrunk',
   },

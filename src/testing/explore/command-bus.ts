@@ -67,18 +67,21 @@ function deliver(world: SimWorld, subject: Subject<PlanCommand>, command: PlanCo
   const { clock, microtasks, trace } = world
   const { scheduled } = clock
   const read = new Set<string>()
-  const watched = { ...command }
-  const keys = (['name', 'args'] as const).filter((key) => key in command)
+  const values = { ...command }
+  const keys = (['name', 'args'] as const).filter(
+    (key) => key in values && !Object.isSealed(command),
+  )
+  // The protocol gets the plan's own object, because a check may compare the two.
   for (const key of keys) {
-    const set = (value: unknown): unknown => Object.assign(command, { [key]: value })
-    Object.defineProperty(watched, key, { get: () => (read.add(key), command[key]), set })
+    const set = (value: unknown): unknown => Object.assign(values, { [key]: value })
+    Object.defineProperty(command, key, { get: () => (read.add(key), values[key]), set })
   }
   let isTraced = false
   const tracing = trace.subscribe(() => (isTraced = true))
-  world.as(command.pid, () => subject.next(watched))
+  world.as(command.pid, () => subject.next(command))
   tracing.unsubscribe()
   for (const key of keys)
-    Object.defineProperty(watched, key, { value: command[key], writable: true })
+    Reflect.defineProperty(command, key, { value: values[key], writable: true })
   const hasActed = isTraced || microtasks.isPending || clock.scheduled > scheduled
   return hasActed || read.has('args') || !read.has('name')
 }

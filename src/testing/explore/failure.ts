@@ -107,7 +107,9 @@ export function* failureAt(
   const replayCall = formatReplayCall(plan, scenario)
   const marbles = renderFailure(plan, violation, history, run.trace)
   const shrinkNote =
-    options === false ? 'not shrunk' : `shrunk from ${found.events} events to ${size.events}`
+    options === false
+      ? 'not shrunk'
+      : `shrunk from ${plural(found.events, 'event')} to ${size.events}`
   const omitted = whole.events - size.events
   const summary =
     `seed ${seed}, ${shrinkNote}: ${formatSize(size)}` +

@@ -35,7 +35,7 @@ export function* absencesIn(
   seeds: number,
 ): Iterable<ExploreWarning> {
   const isEnough = (outcomes: Outcomes): boolean =>
-    Object.values(outcomes).reduce((sum, count) => sum + count, 0) >= Math.min(seeds, ATTEMPTS_MIN)
+    totalOf(outcomes) >= Math.min(seeds, ATTEMPTS_MIN)
   if (scenario.commands !== undefined && !counts.has('command'))
     yield warning(
       'no commands',
@@ -53,7 +53,9 @@ export function* absencesIn(
   }
   const handlers = new Map(rowsOf(counts, 'handler'))
   for (const [name, outcomes] of handlers) {
-    if (outcomes['ok'] || outcomes['replies']) continue
+    // The replies of a NestJS handler are not observed, so its open streams may have had some.
+    const isObserved = counts.get('handler')?.get(name)?.has('replies')
+    if (outcomes['ok'] || outcomes['replies'] || (!isObserved && openOf(outcomes) > 0)) continue
     const isCalled = Object.keys(outcomes).length > 0
     const problem = isCalled ? `its calls: ${outcomesText(outcomes)}` : 'the handler sent no reply'
     const remedy = isCalled
@@ -62,9 +64,8 @@ export function* absencesIn(
     yield warning(`${name} never answered`, problem, remedy)
   }
   for (const [name, outcomes] of rowsOf(counts, 'caller')) {
-    // A stream that has got its values often ends with its caller.
-    const mayBeServed =
-      handlers.has(name) && (outcomes['cancelled'] ?? outcomes['unfinished'] ?? 0) > 0
+    // A stream, or the watch of a store, often ends only with its caller.
+    const mayBeServed = openOf(outcomes) > (handlers.has(name) ? 0 : totalOf(outcomes) / 2)
     if (outcomes['ok'] || mayBeServed || !isEnough(outcomes)) continue
     const remedy =
       'Subscribe to a handler of this name on the node that is called, and check the timeout'
@@ -127,6 +128,15 @@ function uncalledFakes(counts: Counts, { protocol, async }: Scenario): readonly 
   return [...new Set([...fakes.map(([name]) => name), ...mentioned])].filter(
     (name) => !isCalled(name),
   )
+}
+
+function totalOf(outcomes: Outcomes): number {
+  return Object.values(outcomes).reduce((sum, count) => sum + count, 0)
+}
+
+/** Returns the number of calls that neither succeeded nor failed. */
+function openOf({ cancelled = 0, unfinished = 0 }: Outcomes): number {
+  return cancelled + unfinished
 }
 
 function warning(name: string, problem: string, remedy: string): ExploreWarning {

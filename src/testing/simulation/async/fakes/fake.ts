@@ -178,7 +178,7 @@ function wrap(
   return wrapper
 }
 
-/** Returns the path of the first instance with methods in a field. Arrays, dates and bytes are data. */
+/** Returns the path of the first instance with methods in a field. Dates and bytes are data. */
 function instanceIn(value: unknown, path: string, depth = 3): string | undefined {
   if (depth === 0 || !isTarget(value) || WRAPPERS.has(value as object)) return undefined
   if (isDate(value) || ArrayBuffer.isView(value)) return undefined
