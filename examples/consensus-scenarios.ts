@@ -87,7 +87,7 @@ export const electionScenario = (protocol: typeof election): Scenario => ({
   protocol: (node, { disk }) => protocol(node, disk),
   checks: (world, { healedMs, down = [] }) => {
     let ledMs = 0
-    world.trace.subscribe((event) => event.type === 'output' && !down.includes((event.value as Leadership).leader) && (ledMs = event.atMs))
+    world.trace.subscribe((event) => event.type === 'sent' && (event.msg as { type: string }).type === 'lead' && !down.includes(event.pid) && (ledMs = event.atMs))
     if (healedMs !== undefined) world.at(healedMs, () => world.eventually('a node leads', 10_000, () => ledMs > healedMs))
     world.check(
       'one leader per term',

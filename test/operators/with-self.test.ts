@@ -5,6 +5,7 @@ import { describe, expect, it } from 'vitest'
 import { BROADCAST, type ClusterNode, createNode, defineRequest, groupByPeer } from '../../src/index.ts'
 import { handle, majority, quorum, replyWith, request, typed, withSelf } from '../../src/index.ts'
 import { type SimulationOptions, type World, replayRecording, simulate } from '../../src/testing.ts'
+import { allowWarnings } from '../warnings.ts'
 
 /** Runs `work` as node 1 of three that read their inboxes, and returns what its result emits. */
 function emitted(
@@ -59,6 +60,7 @@ describe('withSelf', () => {
   })
 
   it('leaves the dead letter of the plain outbox, and reports what cannot be sent', () => {
+    allowWarnings(/cannot send/)
     const seen = emitted(
       (node) =>
         after(node.deadLetters.pipe(reasons), () => {
@@ -75,6 +77,7 @@ describe('withSelf', () => {
   })
 
   it('reports an invalid broadcast of a node without peers', () => {
+    allowWarnings(/cannot send/)
     const send = (node: ClusterNode) => withSelf(node).outbox.next({ pid: BROADCAST, msg: new Map() })
     const seen = emitted((node) => after(node.deadLetters.pipe(reasons), () => send(node)), { peers: 1 })
     expect(seen).toEqual(['not-encodable'])

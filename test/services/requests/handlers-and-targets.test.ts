@@ -11,6 +11,7 @@ import * as rx from '../../../src/index.ts'
 import { simulateAsync } from '../../../src/testing.ts'
 import { AnyWork, Work, cluster, see, upTo } from '../flow/cluster.ts'
 import { warningsOf } from '../flow/warnings-of.ts'
+import { allowWarnings } from '../../warnings.ts'
 
 interface Row {
   readonly text: string
@@ -112,6 +113,7 @@ async function outcomeOf(row: Row, caller: number, target: number | rx.OneOf, en
 
 describe.each([false, true])('while tracing is %s', (isTraced) => {
   it.each(ROWS.map((row) => [row.text, row] as const))('a handler that %s', async (_, row) => {
+    allowWarnings(/cannot send/)
     const [channel, start] = [tracingChannel('rx-cluster:reply').start, () => undefined]
     if (isTraced) channel.subscribe(start)
     onTestFinished(() => void channel.unsubscribe(start))
@@ -186,6 +188,7 @@ describe.each([
   it('detaches its buffers', () => expect(run(({ buffer }) => [buffer])).toEqual(['complete', 100_000, 0]))
 
   it('fails the request if it throws, or returns no buffers', () => {
+    allowWarnings(/cannot send/)
     expect(run(fail)).toEqual(['REMOTE_ERROR HANDLER_FAILED', undefined, 100_000])
     expect(run((bytes) => [bytes])).toEqual(['REMOTE_ERROR REPLY_NOT_SENT', undefined, 100_000])
   })

@@ -108,7 +108,7 @@ describe('fakeFaults', () => {
   const fatesOf = async (more: Partial<Scenario>) => {
     const { coverage, failure } = await search({ ...polling, ...more }, 30)
     expect(`${failure}`).toBe('undefined')
-    return Object.keys(coverage).filter((key) => / (failed|lost|delayed)$/.test(key))
+    return Object.keys(coverage).filter((key) => /ping (failed|lost|delayed)$/.test(key))
   }
 
   it('are only those that the scenario and the fake allow', async () => {

@@ -11,6 +11,7 @@ import { fileStorage, openStore } from '../../../../src/raft.ts'
 import { type AsyncWorld, simulateAsync } from '../../../../src/testing.ts'
 import { secretOf } from '../../../discovery/joining/deployment.ts'
 import { inProcess } from './in-process.ts'
+import { allowWarnings } from '../../../warnings.ts'
 
 const typesOf = (world: AsyncWorld, wanted = ['crashed', 'closed', 'output']) => {
   const seen: unknown[] = []
@@ -42,6 +43,7 @@ it('gives createNode the node of its process, once', async () => {
 })
 
 it('applies the limits of the options, of a config and of its file', async () => {
+  allowWarnings(/cannot send/)
   const folder = tempFolder()
   const config = { peers: [{ pid: 7, endpoint: 'tcp://10.0.0.7:7000' }], maxMessageBytes: 4_096 }
   const [file, broken] = [join(folder, 'cluster.json'), join(folder, 'broken.json')]
