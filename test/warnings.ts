@@ -1,7 +1,10 @@
 /** Holds back the library's warnings, so that `refuse-warnings.ts` can fail the test that caused one. */
 
-/** Closing warns after a second, so it depends on the load of the machine. */
-const ALWAYS_ALLOWED = /closeTimeoutMs/
+/**
+ * Closing warns after a second, so it depends on the load of the machine. The library's own scenarios
+ * provoke errors on purpose, and many have no outputs; one that must be free of warnings sets `strict`.
+ */
+const ALWAYS_ALLOWED = /closeTimeoutMs|^explore: the scenario may not test/
 
 const warnings: string[] = []
 const allowed: RegExp[] = []

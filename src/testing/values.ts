@@ -4,6 +4,9 @@ import { isBytes, isDate, isError, isMap, isPlainObject, isSet } from '../common
 import { toJson } from '../common/codec/json-message.ts'
 import { ClusterError } from '../common/model/cluster-error.ts'
 
+/** An object whose only key is a tag is wrapped, so that it differs from the value with that tag. */
+const TAG = /^\$(bigint|bytes|date|undefined|number|object|map|set)$/
+
 /** Returns the text for an object whose content cannot be read. */
 type OnOpaque = (value: object) => string
 
@@ -45,6 +48,7 @@ export function withUndefined(json: string): string {
 /** @param path the objects that contain the value */
 function write(value: unknown, isKey: boolean, onOpaque: OnOpaque, path: object[]): string {
   if (typeof value === 'string') return JSON.stringify(value)
+  if (!isKey && Object.is(value, -0)) return JSON.stringify(toJson(value))
   if (Number.isFinite(value) || typeof value === 'boolean' || value === null) return `${value}`
   if (typeof value === 'function') return '"[function]"'
   if (typeof value === 'symbol') return JSON.stringify(String(value))
@@ -83,7 +87,7 @@ function writeObject(
     if (isKey && fields[key] === undefined) continue
     text += `${text === '' ? '' : ','}${JSON.stringify(key)}:${inner(fields[key])}`
   }
-  return `{${text}}`
+  return keys.length === 1 && TAG.test(keys[0] as string) ? `{"$object":{${text}}}` : `{${text}}`
 }
 
 /** Tells an instance with hidden content from an empty one, such as `new Noop()`. */

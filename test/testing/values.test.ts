@@ -31,7 +31,7 @@ describe('the same value', () => {
     const values = [
       ...[{}, [], new Set(), new Map(), [1, 2], [2, 1], new Set([1, 2]), new Map([[1, 2]]), new Map([['1', 2]]), { 1: 2 }],
       ...[new Set([{ a: 1 }]), new Set([{ a: 1 }, { a: 1 }]), new Set([{ a: 1 }, { a: 2 }]), ring(1), ring(2)],
-      ...[null, undefined, NaN, Infinity, 1, 1n, '1', new Date(1), new Date(2), /a/, /b/, new Error('a'), new Error('b')],
+      ...[null, undefined, NaN, Infinity, 1, 1n, { $bigint: '1' }, '1', new Date(1), new Date(2), /a/, /b/, new Error('a'), new Error('b')],
     ]
     expect(values.filter((a) => values.filter((b) => isSame(a, b)).length !== 1)).toEqual([])
   })

@@ -62,7 +62,7 @@ it.each([
     expect(parsed.type === 'envelope' && encode(valueOf(parsed.envelope))).toEqual(expected)
     expect(PLAIN.envelope(envelope)).toContain(escapeText(text))
 
-    expect(await diagramOf(wrap(value))).toContain(text.slice(0, 20))
+    expect(await diagramOf(wrap(value))).toContain(text.replaceAll('{"$undefined":true}', 'undefined').slice(0, 20))
 
     const body = envelope.error ?? envelope.msg
     expect(textOf(encode(body), undefined)).toBe(preview(body, 4_000))

@@ -1,7 +1,7 @@
 /** The report of a search, strict scenarios, and what a failure says of its cause. */
 import * as rx from 'rxjs'
 import { TestScheduler } from 'rxjs/testing'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
 import { defineRequest, defineStream, defineTopic, handle, listen, observe, publish, request, serve } from '../../../src/index.ts'
 import { type Scenario, type TraceEvent, answersEveryCall, explore, fake, recordCalls, renderPlan } from '../../../src/testing.ts'
@@ -32,6 +32,8 @@ const typo = paying((order) => (order === 3 ? (order as unknown as string).trim(
 
 describe('the report', () => {
   it('counts commands, outputs and calls, and warns once without changing the verdict', async () => {
+    const warn = vi.spyOn(process, 'emitWarning')
+    onTestFinished(() => warn.mockRestore())
     const { report, failure } = await search(typo)
     expect(failure).toBeUndefined()
     expect(report).toMatchObject({
@@ -40,7 +42,7 @@ describe('the report', () => {
       handlers: { pay: { ok: 4, HANDLER_FAILED: 2 } },
       warnings: [{ name: 'TypeError in pay', problem: expect.stringMatching(/summary\.test\.ts:\d+/) }],
     })
-    expect(takeWarnings()).toEqual([expect.stringContaining('TypeError in pay')])
+    expect(warn).toHaveBeenCalledExactlyOnceWith(expect.stringContaining('TypeError in pay'), 'ClusterWarning')
   })
 
   it('goes where progress goes', async () => {
@@ -146,7 +148,6 @@ describe('a failure', () => {
       },
       checks: (world, plan) => answersEveryCall(world, plan, { withinMs: 300 }),
     })
-    takeWarnings()
     expect(failure?.marbles).toMatch(new RegExp(`${shown}.*×\\d+ more`))
     expect(failure?.toHtml()).toContain(shown)
   })

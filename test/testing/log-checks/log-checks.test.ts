@@ -86,7 +86,7 @@ describe('answersEveryCall', () => {
 
   it('fails a search in which no call is answered', async () => {
     const scenario: Scenario = { peers: 1, untilMs: 100, protocol: () => rx.NEVER, checks: answersEveryCall }
-    const { failure } = await explore({ scenario, seeds: 2, progress: () => {} })
+    const { failure } = await explore({ scenario, seeds: 2, progress: false })
     expect(failure?.violation).toMatchObject({ check: 'a call is answered', detail: 'never happened in 2 seeds' })
   })
 

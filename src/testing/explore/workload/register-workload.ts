@@ -65,7 +65,7 @@ export interface RegisterWorkloadOptions<Output = unknown> {
   /** The nodes that have a client. Default: all. */
   readonly clients?: readonly Pid[] | undefined
   /** Your own commands, such as changes of members. They cannot be named `read` or `write`. */
-  readonly commands?: Scenario['commands']
+  readonly commands?: Scenario['commands'] | undefined
   /** Your own checks. The trace has the calls and answers beside the protocol's outputs. */
   readonly checks?: ((world: AsyncWorld<Output | CallRecord>, plan: Plan) => unknown) | undefined
 }
