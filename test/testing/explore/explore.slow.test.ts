@@ -220,7 +220,7 @@ describe('a module on several cores', () => {
       /trials\.js does not export a scenario named "nothing"; it exports crashing, default, exiting, nothing/,
     )
     expect(absent['error']).toMatch(/trials\.js does not export a scenario named "absent"/)
-    expect(throwing['error']).toMatch(/^out of order \(at 0 ms, seed \d+\) \(with seed/)
+    expect(throwing['error']).toMatch(/^out of order \(at 0 ms, seed \d+\) \(trials\.js:\d+\) \(with seed/)
     expect(exiting['error']).toMatch(
       /^a worker thread ended with exit code 3 \(in seeds (1 to 8|9 to 16); to rerun in this thread, set cores: 1, firstSeed: /,
     )
