@@ -105,7 +105,7 @@ export class Search<State, Input, Output> {
     const answer = end === Infinity ? undefined : { output: output as Output }
     const state = this.#model.step(this.#state, input, answer)
     if (state === undefined) return false
-    const stateId = this.#idOf(state)
+    const stateId = state === this.#state ? this.#stateId : this.#idOf(state)
     if (answer === undefined && stateId === this.#stateId) return false
     this.#toggle(operation)
     const configuration = `${stateId}:${this.#doneText()}`
