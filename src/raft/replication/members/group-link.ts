@@ -8,6 +8,7 @@
  * Blocks are sized to fit. Pieces are for a slow link, for a peer with lower limits, and for a log
  * that was written under higher ones. A peer whose packets lack `version` understands packets only.
  */
+import type { SchedulerLike } from 'rxjs'
 import { isBytes } from '../../../common/base/built-ins.ts'
 import type { Origin } from '../../consensus/raft/origin.ts'
 import {
@@ -38,7 +39,7 @@ import type { RaftMessage } from '../../consensus/raft/raft-message.ts'
 import { messagePack } from '../../../common/codec/message-pack.ts'
 import { recordOf } from '../../consensus/raft/identity.ts'
 
-/** What has arrived. */
+/** A message that has arrived whole. */
 export type Arrival =
   | {
       readonly type: 'packet'
@@ -71,7 +72,7 @@ export interface LinkSetup {
   readonly mailbox: Pick<Mailbox, 'outbox' | 'links'>
   readonly group: string
   readonly limits: MessageLimits
-  readonly scheduler: { now(): number }
+  readonly scheduler: SchedulerLike
   /** A part of a long message has crossed the link to or from a peer. */
   onHeard(pid: Pid): void
 }
@@ -288,6 +289,7 @@ export class GroupLink {
       electionTimeoutMs,
       windowBytesMax: Math.min(WINDOW_BYTES_MAX, services.limits.bufBytes / 2),
       nowMs: () => this.#setup.scheduler.now(),
+      schedule: (work, delayMs) => this.#setup.scheduler.schedule(work, delayMs),
       post: (msg, done) => {
         const envelope = { pid, msg, ttlMs: electionTimeoutMs }
         if (done === undefined) return mailbox.outbox.next(envelope)

@@ -4,7 +4,8 @@
  * A transport delivers a frame whole, and batches what is waiting into one frame. On a narrow link
  * the receiver would hear nothing for many seconds, and take the leader for dead. So only a window
  * of bytes is on its way, which crosses the link in a fraction of the election timeout, and a larger
- * message goes in pieces. Delivery receipts open the window and measure the link.
+ * message goes in pieces. Delivery receipts open the window and measure the link, as in LEDBAT
+ * (RFC 6817). See docs/explanation/paced-lanes.md.
  */
 import type { Fields } from '../../../common/base/fields.ts'
 import { RingQueue } from '../../../common/base/ring-queue.ts'
@@ -13,16 +14,22 @@ const WINDOW = { minBytes: 4 * 1024, firstBytes: 16 * 1024, growthMax: 4 } as co
 /** A message with fewer bytes of data measures the round trip, and not the bandwidth. */
 const SMALL_BYTES = 512
 const ROUND_TRIPS_KEPT = 4
+/** Messages that are posted within this time, the resolution of timers, may share a frame. */
+const BURST_MS = 1
+/** A full window of a long link leaves in this many bursts, one for each receipt that it asks for. */
+const BURSTS = 4
 /** In election timeouts. */
 const TIMEOUTS = {
-  /** What the window may add to a round trip. */
+  /** The delay that the window may add to a round trip. */
   queueing: 1 / 4,
+  /** A link with a shorter round trip idles for under 6% of the time if its window is one frame. */
+  longLink: 1 / 64,
   measureEvery: 2,
   /** A probe leaves a busy link idle for two round trips, so a steady link gets few. */
   measureSteadyEvery: 20,
   /** A window that was not used for this long may be of a link that has changed since. */
   provenFor: 5,
-  /** What waits behind a link that is silent for this long is outdated. */
+  /** Messages are outdated once their link has been silent for this long. */
   stuck: 10,
 } as const
 
@@ -31,6 +38,7 @@ export interface LaneSetup {
   readonly electionTimeoutMs: number
   readonly windowBytesMax: number
   nowMs(): number
+  schedule(work: () => void, delayMs: number): { unsubscribe(): void }
   /** @param done asks for a receipt; it is called with false for a dead letter */
   post(msg: Fields, done?: (isDelivered: boolean) => void): void
   /** Returns a function that cuts the next piece off a message, and returns undefined at its end. */
@@ -52,19 +60,19 @@ interface Waiting {
   nextPiece?: ReturnType<LaneSetup['split']>
 }
 
-/** What is sent at once. It may share a frame, so only its last receipt tells the speed. */
+/** Messages that are sent at once. They may share a frame, so only the last receipt tells the speed. */
 interface Burst {
   readonly atMs: number
-  /** Since when the link has been carrying its load. */
-  readonly sinceMs: number
-  /** Its bytes, and the awaited ones in front of them. */
+  /** The bytes that its receipts cover. */
+  bytes: number
+  /** The bytes of the burst, and the awaited ones in front of them. */
   loadBytes: number
   receipts: number
 }
 
 /** The traffic to one peer, until its link goes down. */
 export class PacedLane {
-  /** 0 until it has been measured twice: the first time may include the start of a process. */
+  /** 0 until the second probe, because the first may include the start of a process. */
   roundTripMs = 0
   readonly #setup: LaneSetup
   readonly #queue = new RingQueue<Waiting>()
@@ -85,9 +93,10 @@ export class PacedLane {
   #awaitedBytes = 0
   #untrackedBytes = 0
   #receipts = 0
-  /** When the oldest awaited bytes had their turn: at the last receipt, or when they were sent. */
-  #turnMs = 0
-  #burst: Burst = { atMs: -Infinity, sinceMs: 0, loadBytes: 0, receipts: 0 }
+  #burst = burstAt(-Infinity)
+  /** When the last receipt of a burst last came. */
+  #arrivedMs = -Infinity
+  #nextBurst: { unsubscribe(): void } | undefined
   #measuredMs = -Infinity
   /** When the queue was last empty, and when it last had a receipt. */
   #emptyMs = 0
@@ -118,9 +127,10 @@ export class PacedLane {
     this.#flush(this.#setup.nowMs())
   }
 
-  /** Drops what waits. */
+  /** Drops the waiting messages. */
   close(): void {
     this.#isClosed = true
+    this.#nextBurst?.unsubscribe()
     this.#queue.drain()
   }
 
@@ -141,6 +151,7 @@ export class PacedLane {
       const windowBytes = this.#windowBytes
       const isProbing = this.#isProbing
       if (bytes > 0 && (isProbing ? this.#receipts > 0 : this.#awaitedBytes >= windowBytes)) break
+      if (bytes > 0 && this.#awaitsNextBurst(nowMs)) break
       const wholeMax = isProbing ? SMALL_BYTES - 1 : windowBytes / 2
       if (bytes > wholeMax) next.nextPiece ??= this.#setup.split(msg)
       const pieceMax = isProbing ? SMALL_BYTES / 2 : Math.max(WINDOW.minBytes / 2, windowBytes / 4)
@@ -156,6 +167,21 @@ export class PacedLane {
     work(Math.ceil(this.#windowBytes))
   }
 
+  /**
+   * The receipts of one frame return together. If the whole window were one frame, the link would
+   * stand idle for a round trip after each window.
+   */
+  #awaitsNextBurst(nowMs: number): boolean {
+    const { atMs, bytes } = this.#burst
+    const isFull = nowMs < atMs + BURST_MS && bytes >= this.#windowBytes / BURSTS
+    if (!isFull || this.#baseMs < this.#ms('longLink')) return false
+    this.#nextBurst ??= this.#setup.schedule(() => {
+      this.#nextBurst = undefined
+      this.#flush(this.#setup.nowMs())
+    }, BURST_MS)
+    return true
+  }
+
   /** A receipt covers all earlier messages, so few need one. */
   #post({ msg, bytes }: Parcel, isPiece: boolean, nowMs: number): void {
     const coveredBytes = this.#untrackedBytes + bytes
@@ -168,36 +194,32 @@ export class PacedLane {
       this.#setup.post(msg)
       return
     }
-    if (this.#receipts++ === 0) this.#turnMs = nowMs
-    if (nowMs >= this.#burst.atMs + 1) {
-      this.#burst = { atMs: nowMs, sinceMs: this.#turnMs, loadBytes: 0, receipts: 0 }
-    }
+    this.#receipts++
+    if (nowMs >= this.#burst.atMs + BURST_MS) this.#burst = burstAt(nowMs)
     const burst = this.#burst
     burst.receipts++
+    burst.bytes += coveredBytes
     // The bytes without a receipt may have arrived long ago, and prove nothing about the link.
     burst.loadBytes = this.#awaitedBytes + bytes
     this.#untrackedBytes = 0
     this.#awaitedBytes += coveredBytes
     if (isProbe) this.#measuredMs = nowMs
     this.#setup.post(msg, (isDelivered) => {
-      const endMs = (this.#turnMs = this.#setup.nowMs())
+      const endMs = this.#setup.nowMs()
       this.#awaitedBytes -= coveredBytes
       this.#receipts--
       if (this.#isClosed) return
       // Receipts come together, and the first of them has let the latest burst leave.
       const latest = this.#burst
-      if (latest !== burst && endMs < latest.atMs + 1) latest.loadBytes -= coveredBytes
+      if (latest !== burst && endMs < latest.atMs + BURST_MS) latest.loadBytes -= coveredBytes
       const isLast = --burst.receipts === 0
       // One slow probe may have met a busy process, so a second one follows.
       if (isProbe)
         this.#isProbing &&= isDelivered && this.#exceeds(endMs - nowMs, this.#roundTrips.at(-1))
       if (!isDelivered) this.#windowBytes = Math.min(this.#windowBytes, WINDOW.firstBytes)
       else if (isLast && isProbe) this.#onRoundTrip(endMs - nowMs)
-      else if (isLast) {
-        // A part of the load had already crossed the link when the burst left.
-        const share = endMs > burst.sinceMs ? (endMs - nowMs) / (endMs - burst.sinceMs) : 1
-        this.#fitWindow(share * burst.loadBytes, endMs - nowMs)
-      }
+      else if (isLast) this.#fitWindow(burst, endMs - nowMs, endMs - this.#arrivedMs)
+      if (isLast) this.#arrivedMs = endMs
       const isLong = this.#queue.length > 0 && endMs >= this.#emptyMs + this.#ms('queueing')
       if (isDelivered) this.#movedMs = endMs
       this.#flush(endMs)
@@ -219,8 +241,12 @@ export class PacedLane {
     return tookMs > usualMs + this.#ms('queueing') / 4
   }
 
-  /** Sets the window to what crosses the link in a round trip and the allowed queueing. */
-  #fitWindow(loadBytes: number, tookMs: number): void {
+  /**
+   * Sets the window to what crosses the link in a round trip and the allowed queueing.
+   *
+   * @param gapMs the time between the receipts of the previous burst and of this one
+   */
+  #fitWindow({ bytes, loadBytes }: Burst, tookMs: number, gapMs: number): void {
     const allowedMs = this.#ms('queueing')
     if (this.#exceeds(this.#baseMs, tookMs)) this.#isSettled = false
     const baseMs = (this.#baseMs = Math.min(tookMs, this.#baseMs))
@@ -230,9 +256,13 @@ export class PacedLane {
       WINDOW.growthMax,
       Math.max((baseMs + allowedMs) / tookMs, allowedMs / 2 / queuedMs),
     )
+    // Bursts that fill an empty link wait for each other, even if the window fits. So the window
+    // shrinks no further than to the speed at which this burst has crossed.
+    const bytesPerMs = factor < 1 ? bytes / Math.max(BURST_MS, Math.min(queuedMs, gapMs)) : 0
+    const leastBytes = Math.min(this.#windowBytes, bytesPerMs * (baseMs + allowedMs))
     const fitting = Math.min(
       this.#setup.windowBytesMax,
-      Math.max(WINDOW.minBytes, factor * loadBytes),
+      Math.max(WINDOW.minBytes, leastBytes, factor * loadBytes),
     )
     this.#provenBytes = Math.max(this.#provenBytes, fitting)
     this.#windowBytes = (factor < 1 ? Math.min : Math.max)(this.#windowBytes, fitting)
@@ -246,4 +276,8 @@ export class PacedLane {
   #ms(what: keyof typeof TIMEOUTS): number {
     return TIMEOUTS[what] * this.#setup.electionTimeoutMs
   }
+}
+
+function burstAt(atMs: number): Burst {
+  return { atMs, bytes: 0, loadBytes: 0, receipts: 0 }
 }

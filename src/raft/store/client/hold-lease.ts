@@ -71,7 +71,7 @@ export class LeaseHolder {
       if (this.#upkeep.closed) onReleased()
       else onError(error)
     }
-    // It outlives a release, so that what it grants is revoked. It ends with the access.
+    // The proposal outlives a release, so that what it grants is revoked. It ends with the access.
     propose(begin).subscribe({
       next: ({ result }) => {
         if (typeof result !== 'number') {
@@ -137,12 +137,13 @@ export class LeaseHolder {
       return
     }
     this.#latest = ask
-    const waitMs = this.#isSlow(ask) ? 0 : begin.ttlMs / ASKS
+    // The wait counts from the ask, as the lease does, so that a slow answer does not use it twice.
+    const waitMs = Math.max(0, ask.atMs + begin.ttlMs / ASKS - scheduler.now())
     this.#upkeep.add(timer(waitMs, scheduler).subscribe(() => this.#renew(lease)))
     if (isFirst) onGranted(lease)
   }
 
-  /** After a slow answer, as during an election, too little time is left for the usual wait. */
+  /** A grant that was slow, as during an election, leaves too little time to start work. */
   #isSlow({ atMs }: Ask): boolean {
     const { scheduler, begin } = this.#setup
     return scheduler.now() - atMs > begin.ttlMs / ASKS

@@ -16,7 +16,7 @@ function pair() {
   const links = new Map([1, 2].map((pid) => [pid, { state: 'up' }]))
   const mailbox = { outbox: { next: ({ msg }: { msg: Sent }) => sent.push(msg) }, links: { value: links } } as never
   const [one, two] = [4_096, DEFAULT_LIMITS.maxMessageBytes].map((maxMessageBytes, at) => {
-    const setup = { mailbox, group: 'g', limits: { ...DEFAULT_LIMITS, maxMessageBytes }, scheduler: { now: () => clock.nowMs } }
+    const setup = { mailbox, group: 'g', limits: { ...DEFAULT_LIMITS, maxMessageBytes }, scheduler: { now: () => clock.nowMs } as never }
     return new GroupLink({ ...setup, onHeard: (pid) => heard.push(pid) }, script.raft(at + 1))
   }) as [GroupLink, GroupLink]
   const greeting = () => {

@@ -24,6 +24,10 @@ class Link {
       electionTimeoutMs: 1_000,
       windowBytesMax: WINDOW_MAX,
       nowMs: () => this.clock.nowMs,
+      schedule: (work, delayMs) => {
+        const timer = this.clock.at(this.clock.nowMs + delayMs, work)
+        return { unsubscribe: () => timer.cancel() }
+      },
       post: (msg, done) => {
         const [atMs, bytes] = [this.clock.nowMs, msg['bytes'] as number]
         this.#freeMs = Math.max(this.#freeMs, atMs) + bytes / this.bytesPerMs
