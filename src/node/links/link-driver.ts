@@ -112,7 +112,8 @@ export class LinkDriver implements ConnectionHandler {
     this.#transport = transport
     this.#endpoint = target.endpoint
     this.#options = target.options
-    const link = { cluster, channel, to, ownEndpoint, keyed, tuning: tuningOf(transport) }
+    const tuning = tuningOf(transport, this.#environment)
+    const link = { cluster, channel, to, ownEndpoint, keyed, tuning }
     this.#link = createLink(link, environment.monotonicMs())
     this.#onLag = onLag
     // No closures: a process with 700 nodes has half a million links.
@@ -419,11 +420,13 @@ export class LinkDriver implements ConnectionHandler {
   }
 }
 
-/** All links of a transport share one object. */
-function tuningOf(transport: Transport): LinkTuning {
-  const unresponsiveMaxMs = transport.traits?.silenceMs
-  if (unresponsiveMaxMs === undefined) return LINK_TUNING
-  const tuning = tunings.get(transport) ?? { ...LINK_TUNING, unresponsiveMaxMs }
+/** All links of a transport share one tuning. A simulation has no wake-ups to save. */
+function tuningOf(transport: Transport, { timerSlackMs = 0 }: Environment): LinkTuning {
+  const tuning = tunings.get(transport) ?? {
+    ...LINK_TUNING,
+    unresponsiveMaxMs: transport.traits?.silenceMs ?? LINK_TUNING.unresponsiveMaxMs,
+    alignsPings: timerSlackMs > 0,
+  }
   tunings.set(transport, tuning)
   return tuning
 }

@@ -331,6 +331,35 @@ describe('a link', () => {
     expect(link.nextTickMs).toBe(nowMs + LINK_TUNING.idlePingMs)
   })
 
+  describe.each([3_001, 4_500, 5_999])('with aligned PINGs, after a PONG at %i ms', (pongMs) => {
+    const tick = (link: Link) => ((nowMs = link.nextTickMs), types(step(link, { type: 'tick', lagMs: 0 })))
+    function answered() {
+      const open = createOpenLink([1], { alignsPings: true })
+      tick(open.link)
+      nowMs = pongMs
+      receive(open.link, { type: 'pong', token: open.link.pingToken })
+      return open
+    }
+
+    it('pings at the same times as all other idle links', () => {
+      const { link } = answered()
+      for (const atMs of [6_000, 9_000, 12_000]) {
+        expect([tick(link), nowMs]).toEqual([['ping'], atMs])
+        nowMs += 700
+        receive(link, { type: 'pong', token: link.pingToken })
+      }
+    })
+
+    it('is unresponsive after 6 s of silence, or 4 s after an envelope', () => {
+      for (const silenceMs of [6_000, 4_000]) {
+        const { link, sessions } = answered()
+        if (silenceMs === 4_000) send(link, sessions[0]!)
+        while (!link.unresponsive) tick(link)
+        expect(nowMs - pongMs).toBe(silenceMs)
+      }
+    })
+  })
+
   it('connects before the back-off has ended when its peer starts, once until WELCOME', () => {
     const { link, sessions } = createOpenLink([1])
     const isDialed = (): boolean =>

@@ -67,6 +67,8 @@ export interface Link {
   /** What offers are proven to, by the CHALLENGE that answered the last HELLO on a connection. */
   recipient: LinkRecipient | undefined
   lastReceivedMs: number
+  /** Whether the next PING may come early: the last frame was a PONG, and `alignsPings` is set. */
+  mayPingEarly: boolean
   /** When the transport last moved part of a frame. */
   progressMs: number
   /** When the first DATA since the last answer was sent; undefined if there is none. */
@@ -216,6 +218,7 @@ export function createLink(
     nonce: 0,
     recipient: undefined,
     lastReceivedMs: nowMs,
+    mayPingEarly: false,
     progressMs: nowMs,
     waitingSinceMs: undefined,
     pingSentMs: undefined,

@@ -108,6 +108,7 @@ function applyEvent(
     case 'frame':
       if (link.phase === 'disconnected' || link.phase === 'dialing') return
       link.lastReceivedMs = context.nowMs
+      link.mayPingEarly = link.tuning.alignsPings && event.frame.type === 'pong'
       link.waitingSinceMs = undefined
       if (link.unresponsive) link.allDirty = true
       link.unresponsive = false

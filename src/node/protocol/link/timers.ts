@@ -62,7 +62,7 @@ function rejoinRefused(link: Link, context: StepContext, effects: LinkEffect[]):
     if (!isRetryDue(session, context.nowMs)) continue
     if (knowsListener(link, session)) joining = append(joining, session)
     else {
-      // It waits for another key, or another listener: its retry would be due for ever.
+      // The session waits for another key or listener: its retry would be due for ever.
       session.status = 'new'
       link.dirty = append(link.dirty, session)
     }
@@ -127,10 +127,21 @@ export function phaseDeadlineMs(link: Link, session: OutboundSession): number {
 }
 
 function nextProbeMs(link: Link): number {
-  const { idlePingMs, probeTimeoutMs, pongTimeoutMs } = link.tuning
-  const { lastReceivedMs, pingSentMs, waitingSinceMs = lastReceivedMs } = link
+  const { idlePingMs, pongTimeoutMs } = link.tuning
+  const { pingSentMs, mayPingEarly } = link
   if (link.isLeaving) return link.connectDeadlineMs
-  if (pingSentMs !== undefined) return Math.min(pingSentMs + pongTimeoutMs, giveUpMs(link))
+  if (pingSentMs !== undefined) {
+    // The peer has as long to answer an early PING as if it had been sent when it was due.
+    const fromMs = mayPingEarly ? Math.max(pingSentMs, pingDueMs(link)) : pingSentMs
+    return Math.min(fromMs + pongTimeoutMs, giveUpMs(link))
+  }
+  const dueMs = pingDueMs(link)
+  return mayPingEarly && !awaitsProgress(link) ? dueMs - (dueMs % idlePingMs) : dueMs
+}
+
+function pingDueMs(link: Link): number {
+  const { idlePingMs, probeTimeoutMs } = link.tuning
+  const { lastReceivedMs, waitingSinceMs = lastReceivedMs } = link
   const idleMs = lastReceivedMs + idlePingMs
   if (!awaitsProgress(link)) return idleMs
   return Math.min(idleMs, Math.max(lastReceivedMs, waitingSinceMs) + probeTimeoutMs)

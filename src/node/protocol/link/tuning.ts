@@ -9,7 +9,9 @@ export interface LinkTuning {
   readonly connectTimeoutMs: number
   /** An idle link sends PING when nothing was received for this long. */
   readonly idlePingMs: number
-  /** The same while frames are on the wire, or entries or sessions wait for the receiver. */
+  /** Whether idle links send PING at multiples of `idlePingMs`, and so share one wake-up. */
+  readonly alignsPings: boolean
+  /** Replaces `idlePingMs` while frames are on the wire, or entries or sessions wait. */
   readonly probeTimeoutMs: number
   /**
    * When idle, every `reportEvery`-th PING asks for session reports, to detect a receiver that lost
@@ -42,7 +44,7 @@ export interface LinkTuning {
   readonly unreadBytesMax: number
   /** A DATA frame takes no further entry once its first part has this many bytes. */
   readonly firstPartBytesMax: number
-  /** The same for all its parts together. */
+  /** The same limit for all parts of a frame together. */
   readonly frameBytesMax: number
   /** Entries of one batch. */
   readonly batchEntriesMax: number
@@ -50,12 +52,13 @@ export interface LinkTuning {
   readonly frameBatchesMax: number
 }
 
-/** The tuning of every link outside tests. */
+/** The tuning of a link, unless its transport or environment changes it. */
 export const LINK_TUNING: LinkTuning = {
   backOffBaseMs: 10,
   backOffMaxMs: 2_000,
   connectTimeoutMs: 5_000,
   idlePingMs: 3_000,
+  alignsPings: false,
   probeTimeoutMs: 1_000,
   reportEvery: 10,
   pongTimeoutMs: 3_000,

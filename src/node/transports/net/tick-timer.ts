@@ -6,12 +6,10 @@ import { runtime } from '../../../common/ports/runtime.ts'
 
 /** Calls back after a number of ticks, each in an iteration of its own. */
 export class TickTimer {
-  readonly #ticks: number
   readonly #timer: NodeJS.Timeout
   #ticksLeft: number
 
   constructor(durationMs: number, ticks: number, onTimeout: () => void) {
-    this.#ticks = ticks
     this.#ticksLeft = ticks
     this.#timer = runtime.setTimeout(
       () => {
@@ -20,11 +18,6 @@ export class TickTimer {
       },
       Math.ceil(durationMs / ticks),
     )
-  }
-
-  /** Counts from the start again; the present tick is the first. */
-  restart(): void {
-    this.#ticksLeft = this.#ticks
   }
 
   cancel(): void {

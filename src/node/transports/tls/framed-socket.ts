@@ -4,13 +4,14 @@ import { describeSilence } from '../net/connection-limits.ts'
 import { runtime } from '../../../common/ports/runtime.ts'
 import type { Frame } from '../../../common/ports/transport.ts'
 import { ignoreErrors } from '../net/socket-end.ts'
+import { everyTick } from '../net/shared-ticker.ts'
 import { TickTimer } from '../net/tick-timer.ts'
 import { type FrameLimits, FrameParser } from '../net/frame-parser.ts'
 import { FrameQueue } from '../net/frame-queue.ts'
 
 /** Silence is counted in ticks, so that a blocked event loop does not blame its peers. */
 const SILENCE_TICKS = 9
-/** Later than the PING of an idle link, which makes the heartbeat unnecessary. */
+/** A heartbeat is due later than the PING of an idle link, which makes it unnecessary. */
 const HEARTBEAT_TICKS = 5
 const LINGER_TICKS = 9
 
@@ -35,7 +36,6 @@ export class FramedSocket {
   readonly #limits: SocketLimits
   readonly #handler: FramedSocketHandler
   readonly #unsent = new FrameQueue()
-  readonly #ticker: NodeJS.Timeout
   #ticksSinceRead = 0
   #ticksSinceWrite = 0
   /** A write is in progress. */
@@ -48,7 +48,7 @@ export class FramedSocket {
     this.#socket = ignoreErrors(socket).setNoDelay()
     this.#limits = limits
     this.#handler = handler
-    this.#ticker = runtime.setTimeout(() => this.#tick(), limits.silenceMs / SILENCE_TICKS)
+    const stopTicks = everyTick(limits.silenceMs / SILENCE_TICKS, () => this.#tick())
     const parser = new FrameParser(limits, (frame) => {
       if (!this.#isClosing) handler.frame(frame)
     })
@@ -63,7 +63,7 @@ export class FramedSocket {
     socket.once('close', () => {
       this.#isClosing = true
       this.#lingerTimer?.cancel()
-      runtime.clearTimeout(this.#ticker)
+      stopTicks()
       runtime.clearTimeout(this.#pauseTimer)
     })
   }
@@ -118,7 +118,6 @@ export class FramedSocket {
     if (!this.#socket.isPaused() && ++this.#ticksSinceRead > SILENCE_TICKS) {
       return this.#handler.failed(describeSilence(this.#limits.silenceMs))
     }
-    this.#ticker.refresh()
     if (this.#isWriting && this.#ticksSinceWrite === 0) this.#handler.progressed?.()
     if (++this.#ticksSinceWrite < HEARTBEAT_TICKS || this.#isWriting) return
     this.#unsent.pushHeartbeat()

@@ -91,12 +91,6 @@ const CALLER_PINGS = 2
  */
 const LISTENER_PINGS = 2
 
-/**
- * The PINGs of a relayed caller per limit of silence. The relay counts every byte, and the listener's
- * PINGs and their PONGs are enough for it. These matter only if the listener sends none.
- */
-const RELAYED_CALLER_PINGS = 1.25
-
 /** A relayed handshake has its time limit once for each of its steps. */
 const RELAYED_HANDSHAKE_FACTOR = 6
 
@@ -165,7 +159,7 @@ export class Sockets {
     requireDescriptors(RESERVED_DESCRIPTORS)
     const dealer = new Dealer({
       ...this.#listenerOptions(options, zapDomain),
-      ...relayedTimes(this.tuning, LISTENER_PINGS),
+      ...relayedTimes(this.tuning),
       reconnectInterval: RECONNECT_DISABLED_MS,
     })
     this.#openInThread?.add(dealer)
@@ -196,7 +190,8 @@ export class Sockets {
       heartbeatTimeout: heartbeatMs + heartbeatTimeoutMs,
       heartbeatTimeToLive: 2 * heartbeatMs + heartbeatTimeoutMs,
       maxMessageSize: maxMessageSize(options),
-      ...(options.hardening === undefined ? {} : relayedTimes(this.tuning, RELAYED_CALLER_PINGS)),
+      // A relay counts every byte, so the listener's PINGs and their PONGs are enough for both ends.
+      ...(options.hardening && { ...relayedTimes(this.tuning), heartbeatInterval: 0 }),
       ...(options.security === undefined ? {} : clientOptions(options.security)),
     })
     this.#openInThread?.add(dealer)
@@ -260,11 +255,9 @@ export class Sockets {
 }
 
 /** Behind a relay libzmq only sends heartbeats: the relay knows whether the peer is silent. */
-function relayedTimes(tuning: ZmqTuning, pings: number): SocketOptions<Dealer> {
-  const { handshakeMs, heartbeatMs, heartbeatTimeoutMs } = tuning
+function relayedTimes({ handshakeMs }: ZmqTuning): SocketOptions<Dealer> {
   return {
     handshakeInterval: RELAYED_HANDSHAKE_FACTOR * handshakeMs,
-    heartbeatInterval: Math.ceil((heartbeatMs + heartbeatTimeoutMs) / pings),
     heartbeatTimeout: 0,
     heartbeatTimeToLive: 0,
   }

@@ -11,6 +11,7 @@ import type { Frame } from '../../../../common/ports/transport.ts'
 import { listenPrivately } from './inner-address.ts'
 import { ReceiveWindow, type WindowLimits } from './receive-window.ts'
 import { describeSilence } from '../../net/connection-limits.ts'
+import { everyTick } from '../../net/shared-ticker.ts'
 import { TickTimer } from '../../net/tick-timer.ts'
 import type { ZmqTuning } from '../sockets.ts'
 import { closeOf, ignoreErrors } from '../../net/socket-end.ts'
@@ -47,8 +48,9 @@ export class Relay {
   readonly #handler: RelayHandler
   readonly #window: ReceiveWindow
   readonly #server = createServer(RELAYED_SOCKET)
-  /** Any byte counts: libzmq counts whole parts, which a busy event loop passes slowly. */
-  readonly #silenceTimer: TickTimer
+  readonly #stopTicks: () => void
+  /** Any byte ends a silence. libzmq counts whole parts, which a busy event loop passes slowly. */
+  #silentTicks = 0
   #inner: Socket | undefined
   #removeSocket: (() => void) | undefined
   #isClosing = false
@@ -62,10 +64,10 @@ export class Relay {
     this.#handler = handler
     this.#window = new ReceiveWindow(limits)
     const silenceMs = tuning.heartbeatMs + tuning.heartbeatTimeoutMs
-    // One tick more, for the one in which the last byte has arrived.
-    this.#silenceTimer = new TickTimer(silenceMs + silenceMs / TICKS, TICKS + 1, () =>
-      this.#fail(describeSilence(silenceMs)),
-    )
+    this.#stopTicks = everyTick(Math.ceil(silenceMs / TICKS), () => {
+      // The tick in which the last byte has arrived does not count.
+      if (this.#silentTicks++ === TICKS) this.#fail(describeSilence(silenceMs))
+    })
     this.closed = this.#waitUntilClosed()
   }
 
@@ -154,7 +156,7 @@ export class Relay {
     const admitted = count === bytes.length ? bytes : bytes.subarray(0, count)
     if (count > 0 && !inner.write(admitted)) this.#outer.pause()
     if (count < bytes.length) this.#awaitFrame(bytes.subarray(count))
-    this.#silenceTimer.restart()
+    this.#silentTicks = 0
     this.#handler.progressed?.()
   }
 
@@ -187,7 +189,8 @@ export class Relay {
     this.#stopListening()
     this.#endInner()
     this.#isClosing = true
-    for (const timer of [this.#silenceTimer, this.#fullTimer, this.#closeTimer]) timer?.cancel()
+    this.#stopTicks()
+    for (const timer of [this.#fullTimer, this.#closeTimer]) timer?.cancel()
     runtime.clearTimeout(this.#pauseTimer)
     const inner = this.#inner
     if (inner === undefined || inner.destroyed) return
