@@ -38,15 +38,25 @@ groups:
           severity: warning
         annotations:
           summary: 'A peer of node {{ $labels.pid }} is connected, but does not respond'
-      # A gauge misses what comes and goes. A deploy restarts each node once.
+      # A deploy restarts each node once. The second half finds crashes that are five minutes apart,
+      # as under the back-off of Kubernetes.
       - alert: PeerRestartsOften
-        expr: max by (cluster, peer) (increase(rx_cluster_peer_restarts_total[10m])) > 2.5
+        expr: |
+          max by (cluster, peer) (
+            increase(rx_cluster_peer_restarts_total[10m]) > 2.5
+            or increase(rx_cluster_peer_restarts_total[20m]) > 2.5 and increase(rx_cluster_links_lost_total[20m]) > 2.5
+          )
         labels:
           severity: critical
         annotations:
           summary: 'Node {{ $labels.peer }} keeps restarting: see its log'
+      # Each restart explains one lost link, and the next restart may still be due.
       - alert: LinkFlaps
-        expr: max by (cluster, peer) (increase(rx_cluster_links_lost_total[10m])) > 2.5
+        expr: |
+          max by (cluster, peer) (
+            increase(rx_cluster_links_lost_total[10m]) > 2.5
+            unless increase(rx_cluster_links_lost_total[10m]) - increase(rx_cluster_peer_restarts_total[10m]) < 2.5
+          )
         labels:
           severity: warning
         annotations:
@@ -60,6 +70,57 @@ groups:
           severity: critical
         annotations:
           summary: 'Node {{ $labels.pid }} has no peers although its cluster has other nodes, so it runs every job itself: check DNS and the NetworkPolicy'
+      # An instance knows fewer members than have been running for two minutes. If clusters of one
+      # name differ in another label than `namespace`, use that one here and in JobRunsTwice.
+      - alert: ClusterSplit
+        expr: |
+          min by (cluster, namespace) (
+            max_over_time(rx_cluster_members{state="known"}[2m]) and rx_cluster_members and rx_cluster_members offset 2m
+          ) < count by (cluster, namespace) (
+            last_over_time(rx_cluster_members{state="known"}[90s]) and rx_cluster_members and rx_cluster_members offset 2m
+          )
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'Instances of {{ $labels.cluster }} do not know each other: check the network between them, and their secrets'
+      # Also finds a split whose other side Prometheus cannot reach.
+      - alert: MembersMissing
+        expr: rx_cluster_members{state="missing"} > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Node {{ $labels.pid }} cannot reach members that are still listed: see the problems in its health'
+      # Only runs that last are known to overlap. Different stores may have singletons of one name.
+      - alert: JobRunsTwice
+        expr: |
+          count by (cluster, namespace, name) (
+            rx_cluster_jobs_running{name!~"withLock|_OTHER"} > 0
+            and rx_cluster_jobs_running offset 1m > 0
+            and changes(rx_cluster_jobs_started_total[90s]) == 0
+          ) > 1
+          unless on (cluster, name) count by (cluster, name) (count by (cluster, name, group) (rx_cluster_jobs_subscribers)) > 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'The job {{ $labels.name }} runs on {{ $value }} nodes: check that they reach each other'
+      # A standby knows of an owner, which need not be scraped.
+      - alert: JobRunsNowhere
+        expr: |
+          sum by (cluster, group, name) (rx_cluster_jobs_subscribers{state=~"waiting|standby"}) > 0
+          unless on (cluster, group, name) (
+            rx_cluster_jobs_subscribers{state="running"} > 0
+            or rx_cluster_jobs_subscribers{state="standby"} > 0
+            unless on (cluster, group, name) rx_cluster_jobs_subscribers{state="stopping"} > 0
+          )
+          unless on (cluster, name) changes(rx_cluster_jobs_started_total[2m]) > 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'The job {{ $labels.name }} has subscribers, but runs nowhere: check its store, and that it obeys its signal'
       - alert: NodeReportsErrors
         expr: rate(rx_cluster_events_total{type=~"bad-frame|link-failed|admit-failed|peers-refused|discovery-failed|outbox-error"}[2m]) > 0
         for: 5m
@@ -176,10 +237,13 @@ groups:
           severity: warning
         annotations:
           summary: 'Calls of {{ or $labels.name $labels.rpc_method }} are slow on node {{ $labels.pid }}'
+      # A stream may run for ever, so it counts only if handlers without a caller hold all slots.
       - alert: CallsStuck
         expr: |
-          rx_cluster_calls_running{side="provider", kind!="stream"} > 0
-          and sum without (outcome) (rate(rx_cluster_calls_total[5m])) == 0
+          (
+            rx_cluster_calls_running{side="provider", kind!="stream"} > 0
+            or rx_cluster_calls_running{side="provider"} and ignoring (side) rx_cluster_provider_hung == 1
+          ) and sum without (outcome) (rate(rx_cluster_calls_total[5m])) == 0
         for: 5m
         labels:
           severity: critical
@@ -260,9 +324,12 @@ groups:
           severity: warning
         annotations:
           summary: 'One holder keeps others waiting for a lock of {{ $labels.group }}: run rx-cluster store locks'
-      # A rolling restart of five members can cause five.
+      # One process must have seen them all, because each rolling restart of five members can cause five.
       - alert: FrequentLeaderChanges
-        expr: max by (cluster, group) (increase(rx_cluster_replica_leader_changes_total[15m])) > 6
+        expr: |
+          max by (cluster, group) (
+            increase(rx_cluster_replica_leader_changes_total[15m]) > 6 and rx_cluster_replica_leader_changes_total > 6
+          )
         labels:
           severity: warning
         annotations:

@@ -1,5 +1,6 @@
 /** Reports what the calls of a node have done since the previous status. */
 import type { CallMeter, CallMeters } from '../services/flow/call-meters.ts'
+import type { Flow } from '../services/flow/flow.ts'
 import type { CallStats } from '../common/model/stats.ts'
 import type { CallReport } from './protocol.ts'
 
@@ -16,7 +17,7 @@ export class CallReports {
   }
 
   /** Leaves out the names that have had no call since the previous report. */
-  next(): CallReport[] {
+  next(hung: ReadonlyMap<CallMeter, boolean>): CallReport[] {
     return this.#meters.list.flatMap((meter) => {
       const [before, now] = [this.#before.get(meter), meter.stats()]
       this.#before.set(meter, now)
@@ -29,9 +30,20 @@ export class CallReports {
       const durationMs = now.durationMs - (before?.durationMs ?? 0)
       const isShown = this.#allowsPayloads && errors.length > 0
       const lastError = isShown ? meter.lastError?.toWellFormed() : undefined
-      return { side, kind, name, running, waiting, durationMs, durations, errors, lastError }
+      const present = { running, waiting, ...meter.delays(), isHung: hung.get(meter) }
+      return { side, kind, name, ...present, durationMs, durations, errors, lastError }
     })
   }
+}
+
+/** Returns for each provider with a limit whether handlers without a caller hold all its slots. */
+export function hungProviders(flow: Flow | undefined): Map<CallMeter, boolean> {
+  const hung = new Map<CallMeter, boolean>()
+  for (const { meter, slots } of flow?.providers.services ?? []) {
+    if (meter === undefined || slots.concurrency === Infinity) continue
+    hung.set(meter, (slots.abandoned ?? 0) >= slots.concurrency)
+  }
+  return hung
 }
 
 function increases<Key>(

@@ -7,12 +7,14 @@ import type { EnvelopeHeaders } from '../common/model/envelope.ts'
 import type { LinkState, Peer } from '../common/model/peer.ts'
 import type { Pid } from '../common/model/pid.ts'
 import type { CallStats, DeadLetterCount } from '../common/model/stats.ts'
+import type { MissingMember } from '../common/ports/instance-view.ts'
+import type { JobReport } from '../common/ports/job-subscribers.ts'
 import type { TallyReport } from '../common/ports/tallies.ts'
 import type { LockReport, ReplicaReport, ReplicaWarning } from '../raft/replication/admin/report.ts'
 
 /** How often a node reports its status. */
 export const STATUS_MS = 1_000
-/** How often it samples its envelopes. */
+/** How often a node samples its envelopes. */
 export const SAMPLE_MS = 250
 
 /** A queue is a backlog if its envelopes have waited for this many statuses. */
@@ -50,6 +52,11 @@ export interface CallReport extends Pick<
   /** Without the codes of `expectErrors`. */
   readonly errors: readonly (readonly [code: string, count: number])[]
   readonly lastError?: string | undefined
+  /** How long calls have been running without a result, and how long some have been waiting. */
+  readonly stuckMs?: number
+  readonly waitingMs?: number
+  /** Whether handlers whose callers have left hold all slots of the provider. */
+  readonly isHung?: boolean | undefined
 }
 
 /** A sampled dead letter. `detail` and `content` are payloads. */
@@ -66,7 +73,7 @@ export interface DeadSample {
 export interface LockList {
   readonly first: readonly LockReport[]
   readonly hasMore: boolean
-  /** The few that have kept others waiting for the longest time. */
+  /** The few locks that have kept others waiting for the longest time. */
   readonly blocking?: readonly LockReport[]
 }
 
@@ -118,6 +125,8 @@ export interface NodeStatus {
   /** How long the process has stalled. */
   readonly lagMs?: number
   readonly tallies?: readonly TallyReport[]
+  readonly jobs?: readonly JobReport[] | undefined
+  readonly missing?: readonly MissingMember[] | undefined
   /** Messages of topics that publishers have dropped for it. */
   readonly missed?: number
   /** The pids that a second process has claimed since the previous status, and where if known. */

@@ -10,12 +10,12 @@ import type { TallyType } from '../common/ports/tallies.ts'
 import { replicaReports } from '../raft/replication/admin/node-replicas.ts'
 import { storeMetersOf } from '../raft/replication/admin/store-meters.ts'
 import { Backlogs } from './backlogs.ts'
-import { CallReports } from './call-reports.ts'
+import { CallReports, hungProviders } from './call-reports.ts'
 import { shorten } from './preview.ts'
 import type { LinkStatus, NodeStatus, ReplicaSummary } from './protocol.ts'
 
 const TEXT_MAX = 1_000
-/** The page shows their totals. Of the others, only an episode that has not ended matters. */
+/** The page shows the totals of these tallies. Of the others, only a running episode matters. */
 const TOTALS = new Set<TallyType>([
   'published',
   'heard',
@@ -50,7 +50,7 @@ export class StatusReader {
     const services = servicesOf(node) as NodeServices
     const stats = node.stats()
     const all = [stats, ...(stats.channels?.values() ?? [])]
-    // Those that have left stay in the set, or their traffic would appear all at once.
+    // Dashboards that have left stay in the set, or their traffic would appear all at once.
     for (const pid of services.watchers.keys()) this.#dashboards.add(pid)
     const own = [...this.#dashboards].map((pid) =>
       stats.channels?.get(FLOW_CHANNEL)?.peers.get(pid),
@@ -73,7 +73,8 @@ export class StatusReader {
       deadCounts: all.flatMap((one) => one.deadLetters),
       deadLetters: [],
       services: [],
-      calls: this.#calls.flatMap((reports) => reports.next()),
+      jobs: services.tallies?.jobs.report().filter(({ count }) => count > 0),
+      calls: this.#calls.flatMap((reports) => reports.next(hungProviders(this.#flow))),
       backlogs: this.#backlogs.next(stats, node.links.value),
       lost: deadOf(stats, (reason) => reason !== 'expired' && reason !== 'cancelled'),
       expired: deadOf(stats, (reason) => reason === 'expired'),
@@ -97,8 +98,8 @@ export function presentOf(
   node: ClusterNode,
   allowsPayloads: boolean,
   all: readonly Stats[] = [],
-): Pick<NodeStatus, 'links' | 'replicas' | 'tallies'> {
-  const { tallies, watchers } = servicesOf(node) as NodeServices
+): Pick<NodeStatus, 'links' | 'replicas' | 'tallies' | 'missing'> {
+  const { tallies, watchers, instance } = servicesOf(node) as NodeServices
   const links = [...node.links.value]
     .filter(([pid, { occasional }]) => occasional !== true && !watchers.has(pid))
     .map(([pid, { state, reason = null }]): LinkStatus => {
@@ -109,6 +110,7 @@ export function presentOf(
     })
   return {
     links,
+    missing: instance?.missing(),
     replicas: replicasOf(node, allowsPayloads),
     tallies: tallies?.report().filter(({ type, episode }) => episode ?? TOTALS.has(type)) ?? [],
   }

@@ -2,6 +2,7 @@
 import type { Link } from '../common/model/peer.ts'
 import type { ReplicaReport } from '../raft/replication/admin/report.ts'
 import type { CallStats, Stats } from '../common/model/stats.ts'
+import type { JobReport } from '../common/ports/job-subscribers.ts'
 import type { TallyReport } from '../common/ports/tallies.ts'
 
 /** One value of a metric, and the labels that distinguish it. */
@@ -19,6 +20,11 @@ export interface Snapshot {
   readonly links: readonly Link[]
   readonly replicas: readonly ReplicaReport[]
   readonly tallies: readonly TallyReport[]
+  readonly jobs: readonly JobReport[]
+  /** How many members an instance misses; undefined for any other node. */
+  readonly missing: number | undefined
+  /** See `hungProviders`. */
+  readonly hung: ReadonlyMap<Pick<CallStats, 'kind' | 'name'>, boolean>
   readonly storeCalls: readonly CallStats[]
   /** See `expectErrors`. */
   readonly expected: ReadonlySet<string>

@@ -3,6 +3,8 @@ import type { ClusterNode } from '../node/cluster-node.ts'
 import type { LinkState } from '../common/model/peer.ts'
 import { servicesOf } from '../common/ports/node-services.ts'
 import { storeMetersOf } from '../raft/replication/admin/store-meters.ts'
+import { hungProviders } from '../dashboard/call-reports.ts'
+import { findFlow } from '../services/flow/flow.ts'
 import { TALLY_METRICS } from './tally-metrics.ts'
 import { CALL_METRICS, STORE_CALL_METRICS } from './call-metrics.ts'
 import { deadLetterSamples } from './dead-letter-samples.ts'
@@ -56,6 +58,21 @@ export const NODE_METRICS: readonly Metric[] = [
         labels: { state },
         value: links.filter((one) => one.state === state).length,
       })),
+  },
+  {
+    name: 'rx_cluster.members',
+    type: 'gauge',
+    help: 'Members that this instance knows, including itself, and listed ones that it misses',
+    read: ({ links, missing }) =>
+      Object.entries(missing === undefined ? {} : { known: links.length + 1, missing }).map(
+        ([state, value]) => ({ labels: { state }, value }),
+      ),
+  },
+  {
+    name: 'rx_cluster.jobs.subscribers',
+    type: 'gauge',
+    help: 'Subscribers of onOneNode and singleton by state',
+    read: ({ jobs }) => jobs.map(({ count, ...labels }) => ({ labels, value: count })),
   },
   {
     name: 'rx_cluster.superseded',
@@ -128,6 +145,13 @@ export const FLOW_METRICS: readonly Metric[] = [
     'Providers avoided because they are failing or slow',
     'providersEjected',
   ),
+  {
+    name: 'rx_cluster.provider.hung',
+    type: 'gauge',
+    help: 'Whether handlers whose callers have left hold all slots of a provider',
+    read: ({ hung }) =>
+      [...hung].map(([{ kind, name }, isHung]) => ({ labels: { kind, name }, value: +isHung })),
+  },
   ofFlow('counter', 'stream_values.sent', 'Values sent on streams', 'valuesSent'),
   ofFlow('counter', 'stream_values.received', 'Values received on streams', 'valuesReceived'),
   ofFlow('counter', 'stream_values.dropped', 'Values dropped by overflow', 'valuesDropped'),
@@ -210,6 +234,9 @@ export function takeSnapshot(node: MeasuredNode): Snapshot {
     links,
     replicas: replicaReports(node),
     tallies: servicesOf(node.links)?.tallies?.report() ?? [],
+    jobs: servicesOf(node.links)?.tallies?.jobs.report() ?? [],
+    missing: servicesOf(node.links)?.instance?.missing().length,
+    hung: hungProviders(stats.calls && findFlow(node.links)),
     storeCalls: storeMetersOf(node.links)?.stats() ?? [],
     // Only the application's own: a released series keeps its labels.
     expected: servicesOf(node.links)?.tallies?.expected ?? new Set(),

@@ -1,10 +1,9 @@
 /** The problems that one node can see, by the rules of the dashboard. */
 import { type NodeStatus, STATUS_MS } from '../dashboard/protocol.ts'
-import { groupBy } from '../dashboard/server/model.ts'
-import { ProblemLog } from '../dashboard/server/problem-log.ts'
-import { allProblems } from '../dashboard/server/problems.ts'
-import { callsOf, keyOf } from '../dashboard/server/recent-calls.ts'
-import type { NodeView } from '../dashboard/server/view.ts'
+import { type NodeReport, groupBy } from '../problems/evidence.ts'
+import { ProblemLog } from '../problems/problem-log.ts'
+import { allProblems } from '../problems/find-problems.ts'
+import { callsOf, keyOf } from '../problems/recent-calls.ts'
 import { StatusReader, presentOf } from '../dashboard/status-reader.ts'
 import type { Link } from '../common/model/peer.ts'
 import type { Pid } from '../common/model/pid.ts'
@@ -37,10 +36,10 @@ const observerOf = nodePart((node: ClusterNode) => ({
 /**
  * Returns the gravest problem first, and none for an object that only looks like a node.
  *
- * @param links those that count
+ * @param links the links that count towards readiness
  */
 export function problemsOf(given: object, links: ReadonlyMap<Pid, Link>): HealthProblem[] {
-  const tallies = servicesOf(given)?.tallies
+  const { tallies, instance } = servicesOf(given) ?? {}
   if (tallies === undefined || !('stats' in given)) return []
   const node = given as ClusterNode
   const observer = observerOf(node)
@@ -51,7 +50,7 @@ export function problemsOf(given: object, links: ReadonlyMap<Pid, Link>): Health
   const earlier = observer.samples.filter(({ atMs }) => nowMs < atMs + SAMPLES.ageMsMax)
   const samples = [...(isDue ? earlier : earlier.slice(0, -1)), status].slice(-SAMPLES.max)
   observer.samples = samples
-  const peers = [...links].map(([pid, { state, reason, sinceMs }]): NodeView => {
+  const peers = [...links].map(([pid, { state, reason, sinceMs }]): NodeReport => {
     if (state !== 'down' && state !== 'unresponsive') return { pid, state: 'not opted in' }
     return { pid, state, problem: reason, ageMs: nowMs - sinceMs }
   })
@@ -62,7 +61,8 @@ export function problemsOf(given: object, links: ReadonlyMap<Pid, Link>): Health
     // Certificates expire by the calendar.
     nowMs: systemDate().getTime(),
   }
-  observer.log.update(allProblems(evidence, groupBy(callsOf(node.pid, samples), keyOf)), nowMs)
+  const calls = groupBy(callsOf(node.pid, samples), keyOf)
+  observer.log.update(allProblems(evidence, calls, { hosts: instance?.hosts.names() }), nowMs)
   return observer.log.present.map(({ type, tone, text, next, sinceMs }) => {
     const severity = tone === 'bad' ? 'error' : 'warning'
     return { type, severity, text, ...(next && { next }), ageMs: Math.round(nowMs - sinceMs) }

@@ -3,8 +3,8 @@ import { readFileSync } from 'node:fs'
 import { NEVER, catchError, EMPTY, interval, mergeMap, of, throwError, timer } from 'rxjs'
 import { expect, it } from 'vitest'
 import { ClusterWatch } from '../../src/dashboard/server/cluster-watch.ts'
-import { ProblemLog } from '../../src/dashboard/server/problem-log.ts'
-import { allProblems, clusterProblems } from '../../src/dashboard/server/problems.ts'
+import { ProblemLog } from '../../src/problems/problem-log.ts'
+import { allProblems } from '../../src/problems/find-problems.ts'
 import { serveDashboard } from '../../src/dashboard.ts'
 import { ENVELOPES, type NodeStatus } from '../../src/dashboard/protocol.ts'
 import { RELEASE } from '../../src/dashboard/release.ts'
@@ -144,7 +144,7 @@ it.each([
 ])('has one sentence for %j', (fields, sentence) => {
   const status = { links: [], replicas: [], ...fields } as unknown as NodeStatus
   const evidence = { recent: new Map([[1, [status]]]), claims: new Map(), nowMs: 0 }
-  const problems = clusterProblems({ ...evidence, nodes: [{ pid: 1, state: 'up', status }] })
+  const problems = allProblems({ ...evidence, nodes: [{ pid: 1, state: 'up', status }] })
   expect(problems.map(({ text }) => text)).toEqual([expect.stringContaining(sentence)])
 })
 
@@ -185,7 +185,7 @@ it('names a node whose reports fail, but not one that has not opted in', () => {
     { pid: 1, state: 'no data', problem: 'no answer' },
     { pid: 2, state: 'not opted in' },
   ] as const
-  const problems = clusterProblems({ nodes, recent: new Map(), claims: new Map(), nowMs: 0 })
+  const problems = allProblems({ nodes, recent: new Map(), claims: new Map(), nowMs: 0 })
   expect(problems.map(({ text }) => text)).toEqual(['Node 1 is not reporting: no answer.'])
 })
 

@@ -50,7 +50,8 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   'raft/store': { rank: 9, packages: ['rxjs'] },
   node: { rank: 9, packages: ['rxjs'] },
   'raft/backup': { rank: 10, packages: ['rxjs', 'node:*'] },
-  'dashboard/server': { rank: 11, packages: ['rxjs', 'node:*'] },
+  problems: { rank: 11, packages: [] },
+  'dashboard/server': { rank: 12, packages: ['rxjs', 'node:*'] },
   dashboard: { rank: 10, packages: ['rxjs', 'node:os', 'node:util'] },
   observability: { rank: 12, packages: ['rxjs'] },
   nestjs: {

@@ -92,3 +92,50 @@ tests:
           - { labels: '{alertname="LocksLost"}', value: 1 }
           - { labels: '{alertname="CallsFail",pid="1"}', value: 1 }
           - { labels: '{alertname="InstanceAlone",pid="1"}', value: 1 }
+  - name: nodes that disagree fire in the cluster bad, and their look-alikes in the cluster ok do not
+    interval: 1m
+    input_series:
+      - { series: 'rx_cluster_members{cluster="bad",pid="1",state="known"}', values: '1x30' }
+      - { series: 'rx_cluster_jobs_running{cluster="bad",pid="1",name="a"}', values: '1x30' }
+      - { series: 'rx_cluster_jobs_started_total{cluster="bad",pid="1",name="a"}', values: '1x30' }
+      - { series: 'rx_cluster_members{cluster="bad",pid="2",state="known"}', values: '1x30' }
+      - { series: 'rx_cluster_jobs_running{cluster="bad",pid="2",name="a"}', values: '1x30' }
+      - { series: 'rx_cluster_jobs_started_total{cluster="bad",pid="2",name="a"}', values: '1x30' }
+      - { series: 'rx_cluster_members{cluster="bad",pid="1",state="missing"}', values: '1x30' }
+      - { series: 'rx_cluster_jobs_subscribers{cluster="bad",name="b",state="standby"}', values: '1x30' }
+      - { series: 'rx_cluster_jobs_subscribers{cluster="bad",name="b",state="stopping"}', values: '1x30' }
+      - { series: 'rx_cluster_peer_restarts_total{cluster="bad",peer="3"}', values: '1x4 2x4 3x4 4x4 5x4 6x4 7x4' }
+      - { series: 'rx_cluster_links_lost_total{cluster="bad",peer="3"}', values: '1x4 2x4 3x4 4x4 5x4 6x4 7x4' }
+      - { series: 'rx_cluster_peer_restarts_total{cluster="bad",peer="4"}', values: '0+1x30' }
+      - { series: 'rx_cluster_links_lost_total{cluster="bad",peer="4"}', values: '1+1x30' }
+      - { series: 'rx_cluster_provider_hung{cluster="bad",kind="stream"}', values: '1x30' }
+      - { series: 'rx_cluster_calls_running{cluster="bad",kind="stream",side="provider"}', values: '2x30' }
+      - { series: 'rx_cluster_calls_total{cluster="bad",kind="stream",side="provider"}', values: '0x30' }
+      - { series: 'rx_cluster_provider_hung{cluster="ok",kind="stream"}', values: '0x30' }
+      - { series: 'rx_cluster_calls_running{cluster="ok",kind="stream",side="provider"}', values: '2x30' }
+      - { series: 'rx_cluster_calls_total{cluster="ok",kind="stream",side="provider"}', values: '0x30' }
+      # Two namespaces, withLock, two stores, an owner that is not scraped, and rolling restarts.
+      - { series: 'rx_cluster_members{cluster="ok",namespace="1",state="known"}', values: '1x30' }
+      - { series: 'rx_cluster_jobs_subscribers{cluster="ok",name="a",group="1",state="running"}', values: '1x30' }
+      - { series: 'rx_cluster_jobs_running{cluster="ok",pid="1",name="a"}', values: '1x30' }
+      - { series: 'rx_cluster_jobs_started_total{cluster="ok",pid="1",name="a"}', values: '1x30' }
+      - { series: 'rx_cluster_jobs_running{cluster="ok",pid="1",name="withLock"}', values: '1x30' }
+      - { series: 'rx_cluster_jobs_started_total{cluster="ok",pid="1",name="withLock"}', values: '1x30' }
+      - { series: 'rx_cluster_members{cluster="ok",namespace="2",state="known"}', values: '1x30' }
+      - { series: 'rx_cluster_jobs_subscribers{cluster="ok",name="a",group="2",state="running"}', values: '1x30' }
+      - { series: 'rx_cluster_jobs_running{cluster="ok",pid="2",name="a"}', values: '1x30' }
+      - { series: 'rx_cluster_jobs_started_total{cluster="ok",pid="2",name="a"}', values: '1x30' }
+      - { series: 'rx_cluster_jobs_running{cluster="ok",pid="2",name="withLock"}', values: '1x30' }
+      - { series: 'rx_cluster_jobs_started_total{cluster="ok",pid="2",name="withLock"}', values: '1x30' }
+      - { series: 'rx_cluster_jobs_subscribers{cluster="ok",name="b",state="standby"}', values: '1x30' }
+      - { series: 'rx_cluster_replica_leader_changes_total{cluster="ok"}', values: '1x20 3 1 4 1 4 1 3x3' }
+    promql_expr_test:
+      - expr: count by (alertname, cluster) (ALERTS{alertstate="firing"})
+        eval_time: 29m
+        exp_samples:
+          - { labels: '{alertname="ClusterSplit",cluster="bad"}', value: 1 }
+          - { labels: '{alertname="MembersMissing",cluster="bad"}', value: 1 }
+          - { labels: '{alertname="JobRunsTwice",cluster="bad"}', value: 1 }
+          - { labels: '{alertname="JobRunsNowhere",cluster="bad"}', value: 1 }
+          - { labels: '{alertname="CallsStuck",cluster="bad"}', value: 1 }
+          - { labels: '{alertname="PeerRestartsOften",cluster="bad"}', value: 2 }

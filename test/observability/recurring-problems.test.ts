@@ -1,6 +1,6 @@
 /** What a deploy does to links and leaders is not reported as a recurring problem. */
 import { expect, it } from 'vitest'
-import { tallyProblems } from '../../src/dashboard/server/tally-problems.ts'
+import { tallyProblems } from '../problems/worded.ts'
 import { metricsText } from '../../src/index.ts'
 import { simulate } from '../../src/testing.ts'
 

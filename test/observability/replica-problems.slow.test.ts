@@ -1,7 +1,7 @@
 /** Each problem of a replica shows in `health`, the metrics and `store status`, until it is cured. */
 import { NEVER } from 'rxjs'
 import { expect, it } from 'vitest'
-import { diagnose, warningsOf } from '../../src/dashboard/server/group-findings.ts'
+import { diagnose, warningsOf } from '../problems/worded.ts'
 import { surveyGroup } from '../../src/cli/store/survey.ts'
 import { health, metricsText } from '../../src/index.ts'
 import { openReplica } from '../../src/raft.ts'

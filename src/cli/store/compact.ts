@@ -7,7 +7,8 @@ import { askCompaction } from '../../raft/replication/admin/admin-requests.ts'
 import { escapeText, jsonLine } from '../../common/base/escape-text.ts'
 import { formatInteger } from '../numbers.ts'
 import { messageOf } from '../../common/base/thrown-text.ts'
-import { outageOf } from '../../dashboard/server/group-findings.ts'
+import { outageOf } from '../../problems/rules/survey.ts'
+import { messageOfFinding } from '../../problems/wording/survey.ts'
 import { surveyUntil } from './survey.ts'
 
 /** Compacts one member after another. It needs no majority, and exits with 1 if one fails. */
@@ -18,11 +19,9 @@ export function compact(config: string, options: StoreOptions): Promise<void> {
       [...survey.voters, ...survey.learners].includes(pid),
     )
     if (members.length === 0) {
-      const { problem, next } = outageOf(survey) ?? {
-        problem: 'no member of the group was found',
-        next: 'check that its nodes are running',
-      }
-      throw new CommandError(`${problem}: ${next}`)
+      const outage = outageOf(survey)
+      if (outage !== undefined) throw new CommandError(messageOfFinding(outage, survey.group))
+      throw new CommandError('no member of the group was found: check that its nodes are running')
     }
     for (const { pid, state, role, origin } of members) {
       const lost = node.links.pipe(

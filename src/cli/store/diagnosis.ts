@@ -1,15 +1,18 @@
 /** Judges which changes of a group's members are safe. */
 import {
-  type MemberAction,
-  SET_ASIDE,
   type Survey,
   foreignNodes,
   isMajority,
-  nodesText,
   outageOf,
   splitOf,
   workingOf,
-} from '../../dashboard/server/group-findings.ts'
+} from '../../problems/rules/survey.ts'
+import {
+  type MemberAction,
+  SET_ASIDE,
+  messageOfFinding,
+  nodesText,
+} from '../../problems/wording/survey.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import { formatCount } from '../numbers.ts'
 
@@ -24,7 +27,7 @@ export interface Objection {
 export function objectionTo(survey: Survey, action: MemberAction, pid: Pid): Objection | undefined {
   const { group, voters, learners, nodes } = survey
   const outage = outageOf(survey)
-  if (outage !== undefined) return { reason: `${outage.problem}: ${outage.next}`, mayPass: true }
+  if (outage !== undefined) return { reason: messageOfFinding(outage, group), mayPass: true }
   const isMember = voters.includes(pid) || learners.includes(pid)
   const target = nodes.find((one) => one.pid === pid)
   if (action !== 'remove' && foreignNodes(survey).some((one) => one === target)) {
@@ -33,7 +36,7 @@ export function objectionTo(survey: Survey, action: MemberAction, pid: Pid): Obj
     }
   }
   const split = splitOf(survey)
-  if (split !== undefined) return { reason: `${split.problem}: ${split.next}` }
+  if (split !== undefined) return { reason: messageOfFinding(split, group) }
   const isRunning = target?.role !== undefined && target.state !== 'failed'
   const missing = `node ${pid} has no running replica of "${group}"`
   const notRunning = `${missing}${target?.problem === undefined ? '' : ` (${target.problem})`}`

@@ -8,7 +8,8 @@ import { contactOf } from './member.ts'
 import { firstValueFrom } from 'rxjs'
 import { formatInteger } from '../numbers.ts'
 import { jsonLine } from '../../common/base/escape-text.ts'
-import { outageOf } from '../../dashboard/server/group-findings.ts'
+import { outageOf } from '../../problems/rules/survey.ts'
+import { messageOfFinding } from '../../problems/wording/survey.ts'
 import { surveyUntil } from './survey.ts'
 
 const COLUMNS: readonly Column<LockReport>[] = [
@@ -28,7 +29,7 @@ export function locks(config: string, options: StoreOptions): Promise<void> {
   return useNode(config, options, async (node) => {
     const survey = await surveyUntil(node, options, (one) => outageOf(one) === undefined)
     const outage = outageOf(survey)
-    if (outage !== undefined) throw new CommandError(`${outage.problem}: ${outage.next}`)
+    if (outage !== undefined) throw new CommandError(messageOfFinding(outage, survey.group))
     const held = await firstValueFrom(
       askLocks(node, contactOf(survey), options.group, options.timeout),
     )

@@ -1,6 +1,7 @@
 /** `rx-cluster store member`: adds, removes or replaces one member of a group. */
 import { ClusterError, isClusterError } from '../../common/model/cluster-error.ts'
-import { type MemberAction, workingOf } from '../../dashboard/server/group-findings.ts'
+import { workingOf } from '../../problems/rules/survey.ts'
+import type { MemberAction } from '../../problems/wording/survey.ts'
 import { objectionTo } from './diagnosis.ts'
 import { PID_MAX, type Pid } from '../../common/model/pid.ts'
 import { type StoreOptions, useNode, withStoreOptions } from './connection.ts'

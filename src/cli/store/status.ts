@@ -1,18 +1,16 @@
 /** `rx-cluster store status`: whether a group is healthy, and what to do if it is not. */
-import {
-  type CommandOf,
-  type Finding,
-  diagnose,
-  warningsOf,
-} from '../../dashboard/server/group-findings.ts'
+import { diagnose, warningsOf } from '../../problems/rules/survey.ts'
+import { type Clause, type CommandOf, clauseOf } from '../../problems/wording/survey.ts'
 import { type Column, printTable } from '../table.ts'
 import { type StoreOptions, useNode } from './connection.ts'
 import { type Survey, type Surveyed, surveyUntil } from './survey.ts'
 import { escapeText, jsonLine } from '../../common/base/escape-text.ts'
 import { formatCount, formatInteger } from '../numbers.ts'
 import { programName, quoted } from '../invocation.ts'
-import { duration } from '../../dashboard/server/format.ts'
-import { tallyProblems } from '../../dashboard/server/tally-problems.ts'
+import { duration } from '../../problems/format.ts'
+import { worded } from '../../problems/find-problems.ts'
+import { wordTally } from '../../problems/wording/tallies.ts'
+import { diagnoseTallies } from '../../problems/rules/tallies.ts'
 import { EXIT } from '../exit-codes.ts'
 import { paint } from '../colors.ts'
 
@@ -41,11 +39,11 @@ export function status(
     const survey = await surveyUntil(
       node,
       options,
-      (one) => options.wait !== true || diagnose(one, commandOf).length === 0,
+      (one) => options.wait !== true || diagnose(one).length === 0,
     )
     const { group, leader, voters, learners } = survey
-    const problems = diagnose(survey, commandOf)
-    const warnings = [...warningsOf(survey), ...recentOf(survey)]
+    const problems = diagnose(survey).map((one) => clauseOf(one, group, commandOf))
+    const warnings = [...warningsOf(survey).map((one) => clauseOf(one, group)), ...recentOf(survey)]
     const healthy = problems.length === 0
     const replicas = survey.nodes
       .map((one): Row => {
@@ -73,16 +71,16 @@ export function status(
 }
 
 /** Returns what comes and goes at the members. It does not make the group unhealthy. */
-function recentOf({ group, nodes, voters }: Survey): Finding[] {
+function recentOf({ group, nodes, voters }: Survey): Clause[] {
   const counts = new Map([[group, voters.length]])
   const witnesses = nodes.map(({ pid, tallies = [] }) => ({ pid, tallies, voters: counts }))
   const clause = (text = ''): string => text.charAt(0).toLowerCase() + text.slice(1, -1)
-  return tallyProblems(witnesses).map(({ type, text, next, ageMs }) => {
+  return worded(diagnoseTallies(witnesses), wordTally).map(({ type, text, next, ageMs }) => {
     return { problem: clause(text), next: clause(next), type, ageMs }
   })
 }
 
-function printFinding(mark: string, { problem, next, ageMs }: Finding): void {
+function printFinding(mark: string, { problem, next, ageMs }: Clause): void {
   const since = ageMs === undefined ? '' : `\n  since: ${duration(Math.max(1_000, ageMs))} ago`
   const painted = paint('problem', mark, process.stdout)
   console.log(`\n${painted} ${escapeText(problem)}\n  next: ${escapeText(next)}${since}`)

@@ -14,7 +14,7 @@ import {
   tap,
   timer,
 } from 'rxjs'
-import { type Survey, type Surveyed, membershipOf } from '../../dashboard/server/group-findings.ts'
+import { type Survey, type Surveyed, membershipOf } from '../../problems/rules/survey.ts'
 import type { StoreReply } from '../../raft/store/client/store-requests.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'
 import type { Pid } from '../../common/model/pid.ts'

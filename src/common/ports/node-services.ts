@@ -3,6 +3,7 @@ import type { Observable, Unsubscribable } from 'rxjs'
 import type { Limits } from '../model/limits.ts'
 import type { Pid } from '../model/pid.ts'
 import type { DiscoveringNode } from './discovering-node.ts'
+import type { InstanceView } from './instance-view.ts'
 import type { LateSubscriptions } from './late-subscriptions.ts'
 import type { Loopback } from './loopback.ts'
 import type { Channel, Mailbox } from './mailbox.ts'
@@ -23,6 +24,8 @@ export interface NodeServices {
   readonly watchers: Watchers
   readonly late: LateSubscriptions
   readonly tallies?: Tallies
+  /** Present once `joinCluster` has returned the node, until it closes. */
+  instance?: InstanceView | undefined
   /** Whether `joinCluster` has chosen the pid, which a later process may get too. */
   readonly hasChosenPid: boolean
   /** Returns whether DNS, a seed or `admit` has brought a peer, and the config does not list it. */

@@ -1,7 +1,9 @@
 /** Counts what happens at a node, by type and name, for its metrics and its list of problems. */
 import { Subject } from 'rxjs'
+import { remember } from '../base/remember.ts'
 import type { NodeEvent } from '../model/node-event.ts'
 import type { Pid } from '../model/pid.ts'
+import { JobSubscribers } from './job-subscribers.ts'
 
 /** What is counted. The comments say what the names are. */
 export type TallyType =
@@ -36,6 +38,8 @@ export type TallyType =
 
 /** Occurrences that are closer together than this belong to one episode. */
 export const EPISODE_GAP_MS = 120_000
+/** Kubernetes doubles the pause before each restart of a crashed container, up to this. */
+const BACK_OFF_MS_MAX = 300_000
 /** Names may be made from data. Beyond these limits they are counted as `_OTHER`. */
 const NAMES_MAX = 256
 const NAME_LENGTH_MAX = 512
@@ -55,6 +59,8 @@ export class Tally {
   count = 0
   firstMs = -Infinity
   lastMs = -Infinity
+  /** When the episode ends, unless there is a further occurrence. */
+  endMs = -Infinity
 }
 
 /** The tallies of one node. */
@@ -64,6 +70,9 @@ export class Tallies {
   readonly added = new Subject<{ readonly type: TallyType; readonly name: string }>()
   /** The error codes that are no failure of a job: see `expectErrors`. */
   readonly expected = new Set<string>()
+  readonly jobs = new JobSubscribers()
+  /** The last process of each peer, until it says goodbye. The node itself forgets absent peers. */
+  readonly #incarnations = new Map<Pid, string>()
   readonly #byType = new Map<TallyType, Map<string, Tally>>()
   readonly #up = new Set<Pid>()
 
@@ -85,16 +94,17 @@ export class Tallies {
     return tally
   }
 
-  add(type: TallyType, name: string): void {
+  add(type: TallyType, name: string, gapMs: number = EPISODE_GAP_MS): void {
     const tally = this.of(type, name)
     const nowMs = this.nowMs()
-    if (nowMs >= tally.lastMs + EPISODE_GAP_MS) {
+    if (nowMs >= tally.endMs) {
       tally.count = 0
       tally.firstMs = nowMs
     }
     tally.total++
     tally.count++
     tally.lastMs = nowMs
+    tally.endMs = nowMs + gapMs
     if (this.added.observed) this.added.next({ type, name })
   }
 
@@ -112,19 +122,33 @@ export class Tallies {
   onEvent(event: NodeEvent): void {
     this.of('event', event.type).total++
     if (event.channel !== undefined) return
-    if (event.type === 'peer-restarted') this.add('peer-restarted', `${event.pid}`)
-    if (event.type !== 'link' || event.occasional || event.state === 'connecting') return
+    if (event.type === 'peer-restarted' || event.type === 'accepted-by-peer') {
+      const { type, pid, incarnation } = event
+      const former = this.#incarnations.get(pid) ?? incarnation
+      remember(this.#incarnations, pid, incarnation, NAMES_MAX)
+      if (type === 'peer-restarted' || former !== incarnation) this.#onRestart(pid)
+    }
+    if (event.type !== 'link' || event.state === 'connecting') return
+    if (event.goodbye || event.occasional) this.#incarnations.delete(event.pid)
+    if (event.occasional) return
     if (event.state === 'up') this.#up.add(event.pid)
     else if (this.#up.delete(event.pid) && event.state !== 'idle' && !event.goodbye) {
       this.add('link-lost', `${event.pid}`)
     }
   }
 
+  /** The longer a crashed peer was away, the longer its episode waits for the next restart. */
+  #onRestart(pid: Pid): void {
+    const lostMs = this.#byType.get('link-lost')?.get(`${pid}`)?.lastMs ?? -Infinity
+    const awayMs = lostMs > this.of('peer-restarted', `${pid}`).lastMs ? this.nowMs() - lostMs : 0
+    this.add('peer-restarted', `${pid}`, EPISODE_GAP_MS + Math.min(BACK_OFF_MS_MAX, 2 * awayMs))
+  }
+
   report(): TallyReport[] {
     const nowMs = this.nowMs()
     return [...this.#byType].flatMap(([type, names]) =>
-      [...names].map(([name, { total, count, firstMs, lastMs }]): TallyReport => {
-        if (nowMs >= lastMs + EPISODE_GAP_MS) return { type, name, total }
+      [...names].map(([name, { total, count, firstMs, lastMs, endMs }]): TallyReport => {
+        if (nowMs >= endMs) return { type, name, total }
         const episode = [count, Math.round(nowMs - firstMs), Math.round(nowMs - lastMs)] as const
         return { type, name, total, episode }
       }),

@@ -1,8 +1,10 @@
 /** The topics and the jobs of all nodes. */
 import type { VNode } from 'preact'
 import type { TallyType } from '../../common/ports/tallies.ts'
-import { amount, ranges, sum } from '../server/format.ts'
+import { jobRuns } from '../../problems/evidence.ts'
+import { amount, sum } from '../../problems/format.ts'
 import type { NodeView } from '../server/view.ts'
+import { useNames } from './hosts.tsx'
 import { Panel, Scroll } from './parts.tsx'
 import { type Column, Filter, Table, measure } from './table.tsx'
 
@@ -20,7 +22,8 @@ const badIfAny = (value: number | null | undefined): VNode => (
 
 export function Topics({ nodes }: Props): VNode {
   const totals = totalsOf(nodes)
-  const pidsOf = (key: string): string => ranges([...(totals.get(key)?.keys() ?? [])]) || '–'
+  const { list } = useNames()
+  const pidsOf = (key: string): string => list([...(totals.get(key)?.keys() ?? [])]) || '–'
   const columns: Column<string>[] = [
     { title: 'Topic', value: (name) => name },
     { title: 'Publishers', value: (name) => pidsOf(`published ${name}`) },
@@ -35,17 +38,18 @@ export function Topics({ nodes }: Props): VNode {
 
 export function Jobs({ nodes }: Props): VNode {
   const totals = totalsOf(nodes)
+  const { list } = useNames()
+  const runs = jobRuns(nodes)
   const runningOn = (name: string): number[] =>
-    [...(totals.get(`job-started ${name}`) ?? [])]
-      .filter(([pid, started]) => started > (totals.get(`job-ended ${name}`)?.get(pid) ?? 0))
-      .map(([pid]) => pid)
+    (runs.get(name) ?? []).filter(({ isRunning }) => isRunning).map(({ pid }) => pid)
   const columns: Column<string>[] = [
     { title: 'Job', value: (name) => name },
-    { title: 'Running on', value: (name) => ranges(runningOn(name)) || '–' },
+    { title: 'Running on', value: (name) => list(runningOn(name)) || '–' },
     measure('Started', (name) => total(totals, `job-started ${name}`)),
     measure('Failed', (name) => total(totals, `job-failed ${name}`), badIfAny),
   ]
-  const rows = namesOf(nodes, 'job-started')
+  const subscribed = nodes.flatMap(({ status }) => status?.jobs ?? []).map(({ name }) => name)
+  const rows = [...new Set([...runs.keys(), ...subscribed])].sort()
   return <List title="Jobs" empty="No node has run a job." columns={columns} rows={rows} />
 }
 

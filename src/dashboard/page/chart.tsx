@@ -2,7 +2,7 @@
 import type { VNode } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import Plot from 'uplot'
-import { amount, clock, percent } from '../server/format.ts'
+import { amount, clock, percent } from '../../problems/format.ts'
 
 const HEIGHT_PX = 116
 const SPAN_MS_MIN = 30_000

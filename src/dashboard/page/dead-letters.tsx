@@ -2,9 +2,10 @@
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
 import type { ClusterView, DeadLetterView } from '../server/view.ts'
-import { amount, clock, sum } from '../server/format.ts'
-import { groupBy } from '../server/model.ts'
+import { amount, clock, sum } from '../../problems/format.ts'
+import { groupBy } from '../../problems/evidence.ts'
 import { useChoice } from './choices.tsx'
+import { useNames } from './hosts.tsx'
 import { Badge, Panel, Scroll } from './parts.tsx'
 import { Filter, matches } from './table.tsx'
 
@@ -12,9 +13,10 @@ export function DeadLetters({ view }: { readonly view: ClusterView }): VNode {
   // New dead letters must not push away the one that is being read.
   const [held, setHeld] = useState<readonly DeadLetterView[] | undefined>(undefined)
   const [filter] = useChoice('letters.filter')
+  const { label } = useNames()
   const letters = held ?? view.deadLetters
   const shown = letters.filter(({ from, to, reason, channel }) =>
-    matches(filter, [from, to, reason, channel]),
+    matches(filter, [label(from), to && label(to), reason, channel]),
   )
   const onToggle = (): void =>
     setHeld(document.querySelector('.letter[open]') ? letters : undefined)
@@ -45,7 +47,7 @@ export function DeadLetters({ view }: { readonly view: ClusterView }): VNode {
             <summary>
               <span class="muted">{clock(atMs)}</span>{' '}
               <span>
-                {from} → {to ?? '?'}
+                {label(from)} → {to === undefined ? '?' : label(to)}
               </span>{' '}
               <span>{reason}</span> <span class="muted">{channel}</span>
             </summary>
@@ -53,7 +55,7 @@ export function DeadLetters({ view }: { readonly view: ClusterView }): VNode {
               {outcome === 'unknown' ? 'It may have arrived.' : 'It was not delivered.'} {detail}
             </p>
             {content === undefined ? (
-              <p class="muted">Node {from} does not allow payloads.</p>
+              <p class="muted">Node {label(from)} does not allow payloads.</p>
             ) : (
               <pre>{content}</pre>
             )}

@@ -1,15 +1,20 @@
 /** The leader, lag and locks of each group. */
 import type { VNode } from 'preact'
 import type { LockList } from '../protocol.ts'
-import { duration, percent, size } from '../server/format.ts'
-import type { Group, Member } from '../server/model.ts'
+import { duration, percent, size } from '../../problems/format.ts'
+import type { Group, Member } from '../../problems/evidence.ts'
 import { type LockReport, NEARLY_FULL } from '../../raft/replication/admin/report.ts'
+import { NodeName } from './hosts.tsx'
 import { Badge, Panel, Scroll } from './parts.tsx'
 import { type Column, Filter, Table, measure } from './table.tsx'
 
 const LOCK_COLUMNS: readonly Column<LockReport>[] = [
   { title: 'Lock', value: ({ name }) => name },
-  { title: 'Holder', value: ({ holder }) => holder ?? '?' },
+  {
+    title: 'Holder',
+    value: ({ holder }) => holder ?? '?',
+    show: ({ holder }) => (holder === null ? '?' : <NodeName pid={holder} />),
+  },
   measure('Token', ({ token }) => token, String),
   measure('Held for', ({ heldMs }) => heldMs, duration),
   measure('Waiting', ({ waiting }) => waiting),

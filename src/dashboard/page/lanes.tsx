@@ -1,9 +1,10 @@
 /** Marble lanes: one per peer, with sent envelopes above the line and received ones below. */
 import type { VNode } from 'preact'
 import type { Marble } from '../server/view.ts'
+import { NodeName } from './hosts.tsx'
 import type { LinkStatus } from '../protocol.ts'
-import { amount } from '../server/format.ts'
-import { hasFailed } from '../server/model.ts'
+import { amount } from '../../problems/format.ts'
+import { hasFailed } from '../../problems/evidence.ts'
 
 /** The time that a lane shows. */
 export const WINDOW_MS = 10_000
@@ -48,7 +49,7 @@ export function Lane({ peer, link, marbles, nowMs, selected, select }: LaneProps
   return (
     <div class={hasFailed(state) ? 'lane bad' : 'lane'} role="toolbar" aria-label={`Peer ${peer}`}>
       <p>
-        Peer {peer}
+        Peer <NodeName pid={peer} />
         <small class="muted">
           {note}
           {inFlight > 0 && ` · ${amount(inFlight)} in flight`}

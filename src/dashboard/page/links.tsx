@@ -2,7 +2,9 @@
 import type { VNode } from 'preact'
 import { useMemo } from 'preact/hooks'
 import type { NodeView } from '../server/view.ts'
-import { type Cell, type LinkKind, hasFailed } from '../server/model.ts'
+import { hasFailed } from '../../problems/evidence.ts'
+import { labelOf } from '../../problems/format.ts'
+import type { Cell, LinkKind } from './matrix.ts'
 import { Panel } from './parts.tsx'
 
 const WIDTH_PX_MAX = 560
@@ -13,6 +15,7 @@ const UPRIGHT_DIGITS_MAX = 3
 const SPACED_MAX = 20
 /** Below this size of a cell, a label would overlap the next one. */
 const LABEL_PX = 10
+const NAME_LENGTH_MAX = 12
 const CUTS_MAX = 100
 const LEGEND: readonly (readonly [LinkKind, string])[] = [
   ['up', 'Up'],
@@ -30,7 +33,7 @@ interface LinksProps {
 
 export function Links({ nodes, matrix }: LinksProps): VNode {
   const isDense = nodes.length > SPACED_MAX
-  const digits = String(nodes.at(-1)?.pid ?? 0).length
+  const digits = Math.max(1, ...nodes.map((node) => shortName(node).length))
   // The panel's share of `.overview`, less the margins and the labels.
   const roomPx = (innerWidth < 1_000 ? 1 : 0.45) * innerWidth - 120 - digits * DIGIT_PX
   const fitPx =
@@ -38,9 +41,16 @@ export function Links({ nodes, matrix }: LinksProps): VNode {
   const size = Math.max(3, Math.min(nodes.length < 5 ? 42 : 32, fitPx))
   const step = size >= LABEL_PX ? 1 : 5 * Math.ceil(8 / size)
   const isTurned = digits > UPRIGHT_DIGITS_MAX || (step === 1 && digits * DIGIT_PX > size - 2)
-  const label = ({ pid, state }: NodeView, index: number, scope: 'col' | 'row'): VNode => (
-    <th scope={scope} aria-label={`Node ${pid}`} class={hasFailed(state) ? 'bad' : 'muted'}>
-      {(index === 0 || (index + 1) % step === 0 || hasFailed(state)) && <span>{pid}</span>}
+  const label = ({ pid, state, host }: NodeView, index: number, scope: 'col' | 'row'): VNode => (
+    <th
+      scope={scope}
+      aria-label={`Node ${labelOf(pid, host)}`}
+      title={labelOf(pid, host)}
+      class={hasFailed(state) ? 'bad' : 'muted'}
+    >
+      {(index === 0 || (index + 1) % step === 0 || hasFailed(state)) && (
+        <span>{shortName({ pid, host })}</span>
+      )}
     </th>
   )
   const cuts = matrix.flat().filter(({ isCut }) => isCut)
@@ -84,6 +94,12 @@ export function Links({ nodes, matrix }: LinksProps): VNode {
       )}
     </Panel>
   )
+}
+
+/** Pods differ in the ends of their names, and machines in the part before the domain. */
+function shortName({ pid, host = `${pid}` }: Pick<NodeView, 'pid' | 'host'>): string {
+  const name = host.replace(/\.[a-z][^:]*/i, '')
+  return name.length > NAME_LENGTH_MAX ? `…${name.slice(1 - NAME_LENGTH_MAX)}` : name
 }
 
 /** A row is rendered only when it changes: 100 nodes have 10,000 cells. */

@@ -5,9 +5,10 @@ import type { Marble, MarbleBatch, NodeView } from '../server/view.ts'
 import { isGroupChannel } from '../../common/model/channel.ts'
 import { useChoice } from './choices.tsx'
 import { Downloads } from './downloads.tsx'
-import { clock, plural } from '../server/format.ts'
+import { clock, plural } from '../../problems/format.ts'
+import { useNames } from './hosts.tsx'
 import { Lane, WINDOW_MS, titleOf } from './lanes.tsx'
-import { groupBy } from '../server/model.ts'
+import { groupBy } from '../../problems/evidence.ts'
 import { Panel } from './parts.tsx'
 
 const LANES_MAX = 8
@@ -26,6 +27,7 @@ export function Messages({ node, source }: MessagesProps): VNode {
   const [page, setPage] = useState(0)
   const shown = paused ?? live
   const marbles = shown.marbles.filter(({ channel }) => showsGroups || !isGroupChannel(channel))
+  const name = useNames().label(node.pid)
   const lanes = groupBy(marbles, ({ peer }) => peer)
   const links = new Map(node.status?.links.map((link) => [link[0], link]))
   const peers = [...new Set([...links.keys(), ...lanes.keys()])].sort((a, b) => a - b)
@@ -44,7 +46,7 @@ export function Messages({ node, source }: MessagesProps): VNode {
     // The focused marble is about to scroll away.
     pauseButton.current?.focus()
   }
-  const problem = node.status === undefined ? `Node ${node.pid}: ${node.state}` : live.problem
+  const problem = node.status === undefined ? `Node ${name}: ${node.state}` : live.problem
   const tools = (
     <>
       <label>
@@ -67,7 +69,7 @@ export function Messages({ node, source }: MessagesProps): VNode {
   )
   return (
     <Panel
-      title={`Messages of node ${node.pid}`}
+      title={`Messages of node ${name}`}
       note="Sampled: busy lanes show only a few"
       tools={tools}
     >

@@ -1,8 +1,10 @@
 /** One line for each node. */
 import type { VNode } from 'preact'
-import { amount, duration, sum } from '../server/format.ts'
-import { hasFailed } from '../server/model.ts'
-import type { ClusterView, NodeView, Problem } from '../server/view.ts'
+import { amount, duration, labelOf, sum } from '../../problems/format.ts'
+import { hasFailed } from '../../problems/evidence.ts'
+import type { ClusterView, NodeView } from '../server/view.ts'
+import type { Problem } from '../../problems/problem.ts'
+import { NodeName } from './hosts.tsx'
 import { Badge, Choice, Panel, Scroll } from './parts.tsx'
 import { type Column, Filter, Table, measure } from './table.tsx'
 
@@ -29,15 +31,15 @@ export function Nodes({ view: { nodes, problems }, chosen, choose }: NodesProps)
   const columns: Column<NodeView>[] = [
     {
       title: 'Node',
-      value: ({ pid }) => pid,
-      show: ({ pid }) => (
+      value: ({ pid, host }) => labelOf(pid, host),
+      show: ({ pid, host }) => (
         <Choice
           group="node"
-          label={`Node ${pid}`}
+          label={`Node ${labelOf(pid, host)}`}
           isChosen={pid === chosen}
           choose={() => choose(pid)}
         >
-          {pid}
+          <NodeName pid={pid} />
         </Choice>
       ),
     },
@@ -60,16 +62,15 @@ export function Nodes({ view: { nodes, problems }, chosen, choose }: NodesProps)
       },
     },
     {
-      title: 'Host',
+      title: nodes.every(({ host }) => host) ? 'Name' : 'Host',
       value: ({ status }) =>
         status?.process && `${status.process.name ?? ''} ${status.process.host}`,
-      show: ({ status }) => {
+      show: ({ status, host: shown }) => {
         const { name, host = '–' } = status?.process ?? {}
-        return name === undefined ? (
-          host
-        ) : (
+        if (shown !== undefined) return name ?? '–'
+        return (
           <>
-            {name} <span class="muted">{host}</span>
+            {name} <span class={name === undefined ? 'word' : 'word muted'}>{host}</span>
           </>
         )
       },

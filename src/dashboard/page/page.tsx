@@ -6,11 +6,13 @@ import { isPid } from '../../common/model/pid.ts'
 import { Jobs, Topics } from './activity.tsx'
 import { useChoice } from './choices.tsx'
 import { DeadLetters } from './dead-letters.tsx'
-import { plural } from '../server/format.ts'
+import { plural } from '../../problems/format.ts'
 import { Groups } from './groups.tsx'
+import { HostNames } from './hosts.tsx'
+import { matrixOf } from './matrix.ts'
 import { Links } from './links.tsx'
 import { Messages } from './messages.tsx'
-import { groupsOf, hasFailed, matrixOf } from '../server/model.ts'
+import { groupsOf, hasFailed } from '../../problems/evidence.ts'
 import { Nodes } from './nodes.tsx'
 import { Badge } from './parts.tsx'
 import { Problems } from './problems.tsx'
@@ -50,8 +52,10 @@ function Page(): VNode {
   const { nodes } = view
   const groups = groupsOf(nodes)
   const node = nodes.find((one) => one.pid === view.chosen)
+  const hosts = new Map(nodes.flatMap(({ pid: one, host }) => (host ? [[one, host]] : [])))
+  const longest = Math.max(0, ...[...hosts.values()].map(({ length }) => length))
   return (
-    <>
+    <HostNames.Provider value={hosts}>
       <header>
         <img src="icon.svg" alt="" width={24} height={24} />
         <h1>{view.name}</h1>
@@ -66,12 +70,15 @@ function Page(): VNode {
           rx-cluster · read-only · <a href="LICENSES.txt">licences</a>
         </p>
       </header>
-      <main class={isLost ? 'stale' : ''}>
+      <main
+        class={isLost ? 'stale' : ''}
+        style={{ '--lane-label': `clamp(130px, ${8 * longest}px, 30vw)` }}
+      >
         <Problems view={view} />
         <Nodes view={view} chosen={chosen ?? view.chosen} choose={(one) => choose(`${one}`)} />
         {groups.length > 0 && <Groups groups={groups} />}
         <div class="overview">
-          <Links nodes={nodes} matrix={matrixOf(nodes)} />
+          <Links nodes={nodes} matrix={matrixOf(view)} />
           <Services view={view} />
         </div>
         {view.service && (
@@ -85,7 +92,7 @@ function Page(): VNode {
         <Traffic view={view} />
         <DeadLetters view={view} />
       </main>
-    </>
+    </HostNames.Provider>
   )
 }
 

@@ -55,3 +55,13 @@ export function Scroll({ children }: Parent): VNode {
     </div>
   )
 }
+
+/** Text that wraps at spaces, and not at the hyphens and slashes inside a name. */
+export function Words({ text }: { readonly text: string }): VNode {
+  const parts = text.split(/( )/)
+  return (
+    <span>
+      {parts.map((part) => (/[-/]/.test(part) ? <span class="word">{part}</span> : part))}
+    </span>
+  )
+}

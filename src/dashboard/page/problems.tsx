@@ -1,9 +1,11 @@
 /** What is wrong, in sentences. */
 import type { VNode } from 'preact'
-import { clock, nodesText, plural } from '../server/format.ts'
+import { useContext } from 'preact/hooks'
+import { clock, namingBy, plural } from '../../problems/format.ts'
 import type { ClusterView } from '../server/view.ts'
 import { useChoice } from './choices.tsx'
-import { Scroll } from './parts.tsx'
+import { HostNames } from './hosts.tsx'
+import { Scroll, Words } from './parts.tsx'
 
 export function Problems({
   view: { problems, pastProblems, nodes },
@@ -11,6 +13,7 @@ export function Problems({
   readonly view: ClusterView
 }): VNode {
   const [, chooseService] = useChoice('service')
+  const nodesText = namingBy(useContext(HostNames))
   const silent = nodes.filter(({ status }) => status === undefined).map(({ pid }) => pid)
   const tone = problems[0]?.tone ?? (silent.length > 0 ? 'quiet' : 'good')
   return (
@@ -22,7 +25,7 @@ export function Problems({
           </b>{' '}
           {silent.length > 0 &&
             silent.length < nodes.length &&
-            `There is no report from ${nodesText(silent)}.`}
+            `There is no report from ${nodesText(...silent)}.`}
         </p>
       ) : (
         <Scroll>
@@ -31,7 +34,7 @@ export function Problems({
               <li>
                 <b class={own}>{own === 'bad' ? 'Error' : 'Warning'}</b>
                 <p>
-                  {text} <span class="muted">{next}</span>
+                  <Words text={text} /> <span class="muted">{next}</span>
                   {service !== undefined && (
                     <button onClick={() => chooseService(service)}>Show the calls</button>
                   )}
@@ -53,7 +56,7 @@ export function Problems({
               {pastProblems.map(({ tone: own, text, sinceMs, untilMs = sinceMs }) => (
                 <li>
                   <b class="muted">{own === 'bad' ? 'Error' : 'Warning'}</b>
-                  <span>{text}</span>
+                  <Words text={text} />
                   <span class="muted">
                     {clock(sinceMs)} to {clock(untilMs)}
                   </span>

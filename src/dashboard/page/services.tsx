@@ -1,10 +1,12 @@
 /** The calls of each service: rate, errors and duration, in all and for each node. */
 import type { VNode } from 'preact'
-import { amount, duration, percent, ranges } from '../server/format.ts'
-import type { CallMeasures, ChosenService, ClusterView, ServiceView } from '../server/view.ts'
+import { amount, duration, percent } from '../../problems/format.ts'
+import type { ChosenService, ClusterView, ServiceView } from '../server/view.ts'
+import type { CallMeasures } from '../../problems/recent-calls.ts'
 import { Chart } from './chart.tsx'
 import { useChoice } from './choices.tsx'
-import { Choice, Panel, Scroll } from './parts.tsx'
+import { NodeName, useNames } from './hosts.tsx'
+import { Choice, Panel, Scroll, Words } from './parts.tsx'
 import { type Column, Filter, Table, measure } from './table.tsx'
 
 const COLOURS = 8
@@ -34,6 +36,7 @@ export function Services({
   readonly view: ClusterView
 }): VNode {
   const [wanted, choose] = useChoice('service')
+  const { list } = useNames()
   const chosen = wanted || (service?.key ?? '')
   const side = chosen.startsWith('caller') ? 'caller' : 'provider'
   const rank = ({ key }: ServiceView): number =>
@@ -47,12 +50,12 @@ export function Services({
       value: ({ name }) => name,
       show: ({ key, name }) => (
         <Choice group="service" label={name} isChosen={key === chosen} choose={() => choose(key)}>
-          {name}
+          <Words text={name} />
         </Choice>
       ),
     },
     { title: 'Kind', value: ({ kind }) => kind },
-    { title: 'Nodes', value: ({ pids }) => ranges(pids) },
+    { title: 'Nodes', value: ({ pids }) => list(pids) },
     ...MEASURES,
   ]
   const tools = (
@@ -95,17 +98,18 @@ export function Calls({
   readonly service: ChosenService
   readonly times: readonly number[]
 }): VNode {
+  const { label } = useNames()
   const { key, nodes } = service
   const [side, , ...name] = key.split(' ')
   const colourOf = (node: NodeRow): string => `line-${nodes.indexOf(node) % COLOURS}`
   const columns: Column<NodeRow>[] = [
     {
       title: 'Node',
-      value: ({ pid }) => pid,
+      value: ({ pid }) => label(pid),
       show: (node) => (
         <>
           <i class="swatch" style={{ background: `var(--${colourOf(node)})` }} />
-          {node.pid}
+          <NodeName pid={node.pid} />
         </>
       ),
     },
@@ -137,7 +141,7 @@ export function Calls({
               showsHighest
               format={format}
               series={histories.map(([node, points]) => ({
-                label: `node ${node.pid}`,
+                label: `node ${label(node.pid)}`,
                 colour: colourOf(node),
                 values: times.map((atMs) => points.get(atMs)?.[field] ?? null),
               }))}

@@ -1,7 +1,8 @@
 /** Tables that sort and filter. */
 import type { ComponentChildren, VNode } from 'preact'
-import { amount } from '../server/format.ts'
+import { amount } from '../../problems/format.ts'
 import { useChoice } from './choices.tsx'
+import { Words } from './parts.tsx'
 
 type Value = string | number | null | undefined
 
@@ -79,7 +80,7 @@ export function Table<Row>(props: TableProps<Row>): VNode {
               {columns
                 .slice(0, note === undefined ? undefined : 2)
                 .map(({ value, show, isMeasure }, index) => {
-                  const content = show ? show(row) : (value(row) ?? '–')
+                  const content = show ? show(row) : <Words text={`${value(row) ?? '–'}`} />
                   if (index === 0) return <th scope="row">{content}</th>
                   return <td class={isMeasure ? 'number' : ''}>{content}</td>
                 })}

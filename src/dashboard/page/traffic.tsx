@@ -3,6 +3,7 @@ import type { VNode } from 'preact'
 import type { ClusterView, Measures } from '../server/view.ts'
 import { Chart } from './chart.tsx'
 import { useChoice } from './choices.tsx'
+import { useNames } from './hosts.tsx'
 import { Panel } from './parts.tsx'
 
 /** The title of each chart, and its measures by label. */
@@ -14,10 +15,11 @@ const CHARTS: readonly (readonly [string, Readonly<Record<string, keyof Measures
 
 export function Traffic({ view }: { readonly view: ClusterView }): VNode {
   const [scope, setScope] = useChoice('traffic')
+  const { label } = useNames()
   const points = scope === 'node' ? view.chosenHistory : view.history
   const tools = ['', 'node'].map((value) => (
     <button aria-pressed={scope === value} onClick={() => setScope(value)}>
-      {value ? `Node ${view.chosen}` : 'All nodes'}
+      {value ? `Node ${label(view.chosen)}` : 'All nodes'}
     </button>
   ))
   return (

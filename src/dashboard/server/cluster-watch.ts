@@ -4,10 +4,14 @@ import { type NodeStatus, STATUS_MS } from '../protocol.ts'
 import { regularPids } from '../../common/model/peer.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'
-import type { ClusterView, DeadLetterView, Measures, NodeView, Point, Problem } from './view.ts'
-import { groupsOf, hasFailed } from './model.ts'
-import { ProblemLog } from './problem-log.ts'
-import { allProblems } from './problems.ts'
+import type { ClusterView, DeadLetterView, Measures, NodeView, Point } from './view.ts'
+import { groupsOf, hasFailed } from '../../problems/evidence.ts'
+import { ProblemLog } from '../../problems/problem-log.ts'
+import { allProblems } from '../../problems/find-problems.ts'
+import type { Problem } from '../../problems/problem.ts'
+import { Agreement } from '../../problems/rules/agreement.ts'
+import type { Hosts } from '../../common/ports/instance-view.ts'
+import { servicesOf } from '../../common/ports/node-services.ts'
 import { ServiceWatch } from './service-watch.ts'
 import { roundTrips } from './watch-node.ts'
 import { hasJoined, watchMembers } from './watch-members.ts'
@@ -39,10 +43,14 @@ export class ClusterWatch {
   readonly #log = new ProblemLog()
   /** The members of each group, which matter most when none of them reports. */
   readonly #groups = new Map<string, readonly Pid[]>()
+  readonly #agreement: Agreement
+  readonly #hosts: Hosts | undefined
   #lastId = 0
 
   constructor(client: ClusterNode) {
     this.#client = client
+    this.#agreement = new Agreement(hasJoined(client))
+    this.#hosts = servicesOf(client)?.instance?.hosts
     this.pids = regularPids(client.peers.value).sort((a, b) => a - b)
   }
 
@@ -61,11 +69,12 @@ export class ClusterWatch {
       .sort((a, b) => a.name.localeCompare(b.name))
     const key =
       wanted ?? this.#log.present.find(({ service }) => service)?.service ?? provided[0]?.key
+    const hosts = this.#hosts?.names()
     return {
       name: this.#client.cluster,
       problems: this.#log.present,
       pastProblems: this.#log.past,
-      nodes: this.#sortedNodes(),
+      nodes: this.#sortedNodes().map((node) => ({ ...node, host: hosts?.get(node.pid) })),
       services,
       service: key === undefined ? undefined : this.#services.detailsOf(key),
       deadLetters: this.#deadLetters,
@@ -81,6 +90,10 @@ export class ClusterWatch {
 
   #update(node: NodeView): void {
     const { pid, status } = node
+    // Releases before 0.6.0, which report no jobs, name their host only in their status.
+    const peer = this.#client.peers.value.get(pid)
+    if (peer !== undefined && status?.jobs === undefined)
+      this.#hosts?.add(peer, status?.process?.host)
     if (status === undefined) this.#recent.delete(pid)
     else {
       const isRecent = ({ atMs }: NodeStatus): boolean =>
@@ -132,7 +145,8 @@ export class ClusterWatch {
     }
     for (const { name, pids } of groupsOf(nodes)) this.#groups.set(name, pids)
     const evidence = { nodes, recent: this.#recent, claims, groups: this.#groups, nowMs }
-    return allProblems(evidence, this.#services.calls)
+    const observer = { hosts: this.#hosts?.names(), agreement: this.#agreement }
+    return allProblems(evidence, this.#services.calls, observer)
   }
 }
 

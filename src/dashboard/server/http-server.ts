@@ -65,7 +65,7 @@ export function sendEvents(
   response: ServerResponse,
   events: Observable<readonly [name: string, data: unknown]>,
 ): void {
-  response.writeHead(200, { 'content-type': 'text/event-stream' })
+  response.writeHead(200, { 'content-type': 'text/event-stream', 'x-accel-buffering': 'no' })
   const subscription = events.subscribe(([name, data]) => {
     if (response.writableNeedDrain) return
     response.write(`event: ${name}\ndata: ${JSON.stringify(data)}\n\n`)

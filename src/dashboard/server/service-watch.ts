@@ -1,11 +1,12 @@
 /** The calls of all nodes by service, and their history. */
 import type { NodeStatus } from '../protocol.ts'
 import type { Pid } from '../../common/model/pid.ts'
-import { groupBy } from './model.ts'
-import { type NodeCalls, callsOf, keyOf, measuresOf } from './recent-calls.ts'
+import { isLibraryCall } from '../../services/flow/call-meters.ts'
+import { groupBy } from '../../problems/evidence.ts'
+import { type NodeCalls, callsOf, keyOf, measuresOf } from '../../problems/recent-calls.ts'
 import type { CallPoint, ChosenService, ServiceView } from './view.ts'
 
-/** Its owner calls `tick` once a second. */
+/** The owner of the watch calls `tick` once a second. */
 export class ServiceWatch {
   /** The calls of the last seconds, by the key of their service. */
   calls: ReadonlyMap<string, readonly NodeCalls[]> = new Map()
@@ -17,7 +18,8 @@ export class ServiceWatch {
   tick(recent: ReadonlyMap<Pid, readonly NodeStatus[]>, atMs: number, oldestMs: number): void {
     const all = [...recent].sort(([a], [b]) => a - b).flatMap(([pid, one]) => callsOf(pid, one))
     this.calls = groupBy(all, keyOf)
-    this.services = [...this.calls].map(([key, calls]) => {
+    const shown = all.filter(({ name }) => !isLibraryCall(name))
+    this.services = [...groupBy(shown, keyOf)].map(([key, calls]) => {
       const { side, kind, name } = calls[0] as NodeCalls
       return { key, side, kind, name, pids: calls.map(({ pid }) => pid), ...measuresOf(calls) }
     })

@@ -1,6 +1,6 @@
 /** Asks other processes for their members, and answers those that ask. */
 import { EMPTY, type Observable, Subject, Subscription, catchError, defer, finalize } from 'rxjs'
-import { map, of, retry, share, throwError, timer } from 'rxjs'
+import { filter, map, of, retry, share, tap, throwError, timer, toArray } from 'rxjs'
 import { endpointError, formatEndpoint, transportOf } from '../../common/model/endpoint.ts'
 import type { ClusterError } from '../../common/model/cluster-error.ts'
 import type { Incarnation } from '../../common/model/envelope.ts'
@@ -11,6 +11,7 @@ import type { Answer } from '../../node/admission/ask-members.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'
 import { internalsOf } from '../../node/node-internals.ts'
 import type { Environment } from '../../common/ports/environment.ts'
+import { Hosts } from '../../common/ports/instance-view.ts'
 import { AskQueue } from './ask-queue.ts'
 import type { JoinSettings } from './join-options.ts'
 import type { OwnPlace } from './own-place.ts'
@@ -44,6 +45,9 @@ export type Outcome = { readonly endpoint: string } & (
     }
 )
 
+/** An endpoint that has brought no peer. */
+export type Failure = Exclude<Outcome, { readonly type: 'answered' }>
+
 /** Another live process with the pid of this node. */
 export interface Twin {
   readonly endpoint: string
@@ -57,6 +61,15 @@ export interface IntroductionParts {
   readonly settings: JoinSettings
   readonly environment: Environment
   readonly roster: Roster
+  /** The name of this machine; a simulated one has none. */
+  readonly hostName?: string | undefined
+}
+
+/** What a search uses. */
+export interface SearchParts extends IntroductionParts {
+  readonly introductions: Introductions
+  /** Whether this host is scanned even if members are found on other hosts. */
+  readonly expectsNeighbours: boolean
 }
 
 /** Makes a node and the processes that it hears of peers of each other. */
@@ -67,6 +80,11 @@ export class Introductions implements Greeter {
   readonly changes: Subject<void> = new Subject()
   /** Emits the DNS name of each process that is a peer and has another name than this node. */
   readonly otherNames: Subject<string> = new Subject()
+  /** Emits the outcome of every question. */
+  readonly outcomes: Subject<Outcome> = new Subject()
+  /** Emits each process that a member has a link to, and this node has not. */
+  readonly heardOf: Subject<Peer> = new Subject()
+  readonly hosts = new Hosts()
   /** Owns the questions that no caller waits for. */
   readonly running: Subscription = new Subscription()
   /** Whether `joinCluster` has returned the node. */
@@ -83,10 +101,11 @@ export class Introductions implements Greeter {
   readonly #asking = new Map<string, Observable<Outcome>>()
   readonly #named = new AskQueue((peer) => (this.#isNews(peer) ? this.ask(peer.endpoint) : EMPTY))
 
-  constructor({ node, place, settings, roster, environment }: IntroductionParts) {
+  constructor({ node, place, settings, roster, environment, hostName }: IntroductionParts) {
     this.#node = node
     this.#place = place
-    this.#profile = profileOf(settings)
+    this.#profile = { ...profileOf(settings), host: hostName }
+    if (!isClient(node.pid)) this.hosts.add({ pid: node.pid, endpoint: this.endpoint }, hostName)
     this.#roster = roster
     this.#environment = environment
     this.running.add(this.#named.running)
@@ -109,7 +128,7 @@ export class Introductions implements Greeter {
     if (this.#isApart(asker, profile)) return undefined
     if (asker.pid === pid) {
       if (asker.endpoint === this.endpoint) this.#ownQuestions++
-      // Only the one that would give way asks back, or the two would never stop.
+      // Only the twin that would give way asks back, or the two would never stop.
       if (asker.endpoint < this.endpoint) this.#follow([asker])
     } else if (this.#roster.isPermanent(pid) && !this.hasJoined) {
       // A session would supersede a running process with this pid. The asker's answer names that.
@@ -146,6 +165,17 @@ export class Introductions implements Greeter {
     })
   }
 
+  askIfUnknown(endpoint: string, lead?: Lead): Observable<Outcome> {
+    return this.isKnown(endpoint) ? EMPTY : this.ask(endpoint, lead)
+  }
+
+  /** Returns whether an endpoint is that of this node or of a member. */
+  isKnown(endpoint: string): boolean {
+    return (
+      endpoint === this.endpoint || this.#roster.members.some((one) => one.endpoint === endpoint)
+    )
+  }
+
   /** Asks a peer: over its link, or else as a process that may have been replaced meanwhile. */
   askPeer({ pid, endpoint }: Peer): Observable<Outcome> {
     const incarnation = internalsOf(this.#node).incarnationOf(pid)
@@ -171,6 +201,7 @@ export class Introductions implements Greeter {
           const type = isRefusal(error) ? 'refused' : unreached
           return of<Outcome>({ type, endpoint, reason: reasonOf(error, endpoint) })
         }),
+        tap((outcome) => this.outcomes.next(outcome)),
       )
   }
 
@@ -188,6 +219,7 @@ export class Introductions implements Greeter {
   #add(peer: Peer, profile: Profile | undefined): string | undefined {
     const problem = this.#roster.add(peer)
     if (problem !== undefined || isClient(peer.pid)) return problem
+    this.hosts.add(peer, profile?.host)
     this.hasMetCluster ||= profile?.hasJoined !== false
     const { dns } = this.#profile
     if (dns && profile?.dns && profile.dns !== dns) this.otherNames.next(profile.dns)
@@ -223,6 +255,7 @@ export class Introductions implements Greeter {
       isClient(listener.pid) ? undefined : this.#add(listener, profile)
     const problem = profile?.verdict === 'peer' ? answer.withConnection(add) : add()
     if (problem !== undefined) return { type: 'refused', endpoint, reason: problem }
+    for (const other of others) if (this.#isNews(other)) this.heardOf.next(other)
     this.#follow(others)
     return { type: 'answered', endpoint, pid: listener.pid }
   }
@@ -253,4 +286,13 @@ function reasonOf(error: ClusterError, endpoint: string): string {
     'it ended the handshake, which means that it has a different secret or cluster name, ' +
     'uses tls://, or is not an rx-cluster node'
   )
+}
+
+/** Collects the outcomes that have brought no peer. */
+export function failures(): (outcomes: Observable<Outcome>) => Observable<Failure[]> {
+  return (outcomes) =>
+    outcomes.pipe(
+      filter((outcome) => outcome.type !== 'answered'),
+      toArray(),
+    )
 }

@@ -1,4 +1,5 @@
 /** The creation function `joinCluster`. */
+import { hostname } from 'node:os'
 import { catchError, firstValueFrom, of } from 'rxjs'
 import {
   SECRET_VARIABLES,
@@ -73,7 +74,7 @@ async function join(options: JoinOptions, isClient: boolean): Promise<ClusterNod
   const plan: MemberPlan = { settings, ...place, clusterSecret, isClient, startMs }
   const config = memberConfig(plan)
   const { transport = (await loadTransport(config, shared)).transport } = shared
-  const node = await firstValueFrom(openMember(plan, transport))
+  const node = await firstValueFrom(openMember({ ...plan, hostName: hostname() }, transport))
   if (hasNoSource && host === undefined && endpoint === undefined && !isClient) {
     const { environment = systemEnvironment } = shared
     const joined = `node ${node.pid} joined "${node.cluster}" on this host only`

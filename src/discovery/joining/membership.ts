@@ -6,10 +6,11 @@ import { shuffled } from '../shuffled.ts'
 import { synced } from '../../services/flow/one-of.ts'
 import { ClusterError } from '../../common/model/cluster-error.ts'
 import { internalsOf } from '../../node/node-internals.ts'
-import type { Twin } from './introductions.ts'
+import type { SearchParts, Twin } from './introductions.ts'
+import { MissingMembers } from './missing-members.ts'
 import { Notices } from './notices.ts'
 import { type Progress, SINCE_MEMBER_MS, SINCE_START_MS, phaseOf, refusalOf } from './phase.ts'
-import { type Round, Search, type SearchParts } from './search.ts'
+import { type Round, Search } from './search.ts'
 
 /** Processes that start together find each other within this time. */
 const ALONE_MS = 2_000
@@ -36,6 +37,8 @@ export function joinMembers(
   const { pid } = node
   const search = new Search(parts)
   const notices = new Notices(parts, search)
+  const missing = new MissingMembers(parts, search.listing)
+  const hasTwoSecrets = (node.stats().secrets?.length ?? 0) > 1
   const time = { sinceStartMs: 0, sinceMemberMs: -1 }
   let round: Round | undefined
   let twin: (Twin & { readonly sinceMs: number }) | undefined
@@ -46,9 +49,9 @@ export function joinMembers(
     const connected = links.filter(([peer, { state }]) => state === 'up' && hasCalled(peer)).length
     const { isIdle, hasMetCluster } = introductions
     // An answer counts only once its addresses have been asked.
-    const { isDnsUnanswered } = round ?? search
+    const { isDnsUnanswered } = round ?? search.listing
     const isSifting = search.sparesAsked > 0 && !hasMetCluster
-    const found = { round, isSifting, isDnsUnanswered, isIdle, hasMetCluster }
+    const found = { round, isSifting, isDnsUnanswered, isIdle, hasMetCluster, hasTwoSecrets }
     return {
       pid,
       own: place.endpoint,
@@ -63,6 +66,7 @@ export function joinMembers(
   function onRound(next: Round): void {
     // This host is scanned only in the first round, whose result the join still needs.
     round = { ...next, neighbours: (round ?? next).neighbours }
+    missing.prune()
     changes.next()
     if (introductions.hasJoined || !refusalOf(progress())) notices.refusals(next)
     if (introductions.hasJoined) noteIfAlone()
@@ -73,14 +77,14 @@ export function joinMembers(
     if (isAlone) notices.alone(round)
   }
 
-  /** Two that have joined apart cannot change their pids. The one that sorts last closes. */
+  /** Twins that have joined apart cannot change their pids. The one that sorts last closes. */
   function onTwin({ endpoint, incarnation }: Twin): void {
     const isNew = twin?.endpoint !== endpoint || twin.incarnation !== incarnation
     if (isNew) twin = { endpoint, incarnation, sinceMs: monotonicMs() }
     if (!introductions.hasJoined) return
     if (isNew) notices.pidTaken(endpoint)
     if (`${introductions.endpoint} ${node.incarnation}` < `${endpoint} ${incarnation}`) return
-    search.keepAsking(endpoint)
+    search.lost.keepAsking(endpoint)
     if (monotonicMs() - (twin?.sinceMs ?? Infinity) < TWIN_MS) return
     const problem = `node ${pid} is closing because the process at ${endpoint} has the same pid`
     environment.warn?.(`${problem}: restart this process, and change its pid option if it has one`)
@@ -139,6 +143,10 @@ export function joinMembers(
     map(() => {
       refuseTwin()
       introductions.hasJoined = true
+      const internals = internalsOf(node)
+      internals.instance = { hosts: introductions.hosts, missing: () => missing.lasting }
+      running.add(() => (internals.instance = undefined))
+      notices.joined(progress(), missing.named)
       if (time.sinceStartMs >= SINCE_START_MS.patience) noteIfAlone()
     }),
   )

@@ -3,9 +3,18 @@ import { remember } from '../../common/base/remember.ts'
 import { SourceReports } from '../source-reports.ts'
 import { ClusterError, type ErrorCode } from '../../common/model/cluster-error.ts'
 import { internalsOf } from '../../node/node-internals.ts'
-import { SINCE_START_MS, describeFailures, refusalsAmong, turnedAway } from './phase.ts'
+import type { MissingMember } from '../../common/ports/instance-view.ts'
+import type { SearchParts } from './introductions.ts'
+import {
+  type Progress,
+  SINCE_MEMBER_MS,
+  SINCE_START_MS,
+  describeFailures,
+  refusalsAmong,
+  turnedAway,
+} from './phase.ts'
 import { isClient } from './pids.ts'
-import type { Round, Search, SearchParts } from './search.ts'
+import type { Round, Search } from './search.ts'
 
 const REMEMBERED_MAX = 256
 
@@ -41,12 +50,27 @@ export class Notices {
     this.#say(phase, 'NOT_READY', `node ${pid} is waiting to join "${cluster}": ${obstacle}`)
   }
 
+  /** Says so if the node has stopped waiting for members, or if some have refused it. */
+  joined(
+    { pid, members, connected, sinceMemberMs }: Progress,
+    named: readonly MissingMember[],
+  ): void {
+    const all = members + named.length
+    const hasGivenUp = sinceMemberMs >= SINCE_MEMBER_MS.links || named.some(({ reason }) => reason)
+    if (connected === all || !hasGivenUp || isClient(pid)) return
+    const failures = named.map(({ endpoint, reason = 'no answer yet' }) => ({ endpoint, reason }))
+    const others = named.length > 0 ? `: ${describeFailures(failures)}` : ''
+    const problem = `node ${pid} has joined only ${connected} of ${all} other members`
+    this.#say('partial', 'NO_ANSWER', `${problem}, and keeps trying to reach the rest${others}`)
+  }
+
   /** Says that the node has never had a member, unless nobody else is listed. */
   alone(round: Round | undefined): void {
     const { listed = [] } = round ?? {}
     const isUnreached = listed.length > refusalsAmong(listed).length
     // A failed look-up has been reported, but not that it has ended the wait.
-    if (!isUnreached && !(this.#search.isDnsUnanswered && this.#said.has('searching'))) return
+    if (!isUnreached && !(this.#search.listing.isDnsUnanswered && this.#said.has('searching')))
+      return
     const reason = isUnreached ? describeFailures(listed) : 'no name server has answered'
     const problem = `node ${this.#parts.node.pid} is running alone because it could not reach any other member`
     this.#say('alone', 'NO_ANSWER', `${problem}: ${reason}`)

@@ -29,7 +29,7 @@ export interface MemberPlan {
   /** The host to bind, as it stands in an endpoint. */
   readonly host: string
   readonly clusterSecret: string | undefined
-  /** Whether it is a command: an occasional client, which needs a running cluster. */
+  /** Whether the node is a command: an occasional client, which needs a running cluster. */
   readonly isClient: boolean
   /** When the call began, if that was earlier. */
   readonly startMs?: number
@@ -37,6 +37,7 @@ export interface MemberPlan {
   readonly isPod?: boolean
   /** Present if the node has chosen `host` itself. */
   readonly locate?: Locate
+  readonly hostName?: string
   /** See `choosePid`. */
   readonly salt?: string
 }
@@ -115,6 +116,7 @@ function openAt(
     place,
     settings,
     environment,
+    hostName: plan.hostName,
     roster: new Roster(node, settings, environment),
   }
   const introductions: Introductions = new Introductions(parts)

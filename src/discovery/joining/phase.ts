@@ -8,9 +8,10 @@
 import { ClusterError } from '../../common/model/cluster-error.ts'
 import { type HostEndpoint, formatEndpoint } from '../../common/model/endpoint.ts'
 import type { Pid } from '../../common/model/pid.ts'
+import type { Failure } from './introductions.ts'
 import type { JoinSettings } from './join-options.ts'
 import { isClient } from './pids.ts'
-import type { Failure, Round } from './search.ts'
+import type { Round } from './search.ts'
 
 /** The times at which a phase may change by itself, counted from the start. */
 export const SINCE_START_MS = {
@@ -20,11 +21,11 @@ export const SINCE_START_MS = {
   patience: 35_000,
   timeout: 60_000,
 }
-/** The same, counted from the first member. */
+/** The times at which a phase may change, counted from the first member. */
 export const SINCE_MEMBER_MS = {
   /** A stale address in DNS may never answer. */
   stragglers: 500,
-  /** For the links to all members, once one is connected. */
+  /** How long the node waits for the links to all members. */
   links: 5_000,
   /** Handshakes take seconds on a machine that starts many processes at once. */
   warning: 10_000,
@@ -48,12 +49,14 @@ export interface Progress {
   readonly connected: number
   /** Whether every member that an answer has named has been asked. */
   readonly isIdle: boolean
-  /** Whether it is still looking for the cluster among many closed ports. */
+  /** Whether the node is still looking for the cluster among many closed ports. */
   readonly isSifting: boolean
   /** Whether the look-up has not been answered yet, or has failed without saying anything. */
   readonly isDnsUnanswered: boolean
   /** Whether one of the members had joined before. */
   readonly hasMetCluster: boolean
+  /** Whether the node is in a rotation, and so can reach members that cannot reach it. */
+  readonly hasTwoSecrets: boolean
   readonly sinceStartMs: number
   readonly sinceMemberMs: number
 }
@@ -93,7 +96,10 @@ function obstacleOf(progress: Progress): string | undefined {
   if (members === 0 && contested.length > 0) return describeFailures(contested)
   if (members > 0 && connected === 0) {
     const problem = `no member has connected to this node at ${formatEndpoint(own)}`
-    return `${problem}. Open that port, or correct the host or endpoint option, unless the machines are overloaded`
+    const open = progress.hasTwoSecrets
+      ? 'The members may not accept its first cluster secret yet: add that as the second secret of all members before any node uses it. Otherwise open'
+      : 'Open'
+    return `${problem}. ${open} that port, or correct the host or endpoint option, unless the machines are overloaded`
   }
   if (minPeers === undefined && progress.sinceStartMs < SINCE_START_MS.patience) {
     const doubt = doubtOf(progress)
@@ -152,7 +158,7 @@ export function refusalsAmong(failures: readonly Failure[]): readonly Failure[] 
   return failures.filter(({ type }) => type === 'refused')
 }
 
-export function describeFailures(failures: readonly Failure[]): string {
+export function describeFailures(failures: readonly Omit<Failure, 'type'>[]): string {
   const named = failures
     .slice(0, FAILURES_NAMED_MAX)
     .map(({ endpoint, reason }) => (reason.includes(endpoint) ? reason : `${endpoint} (${reason})`))

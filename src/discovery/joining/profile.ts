@@ -16,6 +16,8 @@ export interface Profile {
   readonly sources: readonly string[]
   readonly dns?: string | undefined
   readonly port: number
+  /** The name of its machine, for operators. Releases before 0.6.0 give none. */
+  readonly host?: string | undefined
   readonly hasJoined: boolean
   /** In a question: the fields of a `Lead`. */
   readonly lead?: string | undefined
@@ -36,9 +38,9 @@ export function profileOf({ dns: name, seeds, port }: JoinSettings): Omit<Profil
 export function parseProfile(text: string | undefined): Profile | undefined {
   try {
     const profile = JSON.parse(text ?? '{}') as Profile
-    const { sources, dns = '', port } = profile
+    const { sources, dns = '', host = '', port } = profile
     const hasTexts =
-      Array.isArray(sources) && [...sources, dns].every((one) => typeof one === 'string')
+      Array.isArray(sources) && [...sources, dns, host].every((one) => typeof one === 'string')
     return hasTexts && Number.isInteger(port) ? profile : undefined
   } catch {
     return undefined

@@ -1,6 +1,7 @@
 /** Adds the peers of a node that has joined, and forgets those that have left. */
 import { Subject, interval, takeUntil } from 'rxjs'
 import { ClusterError } from '../../common/model/cluster-error.ts'
+import { parseHostEndpoint } from '../../common/model/endpoint.ts'
 import type { Incarnation } from '../../common/model/envelope.ts'
 import type { Link, Peer, Peers } from '../../common/model/peer.ts'
 import type { Pid } from '../../common/model/pid.ts'
@@ -21,6 +22,8 @@ export class Roster {
   readonly doubted: Subject<Peer> = new Subject()
   /** Emits a peer that is forgotten without a goodbye: it may be behind a partition. */
   readonly lost: Subject<Peer & { readonly incarnation: Incarnation | undefined }> = new Subject()
+  /** Emits a peer that has said goodbye. */
+  readonly left: Subject<Peer> = new Subject()
   readonly isPermanent: (pid: Pid) => boolean
   readonly #node: ClusterNode
   readonly #peers: PeersSubject
@@ -42,6 +45,10 @@ export class Roster {
   /** The peers that are not clients. */
   get members(): readonly Peer[] {
     return [...this.#peers.current.values()].filter(({ occasional }) => !occasional)
+  }
+
+  get memberHosts(): readonly (string | undefined)[] {
+    return this.members.map(({ endpoint }) => parseHostEndpoint(endpoint)?.host)
   }
 
   get peers(): Peers {
@@ -91,6 +98,7 @@ export class Roster {
   readonly #onLink = ({ goodbye, state }: Link, pid: Pid): void => {
     const peer = this.peers.get(pid)
     if (peer === undefined) return
+    if (goodbye) this.left.next(peer)
     if (goodbye && !this.isPermanent(pid)) this.#forget(pid)
     else if (state === 'up') this.#reset(pid)
     else if (state === 'down' && this.#unreached.get(pid) === 'connecting') {

@@ -56,6 +56,11 @@ export class CallMeter implements Identity {
   #failed = 0
   #cancelled = 0
   #durationMs = 0
+  /** When a call last had a result, or when the first call after a pause started. */
+  #progressMs = 0
+  /** When calls began to wait, and when the latest call started. */
+  #queuedMs = 0
+  #startedMs = 0
 
   constructor({ side, kind, name }: Identity, all: CallMeters) {
     this.side = side
@@ -70,18 +75,23 @@ export class CallMeter implements Identity {
 
   /** @returns the time to pass at the end of the call */
   start(startMs: number = this.nowMs()): number {
-    this.#running++
+    if (this.#running++ + this.#waiting === 0) this.#progressMs = startMs
+    this.#startedMs = startMs
     return startMs
   }
 
   /** Moves a started call from running to waiting, or with -1 back. */
   wait(change: 1 | -1): void {
+    // A request waits from its start, but a stream may wait again hours later.
+    if (this.#waiting === 0)
+      this.#queuedMs = this.kind === 'stream' ? this.nowMs() : this.#startedMs
     this.#waiting += change
     this.#running -= change
   }
 
   succeed(startMs: number, endMs: number = this.nowMs()): void {
     this.#succeeded++
+    this.#progressMs = endMs
     this.#end(endMs - startMs, undefined)
   }
 
@@ -104,6 +114,7 @@ export class CallMeter implements Identity {
     errors.set(code, (errors.get(code) ?? 0) + 1)
     if (!isExpected) this.lastError = messageOf(error).slice(0, MESSAGE_LENGTH_MAX)
     this.#failed++
+    this.#progressMs = endMs
     this.#end(endMs - startMs, code)
     if (!isExpected && failures.observed) failures.next({ meter: this, code })
   }
@@ -112,6 +123,15 @@ export class CallMeter implements Identity {
   onFailedAnswer(peer: Pid, id: number, error: unknown): void {
     const { failedAnswers } = this.#all
     if (failedAnswers.observed) failedAnswers.next({ meter: this, peer, id, error })
+  }
+
+  /** Returns how long calls have been running without a result, and how long some have waited. */
+  delays(): { readonly stuckMs: number; readonly waitingMs: number } {
+    const nowMs = this.nowMs()
+    return {
+      stuckMs: this.#running > 0 ? Math.round(nowMs - this.#progressMs) : 0,
+      waitingMs: this.#waiting > 0 ? Math.round(nowMs - this.#queuedMs) : 0,
+    }
   }
 
   stats(): CallStats {

@@ -1,6 +1,6 @@
 /** What `store status` advises, and which changes `store member` refuses. */
 import { expect, it } from 'vitest'
-import { diagnose } from '../../../src/dashboard/server/group-findings.ts'
+import { diagnose } from '../../problems/worded.ts'
 import { objectionTo } from '../../../src/cli/store/diagnosis.ts'
 import type { Survey, Surveyed } from '../../../src/cli/store/survey.ts'
 

@@ -41,7 +41,13 @@ export function knowsListener(
 }
 
 /** Returns why a session is down whose local node does not know the key of the listener. */
-export function describeUnknownKey({ recipient, to }: Link): string {
+export function describeUnknownKey({ recipient, to, sessions }: Link): string {
+  const [session] = sessions.values()
+  if (session?.localNode.keys?.isDerived) {
+    return recipient?.to === to
+      ? `node ${to} uses a different cluster secret`
+      : `node ${recipient?.to} is listening at the address of peer ${to}`
+  }
   return (
     `node ${recipient?.to ?? to} authenticated with a different key than the one configured ` +
     `for peer ${to}`

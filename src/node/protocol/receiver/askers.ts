@@ -8,6 +8,7 @@
  * is no member gets the same short REFUSED for whatever it says, until it is proven and the
  * application has decided.
  */
+import { describeSuperseded } from '../../../common/model/superseded.ts'
 import type { ConnectionId } from '../../../common/ports/transport.ts'
 import type { HelloFrame, SessionOffer, WireFrame, WireMember } from '../wire/frames.ts'
 import type { Pid } from '../../../common/model/pid.ts'
@@ -105,7 +106,7 @@ function refuseOlder(
   const isOlder =
     isSuperseded(receiver, pid, incarnation, context.monotonicMs?.() ?? 0) ||
     context.isReplaced?.(pid, incarnation) === true
-  const detail = `a newer process is running as node ${pid}`
+  const detail = describeSuperseded(pid)
   if (isOlder) refuse(connection, { nonce, pids: [pid], reason: 'superseded', detail }, effects)
   return isOlder
 }

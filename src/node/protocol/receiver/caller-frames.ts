@@ -1,4 +1,5 @@
 /** Applies the frames of callers: HELLO, PROOF, JOIN, LEAVE, DATA and PING. */
+import { describeSuperseded } from '../../../common/model/superseded.ts'
 import type { ConnectionId } from '../../../common/ports/transport.ts'
 import type {
   DataFrame,
@@ -407,7 +408,7 @@ function admit(
     // A newer process that was only silent takes the pid back with its next offer.
     const refusal = session.predecessors.includes(incarnation)
       ? ({ reason: 'hello-required', detail: `an older process runs node ${pid}` } as const)
-      : ({ reason: 'superseded', detail: `a newer process is running as node ${pid}` } as const)
+      : ({ reason: 'superseded', detail: describeSuperseded(pid) } as const)
     refuseSessions(receiver, formerConnection, { nonce: 0, pids: [pid], ...refusal }, effects)
     reportClaim(receiver, pid, [formerConnection, connection], effects)
   }

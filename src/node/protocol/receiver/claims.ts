@@ -1,4 +1,5 @@
 /** Answers the processes that claim one pid: the latest that is alive gets it. */
+import { describeSuperseded } from '../../../common/model/superseded.ts'
 import type { ConnectionId } from '../../../common/ports/transport.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Receiver, ReceiverEffect } from './receiver-state.ts'
@@ -28,7 +29,7 @@ export function refuseOlder(
   if (!isSuperseded(receiver, pid, incarnation, handshake.heardMs)) return false
   if (!handshake.pids.includes(pid)) handshake.pids = append(handshake.pids, pid)
   session.formerConnection = connection
-  const detail = `a newer process is running as node ${pid}`
+  const detail = describeSuperseded(pid)
   refuseSessions(
     receiver,
     connection,

@@ -51,6 +51,8 @@ export interface ReplicaReport extends Omit<ReplicaStatus, 'isExcluded' | 'isRec
   readonly absences: readonly (readonly [pid: Pid, ageMs: number])[]
   /** Why it has failed, or what it waits for, as the rest of a sentence about the replica. */
   readonly problem: string | undefined
+  /** Whether a snapshot is on its way to the replica. Releases before 0.6.0 do not say. */
+  readonly isReceiving?: boolean
   readonly warnings: readonly ReplicaWarning[]
   /** The members whose state is known to differ from its own. */
   readonly differsFrom: readonly Pid[]

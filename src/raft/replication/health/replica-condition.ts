@@ -89,7 +89,7 @@ export class ReplicaCondition {
   report(): ReplicaReport {
     const { error, status = this.status.value } = this.#failure ?? {}
     const { isExcluded: _, isRecovering: __, ...shown } = status
-    const { commitIndex = 0, log, origin = [] } = this.#source.raft() ?? {}
+    const { commitIndex = 0, log, origin = [], receiving } = this.#source.raft() ?? {}
     const { group, problem, leaderCommit, ...figures } = this.#source.figures()
     const problems = this.#source.problems()
     const state = this.#state
@@ -101,6 +101,7 @@ export class ReplicaCondition {
       problem: error
         ? `has failed with ${error.code}: ${error.message}`
         : (problems?.describe(state) ?? problem),
+      isReceiving: receiving !== undefined,
       warnings: problems?.warnings() ?? [],
       differsFrom: problems?.differsFrom ?? [],
       freeBytes: problems?.freeBytes,

@@ -24,6 +24,7 @@ import type { StoreAccess } from './store-access.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import { LockWaiters } from './lock-waiters.ts'
 import type { WriteGate } from './write-gate.ts'
+import type { JobState } from '../../../common/ports/job-subscribers.ts'
 import type { Tallies } from '../../../common/ports/tallies.ts'
 import { ClusterError, isClusterError } from '../../../common/model/cluster-error.ts'
 import { codeOf } from '../../../services/flow/call-meters.ts'
@@ -42,8 +43,11 @@ interface Holding {
   readonly fail: (error: unknown) => void
   /** The subscriber holds a lock and runs its own work, which only an error can stop. */
   isBare: boolean
-  /** Whether it has got the lock that it has asked for. */
+  /** For a lock: whether the holding has its place in the queue, and the lock itself. */
+  hasLease: boolean
   hasLock: boolean
+  /** Ends the monitoring of a singleton. */
+  unlist?: (() => void) | undefined
 }
 
 /** Everything that one store handle holds. */
@@ -178,6 +182,7 @@ export class Holdings {
           'is left to expire: make the job stop when its signal is aborted, even while its calls ' +
           'wait for a group without a leader',
       )
+      holding.unlist?.()
       holding.holder.abandon()
       this.#unreleased.delete(holding)
     }
@@ -191,6 +196,7 @@ export class Holdings {
     use: (lock: HeldLock, holding: Holding, observer: Observer<T>) => void,
   ): Observable<T> {
     return this.#hold(begin, (lease, holding, observer) => {
+      holding.hasLease = true
       const next = (token: number): void => {
         holding.hasLock = true
         use({ lease, token }, holding, observer)
@@ -229,10 +235,15 @@ export class Holdings {
         fail,
         work: new Subscription(),
         isBare: false,
+        hasLease: false,
         hasLock: false,
       }
       this.#subscribed.add(holding)
       if (!this.#isClosing) {
+        if (begin.type === 'lock' && 'isSingleton' in begin) {
+          const { group } = this.#access
+          holding.unlist = this.#tallies?.jobs.add(begin.name, group, () => stateOf(holding))
+        }
         this.#unreleased.add(holding)
         holder.start()
       }
@@ -261,7 +272,9 @@ export class Holdings {
 
   #stop(holding: Holding): void {
     holding.work.unsubscribe()
-    if (!this.#running.has(holding)) holding.holder.release()
+    if (this.#running.has(holding)) return
+    holding.unlist?.()
+    holding.holder.release()
   }
 
   /** Waits for a job, and reports an error that comes too late for its subscriber. */
@@ -275,7 +288,7 @@ export class Holdings {
 
   #onSettled(holding: Holding): void {
     this.#running.delete(holding)
-    if (holding.work.closed) holding.holder.release()
+    if (holding.work.closed) this.#stop(holding)
     this.#progress.next()
   }
 
@@ -287,4 +300,9 @@ export class Holdings {
     this.#unreleased.delete(holding)
     this.#progress.next()
   }
+}
+
+function stateOf({ hasLease, hasLock, work }: Holding): JobState {
+  if (hasLock) return work.closed ? 'stopping' : 'running'
+  return hasLease ? 'standby' : 'waiting'
 }

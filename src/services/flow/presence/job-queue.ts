@@ -39,6 +39,10 @@ export class JobQueue {
     }
   }
 
+  get hasRunner(): boolean {
+    return [...this.#places.values()].some(({ isRunning }) => isRunning)
+  }
+
   /** Returns the place at the end of the line. */
   nextPlace(id: string): Place {
     const tickets = [...this.#places.values()].map(({ ticket }) => ticket)

@@ -15,6 +15,7 @@ import {
 import { messageOf } from '../../../common/base/thrown-text.ts'
 import { A_FUNCTION, checkArgument } from '../../../common/model/check-arguments.ts'
 import { A_TEXT } from '../../../common/handlers/service-rules.ts'
+import type { JobState } from '../../../common/ports/job-subscribers.ts'
 import type { Mailbox } from '../../../common/ports/mailbox.ts'
 import { type NodeServices, servicesOf } from '../../../common/ports/node-services.ts'
 import { currentContext } from '../../../common/ports/subscriber-context.ts'
@@ -70,7 +71,7 @@ class Candidate<T> {
   /** The presence entry. It outlives the subscriber until the job has ended. */
   readonly #entry = new Subscription()
   #place: BehaviorSubject<Place> | undefined
-  /** Whether it knows every place that was taken without knowing its own. */
+  /** Whether the candidate knows every place that was taken without knowing its own. */
   #isSettled = false
   /** Stops the job; present until the job has ended. */
   #run: Subscription | undefined
@@ -93,6 +94,8 @@ class Candidate<T> {
 
   start(): void {
     const subscriber = this.#subscriber
+    const jobs = servicesOf(this.#node)?.tallies?.jobs
+    this.#entry.add(jobs?.add(this.#name, '', () => this.#state()))
     subscriber.add(() => this.#leave())
     const closing = new Observable<never>((hold) => {
       this.#leave()
@@ -105,6 +108,11 @@ class Candidate<T> {
         error: (error: unknown) => subscriber.error(error),
       }),
     )
+  }
+
+  #state(): JobState {
+    if (this.#run !== undefined) return this.#run.closed ? 'stopping' : 'running'
+    return this.#queue.hasRunner ? 'standby' : 'waiting'
   }
 
   #onUpdate(update: PresenceUpdate<Place>): void {

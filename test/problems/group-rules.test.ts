@@ -1,7 +1,7 @@
 /** What `store status`, the dashboard and `health` find in the reports of a group's replicas. */
 import { describe, expect, it } from 'vitest'
-import { type Surveyed, diagnose, membershipOf, warningsOf } from '../../src/dashboard/server/group-findings.ts'
-import { groupProblems } from '../../src/dashboard/server/group-problems.ts'
+import { type Surveyed, membershipOf } from '../../src/problems/rules/survey.ts'
+import { diagnose, groupProblems, warningsOf } from './worded.ts'
 import type { NodeView } from '../../src/dashboard/server/view.ts'
 
 const healthy = (pid: number) => {
@@ -30,6 +30,8 @@ describe('the findings', () => {
     ['an unknown folder', [{}, { state: 'excluded', stateAgeMs: 4 }], [{ type: 'excluded', ageMs: 4, next: '<replace 2>' }]],
     ['a full disk and a lag', [{}, { state: 'disk-full' }, { state: 'behind' }], [{ type: 'disk-full' }, { type: 'behind', problem: text('behind') }]],
     ['a transfer', [{}, { state: 'behind', problem: 'is receiving 5' }], [{ problem: 'node 2 is receiving 5' }]],
+    ['a transfer in other words', [{}, { state: 'behind', isReceiving: true, problem: 'gets 5' }], [{ problem: 'node 2 gets 5' }]],
+    ['an election in other words', [LEADERLESS, { ...LEADERLESS, problem: 'waits' }, LEADERLESS], [{ next: text('node 2 waits') }]],
     ['a follower that is cut off', [{}, LEADERLESS], [{ type: 'cut-off', pid: 2 }]],
     ['a stalled leader', [{ state: 'stalled', stateAgeMs: 8 }, { state: 'stalled' }], [{ type: 'stalled', pid: 1, ageMs: 8 }]],
     ['a leader without followers', [{}, AWAY, AWAY], [{ type: 'no-leader', problem: text('1 of 3'), ageMs: undefined }, ...[2, 3].map((pid) => ({ pid, next: expect.not.stringContaining('<') }))]],

@@ -1,6 +1,6 @@
 /** Follows problems over time: since when each holds, which come and go, and which have ended. */
 import { duration } from './format.ts'
-import type { DatedProblem, Problem } from './view.ts'
+import type { DatedProblem, Problem } from './problem.ts'
 
 const PAST_MAX = 20
 /** A problem that returns within this time has come again, and keeps its beginning. */

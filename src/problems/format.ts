@@ -1,6 +1,9 @@
-/** Numbers, times and lists as the page writes them. */
+/** Numbers, times and lists as the page and the sentences of problems write them. */
 
-/** Created at the first use, because that loads the locale data. */
+/** A longer list names this many, and counts the others. */
+const NAMED_MAX = 4
+
+/** The formatter is created at its first use, because that loads the locale data. */
 let compact: Intl.NumberFormat | undefined
 
 /** Formats 12345 as 12.3K, and a missing value as a dash. */
@@ -31,9 +34,33 @@ export function sum(values: readonly number[]): number {
   return values.reduce((total, value) => total + value, 0)
 }
 
-/** Formats ascending pids as `node 2` or `nodes 1–3, 7`. */
-export function nodesText(pids: readonly number[]): string {
-  return `${new Set(pids).size === 1 ? 'node' : 'nodes'} ${ranges(pids.toSorted((a, b) => a - b))}`
+/** Formats a list as `a, b, c, d and 7 more`. */
+export function some(items: readonly string[], separator = ', '): string {
+  const others = items.length - NAMED_MAX
+  return `${items.slice(0, NAMED_MAX).join(separator)}${others > 0 ? ` and ${others} more` : ''}`
+}
+
+export function capitalized(text: string): string {
+  return text.charAt(0).toUpperCase() + text.slice(1)
+}
+
+/** Formats a node as `2`, or an instance as `orders-x7k2p (1668972646)`. */
+export function labelOf(pid: number, host: string | undefined): string {
+  return host === undefined ? `${pid}` : `${host} (${pid})`
+}
+
+/** Formats pids as `node 2` or `nodes 1–3, 7`. */
+export type NodesText = (...pids: readonly number[]) => string
+
+/** @param hosts the names of the instances among the nodes */
+export function namingBy(hosts: ReadonlyMap<number, string> = new Map()): NodesText {
+  return (...given) => {
+    const pids = [...new Set(given)].sort((a, b) => a - b)
+    const list = pids.some((pid) => hosts.has(pid))
+      ? some(pids.map((pid) => labelOf(pid, hosts.get(pid))).sort())
+      : ranges(pids)
+    return `${pids.length === 1 ? 'node' : 'nodes'} ${list}`
+  }
 }
 
 const UNITS: readonly (readonly [ms: number, unit: string])[] = [

@@ -2,10 +2,11 @@
 import { describe, expect, it } from 'vitest'
 import type { TallyType } from '../../src/common/ports/tallies.ts'
 import type { NodeStatus } from '../../src/dashboard/protocol.ts'
-import { ProblemLog } from '../../src/dashboard/server/problem-log.ts'
-import { allProblems } from '../../src/dashboard/server/problems.ts'
-import { tallyProblems } from '../../src/dashboard/server/tally-problems.ts'
-import type { NodeView, Problem } from '../../src/dashboard/server/view.ts'
+import { ProblemLog } from '../../src/problems/problem-log.ts'
+import { allProblems } from '../../src/problems/find-problems.ts'
+import { tallyProblems } from './worded.ts'
+import type { Problem } from '../../src/problems/problem.ts'
+import type { NodeView } from '../../src/dashboard/server/view.ts'
 
 type Episode = readonly [count: number, firstAgeMs: number, lastAgeMs: number]
 const witness = (pid: number, type: TallyType, episode: Episode | undefined, name = '7') => {
@@ -18,6 +19,7 @@ describe('what nodes have counted', () => {
     ['link-lost', [3, 200_000, 119_999], 'bad', [7]],
     ['leader-changed', [4, 200_000, 119_999], 'warn', []],
     ['rejected', [1, 30_000, 30_000], 'bad', [1]],
+    ['evicted', [1, 60_000, 60_000], 'warn', [1]],
     ['job-failed', [1, 30_000, 30_000], 'bad', [1]],
     ['lock-lost', [1, 60_000, 60_000], 'warn', [1]],
     ['lease-lost', [1, 60_000, 60_000], 'warn', [1]],

@@ -1,9 +1,20 @@
 /** Turns the call reports of the last seconds into rates, error shares and percentiles. */
-import type { CallReport, NodeStatus } from '../protocol.ts'
-import { DURATION_BOUNDS_MS } from '../../services/flow/call-meters.ts'
-import type { Pid } from '../../common/model/pid.ts'
+import { type CallReport, type NodeStatus, STATUS_MS } from '../dashboard/protocol.ts'
+import { DURATION_BOUNDS_MS } from '../services/flow/call-meters.ts'
+import type { Pid } from '../common/model/pid.ts'
 import { sum } from './format.ts'
-import type { CallMeasures, CallName } from './view.ts'
+
+export type CallName = Pick<CallReport, 'side' | 'kind' | 'name'>
+
+/** Calls over the last 10 s. Shares and percentiles are null if no call has ended. */
+export interface CallMeasures {
+  readonly perSecond: number
+  readonly failedPercent: number | null
+  readonly p50Ms: number | null
+  readonly p99Ms: number | null
+  readonly running: number
+  readonly waiting: number
+}
 
 /** The calls of one name on one side of one node. */
 export interface NodeCalls extends CallName {
@@ -16,16 +27,18 @@ export interface NodeCalls extends CallName {
   readonly durations: ReadonlyMap<number, number>
   readonly errors: ReadonlyMap<string, number>
   readonly lastError: string | undefined
-  /** For how many of the latest statuses in a row calls have been running, or waiting. */
-  readonly runningFor: number
-  readonly waitingFor: number
+  /** How long calls have been running without a result, and how long some have been waiting. */
+  readonly stuckMs: number
+  readonly waitingMs: number
+  /** Whether handlers without a caller have held all slots in the last two statuses. */
+  readonly isHung: boolean
 }
 
 export function keyOf({ side, kind, name }: CallName): string {
   return `${side} ${kind} ${name}`
 }
 
-/** @param statuses the recent ones of a node, oldest first */
+/** @param statuses the recent statuses of a node, oldest first */
 export function callsOf(pid: Pid, statuses: readonly NodeStatus[]): NodeCalls[] {
   const latest = statuses.at(-1)
   const seconds = Math.max(1, sum(statuses.map(({ periodMs = 0 }) => periodMs)) / 1_000)
@@ -40,19 +53,21 @@ export function callsOf(pid: Pid, statuses: readonly NodeStatus[]): NodeCalls[] 
   return [...byKey.values()].map((sparse) => {
     const reports = sparse.filter((one) => one !== undefined)
     const { side, kind, name } = reports[0] as CallReport
-    const { running = 0, waiting = 0 } = sparse.at(-1) ?? {}
+    const { running = 0, waiting = 0, stuckMs, waitingMs } = sparse.at(-1) ?? {}
     const durations = totals(reports.flatMap((one) => one.durations))
     const ended = sum([...durations.values()])
-    const streak = (key: 'running' | 'waiting'): number =>
-      sparse.length - 1 - sparse.findLastIndex((one) => !one?.[key])
+    // Releases before 0.6.0 do not time these, so their statuses in a row are counted.
+    const streakMs = (key: 'running' | 'waiting'): number =>
+      STATUS_MS * (sparse.length - 2 - sparse.findLastIndex((one) => !one?.[key]))
     return {
       ...{ pid, side, kind, name, running, waiting, ended, durations },
       perSecond: ended / seconds,
       durationMs: sum(reports.map((one) => one.durationMs)),
       errors: totals(reports.flatMap((one) => one.errors)),
       lastError: reports.findLast((one) => one.lastError !== undefined)?.lastError,
-      runningFor: streak('running'),
-      waitingFor: streak('waiting'),
+      isHung: sparse.slice(-2).every((one) => one?.isHung),
+      stuckMs: stuckMs ?? (ended === 0 ? streakMs('running') : 0),
+      waitingMs: waitingMs ?? streakMs('waiting'),
     }
   })
 }

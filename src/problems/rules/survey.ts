@@ -2,18 +2,14 @@
 import { areForeign } from '../../raft/consensus/raft/origin.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import type { TallyReport } from '../../common/ports/tallies.ts'
-import { WARNING_ADVICE } from '../../raft/replication/admin/advice.ts'
 import {
   NEARLY_FULL,
   type ReplicaReport,
   type ReplicaState,
+  type ReplicaWarning,
   type StoreReport,
 } from '../../raft/replication/admin/report.ts'
 
-export const SET_ASIDE = 'stop the node, move its folder aside, and restart it with an empty folder'
-const UNDECIDED =
-  'check that all members run the same build and that apply() is deterministic; there is no ' +
-  'majority to decide which state is correct'
 const WORKING = new Set<Surveyed['state']>([
   'current',
   'behind',
@@ -21,6 +17,15 @@ const WORKING = new Set<Surveyed['state']>([
   'joining',
   'diverged',
   'stalled',
+])
+/** In a group that cannot commit, the other states are only consequences of that. */
+const FAULTS = new Set<Surveyed['state']>([
+  'unreachable',
+  'no-replica',
+  'excluded',
+  'failed',
+  'diverged',
+  'disk-full',
 ])
 
 /** A node's replica as far as it is known. An older release reports only some fields. */
@@ -44,25 +49,33 @@ export interface Survey {
   readonly otherGroups: readonly string[]
 }
 
-/** Something that is wrong, and what to do about it. */
+/** The facts of a finding. `canChange`: whether the group could remove or replace the member now. */
+export type FindingDetail = Readonly<
+  | { cause: 'member'; member: Surveyed; canChange: boolean; isUndecided: boolean }
+  | { cause: 'foreign'; canChange: boolean }
+  | { cause: 'warning'; warning: ReplicaWarning }
+  | { cause: 'mismatch' | 'founding'; pids: readonly Pid[] }
+  | { cause: 'store-full'; percent: number }
+  | { cause: 'lock-stuck' }
+  | { cause: 'split'; sides: readonly { pids: readonly Pid[]; term: number | undefined }[] }
+  | { cause: 'stalled'; leader: Surveyed }
+  | { cause: 'no-answer'; otherGroups: readonly string[] }
+  | { cause: 'election'; silentLeader: Pid | undefined; waiting: Surveyed | undefined }
+  | { cause: 'no-majority'; available: number; voters: number }
+>
+
+/** Something that is wrong with a group, or with its replica at `pid`. */
 export interface Finding {
   /** A state or a warning of a replica, or a condition of the group such as `no-leader`. */
   readonly type: string
-  /** How long it has held, if a replica knows that. */
+  /** How long the finding has held, if a replica knows that. */
   readonly ageMs?: number | undefined
   readonly pid?: Pid
-  readonly problem: string
-  readonly next: string
+  readonly detail: FindingDetail
 }
 
-/** A change of one member. */
-export type MemberAction = 'add' | 'remove' | 'replace'
-
-/** Returns the command line for a change. */
-export type CommandOf = (action: MemberAction, pid: Pid) => string
-
 /** Returns the findings, the gravest first. A healthy group has none. */
-export function diagnose(survey: Survey, commandOf: CommandOf): Finding[] {
+export function diagnose(survey: Survey): Finding[] {
   const { leader, voters, learners, nodes } = survey
   const ofGroup = outageOf(survey)
   const awaited = nodes.flatMap((one) => one.awaited ?? [])
@@ -73,12 +86,13 @@ export function diagnose(survey: Survey, commandOf: CommandOf): Finding[] {
       : (state === 'unreachable' && mayBeFounder(pid)) || state === 'failed',
   )
   const foreign = foreignNodes(survey)
-  const findings: Finding[] = members.flatMap((member) => {
-    if (foreign.includes(member)) return []
-    const found = findingOf(member, survey, ofGroup === undefined ? commandOf : undefined)
-    if (found === undefined) return []
+  const canChange = ofGroup === undefined
+  const agreeing = nodes.filter(({ pid, state }) => voters.includes(pid) && state !== 'diverged')
+  const isUndecided = !isMajority(agreeing, voters)
+  const findings = members.flatMap((member): Finding[] => {
     const { pid, state: type, stateAgeMs: ageMs = absenceMs(survey, pid) } = member
-    return [{ pid, problem: `node ${pid} ${found[0]}`, next: found[1], type, ageMs }]
+    if (foreign.includes(member) || (canChange ? type === 'current' : !FAULTS.has(type))) return []
+    return [{ pid, type, ageMs, detail: { cause: 'member', member, canChange, isUndecided } }]
   })
   findings.push(...undecidedMismatch(members))
   const {
@@ -87,20 +101,12 @@ export function diagnose(survey: Survey, commandOf: CommandOf): Finding[] {
     fullAgeMs,
   } = leader?.store ?? nodes.find(({ store }) => store)?.store ?? {}
   if (bytes >= NEARLY_FULL * maxBytes) {
-    const problem = `the store has reached ${Math.floor((100 * bytes) / maxBytes)}% of its size limit`
-    const next = 'delete keys, or raise maxStoreBytes on every replica'
-    findings.push({ problem, next, type: 'store-full', ageMs: fullAgeMs })
+    const detail = { cause: 'store-full', percent: Math.floor((100 * bytes) / maxBytes) } as const
+    findings.push({ type: 'store-full', ageMs: fullAgeMs, detail })
   }
   const ofFolders = foreign.map(({ pid, stateAgeMs }): Finding => {
-    const action =
-      voters.includes(pid) && ofGroup === undefined ? `, then: ${commandOf('replace', pid)}` : ''
-    return {
-      pid,
-      problem: `node ${pid} has a folder from a different group`,
-      next: `${SET_ASIDE}${action}`,
-      type: 'foreign',
-      ageMs: stateAgeMs,
-    }
+    const detail = { cause: 'foreign', canChange: canChange && voters.includes(pid) } as const
+    return { pid, type: 'foreign', ageMs: stateAgeMs, detail }
   })
   const split = splitOf(survey)
   // Which of two serving groups is the right one, only the operator knows.
@@ -115,18 +121,17 @@ export const LOCK_BLOCKED_MS = 8_000
 export function warningsOf({ nodes }: Survey): Finding[] {
   const blockedMs = Math.max(0, ...nodes.map(({ store }) => store?.lockBlockedMs ?? 0))
   const stuck: Finding = {
-    problem: 'the store has a lock whose holder keeps others waiting',
-    next: 'run "rx-cluster store locks"',
     type: 'lock-stuck',
     ageMs: Math.round(blockedMs),
+    detail: { cause: 'lock-stuck' },
   }
   const ofReplicas = nodes.flatMap(({ pid, warnings = [] }) =>
     warnings
       // A mismatch is a finding about the replica that is wrong.
       .filter(({ type }) => type !== 'state-mismatch')
-      .map(({ type, problem, ageMs }) => {
-        const next = WARNING_ADVICE[type] ?? 'see its log'
-        return { pid, problem: `node ${pid} ${problem}`, next, type, ageMs }
+      .map((warning): Finding => {
+        const { type, ageMs } = warning
+        return { pid, type, ageMs, detail: { cause: 'warning', warning } }
       }),
   )
   return blockedMs >= LOCK_BLOCKED_MS ? [...ofReplicas, stuck] : ofReplicas
@@ -138,9 +143,10 @@ function undecidedMismatch(members: readonly Surveyed[]): Finding[] {
   for (const { pid, differsFrom = [], warnings } of serving) {
     const other = serving.find((one) => differsFrom.includes(one.pid))
     if (other === undefined) continue
-    const problem = `nodes ${pid} and ${other.pid} have different states`
     const ageMs = warnings?.find(({ type }) => type === 'state-mismatch')?.ageMs
-    return [{ problem, next: UNDECIDED, type: 'state-mismatch', ageMs }]
+    return [
+      { type: 'state-mismatch', ageMs, detail: { cause: 'mismatch', pids: [pid, other.pid] } },
+    ]
   }
   return []
 }
@@ -155,135 +161,55 @@ export function foreignNodes({ nodes, leader, voters }: Survey): readonly Survey
 }
 
 /** Returns a finding if several leaders each have a majority of their own. */
-export function splitOf({ group, nodes }: Survey): Finding | undefined {
-  const serving = nodes.flatMap(({ pid, role, term, voters = [] }) => {
+export function splitOf({ nodes }: Survey): Finding | undefined {
+  const sides = nodes.flatMap(({ pid, role, term, voters = [] }) => {
     const own = nodes.filter(
       (one) => one.leader === pid && one.term === term && voters.includes(one.pid),
     )
-    const who = nodesText(own.map((one) => one.pid))
-    return role === 'leader' && isMajority(own, voters) ? [`${who} in term ${term}`] : []
+    const pids = own.map((one) => one.pid)
+    return role === 'leader' && isMajority(own, voters) ? [{ pids, term }] : []
   })
-  if (serving.length < 2) return undefined
-  return {
-    type: 'split',
-    problem: `${serving.length} different groups are using the name "${group}": ${serving.join('; ')}`,
-    next:
-      'stop the nodes of the wrong group, and move their folders aside; if one group was ' +
-      'recovered from the other, the recovered group has the higher term',
-  }
+  return sides.length < 2 ? undefined : { type: 'split', detail: { cause: 'split', sides } }
 }
 
 /** Returns why the group cannot commit, if it cannot. */
 export function outageOf(survey: Survey): Finding | undefined {
-  const { group, leader, voters, nodes, otherGroups } = survey
+  const { leader, voters, nodes, otherGroups } = survey
   if (leader !== undefined && isMajority(workingOf(survey, voters), voters)) {
     if (leader.state !== 'stalled') return undefined
-    return {
-      type: 'stalled',
-      ageMs: leader.stateAgeMs,
-      pid: leader.pid,
-      problem: `the leader, node ${leader.pid}, ${leader.problem}`,
-      next: 'check the disks and logs of the followers; if they are healthy, restart the leader',
-    }
+    const { pid, stateAgeMs: ageMs } = leader
+    return { type: 'stalled', ageMs, pid, detail: { cause: 'stalled', leader } }
   }
+  const type = 'no-leader'
   if (nodes.every(({ role }) => role === undefined)) {
-    const next =
-      otherGroups.length > 0
-        ? `pass --group with one of: ${otherGroups.join(', ')}`
-        : 'check that the nodes are running with this config, and that --group is right'
-    return { problem: `no replica of the group "${group}" answered`, next, type: 'no-leader' }
+    return { type, detail: { cause: 'no-answer', otherGroups } }
   }
   const ages = nodes.flatMap((one) => (one.state === 'current' ? [] : (one.stateAgeMs ?? [])))
   const ageMs = ages.length === 0 ? undefined : Math.min(...ages)
   const awaited = [...new Set(nodes.flatMap((one) => one.awaited ?? []))]
   if (awaited.length > 0 && nodes.every(({ term = 0 }) => term === 0)) {
-    const next = `start the missing nodes (${awaited.join(', ')}) with the same group and members`
-    return {
-      problem: 'the group is waiting for its founding members',
-      next,
-      type: 'no-leader',
-      ageMs,
-    }
+    return { type, ageMs, detail: { cause: 'founding', pids: awaited } }
   }
   const running = nodes.filter(
     ({ pid, state }) => voters.includes(pid) && (WORKING.has(state) || state === 'cut-off'),
   )
   if (isMajority(running, voters)) {
     const followed = running.find(({ state }) => state === 'current')?.leader
-    const isSilent = leader === undefined && followed !== undefined
-    // A replica without a leader says what the election waits for.
-    const waiting = running.find(({ problem }) => problem?.startsWith('has no leader'))
-    const cause = waiting ? `; node ${waiting.pid} ${waiting.problem}` : ''
-    return {
-      type: 'no-leader',
-      ageMs,
-      problem: isSilent
-        ? `the leader, node ${followed}, is not responding`
-        : 'the group has no leader',
-      next: `wait for the election; if this persists, check that the nodes can reach each other${cause}`,
-    }
+    const silentLeader = leader === undefined ? followed : undefined
+    // The problem of a replica that has no leader says what the election waits for.
+    const waiting = running.find(
+      ({ state, problem }) => (state === 'cut-off' || state === 'starting') && problem,
+    )
+    return { type, ageMs, detail: { cause: 'election', silentLeader, waiting } }
   }
-  return {
-    type: 'no-leader',
-    ageMs,
-    problem: `the group has no majority (voters available: ${running.length} of ${voters.length})`,
-    next:
-      'restart the other voters; if their folders are lost, run "store recover" on a ' +
-      'surviving folder',
-  }
+  const detail = { cause: 'no-majority', available: running.length, voters: voters.length } as const
+  return { type, ageMs, detail }
 }
 
 /** Returns for how long the other replicas have missed a node. */
 function absenceMs({ nodes }: Survey, pid: Pid): number | undefined {
   const ages = nodes.flatMap(({ absences = [] }) => absences.filter(([one]) => one === pid))
   return ages.length === 0 ? undefined : Math.max(...ages.map(([, ageMs]) => ageMs))
-}
-
-/** @param commandOf undefined while the group cannot change its members */
-function findingOf(
-  { pid, state, problem }: Surveyed,
-  { nodes, voters }: Survey,
-  commandOf: CommandOf | undefined,
-): readonly [problem: string, next: string] | undefined {
-  const orRemove = commandOf ? `; if it is gone for good: ${commandOf('remove', pid)}` : ''
-  switch (state) {
-    case 'current':
-      return undefined
-    case 'unreachable':
-      return [`is unreachable (${problem})`, `start it or restore the connection${orRemove}`]
-    case 'no-replica':
-      return ['is running without its replica', `open the replica on that node${orRemove}`]
-    case 'excluded':
-      return [
-        'has a folder that the group does not recognize',
-        commandOf?.('replace', pid) ?? 'run "store member replace" once the group has a leader',
-      ]
-    case 'failed':
-      return [`has a replica that ${problem}`, 'fix the cause, then restart the replica']
-    case 'diverged': {
-      const agreeing = nodes.filter((one) => voters.includes(one.pid) && one.state !== 'diverged')
-      if (!isMajority(agreeing, voters)) return [`${problem}`, UNDECIDED]
-      const replace = commandOf ? `, then: ${commandOf('replace', pid)}` : ''
-      return [
-        `${problem}`,
-        'make sure it runs the same build as the others; if its state still differs, ' +
-          `${SET_ASIDE}${replace}`,
-      ]
-    }
-    case 'disk-full':
-      return ['cannot write to its disk', 'free disk space or file descriptors on that node']
-    case 'cut-off':
-      return (
-        commandOf && ['is not hearing from the leader', 'check its links to and from the leader']
-      )
-    default:
-      return (
-        commandOf && [
-          problem?.startsWith('is receiving') ? problem : `is ${state}`,
-          'let it catch up; if this persists, check its log and disk',
-        ]
-      )
-  }
 }
 
 /** Returns those of the pids whose replicas follow the leader and store its entries. */
@@ -296,10 +222,6 @@ export function workingOf({ nodes, leader }: Survey, pids: readonly Pid[]): Pid[
 
 export function isMajority(some: readonly unknown[], all: readonly unknown[]): boolean {
   return 2 * some.length > all.length
-}
-
-export function nodesText(pids: readonly Pid[]): string {
-  return `${pids.length === 1 ? 'node' : 'nodes'} ${pids.join(', ')}`
 }
 
 /** Believes the leader with the most followers, or else the replica that has committed most. */

@@ -1,0 +1,30 @@
+/** The names of nodes. An instance is shown by its host, because its pid is only a hash. */
+import { type VNode, createContext } from 'preact'
+import { useContext } from 'preact/hooks'
+import { labelOf, ranges, some } from '../../problems/format.ts'
+
+export const HostNames = createContext<ReadonlyMap<number, string>>(new Map())
+
+export interface Names {
+  readonly label: (pid: number) => string
+  /** Formats ascending pids for a cell of a table. */
+  readonly list: (pids: readonly number[]) => string
+}
+
+export function useNames(): Names {
+  const hosts = useContext(HostNames)
+  return {
+    label: (pid) => labelOf(pid, hosts.get(pid)),
+    list: (pids) =>
+      hosts.size === 0 ? ranges(pids) : some(pids.map((pid) => hosts.get(pid) ?? `${pid}`).sort()),
+  }
+}
+
+export function NodeName({ pid }: { readonly pid: number }): VNode {
+  const host = useContext(HostNames).get(pid)
+  return (
+    <span>
+      <span class="word">{host ?? pid}</span> {host && <small class="word muted">{pid}</small>}
+    </span>
+  )
+}

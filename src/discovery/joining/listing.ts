@@ -1,0 +1,89 @@
+/** The endpoints that `dns` and `seeds` list. */
+import { type Observable, catchError, concatMap, map, of, tap } from 'rxjs'
+import type { ClusterError } from '../../common/model/cluster-error.ts'
+import { type HostEndpoint, formatEndpoint } from '../../common/model/endpoint.ts'
+import type { Pid } from '../../common/model/pid.ts'
+import { internalsOf } from '../../node/node-internals.ts'
+import { shuffled } from '../shuffled.ts'
+import { SourceReports } from '../source-reports.ts'
+import type { SearchParts } from './introductions.ts'
+import { LOOK_UP_MS, isService, isUnanswered, lookUp } from './look-up.ts'
+
+/** The time limit of a look-up doubles up to this, for name servers that are slow. */
+const LOOK_UP_MS_MAX = 12_000
+
+export class Listing {
+  /** The endpoints of the latest look-up, and the seeds. */
+  endpoints: ReadonlySet<string> = new Set()
+  /** The listed endpoints that no member accounted for, when the name server last answered. */
+  wanted: ReadonlySet<string> = new Set()
+  /** Whether no name server has answered the latest look-up, or the first one yet. */
+  isDnsUnanswered: boolean
+  /** Whether DNS lists addresses, but not this node's: newer members may be missing too. */
+  isDnsStale = false
+  /** Who has answered at a listed endpoint, which need not be the one that it calls its own. */
+  aliases = new Map<string, Pid>()
+  readonly #parts: SearchParts
+  readonly #lookUps: SourceReports
+  #lookUpMs = LOOK_UP_MS
+
+  constructor(parts: SearchParts) {
+    this.#parts = parts
+    this.#lookUps = new SourceReports(internalsOf(parts.node).peers.discovering)
+    this.isDnsUnanswered = parts.settings.dns !== undefined
+  }
+
+  /** Looks the name up, and emits the endpoints that may lead to unknown members. */
+  unknown(): Observable<readonly string[]> {
+    return this.#listed().pipe(map((all) => this.#unknownAmong(all)))
+  }
+
+  #listed(): Observable<readonly HostEndpoint[]> {
+    const { place, settings, environment } = this.#parts
+    const { dns, seeds } = settings
+    const list = (found: readonly HostEndpoint[]): void => {
+      this.endpoints = new Set([...seeds, ...found].map(formatEndpoint))
+    }
+    if (dns === undefined) return of(seeds).pipe(tap(list))
+    const family = place.endpoint.host.startsWith('[') ? 6 : 4
+    const options = { scheduler: environment.scheduler, timeoutMs: this.#lookUpMs, family } as const
+    return lookUp(dns, settings, options).pipe(
+      concatMap((found) => place.follow(found).pipe(map(() => found))),
+      map((found) => {
+        this.isDnsStale = !isService(dns) && !found.some(({ host }) => host === place.endpoint.host)
+        this.isDnsUnanswered = false
+        this.#lookUps.works()
+        list(found)
+        return [...seeds, ...(isService(dns) ? found : this.#onOtherHosts(found))]
+      }),
+      catchError((error: ClusterError) => {
+        this.isDnsUnanswered = isUnanswered(error)
+        if (this.isDnsUnanswered) this.#lookUpMs = Math.min(2 * this.#lookUpMs, LOOK_UP_MS_MAX)
+        this.#lookUps.failed(error, 'no answer')
+        list([])
+        return of(seeds)
+      }),
+    )
+  }
+
+  /** An address names a host. If one process there is known, the others are known through it. */
+  #onOtherHosts(found: readonly HostEndpoint[]): readonly HostEndpoint[] {
+    const hosts = new Set([this.#parts.place.endpoint.host, ...this.#parts.roster.memberHosts])
+    return found.filter(({ host }) => !hosts.has(host))
+  }
+
+  #unknownAmong(listed: readonly HostEndpoint[]): readonly string[] {
+    const { node, introductions, roster, environment } = this.#parts
+    const endpoints = new Set(listed.map(formatEndpoint))
+    const isKnown = (pid: Pid): boolean => pid === node.pid || roster.isPresent(pid)
+    this.aliases = new Map(
+      [...this.aliases].filter(([endpoint, pid]) => endpoints.has(endpoint) && isKnown(pid)),
+    )
+    // One alias is asked again, because it may be a load balancer that leads to other members.
+    const aliases = shuffled([...this.aliases.keys()], environment.random).slice(1)
+    for (const endpoint of [introductions.endpoint, ...aliases]) endpoints.delete(endpoint)
+    for (const { endpoint } of roster.members) endpoints.delete(endpoint)
+    this.wanted = this.isDnsUnanswered ? new Set([...this.wanted, ...endpoints]) : endpoints
+    return [...endpoints]
+  }
+}

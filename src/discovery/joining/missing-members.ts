@@ -1,0 +1,111 @@
+/** Keeps track of the processes that should be peers of an instance, and are not. */
+import { remember } from '../../common/base/remember.ts'
+import { formatEndpoint } from '../../common/model/endpoint.ts'
+import type { Pid } from '../../common/model/pid.ts'
+import { type MissingMember, REMEMBERED_MEMBERS_MAX } from '../../common/ports/instance-view.ts'
+import { internalsOf } from '../../node/node-internals.ts'
+import type { Failure, Outcome, SearchParts } from './introductions.ts'
+import type { Listing } from './listing.ts'
+import { SINCE_START_MS } from './phase.ts'
+
+/** A member is asked in each round, and a round among silent addresses takes up to 25 s. */
+const NAMED_MS = 30_000
+
+/** An endpoint without a peer. */
+interface Absence {
+  /** How its peer went, if it had one. */
+  readonly end?: 'lost' | 'left'
+  readonly sinceMs: number
+  pid?: Pid
+  /** When a member last said that it has a link there. */
+  namedMs?: number
+  failure?: Failure
+}
+
+export class MissingMembers {
+  readonly #parts: SearchParts
+  readonly #listing: Listing
+  readonly #absences = new Map<string, Absence>()
+
+  constructor(parts: SearchParts, listing: Listing) {
+    const { roster, introductions, environment } = parts
+    this.#parts = parts
+    this.#listing = listing
+    roster.lost.subscribe(({ pid, endpoint }) => this.#begin(endpoint, { pid, end: 'lost' }))
+    roster.left.subscribe(({ pid, endpoint }) => this.#begin(endpoint, { pid, end: 'left' }))
+    introductions.outcomes.subscribe((outcome) => this.#onOutcome(outcome))
+    introductions.heardOf.subscribe(({ pid, endpoint }) => {
+      const known = this.#absences.get(endpoint)
+      const isGoingOn = known !== undefined && (known.end === 'lost' || this.#isNamed(known))
+      const absence = isGoingOn ? known : this.#begin(endpoint, { ...known })
+      Object.assign(absence, { pid, namedMs: environment.monotonicMs() })
+    })
+  }
+
+  /** The processes that members have named, unless their ports have turned out to be closed. */
+  get named(): readonly MissingMember[] {
+    return this.#select((one) => this.#isNamed(one) && one.failure?.type !== 'closed')
+  }
+
+  /** The lost peers that are still listed, and the listed strangers that no deploy explains. */
+  get lasting(): readonly MissingMember[] {
+    const { settings, environment } = this.#parts
+    const { patience } = SINCE_START_MS
+    const seeds = new Set(settings.seeds.map(formatEndpoint))
+    return this.#select((absence, endpoint) => {
+      const { end, sinceMs, namedMs = 0, failure } = absence
+      if (this.#isNamed(absence) && (end === 'lost' || namedMs - sinceMs >= patience)) return true
+      if (end === 'left' || !this.#listing.wanted.has(endpoint)) return false
+      // A closed port is a process that is starting, and a silent seed may be long retired.
+      const isThere =
+        failure?.type === 'refused' || (failure?.type === 'silent' && !seeds.has(endpoint))
+      return end === 'lost' || (isThere && environment.monotonicMs() - sinceMs >= patience)
+    })
+  }
+
+  /** Forgets the addresses that nobody lists any more, because they may be given out again. */
+  prune(): void {
+    for (const [endpoint, absence] of this.#absences) {
+      if (this.#listing.endpoints.has(endpoint) || this.#isNamed(absence)) continue
+      const ageMs = this.#parts.environment.monotonicMs() - absence.sinceMs
+      if (ageMs >= NAMED_MS && !this.#listing.isDnsUnanswered) this.#absences.delete(endpoint)
+    }
+  }
+
+  #onOutcome(outcome: Outcome): void {
+    const { endpoint } = outcome
+    const known = this.#absences.get(endpoint)
+    if (outcome.type === 'answered' || outcome.type === 'apart') this.#absences.delete(endpoint)
+    else if (known !== undefined) known.failure = outcome
+    else if (outcome.type !== 'closed') this.#begin(endpoint, { failure: outcome })
+  }
+
+  #begin(endpoint: string, fields: Omit<Absence, 'sinceMs'>): Absence {
+    const absence = { ...fields, sinceMs: this.#parts.environment.monotonicMs() }
+    remember(this.#absences, endpoint, absence, REMEMBERED_MEMBERS_MAX)
+    return absence
+  }
+
+  #isNamed({ namedMs = -Infinity }: Absence): boolean {
+    return this.#parts.environment.monotonicMs() - namedMs < NAMED_MS
+  }
+
+  #select(holds: (absence: Absence, endpoint: string) => boolean): MissingMember[] {
+    const { node, roster, introductions, environment } = this.#parts
+    const isSettled = (pid: Pid): boolean =>
+      roster.peers.has(pid) || internalsOf(node).peers.wasRemoved(pid)
+    return [...this.#absences].flatMap(([endpoint, absence]) => {
+      const { pid, failure, sinceMs } = absence
+      if (!holds(absence, endpoint) || introductions.isKnown(endpoint)) return []
+      if (pid !== undefined && isSettled(pid)) return []
+      const ageMs = Math.round(environment.monotonicMs() - sinceMs)
+      return {
+        endpoint,
+        pid,
+        reason: failure?.reason,
+        isRefusing: failure?.type === 'refused',
+        ageMs,
+      }
+    })
+  }
+}

@@ -1,0 +1,59 @@
+/** Runs the rules, and then words what they have found. */
+import type { Pid } from '../common/model/pid.ts'
+import type { Evidence } from './evidence.ts'
+import { type NodesText, namingBy } from './format.ts'
+import type { Diagnosis, Problem, Wording } from './problem.ts'
+import type { NodeCalls } from './recent-calls.ts'
+import { type Agreement, missingMembers } from './rules/agreement.ts'
+import { diagnoseCalls } from './rules/calls.ts'
+import { diagnoseGroups } from './rules/groups.ts'
+import { diagnoseLinks, diagnoseProcesses } from './rules/nodes.ts'
+import { diagnoseTallies } from './rules/tallies.ts'
+import { wordAgreement } from './wording/agreement.ts'
+import { wordCalls } from './wording/calls.ts'
+import { wordGroup } from './wording/groups.ts'
+import { wordNode } from './wording/nodes.ts'
+import { wordTally } from './wording/tallies.ts'
+
+/** What an observer has besides the reports. */
+export interface Observer {
+  readonly hosts?: ReadonlyMap<Pid, string> | undefined
+  /** Present if the observer hears from several nodes, and so can compare them. */
+  readonly agreement?: Agreement
+}
+
+/** Returns the gravest first. A group that takes no writes comes before what has caused that. */
+export function allProblems(
+  evidence: Evidence,
+  calls: ReadonlyMap<string, readonly NodeCalls[]> = new Map(),
+  { hosts, agreement }: Observer = {},
+): Problem[] {
+  const { nodes, groups, nowMs } = evidence
+  const witnesses = nodes.map(({ pid, status }) => {
+    const voters = new Map(status?.replicas.map((one) => [one.group, one.voters.length]))
+    return { pid, tallies: status?.tallies ?? [], voters }
+  })
+  const disagreements = [...(agreement?.compare(nodes, nowMs) ?? []), ...missingMembers(nodes)]
+  const rank = ({ type, tone }: Problem): number =>
+    type === 'no-leader' ? 0 : tone === 'bad' ? 1 : 2
+  return [
+    ...worded(disagreements, wordAgreement, hosts),
+    ...worded(diagnoseLinks(evidence), wordNode, hosts),
+    ...worded(diagnoseGroups(nodes, groups), wordGroup, hosts),
+    ...worded(diagnoseTallies(witnesses), wordTally, hosts),
+    ...worded(diagnoseProcesses(evidence), wordNode, hosts),
+    ...worded(diagnoseCalls(calls), wordCalls, hosts),
+  ].sort((a, b) => rank(a) - rank(b))
+}
+
+/** Turns diagnoses into the problems that are shown. */
+export function worded<Detail>(
+  diagnoses: readonly Diagnosis<Detail>[],
+  word: (diagnosis: Diagnosis<Detail>, nodes: NodesText) => Wording,
+  hosts?: Observer['hosts'],
+): Problem[] {
+  return diagnoses.map((diagnosis) => {
+    const { subject: about, detail: _, ...fields } = diagnosis
+    return { ...fields, about, ...word(diagnosis, namingBy(hosts)) }
+  })
+}

@@ -1,0 +1,129 @@
+/** Compares nodes that should agree: on who the members are, and on who runs each job. */
+import type { Pid } from '../../common/model/pid.ts'
+import type { MissingMember } from '../../common/ports/instance-view.ts'
+import type { JobReport, JobState } from '../../common/ports/job-subscribers.ts'
+import { type NodeReport, groupBy, jobRuns } from '../evidence.ts'
+import type { Diagnosis } from '../problem.ts'
+
+/** Nodes differ for up to 5 s while an instance joins or a job moves. Twice that is no transition. */
+const SETTLE_MS = 10_000
+/** Each of these names stands for many jobs. */
+const SHARED_NAMES = new Set(['withLock', '_OTHER'])
+
+export type AgreementDetail = Readonly<
+  | { cause: 'sides'; sides: readonly (readonly Pid[])[] }
+  | { cause: 'pairs'; pairs: readonly (readonly Pid[])[] }
+  | { cause: 'missing'; members: readonly MissingMember[] }
+  | { cause: 'job-twice' }
+  | { cause: 'job-nowhere'; name: string; group: string; stopping: readonly Pid[] }
+>
+type Found = Diagnosis<AgreementDetail>
+/** Notes that a difference holds now, and returns whether it has held for `SETTLE_MS`. */
+type Lasts = (difference: string) => boolean
+
+/** Reports the differences that last. Its owner calls `compare` about once a second. */
+export class Agreement {
+  readonly #areInstances: boolean
+  #sinceMs = new Map<string, number>()
+
+  /** @param areInstances whether the nodes are of `joinCluster`. Configs may list different peers */
+  constructor(areInstances: boolean) {
+    this.#areInstances = areInstances
+  }
+
+  compare(nodes: readonly NodeReport[], nowMs: number): Found[] {
+    const before = this.#sinceMs
+    this.#sinceMs = new Map()
+    const lasts: Lasts = (difference) => {
+      const sinceMs = before.get(difference) ?? nowMs
+      this.#sinceMs.set(difference, sinceMs)
+      return nowMs - sinceMs >= SETTLE_MS
+    }
+    const ofJobs = [...doubledJobs(nodes, lasts), ...idleJobs(nodes, lasts)]
+    return [...(this.#areInstances ? split(nodes, lasts) : []), ...ofJobs]
+  }
+}
+
+/** Returns one problem for the members that instances miss. A split explains those that report. */
+export function missingMembers(nodes: readonly NodeReport[]): Found[] {
+  const reporting = new Set(nodes.map(({ pid, status }) => status && pid))
+  const missed = nodes.flatMap(({ pid: by, status }) =>
+    (status?.missing ?? [])
+      .filter(({ pid, isRefusing }) => isRefusing || pid === undefined || !reporting.has(pid))
+      .map((member) => ({ by, member })),
+  )
+  if (missed.length === 0) return []
+  const members = [...new Map(missed.map(({ member }) => [member.endpoint, member])).values()]
+  const pids = [...new Set(missed.map(({ by }) => by))]
+  const ageMs = Math.max(...members.map((member) => member.ageMs))
+  const detail = { cause: 'missing', members } as const
+  return [{ type: 'members-missing', subject: 'cluster', tone: 'bad', pids, ageMs, detail }]
+}
+
+function split(nodes: readonly NodeReport[], lasts: Lasts): Found[] {
+  const reporting = nodes.filter(({ status }) => status !== undefined)
+  const peers = new Map(
+    reporting.map(({ pid, status }) => [pid, new Set(status?.links.map(([to]) => to))]),
+  )
+  const all = [...peers.keys()]
+  const areLinked = (a: Pid, b: Pid): boolean => !!(peers.get(a)?.has(b) && peers.get(b)?.has(a))
+  const pairs = all
+    .flatMap((a) => all.filter((b) => a < b && !areLinked(a, b)).map((b) => [a, b]))
+    .filter((pair) => lasts(`apart ${pair}`))
+  if (pairs.length === 0) return []
+  const sides: Pid[][] = []
+  const left = new Set(all)
+  for (const first of left) {
+    const side = new Set([first])
+    for (const a of side) {
+      left.delete(a)
+      for (const b of left) if (areLinked(a, b)) side.add(b)
+    }
+    sides.push([...side])
+  }
+  const detail: AgreementDetail =
+    sides.length > 1 ? { cause: 'sides', sides } : { cause: 'pairs', pairs }
+  return found('cluster-split', 'cluster', [...new Set(pairs.flat())], detail)
+}
+
+function doubledJobs(nodes: readonly NodeReport[], lasts: Lasts): Found[] {
+  const subscribers = groupBy(subscribersOf(nodes), ({ name }) => name)
+  return [...jobRuns(nodes)].flatMap(([name, runs]) => {
+    // Different stores may each have a singleton of one name.
+    const groups = new Set(subscribers.get(name)?.map(({ group }) => group))
+    if (groups.size > 1 || SHARED_NAMES.has(name)) return []
+    // Nodes report at different moments, so only runs that last are known to overlap.
+    const pids = runs
+      .filter(({ pid, started, isRunning }) => isRunning && lasts(`run ${pid} ${started} ${name}`))
+      .map(({ pid }) => pid)
+    return pids.length < 2 ? [] : found('job-runs-twice', name, pids, { cause: 'job-twice' })
+  })
+}
+
+function idleJobs(nodes: readonly NodeReport[], lasts: Lasts): Found[] {
+  const runs = jobRuns(nodes)
+  // Releases before 0.6.0 report their runs, but not their subscribers.
+  const olderRuns = jobRuns(nodes.filter(({ status }) => status?.jobs === undefined))
+  const jobs = groupBy(subscribersOf(nodes), ({ group, name }) => `${group} ${name}`)
+  return [...jobs].flatMap(([subject, all]) => {
+    const { name, group } = all[0] as JobReport
+    const pidsIn = (...states: JobState[]): Pid[] =>
+      all.filter(({ state }) => states.includes(state)).map(({ pid }) => pid)
+    const [idle, stopping] = [pidsIn('waiting', 'standby'), pidsIn('stopping')]
+    // A standby knows of an owner, which need not report to this observer.
+    const owners = stopping.length > 0 ? pidsIn('running') : pidsIn('running', 'standby')
+    if (owners.length > 0 || olderRuns.get(name)?.some(({ isRunning }) => isRunning)) return []
+    // A short job runs between two reports, and only its count of starts shows that.
+    const starts = runs.get(name)?.map(({ started }) => started)
+    if (idle.length === 0 || !lasts(`idle ${starts} ${subject}`)) return []
+    return found('job-runs-nowhere', subject, idle, { cause: 'job-nowhere', name, group, stopping })
+  })
+}
+
+function subscribersOf(nodes: readonly NodeReport[]): (JobReport & { readonly pid: Pid })[] {
+  return nodes.flatMap(({ pid, status }) => status?.jobs?.map((job) => ({ ...job, pid })) ?? [])
+}
+
+function found(type: string, subject: string, pids: Pid[], detail: AgreementDetail): Found[] {
+  return [{ type, subject, tone: 'bad', pids, ageMs: SETTLE_MS, detail }]
+}

@@ -1,0 +1,57 @@
+/** Finds the services whose calls fail, are slow, wait or never end. */
+import { sum } from '../format.ts'
+import type { Diagnosis } from '../problem.ts'
+import { type NodeCalls, keyOf } from '../recent-calls.ts'
+
+const FAILED_SHARE = 0.05
+/** A service is slow if this share of its calls takes longer than `SLOW_MS`. */
+const SLOW_SHARE = 0.1
+export const SLOW_MS = 1_000
+/** Calls that wait or run for this long, with no result, have outlasted a request's timeout. */
+const STUCK_MS = 7_000
+
+export interface CallDetail {
+  readonly cause: 'failing' | 'waiting' | 'slow' | 'stuck'
+  /** The calls of each node that has the problem. */
+  readonly calls: readonly NodeCalls[]
+}
+type Found = Diagnosis<CallDetail>
+
+/** Returns one problem for each service and cause. */
+export function diagnoseCalls(services: ReadonlyMap<string, readonly NodeCalls[]>): Found[] {
+  return [...services].flatMap(([service, all]) => {
+    const first = all[0] as NodeCalls
+    const found = (cause: CallDetail['cause'], holds: (one: NodeCalls) => boolean): Found[] => {
+      const calls = all.filter((one) => holds(one))
+      if (calls.length === 0) return []
+      const type = `calls-${cause === 'stuck' ? 'slow' : cause}`
+      const tone = cause === 'failing' ? 'bad' : 'warn'
+      const pids = calls.map(({ pid }) => pid)
+      return [{ type, subject: service, tone, pids, service, detail: { cause, calls } }]
+    }
+    if (first.side === 'caller') {
+      // The provider's problem says more than `REMOTE_ERROR`.
+      const providers = services.get(keyOf({ ...first, side: 'provider' }))
+      const ignored = providers?.some((one) => fails(one)) ? 'REMOTE_ERROR' : undefined
+      return [
+        ...found('failing', (one) => fails(one, ignored)),
+        ...found('waiting', (one) => one.waitingMs >= STUCK_MS && !fails(one, ignored)),
+      ]
+    }
+    // A stream lasts as long as its subscriber wants.
+    const isTimed = first.kind !== 'stream'
+    const isStuck = (one: NodeCalls): boolean => one.stuckMs >= STUCK_MS && (isTimed || one.isHung)
+    const isSlow = (one: NodeCalls): boolean =>
+      isTimed && slowCount(one) >= Math.max(1, SLOW_SHARE * one.ended) && !isStuck(one)
+    return [...found('failing', fails), ...found('slow', isSlow), ...found('stuck', isStuck)]
+  })
+}
+
+function fails({ errors, ended }: NodeCalls, ignored?: string): boolean {
+  const failed = sum([...errors].map(([code, count]) => (code === ignored ? 0 : count)))
+  return failed > 0 && failed >= FAILED_SHARE * ended
+}
+
+export function slowCount({ durations }: NodeCalls): number {
+  return sum([...durations].map(([upperMs, count]) => (upperMs > SLOW_MS ? count : 0)))
+}

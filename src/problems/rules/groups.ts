@@ -1,0 +1,111 @@
+/** Turns what `store status` would say about each group into problems, and adds stuck locks. */
+import type { Pid } from '../../common/model/pid.ts'
+import type { LockReport } from '../../raft/replication/admin/report.ts'
+import {
+  type Finding,
+  LOCK_BLOCKED_MS,
+  type Survey,
+  type Surveyed,
+  diagnose,
+  membershipOf,
+  warningsOf,
+} from './survey.ts'
+import { type Group, type Member, type NodeReport, groupsOf, hasFailed } from '../evidence.ts'
+import type { Diagnosis } from '../problem.ts'
+
+/** The states that pass by themselves. */
+const PASSING = new Set<string>(['starting', 'joining', 'behind', 'recovering', 'removed'])
+
+export type GroupDetail = Readonly<
+  | { cause: 'silent'; group: string }
+  | { cause: 'finding'; group: string; finding: Finding }
+  | { cause: 'lock'; group: string; lock: LockReport }
+>
+type Found = Diagnosis<GroupDetail>
+
+/** @param known the members of groups that no node may report any more */
+export function diagnoseGroups(
+  nodes: readonly NodeReport[],
+  known: ReadonlyMap<string, readonly Pid[]> = new Map(),
+): Found[] {
+  const groups = groupsOf(nodes)
+  const silent = [...known].filter(([name]) => !groups.some((one) => one.name === name))
+  return [
+    ...silent.map(([group, pids]): Found => {
+      const detail = { cause: 'silent', group } as const
+      return { type: 'no-leader', subject: group, tone: 'bad', pids, detail }
+    }),
+    ...groups.flatMap((group) => {
+      const survey = surveyOf(group, nodes)
+      // An absent node is a problem of its own.
+      const findings = diagnose(survey).filter(({ type }) => type !== 'unreachable')
+      // A leader that reports its locks names them.
+      const locks = lockProblems(group)
+      const warnings = warningsOf(survey).filter(
+        ({ type }) => type !== 'lock-stuck' || !group.leader?.locks,
+      )
+      return [
+        ...findings.map((one) => problemOf(one, group, PASSING.has(one.type) ? 'warn' : 'bad')),
+        ...warnings.map((one) => problemOf(one, group, 'warn')),
+        ...locks,
+      ]
+    }),
+  ]
+}
+
+/** A member that runs, but does not report, is taken to be as well as the best one that does. */
+function surveyOf({ name, members, pids, leader }: Group, nodes: readonly NodeReport[]): Survey {
+  const best = leader ?? members.find(({ state }) => state === 'current') ?? (members[0] as Member)
+  const surveyed = (member: Member): Surveyed => ({
+    ...member,
+    // Releases before 0.5.0 do not say whom a replica follows.
+    leader:
+      member.commitIndex === undefined && member.state !== 'cut-off' ? leader?.pid : member.leader,
+    // The text of a diverged replica may quote its data.
+    problem: member.state === 'diverged' ? undefined : member.problem,
+    warnings: (member.warnings ?? []).map((one) => ({ problem: '', ...one })),
+  })
+  const all = [...new Set([...pids, ...(best.learners ?? [])])].map((pid): Surveyed => {
+    const member = members.find((one) => one.pid === pid)
+    if (member !== undefined) return surveyed(member)
+    const node = nodes.find((one) => one.pid === pid)
+    if (hasFailed(node?.state)) return { pid, state: 'unreachable' }
+    if (node?.status !== undefined) return { pid, state: 'no-replica' }
+    const { term, voters } = best
+    const isOlder = best.commitIndex === undefined && best.state === 'current'
+    const followed = leader?.pid ?? best.leader ?? (isOlder ? pid : undefined)
+    if (followed === undefined) return { pid, state: 'cut-off', role: 'follower', term, voters }
+    const role = followed === pid ? 'leader' : 'follower'
+    return { pid, state: 'current', role, leader: followed, term, voters }
+  })
+  const membership = membershipOf(all)
+  const followed = membership.leader?.pid
+  return {
+    group: name,
+    ...membership,
+    nodes: all.map((one) =>
+      one.state === 'current' ? { ...one, leader: one.leader ?? followed } : one,
+    ),
+    otherGroups: [],
+  }
+}
+
+function problemOf(finding: Finding, { name: group, pids }: Group, tone: Found['tone']): Found {
+  const { type, pid, ageMs } = finding
+  const detail = { cause: 'finding', group, finding } as const
+  if (pid === undefined) return { type, subject: group, tone, pids, ageMs, detail }
+  return { type, subject: `${group} ${pid}`, tone, pids: [pid], ageMs, detail }
+}
+
+function lockProblems({ name: group, leader }: Group): Found[] {
+  return (leader?.locks?.blocking ?? [])
+    .filter(({ blockedMs = 0 }) => blockedMs >= LOCK_BLOCKED_MS)
+    .map((lock) => ({
+      type: 'lock-stuck',
+      subject: `${group} ${lock.name}`,
+      tone: 'warn',
+      pids: lock.holder === null ? [] : [lock.holder],
+      ageMs: lock.blockedMs,
+      detail: { cause: 'lock', group, lock },
+    }))
+}

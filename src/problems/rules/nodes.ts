@@ -1,0 +1,121 @@
+/** Finds what is wrong with single nodes and their links. */
+import type { Pid } from '../../common/model/pid.ts'
+import { isSuperseded } from '../../common/model/superseded.ts'
+import type { NodeStatus } from '../../dashboard/protocol.ts'
+import { type Evidence, type NodeReport, groupBy, hasFailed } from '../evidence.ts'
+import type { Diagnosis } from '../problem.ts'
+
+/** A loop is blocked from the delay that a node reports as `event-loop-lag`. */
+const BLOCKED_MS = 500
+/** A few heartbeats expire while a peer is away. More expired envelopes are a loss. */
+const EXPIRED_MIN = 50
+const CERTIFICATE_MS = 14 * 86_400_000
+
+type Rise = 'blocked' | 'slow-consumer' | 'dead-letters' | 'envelopes-expire'
+
+export type NodeDetail = Readonly<
+  | { cause: 'duplicate-pid'; endpoints: readonly string[] }
+  | { cause: 'no-data' | 'down'; reason: string | undefined }
+  | { cause: 'unresponsive' | 'reload-failed' }
+  | { cause: 'hidden'; reason: string | undefined; witnesses: readonly Pid[] }
+  | { cause: 'link-down'; to: Pid; reason: string | undefined; isOneWay: boolean }
+  | { cause: 'backlog'; queues: readonly { from: Pid; channel: string | null; count: number }[] }
+  | { cause: Rise; amount: number }
+  | { cause: 'expiry'; isOfCa: boolean; leftMs: number }
+>
+type Found = Diagnosis<NodeDetail>
+
+/** Finds the nodes that cannot be reached, or that exist twice. */
+export function diagnoseLinks(evidence: Evidence): Found[] {
+  const { nodes } = evidence
+  const absent = nodes.flatMap((node) => absence(node, nodes) ?? [])
+  return [...duplicatePids(evidence), ...absent, ...failedLinks(nodes)]
+}
+
+/** Finds the nodes that stall, fall behind, lose messages or need a certificate. */
+export function diagnoseProcesses({ nodes, recent, nowMs }: Evidence): Found[] {
+  const own = nodes.flatMap(({ pid, status }) =>
+    status ? [...rises(pid, recent.get(pid) ?? []), ...certificates(pid, status, nowMs)] : [],
+  )
+  return [...slowConsumers(nodes), ...own]
+}
+
+function duplicatePids({ nodes, claims }: Evidence): Found[] {
+  const refused = nodes.filter(({ status }) => status?.links.some((link) => isSuperseded(link[4])))
+  return [...new Set([...claims.keys(), ...refused.map(({ pid }) => pid)])].map((pid) => {
+    const detail = { cause: 'duplicate-pid', endpoints: claims.get(pid) ?? [] } as const
+    return { type: 'duplicate-pid', tone: 'bad', pids: [pid], detail }
+  })
+}
+
+function absence(node: NodeReport, nodes: readonly NodeReport[]): Found | undefined {
+  const { pid, state, problem: reason, ageMs } = node
+  const silent = { type: 'not-reporting', tone: 'warn', pids: [pid] } as const
+  const down = { type: 'node-down', tone: 'bad', pids: [pid], ageMs } as const
+  if (state === 'no data') return { ...silent, detail: { cause: 'no-data', reason } }
+  if (state === 'unresponsive') return { ...down, detail: { cause: state } }
+  if (state !== 'down') return undefined
+  const witnesses = nodes.filter((one) => stateOfLink(one, pid) === 'up').map((one) => one.pid)
+  if (witnesses.length === 0) return { ...down, detail: { cause: state, reason } }
+  return { ...silent, detail: { cause: 'hidden', reason, witnesses } }
+}
+
+/** Returns one problem for each node that runs, and that others cannot reach. */
+function failedLinks(nodes: readonly NodeReport[]): Found[] {
+  const cuts = nodes.flatMap(({ pid: from, status }) =>
+    (status?.links ?? [])
+      .filter(([, state, , , reason]) => hasFailed(state) && !isSuperseded(reason))
+      .map(([to, state, , , reason]) => ({ from, to, reason: reason ?? state })),
+  )
+  return [...groupBy(cuts, ({ to }) => to)].flatMap(([to, failed]): Found[] => {
+    const target = nodes.find(({ pid }) => pid === to)
+    if (target === undefined || hasFailed(target.state)) return []
+    const pids = failed.map(({ from }) => from)
+    const isOneWay = pids.every((pid) => stateOfLink(target, pid) === 'up')
+    const detail = { cause: 'link-down', to, reason: failed[0]?.reason, isOneWay } as const
+    return [{ type: 'link-down', subject: `${to}`, tone: 'bad', pids, detail }]
+  })
+}
+
+function stateOfLink({ status }: NodeReport, to: Pid): string | undefined {
+  return status?.links.find(([pid]) => pid === to)?.[1]
+}
+
+/** Only the senders know of a backlog, so their reports are grouped by receiver. */
+function slowConsumers(nodes: readonly NodeReport[]): Found[] {
+  const backlogs = nodes.flatMap(({ pid: from, status }) =>
+    (status?.backlogs ?? []).map(([to, channel, count]) => ({ from, to, channel, count })),
+  )
+  return [...groupBy(backlogs, ({ to }) => to)].map(([to, queues]) => {
+    return { type: 'backlog', tone: 'warn', pids: [to], detail: { cause: 'backlog', queues } }
+  })
+}
+
+/** Finds the counters that have risen over the recent statuses of a node. */
+function rises(pid: Pid, statuses: readonly NodeStatus[]): Found[] {
+  const riseOf = (key: 'lagMs' | 'missed' | 'lost' | 'expired'): number =>
+    (statuses.at(-1)?.[key] ?? 0) - (statuses[0]?.[key] ?? 0)
+  const found = (cause: Rise, amount: number, least: number): Found[] =>
+    amount < least ? [] : [{ type: cause, tone: 'warn', pids: [pid], detail: { cause, amount } }]
+  // Only a node that a dashboard watches measures single delays.
+  const delays = statuses.flatMap((one) => one.process?.delayMs ?? [])
+  return [
+    ...found('blocked', delays.length > 0 ? Math.max(...delays) : riseOf('lagMs'), BLOCKED_MS),
+    ...found('slow-consumer', riseOf('missed'), 1),
+    ...found('dead-letters', riseOf('lost'), 1),
+    ...found('envelopes-expire', riseOf('expired'), EXPIRED_MIN),
+  ]
+}
+
+function certificates(pid: Pid, { certificate }: NodeStatus, nowMs: number): Found[] {
+  if (certificate === undefined) return []
+  const { expiresAtMs, caExpiresAtMs, hasReloadFailed } = certificate
+  const leftMs = Math.min(expiresAtMs, caExpiresAtMs) - nowMs
+  const found = (holds: boolean, tone: Found['tone'], detail: NodeDetail): Found[] =>
+    holds ? [{ type: 'certificate', tone, pids: [pid], detail }] : []
+  const expiry = { cause: 'expiry', isOfCa: caExpiresAtMs < expiresAtMs, leftMs } as const
+  return [
+    ...found(leftMs < CERTIFICATE_MS, leftMs > 0 ? 'warn' : 'bad', expiry),
+    ...found(hasReloadFailed, 'warn', { cause: 'reload-failed' }),
+  ]
+}

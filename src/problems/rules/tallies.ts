@@ -1,0 +1,85 @@
+/** Finds the problems that come and go: restarts, lost links and locks, failed jobs, bad values. */
+import type { Pid } from '../../common/model/pid.ts'
+import type { TallyReport, TallyType } from '../../common/ports/tallies.ts'
+import { groupBy } from '../evidence.ts'
+import type { Diagnosis } from '../problem.ts'
+
+/** What one node has counted. */
+export interface Witness {
+  readonly pid: Pid
+  readonly tallies: readonly TallyReport[]
+  /** The number of voters in each of its groups. */
+  readonly voters: ReadonlyMap<string, number>
+}
+
+interface Rule {
+  readonly tone: 'bad' | 'warn'
+  /** An episode is a problem from this many occurrences on, until the last one is this old. */
+  readonly least: number
+  readonly lastsMs: number
+}
+
+const RULES = {
+  'peer-restarted': { tone: 'bad', least: 3, lastsMs: Infinity },
+  'link-lost': { tone: 'bad', least: 3, lastsMs: Infinity },
+  'leader-changed': { tone: 'warn', least: 4, lastsMs: Infinity },
+  rejected: { tone: 'bad', least: 1, lastsMs: 30_000 },
+  evicted: { tone: 'warn', least: 1, lastsMs: 60_000 },
+  'job-failed': { tone: 'bad', least: 1, lastsMs: 30_000 },
+  'lock-lost': { tone: 'warn', least: 1, lastsMs: 60_000 },
+  'lease-lost': { tone: 'warn', least: 1, lastsMs: 60_000 },
+  'member-missed': { tone: 'bad', least: 4, lastsMs: 10_000 },
+} satisfies Partial<Record<TallyType, Rule>>
+/** An election leaves requests unserved for less than this time. */
+const MISSED_MS = 5_000
+
+/** The episodes of one type and name, at the nodes where they are a problem. */
+export interface TallyDetail {
+  readonly cause: keyof typeof RULES
+  readonly counts: ReadonlyMap<Pid, number>
+  /** The time from the first occurrence to the last. */
+  readonly spanMs: number
+}
+
+/** Returns one problem for each type and name. */
+export function diagnoseTallies(witnesses: readonly Witness[]): Diagnosis<TallyDetail>[] {
+  const found = witnesses.flatMap((witness) =>
+    witness.tallies.flatMap(({ type, name, episode }) => {
+      if (!hasRule(type) || episode === undefined) return []
+      const [count, firstAgeMs, lastAgeMs] = episode
+      const isBrief = type === 'member-missed' && firstAgeMs - lastAgeMs < MISSED_MS
+      if (lastAgeMs > RULES[type].lastsMs || isBrief) return []
+      if (count < leastOf(type, name, witness)) return []
+      return { pid: witness.pid, type, name, count, firstAgeMs, lastAgeMs }
+    }),
+  )
+  const restarting = new Set(found.map(({ type, name }) => type === 'peer-restarted' && name))
+  const unexplained = found.filter(
+    ({ type, name }) => type !== 'link-lost' || !restarting.has(name),
+  )
+  return [...groupBy(unexplained, ({ type, name }) => `${type} ${name}`).values()].map((all) => {
+    const { type, name } = all[0] as (typeof found)[number]
+    const counts = new Map(all.map(({ pid, count }) => [pid, count]))
+    const ageMs = Math.max(...all.map(({ firstAgeMs }) => firstAgeMs))
+    const spanMs = ageMs - Math.min(...all.map(({ lastAgeMs }) => lastAgeMs))
+    const isOfPeer = type === 'peer-restarted' || type === 'link-lost'
+    const pids = isOfPeer ? [Number(name)] : type === 'leader-changed' ? [] : [...counts.keys()]
+    const detail = { cause: type, counts, spanMs }
+    return { type, subject: name, tone: RULES[type].tone, pids, ageMs, detail }
+  })
+}
+
+function hasRule(type: TallyType): type is keyof typeof RULES {
+  return Object.hasOwn(RULES, type)
+}
+
+/** Returns the count from which an episode has no ordinary explanation. */
+function leastOf(type: keyof typeof RULES, name: string, { tallies, voters }: Witness): number {
+  const { least } = RULES[type]
+  // A rolling restart may bring one leader for each voter.
+  if (type === 'leader-changed') return Math.max(least, 1 + (voters.get(name) ?? 0))
+  if (type !== 'link-lost') return least
+  // Each restart of a peer explains one loss of its link.
+  const restarts = tallies.find((one) => one.type === 'peer-restarted' && one.name === name)
+  return least + (restarts?.episode?.[0] ?? 0)
+}

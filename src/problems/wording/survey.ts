@@ -1,0 +1,171 @@
+/** The words for the findings about a group, which `store status` and the dashboard share. */
+import type { Pid } from '../../common/model/pid.ts'
+import { WARNING_ADVICE } from '../../raft/replication/admin/advice.ts'
+import type { Finding, FindingDetail } from '../rules/survey.ts'
+
+export const SET_ASIDE = 'stop the node, move its folder aside, and restart it with an empty folder'
+const UNDECIDED =
+  'check that all members run the same build and that apply() is deterministic; there is no ' +
+  'majority to decide which state is correct'
+/** These stand in for a replica's own text, if that is a payload or its release sends none. */
+const REPLICA_TEXTS: Readonly<Record<string, string>> = {
+  stalled: 'is not committing, although entries are waiting',
+  diverged: 'has diverged: its state differs from the majority’s',
+  failed: 'has stopped with an error',
+  'snapshot-failed': 'cannot save a snapshot',
+}
+
+/** A change of one member. */
+export type MemberAction = 'add' | 'remove' | 'replace'
+
+/** Returns the command line for a change. */
+export type CommandOf = (action: MemberAction, pid: Pid) => string
+
+/** What is wrong, and what to do. Each reader names `owner` in its own way; '' needs no name. */
+export type Phrase = readonly [
+  owner: 'group' | 'store' | 'replica' | 'failed-replica' | 'leader' | '',
+  predicate: string,
+  next: string,
+]
+
+/** A finding as the commands print it. */
+export interface Clause extends Omit<Finding, 'detail'> {
+  readonly problem: string
+  readonly next: string
+}
+
+/** Words a finding for a command, which shows one group and so does not name it. */
+export function clauseOf(finding: Finding, group: string, commandOf?: CommandOf): Clause {
+  const [owner, predicate, next] = phraseOf(finding, group, commandOf)
+  const { detail: _, ...fields } = finding
+  const name = {
+    group: 'the group ',
+    store: 'the store ',
+    replica: `node ${finding.pid} `,
+    'failed-replica': `node ${finding.pid} has a replica that `,
+    leader: `the leader, node ${finding.pid}, `,
+    '': '',
+  }[owner]
+  return { ...fields, problem: name + predicate, next }
+}
+
+/** Words a finding as the message of an error. */
+export function messageOfFinding(finding: Finding, group: string): string {
+  const { problem, next } = clauseOf(finding, group)
+  return `${problem}: ${next}`
+}
+
+export function phraseOf(
+  { pid, detail }: Finding,
+  group: string,
+  commandOf: CommandOf = (action, one) => `rx-cluster store member ${action} <config> ${one}`,
+): Phrase {
+  switch (detail.cause) {
+    case 'member':
+      return phraseOfMember(detail, commandOf)
+    case 'foreign': {
+      const replace = detail.canChange ? `, then: ${commandOf('replace', pid as Pid)}` : ''
+      return ['replica', 'has a folder from a different group', SET_ASIDE + replace]
+    }
+    case 'warning': {
+      const { type, problem } = detail.warning
+      return [
+        'replica',
+        problem || (REPLICA_TEXTS[type] ?? type),
+        WARNING_ADVICE[type] ?? 'see its log',
+      ]
+    }
+    case 'mismatch':
+      return ['', `nodes ${detail.pids.join(' and ')} have different states`, UNDECIDED]
+    case 'store-full': {
+      const next = 'delete keys, or raise maxStoreBytes on every replica'
+      return ['store', `has reached ${detail.percent}% of its size limit`, next]
+    }
+    case 'lock-stuck': {
+      const next = 'run "rx-cluster store locks"'
+      return ['store', 'has a lock whose holder keeps others waiting', next]
+    }
+    case 'split': {
+      const sides = detail.sides.map(({ pids, term }) => `${nodesText(pids)} in term ${term}`)
+      return [
+        '',
+        `${sides.length} different groups are using the name "${group}": ${sides.join('; ')}`,
+        'stop the nodes of the wrong group, and move their folders aside; if one group was ' +
+          'recovered from the other, the recovered group has the higher term',
+      ]
+    }
+    case 'stalled': {
+      const next =
+        'check the disks and logs of the followers; if they are healthy, restart the leader'
+      return ['leader', `${detail.leader.problem ?? REPLICA_TEXTS['stalled']}`, next]
+    }
+    case 'no-answer': {
+      const next =
+        detail.otherGroups.length > 0
+          ? `pass --group with one of: ${detail.otherGroups.join(', ')}`
+          : 'check that the nodes are running with this config, and that --group is right'
+      return ['', `no replica of the group "${group}" answered`, next]
+    }
+    case 'founding': {
+      const next = `start the missing nodes (${detail.pids.join(', ')}) with the same group and members`
+      return ['group', 'is waiting for its founding members', next]
+    }
+    case 'election': {
+      const { silentLeader, waiting } = detail
+      const cause = waiting ? `; node ${waiting.pid} ${waiting.problem}` : ''
+      const next = `wait for the election; if this persists, check that the nodes can reach each other${cause}`
+      if (silentLeader === undefined) return ['group', 'has no leader', next]
+      return ['', `the leader, node ${silentLeader}, is not responding`, next]
+    }
+    case 'no-majority':
+      return [
+        'group',
+        `has no majority (voters available: ${detail.available} of ${detail.voters})`,
+        'restart the other voters; if their folders are lost, run "store recover" on a surviving folder',
+      ]
+  }
+}
+
+function phraseOfMember(
+  { member, canChange, isUndecided }: FindingDetail & { cause: 'member' },
+  commandOf: CommandOf,
+): Phrase {
+  const { pid, state, problem = REPLICA_TEXTS[state] ?? `is ${state}` } = member
+  const orRemove = canChange ? `; if it is gone for good: ${commandOf('remove', pid)}` : ''
+  const replace = commandOf('replace', pid)
+  const says = (predicate: string, next: string): Phrase => ['replica', predicate, next]
+  switch (state) {
+    case 'unreachable':
+      return says(`is unreachable (${problem})`, `start it or restore the connection${orRemove}`)
+    case 'no-replica': {
+      const next = `open the replica on that node${orRemove}`
+      return ['', `node ${pid} is running without its replica`, next]
+    }
+    case 'excluded': {
+      const next = canChange ? replace : 'run "store member replace" once the group has a leader'
+      return says('has a folder that the group does not recognize', next)
+    }
+    case 'failed':
+      return ['failed-replica', problem, 'fix the cause, then restart the replica']
+    case 'diverged': {
+      const next =
+        'make sure it runs the same build as the others; if its state still differs, ' +
+        `${SET_ASIDE}${canChange ? `, then: ${replace}` : ''}`
+      return says(problem, isUndecided ? UNDECIDED : next)
+    }
+    case 'disk-full':
+      return says('cannot write to its disk', 'free disk space or file descriptors on that node')
+    case 'cut-off':
+      return says('is not hearing from the leader', 'check its links to and from the leader')
+    default: {
+      // Releases before 0.6.0 mention a snapshot only in their text.
+      const { isReceiving = problem.startsWith('is receiving') } = member
+      const next = 'let it catch up; if this persists, check its log and disk'
+      return says(isReceiving ? problem : `is ${state}`, next)
+    }
+  }
+}
+
+export function nodesText(pids: readonly Pid[]): string {
+  return `${pids.length === 1 ? 'node' : 'nodes'} ${pids.join(', ')}`
+}

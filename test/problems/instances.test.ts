@@ -1,0 +1,159 @@
+/** What `health` and a dashboard say of simulated instances. Host 9 is the dashboard. */
+import { NEVER, of, repeat, throwError, timer } from 'rxjs'
+import { expect, it } from 'vitest'
+import { serveDashboard } from '../../src/dashboard.ts'
+import { ClusterWatch } from '../../src/dashboard/server/cluster-watch.ts'
+import { type ClusterNode, defineTopic, health, listen, metricsText, onOneNode } from '../../src/index.ts'
+import { type Deployment, type Replica, at, deploy, secretOf } from '../discovery/joining/deployment.ts'
+
+const problemsOf = ({ process, node }: Replica) => process.runAs(() => health(node, { min: 0 }).problems ?? [])
+const typesOf = (problems: readonly { type: string }[]) => problems.map(({ type }) => type)
+const nameOf = ({ host, node }: Replica) => `pod-${host} (${node.pid})`
+const text = (part: string) => expect.stringContaining(part)
+
+function main(node: ClusterNode): void {
+  serveDashboard(node).subscribe()
+  onOneNode(node, 'report', () => NEVER).subscribe()
+}
+
+function watch(deployment: Deployment) {
+  const { process, node } = deployment.join(9, { isClient: true })
+  const watched = new ClusterWatch(node)
+  process.runAs(() => watched.run().subscribe())
+  return (ms: number) => (deployment.world.run(ms), watched.view(0))
+}
+
+function block({ world }: Deployment, ...pairs: [number, number][]): void {
+  for (const [a, b] of pairs) {
+    world.conditions.cut(a, b)
+    world.conditions.cut(b, a)
+  }
+  world.network.conditionsChanged()
+}
+
+it('shows a split for as long as it lasts, also while DNS fails', () => {
+  deploy((deployment, world) => {
+    const all = deployment.joinAll([1, 2, 3, 4], { main })
+    const after = watch(deployment)
+    expect(after(3_000).problems).toEqual([])
+    block(deployment, [1, 3], [1, 4], [2, 3], [2, 4])
+    world.run(40_000)
+    deployment.lookUp = () => throwError(() => new Error('ETIMEOUT'))
+    expect(after(60_000).problems).toMatchObject([
+      { type: 'cluster-split', text: text(`nodes ${nameOf(all[0])}, ${nameOf(all[1])}`) },
+      { type: 'job-runs-twice', about: 'report' },
+    ])
+    expect(problemsOf(all[0])).toMatchObject([{ type: 'members-missing', text: text(`${nameOf(all[2])} at ${at(3)}`) }])
+    expect(health(all[0].node).ready).toBe(true)
+    expect(metricsText(all[0].node)).toMatch(/state="known"} 2\n.*state="missing"} 2\n/)
+    world.heal()
+    expect([after(30_000).problems, all.flatMap(problemsOf)]).toEqual([[], []])
+  })
+})
+
+it('shows one blocked pair, which only the other members list', () => {
+  deploy((deployment) => {
+    const [one, two, three] = deployment.joinAll([1, 2, 3], { main })
+    const after = watch(deployment)
+    deployment.listed = [1]
+    block(deployment, [2, 3])
+    const pids = [two.node.pid, three.node.pid].sort()
+    expect(after(70_000).problems).toMatchObject([{ type: 'cluster-split', pids }])
+    expect([one, two].map((replica) => typesOf(problemsOf(replica)))).toEqual([[], ['members-missing']])
+  })
+})
+
+it('misses a listed stranger that stays silent, but no retired seed and no closed port', () => {
+  deploy((deployment, world) => {
+    const [one] = deployment.joinAll([1, 2], { seeds: [at(5)] })
+    deployment.partition([1, 2, 4])
+    deployment.listed = [1, 2, 3, 4]
+    world.run(30_000)
+    expect(problemsOf(one)).toEqual([])
+    world.run(30_000)
+    expect(problemsOf(one)).toMatchObject([{ text: text(`a member that is still listed: ${at(3)}`) }])
+    deployment.listed = [1, 2]
+    world.run(15_000)
+    expect(problemsOf(one)).toEqual([])
+  })
+})
+
+it('raises no alarm in a rollout whose old hosts vanish and stay listed, or for a job that moves on', () => {
+  deploy((deployment) => {
+    const withShortJob = (node: ClusterNode) => {
+      main(node)
+      onOneNode(node, 'short', () => timer(700)).pipe(repeat({ delay: () => (node.isClosing ? NEVER : of(0)) })).subscribe()
+    }
+    const old = deployment.joinAll([1, 2, 3], { main: withShortJob })
+    const after = watch(deployment)
+    for (const replica of old.slice(1)) {
+      deployment.listed = [...deployment.listed, replica.host + 3]
+      deployment.join(replica.host + 3, { main: withShortJob })
+      deployment.close(replica)
+      after(3_000)
+    }
+    deployment.partition([1, 5, 6, 9])
+    const { problems, pastProblems } = after(30_000)
+    expect([problems, pastProblems]).toEqual([[], []])
+    after(20_000)
+    expect(problemsOf(old[0])).toEqual([])
+  })
+})
+
+it('takes a job to run if its owner does not report', () => {
+  deploy((deployment, world) => {
+    deployment.joinAll([1], { main: (node) => onOneNode(node, 'report', () => NEVER).subscribe() })
+    world.run(1_000)
+    deployment.join(2, { main })
+    expect(watch(deployment)(15_000).problems).toEqual([])
+  })
+})
+
+it('calls a crash loop by its name, however long the back-off', () => {
+  deploy((deployment, world) => {
+    const [one, first] = deployment.joinAll([1, 2])
+    let crashing = first
+    const seen = [10, 20, 40, 80, 160, 300, 300].map((seconds) => {
+      deployment.kill(crashing)
+      world.run(1_000 * seconds)
+      const types = typesOf(problemsOf(one)).filter((type) => /restarted|link/.test(type))
+      crashing = deployment.join(2)
+      world.run(3_000)
+      return types.join()
+    })
+    expect(seen).toEqual(['', '', '', ...Array(4).fill('peer-restarted')])
+    deployment.close(crashing)
+    deployment.join(2)
+    expect(metricsText(one.node)).toMatch(/peer_restarts_total.* 7\n/)
+  })
+})
+
+it('names the secret if a rotation skips its first step', () => {
+  deploy((deployment) => {
+    deployment.joinAll([1])
+    const { error } = deployment.join(2, { clusterSecret: `${secretOf(2)} ${secretOf(1)}` })
+    expect(error).toMatchObject({ code: 'NOT_READY', message: text('first cluster secret') })
+  })
+})
+
+it('says that an instance has joined only some of the members', () => {
+  deploy((deployment, world) => {
+    deployment.joinAll([1, 2])
+    deployment.listed = [1]
+    block(deployment, [2, 3])
+    const three = deployment.join(3)
+    expect(three.warnings).toEqual([text('only 1 of 2 other members')])
+    world.run(50_000)
+    expect(problemsOf(three)).toMatchObject([{ type: 'members-missing', text: text(at(2)) }])
+  })
+})
+
+it('shows the port only where a host has several instances, and no service of the library', () => {
+  deploy((deployment) => {
+    const Prices = defineTopic({ name: 'prices', value: (value) => typeof value === 'number', retain: 1 })
+    deployment.joinAll([1, 1, 2], { main: (node) => (main(node), listen(node, Prices).subscribe()) })
+    const { nodes, services } = watch(deployment)(3_000)
+    expect(nodes.map(({ host }) => host).sort()).toEqual(['pod-1:7200', 'pod-1:7201', 'pod-2'])
+    expect(services).toEqual([])
+  })
+})
