@@ -1,6 +1,7 @@
 /** Plants one problem at a time, and looks for it in the metrics, the dashboard and the alerts. */
 import { spawnSync } from 'node:child_process'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { networkAbsence } from './hosts/network.js'
 import { withHarness } from './run-harness.js'
 import { withDirectory } from '../harness/temp-folder.js'
 import { RATE_SCRAPES, continued, firedAlerts } from './visible/alerts.js'
@@ -38,8 +39,12 @@ export function absence() {
 export async function run({ problem }) {
   const [outcomes, skipped] = [[], []]
   for (const name of problem === 'all' ? ['none', ...Object.keys(PROBLEMS)] : [problem]) {
-    if (PROBLEMS[name]?.needs === 'small-disk' && !canMount()) {
-      console.error(`  ${name} is skipped: unshare cannot mount a tmpfs here`)
+    const { needs } = PROBLEMS[name] ?? {}
+    const obstacle =
+      (needs === 'small-disk' && !canMount() && 'unshare cannot mount a tmpfs here') ||
+      (needs === 'instances' && networkAbsence())
+    if (obstacle) {
+      console.error(`  ${name} is skipped: ${obstacle}`)
       skipped.push(name)
       continue
     }
@@ -71,7 +76,8 @@ async function runOne(name, directory) {
   }).finally(() => cluster.end())
   const alerts = await firedAlerts(directory, continued(scrapes, problem?.growing))
   if (problem === undefined) problems.push(...alerts.map((alert) => `${alert} fires`))
-  else if (!alerts.includes(problem.alert)) problems.push(`${problem.alert} does not fire`)
+  const silent = [problem?.alert ?? []].flat().filter((alert) => !alerts.includes(alert))
+  problems.push(...silent.map((alert) => `${alert} does not fire`))
   return { problem: name, problems, alerts, ...seen }
 }
 
@@ -96,10 +102,10 @@ async function plant(cluster, problem) {
   const problems = problem.isInMetrics(scrapes[0])
     ? ['the metrics show it before it is planted']
     : []
-  const { witness } = problem
+  const { witness, witnessed = problem.sentence } = problem
   const isInHealth = async () =>
     witness === undefined ||
-    (await cluster.node(witness).ask('problems')).some((one) => problem.sentence.test(one))
+    (await cluster.node(witness).ask('problems')).some((one) => witnessed.test(one))
   let isWitnessed = (await isInHealth()) && witness === undefined
   // What comes and goes takes a while to plant, and the alerts need to see it grow.
   const planting = problem.plant(cluster).then(() => false)

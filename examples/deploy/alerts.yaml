@@ -76,9 +76,9 @@ groups:
         expr: |
           min by (cluster, namespace) (
             max_over_time(rx_cluster_members{state="known"}[2m]) and rx_cluster_members and rx_cluster_members offset 2m
-          ) < count by (cluster, namespace) (
+          ) < count by (cluster, namespace) (count by (cluster, namespace, pid) (
             last_over_time(rx_cluster_members{state="known"}[90s]) and rx_cluster_members and rx_cluster_members offset 2m
-          )
+          ))
         for: 1m
         labels:
           severity: critical
@@ -86,20 +86,20 @@ groups:
           summary: 'Instances of {{ $labels.cluster }} do not know each other: check the network between them, and their secrets'
       # Also finds a split whose other side Prometheus cannot reach.
       - alert: MembersMissing
-        expr: rx_cluster_members{state="missing"} > 0
+        expr: max by (cluster, namespace) (rx_cluster_members{state="missing"}) > 0
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: 'Node {{ $labels.pid }} cannot reach members that are still listed: see the problems in its health'
+          summary: 'Instances of {{ $labels.cluster }} cannot reach members that are still listed: see the dashboard'
       # Only runs that last are known to overlap. Different stores may have singletons of one name.
       - alert: JobRunsTwice
         expr: |
-          count by (cluster, namespace, name) (
+          count by (cluster, namespace, name) (count by (cluster, namespace, name, pid) (
             rx_cluster_jobs_running{name!~"withLock|_OTHER"} > 0
             and rx_cluster_jobs_running offset 1m > 0
             and changes(rx_cluster_jobs_started_total[90s]) == 0
-          ) > 1
+          )) > 1
           unless on (cluster, name) count by (cluster, name) (count by (cluster, name, group) (rx_cluster_jobs_subscribers)) > 1
         for: 1m
         labels:

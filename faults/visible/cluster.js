@@ -1,4 +1,4 @@
-/** Three nodes under load, `rx-cluster dashboard`, and its page in Chromium. */
+/** Three nodes under load or four instances, `rx-cluster dashboard`, and its page in Chromium. */
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
@@ -13,6 +13,7 @@ import { nameOfNode } from '../../dist/keys/certificate-names.js'
 import { nodeCertificates } from '../../harness/certificates.js'
 import { freePorts } from '../../harness/ports.js'
 import { parseMetrics } from './alerts.js'
+import { Instances } from './instances.js'
 
 export const PIDS = [1, 2, 3]
 const DASHBOARD_PID = 9
@@ -53,6 +54,8 @@ export class WatchedCluster {
   directory
   /** Nothing listens there, until a twin does. */
   spareEndpoint = ''
+  /** Present if the problem needs instances. @type {Instances | undefined} */
+  instances
   #needs
   #harness
   #config
@@ -64,7 +67,7 @@ export class WatchedCluster {
 
   /**
    * @param {string} directory
-   * @param {'small-disk' | 'tls' | undefined} needs
+   * @param {'small-disk' | 'tls' | 'instances' | undefined} needs
    */
   constructor(directory, needs) {
     this.directory = directory
@@ -73,6 +76,7 @@ export class WatchedCluster {
 
   /** @param {any} harness */
   async start(harness) {
+    if (this.#needs === 'instances') return this.#startInstances(harness)
     const pids = [...PIDS, DASHBOARD_PID]
     const isTls = this.#needs === 'tls'
     const ports = await freePorts(pids.length + 1)
@@ -87,7 +91,17 @@ export class WatchedCluster {
     await Promise.all(PIDS.map((pid) => this.#startNode(pid)))
     await Promise.all(PIDS.map((pid) => this.#untilReady(pid)))
     for (const node of this.#nodes.values()) await node.ask('load')
-    await this.#openDashboard()
+    const file = join(this.directory, 'cluster.json')
+    await writeFile(file, JSON.stringify(this.#config))
+    return this.#openDashboard([file], [])
+  }
+
+  /** @param {any} harness */
+  async #startInstances(harness) {
+    const instances = (this.instances = new Instances(this.directory))
+    await instances.start(harness)
+    instances.children.forEach((child, index) => this.#nodes.set(`node-${index + 1}`, child))
+    await this.#openDashboard(instances.target, instances.through)
   }
 
   /** @param {number} pid */
@@ -186,6 +200,7 @@ export class WatchedCluster {
   async end() {
     this.#dashboard?.kill('SIGKILL')
     await this.#browser?.close()
+    this.instances?.close()
   }
 
   async #startNode(pid) {
@@ -207,18 +222,32 @@ export class WatchedCluster {
     while (!(await this.node(pid).ask('isReady'))) await sleep(100)
   }
 
-  async #openDashboard() {
-    const file = join(this.directory, 'cluster.json')
-    await writeFile(file, JSON.stringify(this.#config))
-    const args = [MAIN, 'dashboard', file, '--port', '0', '--json']
-    const dashboard = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] })
+  /**
+   * @param {string[]} target the arguments that name the cluster
+   * @param {string[]} through a command that runs the dashboard and its browser
+   */
+  async #openDashboard(target, through) {
+    const [command, ...args] = [
+      ...through,
+      process.execPath,
+      MAIN,
+      'dashboard',
+      ...target,
+      '--port',
+      '0',
+      '--json',
+    ]
+    const dashboard = spawn(command, args, { stdio: ['ignore', 'pipe', 'inherit'] })
     this.#dashboard = dashboard
     const kill = () => dashboard.kill('SIGKILL')
     process.once('exit', kill)
     dashboard.once('exit', () => process.off('exit', kill))
     const [line] = await once(createInterface(dashboard.stdout), 'line')
     const { chromium } = await import('playwright-core')
-    this.#browser = await chromium.launch({ executablePath: chromiumPath() })
+    const executablePath = join(this.directory, 'browser')
+    const script = `#!/bin/sh\nexec ${through.join(' ')} '${chromiumPath()}' "$@"\n`
+    await writeFile(executablePath, script, { mode: 0o700 })
+    this.#browser = await chromium.launch({ executablePath })
     this.#page = await this.#browser.newPage({ viewport: VIEWPORT, reducedMotion: 'reduce' })
     await this.#page.goto(JSON.parse(line).url)
   }

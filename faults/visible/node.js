@@ -112,6 +112,8 @@ const TROUBLES = {
     store
       .singleton('cleanup', () => Promise.reject(new Error('no database')))
       .pipe(retry({ delay: 500 })),
+  'deaf-job': () => store.singleton('sweep', () => new Promise(() => {})).pipe(takeUntil(timer(2_000))),
+  'next-job': () => store.singleton('sweep', () => NEVER),
   'new-schema': () => rx.listen(node, NewOrders, '>', { rejected: () => {} }),
   'short-lock': () =>
     every(100, exhaustMap, () =>

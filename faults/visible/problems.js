@@ -7,10 +7,11 @@ import { valuesOf } from './alerts.js'
  * @property {(cluster: import('./cluster.js').WatchedCluster) => Promise<unknown>} plant
  * @property {(scrape: import('./alerts.js').Scrape) => boolean} isInMetrics
  * @property {RegExp} sentence on the first screen of the dashboard
- * @property {string} alert
- * @property {'small-disk' | 'tls'} [needs]
+ * @property {string | string[]} alert
+ * @property {'small-disk' | 'tls' | 'instances'} [needs]
  * @property {RegExp} [growing] a gauge that keeps rising while the problem lasts
  * @property {number} [witness] a node whose `health` must have the sentence too
+ * @property {RegExp} [witnessed] what the witness says instead, because it sees only its own side
  * @property {boolean} [isReady] what `health` must say at node 3
  */
 
@@ -195,6 +196,35 @@ export const PROBLEMS = {
     sentence: /store “stokc” has left \d+ requests from node 3 unserved/,
     alert: 'StoreDoesNotAnswer',
     witness: 3,
+  },
+  'lasting-split': {
+    needs: 'instances',
+    plant: (cluster) => cluster.instances.separate([1, 2], [3, 4]),
+    isInMetrics: above(1, 'members', 'state="missing"'),
+    sentence: /split into 2 parts: .*pod1 \(\d{10}\), \S+pod2 /,
+    alert: ['ClusterSplit', 'JobRunsTwice', 'MembersMissing'],
+    witness: 1,
+    witnessed: /cannot reach 2 members .*pod3/,
+    isReady: true,
+  },
+  'blocked-pair': {
+    needs: 'instances',
+    plant: (cluster) => cluster.instances.separate([1], [2]),
+    isInMetrics: above(0, 'members', 'state="missing"'),
+    sentence: /do not know each other: node \S+pod[12] \S+ and node \S+pod[12] /,
+    alert: ['ClusterSplit', 'JobRunsTwice'],
+    witness: 2,
+    witnessed: /cannot reach a member .*pod1/,
+  },
+  'job-nowhere': {
+    plant: async (cluster) => {
+      await at(3, 'deaf-job')(cluster)
+      await sleep(2_000)
+      await at(1, 'next-job')(cluster)
+    },
+    isInMetrics: above(0, 'jobs_subscribers', 'pid="3"', 'state="stopping"'),
+    sentence: /job “sweep” is running nowhere.* on node 3, was aborted/,
+    alert: 'JobRunsNowhere',
   },
   certificate: {
     needs: 'tls',

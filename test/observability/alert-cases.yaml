@@ -114,7 +114,8 @@ tests:
       - { series: 'rx_cluster_provider_hung{cluster="ok",kind="stream"}', values: '0x30' }
       - { series: 'rx_cluster_calls_running{cluster="ok",kind="stream",side="provider"}', values: '2x30' }
       - { series: 'rx_cluster_calls_total{cluster="ok",kind="stream",side="provider"}', values: '0x30' }
-      # Two namespaces, withLock, two stores, an owner that is not scraped, and rolling restarts.
+      # A second scrape, two namespaces, withLock, two stores, an unscraped owner, and rolling restarts.
+      - { series: 'rx_cluster_members{cluster="ok",namespace="1",job="again",state="known"}', values: '1x30' }
       - { series: 'rx_cluster_members{cluster="ok",namespace="1",state="known"}', values: '1x30' }
       - { series: 'rx_cluster_jobs_subscribers{cluster="ok",name="a",group="1",state="running"}', values: '1x30' }
       - { series: 'rx_cluster_jobs_running{cluster="ok",pid="1",name="a"}', values: '1x30' }

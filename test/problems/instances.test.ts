@@ -57,8 +57,10 @@ it('shows one blocked pair, which only the other members list', () => {
     const after = watch(deployment)
     deployment.listed = [1]
     block(deployment, [2, 3])
+    after(10_000)
+    for (let second = 0; second < 30; second++) expect(after(1_000).problems).not.toEqual([])
     const pids = [two.node.pid, three.node.pid].sort()
-    expect(after(70_000).problems).toMatchObject([{ type: 'cluster-split', pids }])
+    expect(after(30_000).problems).toMatchObject([{ type: 'cluster-split', pids }])
     expect([one, two].map((replica) => typesOf(problemsOf(replica)))).toEqual([[], ['members-missing']])
   })
 })

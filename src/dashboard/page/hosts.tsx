@@ -20,11 +20,13 @@ export function useNames(): Names {
   }
 }
 
-export function NodeName({ pid }: { readonly pid: number }): VNode {
+/** @param props `prefix` stands before a pid that has no host */
+export function NodeName({ pid, prefix = '' }: Readonly<{ pid: number; prefix?: string }>): VNode {
   const host = useContext(HostNames).get(pid)
   return (
     <span>
-      <span class="word">{host ?? pid}</span> {host && <small class="word muted">{pid}</small>}
+      <span class="word">{host ?? `${prefix}${pid}`}</span>{' '}
+      {host && <small class="word muted">{pid}</small>}
     </span>
   )
 }

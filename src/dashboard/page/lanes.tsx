@@ -49,7 +49,7 @@ export function Lane({ peer, link, marbles, nowMs, selected, select }: LaneProps
   return (
     <div class={hasFailed(state) ? 'lane bad' : 'lane'} role="toolbar" aria-label={`Peer ${peer}`}>
       <p>
-        Peer <NodeName pid={peer} />
+        <NodeName pid={peer} prefix="Peer " />
         <small class="muted">
           {note}
           {inFlight > 0 && ` · ${amount(inFlight)} in flight`}

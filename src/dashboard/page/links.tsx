@@ -112,6 +112,6 @@ function Cells({ cells }: { readonly cells: readonly Cell[] }): VNode {
         ))}
       </>
     ),
-    [cells.map(({ text }) => text).join()],
+    [cells.map(({ kind, text }) => kind + text).join()],
   )
 }

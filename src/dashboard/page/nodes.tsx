@@ -28,6 +28,7 @@ export function Nodes({ view: { nodes, problems }, chosen, choose }: NodesProps)
   const rank = (node: NodeView): number =>
     hasFailed(node.state) ? 0 : marksOf(node).length > 0 ? 1 : node.state === 'up' ? 3 : 2
   const rows = nodes.length > IN_ORDER_MAX ? nodes.toSorted((a, b) => rank(a) - rank(b)) : nodes
+  const hasNames = nodes.some(({ status }) => status?.process?.name)
   const columns: Column<NodeView>[] = [
     {
       title: 'Node',
@@ -101,7 +102,7 @@ export function Nodes({ view: { nodes, problems }, chosen, choose }: NodesProps)
       <Scroll>
         <Table
           name="nodes"
-          columns={columns}
+          columns={columns.filter(({ title }) => title !== 'Name' || hasNames)}
           rows={rows}
           keyOf={({ pid }) => pid}
           isChosen={({ pid }) => pid === chosen}

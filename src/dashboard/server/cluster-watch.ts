@@ -74,7 +74,9 @@ export class ClusterWatch {
       name: this.#client.cluster,
       problems: this.#log.present,
       pastProblems: this.#log.past,
-      nodes: this.#sortedNodes().map((node) => ({ ...node, host: hosts?.get(node.pid) })),
+      nodes: this.#sortedNodes()
+        .map((node) => ({ ...node, host: hosts?.get(node.pid) }))
+        .sort((a, b) => (a.host ?? '').localeCompare(b.host ?? '', 'en', { numeric: true })),
       services,
       service: key === undefined ? undefined : this.#services.detailsOf(key),
       deadLetters: this.#deadLetters,

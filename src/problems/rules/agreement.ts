@@ -2,7 +2,7 @@
 import type { Pid } from '../../common/model/pid.ts'
 import type { MissingMember } from '../../common/ports/instance-view.ts'
 import type { JobReport, JobState } from '../../common/ports/job-subscribers.ts'
-import { type NodeReport, groupBy, jobRuns } from '../evidence.ts'
+import { type NodeReport, groupBy, hasFailed, jobRuns } from '../evidence.ts'
 import type { Diagnosis } from '../problem.ts'
 
 /** Nodes differ for up to 5 s while an instance joins or a job moves. Twice that is no transition. */
@@ -62,14 +62,23 @@ export function missingMembers(nodes: readonly NodeReport[]): Found[] {
 
 function split(nodes: readonly NodeReport[], lasts: Lasts): Found[] {
   const reporting = nodes.filter(({ status }) => status !== undefined)
-  const peers = new Map(
-    reporting.map(({ pid, status }) => [pid, new Set(status?.links.map(([to]) => to))]),
+  const links = new Map(
+    reporting.map(({ pid, status }) => [
+      pid,
+      new Map(status?.links.map(([to, state]) => [to, state])),
+    ]),
   )
-  const all = [...peers.keys()]
-  const areLinked = (a: Pid, b: Pid): boolean => !!(peers.get(a)?.has(b) && peers.get(b)?.has(a))
-  const pairs = all
-    .flatMap((a) => all.filter((b) => a < b && !areLinked(a, b)).map((b) => [a, b]))
-    .filter((pair) => lasts(`apart ${pair}`))
+  const all = [...links.keys()]
+  const statesOf = (a: Pid, b: Pid): (string | undefined)[] => [
+    links.get(a)?.get(b),
+    links.get(b)?.get(a),
+  ]
+  const areLinked = (a: Pid, b: Pid): boolean =>
+    statesOf(a, b).every((one) => one && !hasFailed(one))
+  // A failed link is a problem of its own. Its time counts, so that the split follows without a gap.
+  const areApart = (a: Pid, b: Pid): boolean =>
+    a < b && !areLinked(a, b) && lasts(`apart ${a} ${b}`) && statesOf(a, b).includes(undefined)
+  const pairs = all.flatMap((a) => all.filter((b) => areApart(a, b)).map((b) => [a, b]))
   if (pairs.length === 0) return []
   const sides: Pid[][] = []
   const left = new Set(all)
