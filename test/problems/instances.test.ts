@@ -37,9 +37,8 @@ it('shows a split for as long as it lasts, also while DNS fails', () => {
     const after = watch(deployment)
     expect(after(3_000).problems).toEqual([])
     block(deployment, [1, 3], [1, 4], [2, 3], [2, 4])
-    world.run(40_000)
     deployment.lookUp = () => throwError(() => new Error('ETIMEOUT'))
-    expect(after(60_000).problems).toMatchObject([
+    expect(after(90_000).problems).toMatchObject([
       { type: 'cluster-split', text: text(`nodes ${nameOf(all[0])}, ${nameOf(all[1])}`) },
       { type: 'job-runs-twice', about: 'report' },
     ])
@@ -62,6 +61,16 @@ it('shows one blocked pair, which only the other members list', () => {
     const pids = [two.node.pid, three.node.pid].sort()
     expect(after(30_000).problems).toMatchObject([{ type: 'cluster-split', pids }])
     expect([one, two].map((replica) => typesOf(problemsOf(replica)))).toEqual([[], ['members-missing']])
+  })
+})
+
+it('misses a lost member that the seeds list under another name', () => {
+  deploy((deployment, world) => {
+    deployment.aliases.set('tcp://first:7200', at(1))
+    const [, two] = deployment.joinAll([1, 2], { dns: '', seeds: ['tcp://first:7200'] })
+    deployment.partition([1], [2])
+    world.run(120_000)
+    expect(problemsOf(two)).toMatchObject([{ type: 'members-missing', text: text('pod-1') }])
   })
 })
 

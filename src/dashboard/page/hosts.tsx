@@ -1,7 +1,7 @@
 /** The names of nodes. An instance is shown by its host, because its pid is only a hash. */
 import { type VNode, createContext } from 'preact'
 import { useContext } from 'preact/hooks'
-import { labelOf, ranges, some } from '../../problems/format.ts'
+import { labelOf, plural, ranges, some } from '../../problems/format.ts'
 
 export const HostNames = createContext<ReadonlyMap<number, string>>(new Map())
 
@@ -9,12 +9,15 @@ export interface Names {
   readonly label: (pid: number) => string
   /** Formats ascending pids for a cell of a table. */
   readonly list: (pids: readonly number[]) => string
+  /** Counts instances instead, for a narrow cell. */
+  readonly brief: (pids: readonly number[]) => string
 }
 
 export function useNames(): Names {
   const hosts = useContext(HostNames)
   return {
     label: (pid) => labelOf(pid, hosts.get(pid)),
+    brief: (pids) => (hosts.size === 0 ? ranges(pids) : plural(pids.length, 'node')),
     list: (pids) =>
       hosts.size === 0 ? ranges(pids) : some(pids.map((pid) => hosts.get(pid) ?? `${pid}`).sort()),
   }

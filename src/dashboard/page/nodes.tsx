@@ -1,6 +1,6 @@
 /** One line for each node. */
 import type { VNode } from 'preact'
-import { amount, duration, labelOf, sum } from '../../problems/format.ts'
+import { duration, labelOf, sum } from '../../problems/format.ts'
 import { hasFailed } from '../../problems/evidence.ts'
 import type { ClusterView, NodeView } from '../server/view.ts'
 import type { Problem } from '../../problems/problem.ts'
@@ -87,11 +87,7 @@ export function Nodes({ view: { nodes, problems }, chosen, choose }: NodesProps)
     measure('Sent/s', ({ measures }) => measures?.sent),
     measure('Received/s', ({ measures }) => measures?.received),
     measure('In flight', ({ status }) => status?.inFlight),
-    measure(
-      'Round trip',
-      ({ measures }) => measures?.medianMs,
-      (ms) => amount(ms, ' ms'),
-    ),
+    measure('Round trip', ({ measures }) => measures?.medianMs, duration),
     measure(
       'Dead letters',
       ({ status }) => status && sum(status.deadCounts.map(({ count }) => count)),

@@ -36,7 +36,7 @@ export function Services({
   readonly view: ClusterView
 }): VNode {
   const [wanted, choose] = useChoice('service')
-  const { list } = useNames()
+  const { brief } = useNames()
   const chosen = wanted || (service?.key ?? '')
   const side = chosen.startsWith('caller') ? 'caller' : 'provider'
   const rank = ({ key }: ServiceView): number =>
@@ -55,7 +55,7 @@ export function Services({
       ),
     },
     { title: 'Kind', value: ({ kind }) => kind },
-    { title: 'Nodes', value: ({ pids }) => list(pids) },
+    { title: 'Nodes', value: ({ pids }) => brief(pids) },
     ...MEASURES,
   ]
   const tools = (

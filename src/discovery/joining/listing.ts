@@ -15,8 +15,6 @@ const LOOK_UP_MS_MAX = 12_000
 export class Listing {
   /** The endpoints of the latest look-up, and the seeds. */
   endpoints: ReadonlySet<string> = new Set()
-  /** The listed endpoints that no member accounted for, when the name server last answered. */
-  wanted: ReadonlySet<string> = new Set()
   /** Whether no name server has answered the latest look-up, or the first one yet. */
   isDnsUnanswered: boolean
   /** Whether DNS lists addresses, but not this node's: newer members may be missing too. */
@@ -25,12 +23,20 @@ export class Listing {
   aliases = new Map<string, Pid>()
   readonly #parts: SearchParts
   readonly #lookUps: SourceReports
+  /** The last answer of a name server. A split may cut the name servers off too. */
+  #found: readonly HostEndpoint[] = []
   #lookUpMs = LOOK_UP_MS
 
   constructor(parts: SearchParts) {
     this.#parts = parts
     this.#lookUps = new SourceReports(internalsOf(parts.node).peers.discovering)
     this.isDnsUnanswered = parts.settings.dns !== undefined
+  }
+
+  /** The seeds, and the endpoints of the last answer that lead to other processes. */
+  get wanted(): readonly HostEndpoint[] {
+    const { dns = '', seeds } = this.#parts.settings
+    return [...seeds, ...(isService(dns) ? this.#found : this.#onOtherHosts(this.#found))]
   }
 
   /** Looks the name up, and emits the endpoints that may lead to unknown members. */
@@ -54,11 +60,13 @@ export class Listing {
         this.isDnsUnanswered = false
         this.#lookUps.works()
         list(found)
-        return [...seeds, ...(isService(dns) ? found : this.#onOtherHosts(found))]
+        this.#found = found
+        return this.wanted
       }),
       catchError((error: ClusterError) => {
         this.isDnsUnanswered = isUnanswered(error)
         if (this.isDnsUnanswered) this.#lookUpMs = Math.min(2 * this.#lookUpMs, LOOK_UP_MS_MAX)
+        else this.#found = []
         this.#lookUps.failed(error, 'no answer')
         list([])
         return of(seeds)
@@ -83,7 +91,6 @@ export class Listing {
     const aliases = shuffled([...this.aliases.keys()], environment.random).slice(1)
     for (const endpoint of [introductions.endpoint, ...aliases]) endpoints.delete(endpoint)
     for (const { endpoint } of roster.members) endpoints.delete(endpoint)
-    this.wanted = this.isDnsUnanswered ? new Set([...this.wanted, ...endpoints]) : endpoints
     return [...endpoints]
   }
 }

@@ -26,6 +26,8 @@ export class MissingMembers {
   readonly #parts: SearchParts
   readonly #listing: Listing
   readonly #absences = new Map<string, Absence>()
+  /** Who has last answered at each listed endpoint that is only a name for a member's address. */
+  readonly #answerers = new Map<string, Pid>()
 
   constructor(parts: SearchParts, listing: Listing) {
     const { roster, introductions, environment } = parts
@@ -52,10 +54,12 @@ export class MissingMembers {
     const { settings, environment } = this.#parts
     const { patience } = SINCE_START_MS
     const seeds = new Set(settings.seeds.map(formatEndpoint))
+    const wanted = new Set(this.#listing.wanted.map(formatEndpoint))
     return this.#select((absence, endpoint) => {
       const { end, sinceMs, namedMs = 0, failure } = absence
       if (this.#isNamed(absence) && (end === 'lost' || namedMs - sinceMs >= patience)) return true
-      if (end === 'left' || !this.#listing.wanted.has(endpoint)) return false
+      if (this.#isLostUnderName(absence)) return true
+      if (end === 'left' || !wanted.has(endpoint)) return false
       // A closed port is a process that is starting, and a silent seed may be long retired.
       const isThere =
         failure?.type === 'refused' || (failure?.type === 'silent' && !seeds.has(endpoint))
@@ -65,16 +69,27 @@ export class MissingMembers {
 
   /** Forgets the addresses that nobody lists any more, because they may be given out again. */
   prune(): void {
+    const { endpoints, isDnsUnanswered } = this.#listing
+    if (isDnsUnanswered) return
+    for (const one of this.#answerers.keys()) if (!endpoints.has(one)) this.#answerers.delete(one)
     for (const [endpoint, absence] of this.#absences) {
-      if (this.#listing.endpoints.has(endpoint) || this.#isNamed(absence)) continue
+      if (endpoints.has(endpoint) || this.#isNamed(absence) || this.#isLostUnderName(absence))
+        continue
       const ageMs = this.#parts.environment.monotonicMs() - absence.sinceMs
-      if (ageMs >= NAMED_MS && !this.#listing.isDnsUnanswered) this.#absences.delete(endpoint)
+      if (ageMs >= NAMED_MS) this.#absences.delete(endpoint)
     }
+  }
+
+  #isLostUnderName({ end, pid }: Absence): boolean {
+    return end === 'lost' && [...this.#answerers.values()].includes(pid as Pid)
   }
 
   #onOutcome(outcome: Outcome): void {
     const { endpoint } = outcome
     const known = this.#absences.get(endpoint)
+    if (outcome.type === 'answered' && this.#listing.endpoints.has(endpoint)) {
+      if (!this.#parts.introductions.isKnown(endpoint)) this.#answerers.set(endpoint, outcome.pid)
+    }
     if (outcome.type === 'answered' || outcome.type === 'apart') this.#absences.delete(endpoint)
     else if (known !== undefined) known.failure = outcome
     else if (outcome.type !== 'closed') this.#begin(endpoint, { failure: outcome })

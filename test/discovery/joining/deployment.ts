@@ -39,6 +39,8 @@ export class Deployment {
   lookUp = (): Observable<string[]> => of(this.listed.map((host) => `node-${host}`))
   /** By endpoint, the error code with which the look-up of its name fails. */
   readonly unresolved = new Map<string, string>()
+  /** The endpoint that each further name leads to. */
+  readonly aliases = new Map<string, string>()
   readonly world: SimWorld
   readonly replicas = new Set<Replica>()
   #starts = 0
@@ -66,7 +68,7 @@ export class Deployment {
     transport.connect = (endpoint, connectOptions, handler) => {
       replica.dials.push(endpoint)
       const code = this.unresolved.get(endpoint)
-      if (code === undefined) return connect(endpoint, connectOptions, handler)
+      if (code === undefined) return connect(this.aliases.get(endpoint) ?? endpoint, connectOptions, handler)
       const error = Object.assign(new Error(`getaddrinfo ${code}`), { code })
       environment.scheduler.schedule(() => handler.closed(error.message, error))
       return { send: () => {}, close: () => {} }
