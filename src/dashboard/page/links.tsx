@@ -4,7 +4,7 @@ import { useMemo } from 'preact/hooks'
 import type { NodeView } from '../server/view.ts'
 import { hasFailed } from '../../problems/evidence.ts'
 import { labelOf } from '../../problems/format.ts'
-import type { Cell, LinkKind } from './matrix.ts'
+import type { Cell, LinkKind } from '../server/matrix.ts'
 import { Panel } from './parts.tsx'
 
 const WIDTH_PX_MAX = 560

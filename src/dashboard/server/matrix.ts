@@ -1,7 +1,7 @@
 /** The cells of the table of links. */
 import { hasFailed } from '../../problems/evidence.ts'
 import { labelOf } from '../../problems/format.ts'
-import type { ClusterView } from '../server/view.ts'
+import type { ClusterView } from './view.ts'
 
 export type LinkKind = 'up' | 'idle' | 'connecting' | 'down' | 'one-way' | 'unknown' | 'none'
 
