@@ -58,6 +58,7 @@ export function Scroll({ children }: Parent): VNode {
 
 /** Text that wraps at spaces, and not at the hyphens and slashes inside a name. */
 export function Words({ text }: { readonly text: string }): VNode {
+  if (!/[-/]/.test(text)) return <>{text}</>
   const parts = text.split(/( )/)
   return (
     <span>
