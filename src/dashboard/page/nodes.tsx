@@ -1,8 +1,10 @@
 /** One line for each node. */
 import type { VNode } from 'preact'
-import { amount, duration, sum } from '../server/format.ts'
-import { hasFailed } from '../server/model.ts'
-import type { ClusterView, NodeView, Problem } from '../server/view.ts'
+import { duration, labelOf, sum } from '../../problems/format.ts'
+import { hasFailed } from '../../problems/evidence.ts'
+import type { ClusterView, NodeView } from '../server/view.ts'
+import type { Problem } from '../../problems/problem.ts'
+import { NodeName } from './hosts.tsx'
 import { Badge, Choice, Panel, Scroll } from './parts.tsx'
 import { type Column, Filter, Table, measure } from './table.tsx'
 
@@ -26,18 +28,19 @@ export function Nodes({ view: { nodes, problems }, chosen, choose }: NodesProps)
   const rank = (node: NodeView): number =>
     hasFailed(node.state) ? 0 : marksOf(node).length > 0 ? 1 : node.state === 'up' ? 3 : 2
   const rows = nodes.length > IN_ORDER_MAX ? nodes.toSorted((a, b) => rank(a) - rank(b)) : nodes
+  const hasNames = nodes.some(({ status }) => status?.process?.name)
   const columns: Column<NodeView>[] = [
     {
       title: 'Node',
-      value: ({ pid }) => pid,
-      show: ({ pid }) => (
+      value: ({ pid, host }) => labelOf(pid, host),
+      show: ({ pid, host }) => (
         <Choice
           group="node"
-          label={`Node ${pid}`}
+          label={`Node ${labelOf(pid, host)}`}
           isChosen={pid === chosen}
           choose={() => choose(pid)}
         >
-          {pid}
+          <NodeName pid={pid} />
         </Choice>
       ),
     },
@@ -60,16 +63,15 @@ export function Nodes({ view: { nodes, problems }, chosen, choose }: NodesProps)
       },
     },
     {
-      title: 'Host',
+      title: nodes.every(({ host }) => host) ? 'Name' : 'Host',
       value: ({ status }) =>
         status?.process && `${status.process.name ?? ''} ${status.process.host}`,
-      show: ({ status }) => {
+      show: ({ status, host: shown }) => {
         const { name, host = '–' } = status?.process ?? {}
-        return name === undefined ? (
-          host
-        ) : (
+        if (shown !== undefined) return name ?? '–'
+        return (
           <>
-            {name} <span class="muted">{host}</span>
+            {name} <span class={name === undefined ? 'word' : 'word muted'}>{host}</span>
           </>
         )
       },
@@ -85,11 +87,7 @@ export function Nodes({ view: { nodes, problems }, chosen, choose }: NodesProps)
     measure('Sent/s', ({ measures }) => measures?.sent),
     measure('Received/s', ({ measures }) => measures?.received),
     measure('In flight', ({ status }) => status?.inFlight),
-    measure(
-      'Round trip',
-      ({ measures }) => measures?.medianMs,
-      (ms) => amount(ms, ' ms'),
-    ),
+    measure('Round trip', ({ measures }) => measures?.medianMs, duration),
     measure(
       'Dead letters',
       ({ status }) => status && sum(status.deadCounts.map(({ count }) => count)),
@@ -100,7 +98,7 @@ export function Nodes({ view: { nodes, problems }, chosen, choose }: NodesProps)
       <Scroll>
         <Table
           name="nodes"
-          columns={columns}
+          columns={columns.filter(({ title }) => title !== 'Name' || hasNames)}
           rows={rows}
           keyOf={({ pid }) => pid}
           isChosen={({ pid }) => pid === chosen}

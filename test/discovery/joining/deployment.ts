@@ -39,6 +39,8 @@ export class Deployment {
   lookUp = (): Observable<string[]> => of(this.listed.map((host) => `node-${host}`))
   /** By endpoint, the error code with which the look-up of its name fails. */
   readonly unresolved = new Map<string, string>()
+  /** The endpoint that each further name leads to. */
+  readonly aliases = new Map<string, string>()
   readonly world: SimWorld
   readonly replicas = new Set<Replica>()
   #starts = 0
@@ -60,13 +62,13 @@ export class Deployment {
     const common = { cluster: 'shop', dns: 'shop.test', portCount: 4, resolver, environment }
     const settings = joinSettings({ ...common, ...options })
     const { clusterSecret = secretOf(1) } = options
-    const plan = { settings, host: `node-${host}`, clusterSecret, isClient, isPod }
+    const plan = { settings, host: `node-${host}`, hostName: `pod-${host}`, clusterSecret, isClient, isPod }
     const transport = simTransport(network, process)
     const connect = transport.connect.bind(transport)
     transport.connect = (endpoint, connectOptions, handler) => {
       replica.dials.push(endpoint)
       const code = this.unresolved.get(endpoint)
-      if (code === undefined) return connect(endpoint, connectOptions, handler)
+      if (code === undefined) return connect(this.aliases.get(endpoint) ?? endpoint, connectOptions, handler)
       const error = Object.assign(new Error(`getaddrinfo ${code}`), { code })
       environment.scheduler.schedule(() => handler.closed(error.message, error))
       return { send: () => {}, close: () => {} }
