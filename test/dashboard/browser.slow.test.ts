@@ -13,13 +13,13 @@ import { RELEASE } from '../../src/dashboard/release.ts'
 import { parseRecording } from '../../src/index.ts'
 import { RunningCommand, command, directory } from '../cli/command.ts'
 import { ROOT } from '../guards/sources.ts'
-import { executablePath } from '../chromium.ts'
+import { SKIP_NOTE, executablePath } from '../chromium.ts'
 
 const TAG = '<img src=x onerror=alert(1)></script>'
 const MARKUP = `${TAG} '"\`\${process.exit(1)} */ \\ \u2028 é`
 const PATIENCE = { timeout: 45_000, interval: 200 }
 
-describe.skipIf(executablePath === '')('the dashboard', () => {
+describe.skipIf(executablePath === '')(`the dashboard${SKIP_NOTE}`, () => {
   const children: ChildProcess[] = []
   const complaints: string[] = []
   let folder: Awaited<ReturnType<typeof directory>>

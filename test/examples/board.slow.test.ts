@@ -6,7 +6,7 @@ import { type Page, chromium } from 'playwright-core'
 import { build } from 'rolldown'
 import { expect, it, onTestFinished } from 'vitest'
 import { freePorts } from '../../harness/ports.js'
-import { executablePath } from '../chromium.ts'
+import { SKIP_NOTE, executablePath } from '../chromium.ts'
 import { absolute } from '../docs/documents.ts'
 import { createPackedProject } from '../docs/packed-project.ts'
 import { hasNginx, startNginx } from '../nginx.ts'
@@ -15,7 +15,7 @@ import { startNode } from '../processes.ts'
 const MARKUP = '<img src=x onerror=alert(1)>'
 const PATIENCE = { timeout: 40_000, interval: 100 }
 
-it.skipIf(executablePath === '')('the board survives a late joiner, a closed tab, a rolling restart and a kill', { timeout: 240_000 }, async () => {
+it.skipIf(executablePath === '')(`the board survives a late joiner, a closed tab, a rolling restart and a kill${SKIP_NOTE}`, { timeout: 240_000 }, async () => {
   const cwd = createPackedProject(['zod'])
   onTestFinished(() => rmSync(cwd, { recursive: true }))
   const input = absolute('examples/board.ts')
