@@ -116,7 +116,7 @@ describe('RxJS in a simulation', () => {
         }),
       )
     expect(() => outputs(protocol)).toThrow(
-      'no errors: the protocol on node 1 failed: Error: at ten (at 10 ms, seed 1)',
+      /no errors: the protocol on node 1 failed: Error: at ten \(virtual-time\.slow\.test\.ts:\d+\) \(at 10 ms, seed 1\)/,
     )
   })
 })
