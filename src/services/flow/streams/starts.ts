@@ -71,6 +71,8 @@ export class Starts {
   readonly #queues = new RingQueue<Queue>()
   readonly #retries: Queue = new RingQueue()
   #overtakes = 0
+  /** How many stale calls may still be shed for the sake of those that have arrived. */
+  #refusals = 0
   /** Whether `#run` is running or due. */
   #isBusy = false
   /** When `#run` has last left calls waiting, and how many it may start beyond the slice of `Pace`. */
@@ -90,7 +92,13 @@ export class Starts {
     queue.push(start)
     start.unreadMs = this.#intake.arrived(arrivedMs)
     if (!this.#isBusy) this.#run(start)
-    else if (isOfOverloaded(start, arrivedMs)) this.#makeRoom(queue, arrivedMs)
+    else if (isOfOverloaded(start, arrivedMs)) {
+      // The calls of a burst do not earn the refusal of one another.
+      const isBehind = [queue, this.#nextQueue()].some((one) =>
+        hasWaitedLong(one?.at(0), arrivedMs),
+      )
+      if (isBehind) this.#refusals += REFUSALS_PER_ARRIVAL
+    }
   }
 
   /** Notes that a handler has settled, or that its call has ended before it started. */
@@ -137,7 +145,8 @@ export class Starts {
       for (let queue = this.#nextQueue(); queue !== undefined; queue = this.#nextQueue()) {
         const start = queue.at(0) as Start
         const nowMs = start !== arrived ? this.#environment.monotonicMs() : start.arrivedMs
-        if (hasExpired(start, nowMs)) start.shed(nowMs - start.arrivedMs)
+        if (hasExpired(start, nowMs) || this.#givesWay(queue, nowMs))
+          start.shed(nowMs - start.arrivedMs)
         if (!start.stream.isRunning) {
           queue.shift()
           if (queue.length === 0 && queue !== this.#retries) this.#queues.shift()
@@ -160,6 +169,7 @@ export class Starts {
       this.#isBusy = this.#nextQueue() !== undefined
       if (extra === this.#extra) this.#extra *= 2
       if (this.#isBusy) this.#deferredMs = this.#environment.monotonicMs()
+      else this.#refusals = 0
       if (mustRead) this.#intake.whenRead(this.#resume)
       else if (this.#isBusy) this.#pace.defer(this.#resume)
     }
@@ -195,14 +205,13 @@ export class Starts {
     this.#intake.returned(nowMs, this.#pace.spentMs, budget !== undefined && !stream.hasSettled)
   }
 
-  /** Sheds stale calls for the sake of one that has arrived: those of its caller, or else the next. */
-  #makeRoom(own: Queue, nowMs: number): void {
-    let count = 0
-    for (let at = -1; at < this.#queues.length && count < REFUSALS_PER_ARRIVAL; at++) {
-      const queue = at < 0 ? own : (this.#queues.at(at) as Queue)
-      while (count < REFUSALS_PER_ARRIVAL && shedFirst(queue, nowMs)) count++
-      if (at >= 0 && queue.at(0)?.stream.isRunning === true) return
-    }
+  /** Spends a refusal on the first call of a queue, if it is stale and a fresh one waits behind it. */
+  #givesWay(queue: Queue, nowMs: number): boolean {
+    if (this.#refusals === 0 || stateOf(queue.at(0), nowMs) !== 'stale') return false
+    const rivals = [queue, this.#queues.at(this.#queues.length - 1) ?? queue]
+    if (!rivals.some((one) => stateOf(one.at(one.length - 1), nowMs) === 'fresh')) return false
+    this.#refusals--
+    return true
   }
 }
 
@@ -210,15 +219,16 @@ function isOfOverloaded({ budget }: Start, nowMs: number): boolean {
   return budget !== undefined && isOverloaded(budget.service.shedding, nowMs)
 }
 
-/** Sheds the first call of a queue if it is stale. The last entry stays, for `#run` to end the turn. */
-function shedFirst(queue: Queue, nowMs: number): boolean {
-  while (queue.length > 1 && queue.at(0)?.stream.isRunning === false) queue.shift()
-  const start = queue.at(0) as Start
-  const { stream, budget, arrivedMs } = start
-  if (!stream.isRunning || budget === undefined) return false
-  if (!isStale(budget.service.shedding, nowMs - arrivedMs, budget.ms, nowMs)) return false
-  start.shed(nowMs - arrivedMs)
-  return true
+function hasWaitedLong(start: Start | undefined, nowMs: number): boolean {
+  return start?.budget !== undefined && isLongWait(nowMs - start.arrivedMs, start.budget.ms)
+}
+
+function stateOf(start: Start | undefined, nowMs: number): 'fresh' | 'stale' | 'gone' {
+  if (start?.stream.isRunning !== true) return 'gone'
+  const { budget, arrivedMs } = start
+  return budget && isStale(budget.service.shedding, nowMs - arrivedMs, budget.ms, nowMs)
+    ? 'stale'
+    : 'fresh'
 }
 
 /** A NestJS call is accepted while it waits, which stops the timer of its caller. */

@@ -214,3 +214,9 @@ it('other work in pieces of 300 ms does not limit a burst to one slice in each t
   })
   expect(count('answered')).toBe(1_000)
 })
+
+it('the calls that still wait when an overload ends are not started in vain', () => {
+  const { count, order } = serve(blocking, evenly(400, 0, 4_000, { timeoutMs: 1_000 }))
+  const last = order.filter((index) => index >= 1_200).length
+  expect(last - count('answered', ({ atMs }) => atMs >= 3_000)).toBeLessThan(5)
+})
