@@ -27,7 +27,7 @@ export function drawOverload({ points, timeoutMs }) {
     x: {
       type: 'log',
       ticks: loads,
-      tickFormat: (/** @type {number} */ load) => `${load} ×`,
+      tickFormat: (/** @type {number} */ load) => `${load}×`,
       label: null,
       tickSize: 0,
       tickPadding: 10,
@@ -104,7 +104,7 @@ export function drawOverload({ points, timeoutMs }) {
         Plot.text(limits, {
           ...TEXT,
           fx: (/** @type {string} */ limit) => limit,
-          text: () => 'offered load, as a multiple of the capacity',
+          text: () => 'load, as a multiple of the capacity',
           frameAnchor: 'bottom',
           dy: 44,
           fill: FAINT,
