@@ -10,6 +10,9 @@ const TAG = /^\$(bigint|bytes|date|undefined|number|object|map|set)$/
 /** Returns the text for an object whose content cannot be read. */
 type OnOpaque = (value: object) => string
 
+/** The texts of immutable objects. The states of a model share most of their parts. */
+type Known = WeakMap<object, string>
+
 /**
  * Returns a text that is equal for equal values. The order of keys and of the items of a Map or Set
  * does not count, nor does a class or a field that is undefined. `toJSON` is honoured.
@@ -17,8 +20,8 @@ type OnOpaque = (value: object) => string
  * @throws ClusterError `INVALID_ARGUMENT` for an object with only private fields, unless `onOpaque`
  *   is given
  */
-export function keyOf(value: unknown, onOpaque: OnOpaque = refuse): string {
-  return write(value, true, onOpaque, [])
+export function keyOf(value: unknown, onOpaque: OnOpaque = refuse, known?: Known): string {
+  return write(value, true, onOpaque, [], known)
 }
 
 /** Compares two values by `keyOf`. */
@@ -46,7 +49,13 @@ export function withUndefined(json: string): string {
 }
 
 /** @param path the objects that contain the value */
-function write(value: unknown, isKey: boolean, onOpaque: OnOpaque, path: object[]): string {
+function write(
+  value: unknown,
+  isKey: boolean,
+  onOpaque: OnOpaque,
+  path: object[],
+  known?: Known,
+): string {
   if (typeof value === 'string') return JSON.stringify(value)
   if (!isKey && Object.is(value, -0)) return JSON.stringify(toJson(value))
   if (Number.isFinite(value) || typeof value === 'boolean' || value === null) return `${value}`
@@ -54,9 +63,15 @@ function write(value: unknown, isKey: boolean, onOpaque: OnOpaque, path: object[
   if (typeof value === 'symbol') return JSON.stringify(String(value))
   if (typeof value !== 'object') return JSON.stringify(toJson(value))
   if (path.includes(value)) return `{"$circular":${path.length - path.indexOf(value)}}`
+  const former = known?.get(value)
+  if (former !== undefined) return former
   path.push(value)
-  const text = writeObject(value, isKey, onOpaque, (inner) => write(inner, isKey, onOpaque, path))
+  const text = writeObject(value, isKey, onOpaque, (inner) =>
+    write(inner, isKey, onOpaque, path, known),
+  )
   path.pop()
+  // The text of a cycle depends on where it is entered.
+  if (known && path.length > 1 && !text.includes('$circular')) known.set(value, text)
   return text
 }
 

@@ -46,6 +46,7 @@ export class Search<State, Input, Output> {
   readonly #choices: Choice<State>[] = []
   readonly #visited = new Set<string>()
   readonly #stateIds = new Map<string, number>()
+  readonly #texts = new WeakMap<object, string>()
   readonly #opaqueNames = new Map<object, string>()
   /** A state that cannot be read equals only itself, which costs time but changes no verdict. */
   readonly #nameOpaque = (value: object): string => {
@@ -213,7 +214,7 @@ export class Search<State, Input, Output> {
   }
 
   #idOf(state: State): number {
-    const text = keyOf(state, this.#nameOpaque)
+    const text = keyOf(state, this.#nameOpaque, this.#texts)
     const known = this.#stateIds.get(text)
     if (known !== undefined) return known
     this.#stateIds.set(text, this.#stateIds.size)
