@@ -1,11 +1,13 @@
 /** Runs the timers of nodes on a `TestScheduler`. */
-import type { Subscription } from 'rxjs'
+import { type Subscription, asapScheduler } from 'rxjs'
 import type { TestScheduler } from 'rxjs/testing'
 import { type Timer, VirtualClock, type Work } from '../simulation/time/virtual-clock.ts'
 import { type HandlerObserver, handlers } from '../../common/ports/handler-observer.ts'
 
 /** Longer than a node takes to close. */
 const CLOSE_MS = 20_000
+/** Far more batches of `asapScheduler` than a closing needs. Only an endless loop reaches it. */
+const ASAP_BATCHES_MAX = 100
 
 /** The actions by which nodes get their turns. All others are the test's. */
 const WAKE_UPS = new WeakSet<object>()
@@ -76,11 +78,13 @@ export class NodeTime {
   /** Runs the rest without the scheduler, whose assertions are over. */
   end(close: () => void): void {
     const { actions } = this.#scheduler
+    const isInRun = Reflect.get(this.#scheduler, 'runMode') === true
     const others = new Set(actions)
     this.#clock.advanceTo(this.nowMs)
     this.#hasEnded = true
     close()
     this.runDue(this.nowMs + CLOSE_MS)
+    if (isInRun) finishAsapWork()
     // Such as the report of `CLOSED` by a subscriber without an error handler.
     for (const action of [...actions])
       if (!others.has(action) || WAKE_UPS.has(action)) action.unsubscribe()
@@ -116,4 +120,14 @@ export class NodeTime {
     }
     this.#wakeUps.clear()
   }
+}
+
+/**
+ * In `run`, `asapScheduler` waits for a `flush`, and none follows the closing. Work that stayed in
+ * its queue would block that scheduler for the rest of the process.
+ */
+function finishAsapWork(): void {
+  const { actions } = asapScheduler
+  for (let batch = 0; batch < ASAP_BATCHES_MAX && actions.length > 0; batch++) asapScheduler.flush()
+  for (const action of [...actions]) action.unsubscribe()
 }

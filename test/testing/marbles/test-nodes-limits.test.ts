@@ -1,4 +1,5 @@
 /** What `testNodes` cannot run. */
+import { asapScheduler, firstValueFrom, observeOn, repeat, timeout, timer } from 'rxjs'
 import { TestScheduler } from 'rxjs/testing'
 import { expect, it } from 'vitest'
 import { z } from 'zod'
@@ -22,9 +23,22 @@ it('each async handler causes one warning', () => {
   expect(takeUnexpectedWarnings().map((text) => /"(\w+)" is async.*simulateAsync/.exec(text)?.[1])).toEqual(['price', 'ticks'])
 })
 
-it('a store ends the run with advice', () => {
+const asapTurn = () => firstValueFrom(timer(0, asapScheduler).pipe(timeout(1)))
+
+it('a store ends the run with advice, and closes', async () => {
   allowWarnings(/storage is still open/)
   const scheduler = new TestScheduler(() => {})
-  const open = () => openStore(testNodes(scheduler, 1)[0], { group: 'flags', members: [1], storage: fileStorage(tempFolder()) })
+  let store
+  const open = () => (store = openStore(testNodes(scheduler, 1)[0], { group: 'flags', members: [1], storage: fileStorage(tempFolder()) }))
   expect(() => scheduler.run(open)).toThrow('use simulate')
+  expect(await asapTurn()).toBe(0)
+  await expect(firstValueFrom(store.put('a', 1))).rejects.toMatchObject({ code: 'CLOSED' })
+  await store.close()
+})
+
+it.each([1, Infinity])('asap work that the closing causes %d times runs, and leaves the scheduler to later tests', async (count) => {
+  const scheduler = new TestScheduler(() => {})
+  let hasRun = false
+  scheduler.run(() => testNodes(scheduler, 1, { idleMs: 0 })[0].closed.pipe(observeOn(asapScheduler), repeat(count)).subscribe(() => (hasRun = true)))
+  expect([hasRun, await asapTurn()]).toEqual([true, 0])
 })
