@@ -1,7 +1,7 @@
 /**
  * `npm run faults`: every scenario, or the named one.
  *
- * A scenario is a file of this folder that exports
+ * A scenario is a folder whose `scenario.js` exports
  * - `about`: one line;
  * - `options`: `{ name: { default, about, min?, choices? } }`, integers unless there are choices;
  * - `variants`: the settings of a run of all scenarios;
@@ -10,9 +10,9 @@
  */
 import { endAll } from '../harness/program.js'
 import { readOptions, settingsOf, table as columns } from '../harness/options.js'
-import { limitTo } from './run-harness.js'
-import { table } from './table.js'
-import { useTls } from './transport.js'
+import { limitTo } from './common/run-harness.js'
+import { table } from './common/table.js'
+import { useTls } from './common/transport.js'
 
 /** In the order of the table. */
 const NAMES = [
@@ -51,12 +51,12 @@ for (const [signal, code] of Object.entries({ SIGINT: 130, SIGTERM: 143, SIGHUP:
 }
 
 const scenarios = new Map()
-for (const name of NAMES) scenarios.set(name, await import(`./${name}.js`))
+for (const name of NAMES) scenarios.set(name, await import(`./${name}/scenario.js`))
 
 const first = process.argv[2]
 // It takes several names, and has a table of its own.
 if (first === 'attacks') {
-  const { runAttacks } = await import('./attacks.js')
+  const { runAttacks } = await import('./attacks/run.js')
   process.exit(await runAttacks(process.argv.slice(3)))
 }
 const named = scenarios.get(first)

@@ -7,7 +7,7 @@ import { Child, withDescriptors } from '../../harness/child.js'
 import { formatKey } from '../../dist/keys/key-text.js'
 import { freePort } from '../../harness/ports.js'
 import { generateKeyPair } from '../../dist/keys/x25519.js'
-import { openProxy } from '../proxy.js'
+import { openProxy } from '../common/proxy.js'
 import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 

@@ -3,7 +3,7 @@ import { disconnect, serveCommands, settings } from '../../harness/child-command
 import { createNode } from '../../dist/index.js'
 import { firstValueFrom } from 'rxjs'
 import { monitorEventLoopDelay } from 'node:perf_hooks'
-import { snapshotOfPrototypes } from '../prototypes.js'
+import { snapshotOfPrototypes } from '../common/prototypes.js'
 
 const MIB = 2 ** 20
 const SAMPLE_MS = 50

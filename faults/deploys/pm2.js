@@ -31,7 +31,7 @@ export class Pm2 {
   #tail
   #isStarted = false
 
-  /** @param {import('../deploys.js').Setup} setup @param {string} program @param {string} directory */
+  /** @param {import('./scenario.js').Setup} setup @param {string} program @param {string} directory */
   constructor({ service, env, onLine }, program, directory) {
     const log = join(directory, 'chat.log')
     this.#program = program

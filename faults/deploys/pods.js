@@ -10,7 +10,7 @@ const PRELOAD = new URL('../../harness/use-name-server.js', import.meta.url).hre
 const OUTSIDER = fileURLToPath(new URL('outsider.js', import.meta.url))
 export const NAME = 'chat.test'
 
-/** @typedef {import('../deploys.js').Setup} Setup */
+/** @typedef {import('./scenario.js').Setup} Setup */
 
 export class Pods {
   /** @type {Setup} */

@@ -1,7 +1,7 @@
 // One of the nodes of a soak: sends to all peers at a steady rate, and writes a journal.
 import { disconnect, serveCommands, settings } from '../../harness/child-commands.js'
 import { isIntact, messageOf } from './message.js'
-import { oneOf } from '../one-of.js'
+import { oneOf } from '../common/one-of.js'
 import { seededRandom } from '../../dist/base/seeded-random.js'
 import { DELIVER_EVERY } from './audit.js'
 import { closeSync, openSync } from 'node:fs'
@@ -11,7 +11,7 @@ import { firstValueFrom } from 'rxjs'
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { openJournal } from './journal.js'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { endpointAt } from '../transport.js'
+import { endpointAt } from '../common/transport.js'
 
 const TICK_MS = 10
 /** Envelopes that were not sent in time, as while the process was stopped, are made up for. */

@@ -4,8 +4,8 @@ import { Cluster } from './cluster.js'
 import { Audit } from './audit.js'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { withDirectory } from '../../harness/temp-folder.js'
-import { withHarness } from '../run-harness.js'
-import { secretOfRun } from '../transport.js'
+import { withHarness } from '../common/run-harness.js'
+import { secretOfRun } from '../common/transport.js'
 
 const PROGRESS_MS = 5_000
 const JOURNAL_MS = 200

@@ -1,7 +1,7 @@
 /** The checks of `faults/`: every violation is counted. */
 import { describe, expect, it } from 'vitest'
-import { DeliveryLog, ranges } from '../../faults/delivery-log.js'
-import { compare } from '../../faults/incarnation-logs.js'
+import { DeliveryLog, ranges } from '../../faults/common/delivery-log.js'
+import { compare } from '../../faults/common/incarnation-logs.js'
 
 /** The summary of sender 1 after these sequence numbers were received. */
 function summaryOf(sequences: readonly number[], sent: number): unknown {

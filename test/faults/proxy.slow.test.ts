@@ -1,7 +1,7 @@
 /** The proxy of `faults/`: it forwards all bytes, and injects the requested faults. */
 import { type Server, type Socket, connect, createServer } from 'node:net'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { type Proxy as FaultProxy, openProxy } from '../../faults/proxy.js'
+import { type Proxy as FaultProxy, openProxy } from '../../faults/common/proxy.js'
 import { createHash, randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'

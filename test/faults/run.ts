@@ -3,7 +3,7 @@ import { fileURLToPath } from 'node:url'
 import { Program } from '../../harness/program.js'
 
 const RUN = fileURLToPath(new URL('../../faults/run.js', import.meta.url))
-const SOAK = fileURLToPath(new URL('../../faults/soak.js', import.meta.url))
+const SOAK = fileURLToPath(new URL('../../faults/soak/run.js', import.meta.url))
 
 /** Shorter than the timeout of a test: a run must not outlive it. */
 const LIMIT_SECONDS = '50'

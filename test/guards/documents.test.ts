@@ -42,7 +42,7 @@ describe.each(DOCUMENTS)('$path', (document) => {
       if (scripts?.[script] === undefined) return true
       if (argument === undefined) return false
       if (script === 'bench') return !read('bench/run.js').includes(`/${argument}'`)
-      return script === 'faults' && !existsSync(join(ROOT, script, `${argument}.js`))
+      return script === 'faults' && !existsSync(join(ROOT, script, argument))
     })
     expect(missing.map(([command]) => command)).toEqual([])
   })
