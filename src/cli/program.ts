@@ -1,11 +1,12 @@
 /** The commands of the program `rx-cluster`, and what an error makes of the exit code. */
 import { Command, CommanderError } from 'commander'
-import { describeError, exitCodeOf } from './errors.ts'
+import { UsageError, describeError, exitCodeOf } from './errors.ts'
 import { EXIT } from './exit-codes.ts'
 import { hideSecrets } from '../common/base/secret-text.ts'
 import { paintLines } from './colors.ts'
 import { readFileSync } from 'node:fs'
-import { checkEncoding } from './check-encoding.ts'
+import { decodeUtf8 } from '../common/base/decode-utf8.ts'
+import { readFile } from 'node:fs/promises'
 import { escapeLines } from '../common/base/escape-text.ts'
 
 /** In the order of the help. Each loads its own modules: all of them take half a second. */
@@ -77,4 +78,19 @@ function setUp(command: Command, parent: string): void {
 function packageVersion(): string {
   const file = new URL('../../package.json', import.meta.url)
   return (JSON.parse(readFileSync(file, 'utf8')) as { version: string }).version
+}
+
+/**
+ * Refuses an argument that is not UTF-8, whose invalid bytes Node.js has replaced with U+FFFD. Only
+ * warns where the original bytes are gone: outside Linux, or under npx.
+ */
+async function checkEncoding(args: readonly string[]): Promise<void> {
+  if (!args.some((text) => text.includes('\uFFFD'))) return
+  const commandLine = await readFile('/proc/self/cmdline', 'latin1').catch(() => '')
+  const originals = commandLine.split('\0').slice(-args.length - 1, -1)
+  for (const [index, original] of originals.entries()) {
+    const { problem } = decodeUtf8(Buffer.from(original, 'latin1'))
+    if (problem !== undefined) throw new UsageError(`argument ${index + 1}, ${problem}`)
+  }
+  console.error('Warning: an argument contains U+FFFD, so it may not have been valid UTF-8')
 }

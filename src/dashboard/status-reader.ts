@@ -9,7 +9,8 @@ import { type NodeServices, servicesOf } from '../common/ports/node-services.ts'
 import type { TallyType } from '../common/ports/tallies.ts'
 import { replicaReports } from '../raft/replication/admin/node-replicas.ts'
 import { storeMetersOf } from '../raft/replication/admin/store-meters.ts'
-import { Backlogs } from './backlogs.ts'
+import type { Links } from '../common/model/peer.ts'
+import { BACKLOG_REPORTS, type Backlog } from './protocol.ts'
 import { CallReports, hungProviders } from './call-reports.ts'
 import { shorten } from './preview.ts'
 import type { LinkStatus, NodeStatus, ReplicaSummary } from './protocol.ts'
@@ -141,4 +142,25 @@ function replicasOf(node: ClusterNode, allowsPayloads: boolean): ReplicaSummary[
 
 function sum(values: readonly (number | undefined)[]): number {
   return values.reduce((total: number, value = 0) => total + value, 0)
+}
+
+/** A queue is a backlog if it still holds envelopes that it held some reports ago. */
+class Backlogs {
+  /** Oldest first. */
+  readonly #earlier: Stats[] = []
+
+  next(stats: Stats, links: Links): Backlog[] {
+    this.#earlier.push(stats)
+    const before = this.#earlier.length > BACKLOG_REPORTS ? this.#earlier.shift() : undefined
+    const channels = [...(stats.channels ?? [])].filter(([name]) => !isGroupChannel(name))
+    return [[null, stats] as const, ...channels].flatMap(([channel, { peers }]) => {
+      const earlier = channel === null ? before : before?.channels?.get(channel)
+      return [...peers].flatMap(([pid, { inFlight, delivered }]): Backlog[] => {
+        const [then, link] = [earlier?.peers.get(pid), links.get(pid)]
+        if (then === undefined || inFlight === 0 || link?.state !== 'up' || link.occasional)
+          return []
+        return delivered - then.delivered < then.inFlight ? [[pid, channel, inFlight]] : []
+      })
+    })
+  }
 }

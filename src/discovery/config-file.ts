@@ -2,6 +2,7 @@
 import {
   EMPTY,
   type Observable,
+  type SchedulerLike,
   auditTime,
   catchError,
   concat,
@@ -14,7 +15,6 @@ import {
   switchMap,
   tap,
 } from 'rxjs'
-import type { SchedulerLike } from 'rxjs'
 import { isUrl } from '../common/base/built-ins.ts'
 import {
   AN_OBSERVABLE,
@@ -26,12 +26,11 @@ import {
 } from '../common/model/check-arguments.ts'
 import { ClusterError } from '../common/model/cluster-error.ts'
 import { PeerSource } from './peer-source.ts'
-import type { Peers } from '../common/model/peer.ts'
 import { SourceReports } from './source-reports.ts'
 import { defaultScheduler } from '../common/ports/system.ts'
 import { fileChanges } from './file-changes.ts'
 import { fileURLToPath } from 'node:url'
-import { frozenPeer } from '../common/model/peer.ts'
+import { type Peers, frozenPeer } from '../common/model/peer.ts'
 import { frozenMap } from '../common/base/frozen-map.ts'
 import { readConfig } from '../node/config/read-config.ts'
 import { samePeers } from './same-peers.ts'

@@ -1,6 +1,5 @@
 /** The source `dns`: the peers that a name stands for. */
-import { type Observable, catchError, defer, from, map, throwError } from 'rxjs'
-import type { SchedulerLike } from 'rxjs'
+import { type Observable, type SchedulerLike, catchError, defer, from, map, throwError } from 'rxjs'
 import { messageOf } from '../common/base/thrown-text.ts'
 import {
   A_FUNCTION,

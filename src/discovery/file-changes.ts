@@ -1,8 +1,7 @@
 /** Watches a file, however it is replaced. */
 import { watch } from 'node:fs'
 import { dirname } from 'node:path'
-import { Observable, fromEvent, merge, skip } from 'rxjs'
-import type { SchedulerLike } from 'rxjs'
+import { Observable, type SchedulerLike, fromEvent, merge, skip } from 'rxjs'
 import { everyInterval } from '../common/ports/long-timer.ts'
 
 /** Network file systems send no events. */

@@ -1,6 +1,5 @@
 /** The source `fixed`: peers that do not change. */
-import { NEVER, concat, of } from 'rxjs'
-import type { Observable } from 'rxjs'
+import { NEVER, type Observable, concat, of } from 'rxjs'
 import { isMap } from '../common/base/built-ins.ts'
 import type { Peer, Peers } from '../common/model/peer.ts'
 import { checkArgument } from '../common/model/check-arguments.ts'

@@ -1,6 +1,5 @@
 /** A cold stream of peers that knows the node which subscribes to it. */
-import { Observable, Subscription, map, takeUntil } from 'rxjs'
-import type { Observer, Operator } from 'rxjs'
+import { Observable, type Observer, type Operator, Subscription, map, takeUntil } from 'rxjs'
 import type { DiscoveringNode } from '../common/ports/discovering-node.ts'
 import type { Peers } from '../common/model/peer.ts'
 import { SourceReports } from './source-reports.ts'

@@ -35,7 +35,7 @@ import { CapturedContext } from '../common/ports/subscriber-context.ts'
 import { defaultScheduler } from '../common/ports/system.ts'
 import type { FailOperation } from '../common/ports/diagnostics.ts'
 import { type StartCall, traceCall } from '../common/handlers/trace-calls.ts'
-import { LateRequests } from './late-requests.ts'
+import { fnv1a } from '../services/flow/streams/key-owner.ts'
 import { logToNest } from './log-to-nest.ts'
 import { EventWindow } from './event-window.ts'
 import { usersOf } from './node-users.ts'
@@ -50,6 +50,9 @@ import {
   defineService,
 } from './service.ts'
 import { closedForGood } from '../common/model/closed-error.ts'
+
+const REMEMBERED_MAX = 65_536
+const HASHED_LENGTH = 1_024
 
 /** Options for `ClusterClient`. */
 export interface ClusterClientOptions {
@@ -299,4 +302,27 @@ function routeOf({ pattern }: ReadPacket): string {
 
 function textOf(pattern: string, { data, metadata }: ReadPacket, isEvent?: true): string {
   return JSON.stringify({ pattern, data, metadata, isEvent } satisfies Packet)
+}
+
+/**
+ * Recognises the retry of a request that was too late, which Nest shows to a client as a new call.
+ * A request that is mistaken for a retry only waits behind the others of an overloaded service.
+ */
+export class LateRequests {
+  readonly #hashes = new Set<number>()
+
+  /** Returns the history of a request that begins. */
+  historyOf(text: string): History {
+    return { wasTooLate: this.#hashes.size > 0 && this.#hashes.delete(hashOf(text)) }
+  }
+
+  ended(text: string, { wasTooLate }: History): void {
+    if (!wasTooLate) return
+    if (this.#hashes.size >= REMEMBERED_MAX) this.#hashes.clear()
+    this.#hashes.add(hashOf(text))
+  }
+}
+
+function hashOf(text: string): number {
+  return fnv1a(text.slice(0, HASHED_LENGTH)) ^ text.length
 }

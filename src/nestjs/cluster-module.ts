@@ -1,5 +1,11 @@
 /** The class `ClusterModule` and its injection tokens. */
-import type { DynamicModule, FactoryProvider, ModuleMetadata } from '@nestjs/common'
+import type {
+  DynamicModule,
+  FactoryProvider,
+  InjectionToken,
+  ModuleMetadata,
+  OnModuleDestroy,
+} from '@nestjs/common'
 import type { ConfigInput } from '../node/config/config-input.ts'
 import { joinCluster } from '../discovery/joining/join-cluster.ts'
 import type { JoinOptions } from '../discovery/joining/join-options.ts'
@@ -18,7 +24,8 @@ import type { ClusterNode } from '../node/cluster-node.ts'
 import { createNode } from '../node/create-node.ts'
 import type { NodeOptions } from '../node/node-options.ts'
 import type { ClientOptions, Store } from '../raft/store/client/store.ts'
-import { drainModule } from './drain-module.ts'
+import { ModulesContainer } from '@nestjs/core'
+import { usersOf } from './node-users.ts'
 import { OwnedNode } from './owned-node.ts'
 
 /** The injection token for `ClusterModule`'s node: `@Inject(CLUSTER_NODE) node: ClusterNode`. */
@@ -138,5 +145,26 @@ function moduleOf(
     imports: [...imports, drainModule(CLUSTER_NODE)],
     providers: [{ provide: OwnedNode, inject, useFactory }, ...parts],
     exports: parts.map(({ provide }) => provide),
+  }
+}
+
+// oxlint-disable-next-line typescript/no-extraneous-class -- Nest identifies a module by a class
+class ClusterDrainModule {}
+
+/**
+ * On a signal, and in a hybrid application, Nest closes its servers only after `onModuleDestroy`,
+ * where providers close their databases. This module drains the servers before any such hook.
+ */
+function drainModule(nodeToken: InjectionToken): DynamicModule {
+  const useFactory = (node: object, modules: ModulesContainer): OnModuleDestroy => {
+    // Nest destroys modules in the order of their distance from the root.
+    for (const one of modules.values()) if (one.metatype === ClusterDrainModule) one.distance = -1
+    return {
+      onModuleDestroy: () => Promise.all([...usersOf(node).servers].map((one) => one.close())),
+    }
+  }
+  return {
+    module: ClusterDrainModule,
+    providers: [{ provide: 'drain', inject: [nodeToken, ModulesContainer], useFactory }],
   }
 }

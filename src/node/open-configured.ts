@@ -4,8 +4,13 @@ import { takeUntil, throwIfEmpty } from 'rxjs'
 import type { Admit } from '../common/model/admission.ts'
 import { type AdmissionParts, Admissions } from './admission/admissions.ts'
 import type { NodeConfig } from './config/config.ts'
-import type { Envelope, Incarnation, MsgId, OutgoingEnvelope } from '../common/model/envelope.ts'
-import { isMsgId } from '../common/model/envelope.ts'
+import {
+  type Envelope,
+  type Incarnation,
+  type MsgId,
+  type OutgoingEnvelope,
+  isMsgId,
+} from '../common/model/envelope.ts'
 import type { Links, Peer, Peers } from '../common/model/peer.ts'
 import { PeersSubject, endpointsOf } from './peers-subject.ts'
 import { type Recorder, createRecorder } from './recording/recorder.ts'
@@ -33,7 +38,6 @@ import type { Stats } from '../common/model/stats.ts'
 import type { Transport } from '../common/ports/transport.ts'
 import { bindOptionsOf } from './transport-options.ts'
 import { messagePack } from '../common/codec/message-pack.ts'
-import { randomIncarnation } from './incarnation.ts'
 import { resolvePeer } from './config/check-peers.ts'
 import { provideServices } from '../common/ports/node-services.ts'
 import { Channels } from './channels/channels.ts'
@@ -424,4 +428,13 @@ function paddedName(cluster: string): string {
 function lateEnvelope(pid: Pid): string {
   const advice = 'end the streams that feed its outbox, with takeUntil(node.closed)'
   return `node ${pid} is closed, and can no longer send envelopes: ${advice}`
+}
+
+/** Returns 64 random bits as 16 hex digits. */
+function randomIncarnation({ random }: Pick<Environment, 'random'>): Incarnation {
+  const randomHalf = (): string =>
+    Math.floor(random() * 2 ** 32)
+      .toString(16)
+      .padStart(8, '0')
+  return (randomHalf() + randomHalf()) as Incarnation
 }

@@ -11,7 +11,6 @@ import {
 import { LazySubject } from './subjects/lazy-subject.ts'
 import type { NodeEvents } from './node-events.ts'
 import { PeerIndex } from './peer-index.ts'
-import type { Pid } from '../common/model/pid.ts'
 import { SerialQueue } from '../common/base/serial-queue.ts'
 import { toText } from '../common/base/thrown-text.ts'
 import type { Shutdown } from './shutdown.ts'
@@ -25,7 +24,7 @@ import {
 } from './config/check-peers.ts'
 import { describeValue } from '../common/base/describe-value.ts'
 import { isMap } from '../common/base/built-ins.ts'
-import { isPid, textPidAdvice } from '../common/model/pid.ts'
+import { type Pid, isPid, textPidAdvice } from '../common/model/pid.ts'
 import type { Channels } from './channels/channels.ts'
 import { parseHostEndpoint } from '../common/model/endpoint.ts'
 

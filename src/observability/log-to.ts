@@ -1,6 +1,5 @@
 /** Writes what happens to a node to the logger of an application. */
-import { Subscription } from 'rxjs'
-import type { Observable, SchedulerLike } from 'rxjs'
+import { type Observable, type SchedulerLike, Subscription } from 'rxjs'
 import type { NodeEvent } from '../common/model/node-event.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
 import {

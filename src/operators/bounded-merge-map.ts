@@ -11,8 +11,7 @@ import {
   integerFrom,
 } from '../common/model/check-arguments.ts'
 import { ClusterError } from '../common/model/cluster-error.ts'
-import { emitTo } from '../common/handlers/sink.ts'
-import type { Sink } from '../common/handlers/sink.ts'
+import { type Sink, emitTo } from '../common/handlers/sink.ts'
 import { AN_OVERFLOW } from '../common/handlers/service-rules.ts'
 import { type Context, contextForOneRun } from '../common/ports/subscriber-context.ts'
 

@@ -1,6 +1,5 @@
 /** The operator `broadcast`. */
-import { map } from 'rxjs'
-import type { OperatorFunction } from 'rxjs'
+import { type OperatorFunction, map } from 'rxjs'
 import type { OutgoingEnvelope } from '../common/model/envelope.ts'
 import { BROADCAST } from '../common/model/pid.ts'
 

@@ -1,6 +1,5 @@
 /** The operator `byType`. */
-import { filter } from 'rxjs'
-import type { OperatorFunction } from 'rxjs'
+import { type OperatorFunction, filter } from 'rxjs'
 import { A_STRING, checkArgument } from '../common/model/check-arguments.ts'
 
 /**

@@ -1,8 +1,6 @@
 /** The operator `decodeMessage`. */
-import { filter, map } from 'rxjs'
-import type { OperatorFunction } from 'rxjs'
-import { emitTo } from '../common/handlers/sink.ts'
-import type { Sink } from '../common/handlers/sink.ts'
+import { type OperatorFunction, filter, map } from 'rxjs'
+import { type Sink, emitTo } from '../common/handlers/sink.ts'
 import { decodeWith } from '../common/handlers/decode-with.ts'
 import { A_SINK, checkOptions } from '../common/model/check-arguments.ts'
 import type { Envelope } from '../common/model/envelope.ts'

@@ -1,6 +1,5 @@
 /** The operator `dedupe`. */
-import { defer, filter } from 'rxjs'
-import type { MonoTypeOperatorFunction } from 'rxjs'
+import { type MonoTypeOperatorFunction, defer, filter } from 'rxjs'
 import { checkArgument, integerFrom } from '../common/model/check-arguments.ts'
 import { DedupeWindow } from './internal/dedupe-window.ts'
 import type { Envelope } from '../common/model/envelope.ts'

@@ -2,8 +2,7 @@
 import { defer, merge, mergeMap, of, EMPTY, Observable, Subject, takeUntil, tap } from 'rxjs'
 import type { OperatorFunction, SchedulerLike, Subscription } from 'rxjs'
 import { ObserverClock } from './internal/observer-clock.ts'
-import { phi, HeartbeatHistory } from './internal/phi.ts'
-import type { IntervalStats } from './internal/phi.ts'
+import { HeartbeatHistory, type IntervalStats, phi } from './internal/phi.ts'
 import {
   A_SCHEDULER,
   checkOptions,

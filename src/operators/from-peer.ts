@@ -1,6 +1,5 @@
 /** The operator `fromPeer`. */
-import { filter } from 'rxjs'
-import type { MonoTypeOperatorFunction } from 'rxjs'
+import { type MonoTypeOperatorFunction, filter } from 'rxjs'
 import { A_PID, checkArgument } from '../common/model/check-arguments.ts'
 import type { Envelope } from '../common/model/envelope.ts'
 import type { Pid } from '../common/model/pid.ts'

@@ -1,6 +1,5 @@
 /** The creation function `heartbeat`. */
-import { map } from 'rxjs'
-import type { Observable, SchedulerLike } from 'rxjs'
+import { type Observable, type SchedulerLike, map } from 'rxjs'
 import {
   A_FUNCTION,
   A_SCHEDULER,

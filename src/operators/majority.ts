@@ -1,6 +1,5 @@
 /** The operator `majority`. */
-import { defer, tap } from 'rxjs'
-import type { Observable, OperatorFunction } from 'rxjs'
+import { type Observable, type OperatorFunction, defer, tap } from 'rxjs'
 import {
   A_BOOLEAN,
   AN_OBSERVABLE,
@@ -12,8 +11,7 @@ import {
 import type { Envelope } from '../common/model/envelope.ts'
 import type { Peers } from '../common/model/peer.ts'
 import { includesSelf } from './internal/own-peer.ts'
-import { quorum } from './quorum.ts'
-import type { Quorum } from './quorum.ts'
+import { type Quorum, quorum } from './quorum.ts'
 import { isSet } from '../common/base/built-ins.ts'
 import type { Pid } from '../common/model/pid.ts'
 

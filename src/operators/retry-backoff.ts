@@ -1,6 +1,5 @@
 /** The operator `retryBackoff`. */
-import { retry, throwError } from 'rxjs'
-import type { MonoTypeOperatorFunction, SchedulerLike } from 'rxjs'
+import { type MonoTypeOperatorFunction, type SchedulerLike, retry, throwError } from 'rxjs'
 import { backOffDelayMs } from '../common/base/back-off.ts'
 import type { Random } from '../common/base/seeded-random.ts'
 import {

@@ -1,6 +1,5 @@
 /** The operator `toPeer`. */
-import { map } from 'rxjs'
-import type { OperatorFunction } from 'rxjs'
+import { type OperatorFunction, map } from 'rxjs'
 import { A_RECEIVER, checkArgument } from '../common/model/check-arguments.ts'
 import type { OutgoingEnvelope } from '../common/model/envelope.ts'
 import type { Pid } from '../common/model/pid.ts'

@@ -21,7 +21,8 @@ import { guarded } from './guarded.ts'
 import { ATTRIBUTE, OPERATION, SYSTEM } from './names.ts'
 import { extractContext, hasContext, injectContext, validSpanOf } from './trace-context.ts'
 import { servicesOf } from '../common/ports/node-services.ts'
-import { isLibraryTraffic, isUpkeep } from './library-traffic.ts'
+import type { Fields } from '../common/base/fields.ts'
+import { isLibraryChannel } from '../common/model/channel.ts'
 
 type TracedNode = Pick<ClusterNode, 'cluster' | 'pid' | 'peers'>
 
@@ -195,4 +196,26 @@ function subscribe(): void {
 
 function unsubscribe(): void {
   for (const [channel, subscriber] of SUBSCRIPTIONS) channel.unsubscribe(subscriber)
+}
+
+/** Returns whether a message is Raft's, a store's or a stream's. Hand-made mailboxes have no channel. */
+function isLibraryTraffic(mailbox: { readonly name?: string }, msg: unknown): boolean {
+  const fields = Object(msg) as Fields
+  const isRaft = 'raft' in fields && 'identity' in fields && 'message' in fields
+  return isLibraryChannel(mailbox.name) || isRaft || isStoreRequest(fields)
+}
+
+/**
+ * Returns whether a request polls for changes, or goes to a store outside of a recording span.
+ * Renewals look like writes, and their timers inherit the span of the call that took the lease.
+ */
+function isUpkeep(msg: unknown, context: Context): boolean {
+  const fields = Object(msg) as Fields
+  if (!isStoreRequest(fields)) return false
+  const { type } = Object(fields['value']) as Fields
+  return type === 'changes' || trace.getSpan(context)?.isRecording() !== true
+}
+
+function isStoreRequest({ request }: Fields): boolean {
+  return typeof request === 'string' && request.startsWith('rx-cluster/store ')
 }

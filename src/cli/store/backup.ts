@@ -1,13 +1,17 @@
 /** `store backup` and `store restore`. */
 import { type StoreOptions, useStore } from './connection.ts'
-import type { BackupOptions } from '../../raft/backup/store-link.ts'
+import type { BackupOptions, BackupProgress } from '../../raft/backup/store-link.ts'
 import { backupStore } from '../../raft/backup/backup-store.ts'
 import { constants } from 'node:os'
-import { formatCount } from '../numbers.ts'
+import { formatCount, formatInteger } from '../numbers.ts'
 import { isStandardOutput } from '../../raft/backup/safe-files.ts'
 import { jsonLine } from '../../common/base/escape-text.ts'
 import { restoreStore } from '../../raft/backup/restore-store.ts'
-import { withProgress } from './progress-bar.ts'
+import { renderBar } from '../demo/progress.ts'
+
+const REDRAW_MS = 100
+const LINE_MS = 10_000
+const CLEAR = '\u001B[2K'
 
 const SIGNALS = ['SIGINT', 'SIGTERM'] as const
 
@@ -73,5 +77,27 @@ async function supervise<T>(
     return undefined
   } finally {
     for (const name of SIGNALS) process.off(name, stop)
+  }
+}
+
+/** Shows the progress of `work`: a bar on a terminal, and an occasional line elsewhere. */
+async function withProgress<T>(
+  out: NodeJS.WriteStream,
+  work: (onProgress: (progress: BackupProgress) => void) => Promise<T>,
+): Promise<T> {
+  let dueMs = out.isTTY ? 0 : performance.now() + LINE_MS
+  const show = ({ phase, keys, total }: BackupProgress): void => {
+    if (performance.now() < dueMs) return
+    dueMs = performance.now() + (out.isTTY ? REDRAW_MS : LINE_MS)
+    const count = `${formatInteger(keys)}${total ? ` of ${formatInteger(total)}` : ''} keys`
+    const bar = total ? `${renderBar(Math.min(keys, total), total)}  ` : ''
+    const line = `${phase.padEnd(9)} ${bar}${count}`.slice(0, (out.columns || 80) - 1)
+    // The cursor returns to the start, so that a warning overwrites the bar.
+    out.write(out.isTTY ? `${CLEAR}${line}\r` : `${phase}: ${count}\n`)
+  }
+  try {
+    return await work(show)
+  } finally {
+    if (out.isTTY) out.write(CLEAR)
   }
 }

@@ -1,5 +1,8 @@
 /** A cache of object keys by their bytes: most messages have the same few keys. */
-import { arrayIndexOf } from './array-index.ts'
+
+const INDEX_MAX = 2 ** 32 - 2
+const INDEX_LENGTH_MAX = 10
+const DIGIT_0 = 0x30
 
 /** A key that was decoded. */
 export interface CachedKey {
@@ -58,4 +61,17 @@ export function slotIndex(source: Uint8Array, start: number, end: number): numbe
   // Two bytes of the end, where numbered names differ.
   const tail = (source[Math.max(start, end - 2)] as number) * 10 + (source[end - 1] as number)
   return ((end - start) * 31 + first * 7 + middle * 17 + tail * 131) & (SLOT_COUNT - 1)
+}
+
+/** Returns the array index that a key is: `12` for `'12'`, and -1 for `'012'` or `'a'`. */
+export function arrayIndexOf(key: string): number {
+  const { length } = key
+  if (length === 0 || length > INDEX_LENGTH_MAX) return -1
+  let index = 0
+  for (let at = 0; at < length; at++) {
+    const digit = key.charCodeAt(at) - DIGIT_0
+    if (digit < 0 || digit > 9 || (at === 1 && index === 0)) return -1
+    index = index * 10 + digit
+  }
+  return index > INDEX_MAX ? -1 : index
 }

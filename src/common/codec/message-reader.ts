@@ -2,7 +2,16 @@
 import { isUtf8 } from 'node:buffer'
 import { noteLargeBuffer } from '../base/large-buffers.ts'
 import { NotDecodableError, type SeparateBinaries } from '../ports/codec.ts'
-import { RECENT_BYTES_MAX, keepText, recentText } from './recent-texts.ts'
+import { SLOT_COUNT, slotIndex } from './key-cache.ts'
+
+/** The longest text that is kept, in bytes. */
+const RECENT_BYTES_MAX = 31
+
+/**
+ * The latest short ASCII texts, by their bytes. Names, subjects and states repeat, and finding one
+ * again costs less than building it, and than hashing it for each map that it is looked up in.
+ */
+const SLOTS = new Array<string>(SLOT_COUNT).fill('')
 
 /** From this length on, a call into Node.js is faster than a loop: V8 does not flatten it. */
 const NATIVE_READ_LENGTH_MIN = 12
@@ -175,4 +184,20 @@ export class MessageReader {
 
 function endsEarly(): NotDecodableError {
   return new NotDecodableError('the message is truncated')
+}
+
+/** Returns the text with these bytes, if it is kept. */
+function recentText(source: Uint8Array, start: number, end: number): string | undefined {
+  const text = SLOTS[slotIndex(source, start, end)] as string
+  if (text.length !== end - start) return undefined
+  for (let index = text.length - 1; index >= 0; index--) {
+    if (text.charCodeAt(index) !== source[start + index]) return undefined
+  }
+  return text
+}
+
+/** Keeps a text that was decoded from these bytes, unless it has other characters than ASCII. */
+function keepText(source: Uint8Array, start: number, end: number, text: string): string {
+  if (text.length === end - start) SLOTS[slotIndex(source, start, end)] = text
+  return text
 }

@@ -1,6 +1,5 @@
 /** Converts what a handler returns to an Observable of replies. */
-import { finalize, from, of } from 'rxjs'
-import type { Observable, ObservableInput } from 'rxjs'
+import { type Observable, type ObservableInput, finalize, from, of } from 'rxjs'
 import { isMap } from '../base/built-ins.ts'
 
 /**

@@ -4,8 +4,7 @@
  */
 import { channel, tracingChannel } from 'node:diagnostics_channel'
 import type { Channel, TracingChannel } from 'node:diagnostics_channel'
-import { Observable, tap } from 'rxjs'
-import type { MonoTypeOperatorFunction } from 'rxjs'
+import { type MonoTypeOperatorFunction, Observable, tap } from 'rxjs'
 import type {
   DeadLetterMessage,
   EventMessage,

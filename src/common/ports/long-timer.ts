@@ -1,6 +1,5 @@
 /** Schedules work after a delay of any length; a timer of Node.js waits at most 24.8 days. */
-import { Observable, Subscription, timer } from 'rxjs'
-import type { SchedulerAction, SchedulerLike } from 'rxjs'
+import { Observable, type SchedulerAction, type SchedulerLike, Subscription, timer } from 'rxjs'
 
 /** The longest delay of a timer of Node.js, in milliseconds: a longer one fires at once. */
 export const TIMER_MS_MAX = 2 ** 31 - 1

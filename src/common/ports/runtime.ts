@@ -7,8 +7,7 @@
  */
 import { performance } from 'node:perf_hooks'
 import { clearTimeout, setImmediate, setInterval, setTimeout } from 'node:timers'
-import { Subscription } from 'rxjs'
-import type { SchedulerAction, SchedulerLike, TeardownLogic } from 'rxjs'
+import { type SchedulerAction, type SchedulerLike, Subscription, type TeardownLogic } from 'rxjs'
 
 const { queueMicrotask } = globalThis
 

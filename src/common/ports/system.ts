@@ -1,6 +1,5 @@
 /** The default scheduler, random source, clock and environment, for callers that pass none. */
-import { asyncScheduler } from 'rxjs'
-import type { SchedulerLike } from 'rxjs'
+import { type SchedulerLike, asyncScheduler } from 'rxjs'
 import type { Environment } from './environment.ts'
 import { runtime, runtimeScheduler } from './runtime.ts'
 

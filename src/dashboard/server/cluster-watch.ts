@@ -1,5 +1,17 @@
 /** Keeps the latest reports of all nodes, and a short history. */
-import { type Observable, Subject, ignoreElements, interval, merge, tap } from 'rxjs'
+import {
+  type Observable,
+  Subject,
+  endWith,
+  filter,
+  finalize,
+  ignoreElements,
+  interval,
+  merge,
+  mergeMap,
+  takeUntil,
+  tap,
+} from 'rxjs'
 import { type NodeStatus, STATUS_MS } from '../protocol.ts'
 import { regularPids } from '../../common/model/peer.ts'
 import type { Pid } from '../../common/model/pid.ts'
@@ -13,8 +25,7 @@ import { Agreement } from '../../problems/rules/agreement.ts'
 import type { Hosts } from '../../common/ports/instance-view.ts'
 import { servicesOf } from '../../common/ports/node-services.ts'
 import { ServiceWatch } from './service-watch.ts'
-import { roundTrips } from './watch-node.ts'
-import { hasJoined, watchMembers } from './watch-members.ts'
+import { roundTrips, watchNode } from './watch-node.ts'
 import { watchNodes } from './watch-nodes.ts'
 
 const POINTS_MAX = 180
@@ -159,4 +170,26 @@ function totalOf(nodes: readonly NodeView[]): Measures | undefined {
     all.reduce((sum, one) => sum + one[key], 0)
   const times = roundTrips(nodes.flatMap(({ status }) => status ?? []))
   return { sent: total('sent'), received: total('received'), inFlight: total('inFlight'), ...times }
+}
+
+/** Returns whether a client has joined without a config. */
+function hasJoined(client: ClusterNode): boolean {
+  return servicesOf(client)?.hasChosenPid === true
+}
+
+/** Emits every report, and the state `removed` when the client has forgotten a member. */
+function watchMembers(client: ClusterNode): Observable<NodeView> {
+  const watched = new Set<Pid>()
+  return client.peers.pipe(
+    mergeMap(regularPids),
+    filter((pid) => !watched.has(pid)),
+    mergeMap((pid) => {
+      watched.add(pid)
+      return watchNode(client, pid).pipe(
+        takeUntil(client.peers.pipe(filter((peers) => !peers.has(pid)))),
+        endWith<NodeView, NodeView[]>({ pid, state: 'removed' }),
+        finalize(() => watched.delete(pid)),
+      )
+    }),
+  )
 }

@@ -7,7 +7,6 @@ import type {
   ReceiverEffect,
   ReceiverEvent,
 } from '../protocol/receiver/receiver-state.ts'
-import type { Environment } from '../../common/ports/environment.ts'
 import type { Incarnation } from '../../common/model/envelope.ts'
 import type { InboundBatch } from '../protocol/session/inbound-session.ts'
 import { MalformedFrame } from '../../common/codec/bytes/frame-bytes.ts'
@@ -19,7 +18,7 @@ import {
   FRAME_TYPE,
   type WireMember,
 } from '../protocol/wire/frames.ts'
-import { randomBytes } from '../../common/ports/environment.ts'
+import { type Environment, randomBytes } from '../../common/ports/environment.ts'
 import { FRAME_COST_BYTES, ReceiverBudgets } from './receiver-budgets.ts'
 import { SerialQueue } from '../../common/base/serial-queue.ts'
 import type { Subject } from 'rxjs'

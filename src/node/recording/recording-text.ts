@@ -7,6 +7,7 @@ import {
   RECORDED_EVENTS,
   RECORDING_FORMAT,
   RECORDING_VERSION,
+  RecordingHeader,
 } from './recording-codecs.ts'
 import { contentFromJson, contentToJson } from '../../common/codec/json-envelope.ts'
 import { type Rule, checkArgument } from '../../common/model/check-arguments.ts'
@@ -17,7 +18,6 @@ import { checkRecording } from './check-recording.ts'
 import type { NodeTraceEvent } from './trace-event.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import type { Recording } from './recording.ts'
-import { RecordingHeader } from './recording-codecs.ts'
 import { describeValue } from '../../common/base/describe-value.ts'
 import { formatIssues } from '../../common/base/decode-issues.ts'
 import { isLeft } from 'fp-ts/lib/Either.js'

@@ -10,16 +10,17 @@ import {
 import { describeValue } from '../../common/base/describe-value.ts'
 import { toText } from '../../common/base/thrown-text.ts'
 import { envelopeKeyProblem } from '../../common/model/envelope-keys.ts'
-import { BROADCAST, isPid, textPidAdvice } from '../../common/model/pid.ts'
-import type {
-  BinaryTaker,
-  Codec,
-  EncodedMessage,
-  SeparateBinaries,
+import { BROADCAST, type Pid, isPid, textPidAdvice } from '../../common/model/pid.ts'
+import {
+  type BinaryTaker,
+  type Codec,
+  type EncodedMessage,
+  NotEncodableError,
+  type SeparateBinaries,
 } from '../../common/ports/codec.ts'
-import { NotEncodableError } from '../../common/ports/codec.ts'
 import { encodeHeaders } from '../../common/codec/bytes/headers.ts'
 import {
+  type EncodedEntry,
   bodyStart,
   headroom,
   isErrorReply,
@@ -28,8 +29,6 @@ import {
   writeEntryHeader,
 } from '../protocol/wire/entry.ts'
 import type { DeadReason } from '../../common/model/dead-letter.ts'
-import type { EncodedEntry } from '../protocol/wire/entry.ts'
-import type { Pid } from '../../common/model/pid.ts'
 import { Transfer } from '../../common/handlers/transfer.ts'
 
 /** For a stream of messages that feeds the outbox. */

@@ -1,7 +1,18 @@
 /** The words for the findings about a group, which `store status` and the dashboard share. */
 import type { Pid } from '../../common/model/pid.ts'
-import { WARNING_ADVICE } from '../../raft/replication/admin/advice.ts'
+import type { ReplicaWarning } from '../../raft/replication/admin/report.ts'
 import type { Finding, FindingDetail } from '../rules/survey.ts'
+
+/** What to do about a replica's warning. A later release may report other types. */
+const WARNING_ADVICE: Readonly<Partial<Record<ReplicaWarning['type'], string>>> = {
+  'snapshot-failed':
+    'fix the cause, then run "rx-cluster store compact": the log keeps growing until a ' +
+    'snapshot succeeds',
+  'disk-nearly-full': 'free up disk space on that node, or run "rx-cluster store compact"',
+  'disk-slow': 'move the folder to a faster disk, or one that no other program keeps busy',
+  'disk-stalled':
+    'check the disk of that node: until it responds, the replica does not count toward a majority',
+}
 
 export const SET_ASIDE = 'stop the node, move its folder aside, and restart it with an empty folder'
 const UNDECIDED =

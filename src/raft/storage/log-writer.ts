@@ -7,12 +7,11 @@
  * The batches grow with the load, and a lone write waits for nothing.
  */
 import type { Files, FilesError } from '../../common/ports/files.ts'
-import { type LogFormat, encodeRecord } from './format/record.ts'
+import { type EncodedRecord, type LogFormat, encodeRecord } from './format/record.ts'
 import { RETRY_MS, isShortage, lacksSpace } from '../../common/files/shortage.ts'
 import type { SegmentFile, Segments } from './segments.ts'
 import { SegmentSupply, type SupplyHandler } from './segment-supply.ts'
 import type { SchedulerLike, Subscription } from 'rxjs'
-import type { EncodedRecord } from './format/record.ts'
 import type { LogIndex } from './format/log-index.ts'
 import type { LogWrite } from '../consensus/log/saved-state.ts'
 import { type Steps, call, runSteps } from '../../common/files/steps.ts'

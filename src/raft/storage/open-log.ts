@@ -7,6 +7,7 @@ import { type Environment, randomBytes } from '../../common/ports/environment.ts
 import {
   IDENTITY_FILE,
   STORAGE_FORMAT,
+  type SavedIdentity,
   VERSIONED_FORMAT,
   readIdentity,
   writeIdentity,
@@ -28,7 +29,6 @@ import type { LogReader } from './log-reader.ts'
 import type { OpenLog } from './log-writer.ts'
 import type { Reading } from './format/segment-reader.ts'
 import type { ReplicaName } from '../consensus/log/storage.ts'
-import type { SavedIdentity } from './identity-file.ts'
 import type { SavedState } from '../consensus/log/saved-state.ts'
 
 /** Where a log is, and how. */

@@ -1,6 +1,5 @@
 /** The operator `replyWith`. */
-import { Observable, takeWhile } from 'rxjs'
-import type { OperatorFunction } from 'rxjs'
+import { Observable, type OperatorFunction, takeWhile } from 'rxjs'
 import {
   A_FUNCTION,
   A_SINK,

@@ -1,7 +1,6 @@
 /** The function `typed`. */
 import { filter, share } from 'rxjs'
-import { decodeMessage } from '../../operators/decode-message.ts'
-import type { DecodeMessageOptions } from '../../operators/decode-message.ts'
+import { type DecodeMessageOptions, decodeMessage } from '../../operators/decode-message.ts'
 import { A_SCHEMA } from '../../common/handlers/decode-with.ts'
 import { A_MAILBOX } from '../../common/handlers/mailbox-rules.ts'
 import { PendingRequests } from '../requests/pending-requests.ts'

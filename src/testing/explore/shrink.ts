@@ -5,7 +5,6 @@ import {
   annotate,
   causalHistoryOf,
 } from './causal-history.ts'
-import type { Plan } from './plan.ts'
 import { type PlanOutcome, type PlanRun, type PlanRunOptions, planRun } from './run-plan.ts'
 import type { Runs } from './runs.ts'
 import type { Scenario } from './scenario.ts'
@@ -28,7 +27,7 @@ import {
   withPlanEvents,
 } from './smaller-plans.ts'
 import { isFair, withoutLateCommands } from './fair-plans.ts'
-import { renderPlan } from './plan.ts'
+import { type Plan, renderPlan } from './plan.ts'
 import { mutatePlan } from './mutate-plan.ts'
 import { seededRandom } from '../../common/base/seeded-random.ts'
 import { describeThrown } from '../simulation/time/call-site.ts'

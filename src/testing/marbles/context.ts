@@ -1,13 +1,10 @@
 /** The context of a marble test: its lanes as observables, its definitions, and its arguments. */
-import { marbleProblem } from './marble-test.ts'
+import { type MarbleTest, marbleProblem } from './marble-test.ts'
 import { isDeepStrictEqual } from 'node:util'
-import { map } from 'rxjs'
-import type { Observable } from 'rxjs'
+import { type Observable, map } from 'rxjs'
 import type { TestScheduler } from 'rxjs/testing'
 import type { Envelope } from '../../common/model/envelope.ts'
-import type { MarbleDrawing } from './drawing.ts'
-import { renderDrawing } from './drawing.ts'
-import type { MarbleTest } from './marble-test.ts'
+import { type MarbleDrawing, renderDrawing } from './drawing.ts'
 import { SOURCE_ERROR, errorOf, defaultNotation, valueOf } from './values.ts'
 
 /** The frames of a subscription to a lane, as in RxJS's TestScheduler. */

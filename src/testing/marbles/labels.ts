@@ -1,10 +1,8 @@
 /** Labels: assigns letters to the values of a result. */
-import { marbleProblem } from './marble-test.ts'
+import { type MarbleDefinition, type MarblePart, marbleProblem } from './marble-test.ts'
 import { isObservable } from 'rxjs'
-import type { MarbleNotation } from './notation.ts'
-import { renderNotation } from './notation.ts'
+import { type MarbleNotation, renderNotation } from './notation.ts'
 import { renderDefinition } from './render.ts'
-import type { MarbleDefinition, MarblePart } from './marble-test.ts'
 import { notationOf, valueOf } from './values.ts'
 
 const LETTER_ORDER = 'pqrstuvwxyzabcdefghijklmnoPQRSTUVWXYZABCDEFGHIJKLMNO'

@@ -55,13 +55,6 @@ export function parseMarbleTests(text: string, path: string): readonly LocatedMa
   return tests
 }
 
-/** Returns the comments outside of marble tests, without their `//`. */
-export function fileComments(text: string): readonly string[] {
-  return blocksOf(text)
-    .filter((block) => block.every((line) => line.text.startsWith('//')))
-    .flatMap((block) => block.map((line) => line.text.slice(2).trim()))
-}
-
 function blocksOf(text: string): readonly (readonly Line[])[] {
   const blocks: Line[][] = []
   let block: Line[] = []

@@ -1,7 +1,6 @@
 /** Records the notifications of observables in virtual time, including inner observables. */
 import { marbleProblem } from './marble-test.ts'
-import { isObservable } from 'rxjs'
-import type { Observable, Subscription } from 'rxjs'
+import { type Observable, type Subscription, isObservable } from 'rxjs'
 import type { TestScheduler } from 'rxjs/testing'
 
 /** A notification and its frame. */

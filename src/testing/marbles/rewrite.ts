@@ -1,14 +1,12 @@
 /** Runs files of marble tests: compares expected with actual output, or rewrites the file. */
 import { isError } from '../../common/base/built-ins.ts'
-import { sideBySide } from './diff.ts'
 import { LONG_IDLE_FRAMES, shortestTime } from './drawing.ts'
 import { parseMarbleTests } from './parse.ts'
 import { columnFor, renderPart } from './render.ts'
 import { runMarbleTest } from './run.ts'
-import { A_MARBLE_TEST, MarbleTestError, tickMsOf } from './marble-test.ts'
+import { A_MARBLE_TEST, type LocatedMarbleTest, MarbleTestError, tickMsOf } from './marble-test.ts'
 import { A_STRING, type Rule, checkArgument } from '../../common/model/check-arguments.ts'
 import { isRecord } from '../../node/config/strict-object.ts'
-import type { LocatedMarbleTest } from './marble-test.ts'
 import type { MarbleRunner, MarbleCommand } from './command.ts'
 import { LINE_END } from '../../common/base/text-position.ts'
 import { escapeText } from '../../common/base/escape-text.ts'
@@ -157,4 +155,19 @@ function isLane(line: string, name: string): boolean {
 
 function withoutFirstWord(line: string): string {
   return line.replace(/^\S+\s*/, '')
+}
+
+/**
+ * Returns two columns, with a mark at the end of each line that differs.
+ *
+ * @param expected the lines of the file
+ * @param actual the lines of the run
+ */
+export function sideBySide(expected: readonly string[], actual: readonly string[]): string {
+  const width = Math.max(...expected.map((line) => line.length), 'expected'.length)
+  const rows = Array.from({ length: Math.max(expected.length, actual.length) }, (_row, index) => {
+    const [left = '', right = ''] = [expected[index], actual[index]]
+    return `  ${left.padEnd(width)} | ${right}${left === right ? '' : '   <<<'}`.trimEnd()
+  })
+  return [`  ${'expected'.padEnd(width)} | actual`, ...rows].join('\n')
 }

@@ -5,10 +5,8 @@ import { TestScheduler } from 'rxjs/testing'
 import { RESULT_LANES, createContext } from './context.ts'
 import type { TrackedContext, SubscriptionLog } from './context.ts'
 import type { MarbleDrawing, MarbleMark } from './drawing.ts'
-import { assignTwice, assignLabels } from './labels.ts'
-import type { Labels } from './labels.ts'
-import { recordNotifications } from './record-notifications.ts'
-import type { NotificationLog } from './record-notifications.ts'
+import { type Labels, assignLabels, assignTwice } from './labels.ts'
+import { type NotificationLog, recordNotifications } from './record-notifications.ts'
 import { MarbleTestError, marbleProblem } from './marble-test.ts'
 import type {
   MarbleDefinition,

@@ -1,15 +1,14 @@
 /** Converts between the notation of values and values at run time. */
 import { isError, isMap, isSet } from '../../common/base/built-ins.ts'
 import { marbleProblem } from './marble-test.ts'
-import type { Incarnation } from '../../common/model/envelope.ts'
-import { ClusterError, ERROR_CODES } from '../../common/model/cluster-error.ts'
-import type { ErrorCode } from '../../common/model/cluster-error.ts'
 import type {
   Envelope,
   EnvelopeHeaders,
+  Incarnation,
   OutgoingEnvelope,
   ReplyError,
 } from '../../common/model/envelope.ts'
+import { ClusterError, ERROR_CODES, type ErrorCode } from '../../common/model/cluster-error.ts'
 import { BROADCAST } from '../../common/model/pid.ts'
 import { isObservable } from 'rxjs'
 import type { ContentNotation, MarbleNotation, MarbleReference } from './notation.ts'

@@ -5,13 +5,12 @@
  * Nothing of a replica is trusted but what it has promised: a model of each disk follows its
  * writes, and is compared with what the replica reads after a restart.
  */
-import type { Index, Term } from '../../raft/consensus/raft/raft-log.ts'
 import type { LogWrite, SavedSnapshot } from '../../raft/consensus/log/saved-state.ts'
 import type { Raft, RaftEffect, RaftEvent } from '../../raft/consensus/raft/raft-state.ts'
 import type { Membership, Voters } from '../../raft/consensus/raft/membership.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import type { RaftMessage } from '../../raft/consensus/raft/raft-message.ts'
-import { lastIndexOf } from '../../raft/consensus/raft/raft-log.ts'
+import { type Index, type Term, lastIndexOf } from '../../raft/consensus/raft/raft-log.ts'
 import { voteResult } from '../../raft/consensus/raft/quorum.ts'
 
 /** What a disk has reported as durable. */

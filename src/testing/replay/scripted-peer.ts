@@ -9,7 +9,7 @@ import type { SimProcess } from '../simulation/cluster/sim-process.ts'
 import { presetRandom } from './preset-random.ts'
 import { environmentOf } from '../simulation/cluster/run-protocol.ts'
 import { memoryTransport } from '../../node/transports/memory/memory-transport.ts'
-import { killableTransport } from './killable-transport.ts'
+import type { Binding, Connection, Transport } from '../../common/ports/transport.ts'
 import { openConfigured } from '../../node/open-configured.ts'
 import { servicesOf } from '../../common/ports/node-services.ts'
 import type { Mailbox } from '../../common/ports/mailbox.ts'
@@ -85,5 +85,31 @@ export class ScriptedPeer {
   crash(): void {
     this.#process.die()
     this.#kill()
+  }
+}
+
+/** A transport, and a function that closes everything it has opened. */
+interface KillableTransport {
+  readonly transport: Transport
+  /** Closes all bindings and connections; the other ends see them closed. */
+  kill(): void
+}
+
+/** Tracks what a transport opens, so that `kill` can close it. */
+function killableTransport(inner: Transport): KillableTransport {
+  const handles: (Binding | Connection)[] = []
+  const track = <T extends Binding | Connection>(handle: T): T => {
+    handles.push(handle)
+    return handle
+  }
+  return {
+    transport: {
+      name: inner.name,
+      bind: (endpoint, options, handler) => track(inner.bind(endpoint, options, handler)),
+      connect: (endpoint, options, handler) => track(inner.connect(endpoint, options, handler)),
+    },
+    kill: () => {
+      for (const handle of handles) handle.close(0)
+    },
   }
 }

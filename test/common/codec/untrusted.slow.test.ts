@@ -1,7 +1,7 @@
 /** Untrusted bytes: at worst an error, and memory in proportion to the bytes, not to a header. */
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { arrayIndexOf } from '../../../src/common/codec/array-index.ts'
+import { arrayIndexOf } from '../../../src/common/codec/key-cache.ts'
 import { NotDecodableError } from '../../../src/common/ports/codec.ts'
 import { messagePack } from '../../../src/common/codec/message-pack.ts'
 import { setFlagsFromString } from 'node:v8'

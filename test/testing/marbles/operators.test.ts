@@ -2,7 +2,7 @@
 import { readFileSync, readdirSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
 import type { MarbleSign } from '../../../src/testing/marbles/drawing.ts'
-import { fileComments, parseMarbleTests } from '../../../src/testing/marbles/parse.ts'
+import { parseMarbleTests } from '../../../src/testing/marbles/parse.ts'
 import type { MarblePart, MarbleTest } from '../../../src/testing/marbles/marble-test.ts'
 import { OPERATOR_SOURCES } from '../../docs/operator-sources.ts'
 
@@ -25,7 +25,12 @@ describe.each(OPERATORS)('marbles/operators/%s.txt', (name) => {
   const text = readFileSync(new URL(path, ROOT), 'utf8')
   const located = parseMarbleTests(text, path)
   const marbleTests = located.map(({ test: marbleTest }) => marbleTest)
-  const comments = fileComments(text)
+  const comments = text
+    .trim()
+    .split('\n\n')
+    .map((block) => block.split('\n'))
+    .filter((lines) => lines.every((line) => line.startsWith('//')))
+    .flatMap((lines) => lines.map((line) => line.slice(2).trim()))
 
   it('uses only that operator', () => {
     const command = name.replaceAll(/-(.)/g, (_dash, letter: string) => letter.toUpperCase())

@@ -3,7 +3,7 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { notation, marbleTest } from './arbitraries.ts'
 import { parseNotation, renderNotation } from '../../../src/testing/marbles/notation.ts'
-import { fileComments, parseMarbleTests } from '../../../src/testing/marbles/parse.ts'
+import { parseMarbleTests } from '../../../src/testing/marbles/parse.ts'
 import { renderMarbleTest } from '../../../src/testing/marbles/render.ts'
 
 const FILE = `// about all of them
@@ -62,7 +62,6 @@ describe('a file of marble tests', () => {
       test: { title: 'another title', call: { name: 'broadcast' } },
       range: { firstLine: 14, separatorLine: 16, lastLine: 16 },
     })
-    expect(fileComments(FILE)).toEqual(['about all of them'])
   })
 
   it.each([

@@ -5,7 +5,7 @@ import { COMMANDS } from './commands/registry.ts'
 import { EMPTY } from 'rxjs'
 import type { MarbleCommand } from '../../../src/testing/marbles/command.ts'
 import { isClusterError } from '../../../src/common/model/cluster-error.ts'
-import { sideBySide } from '../../../src/testing/marbles/diff.ts'
+import { sideBySide } from '../../../src/testing/marbles/rewrite.ts'
 import { parseMarbleTests } from '../../../src/testing/marbles/parse.ts'
 import {
   compareMarbleTest,

@@ -8,10 +8,9 @@ import {
   sendNext,
 } from '../session/outbound-session.ts'
 import { type OutgoingBatch, inlineBytes, encodeDataFrame } from '../wire/data-frame.ts'
-import type { EncodedEntry } from '../wire/entry.ts'
 import { EMPTY_LIST, append } from '../../../common/base/list.ts'
 import { NOTHING_DELIVERED } from '../session/entries.ts'
-import { countParts, sizeOf, withoutBinaries } from '../wire/entry.ts'
+import { type EncodedEntry, countParts, sizeOf, withoutBinaries } from '../wire/entry.ts'
 import { FEATURE } from '../wire/features.ts'
 import type { Acknowledgement } from '../wire/frames.ts'
 import { carryAcknowledgement } from '../session/inbound-session.ts'

@@ -5,15 +5,15 @@ import { type OutboundSession, expire, nextSequence } from '../session/outbound-
 import {
   anyMayJoin,
   awaitsMainLink,
-  sendJoin,
-  joinPending,
-  suspend,
-  disconnect,
+  describeRestart,
   dial,
   dialAgain,
-  describeRestart,
+  disconnect,
+  joinPending,
+  randomNonce,
+  sendJoin,
+  suspend,
 } from './handshake.ts'
-import { randomNonce } from './handshake.ts'
 import { knowsListener } from './listener-key.ts'
 import { countFramesOnWire, flush, markReady } from './send.ts'
 import { failUnacked, resetSequence } from '../session/settlement.ts'

@@ -3,9 +3,7 @@
  * BYE.
  */
 import type { ConnectionId } from '../../../common/ports/transport.ts'
-import type { InboundSession } from '../session/inbound-session.ts'
 import type { Receiver, ReceiverEffect } from './receiver-state.ts'
-import type { SessionReport } from '../wire/frames.ts'
 import { EMPTY_LIST, append } from '../../../common/base/list.ts'
 import { encodeFrame } from '../wire/encode-frame.ts'
 import { FEATURE } from '../wire/features.ts'
@@ -13,8 +11,10 @@ import {
   RANGES_PER_FRAME_MAX,
   REJECTIONS_PER_FRAME_MAX,
   REPORTS_PER_FRAME_MAX,
+  type SessionReport,
 } from '../wire/frames.ts'
 import {
+  type InboundSession,
   creditReduction,
   isCarried,
   repeatTaken,

@@ -1,17 +1,17 @@
 /** The receiver's end of a session: what has arrived and what is settled. */
 import { EMPTY_LIST } from '../../../common/base/list.ts'
 import type { ConnectionId } from '../../../common/ports/transport.ts'
-import type {
-  Acknowledgement,
-  DataBatch,
-  Rejection,
-  SequenceRange,
-  SessionReport,
-} from '../wire/frames.ts'
 import type { EntryRange } from '../wire/entry.ts'
 import type { Incarnation } from '../../../common/model/envelope.ts'
 import type { Pid } from '../../../common/model/pid.ts'
-import { RANGES_PER_FRAME_MAX } from '../wire/frames.ts'
+import {
+  type Acknowledgement,
+  type DataBatch,
+  RANGES_PER_FRAME_MAX,
+  type Rejection,
+  type SequenceRange,
+  type SessionReport,
+} from '../wire/frames.ts'
 import { SequenceSet } from './sequence-set.ts'
 
 /**

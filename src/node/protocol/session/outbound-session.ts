@@ -14,14 +14,13 @@ import type { Pid } from '../../../common/model/pid.ts'
 import type { LinkState } from '../../../common/model/peer.ts'
 import type { NodeKeys } from '../../../common/ports/keys.ts'
 import type { RefusalReason } from '../../../common/model/node-event.ts'
-import type { DeadEntry, InDoubt, Entry } from './entries.ts'
 import type { EndedEpochs } from './ended-epochs.ts'
 import { type InboundSessions, replyWindowBytes } from './inbound-session.ts'
 import { SendBuffer } from './send-buffer.ts'
 import type { SequenceSet } from './sequence-set.ts'
 import { isReply, messageBytes, neededFeatures, sizeOf } from '../wire/entry.ts'
 import { FEATURE, FEATURES } from '../wire/features.ts'
-import { deadEntry, outcomeOf } from './entries.ts'
+import { type DeadEntry, type Entry, type InDoubt, deadEntry, outcomeOf } from './entries.ts'
 
 /**
  * The handshake of a session: not offered yet, offered in HELLO or JOIN, accepted by WELCOME, or

@@ -1,9 +1,13 @@
 /** A network in memory: holds the bound endpoints; a test can cut and refuse connections. */
-import { type Endpoint, formatEndpoint } from '../../../common/model/endpoint.ts'
-import { endpointError, parseEndpoint } from '../../../common/model/endpoint.ts'
+import {
+  type Endpoint,
+  endpointError,
+  formatEndpoint,
+  isAnyHost,
+  parseEndpoint,
+} from '../../../common/model/endpoint.ts'
 import type { BindingSecurity } from '../../../common/ports/connection-security.ts'
 import type { MemoryPipe, PipeEnd } from './memory-pipe.ts'
-import { matches } from './memory-address.ts'
 
 /** Dynamic ports, as of RFC 6335. */
 const FIRST_FREE_PORT = 49_152
@@ -149,4 +153,14 @@ export class MemoryNetwork {
 
 function bindError(code: string, message: string): BindError {
   return Object.assign(new Error(message), { code })
+}
+
+/** Returns whether a connection to `target` reaches `bound`. A bound `*` takes every host. */
+function matches(bound: Endpoint, target: Endpoint): boolean {
+  if ('host' in bound && 'host' in target) {
+    const isSameHost = bound.host.toLowerCase() === target.host.toLowerCase()
+    return bound.port === target.port && (isSameHost || isAnyHost(bound.host))
+  }
+  if ('host' in bound || 'host' in target) return false
+  return bound.scheme === target.scheme && bound.name === target.name
 }

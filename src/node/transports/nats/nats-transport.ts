@@ -8,10 +8,11 @@ import type { Transport } from '../../../common/ports/transport.ts'
 import { Broker } from './broker.ts'
 import { isEncrypted, restoreServers, wrapDial } from './client-socket.ts'
 import { NatsBinding } from './nats-binding.ts'
-import { natsBus } from './nats-bus.ts'
+import type { Bus } from '../../../common/ports/bus.ts'
+import { PAYLOAD_BYTES_MIN } from './packets.ts'
+import { type Addressee, type Self, senderOf, subjectOf } from './subjects.ts'
 import { NatsDial } from './nats-dial.ts'
 import { isOldClient, repairReconnects } from './old-client.ts'
-import type { Self } from './subjects.ts'
 import { Switchboard } from './switchboard.ts'
 
 const NO_NODE: Self = { cluster: 'default', pid: 0 }
@@ -103,4 +104,29 @@ export function transportOver(broker: Broker, plainServer?: string): Transport {
 
 function keyOf({ cluster, pid }: Self): string {
   return `${pid} ${cluster}`
+}
+
+/** Only pid P may read the subject `n.P`; every node may read the others. */
+function natsBus(broker: Broker, { cluster, pid }: Self): Bus {
+  const readerOf = (subject: string): Addressee =>
+    /^n\.\d+$/.test(subject) ? Number(subject.slice(2)) : 'all'
+  return {
+    get maxBytes() {
+      return Math.max(broker.maxBytes, PAYLOAD_BYTES_MIN)
+    },
+    publish: (subject, bytes) =>
+      broker.publishBounded(subjectOf(cluster, pid, readerOf(subject), subject), bytes),
+    subscribe: (pattern, handler) => {
+      const own = subjectOf(cluster, '*', readerOf(pattern), pattern)
+      return broker.subscribe(own, {
+        message: ({ subject, data }) => {
+          const from = senderOf(subject)
+          if (from === undefined)
+            broker.warn(`ignored an unrecognized message on a NATS subject matching ${own}`)
+          else handler.message(from, data)
+        },
+        subscribed: () => handler.subscribed(),
+      })
+    },
+  }
 }

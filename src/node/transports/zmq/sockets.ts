@@ -7,13 +7,16 @@ import type {
   BindingSecurity,
   ConnectionSecurity,
 } from '../../../common/ports/connection-security.ts'
-import { curveKey } from './curve-keys.ts'
+import { encodeZ85 } from '../../../common/base/z85.ts'
+import { systemError } from '../net/system-error.ts'
 import { RESERVED_DESCRIPTORS } from '../net/descriptors.ts'
 import { requireDescriptors } from '../../../common/ports/free-descriptors.ts'
 import { HandshakeSlots } from '../net/handshake-slots.ts'
 import { HostNames } from '../net/host-names.ts'
 import { ZapHandler } from './zap-handler.ts'
 import { BACKLOG } from '../net/connection-limits.ts'
+
+const KEY_BYTES = 32
 
 /** Limits and times of a transport. */
 export interface ZmqTuning {
@@ -291,4 +294,14 @@ function clientOptions({ keys, serverKey }: ConnectionSecurity): SocketOptions<D
     curveSecretKey: curveKey('secretKey', keys.secretKey),
     curveServerKey: curveKey('serverKey', serverKey),
   }
+}
+
+/**
+ * Returns a key as text in Z85, as libzmq takes it.
+ *
+ * @throws Error with the code `EINVAL`; its message does not contain the key
+ */
+function curveKey(name: 'publicKey' | 'secretKey' | 'serverKey', key: Uint8Array): string {
+  if (key.length === KEY_BYTES) return encodeZ85(key)
+  throw systemError('EINVAL', `${name}: expected ${KEY_BYTES} bytes, got ${key.length}`)
 }

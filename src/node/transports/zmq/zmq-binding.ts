@@ -1,10 +1,11 @@
 /** A binding over ZeroMQ: its socket, its ipc path and its ZAP domain, from `bind` to `closed`. */
 import { runtime } from '../../../common/ports/runtime.ts'
 import type {
+  BindOptions,
   Binding,
+  BindingHandler,
   ConnectionId,
   Frame,
-  BindingHandler,
 } from '../../../common/ports/transport.ts'
 import { isIpv6, parseAddress } from '../net/address.ts'
 import { Acceptor } from '../net/acceptor.ts'
@@ -12,7 +13,6 @@ import type { BoundSocket, BoundSocketHandler } from '../net/bound-socket.ts'
 import type { Endpoint } from '../../../common/model/endpoint.ts'
 import { RouterSocket } from './router-socket.ts'
 import type { Sockets } from './sockets.ts'
-import type { BindOptions } from '../../../common/ports/transport.ts'
 import { callHandler } from '../net/call-handler.ts'
 import { explainBindError } from '../net/bind-error.ts'
 import { type SystemError, systemError, toSystemError } from '../net/system-error.ts'

@@ -1,10 +1,9 @@
 /** The ZeroMQ transport: frames between processes, over `tcp://` and `ipc://`. */
 import type { Transport } from '../../../common/ports/transport.ts'
-import { DEFAULT_TUNING, Sockets } from './sockets.ts'
+import { DEFAULT_TUNING, Sockets, type ZmqTuning } from './sockets.ts'
 import { ZmqBinding } from './zmq-binding.ts'
 import { descriptorBudget } from '../net/descriptors.ts'
 import { ZmqConnection } from './zmq-connection.ts'
-import type { ZmqTuning } from './sockets.ts'
 
 /** The dialing socket, its monitor (2), its connection, and the accepted connection. */
 const DESCRIPTORS_PER_CONNECTION = 5

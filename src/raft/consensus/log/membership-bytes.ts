@@ -11,11 +11,10 @@
  *
  *     0xFFFFFFFF | u8 0 | u64 founding | u64 version | u16 0
  */
-import type { Membership, RecordedIdentity } from '../raft/membership.ts'
 import type { Peer } from '../../../common/model/peer.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import { getUint64, setUint64 } from './uint64.ts'
-import { replicasOf } from '../raft/membership.ts'
+import { type Membership, type RecordedIdentity, replicasOf } from '../raft/membership.ts'
 
 const FIXED_BYTES = 23
 const VERSION_ROW = 0xff_ff_ff_ff

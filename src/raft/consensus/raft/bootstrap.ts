@@ -12,12 +12,11 @@ import { withCommonVersion } from './versions.ts'
 import type { Bootstrap, Raft, RaftEffect } from './raft-state.ts'
 import type { Introduction } from './raft-message.ts'
 import type { Pid } from '../../../common/model/pid.ts'
-import type { ReplicaIdentity } from './identity.ts'
 import type { StepContext } from '../../../common/model/step.ts'
 import { EMPTY_LIST } from '../../../common/base/list.ts'
 import { appendBlock } from './writes.ts'
 import { becomeFollower } from './roles.ts'
-import { foundingMembership, recordOf } from './identity.ts'
+import { type ReplicaIdentity, foundingMembership, recordOf } from './identity.ts'
 import { membershipBlock } from '../log/block.ts'
 
 /** The first term: that of the entry that all logs begin with. */

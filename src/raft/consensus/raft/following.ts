@@ -1,14 +1,13 @@
 /** What a follower does: takes over the log of its leader, and says what is on its disk. */
 import { invariant } from './invariant.ts'
 import type { AppendAnswer, AppendRequest } from './raft-message.ts'
-import type { EntryBlock, LogPosition, Term } from './raft-log.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Raft, RaftEffect } from './raft-state.ts'
 import type { StepContext } from '../../../common/model/step.ts'
 import { EMPTY_LIST } from '../../../common/base/list.ts'
 import { appendBlock, truncateLog } from './writes.ts'
 import { becomeFollower, postponeElection, setCommit, setLeader } from './roles.ts'
-import { isAsNew, lastIndexOf } from './raft-log.ts'
+import { type EntryBlock, type LogPosition, type Term, isAsNew, lastIndexOf } from './raft-log.ts'
 
 /**
  * Follows the sender of a request, unless its term is over.

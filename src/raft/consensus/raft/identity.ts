@@ -12,8 +12,7 @@
  *
  * A restored disk counts for replicas whose log does not have its later incarnation yet.
  */
-import type { Membership, RecordedIdentity } from './membership.ts'
-import { membershipOf, replicasOf } from './membership.ts'
+import { type Membership, type RecordedIdentity, membershipOf, replicasOf } from './membership.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 
 /** An incarnation counts up by this, plus a random part. */

@@ -1,24 +1,21 @@
 /** What a leader does: sends its log, and commits what a quorum has on its disks. */
 import { invariant } from './invariant.ts'
 import type { AppendAnswer, Conflict } from './raft-message.ts'
-import type { EntryBlock } from './raft-log.ts'
-import type { Membership } from './membership.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Progress } from './progress.ts'
 import type { Proposal, ProposalRefusal, Raft, RaftEffect } from './raft-state.ts'
-import type { ReplicaIdentity } from './identity.ts'
 import type { StepContext } from '../../../common/model/step.ts'
 import { ENTRY_KIND, encodeEntries, visitEntries } from '../log/entries.ts'
 import { appendBlock, stallsAtMs } from './writes.ts'
 import { becomeFollower, setCommit, setLeader } from './roles.ts'
 import { countMatch, countSent, createProgress, probeAt, startReplicating } from './progress.ts'
-import { type Index, lastIndexOf } from './raft-log.ts'
+import { type EntryBlock, type Index, lastIndexOf } from './raft-log.ts'
 import { membershipBlock } from '../log/block.ts'
 import { peersMs } from './pace.ts'
 import { quorumValue } from './quorum.ts'
 import { checkTransfer, lacksEntries, sendSnapshot } from './snapshots.ts'
-import { replicasOf } from './membership.ts'
-import { withIncarnation } from './identity.ts'
+import { type Membership, replicasOf } from './membership.ts'
+import { type ReplicaIdentity, withIncarnation } from './identity.ts'
 
 /** Upkeep, such as the renewal of a lease, is recognised by its size. */
 const UPKEEP_BLOCK_BYTES = 1024

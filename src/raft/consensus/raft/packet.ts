@@ -12,14 +12,12 @@ import type {
   MembershipChange,
   RaftMessage,
 } from './raft-message.ts'
-import type { EntryBlock, LogPosition } from './raft-log.ts'
 import type { Peer } from '../../../common/model/peer.ts'
-import type { Pid } from '../../../common/model/pid.ts'
 import { INCARNATIONS_MAX, type ReplicaIdentity } from './identity.ts'
 import { ENTRY_KIND, visitEntries } from '../log/entries.ts'
 import { decodeBlock } from '../log/block.ts'
-import { isPid } from '../../../common/model/pid.ts'
-import { lastIndexOf } from './raft-log.ts'
+import { type Pid, isPid } from '../../../common/model/pid.ts'
+import { type EntryBlock, type LogPosition, lastIndexOf } from './raft-log.ts'
 
 /** A message with its sender's disk. */
 export interface Packet {

@@ -15,12 +15,11 @@
 import { type MemberOperation, changeAtOnce, enterJoint, leaveJoint } from './change-members.ts'
 import { appendMembership, createFollower } from './leadership.ts'
 import type { ChangeOutcome, LostDisk, MembershipChange } from './raft-message.ts'
-import type { Membership } from './membership.ts'
 import { slackMs } from './pace.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Progress } from './progress.ts'
 import type { Raft, RaftEffect, RequestedChange } from './raft-state.ts'
-import { replicasOf } from './membership.ts'
+import { type Membership, replicasOf } from './membership.ts'
 
 /** Rounds in which a learner may catch up (thesis, section 4.2.1). */
 const ROUNDS_MAX = 10

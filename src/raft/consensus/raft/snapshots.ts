@@ -13,12 +13,11 @@ import type { SavedSnapshot } from '../log/saved-state.ts'
 import type { Raft, RaftEffect, RaftEvent } from './raft-state.ts'
 import type { SnapshotAnswer, SnapshotPart } from './raft-message.ts'
 import type { Index } from './raft-log.ts'
-import type { Progress, SnapshotTransfer } from './progress.ts'
 import type { StepContext } from '../../../common/model/step.ts'
 import { acceptLeader, checkRecovery } from './following.ts'
 import { becomeFollower } from './roles.ts'
 import { slackMs } from './pace.ts'
-import { probeAt } from './progress.ts'
+import { type Progress, type SnapshotTransfer, probeAt } from './progress.ts'
 import { restartLog } from './writes.ts'
 
 /** The window of a snapshot, in those of entries. The link decides how much of it is on its way. */

@@ -8,12 +8,11 @@ import {
   type Subscription,
   asapScheduler,
 } from 'rxjs'
-import type { PendingCommand, PendingOutcome, Propose } from './proposals.ts'
 import type { Applied } from '../state/state-machine.ts'
 import { COMMAND_OFFSET } from '../../consensus/log/command.ts'
 import { ClusterError } from '../../../common/model/cluster-error.ts'
 import type { Codec } from '../../../common/ports/codec.ts'
-import { Proposals } from './proposals.ts'
+import { type PendingCommand, type PendingOutcome, Proposals, type Propose } from './proposals.ts'
 import type { Random } from '../../../common/base/seeded-random.ts'
 import { invalidArgument } from '../../../common/model/check-arguments.ts'
 import { messagePack } from '../../../common/codec/message-pack.ts'

@@ -4,14 +4,13 @@
  */
 import { messageOf } from '../../../common/base/thrown-text.ts'
 import type { Membership } from '../../consensus/raft/membership.ts'
-import type { EntryBlock, Index } from '../../consensus/raft/raft-log.ts'
 import type { SavedSnapshot } from '../../consensus/log/saved-state.ts'
 import type { Raft } from '../../consensus/raft/raft-state.ts'
 import { type SchedulerLike, Subscription, timer } from 'rxjs'
 import { ClusterError } from '../../../common/model/cluster-error.ts'
 import { SnapshotDecoder } from '../../consensus/log/snapshot-bytes.ts'
 import type { Storage } from '../../consensus/log/storage.ts'
-import { lastIndexOf } from '../../consensus/raft/raft-log.ts'
+import { type EntryBlock, type Index, lastIndexOf } from '../../consensus/raft/raft-log.ts'
 
 /** The entries that are applied in one piece: they take about a millisecond. */
 const APPLY_BYTES_MAX = 128 * 1024

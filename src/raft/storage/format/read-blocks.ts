@@ -1,9 +1,8 @@
 /** Reads entries of a log that are no longer in memory. */
-import type { EntryBlock, Index } from '../../consensus/raft/raft-log.ts'
 import type { LogFormat, RecordHead } from './record.ts'
 import { type Reading, SegmentReader, follows } from './segment-reader.ts'
 import type { LogIndex } from './log-index.ts'
-import { lastIndexOf } from '../../consensus/raft/raft-log.ts'
+import { type EntryBlock, type Index, lastIndexOf } from '../../consensus/raft/raft-log.ts'
 
 /** The entry may stand as far as this behind the begin of its region. */
 const SEARCH_BYTES = 65_536

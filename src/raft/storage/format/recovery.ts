@@ -18,16 +18,13 @@
  * taken the snapshot of a leader.
  */
 import { areForeign, originOf } from '../../consensus/raft/origin.ts'
-import type { LogPosition, Term } from '../../consensus/raft/raft-log.ts'
-import type { LogFormat, RecordHead } from './record.ts'
-import { HEAD_BYTES, decodeHead, findHead } from './record.ts'
+import { HEAD_BYTES, type LogFormat, type RecordHead, decodeHead, findHead } from './record.ts'
 import { LogIndex, type RecordPlace } from './log-index.ts'
-import { RaftLog, isAsNew } from '../../consensus/raft/raft-log.ts'
+import { type LogPosition, RaftLog, type Term, isAsNew } from '../../consensus/raft/raft-log.ts'
 import { type Reading, SegmentReader, type WholeRecord, follows } from './segment-reader.ts'
-import type { Membership } from '../../consensus/raft/membership.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { SnapshotHead } from '../../consensus/log/snapshot-bytes.ts'
-import { membershipOf } from '../../consensus/raft/membership.ts'
+import { type Membership, membershipOf } from '../../consensus/raft/membership.ts'
 
 /** What a log had when the replica last started. */
 export interface LogCheckpoint {

@@ -14,7 +14,8 @@ import type { Replacements } from '../time/replacements.ts'
 import type { AsyncWorld, SimulatedLocal } from '../world.ts'
 import { AdoptedTimers, inThisContext } from './adopt-timers.ts'
 import { guardTicks, printOutside, useRealTimers } from './async-globals.ts'
-import { keepEarlyOutputs } from './early-outputs.ts'
+import { Subject } from 'rxjs'
+import { EARLY_OUTPUTS } from '../cluster/run-protocol.ts'
 import { SimFakes, running } from './fakes/sim-fakes.ts'
 import { allowHarmlessCalls } from './harmless-calls.ts'
 import { useWebCrypto } from './web-crypto.ts'
@@ -27,6 +28,9 @@ import { refuseIo } from './refused-io.ts'
 import { seedRandomSources, useProcessClocks } from './seeded-sources.ts'
 import { standInsOf } from './stand-ins.ts'
 import { handlers } from '../../../common/ports/handler-observer.ts'
+
+/** Bounds the early outputs, because a protocol that loops for ever is always starting. */
+const KEPT_MAX = 1_000
 
 /** For how long a body may wait for anything but its own timers, in virtual milliseconds. */
 const PATIENCE_MS = 600_000
@@ -259,4 +263,22 @@ function unfinishedError(): ClusterError {
   const advice =
     'is it awaiting a crashed process, or real I/O? To wait longer on purpose, use world.sleep'
   return new ClusterError('CHECK_FAILED', `${found}: ${advice}`)
+}
+
+/** Keeps what an async protocol emits on a `Subject` before it resolves with that `Subject`. */
+function keepEarlyOutputs(replacements: Replacements, tasks: NativeTasks): void {
+  replacements.replace(
+    Subject.prototype,
+    'next',
+    (next) =>
+      function (this: Subject<unknown>, value: unknown): void {
+        const isStarting = (tasks.owner as Partial<SimProcess>).isStarting === true
+        if (isStarting && !this.observed && this.constructor === Subject) {
+          const values = EARLY_OUTPUTS.get(this) ?? []
+          if (values.length < KEPT_MAX) values.push(value)
+          EARLY_OUTPUTS.set(this, values)
+        }
+        ;(next as Subject<unknown>['next']).call(this, value)
+      },
+  )
 }

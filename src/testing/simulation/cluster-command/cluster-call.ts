@@ -1,10 +1,8 @@
 /** Parses the command line of a cluster marble test: `cluster 3 tick=10ms protocol=election`. */
-import { marbleProblem } from '../../marbles/marble-test.ts'
-import type { MarbleCall } from '../../marbles/marble-test.ts'
+import { type MarbleCall, marbleProblem, tickMsOf } from '../../marbles/marble-test.ts'
 import { DEFAULT_LIMITS, type Limits } from '../../../common/model/limits.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { LaneKind } from '../../marbles/trace-lanes.ts'
-import { tickMsOf } from '../../marbles/marble-test.ts'
 import { channelField } from '../../../common/model/channel.ts'
 
 /** The kinds of lanes below the line; `frames` shows the protocol frames that a node sends. */

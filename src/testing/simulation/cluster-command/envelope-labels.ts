@@ -1,9 +1,8 @@
 /** Assigns letters to envelopes: the same letter in the outbox of the sender and in inboxes. */
 import { marbleProblem } from '../../marbles/marble-test.ts'
 import type { Incarnation, MsgId } from '../../../common/model/envelope.ts'
-import type { MarbleNotation } from '../../marbles/notation.ts'
 import type { NodeTraceEvent, TraceEventOf } from '../../../node/recording/trace-event.ts'
-import { renderContent } from '../../marbles/notation.ts'
+import { type MarbleNotation, renderContent } from '../../marbles/notation.ts'
 import { LiteralNotation, contentNotation } from '../../marbles/values.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 

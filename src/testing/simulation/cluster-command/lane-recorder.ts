@@ -1,12 +1,11 @@
 /** Records a simulated cluster, and draws the lanes below the line of a cluster marble test. */
 import { type LabelRequest, EnvelopeLabels, literal } from './envelope-labels.ts'
 import { type LaneMark, frameAt, laneMarks } from '../../marbles/trace-lanes.ts'
-import { assignTwice, assignLabels } from '../../marbles/labels.ts'
+import { type Labels, assignLabels, assignTwice } from '../../marbles/labels.ts'
 import { describeFrame } from './describe-frame.ts'
 import type { ClusterCall, LaneSelection } from './cluster-call.ts'
 import type { Frame } from '../../../common/ports/transport.ts'
 import type { MarbleLane, MarblePart, MarbleTest } from '../../marbles/marble-test.ts'
-import type { Labels } from '../../marbles/labels.ts'
 import type { MarbleMark } from '../../marbles/drawing.ts'
 import { BROADCAST, type Pid } from '../../../common/model/pid.ts'
 import type { TraceEvent } from '../../../node/recording/trace-event.ts'

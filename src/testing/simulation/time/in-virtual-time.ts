@@ -5,8 +5,6 @@ import { detectNondeterminism } from './nondeterminism.ts'
 import { refuseCalls } from './refused-calls.ts'
 import { syncBuiltinESMExports } from 'node:module'
 import { forwardTo } from './saved-references.ts'
-import { virtualDate } from './virtual-date.ts'
-import { virtualDateTimeFormat } from './virtual-intl.ts'
 
 /** The time and the random source of the running process, and a callback for nondeterminism. */
 export interface VirtualTime extends RxTime {
@@ -60,4 +58,36 @@ export function useVirtualTime(time: VirtualTime, replacements: Replacements): v
   virtualDateTimeFormat(replacements, wallMs)
   refuseCalls(replacements, (error) => time.onNondeterminism(error))
   useRxTime(time, replacements)
+}
+
+/**
+ * Returns a replacement for `Date`: without arguments it constructs the time `nowMs()`. Its
+ * instances are real dates, and its `now` is that of `RealDate`.
+ */
+function virtualDate(RealDate: DateConstructor, nowMs: () => number): DateConstructor {
+  return new Proxy(RealDate, {
+    construct: (target, given, newTarget) =>
+      Reflect.construct(target, given.length > 0 ? given : [nowMs()], newTarget) as object,
+    apply: () => new RealDate(nowMs()).toString(),
+  })
+}
+
+/** Replaces `format` and `formatToParts`: without a date they format the time `nowMs()`. */
+function virtualDateTimeFormat(replacements: Replacements, nowMs: () => number): void {
+  const { prototype } = Intl.DateTimeFormat
+  const atNow = (format: unknown) =>
+    function (this: unknown, date?: unknown): unknown {
+      return (format as (date: unknown) => unknown).call(this, date === undefined ? nowMs() : date)
+    }
+  // `format` is an accessor that returns a bound function, `formatToParts` a method.
+  const { get } = Object.getOwnPropertyDescriptor(prototype, 'format') ?? {}
+  replacements.replace(prototype, 'formatToParts', atNow)
+  if (get === undefined) return
+  replacements.define(prototype, 'format', {
+    configurable: true,
+    enumerable: false,
+    get(this: Intl.DateTimeFormat) {
+      return atNow(get.call(this))
+    },
+  })
 }

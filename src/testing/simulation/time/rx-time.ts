@@ -1,7 +1,7 @@
 /** Makes RxJS's own time virtual, so that its operators need no scheduler. */
 import { type Provider, type Providers, rxProviders } from './rx-providers.ts'
 import { type BatchingScheduler, soleAction, stopBatching } from './unbatched-schedulers.ts'
-import { Replacements } from './replacements.ts'
+import type { Replacements } from './replacements.ts'
 import { animationFrameScheduler, asapScheduler } from 'rxjs'
 
 /** The time that RxJS's providers return. */
@@ -30,22 +30,10 @@ const [ANIMATION_FRAMES, ASAP] = SCHEDULERS as [BatchingScheduler, BatchingSched
 let cachedProviders: Providers | undefined
 
 /**
- * Runs `body` while RxJS's operators and schedulers use `time`, and then restores the providers,
- * also after an error. Calls may be nested.
+ * Makes RxJS use `time` until `replacements` are restored. Calls may be nested.
  *
  * @throws ClusterError `RXJS_UNSUPPORTED` if this version of RxJS has no such providers
  */
-export function withRxTime<T>(time: RxTime, body: () => T): T {
-  const replacements = new Replacements()
-  try {
-    useRxTime(time, replacements)
-    return body()
-  } finally {
-    replacements.restore()
-  }
-}
-
-/** Makes RxJS use `time` until `replacements` are restored. */
 export function useRxTime(time: RxTime, replacements: Replacements): void {
   const providers = (cachedProviders ??= rxProviders())
   for (const [name, delegate] of Object.entries(delegates(time, providers))) {

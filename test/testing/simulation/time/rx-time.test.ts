@@ -7,7 +7,8 @@ import type { World } from '../../../../src/testing/simulation/world.ts'
 import { createRequire } from 'node:module'
 import { rxProviders } from '../../../../src/testing/simulation/time/rx-providers.ts'
 import { simulate } from '../../../../src/testing/simulation/simulate.ts'
-import { withRxTime } from '../../../../src/testing/simulation/time/rx-time.ts'
+import { Replacements } from '../../../../src/testing/simulation/time/replacements.ts'
+import { type RxTime, useRxTime } from '../../../../src/testing/simulation/time/rx-time.ts'
 
 const load = createRequire(import.meta.url)
 
@@ -140,7 +141,7 @@ describe('an action in asapScheduler and animationFrameScheduler', () => {
 
 describe('time', () => {
   /** Returns a time that follows a clock. */
-  function timeOf(clock: VirtualClock): Parameters<typeof withRxTime>[0] {
+  function timeOf(clock: VirtualClock): RxTime {
     return {
       nowMs: () => clock.nowMs,
       wallMs: () => clock.nowMs,
@@ -206,3 +207,13 @@ describe('time', () => {
     expect(ran).toBe(false)
   })
 })
+
+function withRxTime(time: RxTime, body: () => void): void {
+  const replacements = new Replacements()
+  try {
+    useRxTime(time, replacements)
+    body()
+  } finally {
+    replacements.restore()
+  }
+}
