@@ -8,7 +8,7 @@ import { A_STRING, checkArgument } from '../common/model/check-arguments.ts'
  *
  * ```ts usage
  * node.inbox
- *   .pipe(decodeMessage(t.union([Vote, t.string])), byType('vote'))
+ *   .pipe(decodeMessage(z.union([Vote, z.string()])), byType('vote'))
  *   .subscribe(({ msg }) => console.log(msg.term))
  * ```
  *

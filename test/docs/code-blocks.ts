@@ -27,14 +27,14 @@ const CONTINUATION = /^\s*\/\/ (.*)$/
 export const BLOCK = /^ts( no-run| test| usage)?$/
 /** What a ` ```ts usage ` leaves out, in one line. */
 const USAGE_PRELUDE = [
-  "import * as t from 'io-ts'",
+  "import { z } from 'zod'",
   "import { catchError, filter, map, mergeMap, of, takeUntil, timer } from 'rxjs'",
   `import { ${[...Object.values(GROUPS).flat(), 'defineRequest'].join(', ')} } from 'rx-cluster'`,
   "import { defineStream, observe, oneOf, serve } from 'rx-cluster'",
   "import { definePresence, defineTopic, listen, presence, publish, track } from 'rx-cluster'",
   "import { configFile, dns, fixed, seeds, steady, union } from 'rx-cluster/discovery'",
   "declare const node: import('rx-cluster').ClusterNode",
-  "declare const Vote: t.Type<{ type: 'vote'; term: number }>",
+  "declare const Vote: z.ZodObject<{ type: z.ZodLiteral<'vote'>; term: z.ZodNumber }>",
   'declare const save: (message: unknown) => Promise<void>',
 ].join(';')
 /** Stands for the text of the next fence that has no language. */

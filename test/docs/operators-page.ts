@@ -20,7 +20,7 @@ const HEAD = `# Operators
 
 Operators keep their state per subscription, and throw \`INVALID_ARGUMENT\` for an invalid argument. A
 \`mailbox\` is a node, a [channel](channels.md) or the result of \`typed\`. In the examples, \`Vote\` is a schema,
-\`save\` returns a promise, and \`t\` is io-ts. The [gallery](../marbles/README.md) explains the diagrams.
+\`save\` returns a promise, and \`z\` is zod. The [gallery](../marbles/README.md) explains the diagrams.
 
 This page is generated from the docstrings, which also have the types, the edge cases and the sources.
 Your editor shows them.

@@ -22,9 +22,9 @@ const PARTS = { required: { name: A_NAME, request: A_SCHEMA, reply: A_SCHEMA } }
  * ```ts
  * import { createNode, defineRequest, handle, request } from 'rx-cluster'
  * import { firstValueFrom } from 'rxjs'
- * import * as t from 'io-ts'
+ * import { z } from 'zod'
  *
- * const Price = defineRequest({ name: 'price', request: t.string, reply: t.number })
+ * const Price = defineRequest({ name: 'price', request: z.string(), reply: z.number() })
  * const peers = [1, 2].map((pid) => ({ pid, endpoint: `inproc://price-${pid}` }))
  * const client = await createNode({ cluster: 'price', peers }, 1)
  * const shop = await createNode({ cluster: 'price', peers }, 2)

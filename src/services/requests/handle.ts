@@ -114,7 +114,7 @@ const OPTIONS = {
  * Answers the requests that match a definition, and emits the replies.
  *
  * ```ts usage
- * const Length = defineRequest({ name: 'length', request: t.string, reply: t.number })
+ * const Length = defineRequest({ name: 'length', request: z.string(), reply: z.number() })
  * handle(node, Length, ({ msg }) => msg.length).subscribe()
  * request(node, 2, Length, 'four').subscribe(({ msg }) => console.log(msg))
  * ```

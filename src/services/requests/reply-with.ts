@@ -34,7 +34,7 @@ export interface ReplyWithOptions<T, Reply = unknown> extends FormerFailures<Fai
  *
  * ```ts usage
  * node.inbox
- *   .pipe(decodeMessage(t.number), replyWith(node, ({ msg }) => 2 * msg))
+ *   .pipe(decodeMessage(z.number()), replyWith(node, ({ msg }) => 2 * msg))
  *   .subscribe()
  * ```
  *

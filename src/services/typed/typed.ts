@@ -48,9 +48,9 @@ export type TypedOptions = DecodeMessageOptions
  * ```ts
  * import { createNode, typed } from 'rx-cluster'
  * import { firstValueFrom } from 'rxjs'
- * import * as t from 'io-ts'
+ * import { z } from 'zod'
  *
- * const Vote = t.type({ type: t.literal('vote'), term: t.number })
+ * const Vote = z.object({ type: z.literal('vote'), term: z.number() })
  * const peers = [1, 2].map((pid) => ({ pid, endpoint: `inproc://typed-${pid}` }))
  * const one = await createNode({ cluster: 'typed', peers }, 1)
  * const two = await createNode({ cluster: 'typed', peers }, 2)
@@ -59,7 +59,7 @@ export type TypedOptions = DecodeMessageOptions
  * const mailbox = typed(two, Vote, { rejected })
  * const vote = firstValueFrom(mailbox.inbox)
  * one.outbox.next({ pid: 2, msg: { type: 'vote', term: 'a' } })
- * // msg.term: expected number, got "a"
+ * // msg.term: Invalid input: expected number, received string
  * typed(one, Vote).outbox.next({ pid: 2, msg: { type: 'vote', term: 1 } })
  * console.log((await vote).msg.term) // 1
  * await Promise.all([one.close(), two.close()])
