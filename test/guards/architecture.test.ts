@@ -24,8 +24,8 @@ describe('the layers of src', () => {
     expect(cyclesOf(SOURCES)).toEqual([])
   })
 
-  it('are those of the table in docs/explanation/architecture.md', () => {
-    const rows = [...read('docs/explanation/architecture.md').matchAll(/^\| (\d+) +\| ([^|]+)\|/gm)]
+  it('are those of the table in src/README.md', () => {
+    const rows = [...read('src/README.md').matchAll(/^\| (\d+) +\| ([^|]+)\|/gm)]
     const documented = rows.flatMap(([, rank, folders = '']) =>
       [...folders.matchAll(/`([^`]+?)\/?`/g)].map(([, name]) => `${rank} ${name}`),
     )

@@ -13,7 +13,8 @@ const { scripts, ...manifest } = JSON.parse(read('package.json')) as Record<
   string,
   Record<string, string>
 >
-const DOCUMENTS = documents()
+const NOTES = filesBelow('src', 'README.md')
+const DOCUMENTS = [...documents(), ...NOTES]
 const DECISIONS = DOCUMENTS.filter(({ path }) => /^docs\/explanation\/decisions\/\d/.test(path))
 
 describe('docs/README.md', () => {
@@ -48,22 +49,18 @@ describe.each(DOCUMENTS)('$path', (document) => {
   })
 })
 
-describe('docs/explanation/architecture.md', () => {
-  it('names only source files and folders that exist', () => {
-    const paths = read('docs/explanation/architecture.md').match(
-      /(?<=`)\w+\/[\w/-]+(\.ts|\/)(?=`)/g,
-    )
-    const exists = (path: string) => ['', 'src'].some((top) => existsSync(join(ROOT, top, path)))
-    expect(paths?.filter((path) => !exists(path))).toEqual([])
-  })
-})
+describe('the architecture, the decisions and the notes beside the code', () => {
+  const paths = [...DECISIONS, ...NOTES].map(({ path }) => path)
 
-describe('docs/explanation/write-path.md', () => {
-  it('names only source files that exist', () => {
-    const paths = read('docs/explanation/write-path.md').match(/(?<=`)[\w/-]+\.ts(?=`)/g)
-    const exists = (path: string) =>
-      existsSync(join(ROOT, path.startsWith('src/') ? '' : 'src/raft/replication', path))
-    expect(paths?.filter((path) => !exists(path))).toEqual([])
+  it.each(['docs/explanation/architecture.md', ...paths])('%s names only source files and folders that exist', (page) => {
+    const named = read(page).match(/(?<=`)([\w/-]+\.ts|\w+\/[\w/-]+(\/|\.md))(?=`)/g) ?? []
+    const tops = ['', page === 'src/raft/README.md' ? 'src/raft/replication' : 'src']
+    expect(named.filter((path) => !tops.some((top) => existsSync(join(ROOT, top, path))))).toEqual([])
+  })
+
+  it('src/README.md links to all other notes', () => {
+    const linked = new Set(linksOf({ path: 'src/README.md', text: read('src/README.md') }).map(({ path }) => path))
+    expect(NOTES.map(({ path }) => path).filter((path) => !linked.has(path))).toEqual(['src/README.md'])
   })
 })
 
@@ -145,7 +142,7 @@ describe('docs/reference/reliability.md', () => {
 })
 
 describe('docs/explanation/decisions', () => {
-  const numbers = new Set(DECISIONS.map(({ path }) => /\d{3}/.exec(path)?.[0]))
+  const numbers = new Set([...DECISIONS, ...NOTES].flatMap(({ text }) => text.match(/(?<=^#+ D-)\d{3}/gm) ?? []))
 
   it('are listed by the index, under their titles', () => {
     const index = DECISIONS.map(({ path, text }) => {
@@ -156,7 +153,7 @@ describe('docs/explanation/decisions', () => {
     expect(listed).toEqual(index)
   })
 
-  it('sources and documents cite only those', () => {
+  it('sources and documents cite only those, and the ones beside the code', () => {
     const files = [...filesBelow('src', '.ts'), ...DOCUMENTS]
     const cited = files.flatMap(({ text }) => text.match(/D-\d{3}/g) ?? [])
     expect(cited.filter((name) => !numbers.has(name.slice(2)))).toEqual([])
