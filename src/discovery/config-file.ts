@@ -37,7 +37,7 @@ import { samePeers } from './same-peers.ts'
 
 /** A file is written in several steps. */
 const SETTLE_MS = 100
-/** Other files of its directory may change all the time, such as logs. */
+/** Bounds the wait, because other files in the directory, such as logs, may change all the time. */
 const SETTLE_MS_MAX = 5_000
 
 /** Options for `configFile`. */

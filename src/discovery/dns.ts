@@ -163,7 +163,7 @@ export function dns(name: string, options: DnsOptions): Observable<Peers> {
 /** Chooses the pid of a record. */
 interface PidRule {
   readonly of: (record: DnsRecord) => Pid | undefined
-  /** What a record without a pid lacks; undefined where it may have none. */
+  /** The part that a record without a pid lacks; undefined if such a record is no error. */
   readonly lack: string | undefined
   /** Absent where a replaced member gets a new pid: waiting would only inflate the majority. */
   readonly graceMs?: number
@@ -199,7 +199,7 @@ function peersOf(
     reports.failed(
       failure(name, `${issues.join(', ')}; use the pid option to map each host to a pid`, issues),
     )
-  // Servers rotate their records. Of two that claim a pid, always the same one has to count.
+  // Servers rotate their records. Sorting lets the same record win whenever two claim a pid.
   return peers.sort((a, b) => (a.endpoint < b.endpoint ? -1 : 1))
 }
 

@@ -29,7 +29,7 @@ function directoryEvents(path: string): Observable<unknown> {
       watcher.on('error', () => watcher.close())
       subscriber.add(() => watcher.close())
     } catch {
-      // There is no such directory yet, or the system has no watches left: time decides.
+      // The directory does not exist yet, or the system has no watches left: rely on polling.
     }
   })
 }

@@ -42,7 +42,7 @@ export class PeerSource<T = Peers> extends Observable<T> {
     return usable.subscribe(args[0] as Observer<Peers>)
   }
 
-  /** RxJS calls it for every operator. */
+  /** RxJS calls `lift` for every operator. */
   override lift<R>(operator?: Operator<T, R>): Observable<R> {
     return new PeerSource((node) => this.#observe(node).lift(operator))
   }

@@ -105,7 +105,7 @@ export class ClusterClient extends ClientProxy {
   readonly #calls = new ChurnSet<(packet: WritePacket) => void>()
   readonly #late = new LateRequests()
   readonly #events = new EventWindow()
-  /** Its share of the node's `events`. */
+  /** The pending events that this client has emitted, a subset of the node's `events`. */
   readonly #emitted = new Set<Promise<unknown>>()
   #usedFlow: Flow | undefined
   #isConnected = false

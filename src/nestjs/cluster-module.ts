@@ -82,7 +82,7 @@ const TESTING_OPTIONS = { optional: { store: anyOf(A_BOOLEAN, AN_OBJECT), cluste
 export class ClusterModule {
   /** Opens the node when the application is created. */
   static forRoot(options: ClusterModuleOptions | ClusterModuleJoinOptions): DynamicModule {
-    // Checked only then: a test that replaces this module need not set its variables.
+    // The options are checked lazily: a test that replaces this module need not set its variables.
     return moduleOf(() => open('ClusterModule.forRoot', options), options?.store !== undefined)
   }
 

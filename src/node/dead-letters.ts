@@ -20,7 +20,7 @@ const EXPECTED_REASONS = new Set<DeadReason>(['closed', 'cancelled'])
 const FREE_GENERATIONS = 2
 const CHAINED_MAX = 16
 
-/** What dead letters have in common before they are decoded. */
+/** The fields of a dead letter that are known without decoding its envelope. */
 type Fate = Pick<DeadLetter, 'reason' | 'outcome' | 'detail'>
 
 /** The dead letters of a channel are also those of its node. */
@@ -43,7 +43,7 @@ export class DeadLetters extends OrderedSubject<DeadLetter> {
     ([deadLetter, generation]: readonly [DeadLetter, number]) => this.#emit(deadLetter, generation),
     undefined,
   )
-  /** Of the dead letter that is being emitted: 0 if no other has caused it. */
+  /** The generation of the dead letter being emitted: 0 if no other dead letter has caused it. */
   #generation: number | undefined
   #chained = 0
   #warned = false

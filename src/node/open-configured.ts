@@ -71,7 +71,7 @@ export interface Setup {
     /** Called when a peer has connected to this node. */
     readonly onCall: () => void
     readonly hasChosenPid: boolean
-    /** Whether it tries another port if this one is in use. */
+    /** Whether the node tries another port if this one is in use. */
     readonly hasOtherPorts: boolean
   }
 }
@@ -116,7 +116,7 @@ class OpenNode implements ClusterNode {
   readonly #services: NodeInternals
   readonly #guard: LateGuard
   readonly #stopObservingLag: () => void
-  /** By how much this process stalled, in all. */
+  /** The total time for which this process has stalled. */
   #lagMs = 0
   #movedTo: string | undefined
   #flow: Flow | undefined
@@ -424,7 +424,7 @@ function paddedName(cluster: string): string {
   return `${problem}, which counts: nodes that spell it without are in another cluster`
 }
 
-/** `deadLetters` and `events` have completed by then. */
+/** Returns the warning for a closed node, whose `deadLetters` and `events` have completed. */
 function lateEnvelope(pid: Pid): string {
   const advice = 'end the streams that feed its outbox, with takeUntil(node.closed)'
   return `node ${pid} is closed, and can no longer send envelopes: ${advice}`

@@ -56,7 +56,7 @@ export class PeersSubject extends LazySubject<Peers> {
   readonly #queue = new SerialQueue<PeersChange, PeersSubject>(PeersSubject.#run, this)
   /** Present from the first `addPeer` or `removePeer` on: 700 nodes know 699 peers each. */
   #index: PeerIndex | undefined
-  /** What `removePeer` has removed and was not added since: `admit` cannot undo that. */
+  /** The pids that `removePeer` has removed and nobody has added since. `admit` cannot add them. */
   readonly #removed = new Set<Pid>()
   /** The peers that a source or `admit` has brought. */
   readonly #discovered = new Set<Pid>()
@@ -79,7 +79,7 @@ export class PeersSubject extends LazySubject<Peers> {
     }
   }
 
-  /** What a source of peers learns of the node, so that `source.subscribe(node.peers)` says all. */
+  /** The node as a source of peers sees it, so `source.subscribe(node.peers)` needs no options. */
   get discovering(): DiscoveringNode {
     return {
       scheme: parseHostEndpoint(this.#parts.rules.bind)?.scheme,
@@ -160,7 +160,7 @@ export class PeersSubject extends LazySubject<Peers> {
     if (shortage !== undefined) throw shortage
   }
 
-  /** Removes a peer. The pid of no peer changes nothing. */
+  /** Removes a peer. An unknown pid is ignored. */
   removePeer(pid: Pid): void {
     this.#queue.run({ type: 'remove', pid })
   }
@@ -174,7 +174,7 @@ export class PeersSubject extends LazySubject<Peers> {
     // The stream that was subscribed has completed, not the node.
   }
 
-  /** RxJS calls it when the stream of `tap(node.peers)` ends: it takes the peers for a handler. */
+  /** RxJS calls this when a stream with `tap(node.peers)` ends, mistaking it for a `tap` hook. */
   override unsubscribe(): void {
     // The stream has ended, not the node.
   }

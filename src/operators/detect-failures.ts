@@ -70,16 +70,16 @@ export interface Suspicion {
 interface PeerHistory {
   readonly heartbeats: HeartbeatHistory
   lastHeartbeatMs: number
-  /** How long this process had not run in all, at the last heartbeat. */
+  /** The total time for which this process had stalled, as of the last heartbeat. */
   stalledMs: number
   /** Whether the last interval was over the threshold, and therefore not recorded. */
   wasOutage: boolean
-  /** How many heartbeats may still come that waited out a gap. */
+  /** How many more heartbeats may arrive that a gap has delayed. */
   delayedCount: number
   suspected: boolean
 }
 
-/** After a gap, intervals below this part of the mean are heartbeats that waited it out. */
+/** After a gap, an interval below this share of the mean marks a delayed heartbeat. */
 const BURST_PART = 0.5
 /** After a stall, sockets are read within this time, in milliseconds. */
 const READ_SOCKETS_MS = 50
@@ -211,7 +211,7 @@ export function detectFailures(
             postponedCount++
             return lookAgain(Math.min(everyMs, READ_SOCKETS_MS))
           }
-          // Timers run before sockets are read: its heartbeat may be there already.
+          // Timers run before sockets are read, so the suspect's heartbeat may have arrived.
           if (hasNewSuspect() && turnCount < TURNS_BEFORE_SUSPICION) {
             turnCount++
             return lookAgain(0)

@@ -19,7 +19,7 @@ const DATE_MS_MAX = 8.64e15
 const NEW_NAMES_MAX = 4096
 /** New keys of one message that are cached: more would evict each other, and those of others. */
 const CACHED_KEYS_MAX = 1024
-/** A map has slots for indexes, two for each key and these, that need not be counted. */
+/** This many index slots of a map, plus two per key, do not count as sparse. */
 const UNCOUNTED_SLOTS = 32
 /**
  * Slots of one message until its further maps keep their indexes in tables. V8 allocates an array
@@ -203,7 +203,7 @@ export class MessageDecoder {
     if (depth >= DEPTH_MAX) {
       throw new NotDecodableError(`more than ${DEPTH_MAX} levels of arrays and maps`)
     }
-    // Each takes one byte at least.
+    // Each key or value takes at least one byte.
     this.#reader.expect(values)
     this.#values += values
     if (this.#values <= this.#maxValues) return
@@ -222,7 +222,7 @@ export class MessageDecoder {
     const key = reader.text(length)
     // `Object.assign` in a receiver would set the prototype.
     if (key === '__proto__') throw new NotDecodableError('a map has the key __proto__')
-    // A cache entry takes as long as the key itself.
+    // Caching a key takes as long as decoding it.
     const isCached = this.#cachedKeys < CACHED_KEYS_MAX
     if (isCached) this.#cachedKeys++
     const added = isCached

@@ -10,7 +10,7 @@ export interface CachedKey {
   readonly key: string
   /** The key as an array index; -1 for a name. V8 keeps the two apart. */
   readonly index: number
-  /** Whether it is the name of a property of `Object.prototype`. */
+  /** Whether the key is the name of a property of `Object.prototype`. */
   readonly isInherited: boolean
 }
 
@@ -20,7 +20,7 @@ const NO_BYTES = new Uint8Array()
 
 /** Caches up to 1,024 keys of up to 31 bytes. A peer that sends many keys only evicts others. */
 export class KeyCache {
-  // Every node has one: `Array.from` takes thirty times as long.
+  // Every node creates a cache, and `Array.from` would take thirty times as long.
   readonly #slots = new Array<CachedKey | undefined>(SLOT_COUNT).fill(undefined)
 
   /** Returns the key with these bytes, if it is cached. */

@@ -15,7 +15,7 @@ import { isShortage } from './shortage.ts'
 import { removeIfThere } from './space.ts'
 import { type Steps, call, runSteps } from './steps.ts'
 
-/** A page each, so that no sector has parts of both heads, or of a head and of lines. */
+/** Each head has its own page, so it shares no sector with the other head or with lines. */
 const HEAD_BYTES = 4_096
 const LINES_START = 2 * HEAD_BYTES
 /** Lines are read and written in pieces, between which the event loop runs. */
@@ -37,7 +37,7 @@ export class JournalFile {
   /** Undefined until the first write has created the file. */
   #file: OpenFile | undefined
   #end = NO_LINES
-  /** What each head says is durable; 0 for a damaged one. */
+  /** The number of durable bytes according to each head; 0 for a damaged head. */
   #heads: [number, number] = [0, 0]
 
   constructor(place: FilePlace) {

@@ -9,7 +9,7 @@ export function remainingMsOf(signal: AbortSignal): number | undefined {
   return contexts.get(signal)?.remainingMs
 }
 
-/** Creates its signal at the first read: that costs more than a small request, and few read it. */
+/** Creates the signal lazily: it costs more than a small request, and few handlers read it. */
 export class CallContext implements HandlerContext {
   #controller: AbortController | undefined
   #isAborted = false

@@ -22,7 +22,7 @@ export function toReplies<Result>(result: Result): Observable<ReplyOf<Result>> {
   return isNodeStream(result) ? replies.pipe(finalize(() => result.destroy())) : replies
 }
 
-/** Its iterator closes it only after the next chunk, which a quiet stream never has. */
+/** A Node.js stream's iterator closes it only after the next chunk, which may never come. */
 export function isNodeStream(result: unknown): result is { destroy(): void } {
   const { destroy, read } = (result ?? {}) as Partial<Record<'destroy' | 'read', unknown>>
   return typeof destroy === 'function' && typeof read === 'function'

@@ -35,7 +35,7 @@ export const OPERATIONS = {
   reply: tracingChannel('rx-cluster.reply') as Operations<Envelope>,
 }
 
-/** Publishes an envelope that enters an outbox. @returns it, with the headers of a subscriber */
+/** Publishes an outgoing envelope. @returns the envelope, with any headers a subscriber has set */
 export function publishSend(mailbox: object, envelope: OutgoingEnvelope): OutgoingEnvelope {
   const message: SendMessage = { mailbox, envelope }
   CHANNELS.send.publish(message)

@@ -11,7 +11,7 @@ export const REMEMBERED_MEMBERS_MAX = 1_024
 export interface MissingMember {
   readonly endpoint: string
   readonly pid: Pid | undefined
-  /** Why the last attempt to reach it has failed, if one has ended. */
+  /** Why the last attempt to reach the address failed, if an attempt has ended. */
   readonly reason: string | undefined
   readonly isRefusing: boolean
   readonly ageMs: number

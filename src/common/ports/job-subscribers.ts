@@ -22,7 +22,7 @@ export interface JobReport {
 export class JobSubscribers {
   readonly #jobs = new Map<string, { name: string; group: string; all: Set<() => JobState> }>()
 
-  /** @returns removes the subscriber. Call it once that has unsubscribed and its run has ended */
+  /** @returns a function to call once the subscriber has unsubscribed and its run has ended */
   add(name: string, group: string, stateOf: () => JobState): () => void {
     const key = JSON.stringify([name, group])
     const job = this.#jobs.get(key) ?? { name: name.toWellFormed(), group, all: new Set() }

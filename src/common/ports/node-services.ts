@@ -10,7 +10,7 @@ import type { Channel, Mailbox } from './mailbox.ts'
 import type { Tallies } from './tallies.ts'
 import type { TapPoint } from './tap.ts'
 
-/** The open streams of each dashboard. It gets no broadcasts, and its streams are not recorded. */
+/** Open streams per dashboard. A dashboard gets no broadcasts, and its streams are not recorded. */
 export type Watchers = Map<Pid, number>
 
 /** The traffic of a group: packets between its replicas, or requests of its clients. */
@@ -55,7 +55,7 @@ export interface NodeServices {
   holdClose(work: Observable<unknown>): Unsubscribable
   /** Keeps a lazy node connected to these peers, instead of those of the owner's last call. */
   holdLinks(owner: object, pids: readonly Pid[]): void
-  /** Keeps the promise of `close` pending until what closes with the node has completed. */
+  /** Keeps the promise of `close` pending until `released` has completed. */
   awaitRelease(released: Observable<unknown>): void
 }
 

@@ -5,7 +5,7 @@ import type { NodeEvent } from '../model/node-event.ts'
 import type { Pid } from '../model/pid.ts'
 import { JobSubscribers } from './job-subscribers.ts'
 
-/** What is counted. The comments say what the names are. */
+/** The kinds of tallies. Each comment says what the tallies below it are named after. */
 export type TallyType =
   /** The type of a node's event. */
   | 'event'
@@ -19,7 +19,7 @@ export type TallyType =
   /** A topic. These two totals are gauges: they also fall. */
   | 'retained-bytes'
   | 'retained-subjects'
-  /** What has the schema: `topic orders`, `presence users`, `store stock` or `mailbox inbox`. */
+  /** The schema's owner: `topic orders`, `presence users`, `store stock` or `mailbox inbox`. */
   | 'rejected'
   /** A job of `singleton` or `onOneNode`. All jobs of `withLock` share the name `withLock`. */
   | 'job-started'

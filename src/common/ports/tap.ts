@@ -5,7 +5,7 @@ import type { Probe } from './probe.ts'
 export interface TapPoint {
   /** Undefined for the node's own inbox and outbox. */
   readonly channel: string | undefined
-  /** Replaces the tap. Without one, envelopes cost what they cost before. */
+  /** Replaces the tap. A point without a tap adds no cost to an envelope. */
   set(tap: Probe | undefined): void
 }
 

@@ -32,7 +32,7 @@ const REFUSAL_RETRY_MS = 300
 /** An attempt that fails sooner has met a closed port, and not a silent host. */
 const CLOSED_PORT_MS = 1_000
 
-/** What has come of asking one endpoint. */
+/** The result of asking one endpoint. */
 export type Outcome = { readonly endpoint: string } & (
   | { readonly type: 'answered'; readonly pid: Pid }
   /**
@@ -54,7 +54,6 @@ export interface Twin {
   readonly incarnation: Incarnation | undefined
 }
 
-/** What introductions use. */
 export interface IntroductionParts {
   readonly node: ClusterNode
   readonly place: OwnPlace
@@ -65,7 +64,7 @@ export interface IntroductionParts {
   readonly hostName?: string | undefined
 }
 
-/** What a search uses. */
+/** The dependencies that a search shares with its listing, port scan and lost peers. */
 export interface SearchParts extends IntroductionParts {
   readonly introductions: Introductions
   /** Whether this host is scanned even if members are found on other hosts. */
@@ -91,7 +90,7 @@ export class Introductions implements Greeter {
   hasJoined = false
   /** Whether a member had joined already, and so is more than another newcomer. */
   hasMetCluster = false
-  /** How often a process with this node's pid and endpoint has asked it. */
+  /** How often a process with this node's pid and endpoint has asked this node. */
   #ownQuestions = 0
   readonly #node: ClusterNode
   readonly #place: OwnPlace
@@ -131,7 +130,7 @@ export class Introductions implements Greeter {
       // Only the twin that would give way asks back, or the two would never stop.
       if (asker.endpoint < this.endpoint) this.#follow([asker])
     } else if (this.#roster.isPermanent(pid) && !this.hasJoined) {
-      // A session would supersede a running process with this pid. The asker's answer names that.
+      // A session would supersede any running process with this pid, so ask for one first.
       this.#follow([asker])
     } else if (!isClient(pid) || !isClient(asker.pid)) return this.#add(asker, profile)
     return undefined

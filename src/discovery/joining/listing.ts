@@ -19,7 +19,7 @@ export class Listing {
   isDnsUnanswered: boolean
   /** Whether DNS lists addresses, but not this node's: newer members may be missing too. */
   isDnsStale = false
-  /** Who has answered at a listed endpoint, which need not be the one that it calls its own. */
+  /** The pid that answered at each listed endpoint, which may differ from that node's own. */
   aliases = new Map<string, Pid>()
   readonly #parts: SearchParts
   readonly #lookUps: SourceReports

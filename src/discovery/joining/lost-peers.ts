@@ -1,4 +1,4 @@
-/** Asks again where a peer has been, so that a partition heals. */
+/** Keeps asking the endpoints of lost peers, so that a partition heals. */
 import { EMPTY, type Observable, Subject, from, mergeMap, tap } from 'rxjs'
 import { remember } from '../../common/base/remember.ts'
 import type { Peer } from '../../common/model/peer.ts'

@@ -16,7 +16,7 @@ import { type Round, Search } from './search.ts'
 const ALONE_MS = 2_000
 /** Many routers do not pass a connection to a mapped port back inside. */
 const OWN_ENDPOINT_MS = 1_000
-/** A twin that is still joining has given way by then. */
+/** A twin that is still joining gives way within this time. */
 const TWIN_MS = 3_000
 const ASKED_AGAIN_MAX = 3
 

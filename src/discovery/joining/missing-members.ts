@@ -13,11 +13,11 @@ const NAMED_MS = 30_000
 
 /** An endpoint without a peer. */
 interface Absence {
-  /** How its peer went, if it had one. */
+  /** How the endpoint's peer went away, if it had one. */
   readonly end?: 'lost' | 'left'
   readonly sinceMs: number
   pid?: Pid
-  /** When a member last said that it has a link there. */
+  /** When a member last reported a link to the endpoint. */
   namedMs?: number
   failure?: Failure
 }
@@ -26,7 +26,7 @@ export class MissingMembers {
   readonly #parts: SearchParts
   readonly #listing: Listing
   readonly #absences = new Map<string, Absence>()
-  /** Who has last answered at each listed endpoint that is only a name for a member's address. */
+  /** The pid that last answered at each listed endpoint that is an alias of a member's address. */
   readonly #answerers = new Map<string, Pid>()
 
   constructor(parts: SearchParts, listing: Listing) {

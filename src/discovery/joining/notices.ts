@@ -18,7 +18,7 @@ import type { Round, Search } from './search.ts'
 
 const REMEMBERED_MAX = 256
 
-/** Says each thing once. */
+/** Gives each notice only once. */
 export class Notices {
   readonly #parts: SearchParts
   readonly #search: Search
@@ -50,7 +50,7 @@ export class Notices {
     this.#say(phase, 'NOT_READY', `node ${pid} is waiting to join "${cluster}": ${obstacle}`)
   }
 
-  /** Says so if the node has stopped waiting for members, or if some have refused it. */
+  /** Reports a partial join: the node has stopped waiting for members, or some have refused it. */
   joined(
     { pid, members, connected, sinceMemberMs }: Progress,
     named: readonly MissingMember[],

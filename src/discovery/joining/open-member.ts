@@ -31,7 +31,7 @@ export interface MemberPlan {
   readonly clusterSecret: string | undefined
   /** Whether the node is a command: an occasional client, which needs a running cluster. */
   readonly isClient: boolean
-  /** When the call began, if that was earlier. */
+  /** When `joinCluster` was called, if that was before the node was opened. */
   readonly startMs?: number
   /** Whether `host` is `POD_IP`, which other processes rarely share. */
   readonly isPod?: boolean

@@ -9,7 +9,7 @@ import type { Lead } from './profile.ts'
 const SCANNED_HOSTS_MAX = 3
 /** A listed process gets this long to begin listening before its host is scanned. */
 const SCAN_DELAY_MS = 15_000
-/** So few members may all be new, and know no others. */
+/** With fewer members than this, all may be new and know no others, so scans start at once. */
 const FEW_MEMBERS = 4
 const PORTS_AT_ONCE = 16
 const SCANNED: Lead = { lead: 'scanned' }

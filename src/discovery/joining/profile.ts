@@ -12,11 +12,11 @@ export type Lead =
 
 /** A node's account of itself. A node of 0.4.0 gives none. */
 export interface Profile {
-  /** Its DNS name and seeds. A node without either has its first port instead. */
+  /** The node's DNS name and seeds. A node without either has its first port instead. */
   readonly sources: readonly string[]
   readonly dns?: string | undefined
   readonly port: number
-  /** The name of its machine, for operators. Releases before 0.6.0 give none. */
+  /** The node's host name, for operators. Releases before 0.6.0 give none. */
   readonly host?: string | undefined
   readonly hasJoined: boolean
   /** In a question: the fields of a `Lead`. */

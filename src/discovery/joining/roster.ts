@@ -13,7 +13,7 @@ import type { JoinSettings } from './join-options.ts'
 import { isClient } from './pids.ts'
 
 const TICK_MS = 1_000
-/** A peer whose link is down is asked at each of the first ticks, and then at every so many. */
+/** A peer whose link is down is asked at each of this many first ticks, and then less often. */
 const EAGER_TICKS = 5
 
 /** The peers of one node. A process is added only when it has asked or answered itself. */

@@ -18,7 +18,7 @@ const LISTED_MAX = 8
 /** A round asks one more endpoint at once than a queue, because stale addresses may be silent. */
 const LISTED_AT_ONCE = ASKS_AT_ONCE + 1
 
-/** What one round has found. */
+/** The result of one round. */
 export interface Round {
   /** The failures at the endpoints of `dns` and `seeds`, and at other open ports of their hosts. */
   readonly listed: readonly Failure[]

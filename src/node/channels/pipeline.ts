@@ -37,7 +37,7 @@ import { NodeLoopback } from '../sending/node-loopback.ts'
 
 /** What all pipelines of a node share. */
 export interface SharedParts {
-  /** Stands in the messages of the diagnostics channels. */
+  /** Identifies the node in the messages of the diagnostics channels. */
   readonly node: object
   readonly late: LateSubscriptions
   readonly environment: Environment
@@ -58,7 +58,7 @@ export interface SharedParts {
   readonly lazy?: IdlePeers | undefined
 }
 
-/** What distinguishes one pipeline. */
+/** The settings that differ between the pipelines of a node. */
 export interface PipelineSetup {
   /** The node's config, with the limits of the channel. */
   readonly config: NodeConfig
@@ -155,7 +155,7 @@ export class Pipeline {
     this.dispatcher.removePeer(pid)
   }
 
-  /** Returns its counters; only the node as a whole has those of the arguments. */
+  /** Returns the pipeline's counters. The arguments are counters that only the whole node has. */
   stats(lateReplies = 0, copied = 0, lagMs = 0): Stats {
     // No spread: senders poll this for backpressure.
     const { sent, delivered, dead, inFlight } = this.dispatcher.counters()

@@ -34,7 +34,7 @@ import { MalformedFrame } from '../../common/codec/bytes/frame-bytes.ts'
 import { stepLink } from '../protocol/link/link.ts'
 import { decodeFrame } from '../protocol/wire/decode-frame.ts'
 
-/** How long LEAVE may take to leave. */
+/** How long a closing connection may take to send LEAVE. */
 const LINGER_MS = 200
 
 const tunings = new WeakMap<Transport, LinkTuning>()
@@ -131,7 +131,7 @@ export class LinkDriver implements ConnectionHandler {
     driver.#queue.run({ type: 'tick', lagMs })
   }
 
-  /** `close` flushes, too. */
+  /** Skips a closed link, because `close` has flushed it. */
   static #onFlushDue(this: void, driver: LinkDriver): void {
     if (!driver.#closed) LinkDriver.#flush(driver)
   }
@@ -154,7 +154,7 @@ export class LinkDriver implements ConnectionHandler {
     return this.#link.saidBye
   }
 
-  /** Returns whether it connects to the same node of the same cluster with the same options. */
+  /** Returns whether the link leads to the same node of the same cluster with the same options. */
   matches({ cluster, channel, to, endpoint, keyed, options }: LinkTarget): boolean {
     const link = this.#link
     if (link.to !== to || this.#endpoint !== endpoint || link.cluster !== cluster) return false
@@ -164,12 +164,12 @@ export class LinkDriver implements ConnectionHandler {
     return (this.#options.hardening === undefined) === (options.hardening === undefined)
   }
 
-  /** Whether it carries no session. */
+  /** Whether the link carries no session. */
   get isIdle(): boolean {
     return this.#link.sessions.size + this.#attaching.length === 0
   }
 
-  /** Returns whether it carries a session of a local node with this pid. */
+  /** Returns whether the link carries a session of a local node with this pid. */
   hasLocal(pid: Pid): boolean {
     if (this.#link.sessions.has(pid)) return true
     return this.#attaching.some(({ localNode }) => localNode.pid === pid)
@@ -266,7 +266,7 @@ export class LinkDriver implements ConnectionHandler {
     }
     const frame = this.#decode(parts)
     const cost = answerCost(frame, parts[0]?.length ?? 0, this.#link)
-    // Also beyond the budget: a correct listener with many rejections still settles its entries.
+    // A frame applies even beyond the budget: a correct listener may send many rejections.
     if (frame !== undefined) this.#queue.run({ type: 'frame', frame })
     if (cost === 0) return
     this.#budget ??= new AnswerBudget()
@@ -280,7 +280,7 @@ export class LinkDriver implements ConnectionHandler {
     this.#connection = undefined
     if (error?.code === 'EMFILE') this.#onOutOfDescriptors(error)
     else if (!this.#hasOpened && this.#keys.failed(error?.code, this.#link.sessions.size)) {
-      // For the link it is the same attempt, with a new time limit: the next one may be queued.
+      // The link sees the same attempt, with a new time limit, because the next dial may be queued.
       this.queued(false)
       this.#dial()
       return

@@ -95,7 +95,6 @@ export interface SenderObserver {
   acknowledged(pid: Pid, incarnation: Incarnation, acknowledgement: Acknowledgement): void
 }
 
-/** What a receiver driver uses. */
 export interface ReceiverParts {
   readonly environment: Environment
   readonly binding: Pick<Binding, 'send' | 'throttle' | 'disconnect'> &
@@ -185,7 +184,7 @@ export class ReceiverDriver {
     return [...this.#receiver.handshakes.keys(), ...this.#receiver.askers.keys()]
   }
 
-  /** Asks a connection that it does not know for a HELLO. */
+  /** Asks an unknown connection for a HELLO. */
   requireHello(connection: ConnectionId): void {
     this.excuse(connection)
     this.#queue.run({ type: 'unexpected', connection })
@@ -274,7 +273,7 @@ export class ReceiverDriver {
     if (this.#receiver.channel === undefined) this.#binding.disconnect?.(pid)
   }
 
-  /** BYE and the last ACK of a former member contain this report: it goes first. */
+  /** Applies the inbox's report first, because BYE and a former member's last ACK contain it. */
   #discardNonMembers(members: Pick<ReadonlySet<Pid>, 'has'>): void {
     const report = this.#inbox?.discardNonMembers(members)
     if (report !== undefined) this.#queue.run(report)
@@ -337,13 +336,13 @@ export class ReceiverDriver {
       }
     }
     if (event.type === 'frame' && event.frame.type !== 'data') this.#noteCallers(event)
-    // Each is a step of a link. Before the batches: a receipt precedes the reply.
+    // Acknowledgements go to their links before the batches, so a receipt precedes the reply.
     if (hasAcknowledgements) this.#passAcknowledgements(effects)
     if (hasBatches) {
       this.#takePending()
       this.#inbox?.copyBorrowed()
     } else if (event.type === 'frame' && event.frame.type === 'data') {
-      // Duplicates, or beyond a gap or the credit.
+      // The frame had only duplicates, or entries beyond a gap or beyond the credit.
       this.#binding.throttle?.(event.connection, event.frame.batches[0]?.parts ?? [])
     }
     this.#scheduleAcks()

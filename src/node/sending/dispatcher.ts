@@ -48,7 +48,6 @@ import { IdleIncarnations, type IdlePeers } from './idle-peers.ts'
 import { OccasionalClients } from './occasional-clients.ts'
 import { describeLackOfChannels, reroute, reroutedFrom } from './rerouting.ts'
 
-/** What a dispatcher uses. */
 export interface DispatcherParts {
   readonly environment: Environment
   readonly config: NodeConfig

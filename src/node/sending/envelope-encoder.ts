@@ -31,7 +31,7 @@ import {
 import type { DeadReason } from '../../common/model/dead-letter.ts'
 import { Transfer } from '../../common/handlers/transfer.ts'
 
-/** For a stream of messages that feeds the outbox. */
+/** Advice for an application that feeds the outbox with bare messages. */
 const ADVICE = ': use toPeer(pid) or broadcast() to wrap messages in envelopes'
 
 /** An envelope that can be sent. */

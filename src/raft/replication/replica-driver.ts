@@ -109,7 +109,7 @@ export class ReplicaDriver {
   #updater: StateUpdater | undefined
   #snapshots: SnapshotWriter | undefined
   #compaction: Compaction | undefined
-  /** Whether it has reported that the leader's snapshot does not fit. */
+  /** Whether the replica has reported that the leader's snapshot does not fit. */
   #hasRefusedSnapshot = false
   #links: Links
   #timer: Subscription | undefined
@@ -418,7 +418,7 @@ export class ReplicaDriver {
         this.#handler.onChangeAnswered(effect)
         return
       case 'refused':
-      // `Proposals` sends them again.
+      // `Proposals` sends refused proposals again.
     }
   }
 
@@ -449,7 +449,7 @@ export class ReplicaDriver {
 
   #armTimer(raft: Raft, nowMs: number): void {
     const atMs = nextTimerMs(raft, nowMs)
-    // One that fires too early is harmless, and cheaper than a new one after every message.
+    // A timer that fires too early is harmless, and cheaper than a new one after every message.
     if (atMs >= this.#timerAtMs || atMs === Infinity) return
     this.#timer?.unsubscribe()
     this.#timerAtMs = atMs

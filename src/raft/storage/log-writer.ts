@@ -20,7 +20,7 @@ import { countWithin, mergeWrites } from './format/merge-writes.ts'
 /** After this time without a write, an empty record proves that the last one is durable. */
 const SEAL_MS = 50
 
-/** What a record repeats that changes nothing. */
+/** The fields that every record repeats, even one that changes nothing. */
 export type LogState = Pick<LogWrite, 'term' | 'votedFor' | 'recovering' | 'last'>
 
 /** A log, and where it ends. */
@@ -63,7 +63,7 @@ export class LogWriter {
   #offset: number
   /** The segment of the last record that is durable. */
   #lastSegment: number
-  /** While it is set, the next record begins a segment. It is called after that record. */
+  /** While set, the next record begins a new segment. Called after that record. */
   #onMoved: (() => void) | undefined
   #number: number
   #previous: number

@@ -31,7 +31,7 @@ import type { Reading } from './format/segment-reader.ts'
 import type { ReplicaName } from '../consensus/log/storage.ts'
 import type { SavedState } from '../consensus/log/saved-state.ts'
 
-/** Where a log is, and how. */
+/** The location and the settings of a log. */
 export interface LogFolder {
   readonly files: Files
   readonly environment: Pick<Environment, 'scheduler' | 'random' | 'randomBytes' | 'task'>
@@ -41,7 +41,7 @@ export interface LogFolder {
 
 /** A log, and what the replica learns of it. */
 export interface OpenedLog {
-  /** What is in the file. */
+  /** The content of the identity file. */
   readonly identity: SavedIdentity
   readonly log: OpenLog
   readonly saved: SavedState

@@ -38,7 +38,7 @@ export interface FlowParts extends MeshParts {
   readonly bus?: Bus | undefined
 }
 
-/** A node creates it at the first use. */
+/** A node creates its flow at the first use. */
 export class Flow {
   readonly mesh: Mesh
   readonly directory: Directory
@@ -53,7 +53,7 @@ export class Flow {
   readonly #fanOut: TopicCarrier
   readonly #rendezvous: Rendezvous
   readonly #counters = new FlowCounters()
-  /** They complete when the node closes. Not a Subject, whose removals take linear time. */
+  /** The subscribers to complete at close. Not a Subject, whose removals take linear time. */
   readonly #subscribers = new Set<Subscriber<never>>()
   readonly #warned = new Set<string>()
   #isEnded = false

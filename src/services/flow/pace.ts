@@ -24,7 +24,7 @@ export class Pace {
   isOver = false
   /** When `spend` has last read the clock, which it does for the first value after `begin`. */
   spentMs = 0
-  /** How often work has begun. It stays the same within one handler or subscriber. */
+  /** Counts the starts of work. The count stays the same within one handler or subscriber. */
   begun = 0
   readonly #environment: PaceEnvironment
   readonly #jobs = new RingQueue<() => void>()

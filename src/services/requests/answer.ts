@@ -30,9 +30,9 @@ export interface Replier extends AnswerOptions {
 
 /** Where the replies to one request go. There is one kind for each wire format. */
 export interface ReplySink {
-  /** Whether it takes replies: the call has not ended, and has not been cancelled. */
+  /** Whether the sink takes replies: the call has not ended, and has not been cancelled. */
   readonly isOpen: boolean
-  /** @returns whether it takes a further reply */
+  /** @returns whether the sink takes a further reply */
   send(outgoing: OutgoingEnvelope): boolean
   fail(error: unknown): void
   /** The handler has no more replies. May follow `fail` or a cancellation. */

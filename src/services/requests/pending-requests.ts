@@ -14,7 +14,7 @@ export interface Requester {
   onReply(envelope: Envelope): void
   /** Called if the inbox errors, or completes, which is `CLOSED`. */
   onError(error: unknown): void
-  /** Called when the peer is back as a new process: what its former one had is not replied to. */
+  /** Called when the peer has restarted. Requests that its former process had get no reply. */
   onPeerRestarted(): void
 }
 
@@ -49,7 +49,7 @@ export class PendingRequests implements ReplyConsumer {
 
   private constructor(source: ReplySource) {
     this.#source = source
-    // Only a node in real time keeps its timer between requests: its `closed` ends that.
+    // Only a node on real timers keeps the timer between requests, until the node has closed.
     const closed = servicesOf(source.inbox) && hasRealTimers() ? source.closed : undefined
     this.deadlines = new Deadlines(closed && runtimeScheduler)
     closed?.subscribe({ complete: () => this.deadlines.close() })

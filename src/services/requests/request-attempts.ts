@@ -28,7 +28,7 @@ export interface AttemptOptions {
   readonly timeoutMs: number
   readonly scheduler: SchedulerLike
   readonly signal: AbortSignal | undefined
-  /** The name of its definition, for messages. */
+  /** The name of the request's definition, for error messages. */
   readonly name: string | undefined
 }
 
@@ -44,7 +44,7 @@ export class RequestAttempts implements Requester, PeerWatcher {
   readonly #options: AttemptOptions
   readonly #handle: RequestHandle
   readonly #deadlines: Deadlines
-  /** Of the subscription. A request ends once, so it needs no copies. */
+  /** The subscription's async context. A request ends once, so the context needs no copies. */
   readonly #context = contextForOneRun()
   #timeout: Unsubscribable | undefined
   #monitor: PeerLossMonitor | undefined
@@ -101,7 +101,7 @@ export class RequestAttempts implements Requester, PeerWatcher {
   }
 
   onPeerRestarted(): void {
-    // What is not delivered yet goes to the new incarnation.
+    // A request that is not delivered yet goes to the new incarnation.
     if (this.#state !== 'delivered' && this.#state !== 'in-doubt') return
     const message = `peer ${this.#outgoing.pid} restarted before it replied`
     this.#onLost(new ClusterError('PEER_DOWN', message))

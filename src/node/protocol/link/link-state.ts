@@ -35,7 +35,7 @@ export interface Link {
   readonly to: Pid
   /** Where the local node that opened the link listens, as HELLO states it. */
   readonly ownEndpoint: string
-  /** Whether its local nodes have keys. */
+  /** Whether the link's local nodes have keys. */
   readonly keyed: boolean
   readonly tuning: LinkTuning
   /** By the pid of the local node. */
@@ -43,7 +43,7 @@ export interface Link {
   phase: 'disconnected' | 'dialing' | 'handshake' | 'open'
   /** Whether a connection was lost or refused since a receiver last answered the handshake. */
   failedSinceOpen: boolean
-  /** Why the last of them ended; undefined where the receiver has refused the sessions. */
+  /** Why the last failed connection ended; undefined if the receiver has refused the sessions. */
   failure: string | undefined
   /** Whether the listener has sent BYE, and none has answered a handshake since. */
   saidBye: boolean
@@ -64,7 +64,7 @@ export interface Link {
   connectionKey: Uint8Array | undefined
   /** The nonce of the last HELLO. */
   nonce: number
-  /** What offers are proven to, by the CHALLENGE that answered the last HELLO on a connection. */
+  /** The recipient of proofs, as named by the CHALLENGE that answered the last HELLO. */
   recipient: LinkRecipient | undefined
   lastReceivedMs: number
   /** Whether the next PING may come early: the last frame was a PONG, and `alignsPings` is set. */
@@ -76,7 +76,7 @@ export interface Link {
   /** When the unanswered PING was sent; undefined if there is none. */
   pingSentMs: number | undefined
   pingToken: number
-  /** The bytes of DATA since the last PING that was answered, and of those since the last one. */
+  /** The bytes of DATA sent since the last answered PING, and since the last PING. */
   unreadBytes: number
   bytesSincePing: number
   /** The number of PINGs that were sent. */

@@ -35,7 +35,7 @@ export interface LinkTuning {
   readonly gapRewindsMax: number
   /** A timer this late means that this process stalled: extend deadlines, do not blame peers. */
   readonly lagMinMs: number
-  /** DATA frames on the wire. */
+  /** The maximum number of DATA frames on the wire. */
   readonly framesOnWireMax: number
   /**
    * Bytes of DATA that the peer has not proven to have read, by a PONG. A peer that acknowledges
@@ -46,9 +46,9 @@ export interface LinkTuning {
   readonly firstPartBytesMax: number
   /** The same limit for all parts of a frame together. */
   readonly frameBytesMax: number
-  /** Entries of one batch. */
+  /** The maximum number of entries in one batch. */
   readonly batchEntriesMax: number
-  /** Batches of one DATA frame. */
+  /** The maximum number of batches in one DATA frame. */
   readonly frameBatchesMax: number
 }
 

@@ -23,7 +23,7 @@ import { refuse, reportRefusal } from './refuse.ts'
 /** No endpoint is longer: a host has at most 253 characters. */
 const ENDPOINT_LENGTH_MAX = 300
 
-/** Returns the endpoint that a caller names; an empty text for one that can be none. */
+/** Returns the endpoint that a caller names, or '' if it cannot be an endpoint. */
 export function possibleEndpoint(endpoint: string): string {
   return endpoint.length <= ENDPOINT_LENGTH_MAX ? endpoint : ''
 }

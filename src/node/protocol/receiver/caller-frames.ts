@@ -49,7 +49,7 @@ export const HANDSHAKES_MAX = 65_536
  * would keep out the honest process of the pid for ever.
  */
 const EPOCH_LEAP_MAX = 2 ** 20
-/** In WELCOME without sessions. */
+/** Replaces the receiver's incarnation in a WELCOME without sessions. */
 const UNKNOWN_INCARNATION = '0000000000000000' as Incarnation
 
 /**
@@ -346,7 +346,7 @@ function firstOfEachPid<T extends SessionOffer>(offers: readonly T[]): readonly 
   return offers.filter(({ pid }) => !seen.has(pid) && seen.add(pid))
 }
 
-/** Refuses all of them with one frame, so that a small frame causes no large answer. */
+/** Refuses all non-members with one frame, so that a small frame causes no large answer. */
 function refuseNonMembers(
   receiver: Receiver,
   connection: ConnectionId,

@@ -46,7 +46,7 @@ export function refuseSessions(
   refuse(connection, frame, effects)
 }
 
-/** Lets the process return that the sender of a session has superseded, if it is still there. */
+/** Invites back the process that the session's sender has superseded, if it is still connected. */
 export function recallFormer(session: InboundSession, effects: ReceiverEffect[]): void {
   const { pid, formerConnection } = session
   if (formerConnection === undefined) return

@@ -56,9 +56,9 @@ export interface InboundSession {
    * none.
    */
   takenEarly: SequenceSet | undefined
-  /** Those of them that the next report adds; undefined for none. */
+  /** The entries of `takenEarly` that the next report adds; undefined for none. */
   takenUnreported: SequenceSet | undefined
-  /** What all sessions of the pid hold, also those that were replaced: the limit is for the pid. */
+  /** The bytes that all sessions of the pid hold, even replaced ones: the limit is per pid. */
   readonly ofPid: PidBuffer
   /** The rejections that the sender has not confirmed; repeated in every report. */
   rejections: Rejection[]
@@ -98,7 +98,7 @@ export interface InboundBatch {
   readonly count: number
   /** The number of entries in front of them that had arrived before. */
   readonly skip: number
-  /** What the batch holds of the window until it is finished. */
+  /** The bytes of the window that the batch holds until it is finished. */
   readonly bytes: number
   readonly entries: EntryRange
 }
@@ -219,7 +219,7 @@ export function acceptBatch(
   pruneRejections(session, batch.settled)
   const expected = session.received + 1
   const bufferedMax = replyWindowBytes(windowBytes) + maxMessageBytes + FREE_OVERHEAD_BYTES
-  // A sender that exceeds it may open a new session, too.
+  // The limit is per pid, because a sender could evade it by opening a new session.
   const exceedsCredit = session.ofPid.bytes > bufferedMax
   if (batch.first > expected || exceedsCredit || ignoresRejections(session)) {
     session.missingFrom = expected

@@ -76,16 +76,16 @@ export interface OutboundSession {
   readonly observer: unknown
   epoch: number
   status: SessionStatus
-  /** The nonce of its last HELLO or JOIN: answers to earlier ones are ignored. */
+  /** The nonce of the session's last HELLO or JOIN: answers to earlier ones are ignored. */
   nonce: number
   /** When a refused session joins again. */
   retryAtMs: number
-  /** Refusals since it was last established. */
+  /** The number of refusals since the session was last established. */
   refusalCount: number
   lastRefusal: { readonly reason: RefusalReason; readonly detail: string } | undefined
   /** The link state that was last emitted for this session. */
   reportedState: LinkState
-  /** The reason that was emitted with it. */
+  /** The reason that was emitted with `reportedState`. */
   reportedReason: string | undefined
   /** The receiver's record that the sequence numbers refer to; undefined before WELCOME. */
   receiver: { readonly incarnation: Incarnation; readonly toEpoch: number } | undefined
@@ -120,7 +120,7 @@ export interface OutboundSession {
   nextExpiryMs: number
   /** The bytes that the receiver lets be unacknowledged beyond `settled`. */
   credit: number
-  /** The same for a reply. */
+  /** Like `credit`, but for replies. */
   replyCredit: number
   /** What the receiver accepts; `ANYTHING` before the first WELCOME. */
   accepts: Acceptance
@@ -128,7 +128,7 @@ export interface OutboundSession {
   generation: number
   /** The rewinds for a gap since a PONG has shown that what was on the wire has arrived. */
   gapRewinds: number
-  /** When the last of them was. */
+  /** The time of the last rewind for a gap. */
   gapRewoundMs: number
   /** The last entry sent before the last PING. If it has not arrived by PONG, it is lost. */
   sentBeforePing: number
@@ -142,7 +142,7 @@ export interface OutboundSession {
   roundTripMs: number | undefined
   /** Since when entries are unacked, the receiver grants credit, and nothing was settled. */
   stalledSinceMs: number
-  /** Since when it is not established; undefined while it is. */
+  /** When the session stopped being established; undefined while it is established. */
   disconnectedSinceMs: number | undefined
 }
 
@@ -154,7 +154,7 @@ export interface Acceptance {
   readonly features: number
 }
 
-/** Before a receiver has stated its limits. */
+/** The limits that apply until a receiver has stated its own. */
 const ANYTHING: Acceptance = {
   maxMessageBytes: 2 ** 31 - 1,
   maxMessageValues: 2 ** 31 - 1,
@@ -248,7 +248,7 @@ export function enqueue(session: OutboundSession, entry: Entry): readonly DeadEn
 
 const NONE_DROPPED: readonly DeadEntry[] = []
 
-/** Replies may take as much again: they overtake what waits for a peer that reads nothing. */
+/** Replies get twice the limits, because they overtake entries that wait for a stalled peer. */
 function fits(
   { buffer, queuedBytes, localNode: { limits } }: OutboundSession,
   entry: Entry,
@@ -307,7 +307,7 @@ export function expire(session: OutboundSession, nowMs: number): DeadEntry[] {
 export function sendNext(session: OutboundSession): Entry | undefined {
   const toResend = session.buffer.at(session.written)
   if (toResend !== undefined) {
-    // It had credit when it was numbered, and the entries behind it wait for it.
+    // The entry had credit when it was numbered, and later entries wait for it.
     if (!fitsReplyWindow(session)) return undefined
     return countWritten(session, toResend)
   }

@@ -78,7 +78,7 @@ export class FramedSocket {
     this.#startWriting()
   }
 
-  /** Reads nothing for a time, which replaces an earlier one. */
+  /** Stops reading for a time. A new pause replaces an earlier one. */
   pause(durationMs: number): void {
     if (this.#isClosing) return
     this.#socket.pause()

@@ -37,7 +37,6 @@ export interface ZmqTuning {
   readonly heartbeatTimeoutMs: number
 }
 
-/** The defaults. */
 export const DEFAULT_TUNING: ZmqTuning = {
   maxSockets: 65_535,
   ioThreads: 1,
@@ -110,9 +109,8 @@ export class Sockets {
   readonly claimedPaths = new Set<string>()
   /** Connections whose sockets are not opened yet. */
   pendingConnections = 0
-  /** For looking up the names of hosts. */
   readonly hostNames = new HostNames()
-  /** For the handshakes of connections with keys. */
+  /** Limits the concurrent handshakes of connections with keys. */
   readonly handshakeSlots = new HandshakeSlots(KEYED_HANDSHAKES_MAX)
   /** Checks the keys of connections to bindings with keys. */
   readonly zap = new ZapHandler(

@@ -7,7 +7,7 @@ import { ZmqConnection } from './zmq-connection.ts'
 
 /** The dialing socket, its monitor (2), its connection, and the accepted connection. */
 const DESCRIPTORS_PER_CONNECTION = 5
-/** Also both ends of two relays, and the socket of the accepted connection. */
+/** Hardening adds both ends of two relays, and the socket of the accepted connection. */
 const DESCRIPTORS_PER_HARDENED_CONNECTION = 10
 
 /** Options of a ZeroMQ transport; `DEFAULT_TUNING` holds the defaults. */

@@ -79,7 +79,7 @@ function found(raft: Raft, context: StepContext): void {
   const { bootstrap, pid } = raft
   if (bootstrap === undefined || bootstrap.isFounded || bootstrap.members[0] !== pid) return
   if (awaitedBy(raft).length > 0) return
-  // Its disk has lost a log that had more than this entry: there is a group.
+  // This replica has lost a log with more than the first entry, so the group exists already.
   if ((raft.recovering?.index ?? 0) > 1) return
   const identities = new Map(
     [...bootstrap.identities].map(([member, identity]) => [member, recordOf(identity)]),

@@ -25,7 +25,7 @@ export function acceptLeader(raft: Raft, from: Pid, term: Term, context: StepCon
   if (raft.lostLeader !== undefined && context.nowMs >= raft.lostLeader.atMs + heartbeatMs) {
     raft.lostLeader = undefined
   }
-  // It may learn of a later term, and forget the leader, while that relies on its lease.
+  // The follower may learn of a later term and forget a leader that still relies on its lease.
   if (leaseClockDrift !== undefined) raft.voteAtMs = context.nowMs + electionTimeoutMs
   postponeElection(raft, context)
   return true
@@ -41,7 +41,7 @@ export function onAppendRequest(
 ): void {
   const { term, round, previous, commitIndex } = request
   if (!acceptLeader(raft, from, term, context)) {
-    // Its answer ends the term of a former leader.
+    // The answer tells a former leader that its term is over.
     sendAnswer(raft, from, { round: 0, match: 0 }, effects)
     return
   }
@@ -58,7 +58,7 @@ export function onAppendRequest(
   const blocks = raft.disk === 'ready' ? request.blocks : EMPTY_LIST
   const isNew = takeOver(raft, blocks)
   const last = blocks.at(-1)
-  // What is behind the entries of this request may differ from the log of the leader.
+  // Entries after those of this request may differ from the leader's log.
   const compared = last === undefined ? previous.index : Math.min(lastIndexOf(last), log.last.index)
   raft.comparedIndex = Math.max(raft.comparedIndex, compared)
   const committed = Math.min(commitIndex, compared)

@@ -124,7 +124,7 @@ export function stepsDownAtMs(raft: Raft, nowMs: number): number {
   return Math.min(stallsAtMs(raft, nowMs), quorumMs + patienceMs)
 }
 
-/** Returns what a quorum has reached, of which the leader itself has reached `own`. */
+/** Returns the highest value that a quorum has reached. `own` is the leader's value. */
 export function quorumOf(raft: Raft, own: number, valueOf: (progress: Progress) => number): number {
   return quorumValue(raft.log.membership, (pid) => {
     if (pid === raft.pid) return own
@@ -263,7 +263,7 @@ export function onFetched(
   const [first] = blocks
   const isNext = first !== undefined && first.first <= progress.next
   if (!isNext || lastIndexOf(first) < progress.next) return
-  // They were requested in a former term of this leader, and were truncated since.
+  // The blocks were requested in a former term of this leader, and were truncated since.
   if (blocks.some((block) => raft.log.termAt(lastIndexOf(block)) !== block.term)) return
   sendBlocks(raft, to, progress, blocks, effects)
 }

@@ -27,7 +27,7 @@ export interface Packet {
   readonly message: RaftMessage
 }
 
-/** Replicas of a group at most. */
+/** The maximum number of replicas in a group. */
 export const MEMBERS_MAX = 1_000
 /** The longest endpoint or key, in characters. */
 export const TEXT_MAX = 1_000

@@ -32,12 +32,12 @@ export interface Raft {
   readonly identity: ReplicaIdentity
   readonly tuning: RaftTuning
   readonly log: RaftLog
-  /** The latest one on the disk: it has the effect of every entry that the log lacks. */
+  /** The latest snapshot on the disk. It covers every entry that the log has dropped. */
   snapshot: SavedSnapshot | undefined
   /** The snapshot that a leader is sending. */
   receiving: ReceivedSnapshot | undefined
   term: Term
-  /** The candidate that it has voted for in this term. */
+  /** The candidate that this replica has voted for in this term. */
   votedFor: Pid | undefined
   role: Role
   /** The leader of this term, once it is known. */
@@ -55,14 +55,14 @@ export interface Raft {
   readonly versions: Map<Pid, number>
   /** Whether the group has said that it does not count this disk. */
   isExcluded: boolean
-  /** See `origin.ts`. It was derived from this membership. */
+  /** The group's origin (see `origin.ts`), and the membership that it was derived from. */
   origin: Origin
   originMembership: Membership | undefined
   /** The replicas whose latest message was of another founding, and when it arrived. */
   readonly foreigners: Map<Pid, number>
   /** The latest attempt of another founding's leader to lead this replica. */
   claim: { readonly from: Pid; readonly atMs: number } | undefined
-  /** What is known of the others while there is no group; undefined afterwards. */
+  /** The state of the founding while there is no group; undefined afterwards. */
   bootstrap: Bootstrap | undefined
 
   readonly pace: Pace
@@ -72,12 +72,12 @@ export interface Raft {
   electionAtMs: number
   /** The leader whose connection has closed, and when; until a leader is known to be alive. */
   lostLeader: { readonly pid: Pid; readonly atMs: number } | undefined
-  /** Before this time it grants no vote: a leader may rely on the lease that it has confirmed. */
+  /** The replica grants no vote before this time: a leader may rely on a lease it has confirmed. */
   voteAtMs: number
   /** The answers in an election. */
   readonly votes: Map<Pid, boolean>
 
-  /** The log is that of the leader up to here, on the disk or not. */
+  /** The log matches the leader's up to this index, whether durable or not. */
   comparedIndex: Index
   /** The latest round of the leader. */
   leaderRound: number
@@ -88,7 +88,7 @@ export interface Raft {
   heartbeatAtMs: number
   round: number
   readonly followers: Map<Pid, Progress>
-  /** What it has appended and not committed, oldest first. */
+  /** The entries that the leader has appended and not committed, oldest first. */
   readonly uncommitted: RingQueue<SentEntries>
   uncommittedBytes: number
   /** Since when a quorum has answered: no other replica leads before its lease ends. */
@@ -98,12 +98,12 @@ export interface Raft {
   readonly reads: Reads
   /** The change of the members that was asked for. */
   change: RequestedChange | undefined
-  /** To which replica it hands over, and until when. */
+  /** The handover of the leadership that is in progress. */
   transfer: Transfer | undefined
-  /** Whether it has asked a replica to stand for election in this term: its lease is over. */
+  /** Whether the leader has asked a replica to campaign in this term, which ends its lease. */
   hasHandedOver: boolean
 
-  /** What the present step has changed and the disk must get. */
+  /** The changes of the present step that must be written to the disk. */
   unsaved: Unsaved | undefined
   /** The number of the last write, and that of the last one on the disk. */
   lastWrite: number
@@ -113,7 +113,7 @@ export interface Raft {
   readonly writesInFlight: RingQueue<WriteInFlight>
   /** Messages that promise what is not on the disk yet, oldest first. */
   readonly promises: RingQueue<Promised>
-  /** What was last emitted as `status`. */
+  /** The status that was last emitted. */
   status: ReplicaStatus
 }
 
@@ -142,13 +142,13 @@ export interface Pace {
 export interface Bootstrap {
   /** The replicas that found the group, by pid, this one included. */
   readonly members: readonly Pid[]
-  /** The disks of those that have introduced themselves. */
+  /** The disks of the members that have introduced themselves. */
   readonly identities: Map<Pid, ReplicaIdentity>
-  /** Those that know the disk of this replica. */
+  /** The members that know the disk of this replica. */
   readonly acquainted: Set<Pid>
   /** Whether a member has entries: the group exists, and its leader will send them. */
   isFounded: boolean
-  /** When it introduces itself again. */
+  /** When this replica introduces itself again. */
   introduceAtMs: number
 }
 
@@ -158,7 +158,7 @@ export interface RequestedChange {
   readonly id: number
   readonly change: MembershipChange
   readonly askedMs: number
-  /** Whether an entry has begun it: it is done when no change is in progress any more. */
+  /** Whether an entry has begun the change, which is then done once none is in progress. */
   hasBegun: boolean
 }
 
@@ -406,7 +406,7 @@ export function createRaft(
     leaderSeenMs: -Infinity,
     lostLeader: undefined,
     electionAtMs: nowMs + firstElectionMs(tuning) * (1 + random()),
-    // It may have confirmed a lease before it restarted.
+    // The replica may have confirmed a lease before it restarted.
     voteAtMs: leaseClockDrift === undefined ? nowMs : nowMs + electionTimeoutMs,
     votes: new Map(),
     comparedIndex: 0,

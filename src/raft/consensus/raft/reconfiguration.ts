@@ -175,7 +175,7 @@ function isStillForeign({ foreigners, tuning }: Raft, pid: Pid, sinceMs = Infini
   return (foreigners.get(pid) ?? -Infinity) >= sinceMs + tuning.electionTimeoutMs
 }
 
-/** Lets the voters of the target count, and those that are not in it no more. */
+/** Gives a vote to each replica in the target, and removes the other voters. */
 function promote(membership: Membership): Membership | string {
   const { target, voters } = membership
   const added = target.filter((pid) => !voters.includes(pid))

@@ -20,7 +20,7 @@ import { slackMs } from './pace.ts'
 import { type Progress, type SnapshotTransfer, probeAt } from './progress.ts'
 import { restartLog } from './writes.ts'
 
-/** The window of a snapshot, in those of entries. The link decides how much of it is on its way. */
+/** A snapshot's window, in windows of entries. The link decides how much of it is in flight. */
 const WINDOWS = 8
 
 type Event<Type extends RaftEvent['type']> = Extract<RaftEvent, { readonly type: Type }>
@@ -177,7 +177,7 @@ export function onSnapshotPart(
 ): void {
   const { term, id, last, offset, bytes, size } = part
   if (!acceptLeader(raft, from, term, context)) {
-    // Its answer ends the term of a former leader.
+    // The answer tells a former leader that its term is over.
     answer(raft, from, id, 0, effects)
     return
   }

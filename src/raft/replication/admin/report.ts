@@ -37,7 +37,7 @@ export const REPLICA_WARNINGS = [
 export interface ReplicaWarning {
   readonly type: (typeof REPLICA_WARNINGS)[number]
   readonly problem: string
-  /** How long it has held. Releases before 0.5.0 do not say. */
+  /** How long the warning has held. Releases before 0.5.0 do not say. */
   readonly ageMs?: number
 }
 
@@ -45,11 +45,11 @@ export interface ReplicaWarning {
 export interface ReplicaReport extends Omit<ReplicaStatus, 'isExcluded' | 'isRecovering'> {
   readonly group: string
   readonly state: ReplicaState
-  /** How long it has been in this state. */
+  /** How long the replica has been in this state. */
   readonly stateAgeMs: number
   /** How long its links to peers have been down. */
   readonly absences: readonly (readonly [pid: Pid, ageMs: number])[]
-  /** Why it has failed, or what it waits for, as the rest of a sentence about the replica. */
+  /** Why the replica has failed, or what it waits for, as the rest of a sentence about it. */
   readonly problem: string | undefined
   /** Whether a snapshot is on its way to the replica. Releases before 0.6.0 do not say. */
   readonly isReceiving?: boolean
@@ -66,7 +66,7 @@ export interface ReplicaReport extends Omit<ReplicaStatus, 'isExcluded' | 'isRec
   readonly leaderChanges: number
   readonly commitIndex: number
   readonly appliedIndex: number
-  /** Entries that it has or knows of, and has not committed. */
+  /** The entries that the replica has or knows of, and has not committed. */
   readonly commitLag: number
   readonly syncs: number
   readonly syncMs: number
@@ -78,12 +78,12 @@ export interface ReplicaReport extends Omit<ReplicaStatus, 'isExcluded' | 'isRec
 /** The share of its limit from which a store is nearly full. */
 export const NEARLY_FULL = 0.95
 
-/** What the replica of a store adds. */
+/** The additional figures of a store's replica. */
 export interface StoreReport {
   readonly revision: number
   readonly bytes: number
   readonly maxBytes: number
-  /** How long it has been nearly full, if it is. */
+  /** How long the store has been nearly full, if it is. */
   readonly fullAgeMs?: number | undefined
   readonly leases: number
   /** The longest time for which one holder has kept others waiting, without singletons. */
@@ -101,12 +101,12 @@ export interface LockReport {
   readonly token: number
   readonly lease: number
   readonly ttlMs: number
-  /** How long the holder has had it, as far as this replica has seen. 0.3.0 does not say. */
+  /** How long the lock has been held, as far as this replica has seen. 0.3.0 does not say. */
   readonly heldMs?: number
   /** How long the holder has kept others waiting; 0 for a singleton. */
   readonly blockedMs?: number
   readonly waiting: number
-  /** The first few of those that wait, in order. */
+  /** The first few waiters, in order. */
   readonly next: readonly (Pid | null)[]
 }
 

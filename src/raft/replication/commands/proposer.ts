@@ -27,7 +27,6 @@ export const NONCES = 2 ** 48
 
 type Caller = 'user' | 'library' | 'upkeep'
 
-/** What commands are proposed with. */
 export interface ProposerSetup {
   readonly group: string
   /** Default: 10,000. */
@@ -53,7 +52,7 @@ export class Proposer<Command, Result> {
   readonly #codec: Codec = messagePack()
   #flush: Subscription | undefined
   #progressTimer: Subscription | undefined
-  /** Why it has ended. */
+  /** Why the proposer has closed. */
   #end: ClusterError | undefined
 
   constructor(setup: ProposerSetup) {
@@ -157,7 +156,7 @@ export class Proposer<Command, Result> {
     if (this.proposals.hasQueued) this.#scheduleFlush()
   }
 
-  /** What is proposed in one task goes to the leader in one message. */
+  /** The commands of one task go to the leader in one message. */
   #scheduleFlush(): void {
     this.#flush ??= asapScheduler.schedule(() => {
       this.#flush = undefined

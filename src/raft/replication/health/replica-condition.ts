@@ -21,7 +21,7 @@ const COUNTED = [
   'state-repaired',
 ] as const
 
-/** The parts of a report that others know. */
+/** The fields of a report that other parts of the replica supply. */
 export type ReportFigures = Omit<
   ReplicaReport,
   | keyof ReplicaStatus
@@ -66,13 +66,13 @@ export class ReplicaCondition {
   readonly #news: Subject<ReplicaNews>
   readonly #ignored = new Set<string>()
   readonly #warned = new Set<string>()
-  /** Why it has failed, and its status until then. */
+  /** Why the replica has failed, and its status until then. */
   #failure: { readonly error: ClusterError; readonly status: ReplicaStatus } | undefined
   #announced: Partial<ReplicaReport> = { state: 'starting', voters: [] }
   #stateSinceMs: number
   #leaderChanges = 0
   #stoodTerm = -1
-  /** The latest term in which it has known a leader. */
+  /** The latest term in which the replica has known a leader. */
   #ledTerm = -1
 
   constructor(source: ConditionSource) {

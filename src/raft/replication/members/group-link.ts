@@ -293,7 +293,7 @@ export class GroupLink {
       post: (msg, done) => {
         const envelope = { pid, msg, ttlMs: electionTimeoutMs }
         if (done === undefined) return mailbox.outbox.next(envelope)
-        // It ends by itself, with the node at the latest. Unsubscribing would cancel the envelope.
+        // The delivery ends with the node at the latest. Unsubscribing would cancel the envelope.
         mailbox
           .deliver(envelope)
           .subscribe({ complete: () => done(true), error: () => done(false) })

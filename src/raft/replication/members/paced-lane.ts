@@ -5,7 +5,7 @@
  * the receiver would hear nothing for many seconds, and take the leader for dead. So only a window
  * of bytes is on its way, which crosses the link in a fraction of the election timeout, and a larger
  * message goes in pieces. Delivery receipts open the window and measure the link, as in LEDBAT
- * (RFC 6817). See docs/explanation/paced-lanes.md.
+ * (RFC 6817). See src/raft/README.md.
  */
 import type { Fields } from '../../../common/base/fields.ts'
 import { RingQueue } from '../../../common/base/ring-queue.ts'
@@ -63,7 +63,7 @@ interface Waiting {
 /** Messages that are sent at once. They may share a frame, so only the last receipt tells the speed. */
 interface Burst {
   readonly atMs: number
-  /** The bytes that its receipts cover. */
+  /** The bytes that the burst's receipts cover. */
   bytes: number
   /** The bytes of the burst, and the awaited ones in front of them. */
   loadBytes: number
@@ -89,12 +89,12 @@ export class PacedLane {
   /** The largest window that the link has shown to bear in the present period. */
   #provenBytes = 0
   #periodMs: number
-  /** Bytes before a receipt that is awaited, and bytes behind the last such one. */
+  /** The bytes that pending receipts cover, and the bytes sent since the last request for one. */
   #awaitedBytes = 0
   #untrackedBytes = 0
   #receipts = 0
   #burst = burstAt(-Infinity)
-  /** When the last receipt of a burst last came. */
+  /** When a burst most recently got its final receipt. */
   #arrivedMs = -Infinity
   #nextBurst: { unsubscribe(): void } | undefined
   #measuredMs = -Infinity

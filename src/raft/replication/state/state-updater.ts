@@ -18,9 +18,9 @@ const APPLY_BYTES_MAX = 128 * 1024
 const FETCH_BYTES_MAX = 2 * 1024 * 1024
 /** After this time, the state machine lets timers and sockets run. */
 const SLICE_MS = 5
-/** What is loaded in one piece: it takes some milliseconds. */
+/** The bytes of a snapshot that are loaded at once, which takes a few milliseconds. */
 const LOAD_BYTES_MAX = 256 * 1024
-/** What the log adds to a block at most: its head, the head of a record, padding and a seal. */
+/** The most bytes that the log adds to a block: its head, a record's head, padding and a seal. */
 const STORED_BLOCK_BYTES = 208
 /** When to look for the snapshot that has replaced the one that was being loaded. */
 const REPLACED_MS = 10
@@ -69,7 +69,7 @@ export class StateUpdater {
   #fetched: EntryBlock[] = []
   /** Whether entries are being applied, or a snapshot is being loaded. */
   #isBusy = false
-  /** Counts the loaded snapshots: what was begun before one has no effect. */
+  /** Counts snapshot loads, so that work begun before the latest load is ignored. */
   #loads = 0
   #isPaused = false
   #isRestoring = false

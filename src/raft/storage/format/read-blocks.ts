@@ -4,7 +4,7 @@ import { type Reading, SegmentReader, follows } from './segment-reader.ts'
 import type { LogIndex } from './log-index.ts'
 import { type EntryBlock, type Index, lastIndexOf } from '../../consensus/raft/raft-log.ts'
 
-/** The entry may stand as far as this behind the begin of its region. */
+/** An entry may lie up to this many bytes after the start of its region. */
 const SEARCH_BYTES = 65_536
 
 /**

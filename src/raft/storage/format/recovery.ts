@@ -32,7 +32,7 @@ export interface LogCheckpoint {
   readonly number: number
   readonly term: Term
   readonly votedFor: Pid | undefined
-  /** What the replica may have acknowledged. */
+  /** The last position that the replica may have acknowledged. */
   readonly acknowledged: LogPosition
 }
 
@@ -48,7 +48,7 @@ export const NO_CHECKPOINT: LogCheckpoint = {
 export interface LastRecord {
   readonly offset: number
   readonly bytes: number
-  /** Whether it only proves that the one before it is durable. */
+  /** Whether the record only proves that its predecessor is durable. */
   readonly isSeal: boolean
 }
 
@@ -59,7 +59,7 @@ export interface RecoveredLog {
   readonly index: LogIndex
   readonly term: Term
   readonly votedFor: Pid | undefined
-  /** What the replica may have acknowledged, if the log is damaged. */
+  /** The last position that the replica may have acknowledged, if the log is damaged. */
   readonly recovering: LogPosition | undefined
   /** Where the next record goes, and the number that it has. */
   readonly end: RecordPlace
@@ -80,7 +80,7 @@ const SEARCH_BYTES = 4_194_304
 /** Heads begin at multiples of 8: one that begins later than this is not whole in its part. */
 const SEARCH_STEP = SEARCH_BYTES - HEAD_BYTES + 8
 
-/** What a folder has. */
+/** The segments and the snapshot in a folder. */
 export interface LogFiles {
   /** The number of the first segment: those before it are gone. */
   readonly firstSegment: number
@@ -112,7 +112,7 @@ export function* recoverLog(
     for (;;) {
       const record = yield* reader.next()
       if (record === undefined) break
-      // What the first record follows is gone, if the log does not begin with it.
+      // If earlier segments were removed, the first record has no predecessor to check.
       const isFirst = latest === undefined && firstSegment > 0
       if (!isFirst && !follows(record.head, latest)) break
       const { head, offset } = record
@@ -214,7 +214,7 @@ function isSeal(head: RecordHead, before: RecordHead | undefined): boolean {
  * entries are truncated only where those of a later term replace them.
  */
 interface LostRecords {
-  /** Whether one of them proves that another one was durable. */
+  /** Whether one lost record proves that another was durable. */
   isProven: boolean
   latest: RecordHead | undefined
   acknowledged: LogPosition

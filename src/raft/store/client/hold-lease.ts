@@ -22,7 +22,6 @@ const SAFE_SHARE = 0.9
 /** A command that grants a lease. */
 export type Grant = Extract<StoreCommand, { readonly ttlMs: number }>
 
-/** What a lease is held with. */
 export interface LeaseSetup {
   readonly propose: (command: StoreCommand) => Observable<{ readonly result: StoreResult }>
   readonly scheduler: SchedulerLike

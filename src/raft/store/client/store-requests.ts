@@ -139,7 +139,7 @@ export function unpackReply(bytes: Uint8Array): PackedReply {
   return reply as PackedReply
 }
 
-/** Queries of one request at most. */
+/** The maximum number of queries in one request. */
 const QUERIES_MAX = 10_000
 const MODES: readonly unknown[] = ['linearizable', 'lease', 'local'] satisfies readonly ReadMode[]
 

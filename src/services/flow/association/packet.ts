@@ -96,12 +96,12 @@ export class PacketWriter {
     return this.#length >= PACKET_BYTES || this.#count > PACKET_VALUES
   }
 
-  /** How many more values and bytes it takes until it is full. */
+  /** How many more values and bytes fit into the packet. */
   get room(): Room {
     return { count: PACKET_VALUES + 1 - this.#count, bytes: PACKET_BYTES - this.#length }
   }
 
-  /** Its messages and values. */
+  /** The number of messages and values in the packet. */
   get count(): number {
     return this.#count
   }

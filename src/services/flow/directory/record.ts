@@ -10,7 +10,7 @@ export const KINDS = ['listener', 'publisher', 'offer', 'presence'] as const
 export type Kind = (typeof KINDS)[number]
 
 const RECORDS_MAX = 10_000
-/** The encoded value of a record. */
+/** The maximum size of a record's encoded value. */
 export const RECORD_BYTES_MAX = 1_024
 
 /** What a record says. */
@@ -49,7 +49,7 @@ export function recordsMaxOf({ maxDirectoryEntries = RECORDS_MAX }: Limits): num
   return maxDirectoryEntries
 }
 
-/** Returns how many a node expects of a peer, which may have the default. */
+/** Returns how many records a node expects of a peer, which may have the default limit. */
 export function peerRecordsMaxOf(limits: Limits): number {
   return Math.max(RECORDS_MAX, recordsMaxOf(limits))
 }

@@ -71,7 +71,7 @@ class Candidate<T> {
   /** The presence entry. It outlives the subscriber until the job has ended. */
   readonly #entry = new Subscription()
   #place: BehaviorSubject<Place> | undefined
-  /** Whether the candidate knows every place that was taken without knowing its own. */
+  /** Whether the candidate knows the places of all rivals that queued without seeing its own. */
   #isSettled = false
   /** Stops the job; present until the job has ended. */
   #run: Subscription | undefined

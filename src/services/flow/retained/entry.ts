@@ -6,7 +6,7 @@ import { type Bytes, copyOf } from '../association/cells.ts'
 import { isHeaders } from '../association/packet.ts'
 import { A_SUBJECT } from '../topics/subjects.ts'
 
-/** What an entry is counted as, beside its cell. */
+/** The bytes that an entry counts as, in addition to its cell. */
 const ENTRY_BYTES = 512
 
 /** The process that has published a message. */

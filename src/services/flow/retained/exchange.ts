@@ -21,7 +21,7 @@ import { type Fetched, type Question, entriesOfAll, sumsOf } from './fetch.ts'
 
 /** A node that sends nothing for this long is asked again later, and no longer holds up listeners. */
 const SILENCE_MS = 5_000
-/** What a question takes beside its patterns: the topic's name, and 64 checksums. */
+/** The bytes that a question needs besides its patterns: the topic's name, and 64 checksums. */
 const QUESTION_BYTES = 1_024
 /** The questions that a node of 0.5.0 gets at a time, which is as many as it asks itself. */
 const QUESTIONS_MAX = 32

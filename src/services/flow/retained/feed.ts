@@ -1,6 +1,6 @@
 /**
  * Joins the fetched and the live entries of one pattern into one sequence, for all its listeners.
- * docs/explanation/retained-topics.md describes the protocol.
+ * src/services/README.md describes the protocol.
  *
  *     loading ── first round, or copy of a wider feed ──▶ live ── gap, or news ──▶ catching-up
  *                                                          ▲────────── round ──────────┘

@@ -10,7 +10,7 @@ import { A_PATTERN } from '../topics/subjects.ts'
 import type { Entry } from './entry.ts'
 
 const BUCKETS_MAX = 64
-/** What a fetched entry takes beside its cell. */
+/** The bytes that a fetched entry needs in addition to its cell. */
 export const FETCHED_EXTRA_BYTES = 96
 
 /**

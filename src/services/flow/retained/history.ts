@@ -3,7 +3,7 @@ import { Chain, Link } from './chain.ts'
 import { type Entry, compareEntries, sizeOf } from './entry.ts'
 import { SubjectIndex } from './subject-index.ts'
 
-/** What a subject is counted as, beside its entries. */
+/** The bytes that a subject counts as, in addition to its entries. */
 const SUBJECT_BYTES = 768
 /**
  * Confirmed clearings are dropped above this share of the limit. A node that fetches them has yet to
@@ -42,7 +42,7 @@ class Slot {
   }
 }
 
-/** When it is full, confirmed clearings go first, and then the subjects written least recently. */
+/** A full history drops confirmed clearings first, and then the subjects written least recently. */
 export class History {
   bytes = 0
   /** No entry expires before this time. */

@@ -1,4 +1,4 @@
-/** Which nodes keep a topic, which do not, and of which this node cannot tell. */
+/** Tracks which nodes keep a topic, which do not, and which are unknown. */
 import { BehaviorSubject, ReplaySubject, count, noop, take } from 'rxjs'
 import { isClusterError } from '../../../common/model/cluster-error.ts'
 import type { Incarnation } from '../../../common/model/envelope.ts'
@@ -8,10 +8,10 @@ import { type PresenceUpdate, presence, track } from '../track.ts'
 import { FETCH, KEEPERS } from './fetch.ts'
 import type { Shared } from './shared.ts'
 
-/** The changes of this long are announced together. */
+/** Changes within this time are announced together. */
 const ANNOUNCE_MS = 500
 const SURVEY_MS = 1_000
-/** How long a lost keeper is expected back. A crashed one holds up the dropping of clearings as long. */
+/** How long a lost keeper is expected back. Clearings cannot be confirmed meanwhile. */
 const LOST_MS = 600_000
 
 /** The changes of one update of the presence. */
@@ -38,7 +38,7 @@ export class Keepers {
   readonly #surveyors = new Set<() => void>()
   readonly #announced = new BehaviorSubject(0)
   #version = 0
-  /** Whether a peer may know the version, so that further news need another. */
+  /** Whether a peer may know the version, so that the next change needs a new version. */
   #isRevealed = true
   #isListed = false
   #isSurveyDue = false
@@ -148,7 +148,7 @@ export class Keepers {
     })
   }
 
-  /** Finds out whether an unknown peer is empty. One that has entries will turn up as present. */
+  /** Finds out whether an unknown peer is empty. A peer with entries will turn up as present. */
   #probe(pid: Pid): void {
     const { node, flow, life } = this.#shared
     const isWanted = this.#isListed && (this.#surveyors.size > 0 || this.#lost.has(pid))

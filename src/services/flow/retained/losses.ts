@@ -11,7 +11,7 @@ import type { Shared } from './shared.ts'
 const LATE_MS = 15_000
 /** Ages are rounded at each fetch, so two messages that are closer than this count as concurrent. */
 const CONCURRENT_MS = 100
-/** The warnings that simulated nodes have given. They share them, since a search starts thousands. */
+/** The warnings given in simulations. Nodes share them, because a search starts thousands. */
 const SIMULATED = new WeakMap<TopicDefinition, Set<string>>()
 
 /** Gives each kind of warning once per topic. */

@@ -54,7 +54,7 @@ export class RetainedTopic implements RoundsHost, UpkeepHost {
   readonly #matching = new SubjectTrie<Followed>()
   /** The feeds that have opened in this task and need a first round, which they share. */
   readonly #opened: Followed[] = []
-  /** Ends the following of each subject, or of `>`, for the sake of publishing. */
+  /** By published subject, or `>`, the function that stops following it. */
   readonly #published = new Map<string, () => void>()
   /** By subject, the stamp of this node's last entry. */
   readonly #ownStamps = new Map<string, number>()

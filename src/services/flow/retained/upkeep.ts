@@ -1,4 +1,4 @@
-/** Removes from a history what has expired, what nobody follows, and the clearings that all have. */
+/** Removes expired entries and unfollowed subjects from a history, and confirms its clearings. */
 import { Subscription, from, mergeMap } from 'rxjs'
 import { type Entry, compareEntries } from './entry.ts'
 import { Exchange, type ExchangeHost } from './exchange.ts'
@@ -48,7 +48,7 @@ class Chore {
   }
 }
 
-/** Has no timer while nothing is due. */
+/** The upkeep has no timer while nothing is due. */
 export class Upkeep {
   readonly #host: UpkeepHost
   readonly #keepers: Keepers

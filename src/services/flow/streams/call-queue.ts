@@ -10,7 +10,7 @@ export const OVERTAKES_MAX = 20
 
 /** A call that a provider has sent back goes in front of those that were never sent. */
 export class CallQueue {
-  /** How many stale calls may still be shed for the sake of those that have arrived. */
+  /** How many stale calls may still be shed in favour of newer calls. */
   refusals = 0
   /** The call that has arrived last. It may have left since. */
   latest: Call | undefined
@@ -43,7 +43,7 @@ export class CallQueue {
     return this
   }
 
-  /** Notes a new call under overload. The calls of a burst do not earn the refusal of one another. */
+  /** Notes a new call under overload. Calls of one burst never cause each other to be shed. */
   arrived(call: Call): void {
     this.latest = call
     const isBehind = this.parts.some(

@@ -7,7 +7,7 @@ import type { Offer } from './offer.ts'
 import type { Outliers, Timing } from './outliers.ts'
 import { type Ending, NO_EVIDENCE, type Shedding, learn } from './shedding.ts'
 
-/** The error of an inner call that has inherited the deadline comes a timer's tick before it. */
+/** An inner call that has inherited the deadline fails a timer's tick before that deadline. */
 const AT_DEADLINE = 0.99
 /** A stream that is still open is judged between these ages. */
 const [JUDGED_MS_MIN, JUDGED_MS_MAX] = [250, 30_000]
@@ -30,7 +30,7 @@ export interface Placement {
   readonly isKeyed: boolean
   /** Only a stream is ever accepted. */
   isAccepted: boolean
-  /** Whether the provider's reputation has its success, and its time to the first value. */
+  /** Whether the reputation has counted the call's result, and its time to the first value. */
   isCounted: boolean
   isTimed: boolean
   stopFollowing: (() => void) | undefined

@@ -39,7 +39,7 @@ const PROBE_MS = 500
 /** The calls that one provider has. */
 interface Sent {
   readonly calls: ChurnMap<unknown, Call>
-  /** How many of them each service has. */
+  /** The number of these calls for each service. */
   readonly counts: Map<string, number>
 }
 
@@ -178,7 +178,7 @@ export class Calls implements Feature, CallSender {
     }
     if (!ANSWERS.has(type)) return false
     const call = this.#sent.get(association)?.calls.get(id)
-    // Otherwise it was cancelled.
+    // An unknown id belongs to a call that was cancelled.
     const problem = call && this.#onAnswer(association, call, message)
     if (call !== undefined && problem !== undefined) {
       this.#cancel(call, 'failed')
@@ -353,7 +353,7 @@ export class Calls implements Feature, CallSender {
 
   #fail(call: Call, error: ClusterError): void {
     this.#counters.streamsFailed++
-    // Its end may have to wait for time, and it must not be sent meanwhile.
+    // The call's end may wait for a time slice, and the call must not be sent meanwhile.
     this.#release(call, 'cancelled')
     call.end(error)
   }

@@ -1,4 +1,4 @@
-/** Tells callers that have given up from those that have only replaced their call, as `switchMap` does. */
+/** Distinguishes callers that give up from those that replace their call, as `switchMap` does. */
 import type { Mesh } from '../association/mesh.ts'
 import { MESSAGE } from '../association/packet.ts'
 import type { Call } from './call.ts'

@@ -17,16 +17,16 @@ export class Offer {
   readonly concurrency: number
   readonly reputation = new Reputation()
   pending = 0
-  /** Whether it has just refused a call without offering a turn: it is draining, for one. */
+  /** Whether the provider has just refused a call without offering a turn, as when it drains. */
   isRefusing = false
-  /** Whether it has refused a call for lack of a slot, so that further calls ask for turns. */
+  /** Whether the provider has refused a call for lack of a slot, so further calls ask for turns. */
   isFull = false
   /** The turns that were asked for and have not come, and those that have and are unused. */
   askedTurns = 0
   turns = 0
-  /** Why it has refused a call last. */
+  /** The reason for the provider's last refusal. */
   refusal: string | undefined
-  /** When it was chosen last, as a count of choices. Zero or less before the first. */
+  /** When the provider was last chosen, as a count of choices. Zero or less before the first. */
   order: number
   readonly #failedAtMs = new RingQueue<number>()
 
@@ -46,7 +46,7 @@ export class Offer {
     return this.turns > 0 || !(this.isFull || this.askedTurns > 0)
   }
 
-  /** At most this many calls could be sent to it now. */
+  /** At most this many calls could be sent to the provider now. */
   get freeSlots(): number {
     if (!this.hasFreeSlot) return 0
     return this.isFull || this.askedTurns > 0 ? this.turns : this.concurrency - this.pending

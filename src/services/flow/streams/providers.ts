@@ -48,11 +48,10 @@ interface Provider {
   ref: number
 }
 
-/** One caller. */
 interface Caller extends ServedPeer {
-  /** Its handlers start in the order of its calls. */
+  /** The caller's handlers start in the order of its calls. */
   readonly lane: Lane
-  /** The stream that it has cancelled since its last `open`, if its handler went on. */
+  /** The stream that the caller has cancelled since its last `open`, if the handler went on. */
   cancelled: ServedStream | undefined
   postponed: Message[] | undefined
 }
@@ -67,12 +66,12 @@ export class Providers implements Feature {
   readonly #starts: Starts
   readonly #callers = new Map<Association, Caller>()
   /**
-   * Those that take new calls, by name; the offered one first. While the node closes, they take only
-   * the requests of this node, which its running handlers may need.
+   * The providers that take new calls, by name; the offered one first. While the node closes, they
+   * take only the requests of this node, which its running handlers may need.
    */
   readonly #active = new Map<string, readonly Provider[]>()
   readonly #all = new Set<Provider>()
-  /** Those whose `until` has emitted. */
+  /** The providers whose `until` has emitted. */
   readonly #draining = new Set<Provider>()
   /** The requests that were running when the node began to close. */
   readonly #awaited = new Set<ServedStream>()
@@ -382,7 +381,7 @@ export class Providers implements Feature {
     const isOwn = association.pid === pid
     const provider = this.#find(name, isOwn ? channel : undefined)
     if (provider === undefined || (!isOwn && (this.#isClosing || !provider.service.offer))) {
-      // Only its wire name is known.
+      // Only the service's wire name is known.
       const service = name
         .slice(0, 300)
         .toWellFormed()

@@ -73,7 +73,7 @@ export class Router implements RecordIndex {
     if (typeof target === 'number') this.#mesh.peers.get(target)?.probe()
     else this.#awaitOffers(name)
     if (typeof target === 'number' || target.key !== undefined) {
-      // Behind those that are about to be sent: calls to one provider keep their order.
+      // Queue behind the calls about to be sent, so that calls to one provider keep their order.
       if (this.#mustRetryBound || this.#mesh.isChanging || !this.#try(call)) this.#bound.add(call)
       return
     }

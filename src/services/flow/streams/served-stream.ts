@@ -49,21 +49,20 @@ export interface ServedPeer {
   readonly counters: FlowCounters
   readonly pace: Pace
   readonly streams: ChurnMap<number, ServedStream>
-  /** How many of them each service has. */
+  /** The number of streams for each service. */
   readonly counts: Map<string, number>
-  /** What all of them have buffered. */
+  /** The bytes that all these streams have buffered. */
   bytes: number
   lastOpened: number
 }
 
-/** What distinguishes one stream. */
 export interface ServedSetup {
   readonly id: number
   readonly graceMs: number
   readonly waitsIfBusy: boolean
   readonly kind: ServiceId['kind']
   readonly buffering: Buffering
-  /** In which the source is torn down. */
+  /** The async context in which the source is torn down. */
   readonly context: ReturnType<typeof currentContext>
   readonly onReleased: () => void
   /** Called once the handler has ended: that of a request, even if its reply cannot leave yet. */
@@ -72,10 +71,10 @@ export interface ServedSetup {
   readonly onAbandoned: () => void
 }
 
-/** Its end follows its last value, also if that is an error. */
+/** A stream's end is sent after its last value, even if the end is an error. */
 export class ServedStream implements Writer, Demand {
   isQueued = false
-  /** Whether its handler has been called. */
+  /** Whether the stream's handler has been called. */
   isStarted = false
   pull: (() => void) | undefined
   /** The subscription to its handler's values. */
@@ -99,7 +98,7 @@ export class ServedStream implements Writer, Demand {
   #byteLimit = 0
   #sent = 0
   #sentBytes = 0
-  /** What is left of a value that leaves in parts. */
+  /** The unsent rest of a value that is sent in parts. */
   #rest: Bytes | undefined
   #paused: Unsubscribable | undefined
   #relayValve: OpenValve | undefined
@@ -139,7 +138,7 @@ export class ServedStream implements Writer, Demand {
     return this.#phase === 'running'
   }
 
-  /** Whether its handler has ended. */
+  /** Whether the stream's handler has ended. */
   get hasSettled(): boolean {
     return this.#unsettled <= 0
   }
@@ -273,7 +272,7 @@ export class ServedStream implements Writer, Demand {
     if (this.#abortion !== undefined) return packet.message([MESSAGE.abort, id, this.#abortion])
     if (this.#error === undefined) return packet.message([MESSAGE.end, id, this.#sent])
     const { code, message, ...rest } = this.#error
-    // A copy, because encoding the fields comes between.
+    // The value is copied, because the fields are encoded before it is written.
     const value = Object.keys(rest).length > 0 ? copyOf(this.#peer.codec.encode(rest)) : undefined
     packet.message([MESSAGE.end, id, this.#sent, code, message], value)
   }
@@ -383,7 +382,7 @@ export class ServedStream implements Writer, Demand {
 
   #tearDown(): void {
     this.setup.context.runInAsyncScope(() => {
-      // First, so that a generator's `finally` sees it.
+      // Abort first, so that a generator's `finally` sees the aborted signal.
       this.context.abort()
       this.#unsubscribe()
     })

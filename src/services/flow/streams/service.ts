@@ -10,11 +10,11 @@ import type { CallSlots } from './slots.ts'
 export interface Service {
   readonly id: ServiceId
   readonly offer: boolean
-  /** False if its calls are never shed. */
+  /** False if the service's calls are never shed. */
   readonly shed?: boolean | undefined
   /** Accepts a stream a little later, so that the reply of a quick async handler shares its frame. */
   readonly defersAccept?: boolean
-  /** Peers can call it by pid, but it stays out of the directory, which connects to all of them. */
+  /** Peers can call the service by pid. It stays out of the directory, which connects to all. */
   readonly isUnlisted?: boolean
   /** Whether its streams outlast `graceMs` while their subscriber is connected but busy. */
   readonly waitsIfBusy?: boolean

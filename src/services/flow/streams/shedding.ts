@@ -12,14 +12,14 @@ const MEMORY = 16
 const WASTE_MAX = 0.2
 /** The allowed wait falls to this share of a miss's wait. Two cuts fit handlers of 40% of the timeout. */
 const CUT = 0.75
-/** Each timeout without a cut gives this share of it back, so the rule is tested anew after about ten. */
+/** The reserve shrinks by this share of elapsed time, which undoes a cut in about ten timeouts. */
 const REGAIN = 0.025
 /** A reserve that has only just sufficed would fail the next call, by jitter alone. */
 const HEADROOM = 0.1
 /** Callers with one hidden timeout leave at ages that differ by less than this share. */
 const SAME_AGE = 0.1
 
-/** One refusal for each arrival would only keep a queue as long as it is. */
+/** With only one refusal for each arrival, a queue would never shrink. */
 export const REFUSALS_PER_ARRIVAL = 2
 
 /** A call that was started and has ended. */
@@ -33,7 +33,7 @@ export interface Ending {
 
 /** What one caller, or one provider, knows of a service. */
 export interface Shedding {
-  /** The share of the recent starts that were misses. */
+  /** The share of recent starts that were misses: calls that ran out of time after a long wait. */
   readonly waste: number
   /** The greatest age that a recent call has reached, and for how many more calls it counts. */
   readonly patienceMs: number

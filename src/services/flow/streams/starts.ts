@@ -17,7 +17,7 @@ import {
 
 /** Replies that a `cancel` may still cross: those of a round trip of 100 ms, at 2,500 per second. */
 const LATE_MAX = 256
-/** A caller of 0.5.0 gives no reason for `cancel`, whose delay differs by a few handlers from that of `open`. */
+/** Callers of 0.5.0 give no reason for `cancel`. After this share of the budget it is a timeout. */
 const NEAR_DEADLINE = 0.9
 /** A turn of twice this length is still too short to make a link unresponsive. */
 const TURN_MS_MAX = 1_000
@@ -36,9 +36,9 @@ export interface Start {
   readonly arrivedMs: number
   /** Undefined if the call must not be shed. */
   readonly budget: Budget | undefined
-  /** When its handler was called, if it has a budget. */
+  /** When the handler was called, if the call has a budget. */
   startMs: number | undefined
-  /** An estimate of its wait before it was read. It counts only if the call runs out of time. */
+  /** The call's estimated wait in its socket. It counts only if the call runs out of time. */
   unreadMs: number
   run(): void
   shed(waitedMs: number): void
@@ -56,9 +56,9 @@ type Queue = RingQueue<Start>
 
 /** The calls of one caller. */
 export class Lane {
-  /** Those that have not started, in their order. */
+  /** The calls that have not started, in their order. */
   readonly waiting: Queue = new RingQueue()
-  /** By id, the latest that have started after a long wait. Only their `cancel` shows a miss. */
+  /** By id, the latest calls that started after a long wait. Only their `cancel` shows a miss. */
   readonly late = new Map<number, LateStart>()
 }
 
@@ -71,7 +71,7 @@ export class Starts {
   readonly #queues = new RingQueue<Queue>()
   readonly #retries: Queue = new RingQueue()
   #overtakes = 0
-  /** How many stale calls may still be shed for the sake of those that have arrived. */
+  /** How many stale calls may still be shed in favour of newer calls. */
   #refusals = 0
   /** Whether `#run` is running or due. */
   #isBusy = false
@@ -93,7 +93,7 @@ export class Starts {
     start.unreadMs = this.#intake.arrived(arrivedMs)
     if (!this.#isBusy) this.#run(start)
     else if (isOfOverloaded(start, arrivedMs)) {
-      // The calls of a burst do not earn the refusal of one another.
+      // Calls of one burst never cause each other to be shed.
       const isBehind = [queue, this.#nextQueue()].some((one) =>
         hasWaitedLong(one?.at(0), arrivedMs),
       )

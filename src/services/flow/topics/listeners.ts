@@ -39,7 +39,7 @@ class Topic {
 
 /** The listeners of a node. */
 export class Listeners implements Feature, Emitter {
-  /** By retained topic, what takes its messages before they are matched. */
+  /** By retained topic, the function that takes its messages before they are matched. */
   readonly taps = new Map<string, Tap>()
   readonly #mesh: Mesh
   readonly #directory: Directory

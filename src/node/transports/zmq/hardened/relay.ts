@@ -17,7 +17,7 @@ import type { ZmqTuning } from '../sockets.ts'
 import { closeOf, ignoreErrors } from '../../net/socket-end.ts'
 import { runtime } from '../../../../common/ports/runtime.ts'
 
-/** Iterations of the event loop that each time limit lasts at least. */
+/** Each time limit lasts at least this many iterations of the event loop. */
 const TICKS = 9
 /** How long a window may be full: this, and the time that a slow machine takes to decrypt it. */
 const FULL_MS_MIN = 1_000
@@ -96,7 +96,7 @@ export class Relay {
     this.#resume()
   }
 
-  /** Reads nothing of the peer for a time, which replaces an earlier one. */
+  /** Stops reading from the peer for a time. A new pause replaces an earlier one. */
   pause(durationMs: number): void {
     if (this.#isClosing) return
     this.#outer.pause()
