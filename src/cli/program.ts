@@ -1,4 +1,4 @@
-/** The commands of the program `rx-cluster`, and what an error makes of the exit code. */
+/** The commands of the program `rx-cluster`, and the exit code for each error. */
 import { Command, CommanderError } from 'commander'
 import { UsageError, describeError, exitCodeOf } from './errors.ts'
 import { EXIT } from './exit-codes.ts'
@@ -9,7 +9,7 @@ import { decodeUtf8 } from '../common/base/decode-utf8.ts'
 import { readFile } from 'node:fs/promises'
 import { escapeLines } from '../common/base/escape-text.ts'
 
-/** In the order of the help. Each loads its own modules: all of them take half a second. */
+/** The commands, in the order of the help. They load lazily, because all together take 0.5 s. */
 const COMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
   demo: async () => (await import('./demo/demo.ts')).demoCommand(),
   init: async () => (await import('./init.ts')).initCommand(),
@@ -23,10 +23,10 @@ const COMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
   replay: async () => (await import('./show.ts')).formerReplayCommand(),
 }
 const FORMER_NAMES = new Set(['replay'])
-/** It prints all commands. */
+/** This command needs all the others loaded, because its script lists them. */
 const COMPLETION = 'completion'
 
-/** What commander prints: helps and errors of usage. */
+/** Prints commander's help texts and usage errors. */
 const OUTPUT = {
   writeOut: (text: string) => void process.stdout.write(paintLines(text, process.stdout)),
   // Commander repeats what it cannot use, which may be a secret in the wrong place.
@@ -49,7 +49,7 @@ export async function runProgram(args: readonly string[]): Promise<number | unde
   }
 }
 
-/** Creates the program, with the named command alone, or with all where it names none. */
+/** Creates the program, with only the named command, or with all if the name is unknown. */
 async function createProgram(name = ''): Promise<Command> {
   const isOne = Object.hasOwn(COMMANDS, name) && name !== COMPLETION
   const program = new Command('rx-cluster')

@@ -49,7 +49,7 @@ export interface CallReport extends Pick<
   'side' | 'kind' | 'name' | 'running' | 'waiting' | 'durationMs'
 > {
   readonly durations: readonly (readonly [upperMs: number, count: number])[]
-  /** Without the codes of `expectErrors`. */
+  /** The failed calls by code, without the codes of `expectErrors`. */
   readonly errors: readonly (readonly [code: string, count: number])[]
   readonly lastError?: string | undefined
   /** How long calls have been running without a result, and how long some have been waiting. */
@@ -77,15 +77,15 @@ export interface LockList {
   readonly blocking?: readonly LockReport[]
 }
 
-/** What every release reports of a replica. */
+/** The fields of a replica that every release reports. */
 type Always = 'group' | 'role' | 'state' | 'term' | 'voters' | 'appliedIndex' | 'problem'
 
 /** A replica. The `problem` of one that has failed is a payload. Only a leader has `locks`. */
 export interface ReplicaSummary
   extends Pick<ReplicaReport, Always>, Partial<Omit<ReplicaReport, Always | 'warnings'>> {
-  /** Entries that it knows of and has not applied. */
+  /** The number of entries that the replica knows of and has not applied. */
   readonly lag: number
-  /** As of the previous status, and so older than the latest status of any other member. */
+  /** The commit index in the previous status, which predates every member's latest status. */
   readonly earlierCommitIndex: number
   readonly locks: LockList | undefined
   readonly warnings?: readonly {
@@ -97,7 +97,7 @@ export interface ReplicaSummary
 
 /** One node at one moment. Counters cover all channels since its start, without dashboards. */
 export interface NodeStatus {
-  /** On the node's monotonic clock. */
+  /** The time of the status, on the node's monotonic clock. */
   readonly atMs: number
   readonly allowsPayloads: boolean
   readonly isRecording: boolean
@@ -105,10 +105,10 @@ export interface NodeStatus {
   readonly received: number
   readonly inFlight: number
   readonly links: readonly LinkStatus[]
-  /** Without occasional clients. Only in the first status, and after a change. */
+  /** The peers, without occasional clients. Sent only in the first status, and after a change. */
   readonly peers?: readonly Peer[] | undefined
   readonly deadCounts: readonly DeadLetterCount[]
-  /** Since the previous status. */
+  /** Samples of the dead letters since the previous status. */
   readonly deadLetters: readonly DeadSample[]
   readonly replicas: readonly ReplicaSummary[]
   /** Names are `stream ticks`, `request price` or, in NestJS, `event orders/created`. */
@@ -127,7 +127,7 @@ export interface NodeStatus {
   readonly tallies?: readonly TallyReport[]
   readonly jobs?: readonly JobReport[] | undefined
   readonly missing?: readonly MissingMember[] | undefined
-  /** Messages of topics that publishers have dropped for it. */
+  /** Messages of topics that publishers have dropped for this node. */
   readonly missed?: number
   /** The pids that a second process has claimed since the previous status, and where if known. */
   readonly claims?: readonly (readonly [pid: Pid, endpoints: readonly string[]])[]
@@ -140,10 +140,10 @@ export interface NodeStatus {
     | undefined
 }
 
-/** A sampled envelope, or the error of a call inside one. `headers`, `body` and `error` are payloads. */
+/** A sampled envelope, or a call's error inside one. `headers`, `body` and `error` are payloads. */
 export interface EnvelopeSample {
   readonly type: 'sent' | 'received' | 'dead'
-  /** How long before it was reported: the clocks of machines differ. */
+  /** The sample's age when it was reported. A timestamp would depend on the machine's clock. */
   readonly ageMs: number
   readonly peer: Pid
   readonly channel: string | undefined

@@ -1,4 +1,4 @@
-/** Reads the part of a node's status that needs no subscription, for dashboards and for `health`. */
+/** Reads the part of a node's status that needs no subscription, for dashboards and `health`. */
 import { type Flow, findFlow } from '../services/flow/flow.ts'
 import { FLOW_CHANNEL, isGroupChannel } from '../common/model/channel.ts'
 import type { DeadReason } from '../common/model/dead-letter.ts'
@@ -91,7 +91,7 @@ export class StatusReader {
 }
 
 /**
- * Returns what holds at this moment, and is cheap to read.
+ * Returns the fields of a status that need no history and are cheap to read.
  *
  * @param all the counters of the node and its channels, for the figures of its links
  */
@@ -146,7 +146,7 @@ function sum(values: readonly (number | undefined)[]): number {
 
 /** A queue is a backlog if it still holds envelopes that it held some reports ago. */
 class Backlogs {
-  /** Oldest first. */
+  /** The counters at the last few reports, oldest first. */
   readonly #earlier: Stats[] = []
 
   next(stats: Stats, links: Links): Backlog[] {

@@ -1,4 +1,4 @@
-/** What a metric is, and what it is read from. */
+/** The types of a metric, and of the snapshot that metrics are read from. */
 import type { Link } from '../common/model/peer.ts'
 import type { ReplicaReport } from '../raft/replication/admin/report.ts'
 import type { CallStats, Stats } from '../common/model/stats.ts'
@@ -16,7 +16,7 @@ export interface Sample {
 /** The counters and link states of one moment. */
 export interface Snapshot {
   readonly stats: Stats
-  /** Without those to occasional clients. */
+  /** The links, except those to occasional clients. */
   readonly links: readonly Link[]
   readonly replicas: readonly ReplicaReport[]
   readonly tallies: readonly TallyReport[]

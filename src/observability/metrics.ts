@@ -238,7 +238,7 @@ export function takeSnapshot(node: MeasuredNode): Snapshot {
     missing: servicesOf(node.links)?.instance?.missing().length,
     hung: hungProviders(stats.calls && findFlow(node.links)),
     storeCalls: storeMetersOf(node.links)?.stats() ?? [],
-    // Only the application's own: a released series keeps its labels.
+    // Only the codes that the application expects, so that a released series keeps its labels.
     expected: servicesOf(node.links)?.tallies?.expected ?? new Set(),
   }
 }

@@ -11,7 +11,7 @@ import type { ClusterNode } from '../node/cluster-node.ts'
 import { nodePart, servicesOf } from '../common/ports/node-services.ts'
 import { systemDate } from '../common/ports/system.ts'
 
-/** Rates are those of the last samples. A sample is taken when it is asked for. */
+/** Bounds the samples from which rates are computed. Samples are taken only on demand. */
 const SAMPLES = { max: 10, ageMsMax: 60_000 } as const
 
 /** Something that is wrong now. */

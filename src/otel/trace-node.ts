@@ -37,10 +37,10 @@ interface NodeTracer {
 const nodeTracers = new Map<object, NodeTracer>()
 /** The spans of operations that have not ended. */
 const openSpans = new WeakMap<object, Span>()
-/** The contexts of requests, by the headers that these give to their deliveries. */
+/** The contexts of requests, by the headers object that their deliveries share. */
 const requestContexts = new WeakMap<EnvelopeHeaders, Context>()
 
-/** Makes spans of what a node sends and replies to. @returns stops it */
+/** Makes spans of what a node sends and replies to. @returns a function that stops tracing */
 export function traceNode(node: TracedNode, tracer: Tracer, namesCalls: boolean): () => void {
   if (nodeTracers.size === 0) subscribe()
   nodeTracers.set(keyOf(node), { node, tracer, namesCalls })
@@ -79,7 +79,7 @@ const startDelivery = guarded((message: OperationMessage): void => {
 /** The outbox does not report when an envelope is delivered: its span is a moment. */
 const send = guarded((message: SendMessage): void => startSend(message)?.end())
 
-/** What is sent outside of a trace, such as a heartbeat, has no span, and carries only baggage. */
+/** An envelope sent outside a trace, such as a heartbeat, has no span and carries only baggage. */
 function startSend(message: SendMessage | OperationMessage): Span | undefined {
   const found = nodeTracers.get(keyOf(message.mailbox))
   if (found === undefined) return undefined
@@ -198,7 +198,7 @@ function unsubscribe(): void {
   for (const [channel, subscriber] of SUBSCRIPTIONS) channel.unsubscribe(subscriber)
 }
 
-/** Returns whether a message is Raft's, a store's or a stream's. Hand-made mailboxes have no channel. */
+/** Recognizes messages of Raft, stores and streams. A hand-made mailbox has no channel name. */
 function isLibraryTraffic(mailbox: { readonly name?: string }, msg: unknown): boolean {
   const fields = Object(msg) as Fields
   const isRaft = 'raft' in fields && 'identity' in fields && 'message' in fields

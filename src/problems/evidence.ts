@@ -1,8 +1,8 @@
-/** What the rules judge: the reports of single nodes, and the groups that those add up to. */
+/** The input of the rules: the reports of single nodes, and the groups derived from them. */
 import type { Pid } from '../common/model/pid.ts'
 import type { NodeStatus, ReplicaSummary } from '../dashboard/protocol.ts'
 
-/** A node as an observer sees it. Only one that is `up` has a status. */
+/** A node's state as an observer sees it. Only a node that is `up` has a status. */
 export type NodeState =
   | 'up'
   | 'connecting'

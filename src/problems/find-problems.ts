@@ -15,14 +15,14 @@ import { wordGroup } from './wording/groups.ts'
 import { wordNode } from './wording/nodes.ts'
 import { wordTally } from './wording/tallies.ts'
 
-/** What an observer has besides the reports. */
+/** An observer's own knowledge, besides the reports of the nodes. */
 export interface Observer {
   readonly hosts?: ReadonlyMap<Pid, string> | undefined
   /** Present if the observer hears from several nodes, and so can compare them. */
   readonly agreement?: Agreement
 }
 
-/** Returns the gravest first. A group that takes no writes comes before what has caused that. */
+/** Returns all problems, the gravest first. A group without a leader comes before the cause. */
 export function allProblems(
   evidence: Evidence,
   calls: ReadonlyMap<string, readonly NodeCalls[]> = new Map(),

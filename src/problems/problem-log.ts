@@ -3,7 +3,7 @@ import { duration } from './format.ts'
 import type { DatedProblem, Problem } from './problem.ts'
 
 const PAST_MAX = 20
-/** A problem that returns within this time has come again, and keeps its beginning. */
+/** A problem that returns within this time counts as a recurrence. */
 const RETURN_MS = 300_000
 const FLAPPING_TIMES = 3
 
@@ -17,7 +17,7 @@ export class ProblemLog {
   /** The gravest first. */
   present: readonly DatedProblem[] = []
   #present = new Map<string, Known>()
-  /** Oldest first. */
+  /** The problems that have ended, oldest first. */
   readonly #past = new Map<string, Known>()
 
   /** The last problems that have ended, newest first. */

@@ -11,7 +11,7 @@ export interface Diagnosis<Detail> {
   readonly pids: readonly Pid[]
   /** How long the problem has held, if that is known. */
   readonly ageMs?: number | undefined
-  /** The key of the service that it concerns. */
+  /** The key of the service that the problem concerns. */
   readonly service?: string
   readonly detail: Detail
 }
@@ -20,7 +20,7 @@ export interface Diagnosis<Detail> {
 export interface Wording {
   readonly text: string
   readonly next?: string | undefined
-  /** The badge in the rows of its nodes. */
+  /** The badge in the rows of the affected nodes. */
   readonly mark?: string | undefined
 }
 

@@ -56,7 +56,7 @@ export function callsOf(pid: Pid, statuses: readonly NodeStatus[]): NodeCalls[] 
     const { running = 0, waiting = 0, stuckMs, waitingMs } = sparse.at(-1) ?? {}
     const durations = totals(reports.flatMap((one) => one.durations))
     const ended = sum([...durations.values()])
-    // Releases before 0.6.0 do not time these, so their statuses in a row are counted.
+    // Releases before 0.6.0 report no `stuckMs` or `waitingMs`, so count consecutive statuses.
     const streakMs = (key: 'running' | 'waiting'): number =>
       STATUS_MS * (sparse.length - 2 - sparse.findLastIndex((one) => !one?.[key]))
     return {

@@ -4,7 +4,7 @@ import { isBytes, isDate, isError, isMap, isPlainObject, isSet } from '../common
 import { toJson } from '../common/codec/json-message.ts'
 import { ClusterError } from '../common/model/cluster-error.ts'
 
-/** An object whose only key is a tag is wrapped, so that it differs from the value with that tag. */
+/** An object whose only key is a tag is wrapped, to tell it from the value with that tag. */
 const TAG = /^\$(bigint|bytes|date|undefined|number|object|map|set)$/
 
 /** Returns the text for an object whose content cannot be read. */

@@ -15,7 +15,7 @@ const CLEAR = '\u001B[2K'
 
 const SIGNALS = ['SIGINT', 'SIGTERM'] as const
 
-/** Saves the keys of one revision, but for those of leases: their owners write them again. */
+/** Saves the keys of one revision, except leased keys, which their owners write again. */
 export function backup(
   config: string,
   file: string,

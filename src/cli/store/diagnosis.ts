@@ -19,7 +19,7 @@ import { formatCount } from '../numbers.ts'
 /** Why a change must not begin. */
 export interface Objection {
   readonly reason: string
-  /** Whether it may go away by itself within moments. */
+  /** Whether the objection may go away by itself within moments. */
   readonly mayPass?: boolean
 }
 

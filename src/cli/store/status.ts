@@ -70,7 +70,7 @@ export function status(
   })
 }
 
-/** Returns what comes and goes at the members. It does not make the group unhealthy. */
+/** Returns the members' intermittent problems, which do not make the group unhealthy. */
 function recentOf({ group, nodes, voters }: Survey): Clause[] {
   const counts = new Map([[group, voters.length]])
   const witnesses = nodes.map(({ pid, tallies = [] }) => ({ pid, tallies, voters: counts }))

@@ -8,7 +8,7 @@ type Value = string | number | null | undefined
 
 export interface Column<Row> {
   readonly title: string
-  /** What is sorted by. */
+  /** Returns the value by which the column sorts. */
   readonly value: (row: Row) => Value
   /** Default: the value. */
   readonly show?: (row: Row) => ComponentChildren
@@ -25,12 +25,12 @@ export function measure<Row>(
 }
 
 interface TableProps<Row> {
-  /** Names its order in the address. */
+  /** The key under which the URL stores the table's sort order. */
   readonly name: string
-  /** The name of its `Filter`. Default: `name`. */
+  /** The name of the table's `Filter`. Default: `name`. */
   readonly filter?: string
   readonly columns: readonly Column<Row>[]
-  /** In the order that holds until the reader chooses one. */
+  /** The rows, in their default order. */
   readonly rows: readonly Row[]
   readonly keyOf: (row: Row) => string | number
   readonly isChosen?: (row: Row) => boolean

@@ -30,7 +30,7 @@ import { watchNodes } from './watch-nodes.ts'
 
 const POINTS_MAX = 180
 const DEAD_LETTERS_MAX = 50
-/** Rates and problems are those of this time. */
+/** The window over which rates and problems are computed. */
 const RECENT_MS = 10_000
 /** A second claim of a pid is an event, and is shown for this long. */
 const CLAIM_MS = 60_000
@@ -72,7 +72,7 @@ export class ClusterWatch {
     return merge(reports.pipe(tap((node) => this.#update(node))), ticks.pipe(ignoreElements()))
   }
 
-  /** @param wanted the key of a service. Default: one that has a problem, or the first provided one */
+  /** @param wanted a service's key. Default: a service with a problem, or the first provided */
   view(chosen: Pid, wanted: string | null = null): ClusterView {
     const { services } = this.#services
     const provided = services

@@ -19,7 +19,7 @@ export interface HttpServer {
 
 const CONNECTIONS_MAX = 64
 const STALLED_MS = 60_000
-/** With any port, for SSH tunnels. Another name could be a site that resolves to loopback. */
+/** The accepted hosts, on any port for SSH tunnels. Other names would allow DNS rebinding. */
 const LOOPBACK = /^(?:127\.0\.0\.1|localhost|\[::1\])(?::\d+)?$/i
 const HEADERS = {
   'content-security-policy': [

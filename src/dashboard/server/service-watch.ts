@@ -11,7 +11,7 @@ export class ServiceWatch {
   /** The calls of the last seconds, by the key of their service. */
   calls: ReadonlyMap<string, readonly NodeCalls[]> = new Map()
   services: readonly ServiceView[] = []
-  /** By key and node. A second without calls has no point. */
+  /** The chart points, by service key and node. A second without calls has no point. */
   readonly #histories = new Map<string, Map<Pid, CallPoint[]>>()
 
   /** @param oldestMs earlier points are dropped */

@@ -1,4 +1,4 @@
-/** What the command sends to its page. Times are in milliseconds since 1970, by its own clock. */
+/** The data that the server sends to the page. Times are the server's, in ms since 1970. */
 import type { DeadSample, EnvelopeSample } from '../protocol.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import type { NodeReport } from '../../problems/evidence.ts'

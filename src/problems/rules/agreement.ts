@@ -5,7 +5,7 @@ import type { JobReport, JobState } from '../../common/ports/job-subscribers.ts'
 import { type NodeReport, groupBy, hasFailed, jobRuns } from '../evidence.ts'
 import type { Diagnosis } from '../problem.ts'
 
-/** Nodes differ for up to 5 s while an instance joins or a job moves. Twice that is no transition. */
+/** Twice the 5 s for which nodes may disagree while an instance joins or a job moves. */
 const SETTLE_MS = 10_000
 /** Each of these names stands for many jobs. */
 const SHARED_NAMES = new Set(['withLock', '_OTHER'])
@@ -26,7 +26,7 @@ export class Agreement {
   readonly #areInstances: boolean
   #sinceMs = new Map<string, number>()
 
-  /** @param areInstances whether the nodes are of `joinCluster`. Configs may list different peers */
+  /** @param areInstances whether the nodes use `joinCluster`, and so must all know each other */
   constructor(areInstances: boolean) {
     this.#areInstances = areInstances
   }
@@ -44,7 +44,7 @@ export class Agreement {
   }
 }
 
-/** Returns one problem for the members that instances miss. A split explains those that report. */
+/** Returns one problem for all missing members. Members that still report are left to `split`. */
 export function missingMembers(nodes: readonly NodeReport[]): Found[] {
   const reporting = new Set(nodes.map(({ pid, status }) => status && pid))
   const missed = nodes.flatMap(({ pid: by, status }) =>
@@ -75,7 +75,7 @@ function split(nodes: readonly NodeReport[], lasts: Lasts): Found[] {
   ]
   const areLinked = (a: Pid, b: Pid): boolean =>
     statesOf(a, b).every((one) => one && !hasFailed(one))
-  // A failed link is a problem of its own. Its time counts, so that the split follows without a gap.
+  // A failed link is reported separately. Its time counts, so that the split follows without a gap.
   const areApart = (a: Pid, b: Pid): boolean =>
     a < b && !areLinked(a, b) && lasts(`apart ${a} ${b}`) && statesOf(a, b).includes(undefined)
   const pairs = all.flatMap((a) => all.filter((b) => areApart(a, b)).map((b) => [a, b]))

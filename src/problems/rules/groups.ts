@@ -53,7 +53,7 @@ export function diagnoseGroups(
   ]
 }
 
-/** A member that runs, but does not report, is taken to be as well as the best one that does. */
+/** Assumes that a running member without a report is as healthy as the best reporting member. */
 function surveyOf({ name, members, pids, leader }: Group, nodes: readonly NodeReport[]): Survey {
   const best = leader ?? members.find(({ state }) => state === 'current') ?? (members[0] as Member)
   const surveyed = (member: Member): Surveyed => ({

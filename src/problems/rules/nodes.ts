@@ -5,7 +5,7 @@ import type { NodeStatus } from '../../dashboard/protocol.ts'
 import { type Evidence, type NodeReport, groupBy, hasFailed } from '../evidence.ts'
 import type { Diagnosis } from '../problem.ts'
 
-/** A loop is blocked from the delay that a node reports as `event-loop-lag`. */
+/** An event loop counts as blocked at this delay, at which a node also reports `event-loop-lag`. */
 const BLOCKED_MS = 500
 /** A few heartbeats expire while a peer is away. More expired envelopes are a loss. */
 const EXPIRED_MIN = 50

@@ -1,4 +1,4 @@
-/** Judges a group by the reports of its replicas, for `store status`, the dashboard and `health`. */
+/** Judges a group by its replicas' reports, for `store status`, the dashboard and `health`. */
 import { areForeign } from '../../raft/consensus/raft/origin.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import type { TallyReport } from '../../common/ports/tallies.ts'
@@ -33,7 +33,7 @@ export interface Surveyed extends Partial<Omit<ReplicaReport, 'state' | 'store'>
   readonly pid: Pid
   readonly state: ReplicaState | 'unreachable' | 'no-replica'
   readonly store?: Partial<StoreReport> | undefined
-  /** What its node has counted lately. */
+  /** The recent tallies of the replica's node. */
   readonly tallies?: readonly TallyReport[] | undefined
 }
 
@@ -49,7 +49,7 @@ export interface Survey {
   readonly otherGroups: readonly string[]
 }
 
-/** The facts of a finding. `canChange`: whether the group could remove or replace the member now. */
+/** A finding's facts. `canChange`: whether the group could remove or replace the member now. */
 export type FindingDetail = Readonly<
   | { cause: 'member'; member: Surveyed; canChange: boolean; isUndecided: boolean }
   | { cause: 'foreign'; canChange: boolean }
@@ -109,7 +109,7 @@ export function diagnose(survey: Survey): Finding[] {
     return { pid, type: 'foreign', ageMs: stateAgeMs, detail }
   })
   const split = splitOf(survey)
-  // Which of two serving groups is the right one, only the operator knows.
+  // Only the operator knows which of two serving groups is the right one.
   if (split !== undefined) return [split, ...findings]
   return [...(ofGroup === undefined ? [] : [ofGroup]), ...ofFolders, ...findings]
 }

@@ -4,7 +4,7 @@ import type { TallyReport, TallyType } from '../../common/ports/tallies.ts'
 import { groupBy } from '../evidence.ts'
 import type { Diagnosis } from '../problem.ts'
 
-/** What one node has counted. */
+/** One node and its tallies. */
 export interface Witness {
   readonly pid: Pid
   readonly tallies: readonly TallyReport[]

@@ -18,7 +18,7 @@ export const SET_ASIDE = 'stop the node, move its folder aside, and restart it w
 const UNDECIDED =
   'check that all members run the same build and that apply() is deterministic; there is no ' +
   'majority to decide which state is correct'
-/** These stand in for a replica's own text, if that is a payload or its release sends none. */
+/** Fallbacks for when a replica's own text is withheld as a payload, or its release has none. */
 const REPLICA_TEXTS: Readonly<Record<string, string>> = {
   stalled: 'is not committing, although entries are waiting',
   diverged: 'has diverged: its state differs from the majority’s',
@@ -32,7 +32,7 @@ export type MemberAction = 'add' | 'remove' | 'replace'
 /** Returns the command line for a change. */
 export type CommandOf = (action: MemberAction, pid: Pid) => string
 
-/** What is wrong, and what to do. Each reader names `owner` in its own way; '' needs no name. */
+/** A problem and its remedy. Each caller words `owner` in its own way; '' needs no name. */
 export type Phrase = readonly [
   owner: 'group' | 'store' | 'replica' | 'failed-replica' | 'leader' | '',
   predicate: string,

@@ -98,7 +98,7 @@ export function annotate(trace: readonly TraceEvent[]): readonly AnnotatedEvent[
  *
  * @param isRoot returns whether the violation is about this event; if none is, the history is the
  *   whole trace
- * @param violatedMs if this is later than the last root and fault, the history is the whole trace too
+ * @param violatedMs if later than the last root and fault, the history is also the whole trace
  */
 export function causalHistoryOf(
   annotatedEvents: readonly AnnotatedEvent[],

@@ -71,8 +71,8 @@ export interface ChaosOptions extends FormerChaosOptions {
   /** Maximum delay of a frame, in milliseconds. Default: 100. */
   readonly delayMs?: number | undefined
   /**
-   * Maximum deviation of a clock's rate from 1. In most seeds of `explore`, the clocks drift for the
-   * whole run, usually by this much. Default: 0.05.
+   * Maximum deviation of a clock's rate from 1. In most seeds of `explore`, the clocks drift for
+   * the whole run, usually by this much. Default: 0.05.
    */
   readonly skew?: number | undefined
   /**
@@ -124,7 +124,7 @@ export function checkChaosOptions(options: ChaosOptions): void {
 /**
  * Checks options of `chaos` without the number of nodes and the time.
  *
- * @param name stands in the message
+ * @param name the name of the options in the error message
  * @throws ClusterError `INVALID_ARGUMENT`
  */
 export function checkFaultOptions(

@@ -72,7 +72,7 @@ function possibleFaults(faults: readonly TimedFault[], peers: number): readonly 
       case 'skew':
         return !dead.has(fault.pid)
       case 'power-off':
-        // Of a dead process, too, the page cache is lost.
+        // A power failure loses the page cache even if the process is already dead.
         dead.add(fault.pid)
         return true
       case 'disk':

@@ -64,7 +64,7 @@ function allOrSomeOf(kinds: readonly string[]): Rule {
 /**
  * Checks a scenario.
  *
- * @param call the name of the function, which stands in the message
+ * @param call the name of the function, for the error message
  * @throws ClusterError `INVALID_ARGUMENT`
  */
 export function checkScenario(call: string, scenario: Scenario): void {
@@ -148,7 +148,7 @@ function isAscending([min, max]: readonly number[]): boolean {
   return Number(min) <= Number(max)
 }
 
-/** Creates the error of a scenario that cannot be loaded, or is none. */
+/** Creates the error for a scenario that cannot be loaded or is invalid. */
 export function invalidScenario(problem: string, cause?: unknown): ClusterError {
   const error = invalidArgument('explore', [`scenario: ${problem}`])
   return cause === undefined ? error : new ClusterError(error.code, error.message, { cause })

@@ -20,7 +20,7 @@ export interface SeedCounts {
   readonly faults: ReadonlyMap<string, number>
   /** The sums of what the runs have counted. */
   readonly census: Counts
-  /** Each mistake as the lowest seed has it, so that the report does not depend on the threads. */
+  /** Each mistake from its lowest seed, so that the report does not depend on the threads. */
   readonly mistakes: ReadonlyMap<string, ExploreWarning & { readonly seed: number }>
 }
 
@@ -42,7 +42,7 @@ const CALL_FATES: Readonly<Record<string, string>> = {
   lose: 'lost',
   delay: 'delayed',
 }
-/** Messages that are words may each have a name of their own. */
+/** Bounds the situations, because every string message may have a name of its own. */
 const SITUATIONS_MAX = 200
 
 /** Adds the counts of two sets of seeds. */
@@ -69,7 +69,7 @@ function sum(
   return result
 }
 
-/** Returns the counts as `explore` reports them, in an order that does not depend on the threads. */
+/** Returns the counts as `explore` reports them, in an order independent of the threads. */
 export function coverageOf({ situations, checks }: SeedCounts): Readonly<Record<string, number>> {
   const entriesOf = (counts: ReadonlyMap<string, number>): (readonly [string, number])[] =>
     [...counts].toSorted(([a], [b]) => (a < b ? -1 : 1))
@@ -112,7 +112,7 @@ interface Cause {
 /** Notes the situations of one run. */
 export class RunCoverage {
   readonly #situations = new Set<string>()
-  /** In whose round each node acts now; absent: its own. */
+  /** For each node, the node that began the round in which it now acts. Default: itself. */
   readonly #origins = new Map<Pid, Pid>()
   readonly #causes = new Map<Pid, Map<MsgId, Cause>>()
   /** When an envelope of each node's round was last received. */

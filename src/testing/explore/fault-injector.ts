@@ -92,8 +92,8 @@ export class FaultInjector implements Search {
 
   /**
    * Heals the network and the disks, resumes and restarts all processes, and resets their clocks. A
-   * process whose disk has failed is restarted, too. Delayed envelopes arrive. The plan's nodes that
-   * stay down are the exception.
+   * process whose disk has failed is restarted, too. Delayed envelopes arrive. The plan's nodes
+   * that stay down are the exception.
    */
   healAll({ down = [], isCutOff }: Plan): void {
     this.#isHealed = true
@@ -122,7 +122,7 @@ export class FaultInjector implements Search {
   }
 
   onExit(pid: Pid, cause: 'exit' | 'fault'): void {
-    // Until then, the plan decides when a process that has exited comes back.
+    // Until the healing, the plan decides when a process that has exited comes back.
     if (cause === 'exit' && !this.#isHealed) return
     const world = this.#world
     world.at(world.nowMs + SUPERVISOR_MS, () => {

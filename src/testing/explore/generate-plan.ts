@@ -94,7 +94,7 @@ export function isAimed({ envelopeFaults, fakeFaults }: Scenario): boolean {
   return Boolean(envelopeFaults) || Boolean(fakeFaults)
 }
 
-/** The processes of a service have roles, so without one of them even a correct service may fail. */
+/** A service's processes have roles, so even a correct service may fail without one of them. */
 export function minPeersOf(scenario: Scenario): number {
   // Fewer nodes may have no majority while some stay down.
   if (scenario.staysDown) return Math.max(scenario.minPeers ?? 0, peerRange(scenario)[0])

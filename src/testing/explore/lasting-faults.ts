@@ -1,4 +1,4 @@
-/** Faults that outlast the usual ones: nodes that stay down, and outages in which peers are lost. */
+/** Long-lasting faults: nodes that stay down, and outages in which peers are lost. */
 import { seededRandom } from '../../common/base/seeded-random.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import type { TimedFault } from '../simulation/faults/fault.ts'
@@ -12,13 +12,13 @@ const DOWN_SEED_OFFSET = 17 * 2 ** 40
 const OUTAGE_SEED_OFFSET = 19 * 2 ** 40
 /** The share of seeds with either fault. Most bugs show only when all nodes meet again. */
 const SHARE = 0.25
-/** A topic has a gap after 10 s, and a job has a second owner after 12 s, which then needs time to act. */
+/** The shortest outage. Topics have a gap after 10 s, and jobs a second owner after 12 s. */
 const OUTAGE_MS = 15_000
 /** Nodes have met by this time, so that they have peers to lose. */
 const MET_MS = 1_000
 /** The time with faults that a long outage needs. */
 export const OUTAGE_ROOM_MS = MET_MS + OUTAGE_MS
-/** The start of an outage is the best of so many draws. */
+/** The start of an outage is the best of this many draws. */
 const STARTS = 8
 
 /** Returns the pids of a plan, without those that are spared. */

@@ -11,12 +11,12 @@ import { hasEnvelopeFaults } from './smaller-plans.ts'
 import { keyOf } from '../values.ts'
 
 const NETWORK = 'network'
-/** Of a longer failure, only so many moments are drawn beside its faults and commands. */
+/** A diagram has at most this many moments, besides its faults and commands. */
 const MOMENTS_MAX = 200
-/** So many moments after a fault or a command are drawn with it. */
+/** This many moments after a fault or a command are drawn with it. */
 const EFFECT_MOMENTS = 3
 const COLUMNS = 100
-/** For failures that use up the plain letters and the digits. After these, a new legend begins. */
+/** Letters for when the plain letters and digits are used up. After these, a new legend begins. */
 const MORE_LETTERS = 'àáâäåçèéêëìíîïñòóôöùúûüÀÁÂÄÅÇÈÉÊËÑÒÓÔÖÙÚÛÜ'
 
 /**
@@ -39,13 +39,13 @@ export function renderFailure(
   trace: readonly TraceEvent[] = history.events,
 ): string {
   const story = storyOf(plan, history.events, trace)
-  // A service's final state is checked long after the cause, which a shrunk plan has at its beginning.
+  // A service's final state is checked long after the cause, which comes early in a shrunk plan.
   const isFinal =
     violation.check === 'assertion' || (history.calls > 0 && violation.atMs >= plan.untilMs)
   const { steps, omitted } = shortened(story.steps, MOMENTS_MAX, isFinal)
   const marks = marksOf(steps, hasEnvelopeFaults(plan)).toSorted((a, b) => a.atMs - b.atMs)
   const lanes = [NETWORK, ...Array.from({ length: plan.peers }, (_, index) => laneName(index + 1))]
-  // After the events that cause it, even if those are in the same millisecond.
+  // The violation is drawn after its causes, even if they are in the same millisecond.
   const atMs = Math.max(violation.atMs, (marks.at(-1)?.atMs ?? -1) + 1)
   const end: TimelineMark = { atMs, lane: NETWORK, meaning: violation.check, sign: '#' }
   const layout = {
@@ -133,7 +133,7 @@ function marksOf(steps: readonly Step[], mergesAnswers: boolean): readonly Timel
   })
 }
 
-/** @param mergesAnswers gives one letter to the same answer of several nodes: a quorum would fill the legend */
+/** @param mergesAnswers gives equal answers of several nodes one letter, to shorten the legend */
 function describerOf(steps: readonly Step[], mergesAnswers: boolean): (message: Message) => string {
   const answerKeyOf = ({
     envelopes: [{ sent, text, hits }, other],

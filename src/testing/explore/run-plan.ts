@@ -44,7 +44,7 @@ export interface PlanOutcome extends PlanRun {
   readonly lostCommands: number
   /** Whether the run got so far that the trace of its checks completed. */
   readonly isComplete: boolean
-  /** The mistake that is the violation of a strict run, if one is. */
+  /** The mistake that made a strict run fail, if any. */
   readonly mistake: ExploreWarning | undefined
 }
 
@@ -52,7 +52,7 @@ export interface PlanOutcome extends PlanRun {
 export interface PlanRunOptions {
   readonly keepTrace?: boolean
   /**
-   * If the scenario has `envelopeFaults` or `fakeFaults`, further faults are aimed at the run and added to this list.
+   * Collects the faults that `envelopeFaults` or `fakeFaults` aim at the run while it goes on.
    * The plan of the result includes them, and gives the same run without this option.
    */
   readonly aims?: TimedFault[]
@@ -122,7 +122,7 @@ export function* planRun(
     if (aims !== undefined && scenario.envelopeFaults && !isInRounds(scenario, plan.seed))
       aimAt(world, scenario, plan, aims)
     for (const { atMs, fault } of plan.faults.filter(inTime)) {
-      // What a protocol sends to itself at its start is already under way.
+      // Envelopes that a protocol sends to itself at its start are already under way.
       if (atMs === 0 && fault.type === 'envelope') injector.inject(fault)
       else if (!isForOneCall(fault)) world.at(atMs, () => injector.inject(fault))
     }

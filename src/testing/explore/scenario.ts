@@ -37,8 +37,8 @@ export interface Scenario<
    */
   readonly minPeers?: number | undefined
   /**
-   * A `Protocol`, or an `AsyncProtocol` if `async` is set. `local` is a `SimulatedLocal`. The type is
-   * loose for callers, so that the field can also be used as either kind.
+   * A `Protocol`, or an `AsyncProtocol` if `async` is set. `local` is a `SimulatedLocal`. The type
+   * is loose for callers, so that the field can also be used as either kind.
    */
   readonly protocol: <Given extends SimulatedLocal = any>(
     node: ClusterNode,
@@ -52,8 +52,8 @@ export interface Scenario<
   readonly async?: boolean | undefined
   /**
    * Fails the search for each warning of its report, such as a `TypeError` in a handler or a fake
-   * that is never called. `allow` accepts warnings by name. The trace of each `check` also completes
-   * before the verdict, so that `count` and `toArray` work. Default: false.
+   * that is never called. `allow` accepts warnings by name. The trace of each `check` also
+   * completes before the verdict, so that `count` and `toArray` work. Default: false.
    */
   readonly strict?: boolean | { readonly allow: readonly string[] } | undefined
   readonly limits?: OptionalFields<Limits & FormerLimits> | undefined
@@ -97,8 +97,8 @@ export interface Scenario<
   /**
    * For a protocol whose safety does not depend on time. Some seeds then run in rounds: before a
    * command, the network may split anew and a node's timer may fire early. Disks also stall before
-   * power failures. An early timer breaks a correct lease, so pass `['disk-stall']` if you have one.
-   * It needs `envelopeFaults`. Default: false.
+   * power failures. An early timer breaks a correct lease, so pass `['disk-stall']` if you have
+   * one. It needs `envelopeFaults`. Default: false.
    */
   readonly timingFaults?: boolean | readonly ('timeout' | 'disk-stall')[] | undefined
   /**

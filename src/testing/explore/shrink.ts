@@ -50,7 +50,7 @@ export interface ShrinkOptions {
 /** Watches shrinking in real time. */
 export interface ShrinkProgress {
   nowMs(): number
-  /** Told of each run, with the size of the smallest failure so far. Shrinking waits for the result. */
+  /** Called for each run with the size of the smallest failure. Shrinking awaits the result. */
   shrinking(runs: number, events: number): Promise<unknown> | undefined
 }
 
@@ -86,7 +86,7 @@ const STARTS_MAX = 3
 const IDLE_STEPS_MAX = 300
 /** Number of additional runs for polishing, and to find out which outputs matter. */
 const POLISH_RUNS_MAX = 500
-/** So few faults are removed as quickly one by one. */
+/** With at most this many faults, removing them one by one is as quick as by sort. */
 const FEW_FAULTS = 8
 /** The part of `seconds` by which each stage ends. */
 const STAGE_ENDS = { patterns: 0.1, starts: 0.25, search: 0.8, polish: 0.92, outputs: 1 }
@@ -120,7 +120,7 @@ class Shrinker {
   readonly #cache = new Map<string, FailingRun | undefined>()
   /** Patterns of the outputs that the check needs to fail. Undefined: not known yet. */
   #patterns: ReadonlySet<string> | undefined
-  /** Set if the checks may judge the final state: the run that every smaller one must be as fair as. */
+  /** The original run, if the checks may judge the final state. Smaller runs must be as fair. */
   #original: PlanOutcome | undefined
   /** Set if a check of the final state fails without any command, and so may expect them all. */
   #commandCount: number | undefined
@@ -345,7 +345,7 @@ class Shrinker {
     return starts.toSorted((a, b) => cost(a) - cost(b)).slice(0, STARTS_MAX)
   }
 
-  /** Removes all faults of a sort at once: a style may have duplicated hundreds of envelopes in vain. */
+  /** Removes all faults of a sort at once: a style may add hundreds of irrelevant duplicates. */
   *#fewerSorts(start: FailingRun): Runs<FailingRun> {
     let best = start
     for (const sortOf of start.run.plan.faults.length > FEW_FAULTS ? FAULT_SORTS : []) {

@@ -193,7 +193,7 @@ export function hasEnvelopeFaults({ faults }: Plan): boolean {
   return faults.some(({ fault }) => fault.type === 'envelope' || fault.type === 'isolate')
 }
 
-/** Yields plans in which one fault on an envelope or a call has a shorter or rounder delay, or is armed at 0. */
+/** Yields plans in which one envelope or call fault has a simpler delay, or is armed at time 0. */
 export function* plainerEnvelopeFaults(plan: Plan): Iterable<Plan> {
   for (const [index, { atMs, fault }] of plan.faults.entries()) {
     if (fault.type !== 'envelope' && fault.type !== 'call') continue

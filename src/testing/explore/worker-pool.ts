@@ -4,7 +4,7 @@ import { ClusterError, type ErrorCode } from '../../common/model/cluster-error.t
 import { Worker } from 'node:worker_threads'
 import { isUnknownExtension } from './load-scenario.ts'
 
-/** The seeds `firstSeed` to `firstSeed + seeds - 1`. A worker gets no seeds at its end. */
+/** The seeds `firstSeed` to `firstSeed + seeds - 1`. A worker's last range is empty. */
 export interface SeedRange {
   readonly firstSeed: number
   readonly seeds: number

@@ -17,8 +17,8 @@ const OPTIONS = { optional: { withinMs: numberFrom({ min: 0, max: 2 ** 40 }) } }
 
 /**
  * Checks that each call of `recordCalls` is answered once the faults have ended, unless its process
- * has crashed or is in `plan.down`. It also requires that some call is answered, in a search under any seed, so that a
- * scenario without a working client does not pass.
+ * has crashed or is in `plan.down`. It also requires that some call is answered, in a search under
+ * any seed, so that a scenario without a working client does not pass.
  *
  * ```ts
  * checks: (world, plan) => answersEveryCall(world, plan)

@@ -1,20 +1,20 @@
 /**
- * Linearizability of a register whose writes all differ. The general search takes exponential time for
- * the dozens of calls that wait during an outage. Here each read names its write, so it is enough that
- * no two values must each come before the other (Gibbons and Korach, "Testing Shared Memories", 1997).
+ * Linearizability of a register whose writes all differ. The general search is exponential in the
+ * calls that wait during an outage. Here each read names its write, so it is enough that no two
+ * values must each precede the other (Gibbons and Korach, "Testing Shared Memories", 1997).
  */
 import { type Observable, defer, mergeMap } from 'rxjs'
 import type { TraceEvent } from '../../node/recording/trace-event.ts'
 import { textOf } from '../values.ts'
 import { type TracedCall, TracedCalls, describeCall } from './record-calls.ts'
 
-/** Of the write of a value and its reads: the call that ended first, and the one that began last. */
+/** The call that ended first and the call that began last, among a value's write and reads. */
 interface Zone {
   first: TracedCall | 'initial'
   last?: TracedCall
 }
 
-/** A check for `world.check` over calls with the inputs `{ type: 'read' }` and `{ type: 'write', value }`. */
+/** Checks the calls whose inputs are `{ type: 'read' }` and `{ type: 'write', value }`. */
 export function linearizableUniqueWrites(trace: Observable<TraceEvent>): Observable<string> {
   return defer(() => {
     const calls = new TracedCalls()

@@ -23,7 +23,7 @@ export class NodeTime {
   readonly #clock = new VirtualClock()
   readonly #microtasks: (() => void)[] = []
   readonly #wakeUps = new Map<number, Subscription>()
-  /** The times for which the scheduler was not asked, because it was idle. */
+  /** The times of the wake-ups that were not scheduled, because the scheduler was idle. */
   readonly #suspended = new Set<number>()
   #busyMs: number
   #isRunning = false
@@ -85,7 +85,7 @@ export class NodeTime {
     close()
     this.runDue(this.nowMs + CLOSE_MS)
     if (isInRun) finishAsapWork()
-    // Such as the report of `CLOSED` by a subscriber without an error handler.
+    // Cancels wake-ups and what the closing has scheduled, such as an unhandled `CLOSED` error.
     for (const action of [...actions])
       if (!others.has(action) || WAKE_UPS.has(action)) action.unsubscribe()
   }
@@ -98,7 +98,7 @@ export class NodeTime {
     this.#wakeUps.set(atMs, action)
   }
 
-  /** What one action of the test has sent arrives before the next one, as with a Subject. */
+  /** Messages from one action of the test arrive before its next action, as with a Subject. */
   #moveToFront(wakeUp: Subscription | undefined): void {
     const actions: Subscription[] = this.#scheduler.actions
     if (wakeUp === undefined || actions[0] === wakeUp) return

@@ -112,7 +112,7 @@ function warnOfAsyncHandlers(): HandlerObserver {
   }
 }
 
-/** A replica sets its timers on the test's scheduler, where they would keep `flush` going for ever. */
+/** A replica sets its timers on the test's scheduler, where they would never let `flush` end. */
 function limitReplicas(nodes: readonly ClusterNode[], time: NodeTime, limitMs: number): () => void {
   const findHost = (): ClusterNode | undefined =>
     nodes.find((node) => replicasOfNode(node).byGroup.size > 0)
@@ -132,7 +132,7 @@ function limitReplicas(nodes: readonly ClusterNode[], time: NodeTime, limitMs: n
   }
 }
 
-/** Calls back before each `flush` and `schedule`, and at the end of the present `run`, or else of the next `flush`. */
+/** Hooks each `flush` and `schedule`. `onEnd` follows this `run`, or else the next `flush`. */
 function aroundFlush(
   scheduler: TestScheduler,
   onFlush: () => void,

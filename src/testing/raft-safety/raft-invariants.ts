@@ -13,7 +13,7 @@ import type { RaftMessage } from '../../raft/consensus/raft/raft-message.ts'
 import { type Index, type Term, lastIndexOf } from '../../raft/consensus/raft/raft-log.ts'
 import { voteResult } from '../../raft/consensus/raft/quorum.ts'
 
-/** What a disk has reported as durable. */
+/** The state that a disk has reported as durable. */
 interface DiskModel {
   readonly replicaId: number
   term: Term
@@ -41,18 +41,18 @@ export class RaftInvariants {
   readonly #votes = new Map<string, Pid>()
   readonly #disks = new Map<Pid, DiskModel>()
   /**
-   * What disks had before they lost some of it. Acknowledgements of that may arrive later, and a
-   * recovering replica votes for no log that lacks it.
+   * The state of each disk before it lost data. Acknowledgements of that data may arrive later, and
+   * a recovering replica votes for no log that lacks it.
    */
   readonly #lost = new Map<Pid, DiskModel>()
-  /** What stands before each block, by its term and first index: it is the same in every log. */
+  /** Each block's preceding term and bytes, by its term and first index. All logs must agree. */
   readonly #blocks = new Map<string, string>()
   /** The replicas that a leader has asked to stand for election, and in which term. */
   readonly #orders = new Set<string>()
   /** The voters that an entry brings, by its term and index. */
   readonly #memberships = new Map<string, string>()
   readonly #commitIndex = new WeakMap<Raft, Index>()
-  /** What was committed when each read was asked. */
+  /** The highest committed index when each read was asked. */
   readonly #reads = new Map<unknown, Index>()
 
   constructor(fail: (violation: string) => void) {
@@ -69,7 +69,7 @@ export class RaftInvariants {
     if (disk === undefined) return
     this.#lost.set(pid, disk)
     this.#disks.delete(pid)
-    // Another life of the replica may write anew what it alone had.
+    // After its restart, the replica may rewrite the blocks that no other disk has.
     const others = [...this.#disks.values()]
     for (const key of this.#blocks.keys()) {
       const [term, first] = key.split('/').map(Number)
@@ -160,7 +160,7 @@ export class RaftInvariants {
     }
   }
 
-  /** Election safety, and leader completeness: it has what was committed in earlier terms. */
+  /** Election safety, and leader completeness: a leader has the commits of all earlier terms. */
   #checkLeader(raft: Raft, nowMs: number): void {
     const { pid, role, term, log, recovering } = raft
     if (role !== 'leader') return

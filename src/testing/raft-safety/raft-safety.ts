@@ -96,7 +96,7 @@ class GroupChecks {
   /** The outcome of the command at each index, and its session and number. */
   readonly #outcomes = new Map<number, string>()
   readonly #commands = new Map<string, number>()
-  /** What the state of each replica contains. */
+  /** The last index that each replica's state includes. */
   readonly #appliedIndex = new Map<Pid, Index>()
 
   readonly #disks = new Set<number>()
@@ -120,7 +120,7 @@ class GroupChecks {
     return this
   }
 
-  /** A replica has a past that was not seen. */
+  /** Switches to the checks for a group whose earlier steps were not observed. */
   beginLate(): void {
     this.#late ??= new LateInvariants(this.#fail)
   }

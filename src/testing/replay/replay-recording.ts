@@ -104,7 +104,7 @@ export function replayRecording(
     }
     world.stop()
   })
-  // What the node sends to itself is the protocol's doing, so it is compared among the sends.
+  // Envelopes to the node itself come from the protocol, so they are compared as sends.
   const isFromPeer = (event: NodeTraceEvent): event is ReceivedEvent =>
     isReceived(event) && event.from !== recording.pid
   const inbox = compare(events, world.trace, isFromPeer, (event) => {

@@ -33,7 +33,7 @@ export class ScriptedPeer {
   readonly #channels = new Map<string | undefined, Mailbox | undefined>()
   readonly #kill: () => void
 
-  /** @param endpoint that of the replayed node */
+  /** @param endpoint the endpoint of the replayed node */
   constructor(
     process: SimProcess,
     network: MemoryNetwork,
@@ -81,7 +81,7 @@ export class ScriptedPeer {
     this.#process.runAs(() => outbox.next(envelope))
   }
 
-  /** Ends its process at once. */
+  /** Ends the peer's process at once. */
   crash(): void {
     this.#process.die()
     this.#kill()

@@ -45,7 +45,7 @@ const NETWORK: Rule = {
 /**
  * Checks the options of a simulation.
  *
- * @param call the name of the function, which stands in the message
+ * @param call the name of the function, for the error message
  * @throws ClusterError `INVALID_ARGUMENT`
  */
 export function checkSimulationOptions(call: string, options: SimulationOptions): void {

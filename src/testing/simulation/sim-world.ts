@@ -52,7 +52,7 @@ const CLOSE_TIMEOUT_MS = 20_000
 /** Virtual time is finite: waiting without an end would never return. */
 export const MILLISECONDS: Rule = numberFrom({ min: 0, max: Number.MAX_SAFE_INTEGER })
 
-/** A search judges `sometimes` over all its runs, and its plans may have faults that hit nothing. */
+/** A search judges `sometimes` over all its runs, and allows faults that hit nothing. */
 export interface Search {
   /** Applies a fault that an envelope has set off, unless it cannot happen now. */
   inject(fault: Fault): void
@@ -168,7 +168,7 @@ export class SimWorld implements World {
    */
   start(onBegin: () => void = () => undefined): void {
     if (this.#options.connected !== true) onBegin()
-    // Without `started`, by which checks recognise a restart.
+    // The start events omit `started`, by which checks recognise a restart.
     const recording = this.trace.subscribe((event) => {
       if (event.type !== 'started' && this.#options.connected !== true)
         this.#startEvents.push(event)

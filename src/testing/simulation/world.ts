@@ -43,8 +43,8 @@ export interface SimulatedLocal extends Local {
   /** Adds an `output` event to the trace. It works at any time, also while the process starts. */
   readonly output: (value: unknown) => void
   /**
-   * Sets the state that the page of a failure shows for this process, beside what it has saved. Pass
-   * a value whenever it changes, or once a function that returns it. No check sees it.
+   * Sets the state that the page of a failure shows for this process, beside what it has saved.
+   * Pass a value whenever it changes, or once a function that returns it. No check sees it.
    */
   readonly report: (state: unknown) => void
 }

@@ -1,6 +1,6 @@
 /**
- * The faults of `timingFaults`. A search in rounds, after Twins (Bano et al., 2021), picks a leader and
- * a split of the network for each command. Rounds are so short that no natural timeout comes between.
+ * The faults of `timingFaults`. A search in rounds, after Twins (Bano et al., 2021), picks a leader
+ * and a split of the network for each command. Rounds are too short for a natural timeout.
  */
 import { seededRandom } from '../../../common/base/seeded-random.ts'
 import type { Pid } from '../../../common/model/pid.ts'
@@ -68,7 +68,7 @@ export function arrangeRounds(scenario: Scenario, plan: Plan): Plan {
     )
   }
   const elect = (pid: Pid): void => {
-    // A candidate needs a majority, and learns the least if the former leader is not in it.
+    // Leave the candidate a majority. It learns the least from one without the former leader.
     if (isolated.length > 0 || random() < odds.split)
       isolate(
         sideOf(

@@ -5,22 +5,22 @@
 import { type Random, seededRandom } from '../../../common/base/seeded-random.ts'
 import type { Scenario } from '../scenario.ts'
 
-/** What `envelopeFaults` may list. */
+/** The kinds that `envelopeFaults` may list. */
 export const ENVELOPE_KINDS: readonly string[] = ['drop', 'duplicate', 'delay', 'reorder', 'self']
-/** What `timingFaults` may list. */
+/** The kinds that `timingFaults` may list. */
 export const TIMING_KINDS: readonly string[] = ['timeout', 'disk-stall']
 const PROCESS_KINDS: readonly string[] = ['crash', 'power-off', 'pause']
 const SEED_OFFSET = 5 * 2 ** 40
 
 /**
- * When a held envelope arrives: once another round has passed, just ahead of the next message of its
- * name to its receiver, after a random time, or at once.
+ * When a held envelope arrives: once another round has passed, just ahead of the next message of
+ * its name to its receiver, after a random time, or at once.
  */
 export type Release = 'after-round' | 'ahead-of-next' | 'timed' | 'at-once'
 
 /** The tactics of a seed. A number is a probability unless it says otherwise. */
 export interface Tactics {
-  /** From which part of the time with faults on they apply, so that some runs begin in peace. */
+  /** The fraction of the fault period before the tactics apply, so that some runs begin calmly. */
   readonly start: number
   /** Whether what a node sends to itself is hit like any other envelope. */
   readonly hitsSelf: boolean
@@ -48,15 +48,15 @@ export interface Tactics {
   readonly jitter: number
   /** A process is hit when an envelope arrives. */
   readonly strike: number
-  /** That process is the sender; otherwise the receiver. */
+  /** A strike hits the envelope's sender; otherwise its receiver. */
   readonly strikesSender: number
   /** Only the bridge is hit, so that the rivals see their rounds through. */
   readonly strikesBridgeOnly: boolean
-  /** That process stays away or paused for long; otherwise it restarts at once. */
+  /** A struck process stays away or paused for long; otherwise it restarts at once. */
   readonly outage: number
   /** `withhold` and `strike` apply to the messages of a name. */
   readonly names: number
-  /** After this many messages of a kind, faults on them become rarer: heartbeats would take them all. */
+  /** Faults get rarer after this many messages of a kind, or heartbeats would take them all. */
   readonly patience: number
   /** Whether the first commands of two nodes are moved together. */
   readonly hasRivals: boolean
@@ -77,7 +77,7 @@ export function oneOfFrom(random: Random): OneOf {
 
 /** The styles, each with its share of the seeds. */
 const STYLES: readonly (readonly [number, (oneOf: OneOf) => Partial<Tactics>])[] = [
-  // Two majorities share one node, which restarts whenever it has answered, or whose answers repeat.
+  // Two majorities share one node, which restarts after each answer, or whose answers repeat.
   [
     0.24,
     (oneOf) => ({

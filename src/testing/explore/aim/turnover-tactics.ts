@@ -11,7 +11,7 @@ export type Moment = 'unheard' | 'unanswered' | 'answered'
 
 /** The tactics of a seed. A number is a probability unless it says otherwise. */
 export interface TurnoverTactics {
-  /** Whether the seed follows its other style until a node sends heartbeats, and so seems to lead. */
+  /** Whether the seed follows its other style until a node sends heartbeats, as a leader does. */
   readonly needsLeader: boolean
   /** News with cargo gets its sender hit. */
   readonly cargo: number
@@ -19,13 +19,13 @@ export interface TurnoverTactics {
   readonly answers: number
   /** Any other kind of news is among those that get their sender hit. */
   readonly kinds: number
-  /** The sender loses its power while its news is under way, and the isolation moves to a receiver. */
+  /** The sender loses power while its news is in flight, and the isolation moves to a receiver. */
   readonly forget: number
   /** Otherwise the isolation moves to the sender, at one of these moments. */
   readonly moments: readonly Moment[]
   /** The isolated node also restarts, and so stops leading. */
   readonly restart: number
-  /** The isolation then stays for up to this part of the time with faults. */
+  /** The isolation then stays for up to this fraction of the fault period. */
   readonly dwell: number
   /** Whether some node is isolated from the start, so that the others are a bare majority. */
   readonly startsIsolated: boolean
@@ -71,7 +71,7 @@ export function* seedsLike(scenario: Scenario, seed: number): Generator<number, 
   for (let other = 1; ; other++) if (styleOf(other) === styleOf(seed)) yield other
 }
 
-/** Returns the tactics of a seed and its further random numbers; undefined if it has no such style. */
+/** Returns a seed's tactics and its random source; undefined if it has no turnover style. */
 export function turnoverOf(
   scenario: Scenario,
   seed: number,

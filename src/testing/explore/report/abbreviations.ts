@@ -1,4 +1,4 @@
-/** Shortens long values so that what tells them from their likes stays visible. */
+/** Shortens long values but keeps the parts in which similar values differ. */
 import { escapeText } from '../../../common/base/escape-text.ts'
 import { withUndefined } from '../../values.ts'
 

@@ -23,8 +23,8 @@ export interface TracedEnvelope {
 }
 
 /**
- * Returns the envelope of each send, arrival and hit among the events. The library's handshakes have
- * none.
+ * Returns the envelope of each send, arrival and hit among the events. The library's handshakes
+ * have none.
  *
  * @param trace the whole run, which has the earlier parts of a packet and the names of calls
  */
@@ -48,7 +48,7 @@ export function envelopesOf(
     } else if (event.type === 'received') {
       const { from, pid, msgId, channel } = event
       envelope = byContent.get(`${from} ${pid} ${msgId} ${textOf(event)}`)
-      // Its send was before the trace began.
+      // The envelope may have been sent before the trace began.
       if (channel !== FLOW_CHANNEL)
         envelope ??= envelopeOf({ ...event, type: 'sent', pid: from, to: pid })
       envelope?.arrivals.push(event)

@@ -1,4 +1,4 @@
-/** Finds the events of a run that only repeat: heartbeats, their answers and their timers, and polling. */
+/** Finds a run's repetitive events: heartbeats, their answers and timers, and polling. */
 import type { Pid } from '../../../common/model/pid.ts'
 import type { TraceEvent } from '../../../node/recording/trace-event.ts'
 import { fateOf, isLostToIsolation } from '../../simulation/envelopes/message-name.ts'
@@ -10,12 +10,12 @@ import { FLOW_CHANNEL } from '../../../common/model/channel.ts'
 
 /** A shorter series is drawn whole: the bug may be that something happens three times. */
 const SERIES_MIN = 4
-/** What a node does this soon after an event, with a save between, is taken for its reaction. */
+/** A node's action this soon after an event counts as its reaction. This allows for one save. */
 const REACTION_MS = 5
-/** Without faults and with a delay of 1 ms, nodes have exchanged their offers well within this time. */
+/** Without faults and with a delay of 1 ms, nodes exchange their offers well within this time. */
 const START_MS = 50
 
-/** What a diagram leaves out. */
+/** The events that a diagram leaves out. */
 export interface Folding {
   readonly idle: ReadonlySet<TraceEvent>
   /** For the first send or output of a series, the number of those that are left out. */
@@ -84,7 +84,7 @@ export function foldIdleRounds(
   return { idle, repeats }
 }
 
-/** Of what an isolation loses again and again, only the first tells anything. */
+/** Returns whether an isolation dropped the envelope. Only the first such loss is drawn. */
 function isLost(item: Item | undefined): boolean {
   return item?.envelope?.hits.some(isLostToIsolation) === true
 }
@@ -195,7 +195,7 @@ function pollingIn(events: readonly TraceEvent[]): readonly TraceEvent[] {
   return found
 }
 
-/** Returns the events of the offers that nodes exchange at the start, if they are many and all arrive. */
+/** Returns the events of the nodes' initial offers, if there are many and all arrive. */
 export function firstOffersIn(
   envelopes: ReadonlyMap<TraceEvent, TracedEnvelope>,
 ): readonly TraceEvent[] {
@@ -217,7 +217,7 @@ export function firstOffersIn(
   return offers.flatMap(({ sent, arrivals }) => [sent, ...arrivals])
 }
 
-/** Returns the timers that led only to idle events, and the middle of a series that led to nothing. */
+/** Returns the timers that led only to idle events, and the middle of a series without effect. */
 function idleTimersIn(
   events: readonly TraceEvent[],
   envelopes: ReadonlyMap<TraceEvent, TracedEnvelope>,

@@ -81,7 +81,7 @@ function textOf(state: unknown): string {
   }
 }
 
-/** Reads a durable state, or a log with its entries by index. Of any other file it gives the size. */
+/** Returns a durable state, a log's entries by index, or the size of any other file. */
 function contentOf(name: string, bytes: Uint8Array): unknown {
   const state = name.endsWith('.state') ? stateIn(bytes) : undefined
   if (state !== undefined) return state

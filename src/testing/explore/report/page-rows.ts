@@ -12,9 +12,9 @@ export interface Row {
   readonly kind: Step['kind'] | 'save' | 'violation'
   readonly atMs: number
   readonly pids: readonly Pid[]
-  /** What stands in the diagram: a word in bold, and the rest. */
+  /** The text in the diagram: a word in bold, and the rest. */
   readonly label: readonly [name: string, rest: string]
-  /** What stands above the value while the row is selected. */
+  /** The heading above the value while the row is selected. */
   readonly title: string
   readonly json?: unknown
   /** Of an arrival or a hit: the send that an arrow comes from. */
@@ -25,7 +25,7 @@ export interface Row {
   changes: number
 }
 
-/** An envelope that takes longer has its name at its arrival, too. */
+/** An envelope that arrives more than this many rows after its send is named again there. */
 const PROMPT_ROWS = 8
 
 /** Merges the steps with the saves of the nodes. */

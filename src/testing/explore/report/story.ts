@@ -57,7 +57,7 @@ export interface Story {
   readonly hidesOffers: boolean
 }
 
-/** Tells these events of a trace, and the commands of the plan. */
+/** Turns the given events of a trace, and the commands of the plan, into steps. */
 export function storyOf(
   plan: Plan,
   events: readonly TraceEvent[],

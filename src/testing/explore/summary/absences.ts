@@ -3,13 +3,13 @@ import { DECLARED_FAKES } from '../../simulation/async/fakes/fake.ts'
 import type { Counts, ExploreWarning, Subject } from '../../simulation/census/counts.ts'
 import type { Scenario } from '../scenario.ts'
 
-/** Faults alone may explain why fewer commands or calls than this have all come to nothing. */
+/** With fewer commands or calls than this, faults alone may explain why none succeeded. */
 const ATTEMPTS_MIN = 5
 
 /** Numbers by outcome. */
 export type Outcomes = Readonly<Record<string, number>>
 
-/** Returns the names of a subject in alphabetical order, each with its outcomes that have occurred. */
+/** Returns a subject's names in alphabetical order, each with the outcomes that occurred. */
 export function rowsOf(counts: Counts, subject: Subject): (readonly [string, Outcomes])[] {
   const byName = ([a]: readonly [string, unknown], [b]: readonly [string, unknown]): number =>
     a < b ? -1 : 1
@@ -115,8 +115,8 @@ export function* absencesIn(
 }
 
 /**
- * A fake at module level may belong to another scenario. It counts as this one's if a run has touched
- * it, or if the text of `protocol` has its name as an identifier.
+ * A fake at module level may belong to another scenario. It counts as this one's if a run has
+ * touched it, or if the text of `protocol` has its name as an identifier.
  */
 function uncalledFakes(counts: Counts, { protocol, async }: Scenario): readonly string[] {
   const code = String(protocol).replaceAll(/(['"]).*?\1|\/\/.*/g, '')

@@ -19,8 +19,8 @@ export interface ExploreReport {
   /** For each method of a fake, its calls by outcome: `ok`, an error, or by a fault `failed` or `lost`. */
   readonly fakes: Readonly<Record<string, Readonly<Record<string, number>>>>
   /**
-   * The calls of `recordCalls` or `registerWorkload`, if any was answered. The messages are all those
-   * between nodes, heartbeats included. The latency is in virtual time, under the faults.
+   * The calls of `recordCalls` or `registerWorkload`, if any was answered. The messages are all
+   * those between nodes, heartbeats included. The latency is in virtual time, under the faults.
    */
   readonly calls?:
     | {
@@ -42,7 +42,7 @@ export interface ExploreReport {
 
 const COLUMNS = 100
 const LABEL_COLUMNS = 12
-/** A row of the text lists at most so many names. The data has all. */
+/** A row of the text lists at most this many names. The data has all. */
 const LISTED_MAX = 16
 
 const HOW_TO_LOSE_A_PEER = [

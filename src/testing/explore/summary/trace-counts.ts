@@ -15,7 +15,7 @@ const OF_FRAMES = /^(drop|duplicate|reorder|delay) [\d~]/
 export class TraceCounts {
   readonly #census: Census
   readonly #untilMs: number
-  /** Since when each link that has been up between two running processes is not; undefined if it is. */
+  /** The links that have been up between running processes. `sinceMs` is when a link failed. */
   readonly #links = new Map<string, { readonly ends: readonly Pid[]; sinceMs?: number }>()
   /** When each open call of `recordCalls` began, by its node and number. */
   readonly #calledMs = new Map<string, number>()
@@ -47,7 +47,7 @@ export class TraceCounts {
       this.#endLinks(event.atMs, event.pid)
   }
 
-  /** @returns whether a node has been without a living peer for so long that it gives that peer up */
+  /** @returns whether a node was cut off from a running peer for long enough to give it up */
   end(nowMs: number): boolean {
     this.#endLinks(nowMs)
     this.#census.count('run', 'calls', 'messages', this.#messages)

@@ -55,8 +55,8 @@ export interface RegisterWorkloadOptions<Output = unknown> {
     | ((output: Output) => { readonly index: number; readonly command: unknown } | undefined)
     | undefined
   /**
-   * For a protocol that keeps the register itself: extracts the answer to a call of this node from an
-   * output, if it has one. A read before the first write has the value undefined or null.
+   * For a protocol that keeps the register itself: extracts the answer to a call of this node from
+   * an output, if it has one. A read before the first write has the value undefined or null.
    */
   readonly answerOf?:
     ((output: Output) => { readonly id: number; readonly value?: unknown } | undefined) | undefined
@@ -195,7 +195,7 @@ function callOf({ name, args }: PlanCommand): RegisterCall {
   return name === 'read' ? { id, type: 'read' } : { id, type: 'write', value: id }
 }
 
-/** Returns the state machine of one process. It skips a call that a retry has put into the log again. */
+/** Returns the state machine of one process, which skips the duplicates that retries cause. */
 function registerMachine(): (command: unknown) => Answer | undefined {
   const applied = new Set<number>()
   let value: number | undefined

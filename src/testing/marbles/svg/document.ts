@@ -28,7 +28,7 @@ const NAME_SIZE = 13
 const NAME_GAP = 34
 const TITLE: TextStyle = { size: 16, line: 23, face: 'title', classes: 'h i' }
 const REMARK: TextStyle = { size: 13, line: 19, face: 'prose', classes: 'r s' }
-/** What the nodes of a cluster run. */
+/** The style of the text that says what the nodes of a cluster run. */
 const CLUSTER_CALL: TextStyle = { size: 12, line: 19, face: 'code', classes: 'y s' }
 const CALL_BOX = { size: 13.5, line: 20, padding: 11, gap: 10 }
 const NODE_GAP = 8
@@ -128,7 +128,7 @@ function capitalized(title: string): string {
     : title
 }
 
-/** Where everything is, and the places of faults on a lane. */
+/** The geometry of a picture, and the places of faults on a lane. */
 interface Fitting {
   readonly geometry: LaneGeometry
   readonly bandsFor: (row: LaneRow) => readonly FaultBand[]

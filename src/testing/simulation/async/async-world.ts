@@ -134,7 +134,7 @@ export class AsyncSimWorld extends SimWorld implements AsyncWorld {
       yield* this.#passTime(Math.max(this.nowMs, this.expectedMs))
     } else yield* this.#passTime(Math.max(this.nowMs, this.settledMs))
     this.waits.check()
-    // The nodes stay open: closing them would fail the calls of an application that cannot be stopped.
+    // The nodes stay open: the application cannot be stopped, and closing would fail its calls.
     this.conclude()
     this.checkEvent()
     this.traceChecks.complete()

@@ -16,7 +16,7 @@ import { warnsOfEachRejection, watchEventLoop, watchQueues } from './node-queues
 import { onFilledOutside } from './package-state.ts'
 import { forwardSavedReferences } from '../time/saved-references.ts'
 
-// Now, because the packages that are imported next save these functions.
+// This runs on import, because packages that are imported later save references to the globals.
 forwardSavedReferences(onFilledOutside)
 
 const A_BODY: Rule = {
@@ -72,7 +72,7 @@ export function runAsyncWorld<T>(
       runtime.setImmediate(() => drive(world, world.live(body), resolve, reject))
     })
   const result = lastRun.then(run)
-  // Without the result, which may hold the whole world. The caller gets the error.
+  // `lastRun` drops the result, which may hold the whole world. The caller gets the error.
   lastRun = result.then(nothing, nothing)
   return result
 }

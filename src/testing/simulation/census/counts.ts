@@ -1,4 +1,4 @@
-/** What runs have counted, as plain data that threads can exchange and add up. */
+/** The counts of runs, as plain data that threads can exchange and add up. */
 
 /** Something in a test that looks wrong. */
 export interface ExploreWarning {
@@ -8,7 +8,7 @@ export interface ExploreWarning {
   readonly remedy: string
 }
 
-/** What is counted. The subject `run` has figures of a whole run. */
+/** The kinds of things that are counted. The subject `run` has figures of a whole run. */
 export type Subject =
   | 'command'
   | 'output'

@@ -7,7 +7,7 @@ import type { TraceEvent } from '../../../node/recording/trace-event.ts'
 import type { Census } from '../census/census.ts'
 import { describeThrown } from '../time/call-site.ts'
 
-/** What `first`, `last`, `single` and `elementAt` throw if the trace ends without a match. */
+/** The errors of `first`, `last`, `single` and `elementAt` if the trace ends without a match. */
 const NO_MATCH = /^(Empty|NotFound|ArgumentOutOfRange)Error$/
 
 const READ_COUNTERS = new WeakMap<object, (by?: number) => void>()
@@ -26,7 +26,7 @@ interface Host {
   violate(check: string, detail: string, cause?: unknown): void
 }
 
-/** What a check emits at completion counts only in a strict run: `debounceTime` emits then too. */
+/** A value emitted at completion fails only a strict run, as `debounceTime` emits then too. */
 export class TraceChecks {
   isComplete = false
   readonly #host: Host

@@ -27,7 +27,7 @@ import { simTransport } from '../network/sim-transport.ts'
 /** A running process with its node; a restart creates another one. */
 export interface NodeInstance {
   readonly process: SimProcess
-  /** In an async simulation, the application may replace it with a node of its own. */
+  /** In an async simulation, the application may replace this node with its own. */
   readonly node: ClusterNode
   readonly config: NodeConfig
   /** The scheduler of the protocol, which traces its timers. */

@@ -8,8 +8,8 @@ import { fileURLToPath } from 'node:url'
 const FRAMES_MAX = 40
 
 /**
- * The folder of this library, whose own calls are allowed, as stacks show it. In a bundle, its files
- * are those of the user, and only the promise of `close()` needs to be recognised.
+ * The folder of this library, whose own calls are allowed, as stacks show it. In a bundle, its
+ * files are those of the user, and only the promise of `close()` needs to be recognised.
  */
 const OWN = [
   CLOSE_PROMISE,

@@ -10,24 +10,24 @@ export interface TimedProcess {
   readonly random: Random
   readonly alive: boolean
   readonly paused: boolean
-  /** Its monotonic clock, in milliseconds. */
+  /** The process's monotonic clock, in milliseconds. */
   readonly nowMs: number
-  /** Its wall clock, in milliseconds since the start of the simulation. */
+  /** The process's wall clock, in milliseconds since the start of the simulation. */
   readonly wallMs: number
   /** Runs `work` as this process: now, after its resume, or never if it is dead. */
   run(work: Work): void
   at(atMs: number, work: Work): Timer
-  /** Its monotonic clock as the protocol reads it, which the fault `timeout` moves ahead. */
+  /** The monotonic clock as the protocol reads it, which the fault `timeout` moves ahead. */
   readonly protocolMs: number
   protocolAt(atMs: number, work: Work): Timer
   microtask(work: Work): void
-  /** Returns whether it is a process of the simulation with this queue. */
+  /** Returns whether the process belongs to the simulation with this queue. */
   isOf(microtasks: MicrotaskQueue): boolean
 }
 
 /** The microtask queue of Node.js, in an async simulation. */
 export interface NativeQueue {
-  /** Whether it may have work. */
+  /** Whether the queue may have work. */
   readonly isPending: boolean
   enqueue(work: () => void): void
   /** Receives an exception that would end a real process. */
@@ -52,7 +52,7 @@ export class MicrotaskQueue {
 
   /** Queues `work` to run after the current event, as `process` or as the test itself. */
   enqueue(work: Work, process?: TimedProcess): void {
-    // Behind the continuations that are pending, as in production.
+    // The work runs after the pending continuations, as in production.
     if (this.native?.isPending === true) this.native.enqueue(bound(work, process))
     else this.#queue.push(process, work)
   }

@@ -7,9 +7,9 @@
 
 /** A scheduled piece of work. */
 export interface Timer {
-  /** In milliseconds. */
+  /** When the work is due, in milliseconds. */
   readonly atMs: number
-  /** Prevents it from running; no effect after it has run. */
+  /** Prevents the work from running; no effect after it has run. */
   cancel(): void
 }
 
@@ -36,7 +36,7 @@ export function runWork(work: Work): void {
 export abstract class ScheduledTask implements Timer {
   /** Set by the clock. */
   atMs = 0
-  /** The clock while it is pending; undefined before, after its run, and when cancelled. */
+  /** The task's clock, which is set only while the task is pending. */
   clock: { onCancelled(): void } | undefined = undefined
 
   abstract run(): void
@@ -80,7 +80,7 @@ export class VirtualClock {
   #nowMs = 0
   #nextSequence = 0
 
-  /** In milliseconds, from 0. */
+  /** The current time in milliseconds, from 0. */
   get nowMs(): number {
     return this.#nowMs
   }
@@ -166,7 +166,7 @@ export class VirtualClock {
     let at = index
     while (at > 0) {
       const parent = ((at - 1) / CHILDREN) | 0
-      // At the same moment the later one stays below.
+      // If two tasks are due at the same moment, the one scheduled later stays below.
       if (atMs >= (moments[parent] as number)) break
       heap[at] = heap[parent] as ScheduledTask
       moments[at] = moments[parent] as number

@@ -89,10 +89,10 @@ const OPTION_RULES: Readonly<Record<string, Rule>> = {
  * await db.set('stock', 5) // in a simulated process
  * ```
  *
- * A call from a process waits for a seeded time, takes effect, and waits again for its answer. Faults
- * can fail it, lose its answer, delay it, or stop its caller in between. It is a `call` event in the
- * trace. A function among its arguments runs as the process that passed it, and never after its crash.
- * Calls from the test and from checks take effect at once.
+ * A call from a process waits for a seeded time, takes effect, and waits again for its answer.
+ * Faults can fail it, lose its answer, delay it, or stop its caller in between. It is a `call`
+ * event in the trace. A function among its arguments runs as the process that passed it, and never
+ * after its crash. Calls from the test and from checks take effect at once.
  *
  * @param name names the fake in faults, traces and diagrams
  * @param target the object, or a function that creates it once in each run, for all processes
@@ -161,7 +161,7 @@ function wrap(
       has: (_, key) => key in targetOf(),
       set: (_, key, value) => Reflect.set(targetOf(), key, value),
       get(own, key) {
-        // What `await`, a logger or a test runner asks of any object.
+        // `await`, loggers and test runners read these keys from any object.
         if (typeof key === 'symbol' || key === 'then' || key in own) return Reflect.get(own, key)
         const value: unknown = Reflect.get(targetOf(), key)
         running.fakes?.noteFake(settings.name)

@@ -38,15 +38,15 @@ interface Delivery {
   run?: () => void
 }
 
-/** What the fakes know of a process. */
+/** The state that the fakes keep for one process. */
 interface Client {
   /** The function that stands for each of its callbacks, so that `off` finds what `on` got. */
   readonly callbacks: WeakMap<AnyFunction, AnyFunction>
-  /** By the name of the fake, whose callbacks arrive in order. */
+  /** The pending callbacks, by the name of their fake. Each fake's callbacks arrive in order. */
   readonly deliveries: Map<string, Delivery[]>
   /** Rejects the promises of its callbacks that have not finished. */
   readonly unfinished: Set<(error: Error) => void>
-  /** By method, so that one call more or less does not change the waits of the others. */
+  /** One random source per method, so that an extra call does not change other methods' waits. */
   readonly randoms: Map<string, Random>
 }
 
@@ -207,7 +207,7 @@ export class SimFakes {
     const key = `${leg} ${name}`
     if (!randoms.has(key))
       randoms.set(key, seededRandom(crc32(`${this.#world.seed} ${pid} ${restarts} ${key}`)))
-    // Mostly short, and in whole milliseconds, as diagrams show them.
+    // Waits are mostly short, and in whole milliseconds, as diagrams show them.
     const waitMs = Math.ceil((randoms.get(key) as Random)() ** 2 * settings.latencyMs)
     this.#world.calls.pass({ leg, name, pid, args, allowed: settings.faults }, waitMs, arrive)
   }
@@ -256,7 +256,7 @@ export class SimFakes {
     return copied
   }
 
-  /** Returns the callback's result, or a promise that rejects if the process ends before it has one. */
+  /** Returns the callback's result, or a promise that rejects if the process ends first. */
   #callBack(call: Call, callback: AnyFunction, holder: unknown, args: unknown[]): unknown {
     if (running.fakes !== this) return undefined
     const { process, settings, name } = call
@@ -317,7 +317,7 @@ export class SimFakes {
   #hangUp(process: SimProcess): void {
     const { clock } = this.#world
     const { unfinished } = this.#clientOf(process)
-    // Not at once: a queue that delivers again at each failure must let time pass.
+    // Wait 1 ms, or a queue that redelivers after each failure would never let time pass.
     clock.at(clock.nowMs + 1, () => {
       const error = Object.assign(new Error(`process ${process.pid} has ended`), {
         code: 'ECONNRESET',
