@@ -25,7 +25,7 @@ export interface Placement {
   readonly offer: Offer
   startMs: number
   readonly timeoutMs: number
-  /** How long the call has waited for a slot; undefined if it is never shed. */
+  /** How long the call has waited for a slot, up to its timeout; undefined if it is never shed. */
   readonly waitedMs: number | undefined
   readonly isKeyed: boolean
   /** Only a stream is ever accepted. */
@@ -68,7 +68,7 @@ export class CallResults {
       offer,
       startMs: nowMs,
       timeoutMs,
-      waitedMs: call.isSheddable ? call.waitedMs : undefined,
+      waitedMs: call.isSheddable ? Math.min(call.waitedMs, timeoutMs) : undefined,
       isAccepted: false,
       isKeyed,
       isCounted: false,

@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { CallResults, type Outcome } from '../../../../src/services/flow/streams/call-results.ts'
 import { Offer } from '../../../../src/services/flow/streams/offer.ts'
 import type { Outliers } from '../../../../src/services/flow/streams/outliers.ts'
+import { isStale } from '../../../../src/services/flow/streams/shedding.ts'
 import { recordOf, setupOf } from './offers.ts'
 
 const START_MS = 1_000
@@ -182,4 +183,14 @@ describe('a stream', () => {
     alone.accepted()
     expect([judge(300), alone.judge(300)]).toEqual([['success 250'], ['']])
   })
+})
+
+it('a call that is sent long after its timeout, as after a stall, does not turn shedding off', () => {
+  const { results, place } = setUp()
+  const { timeoutMs } = place('request')
+  for (const share of [0.9, 0.9, 0.9, 0.9, 2, 0.9, 0.9]) {
+    const placement = place('request', { isSheddable: true, waitedMs: share * timeoutMs })
+    results.ended(placement, 'timed-out', START_MS + 0.1 * timeoutMs)
+  }
+  expect(isStale(results.shedding, 0.9 * timeoutMs, timeoutMs, START_MS + 0.1 * timeoutMs)).toBe(true)
 })
