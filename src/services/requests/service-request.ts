@@ -15,7 +15,7 @@ import type { Attempts, History } from '../flow/streams/call-setup.ts'
 import type { ServiceId } from '../flow/streams/service-id.ts'
 import { isClusterError } from '../../common/model/cluster-error.ts'
 import type { Envelope, ReplyError } from '../../common/model/envelope.ts'
-import { timeoutWithin } from '../../common/handlers/call-signal.ts'
+import { timeoutWithin, untilAborted } from '../../common/handlers/call-signal.ts'
 import { traceCall } from '../../common/handlers/trace-calls.ts'
 import type { FlowRequest } from '../../common/ports/flow-port.ts'
 
@@ -83,7 +83,7 @@ export function serviceRequest(
   return defer(() => {
     const attempts: Attempts = { left: maxAttempts }
     let tried = 0
-    const called = attempt(attempts).pipe(
+    const called = untilAborted(attempt(attempts), request.signal).pipe(
       catchError((error: Error) => {
         const isNewProvider = tried < (tried = attempts.tried?.size ?? 0)
         if (mayRepeat(error, request, attempts, isNewProvider)) throw error
@@ -103,10 +103,11 @@ export function serviceRequest(
 /** @param isNewProvider whether the request has failed at this provider for the first time */
 function mayRepeat(
   error: Error,
-  { target, idempotent }: ServiceRequest,
+  { target, idempotent, signal }: ServiceRequest,
   { left }: Attempts,
   isNewProvider: boolean,
 ): boolean {
+  if (timeoutWithin(Infinity, signal) === 0) return false
   if (isClusterError(error, 'NOT_SERVED', 'OVERLOADED')) return true
   if (isClusterError(error, 'PEER_DOWN', 'REQUEST_TIMEOUT')) return idempotent && left > 0
   if (!isClusterError(error, 'REMOTE_ERROR') || typeof target === 'number') return false
