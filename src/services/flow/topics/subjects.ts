@@ -19,14 +19,12 @@ export const A_PATTERN: Rule = {
   accepts: (value) => A_TEXT.accepts(value) && PATTERN.test(value as string),
 }
 
-/** Returns whether the tokens of a pattern match a subject, or all subjects of another pattern. */
-export function covers(tokens: readonly string[], other: string): boolean {
-  const others = other.split('.')
+/** Returns whether the tokens of a pattern match a subject. */
+export function covers(tokens: readonly string[], subject: string): boolean {
+  const others = subject.split('.')
   if (tokens.at(-1) === '>' ? others.length < tokens.length : others.length !== tokens.length)
     return false
-  return tokens.every(
-    (token, at) => token === '>' || token === others[at] || (token === '*' && others[at] !== '>'),
-  )
+  return tokens.every((token, at) => token === '>' || token === others[at] || token === '*')
 }
 
 class TrieNode<T> {
