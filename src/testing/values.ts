@@ -96,10 +96,9 @@ function writeObject(
     if (isBoxedPrimitive(value)) return inner(fields.valueOf())
     if (isOpaque(value)) return inner(onOpaque(value))
   }
-  const keys = Object.keys(value)
+  const keys = Object.keys(value).filter((key) => !isKey || fields[key] !== undefined)
   let text = ''
   for (const key of isKey && keys.length > 1 ? keys.sort() : keys) {
-    if (isKey && fields[key] === undefined) continue
     text += `${text === '' ? '' : ','}${JSON.stringify(key)}:${inner(fields[key])}`
   }
   return keys.length === 1 && TAG.test(keys[0] as string) ? `{"$object":{${text}}}` : `{${text}}`

@@ -25,6 +25,7 @@ describe('the same value', () => {
     [Buffer.of(1), Uint8Array.of(1)],
     [{ toJSON: () => 1, cache: 1 }, { toJSON: () => 1, cache: 2 }],
     [ring(1), ring(1)],
+    [{ $set: { a: 1 }, $unset: undefined }, { $set: { a: 1 } }],
   ])('%o equals %o', (a, b) => expect(isSame(a, b)).toBe(true))
 
   it('tells all of these apart', () => {
