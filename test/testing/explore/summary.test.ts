@@ -113,7 +113,26 @@ describe('strict', () => {
   })
 })
 
+it('a failure is drawn although the receiver has added a private object to its message', async () => {
+  const { failure } = await search({
+    ...BASE,
+    protocol: (node, _local, commands) => {
+      commands.subscribe(() => node.outbox.next({ pid: 2, msg: { type: 'job' } }))
+      return node.inbox.pipe(rx.map(({ msg }) => Object.assign(msg as object, { abort: new AbortController() })))
+    },
+    checks: (world) => world.check('no job', (trace) => trace.pipe(rx.filter(({ type }) => type === 'output'), rx.map(() => 'a job'))),
+  })
+  expect(failure?.marbles).toContain('"type":"job"')
+})
+
 describe('a warning', () => {
+  it('is not searched for in the rows of a fake that only a check reads', async () => {
+    const get = vi.fn()
+    const db = fake('db', { rows: [Object.defineProperty({}, 'total', { get, enumerable: true })] })
+    await simulateAsync({ peers: 1 }, (world) => world.always('one row', () => db.rows.length === 1))
+    expect(get).not.toHaveBeenCalled()
+  })
+
   it('names an instance that escapes its fake, until it is wrapped as the warning says', async () => {
     const db = fake('db', () => ({ users: new Set(), since: new Date(), orders: fake('db.orders', new Set()) }))
     await simulateAsync({ peers: 1 }, async (world) => {

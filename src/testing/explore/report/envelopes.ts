@@ -82,5 +82,5 @@ function envelopeOf(sent: SentEvent, flow?: readonly object[]): TracedEnvelope |
 }
 
 function textOf({ channel, msg, error, headers }: SentEvent | ReceivedEvent): string {
-  return keyOf([channel, msg, error, headers])
+  return keyOf(jsonOf([channel, msg, error, headers]))
 }

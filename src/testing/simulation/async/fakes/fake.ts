@@ -166,8 +166,8 @@ function wrap(
         const value: unknown = Reflect.get(targetOf(), key)
         running.fakes?.noteFake(settings.name)
         if (hasMethods(value)) return wrap(`${path}.${key}`, () => value, settings, immediateKeys)
-        const escaped = immediateKeys.has(key) ? undefined : instanceIn(value, `${path}.${key}`)
-        if (escaped !== undefined) running.fakes?.noteEscape(escaped)
+        if (!immediateKeys.has(key))
+          running.fakes?.noteEscape(() => instanceIn(value, `${path}.${key}`))
         if (typeof value !== 'function') return value
         if (!methods.has(key)) methods.set(key, methodOf(key))
         return methods.get(key)

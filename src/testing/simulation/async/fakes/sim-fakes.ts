@@ -81,9 +81,10 @@ export class SimFakes {
     this.#world.census.count('fake', name, 'calls', 0)
   }
 
-  /** Notes that the running code has read a field whose methods are not wrapped. */
-  noteEscape(path: string): void {
-    if (this.#world.microtasks.process === undefined) return
+  /** Notes an unwrapped instance in a field that a process has read. Checks skip the search. */
+  noteEscape(findPath: () => string | undefined): void {
+    const path = this.#world.microtasks.process && findPath()
+    if (path === undefined) return
     const field = path.slice(path.lastIndexOf('.') + 1)
     this.#world.census.noteHidden({
       name: `${path} escapes its fake`,
