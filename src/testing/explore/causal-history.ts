@@ -77,7 +77,7 @@ export function annotate(trace: readonly TraceEvent[]): readonly AnnotatedEvent[
         annotatedEvents.push({
           event,
           outputName: outputName(event.pid, restarts, index),
-          pattern: patternOf(event.value),
+          pattern: textOf(event.value).replaceAll(/\d+/g, '0'),
         })
         break
       }
@@ -190,8 +190,4 @@ const NOT_RENDERED: ReadonlySet<string> = new Set(['link', 'peers', 'dead', 'clo
 
 function isRendered(event: NodeTraceEvent): boolean {
   return !NOT_RENDERED.has(event.type)
-}
-
-function patternOf(value: unknown): string {
-  return textOf(value).replaceAll(/\d+/g, '0')
 }

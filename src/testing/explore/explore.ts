@@ -204,14 +204,10 @@ export async function explore(options: ExploreOptions): Promise<Exploration> {
 /** Returns why a search fails although every seed has passed, if it does. */
 function absenceOf(
   { strict }: Scenario,
-  report: ExploreReport,
+  { seeds, text, warnings }: ExploreReport,
   counts: SeedCounts,
 ): Absence | undefined {
-  const {
-    seeds,
-    text,
-    warnings: [first],
-  } = report
+  const [first] = warnings
   if (strict && first !== undefined)
     return { check: first.name, detail: first.problem, evidence: `\n\n${text}` }
   const [check] = [...counts.checks].find(([, count]) => count === 0) ?? []

@@ -76,10 +76,7 @@ export function reportOf(
     ...(calls && { calls }),
     commands: table('command', ({ sent = 0, taken = 0 }) => ({ sent, taken })),
     outputs: table('output', ({ all = 0 }) => all),
-    handlers: table('handler', (all) => {
-      const { replies: _, ...outcomes } = all
-      return { ok: 0, ...outcomes }
-    }),
+    handlers: table('handler', ({ replies: _replies, ...outcomes }) => ({ ok: 0, ...outcomes })),
     fakes: table('method', (outcomes) => ({ ok: 0, ...outcomes })),
     faults: table('fault', ({ all = 0 }) => all),
     seedsWithLostPeer: situations.get('peer lost') ?? 0,
