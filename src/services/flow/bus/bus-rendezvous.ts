@@ -19,9 +19,12 @@ const POLLS_MAX = 200
 
 /** The search for the listeners of one topic. */
 interface Search {
+  readonly topic: string
   readonly life: Subscription
   /** Undefined once the listeners are connected. */
   kept: { readonly message: Published; isHeard: boolean }[] | undefined
+  /** The number of messages for which there was no room. */
+  dropped: number
   isWanted: boolean
 }
 
@@ -94,10 +97,14 @@ export class BusRendezvous implements Rendezvous, RecordIndex {
   }
 
   keep(message: Published): boolean {
-    if (this.#keptBytes >= this.#mesh.limits.bufBytes) return false
+    const search = this.#searches.get(message.topic)
+    if (this.#keptBytes >= this.#mesh.limits.bufBytes) {
+      if (search !== undefined) search.dropped++
+      return false
+    }
     this.#keptBytes += sizeOf(message)
     const entry = { message, isHeard: false }
-    this.#searches.get(message.topic)?.kept?.push(entry)
+    search?.kept?.push(entry)
     // The own listeners are known, and one that subscribes later must not get it.
     entry.isHeard = this.#sender.send(message, this.#mesh.self)
     return true
@@ -120,7 +127,7 @@ export class BusRendezvous implements Rendezvous, RecordIndex {
     const isSettled = (pid: Pid): boolean =>
       this.#connected.has(`${pid} ${name}`) || this.#mesh.peers.get(pid)?.isReachable !== true
     const life = new Subscription(() => this.#searches.delete(name))
-    const search: Search = { life, kept: [], isWanted: true }
+    const search: Search = { topic: name, life, kept: [], dropped: 0, isWanted: true }
     this.#searches.set(name, search)
     life.add(this.#bus.follow('listener', name, this))
     const found = this.#bus.loaded({ kind: 'listener', name }).pipe(
@@ -141,6 +148,8 @@ export class BusRendezvous implements Rendezvous, RecordIndex {
       const isSent = this.#sender.send(message, 'peers')
       if (!isSent && !isHeard) this.#counters.unheard++
     }
+    if (search.dropped > 0) this.#sender.reportDropped(search.topic, search.dropped)
+    search.dropped = 0
     search.kept = undefined
     if (!search.isWanted) search.life.unsubscribe()
     if (this.#onFound !== undefined) this.whenFound(this.#onFound)

@@ -103,8 +103,11 @@ export class Publishers implements Feature, TopicSender {
     return nodes.length > 0
   }
 
-  reportDropped(topic: string, count: number, to: Association): void {
-    if (this.#nodes.has(topic)) this.#queues.get(to)?.drop(topic, count)
+  reportDropped(topic: string, count: number, to?: Association): void {
+    if (!this.#nodes.has(topic)) return
+    for (const node of to ? [to] : this.#queues.keys()) {
+      if (!this.rendezvous.isStale(node.pid)) this.#queues.get(node)?.drop(topic, count)
+    }
   }
 
   uses(pid: Pid): boolean {

@@ -18,8 +18,8 @@ export interface Published {
 export interface TopicSender {
   /** @param only the one node that is to get it, or all but this one @returns whether any listens */
   send(message: Published, only?: Association | 'peers'): boolean
-  /** Tells a node that it has missed messages, if it listens to the topic. */
-  reportDropped(topic: string, count: number, to: Association): void
+  /** Tells one node, or all, that it has missed messages, if it listens to the topic. */
+  reportDropped(topic: string, count: number, to?: Association): void
 }
 
 /** A new publisher knows no listener, so its first messages are kept until it does. */

@@ -4,7 +4,7 @@ import { BehaviorSubject, NEVER, Subject, mergeMap, of, range, switchMap } from 
 import { expect, it } from 'vitest'
 import * as rx from '../../../../src/index.ts'
 import type { World } from '../../../../src/testing.ts'
-import { News, Numbers, Online, Work, cluster, upTo, viewOf } from '../cluster.ts'
+import { AnyNews, News, Numbers, Online, Work, cluster, upTo, viewOf } from '../cluster.ts'
 import { withBus } from '../simulated-bus.ts'
 import { onBus } from './on-bus.ts'
 
@@ -208,4 +208,17 @@ it('probes a provider twice a second, only while a call without grace is open', 
     world.as(1, () => impatient.subscription?.unsubscribe())
     world.run(50)
     expect([probes(), patient.end]).toEqual([0, 'open'])
+  }))
+
+it('tells listeners of the first messages that did not fit while they were being found', () =>
+  onBus((on) => {
+    const listeners = [1, 2].map((pid) => {
+      const gaps: rx.Missed[] = []
+      return { gaps, ...on(pid, (node) => rx.listen(node, AnyNews, '>', { missed: (gap) => gaps.push(gap) }), 500) }
+    })
+    on(1, (node) => node.deadLetters)
+    const large = new Uint8Array(200_000)
+    on(1, (node) => of(...upTo(400).map(() => large)).pipe(rx.publish(node, AnyNews, 'a')), 5_000)
+    const known = listeners.map(({ values, gaps }) => gaps.reduce((sum, { count = 0 }) => sum + count, values.length))
+    expect(known).toEqual([400, 400])
   }))
