@@ -1,5 +1,5 @@
 /** The creation function `request`. */
-import { catchError, defer, Observable, throwError } from 'rxjs'
+import { catchError, defer, Observable, tap, throwError } from 'rxjs'
 import type { MonoTypeOperatorFunction, SchedulerLike, Subscriber } from 'rxjs'
 import type { Random } from '../../common/base/seeded-random.ts'
 import {
@@ -25,7 +25,7 @@ import type { Mailbox } from '../../common/ports/mailbox.ts'
 import type { AnySchema, InputOf, OutputOf } from '../../common/ports/schema.ts'
 import { A_DEFINITION, type RequestDefinition } from './request-definition.ts'
 import { A_REQUESTING_MAILBOX } from '../../common/handlers/mailbox-rules.ts'
-import { A_SIGNAL, untilAborted } from '../../common/handlers/call-signal.ts'
+import { A_SIGNAL, timeoutWithin, untilAborted } from '../../common/handlers/call-signal.ts'
 import { rawMailboxOf } from '../../common/handlers/raw-mailbox.ts'
 import { RequestAttempts } from './request-attempts.ts'
 import { type RetryBackoffOptions, retryBackoff } from '../../operators/retry-backoff.ts'
@@ -343,7 +343,11 @@ function send(
     subscriber.add(attempts)
     if (subscriber.closed) return
     if (retryOperator === undefined) return attempts.begin(subscriber)
-    const all = new Observable<never>((attempt) => attempts.begin(attempt)).pipe(retryOperator)
+    const attempt = new Observable<never>((one) => attempts.begin(one))
+    const endIfLate = (error: unknown): void => {
+      if (timeoutWithin(Infinity, options.signal) === 0) subscriber.error(error)
+    }
+    const all = untilAborted(attempt, options.signal).pipe(tap({ error: endIfLate }), retryOperator)
     subscriber.add(all.subscribe({ error: (error) => subscriber.error(error) }))
   }
   const start = (subscriber: Subscriber<Envelope>): void => {

@@ -89,16 +89,18 @@ it.each([true, false])('an inner call inherits the deadline and the cancellation
 )
 
 it.each([
-  ['an attempt', 5_000],
-  ['the wait for a retry', 350],
-])('a request to oneOf is not repeated once the deadline has passed during %s', (_, timeoutMs) =>
+  ['oneOf', 'an attempt', 5_000],
+  ['oneOf', 'the wait for a retry', 350],
+  ['a pid', 'an attempt', 5_000],
+  ['a pid', 'the wait for a retry', 350],
+])('a request to %s is not repeated once the deadline has passed during %s', (to, _, timeoutMs) =>
   cluster((on) => {
     const contexts = provide(on)
     let signal!: AbortSignal
     on(2, (node) => rx.handle(node, Outer, (_msg, __, context) => ((signal = context.signal), 0), { offer: true }))
     on(1, (node) => rx.request(node, rx.oneOf(), Outer, 0, { timeoutMs: 500 }), 100)
-    const options = { signal, timeoutMs, idempotent: true, retry: { count: 9, baseMs: 100, jitter: 0 } }
-    const inner = on(2, (node) => rx.request(node, rx.oneOf(), Work, 4_000, options), 1_000)
+    const options = { signal, timeoutMs, ...(to === 'oneOf' && { idempotent: true }), retry: { count: 9, baseMs: 100, jitter: 0 } }
+    const inner = on(2, (node) => rx.request(node, to === 'oneOf' ? rx.oneOf() : 3, Work, 4_000, options), 1_000)
     expect([inner.end, contexts.length]).toEqual(['REQUEST_TIMEOUT', 1])
   }),
 )
