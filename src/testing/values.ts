@@ -20,8 +20,13 @@ type Known = WeakMap<object, string>
  * @throws ClusterError `INVALID_ARGUMENT` for an object with only private fields, unless `onOpaque`
  *   is given
  */
-export function keyOf(value: unknown, onOpaque: OnOpaque = refuse, known?: Known): string {
-  return write(value, true, onOpaque, [], known)
+export function keyOf(value: unknown, onOpaque: OnOpaque = refuse): string {
+  return write(value, true, onOpaque, [])
+}
+
+/** Like `keyOf`, but the order of an object's keys counts, because a model's `step` may read it. */
+export function stateKeyOf(state: unknown, onOpaque: OnOpaque, known: Known): string {
+  return write(state, false, onOpaque, [], known)
 }
 
 /** Compares two values by `keyOf`. */

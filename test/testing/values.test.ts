@@ -77,3 +77,16 @@ it('an answer keeps its value if the process changes that object later', () => {
     expect(members.size).toBe(3)
   })
 })
+
+it("a model may keep a queue in the order of its state's keys", () => {
+  const model = {
+    initial: {},
+    step: (state: object, input: string, answer?: { output: string }) => {
+      if (input !== 'oldest') return { ...state, [input]: true }
+      return Object.keys(state)[0] === answer?.output ? state : undefined
+    },
+  }
+  const puts = ['a', 'b'].map((input, start) => ({ input, output: '', start, end: 5 }))
+  const verdicts = ['a', 'b', 'c'].map((output) => linearizable([...puts, { input: 'oldest', output, start: 7, end: 8 }], model).verdict)
+  expect(verdicts).toEqual(['yes', 'yes', 'no'])
+})

@@ -22,7 +22,7 @@ export interface Operation<Input = unknown, Output = unknown> {
 /**
  * Describes how an object behaves when operations run one at a time. States are immutable values:
  * `step` returns a new state, and two states with the same content are considered equal. The order
- * of keys, and of the items of a Map or Set, does not count.
+ * of the items of a Map or Set does not count, so keep a queue in an array.
  *
  * ```ts
  * const counter: Model<number, 'add' | 'get', number> = {

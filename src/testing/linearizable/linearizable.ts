@@ -16,8 +16,8 @@ const CONFIGURATIONS_MAX = 5_000_000
 const STEPS_PER_TURN = 20_000
 
 /**
- * Checks whether a history is linearizable, meaning that its operations can be put in an order in
- * which every answer is correct, and every operation that ended before another began comes first
+ * Checks whether a history is linearizable. That means that its operations can be put in an order
+ * in which every answer is correct, and every operation that ended before another began comes first
  * (Herlihy and Wing, "Linearizability: A Correctness Condition for Concurrent Objects", TOPLAS
  * 12(3), 1990).
  *

@@ -4,7 +4,7 @@
  * Source: Wing and Gong, "Testing and Verifying Concurrent Objects", JPDC 17, 1993; with the memory
  * of visited configurations of Lowe, "Testing for Linearizability", CCPE 29(4), 2017.
  */
-import { keyOf } from '../values.ts'
+import { stateKeyOf } from '../values.ts'
 import type { Model, Operation } from './history.ts'
 
 /** The end of a search; undefined where it has only used up its turn. */
@@ -214,7 +214,7 @@ export class Search<State, Input, Output> {
   }
 
   #idOf(state: State): number {
-    const text = keyOf(state, this.#nameOpaque, this.#texts)
+    const text = stateKeyOf(state, this.#nameOpaque, this.#texts)
     const known = this.#stateIds.get(text)
     if (known !== undefined) return known
     this.#stateIds.set(text, this.#stateIds.size)

@@ -28,7 +28,7 @@ const asapTurn = () => firstValueFrom(timer(0, asapScheduler).pipe(timeout(1)))
 it('a store ends the run with advice, and closes', async () => {
   allowWarnings(/storage is still open/)
   const scheduler = new TestScheduler(() => {})
-  let store
+  let store!: ReturnType<typeof openStore>
   const open = () => (store = openStore(testNodes(scheduler, 1)[0], { group: 'flags', members: [1], storage: fileStorage(tempFolder()) }))
   expect(() => scheduler.run(open)).toThrow('use simulate')
   expect(await asapTurn()).toBe(0)
