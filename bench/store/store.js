@@ -28,6 +28,7 @@ export const options = {
   runs: { default: 5, about: 'how often each store is measured, in turns' },
   seconds: { default: 3, about: 'how long each number of clients is measured' },
   kills: { default: 20, min: 0, about: 'how often the leader is killed; 0: only rates' },
+  stalls: { default: 10, about: "how often the leader's disk stalls" },
   'sync-ms': { default: 2, about: 'what the slow disk adds to each sync' },
   tls: { default: false, about: 'mutual TLS on every connection, of etcd too; without NATS' },
   'warm-up': {
@@ -39,7 +40,7 @@ export const options = {
 }
 
 export async function run(
-  { runs, seconds, kills, only, tls, 'warm-up': warmUp, 'sync-ms': syncMs },
+  { runs, seconds, kills, stalls, only, tls, 'warm-up': warmUp, 'sync-ms': syncMs },
   log,
 ) {
   const names = Object.keys(SERVERS).filter(
@@ -76,7 +77,7 @@ export async function run(
       },
     ]),
   )
-  const own = OWN.includes(only) && kills > 0 ? await measureFaults({ kills, tls }, log) : {}
+  const own = OWN.includes(only) && kills > 0 ? await measureFaults({ kills, stalls, tls }, log) : {}
   return {
     name: 'store',
     tls,
@@ -138,7 +139,7 @@ async function measureStore(name, settings) {
 }
 
 /** Leaders that are killed and stopped, a large store, and many watchers. */
-async function measureFaults({ kills, tls }, log) {
+async function measureFaults({ kills, stalls, tls }, log) {
   return withServers(OWN, { isFaulty: true, tls }, async ({ server, pool }) => {
     const client = pool.start(CLIENT)
     await client.call('connect', clientView(server))
@@ -165,13 +166,16 @@ async function measureFaults({ kills, tls }, log) {
     child.kill('SIGSTOP')
     const stoppedMs = await gapAfter(5_000, `leader ${leader} stopped`)
     child.kill('SIGCONT')
-    await sleep(SETTLE_MS)
-    const next = await server.leader()
-    await client.call('gap')
-    await server.replicas.get(next).call('stall')
-    const stalledMs = await gapAfter(5_000, `disk of leader ${next} stalled`)
-    server.replicas.get(next).child.kill('SIGKILL')
-    await server.start(next)
+    const stallsMs = []
+    for (let stall = 1; stall <= stalls; stall++) {
+      await sleep(2 * SETTLE_MS)
+      const next = await server.leader()
+      await client.call('gap')
+      await server.replicas.get(next).call('stall')
+      stallsMs.push(await gapAfter(5_000, `disk of leader ${next} stalled`))
+      server.replicas.get(next).child.kill('SIGKILL')
+      await server.start(next)
+    }
     client.child.kill('SIGKILL')
     await sleep(SETTLE_MS)
     const replica = server.replicas.get(await server.leader())
@@ -185,7 +189,8 @@ async function measureFaults({ kills, tls }, log) {
     const watchersMs = Number(median(changes).toFixed(2))
     return {
       failoverMs: { median: median(failoverMs) ?? null, worst: Math.max(0, ...failoverMs) },
-      ...{ stoppedMs, stalledMs, memoryMb, watchersMs },
+      stalledMs: median(stallsMs),
+      ...{ stoppedMs, stallsMs, memoryMb, watchersMs },
     }
   })
 }
@@ -238,11 +243,11 @@ export function lines({ stores, absent, vsEtcd, vsEtcdReads, vsNats, ...own }) {
   ]
 }
 
-function ownLines({ failoverMs, stoppedMs, stalledMs, memoryMb, watchersMs }) {
+function ownLines({ failoverMs, stoppedMs, stalledMs, stallsMs, memoryMb, watchersMs }) {
   return [
     `  leader killed: ${failoverMs.median} ms without a write, at worst ${failoverMs.worst}`,
     `  leader stopped, ms: ${stoppedMs}`,
-    `  its disk stalled, ms: ${stalledMs}`,
+    `  its disk stalled: ${stalledMs} ms without a write, at worst ${Math.max(...stallsMs)}`,
     `  100,000 keys, MB: ${memoryMb}`,
     `  1,000 watchers, ms: ${watchersMs}`,
   ]
