@@ -1,2 +1,5 @@
-/** `rx-cluster/dashboard`: lets `rx-cluster dashboard` watch a node. */
+/**
+ * Lets `rx-cluster dashboard` watch a node.
+ * @module rx-cluster/dashboard
+ */
 export { type DashboardOptions, serveDashboard } from './dashboard/serve-dashboard.ts'

@@ -1,6 +1,7 @@
 /**
- * `rx-cluster/definitions`: the four `define…` functions and their types, for files that a front end
+ * The four `define…` functions and their types, for files that a front end
  * imports too. Outside Node.js, this entry point is `definitions-browser.ts`.
+ * @module rx-cluster/definitions
  */
 export {
   type PresenceDefinition,

@@ -1,4 +1,7 @@
-/** `rx-cluster/discovery`: streams of the members of a cluster, for `node.peers`. */
+/**
+ * Streams of the members of a cluster, for `node.peers`.
+ * @module rx-cluster/discovery
+ */
 export { configFile, type ConfigFileOptions } from './discovery/config-file.ts'
 export { dns, type DnsOptions, type DnsRecord } from './discovery/dns.ts'
 export type { DnsResolver, SrvRecord } from './discovery/dns-resolver.ts'

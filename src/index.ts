@@ -1,4 +1,7 @@
-/** The public API of `rx-cluster`. Importing it does not load any native addon. */
+/**
+ * The public API of `rx-cluster`. Importing it does not load any native addon.
+ * @module rx-cluster
+ */
 export { createNode } from './node/create-node.ts'
 export { openNode } from './node/open-node.ts'
 export { joinCluster } from './discovery/joining/join-cluster.ts'

@@ -1,2 +1,5 @@
-/** `rx-cluster/nats`: runs nodes over a NATS connection that the application owns. */
+/**
+ * Runs nodes over a NATS connection that the application owns.
+ * @module rx-cluster/nats
+ */
 export { natsTransport } from './node/transports/nats/nats-transport.ts'

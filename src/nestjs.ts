@@ -1,4 +1,7 @@
-/** `rx-cluster/nestjs`: a transport for NestJS microservices, and a module that owns a node. */
+/**
+ * A transport for NestJS microservices, and a module that owns a node.
+ * @module rx-cluster/nestjs
+ */
 export { ClusterClient, type ClusterClientOptions } from './nestjs/cluster-client.ts'
 export { ClusterContext } from './nestjs/cluster-context.ts'
 export { ClusterHealthIndicator } from './nestjs/cluster-health-indicator.ts'

@@ -1,2 +1,5 @@
-/** `rx-cluster/otel`: reports a node's traces and metrics to OpenTelemetry. */
+/**
+ * Reports a node's traces and metrics to OpenTelemetry.
+ * @module rx-cluster/otel
+ */
 export { type InstrumentOptions, instrument } from './otel/instrument.ts'

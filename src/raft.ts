@@ -1,4 +1,7 @@
-/** `rx-cluster/raft`: a state machine that is replicated to the disks of several nodes. */
+/**
+ * A state machine that is replicated to the disks of several nodes.
+ * @module rx-cluster/raft
+ */
 export { openReplica } from './raft/replication/open-replica.ts'
 export type {
   GroupMailbox,

@@ -1,4 +1,7 @@
-/** `rx-cluster/testing`: simulated clusters, fault exploration, marble tests, and replay. */
+/**
+ * Simulated clusters, fault exploration, marble tests, and replay.
+ * @module rx-cluster/testing
+ */
 export { simulate } from './testing/simulation/simulate.ts'
 export { simulateAsync } from './testing/simulation/async/simulate-async.ts'
 export { fake, type Fake, type FakeOptions } from './testing/simulation/async/fakes/fake.ts'

@@ -2,10 +2,11 @@
 
 const slow = (paths: readonly string[]): string[] => paths.map((path) => `test/${path}.slow.test.ts`)
 
-/** They test our scenarios, benchmarks, fault harness and CI, and not the product. */
+/** They test our scenarios, benchmarks, fault harness, API reference and CI, and not the product. */
 export const TOOLS = slow([
   '**/planted*',
   'guards/ci',
+  'docs/api-reference',
   'bench/*',
   'faults/{delivery-log,harness,proxy}',
 ])

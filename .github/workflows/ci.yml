@@ -45,3 +45,21 @@ jobs:
           cache: npm
       - run: npm ci --no-audit --no-fund
       - run: npm test
+
+  docs:
+    name: API reference
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 24
+          cache: npm
+      - run: npm ci --no-audit --no-fund
+      - run: npm run docs
+      - uses: actions/upload-artifact@v4
+        with:
+          name: api-reference
+          path: api
+          if-no-files-found: error

@@ -64,3 +64,16 @@ export function exportsOf(path: string): ReadonlyMap<string, { name: string; pat
   }
   return names
 }
+
+/** Returns the docstring of a declaration, or of its first overload, without the comment's marks. */
+export function docstringOf({ name, path }: { name: string; path: string }): string {
+  const declared = String.raw`/\*\*((?:(?!\*/)[^])*)\*/\n(?:export )?(?:declare )?\w+ ${name}\b`
+  const [, text = ''] = new RegExp(declared).exec(readFileSync(path, 'utf8')) ?? []
+  return text.replaceAll(/^ \* ?/gm, '').trim()
+}
+
+/** Returns the first sentence of a docstring, in one line. */
+export function firstSentence(docstring: string): string {
+  const [paragraph = ''] = docstring.split(/\n[\n@]/)
+  return paragraph.replaceAll('\n', ' ').replace(/(?<=\.) .*/, '').replace(/:$/, '.')
+}

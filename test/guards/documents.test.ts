@@ -2,7 +2,6 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { ENTRIES, exportsOf } from './declarations.ts'
 import { ROOT, filesBelow } from './sources.ts'
 import { DEFAULT_LIMITS, IDLE_MS } from '../../src/common/model/limits.ts'
 import { ERROR_CODES } from '../../src/common/model/cluster-error.ts'
@@ -79,21 +78,6 @@ describe('docs/reference/errors.md', () => {
       (code) => !sources.some(({ text }) => text.includes(`'${code}'`)),
     )
     expect(unused).toEqual([])
-  })
-})
-
-describe('docs/reference/exports.md', () => {
-  it('lists every export under its entry point, and nothing else', () => {
-    const listed: string[] = []
-    let entry = ''
-    for (const [, name = ''] of read('docs/reference/exports.md').matchAll(/`([^`]+)`/g)) {
-      if (name.startsWith('rx-cluster')) entry = `dist/${name.split('/')[1] ?? 'index'}.d.ts`
-      else listed.push(`${entry} ${name}`)
-    }
-    const exported = ENTRIES.flatMap((path) =>
-      [...exportsOf(join(ROOT, path)).keys()].map((name) => `${path} ${name}`),
-    )
-    expect(listed.toSorted()).toEqual(exported.toSorted())
   })
 })
 
