@@ -18,12 +18,13 @@ export function timeoutWithin(timeoutMs: number, signal: AbortSignal | undefined
 export function untilAborted<T>(
   call: Observable<T>,
   signal: AbortSignal | undefined,
+  verb: 'sent' | 'repeated' = 'sent',
 ): Observable<T> {
   if (signal === undefined) return call
   return defer(() => {
     signal.throwIfAborted()
     if (remainingMsOf(signal) !== 0) return call.pipe(takeUntil(abortionOf(signal)))
-    const message = 'the call was not sent, because the deadline of its signal has passed'
+    const message = `the call was not ${verb}, because the deadline of its signal has passed`
     throw new ClusterError('REQUEST_TIMEOUT', message)
   })
 }

@@ -347,7 +347,10 @@ function send(
     const endIfLate = (error: unknown): void => {
       if (timeoutWithin(Infinity, options.signal) === 0) subscriber.error(error)
     }
-    const all = untilAborted(attempt, options.signal).pipe(tap({ error: endIfLate }), retryOperator)
+    const all = untilAborted(attempt, options.signal, 'repeated').pipe(
+      tap({ error: endIfLate }),
+      retryOperator,
+    )
     subscriber.add(all.subscribe({ error: (error) => subscriber.error(error) }))
   }
   const start = (subscriber: Subscriber<Envelope>): void => {

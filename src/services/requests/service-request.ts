@@ -83,7 +83,7 @@ export function serviceRequest(
   return defer(() => {
     const attempts: Attempts = { left: maxAttempts }
     let tried = 0
-    const called = untilAborted(attempt(attempts), request.signal).pipe(
+    const called = untilAborted(attempt(attempts), request.signal, 'repeated').pipe(
       catchError((error: Error) => {
         const isNewProvider = tried < (tried = attempts.tried?.size ?? 0)
         if (mayRepeat(error, request, attempts, isNewProvider)) throw error

@@ -102,5 +102,6 @@ it.each([
     const options = { signal, timeoutMs, ...(to === 'oneOf' && { idempotent: true }), retry: { count: 9, baseMs: 100, jitter: 0 } }
     const inner = on(2, (node) => rx.request(node, to === 'oneOf' ? rx.oneOf() : 3, Work, 4_000, options), 1_000)
     expect([inner.end, contexts.length]).toEqual(['REQUEST_TIMEOUT', 1])
+    expect(inner.error?.message).not.toContain('not sent')
   }),
 )
