@@ -133,6 +133,7 @@ describe('a pid that is text, as that of a command line', () => {
     const refused = (message: string): unknown =>
       expect.objectContaining({ message: expect.stringContaining(message) })
     expect(() => call(node, 2, 'hi')).toThrow(refused('request(node, { pid, msg })'))
+    expect(() => call(node, library.oneOf, Definition, 'hi')).toThrow(refused('oneOf()'))
     expect(() => call(node, { pid: 2 }, Definition, 'hi')).toThrow(
       refused('outgoing: expected a peer\'s pid before the definition, got an object'),
     )

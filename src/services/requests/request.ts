@@ -65,7 +65,7 @@ const TIMEOUT_MS = 5_000
 
 const A_TARGET: Rule = {
   ...A_RECEIVER,
-  expected: "an envelope { pid, msg }, or a peer's pid followed by a definition",
+  expected: 'an envelope { pid, msg }, or a pid or oneOf() followed by a definition',
 }
 
 const A_PEER: Rule = { ...A_PID, expected: "a peer's pid before the definition" }

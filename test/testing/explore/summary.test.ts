@@ -59,6 +59,18 @@ describe('the report', () => {
     expect(report).toMatchObject({ fakes: { 'api.get': { ok: 4, failed: 2 } }, faults: { fail: 2 }, warnings: [] })
   })
 
+  it('takes a name in the protocol for a fake only if the protocol does not declare it', async () => {
+    const ledger = fake('ledger', () => new Map())
+    const verdict = async (protocol: Scenario['protocol']) => (await search({ ...BASE, async: true, strict: true, protocol })).failure?.violation.check
+    expect(await verdict((node, _, commands) => (node.pid > 2 ? rx.from(ledger.has(1)) : commands))).toBe('ledger never called')
+    expect(await verdict((_node, _local, commands) => commands.pipe(rx.map((ledger) => ledger.args)))).toBeUndefined()
+    const withVariable: Scenario['protocol'] = (_node, _local, commands) => {
+      const ledger: unknown[] = []
+      return commands.pipe(rx.map(({ args }) => ledger.push(args)))
+    }
+    expect(await verdict(withVariable)).toBeUndefined()
+  })
+
   it.each([
     [rx.interval(100), undefined],
     [rx.NEVER, 'ticks never answered'],

@@ -163,7 +163,8 @@ export class StandingJudge {
       )
     }
     if (isExcluded) {
-      return `has a folder that the group does not recognize: call change({ replace: [${pid}] })`
+      const advice = `check its path, and if the folder is lost, call change({ replace: [${pid}] })`
+      return `${HINDRANCE_TEXTS.excluded}: ${advice}`
     }
     if (status.awaited.length > 0) {
       const advice = 'start each of them with the same group and members'

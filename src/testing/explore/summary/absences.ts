@@ -6,6 +6,9 @@ import type { Scenario } from '../scenario.ts'
 /** With fewer commands or calls than this, faults alone may explain why none succeeded. */
 const ATTEMPTS_MIN = 5
 
+/** Matches the name of a declaration, and the parameters of an arrow function. */
+const BINDING = /\b(?:const|let|var|function|class)\s+\w+|(?:\w+|\([^()]*\))\s*=>/g
+
 /** Numbers by outcome. */
 export type Outcomes = Readonly<Record<string, number>>
 
@@ -116,12 +119,13 @@ export function* absencesIn(
 
 /**
  * A fake at module level may belong to another scenario. It counts as this one's if a run has
- * touched it, or if the text of `protocol` has its name as an identifier.
+ * touched it, or if the text of `protocol` uses its name without declaring it.
  */
 function uncalledFakes(counts: Counts, { protocol, async }: Scenario): readonly string[] {
   const code = String(protocol).replaceAll(/(['"]).*?\1|\/\/.*/g, '')
-  const mentioned =
-    async === true ? code.split(/\W+/).filter((word) => DECLARED_FAKES.has(word)) : []
+  const locals = new Set(code.match(BINDING)?.flatMap((binding) => binding.split(/\W+/)))
+  const isFake = (word: string): boolean => DECLARED_FAKES.has(word) && !locals.has(word)
+  const mentioned = async === true ? code.split(/\W+/).filter(isFake) : []
   const fakes = rowsOf(counts, 'fake')
   const isCalled = (name: string): boolean =>
     fakes.some(([other, { calls }]) => calls && `${other}.`.startsWith(`${name}.`))

@@ -50,6 +50,16 @@ describe('a replica', () => {
     })
   })
 
+  it('on an empty folder asks to check the path before it advises a replacement', () => {
+    simGroup({}, (group, world) => {
+      group.add(1, 'a')
+      world.inject('crash 3; disk 3 wipe; restart 3')
+      world.run(10_000)
+      expect(group.at(3).standing.value).toBe('excluded')
+      expect(group.warnings).toContainEqual(expect.stringMatching(/node 3.*check its path.*replace: \[3\]/))
+    })
+  })
+
   it.each(['alive', 'dead', 'leading'])(
     'removed while %s refuses calls until it is added',
     (how) => {
