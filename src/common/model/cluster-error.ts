@@ -86,9 +86,9 @@ export interface ErrorDetails {
 }
 
 /**
- * The only type of error that the library throws, rejects with or emits. The message says what to
- * do, and `docs/reference/errors.md` describes each code. Any function that is called with an
- * invalid argument fails with the code `INVALID_ARGUMENT`.
+ * The type of all errors that the library itself creates. The message says what to do, and
+ * `docs/reference/errors.md` describes each code. Any function that is called with an invalid
+ * argument fails with the code `INVALID_ARGUMENT`.
  *
  * As with Node.js errors, the string form and the stack trace begin with the code: `ClusterError
  * [REQUEST_TIMEOUT]: no reply from peer 2 within 300 ms`.
