@@ -2,14 +2,15 @@
  * Replicas on real disks: processes are killed, stopped, and lose their power; members are replaced,
  * and one after another is restarted, while commands go on.
  */
-import { cp, lstat, mkdir, rename, rm } from 'node:fs/promises'
+import { rename, rm } from 'node:fs/promises'
 import { freePort } from '../../harness/ports.js'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { seededRandom } from '../../dist/base/seeded-random.js'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { withDirectory } from '../../harness/temp-folder.js'
 import { withHarness } from '../common/run-harness.js'
 import { endpointAt, secretOfRun } from '../common/transport.js'
+import { copyFolders } from './copy-folders.js'
 
 /** Between two faults, and how long a process is dead or stopped. */
 const GAP_MS_MAX = 1_500
@@ -80,16 +81,11 @@ async function runRaft(harness, directory, { seconds, replicas: size, inFlight, 
   const cutPower = async () => {
     const before = new Set(acknowledged)
     const copy = join(directory, 'copy')
-    await mkdir(copy)
-    // A running replica has a socket there, its lock.
-    const filter = async (path) => !(await lstat(path)).isSocket()
-    await Promise.all(
-      members.map((pid) => cp(folderOf(pid), join(copy, `${pid}`), { recursive: true, filter })),
-    )
+    await copyFolders(members.map(folderOf), copy)
     await killAll()
     for (const pid of members) {
       await rm(folderOf(pid), { recursive: true })
-      await rename(join(copy, `${pid}`), folderOf(pid))
+      await rename(join(copy, basename(folderOf(pid))), folderOf(pid))
     }
     await rm(copy, { recursive: true })
     acknowledged = before
