@@ -22,7 +22,7 @@ server.inbox
 // A request is a stream, too: it emits one reply, or errors.
 const send = (pid: number, msg: unknown): Promise<string> =>
   firstValueFrom(
-    request(client, { pid, msg }, { timeoutMs: 200 }).pipe(
+    request(client, { pid, msg }, { timeoutMs: 2_000 }).pipe(
       map((reply) => `node ${reply.pid} replied: ${reply.msg}`),
       catchError((error: Error) => of(error.message)),
     ),

@@ -14,6 +14,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 const PIDS = { victim: 1, honest: 2, attacker: 3 }
 /** As the generated frames say. */
 const CLUSTER = 'fuzz'
+/** Keeps the attacker's own work out of the delays. On a busy host it starves the attacker. */
 const NICE = ['nice', '-n', '19']
 const BASE_SECONDS_MAX = 1
 /** The delays of the attack are those of periods of this length, too. */
@@ -51,6 +52,7 @@ class AttackRun {
   #seconds
   #tries
   #hasControl
+  #priority
   #hardened
   #keys
   #token = randomBytes(8).toString('hex')
@@ -66,6 +68,7 @@ class AttackRun {
     this.#hardened = hardened
     // Of a victim that closes, only its end is judged.
     this.#hasControl = hasControl && attack.ends === undefined
+    this.#priority = hasControl ? NICE : []
     this.#tries = tries
     this.#attack = attack
     this.#as = as
@@ -256,7 +259,7 @@ class AttackRun {
         honestKeyHex: keys && hex(keys.honest.publicKey),
         recorded: this.#recorded.toString('hex'),
       },
-      { through: NICE, mayEnd: true },
+      { through: this.#priority, mayEnd: true },
     )
   }
 

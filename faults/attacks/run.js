@@ -26,7 +26,7 @@ const OPTIONS = {
   'no-keys': { default: false, about: 'without keys' },
   as: { choices: ['outsider', 'member'], about: 'with keys: one without a key of a peer, or a peer (default: what differs)' },
   'no-hardened': { default: false, about: 'with keys: the node is not hardened, as one that binds to loopback' },
-  'no-control': { default: false, about: 'without the run against a bare ROUTER' },
+  'no-control': { default: false, about: 'without the run against a bare ROUTER, and with the attacker at normal priority' },
   list: { default: false, about: 'the attacks, and what each does' },
 }
 
@@ -96,8 +96,9 @@ async function once(attack, as, settings) {
   try {
     const row = await runAttack(attack, as, settings)
     const tried = triesOf(row.did ?? {})
-    if (tried >= (settings.tries ?? 0)) return row
-    return { ...row, problem: `only ${tried} of ${settings.tries} tries` }
+    // A spoof that was never tried has not been withstood.
+    const needed = settings.tries ?? (attack.counts ? 1 : 0)
+    return tried >= needed ? row : { ...row, problem: `only ${tried} of ${needed} tries` }
   } catch (error) {
     return { attack: attack.name, as, problem: error.stack }
   }

@@ -85,7 +85,7 @@ describe('npm run example', () => {
   it('request-and-reply: a reply, or the reason why there is none', async () => {
     expect(await outputOf('request-and-reply')).toEqual([
       'apple: node 2 replied: 3',
-      'invalid request: no reply from peer 2 within 200 ms: ' +
+      'invalid request: no reply from peer 2 within 2000 ms: ' +
         'the request was delivered, but the handler is missing or slow',
       'moon: node 2 replied: not for sale',
       expect.stringMatching(/^unknown peer: .*unknown-pid/),

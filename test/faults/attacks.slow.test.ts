@@ -1,4 +1,4 @@
-/** Two attacks by the command that runs all of them. */
+/** Attacks by the command that runs all of them. */
 import { describe, it } from 'vitest'
 import { start } from './run.ts'
 
@@ -22,10 +22,15 @@ describe('a node with keys under attack', { concurrent: true, timeout: 60_000 },
   it('accepts no member under the pid of another one, and the other loses nothing', async ({
     expect,
   }) => {
-    const { code, total } = await attack('spoofed-pid', '--as', 'member')
+    const { code, total } = await attack('spoofed-pid', '--as', 'member', '--tries', '400')
     expect(total).toMatchObject(NOTHING_WRONG)
-    expect(total.rows[0]?.did['tries']).toBeGreaterThan(0)
+    expect(total.rows[0]?.did['tries']).toBeGreaterThanOrEqual(400)
     expect(code).toBe(0)
+  })
+
+  it('has not passed a spoof that was never tried', async ({ expect }) => {
+    const { code, err } = await start(['attacks', 'spoofed-pid', '--as', 'member', '--seconds', '0.000000001', '--no-control']).ended
+    expect({ code, err }).toEqual({ code: 1, err: expect.stringContaining('only 0 of 1 tries') })
   })
 
   it('refuses an outsider in the handshake', async ({ expect }) => {
