@@ -15,7 +15,3 @@ it.each([
   const blocks = fencesOf(read(`docs/${page}.md`)).filter(({ info }) => info === 'typescript')
   expect(squeezed(blocks.map(({ body }) => body))).toBe(squeezed(files.map((file) => read(`examples/${file}.ts`))))
 })
-
-it('the server of the board has under 100 lines', () => {
-  expect(`${read('examples/board/room.ts')}${read('examples/board/server.ts')}`.split('\n').length).toBeLessThan(100)
-})

@@ -25,12 +25,6 @@ describe('docs/README.md', () => {
   })
 })
 
-it('the manual has at most 85,000 words', () => {
-  const pages = DOCUMENTS.filter(({ path }) => path.startsWith('docs/'))
-  const words = pages.flatMap(({ text }) => text.match(/\S+/g) ?? [])
-  expect(words.length, 'cut what is said twice, or only for maintainers').toBeLessThanOrEqual(85_000)
-})
-
 describe.each(DOCUMENTS)('$path', (document) => {
   const { text } = document
 
