@@ -237,11 +237,13 @@ export class Feed {
       if (host.history.has(subject)) host.history.add(entry)
       return false
     }
-    this.#marks.set(entry)
+    const isNewPublisher = this.#marks.set(entry)
     const isCurrent = host.retention.count > 1 || this.#marks.setLatest(entry)
     // The history has had this node's own entry since it was published, and may have evicted it.
     if (incarnation !== host.self.incarnation) host.history.add(entry)
-    if (!host.history.has(subject)) this.#marks.forget(subject)
+    const oldest = host.history.first(subject)
+    if (oldest === undefined) this.#marks.forget(subject)
+    else if (isNewPublisher) this.#marks.retire(oldest, this.#progress.running)
     const isGap = previous > (mark || (this.#progress.began?.get(incarnation) ?? 0))
     if (isGap) this.#report(this.#all(), { pid, reason: 'lost' })
     if (isCurrent && !entry.isClearing) host.emit(this.#all(), entry, isReplayed)

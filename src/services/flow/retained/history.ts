@@ -81,6 +81,10 @@ export class History {
     return this.#slots.has(subject)
   }
 
+  first(subject: string): Entry | undefined {
+    return this.#slots.get(subject)?.entries[0]
+  }
+
   last(subject: string): Entry | undefined {
     return this.#slots.get(subject)?.entries.at(-1)
   }

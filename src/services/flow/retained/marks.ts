@@ -1,53 +1,96 @@
-/** How far a feed has come in each publisher's entries of each subject. */
+/**
+ * How far a feed has come in each publisher's entries of each subject.
+ *
+ * Every restart is a new publisher, so a mark for each pair would grow without a limit. A mark is
+ * therefore *retired* once its publisher has gone and later entries have replaced its own. Two upper
+ * bounds then stand for it: one per subject, and one per publisher. Neither would do alone. The first
+ * would hide a new publisher with a slow clock, and the second a subject that has yet to be fetched.
+ */
 import type { Incarnation } from '../../../common/model/envelope.ts'
 import { type Entry, compareEntries } from './entry.ts'
 
-/** Every restart is a new publisher, so the oldest are forgotten. */
+/** The bounds by publisher take about 70 kB at this limit. Beyond it, the oldest are forgotten. */
 const PUBLISHERS_MAX = 1_024
 
 type Stamps = Map<Incarnation, number>
 
+interface SubjectMarks {
+  readonly stamps: Stamps
+  /** The highest of the subject's retired marks, or 0. */
+  retired: number
+  /** With one message per subject: the latest entry that has passed, of any publisher. */
+  latest: Entry | undefined
+}
+
 /** Marks outlive the entries, so that a fetch does not bring back what was emitted and then evicted. */
 export class Marks {
-  readonly #subjects = new Map<string, Stamps>()
+  readonly #subjects = new Map<string, SubjectMarks>()
   /** By publisher, the highest mark of the subjects that were forgotten. */
   #floor: Stamps | undefined
-  /** With one message per subject: the latest entry that has passed, of any publisher. */
-  readonly #latest = new Map<string, Entry>()
+  /** By publisher, the highest of its retired marks. */
+  #retired: Stamps | undefined
 
   copyFrom(other: Marks, subjects: readonly string[]): void {
     this.#floor = other.#floor && new Map(other.#floor)
+    this.#retired = other.#retired && new Map(other.#retired)
     for (const subject of subjects) {
-      const latest = other.#latest.get(subject)
-      this.#subjects.set(subject, new Map(other.#subjects.get(subject)))
-      if (latest !== undefined) this.#latest.set(subject, latest)
+      const marks = other.#subjects.get(subject)
+      if (marks) this.#subjects.set(subject, { ...marks, stamps: new Map(marks.stamps) })
     }
   }
 
-  /** Returns the stamp of the publisher's last entry of this subject that has passed, or 0. */
+  /** Returns the stamp of the publisher's last entry of this subject that has passed, or a bound. */
   of({ subject, incarnation }: Entry): number {
-    return this.#subjects.get(subject)?.get(incarnation) ?? this.#floor?.get(incarnation) ?? 0
+    const marks = this.#subjects.get(subject)
+    const stamp = marks?.stamps.get(incarnation)
+    if (stamp !== undefined) return stamp
+    const retired = Math.min(marks?.retired ?? 0, this.#retired?.get(incarnation) ?? 0)
+    return Math.max(retired, this.#floor?.get(incarnation) ?? 0)
   }
 
-  set({ subject, incarnation, stamp }: Entry): void {
-    const stamps = this.#subjects.get(subject) ?? new Map()
-    this.#subjects.set(subject, stamps)
-    raise(stamps, incarnation, stamp)
+  /** For tests: the number of publishers that have a mark of their own for a subject. */
+  sizeOf(subject: string): number {
+    return this.#subjects.get(subject)?.stamps.size ?? 0
+  }
+
+  /** @returns whether the publisher has joined others that have a mark for this subject */
+  set({ subject, incarnation, stamp }: Entry): boolean {
+    const { stamps } = this.#open(subject)
+    const former = stamps.get(incarnation)
+    stamps.set(incarnation, Math.max(stamp, former ?? 0))
+    return former === undefined && stamps.size > 1
   }
 
   /** @returns false if a later entry of the subject has passed */
   setLatest(entry: Entry): boolean {
-    const latest = this.#latest.get(entry.subject)
-    if (latest !== undefined && compareEntries(entry, latest) < 0) return false
-    this.#latest.set(entry.subject, entry)
+    const marks = this.#open(entry.subject)
+    if (marks.latest !== undefined && compareEntries(entry, marks.latest) < 0) return false
+    marks.latest = entry
     return true
   }
 
+  /** Retires the marks below a subject's oldest retained entry, except those of running publishers. */
+  retire(oldest: Entry, running: ReadonlySet<Incarnation>): void {
+    const marks = this.#open(oldest.subject)
+    for (const [incarnation, stamp] of marks.stamps) {
+      if (stamp >= oldest.stamp || running.has(incarnation)) continue
+      marks.stamps.delete(incarnation)
+      marks.retired = Math.max(marks.retired, stamp)
+      raise((this.#retired ??= new Map()), incarnation, stamp)
+    }
+  }
+
   forget(subject: string): void {
-    for (const [incarnation, stamp] of this.#subjects.get(subject) ?? [])
+    for (const [incarnation, stamp] of this.#subjects.get(subject)?.stamps ?? [])
       raise((this.#floor ??= new Map()), incarnation, stamp)
     this.#subjects.delete(subject)
-    this.#latest.delete(subject)
+  }
+
+  #open(subject: string): SubjectMarks {
+    let marks = this.#subjects.get(subject)
+    if (marks === undefined)
+      this.#subjects.set(subject, (marks = { stamps: new Map(), retired: 0, latest: undefined }))
+    return marks
   }
 }
 

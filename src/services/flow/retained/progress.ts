@@ -36,6 +36,11 @@ export class Progress {
     this.fetched.set(self.incarnation, clock)
   }
 
+  /** The publishers that are known to run: this node, and the keepers. */
+  get running(): Set<Incarnation> {
+    return new Set([this.#self.incarnation, ...this.#keepers.values()])
+  }
+
   copyFrom({ silent, fetched, began }: Progress): void {
     this.silent = new Set(silent)
     this.fetched = new Map(fetched)
@@ -44,9 +49,8 @@ export class Progress {
 
   /** @param held the live entries that have waited for the round */
   advance(round: Round, held: readonly Entry[]): void {
-    const { fetched, silent } = this
+    const { fetched, silent, running } = this
     this.began ??= round.clocks
-    const running = new Set([this.#self.incarnation, ...this.#keepers.values()])
     for (const known of fetched.keys()) if (!running.has(known)) fetched.delete(known)
     for (const [incarnation, clock] of round.clocks) fetched.set(incarnation, clock)
     for (const entry of held)

@@ -1,9 +1,11 @@
 /** How a feed joins fetched and live entries. */
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import type { Incarnation } from '../../../../src/common/model/envelope.ts'
 import type { Entry } from '../../../../src/services/flow/retained/entry.ts'
 import { Feed } from '../../../../src/services/flow/retained/feed.ts'
 import type { Retention } from '../../../../src/services/flow/retained/history.ts'
+import { Marks } from '../../../../src/services/flow/retained/marks.ts'
+import { upTo } from '../manual-time.ts'
 import { entry, hostOf, listenerOf, processOf } from './entries.ts'
 
 function loading(limits?: Partial<Retention>, clock = 0) {
@@ -191,6 +193,36 @@ describe('an entry that a third node supplies', () => {
     feed.forgetSubject('b')
     finish([entry(2, 1), entry(2, 3, 0, { subject: 'b' })], { 3: 9 })
     expect([listener.take(), host.entriesOf().map(({ stamp }) => stamp)]).toEqual(['2 3', [1, 2]])
+  })
+})
+
+describe('publishers that have gone', () => {
+  /** Each of the pids from 10 on publishes once, with its pid as the stamp. */
+  const jobs = (count: number, subject = 'a') => upTo(count).map((at) => entry(10 + at, 10 + at, 0, { subject }))
+
+  it.each([1, 3])('leave a mark per retained message, and running ones keep theirs, with retain: %i', (count) => {
+    const { receive } = loaded({ count })
+    const retire = vi.spyOn(Marks.prototype, 'retire')
+    onTestFinished(() => retire.mockRestore())
+    receive(entry(2, 1), ...jobs(200), entry(2, 0))
+    const marks = retire.mock.contexts[0] as Marks
+    expect(marks.sizeOf('a')).toBe(count + 1)
+    expect(marks.of(entry(2, 0))).toBe(1)
+  })
+
+  it('have nothing emitted twice, and hide neither a slow clock nor a subject that comes late', () => {
+    const { host, listener, finish, receive } = loaded({ count: 2 })
+    receive(...jobs(50))
+    listener.take()
+    receive(entry(20, 20), entry(4, 5))
+    finish([entry(30, 29, 0, { subject: 'b' }), entry(30, 30)], { 3: 99 })
+    expect([listener.take(), host.history.has('b')]).toEqual(['5 (29)', true])
+  })
+
+  it('have all their retained messages replayed, however many they are', () => {
+    const { join, receive } = loaded({ count: 2_000, bytes: 2 ** 21 })
+    receive(...jobs(1_500))
+    expect(join().take().split(' ')).toHaveLength(1_501)
   })
 })
 

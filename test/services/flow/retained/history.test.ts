@@ -102,6 +102,7 @@ describe('Marks', () => {
     const marks = new Marks()
     marks.set(entry('a', 5_000, of('lasting')))
     for (const index of upTo(1_030)) marks.set(entry('a', index + 1, of(index)))
+    marks.forget('a')
     expect(['lasting', 0, 500, 1_029].map((name) => marks.of(entry('a', 0, of(name))))).toEqual([5_000, 0, 501, 1_030])
   })
 })
