@@ -9,6 +9,7 @@ import {
   JOIN_RELEASE,
   LATEST_RELEASE,
   RELEASES,
+  RETAIN_RELEASE,
   STORE_RELEASE,
   THIS_BUILD,
   buildRelease,
@@ -65,7 +66,9 @@ const SCENARIOS = {
 
 /** @param {StoreCluster} cluster @param {string} release @param {string} transport */
 async function upgradeUnderTraffic(cluster, release, transport) {
-  await cluster.open(release, { transport, hasTraffic: true, retains: release.endsWith(LATEST_RELEASE) })
+  const hasMaps = release.endsWith(LATEST_RELEASE)
+  const retains = hasMaps || release.endsWith(RETAIN_RELEASE)
+  await cluster.open(release, { transport, hasTraffic: true, retains, hasMaps })
   await cluster.exchange()
   for (const pid of [1, CLIENT, 2, 3]) {
     await cluster.restart(pid, THIS_BUILD)
@@ -121,6 +124,7 @@ const SINCE_JOINING = {
 /** @type {Record<string, Record<string, Upgrade>>} By release and name; the longest come first. */
 const UPGRADES = {
   [LATEST_RELEASE]: SINCE_JOINING,
+  [RETAIN_RELEASE]: SINCE_JOINING,
   [JOIN_RELEASE]: SINCE_JOINING,
   [FLOW_RELEASE]: { ...UNDER_TRAFFIC, rollback: scenario('rollback', true) },
   [STORE_RELEASE]: Object.fromEntries(Object.keys(SCENARIOS).map((name) => [name, scenario(name)])),
@@ -141,7 +145,8 @@ From ${FLOW_RELEASE} on, this runs on ZeroMQ, TLS and NATS, and every pair of re
 requests, refusals, streams, topics, presence and NestJS calls. No process may report a malformed
 packet or message. From ${JOIN_RELEASE}, a cluster of joinCluster is also replaced and rolled back, over
 ZeroMQ and over TLS with the secret. No call may fail, and its job may never run twice.
-From ${LATEST_RELEASE}, the replicas also share a retained topic, whose history must outlive them all.
+From ${RETAIN_RELEASE}, the replicas also share a retained topic, whose history must outlive them all.
+From ${LATEST_RELEASE}, each also follows a retainedMap, which must be complete and show every clearing.
 
 Then compiles and runs the examples of each release against this build. From ${JOIN_RELEASE} on, it
 also compiles the typed samples of the release's manual.

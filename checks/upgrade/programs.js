@@ -58,6 +58,7 @@ EXAMPLES.b3f46108 = {
 
 const { 'readme-2.test': __, ...sinceJoining } = EXAMPLES.b3f46108
 EXAMPLES.cf52dfcf = { ...sinceJoining, 'raft-processes 600': /applied the same 600 entries/ }
+EXAMPLES['3d6b6cf2'] = EXAMPLES.cf52dfcf
 
 /**
  * @param {import('../steps.js').Check} check

@@ -11,8 +11,10 @@ export const FLOW_RELEASE = 'd40fa77c'
 /** The first release with `joinCluster`. */
 export const JOIN_RELEASE = 'b3f46108'
 /** The first release with retained topics. */
-export const LATEST_RELEASE = 'cf52dfcf'
-export const RELEASES = ['e7af05f', STORE_RELEASE, FLOW_RELEASE, JOIN_RELEASE, LATEST_RELEASE]
+export const RETAIN_RELEASE = 'cf52dfcf'
+/** The first release with `retainedMap`. */
+export const LATEST_RELEASE = '3d6b6cf2'
+export const RELEASES = ['e7af05f', STORE_RELEASE, FLOW_RELEASE, JOIN_RELEASE, RETAIN_RELEASE, LATEST_RELEASE]
 
 /** A build is named by the folder that holds its `dist`. */
 export const THIS_BUILD = fileURLToPath(new URL('../..', import.meta.url))

@@ -34,6 +34,7 @@ export class StoreCluster {
   #starts = 0
   #hasTraffic = false
   #retains = false
+  #hasMaps = false
   /** @type {{ close(): void } | void} */
   #server
   /** @type {Map<number, StoreProcess>} */
@@ -56,14 +57,16 @@ export class StoreCluster {
    * Lets a build write the config and the keys, and runs it until replica 1 has a snapshot.
    *
    * @param {string} build
-   * @param {{ transport?: string, hasTraffic?: boolean, retains?: boolean }} [options] with `hasTraffic`, the replicas
-   *   also run traffic.js, and with `retains` its retained topic; the client is a peer that uses none of it
+   * @param {{ transport?: string, hasTraffic?: boolean, retains?: boolean, hasMaps?: boolean }} [options] with
+   *   `hasTraffic`, the replicas also run traffic.js, with `retains` its retained topic, and with `hasMaps` its
+   *   `retainedMap`; the client is a peer that uses none of it
    */
-  async open(build, { transport = 'zeromq', hasTraffic = false, retains = false } = {}) {
+  async open(build, { transport = 'zeromq', hasTraffic = false, retains = false, hasMaps = false } = {}) {
     const { folder } = this
     mkdirSync(folder)
     this.#hasTraffic = hasTraffic
     this.#retains = retains
+    this.#hasMaps = hasMaps
     this.#server = await TRANSPORTS[transport]({ check: this.#check, build, folder, pids: PIDS })
     for (const pid of PIDS) this.start(pid, build)
     await this.progress()
@@ -91,6 +94,7 @@ export class StoreCluster {
       from,
       hasTraffic,
       retains: this.#retains,
+      hasMaps: this.#hasMaps,
       isTooOld,
       writePauseMs,
     }

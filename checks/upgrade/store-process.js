@@ -11,7 +11,7 @@ import { pathToFileURL } from 'node:url'
 import { defer, firstValueFrom, retry } from 'rxjs'
 import { THIS_BUILD } from './releases.js'
 
-const { build, folder, pid, members, prefix, from, hasTraffic, retains, isTooOld, writePauseMs } =
+const { build, folder, pid, members, prefix, from, hasTraffic, retains, hasMaps, isTooOld, writePauseMs } =
   JSON.parse(process.argv[2])
 const load = (/** @type {string} */ entry) =>
   import(pathToFileURL(join(build, `dist/${entry}.js`)).href)
@@ -76,7 +76,7 @@ const writing = (async () => {
 })()
 
 const others = members.filter((member) => member !== pid)
-const traffic = await startTraffic?.(load, node, others, { retains, isFounder: build !== THIS_BUILD })
+const traffic = await startTraffic?.(load, node, others, { retains, hasMaps, isFounder: build !== THIS_BUILD })
 
 /** @type {Record<string, () => unknown>} */
 const COMMANDS = {

@@ -46,12 +46,12 @@ const isAnything = () => true
  * @param {(entry: string) => Promise<any>} load imports an entry point of the build
  * @param {import('rx-cluster').ClusterNode} node
  * @param {number[]} peers that run this too
- * @param {{ retains: boolean, isFounder: boolean }} options whether all builds have retained topics,
- *   and whether this process runs the release
+ * @param {{ retains: boolean, hasMaps: boolean, isFounder: boolean }} options whether all builds have
+ *   retained topics and `retainedMap`, and whether this process runs the release
  * @returns {Promise<{ missing: () => string[], forget: () => void, stop: () => Promise<void> }>}
  *   `missing` lists what has not succeeded since `forget`
  */
-export async function startTraffic(load, node, peers, { retains, isFounder }) {
+export async function startTraffic(load, node, peers, { retains, hasMaps, isFounder }) {
   const rx = await load('index')
   const { pid } = node
   const seen = new Set()
@@ -65,6 +65,7 @@ export async function startTraffic(load, node, peers, { retains, isFounder }) {
   running.add(trackAndWatch(rx, node, note))
   const exchanges = { ...exchangesOf(rx, node), ...nest.exchanges }
   if (retains) Object.assign(exchanges, retainedExchanges(rx, node, running, isFounder))
+  if (hasMaps) Object.assign(exchanges, mapExchanges(rx, node, running, isFounder))
   for (const peer of peers) {
     for (const [kind, exchange] of Object.entries(exchanges)) {
       const mayRest = () => kind !== RESTLESS && seen.has(`${kind} with ${peer}`)
@@ -261,5 +262,40 @@ function retainedExchanges(rx, node, running, isFounder) {
     'retained message of the release': hears('founded', true),
     'retained message': hears('started', true),
     'live message of a retained topic': hears('live', false),
+  }
+}
+
+/**
+ * Each process sets a new subject at every step, and clears those before. Only processes of the
+ * release write `founded`, so this build has those values only by a fetch.
+ *
+ * @param {any} rx
+ * @param {import('rx-cluster').ClusterNode} node
+ * @param {Subscription} running
+ * @param {boolean} isFounder
+ * @returns {Record<string, (peer: number) => Promise<boolean>>}
+ */
+function mapExchanges(rx, node, running, isFounder) {
+  const { pid } = node
+  const Steps = rx.defineTopic({ name: 'steps', value: Number.isInteger, retain: 1 })
+  const steps = rx.retainedMap(node, Steps)
+  running.add(steps.subscribe())
+  /** @param {string} prefix @returns {string[]} */
+  const subjectsOf = (prefix) => [...steps.values.keys()].filter((subject) => subject.startsWith(prefix))
+  if (isFounder) for (const row of ROWS) rx.publishOne(node, Steps, `founded.${pid}.${row}`, row)
+  const step = () => {
+    for (const subject of subjectsOf(`step.${pid}.`)) rx.clearRetained(node, Steps, subject)
+    rx.publishOne(node, Steps, `step.${pid}.${Date.now()}`, pid)
+  }
+  running.add(interval(PAUSE_MS).subscribe(step))
+  return {
+    'complete map with the values of the release': async (peer) =>
+      steps.complete && ROWS.every((row) => steps.values.get(`founded.${peer}.${row}`) === row),
+    'change and clearing in a map': async (peer) => {
+      const before = subjectsOf(`step.${peer}.`)
+      await sleep(2 * PAUSE_MS)
+      const after = subjectsOf(`step.${peer}.`)
+      return after.length === 1 && !before.includes(after[0])
+    },
   }
 }

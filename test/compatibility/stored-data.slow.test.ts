@@ -26,7 +26,7 @@ const ENTRIES = [
 ].toSorted((a, b) => (a.key < b.key ? -1 : 1))
 const PERMANENT = ENTRIES.filter((entry) => !('lease' in entry))
 
-const RELEASES = ['9a43740', 'd40fa77c', 'b3f46108', 'cf52dfcf']
+const RELEASES = ['9a43740', 'd40fa77c', 'b3f46108', 'cf52dfcf', '3d6b6cf2']
 const LIST = {
   initial: () => ({ items: [] as unknown[] }),
   apply: ({ items }: { items: unknown[] }, item: unknown) => items.push(item),
@@ -113,6 +113,7 @@ it.each([
   ['d40fa77c', 2],
   ['b3f46108', 2],
   ['cf52dfcf', 2],
+  ['3d6b6cf2', 2],
 ])('the folders of the store of %s have format %i', async (release, format) => {
   const { path } = await unpack(release)
   for (const pid of [2, 3, 4]) {

@@ -8,9 +8,10 @@ import * as testing from '../../src/testing.ts'
 import { COMMANDS } from '../testing/marbles/commands/registry.ts'
 import { VALUES, fixture } from './fixtures.ts'
 import { callsUnder, marbleCommandsOf, paymentsOf, scenariosOf, verdictOf } from './fixtures/scenarios.js'
+import { lastingScenariosOf, searchOf, strictScenariosOf } from './fixtures/strict-scenarios.js'
 
 const NODE = { pid: 1, closed: NEVER }
-const SCENARIOS = { ...scenariosOf(library, testing), payments: paymentsOf(testing) }
+const SCENARIOS = { ...scenariosOf(library, testing), ...lastingScenariosOf(library), payments: paymentsOf(testing) }
 const read = (path: string) => readFileSync(fixture(path), 'utf8')
 const linesOf = (path: string) => read(path).trim().split('\n').map((line) => JSON.parse(line))
 
@@ -23,6 +24,7 @@ function statesOf(release: string) {
 describe.each([
   ['b3f46108', COMMANDS],
   ['cf52dfcf', marbleCommandsOf(library, testing)],
+  ['3d6b6cf2', marbleCommandsOf(library, testing)],
 ])('of %s', (release, commands) => {
   it.each([
     ['protocol', VALUES],
@@ -45,13 +47,24 @@ describe.each([
   })
 })
 
-it('reads and continues the log of cf52dfcf', async () => {
-  const opened = library.durableLog<unknown>(NODE, statesOf('cf52dfcf'))
+it.each(['cf52dfcf', '3d6b6cf2'])('reads and continues the log of %s', async (release) => {
+  const opened = library.durableLog<unknown>(NODE, statesOf(release))
   expect(await firstValueFrom(opened.pipe(switchMap((log) => log.append(['new']))))).toBe(5)
   const content = await firstValueFrom(opened.pipe(map((log) => [log.firstIndex, log.slice(2)])))
   expect(content).toEqual([2, [VALUES, { term: 2n ** 60n }, 'last', 'new']])
 })
 
-it.each(linesOf('cf52dfcf/lanes.jsonl'))('hits the same calls of a fake with $network', async ({ network, calls }) => {
+it.each([...linesOf('cf52dfcf/lanes.jsonl'), ...linesOf('3d6b6cf2/lanes.jsonl')])('hits the same calls of a fake with $network', async ({ network, calls }) => {
   expect(await callsUnder(testing, network)).toEqual(calls)
+})
+
+it('has saved plans of 3d6b6cf2 with each lasting fault and each fault of timing', () => {
+  const decisive = linesOf('3d6b6cf2/plans.jsonl').filter(({ faulty, correct }) => faulty === 'fails' && correct !== 'fails')
+  for (const fault of ['; down ', '; cut-off ', ' timeout ', ' stall;'])
+    expect(decisive.map(({ plan }) => plan).join('\n')).toContain(fault)
+})
+
+it.each(linesOf('3d6b6cf2/searches.jsonl'))('passes the strict scenario $name of 3d6b6cf2, with the same plans', async ({ name, plans }) => {
+  const scenarios: Record<string, unknown> = strictScenariosOf(library, testing)
+  expect(await searchOf(testing, scenarios[name])).toEqual({ failure: null, plans })
 })
