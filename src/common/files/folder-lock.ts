@@ -13,7 +13,7 @@
  * both may be refused, and never both get the folder.
  */
 import { connect, createServer } from 'node:net'
-import { mkdtemp, open, readdir, rename, rm, symlink } from 'node:fs/promises'
+import { mkdtemp, open, readdir, rename, rm, symlink, unlink } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { getSystemErrorMap } from 'node:util'
 import { once } from 'node:events'
@@ -96,7 +96,7 @@ async function claim(folder: string, path: string): Promise<Unlock | undefined> 
   // The reservation alone keeps no process alive.
   server.unref()
   const unlock = async (): Promise<void> => {
-    await rm(join(folder, own), { force: true })
+    await removeSocket(join(folder, own))
     server.close()
   }
   try {
@@ -107,13 +107,23 @@ async function claim(folder: string, path: string): Promise<Unlock | undefined> 
         await unlock()
         return undefined
       }
-      await rm(join(folder, name), { force: true })
+      await removeSocket(join(folder, name))
     }
     return unlock
   } catch (error) {
     await unlock()
     throw error
   }
+}
+
+/**
+ * `rm` would stat the socket first. After that, `require` and `import` of Node.js leave symbolic
+ * links unresolved, so a project of pnpm loads a second copy of a package, or misses one.
+ */
+async function removeSocket(path: string): Promise<void> {
+  await unlink(path).catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== 'ENOENT') throw error
+  })
 }
 
 /** Whether a process listens on a socket. One that cannot be asked counts as alive. */

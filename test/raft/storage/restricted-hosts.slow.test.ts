@@ -8,7 +8,7 @@ import fs from 'node:fs'
 import { isShortage } from '../../../src/common/files/shortage.ts'
 import { join } from 'node:path'
 import { lockFolder } from '../../../src/common/files/folder-lock.ts'
-import { syncBuiltinESMExports } from 'node:module'
+import { createRequire, syncBuiltinESMExports } from 'node:module'
 
 afterEach(() => {
   vi.unstubAllEnvs()
@@ -65,4 +65,16 @@ it('names the folder in which it may not create a lock', async () => {
     if (isRoot) process.seteuid!(0)
     await chmod(files.path, 0o700)
   }
+})
+
+it('leaves Node.js able to resolve the symbolic links of pnpm after a folder is unlocked', async () => {
+  await using files = await directory()
+  const [real, link] = [join(fs.realpathSync(files.path), 'real'), join(files.path, 'link')]
+  await mkdir(real)
+  fs.symlinkSync(real, link)
+  for (const name of ['a.cjs', 'b.cjs']) fs.writeFileSync(join(real, name), '')
+  const { resolve } = createRequire(import.meta.url)
+  resolve(join(link, 'a.cjs'))
+  await (await lockFolder(files.path))!()
+  expect(resolve(join(link, 'b.cjs'))).toBe(join(real, 'b.cjs'))
 })
