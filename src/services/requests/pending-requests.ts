@@ -34,6 +34,17 @@ type ReplySource = Pick<Mailbox, 'inbox' | 'consumeReplies' | 'ignoreReplies'> &
   Partial<Pick<Mailbox, 'closed'>>
 
 const instances = new WeakMap<Observable<Envelope>, PendingRequests>()
+const nodeDeadlines = new WeakMap<Observable<unknown>, Deadlines>()
+
+/** Returns the timeouts of a node. Its mailboxes share them, because they may end long before it. */
+function deadlinesUntil(closed: Observable<unknown>): Deadlines {
+  const known = nodeDeadlines.get(closed)
+  if (known !== undefined) return known
+  const deadlines = new Deadlines(runtimeScheduler)
+  nodeDeadlines.set(closed, deadlines)
+  closed.subscribe({ complete: () => deadlines.close() })
+  return deadlines
+}
 
 /**
  * The pending requests of one mailbox. Consumes the replies of the asked peers; where the mailbox
@@ -51,8 +62,7 @@ export class PendingRequests implements ReplyConsumer {
     this.#source = source
     // Only a node on real timers keeps the timer between requests, until the node has closed.
     const closed = servicesOf(source.inbox) && hasRealTimers() ? source.closed : undefined
-    this.deadlines = new Deadlines(closed && runtimeScheduler)
-    closed?.subscribe({ complete: () => this.deadlines.close() })
+    this.deadlines = closed === undefined ? new Deadlines() : deadlinesUntil(closed)
   }
 
   /** Returns the pending requests of a mailbox; all its requests share them. */

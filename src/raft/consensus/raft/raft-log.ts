@@ -1,5 +1,9 @@
 /** The log of a replica: the term of every entry, and the latest entries themselves. */
 import type { Membership, Voters } from './membership.ts'
+import { RingQueue } from '../../../common/base/ring-queue.ts'
+
+/** What a block takes besides its bytes: its object, and those of its array. Measured on Node.js 20. */
+const BLOCK_OVERHEAD_BYTES = 256
 
 /** A Raft term. Each term has at most one leader. Terms are numbered from 1. */
 export type Term = number
@@ -61,12 +65,12 @@ interface MembershipChange {
 export class RaftLog {
   /** Every entry up to here is on the disk, or in a snapshot there. */
   durableIndex = 0
-  /** The bytes of the blocks in memory. */
+  /** The memory that the blocks take, with their overhead. */
   bytesInMemory = 0
   #base: LogPosition = { index: 0, term: 0 }
   #runs: TermRun[] = []
   #changes: MembershipChange[] = []
-  #blocks: EntryBlock[] = []
+  #blocks = new RingQueue<EntryBlock>()
   #lastIndex: Index = 0
 
   /** @param membership that of the base */
@@ -126,7 +130,7 @@ export class RaftLog {
     this.durableIndex = base.index
     this.#runs = []
     this.#changes = [{ index: base.index, membership }]
-    this.#blocks = []
+    this.#blocks = new RingQueue()
     this.bytesInMemory = 0
   }
 
@@ -140,9 +144,7 @@ export class RaftLog {
     // The run that has the next entry stays, although it begins before the base.
     while ((this.#runs[1]?.first ?? Infinity) <= index + 1) this.#runs.shift()
     if (index === this.#lastIndex) this.#runs = []
-    const kept = this.#blocks.findIndex(({ first }) => first > index)
-    const forgotten = this.#blocks.splice(0, kept < 0 ? this.#blocks.length : kept)
-    for (const { bytes } of forgotten) this.bytesInMemory -= bytes.length
+    this.release(index, 0)
     this.#base = { index, term }
     this.durableIndex = Math.max(this.durableIndex, index)
   }
@@ -162,7 +164,7 @@ export class RaftLog {
     const { membership } = block
     if (membership !== undefined) this.#changes.push({ index: block.first, membership })
     this.#blocks.push(block)
-    this.bytesInMemory += block.bytes.length
+    this.bytesInMemory += memoryOf(block)
     this.#lastIndex = lastIndexOf(block)
   }
 
@@ -172,8 +174,8 @@ export class RaftLog {
     while (this.#changes.length > 1 && (this.#changes.at(-1)?.index ?? 0) >= index) {
       this.#changes.pop()
     }
-    while ((this.#blocks.at(-1)?.first ?? 0) >= index) {
-      this.bytesInMemory -= this.#blocks.pop()?.bytes.length ?? 0
+    while ((this.#blocks.at(this.#blocks.length - 1)?.first ?? 0) >= index) {
+      this.bytesInMemory -= memoryOf(this.#blocks.pop() as EntryBlock)
     }
     this.#lastIndex = index - 1
     this.durableIndex = Math.min(this.durableIndex, index - 1)
@@ -202,25 +204,24 @@ export class RaftLog {
     if (index > this.#lastIndex) return []
     const from = this.#blockAt(index)
     if (from < 0) return undefined
-    let bytes = 0
-    let end = from
-    for (; end < this.#blocks.length; end++) {
-      bytes += this.#blocks[end]?.bytes.length ?? 0
-      if (bytes > bytesMax && end > from) break
+    const blocks: EntryBlock[] = []
+    for (let at = from, bytes = 0; at < this.#blocks.length; at++) {
+      const block = this.#blocks.at(at) as EntryBlock
+      bytes += block.bytes.length
+      if (bytes > bytesMax && at > from) break
+      blocks.push(block)
     }
-    return this.#blocks.slice(from, end)
+    return blocks
   }
 
-  /** Forgets the oldest blocks up to `index` until those in memory have at most `bytesMax`. */
+  /** Forgets the oldest blocks up to `index` until those in memory take at most `bytesMax`. */
   release(index: Index, bytesMax: number): void {
-    let count = 0
     while (this.bytesInMemory > bytesMax) {
-      const block = this.#blocks[count]
+      const block = this.#blocks.at(0)
       if (block === undefined || lastIndexOf(block) > index) break
-      this.bytesInMemory -= block.bytes.length
-      count++
+      this.bytesInMemory -= memoryOf(block)
+      this.#blocks.shift()
     }
-    if (count > 0) this.#blocks = this.#blocks.slice(count)
   }
 
   /** Returns the number of the block in memory that holds an entry, or -1. */
@@ -229,13 +230,17 @@ export class RaftLog {
     let high = this.#blocks.length - 1
     while (low <= high) {
       const middle = (low + high) >> 1
-      const block = this.#blocks[middle] as EntryBlock
+      const block = this.#blocks.at(middle) as EntryBlock
       if (block.first > index) high = middle - 1
       else if (lastIndexOf(block) < index) low = middle + 1
       else return middle
     }
     return -1
   }
+}
+
+function memoryOf({ bytes }: EntryBlock): number {
+  return bytes.length + BLOCK_OVERHEAD_BYTES
 }
 
 function areSameVoters(a: Voters, b: Voters): boolean {

@@ -28,7 +28,7 @@ export interface RaftTuning {
   readonly upkeepBytesMax: number
   /** The highest version of the state machine that this replica supports. */
   readonly version: number
-  /** The bytes of committed entries that are kept in memory for followers. */
+  /** The memory that the committed entries which are kept for followers may take. */
   readonly memoryBytesMax: number
   /** Whether a replica asks for votes without a new term first (thesis, section 9.6). */
   readonly preVote: boolean

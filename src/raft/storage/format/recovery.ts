@@ -74,8 +74,6 @@ export interface RecoveredLog {
   readonly checkpoint: LogCheckpoint
 }
 
-/** How many bytes of blocks above the limit are released together. */
-const RELEASE_BYTES = 4_194_304
 const SEARCH_BYTES = 4_194_304
 /** Heads begin at multiples of 8: one that begins later than this is not whole in its part. */
 const SEARCH_STEP = SEARCH_BYTES - HEAD_BYTES + 8
@@ -117,14 +115,13 @@ export function* recoverLog(
       if (!isFirst && !follows(record.head, latest)) break
       const { head, offset } = record
       replay(record, { segment, offset }, log, index, membership)
-      if (log.bytesInMemory > memoryBytesMax + RELEASE_BYTES) release(log, memoryBytesMax)
+      log.release(log.last.index, memoryBytesMax)
       lastRecord = { offset, bytes: record.end - offset, isSeal: isSeal(head, latest) }
       latest = head
       end = { segment, offset: record.end }
     }
     if (end.segment < segment || latest === undefined) break
   }
-  release(log, memoryBytesMax)
   const lost = yield* findLost(endSegment, end, latest, format)
   const isSnapshotForeign = snapshot !== undefined && isForeign(snapshot.membership, log)
   if (!connect(log, index, snapshot)) {
@@ -191,10 +188,6 @@ function connect(log: RaftLog, index: LogIndex, snapshot: SnapshotHead | undefin
 }
 
 const NO_SNAPSHOT = { last: { index: 0, term: 0 }, membership: membershipOf([]) }
-
-function release(log: RaftLog, memoryBytesMax: number): void {
-  log.release(log.last.index, memoryBytesMax)
-}
 
 /** Returns whether a record only proves that the one before it is durable. */
 function isSeal(head: RecordHead, before: RecordHead | undefined): boolean {

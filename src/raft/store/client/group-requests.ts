@@ -103,6 +103,9 @@ export class GroupRequests {
   readonly #attempts = new Set<Subscription>()
   readonly #patience = new Patience()
   readonly #deadlines = new Deadlines()
+  /** The write that each member has served last: its number among the attempts, and when. */
+  readonly #servedWrites = new Map<Pid, { readonly number: number; readonly atMs: number }>()
+  #attemptCount = 0
   #founding: number | undefined
   /** Follows the speed of the link, so that a page arrives well within the timeout. */
   #pageBytes = PAGE_BYTES_MAX / 4
@@ -204,6 +207,8 @@ export class GroupRequests {
     const sent = waits && isOlder ? { ...value, client, last: undefined } : { client, ...value }
     const { scheduler } = this.#options
     const sentMs = scheduler.now()
+    const number = ++this.#attemptCount
+    const isWrite = value.type === 'propose'
     const attempt = new Subscription()
     let servedMs: number | undefined
     this.#attempts.add(attempt)
@@ -213,10 +218,18 @@ export class GroupRequests {
       end(servedMs)
     })
     const onLate = (): void => {
+      // A member that still serves earlier writes is working off its queue, and a copy would only
+      // lengthen it. Reads prove nothing: a member that cannot commit answers them too.
+      const served = isWrite ? this.#servedWrites.get(pid) : undefined
+      const restMs = served && served.number < number ? served.atMs + lateMs - scheduler.now() : 0
+      if (restMs >= 1) {
+        lateTimer = this.#deadlines.after(scheduler, Math.ceil(restMs), onLate)
+        return
+      }
       this.#fitPages(Infinity)
       handler.late?.()
     }
-    const lateTimer = this.#deadlines.after(scheduler, Math.ceil(lateMs), onLate, sentMs)
+    let lateTimer = this.#deadlines.after(scheduler, Math.ceil(lateMs), onLate, sentMs)
     const replies = request(this.#mailbox, pid, this.#definition, sent, { timeoutMs, scheduler })
     attempt.add(
       replies.pipe(map(({ msg }) => replyOf(pid, msg))).subscribe({
@@ -225,6 +238,9 @@ export class GroupRequests {
           const isFull = (reply.plain.packed?.length ?? 0) >= this.#pageBytes / 8
           if (isFull && !waits) this.#fitPages(tookMs)
           if (value.type in (reply.packed ?? reply.plain)) servedMs = tookMs
+          if (isWrite && servedMs !== undefined) {
+            this.#servedWrites.set(pid, { number, atMs: sentMs + tookMs })
+          }
           handler.next(reply)
         },
         error: (error: unknown) => {
@@ -293,7 +309,8 @@ export class GroupRequests {
     const report = (): void => {
       if (this.#subscribers.size === 0) return this.#endOutage()
       const what = `no member has served this client for ${WARN_MS / 1_000} s`
-      this.warn(`${what}, so its calls and watches are still waiting: ${this.#members.describe()}`)
+      const waiting = `its calls and watches are still waiting, in ${requestsOf(this.#subscribers.size)}`
+      this.warn(`${what}, so ${waiting}: ${this.#members.describe()}`)
     }
     this.#outage ??= {
       warning: timer(Math.max(PAUSE_MS, WARN_MS - waitedMs), scheduler).subscribe(report),
@@ -322,6 +339,10 @@ export class GroupRequests {
       this.#send(pid, { type: 'read', mode: 'local', queries: [] }, 0, { next: learn })
     }
   }
+}
+
+function requestsOf(count: number): string {
+  return count === 1 ? '1 request' : `${count} requests`
 }
 
 function replyOf(pid: Pid, plain: StoreReply): MemberReply {

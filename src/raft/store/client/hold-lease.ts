@@ -8,9 +8,10 @@
  * So it gives up before another subscriber can have the lease.
  */
 import type { LeaseId, StoreCommand, StoreResult } from '../state/store-command.ts'
-import { type Observable, type SchedulerLike, Subscription, defer, timer } from 'rxjs'
+import { type Observable, Subscription, type Unsubscribable, defer } from 'rxjs'
 import { ClusterError } from '../../../common/model/cluster-error.ts'
 import type { Pid } from '../../../common/model/pid.ts'
+import type { LeaseTimers } from './lease-timers.ts'
 import { retryAfter } from './store-access.ts'
 import { invalidArgument } from '../../../common/model/check-arguments.ts'
 
@@ -24,7 +25,7 @@ export type Grant = Extract<StoreCommand, { readonly ttlMs: number }>
 
 export interface LeaseSetup {
   readonly propose: (command: StoreCommand) => Observable<{ readonly result: StoreResult }>
-  readonly scheduler: SchedulerLike
+  readonly timers: LeaseTimers
   readonly begin: Grant
   readonly onGranted: (lease: LeaseId) => void
   /** The lease was refused, or is about to expire. */
@@ -45,6 +46,8 @@ interface Ask {
   readonly atMs: number
   /** Whether the lease may have ended before the answer was there. */
   isLate: boolean
+  /** Fires when the holder may no longer rely on this ask. */
+  readonly timer: Unsubscribable
 }
 
 /** One lease, from its grant to its release. */
@@ -52,10 +55,13 @@ export class LeaseHolder {
   readonly #setup: LeaseSetup
   readonly #what: 'lease' | 'lock'
   /** Timers and unanswered renewals. */
-  readonly #upkeep = new Subscription()
+  readonly #upkeep = new Subscription(() => this.#stopTimers())
   #lease: LeaseId | 'asked' | 'refused' = 'asked'
   /** The latest ask that was answered in time: the lease is held as long as it says. */
   #latest: Ask | undefined
+  /** The ask after that one, until it is answered in time. */
+  #pending: Ask | undefined
+  #nextRenewal: Unsubscribable | undefined
 
   constructor(setup: LeaseSetup) {
     this.#setup = setup
@@ -108,14 +114,22 @@ export class LeaseHolder {
   }
 
   #newAsk(): Ask {
-    const { scheduler, begin, onError } = this.#setup
-    const ask: Ask = { atMs: scheduler.now(), isLate: false }
+    const { timers, begin, onError } = this.#setup
     const end = (): void => {
       ask.isLate = true
       if (this.#latest === ask) onError(lostError(this.#what))
     }
-    this.#upkeep.add(timer(begin.ttlMs * SAFE_SHARE, scheduler).subscribe(end))
+    const atMs = timers.now()
+    const ask: Ask = { atMs, isLate: false, timer: timers.after(begin.ttlMs * SAFE_SHARE, end) }
+    this.#pending?.timer.unsubscribe()
+    this.#pending = ask
     return ask
+  }
+
+  #stopTimers(): void {
+    this.#latest?.timer.unsubscribe()
+    this.#pending?.timer.unsubscribe()
+    this.#nextRenewal?.unsubscribe()
   }
 
   #renew(lease: LeaseId): void {
@@ -129,23 +143,24 @@ export class LeaseHolder {
   }
 
   #onAnswer(ask: Ask, lease: LeaseId): void {
-    const { scheduler, begin, onGranted } = this.#setup
+    const { timers, begin, onGranted } = this.#setup
     const isFirst = this.#latest === undefined
     if (ask.isLate) {
       if (isFirst) this.#renew(lease)
       return
     }
+    this.#latest?.timer.unsubscribe()
     this.#latest = ask
+    this.#pending = undefined
     // The wait counts from the ask, as the lease does, so that a slow answer does not use it twice.
-    const waitMs = Math.max(0, ask.atMs + begin.ttlMs / ASKS - scheduler.now())
-    this.#upkeep.add(timer(waitMs, scheduler).subscribe(() => this.#renew(lease)))
+    this.#nextRenewal = timers.renewAt(ask.atMs + begin.ttlMs / ASKS, () => this.#renew(lease))
     if (isFirst) onGranted(lease)
   }
 
   /** A grant that was slow, as during an election, leaves too little time to start work. */
   #isSlow({ atMs }: Ask): boolean {
-    const { scheduler, begin } = this.#setup
-    return scheduler.now() - atMs > begin.ttlMs / ASKS
+    const { timers, begin } = this.#setup
+    return timers.now() - atMs > begin.ttlMs / ASKS
   }
 
   #end(command: StoreCommand): void {

@@ -22,6 +22,7 @@ import {
 } from 'rxjs'
 import type { StoreAccess } from './store-access.ts'
 import type { Pid } from '../../../common/model/pid.ts'
+import { LeaseTimers } from './lease-timers.ts'
 import { LockWaiters } from './lock-waiters.ts'
 import type { WriteGate } from './write-gate.ts'
 import type { JobState } from '../../../common/ports/job-subscribers.ts'
@@ -55,6 +56,7 @@ export class Holdings {
   readonly #access: StoreAccess
   readonly #gate: WriteGate
   readonly #scheduler: SchedulerLike
+  readonly #timers: LeaseTimers
   /** Goes with the commands of a lock, so that `store locks` can name its node. */
   readonly #signature: { readonly pid: Pid | undefined }
   readonly #waiters: LockWaiters
@@ -80,6 +82,7 @@ export class Holdings {
     this.#access = access
     this.#gate = gate
     this.#scheduler = scheduler
+    this.#timers = new LeaseTimers(scheduler)
     this.#waiters = new LockWaiters(access)
   }
 
@@ -223,7 +226,7 @@ export class Holdings {
       const signature = { ...this.#signature, ...('isSingleton' in begin && { isSingleton: true }) }
       const holder = new LeaseHolder({
         begin,
-        scheduler: this.#scheduler,
+        timers: this.#timers,
         propose: (command) =>
           this.#propose(begin.type === 'lock' ? { ...command, ...signature } : command),
         onGranted: (lease) => context.runInAsyncScope(() => use(lease, holding, subscriber)),
