@@ -71,9 +71,12 @@ export class Admissions {
    * those that may join.
    */
   answer(asker: WireMember, profile?: string): readonly WireMember[] | string | undefined {
+    const { greeter, peers } = this.#parts
+    // An instance has the pid of the last one at its port. Without an answer, it would start alone.
+    if (greeter !== undefined && !peers.current.has(asker.pid)) this.#limit.forget(asker.pid)
     if (!this.#limit.allows(asker.pid)) return undefined
     // A node that joins then waits until this one has closed, and does not overlap with its jobs.
-    if (this.#parts.greeter !== undefined && this.#parts.isClosing()) return undefined
+    if (greeter !== undefined && this.#parts.isClosing()) return undefined
     const answer = this.#decide(asker, profile)
     if (typeof answer !== 'string') this.#limit.count(asker.pid)
     return answer

@@ -35,6 +35,11 @@ export class AskLimit {
     this.#answers++
   }
 
+  /** Gives a pid its answers anew. They still count towards those of all pids. */
+  forget(pid: Pid): void {
+    this.#answersByPid.delete(pid)
+  }
+
   #answersOf(pid: Pid): number {
     return this.#answersByPid.get(pid) ?? 0
   }

@@ -249,3 +249,13 @@ describe('a pod', () => {
       expect(peersOf(pods.join(1, { isPod: true }))).toEqual([1])
     }))
 })
+
+it('lets instances follow each other at one port many times per second', () =>
+  deploy((pods) => {
+    pods.joinAll([1])
+    for (let count = 0; count < 12; count++) {
+      const instance = pods.join(2)
+      expect([instance.tookMs! < 1_000, ...peersOf(instance)]).toEqual([true, 1])
+      pods.close(instance)
+    }
+  }))
