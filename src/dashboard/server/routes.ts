@@ -37,7 +37,8 @@ export function dashboardRoutes(client: ClusterNode, watch: ClusterWatch): Route
     } else if (!isPid(pid)) sendText(response, 404, 'There is no such node.')
     else if (path === 'events') {
       const marbles = lanes.get(pid) ?? marblesOf(client, pid)
-      if (client.peers.value.has(pid)) lanes.set(pid, marbles)
+      lanes.set(pid, marbles)
+      for (const known of lanes.keys()) if (!client.peers.value.has(known)) lanes.delete(known)
       const views = watch.ticks.pipe(
         startWith(undefined),
         map(() => ['cluster', watch.view(pid, query.get('service'))] as const),
