@@ -1,5 +1,5 @@
 /** A client that holds many leases. */
-import { NEVER, defer, interval, mergeMap, range, repeat, take } from 'rxjs'
+import { NEVER, defer, interval, mergeMap, range, repeat, take, takeUntil, timer } from 'rxjs'
 import { afterEach, expect, it, vi } from 'vitest'
 import { servicesOf } from '../../../src/common/ports/node-services.ts'
 import { metricsText } from '../../../src/index.ts'
@@ -62,19 +62,22 @@ it('repeats no renewal while its member works off the earlier ones', () => {
 it.each([
   ['frozen', (pid: number) => `pause ${pid}`],
   ['crashed', (pid: number) => `crash ${pid}`],
+  ['answering reads, but its disk has stalled', (pid: number) => `disk ${pid} stall`],
   ['cut off from the client', (pid: number) => `cut ${pid}-${CLIENT}`],
   ['cut off from its group', (pid: number, others: number[]) => others.map((other) => `cut ${pid}-${other}`).join('; ')],
-])('loses no lock of a busy client when the leader is %s', (_, faultOf) => {
+])('loses no lock of a busy client when the leader is %s', (fault, faultOf) => {
+  // A stalled leader steps down only after `diskStallMs`.
+  const ttlMs = fault.includes('disk') ? 10_000 : undefined
   withGroup({}, (group) => {
     const { leader, world, members } = group
     const locks = group.record(CLIENT, (store) =>
-      interval(40).pipe(take(45), mergeMap((at) => store.withLock(`${at}`, () => NEVER))),
+      interval(40).pipe(take(45), mergeMap((at) => store.withLock(`${at}`, () => NEVER, { ttlMs }))),
     )
     group.record(CLIENT, (store) => store.watch(''))
     group.record(CLIENT, (store) => defer(() => store.put('a', 1)).pipe(repeat({ delay: 50 })))
     world.run(3_000)
     world.inject(faultOf(leader, members.filter((pid) => pid !== leader)))
-    world.run(6_000)
+    world.run(ttlMs ?? 6_000)
     expect(locks.error).toBeUndefined()
   })
 })
@@ -89,5 +92,30 @@ it("says how many of a client's requests are waiting", () => {
     group.record(CLIENT, (store) => interval(10).pipe(take(7), mergeMap((at) => store.put('a', at))))
     world.run(6_000)
     expect(warn.mock.calls.join()).toContain('still waiting, in 7 requests: member 1')
+  })
+})
+
+it('keeps all leases while one member after another restarts', () => {
+  withGroup({}, (group) => {
+    const leases = leasesOf(group, 100, 1, () => 5_000)
+    for (const pid of [...group.members, ...group.members]) {
+      group.world.run(2_500)
+      group.world.inject(`crash ${pid}; restart ${pid}`)
+      group.open(pid)
+    }
+    group.world.run(5_000)
+    expect([leases.values.length, leases.error]).toEqual([100, undefined])
+  })
+})
+
+it('renews no lease after its release, at whichever moment that comes', () => {
+  withGroup({}, (group) => {
+    group.world.inject('delay 10ms')
+    const holdFor = (ms: number) => group.stores.get(CLIENT)!.lease(900).pipe(takeUntil(timer(ms)))
+    const leases = group.record(CLIENT, () => range(0, 200).pipe(mergeMap((at) => holdFor(4 * at))))
+    group.world.run(1_500)
+    const ask = vi.spyOn(GroupRequests.prototype, 'ask')
+    group.world.run(2_000)
+    expect([leases.hasEnded, leases.error, ask.mock.calls]).toEqual([true, undefined, []])
   })
 })
