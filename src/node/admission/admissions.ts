@@ -71,19 +71,22 @@ export class Admissions {
    * those that may join.
    */
   answer(asker: WireMember, profile?: string): readonly WireMember[] | string | undefined {
-    const { greeter, peers } = this.#parts
-    // An instance has the pid of the last one at its port. Without an answer, it would start alone.
-    if (greeter !== undefined && !peers.current.has(asker.pid)) this.#limit.forget(asker.pid)
-    if (!this.#limit.allows(asker.pid)) return undefined
+    if (!this.#limit.allows(this.#countedAs(asker))) return undefined
     // A node that joins then waits until this one has closed, and does not overlap with its jobs.
-    if (greeter !== undefined && this.#parts.isClosing()) return undefined
+    if (this.#parts.greeter !== undefined && this.#parts.isClosing()) return undefined
     const answer = this.#decide(asker, profile)
-    if (typeof answer !== 'string') this.#limit.count(asker.pid)
+    if (typeof answer !== 'string') this.#limit.count(this.#countedAs(asker))
     return answer
   }
 
   profileFor({ pid, endpoint }: WireMember, profile: string): string | undefined {
     return this.#parts.greeter?.().profileFor({ pid, endpoint }, profile)
+  }
+
+  /** An instance has the pid of the last one at its port, which must not have used up its answers. */
+  #countedAs({ pid }: WireMember): Pid | Peer {
+    const { greeter, peers } = this.#parts
+    return (greeter && peers.current.get(pid)) ?? pid
   }
 
   /**

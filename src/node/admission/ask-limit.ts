@@ -1,4 +1,5 @@
 /** Bounds how often nodes get the members that they ask for. */
+import type { Peer } from '../../common/model/peer.ts'
 import type { Pid } from '../../common/model/pid.ts'
 
 const WINDOW_MS = 1_000
@@ -7,10 +8,10 @@ const ANSWERS_PER_PID_MAX = 8
 /** All pids together are answered this often in it. */
 const ANSWERS_MAX = 256
 
-/** Counts the answers of the present window. */
+/** Counts the answers of the present window: by pid, or by peer where a pid passes between them. */
 export class AskLimit {
   readonly #monotonicMs: () => number
-  readonly #answersByPid = new Map<Pid, number>()
+  readonly #answersByPid = new Map<Pid | Peer, number>()
   #answers = 0
   #windowStartMs = -Infinity
 
@@ -19,7 +20,7 @@ export class AskLimit {
   }
 
   /** Returns whether a pid may get another answer now. */
-  allows(pid: Pid): boolean {
+  allows(pid: Pid | Peer): boolean {
     const nowMs = this.#monotonicMs()
     if (nowMs - this.#windowStartMs >= WINDOW_MS) {
       this.#windowStartMs = nowMs
@@ -30,17 +31,12 @@ export class AskLimit {
   }
 
   /** Counts an answer. */
-  count(pid: Pid): void {
+  count(pid: Pid | Peer): void {
     this.#answersByPid.set(pid, this.#answersOf(pid) + 1)
     this.#answers++
   }
 
-  /** Gives a pid its answers anew. They still count towards those of all pids. */
-  forget(pid: Pid): void {
-    this.#answersByPid.delete(pid)
-  }
-
-  #answersOf(pid: Pid): number {
+  #answersOf(pid: Pid | Peer): number {
     return this.#answersByPid.get(pid) ?? 0
   }
 }
