@@ -75,12 +75,8 @@ export { renderSvg } from './testing/marbles/svg/document.ts'
 export type { MarbleOutputs, MarbleRunner, MarbleCommand } from './testing/marbles/command.ts'
 
 export { explore, type Exploration, type ExploreOptions } from './testing/explore/explore.ts'
-export {
-  type ExploreFailure,
-  replay,
-  replayAsync,
-  type FailureSize,
-} from './testing/explore/failure.ts'
+export { type ExploreFailure, type FailureSize } from './testing/explore/failure.ts'
+export { replay, replayAsync } from './testing/explore/replay.ts'
 export type { ExploreReport } from './testing/explore/summary/explore-report.ts'
 export type { ExploreWarning } from './testing/simulation/census/counts.ts'
 export type { Scenario } from './testing/explore/scenario.ts'

@@ -20,7 +20,7 @@ const SOURCES = {
 type Name = keyof typeof SOURCES
 
 let count = 0
-async function search(name: Name, find = '', replacement = '', changes: Partial<Scenario> = {}, seeds = name === 'raft' ? 2 : 5) {
+async function search(name: Name, find = '', replacement = '', changes: Partial<Scenario> = {}, seeds = name === 'raft' ? 2 : 10) {
   expect(SOURCES[name]).toContain(find)
   const folder = absolute(`.built/slips/${count++}`)
   mkdirSync(folder, { recursive: true })
@@ -29,16 +29,16 @@ async function search(name: Name, find = '', replacement = '', changes: Partial<
   return explore({ scenario: { ...scenario, ...changes }, seeds, shrink: false, progress: () => {} })
 }
 
-it.each(Object.keys(SOURCES) as Name[])('the healthy %s has no warning', async (name) => {
-  const { failure, report } = await search(name)
-  expect([failure?.toString(), report.warnings]).toEqual([undefined, []])
+it.each(Object.keys(SOURCES) as Name[])('the healthy %s has no warning and no hint', async (name) => {
+  const { failure, report } = await search(name, '', '', {}, 10)
+  expect([failure?.toString(), report.warnings, report.hints]).toEqual([undefined, [], []])
 })
 
 it.each<[Name, string, string, string]>([
   ['counter', "msg === 'add'", "msg === 'ad'", 'no output'],
   ['counter', '{ pid: 2,', '{ pid: 3,', 'unknown-pid message'],
   ['counter', 'commands.pipe(', 'rx.NEVER.pipe(', 'command add never taken'],
-  ['counter', 'commands.pipe(', "commands.pipe(rx.filter(({ name }) => name === 'ad'),", 'command add never taken'],
+  ['counter', 'commands.pipe(', "commands.pipe(rx.filter(({ name }) => name === 'ad'),", 'no output'],
   ['counter', 'random() * 6_000', '60_000', 'command add never taken'],
   ['counter', "['added']", '[added]', 'ReferenceError in replyWith'],
   ['counter', "['added']", '[new Map()]', 'not-encodable message'],
@@ -49,7 +49,8 @@ it.each<[Name, string, string, string]>([
   ['payments', 'pay).subscribe()', 'pay)', 'pay never answered'],
   ['payments', 'request: z.number()', 'request: z.string()', 'REQUEST_INVALID in pay'],
   ['payments', 'reply: z.string()', 'reply: z.number()', 'REPLY_INVALID in pay'],
-  ['payments', 'await bank.charge(order, order)', '', 'bank never called'],
+  ['payments', 'await bank.charge(order, order)', '', 'a charge'],
+  ['payments', 'await bank.charge(order, order)', 'await bank.charge', 'bank never called'],
   ['payments', 'keys.add(idempotencyKey)', 'assert(keys.size < 2); keys.add(idempotencyKey)', 'AssertionError in bank.charge'],
   ['payments', "name === 'bank.charge'", "name === 'bank.chrage'", 'a charge'],
   ['raft', "'leader' in output", "'leeder' in output", 'one leader checked nothing'],

@@ -3,11 +3,15 @@ import { inspect } from 'node:util'
 import { ClusterError } from '../../common/model/cluster-error.ts'
 import type { TraceEvent } from '../../node/recording/trace-event.ts'
 import { suspectPackages } from '../simulation/async/package-state.ts'
+import { textOf as valueText } from '../values.ts'
+import { generatePlan } from './generate-plan.ts'
 import type { Runs } from './runs.ts'
 import type { Scenario } from './scenario.ts'
 import { seedRun } from './try-seeds.ts'
 
 const SHOWN_MAX = 300
+/** Even the toss of one coin differs among so many draws. */
+const DRAWS = 20
 
 /**
  * Runs a seed. The function that it returns runs the seed again, and throws `NONDETERMINISTIC` with
@@ -25,12 +29,26 @@ export function* rememberRun(scenario: Scenario, seed: number): Runs<(when: stri
       `seed ${seed} produced a different trace ${when}, so its failures could not be replayed`,
       `  first:  ${shown(first[at])}`,
       `  second: ${shown(second[at])}`,
-      'Create counters, caches, locks and fakes inside the protocol, or with fake(name, create). ' +
-        'Import every module before the search.',
+      commandsAdvice(scenario, seed) ??
+        'Create counters, caches, locks and fakes inside the protocol, or with ' +
+          'fake(name, create). Import every module before the search.',
       ...suspectPackages.advice(),
     ]
     throw new ClusterError('NONDETERMINISTIC', lines.join('\n'))
   }
+}
+
+/** Returns what to do if `commands` does not give the same commands for a seed each time. */
+export function commandsAdvice(scenario: Scenario, seed: number): string | undefined {
+  const drawn = new Set(Array.from({ length: DRAWS }, () => commandsOf(scenario, seed)))
+  return drawn.size === 1
+    ? undefined
+    : '`commands` returns other commands each time. Use its argument `random` for every random ' +
+        'number and id, read no clock, and keep no counter outside it.'
+}
+
+function commandsOf(scenario: Scenario, seed: number): string {
+  return valueText(generatePlan(scenario, seed).commands)
 }
 
 /** Says when a seed is repeated at the end. */

@@ -1,6 +1,8 @@
 /** Delivers the commands of a plan to its processes. */
-import { type Observable, Subject } from 'rxjs'
+import { type Observable, Subject, defer } from 'rxjs'
 import type { Pid } from '../../common/model/pid.ts'
+import { type Crossing, copyValue } from '../simulation/async/fakes/copy-value.ts'
+import { WRAPPERS } from '../simulation/async/fakes/sim-fakes.ts'
 import type { SimWorld } from '../simulation/sim-world.ts'
 import type { PlanCommand } from './plan.ts'
 
@@ -13,6 +15,11 @@ export class CommandBus {
   readonly ended = new Subject<void>()
   /** The number of commands that no protocol received. */
   lost = 0
+  /** The number of commands that a protocol received. */
+  taken = 0
+  /** The commands that were lost because their process had never subscribed yet. */
+  readonly early: PlanCommand[] = []
+  readonly #subscribed = new Set<Pid>()
   readonly #subjects = new Map<Pid, Subject<PlanCommand>>()
   readonly #queued = new Map<Pid, PlanCommand[]>()
   readonly #onCommand: (pid: Pid) => void
@@ -24,19 +31,27 @@ export class CommandBus {
   commandsFor(pid: Pid): Observable<PlanCommand> {
     const subject = new Subject<PlanCommand>()
     this.#subjects.set(pid, subject)
-    return subject
+    return defer(() => {
+      this.#subscribed.add(pid)
+      return subject
+    })
   }
 
   send(world: SimWorld, command: PlanCommand): void {
-    const { pid } = command
+    const { pid, name } = command
     const queued = this.#queued.get(pid)
     if (queued !== undefined) queued.push(command)
     else if (pid <= world.pids.length && world.alive(pid)) {
       this.#onCommand(pid)
       const subject = this.#subjects.get(pid)
-      if (subject?.observed !== true) this.lost++
-      else if (deliver(world, subject, command))
-        world.census.count('command', command.name, 'taken')
+      if (subject?.observed === true) {
+        this.taken++
+        world.census.count('command', name, 'taken')
+        world.as(pid, () => subject.next(command))
+      } else {
+        this.lost++
+        if (!this.#subscribed.has(pid)) this.early.push(command)
+      }
     } else this.lost++
   }
 
@@ -59,29 +74,11 @@ export class CommandBus {
   }
 }
 
-/**
- * @returns whether the protocol has taken the command. It has not if it only read the name, as a
- *   filter for another name does
- */
-function deliver(world: SimWorld, subject: Subject<PlanCommand>, command: PlanCommand): boolean {
-  const { clock, microtasks, trace } = world
-  const { scheduled } = clock
-  const read = new Set<string>()
-  const values = { ...command }
-  const keys = (['name', 'args'] as const).filter(
-    (key) => key in values && !Object.isSealed(command),
-  )
-  // The protocol gets the plan's own object, because a check may compare the two.
-  for (const key of keys) {
-    const set = (value: unknown): unknown => Object.assign(values, { [key]: value })
-    Object.defineProperty(command, key, { get: () => (read.add(key), values[key]), set })
+/** Copies commands for one run. Each is copied by itself, as it is when a line is parsed. */
+export function copyCommands(commands: readonly PlanCommand[]): readonly PlanCommand[] {
+  const crossing: Crossing = {
+    function: (one) => one,
+    object: (one) => (WRAPPERS.has(one) ? one : undefined),
   }
-  let isTraced = false
-  const tracing = trace.subscribe(() => (isTraced = true))
-  world.as(command.pid, () => subject.next(command))
-  tracing.unsubscribe()
-  for (const key of keys)
-    Reflect.defineProperty(command, key, { value: values[key], writable: true })
-  const hasActed = isTraced || microtasks.isPending || clock.scheduled > scheduled
-  return hasActed || read.has('args') || !read.has('name')
+  return commands.map((command) => copyValue(command, crossing))
 }

@@ -9,6 +9,7 @@ import { parseCallFault } from '../simulation/faults/call-syntax.ts'
 import { renderFault } from '../simulation/faults/fault-syntax.ts'
 import type { SimWorld } from '../simulation/sim-world.ts'
 import { type Counts, type ExploreWarning, sumOf } from '../simulation/census/counts.ts'
+import { type Suspicions, joinSuspicions } from '../simulation/census/hints.ts'
 import type { Plan } from './plan.ts'
 import { TraceCounts } from './summary/trace-counts.ts'
 
@@ -22,6 +23,8 @@ export interface SeedCounts {
   readonly census: Counts
   /** Each mistake from its lowest seed, so that the report does not depend on the threads. */
   readonly mistakes: ReadonlyMap<string, ExploreWarning & { readonly seed: number }>
+  readonly suspicions: Suspicions
+  readonly firstErrors: Suspicions
 }
 
 /** The counts before any seed was run. */
@@ -31,6 +34,8 @@ export const NO_COUNTS: SeedCounts = {
   faults: new Map(),
   census: new Map(),
   mistakes: new Map(),
+  suspicions: new Map(),
+  firstErrors: new Map(),
 }
 
 /** Situations that are reported even if no seed has them. */
@@ -53,6 +58,8 @@ export function addCounts(a: SeedCounts, b: SeedCounts): SeedCounts {
     faults: sum(a.faults, b.faults, Infinity),
     census: sumOf(a.census, b.census),
     mistakes: new Map([...a.mistakes, ...b.mistakes].sort(([, x], [, y]) => y.seed - x.seed)),
+    suspicions: joinSuspicions(a.suspicions, b.suspicions),
+    firstErrors: joinSuspicions(a.firstErrors, b.firstErrors),
   }
 }
 
@@ -140,6 +147,8 @@ export class RunCoverage {
     if (this.#traceCounts?.end(nowMs) === true) this.#situations.add('peer lost')
     return {
       census: census.counts,
+      suspicions: census.suspicions.all,
+      firstErrors: census.firstErrors.all,
       mistakes: new Map([...census.mistakes].map(([name, one]) => [name, { ...one, seed }])),
       situations: new Map([...this.#situations].map((name) => [name, 1])),
       checks: new Map([...happened].map(([name, holds]) => [name, Number(holds)])),

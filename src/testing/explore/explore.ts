@@ -1,10 +1,11 @@
 /** `explore`: runs a scenario under many seeds, and shrinks the first failure. */
 import { isUrl } from '../../common/base/built-ins.ts'
-import { type Absence, type ExploreFailure, failureAt, missedFailure } from './failure.ts'
+import { type Absence, type ExploreFailure, errorOf, failureAt, missedFailure } from './failure.ts'
 import { NO_RESULTS, type SeedResults, mergeResults, trySeeds } from './try-seeds.ts'
 import { type SeedCounts, checkFaultsMet, coverageOf } from './coverage.ts'
 import { availableParallelism } from 'node:os'
 import {
+  A_BOOLEAN,
   A_FUNCTION,
   type Rule,
   anyOf,
@@ -13,6 +14,7 @@ import {
   numberFrom,
   oneOf,
 } from '../../common/model/check-arguments.ts'
+import { A_SIGNAL } from '../../common/handlers/call-signal.ts'
 import { A_SEED } from '../simulation/check-options.ts'
 import { AFTER_THE_SEARCH, rememberRun } from './check-repeatable.ts'
 import { finish } from './runs.ts'
@@ -26,7 +28,7 @@ import type { Scenario } from './scenario.ts'
 import type { ShrinkOptions } from './shrink.ts'
 import { EXPLORATION_NAMES, type FormerExploration } from '../../common/compat/simulation.ts'
 import { aliased } from '../../common/compat/names.ts'
-import { type ExploreReport, reportOf, warningsText } from './summary/explore-report.ts'
+import { type ExploreReport, hintLines, reportOf, warningLines } from './summary/explore-report.ts'
 import { systemEnvironment } from '../../common/ports/system.ts'
 
 /** Options for `explore`. */
@@ -52,9 +54,20 @@ export interface ExploreOptions<Explored = Scenario> {
   readonly shrink?: ShrinkOptions | false | undefined
   /**
    * Receives a progress line every five seconds, and the lines of the report at the end. By default
-   * they go to stderr. `false` disables them, and makes the report's warnings a process warning.
+   * they go to stderr. `false` disables them, and makes the report's warnings and hints a process
+   * warning.
    */
   readonly progress?: (((line: string) => void) | false) | undefined
+  /**
+   * Throws a failure instead of returning it, so that a test cannot overlook it. The error is a
+   * `SimulationError` whose message is the failure's text. Default: false.
+   */
+  readonly throwOnFailure?: boolean | undefined
+  /**
+   * Ends the search after the current run, such as when a test's time is up. `explore` then rejects
+   * with the signal's reason, unless it is shrinking: then it keeps the smallest failure so far.
+   */
+  readonly signal?: AbortSignal | undefined
 }
 
 /** The result of `explore`. */
@@ -103,6 +116,8 @@ const OPTION_RULES: Readonly<Record<string, Rule>> = {
   cores: COUNT,
   shrink: { expected: 'options, or false', accepts: (value) => value === false || isRecord(value) },
   progress: anyOf(oneOf(false), A_FUNCTION),
+  throwOnFailure: A_BOOLEAN,
+  signal: A_SIGNAL,
 }
 const SHRINK_RULES: Readonly<Record<string, Rule>> = {
   runs: NUMBER_OR_0,
@@ -122,8 +137,7 @@ const SLOW_RANGE_MS = 30_000
  *
  * ```ts
  * const scenario = { peers: 3, untilMs: 10_000, strict: true, protocol, checks }
- * const { failure } = await explore({ scenario })
- * if (failure) throw new Error(`${failure}`)
+ * await explore({ scenario, throwOnFailure: true })
  * ```
  *
  * One seed with five nodes and 30 s of virtual time takes about 40 ms on one core. Shrinking takes
@@ -134,7 +148,7 @@ const SLOW_RANGE_MS = 30_000
  * protocol that loops within a single event blocks its thread; `progress` then reports which seeds
  * are stuck.
  *
- * @returns the statistics and any failure. A failure is returned, not thrown
+ * @returns the statistics and any failure. A failure is thrown only with `throwOnFailure`
  * @throws ClusterError `INVALID_ARGUMENT` if an option or a scenario field is unknown or out of
  *   range, or the module cannot be imported; `CHECK_FAILED` if a run throws something other than a
  *   violation (the error gives the time, seed and plan) or a thread dies (the error gives its
@@ -151,6 +165,14 @@ export function explore<Command extends Pick<PlanCommand, 'name' | 'args'>, Outp
 ): Promise<Exploration & { readonly report: ExploreReport }>
 export async function explore(options: ExploreOptions): Promise<Exploration> {
   checkOptions('explore', options, { required: { scenario: A_SCENARIO }, optional: OPTION_RULES })
+  const exploration = await search(options)
+  if (options.throwOnFailure === true && exploration.failure) throw errorOf(exploration.failure)
+  return exploration
+}
+
+async function search(options: ExploreOptions): Promise<Exploration> {
+  const { signal } = options
+  signal?.throwIfAborted()
   const isTimed = options.seconds !== undefined
   const {
     seeds = isTimed ? Infinity : 1_000,
@@ -164,16 +186,16 @@ export async function explore(options: ExploreOptions): Promise<Exploration> {
   const repeat =
     scenario.async === true ? await finish(rememberRun(scenario, firstSeed)) : undefined
   if (repeat) await finish(repeat('on a second run'))
-  const reporter = new ProgressReporter(seeds, options.progress)
+  const reporter = new ProgressReporter(seeds, options)
   const startMs = performance.now()
   const untilMs = startMs + (options.seconds ?? Infinity) * 1_000
   const range = { firstSeed, seeds, untilMs, chunkSize: isTimed ? 1 : CHUNK_SIZE }
   const workers = Math.min(cores, Math.ceil(seeds / CHUNK_SIZE))
   const workerResults =
     isUrl(options.scenario) && workers > 1
-      ? await runInWorkers(options.scenario, range, workers, reporter)
+      ? await runInWorkers(options.scenario, range, workers, reporter, signal)
       : undefined
-  const results = workerResults ?? (await runInThisThread(scenario, range, reporter))
+  const results = workerResults ?? (await runInThisThread(scenario, range, reporter, signal))
   const seconds = (performance.now() - startMs) / 1_000
   if (repeat && workerResults === undefined) await finish(repeat(AFTER_THE_SEARCH))
   const { failedSeed, ...counts } = results
@@ -187,8 +209,12 @@ export async function explore(options: ExploreOptions): Promise<Exploration> {
     seconds,
   }
   for (const line of report.text.split('\n')) reporter.log(line)
-  if (options.progress === false && !scenario.strict && report.warnings.length > 0)
-    systemEnvironment.warn?.(warningsText(report.warnings, scenario))
+  // The warnings of a strict search are in its failure.
+  const unseen = [
+    ...warningLines(scenario.strict ? [] : report.warnings, scenario),
+    ...hintLines(report.hints),
+  ]
+  if (options.progress === false && unseen.length > 0) systemEnvironment.warn?.(unseen.join('\n'))
   if (failedSeed === undefined) {
     checkFaultsMet(counts.coverage)
     const absence = absenceOf(scenario, report, counts.coverage)
@@ -227,6 +253,7 @@ async function runInWorkers(
   range: ChunkedSeedRange,
   workers: number,
   reporter: ProgressReporter,
+  signal: AbortSignal | undefined,
 ): Promise<SeedResults | undefined> {
   const worker = libraryModule('testing/explore/explore-worker')
   if (worker === undefined) {
@@ -244,9 +271,14 @@ async function runInWorkers(
       reporter.log(`explore: still running ${slow.join(', ')}: is there an endless loop?`)
     else reporter.update(results)
   }, PROGRESS_MS)
+  // Ending the threads fails `run`.
+  const abort = (): void => void pool.terminate()
+  signal?.addEventListener('abort', abort)
   try {
+    signal?.throwIfAborted()
     return await pool.run(range, (latest) => (results = latest))
   } catch (error) {
+    signal?.throwIfAborted()
     if (!(error instanceof ScenarioLoadError)) throw error
     reporter.log(
       `explore: running on one core, because worker threads cannot import the scenario: ` +
@@ -255,6 +287,7 @@ async function runInWorkers(
     return undefined
   } finally {
     clearInterval(interval)
+    signal?.removeEventListener('abort', abort)
     await pool.terminate()
   }
 }
@@ -263,10 +296,12 @@ async function runInThisThread(
   scenario: Scenario,
   { firstSeed, seeds, chunkSize, untilMs }: ChunkedSeedRange,
   reporter: ProgressReporter,
+  signal: AbortSignal | undefined,
 ): Promise<SeedResults> {
   let results = NO_RESULTS
   while (results.seeds < seeds && results.failedSeed === undefined) {
-    const count = Math.min(chunkSize, seeds - results.seeds)
+    signal?.throwIfAborted()
+    const count = Math.min(signal === undefined ? chunkSize : 1, seeds - results.seeds)
     results = mergeResults(
       results,
       await finish(trySeeds(scenario, firstSeed + results.seeds, count)),
@@ -282,12 +317,14 @@ async function runInThisThread(
 /** Reports progress, at most every `PROGRESS_MS`. */
 class ProgressReporter {
   readonly #seeds: number
+  readonly #signal: AbortSignal | undefined
   readonly log: (line: string) => void
   readonly #startMs = performance.now()
   #lastUpdateMs = this.#startMs
 
-  constructor(seeds: number, progress: ExploreOptions['progress']) {
+  constructor(seeds: number, { progress, signal }: ExploreOptions) {
     this.#seeds = seeds
+    this.#signal = signal
     const toStderr = (line: string): void => void process.stderr.write(`${line}\n`)
     this.log = progress === false ? () => undefined : (progress ?? toStderr)
   }
@@ -298,13 +335,16 @@ class ProgressReporter {
 
   /** @returns a promise to wait for now and then, so that the thread is not blocked */
   shrinking(runs: number, events: number): Promise<unknown> | undefined {
+    // From its second run on, shrinking ends at an error with the smallest failure so far.
+    if (runs > 1) this.#signal?.throwIfAborted()
     const nowMs = performance.now()
     if (runs <= 1) this.#lastUpdateMs = nowMs
     if (nowMs - this.#lastUpdateMs >= PROGRESS_MS) {
       this.#lastUpdateMs = nowMs
       this.log(`explore: shrinking, ${events} events left after ${runs} runs`)
     }
-    return runs % CHUNK_SIZE === 0 ? new Promise((resolve) => setImmediate(resolve)) : undefined
+    const isDue = this.#signal !== undefined || runs % CHUNK_SIZE === 0
+    return isDue ? new Promise((resolve) => setImmediate(resolve)) : undefined
   }
 
   update({ seeds, events, faults }: SeedResults): void {

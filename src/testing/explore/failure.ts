@@ -1,25 +1,22 @@
 /** A failure that `explore` found: the shrunk plan, its drawing, and the line that replays it. */
 import type { TraceEvent } from '../../node/recording/trace-event.ts'
 import type { Violation } from '../simulation/world.ts'
-import { type Runs, finish, finishNow } from './runs.ts'
+import { type Runs, finishNow } from './runs.ts'
 import type { Scenario } from './scenario.ts'
-import { invalidArgument } from '../../common/model/check-arguments.ts'
 import { ClusterError } from '../../common/model/cluster-error.ts'
-import { checkPlan, checkScenario } from './check-scenario.ts'
 import { SimulationError } from '../simulation/checks/simulation-error.ts'
 import { renderDelay } from '../simulation/faults/fault-parts.ts'
-import { checkNames } from './check-names.ts'
+import { commandsAdvice } from './check-repeatable.ts'
 import { renderFailure } from './render-failure.ts'
 import { NodeStates } from './report/node-states.ts'
 import { renderPage } from './report/render-page.ts'
 import { storyOf } from './report/story.ts'
 import { generatePlan, isAimed } from './generate-plan.ts'
-import { type Plan, type PlanCommand, parsePlan, renderPlan } from './plan.ts'
-import { type PlanRun, planRun } from './run-plan.ts'
+import { type Plan, renderPlan } from './plan.ts'
+import { type PlanOutcome, type PlanRun, planRun } from './run-plan.ts'
 import { type ShrinkOptions, type ShrinkProgress, type ShrinkResult, shrink } from './shrink.ts'
 import { type CausalHistory, annotate, causalHistoryOf } from './causal-history.ts'
 import { truncateAtViolation } from './smaller-plans.ts'
-import { currentScenario } from '../../common/compat/simulation.ts'
 import { describeThrown } from '../simulation/time/call-site.ts'
 
 /** The number of events in a failure, by kind. */
@@ -92,7 +89,8 @@ export function* failureAt(
     throw new ClusterError(
       'NONDETERMINISTIC',
       `seed ${seed} failed, but passed when it was run again: the scenario is not deterministic. ` +
-        'Does it keep state between runs, or read a file or the real time?',
+        (commandsAdvice(scenario, seed) ??
+          'Does it keep state between runs, or read a file or the real time?'),
     )
   }
   const shrunk =
@@ -151,10 +149,11 @@ function* pageOf(
   scenario: Scenario,
   { plan, violation, history, run }: ShrinkResult,
   summary: string,
+  hasStates = true,
 ): Runs<() => string> {
   const states = new NodeStates()
   try {
-    yield* planRun(scenario, plan, { states })
+    if (hasStates) yield* planRun(scenario, plan, { states })
   } catch (error) {
     summary += `; the states end at ${describeThrown(error)}`
   }
@@ -218,60 +217,51 @@ function unshrunk(run: PlanRun, violation: Violation, keepsRecovery = false): Sh
   }
 }
 
-/**
- * Replays the plan of a failure.
- *
- * @param line the quoted text in `failure.replay`
- * @param scenario the scenario in which the failure was found
- * @returns the run if every check holds, which means that the bug is fixed
- * @throws SimulationError if a check does not hold; ClusterError `PLAN_INVALID` if the line is not
- *   a plan, or `FAULT_INVALID` if a fault refers to a message that the scenario does not send
- */
-export function replay(line: string, scenario: Scenario): PlanRun
-/** Replays a plan in a scenario whose commands and outputs have types. */
-export function replay<Command extends Pick<PlanCommand, 'name' | 'args'>, Output>(
-  line: string,
-  scenario: Scenario<Command, Output>,
-): PlanRun
-export function replay(line: string, scenario: Scenario): PlanRun {
-  if (scenario?.async === true)
-    throw invalidArgument('replay', [
-      'the scenario is async: use await replayAsync(line, scenario)',
-    ])
-  return finishNow(replayed('replay', line, scenario))
-}
+/** The diagram and the page of a failure. */
+type Drawings = Pick<ExploreFailure, 'marbles' | 'toHtml'>
 
 /**
- * Like `replay`, but for a scenario with `async: true`.
- *
- * @returns a promise that resolves with the run if every check holds, and otherwise rejects with
- *   the error that `replay` would throw
+ * Draws a replayed run. The states on its page need a second run, which would repeat the logs and
+ * breakpoints of whoever debugs the first. So that run waits for `toHtml` where it can.
  */
-export function replayAsync(line: string, scenario: Scenario): Promise<PlanRun>
-/** Replays a plan in an async scenario whose commands and outputs have types. */
-export function replayAsync<Command extends Pick<PlanCommand, 'name' | 'args'>, Output>(
-  line: string,
-  scenario: Scenario<Command, Output>,
-): Promise<PlanRun>
-export function replayAsync(line: string, scenario: Scenario): Promise<PlanRun> {
-  return finish(replayed('replayAsync', line, scenario))
+export function* drawingsOf(
+  scenario: Scenario,
+  run: PlanOutcome,
+  violation: Violation,
+): Runs<Drawings> {
+  const whole = unshrunk(run, violation, scenario.async)
+  const page = (): Runs<() => string> =>
+    pageOf(scenario, whole, `seed ${run.plan.seed}, replayed`, run.hasStates)
+  return {
+    marbles: renderFailure(whole.plan, violation, whole.history, run.trace),
+    toHtml: scenario.async === true ? yield* page() : () => finishNow(page())(),
+  }
 }
 
-function* replayed(call: string, line: string, scenario: Scenario): Runs<PlanRun> {
-  scenario = currentScenario(scenario)
-  checkScenario(call, scenario)
-  const plan = parsePlan(line)
-  checkPlan(plan)
-  const {
-    cause,
-    lostCommands: _lost,
-    isComplete: _isComplete,
-    mistake: _mistake,
-    ...run
-  } = yield* planRun(scenario, plan, { keepTrace: true, isReplay: true })
-  if (run.violation !== undefined) throw new SimulationError(run.violation, plan.seed, cause)
-  yield* checkNames(scenario, run)
-  return run
+/** Gives an error the drawings of its run, in the places where test runners print them. */
+export function withDrawings(
+  error: SimulationError,
+  { marbles, toHtml }: Drawings,
+): SimulationError {
+  const { message, stack = '' } = error
+  const isShown = message.includes(marbles)
+  // Node.js and Jest print the stack. Vitest prints the message, and then `diff`.
+  if (!isShown) error.stack = stack.replace(message, () => `${message}\n\n${marbles}\n`)
+  for (const [key, value] of Object.entries({
+    marbles,
+    toHtml,
+    ...(!isShown && { diff: marbles }),
+  }))
+    Object.defineProperty(error, key, { value, configurable: true, writable: true })
+  return error
+}
+
+/** Returns the error that `explore` throws for a failure. Its message is the failure's text. */
+export function errorOf(failure: ExploreFailure): SimulationError {
+  const error = new SimulationError(failure.violation, failure.seed)
+  error.stack = `${error.stack}`.replace(error.message, () => `${failure}`)
+  error.message = `${failure}`
+  return withDrawings(error, failure)
 }
 
 function formatReplayCall(plan: Plan, { async }: Scenario): string {

@@ -125,7 +125,7 @@ export class FaultInjector implements Search {
     // Until the healing, the plan decides when a process that has exited comes back.
     if (cause === 'exit' && !this.#isHealed) return
     const world = this.#world
-    world.at(world.nowMs + SUPERVISOR_MS, () => {
+    world.schedule(world.nowMs + SUPERVISOR_MS, () => {
       if (world.alive(pid) || this.#gone.has(pid)) return
       world.inject({ type: 'restart', pid })
       this.#restarted.add(pid)

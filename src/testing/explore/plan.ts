@@ -3,6 +3,7 @@ import type { Pid } from '../../common/model/pid.ts'
 import type { Delay, TimedFault } from '../simulation/faults/fault.ts'
 import { A_STRING, type Rule, checkArgument } from '../../common/model/check-arguments.ts'
 import { ClusterError } from '../../common/model/cluster-error.ts'
+import { systemEnvironment } from '../../common/ports/system.ts'
 import { isRecord } from '../../node/config/strict-object.ts'
 import { parseDelay, quoted, renderDelay } from '../simulation/faults/fault-parts.ts'
 import { parseFault, renderFault } from '../simulation/faults/fault-syntax.ts'
@@ -113,6 +114,7 @@ export function parsePlan(line: string): Plan {
   let delay: Delay | undefined
   let drift: readonly number[] | undefined
   let lost: Pick<Plan, 'down' | 'isCutOff'> = {}
+  let lostPart: string | undefined
   const faults: TimedFault[] = []
   const commands: PlanCommand[] = []
   for (const raw of line.split(';')) {
@@ -132,6 +134,8 @@ export function parsePlan(line: string): Plan {
     } else if (DRIFT.test(part)) {
       drift = part.slice('drift '.length).split(',').map(Number)
     } else if (DOWN.test(part)) {
+      if (lostPart !== undefined && lostPart !== part) warnOfBoth(lostPart, part)
+      lostPart = part
       const [word, pids = ''] = part.split(' ')
       lost = { down: pids.split(',').map(Number), ...(word === 'cut-off' && { isCutOff: true }) }
     } else if (part !== '') {
@@ -155,6 +159,13 @@ export function parsePlan(line: string): Plan {
     faults,
     commands,
   }
+}
+
+function warnOfBoth(first: string, second: string): void {
+  systemEnvironment.warn?.(
+    `a plan has both ${quoted(first)} and ${quoted(second)}, but only the last counts: ` +
+      'list all nodes in one part, such as "down 1,2"',
+  )
 }
 
 function parseCommand(atMs: number, match: RegExpExecArray, part: string): PlanCommand {

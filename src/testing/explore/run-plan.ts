@@ -1,6 +1,6 @@
 /** Runs a plan in a simulation, up to its end or its first violation. */
 import { isObservable, takeUntil } from 'rxjs'
-import type { Plan } from './plan.ts'
+import type { Plan, PlanCommand } from './plan.ts'
 import type { RunCoverage } from './coverage.ts'
 import type { CallFault, Fault, TimedFault } from '../simulation/faults/fault.ts'
 import type { Pid } from '../../common/model/pid.ts'
@@ -15,10 +15,10 @@ import { isPromise } from '../../common/base/built-ins.ts'
 import { ClusterError } from '../../common/model/cluster-error.ts'
 import { describeThrown } from '../simulation/time/call-site.ts'
 import { FaultInjector } from './fault-injector.ts'
-import type { NodeStates } from './report/node-states.ts'
+import { type NodeStates, hasStates } from './report/node-states.ts'
 import { isLostToIsolation } from '../simulation/envelopes/message-name.ts'
 import { renderFault } from '../simulation/faults/fault-syntax.ts'
-import { CommandBus } from './command-bus.ts'
+import { CommandBus, copyCommands } from './command-bus.ts'
 import { aimAtCalls } from './aim/call-adversary.ts'
 import { type Runs, finishNow } from './runs.ts'
 import { runWorld } from '../simulation/simulate.ts'
@@ -42,6 +42,13 @@ export interface PlanOutcome extends PlanRun {
   readonly cause: unknown
   /** The number of commands that no protocol received. */
   readonly lostCommands: number
+  readonly takenCommands: number
+  /** The commands that came before their process had ever subscribed. */
+  readonly earlyCommands: readonly PlanCommand[]
+  /** The methods of fakes that processes have called. */
+  readonly methods: ReadonlySet<string>
+  /** Whether a node has saved or reported anything. Only a replay looks. */
+  readonly hasStates: boolean
   /** Whether the run got so far that the trace of its checks completed. */
   readonly isComplete: boolean
   /** The mistake that made a strict run fail, if any. */
@@ -114,23 +121,26 @@ export function* planRun(
     })
     options.states?.observe(world, () => events)
     const extendTo = (atMs: number): void => void (endMs = Math.max(endMs, atMs))
-    const checked = scenario.checks?.(worldForChecks(world, extendTo), plan)
+    // The protocol may change its commands, and a check may compare them by identity.
+    const own = { ...plan, commands: copyCommands(plan.commands) }
+    const checked = scenario.checks?.(worldForChecks(world, extendTo), own)
     for (const [index, rate] of drift.entries()) {
       const fault = renderFault({ type: 'skew', pid: index + 1, rate, offsetMs: 0 })
-      if (rate !== 1) world.at(0, () => world.emit({ atMs: world.nowMs, type: 'fault', fault }))
+      if (rate !== 1)
+        world.schedule(0, () => world.emit({ atMs: world.nowMs, type: 'fault', fault }))
     }
     if (aims !== undefined && scenario.envelopeFaults && !isInRounds(scenario, plan.seed))
       aimAt(world, scenario, plan, aims)
     for (const { atMs, fault } of plan.faults.filter(inTime)) {
       // Envelopes that a protocol sends to itself at its start are already under way.
       if (atMs === 0 && fault.type === 'envelope') injector.inject(fault)
-      else if (!isForOneCall(fault)) world.at(atMs, () => injector.inject(fault))
+      else if (!isForOneCall(fault)) world.schedule(atMs, () => injector.inject(fault))
     }
-    for (const command of plan.commands.filter(inTime)) {
-      world.at(command.atMs, () => commandBus.send(world, command))
+    for (const command of own.commands.filter(inTime)) {
+      world.schedule(command.atMs, () => commandBus.send(world, command))
     }
     const { healedMs } = plan
-    if (healedMs !== undefined) world.at(healedMs, () => injector.healAll(plan))
+    if (healedMs !== undefined) world.schedule(healedMs, () => injector.healAll(plan))
     return checked
   }
   const runAsync = (world: AsyncSimWorld): Promise<unknown> => {
@@ -189,6 +199,10 @@ export function* planRun(
     mistake,
     isComplete,
     lostCommands: commandBus.lost,
+    takenCommands: commandBus.taken,
+    earlyCommands: commandBus.early,
+    methods: simulated?.calls.seen ?? new Set(),
+    hasStates: isReplay && simulated !== undefined && hasStates(simulated),
   }
 }
 

@@ -52,8 +52,8 @@ export interface Scenario<
   readonly async?: boolean | undefined
   /**
    * Fails the search for each warning of its report, such as a `TypeError` in a handler or a fake
-   * that is never called. `allow` accepts warnings by name. The trace of each `check` also
-   * completes before the verdict, so that `count` and `toArray` work. Default: false.
+   * that is never called. `allow` accepts warnings and hints by name. The trace of each `check`
+   * also completes before the verdict, so that `count` and `toArray` work. Default: false.
    */
   readonly strict?: boolean | { readonly allow: readonly string[] } | undefined
   readonly limits?: OptionalFields<Limits & FormerLimits> | undefined

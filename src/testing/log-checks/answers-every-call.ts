@@ -7,6 +7,7 @@ import {
   numberFrom,
   withMethods,
 } from '../../common/model/check-arguments.ts'
+import type { SimWorld } from '../simulation/sim-world.ts'
 import type { World } from '../simulation/world.ts'
 import { type TracedCall, TracedCalls, describeCall } from './record-calls.ts'
 import type { Pid } from '../../common/model/pid.ts'
@@ -39,12 +40,14 @@ export function answersEveryCall(
   const { healedMs, down = [] } = plan
   const { withinMs = 10_000 } = options
   const calm = down.length === 0 ? 'without faults' : `with only node ${down.join(' and ')} away`
+  // A run ends before the deadline of an answered call, for which `world.at` would give a hint.
+  const at = ((world as Partial<SimWorld>).schedule ?? world.at).bind(world)
   const calls = new TracedCalls()
   const problems = new Subject<string>()
   const awaitAnswer = (call: TracedCall): void => {
     if (!calls.isAwaited(call) || down.includes(call.client)) return
     const problem = `${describeCall(call)} has no answer after ${withinMs} ms ${calm}`
-    world.at(world.nowMs + withinMs, () => calls.isAwaited(call) && problems.next(problem))
+    at(world.nowMs + withinMs, () => calls.isAwaited(call) && problems.next(problem))
     // Keeps the run going. It is due later, because its failure would not name the call.
     world.eventually(NAME, withinMs + 1, () => !calls.isAwaited(call))
   }
@@ -54,7 +57,7 @@ export function answersEveryCall(
       const call = calls.note(event)
       if (call === undefined) return
       if (call.end < Infinity) isAnswered = true
-      else if (healedMs !== undefined) world.at(healedMs, () => awaitAnswer(call))
+      else if (healedMs !== undefined) at(healedMs, () => awaitAnswer(call))
     })
     return problems
   })

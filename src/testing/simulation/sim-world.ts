@@ -42,6 +42,8 @@ import { worldTime } from './time/world-time.ts'
 import { seededRandom } from '../../common/base/seeded-random.ts'
 import { currentFault, currentSimulationOptions } from '../../common/compat/simulation.ts'
 import { Census } from './census/census.ts'
+import { callSiteOf, placeIn } from './time/call-site.ts'
+import { Replacements } from './time/replacements.ts'
 import { TraceChecks } from './checks/trace-checks.ts'
 
 /** The interval of the accounting check, in virtual milliseconds. */
@@ -92,6 +94,8 @@ export class SimWorld implements World {
   readonly #trace = new Subject<TraceEvent>()
   readonly #checks: Checks
   readonly #roles: Roles
+  /** For each place that has called `at`, the earliest time that it has given. */
+  readonly #callsOfAt = new Map<string, number>()
   #startEvents: TraceEvent[] = []
 
   constructor(options: SimulationOptions) {
@@ -113,7 +117,7 @@ export class SimWorld implements World {
     )
     this.network = new SimNetwork(this.clock, this.conditions, seededRandom(seed))
     this.#checks = new Checks(this)
-    this.census = new Census(this.pids)
+    this.census = new Census(this.pids, seed)
     this.traceChecks = new TraceChecks(this, options.strict === true)
     const timer = (pid: Pid): void => this.cluster.timer(pid)
     this.time = worldTime(
@@ -181,7 +185,7 @@ export class SimWorld implements World {
     this.conditions.setInitial(this.#initialConditions)
     onBegin()
     // Scheduled, so that `body` can set its expectations first.
-    this.at(this.nowMs, () => this.cluster.startProtocols())
+    this.schedule(this.nowMs, () => this.cluster.startProtocols())
     this.#scheduleFaults()
   }
 
@@ -255,9 +259,20 @@ export class SimWorld implements World {
     this.run(0)
   }
 
+  /** A place counts as a whole, because the last of a series of functions is rarely meant to run. */
   at(atMs: number, work: () => void): void {
-    checkArgument('at', 'atMs', atMs, MILLISECONDS)
     checkArgument('at', 'work', work, A_FUNCTION)
+    const site = callSiteOf(SimWorld.prototype.at)
+    this.schedule(atMs, () => {
+      this.census.suspicions.clear(site)
+      work()
+    })
+    this.#callsOfAt.set(site, Math.min(atMs, this.#callsOfAt.get(site) ?? Infinity))
+  }
+
+  /** Like `at`, for the library's own work, which need not run. */
+  schedule(atMs: number, work: () => void): void {
+    checkArgument('at', 'atMs', atMs, MILLISECONDS)
     this.clock.at(atMs, work)
   }
 
@@ -317,9 +332,16 @@ export class SimWorld implements World {
     checkArgument('eventually', 'name', name, A_STRING)
     checkArgument('eventually', 'withinMs', withinMs, MILLISECONDS)
     checkArgument('eventually', 'holds', holds, A_FUNCTION)
-    this.#checks.eventually(name, withinMs, holds)
+    const isWaiting = this.#checks.eventually(name, withinMs, holds)
+    const hint = {
+      name: `${name} never waited`,
+      problem: 'the condition held at time 0, which ended the check',
+      remedy: 'Add the check once the work has begun, with world.at',
+    }
+    if (isWaiting || this.nowMs > 0) this.census.suspicions.clear(hint.name)
+    else if (this.search !== undefined) this.census.suspicions.raise(hint.name, () => hint)
     // Ensures that there is an event at the deadline.
-    this.at(this.nowMs + withinMs, () => undefined)
+    this.schedule(this.nowMs + withinMs, () => undefined)
   }
 
   sometimes(name: string, happens: (event: TraceEvent) => boolean): void {
@@ -390,6 +412,7 @@ export class SimWorld implements World {
   /** Evaluates what is only known at the end. */
   protected conclude(): void {
     if (this.search === undefined) this.#checkAllHappened()
+    this.traceChecks.noteUnused()
     this.#expectations.evaluate()
     this.cluster.audit()
   }
@@ -419,8 +442,30 @@ export class SimWorld implements World {
     for (const [pid, instance] of instances) this.cluster.checkAccounted(pid, instance)
     // RxJS throws the errors of subscribers in a timer.
     this.run(0)
-    this.traceChecks.complete()
-    if (this.#options.strict === true) this.run(0)
+    const replacements = new Replacements()
+    try {
+      this.completeChecks(replacements)
+      if (this.#options.strict === true) this.run(0)
+    } finally {
+      replacements.restore()
+    }
+  }
+
+  /** Completes the trace of each check, and notes the functions of `at` that are still waiting. */
+  protected completeChecks(replacements: Replacements): void {
+    this.traceChecks.complete(replacements)
+    for (const [site, atMs] of this.#callsOfAt)
+      this.census.suspicions.raise(site, () => ({
+        name: 'world.at never ran',
+        problem: `a function was due at ${atMs} ms, after the end of the run${placeIn(site)}`,
+        remedy: 'Give it an earlier time, or let the run last longer',
+      }))
+  }
+
+  /** Shows the warnings and hints of a simulation outside a search. Call it in real time. */
+  warn(): void {
+    const showsHints = this.traceChecks.isComplete && this.#options.strict !== false
+    if (this.search === undefined) this.census.warn(showsHints)
   }
 
   #checkAllHappened(): void {
@@ -446,7 +491,8 @@ export class SimWorld implements World {
   /** Schedules the faults of the options, counted from now. */
   #scheduleFaults(): void {
     const { nowMs } = this
-    for (const { atMs, fault } of this.#faults) this.at(nowMs + atMs, () => this.inject(fault))
+    for (const { atMs, fault } of this.#faults)
+      this.schedule(nowMs + atMs, () => this.inject(fault))
   }
 
   /** Completes an event: drains its microtasks and evaluates the checks. */

@@ -65,7 +65,7 @@ export function runWorld<T>(world: SimWorld, body: (world: SimWorld) => T): T {
     // The observer of `raftSafety` would check later replicas with real disks.
     observation.observer = undefined
     handlers.observer = observer
-    if (world.search === undefined) world.census.warn()
+    world.warn()
   }
 }
 

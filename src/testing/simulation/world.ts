@@ -113,7 +113,8 @@ export interface SimulationOptions extends FormerSimulationOptions {
   readonly connected?: boolean | undefined
   /**
    * Completes the trace of each `check` before the verdict, so that `count` and `toArray` work.
-   * Default: false, with which a check that emits only at completion causes a warning.
+   * Default: false, with which a check that emits only at completion causes a warning. Passing
+   * `false` also turns off the hints, such as that for a check that saw no event.
    */
   readonly strict?: boolean | undefined
 }
@@ -171,7 +172,7 @@ export interface World<Output = unknown> extends Expectations, FormerWorld {
    *   what to do
    */
   awaitLinks(withinMs?: number): void
-  /** Calls `work` at a later time, in milliseconds since the start. */
+  /** Calls `work` at a later time, in milliseconds since the start. It does not extend the run. */
   at(atMs: number, work: () => void): void
 
   /**

@@ -1,4 +1,5 @@
 /** The search with `envelopeFaults`. `npm run -s bench -- planted --only example` has all bugs. */
+import * as examples from '../../scenarios/consensus/examples.ts'
 import { describe, expect, it } from 'vitest'
 import { runPlan } from '../../../src/testing/explore/run-plan.ts'
 import { explore, parsePlan, renderPlan, replay } from '../../../src/testing.ts'
@@ -45,6 +46,10 @@ describe('aimed faults', () => {
     expect(() => replay(plan('comit'), commitScenario)).toThrow(/never sends this message; it sends .*commit/)
     expect(replay(plan('commit'), commitScenario).violation).toBeUndefined()
   })
+})
+
+it.each(Object.entries(examples))('the healthy %s has no hint', async (_, scenario) => {
+  expect((await explore({ scenario, seeds: 10, progress: false })).report).toMatchObject({ warnings: [], hints: [] })
 })
 
 describe('coverage', () => {

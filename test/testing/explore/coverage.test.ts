@@ -50,7 +50,7 @@ describe('the situations of a run', () => {
     [[put, arrival(put), ...delivered(2, 2, 1, 'ok')], ['put received', 'ok received']],
   ])('are told from its events (%#)', (events, situations) => {
     const [coverage, wholeTrace] = [new RunCoverage(), new Subject<TraceEvent>()]
-    coverage.observe({ wholeTrace, census: new Census([]), happened: new Map(), envelopes: { met: new Map() }, calls: { met: new Map() } } as unknown as SimWorld, planOf('until 100'))
+    coverage.observe({ wholeTrace, census: new Census([], 1), happened: new Map(), envelopes: { met: new Map() }, calls: { met: new Map() } } as unknown as SimWorld, planOf('until 100'))
     for (const event of events) wholeTrace.next(event)
     expect([...coverage.end().situations.keys()]).toEqual(situations)
   })

@@ -4,7 +4,7 @@ import { SimulationError } from '../../../src/testing/simulation/checks/simulati
 import { explore } from '../../../src/testing/explore/explore.ts'
 import { expect } from 'vitest'
 import { parsePlan, renderPlan } from '../../../src/testing/explore/plan.ts'
-import { replay } from '../../../src/testing/explore/failure.ts'
+import { replay } from '../../../src/testing/explore/replay.ts'
 import { plantedScenario } from '../../scenarios/planted/planted.ts'
 
 /** Tests spend less on shrinking than `npm run bench -- planted`. */

@@ -10,7 +10,7 @@ import { ROOT } from '../../guards/sources.ts'
 import { finishNow } from '../../../src/testing/explore/runs.ts'
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'
-import { replay } from '../../../src/testing/explore/failure.ts'
+import { replay } from '../../../src/testing/explore/replay.ts'
 import { SimulationError } from '../../../src/testing/simulation/checks/simulation-error.ts'
 import { runPlan } from '../../../src/testing/explore/run-plan.ts'
 import { plantedScenario } from '../../scenarios/planted/planted.ts'
@@ -191,6 +191,10 @@ describe('a module on several cores', () => {
       })
     })
   }
+
+  it('ends its threads when its signal aborts', async () => {
+    expect(await run('default', '100000000', '2', '1500')).toEqual({ error: expect.stringContaining('aborted due to timeout') })
+  })
 
   it('finds the same failure as on one core', async () => {
     const [two, one] = await Promise.all([run('crashing', '64', '2'), run('crashing', '64', '1')])

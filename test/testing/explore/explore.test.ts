@@ -1,7 +1,7 @@
 /** A search from its seeds to its failure. */
 import { describe, expect, it } from 'vitest'
 import { explore } from '../../../src/testing/explore/explore.ts'
-import { replay } from '../../../src/testing/explore/failure.ts'
+import { replay } from '../../../src/testing/explore/replay.ts'
 import { RELAY } from './relay.ts'
 
 describe('explore', () => {

@@ -7,7 +7,7 @@ import { type ExploreOptions, explore } from '../../../src/testing/explore/explo
 import type { Scenario } from '../../../src/testing/explore/scenario.ts'
 import { chaos } from '../../../src/testing/explore/chaos.ts'
 import { outputs } from '../../scenarios/planted/outputs.ts'
-import { replay } from '../../../src/testing/explore/failure.ts'
+import { replay } from '../../../src/testing/explore/replay.ts'
 import { messageName } from '../../../src/testing/simulation/envelopes/message-name.ts'
 import { parseNetwork } from '../../../src/testing/simulation/faults/parse-network.ts'
 import { seededRandom } from '../../../src/common/base/seeded-random.ts'

@@ -59,24 +59,12 @@ describe('the report', () => {
     expect(report).toMatchObject({ fakes: { 'api.get': { ok: 4, failed: 2 } }, faults: { fail: 2 }, warnings: [] })
   })
 
-  it('takes a name in the protocol for a fake only if the protocol does not declare it', async () => {
-    const ledger = fake('ledger', () => new Map())
-    const verdict = async (protocol: Scenario['protocol']) => (await search({ ...BASE, async: true, strict: true, protocol })).failure?.violation.check
-    expect(await verdict((node, _, commands) => (node.pid > 2 ? rx.from(ledger.has(1)) : commands))).toBe('ledger never called')
-    expect(await verdict((_node, _local, commands) => commands.pipe(rx.map((ledger) => ledger.args)))).toBeUndefined()
-    const withVariable: Scenario['protocol'] = (_node, _local, commands) => {
-      const ledger: unknown[] = []
-      return commands.pipe(rx.map(({ args }) => ledger.push(args)))
-    }
-    expect(await verdict(withVariable)).toBeUndefined()
-  })
-
   it.each([
     [rx.interval(100), undefined],
     [rx.NEVER, 'ticks never answered'],
   ])('takes any value of an endless stream for an answer', async (source, check) => {
     const protocol: Scenario['protocol'] = (node) => (node.pid === 2 ? serve(node, Ticks, () => source) : observe(node, 2, Ticks, null))
-    expect((await search({ ...BASE, commands: undefined, strict: true, protocol })).failure?.violation.check).toBe(check)
+    expect((await search({ ...BASE, commands: undefined, strict: true, protocol }, 10)).failure?.violation.check).toBe(check)
   })
 
   it.each([
@@ -85,7 +73,7 @@ describe('the report', () => {
   ])('notices whether the subject %s is heard', async (subject, check) => {
     const News = defineTopic({ name: 'news', value: z.unknown() })
     const protocol: Scenario['protocol'] = (node, _, commands) => rx.merge(commands.pipe(publish(node, News, 'eu')), listen(node, News, subject))
-    expect((await search({ ...BASE, strict: true, protocol })).failure?.violation.check).toBe(check)
+    expect((await search({ ...BASE, strict: true, protocol }, 10)).failure?.violation.check).toBe(check)
   })
 
   it('counts a peer as lost after a long partition, but not after a crash', async () => {
@@ -115,7 +103,7 @@ describe('strict', () => {
     await expect(check(true, counted)).rejects.toThrow('three: 2 outputs')
     await check(true, (trace) => trace.pipe(rx.first(({ type }) => type === 'crashed'), rx.map(String)))
     await check(false, counted)
-    expect(takeWarnings()).toEqual([expect.stringContaining('three at completion')])
+    expect(takeWarnings()).toEqual([expect.stringContaining('three ended in EmptyError'), expect.stringContaining('three at completion')])
   })
 
   it('does not shrink a wrong count to a plan that fails the fixed protocol too', async () => {

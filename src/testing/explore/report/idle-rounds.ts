@@ -58,7 +58,7 @@ export function foldIdleRounds(
       isAction(event, envelopes) && !repeating.has(event) ? momentOf(event) : [],
     ),
   ])
-  const idle = new Set(pollingIn(events))
+  const idle = new Set(pollingIn(events, commands))
   const repeats = new Map<TraceEvent, number>()
   const unsent = new Map<string, TraceEvent>()
   for (const event of events) {
@@ -168,11 +168,17 @@ function seriesOf(stream: readonly Item[]): readonly (readonly Item[])[] {
 
 /**
  * Returns each call that was made twice with that result since the last fault, and the middle of a
- * series of calls that timers have made since then, if they differ only in their numbers.
+ * series of polls since then, whatever their arguments. A poll is the calls that follow a timer,
+ * and two are alike as far as their names and results are.
  */
-function pollingIn(events: readonly TraceEvent[]): readonly TraceEvent[] {
+function pollingIn(
+  events: readonly TraceEvent[],
+  commands: readonly PlanCommand[],
+): readonly TraceEvent[] {
   const series = new Map<string, TraceEvent[]>()
-  const timed = new Set<Pid>()
+  /** The poll of each node, with a number that stands for its calls so far. */
+  const polls = new Map<Pid, { readonly atMs: number; readonly calls: number }>()
+  const numbers = new Map<string, number>()
   const found: TraceEvent[] = []
   const extend = (key: string, event: TraceEvent): readonly TraceEvent[] => {
     const calls = series.get(key) ?? []
@@ -182,15 +188,26 @@ function pollingIn(events: readonly TraceEvent[]): readonly TraceEvent[] {
   }
   for (const event of events) {
     if (event.type === 'fault') series.clear()
-    if (event.type === 'timer') timed.add(event.pid)
+    if (!('pid' in event)) continue
+    const { pid, atMs } = event
+    const poll = polls.get(pid)
+    if (event.type === 'timer') polls.set(pid, { atMs, calls: 0 })
+    // Further calls may be for the work that has come in.
+    if (poll?.calls && (event.type === 'received' || event.type === 'callback')) polls.delete(pid)
     if (event.type !== 'call') continue
-    const key = keyOf(jsonOf([event.name, event.args, event.result, event.error]))
-    if (extend(`${event.pid} ${key}`, event).length > 2) found.push(event)
-    else if (timed.has(event.pid)) {
-      const polls = extend(`poll ${event.pid} ${key.replaceAll(/\d+/g, '0')}`, event)
-      if (polls.length > SERIES_MIN) found.push(polls.at(-2) as TraceEvent)
-    }
-    timed.delete(event.pid)
+    const { name, args, result, error } = event
+    const outcome = keyOf(jsonOf([name, result, error]))
+    const isRepeated = extend(`${pid} ${outcome} ${keyOf(jsonOf(args))}`, event).length > 2
+    if (isRepeated) found.push(event)
+    if (poll === undefined) continue
+    if (commands.some((one) => one.pid === pid && one.atMs >= poll.atMs && one.atMs <= atMs))
+      continue
+    const calls = `${poll.calls} ${outcome}`
+    if (!numbers.has(calls)) numbers.set(calls, numbers.size + 1)
+    polls.set(pid, { ...poll, calls: numbers.get(calls) as number })
+    if (isRepeated) continue
+    const alike = extend(`poll ${pid} ${poll.calls} ${outcome.replaceAll(/\d+/g, '0')}`, event)
+    if (alike.length > SERIES_MIN) found.push(alike.at(-2) as TraceEvent)
   }
   return found
 }

@@ -71,6 +71,16 @@ export class NodeStates {
   }
 }
 
+/** Returns whether any node has saved or reported something. */
+export function hasStates({ pids, cluster }: SimWorld): boolean {
+  return pids.some(
+    (pid) =>
+      cluster.disks.of(pid).durableFiles.size > 0 ||
+      Boolean(cluster.storages.get(pid)?.size) ||
+      cluster.instances.get(pid)?.process.reported !== undefined,
+  )
+}
+
 /** A state that cannot be shown must not hide the failure. */
 function textOf(state: unknown): string {
   try {

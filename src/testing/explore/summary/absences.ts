@@ -1,13 +1,20 @@
 /** Finds what has happened in no seed, although the scenario seems to be about it. */
-import { DECLARED_FAKES } from '../../simulation/async/fakes/fake.ts'
 import type { Counts, ExploreWarning, Subject } from '../../simulation/census/counts.ts'
+import { isMethodOf } from '../../simulation/faults/call-faults.ts'
+import type { SeedCounts } from '../coverage.ts'
 import type { Scenario } from '../scenario.ts'
 
 /** With fewer commands or calls than this, faults alone may explain why none succeeded. */
 const ATTEMPTS_MIN = 5
 
-/** Matches the name of a declaration, and the parameters of an arrow function. */
-const BINDING = /\b(?:const|let|var|function|class)\s+\w+|(?:\w+|\([^()]*\))\s*=>/g
+/** With fewer seeds than this, faults alone may explain why something never happened. */
+const SEEDS_MIN = 10
+
+/** Something that has happened in no seed. */
+export interface Finding extends ExploreWarning {
+  /** Whether a correct test may cause it too, so that it must not fail a strict search. */
+  readonly isHint: boolean
+}
 
 /** Numbers by outcome. */
 export type Outcomes = Readonly<Record<string, number>>
@@ -31,63 +38,103 @@ export function outcomesText({ ok = 0, ...others }: Outcomes): string {
     .join(', ')
 }
 
-/** Yields a warning for each absence in the counts of a whole search. */
+/** Returns the handlers that no call has reached. */
+export function uncalledHandlers(counts: Counts): readonly string[] {
+  return rowsOf(counts, 'handler')
+    .filter(([name, outcomes]) => totalOf(outcomes) === 0 && !isObserved(counts, name))
+    .map(([name]) => name)
+}
+
+/** Yields each absence in the counts of a whole search. */
 export function* absencesIn(
-  counts: Counts,
+  seedCounts: SeedCounts,
   scenario: Scenario,
   seeds: number,
-): Iterable<ExploreWarning> {
-  const isEnough = (outcomes: Outcomes): boolean =>
-    totalOf(outcomes) >= Math.min(seeds, ATTEMPTS_MIN)
+): Iterable<Finding> {
+  const { census: counts } = seedCounts
   if (scenario.commands !== undefined && !counts.has('command'))
     yield warning(
       'no commands',
       '`commands` returned none in any seed',
       'Return a list of { atMs, pid, name }',
     )
-  for (const [name, outcomes] of rowsOf(counts, 'command')) {
-    if (outcomes['taken'] || !isEnough(outcomes)) continue
-    const remedy = 'Subscribe to the commands before they come, and check their name and time'
+  for (const { attempts = Infinity, ...one } of missingWork(seedCounts, scenario)) {
+    const isHint = seeds < SEEDS_MIN || attempts < ATTEMPTS_MIN
+    const doubt = seeds < SEEDS_MIN ? `fewer than ${SEEDS_MIN} seeds` : 'so few attempts'
+    const remedy = isHint ? `${one.remedy}. With ${doubt}, faults may be the cause` : one.remedy
+    yield { ...one, remedy, isHint }
+  }
+  for (const [name, { read }] of rowsOf(counts, 'check')) {
+    const remedy = 'Compare the fields that it reads with those of the outputs'
+    if (!read) yield warning(`${name} checked nothing`, 'the check recognized no output', remedy)
+  }
+  if (counts.get('run')?.has('checks') !== true)
     yield warning(
-      `command ${name} never taken`,
-      `no protocol acted on any of ${outcomes['sent']}`,
-      remedy,
+      'no checks',
+      'the scenario registers no check',
+      'Call world.check or world.always in `checks`',
     )
+  const { faults, envelopeFaults, fakeFaults } = scenario
+  if (fakeFaults === undefined && counts.has('method'))
+    yield {
+      name: 'no fakeFaults',
+      problem: 'the scenario calls fakes, but the search aims no fault at them',
+      remedy: 'Set fakeFaults: true, or false if you mean that',
+      isHint: true,
+    }
+  if ((faults !== false || envelopeFaults || fakeFaults) && !counts.has('fault'))
+    yield {
+      name: 'no faults',
+      problem: 'no fault hit in any seed',
+      remedy: 'Leave more of untilMs before recoveryMs, or set faults: false if you mean that',
+      isHint: true,
+    }
+}
+
+/** Yields the work that was never done. Faults can cause each of these in a single run. */
+function* missingWork(
+  { census: counts, firstErrors }: SeedCounts,
+  scenario: Scenario,
+): Iterable<ExploreWarning & { readonly attempts?: number }> {
+  const neverAnswered = (name: string, outcomes: Outcomes, whose: string, remedy: string) => {
+    const error = firstErrors.get(name)?.problem
+    const problem = `${whose} ${outcomesText(outcomes)}${error ? `; first error: ${error}` : ''}`
+    return { name: `${name} never answered`, problem, remedy, attempts: totalOf(outcomes) }
+  }
+  for (const [name, { taken, sent = 0 }] of rowsOf(counts, 'command')) {
+    const problem = `no protocol was subscribed for any of ${sent}`
+    const remedy = 'Subscribe to the commands before they come, and check their time'
+    if (!taken) yield { name: `command ${name} never taken`, problem, remedy, attempts: sent }
   }
   const handlers = new Map(rowsOf(counts, 'handler'))
+  const uncalled = uncalledHandlers(counts)
   for (const [name, outcomes] of handlers) {
-    // The replies of a NestJS handler are not observed, so its open streams may have had some.
-    const isObserved = counts.get('handler')?.get(name)?.has('replies')
-    if (outcomes['ok'] || outcomes['replies'] || (!isObserved && openOf(outcomes) > 0)) continue
-    const isCalled = Object.keys(outcomes).length > 0
-    const problem = isCalled ? `its calls: ${outcomesText(outcomes)}` : 'the handler sent no reply'
-    const remedy = isCalled
-      ? 'Look at its errors with the option `failed`, and at what it waits for'
-      : 'Add a command that calls it, and let it return a reply'
-    yield warning(`${name} never answered`, problem, remedy)
+    if (outcomes['ok'] || outcomes['replies'] || uncalled.includes(name)) continue
+    if (!isObserved(counts, name) && openOf(outcomes) > 0) continue
+    const remedy = 'Look at its errors with the option `failed`, and at what it waits for'
+    if (totalOf(outcomes) > 0) yield neverAnswered(name, outcomes, 'its calls:', remedy)
+    else yield warning(`${name} never answered`, 'the handler sent no reply', 'Let it return one')
   }
   for (const [name, outcomes] of rowsOf(counts, 'caller')) {
     // A stream, or the watch of a store, often ends only with its caller.
     const mayBeServed = openOf(outcomes) > (handlers.has(name) ? 0 : totalOf(outcomes) / 2)
-    if (outcomes['ok'] || mayBeServed || !isEnough(outcomes)) continue
+    if (outcomes['ok'] || totalOf(outcomes) === 0) continue
     const remedy =
       'Subscribe to a handler of this name on the node that is called, and check the timeout'
-    yield warning(`${name} never answered`, `its callers got ${outcomesText(outcomes)}`, remedy)
+    if (!mayBeServed || uncalled.includes(name))
+      yield neverAnswered(name, outcomes, 'its callers got', remedy)
   }
   for (const [name, outcomes] of rowsOf(counts, 'method')) {
-    if (outcomes['ok'] || !isEnough(outcomes)) continue
-    yield warning(
-      `${name} never answered`,
-      `its calls: ${outcomesText(outcomes)}`,
-      'Look at the error of its `call` events',
-    )
+    const remedy = 'Look at the error of its `call` events'
+    if (!outcomes['ok']) yield neverAnswered(name, outcomes, 'its calls:', remedy)
   }
-  for (const name of uncalledFakes(counts, scenario))
-    yield warning(
-      `${name} never called`,
-      'no process called this fake',
-      'Pass it to your code, and add a command that needs it',
-    )
+  // A fake at module level may belong to another scenario, so only those count that a run touched.
+  const fakes = rowsOf(counts, 'fake')
+  for (const [name] of fakes) {
+    const remedy = 'Pass it to your code, and add a command that needs it'
+    if (!fakes.some(([other, { calls }]) => calls && isMethodOf(name, other)))
+      yield warning(`${name} never called`, 'no process called this fake', remedy)
+  }
   if (scenario.fakeFaults && !counts.has('method'))
     yield warning(
       'no fakes',
@@ -105,33 +152,11 @@ export function* absencesIn(
       'no protocol emitted a value in any seed',
       'Emit each success, or pass it to local.output',
     )
-  for (const [name, { read }] of rowsOf(counts, 'check')) {
-    const remedy = 'Compare the fields that it reads with those of the outputs'
-    if (!read) yield warning(`${name} checked nothing`, 'the check recognized no output', remedy)
-  }
-  if (counts.get('run')?.has('checks') !== true)
-    yield warning(
-      'no checks',
-      'the scenario registers no check',
-      'Call world.check or world.always in `checks`',
-    )
 }
 
-/**
- * A fake at module level may belong to another scenario. It counts as this one's if a run has
- * touched it, or if the text of `protocol` uses its name without declaring it.
- */
-function uncalledFakes(counts: Counts, { protocol, async }: Scenario): readonly string[] {
-  const code = String(protocol).replaceAll(/(['"]).*?\1|\/\/.*/g, '')
-  const locals = new Set(code.match(BINDING)?.flatMap((binding) => binding.split(/\W+/)))
-  const isFake = (word: string): boolean => DECLARED_FAKES.has(word) && !locals.has(word)
-  const mentioned = async === true ? code.split(/\W+/).filter(isFake) : []
-  const fakes = rowsOf(counts, 'fake')
-  const isCalled = (name: string): boolean =>
-    fakes.some(([other, { calls }]) => calls && `${other}.`.startsWith(`${name}.`))
-  return [...new Set([...fakes.map(([name]) => name), ...mentioned])].filter(
-    (name) => !isCalled(name),
-  )
+/** The replies of a NestJS handler are not observed, so its open streams may have had some. */
+function isObserved(counts: Counts, handler: string): boolean {
+  return counts.get('handler')?.get(handler)?.has('replies') === true
 }
 
 function totalOf(outcomes: Outcomes): number {
@@ -143,6 +168,6 @@ function openOf({ cancelled = 0, unfinished = 0 }: Outcomes): number {
   return cancelled + unfinished
 }
 
-function warning(name: string, problem: string, remedy: string): ExploreWarning {
-  return { name, problem, remedy }
+function warning(name: string, problem: string, remedy: string): Finding {
+  return { name, problem, remedy, isHint: false }
 }

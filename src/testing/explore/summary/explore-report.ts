@@ -1,10 +1,11 @@
 /** The report at the end of a search: what it has exercised, and what looks wrong. */
 import { stripVTControlCharacters } from 'node:util'
 import type { Counts, ExploreWarning, Subject } from '../../simulation/census/counts.ts'
+import { hintsIn } from '../../simulation/census/hints.ts'
 import { allowedBy } from '../run-plan.ts'
 import type { Scenario } from '../scenario.ts'
 import type { SeedResults } from '../try-seeds.ts'
-import { type Outcomes, absencesIn, outcomesText, rowsOf } from './absences.ts'
+import { type Outcomes, absencesIn, outcomesText, rowsOf, uncalledHandlers } from './absences.ts'
 import { OUTAGE_ROOM_MS } from '../lasting-faults.ts'
 
 /** What a search has exercised. The numbers are sums over all seeds. */
@@ -36,6 +37,8 @@ export interface ExploreReport {
   readonly seedsWithLostPeer: number
   /** What looks wrong, except what the scenario allows. Each of these fails a strict search. */
   readonly warnings: readonly ExploreWarning[]
+  /** What a test may still mean, except what the scenario allows. These fail nothing. Always set. */
+  readonly hints?: readonly ExploreWarning[] | undefined
   /** The report as it is printed. */
   readonly text: string
 }
@@ -58,7 +61,9 @@ export function reportOf(
   const { census, mistakes, situations } = coverage
   const table = <T>(subject: Subject, project: (outcomes: Outcomes) => T): Record<string, T> =>
     Object.fromEntries(rowsOf(census, subject).map(([name, outcomes]) => [name, project(outcomes)]))
-  const found = [
+  // A search that a failure has cut short proves no absence.
+  const absences = failedSeed === undefined ? [...absencesIn(coverage, scenario, seeds)] : []
+  const warnings = [
     ...[...mistakes.values()]
       .sort((a, b) => a.seed - b.seed || (a.name < b.name ? -1 : 1))
       .map(({ name, problem, remedy, seed }) => ({
@@ -66,10 +71,17 @@ export function reportOf(
         problem: `${problem}, first in seed ${seed}`,
         remedy,
       })),
-    // A search that a failure has cut short proves no absence.
-    ...(failedSeed === undefined ? absencesIn(census, scenario, seeds) : []),
+    ...absences.filter(({ isHint }) => !isHint),
+  ]
+  const hints = [
+    ...(failedSeed === undefined ? hintsIn(coverage.suspicions) : []),
+    ...absences.filter(({ isHint }) => isHint),
   ]
   const named = new Set(allowedBy(scenario))
+  const shown = (found: readonly ExploreWarning[]): readonly ExploreWarning[] =>
+    found
+      .filter(({ name }) => !named.has(name) && named.add(name))
+      .map(({ name, problem, remedy }) => ({ name, problem, remedy }))
   const calls = callsOf(census)
   const report = {
     seeds,
@@ -80,8 +92,12 @@ export function reportOf(
     fakes: table('method', (outcomes) => ({ ok: 0, ...outcomes })),
     faults: table('fault', ({ all = 0 }) => all),
     seedsWithLostPeer: situations.get('peer lost') ?? 0,
-    warnings: found.filter(({ name }) => !named.has(name) && named.add(name)),
+    warnings: shown(warnings),
+    hints: shown(hints),
   }
+  const uncalledNames = uncalledHandlers(census)
+  const uncalled = Object.entries(report.handlers).filter(([name]) => uncalledNames.includes(name))
+  const called = Object.entries(report.handlers).filter(([name]) => !uncalledNames.includes(name))
   const lines = [
     `explore: ran ${seeds} seed${seeds === 1 ? '' : 's'}; ${failedSeed === undefined ? 'none' : `seed ${failedSeed}`} violated a check`,
     ...row(
@@ -90,7 +106,8 @@ export function reportOf(
       (name, { sent, taken }) => `${name}: ${taken} of ${sent} taken`,
     ),
     ...row('outputs', report.outputs, (name, count) => `${count} ${name}`),
-    ...(census.has('handler') ? row('handlers', report.handlers, callsText) : []),
+    ...(called.length > 0 ? row('handlers', Object.fromEntries(called), callsText) : []),
+    ...(uncalled.length > 0 ? row('uncalled', Object.fromEntries(uncalled), (name) => name) : []),
     ...(census.has('method') ? row('fakes', report.fakes, callsText) : []),
     ...(calls
       ? [
@@ -104,25 +121,48 @@ export function reportOf(
     census.get('run')?.has('presence')
       ? HOW_TO_LOSE_A_PEER
       : []),
-    ...(report.warnings.length > 0 ? [warningsText(report.warnings, scenario)] : []),
+    ...warningLines(report.warnings, scenario),
+    ...hintLines(report.hints),
   ]
   return { ...report, text: lines.join('\n') }
 }
 
-/** Lists warnings with their remedies. */
-export function warningsText(warnings: readonly ExploreWarning[], { strict }: Scenario): string {
-  const allow = `strict: { allow: [${JSON.stringify(warnings[0]?.name)}] }`
+/** Lists the warnings of a search. */
+export function warningLines(
+  warnings: readonly ExploreWarning[],
+  { strict }: Scenario,
+): readonly string[] {
+  const note = strict ? '' : 'With strict: true, these fail the search. '
+  return listLines('explore: the scenario may not test what it should', warnings, note)
+}
+
+/** Lists the hints of a search. */
+export function hintLines(hints: readonly ExploreWarning[] = []): readonly string[] {
+  return listLines(
+    'explore: the scenario may not test what you mean (hints)',
+    hints,
+    'Hints fail nothing. ',
+  )
+}
+
+/** Lists warnings or hints with their remedies. An empty list has no lines. */
+export function listLines(
+  title: string,
+  found: readonly ExploreWarning[],
+  note = '',
+): readonly string[] {
+  if (found[0] === undefined) return []
   return [
-    'explore: the scenario may not test what it should',
-    ...warnings
+    title,
+    ...found
       .slice(0, LISTED_MAX)
       .flatMap(({ name, problem, remedy }) => [
         `  - ${name}: ${stripVTControlCharacters(problem).replaceAll(/\s+/g, ' ')}`,
         `    ${remedy}.`,
       ]),
-    ...(warnings.length > LISTED_MAX ? [`  - and ${warnings.length - LISTED_MAX} more`] : []),
-    `  ${strict ? '' : 'With strict: true, these fail the search. '}Accept one with ${allow}.`,
-  ].join('\n')
+    ...(found.length > LISTED_MAX ? [`  - and ${found.length - LISTED_MAX} more`] : []),
+    `  ${note}Accept one with strict: { allow: [${JSON.stringify(found[0].name)}] }.`,
+  ]
 }
 
 function callsOf(census: Counts): ExploreReport['calls'] {

@@ -114,7 +114,7 @@ export class AsyncSimWorld extends SimWorld implements AsyncWorld {
   }
 
   /** Starts the processes, and lets time pass until the body and the pending checks have ended. */
-  *live<T>(body: (world: this) => T | PromiseLike<T>): Pauses<T> {
+  *live<T>(body: (world: this) => T | PromiseLike<T>, replacements: Replacements): Pauses<T> {
     this.start()
     let result: { readonly value: T } | undefined
     Promise.resolve(body(this)).then(
@@ -137,7 +137,7 @@ export class AsyncSimWorld extends SimWorld implements AsyncWorld {
     // The nodes stay open: the application cannot be stopped, and closing would fail its calls.
     this.conclude()
     this.checkEvent()
-    this.traceChecks.complete()
+    this.completeChecks(replacements)
     if (this.cluster.options.strict === true) yield* this.#passTime(this.nowMs)
     return (result as { readonly value: T }).value
   }

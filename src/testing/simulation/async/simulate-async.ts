@@ -9,7 +9,7 @@ import { checkSimulationOptions } from '../check-options.ts'
 import { withMoment } from '../checks/with-moment.ts'
 import { Replacements } from '../time/replacements.ts'
 import type { AsyncSimulationOptions, AsyncWorld, SimulationOptions } from '../world.ts'
-import { AsyncSimWorld, type Pauses } from './async-world.ts'
+import { AsyncSimWorld } from './async-world.ts'
 import { quarantine } from './quarantine.ts'
 import { hasReadableTimers } from './node-internals.ts'
 import { warnsOfEachRejection, watchEventLoop, watchQueues } from './node-queues.ts'
@@ -69,7 +69,7 @@ export function runAsyncWorld<T>(
   requireSupport()
   const run = (): Promise<T> =>
     new Promise((resolve, reject) => {
-      runtime.setImmediate(() => drive(world, world.live(body), resolve, reject))
+      runtime.setImmediate(() => drive(world, body, resolve, reject))
     })
   const result = lastRun.then(run)
   // `lastRun` drops the result, which may hold the whole world. The caller gets the error.
@@ -82,12 +82,13 @@ function nothing(): void {}
 /** Runs the whole life of a world without a turn of the event loop. */
 function drive<T>(
   world: AsyncSimWorld,
-  life: Pauses<T>,
+  body: (world: AsyncSimWorld) => T | PromiseLike<T>,
   resolve: (value: T) => void,
   reject: (error: unknown) => void,
 ): void {
   const { tasks } = world
   const replacements = new Replacements()
+  const life = world.live(body, replacements)
   let settle: (() => void) | undefined
   const fail = (error: unknown): void =>
     void (settle = () => reject(withMoment(error, world.nowMs, world.seed)))
@@ -95,7 +96,7 @@ function drive<T>(
     replacements.restore()
     syncBuiltinESMExports()
     observation.observer = undefined
-    if (world.search === undefined) world.census.warn()
+    world.warn()
     if (world.waits.hasAny) quarantine()
     settle?.()
   }

@@ -1,6 +1,7 @@
 /** Counts what the application does in one run, and notes the mistakes that fail no check. */
+import { truncate } from '../../../common/base/describe-value.ts'
 import { isError } from '../../../common/base/built-ins.ts'
-import { textProperty } from '../../../common/base/thrown-text.ts'
+import { textProperty, toText } from '../../../common/base/thrown-text.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { HandlerObserver } from '../../../common/ports/handler-observer.ts'
 import { servicesOf } from '../../../common/ports/node-services.ts'
@@ -12,6 +13,7 @@ import { isLibraryCall } from '../../../services/flow/call-meters.ts'
 import type { Flow } from '../../../services/flow/flow.ts'
 import { describeThrown } from '../time/call-site.ts'
 import { type Counts, type ExploreWarning, type Subject, count } from './counts.ts'
+import { RunSuspicions, hintsIn } from './hints.ts'
 import { describeUnsent, isUnsent } from './unsent.ts'
 
 /** The name of all handlers of `replyWith`, which have no meter. */
@@ -21,11 +23,19 @@ const BUGS: ReadonlySet<string> = new Set(['ReferenceError', 'TypeError', 'Asser
 /** Error codes of calls that no fault explains. */
 const MISTAKEN_CODES = new Set(['REQUEST_INVALID', 'REPLY_INVALID', 'REPLY_NOT_SENT'])
 
+/** A report shows about four lines of an error, and one of a statement. */
+const ERROR_LENGTH_MAX = 400
+const STATEMENT_LENGTH_MAX = 100
+
 /** The census of one run. */
 export class Census implements HandlerObserver {
   readonly counts: Counts = new Map()
   /** The first mistake of each name. */
   readonly mistakes = new Map<string, ExploreWarning>()
+  /** What may become a hint. */
+  readonly suspicions: RunSuspicions
+  /** The first error of each handler and method. It explains why one has never answered. */
+  readonly firstErrors: RunSuspicions
   /** The names of the mistakes that the test means to make. */
   allowed: readonly string[] = []
   /** Set by a strict search, whose run fails at a mistake. */
@@ -39,8 +49,10 @@ export class Census implements HandlerObserver {
   /** The mistakes that a single simulation warns of. A test with one run sees its other errors. */
   readonly #hidden: ExploreWarning[] = []
 
-  constructor(pids: readonly Pid[]) {
+  constructor(pids: readonly Pid[], seed: number) {
     this.#pids = pids
+    this.suspicions = new RunSuspicions(seed)
+    this.firstErrors = new RunSuspicions(seed)
   }
 
   count(subject: Subject, name: string, outcome: string, by = 1): void {
@@ -63,6 +75,25 @@ export class Census implements HandlerObserver {
     if (this.mistakes.has(name)) return
     const remedy = 'Fix that line: its caller takes the error for an ordinary failure'
     this.#note({ name, problem: describeThrown(error), remedy }, error)
+  }
+
+  /** Notes that the method of a fake has returned. */
+  succeeded(method: string, statement: string | undefined): void {
+    if (statement !== undefined) this.suspicions.clear(`${method} ${statement}`)
+  }
+
+  /** Notes an error of a handler, or of the method of a fake. */
+  threw(place: string, error: unknown, statement?: string): void {
+    this.noteError(place, error)
+    if (this.isInjected(error)) return
+    const problem = (): string => toText(error).replaceAll(/\s+/g, ' ').slice(0, ERROR_LENGTH_MAX)
+    this.firstErrors.raise(place, () => ({ name: place, problem: problem(), remedy: '' }))
+    if (statement === undefined) return
+    this.suspicions.raise(`${place} ${statement}`, () => ({
+      name: `${place} always fails for ${truncate(statement, STATEMENT_LENGTH_MAX)}`,
+      problem: problem(),
+      remedy: 'Fix the statement, or let the fake support it',
+    }))
   }
 
   watch(node: ClusterNode): void {
@@ -110,7 +141,7 @@ export class Census implements HandlerObserver {
 
   failed(name = UNNAMED, error: unknown): void {
     if (name === UNNAMED) this.count('handler', name, outcomeOf(error))
-    if (!isLibraryCall(name)) this.noteError(name, error)
+    if (!isLibraryCall(name)) this.threw(name, error)
   }
 
   /** Whether a node has used topics, presence or jobs so far. */
@@ -135,9 +166,10 @@ export class Census implements HandlerObserver {
         this.count('topic', name, type, total)
   }
 
-  /** Ends a simulation that is no part of a search. Call it in real time. */
-  warn(): void {
-    for (const { name, problem, remedy } of this.#hidden)
+  /** Emits the hidden mistakes as process warnings. */
+  warn(showsHints: boolean): void {
+    const hints = showsHints ? hintsIn(this.suspicions.all) : []
+    for (const { name, problem, remedy } of [...this.#hidden, ...hints])
       systemEnvironment.warn?.(`${name}: ${problem}. ${remedy}`)
   }
 

@@ -39,9 +39,12 @@ export class Checks {
     this.evaluate()
   }
 
-  eventually(name: string, withinMs: number, holds: (world: World) => boolean): void {
-    this.#eventual.push({ name, withinMs, untilMs: this.#world.nowMs + withinMs, holds })
+  /** @returns whether the check has to wait */
+  eventually(name: string, withinMs: number, holds: (world: World) => boolean): boolean {
+    const check = { name, withinMs, untilMs: this.#world.nowMs + withinMs, holds }
+    this.#eventual.push(check)
     this.evaluate()
+    return this.#eventual.includes(check)
   }
 
   /** Records a violation, unless there is one already. */

@@ -91,7 +91,7 @@ export class ExpectedLanes {
       if (mark.kind !== 'next')
         throw new DrawingError(`"${marbles}": outbox marbles may only contain letters`)
       const envelope = values[mark.letter] ?? { pid: BROADCAST, msg: mark.letter }
-      this.#host.at(nowMs + mark.frame * this.#frameMs, () => {
+      this.#host.schedule(nowMs + mark.frame * this.#frameMs, () => {
         this.#host.as(pid, (node) => node.outbox.next(envelope))
       })
     }

@@ -91,7 +91,7 @@ export class ExpectedObservables {
     const [name, fromMs] = [`${call}(${pid})`, host.nowMs]
     this.#lastFromMs = fromMs
     const { actual, stop } = this.#record(pid, source, fromMs + from * this.#frameMs)
-    if (until < Infinity) host.at(fromMs + until * this.#frameMs, stop)
+    if (until < Infinity) host.schedule(fromMs + until * this.#frameMs, stop)
     const expectation: ObservableExpectation = {
       toBe: (marbles, values = {}, error) => {
         const drawing = this.#parseValues(`${name}.toBe`, marbles, values)
@@ -137,7 +137,7 @@ export class ExpectedObservables {
     const actual: ActualMark[] = []
     const frame = (): number => frameAt(host.nowMs, fromMs, this.#frameMs)
     let running: { readonly restarts: number; readonly subscription: Subscription } | undefined
-    host.at(atMs, () =>
+    host.schedule(atMs, () =>
       host.as(pid, (node, local) => {
         const values = isObservable(source) ? source : source(node)
         checkArgument('expectObservable', 'the result of source', values, AN_OBSERVABLE)

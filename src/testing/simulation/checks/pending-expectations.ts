@@ -6,10 +6,12 @@ import type { World } from '../world.ts'
 import { SimulationError } from './simulation-error.ts'
 
 /** The part of a world that expectations need. */
-export type ExpectationHost = Pick<
+export interface ExpectationHost extends Pick<
   World,
-  'alive' | 'as' | 'at' | 'nowMs' | 'pids' | 'seed' | 'trace'
->
+  'alive' | 'as' | 'nowMs' | 'pids' | 'seed' | 'trace'
+> {
+  readonly schedule: World['at']
+}
 
 /** What an `expect…` method returns. */
 interface Announced {

@@ -9,6 +9,10 @@ import type { Violation } from '../world.ts'
 export class SimulationError extends ClusterError {
   readonly violation: Violation
   readonly seed: number
+  /** The diagram of the run, if `replay`, `replayAsync` or `explore` has thrown the error. */
+  declare readonly marbles?: string | undefined
+  /** Returns the page of the run, as that of an `ExploreFailure` does. It is set with `marbles`. */
+  declare readonly toHtml?: (() => string) | undefined
 
   constructor(violation: Violation, seed: number, cause?: unknown) {
     const { atMs, check, detail } = violation

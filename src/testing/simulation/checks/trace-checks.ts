@@ -1,14 +1,18 @@
 /** The checks of `world.check`, whose trace completes at the end of a run. */
-import { type Observable, ReplaySubject, takeUntil } from 'rxjs'
+import { type Observable, Subject, type Subscriber, defer, first, merge, takeUntil } from 'rxjs'
 import { describeValue } from '../../../common/base/describe-value.ts'
 import { textProperty } from '../../../common/base/thrown-text.ts'
 import { AN_OBSERVABLE, checkArgument } from '../../../common/model/check-arguments.ts'
 import type { TraceEvent } from '../../../node/recording/trace-event.ts'
 import type { Census } from '../census/census.ts'
 import { describeThrown } from '../time/call-site.ts'
+import type { Replacements } from '../time/replacements.ts'
 
 /** The errors of `first`, `last`, `single` and `elementAt` if the trace ends without a match. */
 const NO_MATCH = /^(Empty|NotFound|ArgumentOutOfRange)Error$/
+
+/** A check that subscribes anew after so many completions is a loop, and no series of stages. */
+const STAGES_MAX = 20
 
 const READ_COUNTERS = new WeakMap<object, (by?: number) => void>()
 
@@ -21,6 +25,8 @@ export function readCounterOf(trace: object): () => void {
 
 /** The part of a world that the checks need. */
 interface Host {
+  readonly nowMs: number
+  readonly trace: Observable<TraceEvent>
   readonly wholeTrace: Observable<TraceEvent>
   readonly census: Census
   violate(check: string, detail: string, cause?: unknown): void
@@ -31,7 +37,13 @@ export class TraceChecks {
   isComplete = false
   readonly #host: Host
   readonly #isStrict: boolean
-  readonly #ended = new ReplaySubject<void>(1)
+  /** Completes the trace of each check. */
+  readonly #completers: (() => void)[] = []
+  /** Subscribers of a completed Subject, such as a group of `groupBy`, that have yet to be told. */
+  readonly #latecomers: Subscriber<unknown>[] = []
+  readonly #names = new Set<string>()
+  /** Whether the test has ended. The events of closing the nodes may follow. */
+  #isOver = false
 
   constructor(host: Host, isStrict: boolean) {
     this.#host = host
@@ -39,25 +51,89 @@ export class TraceChecks {
   }
 
   add(name: string, violations: (trace: Observable<TraceEvent>) => Observable<string>): void {
-    const { wholeTrace, census } = this.#host
-    const trace = wholeTrace.pipe(takeUntil(this.#ended))
+    const { trace: later, wholeTrace, census, nowMs } = this.#host
+    const ended = new Subject<void>()
+    // The events of the start are hot too, or `repeat` would get the same ones for ever.
+    const early = new Subject<TraceEvent>()
+    let isAdded = false
+    const trace = defer(() => (isAdded ? wholeTrace : merge(early, later))).pipe(takeUntil(ended))
     READ_COUNTERS.set(trace, (by) => census.count('check', name, 'read', by))
     const found = violations(trace)
     checkArgument('check', `the result of "${name}"`, found, AN_OBSERVABLE)
+    /** What the check emits in stages that begin only as its trace completes. */
+    let late: string[] | undefined
     found.subscribe({
-      next: (detail: unknown) =>
-        this.#fail(name, typeof detail === 'string' ? detail : describeValue(detail)),
+      next: (value: unknown) => {
+        const detail = typeof value === 'string' ? value : describeValue(value)
+        if (late === undefined) this.#fail(name, detail)
+        else late.push(detail)
+      },
       error: (error: unknown) => {
         if (!this.isComplete) throw error
-        if (!NO_MATCH.test(textProperty(error, 'name') ?? ''))
-          this.#fail(name, describeThrown(error), error)
+        const type = textProperty(error, 'name') ?? 'Error'
+        if (NO_MATCH.test(type)) this.#noteEnd(name, type)
+        else this.#fail(name, describeThrown(error), error)
       },
+    })
+    wholeTrace.subscribe((event) => early.next(event)).unsubscribe()
+    isAdded = true
+    this.#names.add(name)
+    // A check that is added at the end of a run may still see the rest of that moment.
+    wholeTrace
+      .pipe(first(({ atMs }) => nowMs === 0 || atMs > nowMs))
+      .subscribe(() => this.#isOver || census.suspicions.clear(`${name} saw no event`))
+    this.#completers.push(() => {
+      ended.next()
+      late = []
+      const isOpen = (): boolean => ended.observed || this.#latecomers.length > 0
+      for (let stage = 1; stage < STAGES_MAX && isOpen(); stage++) {
+        for (const subscriber of this.#latecomers.splice(0)) subscriber.complete()
+        ended.next()
+      }
+      // The rounds of a `repeat` that begin after the end of the run say nothing about it.
+      if (!isOpen()) for (const detail of late) this.#fail(name, detail)
+      this.#latecomers.length = 0
+      late = undefined
     })
   }
 
-  complete(): void {
+  /** Notes the checks that have seen no event. Call it before the nodes are closed. */
+  noteUnused(): void {
+    this.#isOver = true
+    for (const check of this.#names) {
+      const name = `${check} saw no event`
+      const problem = 'nothing happened after the check was added'
+      const remedy = 'Add it before time passes, and before the first await'
+      this.#host.census.suspicions.raise(name, () => ({ name, problem, remedy }))
+    }
+  }
+
+  /**
+   * Completes the traces. Until `replacements` are restored, a completed Subject does not complete
+   * a new subscriber at once, because `repeat` would then subscribe until the stack is full.
+   */
+  complete(replacements: Replacements): void {
     this.isComplete = true
-    this.#ended.next()
+    const latecomers = this.#latecomers
+    replacements.replace(
+      Subject.prototype,
+      '_checkFinalizedStatuses',
+      (tell) =>
+        function (this: Subject<unknown>, subscriber: Subscriber<unknown>): void {
+          if (this.isStopped && !this.hasError) latecomers.push(subscriber)
+          else Reflect.apply(tell as () => void, this, [subscriber])
+        },
+    )
+    for (const complete of this.#completers) complete()
+  }
+
+  #noteEnd(check: string, type: string): void {
+    const name = `${check} ended in ${type}`
+    this.#host.census.suspicions.raise(name, () => ({
+      name,
+      problem: 'the check still waited for an event as its trace completed',
+      remedy: 'If the event must come, use defaultIfEmpty to emit a violation; if not, use take(1)',
+    }))
   }
 
   #fail(check: string, detail: string, cause?: unknown): void {

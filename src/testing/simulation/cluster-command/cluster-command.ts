@@ -83,7 +83,7 @@ function runClusterTest(
       recorder.reset()
     })
     for (const action of actionsOf(test, pids, { world, recorder, commands })) {
-      world.at(fromMs + action.frame * tickMs, action.work)
+      world.schedule(fromMs + action.frame * tickMs, action.work)
     }
     world.run(frames * tickMs)
     subscription.unsubscribe()

@@ -29,6 +29,8 @@ export class CallFaults {
   aim: ((passage: Passage) => readonly CallFault[]) | undefined
   /** Whether each fault has met a passage. */
   readonly met = new Map<CallFault, boolean>()
+  /** The methods that processes have called. */
+  readonly seen = new Set<string>()
   readonly #host: EnvelopeHost
   readonly #random: Random
   /** Faults that hit once, and how many passages each still waits for. */
@@ -36,7 +38,6 @@ export class CallFaults {
   /** Faults with a probability, by their text without it. */
   readonly #standing = new Map<string, CallFault>()
   readonly #held = new Set<() => void>()
-  readonly #seen = new Set<string>()
   #isStopped = false
 
   constructor(host: EnvelopeHost) {
@@ -97,14 +98,14 @@ export class CallFaults {
   checkAllHit(): void {
     const [fault] = [...this.met].find(([, hasMet]) => !hasMet) ?? []
     if (fault === undefined) return
-    const seen = [...this.#seen].slice(0, LISTED_MAX).join(', ') || 'none'
+    const seen = [...this.seen].slice(0, LISTED_MAX).join(', ') || 'none'
     const advice = `check its name, process and time; the methods of fakes in this run were: ${seen}`
     throw invalidFault(fault, `there was no such ${fault.leg}; ${advice}`)
   }
 
   #hits(passage: Passage): readonly CallFault[] {
     const { nowMs } = this.#host.clock
-    this.#seen.add(passage.name)
+    this.seen.add(passage.name)
     const due = this.#armed
       .filter((one) => one.fromMs <= nowMs && matches(one.fault, passage) && --one.left === 0)
       .map(({ fault }) => fault)
@@ -126,8 +127,12 @@ export class CallFaults {
   }
 }
 
-/** The name of a fake matches all its methods. */
 function matches({ leg, name, pid }: CallFault, passage: Passage): boolean {
   if (leg !== passage.leg || (pid ?? passage.pid) !== passage.pid) return false
-  return name === passage.name || passage.name.startsWith(`${name}.`)
+  return isMethodOf(name, passage.name)
+}
+
+/** Returns whether a fault's name stands for a method. That of a fake stands for all its methods. */
+export function isMethodOf(name: string, method: string): boolean {
+  return name === method || method.startsWith(`${name}.`)
 }

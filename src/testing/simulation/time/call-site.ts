@@ -6,6 +6,8 @@ import { isNativeError } from 'node:util/types'
 import { fileURLToPath } from 'node:url'
 
 const FRAMES_MAX = 40
+/** Enough to tell apart the callers of a helper. */
+const SITE_FRAMES = 2
 
 /**
  * The folder of this library, whose own calls are allowed, as stacks show it. In a bundle, its
@@ -20,14 +22,20 @@ const OWN = [
 export type Below = (...args: never[]) => unknown
 
 /** Returns the lines of the current stack, innermost first, without the frames above `below`. */
-export function stackLines(below: Below = stackLines): readonly string[] {
+export function stackLines(below: Below = stackLines, framesMax = FRAMES_MAX): readonly string[] {
   const { stackTraceLimit } = Error
-  Error.stackTraceLimit = FRAMES_MAX
+  Error.stackTraceLimit = framesMax
   const captured = { stack: '' }
   Error.captureStackTrace(captured, below)
   const lines = captured.stack.split('\n').filter((line) => line.trimStart().startsWith('at '))
   Error.stackTraceLimit = stackTraceLimit
   return lines
+}
+
+/** Returns the lines of the stack that identify a call of a function. */
+export function callSiteOf(called: Below): string {
+  const [line, ...callers] = stackLines(called, SITE_FRAMES)
+  return [line, ...callers.filter((one) => !isOwn(one) && userLine([one]))].join('\n')
 }
 
 /** Returns the innermost line outside Node.js, its builtins and RxJS; undefined without one. */
@@ -43,8 +51,12 @@ export function describeThrown(thrown: unknown): string {
 
 /** Returns ` (file.js:12)` for the line of the application that created an error, if it has one. */
 export function placeOf(thrown: unknown): string {
-  if (!isNativeError(thrown)) return ''
-  const lines = (thrown.stack ?? '').split('\n').filter((line) => /^\s+at /.test(line))
+  return isNativeError(thrown) ? placeIn(thrown.stack ?? '') : ''
+}
+
+/** Returns ` (file.js:12)` for the innermost line of the application in a stack, if it has one. */
+export function placeIn(stack: string): string {
+  const lines = stack.split('\n').filter((line) => /^\s+at /.test(line))
   const foreign = lines.filter((one) => !isOwn(one))
   // An assertion library creates its error in a file of its own.
   const line = userLine(foreign.filter((one) => !one.includes('node_modules'))) ?? userLine(foreign)

@@ -45,11 +45,6 @@ export class MicrotaskQueue {
   /** `drain` treats more microtasks than this at one moment as an endless loop. */
   static readonly MICROTASKS_MAX = 1_000_000
 
-  /** Whether any microtask waits, here or in Node.js. */
-  get isPending(): boolean {
-    return this.#queue.length > 0 || this.native?.isPending === true
-  }
-
   /** Queues `work` to run after the current event, as `process` or as the test itself. */
   enqueue(work: Work, process?: TimedProcess): void {
     // The work runs after the pending continuations, as in production.

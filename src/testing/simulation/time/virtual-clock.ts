@@ -85,11 +85,6 @@ export class VirtualClock {
     return this.#nowMs
   }
 
-  /** The number of tasks that were ever scheduled. */
-  get scheduled(): number {
-    return this.#nextSequence
-  }
-
   /** The number of tasks that will run unless they are cancelled. */
   get pending(): number {
     return this.#size - this.#cancelledCount - Number(this.#rootFree)

@@ -1,7 +1,7 @@
-/** Explores a scenario of `trials.js` with the built package. Arguments: name, seeds, cores. */
+/** Explores a scenario of `trials.js` with the built package. Arguments: name, seeds, cores, time limit. */
 import { explore } from '../../../../dist/testing.js'
 
-const [name, seeds, cores] = process.argv.slice(2)
+const [name, seeds, cores, limitMs] = process.argv.slice(2)
 const scenario = new URL(`trials.js#${name}`, import.meta.url)
 try {
   const { failure, ...counts } = await explore({
@@ -10,6 +10,7 @@ try {
     cores: Number(cores),
     shrink: { runs: 100 },
     progress: false,
+    signal: limitMs && AbortSignal.timeout(Number(limitMs)),
   })
   const found = failure && { seed: failure.seed, replay: failure.replay, text: `${failure}` }
   console.log(JSON.stringify({ ...counts, failure: found }))

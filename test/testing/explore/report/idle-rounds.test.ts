@@ -130,6 +130,24 @@ it('draws a call twice after each fault, and any call that differs', () => {
   expect(fold(events).idle('call')).toEqual([30, 40, 70])
 })
 
+describe('polls', () => {
+  const token = (count: number) => ({ args: ['x'.repeat(count)] })
+  const claim = (atMs: number, count: number, result: unknown = null) => [timer(atMs, 1), call(atMs + 1, 1, 'db.claim', { ...token(count), result })]
+
+  it('fold whatever their arguments, with each of their calls', () => {
+    const events = rounds(7, (atMs, count) => [...claim(atMs, count), call(atMs + 2, 1, 'db.renew', token(count))])
+    expect(fold(events).idle('call')).toEqual([41, 42, 51, 52, 61, 62])
+  })
+
+  it('do not include the work that one has found, or that a command has caused', () => {
+    const work = rounds(7, (atMs, count) => [...claim(atMs, count, count), call(atMs + 2, 1, 'db.finish', token(count))])
+    expect(fold(work).idle('call')).toEqual([41, 51, 61])
+    const commanded = rounds(7, (atMs, count) => [...claim(atMs, count), call(atMs + 3, 1, 'db.add', token(count))])
+    const commands = [1, 2, 3, 4, 5, 6, 7].map((round) => `${10 * round + 2} command 1 add`).join('; ')
+    expect(fold(commanded, commands).idle('call')).toEqual([41, 51, 61])
+  })
+})
+
 it('follows an envelope to its hits and to each of its arrivals', () => {
   const event = sent(1, 1, 2, 'put')
   const [struck, first, second] = [hit(event, 'duplicate next put'), arrival(event), arrival(event, 9)]

@@ -60,9 +60,6 @@ const LISTENER_METHODS = [
   'setMaxListeners',
 ]
 
-/** The names of the fakes that were created outside a run, for any scenario. */
-export const DECLARED_FAKES = new Set<string>()
-
 const A_NAME: Rule = { expected: 'one word, such as "db"', accepts: isCallName }
 const A_TARGET: Rule = {
   expected: 'an object with methods, or a function that creates one',
@@ -107,7 +104,6 @@ export function fake<T extends object, Immediate extends string = never>(
   checkArgument('fake', 'target', target, A_TARGET)
   checkOptions('fake', options, { optional: OPTION_RULES })
   const { latencyMs = 10, faults, immediate = [], error } = options
-  if (running.fakes === undefined) DECLARED_FAKES.add(name)
   running.fakes?.noteFake(name)
   const settings = { name, latencyMs, faults, error }
   const targetOf = typeof target === 'function' ? () => created(name, target) : () => target
@@ -122,12 +118,17 @@ function created(name: string, create: object): object {
       `"${name}" exists only during a run: use it in simulateAsync, or in the protocol or the ` +
         'checks of a scenario with async: true',
     ])
-  const target = fakes.instanceOf(name, create as () => unknown)
-  checkArgument('fake', `the result of the function for "${name}"`, target, {
-    expected: 'an object with methods, not a promise',
-    accepts: isTarget,
-  })
-  return target as object
+  try {
+    const target = fakes.instanceOf(name, create as () => unknown)
+    checkArgument('fake', `the result of the function for "${name}"`, target, {
+      expected: 'an object with methods, not a promise',
+      accepts: isTarget,
+    })
+    return target as object
+  } catch (error) {
+    fakes.noteBroken(name, error)
+    throw error
+  }
 }
 
 function isTarget(value: unknown): boolean {

@@ -9,6 +9,7 @@ import type { SimWorld } from '../../sim-world.ts'
 import type { NativeTasks } from '../native-tasks.ts'
 import { type AnyFunction, copyValue } from './copy-value.ts'
 import { outcomeOf } from '../../census/census.ts'
+import { statementOf } from './statement.ts'
 
 /** Has the fakes of the simulation that runs now. */
 export const running: { fakes: SimFakes | undefined } = { fakes: undefined }
@@ -79,6 +80,13 @@ export class SimFakes {
   /** Makes a fake known to the report, which says if no process calls it. */
   noteFake(name: string): void {
     this.#world.census.count('fake', name, 'calls', 0)
+  }
+
+  /** Notes that a fake could not be created. Its caller takes that for a call that has failed. */
+  noteBroken(fake: string, error: unknown): void {
+    const name = `${fake} cannot be created`
+    const remedy = 'Fix the function that you pass to fake()'
+    this.#world.census.suspicions.raise(name, () => ({ name, problem: toText(error), remedy }))
   }
 
   /** Notes an unwrapped instance in a field that a process has read. Checks skip the search. */
@@ -156,7 +164,9 @@ export class SimFakes {
         if (process.alive)
           this.#pass(call, 'answer', (isLost) => process.run(isLost ? fail('lost') : settle))
       }
+      const statement = statementOf(call.args)
       const onResult = (value: unknown): void => {
+        census.succeeded(name, statement)
         const received = this.#toProcess(call, value)
         answer({ result: shown(value) }, () => {
           census.count('method', name, 'ok')
@@ -164,7 +174,7 @@ export class SimFakes {
         })
       }
       const onError = (error: unknown): void => {
-        census.noteError(name, error)
+        census.threw(name, error, statement)
         answer({ error: toText(error) }, () => {
           census.count('method', name, outcomeOf(error))
           reject(error)
