@@ -55,7 +55,7 @@ describe('a process with nodes', () => {
 
   it('survives a thread that ends without closing its node', async () => {
     const { stdout } = await run(process.execPath, [program('thread')], { timeout: 15_000 })
-    expect(JSON.parse(stdout)).toEqual([0, 1])
+    expect(JSON.parse(stdout)).toEqual([0, 1, 1, 1])
   })
 
   it.skipIf(process.platform !== 'linux')(

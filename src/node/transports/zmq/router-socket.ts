@@ -10,6 +10,7 @@ import { monitorEvents } from './monitor-events.ts'
 import { readFrames } from './read-frames.ts'
 import { requireDescriptors } from '../../../common/ports/free-descriptors.ts'
 import { runtime } from '../../../common/ports/runtime.ts'
+import { bindRouter } from './bind-router.ts'
 
 /** A full cache is cleared and filled again. */
 const CONNECTION_IDS_MAX = 4_096
@@ -31,8 +32,7 @@ export class RouterSocket implements BoundSocket {
     const router = this.#router
     const address = formatAddress(endpoint)
     try {
-      // Binds on a thread of its own: the socket must not be used meanwhile.
-      await router.bind(address)
+      await bindRouter(router, address)
     } catch (error) {
       router.close()
       this.#sockets.released(router)
@@ -63,7 +63,7 @@ export class RouterSocket implements BoundSocket {
   async close(lingerMs: number): Promise<void> {
     const router = this.#router
     router.linger = lingerMs
-    const released = waitUntilReleased(router)
+    const released = waitUntilReleased(this.#sockets, router)
     router.close()
     await released
     this.#sockets.released(router)
@@ -89,10 +89,10 @@ export class RouterSocket implements BoundSocket {
  * Without descriptors for a monitor, does not wait. They are checked first: where only the reading
  * end of a monitor cannot be opened, its next event blocks the I/O thread of all sockets for ever.
  */
-async function waitUntilReleased(router: Router): Promise<void> {
+async function waitUntilReleased(sockets: Sockets, router: Router): Promise<void> {
   try {
     requireDescriptors(RESERVED_DESCRIPTORS)
-    await monitorEvents(router.events, () => undefined)
+    await monitorEvents(sockets.monitorOf(router), () => undefined)
   } catch {
     // Out of descriptors or sockets.
   }

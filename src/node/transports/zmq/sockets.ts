@@ -1,5 +1,5 @@
 /** The sockets of a transport: a ROUTER per binding, a DEALER per connection. */
-import { Context, Dealer, Router, type SocketOptions } from 'zeromq'
+import { Context, Dealer, type Observer, Router, type SocketOptions } from 'zeromq'
 import { isMainThread } from 'node:worker_threads'
 import { randomBytes } from 'node:crypto'
 import type { BindOptions, ConnectOptions } from '../../../common/ports/transport.ts'
@@ -120,10 +120,12 @@ export class Sockets {
   /** By whether their sockets have keys: the ZAP handler must not be asked about the others. */
   readonly #contexts = new Map<boolean, Context>()
   /**
-   * The sockets of a worker thread that are not released yet. The addon aborts the process if a
-   * thread ends while one of its sockets, or a monitor, is read.
+   * The sockets of a worker thread that are not released yet, with their monitors. The addon aborts
+   * the process if a thread ends while one of its sockets, or a monitor, is read.
    */
-  readonly #openInThread: Set<Dealer | Router> | undefined = isMainThread ? undefined : new Set()
+  readonly #openInThread = isMainThread
+    ? undefined
+    : new Map<Dealer | Router, Observer | undefined>()
 
   constructor(tuning: ZmqTuning) {
     this.tuning = tuning
@@ -147,7 +149,7 @@ export class Sockets {
       backlog: BACKLOG,
       tcpKeepalive: 1,
     })
-    this.#openInThread?.add(router)
+    this.#openInThread?.set(router, undefined)
     return router
   }
 
@@ -163,7 +165,7 @@ export class Sockets {
       ...relayedTimes(this.tuning),
       reconnectInterval: RECONNECT_DISABLED_MS,
     })
-    this.#openInThread?.add(dealer)
+    this.#openInThread?.set(dealer, undefined)
     return dealer
   }
 
@@ -195,7 +197,7 @@ export class Sockets {
       ...(options.hardening && { ...relayedTimes(this.tuning), heartbeatInterval: 0 }),
       ...(options.security === undefined ? {} : clientOptions(options.security)),
     })
-    this.#openInThread?.add(dealer)
+    this.#openInThread?.set(dealer, undefined)
     return dealer
   }
 
@@ -207,8 +209,15 @@ export class Sockets {
   createZapRouter(): Router {
     requireDescriptors(RESERVED_DESCRIPTORS)
     const router = new Router({ context: this.#context(true), linger: 0, sendTimeout: 0 })
-    this.#openInThread?.add(router)
+    this.#openInThread?.set(router, undefined)
     return router
+  }
+
+  /** Opens the monitor of a socket. It outlives the socket, whose `events` throws once it is closed. */
+  monitorOf(socket: Dealer | Router): Observer {
+    const monitor = socket.events
+    this.#openInThread?.set(socket, monitor)
+    return monitor
   }
 
   /** Forgets a closed socket whose monitor has ended. */
@@ -246,10 +255,9 @@ export class Sockets {
   }
 
   #closeAll(): void {
-    for (const socket of this.#openInThread ?? []) {
-      // A monitor is read, too: that of a connection always, that of a binding once it is closed.
-      if (socket instanceof Dealer || socket.closed) socket.events.close()
+    for (const [socket, monitor] of this.#openInThread ?? []) {
       socket.close()
+      monitor?.close()
     }
     this.#openInThread?.clear()
   }

@@ -9,6 +9,7 @@ import { type BindingSecurity, isAdmitted } from '../../../common/ports/connecti
 import { runtime } from '../../../common/ports/runtime.ts'
 import { nextIteration, readFrames } from './read-frames.ts'
 import { systemError, toSystemError } from '../net/system-error.ts'
+import { bindRouter } from './bind-router.ts'
 
 /** Where libzmq looks for the handler of a context. */
 export const ZAP_ENDPOINT = 'inproc://zeromq.zap.01'
@@ -134,7 +135,7 @@ async function bindWhenFree(router: Router): Promise<void> {
   const deadlineMs = runtime.nowMs() + FREE_MS_MAX
   for (;;) {
     try {
-      return await router.bind(ZAP_ENDPOINT)
+      return await bindRouter(router, ZAP_ENDPOINT)
     } catch (error) {
       const isTaken = toSystemError(error).code === 'EADDRINUSE'
       if (!isTaken || runtime.nowMs() >= deadlineMs) throw error

@@ -129,7 +129,9 @@ export class ZmqConnection implements Connection {
   async #runDealer(dealer: Dealer, address: string): Promise<void> {
     this.#dealer = dealer
     try {
-      const released = monitorEvents(dealer.events, (event) => this.#onMonitorEvent(event))
+      const released = monitorEvents(this.#sockets.monitorOf(dealer), (event) =>
+        this.#onMonitorEvent(event),
+      )
       this.#connectDealer(dealer, address)
       await released
     } finally {
